@@ -69,7 +69,7 @@ export class Cluster {
   readonly dataNodes: Machine<DataNode>[];
   readonly standbys: Machine<DataNode>[];
   readonly clients: Machine<WorkloadClient>[];
-  readonly frontEnds: Machine<Program>[] = [];
+  readonly frontEnds: Machine<SimFrontEnd>[] = [];
   readonly transactions: TransactionLoad | undefined;
   readonly collections: CollectionLoad | undefined;
   /** Of both of these. */
@@ -402,7 +402,7 @@ export class Cluster {
     });
   }
 
-  #frontEnd(name: string, address: Address): Machine<Program> {
+  #frontEnd(name: string, address: Address): Machine<SimFrontEnd> {
     const make = (world: World) =>
       new SimFrontEnd(world, address, this.workload.masters, this.plan.transactions?.order);
     return new Machine(this.#surroundings(), name, this.random.fork(name), undefined, make);

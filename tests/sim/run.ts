@@ -141,6 +141,10 @@ class Run {
     if (!await this.#until(() => !calls.isWaiting(programs), RECOVERY_MS_MAX)) {
       return this.#late("a transaction had no reply");
     }
+    const isWriting = () => cluster.frontEnds.some(({ program }) => program?.isWriting);
+    if (!await this.#until(() => !isWriting(), 4 * RECOVERY_MS_MAX)) {
+      return this.#late("a front end still wrote");
+    }
     const leftovers = () => delegations.leftovers(nodes.flatMap(({ program }) => program ?? []));
     if (!await this.#untilNone(leftovers, DELEGATED_MS_MAX)) return;
     await this.#complete(transactions.finish(programs[0]!), "transactions still failed");

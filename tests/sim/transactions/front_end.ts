@@ -35,6 +35,11 @@ export class SimFrontEnd implements Program {
     });
   }
 
+  /** The writes of a client that has gone still run. */
+  get isWriting(): boolean {
+    return this.#frontEnd?.accounts.isWriting() === true;
+  }
+
   async stop(): Promise<void> {
     await this.#frontEnd?.stop();
   }
