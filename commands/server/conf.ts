@@ -10,6 +10,7 @@ import { ConfigError } from "../../core/platform/config.ts";
 import { messageOf } from "../../core/platform/errors.ts";
 import { closest } from "../../core/platform/text.ts";
 import { isEventClasses } from "../../core/router/keyspace_events.ts";
+import { NO_MAXMEMORY, parseMemory, POLICIES } from "../../core/ring/maxmemory.ts";
 
 /** `read` throws what the directive takes. */
 interface Kind<T> {
@@ -77,6 +78,11 @@ const KINDS = {
   "timeout": integer(0, 0),
   "tcp-keepalive": integer(300, 0, 32_767),
   "maxclients": integer(LIMITS.connections, 1),
+  "maxmemory": single(NO_MAXMEMORY.bytes, "a size, such as 512mb", parseMemory),
+  "maxmemory-policy": choice(
+    NO_MAXMEMORY.policy,
+    ...POLICIES.keys().filter((name) => name !== NO_MAXMEMORY.policy),
+  ),
   "tls-port": port(0),
   "tls-cert-file": text(),
   "tls-key-file": text(),

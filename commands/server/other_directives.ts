@@ -21,11 +21,11 @@ export const REFUSED: ReadonlyMap<string, string> = new Map(Object.entries({
 }));
 
 /** With such a value, a directive asks for nothing. */
-export const OFF = /^(|no|off|0|no one|noeviction)$/i;
+export const OFF = /^(|no|off|0|no one)$/i;
 
 /** kv lacks what these ask for, and works without it. */
 export const MISSING = names(`
-  maxmemory maxmemory-policy syslog-enabled latency-monitor-threshold enable-debug-command enable-module-command
+  syslog-enabled latency-monitor-threshold enable-debug-command enable-module-command
   enable-protected-configs oom-score-adj bind-source-addr socket-mark-id mptcp rdma-port tls-ciphers tls-ciphersuites
   tls-auto-reload-interval locale-collate supervised
 `);

@@ -17,9 +17,17 @@ import { DataNode } from "../../core/node/data_node.ts";
 import { joinAddress, splitAddress } from "../../core/platform/address.ts";
 import { bytesFromText, readBinary } from "../../core/platform/bytes.ts";
 import type { Address } from "../../core/platform/ports.ts";
+import { applyMaxmemory } from "./maxmemory.ts";
 
 /** CONFIG GET gives no secret, and has its own values for the rest of these. */
-const UNLISTED = ["requirepass", "appendonly", "databases", "notify-keyspace-events"];
+const UNLISTED = [
+  "requirepass",
+  "appendonly",
+  "databases",
+  "maxmemory",
+  "maxmemory-policy",
+  "notify-keyspace-events",
+];
 
 export async function runServer(context: Context): Promise<number> {
   const plan = await planOf(context);
@@ -88,6 +96,7 @@ async function start(plan: Plan, machine: Machine, port: RedisPort, started: Sta
   if (machine.isAlone) started.add(() => master.stop());
   started.nodes.set(node.address, world.transport);
   if (rdb !== undefined) await loadRdb(plan, rdb, node.address);
+  await applyMaxmemory(plan, node, world.clock);
   started.add(() => port.close());
   await port.open([node.address], started.nodes);
   started.servers.push(port.source);

@@ -8,9 +8,14 @@
 import type { KvError } from "../platform/errors.ts";
 import type { Address, World } from "../platform/ports.ts";
 import type { NodeRef, Ring, RingNode } from "../ring/ring.ts";
-import type { ChangeUserRequest, CopyState, ForceOwnerRequest } from "../../proto/gen/kv/v1/admin.ts";
+import type {
+  ChangeUserRequest,
+  CopyState,
+  ForceOwnerRequest,
+  SetMaxmemoryRequest,
+} from "../../proto/gen/kv/v1/admin.ts";
 import type { StatusReply } from "../../proto/gen/kv/v1/kv.ts";
-import type { ScanReply, ScanRequest, SizesRequest } from "../../proto/gen/kv/v1/databases.ts";
+import type { ScanReply, ScanRequest, SizesRequest, UsageReply } from "../../proto/gen/kv/v1/databases.ts";
 
 /** 1 to 4096 bytes, or less if the cluster is configured so. A string stands for its UTF-8. */
 export type Key = string | Uint8Array;
@@ -217,6 +222,8 @@ export interface Databases {
   scan(request: ScanRequest, options?: CallOptions): Promise<ScanReply>;
   /** By database. Rejects with "forbidden" unless the caller may read all keys. */
   sizes(request: Omit<SizesRequest, "slots">, options?: CallOptions): Promise<DatabaseSize[]>;
+  /** What counts against `maxmemory`, from each owner that replies. */
+  usage(options?: CallOptions): Promise<UsageReply[]>;
   /** Ends the long scripts that have not committed, and returns their number. Only an admin ends those of others. */
   killScripts(options?: CallOptions): Promise<number>;
   /** As `Client.watch`. Every write of a collection is a put. Older servers, too, serve database 0. */
@@ -286,6 +293,8 @@ export interface Admin {
   changeUser(request: ChangeUserRequest): Promise<Ring>;
   /** Resolves with a ring. An owner that has this ring gives every write a version greater than `above`. */
   raiseVersions(above: number): Promise<Ring>;
+  /** Resolves with the new ring. */
+  setMaxmemory(request: SetMaxmemoryRequest): Promise<Ring>;
   /**
    * For a coordinator that was restored from a backup: replaces its ring by that of `from`, or by the newest that any
    * node has. Resolves with the new ring.

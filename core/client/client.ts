@@ -26,7 +26,7 @@ import type {
 } from "./api.ts";
 import { bytesOf, checkedTtlMs, checkSizes } from "./arguments.ts";
 import { deleteAll, putAll } from "./bulk.ts";
-import { browse, describe, killScripts, ringWithDatabases, scan, sizes } from "./databases.ts";
+import { browse, describe, killScripts, ringWithDatabases, scan, sizes, usage } from "./databases.ts";
 import { Dispatcher } from "./dispatcher.ts";
 import { fill } from "./fill.ts";
 import { count, list } from "./listing.ts";
@@ -85,6 +85,7 @@ class KvClient implements Client {
       ),
     scan: (request, options) => this.#scoped(options, (context) => scan(context, request)),
     sizes: (request, options) => this.#scoped(options, (context) => sizes(context, request)),
+    usage: (options) => this.#scoped(options, usage),
     killScripts: (options) => this.#scoped(options, killScripts),
     describe: (db, key, options = {}) =>
       this.#scoped(

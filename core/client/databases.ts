@@ -13,7 +13,13 @@ import { KvError } from "../platform/errors.ts";
 import { fnv1a32, slotOf } from "../ring/keys.ts";
 import { LARGE_LEVEL, type Ring, TRANSACTIONS_LEVEL } from "../ring/ring.ts";
 import { databases } from "../rpc/messages.ts";
-import type { BrowsedEntry, ScanReply, ScanRequest, SizesRequest } from "../../proto/gen/kv/v1/databases.ts";
+import type {
+  BrowsedEntry,
+  ScanReply,
+  ScanRequest,
+  SizesRequest,
+  UsageReply,
+} from "../../proto/gen/kv/v1/databases.ts";
 
 const EMPTY = new Uint8Array(0);
 const LIMIT = 1000;
@@ -49,6 +55,14 @@ export async function sizes(
     }
   });
   return totals;
+}
+
+/** See `Databases.usage`. */
+export async function usage(context: CallContext): Promise<UsageReply[]> {
+  const deadlineMs = deadlineOf(context), { level, slots } = await waitForRing(context);
+  if (level < LARGE_LEVEL) return [];
+  const { parts } = await askOwners(context, databases.usage, () => ({}), [...slots.keys()], deadlineMs);
+  return parts.map(({ reply }) => reply);
 }
 
 /** See `Databases.killScripts`. At older nodes, a script ends by itself within seconds. */

@@ -7,7 +7,12 @@ import type { Address, Method } from "../platform/ports.ts";
 import { ringFromMessage } from "../ring/document.ts";
 import { addressOf, type NodeRef, type Ring, sameRef } from "../ring/ring.ts";
 import { admin, routing } from "../rpc/messages.ts";
-import type { ChangeUserRequest, CopyState, ForceOwnerRequest } from "../../proto/gen/kv/v1/admin.ts";
+import type {
+  ChangeUserRequest,
+  CopyState,
+  ForceOwnerRequest,
+  SetMaxmemoryRequest,
+} from "../../proto/gen/kv/v1/admin.ts";
 import type { StatusReply } from "../../proto/gen/kv/v1/kv.ts";
 
 /** A server before it was asked. */
@@ -73,6 +78,11 @@ export class Servers implements Admin {
   async raiseVersions(above: number): Promise<Ring> {
     const master = await this.#activeMaster();
     return ringFromMessage(await this.#change(master, admin.raiseVersions, { above }));
+  }
+
+  async setMaxmemory(request: SetMaxmemoryRequest): Promise<Ring> {
+    const master = await this.#activeMaster();
+    return ringFromMessage(await this.#change(master, admin.setMaxmemory, request));
   }
 
   async acceptRing(from: NodeRef | undefined): Promise<Ring> {

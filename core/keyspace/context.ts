@@ -5,7 +5,7 @@
  * Keys, arguments and page names are binary strings: one character per byte.
  */
 
-import type { Garbage, Row, RowHead } from "./rows.ts";
+import type { Garbage, KeyUse, Row, RowHead } from "./rows.ts";
 import { isSteps, type Steps } from "./steps.ts";
 
 /** The replies of a command, or of a batch, that logs none. */
@@ -54,6 +54,8 @@ export interface Rows {
   position(space: number, key: string): number;
   /** Whether the key has certainly not been written since this position. */
   isUnchangedSince(space: number, key: string, position: number): boolean;
+  /** Undefined if this node does not know: the key is new, or lies elsewhere. */
+  useOf?(space: number, key: string): KeyUse | undefined;
   databases(): Databases;
 }
 

@@ -59,6 +59,13 @@ export interface Row extends RowHead {
   readonly value: Uint8Array;
 }
 
+/** What a node knows of a key's recent use. */
+export interface KeyUse {
+  readonly idleMs: number;
+  /** From 0 to 255, on a logarithmic scale. */
+  readonly frequency: number;
+}
+
 /** A change of one row. Here `expiresAtMs` goes by the clock of the row's slot. */
 export interface Effect {
   readonly space: number;
@@ -66,7 +73,7 @@ export interface Effect {
   readonly key: string;
   /** Undefined: the row is deleted. */
   readonly row: Row | undefined;
-  /** It is deleted because its TTL has elapsed. */
+  /** It is deleted because its TTL has elapsed, or it is evicted. */
   readonly expired: boolean;
 }
 

@@ -49,8 +49,13 @@ import {
 } from "../ring/ring.ts";
 import { withUserChange } from "../ring/users.ts";
 import { cluster } from "../rpc/server_messages.ts";
-import type { ChangeUserRequest, ForceOwnerRequest } from "../../proto/gen/kv/v1/admin.ts";
+import type {
+  ChangeUserRequest,
+  ForceOwnerRequest,
+  SetMaxmemoryRequest,
+} from "../../proto/gen/kv/v1/admin.ts";
 import type { ProposeRequest, RefusedProposal, SuspectRequest } from "../../proto/gen/kv/v1/cluster.ts";
+import { withMaxmemory } from "../ring/maxmemory.ts";
 
 interface LeaderOptions {
   readonly world: World;
@@ -75,6 +80,7 @@ export type RingRequest =
   /** Evens out the nodes' shares of the slots, or with `undo` returns to the nearest-label rule. */
   | { readonly kind: "rebalance"; readonly undo: boolean }
   | { readonly kind: "user"; readonly request: ChangeUserRequest }
+  | { readonly kind: "maxmemory"; readonly request: SetMaxmemoryRequest }
   | { readonly kind: "raise"; readonly above: number }
   | { readonly kind: "force"; readonly request: ForceOwnerRequest }
   | { readonly kind: "accept"; readonly from: NodeRef | undefined };
@@ -475,6 +481,8 @@ function changedBy(
       return withoutMember(ring, request.ref, isLost);
     case "rebalance":
       return rebalanced(ring, request.undo);
+    case "maxmemory":
+      return withMaxmemory(ring, request.request);
     case "raise":
       return withHigherVersions(ring, request.above, commonLevel(ring, judged.registered));
     case "user":

@@ -214,6 +214,7 @@ export class Master implements SessionUser {
     services.unary(admin.forceOwner, (request) => this.#request({ kind: "force", request }));
     services.unary(admin.changeUser, (request) => this.#request({ kind: "user", request }));
     services.unary(admin.raiseVersions, ({ above }) => this.#request({ kind: "raise", above }));
+    services.unary(admin.setMaxmemory, (request) => this.#request({ kind: "maxmemory", request }));
     services.unary(admin.acceptRing, ({ from }) => this.#request({ kind: "accept", from }));
     services.unary(cluster.suspect, (request) => {
       if (!this.active) throw notInCharge();

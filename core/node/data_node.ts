@@ -141,6 +141,11 @@ export class DataNode {
     return this.#slots.transactions;
   }
 
+  /** The newest that it has. */
+  get ring(): Ring | undefined {
+    return this.#rings.ring;
+  }
+
   /** Whether it has been ready, and does not stop. */
   get isReady(): boolean {
     return this.#health.serving;
@@ -306,6 +311,7 @@ export class DataNode {
     }
     this.#saved.save(ring);
     ownership.adopt(ring);
+    this.#slots.eviction.adopt(ring);
     this.#checkReady();
   }
 

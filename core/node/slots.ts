@@ -27,6 +27,7 @@ import { WorkerPool } from "../txn/worker/pool.ts";
 import type { CopyState } from "../../proto/gen/kv/v1/admin.ts";
 import type { Proposal } from "../../proto/gen/kv/v1/cluster.ts";
 import type { FollowerStatus, SlotStatus } from "../../proto/gen/kv/v1/kv.ts";
+import { Eviction } from "./eviction/eviction.ts";
 
 /** A disk that has not fsynced an append for this long counts as stuck. A slow one may need four fsyncs for it. */
 const UNSYNCED_MS_MAX = 3000;
@@ -41,6 +42,7 @@ export class NodeSlots {
   readonly transactions: Transactions;
   readonly settle: Settle = (slot, range, isWanted) => this.transactions.settle(slot, range, isWanted);
   readonly redis: RedisService;
+  readonly eviction: Eviction;
   readonly uncommitted: Uncommitted;
   readonly senders = new Senders();
   readonly #collector: Collector;
@@ -64,13 +66,15 @@ export class NodeSlots {
     const committed: OwnerParts["committed"] = (slot, records) => {
       this.redis.committed(slot, records);
       this.#collector.consider(slot);
+      this.eviction.consider();
       return this.watches.committed(slot, records);
     };
     const onBegan: OwnerParts["began"] = (owner) => {
       this.transactions.began(owner);
       began();
     };
-    const owners = { ...common, recent, uncommitted, began: onBegan, committed, confirm };
+    const maxmemoryShare = () => this.eviction.share;
+    const owners = { ...common, maxmemoryShare, recent, uncommitted, began: onBegan, committed, confirm };
     const ownership = this.ownership = new Ownership(owners);
     engine.onDurable(() => engine.memory.observe());
     this.#collector = new Collector(engine, ownership, world.clock);
@@ -95,6 +99,7 @@ export class NodeSlots {
       commitThrough: (slot, { epoch, number }) => replica.commitThrough(slot, epoch, number),
     });
     const { transactions, senders: { metrics } } = this;
+    this.eviction = new Eviction({ ...world, engine, ownership, transactions });
     this.redis = new RedisService({ ...common, nodeId: self.id, ownership, transactions, metrics });
   }
 
@@ -144,6 +149,12 @@ export class NodeSlots {
         "The memory budget, at which writes are refused.",
         engine.memory.bytesMax,
       ),
+      gauge(
+        "kv_maxmemory_used_bytes",
+        "What the owned slots count against maxmemory.",
+        this.eviction.usedBytes,
+      ),
+      counter("kv_evicted_keys_total", "Keys evicted because of maxmemory.", this.eviction.evictedKeys),
       gauge("kv_pending_bytes", "Bytes of uncommitted writes.", uncommitted.bytes),
       gauge(
         "kv_pending_limit_bytes",
@@ -157,6 +168,7 @@ export class NodeSlots {
     services.stream(cluster.replicate, (replies) => this.replica.open(replies));
     this.transactions.bind(services);
     this.redis.bind(services);
+    this.eviction.bind(services);
     services.unary(cluster.fetchRow, (request) => this.#mender.answer(request));
     services.unary(cluster.mayDelete, (request) => this.orphans.answer(request));
   }
@@ -177,6 +189,7 @@ export class NodeSlots {
   stop(): void {
     this.transactions.stop();
     this.#collector.stop();
+    this.eviction.stop();
     this.orphans.stop();
     this.#mender.stop();
     this.ownership.salvages.stop();

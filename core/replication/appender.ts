@@ -129,7 +129,10 @@ export class Appender {
     stamp?: Stamp,
   ): number {
     const record = this.#head(RecordKind.Many, stamp);
-    const effects = effectsAt(record.lsn);
+    return this.#appendMany(record, effectsAt(record.lsn), mayUseReserve);
+  }
+
+  #appendMany(record: Draft, effects: readonly Effect[], mayUseReserve: boolean): number {
     record.value = encodeEffects(effects, mayUseReserve);
     this.#engine.append(record);
     this.pending.add(record, record.lsn, undefined, undefined, effects);
@@ -189,6 +192,14 @@ export class Appender {
     else this.pending.join(last, waiter);
   }
 
+  /** Deletes the keys by one record, and returns its LSN. */
+  evict(keys: readonly Pick<Effect, "space" | "key">[]): number {
+    const effects = keys.flatMap(({ space, key }) =>
+      this.#replacing({ space, key, row: undefined, expired: true })
+    );
+    return this.#appendMany({ ...this.#head(RecordKind.Many), outcome: Outcome.Evicted }, effects, true);
+  }
+
   /** The log has lost its records from `fromLsn` on, or their outcome can no longer be known here. */
   fail(fromLsn: number, error: KvError): void {
     this.#retries.rejected(fromLsn);
@@ -228,7 +239,7 @@ export class Appender {
 
   /** The effect, and a garbage row for the pages of the collection that it replaces. */
   #replacing(effect: Effect): Effect[] {
-    const { row } = this.row(effect.space, effect.key);
+    const { row } = this.head(effect.space, effect.key, fnv1a32Binary(effect.key));
     const garbage = row && garbageOf(row);
     if (garbage === undefined) return [effect];
     const garbageRow = { type: RowType.String, value: garbage.value, expiresAtMs: 0 };

@@ -57,6 +57,8 @@ export interface OwnerParts extends AppenderParts {
   readonly recent: RecentRecords;
   readonly minInSync: number;
   readonly waitForCopiesMs: number;
+  /** How much of `maxmemory` is in use and cannot be evicted. */
+  readonly maxmemoryShare?: () => number;
   /** Called when an owner has begun to serve. */
   readonly began: (owner: SlotOwner) => void;
   /** Called with committed records. Returns whether a watch may ask for them later. */
@@ -319,9 +321,9 @@ export class SlotOwner implements Owner {
     this.appender.write(request, waiter);
   }
 
-  /** The highest share of a memory budget that is in use, here or at a follower, which cannot refuse a record. */
+  /** The highest share in use: of `maxmemory`, or of the budget here or at a follower, which cannot refuse a record. */
   get memoryShare(): number {
-    return Math.max(this.#engine.memory.share, this.inSync.memoryShare);
+    return Math.max(this.#engine.memory.share, this.inSync.memoryShare, this.#parts.maxmemoryShare?.() ?? 0);
   }
 
   /** Why nothing may be appended now; undefined: it may. */

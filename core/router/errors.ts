@@ -4,6 +4,9 @@ import { CommandError } from "../keyspace/redis/reply.ts";
 import { bytesFromText, readBinary } from "../platform/bytes.ts";
 import { type ErrorCode, type KvError, OUT_OF_MEMORY } from "../platform/errors.ts";
 
+/** Some libraries look for the whole sentence. */
+const OOM = "OOM command not allowed when used memory > 'maxmemory'.";
+
 /** A {@link refusal}, with the code of its cause. */
 export class Refused extends CommandError {
   constructor(readonly code: ErrorCode, message: string) {
@@ -13,7 +16,7 @@ export class Refused extends CommandError {
 
 /** Nothing was done, and a retry would be refused too. */
 export function refusal({ code, message }: KvError): CommandError {
-  const word = code === "forbidden" ? "NOPERM" : message.startsWith(OUT_OF_MEMORY) ? "OOM" : "ERR";
+  const word = code === "forbidden" ? "NOPERM" : message.startsWith(OUT_OF_MEMORY) ? OOM : "ERR";
   return new Refused(code, textOf(word, message));
 }
 

@@ -37,6 +37,7 @@ export type { EngineLimits } from "./options.ts";
 export { type LogRecord, RecordKind } from "./log/record.ts";
 export type { SlotView } from "./entries/slot_state.ts";
 import { MemoryBudget } from "./memory_budget.ts";
+import { Victims } from "./victims.ts";
 
 /** The name of a row. */
 export interface RowAddress {
@@ -60,6 +61,7 @@ export class Engine {
   readonly mending: Mending;
   readonly spool: Spool;
   readonly memory: MemoryBudget;
+  readonly victims: Victims;
   readonly #writes = new Listeners<[slots: ReadonlySet<number>]>();
   /**
    * Fires before each sync with the slots that have new records in the log file. A full disk can no longer revert them.
@@ -98,6 +100,8 @@ export class Engine {
     const { slots, files, entries, writer } = recovered;
     this.#slots = slots;
     this.memory = new MemoryBudget(entries.places, limits, log);
+    this.victims = new Victims(entries, slots, clock);
+    this.onDurable(() => this.victims.tick());
     for (const slot of slots) slot.writtenLsn = slot.lastLsn;
     this.#reserve = new DiskReserve(
       clock,

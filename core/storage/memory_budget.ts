@@ -80,7 +80,7 @@ export function memoryFull(): KvError {
 }
 
 export const MEMORY_FULL =
-  `${OUT_OF_MEMORY}: a node has used up its budget, and kv status names it; ${WAY_OUT}`;
+  `${OUT_OF_MEMORY}: maxmemory is reached, or the budget of a node that kv status names; delete keys, or raise the limit`;
 
 /** For a message to another node, which needs to know only of a full one. */
 export function shareIfFull(share: number): number | undefined {

@@ -29,6 +29,8 @@ export interface RunnableUnit {
   hasScript?(): boolean;
   /** Whether it may add data when the memory budget is just used up. */
   runsWhenFull?(): boolean;
+  /** Whether it does not count as a use of its keys, for eviction. */
+  onlyInspects?(): boolean;
   /** Returns its result for the client. It may be called several times; see {@link Context}. */
   run(context: Context): Uint8Array | Steps<Uint8Array>;
 }

@@ -4,7 +4,7 @@ import { type Effect, isKeySpace, type RowName, rowName, RowType, Space } from "
 import { assert, known } from "../platform/assert.ts";
 import { bytesFromBinary, readBinary } from "../platform/bytes.ts";
 import { KvError } from "../platform/errors.ts";
-import { intersects, type KeyRange, type Name, NameMap, overlapping } from "./names.ts";
+import { intersects, isGroup, isPrefix, type KeyRange, type Name, NameMap, overlapping } from "./names.ts";
 import {
   bytesOf,
   committedRow,
@@ -293,6 +293,9 @@ export class Grantor {
     }
     for (const name of names) {
       if (!held.has(name)) this.#add(name, holder, grant.lsn);
+      if (!isGroup(name) && !isPrefix(name)) {
+        engine.victims.touch(owner.slot, name.charCodeAt(0), name.slice(1));
+      }
       // The holder is alive, so whoever waits for the name must keep its pins.
       for (const each of this.#delegations.get(name)!) each.wantedSinceMs = this.parts.clock.monotonicMs();
     }

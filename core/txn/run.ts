@@ -318,6 +318,7 @@ export class Run implements RunHooks {
       if (this.#lacksMemory()) return this.#rollBack(), refused("disk-full", MEMORY_FULL);
       this.#replyBytes += outcome.length + 8;
       for (const claim of rows.claims.all) this.claims.push(claim);
+      if (this.#unit!.onlyInspects?.() !== true) rows.touch();
       return { result: { $case: "done", done: outcome } };
     }
     this.#rollBack();

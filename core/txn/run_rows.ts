@@ -5,6 +5,7 @@ import { garbageOf } from "../keyspace/garbage.ts";
 import {
   type Effect,
   type Garbage,
+  type KeyUse,
   type Row,
   type RowHead,
   type RowName,
@@ -245,6 +246,17 @@ export class RunRows implements Rows {
 
   isUnchangedSince(space: number, key: string, position: number): boolean {
     return this.#keyRow(space, key, "head").changedLsn <= position;
+  }
+
+  useOf(space: number, key: string): KeyUse | undefined {
+    return this.parts.engine.victims.useOf(this.#slotOf(key), space, key);
+  }
+
+  /** Notes that the current unit has used its keys. */
+  touch(): void {
+    for (const { slot, space, bareKey, hash } of this.claims.all) {
+      this.parts.engine.victims.touch(slot, space, bareKey, hash);
+    }
   }
 
   /** Keeps the readings of other slots' clocks that this run has used fresh for the next run. */

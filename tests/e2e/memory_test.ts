@@ -1,4 +1,4 @@
-/** The memory budget, on real processes. */
+/** The memory budget and maxmemory, on real processes. */
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { freePort } from "./harness/ports.ts";
@@ -7,6 +7,7 @@ import { ServerMachine } from "./harness/servers.ts";
 import { Ensemble } from "./harness/zookeepers.ts";
 import { redisReplies } from "./redis/inline.ts";
 import { needs } from "../runner/tools.ts";
+import { Connection } from "../differential/resp.ts";
 
 /** It has room for about 2,000 of the keys below. */
 const BUDGET = ["--memory-bytes-max", `${8 << 20}`];
@@ -100,3 +101,43 @@ Deno.test(
     );
   },
 );
+
+Deno.test("maxmemory: directives and CONFIG SET bound a cache, which a small budget does not stop", async () => {
+  await using directory = await TempDirectory.make();
+  const port = freePort(),
+    plain = ["--dir", directory.path, "--port", `${port}`, "--notify-keyspace-events", "Ee", ...BUDGET];
+  await using server = new ServerMachine([
+    ...plain,
+    "--maxmemory",
+    "500kb",
+    "--maxmemory-policy",
+    "allkeys-lru",
+  ]);
+  const restart = async () => (await server.process.kill(), server.args = plain, server.start());
+  assertEquals(await server.ask("CONFIG GET maxmemory"), "*2 $9 maxmemory $6 512000");
+  using subscriber = await Connection.open(port);
+  await subscriber.send([["SUBSCRIBE", "__keyevent@0__:evicted"]]);
+  const write = async () => {
+    for (let i = 0; i < 5000; i += 50) {
+      assertMatch(
+        await server.ask(...Array.from({ length: 50 }, (_, j) => `SET ${keyOf(i + j)} v`)),
+        /^(\+OK ?){50}$/,
+      );
+    }
+  };
+  await write();
+  assertMatch((await subscriber.next()).items![2]!.text!, /^\d+k+$/);
+  await server.replies("INFO", /used_memory:4\d{5} .*maxmemory_policy:allkeys-lru .*evicted_keys:44\d\d /s);
+  assertEquals(await server.ask("CONFIG SET maxmemory 1gb"), "+OK");
+  await write();
+
+  await restart();
+  assertMatch(await server.ask("CONFIG GET maxmemory maxmemory-policy"), /maxmemory \$1 0 .* noeviction/);
+  assertMatch(
+    await server.ask("CONFIG SET maxmemory 1 maxmemory-policy lru", "SET a 1"),
+    /must be one of.* \+OK$/,
+  );
+  assertMatch(await server.ask("CONFIG SET maxmemory 1", "SET b 1"), /^\+OK -OOM /);
+  await restart();
+  assertMatch(await server.ask("SET b 1", "CONFIG SET maxmemory 0", "SET b 1"), /^-OOM .* \+OK \+OK$/);
+});

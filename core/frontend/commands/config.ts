@@ -9,6 +9,7 @@ import { wrongArity } from "../../keyspace/redis/errors.ts";
 import { matchesGlob } from "../../keyspace/redis/glob.ts";
 import { CommandError, OK, type Reply } from "../../keyspace/redis/reply.ts";
 import { splitAddress } from "../../platform/address.ts";
+import { MAXMEMORY_FAULTS, maxmemoryOf, setMaxmemory } from "./maxmemory.ts";
 
 const EVENTS = "notify-keyspace-events";
 const VALUE_BYTES_MAX = 1024;
@@ -20,6 +21,10 @@ const WITHOUT_EFFECT: Readonly<Record<string, string>> = {
   "slowlog-log-slower-than": "-1",
   "latency-monitor-threshold": "0",
   "lazyfree-lazy-user-del": "no",
+  "lazyfree-lazy-eviction": "no",
+  "maxmemory-samples": "16",
+  "lfu-log-factor": "10",
+  "lfu-decay-time": "1",
   "list-max-ziplist-size": "-2",
   "list-max-listpack-size": "-2",
   "list-compress-depth": "0",
@@ -52,8 +57,6 @@ function factsOf(
     "cluster-enabled": "no",
     "databases": "16",
     "maxclients": String(limits.connections),
-    "maxmemory": "0",
-    "maxmemory-policy": "noeviction",
     "port": String(splitAddress(address).port),
     "proto-max-bulk-len": String(Math.min(limits.requestBytes, 2 ** 29)),
     "replica-read-only": "yes",
@@ -63,9 +66,14 @@ function factsOf(
   }));
 }
 
-function get(session: ClientSession, args: Args): Reply {
+async function get(session: ClientSession, args: Args): Promise<Reply> {
+  const { bytes, policy } = await maxmemoryOf(session);
   const events = session.server.keyspaceEvents.text;
-  const all = [...factsOf(session), ...session.shared(Accepted).values, [EVENTS, events] as const];
+  const all = [
+    ...factsOf(session),
+    ...session.shared(Accepted).values,
+    ...Object.entries({ [EVENTS]: events, "maxmemory": String(bytes), "maxmemory-policy": policy }),
+  ];
   const patterns = args.slice(2).map((pattern) => pattern.toLowerCase());
   return map(...all.filter(([name]) => patterns.some((pattern) => matchesGlob(pattern, name))).flat());
 }
@@ -79,7 +87,7 @@ async function set(session: ClientSession, args: Args): Promise<Reply> {
     const name = args[i]!.toLowerCase(), value = args[i + 1]!;
     const failed = (why: string) =>
       new CommandError(`ERR CONFIG SET failed (possibly related to argument '${name}') - ${why}`);
-    if (name !== EVENTS && !facts.has(name) && !values.has(name)) {
+    if (name !== EVENTS && !facts.has(name) && !values.has(name) && !MAXMEMORY_FAULTS.has(name)) {
       throw new CommandError(
         `ERR Unknown option or number of arguments for CONFIG SET - '${quotable(args[i]!)}'`,
       );
@@ -91,10 +99,13 @@ async function set(session: ClientSession, args: Args): Promise<Reply> {
     if (facts.has(name) && facts.get(name) !== value.toLowerCase()) {
       throw failed("can't set immutable config");
     }
+    const fault = MAXMEMORY_FAULTS.get(name)?.(value);
+    if (fault !== undefined) throw failed(fault);
     changes.set(name, value);
   }
   requireAdmin(session, "config|set");
   if (changes.has(EVENTS)) await session.server.keyspaceEvents.set(changes.get(EVENTS)!);
+  await setMaxmemory(session, changes);
   for (const [name, value] of changes) if (values.has(name)) values.set(name, value);
   return OK;
 }

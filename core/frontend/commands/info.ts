@@ -7,6 +7,7 @@ import type { ClientSession, SessionCommand } from "../session.ts";
 import type { Args } from "../../keyspace/redis/command.ts";
 import type { Reply } from "../../keyspace/redis/reply.ts";
 import { splitAddress } from "../../platform/address.ts";
+import { maxmemoryOf, usageOf } from "./maxmemory.ts";
 
 type Fields = Readonly<Record<string, string | number>>;
 
@@ -43,23 +44,26 @@ function clientFields({ server: { sessions, limits } }: ClientSession): Fields {
   };
 }
 
-function memoryFields(session: ClientSession): Fields {
-  const bytes = session.server.process.memoryBytes(), memo = session.shared(Memo);
+async function memoryFields(session: ClientSession): Promise<Fields> {
+  const [{ usedBytes }, limit] = await Promise.all([usageOf(session), maxmemoryOf(session)]);
+  // Monitors divide by it.
+  const bytes = Math.max(1, usedBytes), memo = session.shared(Memo);
   const human = (size: number) => `${(size / 2 ** 20).toFixed(2)}M`;
   memo.peakBytes = Math.max(memo.peakBytes, bytes);
   return {
     used_memory: bytes,
     used_memory_human: human(bytes),
-    used_memory_rss: bytes,
+    used_memory_rss: session.server.process.memoryBytes(),
     used_memory_peak: memo.peakBytes,
     used_memory_peak_human: human(memo.peakBytes),
-    maxmemory: 0,
-    maxmemory_human: "0B",
-    maxmemory_policy: "noeviction",
+    maxmemory: limit.bytes,
+    maxmemory_human: limit.bytes === 0 ? "0B" : human(limit.bytes),
+    maxmemory_policy: limit.policy,
   };
 }
 
-function statsFields({ server: { stats, sessions } }: ClientSession): Fields {
+async function statsFields(session: ClientSession): Promise<Fields> {
+  const { evictedKeys } = await usageOf(session), { stats, sessions } = session.server;
   const distinct = (topic: "channel" | "pattern") =>
     new Set([...sessions.values()].flatMap(({ subscriptions }) => [...subscriptions[topic]])).size;
   return {
@@ -67,7 +71,7 @@ function statsFields({ server: { stats, sessions } }: ClientSession): Fields {
     total_commands_processed: stats.commands.values().reduce((sum, { calls }) => sum + calls, 0),
     total_net_input_bytes: stats.inputBytes,
     rejected_connections: stats.refused,
-    evicted_keys: 0,
+    evicted_keys: evictedKeys,
     evicted_clients: stats.evicted,
     pubsub_channels: distinct("channel"),
     pubsub_patterns: distinct("pattern"),

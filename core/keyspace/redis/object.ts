@@ -1,5 +1,5 @@
 /**
- * OBJECT and MEMORY USAGE, for tools that show keys. kv has none of Redis' encodings and tracks no accesses, so it names the
+ * OBJECT and MEMORY USAGE, for tools that show keys. kv has none of Redis' encodings, so it names the
  * encoding that Redis would use for such a value, and reports the bytes of the key, its row and its pages.
  */
 
@@ -13,7 +13,7 @@ import { syntaxError, unknownSubcommand, wrongArity } from "./errors.ts";
 import { MemberMap } from "./members/collection.ts";
 import { isIntegerSet } from "./sets.ts";
 import { int64Of, parseInteger } from "./numbers.ts";
-import { CommandError, type Reply } from "./reply.ts";
+import type { Reply } from "./reply.ts";
 import { StringValue } from "./strings/value.ts";
 import { SortedSet } from "./zsets/sorted_set.ts";
 import { OptionCursor } from "./options.ts";
@@ -73,17 +73,10 @@ function pageBytes(tree: Tree, samples: number): number {
   return Math.round(bytes * tree.count / taken);
 }
 
-function frequency(): never {
-  throw new CommandError(
-    "ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please note that when switching " +
-      "between policies at runtime LRU and LFU data will take some time to adjust.",
-  );
-}
-
 const PROPERTIES = new Map<string, (row: Row, session: Session, key: string) => Reply>([
   ["encoding", encodingOf],
-  ["freq", frequency],
-  ["idletime", () => 0],
+  ["freq", (_, { rows, db }, key) => rows.useOf?.(db, key)?.frequency ?? 0],
+  ["idletime", (_, { rows, db }, key) => Math.floor((rows.useOf?.(db, key)?.idleMs ?? 0) / 1000)],
   ["refcount", () => 1],
 ]);
 

@@ -173,6 +173,7 @@ export class Executor {
           failed: (error) => reader.failed(error),
         });
       }
+      this.engine.victims.touch(owner.slot, 0, key, hash);
       const value = command.run(view);
       if (value === undefined) reader.notFound();
       else reader.found(value, view.version, owner.wireTtlMs(view.expiresAtMs));

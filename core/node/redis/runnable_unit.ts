@@ -12,6 +12,11 @@ import { KvError } from "../../platform/errors.ts";
 import type { RunnableUnit } from "../../txn/batch.ts";
 import { type BlockedOn, type Completion, KeyPositions, RedisUnit } from "../../../proto/gen/kv/v1/redis.ts";
 
+/** Tools send these for every key, which must not make all keys recent. */
+const INSPECTING = new Set<string | undefined>(
+  "exists expiretime memory object pexpiretime pttl ttl type".split(" "),
+);
+
 /** A unit of a front end. It is a class: for each closure of a generator V8 would build a prototype and a shape. */
 export class RunnableRedisUnit implements RunnableUnit {
   readonly keys: readonly RowName[];
@@ -54,6 +59,10 @@ export class RunnableRedisUnit implements RunnableUnit {
     return this.#calls.some(([name]) => commandNamed(name)?.isScripted);
   }
 
+  onlyInspects(): boolean {
+    return this.#calls.every(([name]) => INSPECTING.has(commandNamed(name)?.name));
+  }
+
   runsWhenFull(): boolean {
     return !this.hasScript() && !this.#calls.some(([name]) => commandNamed(name)?.flags.includes("denyoom"));
   }
@@ -88,6 +97,6 @@ function withoutOtherTypes(rows: Rows, [name = ""]: Args, { keys }: BlockedOn): 
     return row?.type !== type && awaited.has(rowName(space, key)) ? undefined : row;
   };
   return new Proxy(rows, {
-    get: (_, method: keyof Rows) => method === "read" ? read : rows[method].bind(rows),
+    get: (_, method: keyof Rows) => method === "read" ? read : rows[method]?.bind(rows),
   });
 }

@@ -67,6 +67,7 @@ export class RedisService {
   /** Notifies of expiries and native writes. Commands do so themselves: their effects do not say what happened. */
   #notify(outcome: number, { space, key, row, expired }: Effect): void {
     const notify = (kind: string, event: string) => this.#channels.notify(kind, event, space, key);
+    if (outcome === Outcome.Evicted) return notify("e", "evicted");
     if (expired) return notify("x", "expired");
     if (outcome === Outcome.Deleted) return notify("g", "del");
     if (outcome === Outcome.Added) return notify("$", "incrby");

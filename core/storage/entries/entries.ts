@@ -19,7 +19,7 @@ import {
   settled,
   TOMBSTONE,
 } from "./data_record.ts";
-import type { Places } from "./key_index.ts";
+import { type Places, ROW_COST_BYTES } from "./key_index.ts";
 import { effectsOf, spaceIn, tagOf, typeIn } from "../log/effects.ts";
 import { type LogRecord, RecordKind } from "../log/record.ts";
 import type { Damage } from "../log/slot_log.ts";
@@ -105,8 +105,9 @@ export class Entries {
   }
 
   apply(slot: SlotState, record: LogRecord): void {
-    if (record.kind === RecordKind.Put) this.put(slot, this.#append(slot, PUT, 0, record), record.hash);
-    else if (record.kind === RecordKind.Delete) this.#delete(slot, 0, record.key, record.hash, record.lsn);
+    if (record.kind === RecordKind.Put) {
+      this.places.uses.written(this.put(slot, this.#append(slot, PUT, 0, record), record.hash), false);
+    } else if (record.kind === RecordKind.Delete) this.#delete(slot, 0, record.key, record.hash, record.lsn);
     else if (record.kind === RecordKind.Many) this.#applyMany(slot, record);
     slot.sessions.apply(record);
   }
@@ -120,7 +121,10 @@ export class Entries {
         continue;
       }
       const entry = { key, hash, lsn, value: row.value, expiresAtMs: row.expiresAtMs };
-      this.put(slot, this.#append(slot, PUT, tagOf(space, row.type), entry), hash);
+      this.places.uses.written(
+        this.put(slot, this.#append(slot, PUT, tagOf(space, row.type), entry), hash),
+        true,
+      );
       if (space === Space.Replies) this.replyRows.emit(slot.slot, key, lsn, row.value);
     }
   }
@@ -255,6 +259,7 @@ export class Entries {
     this.places.set(row, version, expiresAtMs, file.id, offset, valueBytes, checksum);
     file.addLive(dataRecordBytes(key.length, valueBytes));
     slot.bytes += key.length + valueBytes;
+    if (space <= Space.Pages) slot.usedBytes += ROW_COST_BYTES + key.length + valueBytes;
     slot.digest = (slot.digest + checksum) >>> 0;
     return row;
   }
@@ -286,6 +291,7 @@ export class Entries {
     if (isNativeCollection(tag)) slot.collections--;
     if (spaceIn(tag) < DATABASES && this.places.expiresAtMs(row) > 0) slot.expiring[spaceIn(tag)]!--;
     slot.bytes -= keyBytes + valueBytes;
+    if (spaceIn(tag) <= Space.Pages) slot.usedBytes -= ROW_COST_BYTES + keyBytes + valueBytes;
     slot.digest = (slot.digest - this.places.checksum(row)) >>> 0;
   }
 

@@ -4,6 +4,7 @@
 
 import { assert } from "../../platform/assert.ts";
 import { KeyArena } from "./key_arena.ts";
+import { KeyUses } from "./key_uses.ts";
 
 const CELLS_MIN = 8;
 const EMPTY = 0;
@@ -243,7 +244,7 @@ const [VALUE_BYTES, CHECKSUM, FILE, SLOT_AND_KEY_BYTES] = [6, 7, 8, 9];
 const [SLOT_SHIFT, TAG_SHIFT] = [22, 14];
 /** The slot of a free row. MSN_MAX <= NO_SLOT */
 const NO_SLOT = 0x3ff;
-/** The memory of a row without its key: with an expiry time, its cells in a hash table, and a place in a sorted index. */
+/** The memory of a row without its key: with an expiry time, its last use, its cells in a hash table, and a place in a sorted index. */
 export const ROW_COST_BYTES = ROW_BYTES + 40;
 
 /**
@@ -251,12 +252,18 @@ export const ROW_COST_BYTES = ROW_BYTES + 40;
  * times the memory. It grows by chunks, so growing copies nothing.
  */
 export class Places {
+  readonly uses = new KeyUses();
   readonly #chunks: Chunk[] = [];
   #rows = 0;
   readonly #free: number[] = [];
   readonly #keys = new KeyArena();
   /** The number of rows with a TTL. */
   #withTtl = 0;
+
+  /** All rows, used or free, are below this. */
+  get end(): number {
+    return this.#rows;
+  }
 
   /** The memory that the index needs for the current rows. */
   get liveBytes(): number {
@@ -278,6 +285,7 @@ export class Places {
   /** Allocates a row for the key. The caller fills it with {@link set}. */
   add(key: string, slot: number, tag = 0): number {
     const row = this.#free.pop() ?? this.#newRow();
+    this.uses.added(row);
     const { f64, u32 } = this.#chunks[row >> CHUNK_BITS]!;
     f64[F64 * (row & ROW_MASK) + KEY_AT] = this.#keys.add(key);
     u32[U32 * (row & ROW_MASK) + SLOT_AND_KEY_BYTES] = slot << SLOT_SHIFT | tag << TAG_SHIFT | key.length;

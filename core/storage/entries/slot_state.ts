@@ -25,6 +25,7 @@ export class SlotState extends SlotLog implements SlotView {
   collections = 0;
   readonly expiring: number[] = new Array(DATABASES).fill(0);
   bytes = 0;
+  usedBytes = 0;
   digest = 0;
   readonly corruptRows = new Map<number, CorruptRow>();
   readonly sessions = new ClientSessions();
@@ -172,6 +173,8 @@ export interface SlotView {
   readonly expiring: readonly number[];
   /** The bytes of the keys and values of all rows. */
   readonly bytes: number;
+  /** What counts against `maxmemory`: the rows of the databases and their pages, with their places in the index. */
+  readonly usedBytes: number;
   /**
    * After a fuzzy snapshot, entries may be as new as this LSN. The state is consistent once committedLsn reaches it.
    */

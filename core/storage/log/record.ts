@@ -77,6 +77,8 @@ export const Outcome = {
   Replied: 9,
   /** An inquiry came before the batch, which therefore never runs. */
   NotDone: 10,
+  /** The keys that the record marks as expired were evicted. */
+  Evicted: 11,
 } as const;
 export type Outcome = typeof Outcome[keyof typeof Outcome];
 

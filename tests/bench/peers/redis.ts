@@ -45,7 +45,8 @@ export interface RedisServer {
   readonly host: Host | undefined;
 }
 
-function runServer(
+/** One `redis-server`, which `parts` ends. */
+export function runServer(
   parts: AsyncDisposableStack,
   directory: string,
   port: number,

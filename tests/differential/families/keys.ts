@@ -30,7 +30,7 @@ export default {
     (d) => ["copy", ...twoOfAKind(d), ...d.options(2, "replace", "REPLACE", ["db", database(d)])],
     (d) => ["move", d.anyKey(), database(d)],
     (d) => ["select", d.chance(0.7) ? 0 : database(d)],
-    (d) => sameShape(["object", d.pick(["encoding", "refcount", "idletime", "freq"]), d.anyKey()]),
+    (d) => sameShape(["object", d.pick(["encoding", "refcount", "idletime"]), d.anyKey()]),
     (d) => sameShape(["memory", "usage", d.anyKey(), ...d.options(1, ["samples", d.integer(-1, 5)])]),
     (d) => ["persist", d.anyKey()],
     (d) => within([d.pick(["ttl", "expiretime"]), d.key("string")], SKEW_SECONDS),

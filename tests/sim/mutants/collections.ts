@@ -20,8 +20,8 @@ const BY_SEEDS = mutantsOf("core", { profile: "collections" }, [
   [
     "the expiry of a collection leaves no garbage row",
     "replication/appender.ts",
-    "this.#replacing({ space, key, row: undefined, expired: true })",
-    "[{ space, key, row: undefined, expired: true }]",
+    "this.#replacing({ space, key, row: undefined, expired: true }), true",
+    "[{ space, key, row: undefined, expired: true }], true",
     "its pages leak",
   ],
   [

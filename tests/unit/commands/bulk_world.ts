@@ -49,6 +49,7 @@ export class MemoryCluster extends FakeClient {
   /** Runs before each Redis command or MULTI of a client. What it throws is the error reply. */
   onUnit: (calls: readonly Args[]) => unknown = () => {};
   override readonly databases: Client["databases"] = {
+    usage: () => Promise.resolve([]),
     killScripts: () => Promise.resolve(0),
     scan: () => Promise.reject(new Error("only a front end scans")),
     sizes: () => Promise.reject(new Error("only a front end asks for sizes")),

@@ -101,12 +101,14 @@ export class FakeClient implements Client {
       await this.#ask(`raise versions above ${above}`);
       return await this.ring();
     },
+    setMaxmemory: () => this.ring(),
     acceptRing: async (from) => {
       await this.#ask(`accept ${from?.id ?? "the newest"}`);
       return await this.ring();
     },
   };
   readonly databases: Client["databases"] = {
+    usage: () => Promise.resolve([]),
     killScripts: () => Promise.resolve(0),
     scan: () => Promise.reject(new Error("only a front end scans")),
     sizes: () => Promise.reject(new Error("only a front end asks for sizes")),

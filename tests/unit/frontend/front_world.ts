@@ -165,7 +165,7 @@ export class FrontWorld {
     const open = (listener: LaneListener) =>
       this.lanes[this.lanes.push(new TestLane(this, name, listener)) - 1]!;
     const client = {
-      databases: { killScripts: () => Promise.resolve(0) },
+      databases: { usage: () => Promise.resolve([]), killScripts: () => Promise.resolve(0) },
       ring: () => Promise.resolve({ slots: [{ isr: [1, 2, 3] }, { isr: [1, 2] }] }),
     };
     return {

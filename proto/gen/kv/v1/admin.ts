@@ -113,6 +113,13 @@ export interface AcceptRingRequest {
   from: NodeRef | undefined;
 }
 
+/** See Maxmemory. What is absent stays as it is. */
+export interface SetMaxmemoryRequest {
+  bytes?: number | undefined;
+  policy?: string | undefined;
+  isConfigured?: boolean | undefined;
+}
+
 function createBaseDrainRequest(): DrainRequest {
   return { node: undefined };
 }
@@ -876,6 +883,60 @@ export const AcceptRingRequest = {
   },
 };
 
+function createBaseSetMaxmemoryRequest(): SetMaxmemoryRequest {
+  return { bytes: undefined, policy: undefined, isConfigured: undefined };
+}
+
+export const SetMaxmemoryRequest = {
+  encode(message: SetMaxmemoryRequest, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.bytes !== undefined) {
+      writer.uint32(8).uint64(message.bytes);
+    }
+    if (message.policy !== undefined) {
+      writer.uint32(18).string(message.policy);
+    }
+    if (message.isConfigured !== undefined) {
+      writer.uint32(24).bool(message.isConfigured);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: SetMaxmemoryRequest): SetMaxmemoryRequest {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseSetMaxmemoryRequest();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+
+          message.bytes = reader.uint64();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+
+          message.policy = reader.string();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+
+          message.isConfigured = reader.bool();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
 /** Operator requests. One that cannot be carried out fails with REFUSED and the reason. */
 export type AdminDefinition = typeof AdminDefinition;
 export const AdminDefinition = {
@@ -946,6 +1007,15 @@ export const AdminDefinition = {
     raiseVersions: {
       name: "RaiseVersions",
       requestType: RaiseVersionsRequest,
+      requestStream: false,
+      responseType: Ring,
+      responseStream: false,
+      options: {},
+    },
+    /** To the active master: bound the cluster's data, or say what happens at that bound. */
+    setMaxmemory: {
+      name: "SetMaxmemory",
+      requestType: SetMaxmemoryRequest,
       requestStream: false,
       responseType: Ring,
       responseStream: false,

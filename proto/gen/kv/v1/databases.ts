@@ -58,6 +58,20 @@ export interface SizesReply {
   slotsDone: number;
 }
 
+export interface UsageRequest {
+}
+
+export interface UsageReply {
+  /** In pairs. */
+  slots: number[];
+  bytes: number[];
+  /** The policy lets the node free no more. */
+  isExhausted: boolean;
+  /** Since its start. */
+  evictedKeys: number;
+  ringVersion: number;
+}
+
 export interface BrowseRequest {
   /** Empty: all that the node owns. */
   slots: number[];
@@ -519,6 +533,134 @@ export const SizesReply = {
           }
 
           message.slotsDone = reader.uint32();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseUsageRequest(): UsageRequest {
+  return {};
+}
+
+export const UsageRequest = {
+  encode(_: UsageRequest, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: UsageRequest): UsageRequest {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseUsageRequest();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseUsageReply(): UsageReply {
+  return { slots: [], bytes: [], isExhausted: false, evictedKeys: 0, ringVersion: 0 };
+}
+
+export const UsageReply = {
+  encode(message: UsageReply, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    writer.uint32(10).fork();
+    for (const v of message.slots) {
+      writer.uint32(v);
+    }
+    writer.ldelim();
+    writer.uint32(18).fork();
+    for (const v of message.bytes) {
+      writer.uint64(v);
+    }
+    writer.ldelim();
+    if (message.isExhausted !== false) {
+      writer.uint32(24).bool(message.isExhausted);
+    }
+    if (message.evictedKeys !== 0) {
+      writer.uint32(32).uint64(message.evictedKeys);
+    }
+    if (message.ringVersion !== 0) {
+      writer.uint32(40).uint64(message.ringVersion);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: UsageReply): UsageReply {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseUsageReply();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag === 8) {
+            reader.countElement();
+            message.slots.push(reader.uint32());
+
+            continue;
+          }
+
+          if (tag === 10) {
+            const end2 = reader.uint32() + reader.pos;
+            while (reader.pos < end2) {
+              reader.countElement();
+              message.slots.push(reader.uint32());
+            }
+            reader.expectEnd(end2);
+
+            continue;
+          }
+
+          break;
+        case 2:
+          if (tag === 16) {
+            reader.countElement();
+            message.bytes.push(reader.uint64());
+
+            continue;
+          }
+
+          if (tag === 18) {
+            const end2 = reader.uint32() + reader.pos;
+            while (reader.pos < end2) {
+              reader.countElement();
+              message.bytes.push(reader.uint64());
+            }
+            reader.expectEnd(end2);
+
+            continue;
+          }
+
+          break;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+
+          message.isExhausted = reader.bool();
+          continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+
+          message.evictedKeys = reader.uint64();
+          continue;
+        case 5:
+          if (tag !== 40) {
+            break;
+          }
+
+          message.ringVersion = reader.uint64();
           continue;
       }
       reader.skip(tag);
@@ -1218,6 +1360,15 @@ export const DatabasesDefinition = {
       requestType: SizesRequest,
       requestStream: false,
       responseType: SizesReply,
+      responseStream: false,
+      options: {},
+    },
+    /** What counts against maxmemory, in the slots that this node owns. */
+    usage: {
+      name: "Usage",
+      requestType: UsageRequest,
+      requestStream: false,
+      responseType: UsageReply,
       responseStream: false,
       options: {},
     },

@@ -198,6 +198,18 @@ export interface Ring {
   level: number;
   /** After a restore: all later writes get versions above this. */
   versionsAbove: number;
+  /** From level 4 on. Absent: no limit, and no eviction. */
+  maxmemory?: Maxmemory | undefined;
+}
+
+/** Redis' bound on the data of the whole cluster. */
+export interface Maxmemory {
+  /** 0: none. */
+  bytes: number;
+  /** As Redis names it, such as allkeys-lru. */
+  policy: string;
+  /** Directives of `kv server` have set it, so it ends when they are removed. */
+  isConfigured?: boolean | undefined;
 }
 
 function createBaseNodeRef(): NodeRef {
@@ -1151,6 +1163,7 @@ function createBaseRing(): Ring {
     users: [],
     level: 0,
     versionsAbove: 0,
+    maxmemory: undefined,
   };
 }
 
@@ -1206,6 +1219,9 @@ export const Ring = {
     }
     if (message.versionsAbove !== 0) {
       writer.uint32(152).uint64(message.versionsAbove);
+    }
+    if (message.maxmemory !== undefined) {
+      Maxmemory.encode(message.maxmemory, writer.uint32(194).fork()).ldelim();
     }
     return writer;
   },
@@ -1342,6 +1358,13 @@ export const Ring = {
 
           message.versionsAbove = reader.uint64();
           continue;
+        case 24:
+          if (tag !== 194) {
+            break;
+          }
+
+          message.maxmemory = Maxmemory.decode(reader, reader.uint32(), message.maxmemory);
+          continue;
       }
       reader.skip(tag);
     }
@@ -1372,6 +1395,7 @@ export const Ring = {
       users: globalThis.Array.isArray(object?.users) ? object.users.map((e: any) => User.fromJSON(e)) : [],
       level: isSet(object.level) ? globalThis.Number(object.level) : 0,
       versionsAbove: isSet(object.versionsAbove) ? globalThis.Number(object.versionsAbove) : 0,
+      maxmemory: isSet(object.maxmemory) ? Maxmemory.fromJSON(object.maxmemory) : undefined,
     };
   },
 
@@ -1427,6 +1451,85 @@ export const Ring = {
     }
     if (message.versionsAbove !== 0) {
       obj.versionsAbove = Math.round(message.versionsAbove);
+    }
+    if (message.maxmemory !== undefined) {
+      obj.maxmemory = Maxmemory.toJSON(message.maxmemory);
+    }
+    return obj;
+  },
+};
+
+function createBaseMaxmemory(): Maxmemory {
+  return { bytes: 0, policy: "", isConfigured: undefined };
+}
+
+export const Maxmemory = {
+  encode(message: Maxmemory, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.bytes !== 0) {
+      writer.uint32(8).uint64(message.bytes);
+    }
+    if (message.policy !== "") {
+      writer.uint32(18).string(message.policy);
+    }
+    if (message.isConfigured !== undefined) {
+      writer.uint32(24).bool(message.isConfigured);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: Maxmemory): Maxmemory {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseMaxmemory();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+
+          message.bytes = reader.uint64();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+
+          message.policy = reader.string();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+
+          message.isConfigured = reader.bool();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+
+  fromJSON(object: any): Maxmemory {
+    return {
+      bytes: isSet(object.bytes) ? globalThis.Number(object.bytes) : 0,
+      policy: isSet(object.policy) ? globalThis.String(object.policy) : "",
+      isConfigured: isSet(object.isConfigured) ? globalThis.Boolean(object.isConfigured) : undefined,
+    };
+  },
+
+  toJSON(message: Maxmemory): unknown {
+    const obj: any = {};
+    if (message.bytes !== 0) {
+      obj.bytes = Math.round(message.bytes);
+    }
+    if (message.policy !== "") {
+      obj.policy = message.policy;
+    }
+    if (message.isConfigured !== undefined) {
+      obj.isConfigured = message.isConfigured;
     }
     return obj;
   },

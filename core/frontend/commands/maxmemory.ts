@@ -1,0 +1,70 @@
+/** `maxmemory` and its policy in CONFIG and INFO. They hold for the whole cluster. */
+
+import type { ClientSession } from "../session.ts";
+import { KvError } from "../../platform/errors.ts";
+import { NO_MAXMEMORY, parseMemory, POLICIES, withMaxmemory } from "../../ring/maxmemory.ts";
+import { LARGE_LEVEL } from "../../ring/ring.ts";
+import type { Maxmemory } from "../../../proto/gen/kv/v1/ring.ts";
+
+/** Client libraries send INFO when they connect, so it must not wait for a failover. */
+const BRIEFLY = { timeoutMs: 250 };
+/** CONFIG SET waits this long for the owners to have the change. Others get it with their next ring. */
+const SPREAD_MS = 2000;
+const POLL_MS = 5;
+
+/** For each parameter: why a value is invalid. */
+export const MAXMEMORY_FAULTS: ReadonlyMap<string, (value: string) => string | undefined> = new Map([
+  [
+    "maxmemory",
+    (value: string) => parseMemory(value) === undefined ? "argument must be a memory value" : undefined,
+  ],
+  [
+    "maxmemory-policy",
+    (value: string) =>
+      POLICIES.has(value.toLowerCase())
+        ? undefined
+        : `argument(s) must be one of the following: ${[...POLICIES.keys()].join(", ")}`,
+  ],
+]);
+
+/** Off, as long as the front end has no ring. */
+export async function maxmemoryOf({ account }: ClientSession): Promise<Maxmemory> {
+  return (await account.client.ring(BRIEFLY).catch(unlessUnavailable))?.maxmemory ?? NO_MAXMEMORY;
+}
+
+/** Without the owners that do not reply. */
+export async function usageOf(
+  { account }: ClientSession,
+): Promise<{ usedBytes: number; evictedKeys: number }> {
+  const replies = await account.client.databases.usage(BRIEFLY).catch(unlessUnavailable) ?? [];
+  return {
+    usedBytes: replies.flatMap(({ bytes }) => bytes).reduce((sum, bytes) => sum + bytes, 0),
+    evictedKeys: replies.reduce((sum, { evictedKeys }) => sum + evictedKeys, 0),
+  };
+}
+
+/** Applies those of the validated changes that concern it. */
+export async function setMaxmemory(
+  session: ClientSession,
+  changes: ReadonlyMap<string, string>,
+): Promise<void> {
+  const bytes = parseMemory(changes.get("maxmemory") ?? ""),
+    policy = changes.get("maxmemory-policy")?.toLowerCase();
+  if (bytes === undefined && policy === undefined) return;
+  const { account: { client }, world: { clock } } = session, ring = await client.ring();
+  // An older master does not know the call.
+  if (ring.level < LARGE_LEVEL && withMaxmemory(ring, { bytes, policy }) === ring) return;
+  const { version } = await client.admin.setMaxmemory({ bytes, policy });
+  for (
+    const untilMs = clock.monotonicMs() + SPREAD_MS;
+    clock.monotonicMs() < untilMs;
+    await clock.sleep(POLL_MS)
+  ) {
+    if ((await client.ring()).version < version) continue;
+    if ((await client.databases.usage(BRIEFLY)).every(({ ringVersion }) => ringVersion >= version)) return;
+  }
+}
+
+function unlessUnavailable(error: unknown): undefined {
+  if (!(error instanceof KvError)) throw error;
+}

@@ -1,0 +1,179 @@
+/** Keeps the cluster's data within `maxmemory`: decides how much this node evicts, and when it refuses. See README.md. */
+
+import { KvError } from "../../platform/errors.ts";
+import type { Cancel, Services, Transport } from "../../platform/ports.ts";
+import { type EvictionPolicy, NO_MAXMEMORY, POLICIES } from "../../ring/maxmemory.ts";
+import type { Ring } from "../../ring/ring.ts";
+import { databases } from "../../rpc/messages.ts";
+import { ROW_COST_BYTES } from "../../storage/entries/key_index.ts";
+import { GarbageMeter } from "./garbage_meter.ts";
+import { OtherOwners } from "./other_owners.ts";
+import { Reaper, type ReaperParts } from "./reaper.ts";
+import type { UsageReply } from "../../../proto/gen/kv/v1/databases.ts";
+
+/** Eviction keeps the data at this share of `maxmemory`. The rest is for writes that come before the next round. */
+const TARGET_SHARE = 0.97;
+/** And a node at this share of its own budget, which is below its warning. */
+const BUDGET_SHARE = 0.88;
+/** Without writes, the other owners are asked this often. */
+const IDLE_POLL_MS = 500;
+/** The pause after a round that has evicted nothing, if that has not taken long. */
+const RETRY_MS = 20;
+
+/** Without `maxmemory` it runs no timer, and costs a commit one comparison. */
+export class Eviction {
+  readonly #others: OtherOwners;
+  readonly #meter: GarbageMeter;
+  readonly #reaper: Reaper;
+  #setting = NO_MAXMEMORY;
+  /** By slot, as far as it has been measured. */
+  #garbageBytes: ReadonlyMap<number, number> = new Map();
+  /** The last round took all keys that it could, and they were too few. */
+  #fallsShort = false;
+  /** Undefined when it is outdated. */
+  #share: number | undefined;
+  #isRunning = false;
+  #cancelPoll: Cancel | undefined;
+
+  constructor(private readonly parts: ReaperParts & { readonly transport: Transport }) {
+    this.#others = new OtherOwners(parts, parts.ownership, () => this.#wake());
+    this.#meter = new GarbageMeter(parts.engine);
+    this.#reaper = new Reaper(parts, this.#meter);
+  }
+
+  get evictedKeys(): number {
+    return this.#reaper.evictedKeys;
+  }
+
+  /** Of the slots that this node owns. */
+  get usedBytes(): number {
+    return this.#sum((slot) => this.#bytesOf(slot));
+  }
+
+  /** The share of `maxmemory` that cannot be evicted, with one more row. Writes are refused by it. */
+  get share(): number {
+    if (this.#setting.bytes === 0) return 0;
+    this.#share ??=
+      (ROW_COST_BYTES + this.#others.usage.exhaustedBytes + (this.#isExhausted ? this.usedBytes : 0)) /
+      this.#setting.bytes;
+    if (this.#share >= 1) this.#others.poll(this.parts.ownership.ring!);
+    return this.#share;
+  }
+
+  bind(services: Services): void {
+    services.unary(databases.usage, () => this.#usage());
+  }
+
+  adopt({ maxmemory = NO_MAXMEMORY }: Pick<Ring, "maxmemory">): void {
+    if (maxmemory.bytes !== this.#setting.bytes || maxmemory.policy !== this.#setting.policy) {
+      this.#setting = maxmemory;
+      this.#fallsShort = false;
+      this.#garbageBytes = new Map();
+      this.#others.forget();
+      this.#cancelPoll?.();
+      this.#cancelPoll = maxmemory.bytes > 0
+        ? this.parts.clock.every(IDLE_POLL_MS, () => this.consider())
+        : undefined;
+    }
+    this.consider();
+  }
+
+  /** To be called whenever an owner has committed records. */
+  consider(): void {
+    if (this.#setting.bytes === 0) return;
+    this.#others.poll(this.parts.ownership.ring!);
+    this.#wake();
+  }
+
+  stop(): void {
+    this.adopt({});
+  }
+
+  #wake(): void {
+    this.#share = undefined;
+    if (this.#isRunning) return;
+    this.#isRunning = true;
+    // The owner may be in the middle of a commit.
+    this.parts.clock.afterTurn(() => void this.#run());
+  }
+
+  async #run(): Promise<void> {
+    try {
+      while (this.#setting.bytes > 0 && await this.#step()) this.#share = undefined;
+    } catch (error) {
+      // The storage reports its own failures, and the next commit or poll tries again.
+      if (!(error instanceof KvError)) throw error;
+    } finally {
+      this.#share = undefined;
+      this.#isRunning = false;
+    }
+  }
+
+  /** Returns whether another step is due. */
+  async #step(): Promise<boolean> {
+    const { engine, ownership: { owners }, clock } = this.parts, policy = this.#policy;
+    const storedBytes = this.#sum((slot) => engine.slot(slot).usedBytes), quota = this.#quota(storedBytes);
+    const garbage = this.#meter.survey(owners.keys(), storedBytes - quota);
+    if (garbage === undefined) return await clock.sleep(0), true;
+    this.#garbageBytes = garbage;
+    const excess = this.usedBytes - quota;
+    if (excess <= 0 || policy === undefined || this.#eligibleKeys === 0) return this.#fallsShort = false;
+    const keys = Math.ceil(this.#sum((slot) => engine.slot(slot).keys) * excess / storedBytes);
+    const { evictedKeys } = this, startMs = clock.monotonicMs();
+    this.#fallsShort = await this.#reaper.round(policy, excess, keys);
+    if (this.evictedKeys === evictedKeys) {
+      await clock.sleep(Math.max(RETRY_MS, clock.monotonicMs() - startMs));
+    }
+    return true;
+  }
+
+  /** What this node may keep: all that the others leave, and at least its slots' part of what eviction can reach. */
+  #quota(storedBytes: number): number {
+    const { engine: { memory, options }, ownership: { owners } } = this.parts;
+    const target = TARGET_SHARE * this.#setting.bytes,
+      { bytes, exhaustedBytes, exhaustedSlots } = this.#others.usage;
+    const fair = (target - exhaustedBytes) * owners.size / Math.max(1, options.settings.msn - exhaustedSlots);
+    const budgeted = storedBytes + BUDGET_SHARE * memory.bytesMax - memory.usedBytes;
+    return Math.max(0, Math.min(Math.max(fair, target - bytes), budgeted));
+  }
+
+  get #policy(): EvictionPolicy | undefined {
+    return POLICIES.get(this.#setting.policy);
+  }
+
+  get #eligibleKeys(): number {
+    const policy = this.#policy;
+    if (policy === undefined) return 0;
+    return this.#sum((slot) => {
+      const { keys, expiring } = this.parts.engine.slot(slot);
+      return policy.needsTtl ? expiring.reduce((sum, count) => sum + count) : keys;
+    });
+  }
+
+  /** Where all keys may be evicted and none is left, the rest is garbage. */
+  get #isExhausted(): boolean {
+    return this.#fallsShort || this.#policy?.needsTtl !== false && this.#eligibleKeys === 0;
+  }
+
+  #bytesOf(slot: number): number {
+    return Math.max(0, this.parts.engine.slot(slot).usedBytes - (this.#garbageBytes.get(slot) ?? 0));
+  }
+
+  #sum(measure: (slot: number) => number): number {
+    let sum = 0;
+    for (const slot of this.parts.ownership.owners.keys()) sum += measure(slot);
+    return sum;
+  }
+
+  #usage(): UsageReply {
+    const { owners, ring } = this.parts.ownership, slots = [...owners.keys()];
+    const bytes = slots.map((slot) => this.#bytesOf(slot));
+    return {
+      slots,
+      bytes,
+      isExhausted: this.#isExhausted,
+      evictedKeys: this.evictedKeys,
+      ringVersion: ring?.version ?? 0,
+    };
+  }
+}

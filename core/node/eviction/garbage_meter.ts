@@ -1,0 +1,66 @@
+/** Measures the pages that wait for the collector. Counted as used, they would have further keys evicted in vain. */
+
+import { sweep, type SweptPages } from "../../keyspace/garbage.ts";
+import { type Garbage, Space } from "../../keyspace/rows.ts";
+import type { Engine } from "../../storage/engine.ts";
+import { ROW_COST_BYTES } from "../../storage/entries/key_index.ts";
+import { isFileFree } from "../../txn/slot.ts";
+
+/** So many pages are measured in one turn. It is more than the collector deletes, so that none is missed. */
+const STEP_PAGES = 8192;
+
+export interface Measure {
+  readonly bytes: number;
+  readonly pages: number;
+  /** The subtrees that are left to measure. */
+  readonly rest: Uint8Array | undefined;
+}
+
+/** A row keeps its first size until it is gone. So eviction errs on the side of keeping keys. */
+export class GarbageMeter {
+  /** By slot and name. */
+  #rows = new Map<string, Measure>();
+
+  constructor(private readonly engine: Engine) {}
+
+  /** The bytes by slot, counted until they are `enough`. Undefined: it needs another turn. Throws KvError. */
+  survey(slots: Iterable<number>, enough: number): Map<number, number> | undefined {
+    const bySlot = new Map<number, number>(), seen = new Map<string, Measure>();
+    let pagesLeft = STEP_PAGES;
+    for (const slot of slots) {
+      if (this.engine.slot(slot).rowsIn(Space.Garbage) === 0) continue;
+      for (const name of this.engine.rowKeys(slot, Space.Garbage)) {
+        if (enough <= 0) break;
+        const id = `${slot} ${name}`;
+        let known = this.#rows.get(id) ??
+          { bytes: 0, pages: 0, rest: this.engine.readRow(slot, Space.Garbage, name)?.value };
+        if (known.rest !== undefined) {
+          const more = this.measure(slot, { name, value: known.rest }, pagesLeft);
+          pagesLeft -= more.pages;
+          this.#rows.set(id, known = { ...more, bytes: known.bytes + more.bytes });
+          if (known.rest !== undefined) return undefined;
+        }
+        seen.set(id, known);
+        bySlot.set(slot, (bySlot.get(slot) ?? 0) + known.bytes);
+        enough -= known.bytes;
+      }
+    }
+    this.#rows = seen;
+    return bySlot;
+  }
+
+  measure(slot: number, garbage: Garbage, pagesMax: number): Measure {
+    const { engine } = this;
+    const from: SweptPages = {
+      isFree: (name) => isFileFree(engine, name, "read"),
+      sizeOf: (name) => engine.rowInfo(slot, Space.Pages, name)?.valueBytes,
+      read: (name) => engine.readRow(slot, Space.Pages, name)?.value,
+    };
+    const { pages, rest } = sweep(garbage, pagesMax, from);
+    const bytes = pages.reduce(
+      (sum, name) => sum + ROW_COST_BYTES + name.length + (from.sizeOf(name) ?? 0),
+      0,
+    );
+    return { bytes, pages: pages.length, rest };
+  }
+}

@@ -1,0 +1,129 @@
+/** Chooses victims, and deletes them by records. */
+
+import { garbageOf } from "../../keyspace/garbage.ts";
+import { rowName } from "../../keyspace/rows.ts";
+import { KvError } from "../../platform/errors.ts";
+import type { Clock } from "../../platform/ports.ts";
+import type { Ownership } from "../../replication/ownership.ts";
+import type { SlotOwner } from "../../replication/slot_owner.ts";
+import { fnv1a32Binary } from "../../ring/keys.ts";
+import type { EvictionPolicy } from "../../ring/maxmemory.ts";
+import type { Engine } from "../../storage/engine.ts";
+import type { Candidate, Eligible, Victim } from "../../storage/victims.ts";
+import { isFileFree } from "../../txn/slot.ts";
+import type { Transactions } from "../../txn/transactions.ts";
+import type { GarbageMeter } from "./garbage_meter.ts";
+
+const SAMPLES_PER_VICTIM = 16;
+/** What one round takes at most: keys, and measured pages. It must be more than clients add during a commit. */
+const ROUND_KEYS = 8192;
+const ROUND_PAGES = 8192;
+/** With the longest keys, and their garbage rows, a record still fits into a message. */
+const RECORD_KEYS = 256;
+/** Rows of the index that are looked at in one turn. */
+const TURN_VISITS = 65_536;
+/** A victim that is delegated or pinned for longer than this is spared. */
+const WAIT_MS = 250;
+
+export interface ReaperParts {
+  readonly engine: Engine;
+  readonly ownership: Pick<Ownership, "owners" | "ring">;
+  readonly transactions: Pick<Transactions, "of">;
+  readonly clock: Clock;
+}
+
+export class Reaper {
+  evictedKeys = 0;
+
+  constructor(private readonly parts: ReaperParts, private readonly garbage: GarbageMeter) {}
+
+  /**
+   * Evicts about so many bytes, which are expected in so many keys. Resolves when that has committed or failed, with
+   * whether all keys that the policy allows were too few.
+   */
+  async round(policy: EvictionPolicy, bytes: number, keys: number): Promise<boolean> {
+    const { engine: { victims }, ownership, clock } = this.parts, setting = ownership.ring?.maxmemory;
+    const eligible = { ...policy, slots: ownership.owners }, found: Candidate[] = [];
+    const wanted = SAMPLES_PER_VICTIM * Math.min(keys, ROUND_KEYS);
+    let unvisited = victims.rows;
+    for (;; await clock.sleep(0)) {
+      unvisited -= victims.sample(eligible, found, wanted, Math.min(unvisited, TURN_VISITS));
+      if (unvisited === 0 || found.length === wanted) break;
+    }
+    const best = highest(found, unvisited === 0 ? ROUND_KEYS : wanted / SAMPLES_PER_VICTIM);
+    const { chosen, isEnough } = this.#choose(best, eligible, bytes);
+    const isWanted = () => ownership.ring?.maxmemory === setting;
+    await Promise.all(
+      [...Map.groupBy(chosen, ({ slot }) => slot)].flatMap(([slot, all]) => this.#evict(slot, all, isWanted)),
+    );
+    return unvisited === 0 && chosen.length === found.length && !isEnough;
+  }
+
+  #choose(
+    best: readonly Candidate[],
+    eligible: Eligible,
+    bytes: number,
+  ): { chosen: Victim[]; isEnough: boolean } {
+    const { engine } = this.parts, chosen: Victim[] = [];
+    let pagesLeft = ROUND_PAGES;
+    for (const candidate of best) {
+      const victim = engine.victims.victimOf(candidate, eligible);
+      if (victim === undefined) continue;
+      const row = victim.mayHavePages ? engine.readRow(victim.slot, victim.space, victim.key) : undefined;
+      const garbage = row && garbageOf(row),
+        pages = garbage && this.garbage.measure(victim.slot, garbage, pagesLeft);
+      chosen.push(victim);
+      pagesLeft -= pages?.pages ?? 0;
+      bytes -= victim.bytes + (pages?.bytes ?? 0);
+      if (bytes <= 0 || pages?.rest !== undefined) return { chosen, isEnough: true };
+    }
+    return { chosen, isEnough: false };
+  }
+
+  /** A key that is in use waits as a native delete would: its holder may have changed it. */
+  #evict(slot: number, victims: readonly Victim[], isWanted: () => boolean): Promise<void>[] {
+    const { ownership, transactions, clock } = this.parts;
+    const owner = ownership.owners.get(slot)!, keys = transactions.of(owner);
+    if (keys === undefined || !isWanted()) return [];
+    const { free = [], used = [] } = Object.groupBy(
+      victims,
+      ({ space, key }) => keys.admits(rowName(space, key), true, Infinity) ? "free" : "used",
+    );
+    const commits = used.map((victim) =>
+      new Promise<void>((resolve) =>
+        keys.wait(rowName(victim.space, victim.key), true, {
+          untilMs: clock.monotonicMs() + WAIT_MS,
+          resume: () => resolve(isWanted() ? this.#log(owner, [victim]) : undefined),
+          failed: () => resolve(),
+        })
+      )
+    );
+    while (free.length > 0) commits.push(this.#log(owner, free.splice(0, RECORD_KEYS)));
+    return commits;
+  }
+
+  /** Spares keys that have been written since they were chosen: they may have lost their TTLs. */
+  async #log(owner: SlotOwner, victims: readonly Victim[]): Promise<void> {
+    const { appender } = owner;
+    if (owner.writeRefusal() !== undefined) return;
+    try {
+      const unchanged = victims.filter(({ space, key, version }) =>
+        isFileFree(this.parts.engine, key, "write") &&
+        appender.head(space, key, fnv1a32Binary(key)).changedLsn === version
+      );
+      if (unchanged.length === 0) return;
+      await new Promise<void>((done, failed) =>
+        appender.whenCommitted(appender.evict(unchanged), { done, failed })
+      );
+      this.evictedKeys += unchanged.length;
+    } catch (error) {
+      if (!(error instanceof KvError)) throw error;
+    }
+  }
+}
+
+/** In order. Sorting bare numbers first is several times faster than sorting all candidates. */
+function highest(candidates: readonly Candidate[], count: number): Candidate[] {
+  const least = new Float64Array(candidates.map(({ score }) => score)).sort().at(-count) ?? -Infinity;
+  return candidates.filter(({ score }) => score >= least).sort((a, b) => b.score - a.score).slice(0, count);
+}

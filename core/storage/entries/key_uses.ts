@@ -1,0 +1,66 @@
+/** When and how often each row of the index was used, for eviction. It is neither stored nor replicated. */
+
+import type { KeyUse } from "../../keyspace/rows.ts";
+
+const CHUNK_BITS = 13;
+const ROW_MASK = (1 << CHUNK_BITS) - 1;
+/** Times have 31 bits, so idle times wrap after 497 days. */
+const TICK_MS = 20;
+const TICK_MASK = 2 ** 31 - 1;
+/** Redis' logarithmic counter, with its default settings. */
+const FREQUENCY = { initial: 5, max: 255, factor: 10, decayMs: 60_000 };
+
+export class KeyUses {
+  /** By row: twice the tick of the last use, plus 1 if a transaction wrote it. */
+  readonly #times: Uint32Array[] = [];
+  readonly #counts: Uint8Array[] = [];
+  #tick = 0;
+  /** Steps by the golden ratio, which spreads evenly over [0, 1). */
+  #dither = 0;
+
+  /** Sets the time, counted from the process's start. */
+  advance(elapsedMs: number): void {
+    this.#tick = elapsedMs / TICK_MS & TICK_MASK;
+  }
+
+  /** The row belongs to a new key. Rows first appear in ascending order. */
+  added(row: number): void {
+    (this.#times[row >> CHUNK_BITS] ??= new Uint32Array(ROW_MASK + 1))[row & ROW_MASK] = 2 * this.#tick;
+    (this.#counts[row >> CHUNK_BITS] ??= new Uint8Array(ROW_MASK + 1))[row & ROW_MASK] = FREQUENCY.initial;
+  }
+
+  /** All replicas see writes, so a new owner knows that much of the keys' use. */
+  written(row: number, byTransaction: boolean): void {
+    this.#set(row, this.frequency(row), byTransaction);
+  }
+
+  touch(row: number): void {
+    const count = this.frequency(row);
+    this.#dither = (this.#dither + 0.618_033_988_75) % 1;
+    const rises = this.#dither * (1 + FREQUENCY.factor * Math.max(0, count - FREQUENCY.initial)) < 1;
+    this.#set(row, Math.min(FREQUENCY.max, count + Number(rises)), this.isByTransaction(row));
+  }
+
+  /** Whether a Redis command or a transaction has last written it. False if that was before the last checkpoint was loaded. */
+  isByTransaction(row: number): boolean {
+    return (this.#times[row >> CHUNK_BITS]![row & ROW_MASK]! & 1) === 1;
+  }
+
+  idleMs(row: number): number {
+    return TICK_MS * (this.#tick - (this.#times[row >> CHUNK_BITS]![row & ROW_MASK]! >>> 1) & TICK_MASK);
+  }
+
+  frequency(row: number): number {
+    const decay = Math.floor(this.idleMs(row) / FREQUENCY.decayMs);
+    return Math.max(0, this.#counts[row >> CHUNK_BITS]![row & ROW_MASK]! - decay);
+  }
+
+  of(row: number): KeyUse {
+    return { idleMs: this.idleMs(row), frequency: this.frequency(row) };
+  }
+
+  #set(row: number, count: number, byTransaction: boolean): void {
+    this.#counts[row >> CHUNK_BITS]![row & ROW_MASK] = count;
+    this.#times[row >> CHUNK_BITS]![row & ROW_MASK] = 2 * this.#tick + Number(byTransaction);
+  }
+}

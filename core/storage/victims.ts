@@ -1,0 +1,131 @@
+/** Notes the use of keys, and samples the index for those that eviction should take first. */
+
+import { DATABASES, type KeyUse, RowType } from "../keyspace/rows.ts";
+import type { Clock } from "../platform/ports.ts";
+import type { EvictionPolicy } from "../ring/maxmemory.ts";
+import { TICKET_EXTRA_BYTES, TICKET_MARKER } from "../ring/tickets.ts";
+import type { Entries } from "./entries/entries.ts";
+import { mixedHash, ROW_COST_BYTES } from "./entries/key_index.ts";
+import type { SlotState } from "./entries/slot_state.ts";
+import { spaceIn, typeIn } from "./log/effects.ts";
+
+/** A prime above any number of rows, so a walk in such strides visits each row once before it repeats. */
+const STRIDE = 2_654_435_761;
+/** The value of a lock of kv's own clients is a UUID. */
+const LOCK_BYTES = 36;
+
+/** A committed key as it was when it was sampled. */
+export interface Candidate {
+  readonly row: number;
+  readonly version: number;
+  /** The highest goes first. */
+  readonly score: number;
+}
+
+export interface Victim {
+  readonly slot: number;
+  readonly space: number;
+  readonly key: string;
+  readonly version: number;
+  /** Its part of `SlotView.usedBytes`, without its pages. */
+  readonly bytes: number;
+  readonly mayHavePages: boolean;
+}
+
+/** Which keys are sampled. */
+export interface Eligible extends EvictionPolicy {
+  readonly slots: Pick<ReadonlySet<number>, "has">;
+}
+
+export class Victims {
+  readonly #startMs: number;
+  /** Where the next sample continues. */
+  #row = 0;
+
+  constructor(
+    private readonly entries: Entries,
+    private readonly slots: readonly SlotState[],
+    private readonly clock: Clock,
+  ) {
+    this.#startMs = clock.monotonicMs();
+  }
+
+  /** So many visits reach all rows. */
+  get rows(): number {
+    return this.entries.places.end;
+  }
+
+  /** Reads the clock, for the uses and writes that follow. */
+  tick(): void {
+    this.entries.places.uses.advance(this.clock.monotonicMs() - this.#startMs);
+  }
+
+  touch(slot: number, space: number, key: string, hash?: number): void {
+    const row = this.entries.rowOf(this.slots[slot]!, space, key, hash);
+    if (row < 0) return;
+    this.tick();
+    this.entries.places.uses.touch(row);
+  }
+
+  useOf(slot: number, space: number, key: string): KeyUse | undefined {
+    const row = this.entries.rowOf(this.slots[slot]!, space, key);
+    this.tick();
+    return row < 0 ? undefined : this.entries.places.uses.of(row);
+  }
+
+  /** Visits rows until `found` has `count` candidates, and returns the number of visits. */
+  sample(eligible: Eligible, found: Candidate[], count: number, visitsMax: number): number {
+    const { places } = this.entries, stride = STRIDE % places.end;
+    let visits = 0;
+    this.tick();
+    for (; visits < visitsMax && found.length < count; visits++) {
+      const row = this.#row = (this.#row + stride) % places.end;
+      if (!this.#isEligible(row, eligible)) continue;
+      found.push({ row, version: places.version(row), score: this.#score(row, eligible) });
+    }
+    return visits;
+  }
+
+  /** Undefined if the row has changed since it was sampled. */
+  victimOf({ row, version }: Candidate, eligible: Eligible): Victim | undefined {
+    const { places } = this.entries;
+    if (places.version(row) !== version || !this.#isEligible(row, eligible)) return undefined;
+    const bytes = ROW_COST_BYTES + places.keyBytes(row) + places.valueBytes(row);
+    const tag = places.tag(row), mayHavePages = typeIn(tag) !== RowType.String;
+    return {
+      slot: places.slot(row),
+      space: spaceIn(tag),
+      key: places.key(row),
+      version,
+      bytes,
+      mayHavePages,
+    };
+  }
+
+  #isEligible(row: number, { slots, needsTtl }: Eligible): boolean {
+    const { places } = this.entries, tag = places.tag(row);
+    if (spaceIn(tag) >= DATABASES || !slots.has(places.slot(row))) return false;
+    return places.expiresAtMs(row) === 0 ? !needsTtl : tag !== 0 || !this.#mayBeLock(row);
+  }
+
+  /** Or a ticket for one. Evicting a lock would give it two holders. */
+  #mayBeLock(row: number): boolean {
+    const { places } = this.entries, markerAt = places.keyBytes(row) - TICKET_EXTRA_BYTES;
+    return places.valueBytes(row) === LOCK_BYTES && !places.uses.isByTransaction(row) ||
+      markerAt > 0 && places.hasAt(row, markerAt, TICKET_MARKER);
+  }
+
+  #score(row: number, { order }: EvictionPolicy): number {
+    const { places } = this.entries, { uses } = places;
+    switch (order) {
+      case "lru":
+        return uses.idleMs(row);
+      case "lfu":
+        return uses.idleMs(row) - uses.frequency(row) * 2 ** 40;
+      case "ttl":
+        return -places.expiresAtMs(row);
+      case "random":
+        return mixedHash(places.checksum(row) + uses.idleMs(row));
+    }
+  }
+}

@@ -1,0 +1,63 @@
+/**
+ * A cache that is read with skewed keys and filled on a miss, until it has taken ten times its `maxmemory`: the hit rates
+ * of kv and Redis. Any error ends the benchmark.
+ *
+ *     deno task bench:cache [--mib 32] [--value-bytes 1000] [--policies allkeys-lru,allkeys-lfu]
+ */
+
+import { parseArgs } from "@std/cli";
+import { Connection } from "../differential/resp.ts";
+import { freePort } from "../e2e/harness/ports.ts";
+import { KvProcess, TempDirectory } from "../e2e/harness/process.ts";
+import { reports, runServer } from "./peers/redis.ts";
+import { countFlag, hardware, markdownTable, rounded } from "./report.ts";
+
+const BATCH = 200;
+
+const args = parseArgs(Deno.args, { string: ["mib", "value-bytes", "policies"] });
+const limit = countFlag("mib", args.mib, 32) * 2 ** 20;
+const value = "v".repeat(countFlag("value-bytes", args["value-bytes"], 1000));
+const keys = 100 * limit / value.length;
+
+const rows: string[][] = [];
+for (const policy of (args.policies ?? "allkeys-lru,allkeys-lfu").split(",")) {
+  for (const store of ["Redis", "kv server", "kv up"]) {
+    await using parts = new AsyncDisposableStack();
+    const { path } = parts.use(await TempDirectory.make()), port = freePort();
+    const flags = store === "kv up"
+      ? ["up", "--auto-port", "--redis", `127.0.0.1:${port}`]
+      : ["server", "--port", `${port}`];
+    if (store === "Redis") await reports(runServer(parts, path, port, ['save ""']), "role:master");
+    else await parts.use(new KvProcess([...flags, "--dir", path])).ready("redis");
+    rows.push([
+      policy,
+      store,
+      ...(await measure(parts.use(await Connection.open(port)), policy)).map(rounded),
+    ]);
+  }
+}
+console.log(markdownTable(["policy", "store", "hits, %", "peak, % of maxmemory", "seconds"], rows, 2));
+console.log(hardware());
+
+async function measure(connection: Connection, policy: string): Promise<number[]> {
+  const send = async (...commands: string[][]) => {
+    const replies = await connection.send(commands), error = replies.find(({ mark }) => mark === "-");
+    if (error !== undefined) throw new Error(error.text!);
+    return replies;
+  };
+  await send(["CONFIG", "SET", "maxmemory", `${limit}`, "maxmemory-policy", policy]);
+  const startMs = performance.now();
+  let reads = 0, misses = 0, peak = 0;
+  for (; misses * value.length < 10 * limit; reads += BATCH) {
+    // Zipf's law: the chance of a key is inverse to its rank.
+    const names = Array.from({ length: BATCH }, () => `key:${Math.floor(keys ** Math.random())}`);
+    const found = await send(...names.map((name) => ["STRLEN", name]));
+    const sets = names.filter((_, i) => found[i]!.text === "0").map((
+      name,
+    ) => ["SET", name, value, "EX", "3600"]);
+    const info = (await send(...sets, ["INFO", "memory"])).at(-1)!.text!;
+    peak = Math.max(peak, Number(/used_memory:(\d+)/.exec(info)![1]));
+    misses += sets.length;
+  }
+  return [100 - 100 * misses / reads, 100 * peak / limit, (performance.now() - startMs) / 1000];
+}

@@ -1,0 +1,134 @@
+/** maxmemory on a simulated cluster. */
+
+import { assert, assertEquals, assertMatch } from "@std/assert";
+import { parseMemory } from "../../../core/ring/maxmemory.ts";
+import { world } from "../router/world.ts";
+
+/** It holds about 180 keys with this value. */
+const LIMIT = 200_000, VALUE = "v".repeat(1000);
+const keysOf = (prefix: string, count: number) => Array.from({ length: count }, (_, i) => `${prefix}${i}`);
+
+async function cache(msn: number, policy: string, bytes = LIMIT) {
+  const base = await world({ msn }), { client, run, call, stage } = base;
+  const limit = async (bytes: number) => {
+    await run(client.admin.setMaxmemory({ bytes, policy }));
+    await stage.pass(1000);
+  };
+  await limit(bytes);
+  return {
+    ...base,
+    limit,
+    /** Returns the distinct replies. */
+    async fill(prefix: string, count: number, options = "") {
+      const replies = new Set<string>();
+      for (const key of keysOf(prefix, count)) replies.add(await call(`SET ${key} ${VALUE}${options}`));
+      return [...replies].join();
+    },
+    left: async (prefix: string, count: number) =>
+      Number(await call(`EXISTS ${keysOf(prefix, count).join(" ")}`)),
+    async assertAtLimit(leastShare = 0.9) {
+      await stage.pass(1500);
+      const used = (await run(client.databases.usage())).flatMap(({ bytes }) => bytes).reduce((a, b) =>
+        a + b
+      );
+      assert(used <= LIMIT && used >= leastShare * LIMIT, `${used} bytes are used`);
+      assertEquals(stage.cluster.violations, []);
+    },
+  };
+}
+
+for (const msn of [1, 13]) {
+  for (const policy of ["allkeys-lru", "allkeys-lfu"]) {
+    Deno.test(`eviction: ${policy} keeps the keys that are read, through a failover: ${msn} slots`, async () => {
+      const { fill, call, left, stage, assertAtLimit } = await cache(msn, policy);
+      await fill("hot", 10);
+      for (let round = 0; round < 30; round++) {
+        if (round === 15) stage.ownerOf("hot0").kill("power");
+        await call(`MGET ${keysOf("hot", 10).join(" ")}`);
+        assertEquals(await fill(`cold${round}-`, 20), "OK");
+        await stage.pass(50);
+      }
+      assertEquals([await left("hot", 10), await left("cold0-", 20), await left("cold29-", 20)], [10, 0, 20]);
+      await assertAtLimit();
+    });
+  }
+
+  Deno.test(`eviction: volatile policies take only keys with a TTL, and then refuse: ${msn} slots`, async () => {
+    const { fill, left, stage, assertAtLimit } = await cache(msn, "volatile-ttl");
+    await fill("kept", 60);
+    await fill("late", 10, " EX 9000");
+    assertEquals(await fill("soon", 300, " EX 1000"), "OK");
+    assertEquals([await left("kept", 60), await left("late", 10)], [60, 10]);
+    await assertAtLimit();
+    await fill("more", 150);
+    await stage.pass(2000);
+    assertMatch(await fill("last", 20), /^OOM command not allowed[^O]*$/);
+    assertEquals([await left("kept", 60), await left("soon", 300)], [60, 0]);
+  });
+
+  Deno.test(`eviction: noeviction refuses, and one key may take all of the limit: ${msn} slots`, async () => {
+    const { call, fill, stage } = await cache(msn, "noeviction");
+    let length = 0;
+    while (await call(`RPUSH list ${VALUE}`) === `${length + 1}`) assert(++length < 230);
+    assert(length > 160, `${length}`);
+    await stage.pass(1000);
+    assertMatch(await fill("key", 20), /^OOM [^O]*$/);
+    assertEquals(await call("LLEN list; DEL list"), `${length}; 1`);
+    await stage.pass(1000);
+    assertEquals(await fill("key", 20), "OK");
+  });
+}
+
+Deno.test("eviction: nothing goes without a limit, and a large collection is enough", async () => {
+  const { call, fill, left, limit, stage } = await cache(1, "allkeys-lru", 0);
+  await call(`RPUSH list ${Array(2000).fill(VALUE).join(" ")}`);
+  await stage.pass(3000);
+  await fill("key", 100);
+  assertEquals(await call("OBJECT IDLETIME list; TYPE list"), "3; list");
+  await limit(LIMIT);
+  assertEquals([await call("EXISTS list"), await left("key", 100)], ["0", 100]);
+});
+
+Deno.test("eviction: a lock stays, but a Redis string that looks like one does not", async () => {
+  const { call, client, run, limit } = await cache(1, "allkeys-random");
+  await run(client.lock("lock", { ttlMs: 60_000 }));
+  await call(`SET session ${crypto.randomUUID()} EX 60`);
+  await limit(1);
+  assertEquals(await call("EXISTS lock; EXISTS session"), "1; 0");
+  assertMatch(await call("SET a 1"), /^OOM/);
+});
+
+Deno.test("eviction: a delegated key comes home first, and stays if its holder has removed the TTL", async () => {
+  const { fill, left, client, stage, run, connect } = await cache(13, "volatile-lru", 0);
+  await fill("queue:a:", 40, " EX 1000");
+  const script = "for i = 0, 39 do redis.call(i < 20 and ARGV[1] or 'ttl', 'queue:a:' .. i) end";
+  const each = (command: string) =>
+    connect().send("", { calls: [["EVAL", script, "1", "queue:a:0", command]] });
+  for (const command of ["ttl", "ttl"]) assertEquals(await run(each(command)), "nil");
+  // The new ring overtakes the write-backs.
+  const { network, nodes } = stage.cluster, holder = stage.ownerOf("queue:a:");
+  const grantors = new Set(keysOf("queue:a:", 40).map((key) => stage.ownerOf(key)));
+  assertEquals(await run(each("persist")), "nil");
+  for (const node of nodes) {
+    if (node !== holder && grantors.has(node)) network.slow(holder.name, node.name, 100);
+  }
+  await run(client.admin.setMaxmemory({ bytes: 1 }));
+  await stage.pass(4000);
+  assertEquals([await left("queue:a:", 20), await left("queue:a:", 40)], [20, 20]);
+});
+
+Deno.test("an owner refuses while the memory budget of a follower is used up", async () => {
+  const { call, stage } = await world({ msn: 1 });
+  for (const node of stage.cluster.nodes) {
+    if (node !== stage.ownerOf("a")) Object.assign(node.program!.storage.memory, { bytesMax: 1 });
+  }
+  await stage.pass(1000);
+  assertMatch(await call("SET a 1"), /^OOM/);
+});
+
+Deno.test("eviction: sizes are read as Redis reads them", () => {
+  assertEquals(
+    ["0", "7b", "1k", "1KB", "2m", "1gb", "", "-1", "1.5gb", "1 mb"].map(parseMemory),
+    [0, 7, 1000, 1024, 2e6, 2 ** 30, ...Array(4).fill(undefined)],
+  );
+});
