@@ -30,6 +30,8 @@ export interface CommandContext {
   lookups: Map<string, string> | undefined;
   /** State of the whole front end, such as a cache: the one instance of this class, which is made at first use. */
   shared<T>(kind: new () => T): T;
+  /** Tells all tracking connections of the front end to drop their caches. */
+  invalidateCaches(): void;
   /** Runs a unit at an owner. Rejects with a `CommandError` if it is refused. */
   execute(unit: Unit): Promise<Completion>;
 }

@@ -125,14 +125,18 @@ export class Connection implements ByteReceiver, ClientConnection {
   }
 
   message(topic: Topic, name: string, channel: string, payload: string): void {
+    if (!this.session.subscriptions[topic].has(name)) return;
+    this.push([MESSAGE_KINDS[topic], ...topic === "pattern" ? [name] : [], channel, payload]);
+  }
+
+  push(items: Reply[]): void {
     const { session, server: { limits } } = this;
-    if (this.#state !== "open" || !session.subscriptions[topic].has(name)) return;
-    const items = [MESSAGE_KINDS[topic], ...topic === "pattern" ? [name] : [], channel, payload];
+    if (this.#state !== "open") return;
     const bytes = encodeReply({ type: "push", items }, session.protocol);
-    // A message must not overtake the reply to its SUBSCRIBE. It need not wait for a blocked command.
-    if (this.#mayBlock) this.#output.push(bytes);
+    // A message must not overtake the reply to its SUBSCRIBE, nor an invalidation that to its read.
+    if (this.#mayBlock || session.endWait !== undefined) this.#output.pushBeforeLast(bytes);
     else this.#output.fill(this.#output.reserve(), bytes);
-    const isBehind = this.unreadBytes > limits.unreadBytes || this.#output.isCongested && this.#isOverUnread;
+    const isBehind = this.unreadBytes > limits.unreadBytes || this.#output.isCongested && this.#isEvictable;
     if (isBehind) this.#evictUnread();
   }
 
@@ -215,6 +219,10 @@ export class Connection implements ByteReceiver, ClientConnection {
     return own > limits.unreadBytes || own > SMALL_BYTES && totals.unreadBytes > limits.allUnreadBytes;
   }
 
+  get #isEvictable(): boolean {
+    return this.session.isNoEvict ? this.unreadBytes > this.server.limits.unreadBytes : this.#isOverUnread;
+  }
+
   /** False if the request must wait. */
   #start(request: Request): boolean {
     const { session, server } = this, { args = [], bytes } = request;
@@ -238,7 +246,7 @@ export class Connection implements ByteReceiver, ClientConnection {
       if (row.command.runsTransaction) session.transaction = session.watches = undefined;
       this.#begin(row, bytes)(encodeError(behindFailure().message));
     } else {
-      const isAlone = row.where === "here" && row.command.isPipelined?.(session) !== true;
+      const isAlone = row.where === "here" && row.command.isPipelined?.(session, args) !== true;
       if (isAlone && !joins && this.#inFlight > 0 || this.#isPausedFor(row, args)) return false;
       this.#run(row, args, this.#begin(row, bytes), isAlone);
     }
@@ -267,6 +275,7 @@ export class Connection implements ByteReceiver, ClientConnection {
       text = `EXECABORT Transaction discarded because of: ${text.replace(/^ERR /, "")}`;
     }
     if (session.transaction !== undefined) session.transaction.isDoomed = true;
+    else session.tracking?.begin(undefined);
     const reply = encodeError(text);
     countError(session, row?.command.name, reply);
     this.#reply(reply);
@@ -293,6 +302,7 @@ export class Connection implements ByteReceiver, ClientConnection {
       startMs = session.activeMs = this.#advancedMs ??= clock.monotonicMs();
     if (session.lastCommand !== command.name) session.lookups = undefined;
     session.lastCommand = command.name;
+    session.tracking?.begin(command);
     this.#inFlight++;
     this.#inFlightBytes += bytes;
     this.#mayBlock = mayBlock;
@@ -356,8 +366,8 @@ export class Connection implements ByteReceiver, ClientConnection {
   }
 
   #submit({ args, scripts }: Prepared, finish: Finish): void {
-    const { db, protocol, lane } = this.session;
-    const unit: Unit = { calls: [args], multi: false, db, protocol, scripts };
+    const { db, protocol, lane, isNoTouch } = this.session;
+    const unit: Unit = { calls: [args], multi: false, db, protocol, scripts, isNoTouch };
     lane.run(unit, (result) => {
       if (result === INTERRUPTED) return finish(NO_BYTES);
       finish(result instanceof CommandError ? encodeError(result.message) : result.replies[0]!);
@@ -379,7 +389,7 @@ export class Connection implements ByteReceiver, ClientConnection {
   }
 
   #boundUnread(isDone: boolean): void {
-    if (!this.#output.isCongested || !isDone && !this.#isOverUnread) return;
+    if (!this.#output.isCongested || !isDone && !this.#isEvictable) return;
     const { world, limits } = this.server;
     this.#cancelUnreadTimer ??= world.clock.after(limits.unreadMs, () => this.#evictUnread());
   }

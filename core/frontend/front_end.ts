@@ -15,6 +15,7 @@ import { defaultConfig } from "../platform/config.ts";
 import type { Metric } from "../platform/metrics.ts";
 import type { Address, Cancel, Listener, World } from "../platform/ports.ts";
 import type { ByteReceiver, ByteStream, Sockets } from "../platform/sockets.ts";
+import { TrackingBudget } from "../router/tracking/budget.ts";
 
 /** A stopping front end waits this long for the commands in flight. */
 const DRAIN_MS = 1000;
@@ -49,6 +50,7 @@ export class FrontEnd implements Server {
   readonly sessions = new Map<number, ClientSession>();
   readonly totals = { requestBytes: 0, unreadBytes: 0 };
   readonly limits: Limits;
+  readonly trackingBudget: TrackingBudget;
   readonly accounts: Accounts;
   readonly process: ProcessFacts;
   readonly keyspaceEvents: EventSetting;
@@ -65,6 +67,7 @@ export class FrontEnd implements Server {
 
   private constructor(readonly world: FrontEndOptions) {
     this.limits = { ...limitsFor(world.threads?.memoryBytes()), ...world.limits };
+    this.trackingBudget = new TrackingBudget(this.limits.trackedKeys, this.limits.trackedBytes);
     this.accounts = world.accounts;
     this.keyspaceEvents = world.keyspaceEvents;
     this.process = world.process ??

@@ -1,5 +1,7 @@
 /** The limits of a front end. The manual's page for Redis users states each of them. */
 
+import { TRACKED_BYTES_MAX } from "../keyspace/redis/footprint.ts";
+
 const KIB = 1024;
 const MIB = 1024 * KIB;
 
@@ -24,6 +26,9 @@ export interface Limits {
   readonly idleMs: number;
   /** The names of a connection's channels and patterns, with 64 bytes more for each. */
   readonly subscriptionBytes: number;
+  /** The first value of `tracking-table-max-keys`, and the memory of those keys. Beyond either the oldest are invalidated. */
+  readonly trackedKeys: number;
+  readonly trackedBytes: number;
 }
 
 /** The limits of the product. */
@@ -38,6 +43,8 @@ export const LIMITS: Limits = {
   authenticationMs: 60_000,
   idleMs: 0,
   subscriptionBytes: 16 * MIB,
+  trackedKeys: 1_000_000,
+  trackedBytes: TRACKED_BYTES_MAX,
 };
 
 /** The limits of a process with so much memory. A request exists several times on its way to the log. */
@@ -45,6 +52,7 @@ export function limitsFor(memoryBytes = Infinity): Limits {
   const share = Math.ceil(memoryBytes / 8 / MIB) * MIB;
   return {
     ...LIMITS,
+    trackedBytes: Math.min(LIMITS.trackedBytes, share / 2),
     requestBytes: Math.min(LIMITS.requestBytes, share),
     allRequestBytes: Math.min(LIMITS.allRequestBytes, share),
   };

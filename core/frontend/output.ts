@@ -20,6 +20,8 @@ export class Output {
   /** The oldest and the newest slot that is not ready. The oldest has no bytes yet. */
   #first: ReplySlot | undefined = undefined;
   #last: ReplySlot | undefined = undefined;
+  /** The slot before #last, while there is one. */
+  #beforeLast: ReplySlot | undefined = undefined;
   /** What may be written, from index #written on. */
   #ready: Uint8Array[] = [];
   #written = 0;
@@ -44,6 +46,7 @@ export class Output {
     const slot = new ReplySlot();
     if (this.#last === undefined) this.#first = slot;
     else this.#last.next = slot;
+    this.#beforeLast = this.#last;
     return this.#last = slot;
   }
 
@@ -53,13 +56,17 @@ export class Output {
     this.#hold(bytes.length);
     for (; this.#first?.bytes !== undefined; this.#first = this.#first.next) this.#send(this.#first.bytes);
     if (this.#first === undefined) this.#last = undefined;
+    if (this.#first === this.#last) this.#beforeLast = undefined;
   }
 
-  /** Sends bytes that answer no request, ahead of the replies that are not ready. */
-  push(bytes: Uint8Array): void {
+  /** Sends bytes that answer no request, ahead of the newest reply if that is not ready. */
+  pushBeforeLast(bytes: Uint8Array): void {
     if (this.#isDiscarding) return;
     this.#hold(bytes.length);
-    this.#send(bytes);
+    if (this.#beforeLast === undefined) return this.#send(bytes);
+    const slot = new ReplySlot();
+    [slot.bytes, slot.next] = [bytes, this.#last];
+    this.#beforeLast = this.#beforeLast.next = slot;
   }
 
   /** The stream takes writes again. */
@@ -72,6 +79,7 @@ export class Output {
   discard(): void {
     this.#hold(-this.heldBytes);
     [this.#first, this.#last, this.#ready, this.#written] = [undefined, undefined, [], 0];
+    this.#beforeLast = undefined;
     [this.#isDiscarding, this.#isCongested] = [true, false];
   }
 

@@ -1,7 +1,8 @@
 /** The state of one client connection, and of its front end, as the connection and server commands see it. */
 
 import type { Accounts } from "./accounts.ts";
-import type { Lane, LaneListener, Topic, Unit } from "../router/backend.ts";
+import type { Lane, LaneListener, Topic, Tracker, Unit } from "../router/backend.ts";
+import type { TrackingBudget } from "../router/tracking/budget.ts";
 import type { Account, CommandContext, RunsAtOwner } from "./command.ts";
 import type { Limits } from "./limits.ts";
 import type { Sentinel } from "./sentinel.ts";
@@ -28,6 +29,8 @@ export interface ConnectionRules {
   readonly isAllowedWhileSubscribed?: true;
   /** What it does to the subscriptions that its arguments name. CLIENT REPLY never suppresses its replies. */
   readonly subscriptions?: "adds" | "removes";
+  /** A CLIENT CACHING before it concerns the command after it. */
+  readonly keepsCaching?: true;
   /** It runs the queued commands. Refusing it discards them. */
   readonly runsTransaction?: true;
   /** Whether the call runs without a login, because Sentinel clients send it. */
@@ -42,7 +45,7 @@ export interface SessionCommand extends CommandSpec, ConnectionRules {
   readonly runInMulti?: (session: ClientSession, args: Args) => Outcome;
   readonly run: (session: ClientSession, args: Args) => Outcome;
   /** If it says so, the command neither waits for earlier ones nor holds later ones back. */
-  readonly isPipelined?: (session: ClientSession) => boolean;
+  readonly isPipelined?: (session: ClientSession, args: Args) => boolean;
 }
 
 /** A row of either command table. */
@@ -66,6 +69,7 @@ export interface Server {
   readonly process: ProcessFacts;
   readonly keyspaceEvents: EventSetting;
   readonly sentinel: Sentinel;
+  readonly trackingBudget: TrackingBudget;
   readonly startedMs: number;
   stats: Stats;
   /** CLIENT PAUSE: the commands that wait. */
@@ -102,6 +106,8 @@ export interface ClientConnection extends LaneListener {
   readonly unreadBytes: number;
   /** The client sends no more. */
   readonly isEnded: boolean;
+  /** Sends a push message behind the replies of the commands so far, but ahead of one that blocks. */
+  push(items: Reply[]): void;
   /** The next command waits until the promise has settled. */
   hold(until: Promise<unknown>): void;
   /** Runs no further command, and closes after the replies so far. */
@@ -132,6 +138,24 @@ export class Watches {
   hasFailed = false;
 }
 
+/** The state of CLIENT TRACKING ON. */
+export interface SessionTracking {
+  mode: "default" | "optin" | "optout" | "bcast";
+  /** The ID of the connection that gets the invalidations; 0: this one. */
+  redirect: number;
+  isRedirectBroken: boolean;
+  skipsOwnWrites: boolean;
+  /** CLIENT CACHING has made the next command, or transaction, an exception to its mode. */
+  isException: boolean;
+  /** Whether the reads of the command that began last are tracked. */
+  readonly tracksReads: boolean;
+  readonly tracker: Tracker;
+  /** To be called for each command that is not queued; without one if it is refused. */
+  begin(command: CommandRow["command"] | undefined): void;
+  /** Goes on in the session's new lane, with an empty cache. */
+  renew(): void;
+}
+
 class FrontEndId {
   text: string | undefined = undefined;
 }
@@ -145,6 +169,13 @@ export class ClientSession implements CommandContext {
   replies: "on" | "off" | "skip-next" = "on";
   transaction: Transaction | undefined = undefined;
   watches: Watches | undefined = undefined;
+  tracking: SessionTracking | undefined = undefined;
+  /** What CLIENT SETINFO has said. */
+  readonly library = { "lib-name": "", "lib-ver": "" };
+  /** CLIENT NO-EVICT: the limit for the unread replies of all connections together does not close it. */
+  isNoEvict = false;
+  /** CLIENT NO-TOUCH: its commands do not count as uses of their keys. */
+  isNoTouch = false;
   readonly subscriptions: Readonly<Record<Topic, Set<string>>> = {
     channel: new Set(),
     pattern: new Set(),
@@ -214,7 +245,17 @@ export class ClientSession implements CommandContext {
     if (account === this.#account) return;
     this.closeLane();
     this.#account = account;
+    if (!this.#isClosed) this.tracking?.renew();
     if (this.name !== "") this.rename(this.name);
+  }
+
+  endTracking(): void {
+    this.tracking?.tracker.close();
+    this.tracking = undefined;
+  }
+
+  invalidateCaches(): void {
+    for (const { tracking } of this.server.sessions.values()) tracking?.tracker.invalidateAll();
   }
 
   /** Other front ends list the connections that have a name. */

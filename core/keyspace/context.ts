@@ -50,8 +50,12 @@ export interface Rows {
   clock(space: number, key: string): ClockReading;
   /** The version that a native get would return; 0 if the key does not exist, Infinity if it has none yet. */
   version(space: number, key: string): number;
-  /** A position in the log of the key's slot, at which the key was as it is read here. */
-  position(space: number, key: string): number;
+  /**
+   * A position in the log of the key's slot, at which the key was as it is read here.
+   *
+   * @param isAwaited false: no client waits for the key, so a holder need not keep it
+   */
+  position(space: number, key: string, isAwaited?: boolean): number;
   /** Whether the key has certainly not been written since this position. */
   isUnchangedSince(space: number, key: string, position: number): boolean;
   /** Undefined if this node does not know: the key is new, or lies elsewhere. */
@@ -120,8 +124,15 @@ export interface Context {
   publish(channel: string, message: string, isSharded?: boolean): number;
   /** Sends a keyspace notification when the command commits, if one is wanted. `kind` is Redis' class letter, such as `$`. */
   notify(kind: string, event: string, space: number, key: string): void;
+  /** Hears of each Redis command before it runs, also within a script. */
+  readonly onCall?: ((db: number, args: readonly string[]) => void) | undefined;
   /** Ends this run, and runs the command again when the promise has settled. */
   retryAfter(ready: Promise<unknown>): never;
+}
+
+/** The same rows, with some methods replaced. */
+export function rowsWith(rows: Rows, replaced: Partial<Rows>): Rows {
+  return new Proxy(rows, { get: (_, method: keyof Rows) => replaced[method] ?? rows[method]?.bind(rows) });
 }
 
 /** Ends a run at once. Commands and scripts must let it pass. */

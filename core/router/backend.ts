@@ -2,7 +2,8 @@
 
 import type { Args } from "../keyspace/redis/command.ts";
 import { CommandError, type Protocol } from "../keyspace/redis/reply.ts";
-import type { Completion, KeyPosition, NamedClient } from "../../proto/gen/kv/v1/redis.ts";
+import type { TrackingBudget } from "./tracking/budget.ts";
+import type { Completion, KeyPosition, NamedClient, UnitTracking } from "../../proto/gen/kv/v1/redis.ts";
 
 /** The unit of atomicity: one command, a script, or a whole MULTI. */
 export interface Unit {
@@ -11,6 +12,10 @@ export interface Unit {
   readonly multi: boolean;
   readonly db: number;
   readonly protocol: Protocol;
+  /** See `RedisUnit.isNoTouch`. */
+  readonly isNoTouch?: boolean | undefined;
+  /** Set by the lane. */
+  readonly tracking?: UnitTracking | undefined;
   readonly watched?: readonly KeyPosition[] | undefined;
   /** The texts of the scripts that the calls name by SHA-1. They are sent only to an owner that lacks them. */
   readonly scripts?: readonly string[] | undefined;
@@ -38,6 +43,25 @@ export interface LaneListener {
   failing?(): void;
 }
 
+/** How a connection tracks keys. The fields may change, and are read for each unit. */
+export interface TrackingOptions {
+  readonly tracksReads: boolean;
+  /** NOLOOP. */
+  readonly skipsOwnWrites: boolean;
+  /** These keys may have changed; null: any. For a key that was read, it is called after that unit has completed. */
+  invalidated(keys: readonly string[] | null): void;
+}
+
+/** What a lane tracks. It closes with the lane. */
+export interface Tracker {
+  readonly prefixes: readonly string[];
+  /** Adds all of these new prefixes or none. Completes when all owners report their keys. One call at a time. */
+  broadcast(prefixes: readonly string[], done: Done<undefined>): void;
+  /** Forgets the keys that were read, and invalidates the whole cache. */
+  invalidateAll(): void;
+  close(): void;
+}
+
 /** The requests of one client connection. They are handed over in the connection's order, and may complete in any. */
 export interface Lane {
   /**
@@ -53,6 +77,8 @@ export interface Lane {
   subscribe(topic: Topic, names: readonly string[], done: Done<undefined>): void;
   /** Takes effect at once. */
   unsubscribe(topic: Topic, names: readonly string[]): void;
+  /** Begins client-side caching. An earlier tracker has been closed. The budget is the same for all lanes. */
+  track(options: TrackingOptions, budget: TrackingBudget): Tracker;
   /** Lists the connection at other front ends, until the lane closes or the name is empty. */
   announce(client: NamedClient): void;
   /** Its blocking command has found nothing, and has not completed. */

@@ -24,7 +24,7 @@ import type { Routes } from "./routes.ts";
 import { TriesFirst } from "./tries_first.ts";
 import { Untried } from "./untried.ts";
 import { ABSENT, type Waitlist, Waitlists } from "./waitlists.ts";
-import type { BlockedOn, Completion } from "../../proto/gen/kv/v1/redis.ts";
+import type { BlockedOn, Completion, Footprint } from "../../proto/gen/kv/v1/redis.ts";
 
 /** The longest delay that a timer takes. */
 const TIMER_MS_MAX = 2 ** 31 - 1;
@@ -144,7 +144,11 @@ export class Blocking {
   }
 
   /** The first try has found nothing. Views of its message are copied, because the client may stay for long. */
-  #queueTried(blocker: Blocker, { replies }: Completion, { keys, retry, timeoutMs }: BlockedOn): void {
+  #queueTried(
+    blocker: Blocker,
+    { replies, footprint }: Completion,
+    { keys, retry, timeoutMs }: BlockedOn,
+  ): void {
     if (retry.length > 0) {
       blocker.content = {
         ...blocker.content,
@@ -153,14 +157,20 @@ export class Blocking {
     }
     blocker.kind ||= blocker.spec.kind(blocker.content.calls[0]!);
     const lists = keys.map(({ db, key }) => this.#lists.open(db, readBinary(key)));
-    this.#queue(blocker, lists, timeoutMs, copyOf(replies[0]!));
+    this.#queue(blocker, lists, timeoutMs, copyOf(replies[0]!), footprint);
   }
 
-  #queue(blocker: Blocker, lists: readonly List[], timeoutMs: number, timeoutReply: Uint8Array): void {
+  #queue(
+    blocker: Blocker,
+    lists: readonly List[],
+    timeoutMs: number,
+    timeoutReply: Uint8Array,
+    footprint?: Footprint,
+  ): void {
     // A key may be named twice.
     blocker.lists = lists.filter((list) => (blocker.pops ? list.poppers : list.readers).add(blocker));
     for (const list of blocker.lists) list.count(blocker.kind, 1);
-    blocker.onTimeout = { replies: [timeoutReply], aborted: false, blocked: undefined };
+    blocker.onTimeout = { replies: [timeoutReply], aborted: false, blocked: undefined, footprint };
     if (timeoutMs > 0) this.#endAfter(blocker, timeoutMs);
   }
 

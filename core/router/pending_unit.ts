@@ -156,6 +156,8 @@ export class PendingUnit {
       age: this.age,
       stay: this.stay || this.gatheredAt !== undefined,
       awaited: this.awaited,
+      isNoTouch: this.content.isNoTouch || undefined,
+      tracking: this.content.tracking,
       isLong: this.isLong || undefined,
     };
   }

@@ -15,6 +15,8 @@ import {
   type Lane,
   type LaneListener,
   type Topic,
+  type Tracker,
+  type TrackingOptions,
   type Unit,
 } from "./backend.ts";
 import type { Blocker } from "./blocker.ts";
@@ -30,6 +32,8 @@ import type { Order } from "./order.ts";
 import { Roster } from "./roster.ts";
 import { Routes } from "./routes.ts";
 import { Subscriber, Subscriptions, WIRE_TOPICS } from "./subscriptions.ts";
+import type { TrackingBudget } from "./tracking/budget.ts";
+import { type LaneTracker, Tracking } from "./tracking/tracking.ts";
 import {
   type Completion,
   type KeyPosition,
@@ -62,6 +66,7 @@ class Router implements Backend {
   readonly clock: Clock;
   readonly #log: Log;
   readonly order: Order;
+  tracking: Tracking | undefined = undefined;
 
   constructor(options: RouterOptions) {
     const { clock, order = "strict", keyspaceEvents = new KeyspaceEvents() } = options;
@@ -136,6 +141,7 @@ class Router implements Backend {
         commands: [...new Set(lost)].slice(0, LOGGED_WRITES_MAX).join(", "),
       });
     }
+    this.tracking?.close();
     this.blocking.close();
     this.dispatcher.close();
     this.subscriptions.close();
@@ -148,6 +154,7 @@ class RouterLane implements Lane {
   readonly #subscriber: Subscriber;
   /** Its last blocking command. */
   #blocker: Blocker | undefined;
+  #tracker: LaneTracker | undefined;
   #announced: NamedClient | undefined;
   #isClosed = false;
 
@@ -165,6 +172,22 @@ class RouterLane implements Lane {
   }
 
   run(content: Unit, done: Done<Completion>): void {
+    const { tracking } = this.router, tracker = this.#tracker?.isClosed ? undefined : this.#tracker;
+    const wish = tracking?.wishFor(content, tracker);
+    if (wish === undefined) return this.#submit(content, done);
+    this.#submit({ ...content, tracking: wish }, (result) => {
+      done(result);
+      if (!(result instanceof CommandError)) tracking!.completed(wish, result.footprint, tracker);
+    });
+  }
+
+  track(options: TrackingOptions, budget: TrackingBudget): Tracker {
+    const { router } = this;
+    router.tracking ??= new Tracking(router.upstreams, router.clock, budget);
+    return this.#tracker = router.tracking.open(options);
+  }
+
+  #submit(content: Unit, done: Done<Completion>): void {
     const { blocking } = this.router;
     if (!content.multi && commandNamed(content.calls[0]![0])?.blocking !== undefined) {
       this.#blocker = blocking.start(this.#queue, content, done);
@@ -237,6 +260,7 @@ class RouterLane implements Lane {
     }
     if (this.#blocker !== undefined) this.router.blocking.abandon(this.#blocker);
     if (this.#announced !== undefined) this.announce({ ...this.#announced, name: "" });
+    this.#tracker?.close();
     this.router.subscriptions.leave(this.#subscriber);
     this.#queue.wake();
   }

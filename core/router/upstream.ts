@@ -9,6 +9,7 @@ import { errorFromDetail } from "../rpc/errors.ts";
 import { redis } from "../rpc/server_messages.ts";
 import { PART_BYTES, type Upload, uploadOf } from "./upload.ts";
 import {
+  type Invalidation,
   type Published,
   RedisEvent,
   type RedisEvents,
@@ -36,6 +37,7 @@ export interface UpstreamListener {
   broke(upstream: Upstream, error: KvError): void;
   /** The upstream may have become ready, or may be opened again. */
   changed(): void;
+  invalidated(upstream: Upstream, invalidation: Invalidation): void;
   /** Undefined: the node has dropped messages. */
   published(upstream: Upstream, message: Published | undefined): void;
 }
@@ -211,6 +213,7 @@ export class Upstream {
 
   #dispatch({ id, body }: RedisEvent): void {
     if (body?.$case === "published") return this.listener.published(this, body.published);
+    if (body?.$case === "invalidation") return this.listener.invalidated(this, body.invalidation);
     if (body?.$case === "gap") return this.listener.published(this, undefined);
     if (body?.$case === "progress") {
       this.#pending.get(body.progress)?.progress?.();

@@ -8,7 +8,7 @@ import { Listeners } from "../platform/listeners.ts";
 import { fnv1a32Binary, slotOf } from "../ring/keys.ts";
 import { keyOf, LARGE_LEVEL, membersOf, type Ring, TRANSACTIONS_LEVEL } from "../ring/ring.ts";
 import { Upstream, type UpstreamListener } from "./upstream.ts";
-import type { Published } from "../../proto/gen/kv/v1/redis.ts";
+import type { Invalidation, Published } from "../../proto/gen/kv/v1/redis.ts";
 
 /** A failover takes less. */
 const TIMEOUT_MS = 5000;
@@ -26,6 +26,8 @@ export class Upstreams implements RingListener, UpstreamListener {
   readonly onBroke = this.#broke.add;
   readonly #published = new Listeners<[Upstream, Published | undefined]>();
   readonly onPublished = this.#published.add;
+  readonly #invalidations = new Listeners<[Upstream, Invalidation]>();
+  readonly onInvalidation = this.#invalidations.add;
   readonly #rings = new Listeners<[]>();
   readonly onRing = this.#rings.add;
   readonly #source: RingSource;
@@ -78,6 +80,10 @@ export class Upstreams implements RingListener, UpstreamListener {
   /** Undefined before the first ring. */
   slotOf(key: string): number | undefined {
     return this.#owners.length === 0 ? undefined : slotOf(fnv1a32Binary(key), this.#owners.length);
+  }
+
+  ownerOf(slot: number): Upstream | undefined {
+    return this.#owners[slot];
   }
 
   /** The upstream to the slot's owner, if it takes requests now. Otherwise it is opened, and `retry` is called once, later. */
@@ -170,6 +176,10 @@ export class Upstreams implements RingListener, UpstreamListener {
 
   opened(upstream: Upstream): void {
     this.#opened.emit(upstream);
+  }
+
+  invalidated(upstream: Upstream, invalidation: Invalidation): void {
+    this.#invalidations.emit(upstream, invalidation);
   }
 
   broke(upstream: Upstream, error: KvError): void {

@@ -229,14 +229,14 @@ export class RunRows implements Rows {
     return changedLsn;
   }
 
-  position(space: number, key: string): number {
+  position(space: number, key: string, isAwaited = true): number {
     const { changedLsn } = this.#keyRow(space, key, "head");
     const { owner } = this.parts;
     const slot = this.#slotOf(key);
     if (!isValid(key)) return 0;
     if (slot !== owner.slot) {
       const holding = this.access.holder.of(slot);
-      holding.awaits(rowName(space, key));
+      if (isAwaited) holding.awaits(rowName(space, key));
       return holding.rows.grantorLsn;
     }
     if (changedLsn < Infinity) return Math.max(changedLsn, owner.committedLsn);

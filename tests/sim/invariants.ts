@@ -30,6 +30,7 @@
  * 19  A queue gives out each element once and in order, and no client stays blocked on one that has elements. Other
  *     collections agree with a serial replay. (../collections)
  * 20  At rest all trees are sound, each page belongs to exactly one key, and the disks are within their bound. (space.ts)
+ * 21  No tracked read stays stale. (transactions/caching.ts)
  */
 
 import { Copy } from "./invariants/copy.ts";

@@ -45,6 +45,8 @@ export interface TransactionPlan {
   readonly hasTtls: boolean;
   /** Of all front ends. */
   readonly order: Order;
+  /** Each client also has a connection with CLIENT TRACKING. */
+  readonly hasCaches?: boolean;
   /** This share of the operations are pipelines of several transactions. */
   readonly pipelineShare: number;
 }
@@ -346,6 +348,7 @@ function drawTransactions(random: SeededRandom, profile: string): TransactionPla
     thinkMs: random.pick([10, 50, 150]),
     hasTtls: isApart || random.chance(0.4),
     order: random.pick(["strict", "strict", "keys"] as const),
+    hasCaches: isOwn && random.fork("caches").chance(0.6),
     pipelineShare: random.pick([0, 0.1, 0.4]),
   };
 }

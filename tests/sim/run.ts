@@ -132,7 +132,7 @@ class Run {
     await this.#until(() => false, 1);
   }
 
-  /** Invariants 17, 19 and 20. The first comes before the last reads, which would recall forgotten keys. Any slot may hold a key of any other. */
+  /** Invariants 17 and 19 to 21. The first comes before the last reads, which would recall forgotten keys. Any slot may hold a key of any other. */
   async #finishTransactions(): Promise<void> {
     const { cluster } = this;
     const { transactions, calls, clients, nodes, delegations } = cluster;
@@ -147,6 +147,8 @@ class Run {
     }
     const leftovers = () => delegations.leftovers(nodes.flatMap(({ program }) => program ?? []));
     if (!await this.#untilNone(leftovers, DELEGATED_MS_MAX)) return;
+    const caches = programs.map((program) => program && transactions.caching.untilFresh(program));
+    await this.#complete(Promise.all(caches), "a client still cached a stale value");
     await this.#complete(transactions.finish(programs[0]!), "transactions still failed");
     const { collections } = cluster;
     if (collections === undefined || cluster.mayHaveLost) return;
@@ -156,7 +158,7 @@ class Run {
     for (const fault of treeFaults(cluster)) cluster.violated(fault);
   }
 
-  async #complete(work: Promise<void>, otherwise: string): Promise<void> {
+  async #complete(work: Promise<unknown>, otherwise: string): Promise<void> {
     let isFinished = false;
     void work.then(() => isFinished = true);
     if (!await this.#until(() => isFinished, RECOVERY_MS_MAX)) this.#late(otherwise);

@@ -1,7 +1,8 @@
 /** CLIENT. It concerns the connections of this front end; LIST adds the named ones of the others. Only an admin sees those of other users. */
 
 import { checkedName } from "./connection.ts";
-import { map, requireAdmin, verbatim, withSubcommands } from "./subcommands.ts";
+import { choice, requireAdmin, verbatim, withSubcommands } from "./subcommands.ts";
+import { afterQueuedCall, TRACKING_SUBCOMMANDS } from "./tracking.ts";
 import { DEFAULT_USER } from "../accounts.ts";
 import { quotable } from "../errors.ts";
 import { NO_BYTES } from "../output.ts";
@@ -22,19 +23,36 @@ function userOf(session: ClientSession): string {
   return session.isAuthenticated ? session.account.name : "";
 }
 
+function flagsOf(session: ClientSession): string {
+  const { tracking } = session;
+  const flags = {
+    P: session.isSubscribed,
+    x: session.transaction !== undefined,
+    b: session.isBlocked,
+    t: tracking !== undefined,
+    R: tracking?.isRedirectBroken,
+    B: tracking?.mode === "bcast",
+    e: session.isNoEvict,
+    T: session.isNoTouch,
+  };
+  return Object.entries(flags).map(([letter, isSet]) => isSet ? letter : "").join("") || "N";
+}
+
 /** One line of CLIENT LIST, with Redis' fields in their order. Those of Redis' internals are constant. */
 function lineOf(session: ClientSession): string {
-  const { link, subscriptions, transaction } = session;
+  const { link, subscriptions, transaction, watches, tracking, library } = session;
   const secondsSince = (ms: number) => Math.floor((session.world.clock.monotonicMs() - ms) / 1000);
-  const flags = (session.isSubscribed ? "P" : "") + (transaction === undefined ? "" : "x") +
-    (session.isBlocked ? "b" : "");
   return `id=${session.id} addr=${link.remote} laddr=${link.local} fd=${session.id} name=${session.name} ` +
-    `age=${secondsSince(session.openedMs)} idle=${secondsSince(session.activeMs)} flags=${flags || "N"} ` +
+    `age=${secondsSince(session.openedMs)} idle=${secondsSince(session.activeMs)} flags=${
+      flagsOf(session)
+    } ` +
     `db=${session.db} sub=${subscriptions.channel.size} psub=${subscriptions.pattern.size} ` +
-    `ssub=${subscriptions.shard.size} multi=${transaction?.queued.length ?? -1} qbuf=${link.requestBytes} ` +
+    `ssub=${subscriptions.shard.size} multi=${transaction?.queued.length ?? -1} ` +
+    `watch=${watches?.positions.size ?? 0} qbuf=${link.requestBytes} ` +
     `qbuf-free=0 argv-mem=0 multi-mem=${transaction?.bytes ?? 0} rbs=0 rbp=0 obl=0 oll=0 ` +
     `omem=${link.unreadBytes} tot-mem=${link.requestBytes + link.unreadBytes} events=r ` +
-    `cmd=${session.lastCommand} user=${userOf(session)} redir=-1 resp=${session.protocol}\n`;
+    `cmd=${session.lastCommand} user=${userOf(session)} redir=${tracking?.redirect ?? -1} ` +
+    `resp=${session.protocol} lib-name=${library["lib-name"]} lib-ver=${library["lib-ver"]}\n`;
 }
 
 function ofType(word: string): Filter {
@@ -48,8 +66,8 @@ function ofType(word: string): Filter {
 /** ID 0 says that CLIENT KILL and UNBLOCK cannot reach it. What changes with each command is not known here. */
 function remoteLineOf({ addr, laddr, name, user }: NamedClient): string {
   return `id=0 addr=${addr} laddr=${laddr} fd=-1 name=${name} age=0 idle=0 flags=N db=0 sub=0 psub=0 ssub=0 multi=-1 ` +
-    `qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=0 tot-mem=0 events=r cmd=NULL ` +
-    `user=${user || DEFAULT_USER} redir=-1 resp=2\n`;
+    `watch=0 qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=0 tot-mem=0 events=r cmd=NULL ` +
+    `user=${user || DEFAULT_USER} redir=-1 resp=2 lib-name= lib-ver=\n`;
 }
 
 async function list(session: ClientSession, args: Args): Promise<Reply> {
@@ -68,11 +86,18 @@ async function list(session: ClientSession, args: Args): Promise<Reply> {
   return verbatim([...own, ...others.map(remoteLineOf)].join(""));
 }
 
+function olderThan(word: string): Filter {
+  const seconds = parseInteger(word, "ERR maxage is not an integer or out of range");
+  if (seconds < 1) throw new CommandError("ERR maxage should be greater than 0");
+  return ({ world, openedMs }) => world.clock.monotonicMs() - openedMs >= 1000 * seconds;
+}
+
 function killFilter(option: string, value: string): Filter {
   if (option === "type") return ofType(value);
   if (option === "addr") return ({ link }) => link.remote === value;
   if (option === "laddr") return ({ link }) => link.local === value;
   if (option === "user") return (other) => userOf(other) === value;
+  if (option === "maxage") return olderThan(value);
   if (option !== "id") throw syntaxError();
   const problem = "ERR client-id should be greater than 0", id = parseInteger(value, problem);
   if (id < 1) throw new CommandError(problem);
@@ -134,25 +159,18 @@ function setName(session: ClientSession, args: Args): Reply {
   return OK;
 }
 
-function tracking(_: ClientSession, args: Args): Reply {
-  if (choice(args[2]!, ["on", "off"]) === "off") return OK;
-  throw new CommandError("ERR kv has no client-side caching: turn it off in the client");
+function setInfo(session: ClientSession, [, , word = "", value = ""]: Args): Reply {
+  const attribute = choice(word, ["lib-name", "lib-ver"], `ERR Unrecognized option '${quotable(word)}'`);
+  session.library[attribute] = checkedName(value, word);
+  return OK;
 }
 
-function caching(): Reply {
-  throw new CommandError(
-    "ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT mode enabled",
-  );
-}
-
-function trackingInfo(): Reply {
-  return map("flags", { type: "set", items: ["off"] }, "redirect", -1, "prefixes", []);
-}
-
-function choice<T extends string>(word: string, choices: readonly T[], problem?: string): T {
-  const found = choices.find((each) => each === word.toLowerCase());
-  if (found === undefined) throw problem === undefined ? syntaxError() : new CommandError(problem);
-  return found;
+function switchOf(field: "isNoEvict" | "isNoTouch") {
+  const run = (session: ClientSession, args: Args) => {
+    session[field] = choice(args[2]!, ["on", "off"]) === "on";
+    return OK;
+  };
+  return { arity: 3, usage: "ON|OFF", run };
 }
 
 /** A timeout in milliseconds. */
@@ -172,17 +190,28 @@ export const CLIENT_COMMAND: SessionCommand = {
       "list": { arity: -2, usage: "[TYPE NORMAL|PUBSUB] [ID <id> ...]", run: list },
       "getname": { arity: 2, run: ({ name }) => name || null },
       "setname": { arity: 3, usage: "<name>", run: setName },
-      "kill": { arity: -3, usage: "<ip:port> | (ID|ADDR|LADDR|TYPE|USER|SKIPME <value>) ...", run: kill },
+      "kill": {
+        arity: -3,
+        usage: "<ip:port> | (ID|ADDR|LADDR|TYPE|USER|MAXAGE|SKIPME <value>) ...",
+        run: kill,
+      },
       "unblock": { arity: -3, usage: "<id> [TIMEOUT|ERROR]", run: unblock },
       "reply": { arity: 3, usage: "ON|OFF|SKIP", run: reply },
       "pause": { arity: -3, usage: "<ms> [WRITE|ALL]", run: pause },
       "unpause": { arity: 2, run: unpause },
-      "no-evict": { arity: 3, usage: "ON|OFF", run: (_, args) => (choice(args[2]!, ["on", "off"]), OK) },
-      "tracking": { arity: -3, usage: "OFF", run: tracking },
-      "trackinginfo": { arity: 2, run: trackingInfo },
-      "caching": { arity: 3, usage: "YES|NO", run: caching },
-      "getredir": { arity: 2, run: () => -1 },
+      "setinfo": { arity: 4, usage: "(LIB-NAME|LIB-VER) <value>", run: setInfo },
+      "no-evict": switchOf("isNoEvict"),
+      "no-touch": switchOf("isNoTouch"),
+      ...TRACKING_SUBCOMMANDS,
     },
   ),
   ignoresPause: (args) => /^unpause$/i.test(args[1]!),
+  keepsCaching: true,
+  // Libraries send it before each read of a pipeline.
+  isPipelined: (_, args) => /^caching$/i.test(args[1]!),
+  async runInMulti(session, args) {
+    const reply = await CLIENT_COMMAND.run(session, args);
+    afterQueuedCall(session, args);
+    return reply;
+  },
 };

@@ -15,10 +15,10 @@ import { CommandError, OK, type Reply } from "../../keyspace/redis/reply.ts";
 export const REDIS_VERSION = "7.0.15";
 
 /** @throws CommandError if CLIENT LIST could not show the name as one word */
-export function checkedName(name: string): string {
-  if (name.length > 1024) throw new CommandError("ERR the client name is too long (limit: 1024 bytes)");
+export function checkedName(name: string, what = "Client names"): string {
+  if (name.length > 1024) throw new CommandError(`ERR ${what} cannot be that long (limit: 1024 bytes)`);
   if (/^[!-~]*$/.test(name)) return name;
-  throw new CommandError("ERR Client names cannot contain spaces, newlines or special characters.");
+  throw new CommandError(`ERR ${what} cannot contain spaces, newlines or special characters.`);
 }
 
 /** A failed attempt leaves the session as it was. */
@@ -83,6 +83,8 @@ function quit(session: ClientSession): Reply {
 
 function reset(session: ClientSession): Reply {
   session.rename("");
+  session.endTracking();
+  session.isNoEvict = session.isNoTouch = false;
   session.closeLane();
   session.switchTo(session.server.accounts.anonymous);
   session.transaction = session.watches = undefined;

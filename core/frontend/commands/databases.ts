@@ -153,9 +153,15 @@ function del({ account }: CommandContext, db: number, keys: readonly Uint8Array[
 async function flush(context: CommandContext, args: Args, choose: () => Promise<number[]>): Promise<Reply> {
   checkFlushMode(args);
   const ring = await ringOf(context);
-  let hasBegun = false;
+  let hasBegun = false, areCachesDropped = false;
+  // Once a node has accepted the user's right, and before the deletes, which would invalidate key by key.
+  const dropCaches = () => {
+    if (!areCachesDropped) context.invalidateCaches();
+    areCachesDropped = true;
+  };
   const deletePage = async (db: number, cursor: SlotCursor) => {
     const { keys } = await nextPage(context, cursor, { db, flush: true }, PAGE_KEYS);
+    dropCaches();
     hasBegun ||= keys.length > 0;
     const deletes: Promise<void>[] = [];
     for (const ofSlot of Map.groupBy(keys, (key) => slotOf(fnv1a32(key), ring.slots.length)).values()) {
@@ -171,6 +177,7 @@ async function flush(context: CommandContext, args: Args, choose: () => Promise<
   } catch (error) {
     throw hasBegun ? new CommandError(`UNKNOWN some keys may be left: ${messageOf(error)}`) : error;
   }
+  dropCaches();
   return OK;
 }
 

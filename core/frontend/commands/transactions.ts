@@ -95,6 +95,7 @@ async function exec(session: ClientSession): Promise<Reply | Encoded> {
       db,
       protocol,
       watched,
+      isNoTouch: session.isNoTouch,
       scripts,
     };
     return { steps, completion: prepared.length + watched.length > 0 ? session.execute(unit) : undefined };
@@ -165,7 +166,7 @@ const AT_ONCE = { flags, group, isNeverQueued: true } as const;
 
 /** The rows of this family. */
 export const TRANSACTION_COMMANDS: readonly SessionCommand[] = [
-  { name: "multi", arity: 1, ...AT_ONCE, run: multi, isPipelined: always },
+  { name: "multi", arity: 1, ...AT_ONCE, keepsCaching: true, run: multi, isPipelined: always },
   { name: "discard", arity: 1, ...AT_ONCE, run: discard, isPipelined: always },
   {
     name: "exec",

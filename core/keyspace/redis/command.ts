@@ -64,6 +64,8 @@ export interface CommandSpec {
    * only such a write may overtake writes of other commands. Leaving this out is always safe.
    */
   readonly onlyStores?: true;
+  /** It counts as a use of its keys even after CLIENT NO-TOUCH. */
+  readonly alwaysTouches?: true;
   /** Its first argument is the database of the calls behind it. */
   readonly selectsDatabase?: true;
   /** Its section in Redis' documentation, such as `string`. No behaviour may depend on it. */

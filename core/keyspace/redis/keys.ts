@@ -25,6 +25,6 @@ export const KEY_COMMANDS: readonly RedisCommand[] = [
   { name: "del", arity: -2, flags: ["write"], ...ALL_KEYS, run: del },
   { name: "unlink", arity: -2, flags: ["write", "fast"], ...ALL_KEYS, run: del },
   { name: "exists", arity: -2, flags: ["readonly", "fast"], ...ALL_KEYS, run: exists },
-  { name: "touch", arity: -2, flags: ["readonly", "fast"], ...ALL_KEYS, run: exists },
+  { name: "touch", alwaysTouches: true, arity: -2, flags: ["readonly", "fast"], ...ALL_KEYS, run: exists },
   { name: "type", arity: 2, flags: ["readonly", "fast"], ...ONE_KEY, run: type },
 ];

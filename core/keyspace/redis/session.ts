@@ -29,6 +29,7 @@ export function openSession(
     spent: context.spent,
     publish: context.publish,
     notify: context.notify,
+    onCall: context.onCall,
     retryAfter: context.retryAfter,
     db,
     protocol,
@@ -71,6 +72,7 @@ function begin(session: Session, args: Args, replyTo: typeof errorReply): Begun 
     return { type: "error", text: `ERR wrong number of arguments for '${command.name}' command` };
   }
   session.spend(1 + (args.length >> 2));
+  session.onCall?.(session.db, args);
   try {
     const result = command.run(session, args);
     return isSteps(result) ? withErrorReply(result, replyTo) : result;

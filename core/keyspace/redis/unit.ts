@@ -31,7 +31,8 @@ export function wordsOf(calls: readonly Args[], watched: readonly KeyPosition[])
 
 /** A unit's result as bytes. A lone `+OK` has none, so a batch of SETs need not log its replies. */
 export function encodeCompletion(completion: Completion, multi: boolean): Uint8Array {
-  return !multi && completion.replies[0] === OK_BYTES ? NO_BYTES : Completion.encode(completion).finish();
+  const isLoneOk = !multi && completion.replies[0] === OK_BYTES && completion.footprint === undefined;
+  return isLoneOk ? NO_BYTES : Completion.encode(completion).finish();
 }
 
 /** The inverse of {@link encodeCompletion}. */

@@ -19,6 +19,7 @@ import type { KeyWaits } from "./key_waits.ts";
 import type { MessageHistory } from "./message_history.ts";
 import type { NamedClients } from "./named_clients.ts";
 import { SendBuffer } from "./send_buffer.ts";
+import { TrackedKeys, type TrackingParts } from "./tracked_keys.ts";
 import { Uploads, type UploadTotals } from "./uploads.ts";
 import {
   BatchKind,
@@ -54,9 +55,8 @@ const KINDS: ReadonlyMap<BatchKind, Batch["kind"]> = new Map([
 const UNREAD = new KvError("outcome-unknown", "the front end has not read its earlier replies");
 
 /** The same for all streams of a node. */
-export interface ConnectionParts {
+export interface ConnectionParts extends TrackingParts {
   readonly nodeId: string;
-  readonly msn: number;
   readonly clock: Clock;
   readonly transactions: Pick<Transactions, "run">;
   readonly validator: WriteIdValidator;
@@ -72,6 +72,7 @@ export interface ConnectionParts {
 export class RouterConnection implements Incoming<RedisRequests> {
   readonly #unsent: SendBuffer;
   readonly #uploads: Uploads;
+  readonly #tracked: TrackedKeys;
   readonly #audience: Audience;
   /** Messages with requests that have not started: the first one's from `#next` on. */
   #queue: { readonly requests: readonly RedisRequest[]; readonly cameAtMs: number }[] = [];
@@ -95,6 +96,7 @@ export class RouterConnection implements Incoming<RedisRequests> {
     private readonly caller: Caller,
   ) {
     this.#unsent = new SendBuffer(outgoing, parts.clock, () => this.#advance());
+    this.#tracked = new TrackedKeys(parts, caller, this.#unsent);
     this.#uploads = new Uploads(parts.uploadTotals);
     this.#audience = new Audience(caller, (message) => this.#publish(message));
     outgoing.send({ nodeId: parts.nodeId, events: [], part: new Uint8Array(0), isLastPart: false });
@@ -121,6 +123,7 @@ export class RouterConnection implements Incoming<RedisRequests> {
     this.#cancelTurn?.();
     this.#unsent.close();
     this.#uploads.close();
+    this.#tracked.close();
     for (const end of this.#waits.values()) end();
     this.parts.channels.remove(this.#audience);
     this.parts.clients.remove(this);
@@ -176,6 +179,10 @@ export class RouterConnection implements Incoming<RedisRequests> {
         return this.#waits.get(id)?.();
       case "subscribe":
         return this.#subscribe(id, body.subscribe);
+      case "track": {
+        const slots = this.#tracked.update(body.track);
+        return this.#unsent.add(id, { $case: "served", served: { slots } }, 4 * slots.length);
+      }
       case "resume":
         return this.#resume(id, body.resume);
       case "namedClient":
@@ -195,7 +202,9 @@ export class RouterConnection implements Incoming<RedisRequests> {
   #run(id: number, request: RedisBatch, cameAtMs: number): void {
     const batch = this.#validated(id, request);
     const bytes = request.units.reduce((sum, unit) => sum + bytesOfUnit(unit), 0);
+    const endAttribution = this.#tracked.expect(request);
     const finish = (reply: BatchReply | KvError) => {
+      endAttribution?.();
       this.#batches--;
       this.#uploads.release(id);
       this.#batchBytes -= bytes;

@@ -1,7 +1,8 @@
 /** Turns a unit from the wire into a command of the transaction layer. */
 
-import type { Context, Rows } from "../../keyspace/context.ts";
+import { type Context, type Rows, rowsWith } from "../../keyspace/context.ts";
 import type { Args } from "../../keyspace/redis/command.ts";
+import { FootprintRecorder } from "../../keyspace/redis/footprint.ts";
 import { runUnit } from "../../keyspace/redis/session.ts";
 import { commandNamed } from "../../keyspace/redis/table.ts";
 import { declaredKeys, encodeCompletion } from "../../keyspace/redis/unit.ts";
@@ -50,9 +51,11 @@ export class RunnableRedisUnit implements RunnableUnit {
   run(context: Context): Uint8Array | Steps<Uint8Array> {
     const { unit } = this, calls = this.#calls;
     if (!unit.multi && calls.length === 0) return positionsOf(context.rows, unit.watched);
+    const recorder = unit.tracking && new FootprintRecorder(context, unit.tracking);
+    if (recorder !== undefined) context = recorder.context;
     const rows = unit.awaited && withoutOtherTypes(context.rows, calls[0] ?? [], unit.awaited);
     const result = runUnit(rows === undefined ? context : { ...context, rows }, unit, calls);
-    return isSteps(result) ? this.#encodeAfter(result) : encodeCompletion(result, unit.multi);
+    return isSteps(result) ? this.#encodeAfter(result, recorder) : this.#encode(result, recorder);
   }
 
   hasScript(): boolean {
@@ -60,6 +63,7 @@ export class RunnableRedisUnit implements RunnableUnit {
   }
 
   onlyInspects(): boolean {
+    if (this.unit.isNoTouch) return !this.#calls.some(([name]) => commandNamed(name)?.alwaysTouches);
     return this.#calls.every(([name]) => INSPECTING.has(commandNamed(name)?.name));
   }
 
@@ -67,8 +71,13 @@ export class RunnableRedisUnit implements RunnableUnit {
     return !this.hasScript() && !this.#calls.some(([name]) => commandNamed(name)?.flags.includes("denyoom"));
   }
 
-  *#encodeAfter(steps: Steps<Completion>): Steps<Uint8Array> {
-    return encodeCompletion(yield* steps, this.unit.multi);
+  *#encodeAfter(steps: Steps<Completion>, recorder: FootprintRecorder | undefined): Steps<Uint8Array> {
+    return this.#encode(yield* steps, recorder);
+  }
+
+  #encode(completion: Completion, recorder: FootprintRecorder | undefined): Uint8Array {
+    if (recorder !== undefined) completion.footprint = recorder.footprint();
+    return encodeCompletion(completion, this.unit.multi);
   }
 }
 
@@ -96,7 +105,5 @@ function withoutOtherTypes(rows: Rows, [name = ""]: Args, { keys }: BlockedOn): 
     const row = rows.read(space, key);
     return row?.type !== type && awaited.has(rowName(space, key)) ? undefined : row;
   };
-  return new Proxy(rows, {
-    get: (_, method: keyof Rows) => method === "read" ? read : rows[method]?.bind(rows),
-  });
+  return rowsWith(rows, { read });
 }

@@ -15,6 +15,7 @@ import { KeyWaits } from "./key_waits.ts";
 import { MessageHistory } from "./message_history.ts";
 import { NamedClients } from "./named_clients.ts";
 import { RouterConnection } from "./router_connection.ts";
+import type { TrackedKeys } from "./tracked_keys.ts";
 
 interface ServiceParts {
   readonly nodeId: string;
@@ -26,15 +27,17 @@ interface ServiceParts {
   readonly metrics: OperationMetrics;
 }
 
-/** A node without blocked clients and notifications pays one lookup per commit. */
+/** A node without blocked clients, tracked keys and notifications pays one lookup per commit. */
 export class RedisService {
   readonly #channels = new Channels();
   readonly #waits: KeyWaits;
+  readonly #tracking = new Set<TrackedKeys>();
   readonly #history: MessageHistory;
 
   constructor(private readonly parts: ServiceParts) {
     this.#waits = new KeyWaits(parts.engine, parts.ownership);
     this.#history = new MessageHistory(parts.engine, parts.ownership);
+    parts.ownership.onEnd((slot) => this.#tracking.forEach((tracked) => tracked.lose(slot)));
     parts.transactions.subscribers = this.#channels;
   }
 
@@ -46,6 +49,7 @@ export class RedisService {
       uploadTotals: { ordinary: 0, large: 0 },
       channels: this.#channels,
       waits: this.#waits,
+      tracking: this.#tracking,
       history: this.#history,
       clients: new NamedClients(),
     };
@@ -54,10 +58,11 @@ export class RedisService {
 
   /** This node has committed the records as the slot's owner. */
   committed(slot: number, records: readonly LogRecord[]): void {
-    if (!this.#waits.has(slot) && !this.#channels.wantsAny) return;
+    if (!this.#waits.has(slot) && !this.#channels.wantsAny && this.#tracking.size === 0) return;
     for (const record of records) {
-      for (const effect of effectsOf(record)) {
-        if (effect.space >= DATABASES) continue;
+      const effects = effectsOf(record).filter(({ space }) => space < DATABASES);
+      for (const tracked of this.#tracking) tracked.committed(record, effects);
+      for (const effect of effects) {
         this.#waits.committed(slot, record.lsn, effect);
         if (this.#channels.wantsAny) this.#notify(record.outcome, effect);
       }

@@ -73,6 +73,27 @@ const WORKLOADS = {
     };
   },
 
+  async "node-redis-cache"() {
+    const cached = await createClient({ url, RESP: 3, clientSideCache: { ttl: 0 }, ...PATIENT }).connect();
+    const writer = await createClient({ url, ...PATIENT }).connect(), keys = keysOf("cached");
+    const allAre = async (value) =>
+      (await Promise.all(keys.map((key) => cached.get(key)))).every((each) => each === value);
+    return {
+      async round(n) {
+        await cached.mSet(keys.map((key) => [key, `own ${n}`]));
+        await cached.ping();
+        assert(await allAre(`own ${n}`));
+        // Only the owners know when these expire.
+        await Promise.all(keys.map((key) => writer.pExpire(key, 200)));
+        while (!await allAre(null)) await sleep(10);
+      },
+      async check() {
+        const hits = () => cached.clientSideCache.stats().hitCount;
+        for (const before = hits(); hits() === before;) assert(await allAre(null));
+      },
+    };
+  },
+
   async "connect-redis"() {
     const store = new RedisStore({ client: await createClient({ url, ...PATIENT }).connect() });
     const sessions = session({ store, secret: "test", resave: false, saveUninitialized: false });

@@ -1,6 +1,7 @@
 /** Mutants of a front end's router, and of the waits that it keeps at the owners. */
 
 import { type Mutant, mutantsOf } from "./mutant.ts";
+import { TRACKING_MUTANTS } from "./tracking.ts";
 
 const STORY_MUTANTS = mutantsOf("core", {
   test: "tests/unit/router/stories_test.ts",
@@ -146,6 +147,7 @@ const STOP_MUTANTS = mutantsOf("core", { test: "tests/unit/frontend/stop_test.ts
 ]);
 
 export const ROUTER_MUTANTS: readonly Mutant[] = [
+  ...TRACKING_MUTANTS,
   ...STORY_MUTANTS,
   ...ORDER_MUTANTS,
   ...CHECKED_MUTANTS,

@@ -1,4 +1,4 @@
-/** A minimal RESP2 client on the byte-stream port. Real libraries would use the real network and clock. */
+/** A minimal Redis client on the byte-stream port. Real libraries would use the real network and clock. */
 
 import { Buffer } from "node:buffer";
 import { errorOfReply, type Redis } from "../../../core/workload/redis.ts";
@@ -18,15 +18,31 @@ export class RedisClient implements Redis {
   #unread = "";
   #isClosed = false;
 
-  constructor(sockets: Sockets, address: Address) {
+  constructor(sockets: Sockets, address: Address, private readonly pushed?: (items: unknown[]) => void) {
     this.#stream = sockets.connect(address, {
       data: (bytes) => this.#take(readBinary(bytes)),
       closed: () => this.close(),
     });
   }
 
+  get isClosed(): boolean {
+    return this.#isClosed;
+  }
+
   send(...words: string[]): Promise<unknown> {
     return this.pipeline([words])[0]!;
+  }
+
+  /** `use` gets the reply before any push message behind it is handled. */
+  sendThen(words: string[], use: (reply: unknown) => void): Promise<unknown> {
+    const sent = this.send(...words), waiting = this.#waiting.pop();
+    if (waiting !== undefined) {
+      this.#waiting.push({
+        ...waiting,
+        resolve: (reply) => waiting.resolve(use(reply)),
+      });
+    }
+    return sent;
   }
 
   /** Sends the commands in one write. */
@@ -48,10 +64,14 @@ export class RedisClient implements Redis {
     this.#unread += text;
     const next = () => decodeReply(this.#unread, errorOfReply);
     for (let parsed = next(); parsed !== undefined; parsed = next()) {
-      const [reply, end] = parsed;
-      const waiting = this.#waiting.shift();
-      if (waiting === undefined) throw new Error(`a reply without a command: ${this.#unread}`);
+      const [reply, end] = parsed, isPush = this.#unread.startsWith(">");
       this.#unread = this.#unread.slice(end);
+      if (isPush && this.pushed !== undefined) {
+        this.pushed(reply as unknown[]);
+        continue;
+      }
+      const waiting = this.#waiting.shift();
+      if (waiting === undefined) throw new Error(`a reply without a command: ${reply}`);
       if (reply instanceof Error) waiting.reject(reply);
       else waiting.resolve(reply);
     }

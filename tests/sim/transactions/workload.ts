@@ -7,6 +7,7 @@ import { anomalyText, type PipelinePlace, type Transaction } from "../../../core
 import { messageOf } from "../../../core/platform/errors.ts";
 import { TIMEOUTS_MS, type WorkloadClient } from "../client.ts";
 import type { TransactionPlan, WayName } from "../plan.ts";
+import { CachingLoad } from "./caching.ts";
 import type { Calls } from "./calls.ts";
 import { ExpiringKeys } from "./expiring.ts";
 import { ExpiryTimes } from "./expiry_times.ts";
@@ -28,6 +29,7 @@ interface Pipelined {
 
 /** Shared by all clients of a run. */
 export class TransactionLoad {
+  readonly caching: CachingLoad;
   readonly #ledger: Ledger;
   readonly #expiring: ExpiringKeys;
   readonly #expiryTimes: ExpiryTimes;
@@ -45,6 +47,7 @@ export class TransactionLoad {
       () => ++this.#position,
       (ended) => this.#kept(ended),
     );
+    this.caching = new CachingLoad(shape.prefix, around, calls);
     this.#expiring = new ExpiringKeys(shape.prefix, around);
     this.#expiryTimes = new ExpiryTimes(shape.prefix, around);
   }
@@ -52,6 +55,7 @@ export class TransactionLoad {
   /** Starts the loops of a client process. They share the run's operations with its other loops. */
   begin(client: WorkloadClient): void {
     for (let i = 0; i < this.shape.concurrency; i++) void this.#loop(client);
+    if (this.shape.hasCaches) void this.caching.run(client);
   }
 
   /** Reads every list, and then appends to the newest ones in each way that the run uses. Repeats what fails. */
@@ -71,7 +75,12 @@ export class TransactionLoad {
     const anomalies = this.#ledger.anomalies().map((each) =>
       `not strictly serializable: ${anomalyText(each)}`
     );
-    return [...anomalies, ...this.#expiring.violations, ...this.#expiryTimes.violations];
+    return [
+      ...anomalies,
+      ...this.#expiring.violations,
+      ...this.#expiryTimes.violations,
+      ...this.caching.violations,
+    ];
   }
 
   /** Once acknowledged writes may be lost, replies prove nothing. The history before that is still checked. */

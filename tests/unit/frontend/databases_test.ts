@@ -43,7 +43,8 @@ async function frontEnd() {
   };
   const account = { client, backend: { open: () => ({ run, close: () => {} }) } };
   const outside = { clock: stage.cluster.clients[0]!.clock, random: seeded(1) };
-  const contextOf = (db: number) => ({ db, account, world: outside }) as unknown as CommandContext;
+  const contextOf = (db: number) =>
+    ({ db, account, world: outside, invalidateCaches() {} }) as unknown as CommandContext;
   const call = (line: string, db = 0) => {
     const args = line.split(" ");
     const row = DATABASE_COMMANDS.find(({ name }) => name === args[0]) as RunsHere;

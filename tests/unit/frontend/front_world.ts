@@ -102,6 +102,7 @@ export class TestLane implements Lane {
   };
 
   unsubscribe: Lane["unsubscribe"] = (_, names) => names.forEach((name) => this.subscribed.delete(name));
+  track = () => ({ prefixes: [], broadcast() {}, invalidateAll() {}, close() {} });
   announce = () => {};
   failed = () => {};
   unblock = () => false;

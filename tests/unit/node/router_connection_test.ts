@@ -11,6 +11,7 @@ import { uuidV7 } from "../../../core/platform/system.ts";
 import { UserRights } from "../../../core/ring/users.ts";
 import { Outcome } from "../../../core/storage/log/record.ts";
 import type { BatchWaiter } from "../../../core/txn/batch.ts";
+import { bareRecord, RecordKind } from "../../../core/storage/log/record.ts";
 import {
   BatchKind,
   type RedisBatch,
@@ -18,6 +19,7 @@ import {
   type RedisRequest,
   type RedisUnit,
   Topic,
+  type Track,
 } from "../../../proto/gen/kv/v1/redis.ts";
 import { KeyAccess } from "../../../proto/gen/kv/v1/ring.ts";
 import { SimClock } from "../../sim/world/clock.ts";
@@ -58,6 +60,9 @@ function open(caller: Caller = MEMBER) {
   const state = { takesMore: true, isPaused: false, waits: 0 };
   const [running, events, channels] = [[] as BatchWaiter[], [] as RedisEvent[], new Channels()];
   const parts: ConnectionParts = {
+    engine: { changedLsn: () => 0 },
+    ownership: { owners: new Map() },
+    tracking: new Set(),
     nodeId: "node",
     msn: 13,
     clock,
@@ -87,7 +92,7 @@ function open(caller: Caller = MEMBER) {
     const reply = events.splice(0).at(-1)?.body;
     return reply?.$case === "error" ? reply.error.message : "";
   };
-  return { state, running, events, channels, stream, send, errorOf };
+  return { state, running, events, channels, stream, send, errorOf, tracking: parts.tracking };
 }
 
 const subscribe = (topic: Topic, name: string): RedisRequest["body"] => ({
@@ -196,4 +201,31 @@ Deno.test("the patterns of a front end are bounded, and unsubscribing makes spac
     channels.set(audience, Topic.PATTERN, "0*".padEnd(bytes), 0);
     assertEquals(channels.set(audience, Topic.PATTERN, "new*".padEnd(bytes), 1), undefined);
   }
+});
+
+Deno.test("tracking shows a user no other keys, and a full buffer loses the slot once", async () => {
+  const { state, events, stream, errorOf, tracking } = open(ANN);
+  const track = (fields: Partial<Track>) =>
+    errorOf({ $case: "track", track: { keys: [], slots: [], ...fields } });
+  const commit = async (...keys: string[]) => {
+    const effects = keys.map((key) => ({ space: 0, key, row: undefined, expired: false }));
+    for (const tracked of tracking) tracked.committed(bareRecord(RecordKind.Many, 5, 1, 1), effects);
+    await Promise.resolve();
+  };
+  const invalidations = () =>
+    events.splice(0).flatMap(({ body }) => body?.$case === "invalidation" ? body.invalidation : []);
+  assertMatch(await track({ keys: [{ db: 0, key: bytes("bob:1"), position: 0 }] }), /may not|permission/);
+  assertMatch(await track({ keys: [{ db: 18, key: bytes("ann:1"), position: 0 }] }), /no database/);
+  assertMatch(await track({ prefixes: { prefixes: [new Uint8Array(1 << 20)] } }), /limit/);
+  assertEquals(await track({ prefixes: { prefixes: [bytes("")] } }), "");
+  await commit("bob:1", "ann:1");
+  assertEquals(invalidations(), [{ keys: [], broadcast: [{ key: bytes("ann:1"), author: 0 }] }]);
+
+  state.takesMore = false;
+  for (let i = 0; i < 100; i++) await commit(...Array(100).fill("ann:".padEnd(4000)));
+  state.takesMore = true;
+  stream.drained();
+  assertEquals(invalidations().flatMap(({ lostSlot }) => lostSlot ?? []), [5]);
+  stream.closed();
+  assertEquals(tracking.size, 0);
 });

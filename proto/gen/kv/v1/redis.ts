@@ -39,6 +39,7 @@ export interface RedisRequest {
     | { $case: "endWait"; endWait: boolean }
     | { $case: "subscribe"; subscribe: Subscriptions }
     | { $case: "census"; census: Census }
+    | { $case: "track"; track: Track }
     | { $case: "resume"; resume: MessagePlace }
     | { $case: "namedClient"; namedClient: NamedClient }
     | { $case: "listClients"; listClients: string }
@@ -79,6 +80,8 @@ export interface RedisEvent {
     | { $case: "published"; published: Published }
     | { $case: "gap"; gap: boolean }
     | { $case: "resumed"; resumed: Resumed }
+    | { $case: "served"; served: Served }
+    | { $case: "invalidation"; invalidation: Invalidation }
     | { $case: "clients"; clients: NamedClients }
     | { $case: "allEmpty"; allEmpty: boolean }
     | { $case: "progress"; progress: number }
@@ -188,11 +191,75 @@ export interface RedisUnit {
   /** Run it at this slot, even if another one would be faster. */
   stay: boolean;
   /** The client is blocked on these keys. Those that have another type by now count as absent. */
-  awaited?:
-    | BlockedOn
+  awaited?: BlockedOn | undefined;
+  tracking?:
+    | UnitTracking
+    | undefined;
+  /** CLIENT NO-TOUCH: it does not count as a use of its keys, unless it has a TOUCH. */
+  isNoTouch?:
+    | boolean
     | undefined;
   /** If it is alone in its batch, it may run in slices for seconds. */
   isLong?: boolean | undefined;
+}
+
+/** What client-side caching needs to know of a unit. */
+export interface UnitTracking {
+  /** The parts of the Footprint that are wanted. */
+  reads: boolean;
+  writes: boolean;
+  /** Repeated in WrittenKey; 0: none. */
+  author: number;
+}
+
+export interface Footprint {
+  /** The keys of its read-only commands. */
+  read: KeyPosition[];
+  /** Of thousands, only the first. */
+  written: Uint8Array[];
+}
+
+/** Changes what the stream tracks at this node. The reply is `served`. */
+export interface Track {
+  /** They apply in order, and go to the owner of the key's own slot. */
+  keys: TrackedKey[];
+  /** They replace the earlier ones. */
+  prefixes?:
+    | Prefixes
+    | undefined;
+  /** Asks which of these the node serves. */
+  slots: number[];
+}
+
+export interface TrackedKey {
+  db: number;
+  key: Uint8Array;
+  /** Report its first change after this position. Absent: stop tracking it. */
+  position?: number | undefined;
+}
+
+export interface Prefixes {
+  prefixes: Uint8Array[];
+}
+
+/** The node has a lease for these slots, and has sent the invalidations of all that they have committed. */
+export interface Served {
+  slots: number[];
+}
+
+export interface Invalidation {
+  /** Tracked keys that may have changed. */
+  keys: Uint8Array[];
+  /** Changed keys with a tracked prefix, as far as the user may read them. */
+  broadcast: WrittenKey[];
+  /** Changes of this slot may go unreported: the node no longer owns it, or the front end does not read. */
+  lostSlot?: number | undefined;
+}
+
+export interface WrittenKey {
+  key: Uint8Array;
+  /** See UnitTracking; 0 unless only units of this stream and author can have written it. */
+  author: number;
 }
 
 export interface RedisCall {
@@ -217,7 +284,11 @@ export interface Completion {
   /** A watched key has changed, and no call has run. */
   aborted: boolean;
   /** The command has found nothing, and `replies` has its reply for a timeout. */
-  blocked: BlockedOn | undefined;
+  blocked:
+    | BlockedOn
+    | undefined;
+  /** If the unit has asked for it. Absent if it has read too many keys, and from older nodes. */
+  footprint?: Footprint | undefined;
 }
 
 export interface BlockedOn {
@@ -289,6 +360,9 @@ export const RedisRequest = {
       case "census":
         Census.encode(message.body.census, writer.uint32(50).fork()).ldelim();
         break;
+      case "track":
+        Track.encode(message.body.track, writer.uint32(162).fork()).ldelim();
+        break;
       case "resume":
         MessagePlace.encode(message.body.resume, writer.uint32(58).fork()).ldelim();
         break;
@@ -353,6 +427,13 @@ export const RedisRequest = {
           }
 
           message.body = { $case: "census", census: Census.decode(reader, reader.uint32(), message.body?.$case === "census" ? message.body.census : undefined) };
+          continue;
+        case 20:
+          if (tag !== 162) {
+            break;
+          }
+
+          message.body = { $case: "track", track: Track.decode(reader, reader.uint32(), message.body?.$case === "track" ? message.body.track : undefined) };
           continue;
         case 7:
           if (tag !== 58) {
@@ -556,6 +637,12 @@ export const RedisEvent = {
       case "resumed":
         Resumed.encode(message.body.resumed, writer.uint32(82).fork()).ldelim();
         break;
+      case "served":
+        Served.encode(message.body.served, writer.uint32(162).fork()).ldelim();
+        break;
+      case "invalidation":
+        Invalidation.encode(message.body.invalidation, writer.uint32(170).fork()).ldelim();
+        break;
       case "clients":
         NamedClients.encode(message.body.clients, writer.uint32(90).fork()).ldelim();
         break;
@@ -645,6 +732,20 @@ export const RedisEvent = {
           }
 
           message.body = { $case: "resumed", resumed: Resumed.decode(reader, reader.uint32(), message.body?.$case === "resumed" ? message.body.resumed : undefined) };
+          continue;
+        case 20:
+          if (tag !== 162) {
+            break;
+          }
+
+          message.body = { $case: "served", served: Served.decode(reader, reader.uint32(), message.body?.$case === "served" ? message.body.served : undefined) };
+          continue;
+        case 21:
+          if (tag !== 170) {
+            break;
+          }
+
+          message.body = { $case: "invalidation", invalidation: Invalidation.decode(reader, reader.uint32(), message.body?.$case === "invalidation" ? message.body.invalidation : undefined) };
           continue;
         case 11:
           if (tag !== 90) {
@@ -1254,6 +1355,8 @@ function createBaseRedisUnit(): RedisUnit {
     age: 0,
     stay: false,
     awaited: undefined,
+    tracking: undefined,
+    isNoTouch: undefined,
     isLong: undefined,
   };
 }
@@ -1289,6 +1392,12 @@ export const RedisUnit = {
     }
     if (message.awaited !== undefined) {
       BlockedOn.encode(message.awaited, writer.uint32(82).fork()).ldelim();
+    }
+    if (message.tracking !== undefined) {
+      UnitTracking.encode(message.tracking, writer.uint32(162).fork()).ldelim();
+    }
+    if (message.isNoTouch !== undefined) {
+      writer.uint32(168).bool(message.isNoTouch);
     }
     if (message.isLong !== undefined) {
       writer.uint32(88).bool(message.isLong);
@@ -1376,12 +1485,434 @@ export const RedisUnit = {
 
           message.awaited = BlockedOn.decode(reader, reader.uint32(), message.awaited);
           continue;
+        case 20:
+          if (tag !== 162) {
+            break;
+          }
+
+          message.tracking = UnitTracking.decode(reader, reader.uint32(), message.tracking);
+          continue;
+        case 21:
+          if (tag !== 168) {
+            break;
+          }
+
+          message.isNoTouch = reader.bool();
+          continue;
         case 11:
           if (tag !== 88) {
             break;
           }
 
           message.isLong = reader.bool();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseUnitTracking(): UnitTracking {
+  return { reads: false, writes: false, author: 0 };
+}
+
+export const UnitTracking = {
+  encode(message: UnitTracking, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.reads !== false) {
+      writer.uint32(8).bool(message.reads);
+    }
+    if (message.writes !== false) {
+      writer.uint32(16).bool(message.writes);
+    }
+    if (message.author !== 0) {
+      writer.uint32(24).uint32(message.author);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: UnitTracking): UnitTracking {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseUnitTracking();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+
+          message.reads = reader.bool();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+
+          message.writes = reader.bool();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+
+          message.author = reader.uint32();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseFootprint(): Footprint {
+  return { read: [], written: [] };
+}
+
+export const Footprint = {
+  encode(message: Footprint, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    for (const v of message.read) {
+      KeyPosition.encode(v!, writer.uint32(10).fork()).ldelim();
+    }
+    for (const v of message.written) {
+      writer.uint32(18).bytes(v!);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: Footprint): Footprint {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseFootprint();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          reader.countElement();
+          message.read.push(KeyPosition.decode(reader, reader.uint32()));
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+
+          reader.countElement();
+          message.written.push(reader.bytes());
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseTrack(): Track {
+  return { keys: [], prefixes: undefined, slots: [] };
+}
+
+export const Track = {
+  encode(message: Track, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    for (const v of message.keys) {
+      TrackedKey.encode(v!, writer.uint32(10).fork()).ldelim();
+    }
+    if (message.prefixes !== undefined) {
+      Prefixes.encode(message.prefixes, writer.uint32(18).fork()).ldelim();
+    }
+    writer.uint32(26).fork();
+    for (const v of message.slots) {
+      writer.uint32(v);
+    }
+    writer.ldelim();
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: Track): Track {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseTrack();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          reader.countElement();
+          message.keys.push(TrackedKey.decode(reader, reader.uint32()));
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+
+          message.prefixes = Prefixes.decode(reader, reader.uint32(), message.prefixes);
+          continue;
+        case 3:
+          if (tag === 24) {
+            reader.countElement();
+            message.slots.push(reader.uint32());
+
+            continue;
+          }
+
+          if (tag === 26) {
+            const end2 = reader.uint32() + reader.pos;
+            while (reader.pos < end2) {
+              reader.countElement();
+              message.slots.push(reader.uint32());
+            }
+            reader.expectEnd(end2);
+
+            continue;
+          }
+
+          break;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseTrackedKey(): TrackedKey {
+  return { db: 0, key: _m0.EMPTY_BYTES, position: undefined };
+}
+
+export const TrackedKey = {
+  encode(message: TrackedKey, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.db !== 0) {
+      writer.uint32(8).uint32(message.db);
+    }
+    if (message.key.length !== 0) {
+      writer.uint32(18).bytes(message.key);
+    }
+    if (message.position !== undefined) {
+      writer.uint32(24).uint64(message.position);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: TrackedKey): TrackedKey {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseTrackedKey();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+
+          message.db = reader.uint32();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+
+          message.key = reader.bytes();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+
+          message.position = reader.uint64();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBasePrefixes(): Prefixes {
+  return { prefixes: [] };
+}
+
+export const Prefixes = {
+  encode(message: Prefixes, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    for (const v of message.prefixes) {
+      writer.uint32(10).bytes(v!);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: Prefixes): Prefixes {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBasePrefixes();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          reader.countElement();
+          message.prefixes.push(reader.bytes());
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseServed(): Served {
+  return { slots: [] };
+}
+
+export const Served = {
+  encode(message: Served, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    writer.uint32(10).fork();
+    for (const v of message.slots) {
+      writer.uint32(v);
+    }
+    writer.ldelim();
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: Served): Served {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseServed();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag === 8) {
+            reader.countElement();
+            message.slots.push(reader.uint32());
+
+            continue;
+          }
+
+          if (tag === 10) {
+            const end2 = reader.uint32() + reader.pos;
+            while (reader.pos < end2) {
+              reader.countElement();
+              message.slots.push(reader.uint32());
+            }
+            reader.expectEnd(end2);
+
+            continue;
+          }
+
+          break;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseInvalidation(): Invalidation {
+  return { keys: [], broadcast: [], lostSlot: undefined };
+}
+
+export const Invalidation = {
+  encode(message: Invalidation, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    for (const v of message.keys) {
+      writer.uint32(10).bytes(v!);
+    }
+    for (const v of message.broadcast) {
+      WrittenKey.encode(v!, writer.uint32(18).fork()).ldelim();
+    }
+    if (message.lostSlot !== undefined) {
+      writer.uint32(24).uint32(message.lostSlot);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: Invalidation): Invalidation {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseInvalidation();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          reader.countElement();
+          message.keys.push(reader.bytes());
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+
+          reader.countElement();
+          message.broadcast.push(WrittenKey.decode(reader, reader.uint32()));
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+
+          message.lostSlot = reader.uint32();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseWrittenKey(): WrittenKey {
+  return { key: _m0.EMPTY_BYTES, author: 0 };
+}
+
+export const WrittenKey = {
+  encode(message: WrittenKey, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.key.length !== 0) {
+      writer.uint32(10).bytes(message.key);
+    }
+    if (message.author !== 0) {
+      writer.uint32(16).uint32(message.author);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: WrittenKey): WrittenKey {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseWrittenKey();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          message.key = reader.bytes();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+
+          message.author = reader.uint32();
           continue;
       }
       reader.skip(tag);
@@ -1515,7 +2046,7 @@ export const KeyPositions = {
 };
 
 function createBaseCompletion(): Completion {
-  return { replies: [], aborted: false, blocked: undefined };
+  return { replies: [], aborted: false, blocked: undefined, footprint: undefined };
 }
 
 export const Completion = {
@@ -1528,6 +2059,9 @@ export const Completion = {
     }
     if (message.blocked !== undefined) {
       BlockedOn.encode(message.blocked, writer.uint32(26).fork()).ldelim();
+    }
+    if (message.footprint !== undefined) {
+      Footprint.encode(message.footprint, writer.uint32(162).fork()).ldelim();
     }
     return writer;
   },
@@ -1560,6 +2094,13 @@ export const Completion = {
           }
 
           message.blocked = BlockedOn.decode(reader, reader.uint32(), message.blocked);
+          continue;
+        case 20:
+          if (tag !== 162) {
+            break;
+          }
+
+          message.footprint = Footprint.decode(reader, reader.uint32(), message.footprint);
           continue;
       }
       reader.skip(tag);

@@ -1,0 +1,69 @@
+/** The keys that a unit reads and writes, for client-side caching; and the limits that front end and owner share for it. */
+
+import { bytesFromBinary } from "../../platform/bytes.ts";
+import { KEY_BYTES_MAX } from "../../platform/limits.ts";
+import { type Context, type Rows, rowsWith } from "../context.ts";
+import { DATABASES, type RowName, rowName } from "../rows.ts";
+import { type Args, keysOf } from "./command.ts";
+import { commandNamed } from "./table.ts";
+import type { Footprint, UnitTracking } from "../../../proto/gen/kv/v1/redis.ts";
+
+/** What the tracked keys of a front end may take, by {@link trackedBytes}. */
+export const TRACKED_BYTES_MAX = 64 << 20;
+/** The same for the prefixes of one user at a front end. */
+export const PREFIX_BYTES_MAX = 1 << 20;
+/** The same for the keys of one footprint. Those of a write are logged with its reply. */
+const READ_BYTES_MAX = 16 << 20;
+const WRITTEN_BYTES_MAX = 1 << 20;
+
+/** About the memory that tracking a key or prefix takes. */
+export function trackedBytes({ length }: string | Uint8Array): number {
+  return length + 256;
+}
+
+/** Observes one run of a unit, also the calls of its scripts. */
+export class FootprintRecorder {
+  /** The unit must run in this one. */
+  readonly context: Context;
+  readonly #read = new Set<RowName>();
+  readonly #written = new Set<string>();
+  #readBytes = 0;
+  #writtenBytes = 0;
+
+  constructor(context: Context, { reads, writes }: UnitTracking) {
+    this.context = {
+      ...context,
+      rows: writes ? this.#observed(context.rows) : context.rows,
+      onCall: reads ? (db, args) => this.#called(db, args) : undefined,
+    };
+  }
+
+  /** To be called at the end of the run. Undefined: it has read too many keys. */
+  footprint(): Footprint | undefined {
+    if (this.#readBytes > READ_BYTES_MAX) return undefined;
+    const read = [...this.#read].map((name) => {
+      const db = name.charCodeAt(0), key = name.slice(1);
+      return { db, key: bytesFromBinary(key), position: this.context.rows.position(db, key, false) };
+    });
+    return { read, written: [...this.#written].map(bytesFromBinary) };
+  }
+
+  /** As in Redis, only the declared keys of read-only commands count as read. */
+  #called(db: number, args: Args): void {
+    const command = commandNamed(args[0]);
+    if (command === undefined || command.isScripted || !command.flags.includes("readonly")) return;
+    for (const key of keysOf(command, args)) {
+      if (key.length > KEY_BYTES_MAX || this.#read.has(rowName(db, key))) continue;
+      if ((this.#readBytes += trackedBytes(key)) <= READ_BYTES_MAX) this.#read.add(rowName(db, key));
+    }
+  }
+
+  #observed(rows: Rows): Rows {
+    const write: Rows["write"] = (space, key, row) => {
+      rows.write(space, key, row);
+      if (space >= DATABASES || this.#written.has(key)) return;
+      if ((this.#writtenBytes += trackedBytes(key)) <= WRITTEN_BYTES_MAX) this.#written.add(key);
+    };
+    return rowsWith(rows, { write });
+  }
+}

@@ -1,0 +1,165 @@
+/** The keys and prefixes that one stream tracks at this node. Committed effects invalidate them, whoever has caused them. */
+
+import { mayWrite } from "../../keyspace/redis/command.ts";
+import { PREFIX_BYTES_MAX, TRACKED_BYTES_MAX, trackedBytes } from "../../keyspace/redis/footprint.ts";
+import { commandNamed } from "../../keyspace/redis/table.ts";
+import { keysOfCall } from "../../keyspace/redis/unit.ts";
+import type { Effect } from "../../keyspace/rows.ts";
+import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
+import { KvError } from "../../platform/errors.ts";
+import type { Caller, Cancel } from "../../platform/ports.ts";
+import { PrefixMap } from "../../platform/prefix_map.ts";
+import type { Ownership } from "../../replication/ownership.ts";
+import { checkSlots, fnv1a32Binary, slotOf } from "../../ring/keys.ts";
+import type { Engine } from "../../storage/engine.ts";
+import type { LogRecord } from "../../storage/log/record.ts";
+import { checkDatabase } from "./runnable_unit.ts";
+import type { SendBuffer } from "./send_buffer.ts";
+import type { RedisBatch, RedisUnit, Track, WrittenKey } from "../../../proto/gen/kv/v1/redis.ts";
+
+/** What a key adds to an event beside its name, at most. */
+const KEY_OVERHEAD_BYTES = 16;
+/** A front end may report new keys of one slot before those that it has evicted from another. */
+const STREAM_BYTES_MAX = 2 * TRACKED_BYTES_MAX;
+const NO_AUTHOR = 0;
+
+/** The same for all streams of a node. */
+export interface TrackingParts {
+  readonly msn: number;
+  readonly engine: Pick<Engine, "changedLsn">;
+  readonly ownership: Pick<Ownership, "owners">;
+  /** The streams that track anything. */
+  readonly tracking: Set<TrackedKeys>;
+}
+
+/** A key is invalidated once, in whichever database it changes, and is then no longer tracked. */
+export class TrackedKeys {
+  readonly #keys = new Set<string>();
+  #bytes = 0;
+  #prefixes = new PrefixMap<true>();
+  /** The slots that were reported as lost since the last request. */
+  readonly #lost = new Set<number>();
+  /** By {@link writeIdOf}: the write batches in flight that have an author. */
+  readonly #authors = new Map<string, (key: string) => number>();
+
+  constructor(
+    private readonly parts: TrackingParts,
+    private readonly caller: Caller,
+    private readonly unsent: Pick<SendBuffer, "add" | "isFullFor">,
+  ) {}
+
+  /** Returns those of the request's slots that this node serves: all their changes so far have been reported. */
+  update({ keys, prefixes, slots }: Track): number[] {
+    const { msn, ownership, tracking } = this.parts, changed: Uint8Array[] = [];
+    checkSlots(slots, msn);
+    this.#lost.clear();
+    tracking.add(this);
+    if (prefixes !== undefined) this.#setPrefixes(prefixes.prefixes);
+    for (const { db, key, position } of keys) {
+      if (position === undefined) this.#forget(readBinary(key));
+      else if (!this.#add(db, key, position)) changed.push(key);
+    }
+    if (this.#keys.size === 0 && this.#prefixes.isEmpty) tracking.delete(this);
+    this.#send(changed, []);
+    return slots.filter((slot) => ownership.owners.get(slot)?.canServe);
+  }
+
+  /** Attributes the batch's record to the authors of its units, until the returned function is called. */
+  expect({ slot, clientId, sequence, units }: RedisBatch): Cancel | undefined {
+    if (this.#prefixes.isEmpty || !units.some(({ tracking }) => tracking?.author)) return undefined;
+    const id = writeIdOf({ slot, clientId: readBinary(clientId), sequence });
+    this.#authors.set(id, authorsOf(units));
+    // The reply may precede `committed`, within one turn.
+    return () => queueMicrotask(() => this.#authors.delete(id));
+  }
+
+  /** @param effects those of the record on databases */
+  committed(record: LogRecord, effects: readonly Effect[]): void {
+    const keys: Uint8Array[] = [], broadcast: WrittenKey[] = [];
+    const authorOf = this.#authors.size === 0 ? undefined : this.#authors.get(writeIdOf(record));
+    for (const { key, expired } of effects) {
+      if (this.#forget(key)) keys.push(bytesFromBinary(key));
+      if (this.#prefixes.prefixesOf(key).length === 0) continue;
+      const written = {
+        key: bytesFromBinary(key),
+        author: expired ? NO_AUTHOR : authorOf?.(key) ?? NO_AUTHOR,
+      };
+      if (this.caller.refusal("read", written.key) === undefined) broadcast.push(written);
+    }
+    if (keys.length + broadcast.length === 0) return;
+    if (this.unsent.isFullFor(bytesOf(keys, broadcast))) this.lose(record.slot);
+    else this.#send(keys, broadcast);
+  }
+
+  /** Changes of the slot may go unreported. */
+  lose(slot: number): void {
+    if (this.#lost.has(slot)) return;
+    this.#lost.add(slot);
+    this.unsent.add(0, { $case: "invalidation", invalidation: { keys: [], broadcast: [], lostSlot: slot } });
+  }
+
+  close(): void {
+    this.parts.tracking.delete(this);
+  }
+
+  /** False if the key may have changed after the position. */
+  #add(db: number, bytes: Uint8Array, position: number): boolean {
+    checkDatabase(db);
+    const refusal = this.caller.refusal("read", bytes);
+    if (refusal !== undefined) throw refusal;
+    const { msn, ownership, engine } = this.parts;
+    const key = readBinary(bytes), hash = fnv1a32Binary(key), slot = slotOf(hash, msn);
+    if (ownership.owners.get(slot)?.state !== "serving") return false;
+    if (engine.changedLsn(slot, db, key, hash) > position) return false;
+    if (this.#keys.has(key)) return true;
+    if (this.#bytes + trackedBytes(key) > STREAM_BYTES_MAX) {
+      throw new KvError("too-large", `the tracked keys exceed the limit of ${STREAM_BYTES_MAX} bytes`);
+    }
+    this.#keys.add(key);
+    this.#bytes += trackedBytes(key);
+    return true;
+  }
+
+  #forget(key: string): boolean {
+    const wasTracked = this.#keys.delete(key);
+    if (wasTracked) this.#bytes -= trackedBytes(key);
+    return wasTracked;
+  }
+
+  #setPrefixes(prefixes: readonly Uint8Array[]): void {
+    if (prefixes.reduce((sum, prefix) => sum + trackedBytes(prefix), 0) > PREFIX_BYTES_MAX) {
+      throw new KvError("too-large", `the tracked prefixes exceed the limit of ${PREFIX_BYTES_MAX} bytes`);
+    }
+    this.#prefixes = new PrefixMap(new Map(prefixes.map((prefix) => [readBinary(prefix), true])));
+  }
+
+  #send(keys: Uint8Array[], broadcast: WrittenKey[]): void {
+    const bytes = bytesOf(keys, broadcast);
+    if (bytes > 0) this.unsent.add(0, { $case: "invalidation", invalidation: { keys, broadcast } }, bytes);
+  }
+}
+
+function bytesOf(keys: readonly Uint8Array[], broadcast: readonly WrittenKey[]): number {
+  return keys.concat(broadcast.map(({ key }) => key))
+    .reduce((sum, { length }) => sum + length + KEY_OVERHEAD_BYTES, 0);
+}
+
+function writeIdOf({ slot, clientId, sequence }: Pick<LogRecord, "slot" | "clientId" | "sequence">): string {
+  return `${slot} ${sequence} ${clientId}`;
+}
+
+/** A key has an author only if no unit of another one may have written it. */
+function authorsOf(units: readonly RedisUnit[]): (key: string) => number {
+  const shared = (a: number | undefined, b: number | undefined) => (a ?? b) === (b ?? a) ? a ?? b : NO_AUTHOR;
+  const byKey = new Map<string, number | undefined>();
+  let ofAnyKey: number | undefined;
+  for (const { calls, tracking: { author = NO_AUTHOR } = {} } of units) {
+    for (const { args } of calls) {
+      const command = commandNamed(args[0]);
+      if (command === undefined || !mayWrite(command)) continue;
+      if (command.isScripted || command.isOnWholeDatabase) ofAnyKey = shared(ofAnyKey, author);
+      else for (const key of keysOfCall(args)) byKey.set(key, shared(byKey.get(key), author));
+    }
+  }
+  return (key) => shared(byKey.get(key), ofAnyKey) ?? NO_AUTHOR;
+}

@@ -1,0 +1,229 @@
+/** Tells the owners what is tracked, and notices when the changes of a slot may no longer arrive. */
+
+import { bytesFromBinary } from "../../platform/bytes.ts";
+import { KvError } from "../../platform/errors.ts";
+import type { Cancel, Clock } from "../../platform/ports.ts";
+import type { Done } from "../backend.ts";
+import { refusal, tryAgain } from "../errors.ts";
+import type { OnResponse, Upstream } from "../upstream.ts";
+import type { Upstreams } from "../upstreams.ts";
+import type { Track, TrackedKey } from "../../../proto/gen/kv/v1/redis.ts";
+
+const CHECK_PERIOD_MS = 500;
+/** A slot is lost if its owner has confirmed no check that was sent within this time. */
+const UNCONFIRMED_MS_MAX = 3000;
+const REQUEST_BYTES = 256 << 10;
+/** What a key, prefix or slot adds to a request beside its name, at most. */
+const ITEM_BYTES = 24;
+
+export interface CoverageListener {
+  hasKeysIn(slot: number): boolean;
+  /** Changes of these slots may have been missed. All their keys must be forgotten before this returns. */
+  lost(slots: ReadonlySet<number>): void;
+  /** The changes of some slot arrive from now on, and earlier ones may not have. */
+  gained(): void;
+}
+
+/** The reliance on one owner, and one stream to it, for the changes of a slot. */
+interface Cover {
+  readonly slot: number;
+  readonly upstream: Upstream | undefined;
+  unsent: TrackedKey[];
+  /** When the last confirmed check was sent, or else when the cover began. */
+  confirmedMs: number;
+  /** The version of the prefixes at that check; -1: none was confirmed. */
+  confirmedVersion: number;
+  check: "due" | "sent" | "answered";
+}
+
+/** It covers the slots of the tracked keys, and all slots while there are prefixes. Without any it has no timer. */
+export class Coverage {
+  readonly #covers = new Map<number, Cover>();
+  /** The covers that have something to send. */
+  readonly #due = new Set<Cover>();
+  #prefixes: Uint8Array[] = [];
+  #version = 0;
+  /** The open upstreams that have prefixes, with their version. */
+  readonly #sentVersions = new Map<Upstream, number>();
+  readonly #waiting = new Set<{ readonly version: number; readonly finish: Done<undefined> }>();
+  #losses: number;
+  #stopChecks: Cancel | undefined;
+  #isScheduled = false;
+
+  constructor(
+    private readonly upstreams: Upstreams,
+    private readonly clock: Clock,
+    private readonly listener: CoverageListener,
+  ) {
+    this.#losses = upstreams.losses;
+    upstreams.onBroke((broken) => {
+      this.#sentVersions.delete(broken);
+      this.#lose(({ upstream }) => upstream === broken);
+    });
+    upstreams.onInvalidation((from, { lostSlot }) => {
+      if (lostSlot !== undefined) this.#lose(({ slot, upstream }) => slot === lostSlot && upstream === from);
+    });
+    upstreams.onRing(() => {
+      const hasLostData = this.#losses !== upstreams.losses;
+      this.#losses = upstreams.losses;
+      this.#lose(({ slot, upstream }) => hasLostData || upstream !== upstreams.ownerOf(slot));
+    });
+  }
+
+  /** Without a position the key is no longer tracked. */
+  report(slot: number, key: string, db = 0, position?: number): void {
+    const cover = this.#coverOf(slot);
+    cover.unsent.push({ db, key: bytesFromBinary(key), position });
+    this.#wake(cover);
+  }
+
+  setPrefixes(prefixes: Iterable<string>): void {
+    this.#prefixes = [...prefixes].map(bytesFromBinary);
+    this.#version++;
+    for (const upstream of [...this.#sentVersions.keys()]) this.#sendPrefixes(upstream);
+    this.#coverAll();
+  }
+
+  /** Completes when all owners have confirmed the present prefixes. */
+  confirm(done: Done<undefined>): void {
+    const { upstreams } = this, version = this.#version;
+    const finish: Done<undefined> = (error) => {
+      this.#waiting.delete(waiter);
+      cancel();
+      done(error);
+    };
+    const waiter = { version, finish };
+    const cancel = this.clock.after(upstreams.timeoutMs, () => {
+      const slot = this.#covers.values().find(({ confirmedVersion }) => confirmedVersion < version)?.slot;
+      const error = upstreams.refusal(slot),
+        reason = "its owner does not serve it, or must be upgraded first";
+      finish(error === undefined ? tryAgain(upstreams.trouble(slot, reason)) : refusal(error));
+    });
+    this.#waiting.add(waiter);
+    for (const cover of this.#covers.values()) if (cover.confirmedVersion < version) this.#checkSoon(cover);
+    this.#finishConfirmed();
+  }
+
+  close(): void {
+    this.#prefixes = [];
+    this.#lose(() => true);
+    for (const { finish } of this.#waiting) finish(tryAgain("the front end is stopping"));
+    this.#stopChecks?.();
+  }
+
+  #coverOf(slot: number): Cover {
+    let cover = this.#covers.get(slot);
+    if (cover !== undefined) return cover;
+    const upstream = this.upstreams.ownerOf(slot), confirmedMs = this.clock.monotonicMs();
+    cover = { slot, upstream, unsent: [], confirmedMs, confirmedVersion: -1, check: "due" };
+    this.#covers.set(slot, cover);
+    this.#stopChecks ??= this.clock.every(CHECK_PERIOD_MS, () => this.#tick());
+    this.#wake(cover);
+    return cover;
+  }
+
+  #coverAll(): void {
+    if (this.#prefixes.length === 0) return;
+    for (let slot = 0; slot < this.upstreams.slotCount; slot++) this.#coverOf(slot);
+  }
+
+  #tick(): void {
+    const nowMs = this.clock.monotonicMs();
+    this.#lose(({ confirmedMs }) => nowMs - confirmedMs > UNCONFIRMED_MS_MAX);
+    for (const cover of this.#covers.values()) {
+      if (this.#prefixes.length === 0 && !this.listener.hasKeysIn(cover.slot)) this.#end(cover);
+      else if (cover.check !== "sent") this.#checkSoon(cover);
+    }
+    if (this.#covers.size > 0) return;
+    this.#stopChecks?.();
+    this.#stopChecks = undefined;
+  }
+
+  #lose(isLost: (cover: Cover) => boolean): void {
+    const lost = [...this.#covers.values()].filter(isLost);
+    if (lost.length > 0) this.listener.lost(new Set(lost.map(({ slot }) => slot)));
+    for (const cover of lost) this.#end(cover);
+    this.#coverAll();
+  }
+
+  /** The node keeps a key until it hears otherwise, or the stream ends. */
+  #end(cover: Cover): void {
+    this.#covers.delete(cover.slot);
+    this.#due.delete(cover);
+    if (cover.upstream?.isOpen) this.#sendKeys(cover.upstream, [cover]);
+  }
+
+  #checkSoon(cover: Cover): void {
+    cover.check = "due";
+    this.#wake(cover);
+  }
+
+  #wake(cover: Cover): void {
+    this.#due.add(cover);
+    if (!this.#isScheduled) queueMicrotask(this.#flush);
+    this.#isScheduled = true;
+  }
+
+  readonly #flush = (): void => {
+    this.#isScheduled = false;
+    for (const [upstream, covers] of Map.groupBy(this.#due, ({ upstream }) => upstream)) {
+      if (upstream === undefined || this.upstreams.ready(covers[0]!.slot, this.#flush) !== upstream) continue;
+      for (const cover of covers) this.#due.delete(cover);
+      // A check vouches for what was sent before it.
+      this.#sendKeys(upstream, covers);
+      if (this.#prefixes.length > 0) this.#sendPrefixes(upstream);
+      this.#sendCheck(upstream, covers.filter(({ check }) => check === "due"));
+    }
+  };
+
+  #sendKeys(upstream: Upstream, covers: readonly Cover[]): void {
+    const all = covers.flatMap(({ unsent }) => unsent.splice(0));
+    for (let from = 0, to = 0; from < all.length; from = to) {
+      let bytes = 0;
+      while (to < all.length && bytes < REQUEST_BYTES) bytes += all[to++]!.key.length + ITEM_BYTES;
+      request(upstream, { keys: all.slice(from, to) }, bytes, (response) => {
+        if (response instanceof KvError) this.#lose((cover) => covers.includes(cover));
+      });
+    }
+  }
+
+  /** A node that refuses them does not know checks either. */
+  #sendPrefixes(upstream: Upstream): void {
+    if (!upstream.isOpen || this.#sentVersions.get(upstream) === this.#version) return;
+    const prefixes = this.#prefixes,
+      bytes = prefixes.reduce((sum, { length }) => sum + length + ITEM_BYTES, 0);
+    if (prefixes.length === 0) this.#sentVersions.delete(upstream);
+    else this.#sentVersions.set(upstream, this.#version);
+    request(upstream, { prefixes: { prefixes } }, bytes, () => {});
+  }
+
+  #sendCheck(upstream: Upstream, covers: readonly Cover[]): void {
+    if (covers.length === 0) return;
+    const sentMs = this.clock.monotonicMs(), version = this.#version;
+    for (const cover of covers) cover.check = "sent";
+    request(upstream, { slots: covers.map(({ slot }) => slot) }, ITEM_BYTES * covers.length, (response) => {
+      const served = new Set(
+        !(response instanceof KvError) && response.$case === "served" ? response.served.slots : [],
+      );
+      let hasGained = false;
+      for (const cover of covers) {
+        if (cover.check === "sent") cover.check = "answered";
+        if (!served.has(cover.slot)) continue;
+        hasGained ||= cover.confirmedVersion < 0;
+        [cover.confirmedMs, cover.confirmedVersion] = [sentMs, version];
+      }
+      if (hasGained) this.listener.gained();
+      this.#finishConfirmed();
+    });
+  }
+
+  #finishConfirmed(): void {
+    if (this.#waiting.size === 0 || this.#covers.size === 0) return;
+    const least = Math.min(...this.#covers.values().map(({ confirmedVersion }) => confirmedVersion));
+    for (const { version, finish } of this.#waiting) if (version <= least) finish(undefined);
+  }
+}
+
+function request(upstream: Upstream, fields: Partial<Track>, bytes: number, done: OnResponse): void {
+  upstream.request({ $case: "track", track: { keys: [], slots: [], ...fields } }, bytes, undefined, done);
+}

@@ -1,0 +1,189 @@
+/** Client-side caching for the connections of one user: what their units report, and who hears of which change. */
+
+import { type Args, keysOf, mayWrite } from "../../keyspace/redis/command.ts";
+import { PREFIX_BYTES_MAX, trackedBytes } from "../../keyspace/redis/footprint.ts";
+import { CommandError } from "../../keyspace/redis/reply.ts";
+import { commandNamed } from "../../keyspace/redis/table.ts";
+import { readBinary } from "../../platform/bytes.ts";
+import type { Clock } from "../../platform/ports.ts";
+import { PrefixMap } from "../../platform/prefix_map.ts";
+import type { Done, Tracker, TrackingOptions, Unit } from "../backend.ts";
+import type { Upstreams } from "../upstreams.ts";
+import type { TrackingBudget } from "./budget.ts";
+import { Coverage, type CoverageListener } from "./coverage.ts";
+import { type Entry, KeyTable, type Reader } from "./key_table.ts";
+import type { Footprint, Invalidation, UnitTracking } from "../../../proto/gen/kv/v1/redis.ts";
+
+const AUTHOR_MAX = 2 ** 32 - 1;
+
+/** One connection, from CLIENT TRACKING ON to OFF. */
+export class LaneTracker implements Tracker, Reader {
+  readonly entries = new Set<Entry>();
+  /** Those that all owners have confirmed. */
+  prefixes: readonly string[] = [];
+  /** Those that wait for that. */
+  pendingPrefixes: readonly string[] = [];
+  /** It has sent a tracked read, whose keys may not be in the table yet. */
+  hasRead = false;
+  isClosed = false;
+
+  constructor(
+    private readonly tracking: Tracking,
+    readonly author: number,
+    readonly options: TrackingOptions,
+  ) {}
+
+  broadcast(prefixes: readonly string[], done: Done<undefined>): void {
+    this.tracking.broadcast(this, prefixes, done);
+  }
+
+  invalidateAll(): void {
+    this.tracking.invalidateAll(new Set([this]));
+  }
+
+  close(): void {
+    if (this.isClosed) return;
+    this.isClosed = true;
+    this.tracking.leave(this);
+  }
+}
+
+/** A router has one from its first CLIENT TRACKING ON. */
+export class Tracking implements CoverageListener {
+  readonly #coverage: Coverage;
+  readonly #table: KeyTable;
+  /** The trackers with prefixes, confirmed or not. */
+  readonly #broadcasters = new Set<LaneTracker>();
+  #prefixes = new PrefixMap<LaneTracker[]>();
+  #lastAuthor = 0;
+
+  constructor(private readonly upstreams: Upstreams, clock: Clock, private readonly budget: TrackingBudget) {
+    this.#coverage = new Coverage(upstreams, clock, this);
+    this.#table = new KeyTable(this.#coverage, budget);
+    upstreams.onInvalidation((_, invalidation) => this.#received(invalidation));
+  }
+
+  open(options: TrackingOptions): LaneTracker {
+    return new LaneTracker(this, this.#lastAuthor = this.#lastAuthor % AUTHOR_MAX + 1, options);
+  }
+
+  /** What the owner must report of a unit of this connection; undefined: nothing. */
+  wishFor({ calls }: Unit, tracker: LaneTracker | undefined): UnitTracking | undefined {
+    if (tracker === undefined && this.#table.keys === 0) return undefined;
+    const reads = tracker?.options.tracksReads === true && calls.some(mayRead);
+    if (reads) tracker.hasRead = true;
+    const writes = calls.some((args) => this.#mayInvalidate(args, tracker));
+    const author = tracker?.options.skipsOwnWrites && tracker.prefixes.length > 0 ? tracker.author : 0;
+    return reads || writes || author > 0 ? { reads, writes, author } : undefined;
+  }
+
+  /**
+   * The unit's reply has been handed on. Its writes invalidate at once, so that a client reads its own: the key's own
+   * slot may hear of them only with a write-back.
+   */
+  completed(wish: UnitTracking, footprint: Footprint | undefined, tracker: LaneTracker | undefined): void {
+    if (footprint === undefined) return wish.reads ? tracker?.invalidateAll() : undefined;
+    const written = new Set(footprint.written.map((key) => readBinary(key)));
+    for (const { db, key: bytes, position } of footprint.read) {
+      const key = readBinary(bytes), slot = this.upstreams.slotOf(key);
+      if (tracker === undefined || tracker.isClosed || slot === undefined) break;
+      this.#table.add(tracker, slot, db, key, position);
+      // Whether it was read before or after the write is not known, so NOLOOP does not apply.
+      if (written.has(key)) this.#table.invalidate(key);
+    }
+    for (const key of written) {
+      this.#table.invalidate(key, tracker?.options.skipsOwnWrites ? tracker : undefined);
+    }
+    this.budget.enforce();
+  }
+
+  broadcast(tracker: LaneTracker, prefixes: readonly string[], done: Done<undefined>): void {
+    const all = new Set([...this.#prefixes.byPrefix.keys(), ...prefixes]);
+    if (all.values().reduce((sum, prefix) => sum + trackedBytes(prefix), 0) > PREFIX_BYTES_MAX) {
+      const limit = `${PREFIX_BYTES_MAX} bytes; each counts ${trackedBytes("")} and its length`;
+      return done(new CommandError(`ERR this user's connections track too many prefixes (limit: ${limit})`));
+    }
+    tracker.pendingPrefixes = prefixes;
+    this.#broadcasters.add(tracker);
+    this.#indexPrefixes();
+    this.#coverage.confirm((error) => {
+      tracker.pendingPrefixes = [];
+      if (error === undefined) tracker.prefixes = tracker.prefixes.concat(prefixes);
+      else this.#indexPrefixes();
+      done(error);
+    });
+  }
+
+  invalidateAll(readers: ReadonlySet<Reader>): void {
+    this.#table.remove(readers);
+    for (const { options } of readers) options.invalidated(null);
+  }
+
+  leave(tracker: LaneTracker): void {
+    this.#table.remove(new Set([tracker]));
+    if (this.#broadcasters.delete(tracker)) this.#indexPrefixes();
+  }
+
+  hasKeysIn(slot: number): boolean {
+    return this.#table.hasKeysIn(slot);
+  }
+
+  lost(slots: ReadonlySet<number>): void {
+    this.invalidateAll(this.#table.readersIn(slots).union(this.#confirmedBroadcasters));
+  }
+
+  gained(): void {
+    this.invalidateAll(this.#confirmedBroadcasters);
+  }
+
+  close(): void {
+    this.#coverage.close();
+  }
+
+  get #confirmedBroadcasters(): Set<Reader> {
+    return new Set(this.#broadcasters.values().filter(({ prefixes }) => prefixes.length > 0));
+  }
+
+  #mayInvalidate(args: Args, tracker: LaneTracker | undefined): boolean {
+    const command = commandNamed(args[0]);
+    if (command === undefined || !mayWrite(command)) return false;
+    if (tracker?.hasRead) return true;
+    if (command.isScripted || command.isOnWholeDatabase) return this.#table.keys > 0;
+    return keysOf(command, args).some((key) => this.#table.has(key));
+  }
+
+  #indexPrefixes(): void {
+    const byPrefix = new Map<string, LaneTracker[]>(), before = this.#prefixes.byPrefix;
+    for (const tracker of this.#broadcasters) {
+      for (const prefix of tracker.prefixes.concat(tracker.pendingPrefixes)) {
+        (byPrefix.get(prefix) ?? byPrefix.set(prefix, []).get(prefix)!).push(tracker);
+      }
+    }
+    this.#prefixes = new PrefixMap(byPrefix);
+    // One change either adds prefixes or removes some.
+    if (byPrefix.size !== before.size) this.#coverage.setPrefixes(byPrefix.keys());
+  }
+
+  /** As in Redis, each prefix has a message of its own. */
+  #received({ keys, broadcast }: Invalidation): void {
+    // The reply to the write may follow in the same message, and NOLOOP needs that first.
+    const changed = keys.map((key) => readBinary(key));
+    queueMicrotask(() => changed.forEach((key) => this.#table.invalidate(key)));
+    const index = this.#prefixes;
+    const matches = broadcast.flatMap(({ key: bytes, author }) => {
+      const key = readBinary(bytes);
+      return index.prefixesOf(key).map((prefix) => ({ prefix, key, author }));
+    });
+    for (const [prefix, written] of Map.groupBy(matches, ({ prefix }) => prefix)) {
+      for (const { author, options } of index.byPrefix.get(prefix)!) {
+        const names = new Set(written.filter((each) => each.author !== author).map(({ key }) => key));
+        if (names.size > 0) options.invalidated([...names]);
+      }
+    }
+  }
+}
+
+function mayRead([name]: Args): boolean {
+  const command = commandNamed(name);
+  return command !== undefined && (command.isScripted === true || command.flags.includes("readonly"));
+}

@@ -1,0 +1,30 @@
+/** Mutants of client-side caching. */
+
+import { type Mutant, mutantsOf } from "./mutant.ts";
+
+const NODE = "node/redis/tracked_keys.ts";
+const COVERAGE = "router/tracking/coverage.ts";
+const TRACKING = "router/tracking/tracking.ts";
+const STALE = "a cached value stays stale";
+
+export const TRACKING_MUTANTS: readonly Mutant[] = [
+  ...mutantsOf("core", { profile: "transactions" }, [
+    ["tracking: a commit invalidates no key", NODE, "if (this.#forget(key)) keys", "if (!key) keys", STALE],
+    ["tracking: a lost slot drops no cache", TRACKING, "options.invalidated(null)", "void options", STALE],
+  ]),
+  ...mutantsOf("core", { test: "tests/unit/frontend/tracking_test.ts" }, [
+    ["tracking: a write between read and report is missed", NODE, "hash) > position", "hash) < 0", STALE],
+    ["tracking: a silent owner is trusted", COVERAGE, "> UNCONFIRMED_MS_MAX", "> Infinity", STALE],
+    ["tracking: an owner without a lease confirms", NODE, "?.canServe", "", STALE],
+    ["tracking: a broken stream is trusted", COVERAGE, "upstream === broken", "upstream === null", STALE],
+    ["tracking: a regained slot drops no cache", COVERAGE, "if (hasGained)", "if (false)", STALE],
+    [
+      "tracking: own writes wait for the write-back",
+      TRACKING,
+      "const key of written",
+      "const key of []",
+      STALE,
+    ],
+    ["tracking: NOLOOP hides the writes of others", NODE, "? a ?? b : NO_AUTHOR", "? a ?? b : a || b", STALE],
+  ]),
+];

@@ -1,0 +1,214 @@
+/** CLIENT TRACKING at two front ends of a simulated cluster. */
+
+import { assert, assertEquals, assertMatch } from "@std/assert";
+import type { Limits } from "../../../core/frontend/limits.ts";
+import { startFrontEnd } from "../../../core/frontend/start.ts";
+import { resetScripting } from "../../../core/keyspace/redis/scripting/runtime.ts";
+import type { Transport } from "../../../core/platform/ports.ts";
+import { KvError } from "../../../core/platform/errors.ts";
+import type { Sockets } from "../../../core/platform/sockets.ts";
+import type { RedisRequests } from "../../../proto/gen/kv/v1/redis.ts";
+import { world } from "../router/world.ts";
+import { TestClient } from "./front_world.ts";
+
+async function trackingWorld(config: Parameters<typeof world>[0] = {}, limits: Partial<Limits> = {}) {
+  await resetScripting();
+  const base = await world(config), { ports, stage } = base;
+  /** The streams of the first front end. While `held` is defined, its tracking requests wait there. */
+  const streams = {
+    held: undefined as (() => void)[] | undefined,
+    breakers: [] as (() => void)[],
+    requests: 0,
+  };
+  const observed: Transport = {
+    ...ports.transport,
+    stream(to, method, replies) {
+      const stream = ports.transport.stream(to, method, replies);
+      const send: typeof stream.send = (message) => {
+        const { requests = [] } = message as Partial<RedisRequests>;
+        if (!requests.some(({ body }) => body?.$case === "track")) return stream.send(message);
+        streams.requests++;
+        streams.breakers.push(() => replies.closed(new KvError("unreachable", "broken")));
+        return streams.held === undefined
+          ? stream.send(message)
+          : streams.held.push(() => stream.send(message)) > 0;
+      };
+      return { ...stream, send };
+    },
+  };
+  const start = async (transport: Transport) => {
+    let accept: Parameters<Sockets["listen"]>[1];
+    const listen: Sockets["listen"] = (address, given) => {
+      accept = given;
+      return Promise.resolve({ address, close: () => Promise.resolve() });
+    };
+    await startFrontEnd({
+      ...ports,
+      limits,
+      sockets: { listen } as Sockets,
+      address: "a:1",
+      transportOf: () => transport,
+    });
+    return async (setup = "") => {
+      const client = new TestClient("b:1");
+      client.receiver = accept(client);
+      /** Sends commands that `;` separates. Returns what has arrived some time later, without lengths. */
+      const ask = async (commands = "", waitMs = 200) => {
+        const first = await client.ask(...commands.split("; "));
+        await stage.pass(waitMs);
+        return `${first} ${await client.ask()}`.replaceAll(/[*$>%~]\d+( |$)/g, "").trim();
+      };
+      await ask(setup);
+      return ask;
+    };
+  };
+  const connect = await start(observed), other = await (await start(ports.transport))();
+  const track = (options = "") => connect(`hello 3; client tracking on ${options}`);
+  return { ...base, streams, connect, track, other };
+}
+
+for (const config of [{}, { msn: 1 }, { largeRows: 1 }]) {
+  Deno.test(`tracking: every kind of write invalidates a read once, with ${JSON.stringify(config)}`, async () => {
+    const { track, other, client, run } = await trackingWorld(config), ask = await track();
+    const cases: [setup: string, read: string, write: string | (() => Promise<unknown>)][] = [
+      ["set k 1", "get k", "incr k; incr k"],
+      ["", "mget a b k", "mset c 1 d 1 k 1"],
+      ["", "exists k", () => run(client.put("k", "1"))],
+      ["set k 1", "strlen k", () => run(client.delete("k"))],
+      ["set k 1 px 1500", "get k", () => other("", 1500)],
+      ["set k 1", "multi; pttl k; get k; exec", "expire k 100"],
+      ["hset k f 1", "hgetall k", "rename k r"],
+      [`rpush k ${"long-member ".repeat(500)}`, "lindex k 250", "lset k 250 same-length"],
+      ["", "xread block 10 streams k $", "xadd k * f v"],
+      ["", `eval "return redis.call('get', 'k')" 0`, `eval "redis.call('set', 'k', 1)" 0`],
+      ["set k 1", "get k", "flushall"],
+      ["set k 1", "get k", "multi; flushdb; exec"],
+      ["", "select 3; get k", "select 3; set k 1"],
+    ];
+    for (const [setup, read, write] of cases) {
+      await other(`del k; ${setup}`, 500);
+      assert(!(await ask(read, 500)).includes("invalidate"), read);
+      await (typeof write === "string" ? other(write) : write());
+      assertEquals(await ask("", 1000), "invalidate k", `${read}, then ${write}`);
+    }
+  });
+}
+
+Deno.test("tracking: an own write invalidates right behind its reply, also before a write-back", async () => {
+  const { track, connect, streams } = await trackingWorld(), ask = await track(), neighbour = await connect();
+  await ask("mget a b c");
+  streams.held = [];
+  assertEquals(await ask("get d; get e"), "_ _");
+  assertEquals(await ask("del d"), ":0");
+  assertEquals(await ask("mset d 1 x 1"), "+OK invalidate d");
+  await neighbour("set e 1");
+  assertEquals(await ask(), "invalidate e");
+  assertEquals(await ask("get f; set f 1; blpop q 0"), "_ +OK invalidate f");
+  await neighbour("set a 1");
+  assertEquals(await ask(), "invalidate a");
+});
+
+Deno.test("tracking: OPTIN, OPTOUT and NOLOOP", async () => {
+  const { track, other } = await trackingWorld({ msn: 1 });
+  const cases = [
+    ["optin", "get a; client caching yes; get b; get c", "b"],
+    ["optin", "client caching yes; multi; get a; get b; exec; get c", "a b"],
+    ["optin", "multi; client caching yes; get a; exec; get c", "a"],
+    ["optout", "get a; client caching no; get b; get c", "a c"],
+    ["optout", "client caching no; nonsense; get a; multi; client caching no; exec; get b", "a b"],
+    ["noloop", "mget a b; set a 1; setnx b 1", "b"],
+    ["", "getset a 1; get b; client tracking off; client tracking on; get c", "c"],
+    ["", "get a; reset; hello 3", ""],
+  ];
+  for (const [options, commands, keys] of cases) {
+    const ask = await track(options);
+    assert(!(await ask(commands)).includes("invalidate"), commands);
+    await other("mset a 1 b 1 c 1");
+    assertEquals((await ask()).replaceAll("invalidate ", ""), keys, commands);
+  }
+  assertMatch(await (await track("noloop"))("multi; set a 2; get a; exec"), /2 invalidate a$/);
+  assertMatch(
+    await (await track())("client tracking off; multi; client tracking on; get a; exec"),
+    /2 invalidate _$/,
+  );
+});
+
+Deno.test("tracking: BCAST", async () => {
+  const { track, other, connect } = await trackingWorld({ msn: 1 });
+  const ask = await track("bcast prefix a: prefix b: noloop"), neighbour = await connect();
+  await other("mset a:1 1 b:1 1 c:1 1 a:2 1");
+  assertEquals(await ask(), "invalidate a:1 a:2 invalidate b:1");
+  assertEquals(await ask("set a:1 2 px 500"), "+OK");
+  assertEquals(await ask("", 1000), "invalidate a:1");
+  // These share a record.
+  await Promise.all([ask("mset a:1 3 a:2 3", 0), neighbour("set a:2 4", 0)]);
+  assertEquals(await ask(), "+OK invalidate a:2");
+  assertMatch(
+    await ask("client tracking on bcast prefix a"),
+    /^-ERR Prefix 'a' overlaps with an existing prefix 'a:'/,
+  );
+  assertEquals(await ask("client tracking on bcast prefix c:; set c:1 2"), "+OK +OK invalidate c:1");
+  assertEquals(await ask("client trackinginfo"), "flags on bcast redirect :0 prefixes a: b: c:");
+});
+
+Deno.test("tracking: REDIRECT, and a flush", async () => {
+  const { track, connect, other } = await trackingWorld();
+  const listener = await connect("subscribe __redis__:invalidate"), ask = await track("redirect 1");
+  await ask("mget a b");
+  await other("mset a 1 c 1");
+  assertEquals(await listener(), "message __redis__:invalidate a");
+  assertEquals(await ask("get c; flushall; get b", 1000), "1 +OK _");
+  assertEquals(await listener("quit"), "message __redis__:invalidate $-1 +OK");
+  await other("set b 1");
+  assertMatch(await ask("client info"), /^tracking-redir-broken :1 .* flags=tR .* redir=1 /);
+});
+
+Deno.test("tracking: a full table invalidates its oldest keys, and an empty one costs nothing", async () => {
+  const { track, streams, batches } = await trackingWorld({}, { trackedKeys: 3, trackedBytes: 2000 });
+  const ask = await track("optin");
+  await ask("set z 1; get z", 2000);
+  assertEquals([streams.requests, batches.flatMap(({ units }) => units).filter(({ tracking }) => tracking)], [
+    0,
+    [],
+  ]);
+  assertEquals(await ask("client tracking on; mget a b c d"), "+OK _ _ _ _ invalidate a");
+  assertEquals(await ask(`get ${"e".repeat(1200)}`), "_ invalidate b invalidate c");
+  await ask("client tracking off", 2000);
+  const { requests } = streams;
+  await ask("", 2000);
+  assertEquals(streams.requests, requests);
+});
+
+Deno.test("tracking: a write between a read and its report to the owner", async () => {
+  const { track, other, streams } = await trackingWorld(), ask = await track();
+  streams.held = [];
+  await ask("get k");
+  await other("set k 1");
+  for (const send of streams.held) send();
+  assertEquals(await ask(), "invalidate k");
+});
+
+for (const mode of ["", "bcast"]) {
+  Deno.test(`tracking: the cache is dropped where an invalidation may be lost ${mode}`, async () => {
+    const { track, other, streams, stage } = await trackingWorld({ msn: 1 }), ask = await track(mode);
+    assertEquals(await ask("get k", 10_000), "_");
+    for (const each of streams.breakers.splice(0)) each();
+    // BCAST once more, for what was read before the owner had the prefixes again.
+    assertEquals(await ask("", 2000), mode === "" ? "invalidate _" : "invalidate _ invalidate _");
+
+    await ask("get k");
+    const owner = stage.ownerOf("k");
+    owner.kill("power");
+    assertMatch(await ask("", 8000), /^(invalidate _ ?)+$/);
+    await ask("get k");
+    await other("set k 1", 2000);
+    assertEquals(await ask("get k"), "invalidate k 1");
+
+    // The owner answers, but cannot know whether it has a successor.
+    const { masters, nodes } = stage.cluster, lone = stage.ownerOf("k");
+    for (const machine of [...masters, ...nodes]) {
+      if (machine !== lone && machine !== owner) machine.kill("power");
+    }
+    assertMatch(await ask("", 8000), /^invalidate _/);
+  });
+}
