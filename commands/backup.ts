@@ -1,7 +1,8 @@
 /** `kv backup`: saves all keys and users of a running cluster in a file, or verifies such a file. */
 
 import { dirname } from "node:path";
-import { slotOrder } from "../core/bulk/backup/format.ts";
+import { needsAcl } from "../core/acl/users.ts";
+import { FORMAT, slotOrder } from "../core/bulk/backup/format.ts";
 import { lowerPriority } from "./backup/priority.ts";
 import { BackupFile, targetOf } from "./backup/file.ts";
 import { checkWhole, storedOf } from "../core/bulk/backup/saved_keys.ts";
@@ -86,7 +87,9 @@ async function save(context: Context, path: string): Promise<number> {
   try {
     ({ isOfOneMoment } = await client.snapshot(spool));
     const [atMs, versions] = [Math.floor(systemClock.wallMs()), await nextVersion(client)];
-    await writer.header(spool.format, { clusterId: ring.clusterId, slots, atMs, isOfOneMoment, users });
+    // An older kv would restore such a user without its restrictions.
+    const format = users?.some(needsAcl) ? FORMAT : spool.format;
+    await writer.header(format, { clusterId: ring.clusterId, slots, atMs, isOfOneMoment, users });
     for (const [i, slot] of slotOrder(slots).entries()) {
       const rows = spool.rowsOf(slot);
       const whole = rows.keys().filter((row) => checkWhole(row, rows, damaged));

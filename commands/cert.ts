@@ -5,6 +5,7 @@ import { isIP } from "node:net";
 import { dirname } from "node:path";
 import { newKeyPair, selfIssuer, signCertificate } from "./cert/sign.ts";
 import { type Command, ExitCode, flag, printOutcome, UsageError } from "./framework/command.ts";
+import { certificateNameFault } from "../core/acl/users.ts";
 import { CERTIFICATE_FILES, nameOfUser, SERVER_NAME } from "../core/platform/certificates.ts";
 import { chainOf, firstToExpire } from "../core/platform/certificates/chain.ts";
 import { certificatesToPem, readCertificates, readPrivateKey } from "../core/platform/certificates/pem.ts";
@@ -12,7 +13,6 @@ import type { Certificate } from "../core/platform/certificates/x509.ts";
 import { KvError, messageOf } from "../core/platform/errors.ts";
 import { environment } from "../core/platform/system.ts";
 import { excerpt } from "../core/platform/text.ts";
-import { nameFault } from "../core/ring/users.ts";
 
 const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;
@@ -119,7 +119,7 @@ function nodeHolder(names: readonly string[]): Holder {
 }
 
 function userHolder([name = "", ...more]: readonly string[]): Holder {
-  const fault = more.length > 0 ? "kv cert user takes one name" : nameFault(excerpt(name));
+  const fault = more.length > 0 ? "kv cert user takes one name" : certificateNameFault(excerpt(name));
   if (fault !== undefined) throw new UsageError(fault);
   if (name === "node") throw new UsageError('the directory "node" is for servers: choose another name');
   return { subdirectory: name, commonName: name, names: [nameOfUser(name)] };

@@ -19,7 +19,7 @@ const LEFTOVERS: readonly Leftover[] = [{
   what: "ACL users",
   command: ["ACL", "USERS"],
   names: (users) => users.filter((name) => String(name) !== "default"),
-  advice: "see kv help user",
+  advice: "save the output of ACL LIST, and run kv user load FILE",
 }, {
   what: "search indexes",
   command: ["FT._LIST"],

@@ -10,8 +10,7 @@ import { type Certificates, certificatesIn } from "../../core/platform/certifica
 import { messageOf } from "../../core/platform/errors.ts";
 import { counter, gauge, mergeTexts, type Metric, textOf } from "../../core/platform/metrics.ts";
 import type { Address } from "../../core/platform/ports.ts";
-import { passwordOfEnvironment } from "../../core/platform/password.ts";
-import { isPassword } from "../../core/frontend/accounts.ts";
+import { isPassword, passwordOfEnvironment } from "../../core/platform/password.ts";
 import { stderrLog, systemClock, systemRandom } from "../../core/platform/system.ts";
 
 export type { Monitored };

@@ -9,10 +9,9 @@ import type { Config } from "../../core/platform/config.ts";
 import { KvError } from "../../core/platform/errors.ts";
 import { type Metric, textOf } from "../../core/platform/metrics.ts";
 import type { Address, Transport } from "../../core/platform/ports.ts";
-import { passwordOfEnvironment } from "../../core/platform/password.ts";
+import { DEFAULT_USER, passwordOfEnvironment } from "../../core/platform/password.ts";
 import type { Sockets } from "../../core/platform/sockets.ts";
 import { stderrLog, systemClock, systemRandom } from "../../core/platform/system.ts";
-import { DEFAULT_USER } from "../../core/frontend/accounts.ts";
 import { type Discover, discoverNodes, discoverSelf } from "../../core/frontend/discovery.ts";
 import type { FrontEnd } from "../../core/frontend/front_end.ts";
 import { Readiness } from "../../core/frontend/readiness.ts";
@@ -45,9 +44,9 @@ export interface PortOptions {
 interface ServerPort extends Pick<StartOptions, "limits" | "events"> {
   /** The nodes take it too, so it works with TLS. */
   readonly password: string | undefined;
-  readonly process: Pick<ProcessFacts, "parameters" | "shutdown">;
+  readonly process: Pick<ProcessFacts, "acl" | "parameters" | "shutdown">;
   /** In place of the one listener at `address`. */
-  socketsOf(options: SocketOptions): Sockets;
+  socketsOf(options: SocketOptions, needsLogin: () => boolean): Sockets;
 }
 
 /** A front end with its ports. It is made before the cluster is known, so that bad input is refused early. */
@@ -71,10 +70,11 @@ export class RedisPort {
     }
     this.#world = { clock: systemClock, random: systemRandom, log: stderrLog(logLevel, "redis") };
     this.certificates = certificatesIn(tls, this.#world);
-    this.#sockets = (server?.socketsOf ?? tcpSockets)({
+    const socketsOf: ServerPort["socketsOf"] = server?.socketsOf ?? tcpSockets;
+    this.#sockets = socketsOf({
       ...this.#world,
       certificates: options.isPlain ? undefined : this.certificates,
-    });
+    }, () => this.#listening !== undefined && this.#listening.accounts.anonymous === undefined);
   }
 
   /** With the port that was really taken, once it is open. */

@@ -5,7 +5,6 @@ import { MISSING, NEEDLESS, OFF, REFUSED } from "./other_directives.ts";
 import { LIMITS } from "../../core/frontend/limits.ts";
 import { DATABASES } from "../../core/keyspace/rows.ts";
 import { joinAddress, splitAddress } from "../../core/platform/address.ts";
-import { hashOfToken } from "../../core/platform/certificates.ts";
 import { ConfigError } from "../../core/platform/config.ts";
 import { messageOf } from "../../core/platform/errors.ts";
 import { closest } from "../../core/platform/text.ts";
@@ -75,6 +74,9 @@ const KINDS = {
   "unixsocketperm": single("0", "an octal mode, such as 770", (word) => /^0?[0-7]{1,3}$/.exec(word)?.[0]),
   "protected-mode": choice("yes", "no"),
   "requirepass": text(),
+  "aclfile": text(),
+  "acl-pubsub-default": choice("resetchannels", "allchannels"),
+  "acllog-max-len": integer(128, 0, 100_000),
   "timeout": integer(0, 0),
   "tcp-keepalive": integer(300, 0, 32_767),
   "maxclients": integer(LIMITS.connections, 1),
@@ -120,6 +122,8 @@ export interface ReadConf {
   readonly conf: Conf;
   /** Of the directives that were given. */
   readonly places: ReadonlyMap<Name, string>;
+  /** The `user` lines. */
+  readonly users: readonly Directive[];
   /** A line for the directives that are needless, and one for those that kv lacks. */
   readonly remarks: readonly string[];
 }
@@ -136,7 +140,7 @@ export function confOf(directives: readonly Directive[], flags: readonly string[
   for (const directive of directives) {
     const name = directive.name.replace("slave", "replica") as Name;
     if (!Object.hasOwn(KINDS, name)) {
-      others.push(directive);
+      if (directive.name !== "user") others.push(directive);
       continue;
     }
     places.set(name, directive.place);
@@ -153,7 +157,7 @@ export function confOf(directives: readonly Directive[], flags: readonly string[
   ];
   for (const directive of others) {
     const { name, values, place } = directive, isOff = values.length > 0 && OFF.test(values.join(" "));
-    if (REFUSED.has(name) && !isOff && !isPlainDefaultUser(directive, conf)) {
+    if (REFUSED.has(name) && !isOff) {
       problems.push(`${place}: kv cannot honour ${name}: ${REFUSED.get(name)}`);
     } else if (MISSING.test(name) && !isOff) missing.add(name);
     else if (REFUSED.has(name) || MISSING.test(name) || NEEDLESS.test(name)) needless.add(name);
@@ -168,21 +172,14 @@ export function confOf(directives: readonly Directive[], flags: readonly string[
       : [`needless in kv, which logs and syncs every write: ${[...needless].join(", ")}`],
     ...missing.size === 0 ? [] : [`warning: kv ignores ${[...missing].join(", ")}`],
   ];
-  return { conf, places, remarks };
-}
-
-/** CONFIG REWRITE adds such a line, which says no more than `requirepass`. */
-function isPlainDefaultUser({ name, values }: Directive, { requirepass }: Conf): boolean {
-  const login = requirepass === "" ? "nopass" : `#${hashOfToken(requirepass)}`;
-  const rules = values.filter((word) => !/^(sanitize-payload|&\*|alldbs)$/.test(word));
-  return name === "user" && rules.join(" ") === `default on ${login} ~* +@all`;
+  return { conf, places, remarks, users: directives.filter(({ name }) => name === "user") };
 }
 
 /** A word that stands alone in a file may be a password. */
 function unknown({ name, values, place }: Directive, flags: readonly string[]): string {
   if (name === "include") return `${place}: include takes one file or pattern`;
   if (flags.includes(name)) return `${place}: ${name} is no directive: give --${name} on the command line`;
-  const nearest = closest(name, [...Object.keys(KINDS), ...REFUSED.keys(), ...flags]);
+  const nearest = closest(name, [...Object.keys(KINDS), "user", ...REFUSED.keys(), ...flags]);
   const isShown = /^[a-z_-]{1,50}$/.test(name) && (values.length > 0 || place === COMMAND_LINE);
   return `${place}: there is no ${isShown ? `directive ${name}` : "such directive"}${
     nearest === undefined ? "" : `; did you mean ${nearest}?`

@@ -37,7 +37,7 @@ export function firstAddress({ conf, places }: Plan): Address {
  *
  * @throws KvError `invalid`
  */
-export function serverSockets(plan: Plan, given: SocketOptions): Sockets {
+export function serverSockets(plan: Plan, given: SocketOptions, needsLogin: () => boolean): Sockets {
   const { conf, password, flags } = plan, file = pathOf(plan, "unixsocket");
   const options = { ...given, keepaliveMs: 1000 * conf["tcp-keepalive"] };
   const plain = tcpSockets({ ...options, certificates: undefined });
@@ -53,7 +53,13 @@ export function serverSockets(plan: Plan, given: SocketOptions): Sockets {
       async (all) => void await Promise.all(all.map((each) => each.close())),
     );
     for (const [port, sockets] of ports.filter(([port]) => port > 0)) {
-      await listenAtHosts(sockets, conf.bind, port, isProtected ? onlyLocal(accept) : accept, listeners);
+      await listenAtHosts(
+        sockets,
+        conf.bind,
+        port,
+        isProtected ? onlyLocal(accept, needsLogin) : accept,
+        listeners,
+      );
     }
     if (file !== undefined) {
       listeners.push(await listenAtFile(plain, file, parseInt(conf.unixsocketperm, 8), accept));
@@ -104,9 +110,9 @@ const turnAway: Accept = (stream) => {
   return { data() {}, closed() {} };
 };
 
-function onlyLocal(accept: Accept): Accept {
+function onlyLocal(accept: Accept, needsLogin: () => boolean): Accept {
   return (stream) => {
-    if (quietly(() => isLoopback(stream.remote))) return accept(stream);
+    if (needsLogin() || quietly(() => isLoopback(stream.remote))) return accept(stream);
     stream.write(DENIED);
     return turnAway(stream);
   };

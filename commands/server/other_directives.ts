@@ -1,14 +1,11 @@
 /** The directives of Redis and Valkey that kv does not act on. A name may end in `*`. */
 
 const OWN_REPLICATION = "kv replicates by itself. Use --peers for replicas, and kv import to copy a Redis";
-const NO_ACL = "kv has no ACL rules. Use requirepass, or the users of kv user";
 
 /** These guard data or access, so they stop the start. */
 export const REFUSED: ReadonlyMap<string, string> = new Map(Object.entries({
-  "rename-command": "kv cannot rename or disable commands. Remove the line if every client may run it",
-  "user": NO_ACL,
-  "aclfile": NO_ACL,
-  "tls-auth-clients-user": NO_ACL,
+  "rename-command": "kv cannot rename commands. To deny one, use a user line with -COMMAND",
+  "tls-auth-clients-user": "a Redis client logs in with a password, not with its certificate",
   "replicaof": OWN_REPLICATION,
   "slaveof": OWN_REPLICATION,
   "sentinel": "every Redis port of kv answers as a Sentinel. See --peers and --sentinel-name",
@@ -42,7 +39,7 @@ export const NEEDLESS = names(`
   bgsave* tcp-backlog max-new-* client-output-buffer-limit client-query-buffer-limit proto-max-bulk-len rdma-*
   lua-* busy-reply-threshold shutdown-* tracking-table-max-keys extended-redis-compatibility
   always-show-logo set-proc-title proc-title-template crash-* ignore-warnings hide-user-data-from-log log-format
-  log-timestamp-format syslog-* slowlog-* commandlog-* latency-tracking* acllog-max-len acl-pubsub-default
+  log-timestamp-format syslog-* slowlog-* commandlog-* latency-tracking*
   tls-client-* tls-cluster tls-replication tls-dh-params-file tls-prefer-server-ciphers tls-session-*
 `);
 

@@ -7,6 +7,7 @@ import { hasPeers, type Machine } from "./machine.ts";
 import { pathOf, type Plan, planOf } from "./plan.ts";
 import { holdDirectory, isDaemon, openLog, startDaemon, writePid } from "./process.ts";
 import { loadRdb, pendingRdb } from "./redis_data.ts";
+import { DeclaredUsers } from "./users.ts";
 import { Directories } from "../directories.ts";
 import { type Context, ExitCode } from "../framework/command.ts";
 import { RedisPort } from "../redis/port.ts";
@@ -31,12 +32,13 @@ const UNLISTED = [
 
 export async function runServer(context: Context): Promise<number> {
   const plan = await planOf(context);
+  const users = new DeclaredUsers(plan);
   if (isDaemon(plan)) return await startDaemon(plan);
   const machine = hasPeers(plan.typed)
     ? (await import("./peers/machine.ts")).peerMachine(plan)
     : loneMachine(plan);
   const [started, shutdown] = [new Started(), Promise.withResolvers<void>()];
-  const port = redisPortOf(plan, machine, shutdown.resolve);
+  const port = redisPortOf(plan, machine, users, shutdown.resolve);
   await using cleanup = new AsyncDisposableStack();
   cleanup.defer(holdDirectory(plan));
   await port.checkAddress();
@@ -48,12 +50,18 @@ export async function runServer(context: Context): Promise<number> {
     stopRequest(plan),
     shutdown.promise,
     started.failed,
-    start(plan, machine, port, started).then(() => started.failed),
+    start(plan, machine, port, users, started).then(() => started.failed),
   ]);
   return ExitCode.done;
 }
 
-async function start(plan: Plan, machine: Machine, port: RedisPort, started: Started): Promise<void> {
+async function start(
+  plan: Plan,
+  machine: Machine,
+  port: RedisPort,
+  users: DeclaredUsers,
+  started: Started,
+): Promise<void> {
   const { io, config, password } = plan, directory = `${plan.directory}/node`;
   const rdb = pendingRdb(plan, machine.isAlone);
   const worldOf = async (name: string) => ({
@@ -97,6 +105,10 @@ async function start(plan: Plan, machine: Machine, port: RedisPort, started: Sta
   started.nodes.set(node.address, world.transport);
   if (rdb !== undefined) await loadRdb(plan, rdb, node.address);
   await applyMaxmemory(plan, node, world.clock);
+  await users.apply(node.address, machine.isAlone);
+  if (users.leavesOwnPortOpen) {
+    io.err(`warning: kv's own port, ${node.address}, asks for no user. Guard it with requirepass or --tls`);
+  }
   started.add(() => port.close());
   await port.open([node.address], started.nodes);
   started.servers.push(port.source);
@@ -111,7 +123,12 @@ async function start(plan: Plan, machine: Machine, port: RedisPort, started: Sta
   io.out(`ready redis ${address}\n`);
 }
 
-function redisPortOf(plan: Plan, { isAlone }: Machine, shutdown: () => void): RedisPort {
+function redisPortOf(
+  plan: Plan,
+  { isAlone }: Machine,
+  users: DeclaredUsers,
+  shutdown: () => void,
+): RedisPort {
   const { conf, config, password } = plan;
   const listed = Object.entries({ ...conf, dir: resolve(conf.dir) }).filter(([name]) =>
     !UNLISTED.includes(name)
@@ -127,8 +144,8 @@ function redisPortOf(plan: Plan, { isAlone }: Machine, shutdown: () => void): Re
       password,
       limits: { connections: conf.maxclients, idleMs: 1000 * conf.timeout },
       events: conf["notify-keyspace-events"],
-      process: { parameters, shutdown },
-      socketsOf: (options) => serverSockets(plan, options),
+      process: { parameters, shutdown, acl: users.settings },
+      socketsOf: (options, needsLogin) => serverSockets(plan, options, needsLogin),
     },
   });
 }

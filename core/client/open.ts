@@ -4,7 +4,7 @@ import type { Client, ClientOptions } from "./api.ts";
 import { createClient } from "./client.ts";
 import { clusterAddresses } from "../platform/address.ts";
 import { KvError } from "../platform/errors.ts";
-import { passwordOfEnvironment, tokenOfPassword } from "../platform/password.ts";
+import { NO_PASSWORD, passwordOfEnvironment, tokenOfPassword } from "../platform/password.ts";
 import type { Clock, Transport } from "../platform/ports.ts";
 import { environment, systemClock, systemRandom } from "../platform/system.ts";
 import type { TransportOptions } from "../rpc/options.ts";
@@ -32,7 +32,9 @@ export function openClient(
       "a token needs encryption: set KV_TLS to the directory with ca.crt, or unset KV_TOKEN",
     );
   }
-  const shown = certificates === undefined ? tokenOfPassword(password ?? passwordOfEnvironment()) : token;
+  const shown = certificates === undefined
+    ? tokenOfPassword(password ?? passwordOfEnvironment()) || NO_PASSWORD
+    : token;
   const transport = transportWith({ clock, log, certificates, token: shown });
   return createClient({
     ...others,

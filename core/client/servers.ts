@@ -15,13 +15,17 @@ import type {
 } from "../../proto/gen/kv/v1/admin.ts";
 import type { StatusReply } from "../../proto/gen/kv/v1/kv.ts";
 
+/** A change of users waits this long for each server to enforce it. */
+const SPREAD_MS = 2000;
+const SPREAD_POLL_MS = 10;
+
 /** A server before it was asked. */
 type Known = Omit<ServerStatus, "reply" | "error">;
 
 /** The servers of a cluster. */
 export class Servers implements Admin {
   constructor(
-    private readonly options: Pick<ClientOptions, "masters" | "transport">,
+    private readonly options: Pick<ClientOptions, "clock" | "masters" | "transport">,
     private readonly source: RingSource,
     private readonly timeoutMs: number,
   ) {}
@@ -72,7 +76,21 @@ export class Servers implements Admin {
 
   async changeUser(request: ChangeUserRequest): Promise<Ring> {
     const master = await this.#activeMaster();
-    return ringFromMessage(await this.#change(master, admin.changeUser, request));
+    const ring = ringFromMessage(await this.#change(master, admin.changeUser, request));
+    const servers = new Set([
+      ...this.options.masters,
+      ...membersWithSync(ring).map(({ address }) => address),
+    ]);
+    await Promise.allSettled(servers.values().map((address) => this.#awaitRing(address, ring.version)));
+    return ring;
+  }
+
+  async #awaitRing(address: Address, version: number): Promise<void> {
+    const { clock, transport } = this.options, untilMs = clock.monotonicMs() + SPREAD_MS;
+    while ((await transport.call(address, routing.ping, {}, SPREAD_MS)).ringVersion < version) {
+      if (clock.monotonicMs() > untilMs) return;
+      await clock.sleep(SPREAD_POLL_MS);
+    }
   }
 
   async raiseVersions(above: number): Promise<Ring> {

@@ -1,5 +1,6 @@
 /** The newest ring that a process knows: kept in memory, saved to disk by nodes, and served to clients. */
 
+import { identify, usersShownTo } from "../acl/disclosure.ts";
 import { known } from "../platform/assert.ts";
 import { KvError, messageOf } from "../platform/errors.ts";
 import { Listeners } from "../platform/listeners.ts";
@@ -137,15 +138,13 @@ export function bindRouting(
     const owner = found && { ...found, label: Math.max(0, found.label), standIn, zone };
     return { hash, slot, epoch: entry.epoch, ringVersion: ring.version, owner };
   });
-  services.unary(routing.identify, (_, caller) => (
-    { user: caller.name, admin: caller.isAdmin }
-  ));
+  services.unary(routing.identify, (request, caller) => identify(caller, request, rings.version));
   services.unary(routing.ping, () => self.ping());
   services.unary(routing.status, (_, caller) => self.status(caller));
 }
 
-function messageFor({ isAdmin }: Caller, ring: Ring): RingMessage {
-  return { ...ringToMessage(ring), ...(isAdmin ? {} : { users: [] }) };
+function messageFor(caller: Caller, ring: Ring): RingMessage {
+  return { ...ringToMessage(ring), users: usersShownTo(caller, ring.users ?? []) };
 }
 
 const HEARTBEAT_MS = 10_000;

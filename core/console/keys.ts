@@ -3,13 +3,13 @@
 import { Buffer } from "node:buffer";
 import type { Clip, KeyDetail, KeyList, KeyRow, Members } from "./api.ts";
 import type { Query } from "./query.ts";
+import { DEFAULT_USER } from "../platform/password.ts";
 import { RedisCalls } from "../router/calls.ts";
 import { type MemberPage, readMembers } from "../bulk/collections/members.ts";
 import type { BrowsePage, KeyInfo } from "../client/api.ts";
 import { DATABASES, LONG_STRING } from "../keyspace/rows.ts";
 import { bytesFromBinary, readBinary } from "../platform/bytes.ts";
 import { KvError } from "../platform/errors.ts";
-import { DEFAULT_USER } from "../frontend/accounts.ts";
 import type { Account } from "../frontend/command.ts";
 import { fnv1a32, slotOf } from "../ring/keys.ts";
 

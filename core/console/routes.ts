@@ -10,17 +10,14 @@ import type { HttpReply, HttpRequest } from "./http.ts";
 import { statusDocuments } from "./status_documents.ts";
 import type { ClusterStatus } from "../client/api.ts";
 import { openClient } from "../client/open.ts";
+import { CheckedAccounts } from "../frontend/acl/checked_accounts.ts";
+import { TrustedAccounts } from "../frontend/acl/trusted_accounts.ts";
 import { known } from "../platform/assert.ts";
 import type { Certificates } from "../platform/certificates.ts";
 import { type ErrorCode, KvError } from "../platform/errors.ts";
+import { DEFAULT_USER, parseLoginToken } from "../platform/password.ts";
 import type { Address, Transport, World } from "../platform/ports.ts";
-import {
-  type AccountOptions,
-  type Accounts,
-  DEFAULT_USER,
-  singleAccount,
-  UserAccounts,
-} from "../frontend/accounts.ts";
+import type { AccountOptions, Accounts } from "../frontend/accounts.ts";
 import type { Account } from "../frontend/command.ts";
 import { createRouter } from "../router/router.ts";
 import { ringToMessage } from "../ring/document.ts";
@@ -134,7 +131,9 @@ export class ConsoleRoutes {
     const { certificates, ownAddresses } = this.options;
     const reason = whyForeign(request, certificates === undefined ? ownAddresses() : undefined);
     if (reason !== undefined) throw new KvError("forbidden", reason);
-    const account = await (this.#accounts ??= this.#openAccounts()).login(DEFAULT_USER, token);
+    const accounts = this.#accounts ??= this.#openAccounts(), login = parseLoginToken(token);
+    const account = (login && await accounts.login(login.name, login.password)) ??
+      await accounts.login(DEFAULT_USER, token);
     if (account === undefined) throw NO_LOGIN;
     return account;
   }
@@ -150,8 +149,10 @@ export class ConsoleRoutes {
         clientTransport({ ...world, certificates: certificates?.withoutIdentity(), token }),
       backendOf: createRouter,
     };
-    if (certificates !== undefined && this.options.password === undefined) return new UserAccounts(options);
-    return singleAccount(options, this.options.password);
+    if (certificates !== undefined && this.options.password === undefined) {
+      return new CheckedAccounts(options);
+    }
+    return new TrustedAccounts(options, this.options.password);
   }
 
   #cluster(): readonly Address[] {

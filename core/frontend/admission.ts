@@ -1,5 +1,6 @@
 /** Decides whether a connection may run a request. The checks come in Redis' order, so the same error wins. */
 
+import { rightsRefusal } from "./acl/checks.ts";
 import { unknownCommand } from "./errors.ts";
 import { QUEUED_MAX, REQUEST_WORDS_MAX, sizeText, WORD_BYTES_MAX } from "./limits.ts";
 import type { Request } from "./parser.ts";
@@ -42,6 +43,8 @@ export function refusalOf(
   if (!session.isAuthenticated && !flags.includes("no_auth") && !row.command.isDiscovery?.(session, args)) {
     return "NOAUTH Authentication required.";
   }
+  const denial = session.isAuthenticated ? rightsRefusal(session, row, args) : undefined;
+  if (denial !== undefined) return denial;
   if (session.protocol === 2 && session.isSubscribed && !row.command.isAllowedWhileSubscribed) {
     const title = row.command.hasSubcommands ? args.slice(0, 2).join("|").toLowerCase() : name;
     return `ERR Can't execute '${title}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET ` +

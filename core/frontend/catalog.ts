@@ -1,5 +1,6 @@
 /** Every command that a client can send, and where it runs. COMMAND and the manual's table derive from this. */
 
+import { ACL_COMMAND } from "./commands/acl.ts";
 import { CLIENT_COMMAND } from "./commands/client.ts";
 import { CONFIG_COMMAND } from "./commands/config.ts";
 import { SESSION_COMMANDS } from "./commands/connection.ts";
@@ -23,6 +24,7 @@ const LOCAL_COMMANDS = [
   PUBSUB_COMMAND,
   ...SERVER_COMMANDS,
   SENTINEL_COMMAND,
+  ACL_COMMAND,
   CLIENT_COMMAND,
   COMMAND_COMMAND,
   CONFIG_COMMAND,

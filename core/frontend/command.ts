@@ -1,20 +1,25 @@
 /** A command that the front end runs or prepares itself, and what such a command may use. */
 
+import type { Permissions } from "../acl/permissions.ts";
 import type { Backend, Unit } from "../router/backend.ts";
 import type { Client } from "../client/api.ts";
 import type { Args, CommandSpec } from "../keyspace/redis/command.ts";
 import type { Protocol, Reply } from "../keyspace/redis/reply.ts";
 import type { World } from "../platform/ports.ts";
+import type { ChangeUserRequest } from "../../proto/gen/kv/v1/admin.ts";
 import type { Completion } from "../../proto/gen/kv/v1/redis.ts";
 
 /** The ways to the cluster, with the rights of one user. All connections of that user share them. */
 export interface Account {
   readonly name: string;
+  /** It sees the connections and keys of all users. */
   readonly isAdmin: boolean;
+  readonly rights: Permissions;
   readonly backend: Backend;
   readonly client: Client;
   /** The setting `timeoutMs`, if there is one. */
   readonly timeoutMs?: number | undefined;
+  changeUsers(request: ChangeUserRequest): Promise<void>;
 }
 
 /** The connection that sent a command. */

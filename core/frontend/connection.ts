@@ -102,6 +102,10 @@ export class Connection implements ByteReceiver, ClientConnection {
     this.#receivedBytes += bytes.length;
     this.session.lookups = undefined;
     this.#parser.feed(bytes);
+    // No command can be judged before the first ring, which has the users.
+    if (this.server.accounts.trouble !== undefined && this.#holds === 0) {
+      this.hold(this.server.accounts.ring());
+    }
     this.#cancelUnreadTimer?.();
     this.#cancelUnreadTimer = undefined;
     this.resume();

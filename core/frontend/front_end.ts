@@ -1,6 +1,7 @@
 /** The front end: listens for Redis clients, and holds what their connections share. */
 
 import type { Accounts } from "./accounts.ts";
+import { followUsers } from "./acl/checks.ts";
 import { ALL_COMMANDS } from "./catalog.ts";
 import { Connection } from "./connection.ts";
 import { discoverSelf } from "./discovery.ts";
@@ -75,9 +76,7 @@ export class FrontEnd implements Server {
     this.startedMs = world.clock.monotonicMs();
     const alone = { name: defaultConfig().sentinelName, discover: discoverSelf(() => Promise.resolve(true)) };
     this.sentinel = new Sentinel(world.sentinel ?? alone, world, this.sessions);
-    this.accounts.onRevoked((account) => {
-      for (const session of this.sessions.values()) if (session.uses(account)) session.link.kill();
-    });
+    followUsers(this);
   }
 
   /** Resolves when it listens. Rejects with `refused` if the address cannot be bound. */

@@ -1,6 +1,6 @@
 /** The state of one client connection, and of its front end, as the connection and server commands see it. */
 
-import type { Accounts } from "./accounts.ts";
+import type { Accounts, AclSettings } from "./accounts.ts";
 import type { Lane, LaneListener, Topic, Tracker, Unit } from "../router/backend.ts";
 import type { TrackingBudget } from "../router/tracking/budget.ts";
 import type { Account, CommandContext, RunsAtOwner } from "./command.ts";
@@ -92,6 +92,7 @@ export interface ProcessFacts {
   readonly version: string;
   /** What `kv server` was configured with, as binary strings. */
   readonly parameters?: Readonly<Record<string, string>>;
+  readonly acl?: AclSettings;
   /** Begins to stop the process. Undefined: no client may. */
   readonly shutdown?: () => void;
   memoryBytes(): number;

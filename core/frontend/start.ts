@@ -1,6 +1,8 @@
 /** Assembles a front end for a cluster: its accounts, each with a router, and its listener. */
 
-import { type AccountOptions, singleAccount, UserAccounts } from "./accounts.ts";
+import type { AccountOptions } from "./accounts.ts";
+import { CheckedAccounts } from "./acl/checked_accounts.ts";
+import { TrustedAccounts } from "./acl/trusted_accounts.ts";
 import { FrontEnd, type FrontEndOptions } from "./front_end.ts";
 import { KeyspaceEvents } from "../router/keyspace_events.ts";
 import type { Order } from "../router/order.ts";
@@ -9,9 +11,9 @@ import { createRouter } from "../router/router.ts";
 /** The ports and settings of a front end. */
 export interface StartOptions
   extends Omit<FrontEndOptions, "accounts" | "keyspaceEvents">, Omit<AccountOptions, "backendOf"> {
-  /** The cluster has TLS, so clients authenticate with the tokens of its users. */
+  /** The cluster has TLS, and this front end has no rights of its own. */
   readonly hasUsers?: boolean;
-  /** For a cluster without users: the password that clients must send. */
+  /** Otherwise: the password of the default user, and of the servers if they have one. */
   readonly password?: string | undefined;
   /** The first value of `notify-keyspace-events`. */
   readonly events?: string | undefined;
@@ -27,6 +29,8 @@ export function startFrontEnd(options: StartOptions): Promise<FrontEnd> {
     ...options,
     backendOf: (client) => createRouter({ ...client, order, keyspaceEvents }),
   };
-  const accounts = options.hasUsers ? new UserAccounts(access) : singleAccount(access, options.password);
+  const accounts = options.hasUsers
+    ? new CheckedAccounts(access)
+    : new TrustedAccounts(access, options.password);
   return FrontEnd.start({ ...options, accounts, keyspaceEvents });
 }

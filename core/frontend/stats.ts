@@ -19,6 +19,8 @@ export class CommandStats {
 
 /** Counters since the start, or since CONFIG RESETSTAT. */
 export class Stats {
+  /** By the reason in ACL LOG. */
+  readonly denied = new Map<string, number>();
   accepted = 0;
   refused = 0;
   /** Connections that were closed for going beyond a limit. */

@@ -1,5 +1,6 @@
 /** The control loop of the active master. */
 
+import { needsAcl, withUserChange } from "../acl/users.ts";
 import {
   formatRegistration,
   type Paths,
@@ -39,6 +40,7 @@ import { RPC_TIMEOUT_MS } from "../platform/timing.ts";
 import { contradiction, ringToMessage, tooLarge } from "../ring/document.ts";
 import { rebalanced, withoutMember } from "../ring/placement.ts";
 import {
+  ACL_LEVEL,
   checkSameSettings,
   clusterSettingsOf,
   createRing,
@@ -47,7 +49,6 @@ import {
   type Ring,
   sameRef,
 } from "../ring/ring.ts";
-import { withUserChange } from "../ring/users.ts";
 import { cluster } from "../rpc/server_messages.ts";
 import type {
   ChangeUserRequest,
@@ -497,6 +498,9 @@ function changedBy(
 function withUser(ring: Ring, request: ChangeUserRequest): Ring | string {
   const users = withUserChange(ring.users ?? [], request);
   if (typeof users === "string") return users;
+  if (ring.level < ACL_LEVEL && users.some(needsAcl)) {
+    return "ACL rules and such names need every server to run this version: finish the upgrade (see kv status)";
+  }
   const changed = { ...ring, users };
   return tooLarge(changed) ?? changed;
 }

@@ -1,5 +1,6 @@
 /** The master process: its election, its services, and its loop over the coordinator. */
 
+import { checkUserChange, usersShownTo } from "../acl/disclosure.ts";
 import { RingAccess } from "../cluster/access.ts";
 import { bindHistory } from "../cluster/history.ts";
 import { bindKeyCalls } from "../cluster/key_calls.ts";
@@ -212,7 +213,11 @@ export class Master implements SessionUser {
     });
     services.unary(admin.rebalance, ({ undo }) => this.#request({ kind: "rebalance", undo }));
     services.unary(admin.forceOwner, (request) => this.#request({ kind: "force", request }));
-    services.unary(admin.changeUser, (request) => this.#request({ kind: "user", request }));
+    services.unary(admin.changeUser, async (request, caller) => {
+      checkUserChange(caller, request);
+      const ring = await this.#request({ kind: "user", request });
+      return { ...ring, users: usersShownTo(caller, ring.users) };
+    });
     services.unary(admin.raiseVersions, ({ above }) => this.#request({ kind: "raise", above }));
     services.unary(admin.setMaxmemory, (request) => this.#request({ kind: "maxmemory", request }));
     services.unary(admin.acceptRing, ({ from }) => this.#request({ kind: "accept", from }));

@@ -1,12 +1,12 @@
 /** What a `Browse` call sees: the keys below a prefix that the caller may read, folded into directories. */
 
+import { UserRights } from "../acl/rights.ts";
 import { DATABASES } from "../keyspace/rows.ts";
 import { bytesFromBinary, readBinary } from "../platform/bytes.ts";
 import { KvError } from "../platform/errors.ts";
 import { KEY_BYTES_MAX } from "../platform/limits.ts";
 import type { Caller } from "../platform/ports.ts";
 import { rangeOf } from "../ring/keys.ts";
-import { UserRights } from "../ring/users.ts";
 import type { Engine } from "../storage/engine.ts";
 import type { BrowseRequest } from "../../proto/gen/kv/v1/databases.ts";
 

@@ -207,3 +207,8 @@ export class ByteReader {
     return all;
   }
 }
+
+/** The UTF-8 of the text, as a binary string. */
+export function binaryFromText(text: string): string {
+  return readBinary(bytesFromText(text));
+}

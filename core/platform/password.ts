@@ -1,7 +1,13 @@
-/** The one password of `kv server`, on ports other than Redis'. */
+/** Passwords, and the tokens that stand for them in kv's own protocols. */
 
+import { binaryFromText } from "./bytes.ts";
 import { newSha256 } from "./sha256.ts";
 import { environment } from "./system.ts";
+
+/** Redis' name for the user of a client that names none. */
+export const DEFAULT_USER = "default";
+/** A client shows this if it has neither TLS nor a password. It tells the client from a front end of 0.3. */
+export const NO_PASSWORD = "-";
 
 export function passwordOfEnvironment(): string | undefined {
   return environment("KV_REDIS_PASSWORD");
@@ -9,5 +15,44 @@ export function passwordOfEnvironment(): string | undefined {
 
 /** What stands for the password in kv's own protocols, where a token is one word of ASCII. */
 export function tokenOfPassword(password: string | undefined): string | undefined {
-  return password && newSha256().update(password).digest("hex");
+  // Not its plain hash, which ACL LIST shows.
+  return password && newSha256().update(`kv token ${password}`).digest("hex");
+}
+
+/** Of a binary string, as Redis stores it. */
+export function hashOfPassword(password: string): string {
+  return newSha256().update(password, "latin1").digest("hex");
+}
+
+/** `given` is a binary string. Hashes are compared, so that the time of a comparison tells nothing. */
+export function isPassword(given: string, password: string): boolean {
+  return hashOfPassword(given) === hashOfPassword(binaryFromText(password));
+}
+
+/** `NAME:PASSWORD`, percent-encoded as in a URL. Both are binary strings. */
+export function loginToken(name: string, password: string): string {
+  return `${encoded(name)}:${encoded(password)}`;
+}
+
+export function parseLoginToken(token: string): { name: string; password: string } | undefined {
+  const at = token.indexOf(":");
+  return at < 0 ? undefined : { name: decoded(token.slice(0, at)), password: decoded(token.slice(at + 1)) };
+}
+
+/** With it, a caller whose `own` token has all rights confines itself to those of a user. */
+export function actingToken(name: string, own = ""): string {
+  return `@${encoded(name)}@${own}`;
+}
+
+export function parseActingToken(token = ""): { name: string; own: string } | undefined {
+  const [, name, own = ""] = /^@([^@]+)@(.*)$/.exec(token) ?? [];
+  return name === undefined ? undefined : { name: decoded(name), own };
+}
+
+function encoded(binary: string): string {
+  return binary.replace(/[^\w.-]/g, (byte) => `%${byte.charCodeAt(0).toString(16).padStart(2, "0")}`);
+}
+
+function decoded(text: string): string {
+  return text.replace(/%([0-9a-f]{2})/gi, (_, hex) => String.fromCharCode(parseInt(hex, 16)));
 }

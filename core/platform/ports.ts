@@ -185,6 +185,12 @@ export interface Peer {
   readonly isMember: boolean;
   readonly user: string | undefined;
   readonly token: string | undefined;
+  /** It has all rights, and confines itself to those of this user. */
+  readonly actsAs?: string | undefined;
+  /** Its token is the server's password. */
+  readonly knowsPassword?: boolean;
+  /** It has shown nothing, and is a member only because the server asks for nothing. */
+  readonly isUnnamed?: boolean;
 }
 
 /** The authenticated caller of a method, with its rights. */

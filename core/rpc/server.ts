@@ -51,10 +51,7 @@ import {
   type StreamHooks,
 } from "./server_stream.ts";
 import type { ServerWire } from "./wire.ts";
-import { tokenOfPassword } from "../platform/password.ts";
-
-/** It has a name, since front ends admit no client as a server. */
-const KNOWS_PASSWORD: Caller = { ...MEMBER, name: "default" };
+import { NO_PASSWORD, parseActingToken, tokenOfPassword } from "../platform/password.ts";
 
 /** An idle connection takes memory, so the server closes it. kv's own clients close theirs earlier. */
 const IDLE_CONNECTION_MS = 120_000;
@@ -73,8 +70,7 @@ const MEMBERS_ONLY: Access = {
 interface Origin {
   /** The client's address and port. */
   readonly connection: string;
-  /** Undefined without TLS, where nobody is authenticated. */
-  readonly peer: Peer | undefined;
+  readonly peer: Peer;
 }
 
 /** A unary call, by either protocol. */
@@ -194,7 +190,7 @@ export class RpcServer implements Services {
     try {
       if (this.#stopping) throw stopping();
       const caller = this.#admit(peer, method.path);
-      release = this.#admission.admitStream(connection, peer?.isMember === false);
+      release = this.#admission.admitStream(connection, !peer.isMember);
       this.#streams.set(stream, () => {
         if (this.#admit(peer, method.path) === caller) return;
         throw new UnreachableError("the user's rights have changed");
@@ -262,7 +258,7 @@ export class RpcServer implements Services {
     return new ServerInterceptingCall(call, { start: (next) => next({ onReceiveMetadata }) });
   };
 
-  #peerOf(call: Pick<ServerUnaryCall<Buffer, Buffer>, "getAuthContext" | "metadata">): Peer | undefined {
+  #peerOf(call: Pick<ServerUnaryCall<Buffer, Buffer>, "getAuthContext" | "metadata">): Peer {
     const [authorization = ""] = call.metadata.get("authorization");
     return this.#peerWith(
       bearerToken(authorization.toString()),
@@ -270,14 +266,17 @@ export class RpcServer implements Services {
     );
   }
 
-  /** Undefined: it has all rights. */
-  #peerWith(token: string | undefined, certificate: () => PeerCertificate): Peer | undefined {
+  #peerWith(token: string | undefined, certificate: () => PeerCertificate): Peer {
     const { certificates, requiresToken, token: own = "" } = this.options;
     // Hashes are compared, so that the time of a comparison tells nothing.
     const isOwn = (word: string | undefined) => word !== undefined && hashOfToken(word) === hashOfToken(own);
+    const acting = parseActingToken(token);
+    if (requiresToken ? isOwn(acting?.own ?? token) : !certificates) {
+      return { isMember: true, user: undefined, token, actsAs: acting?.name, isUnnamed: token === undefined };
+    }
     // With TLS, kv redis passes on the password itself, as it does the token of a user.
-    if (requiresToken ? isOwn(token) || isOwn(tokenOfPassword(token)) : !certificates) return undefined;
-    return { ...identityOf(certificates && certificate()), token };
+    const knowsPassword = requiresToken === true && isOwn(tokenOfPassword(token));
+    return { ...identityOf(certificates && certificate()), token, knowsPassword };
   }
 
   #isUser(authorization: string): boolean {
@@ -290,13 +289,17 @@ export class RpcServer implements Services {
   }
 
   /** @throws KvError as `Access.admit` does */
-  #admit(peer: Peer | undefined, path: string): Caller {
-    if (peer === undefined) return this.options.requiresToken ? KNOWS_PASSWORD : MEMBER;
-    if (this.options.certificates !== undefined || path.startsWith(HEALTH_SERVICE)) {
+  #admit(peer: Peer, path: string): Caller {
+    if (
+      peer.isMember || peer.knowsPassword || this.options.certificates !== undefined ||
+      path.startsWith(HEALTH_SERVICE)
+    ) {
       return this.access.admit(peer, path);
     }
     throw new UnauthenticatedError(
-      `the server's password is ${peer.token ? "another" : "needed"}: set KV_REDIS_PASSWORD`,
+      `the server's password is ${
+        (peer.token ?? NO_PASSWORD) !== NO_PASSWORD ? "another" : "needed"
+      }: set KV_REDIS_PASSWORD`,
     );
   }
 

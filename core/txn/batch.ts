@@ -32,7 +32,7 @@ export interface RunnableUnit {
   /** Whether it does not count as a use of its keys, for eviction. */
   onlyInspects?(): boolean;
   /** Returns its result for the client. It may be called several times; see {@link Context}. */
-  run(context: Context): Uint8Array | Steps<Uint8Array>;
+  run(context: Context, caller: Caller): Uint8Array | Steps<Uint8Array>;
 }
 
 /**

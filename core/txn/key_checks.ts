@@ -1,5 +1,6 @@
 /** The rights and limits that every run checks, large or not. Each check throws a `Refusal`. */
 
+import { channelRefusal, permissionsOf } from "../acl/rights.ts";
 import { type Context, Refusal } from "../keyspace/context.ts";
 import { isKeySpace, type Row, RowType, Space } from "../keyspace/rows.ts";
 import { bytesFromBinary } from "../platform/bytes.ts";
@@ -52,6 +53,7 @@ export function checkRight(
   if (writes && isReadOnly) throw new Refusal("invalid", "the command writes, but was sent as a read");
   if (caller.isAdmin || space === Space.System && !writes) return;
   if (space === Space.System) {
+    if (permissionsOf(caller)!.mayChangeFunctions) return;
     throw new Refusal("forbidden", "only an admin may change what all users share");
   }
   const refusal = caller.refusal(writes ? "write" : "read", bytesFromBinary(key));
@@ -90,8 +92,6 @@ export function checkChannel({ caller, isReadOnly }: Rights, channel: string): v
       `the channel has ${channel.length} bytes, over the limit of ${KEY_BYTES_MAX}`,
     );
   }
-  const refusal = caller.refusal("write", bytesFromBinary(channel));
-  if (refusal !== undefined) {
-    throw new Refusal("forbidden", `a channel has the rights of a key of its name: ${refusal.message}`);
-  }
+  const refusal = channelRefusal(caller, "publish", channel);
+  if (refusal !== undefined) throw new Refusal("forbidden", refusal.message);
 }

@@ -279,7 +279,7 @@ export class Run implements RunHooks {
     this.#index = index;
     this.#draws = 0;
     this.#unitStart = this.#stepStart = this.#fuel;
-    return unit.run(this.#context);
+    return unit.run(this.#context, this.caller);
   }
 
   #savepoint(): void {

@@ -78,7 +78,7 @@ serverTest(
     const lines = [
       'rename-command FLUSHALL ""',
       "replicaof 127.0.0.1 1",
-      "user app on >hunter2",
+      "tls-auth-clients-user CN",
       "timeout soon",
       "prot 1",
       "hunter2",

@@ -1,12 +1,12 @@
 /** The users in a backup: how they are read from a cluster, stored as JSON, and added to another cluster. */
 
 import { bytesField, FieldError, objectOf } from "../json.ts";
+import { editing, withUserChange } from "../../acl/users.ts";
 import type { Client } from "../../client/api.ts";
 import { readBinary } from "../../platform/bytes.ts";
 import { KvError, messageOf } from "../../platform/errors.ts";
 import { jsonField } from "../../platform/text.ts";
 import { membersOf, type Ring } from "../../ring/ring.ts";
-import { withUserChange } from "../../ring/users.ts";
 import type { ChangeUserRequest } from "../../../proto/gen/kv/v1/admin.ts";
 import { KeyAccess, type Rule, type User } from "../../../proto/gen/kv/v1/ring.ts";
 
@@ -16,13 +16,12 @@ const TOKEN_HASH = /^([0-9a-f]{64})?$/;
 
 /** The users of the cluster; undefined if this client may not see them. */
 export async function usersOf(client: Client, ring: Ring): Promise<readonly User[] | undefined> {
-  if (ring.users !== undefined && ring.users.length > 0) return ring.users;
-  // Servers remove the users from the ring that they send to a non-admin. An empty admin call shows which case this is.
+  // Only an admin gets them all, with their hashes. A call for admins shows whether this client is one.
   let failure: unknown = new KvError("unavailable", "the cluster has no data node");
   for (const { ref } of membersOf(ring)) {
     try {
       await client.admin.copies(ref, []);
-      return [];
+      return ring.users ?? [];
     } catch (error) {
       if (error instanceof KvError && error.code === "forbidden") return undefined;
       failure = error;
@@ -32,7 +31,7 @@ export async function usersOf(client: Client, ring: Ring): Promise<readonly User
 }
 
 /** Older servers stored any hash and any access level. The JSON has what these amount to. */
-export function userToJson({ name, tokenHash, admin, rules }: User): Readonly<Record<string, unknown>> {
+export function userToJson({ name, tokenHash, admin, rules, acl }: User): Readonly<Record<string, unknown>> {
   return {
     name,
     tokenHash: TOKEN_HASH.test(tokenHash) ? tokenHash : "",
@@ -41,6 +40,7 @@ export function userToJson({ name, tokenHash, admin, rules }: User): Readonly<Re
       ...jsonField("prefix", prefix),
       access: ACCESS_WORDS[Math.max(KeyAccess.NONE, Math.min(KeyAccess.WRITE, access))],
     })),
+    ...acl && { acl: acl.rules },
   };
 }
 
@@ -53,12 +53,16 @@ export function usersFromJson(json: unknown): User[] {
 }
 
 function userFromJson(json: unknown): User {
-  const { name, tokenHash, admin, rules } = objectOf(json, "a user");
+  const { name, tokenHash, admin, rules, acl } = objectOf(json, "a user");
   const isWellFormed = typeof name === "string" && typeof tokenHash === "string" &&
     TOKEN_HASH.test(tokenHash) && typeof admin === "boolean" && Array.isArray(rules);
   if (!isWellFormed) throw new FieldError('a user needs "name", "tokenHash", "admin" and "rules"');
+  if (acl !== undefined && !(Array.isArray(acl) && acl.every((rule) => typeof rule === "string"))) {
+    throw new FieldError('"acl" is not an array of strings');
+  }
+  const user = { name, tokenHash, admin, rules: rules.map(ruleFromJson), ...acl && { acl: { rules: acl } } };
   let users: readonly User[] | string = [];
-  for (const change of changesFor({ name, tokenHash, admin, rules: rules.map(ruleFromJson) }, [])) {
+  for (const change of changesFor(user, [])) {
     users = withUserChange(users, { name, change });
     if (typeof users === "string") {
       throw new FieldError("a user has an invalid name, or rules beyond the limits");
@@ -76,6 +80,7 @@ function ruleFromJson(json: unknown): Rule {
 
 /** The changes that create the user. A rule replaces one with the same prefix, so `first` does not affect the result. */
 function changesFor(user: User, first: readonly Rule[]): ChangeUserRequest["change"][] {
+  if (user.acl !== undefined) return [editing([{ name: user.name, initial: user }]).change];
   return [
     { $case: "add", add: user.tokenHash },
     ...[...first, ...user.rules].map((allow) => ({ $case: "allow" as const, allow })),

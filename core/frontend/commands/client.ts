@@ -1,9 +1,7 @@
 /** CLIENT. It concerns the connections of this front end; LIST adds the named ones of the others. Only an admin sees those of other users. */
 
-import { checkedName } from "./connection.ts";
-import { choice, requireAdmin, verbatim, withSubcommands } from "./subcommands.ts";
+import { choice, verbatim, withSubcommands } from "./subcommands.ts";
 import { afterQueuedCall, TRACKING_SUBCOMMANDS } from "./tracking.ts";
-import { DEFAULT_USER } from "../accounts.ts";
 import { quotable } from "../errors.ts";
 import { NO_BYTES } from "../output.ts";
 import { type ClientSession, Encoded, type SessionCommand } from "../session.ts";
@@ -11,6 +9,7 @@ import type { Args } from "../../keyspace/redis/command.ts";
 import { syntaxError } from "../../keyspace/redis/errors.ts";
 import { parseInteger } from "../../keyspace/redis/numbers.ts";
 import { CommandError, OK, type Reply } from "../../keyspace/redis/reply.ts";
+import { DEFAULT_USER } from "../../platform/password.ts";
 import type { NamedClient } from "../../../proto/gen/kv/v1/redis.ts";
 
 type Filter = (other: ClientSession) => boolean;
@@ -39,7 +38,7 @@ function flagsOf(session: ClientSession): string {
 }
 
 /** One line of CLIENT LIST, with Redis' fields in their order. Those of Redis' internals are constant. */
-function lineOf(session: ClientSession): string {
+export function lineOf(session: ClientSession): string {
   const { link, subscriptions, transaction, watches, tracking, library } = session;
   const secondsSince = (ms: number) => Math.floor((session.world.clock.monotonicMs() - ms) / 1000);
   return `id=${session.id} addr=${link.remote} laddr=${link.local} fd=${session.id} name=${session.name} ` +
@@ -53,6 +52,13 @@ function lineOf(session: ClientSession): string {
     `omem=${link.unreadBytes} tot-mem=${link.requestBytes + link.unreadBytes} events=r ` +
     `cmd=${session.lastCommand} user=${userOf(session)} redir=${tracking?.redirect ?? -1} ` +
     `resp=${session.protocol} lib-name=${library["lib-name"]} lib-ver=${library["lib-ver"]}\n`;
+}
+
+/** @throws CommandError if CLIENT LIST could not show the name as one word */
+export function checkedName(name: string, what = "Client names"): string {
+  if (name.length > 1024) throw new CommandError(`ERR ${what} cannot be that long (limit: 1024 bytes)`);
+  if (/^[!-~]*$/.test(name)) return name;
+  throw new CommandError(`ERR ${what} cannot contain spaces, newlines or special characters.`);
 }
 
 function ofType(word: string): Filter {
@@ -140,7 +146,6 @@ function reply(session: ClientSession, args: Args): Reply | Encoded {
 }
 
 function pause(session: ClientSession, args: Args): Reply {
-  requireAdmin(session, "client|pause");
   if (args.length > 4) throw syntaxError();
   const which = choice(args[3] ?? "all", ["write", "all"], "ERR CLIENT PAUSE mode must be WRITE or ALL");
   const durationMs = timeoutOf(args[2]!);
@@ -149,7 +154,6 @@ function pause(session: ClientSession, args: Args): Reply {
 }
 
 function unpause(session: ClientSession): Reply {
-  requireAdmin(session, "client|unpause");
   session.server.unpause();
   return OK;
 }

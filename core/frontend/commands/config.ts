@@ -1,6 +1,6 @@
 /** CONFIG. kv has its own settings, so Redis' parameters describe kv's behaviour and do not control it. */
 
-import { map, requireAdmin, withSubcommands } from "./subcommands.ts";
+import { map, withSubcommands } from "./subcommands.ts";
 import { quotable } from "../errors.ts";
 import type { ClientSession, SessionCommand } from "../session.ts";
 import { Stats } from "../stats.ts";
@@ -103,7 +103,6 @@ async function set(session: ClientSession, args: Args): Promise<Reply> {
     if (fault !== undefined) throw failed(fault);
     changes.set(name, value);
   }
-  requireAdmin(session, "config|set");
   if (changes.has(EVENTS)) await session.server.keyspaceEvents.set(changes.get(EVENTS)!);
   await setMaxmemory(session, changes);
   for (const [name, value] of changes) if (values.has(name)) values.set(name, value);
@@ -111,7 +110,6 @@ async function set(session: ClientSession, args: Args): Promise<Reply> {
 }
 
 function resetStats(session: ClientSession): Reply {
-  requireAdmin(session, "config|resetstat");
   session.server.stats = new Stats();
   return OK;
 }

@@ -1,8 +1,9 @@
 /** HELLO, AUTH, SELECT, PING, ECHO, QUIT and RESET. */
 
+import { checkedName } from "./client.ts";
 import { resubscribing } from "./subscriptions.ts";
 import { always, map } from "./subcommands.ts";
-import { DEFAULT_USER } from "../accounts.ts";
+import { logDenial } from "../acl/log.ts";
 import { quotable } from "../errors.ts";
 import type { ClientSession, SessionCommand } from "../session.ts";
 import type { Args } from "../../keyspace/redis/command.ts";
@@ -10,21 +11,16 @@ import { parseDatabase, pong } from "../../keyspace/redis/connection.ts";
 import { syntaxError } from "../../keyspace/redis/errors.ts";
 import { parseInteger } from "../../keyspace/redis/numbers.ts";
 import { CommandError, OK, type Reply } from "../../keyspace/redis/reply.ts";
+import { DEFAULT_USER } from "../../platform/password.ts";
 
 /** The version of Redis whose behaviour kv follows. Libraries choose their commands by it. */
 export const REDIS_VERSION = "7.0.15";
 
-/** @throws CommandError if CLIENT LIST could not show the name as one word */
-export function checkedName(name: string, what = "Client names"): string {
-  if (name.length > 1024) throw new CommandError(`ERR ${what} cannot be that long (limit: 1024 bytes)`);
-  if (/^[!-~]*$/.test(name)) return name;
-  throw new CommandError(`ERR ${what} cannot contain spaces, newlines or special characters.`);
-}
-
 /** A failed attempt leaves the session as it was. */
-async function login(session: ClientSession, user: string, password: string): Promise<void> {
+async function login(session: ClientSession, command: string, user: string, password: string): Promise<void> {
   const account = await session.server.accounts.login(user, password);
   if (account === undefined) {
+    logDenial(session, { reason: "auth", object: command }, undefined, user);
     throw new CommandError("WRONGPASS invalid username-password pair or user is disabled.");
   }
   if (!session.uses(account)) await resubscribing(session, () => session.switchTo(account));
@@ -38,7 +34,7 @@ async function auth(session: ClientSession, args: Args): Promise<Reply> {
         "Are you sure your configuration is correct?",
     );
   }
-  await login(session, args.length === 3 ? args[1]! : DEFAULT_USER, args.at(-1)!);
+  await login(session, args[0]!, args.length === 3 ? args[1]! : DEFAULT_USER, args.at(-1)!);
   return OK;
 }
 
@@ -53,7 +49,7 @@ async function hello(session: ClientSession, args: Args): Promise<Reply> {
     else if (option === "setname" && following >= 1) name = checkedName(args[++i]!);
     else throw new CommandError(`ERR Syntax error in HELLO option '${quotable(args[i]!)}'`);
   }
-  if (credentials !== undefined) await login(session, credentials[0]!, credentials[1]!);
+  if (credentials !== undefined) await login(session, args[0]!, credentials[0]!, credentials[1]!);
   if (!session.isAuthenticated && !(protocol === 3 && session.server.sentinel.options.greetsAnybody)) {
     throw new CommandError(
       "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO AUTH <user> <pass> " +

@@ -2,19 +2,11 @@
 
 import { map, withSubcommands } from "./subcommands.ts";
 import type { ClientSession, SessionCommand } from "../session.ts";
+import { categoriesOf } from "../../acl/categories.ts";
 import { type Args, type CommandSpec, hasArity, keysOf } from "../../keyspace/redis/command.ts";
 import { matchesGlob } from "../../keyspace/redis/glob.ts";
 import { syntaxError } from "../../keyspace/redis/errors.ts";
 import { CommandError, type Reply } from "../../keyspace/redis/reply.ts";
-
-/** Redis' ACL category for a group, where the names differ. */
-const CATEGORIES: Readonly<Record<string, string>> = {
-  "generic": "keyspace",
-  "sorted-set": "sortedset",
-  "transactions": "transaction",
-};
-/** Redis lists these categories behind `fast` or `slow`, and the others before. */
-const LATE_CATEGORIES = ["connection", "transaction", "scripting"];
 
 function specsOf({ server }: ClientSession): CommandSpec[] {
   return [...server.commands.values()].map(({ command }) => command);
@@ -26,20 +18,6 @@ function named({ server }: ClientSession, name: string): CommandSpec | undefined
 
 function words(texts: readonly string[]): Reply {
   return { type: "set", items: texts.map((text) => ({ type: "status", text })) };
-}
-
-function categoriesOf({ flags, group }: CommandSpec): string[] {
-  const own = CATEGORIES[group] ?? group, isLate = LATE_CATEGORIES.includes(own);
-  return [
-    own === "keyspace" && own,
-    flags.includes("readonly") && "read",
-    flags.includes("write") && "write",
-    !isLate && own !== "keyspace" && own !== "server" && own,
-    flags.includes("admin") && "admin",
-    flags.includes("fast") ? "fast" : "slow",
-    flags.includes("blocking") && "blocking",
-    isLate && own,
-  ].filter((name) => name !== false);
 }
 
 function keyFlagsOf({ flags }: CommandSpec): Reply {

@@ -3,7 +3,7 @@
  * see `keyspace/redis/scripting/commands.ts` for what they are sent.
  */
 
-import { map, requireAdmin, withSubcommands } from "./subcommands.ts";
+import { map, withSubcommands } from "./subcommands.ts";
 import type { CommandContext, Prepared, RunsAtOwner } from "../command.ts";
 import { decodePayload, encodePayload } from "../function_payload.ts";
 import type { ClientSession } from "../session.ts";
@@ -104,7 +104,6 @@ function hasFlushMode(args: Args): boolean {
 }
 
 function flushScripts(session: ClientSession, args: Args): Reply {
-  requireAdmin(session, "script|flush");
   if (!hasFlushMode(args)) throw new CommandError("ERR SCRIPT FLUSH only support SYNC|ASYNC option");
   const { loaded, evaluated } = session.shared(Texts);
   loaded.clear();
@@ -143,11 +142,9 @@ export const SCRIPT_COMMAND = withSubcommands({
 
 function changeLibraries(
   session: ClientSession,
-  args: Args,
   action: string,
   operands: Args,
 ): Promise<string> {
-  requireAdmin(session, `function|${args[1]!.toLowerCase()}`);
   return ask(session, "function", CATALOG_KEY, action, ...operands);
 }
 
@@ -162,22 +159,21 @@ function loadLibrary(session: ClientSession, args: Args): Promise<Reply> {
   const options = args.slice(2, -1);
   const unknown = options.find((option) => option.toLowerCase() !== "replace");
   if (unknown !== undefined) throw new CommandError(`ERR Unknown option given: ${unknown}`);
-  return changeLibraries(session, args, options.length > 0 ? "replace" : "load", args.slice(-1));
+  return changeLibraries(session, options.length > 0 ? "replace" : "load", args.slice(-1));
 }
 
 async function deleteLibrary(session: ClientSession, args: Args): Promise<Reply> {
-  await changeLibraries(session, args, "delete", args.slice(2));
+  await changeLibraries(session, "delete", args.slice(2));
   return OK;
 }
 
 async function flushLibraries(session: ClientSession, args: Args): Promise<Reply> {
   if (!hasFlushMode(args)) throw new CommandError("ERR FUNCTION FLUSH only supports SYNC|ASYNC option");
-  await changeLibraries(session, args, "flush", []);
+  await changeLibraries(session, "flush", []);
   return OK;
 }
 
 async function restoreLibraries(session: ClientSession, args: Args): Promise<Reply> {
-  requireAdmin(session, "function|restore");
   if (args.length > 4) throw unknownSubcommand(args);
   const policy = args[3]?.toLowerCase() ?? "append";
   if (!["append", "replace", "flush"].includes(policy)) {
@@ -185,7 +181,7 @@ async function restoreLibraries(session: ClientSession, args: Args): Promise<Rep
       "ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.",
     );
   }
-  await changeLibraries(session, args, policy, decodePayload(args[2]!));
+  await changeLibraries(session, policy, decodePayload(args[2]!));
   return OK;
 }
 

@@ -1,7 +1,7 @@
 /** WAIT, TIME and ROLE; the commands that tools probe a server with; and those that kv refuses, each with the way out. */
 
 import { timeoutOf } from "./client.ts";
-import { requireAdmin, withSubcommands } from "./subcommands.ts";
+import { withSubcommands } from "./subcommands.ts";
 import { NO_BYTES } from "../output.ts";
 import { type ClientSession, Encoded, type SessionCommand } from "../session.ts";
 import type { Args } from "../../keyspace/redis/command.ts";
@@ -43,12 +43,6 @@ function waitInMulti(session: ClientSession, args: Args): Promise<Reply> {
   return wait(session, /^\d+$/.test(args[2]!) ? args.with(2, "1") : args);
 }
 
-async function users(session: ClientSession): Promise<Reply> {
-  requireAdmin(session, "acl|users");
-  const { users = [] } = await session.account.client.ring();
-  return [...new Set([session.account.name, ...users.map(({ name }) => name)])].sort();
-}
-
 /** As in Redis, the connection closes without a reply. */
 function shutdown(session: ClientSession, args: Args): Encoded {
   const options = args.slice(1).map((word) => word.toLowerCase()), { shutdown } = session.server.process;
@@ -56,7 +50,6 @@ function shutdown(session: ClientSession, args: Args): Encoded {
   if (shutdown === undefined) {
     throw new CommandError("ERR a client cannot stop kv: send SIGTERM to the process");
   }
-  requireAdmin(session, "shutdown");
   if (options.includes("abort")) throw new CommandError("ERR No shutdown in progress.");
   shutdown();
   session.link.quit();
@@ -96,10 +89,6 @@ export const SERVER_COMMANDS: readonly SessionCommand[] = [
     group,
     run: () => ({ type: "status", text: "Background append only file rewriting started" }),
   },
-  withSubcommands(container("acl"), {
-    whoami: { arity: 2, run: ({ account }) => account.name },
-    users: { arity: 2, run: users },
-  }),
   withSubcommands(container("slowlog"), {
     get: { arity: -2, usage: "[<count>]", run: nothing },
     len: { arity: 2, run: () => 0 },

@@ -11,12 +11,6 @@ export const withSubcommands = subcommands.withSubcommands<ClientSession, Outcom
 /** For `SessionCommand.isPipelined`. */
 export const always = (): boolean => true;
 
-/** @throws CommandError unless the session's user is an admin */
-export function requireAdmin({ account }: ClientSession, command: string): void {
-  if (account.isAdmin) return;
-  throw new CommandError(`NOPERM this user has no permissions to run the '${command}' command`);
-}
-
 /** Text that RESP3 marks as such. */
 export function verbatim(text: string): Reply {
   return { type: "verbatim", format: "txt", text };

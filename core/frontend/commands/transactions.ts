@@ -1,6 +1,7 @@
 /** MULTI, EXEC, DISCARD, WATCH and UNWATCH. The front end collects a transaction, and an owner runs it as one unit. */
 
 import { always } from "./subcommands.ts";
+import { lateRefusal } from "../acl/checks.ts";
 import type { Unit } from "../../router/backend.ts";
 import type { Prepared } from "../command.ts";
 import { encodeError, errorText } from "../errors.ts";
@@ -108,7 +109,7 @@ async function exec(session: ClientSession): Promise<Reply | Encoded> {
   let next = 0;
   for (const { row, args, call, failure } of steps) {
     const fromOwner = call === undefined ? undefined : replies[next++];
-    const reply = row.where === "here" && !row.command.isOnWholeDatabase
+    const reply = failure === undefined && row.where === "here" && !row.command.isOnWholeDatabase
       ? await runHere(session, row.command, args)
       : failure ?? fromOwner!;
     const counts = session.server.stats.of(row.command.name);
@@ -127,6 +128,11 @@ async function prepareAll(session: ClientSession, queued: readonly Queued[]): Pr
   const steps: Step[] = [];
   for (const { row, args } of queued) {
     if ((steps.length + 1) % TURN_COMMANDS === 0) await nextTurn(session);
+    const refusal = lateRefusal(session, row, args);
+    if (refusal !== undefined) {
+      steps.push({ row, args, failure: encodeError(refusal) });
+      continue;
+    }
     if (row.where !== "prepared") {
       // SELECT runs in both places: at the owner for the calls behind it, and here for later commands.
       const isForOwner = row.where === "owner" || row.command.selectsDatabase ||

@@ -1,5 +1,6 @@
 /** A Redis command: a function, and a row of the command table. Routing, `COMMAND` and the manual derive from the row. */
 
+import type { Denial } from "./denial.ts";
 import { Abort, type Context } from "../context.ts";
 import type { RowType } from "../rows.ts";
 import type { Steps } from "../steps.ts";
@@ -13,6 +14,8 @@ export interface Session extends Context {
   /** `SELECT` changes it, within a MULTI or a script. */
   db: number;
   protocol: Protocol;
+  /** Undefined: the user may do everything. */
+  rights: CallRights | undefined;
   /** Whether a script has called the command. */
   isInScript: boolean;
   /** The command has blocked, and this is a further try. */
@@ -23,6 +26,19 @@ export interface Session extends Context {
   commandNamed(name: string): RedisCommand | undefined;
   /** The texts of scripts that came with the command. */
   readonly scripts: readonly string[];
+}
+
+/** `core/acl` implements it. Each call has a valid arity. */
+export interface CallRights {
+  readonly name: string;
+  /** Why the user may not make the call; undefined if it may. */
+  denial(command: CommandSpec, args: Args): Denial | undefined;
+  /** The same, without what the run of the command refuses itself. */
+  denialAhead(command: CommandSpec, args: Args): Denial | undefined;
+  /** The same for a call that a front end has sent, perhaps in the place of another command. */
+  denialAtOwner(command: CommandSpec, args: Args): Denial | undefined;
+  /** Whether the call may read keys that it does not declare. */
+  mayReadByPattern(command: CommandSpec, args: Args): boolean;
 }
 
 /** What `COMMAND` reports, as far as kv uses it. */
@@ -74,6 +90,8 @@ export interface CommandSpec {
   readonly refusal?: (args: Args) => string | undefined;
   /** Errors name such a command as `client|list`. */
   readonly hasSubcommands?: boolean;
+  /** By name. */
+  readonly subcommands?: ReadonlyMap<string, { readonly arity: number; readonly usage?: string }>;
 }
 
 export interface RedisCommand extends CommandSpec {

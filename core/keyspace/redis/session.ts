@@ -1,9 +1,10 @@
 /** Runs what a front end sends as one atomic unit: a Redis command, a script, or a whole MULTI. */
 
+import { denialText } from "./denial.ts";
 import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
-import { checkReplyBytes, type Context, PageMissing, type Rows } from "../context.ts";
+import { checkReplyBytes, type Context, PageMissing, Refusal, type Rows } from "../context.ts";
 import { finished, isSteps, type Steps } from "../steps.ts";
-import { type Args, Blocked, hasArity, type Session } from "./command.ts";
+import { type Args, Blocked, type CallRights, hasArity, type Session } from "./command.ts";
 import { CommandError, encodeInSteps, encodeReply, isAggregate, type Protocol, type Reply } from "./reply.ts";
 import { commandNamed } from "./table.ts";
 import type { Completion, RedisUnit } from "../../../proto/gen/kv/v1/redis.ts";
@@ -33,6 +34,7 @@ export function openSession(
     retryAfter: context.retryAfter,
     db,
     protocol,
+    rights: undefined,
     isInScript: false,
     scripts,
     isWoken: false,
@@ -104,10 +106,13 @@ export function runUnit(
   context: Context,
   unit: RedisUnit,
   calls: readonly Args[],
+  rights?: CallRights,
 ): Completion | Steps<Completion> {
+  if (rights !== undefined) checkCalls(rights, calls);
   const scripts = unit.scripts.length === 0 ? undefined : unit.scripts.map((text) => readBinary(text));
   const protocol = unit.protocol === 3 ? 3 : 2;
   const session = openSession(context, unit.db, protocol, scripts);
+  session.rights = rights;
   session.isWoken = unit.awaited !== undefined;
   if (unit.watched.length > 0 && hasChanged(context.rows, unit.watched)) return completionOf([], true);
   if (calls.length === 0) return completionOf([]);
@@ -118,6 +123,15 @@ export function runUnit(
 
 function completionOf(replies: Uint8Array[], aborted = false): Completion {
   return { replies, aborted, blocked: undefined };
+}
+
+/** The front end has checked them, but its ring may be older, and a user can run a front end of its own. */
+function checkCalls(rights: CallRights, calls: readonly Args[]): void {
+  for (const args of calls) {
+    const command = commandNamed(args[0]);
+    const denial = command && hasArity(command, args) && rights.denialAtOwner(command, args);
+    if (denial) throw new Refusal("forbidden", denialText(rights.name, denial));
+  }
 }
 
 /** All are read, so that one trial run finds all that are missing. */

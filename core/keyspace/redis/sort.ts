@@ -152,6 +152,12 @@ function* select(session: Session, key: string, options: Options): Steps<string[
 function* sort(session: Session, args: Args, mayStore: boolean): Steps<Reply> {
   const options = parseOptions(args, mayStore);
   const { gets, store } = options;
+  if (
+    readsByPattern(args) && session.rights?.mayReadByPattern(session.commandNamed(args[0]!)!, args) === false
+  ) {
+    const option = options.by?.includes("*") ? "BY" : "GET";
+    throw new CommandError(`ERR ${option} option of SORT denied due to insufficient ACL permissions.`);
+  }
   const elements = yield* select(session, args[1]!, options);
   const items = gets.length === 0 ? elements : yield* collected(
     elements.values().flatMap((element) => gets.map((pattern) => lookUp(session, pattern, element))),

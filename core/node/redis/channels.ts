@@ -1,5 +1,6 @@
 /** The subscriptions of all front ends, as one node knows them, and the delivery of what its slots publish. */
 
+import { channelRefusal, permissionsOf } from "../../acl/rights.ts";
 import { matchesGlob } from "../../keyspace/redis/glob.ts";
 import { bytesFromBinary } from "../../platform/bytes.ts";
 import { KvError } from "../../platform/errors.ts";
@@ -16,7 +17,6 @@ const PATTERN_BYTES_MAX = 256 << 10;
 const SHORT_PATTERN_BYTES = 256;
 const ENTRY_BYTES = 128;
 /** A channel of keyspace notifications. The rest of its name is a key or an event. */
-const NOTIFICATION_CHANNEL = /^__key(space|event)@\d+__:/;
 
 /** The subscribers of one front end and user. */
 export class Audience {
@@ -32,7 +32,7 @@ export class Audience {
 /** For each channel or pattern, the number of connections in each audience. No inner map is empty. */
 type Table = Map<string, Map<Audience, number>>;
 
-/** A message reaches those who may read a key of the channel's name; a notification, those who may read its key. */
+/** A message reaches those who have the right to its channel; a notification, only those who may see its key. */
 export class Channels implements Subscribers {
   readonly #tables = new Map<Topic, Table>(
     [Topic.CHANNEL, Topic.PATTERN, Topic.SHARD].map((t) => [t, new Map()]),
@@ -88,7 +88,7 @@ export class Channels implements Subscribers {
     const table = this.#tables.get(topic) ?? new Map() as Table;
     return (names.length > 0 ? names : [...table.keys()])
       .filter((name) => table.has(name) && (pattern === undefined || matchesGlob(pattern, name)))
-      .filter((name) => readRefusal(caller, name) === undefined)
+      .filter((name) => channelRefusal(caller, "subscribe", name) === undefined)
       .map((name) => [name, table.get(name)!.values().reduce((sum, count) => sum + count, 0)]);
   }
 
@@ -146,8 +146,7 @@ export class Channels implements Subscribers {
   ): void {
     const visitAll = (topic: Topic, name: string) => {
       for (const [audience, count] of this.#tables.get(topic)!.get(name) ?? []) {
-        const { caller } = audience;
-        if (caller.isAdmin || !caller.refusal("read", bytesFromBinary(key))) {
+        if (permissionsOf(audience.caller)?.mayReceive(channel, key) ?? true) {
           visit(audience, topic, name, count);
         }
       }
@@ -172,21 +171,12 @@ function refusalOf(
   }
   const isPattern = topic === Topic.PATTERN, isLong = isLongPattern(topic, name);
   const [used, limit] = isLong ? [patternBytes, PATTERN_BYTES_MAX] : [channelBytes, CHANNEL_BYTES_MAX];
-  if (used + name.length + ENTRY_BYTES <= limit) return isPattern ? undefined : readRefusal(caller, name);
+  if (used + name.length + ENTRY_BYTES <= limit) {
+    return channelRefusal(caller, isPattern ? "psubscribe" : "subscribe", name);
+  }
   const what = `the ${isLong ? "long patterns" : "patterns and channels"} of this user and front end`;
   return new KvError(
     "too-large",
     `${what} exceed the limit of ${limit} bytes; each counts ${ENTRY_BYTES} and its name`,
   );
-}
-
-/** Anybody may subscribe to an event's channel: its messages are filtered by their keys. */
-function readRefusal(caller: Caller, channel: string): KvError | undefined {
-  if (caller.isAdmin) return undefined;
-  const [prefix = "", kind] = NOTIFICATION_CHANNEL.exec(channel) ?? [];
-  const refusal = kind === "event"
-    ? undefined
-    : caller.refusal("read", bytesFromBinary(channel.slice(prefix.length)));
-  return refusal &&
-    new KvError("forbidden", `a channel has the rights of a key of its name: ${refusal.message}`);
 }

@@ -1,5 +1,6 @@
 /** Turns a unit from the wire into a command of the transaction layer. */
 
+import { permissionsOf } from "../../acl/rights.ts";
 import { type Context, type Rows, rowsWith } from "../../keyspace/context.ts";
 import type { Args } from "../../keyspace/redis/command.ts";
 import { FootprintRecorder } from "../../keyspace/redis/footprint.ts";
@@ -10,6 +11,7 @@ import { DATABASES, type RowName, rowName } from "../../keyspace/rows.ts";
 import { isSteps, type Steps } from "../../keyspace/steps.ts";
 import { readBinary } from "../../platform/bytes.ts";
 import { KvError } from "../../platform/errors.ts";
+import type { Caller } from "../../platform/ports.ts";
 import type { RunnableUnit } from "../../txn/batch.ts";
 import { type BlockedOn, type Completion, KeyPositions, RedisUnit } from "../../../proto/gen/kv/v1/redis.ts";
 
@@ -48,13 +50,18 @@ export class RunnableRedisUnit implements RunnableUnit {
     return [RedisUnit.encode(this.unit).finish()];
   }
 
-  run(context: Context): Uint8Array | Steps<Uint8Array> {
+  run(context: Context, caller: Caller): Uint8Array | Steps<Uint8Array> {
     const { unit } = this, calls = this.#calls;
     if (!unit.multi && calls.length === 0) return positionsOf(context.rows, unit.watched);
     const recorder = unit.tracking && new FootprintRecorder(context, unit.tracking);
     if (recorder !== undefined) context = recorder.context;
     const rows = unit.awaited && withoutOtherTypes(context.rows, calls[0] ?? [], unit.awaited);
-    const result = runUnit(rows === undefined ? context : { ...context, rows }, unit, calls);
+    const result = runUnit(
+      rows === undefined ? context : { ...context, rows },
+      unit,
+      calls,
+      permissionsOf(caller),
+    );
     return isSteps(result) ? this.#encodeAfter(result, recorder) : this.#encode(result, recorder);
   }
 

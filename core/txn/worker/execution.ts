@@ -1,12 +1,12 @@
 /** One run of a large unit, without a pause, and the encoding of its result. */
 
+import { UserRights } from "../../acl/rights.ts";
 import { Abort, type Context, Refusal } from "../../keyspace/context.ts";
 import { ScriptMissing } from "../../keyspace/redis/command.ts";
 import { isKeySpace, Space } from "../../keyspace/rows.ts";
 import { finished } from "../../keyspace/steps.ts";
 import { messageOf, OUT_OF_MEMORY } from "../../platform/errors.ts";
 import { type Caller, MEMBER } from "../../platform/ports.ts";
-import { UserRights } from "../../ring/users.ts";
 import type { Message } from "../batch.ts";
 import { checkChannel } from "../key_checks.ts";
 import { bytesOfMessage } from "../messages.ts";
@@ -56,7 +56,7 @@ export class Execution {
     private readonly ask: Ask,
     private readonly isDropped: () => boolean,
   ) {
-    this.caller = task.user === undefined ? MEMBER : new UserRights(task.user);
+    this.caller = task.user === undefined ? MEMBER : new UserRights(task.user, true);
     this.isReadOnly = task.isReadOnly;
   }
 
@@ -82,7 +82,7 @@ export class Execution {
       const ask: Ask = (name, ...args) => (this.spend(REQUEST_FUEL), this.ask(name, ...args));
       const stored = new StoredRows(this.task, ask, this.caller, unit.keys, this.hold);
       const rows = new LargeRows(this.task.config, stored, this);
-      this.#reply = finished(unit.run(this.#contextOf(rows)));
+      this.#reply = finished(unit.run(this.#contextOf(rows), this.caller));
       this.#written = rows.written;
       this.hold(this.#reply.length);
     } catch (error) {

@@ -1,9 +1,9 @@
 /** The workers of a node. Their threads start on demand, and end when they are idle, which frees their memory. */
 
+import { UserRights } from "../../acl/rights.ts";
 import { assert, known } from "../../platform/assert.ts";
 import { KvError, OUT_OF_MEMORY } from "../../platform/errors.ts";
 import type { Cancel, Thread, World } from "../../platform/ports.ts";
-import { UserRights } from "../../ring/users.ts";
 import { errorToDetail } from "../../rpc/errors.ts";
 import { outOfMemory } from "./execution.ts";
 import { InlineThread } from "./hosts.ts";

@@ -1,7 +1,7 @@
 /** What passes between a node and the run of a large unit. All of it is plain data, which a thread can be sent. */
 
+import type { UserRights } from "../../acl/rights.ts";
 import type { Refusal } from "../../keyspace/context.ts";
-import type { UserRights } from "../../ring/users.ts";
 import type { RunnableUnit } from "../batch.ts";
 import type { Ending, LargeUnit, Output, Query } from "./port.ts";
 

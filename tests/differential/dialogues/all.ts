@@ -1,5 +1,6 @@
 /** Every dialogue that has a transcript. */
 
+import { ACL } from "./acl.ts";
 import { CONDITIONS } from "./conditions.ts";
 import { DATABASES } from "./databases.ts";
 import { drawnDialogues } from "./drawn.ts";
@@ -12,4 +13,5 @@ import { SCRIPTING } from "./scripting.ts";
 export const OF_KEYSPACE = [...await drawnDialogues(), CONDITIONS, LARGE, LUA];
 /** These need a front end and its cluster. */
 export const OF_CLUSTER = [FRONT_END, SCRIPTING, DATABASES];
-export const DIALOGUES = [...OF_KEYSPACE, ...OF_CLUSTER];
+/** ACL needs real servers: those of the simulation admit everybody. */
+export const DIALOGUES = [...OF_KEYSPACE, ...OF_CLUSTER, ACL];

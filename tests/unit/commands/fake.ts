@@ -2,6 +2,7 @@
 
 import type { Io } from "../../../commands/framework/io.ts";
 import { program } from "../../../commands/program.ts";
+import { withUserChange } from "../../../core/acl/users.ts";
 import type {
   Admin,
   CallOptions,
@@ -31,7 +32,6 @@ import { KvError } from "../../../core/platform/errors.ts";
 import type { Clock, Random } from "../../../core/platform/ports.ts";
 import { systemClock, systemRandom } from "../../../core/platform/system.ts";
 import { createRing, type NodeRef, type Ring, type RingNode } from "../../../core/ring/ring.ts";
-import { withUserChange } from "../../../core/ring/users.ts";
 import type { CopyState } from "../../../proto/gen/kv/v1/admin.ts";
 import { Told } from "../client/insight_world.ts";
 

@@ -63,8 +63,8 @@ Deno.test("user: adds users and changes what they may do", async () => {
     "allow ci rad a",
     "allow ci admin a",
     "add x y",
-    "add Alice",
-    "remove a_b",
+    "add a\tb",
+    "remove a\tb",
     "allow ci constructor",
     "remove ci --token",
   ];

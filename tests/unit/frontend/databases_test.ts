@@ -1,6 +1,7 @@
 /** SCAN, KEYS, DBSIZE, RANDOMKEY and the flushes, against a simulated cluster. Only their DELs bypass the router. */
 
 import { assert, assertAlmostEquals, assertEquals, assertMatch, assertRejects } from "@std/assert";
+import { UserRights } from "../../../core/acl/rights.ts";
 import { CommandError, OK, type Reply } from "../../../core/keyspace/redis/reply.ts";
 import { RowType } from "../../../core/keyspace/rows.ts";
 import { Databases } from "../../../core/node/databases.ts";
@@ -9,7 +10,6 @@ import { type Caller, MEMBER } from "../../../core/platform/ports.ts";
 import type { Lane } from "../../../core/router/backend.ts";
 import type { CommandContext, RunsHere } from "../../../core/frontend/command.ts";
 import { DATABASE_COMMANDS, keyspaceInfo } from "../../../core/frontend/commands/databases.ts";
-import { UserRights } from "../../../core/ring/users.ts";
 import { KeyAccess } from "../../../proto/gen/kv/v1/ring.ts";
 import { SimDisk } from "../../sim/world/disk.ts";
 import {

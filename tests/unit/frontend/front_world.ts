@@ -3,6 +3,7 @@
 import { MemoryKeyspace } from "../keyspace/memory.ts";
 import { TestClock } from "../storage/world.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
+import { Permissions } from "../../../core/acl/permissions.ts";
 import { CommandError } from "../../../core/keyspace/redis/reply.ts";
 import { runUnit } from "../../../core/keyspace/redis/session.ts";
 import { finished } from "../../../core/keyspace/steps.ts";
@@ -129,6 +130,11 @@ export class FrontWorld {
       anonymous: hasUsers ? undefined : world.#account("default", true),
       login: (_, password) => Promise.resolve(users.find(({ name }) => name === password)),
       ring: () => Promise.resolve(undefined),
+      needsLogin: hasUsers,
+      users: () =>
+        Promise.resolve((hasUsers ? users : [accounts.anonymous!]).map(({ rights }) => rights.user)),
+      refresh: () => Promise.resolve(),
+      onChange: () => () => {},
       onRevoked: () => () => {},
       isWriting: () => false,
       close() {},
@@ -172,6 +178,7 @@ export class FrontWorld {
     return {
       name,
       isAdmin,
+      rights: new Permissions({ name, admin: isAdmin, tokenHash: "", rules: [] }),
       backend: { open, namedClients: () => Promise.resolve([]) },
       client,
     } as unknown as Account;

@@ -1,13 +1,13 @@
 /** Browsing against a model: folding, paging and rights, in any database. */
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
+import { UserRights } from "../../../core/acl/rights.ts";
 import { RowType } from "../../../core/keyspace/rows.ts";
 import { Lists } from "../../../core/node/listing.ts";
 import { bytesFromBinary, readBinary } from "../../../core/platform/bytes.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 import { type Caller, MEMBER } from "../../../core/platform/ports.ts";
 import { fnv1a32Binary } from "../../../core/ring/keys.ts";
-import { UserRights } from "../../../core/ring/users.ts";
 import { KeyAccess } from "../../../proto/gen/kv/v1/ring.ts";
 import { SimDisk } from "../../sim/world/disk.ts";
 import { many, openOn, recordFor, seeded, TestClock, written } from "../storage/world.ts";

@@ -1,10 +1,10 @@
 /** The call `Dump`: consistency of each slot, flow control, rights and refusals. */
 
 import { assert, assertEquals } from "@std/assert";
+import { UserRights } from "../../../core/acl/rights.ts";
 import { DumpStream } from "../../../core/node/dump.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 import { MEMBER } from "../../../core/platform/ports.ts";
-import { UserRights } from "../../../core/ring/users.ts";
 import type { DumpPage, DumpRequest } from "../../../proto/gen/kv/v1/kv.ts";
 import { KeyAccess } from "../../../proto/gen/kv/v1/ring.ts";
 import { SimDisk } from "../../sim/world/disk.ts";

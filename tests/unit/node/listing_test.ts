@@ -1,10 +1,10 @@
 import { assert, assertEquals, assertRejects } from "@std/assert";
+import { UserRights } from "../../../core/acl/rights.ts";
 import { Lists } from "../../../core/node/listing.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from "../../../core/platform/limits.ts";
 import { MEMBER } from "../../../core/platform/ports.ts";
 import type { SlotOwner } from "../../../core/replication/slot_owner.ts";
-import { UserRights } from "../../../core/ring/users.ts";
 import { ErrorCode, ListRequest } from "../../../proto/gen/kv/v1/kv.ts";
 import { KeyAccess } from "../../../proto/gen/kv/v1/ring.ts";
 import { SimDisk } from "../../sim/world/disk.ts";

@@ -1,8 +1,8 @@
 /** Property: no field of any call of the service KV gets a user past their rights. */
 
 import { assert, assertEquals } from "@std/assert";
+import { UserRights } from "../../../core/acl/rights.ts";
 import type { Caller, Method, Services } from "../../../core/platform/ports.ts";
-import { UserRights } from "../../../core/ring/users.ts";
 import { kv } from "../../../core/rpc/messages.ts";
 import {
   KeyCondition,

@@ -1,6 +1,7 @@
 /** The node's end of a Redis front end's stream, against requests that no front end sends and a reader that stalls. */
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
+import { UserRights } from "../../../core/acl/rights.ts";
 import { Audience, Channels } from "../../../core/node/redis/channels.ts";
 import { NamedClients } from "../../../core/node/redis/named_clients.ts";
 import { type ConnectionParts, RouterConnection } from "../../../core/node/redis/router_connection.ts";
@@ -8,7 +9,6 @@ import { WriteIdValidator } from "../../../core/node/write_ids.ts";
 import { bytesFromBinary as bytes, readBinary } from "../../../core/platform/bytes.ts";
 import { type Caller, MEMBER } from "../../../core/platform/ports.ts";
 import { uuidV7 } from "../../../core/platform/system.ts";
-import { UserRights } from "../../../core/ring/users.ts";
 import { Outcome } from "../../../core/storage/log/record.ts";
 import type { BatchWaiter } from "../../../core/txn/batch.ts";
 import { bareRecord, RecordKind } from "../../../core/storage/log/record.ts";

@@ -1,9 +1,9 @@
 /** Named connections, as CLIENT LIST at other front ends sees them. */
 
 import { assertEquals, assertThrows } from "@std/assert";
+import { UserRights } from "../../../core/acl/rights.ts";
 import { NamedClients } from "../../../core/node/redis/named_clients.ts";
 import { MEMBER } from "../../../core/platform/ports.ts";
-import { UserRights } from "../../../core/ring/users.ts";
 import { world } from "./world.ts";
 
 const named = (id: number, name: string) => ({

@@ -1,10 +1,10 @@
 /** Pub/sub and keyspace notifications through routers, on a simulated cluster. */
 
 import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
+import { UserRights } from "../../../core/acl/rights.ts";
 import { fnv1a32, slotOf } from "../../../core/ring/keys.ts";
 import { KEYLESS_SLOT } from "../../../core/router/routes.ts";
 import { KeyspaceEvents } from "../../../core/router/keyspace_events.ts";
-import { UserRights } from "../../../core/ring/users.ts";
 import { KeyAccess } from "../../../proto/gen/kv/v1/ring.ts";
 import { bytesOf } from "../storage/world.ts";
 import { command, world as txnWorld } from "../txn/world.ts";

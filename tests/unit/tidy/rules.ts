@@ -13,6 +13,7 @@ export const FUNCTION_LINES_MAX = 70;
 export const ALLOWED: Readonly<Record<string, readonly string[]>> = {
   "main.ts": ["commands", "core/platform"],
   "commands": [
+    "core/acl",
     "core/console",
     "core/bulk",
     "core/workload",
@@ -33,6 +34,7 @@ export const ALLOWED: Readonly<Record<string, readonly string[]>> = {
   ],
   "core/upgrade": ["core/cluster", "core/storage", "core/coordination", "core/ring", "core/platform"],
   "core/node": [
+    "core/acl",
     "core/txn",
     "core/keyspace",
     "core/cluster",
@@ -44,11 +46,21 @@ export const ALLOWED: Readonly<Record<string, readonly string[]>> = {
     "core/platform",
     "proto",
   ],
-  "core/master": ["core/cluster", "core/coordination", "core/rpc", "core/ring", "core/platform", "proto"],
+  "core/master": [
+    "core/acl",
+    "core/cluster",
+    "core/coordination",
+    "core/rpc",
+    "core/ring",
+    "core/platform",
+    "proto",
+  ],
   "core/replication": ["core/keyspace", "core/storage", "core/rpc", "core/ring", "core/platform", "proto"],
+  "core/acl": ["core/keyspace", "core/ring", "core/platform", "proto"],
   "core/client": ["core/rpc", "core/ring", "core/platform", "proto"],
-  "core/cluster": ["core/coordination", "core/rpc", "core/ring", "core/platform", "proto"],
+  "core/cluster": ["core/acl", "core/coordination", "core/rpc", "core/ring", "core/platform", "proto"],
   "core/txn": [
+    "core/acl",
     "core/replication",
     "core/keyspace",
     "core/storage",
@@ -70,6 +82,7 @@ export const ALLOWED: Readonly<Record<string, readonly string[]>> = {
     "proto",
   ],
   "core/bulk": [
+    "core/acl",
     "core/rdb",
     "core/router",
     "core/client",
@@ -82,6 +95,7 @@ export const ALLOWED: Readonly<Record<string, readonly string[]>> = {
   "core/workload": ["core/check", "core/client", "core/platform"],
   "core/router": ["core/client", "core/keyspace", "core/rpc", "core/ring", "core/platform", "proto"],
   "core/frontend": [
+    "core/acl",
     "core/rdb",
     "core/router",
     "core/client",

@@ -1,10 +1,10 @@
 /** Commands on whole databases within a unit, on a simulated cluster. */
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
+import { UserRights } from "../../../core/acl/rights.ts";
 import { openSession } from "../../../core/keyspace/redis/session.ts";
 import { Space } from "../../../core/keyspace/rows.ts";
 import { RunnableRedisUnit } from "../../../core/node/redis/runnable_unit.ts";
-import { UserRights } from "../../../core/ring/users.ts";
 import { RedisUnit } from "../../../proto/gen/kv/v1/redis.ts";
 import { KeyAccess } from "../../../proto/gen/kv/v1/ring.ts";
 import { plain } from "../keyspace/memory.ts";

@@ -1,9 +1,9 @@
 /** Commands over keys of several slots, on a simulated cluster. */
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
+import { UserRights } from "../../../core/acl/rights.ts";
 import { Space } from "../../../core/keyspace/rows.ts";
 import { fnv1a32Binary } from "../../../core/ring/keys.ts";
-import { UserRights } from "../../../core/ring/users.ts";
 import { Outcome } from "../../../core/storage/log/record.ts";
 import type { BatchReply } from "../../../core/txn/batch.ts";
 import { groupOf } from "../../../core/keyspace/groups.ts";

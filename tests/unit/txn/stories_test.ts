@@ -1,11 +1,11 @@
 /** Each story stages the interleaving that one rule of core/txn/README.md exists for. Each is also the test of a mutant. */
 
 import { assert, assertEquals } from "@std/assert";
+import { UserRights } from "../../../core/acl/rights.ts";
 import { groupOf } from "../../../core/keyspace/groups.ts";
 import { rowName, Space } from "../../../core/keyspace/rows.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 import { fnv1a32Binary } from "../../../core/ring/keys.ts";
-import { UserRights } from "../../../core/ring/users.ts";
 import { bareRecord, Outcome, RecordKind } from "../../../core/storage/log/record.ts";
 import { slotOfName } from "../../../core/txn/names.ts";
 import { KeyAccess } from "../../../proto/gen/kv/v1/ring.ts";

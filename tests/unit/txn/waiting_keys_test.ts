@@ -1,10 +1,10 @@
 /** What operators and clients learn while a transaction's slot is unavailable. */
 
 import { assertEquals, assertMatch, assertRejects } from "@std/assert";
+import { UserRights } from "../../../core/acl/rights.ts";
 import { healthOf } from "../../../core/console/health.ts";
 import { waitingKeys } from "../../../core/node/waiting_keys.ts";
 import { KvError } from "../../../core/platform/errors.ts";
-import { UserRights } from "../../../core/ring/users.ts";
 import { KeyAccess } from "../../../proto/gen/kv/v1/ring.ts";
 import { bytesOf, textOf } from "../storage/world.ts";
 import { world } from "./world.ts";

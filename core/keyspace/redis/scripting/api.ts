@@ -1,5 +1,6 @@
 /** The table `redis` that scripts see, and Redis' variant of `pcall`. */
 
+import { denialText } from "../denial.ts";
 import { GLOBALS, type Lua, REGISTRY, Type } from "../../../lua/state.ts";
 import { sha1Hex } from "../../../platform/sha1.ts";
 import { type Args, hasArity, mayWrite, type Session } from "../command.ts";
@@ -46,7 +47,7 @@ export class RedisApi {
       register_function: (lua) => this.#register(lua),
       error_reply: (lua) => singleFieldReply(lua, "err"),
       status_reply: (lua) => singleFieldReply(lua, "ok"),
-      acl_check_cmd: (lua) => raise(lua, "ERR kv does not support redis.acl_check_cmd"),
+      acl_check_cmd: (lua) => this.#checkRights(lua),
       sha1hex,
       log,
       set_repl: setReplication,
@@ -84,6 +85,17 @@ export class RedisApi {
     pushReply(lua, reply, session.protocol);
     const isError = typeof reply === "object" && reply !== null && "type" in reply && reply.type === "error";
     return isError && raisesErrors ? lua.raise() : 1;
+  }
+
+  #checkRights(lua: Lua): number {
+    const { session } = this.#invocation(lua, "acl_check_cmd"), args = argumentsOf(lua);
+    if (typeof args === "string") raise(lua, args);
+    const command = session.commandNamed(args[0]!) ??
+      raise(lua, "ERR Invalid command passed to redis.acl_check_cmd()");
+    if (!hasArity(command, args)) raise(lua, "ERR Wrong number of args for redis.acl_check_cmd()");
+    lua.charge(args.length);
+    lua.pushBoolean(session.rights?.denial(command, args) === undefined);
+    return 1;
   }
 
   #setProtocol(lua: Lua): number {
@@ -140,6 +152,10 @@ function refusalOf(session: Session, args: Args, isReadOnly: boolean): string | 
   if (command === undefined) return "ERR Unknown Redis command called from script";
   if (!hasArity(command, args)) return "ERR Wrong number of args calling Redis command from script";
   if (command.flags.includes("noscript")) return "ERR This Redis command is not allowed from script";
+  const denial = session.rights?.denialAhead(command, args);
+  if (denial !== undefined) {
+    return `ERR ACL failure in script: ${denialText(session.rights!.name, denial)}`;
+  }
   if (isReadOnly && mayWrite(command)) return "ERR Write commands are not allowed from read-only scripts.";
   return command.refusalInScript?.(args);
 }

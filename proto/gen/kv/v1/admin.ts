@@ -6,7 +6,7 @@
 
 /* eslint-disable */
 import * as _m0 from "../../../wire.ts";
-import { NodeRef, Ring, Rule } from "./ring.ts";
+import { NodeRef, Ring, Rule, User } from "./ring.ts";
 
 export interface DrainRequest {
   /** The intended process. Another process on the same port must refuse. */
@@ -99,10 +99,27 @@ export interface RaiseVersionsRequest {
 
 export interface ChangeUserRequest {
   name: string;
-  change?: { $case: "add"; add: string } | { $case: "remove"; remove: boolean } | { $case: "admin"; admin: boolean } | {
-    $case: "allow";
-    allow: Rule;
-  } | undefined;
+  change?:
+    | { $case: "add"; add: string }
+    | { $case: "remove"; remove: boolean }
+    | { $case: "admin"; admin: boolean }
+    | { $case: "allow"; allow: Rule }
+    | { $case: "edits"; edits: UserEdits }
+    | undefined;
+}
+
+export interface UserEdits {
+  edits: UserEdit[];
+}
+
+export interface UserEdit {
+  name: string;
+  /** As for ACL SETUSER. The caller checks the names of commands. */
+  rules: string[];
+  /** Removes the user, if there is one. */
+  remove: boolean;
+  /** What the rules apply to if there is no such user. Absent: one that is off, and has no rights. */
+  initial: User | undefined;
 }
 
 export interface AcceptRingRequest {
@@ -795,6 +812,9 @@ export const ChangeUserRequest = {
       case "allow":
         Rule.encode(message.change.allow, writer.uint32(42).fork()).ldelim();
         break;
+      case "edits":
+        UserEdits.encode(message.change.edits, writer.uint32(50).fork()).ldelim();
+        break;
     }
     return writer;
   },
@@ -840,6 +860,113 @@ export const ChangeUserRequest = {
           }
 
           message.change = { $case: "allow", allow: Rule.decode(reader, reader.uint32(), message.change?.$case === "allow" ? message.change.allow : undefined) };
+          continue;
+        case 6:
+          if (tag !== 50) {
+            break;
+          }
+
+          message.change = { $case: "edits", edits: UserEdits.decode(reader, reader.uint32(), message.change?.$case === "edits" ? message.change.edits : undefined) };
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseUserEdits(): UserEdits {
+  return { edits: [] };
+}
+
+export const UserEdits = {
+  encode(message: UserEdits, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    for (const v of message.edits) {
+      UserEdit.encode(v!, writer.uint32(10).fork()).ldelim();
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: UserEdits): UserEdits {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseUserEdits();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          reader.countElement();
+          message.edits.push(UserEdit.decode(reader, reader.uint32()));
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseUserEdit(): UserEdit {
+  return { name: "", rules: [], remove: false, initial: undefined };
+}
+
+export const UserEdit = {
+  encode(message: UserEdit, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.name !== "") {
+      writer.uint32(10).string(message.name);
+    }
+    for (const v of message.rules) {
+      writer.uint32(18).string(v!);
+    }
+    if (message.remove !== false) {
+      writer.uint32(24).bool(message.remove);
+    }
+    if (message.initial !== undefined) {
+      User.encode(message.initial, writer.uint32(34).fork()).ldelim();
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: UserEdit): UserEdit {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseUserEdit();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          message.name = reader.string();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+
+          reader.countElement();
+          message.rules.push(reader.string());
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+
+          message.remove = reader.bool();
+          continue;
+        case 4:
+          if (tag !== 34) {
+            break;
+          }
+
+          message.initial = User.decode(reader, reader.uint32(), message.initial);
           continue;
       }
       reader.skip(tag);

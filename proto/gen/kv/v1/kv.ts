@@ -6,7 +6,7 @@
 
 /* eslint-disable */
 import * as _m0 from "../../../wire.ts";
-import { NodeRef, Ring, RingNode } from "./ring.ts";
+import { NodeRef, Ring, RingNode, User } from "./ring.ts";
 
 export enum ErrorCode {
   ERROR_CODE_UNSPECIFIED = 0,
@@ -479,12 +479,20 @@ export interface PingReply {
 }
 
 export interface IdentifyRequest {
+  /** The caller enforces ACL rules. Without this, a user whom they restrict is refused. */
+  knowsAcl?: boolean | undefined;
 }
 
 export interface Identity {
   /** Empty for a server of the cluster, and for everybody if the cluster has no TLS. */
   user: string;
   admin: boolean;
+  /** The user, without hashes. Absent: `admin` says all. */
+  rights?:
+    | User
+    | undefined;
+  /** Of the ring that has these rights. */
+  ringVersion?: number | undefined;
 }
 
 export interface StatusRequest {
@@ -3181,11 +3189,14 @@ export const PingReply = {
 };
 
 function createBaseIdentifyRequest(): IdentifyRequest {
-  return {};
+  return { knowsAcl: undefined };
 }
 
 export const IdentifyRequest = {
-  encode(_: IdentifyRequest, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+  encode(message: IdentifyRequest, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.knowsAcl !== undefined) {
+      writer.uint32(8).bool(message.knowsAcl);
+    }
     return writer;
   },
 
@@ -3196,6 +3207,13 @@ export const IdentifyRequest = {
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+
+          message.knowsAcl = reader.bool();
+          continue;
       }
       reader.skip(tag);
     }
@@ -3205,7 +3223,7 @@ export const IdentifyRequest = {
 };
 
 function createBaseIdentity(): Identity {
-  return { user: "", admin: false };
+  return { user: "", admin: false, rights: undefined, ringVersion: undefined };
 }
 
 export const Identity = {
@@ -3215,6 +3233,12 @@ export const Identity = {
     }
     if (message.admin !== false) {
       writer.uint32(16).bool(message.admin);
+    }
+    if (message.rights !== undefined) {
+      User.encode(message.rights, writer.uint32(26).fork()).ldelim();
+    }
+    if (message.ringVersion !== undefined) {
+      writer.uint32(32).uint64(message.ringVersion);
     }
     return writer;
   },
@@ -3239,6 +3263,20 @@ export const Identity = {
           }
 
           message.admin = reader.bool();
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+
+          message.rights = User.decode(reader, reader.uint32(), message.rights);
+          continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+
+          message.ringVersion = reader.uint64();
           continue;
       }
       reader.skip(tag);

@@ -291,6 +291,13 @@ export interface Completion {
   footprint?: Footprint | undefined;
 }
 
+export interface Denial {
+  /** "command", "key" or "channel". */
+  reason: string;
+  /** Its name, with one character for each byte. */
+  object: string;
+}
+
 export interface BlockedOn {
   /** Try again when one of these is written after its position. */
   keys: KeyPosition[];
@@ -2101,6 +2108,50 @@ export const Completion = {
           }
 
           message.footprint = Footprint.decode(reader, reader.uint32(), message.footprint);
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseDenial(): Denial {
+  return { reason: "", object: "" };
+}
+
+export const Denial = {
+  encode(message: Denial, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.reason !== "") {
+      writer.uint32(10).string(message.reason);
+    }
+    if (message.object !== "") {
+      writer.uint32(18).string(message.object);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: Denial): Denial {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseDenial();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          message.reason = reader.string();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+
+          message.object = reader.string();
           continue;
       }
       reader.skip(tag);

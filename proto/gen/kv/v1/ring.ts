@@ -151,13 +151,21 @@ export interface Rule {
   access: KeyAccess;
 }
 
-/** A user, who authenticates with a certificate of this name or with a token. */
+/** A user, who authenticates with a certificate of this name, a token, or a password. */
 export interface User {
+  /** One character for each byte, as in `Acl`. */
   name: string;
   /** SHA-256 in hex; empty: there is no token. */
   tokenHash: string;
   admin: boolean;
   rules: Rule[];
+  /** From level 4 on. Absent: the other fields imply it. Otherwise `admin` says whether it allows everything. */
+  acl?: Acl | undefined;
+}
+
+/** Rules of Redis' ACL, as ACL LIST shows them. A selector is one rule. */
+export interface Acl {
+  rules: string[];
 }
 
 /**
@@ -1054,7 +1062,7 @@ export const Rule = {
 };
 
 function createBaseUser(): User {
-  return { name: "", tokenHash: "", admin: false, rules: [] };
+  return { name: "", tokenHash: "", admin: false, rules: [], acl: undefined };
 }
 
 export const User = {
@@ -1070,6 +1078,9 @@ export const User = {
     }
     for (const v of message.rules) {
       Rule.encode(v!, writer.uint32(34).fork()).ldelim();
+    }
+    if (message.acl !== undefined) {
+      Acl.encode(message.acl, writer.uint32(42).fork()).ldelim();
     }
     return writer;
   },
@@ -1110,6 +1121,13 @@ export const User = {
           reader.countElement();
           message.rules.push(Rule.decode(reader, reader.uint32()));
           continue;
+        case 5:
+          if (tag !== 42) {
+            break;
+          }
+
+          message.acl = Acl.decode(reader, reader.uint32(), message.acl);
+          continue;
       }
       reader.skip(tag);
     }
@@ -1123,6 +1141,7 @@ export const User = {
       tokenHash: isSet(object.tokenHash) ? globalThis.String(object.tokenHash) : "",
       admin: isSet(object.admin) ? globalThis.Boolean(object.admin) : false,
       rules: globalThis.Array.isArray(object?.rules) ? object.rules.map((e: any) => Rule.fromJSON(e)) : [],
+      acl: isSet(object.acl) ? Acl.fromJSON(object.acl) : undefined,
     };
   },
 
@@ -1139,6 +1158,56 @@ export const User = {
     }
     if (message.rules?.length) {
       obj.rules = message.rules.map((e) => Rule.toJSON(e));
+    }
+    if (message.acl !== undefined) {
+      obj.acl = Acl.toJSON(message.acl);
+    }
+    return obj;
+  },
+};
+
+function createBaseAcl(): Acl {
+  return { rules: [] };
+}
+
+export const Acl = {
+  encode(message: Acl, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    for (const v of message.rules) {
+      writer.uint32(10).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: Acl): Acl {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseAcl();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          reader.countElement();
+          message.rules.push(reader.string());
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+
+  fromJSON(object: any): Acl {
+    return { rules: globalThis.Array.isArray(object?.rules) ? object.rules.map((e: any) => globalThis.String(e)) : [] };
+  },
+
+  toJSON(message: Acl): unknown {
+    const obj: any = {};
+    if (message.rules?.length) {
+      obj.rules = message.rules;
     }
     return obj;
   },

@@ -1,6 +1,7 @@
 import { assertEquals, assertMatch } from "@std/assert";
+import { UserRights } from "../../../core/acl/rights.ts";
+import { withUserChange } from "../../../core/acl/users.ts";
 import { rangeOf } from "../../../core/ring/keys.ts";
-import { UserRights, withUserChange } from "../../../core/ring/users.ts";
 import type { ChangeUserRequest } from "../../../proto/gen/kv/v1/admin.ts";
 import { KeyAccess, type User } from "../../../proto/gen/kv/v1/ring.ts";
 
@@ -69,8 +70,8 @@ Deno.test("users: valid changes are applied, and invalid ones refused", () => {
   assertEquals(change("bob", { $case: "add", add: "" }), "bob0");
   assertEquals(change("alice", { $case: "add", add: "hash" }), "alice0 bob0");
   assertMatch(change("bob", { $case: "add", add: "" }), /user bob already exists/);
-  for (const name of ["", "Bob", "-b", "b-", "b.c", "b".repeat(64)]) {
-    assertMatch(change(name, { $case: "add", add: "" }), /is not a valid user name/);
+  for (const name of ["", "a b", "a\0", "a".repeat(257)]) {
+    assertMatch(change(name, { $case: "add", add: "" }), /user ?name/i);
   }
   assertEquals(change("bob", allow("a", READ)), "alice0 bob1");
   assertEquals(change("bob", allow("a", WRITE)), "alice0 bob1");

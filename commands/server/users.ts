@@ -1,0 +1,165 @@
+/** Brings the `user` lines or the `aclfile` of `kv server` into the cluster, which stores the users. */
+
+import { dirname } from "node:path";
+import { pathOf, type Plan, wrongDirective } from "./plan.ts";
+import { type Declaration, declarationsOf, userLinesIn } from "../user/declarations.ts";
+import { Acl, lineOf, userWith } from "../../core/acl/rules.ts";
+import { editing } from "../../core/acl/users.ts";
+import type { Client } from "../../core/client/api.ts";
+import type { AclFile, AclSettings } from "../../core/frontend/accounts.ts";
+import { bytesFromBinary, bytesFromText } from "../../core/platform/bytes.ts";
+import { hashOfToken } from "../../core/platform/certificates.ts";
+import { systemDisk } from "../../core/platform/disk.ts";
+import { KvError, messageOf } from "../../core/platform/errors.ts";
+import { DEFAULT_USER } from "../../core/platform/password.ts";
+import type { Address } from "../../core/platform/ports.ts";
+import { readWhole, replaceFileNow } from "../../core/platform/replace_file.ts";
+import { systemClock } from "../../core/platform/system.ts";
+import { utf8 } from "../../core/platform/text.ts";
+import { fileLines } from "../../core/platform/text_input.ts";
+import type { User } from "../../proto/gen/kv/v1/ring.ts";
+
+/** Has a line for each user that this machine has last declared: a digest of its rules, and its name. */
+const RECORD = "declared-users";
+/** The name under which the record has the server's password. No user has it. */
+const PASSWORD = "";
+const RETRY_MS = 200;
+
+const lineFor = ({ name, rules }: Declaration) => lineOf(userWith(name, rules));
+
+export class DeclaredUsers implements AclFile {
+  readonly #path: string | undefined;
+  readonly #atStart: readonly Declaration[];
+
+  /** @throws KvError `invalid` */
+  constructor(private readonly plan: Plan) {
+    this.#path = pathOf(plan, "aclfile");
+    if (this.#path !== undefined && plan.users.length > 0) {
+      throw wrongDirective(
+        plan,
+        "aclfile",
+        `it cannot be combined with user lines, as at ${plan.users[0]!.place}`,
+      );
+    }
+    this.#atStart = this.#read();
+  }
+
+  get settings(): AclSettings {
+    const { conf } = this.plan, file = this.#path === undefined ? undefined : this;
+    return {
+      opensChannels: conf["acl-pubsub-default"] === "allchannels",
+      logLength: conf["acllog-max-len"],
+      file,
+    };
+  }
+
+  /** The default user is guarded, while kv's own port admits anybody. */
+  get leavesOwnPortOpen(): boolean {
+    const own = this.#atStart.find(({ name }) => name === DEFAULT_USER),
+      user = own && userWith(own.name, own.rules);
+    return user !== undefined && !(user.admin && new Acl(user).accepts("")) &&
+      this.plan.password === undefined &&
+      this.plan.config.tls === "off";
+  }
+
+  /**
+   * A lone server sets all that it declares, as Redis does. One of several sets only what has changed since its last
+   * start, so that its restart does not undo what was done through the others. Waits for a master if it needs one.
+   */
+  async apply(node: Address, isAlone: boolean): Promise<void> {
+    const { config, password, io } = this.plan, before = this.#recorded(), now = this.#digests(this.#atStart);
+    const isNew = (name: string) => before.get(name) !== now.get(name);
+    const declared = this.#atStart.filter(({ name }) => isAlone || isNew(name));
+    const dropped = [...before.keys()].filter((name) => name !== PASSWORD && !now.has(name));
+    if (declared.length + dropped.length === 0 && !isNew(PASSWORD)) return;
+    const hasNewPassword = password !== undefined && isNew(PASSWORD) && (isAlone || before.has(PASSWORD)) &&
+      !now.has(DEFAULT_USER) && !before.has(DEFAULT_USER);
+    const client = (await import("../../core/client/connect.ts")).connect(node, { ...config, password });
+    using _ = { [Symbol.dispose]: () => client.close() };
+    for (let tries = 1;; tries++) {
+      try {
+        await store(client, declared, dropped, hasNewPassword);
+        return this.#record(this.#atStart);
+      } catch (error) {
+        if (!(error instanceof KvError && ["unavailable", "outcome-unknown"].includes(error.code))) {
+          throw error;
+        }
+        if (tries === 10) io.err(`waiting to store the users: ${error.message}`);
+        await systemClock.sleep(RETRY_MS);
+      }
+    }
+  }
+
+  /** A user of `kv user add` that no rule or file has touched stays, since its token could not be made again. */
+  async load(...[users, account]: Parameters<AclFile["load"]>): Promise<void> {
+    const declared = this.#read(), before = this.#recorded(), now = this.#digests(declared);
+    const dropped = users.filter(({ name, acl }) =>
+      !now.has(name) && (acl !== undefined || before.has(name))
+    );
+    await account.changeUsers(editing(editsOf(users, declared, dropped.map(({ name }) => name))));
+    this.#record(declared);
+  }
+
+  save(users: readonly User[]): void {
+    const content = bytesFromBinary(users.map((user) => `${lineOf(user)}\n`).join(""));
+    const declared = users.map((user) => ({ name: user.name, rules: Acl.shown(user).rules }));
+    const path = this.#path!, draft = `${path}.new`;
+    try {
+      if (utf8(content) === undefined) throw new Error("a name or pattern is not UTF-8");
+      Deno.writeFileSync(draft, content, { mode: 0o600 });
+      // A pattern that ends in a parenthesis can end its selector early, and the next start would fail.
+      this.#read(draft);
+      using file = Deno.openSync(draft);
+      file.syncSync();
+      Deno.renameSync(draft, path);
+      systemDisk.syncDirectoryNow(dirname(path));
+    } catch (cause) {
+      throw new KvError("refused", `${path} was not saved: ${messageOf(cause)}`, {}, { cause });
+    }
+    this.#record(declared);
+  }
+
+  #read(path = this.#path): Declaration[] {
+    const lines = path === undefined ? this.plan.users : userLinesIn(fileLines(path));
+    return declarationsOf(lines, this.settings.opensChannels);
+  }
+
+  #digests(declared: readonly Declaration[]): Map<string, string> {
+    const digests = new Map(declared.map((each) => [each.name, hashOfToken(lineFor(each))])),
+      { password } = this.plan;
+    return password === undefined ? digests : digests.set(PASSWORD, hashOfToken(`requirepass ${password}`));
+  }
+
+  #recorded(): Map<string, string> {
+    const text = new TextDecoder().decode(readWhole(systemDisk, `${this.plan.directory}/${RECORD}`));
+    return new Map(text.matchAll(/^(\w+) (.*)$/gm).map(([, digest, name]) => [name!, digest!]));
+  }
+
+  #record(declared: readonly Declaration[]): void {
+    const text = [...this.#digests(declared)].map(([name, digest]) => `${digest} ${name}\n`).join("");
+    replaceFileNow(systemDisk, this.plan.directory, RECORD, bytesFromText(text));
+  }
+}
+
+/** A user whose line is the same stays as it is: a line shows the grants of `kv user allow` only as patterns. */
+function editsOf(users: readonly User[], declared: readonly Declaration[], dropped: readonly string[]) {
+  const present = new Set(users.map(lineOf));
+  return [
+    ...declared.filter((each) => !present.has(lineFor(each))),
+    ...dropped.map((name) => ({ name, remove: true })),
+  ];
+}
+
+async function store(
+  client: Client,
+  declared: readonly Declaration[],
+  dropped: readonly string[],
+  hasNewPassword: boolean,
+): Promise<void> {
+  const { users = [] } = await client.ring(), edits = editsOf(users, declared, dropped);
+  // Without passwords of its own, the default user has that of the server.
+  if (hasNewPassword && users.some(({ name, acl }) => name === DEFAULT_USER && acl !== undefined)) {
+    edits.push({ name: DEFAULT_USER, rules: ["nopass"] });
+  }
+  if (edits.length > 0) await client.admin.changeUser(editing(edits));
+}

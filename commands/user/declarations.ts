@@ -1,0 +1,61 @@
+/** Users as files and command lines declare them, in Redis' ACL rules. No error quotes what may be a password. */
+
+import { RuleError, UNKNOWN_NAME, userWith } from "../../core/acl/rules.ts";
+import { nameFault } from "../../core/acl/users.ts";
+import { checkedRules } from "../../core/frontend/acl/given_rules.ts";
+import { ALL_COMMANDS } from "../../core/frontend/catalog.ts";
+import { binaryFromText } from "../../core/platform/bytes.ts";
+import { KvError } from "../../core/platform/errors.ts";
+import { excerpt } from "../../core/platform/text.ts";
+import type { Line } from "../../core/platform/text_input.ts";
+import type { User } from "../../proto/gen/kv/v1/ring.ts";
+
+/** The words behind `user`. */
+export interface UserLine {
+  readonly values: readonly string[];
+  readonly place: string;
+}
+
+/** The rules begin with `reset`, and have no password in clear. */
+export interface Declaration {
+  readonly name: string;
+  readonly rules: string[];
+}
+
+/** @throws KvError `invalid` */
+export function rulesFor(user: User, { values, place }: UserLine, opensChannels = false): string[] {
+  const words = values.map(binaryFromText);
+  try {
+    return checkedRules(user, words, { commands: ALL_COMMANDS, opensChannels });
+  } catch (error) {
+    if (!(error instanceof RuleError)) throw error;
+    const { rule, message } = error, number = words.indexOf(rule) + 1;
+    const which = rule[0] === "("
+      ? "a selector"
+      : message === UNKNOWN_NAME
+      ? excerpt(rule)
+      : `rule ${number || 1}`;
+    throw new KvError("invalid", `${place}: ${which}: ${message}`);
+  }
+}
+
+/** @throws KvError `invalid` */
+export function declarationsOf(lines: readonly UserLine[], opensChannels = false): Declaration[] {
+  const names = new Set<string>(), reset = opensChannels ? ["reset", "&*"] : ["reset"];
+  return lines.map(({ values: [word = "", ...values], place }) => {
+    const name = binaryFromText(word),
+      fault = names.has(name) ? "this user is declared twice" : nameFault(name);
+    if (fault !== undefined) throw new KvError("invalid", `${place}: ${fault}`);
+    names.add(name);
+    return { name, rules: [...reset, ...rulesFor(userWith(name, reset), { values, place }, opensChannels)] };
+  });
+}
+
+/** The lines of an ACL file. As in Redis, quotes have no meaning there. */
+export function userLinesIn(lines: Iterable<Line>): UserLine[] {
+  return [...lines].filter((line) => !line.startsWith(/^\s*(#|$)/)).map((line) => {
+    const [keyword, ...values] = line.text().match(/[^ \t\r]+/g) ?? [], { place } = line;
+    if (keyword === "user") return { values, place };
+    throw new KvError("invalid", `${place}: a line of an ACL file has the form: user NAME RULE...`);
+  });
+}

@@ -1,0 +1,65 @@
+/** Redis' ACL categories of a command. They follow from its row, but for the exceptions here. */
+
+import type { CommandSpec } from "../keyspace/redis/command.ts";
+
+/** In Redis' order. */
+export const CATEGORIES = words(`
+  keyspace read write set sortedset list hash string bitmap hyperloglog geo stream pubsub admin fast slow blocking
+  dangerous connection transaction scripting
+`);
+
+/** The part of a row that its categories depend on. */
+export type Categorized = Pick<CommandSpec, "name" | "flags" | "group">;
+
+const OF_GROUP: Readonly<Record<string, string>> = {
+  "generic": "keyspace",
+  "sorted-set": "sortedset",
+  "transactions": "transaction",
+};
+
+/** A subcommand that is not listed has the categories of its command. */
+const EXCEPTIONS = byCommand({
+  "": `
+    acl|whoami acl|cat acl|genpass cluster memory|doctor memory|stats memory|malloc-stats memory|purge`,
+  "admin": "acl latency module slowlog",
+  "admin connection": "client|kill client|list client|no-evict client|pause client|unblock client|unpause",
+  "admin fast": "lastsave role",
+  "blocking connection": "wait waitaof",
+  "connection": "command",
+  "connection fast": "asking readonly readwrite",
+  "dangerous": "info",
+  "keyspace read": "dump",
+  "keyspace read fast": "dbsize",
+  "keyspace read dangerous": "keys",
+  "keyspace write dangerous": "flushall flushdb migrate restore",
+  "keyspace write dangerous fast": "swapdb",
+  "read set sortedset list dangerous": "sort_ro",
+  "write set sortedset list dangerous": "sort",
+  "scripting": "eval_ro evalsha_ro fcall_ro script function",
+  "scripting write": "function|load function|delete function|flush function|restore",
+});
+
+export function words(text: string): string[] {
+  return text.match(/\S+/g) ?? [];
+}
+
+/** Inverts a table that lists the commands for each value. */
+export function byCommand(table: Readonly<Record<string, string>>): ReadonlyMap<string, readonly string[]> {
+  return new Map(
+    Object.entries(table).flatMap(([value, names]) => words(names).map((name) => [name, words(value)])),
+  );
+}
+
+/** `subcommand` is in lower case. */
+export function categoriesOf({ name, flags, group }: Categorized, subcommand = ""): string[] {
+  const found = new Set(
+    EXCEPTIONS.get(`${name}|${subcommand}`) ?? EXCEPTIONS.get(name) ??
+      [OF_GROUP[group] ?? group, ...flags.map((flag) => flag === "readonly" ? "read" : flag)],
+  );
+  for (const lacked of subcommand === "help" ? ["admin", "read", "write", "pubsub"] : []) {
+    found.delete(lacked);
+  }
+  if (found.has("admin")) found.add("dangerous");
+  if (!found.has("fast")) found.add("slow");
+  return CATEGORIES.filter((category) => found.has(category));
+}

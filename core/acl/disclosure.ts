@@ -1,0 +1,45 @@
+/** What a server tells a caller about users, and which changes of them it takes. */
+
+import { permissionsOf, UserRights } from "./rights.ts";
+import { KvError } from "../platform/errors.ts";
+import { DEFAULT_USER } from "../platform/password.ts";
+import type { Caller } from "../platform/ports.ts";
+import type { ChangeUserRequest } from "../../proto/gen/kv/v1/admin.ts";
+import type { IdentifyRequest, Identity } from "../../proto/gen/kv/v1/kv.ts";
+import type { User } from "../../proto/gen/kv/v1/ring.ts";
+
+const SETTING = ["acl|setuser", "acl|load"];
+
+function mayRunAny(caller: Caller, titles: readonly string[]): boolean {
+  return permissionsOf(caller)?.mayRunAny(titles) ?? true;
+}
+
+function withoutHashes({ acl, ...user }: User): User {
+  return { ...user, tokenHash: "", acl: acl && { rules: acl.rules.filter((rule) => rule[0] !== "#") } };
+}
+
+/** As much as the caller's ACL commands need. */
+export function usersShownTo(caller: Caller, users: readonly User[]): User[] {
+  if (mayRunAny(caller, [...SETTING, "acl|list", "acl|getuser", "acl|save"])) return [...users];
+  return mayRunAny(caller, ["acl|users", "acl|dryrun", "acl|deluser"]) ? users.map(withoutHashes) : [];
+}
+
+/** @throws KvError `forbidden`, at which a front end of 0.3 refuses the login, and ends the user's connections */
+export function identify(caller: Caller, { knowsAcl }: IdentifyRequest, ringVersion: number): Identity {
+  const { name, isAdmin } = caller, user = caller instanceof UserRights ? caller.user : undefined;
+  if (knowsAcl) return { user: name, admin: isAdmin, rights: user && withoutHashes(user), ringVersion };
+  if (isAdmin || user?.acl === undefined) return { user: name, admin: isAdmin };
+  throw new KvError(
+    "forbidden",
+    `the user ${name} has ACL rules, which this version of kv ignores: upgrade it`,
+  );
+}
+
+/** For a caller who may at least remove users. @throws KvError `forbidden` */
+export function checkUserChange(caller: Caller, { change }: ChangeUserRequest): void {
+  const onlyRemoves = change?.$case === "edits"
+    ? change.edits.edits.every(({ name, remove }) => remove && name !== DEFAULT_USER)
+    : false;
+  if (onlyRemoves || mayRunAny(caller, SETTING)) return;
+  throw new KvError("forbidden", `the user ${caller.name} may only run ACL DELUSER`);
+}

@@ -1,0 +1,81 @@
+/** The rights to prefixes that `kv user allow` gives. The longest matching prefix applies. */
+
+import { bytesFromBinary, readBinary } from "../platform/bytes.ts";
+import { rangeOf } from "../ring/keys.ts";
+import { KeyAccess, type Rule } from "../../proto/gen/kv/v1/ring.ts";
+
+/** A range of keys, as binary strings. An empty `until` means no bound. */
+export interface Span {
+  readonly from: string;
+  readonly until: string;
+}
+
+/** The patterns that leave a prefix out grow with the square of its length. */
+const EXCEPTION_BYTES_MAX = 128;
+
+export class Grants {
+  /** By descending length of the prefix, which is `from`. */
+  readonly #rules: readonly (Span & Pick<Rule, "access">)[];
+
+  constructor(rules: readonly Rule[]) {
+    this.#rules = rules.map(({ prefix, access }) => (
+      { access, from: readBinary(prefix), until: readBinary(rangeOf(prefix).until) }
+    )).sort((a, b) => b.from.length - a.from.length);
+  }
+
+  static ofPrefixes(prefixes: readonly string[], access: KeyAccess): Grants {
+    return new Grants(prefixes.map((prefix) => ({ prefix: bytesFromBinary(prefix), access })));
+  }
+
+  get isEmpty(): boolean {
+    return this.#rules.length === 0;
+  }
+
+  /** The same rule applies to all keys between two of these. */
+  get bounds(): string[] {
+    return this.#rules.flatMap(({ from, until }) => [from, until]);
+  }
+
+  allows(needed: KeyAccess, key: string): boolean {
+    return (this.#rules.find(({ from }) => key.startsWith(from))?.access ?? KeyAccess.NONE) >= needed;
+  }
+
+  /**
+   * Prefix ranges are disjoint or nested. So check the longest rule that covers the range, and the longer ones that
+   * overlap it.
+   */
+  allowsAll(needed: KeyAccess, { from, until }: Span): boolean {
+    const isAbove = (key: string) => until !== "" && key >= until;
+    const covers = (rule: Span) => rule.from <= from && (rule.until === "" || isAbove(rule.until));
+    const overlaps = (rule: Span) => !isAbove(rule.from) && (rule.until === "" || from < rule.until);
+    const place = this.#rules.findIndex(covers);
+    return place >= 0 &&
+      this.#rules.slice(0, place + 1).filter(overlaps).every(({ access }) => access >= needed);
+  }
+
+  /** Glob patterns for the rules with this access. What no ACL rule can say, such as a space, is left out. */
+  patterns(access: KeyAccess): string[] {
+    return this.#rules.filter((rule) => rule.access === access).reverse().flatMap(({ from }) => {
+      const lower = this.#rules.filter((rule) => rule.access < access);
+      return patternsOf(from, lower.map((rule) => rule.from.slice(0, from.length + EXCEPTION_BYTES_MAX)));
+    }).filter(isWord);
+  }
+}
+
+/** Whether the binary string can be a word of an ACL rule. */
+export function isWord(text: string): boolean {
+  return !/[ \t-\r]/.test(text) && !text.includes("\0");
+}
+
+function patternsOf(prefix: string, exceptions: readonly string[]): string[] {
+  const within = exceptions.filter((other) => other.startsWith(prefix));
+  const literal = prefix.replace(/[*?[\\]/g, "\\$&");
+  if (within.length === 0) return [`${literal}*`];
+  if (within.includes(prefix)) return [];
+  const next = [...new Set(within.map((other) => other[prefix.length]!))];
+  return [
+    literal,
+    `${literal}[^${next.join("").replace(/[-\]\\]/g, "\\$&")}]*`,
+    ...next.flatMap((byte) => patternsOf(prefix + byte, within)),
+  ];
+}

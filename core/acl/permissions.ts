@@ -1,0 +1,206 @@
+/** Decides whether a user may make a call. Front ends, nodes and scripts all ask here. */
+
+import { categoriesOf, type Categorized } from "./categories.ts";
+import { Grants, type Span } from "./grants.ts";
+import { channelNeeds, type ChannelUse, keyNeeds, Right } from "./needs.ts";
+import { Acl, type Selector } from "./rules.ts";
+import type { Args, CallRights, CommandSpec } from "../keyspace/redis/command.ts";
+import type { Denial } from "../keyspace/redis/denial.ts";
+import { matchesGlob } from "../keyspace/redis/glob.ts";
+import { commandNamed } from "../keyspace/redis/table.ts";
+import { DEFAULT_USER } from "../platform/password.ts";
+import { KeyAccess, type User } from "../../proto/gen/kv/v1/ring.ts";
+
+const NOTIFICATION_CHANNEL = /^__key(space|event)@\d+__:/;
+const ALL_KEYS: Span = { from: "", until: "" };
+/** Of the denials of several selectors, Redis reports the one that got furthest. */
+const REASONS = ["command", "key", "channel"];
+
+/** The calls that a front end sends on behalf of other commands. It checks those itself. */
+const SENT_FOR: ReadonlyMap<string, readonly string[]> = new Map(Object.entries({
+  del: ["flushdb", "flushall"],
+  evalsha: ["eval"],
+  evalsha_ro: ["eval_ro"],
+  function: ["function|load", "function|delete", "function|flush", "function|restore"],
+  script: ["script|load", "function|list", "function|dump", "function|stats", "fcall", "fcall_ro"],
+  lpush: ["blpop", "blmpop"],
+  rpush: ["brpop", "blmpop"],
+  zadd: ["bzpopmin", "bzpopmax", "bzmpop"],
+}));
+
+const accessFor = (need: number) => need & Right.Write ? KeyAccess.WRITE : KeyAccess.READ;
+
+/** One selector, with the grants that belong to it. */
+export class Scope {
+  /** By command or subcommand, for those that have been asked for. */
+  readonly #verdicts = new Map<string, boolean>();
+  /** The commands of which a rule names a first argument. */
+  readonly #divided: ReadonlySet<string>;
+  /** By {@link Right}: the patterns that are a prefix and a star. */
+  readonly #prefixes: readonly Grants[];
+
+  constructor(private readonly selector: Selector, readonly grants: Grants) {
+    this.#divided = new Set(selector.commands.flatMap((rule) => /^.(.*)\|/.exec(rule)?.[1] ?? []));
+    this.#prefixes = Object.values(Right).map((need) => {
+      const prefixes = [...selector.keys].filter(([, right]) => (right & need) === need)
+        .flatMap(([pattern]) =>
+          /^((?:[^*?[\\]|\\.)*)\*$/s.exec(pattern)?.[1]?.replace(/\\(.)/gs, "$1") ?? []
+        );
+      return Grants.ofPrefixes(prefixes, KeyAccess.WRITE);
+    });
+  }
+
+  get bounds(): string[] {
+    return [...this.grants.bounds, ...this.#prefixes[Right.Any]!.bounds];
+  }
+
+  mayRun(command: Categorized & Pick<CommandSpec, "subcommands">, first = ""): boolean {
+    const { name, subcommands } = command;
+    if (subcommands !== undefined) return this.#decide(command, first.toLowerCase(), true);
+    if (this.#divided.has(name)) return this.#decide(command, first.toLowerCase(), false);
+    let verdict = this.#verdicts.get(name);
+    if (verdict === undefined) this.#verdicts.set(name, verdict = this.#decide(command, "", false));
+    return verdict;
+  }
+
+  /** For a server, which lacks the rows of the front end. `title` is such as `get` or `acl|list`. */
+  mayRunNamed(title: string): boolean {
+    const [name = "", subcommand = ""] = title.split("|");
+    return this.#decide(commandNamed(name) ?? { name, flags: [], group: "server" }, subcommand, true);
+  }
+
+  #decide(command: Categorized, first: string, isSubcommand: boolean): boolean {
+    const categories = ["all", ...categoriesOf(command, isSubcommand ? first : "")].map((name) => `@${name}`);
+    const names = [command.name, `${command.name}|${first}`, ...categories];
+    return this.selector.commands.findLast((rule) => names.includes(rule.slice(1)))![0] === "+";
+  }
+
+  mayUseKey(need: number, key: string): boolean {
+    for (const [pattern, right] of this.selector.keys) {
+      if ((right & need) === need && matchesGlob(pattern, key)) return true;
+    }
+    return this.grants.allows(accessFor(need), key);
+  }
+
+  mayUseAll(need: number, span: Span): boolean {
+    return this.grants.allowsAll(accessFor(need), span) ||
+      this.#prefixes[need]!.allowsAll(KeyAccess.WRITE, span);
+  }
+
+  hasChannel(name: string): boolean {
+    return this.selector.channels.values().some((pattern) => matchesGlob(pattern, name));
+  }
+
+  /** To a grant, a channel is the key of its name. Patterns and events are open to it, since messages are filtered. */
+  mayUseChannel(use: ChannelUse, name: string): boolean {
+    const { selector: { channels }, grants } = this;
+    if (use === "psubscribe") return channels.has("*") || channels.has(name) || !grants.isEmpty;
+    if (this.hasChannel(name)) return true;
+    if (use === "publish") return grants.allows(KeyAccess.WRITE, name);
+    const [prefix = "", kind] = NOTIFICATION_CHANNEL.exec(name) ?? [];
+    return kind === "event" ? !grants.isEmpty : grants.allows(KeyAccess.READ, name.slice(prefix.length));
+  }
+
+  /** Of the call's keys and channels. */
+  denial(command: CommandSpec, args: Args): Denial | undefined {
+    const { hasAllKeys, channels } = this.selector;
+    const key = hasAllKeys
+      ? undefined
+      : keyNeeds(command, args).find(({ key, need }) => !this.mayUseKey(need, key));
+    if (key !== undefined) return { reason: "key", object: key.key };
+    if (channels.has("*")) return undefined;
+    const channel = channelNeeds(command, args).find(({ use, name }) => !this.mayUseChannel(use, name));
+    return channel && { reason: "channel", object: channel.name };
+  }
+}
+
+/** The rights of one state of a user. Keys and channels are binary strings. */
+export class Permissions implements CallRights {
+  readonly name: string;
+  /** Nothing needs a check. */
+  readonly isUnrestricted: boolean;
+  /** It has only grants. Nodes check those at each row, and undo the whole unit. */
+  readonly hasOnlyGrants: boolean;
+  readonly acl: Acl;
+  readonly scopes: readonly Scope[];
+
+  constructor(readonly user: User) {
+    this.name = user.name || DEFAULT_USER;
+    this.isUnrestricted = user.admin;
+    this.hasOnlyGrants = user.acl === undefined;
+    this.acl = new Acl(user);
+    this.scopes = this.acl.selectors.map((each, i) => new Scope(each, new Grants(i === 0 ? user.rules : [])));
+  }
+
+  /** It reads all keys, and can give itself any right. So nothing of other users is hidden from it. */
+  get isAdmin(): boolean {
+    return this.isUnrestricted ||
+      this.mayRunAny(["acl|setuser"]) && this.scopes.some((scope) => scope.mayUseAll(Right.Read, ALL_KEYS));
+  }
+
+  mayRun(command: CommandSpec, first?: string): boolean {
+    return command.flags.includes("no_auth") || this.scopes.some((scope) => scope.mayRun(command, first));
+  }
+
+  mayRunAny(titles: readonly string[]): boolean {
+    return this.isUnrestricted ||
+      this.scopes.some((scope) => titles.some((title) => scope.mayRunNamed(title)));
+  }
+
+  /** Whether it may know of the key. */
+  maySee(key: string): boolean {
+    return this.isUnrestricted || this.scopes.some((scope) => scope.mayUseKey(Right.Any, key));
+  }
+
+  mayUseChannel(use: ChannelUse, name: string): boolean {
+    const isFiltered = use === "psubscribe" ||
+      use === "subscribe" && NOTIFICATION_CHANNEL.exec(name)?.[1] === "event";
+    return this.hasOnlyGrants && isFiltered || this.scopes.some((scope) => scope.mayUseChannel(use, name));
+  }
+
+  /** `key` is that of a notification, and else the channel. */
+  mayReceive(channel: string, key: string): boolean {
+    return this.scopes[0]!.grants.allows(KeyAccess.READ, key) ||
+      this.scopes.some((scope) => scope.hasChannel(channel)) && (key === channel || this.maySee(key));
+  }
+
+  mayReadByPattern(command: CommandSpec, args: Args): boolean {
+    return this.hasOnlyGrants ||
+      this.scopes.some((scope) =>
+        scope.mayRun(command, args[1]) && scope.mayUseAll(Right.Read, ALL_KEYS) &&
+        !scope.denial(command, args)
+      );
+  }
+
+  denial(command: CommandSpec, args: Args): Denial | undefined {
+    if (this.isUnrestricted || command.flags.includes("no_auth")) return undefined;
+    let furthest: Denial | undefined;
+    for (const scope of this.scopes) {
+      if (!scope.mayRun(command, args[1])) continue;
+      const denial = scope.denial(command, args);
+      if (denial === undefined) return undefined;
+      const lead = furthest === undefined
+        ? 1
+        : REASONS.indexOf(denial.reason) - REASONS.indexOf(furthest.reason) ||
+          args.indexOf(denial.object, 1) - args.indexOf(furthest.object, 1);
+      if (lead > 0) furthest = denial;
+    }
+    const title = args.slice(0, command.subcommands === undefined ? 1 : 2).join("|").toLowerCase();
+    return furthest ?? { reason: "command", object: title };
+  }
+
+  denialAhead(command: CommandSpec, args: Args): Denial | undefined {
+    return this.hasOnlyGrants && this.mayRun(command, args[1]) ? undefined : this.denial(command, args);
+  }
+
+  denialAtOwner(command: CommandSpec, args: Args): Denial | undefined {
+    const denial = this.hasOnlyGrants ? undefined : this.denial(command, args);
+    const isSentFor = (title: string) =>
+      this.scopes.some((scope) => scope.mayRunNamed(title) && scope.denial(command, args) === undefined);
+    return denial === undefined || SENT_FOR.get(command.name)?.some(isSentFor) ? undefined : denial;
+  }
+
+  get mayChangeFunctions(): boolean {
+    return this.mayRunAny(SENT_FOR.get("function")!);
+  }
+}

@@ -1,0 +1,97 @@
+/** A user as the caller of a server: its rights to single keys and to ranges. */
+
+import { words } from "./categories.ts";
+import type { Span } from "./grants.ts";
+import { type ChannelUse, Right } from "./needs.ts";
+import { Permissions, type Scope } from "./permissions.ts";
+import { denialText } from "../keyspace/redis/denial.ts";
+import { assert } from "../platform/assert.ts";
+import { readBinary } from "../platform/bytes.ts";
+import { KvError } from "../platform/errors.ts";
+import type { Caller } from "../platform/ports.ts";
+import type { User } from "../../proto/gen/kv/v1/ring.ts";
+
+type Kind = "read" | "write";
+
+const ALLOW = "An admin can allow it: kv user allow";
+
+/** kv's own operations do the work of these commands, so they need the right to all of them. */
+const NATIVE_COMMANDS = {
+  read: words("get scan type pttl hgetall lrange smembers zrange xrange"),
+  write: words("get set del incrby pexpire"),
+};
+
+export class UserRights implements Caller {
+  readonly name: string;
+  readonly isAdmin: boolean;
+  readonly permissions: Permissions;
+  readonly #scopes: Readonly<Record<Kind, readonly Scope[]>>;
+  readonly #needs: Readonly<Record<Kind, number>>;
+
+  /** @param isForRedis each command is checked before it runs, and then reads and writes its keys as it must */
+  constructor(readonly user: User, private readonly isForRedis = false) {
+    this.name = user.name;
+    this.isAdmin = user.admin;
+    const { scopes } = this.permissions = new Permissions(user);
+    const scopesFor = (kind: Kind) =>
+      scopes.filter((scope) => isForRedis || NATIVE_COMMANDS[kind].every((name) => scope.mayRunNamed(name)));
+    this.#scopes = { read: scopesFor("read"), write: scopesFor("write") };
+    this.#needs = isForRedis
+      ? { read: Right.Any, write: Right.Write }
+      : { read: Right.Read, write: Right.Both };
+  }
+
+  refusal(kind: Kind, bytes: Uint8Array): KvError | undefined {
+    if (this.isAdmin) return undefined;
+    // XREADGROUP writes with the right to read.
+    const need = this.isForRedis && !this.permissions.hasOnlyGrants ? Right.Any : this.#needs[kind];
+    const key = readBinary(bytes);
+    return this.#scopes[kind].some((scope) => scope.mayUseKey(need, key))
+      ? undefined
+      : this.#refuse(kind, "this key");
+  }
+
+  refusalOfAll(from: Uint8Array, until: Uint8Array, kind: Kind = "read"): KvError | undefined {
+    // A listing has no empty key, so an empty lower bound means the same as the lowest key.
+    return this.isAdmin || this.#mayUseAll(kind, { from: readBinary(from) || "\0", until: readBinary(until) })
+      ? undefined
+      : this.#refuse(kind, "all of these keys");
+  }
+
+  /** The ranges that the user may read whole: ascending and disjoint. */
+  readable(): Span[] {
+    const bounds = [...new Set(["\0", ...this.#scopes.read.flatMap(({ bounds }) => bounds)])]
+      .filter((bound) => bound !== "").sort();
+    return bounds.map((from, i) => ({ from, until: bounds[i + 1] ?? "" }))
+      .filter((span) => this.#mayUseAll("read", span));
+  }
+
+  #mayUseAll(kind: Kind, span: Span): boolean {
+    return this.#scopes[kind].some((scope) => scope.mayUseAll(this.#needs[kind], span));
+  }
+
+  #refuse(kind: Kind, what: string): KvError {
+    const way = this.#scopes[kind].length > 0
+      ? ALLOW
+      : `That takes the commands ${NATIVE_COMMANDS[kind].join(", ")}: see kv help user`;
+    return new KvError("forbidden", `the user ${this.permissions.name} may not ${kind} ${what}. ${way}`);
+  }
+}
+
+/** Undefined: the caller may do everything. */
+export function permissionsOf(caller: Caller): Permissions | undefined {
+  if (caller.isAdmin) return undefined;
+  assert(caller instanceof UserRights, "a caller is an admin or a user");
+  return caller.permissions;
+}
+
+/** Why the caller may not use the channel or pattern, a binary string; undefined if it may. */
+export function channelRefusal(caller: Caller, use: ChannelUse, name: string): KvError | undefined {
+  const rights = permissionsOf(caller);
+  if (rights === undefined || rights.mayUseChannel(use, name)) return undefined;
+  if (!rights.hasOnlyGrants) {
+    return new KvError("forbidden", denialText(rights.name, { reason: "channel", object: name }));
+  }
+  const problem = `the user ${rights.name} may not ${use === "publish" ? "write" : "read"} this key`;
+  return new KvError("forbidden", `a channel has the rights of a key of its name: ${problem}. ${ALLOW}`);
+}

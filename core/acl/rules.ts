@@ -1,0 +1,254 @@
+/** Redis' language of ACL rules: applies rules to a user, and describes a user by rules. All are binary strings. */
+
+import { CATEGORIES, words } from "./categories.ts";
+import { Grants, isWord } from "./grants.ts";
+import { Right } from "./needs.ts";
+import { DEFAULT_USER, hashOfPassword } from "../platform/password.ts";
+import { KeyAccess, type Rule, type User } from "../../proto/gen/kv/v1/ring.ts";
+
+export const ALL_RIGHTS = ["~*", "&*", "+@all"];
+
+/** What `kv user add` withholds from a user who is no admin. */
+export const ADMIN_DENIALS = words(`
+  acl|deluser acl|dryrun acl|getuser acl|list acl|load acl|log acl|save acl|setuser acl|users client|pause
+  client|unpause config|resetstat config|set function|delete function|flush function|load function|restore
+  latency|reset script|flush shutdown
+`).map((name) => `-${name}`);
+
+export const UNKNOWN_NAME = "Unknown command or category name in ACL";
+const SYNTAX_ERROR = "Syntax error";
+const PASSWORD_HASH = /^[0-9a-f]{64}$/;
+
+const ALIASES = new Map(
+  Object.entries({ allkeys: "~*", allchannels: "&*", allcommands: "+@all", nocommands: "-@all" }),
+);
+const KEY_SIGNS = ["", "%R~", "%W~", "~"];
+
+/** Why a rule such as `+get`, in lower case, names no command; undefined if it names one. */
+export type NameCheck = (rule: string) => string | undefined;
+
+/** The message is Redis'. It does not quote the rule, which may have a password. */
+export class RuleError extends Error {
+  constructor(readonly rule: string, message: string) {
+    super(message);
+  }
+}
+
+/** Commands, with the keys and channels that they may use. One selector must allow all of a call. */
+export class Selector {
+  /** The last one that matches decides. The first is `+@all` or `-@all`. */
+  commands = ["-@all"];
+  /** The {@link Right} of each pattern. */
+  readonly keys = new Map<string, number>();
+  readonly channels = new Set<string>();
+
+  get hasAllKeys(): boolean {
+    return this.keys.get("*") === Right.Both;
+  }
+
+  get allowsEverything(): boolean {
+    return this.hasAllKeys && this.channels.has("*") && this.commands.every((rule) => rule[0] === "+");
+  }
+
+  get keyRules(): string[] {
+    return this.hasAllKeys ? ["~*"] : [...this.keys].map(([pattern, right]) => KEY_SIGNS[right] + pattern);
+  }
+
+  get channelRules(): string[] {
+    return this.channels.has("*") ? ["&*"] : [...this.channels].map((pattern) => `&${pattern}`);
+  }
+
+  get rules(): string[] {
+    const reset = this.channels.has("*") ? [] : ["resetchannels"];
+    return [...this.keyRules, ...reset, ...this.channelRules, ...this.commands];
+  }
+
+  addKeys(pattern: string, right: number): void {
+    this.keys.set(pattern, right | (this.keys.get(pattern) ?? Right.Any));
+  }
+
+  /** Returns why the rule is refused, if it is. */
+  apply(given: string, check?: NameCheck): string | undefined {
+    const rule = ALIASES.get(given.toLowerCase()) ?? given, word = rule.toLowerCase();
+    const [, letters = "RW", pattern] = /^(?:%([RW]+))?~(.*)$/is.exec(rule) ?? [];
+    if (/^[+-]/.test(rule)) return this.#applyToCommands(word, check);
+    if (!isWord(rule)) return SYNTAX_ERROR;
+    if (pattern !== undefined) {
+      if (this.hasAllKeys && rule !== "~*") return afterStar("keys", "patterns");
+      this.addKeys(pattern, (/r/i.test(letters) ? Right.Read : 0) | (/w/i.test(letters) ? Right.Write : 0));
+    } else if (rule[0] === "&") {
+      if (this.channels.has("*") && rule !== "&*") return afterStar("channels", "channels");
+      this.channels.add(rule.slice(1));
+    } else if (word === "resetkeys") this.keys.clear();
+    else if (word === "resetchannels") this.channels.clear();
+    // Valkey writes this for a user who is not confined to databases.
+    else if (word !== "alldbs") return SYNTAX_ERROR;
+  }
+
+  #applyToCommands(rule: string, check?: NameCheck): string | undefined {
+    const name = rule.slice(1), isCategory = name[0] === "@";
+    if (name === "@all") return void (this.commands = [rule]);
+    if (!isWord(name) || isCategory && !CATEGORIES.includes(name.slice(1))) return UNKNOWN_NAME;
+    const fault = isCategory ? undefined : check?.(rule);
+    if (fault !== undefined) return fault;
+    if (name.endsWith("|")) return SYNTAX_ERROR;
+    this.commands = [...this.commands.filter((old) => !`${old}|`.startsWith(`${name}|`, 1)), rule];
+  }
+}
+
+function afterStar(what: string, items: string): string {
+  return `Adding a pattern after the * pattern (or the 'all${what}' flag) is not valid and does not have any ` +
+    `effect. Try 'reset${what}' to start with an empty list of ${items}`;
+}
+
+/** The rules of one user, parsed. */
+export class Acl {
+  isOn = false;
+  takesAnyPassword = false;
+  /** SHA-256 in hex. */
+  readonly passwords = new Set<string>();
+  /** The first is the root selector, which the rules outside parentheses change. */
+  selectors: [Selector, ...Selector[]] = [new Selector()];
+  /** They add keys and channels to the root selector. */
+  grants: Rule[] = [];
+  /** Only shown. It concerns RESTORE. */
+  #payloadFlag = "sanitize-payload";
+
+  constructor(private readonly user: User) {
+    this.apply(user.acl?.rules ?? impliedRules(user));
+    this.grants = user.rules;
+  }
+
+  /** With the grants as patterns, which never allow more than they do. */
+  static shown(user: User): Acl {
+    const acl = new Acl(user);
+    acl.#dissolveGrants();
+    return acl;
+  }
+
+  get flags(): string[] {
+    return [this.isOn ? "on" : "off", ...this.takesAnyPassword ? ["nopass"] : [], this.#payloadFlag];
+  }
+
+  /** As ACL LIST has them. A selector is one rule. */
+  get rules(): string[] {
+    const [root, ...others] = this.selectors;
+    return [
+      ...this.flags,
+      ...this.passwords.values().map((hash) => `#${hash}`),
+      ...root.rules,
+      ...others.map(({ rules }) => `(${rules.join(" ")})`),
+    ];
+  }
+
+  toUser(): User {
+    const { name, tokenHash } = this.user;
+    return {
+      name,
+      tokenHash: this.passwords.has(tokenHash) ? tokenHash : "",
+      admin: this.selectors.some(({ allowsEverything }) => allowsEverything),
+      rules: this.grants,
+      acl: { rules: this.rules },
+    };
+  }
+
+  /** Hashes are compared, so that the time of a comparison tells nothing. */
+  accepts(password: string): boolean {
+    return this.isOn && (this.takesAnyPassword || this.passwords.has(hashOfPassword(password)));
+  }
+
+  /** @throws RuleError, after which this object is of no use */
+  apply(rules: readonly string[], check?: NameCheck): this {
+    for (const rule of rules) {
+      const fault = rule === "" ? undefined : this.#apply(hashed(rule), check);
+      if (fault !== undefined) throw new RuleError(rule, fault);
+    }
+    return this;
+  }
+
+  #apply(rule: string, check?: NameCheck): string | undefined {
+    const word = rule.toLowerCase();
+    if (/^[#!]/.test(rule)) return this.#applyToPasswords(rule);
+    if (word === "resetkeys" || word === "resetchannels") this.#dissolveGrants();
+    if (word === "on" || word === "off") this.isOn = word === "on";
+    else if (/^(skip-)?sanitize-payload$/.test(word)) this.#payloadFlag = word;
+    else if (word === "clearselectors") this.selectors = [this.selectors[0]];
+    else if (word === "nopass" || word === "resetpass") {
+      this.passwords.clear();
+      this.takesAnyPassword = word === "nopass";
+    } else if (word === "reset") {
+      this.apply(words("off resetpass resetkeys resetchannels clearselectors sanitize-payload -@all"));
+    } else if (rule.startsWith("(") && rule.endsWith(")")) {
+      const selector = new Selector();
+      this.selectors.push(selector);
+      return rule.slice(1, -1).split(" ").filter(Boolean).map((each) => selector.apply(each, check)).find(
+        Boolean,
+      );
+    } else return this.selectors[0].apply(rule, check);
+  }
+
+  #applyToPasswords(rule: string): string | undefined {
+    const hash = rule.slice(1);
+    if (!PASSWORD_HASH.test(hash)) {
+      return "The password hash must be exactly 64 characters and contain only lowercase hexadecimal characters";
+    }
+    if (rule[0] === "#") {
+      this.passwords.add(hash);
+      this.takesAnyPassword = false;
+    } else if (!this.passwords.delete(hash)) {
+      return "The password you are trying to remove from the user does not exist";
+    }
+  }
+
+  #dissolveGrants(): void {
+    const grants = new Grants(this.grants), [root] = this.selectors;
+    for (const pattern of grants.patterns(KeyAccess.WRITE)) {
+      root.addKeys(pattern, Right.Both);
+      root.channels.add(pattern);
+    }
+    for (const pattern of grants.patterns(KeyAccess.READ)) root.addKeys(pattern, Right.Read);
+    this.grants = [];
+  }
+}
+
+/** Of a user that no ACL rule has changed. */
+function impliedRules({ tokenHash, admin }: User): string[] {
+  const password = PASSWORD_HASH.test(tokenHash) ? [`#${tokenHash}`] : [];
+  return ["on", ...password, ...admin ? ALL_RIGHTS : ["+@all", ...ADMIN_DENIALS]];
+}
+
+/** A new user with these rules. Without any it is off, and may do nothing. */
+export function userWith(name: string, rules: readonly string[] = []): User {
+  return new Acl({ name, tokenHash: "", admin: false, rules: [], acl: { rules: [...rules] } }).toUser();
+}
+
+/** The default user of a cluster without TLS, until a rule changes it. */
+export const OPEN_DEFAULT: User = userWith(DEFAULT_USER, ["on", "nopass", ...ALL_RIGHTS]);
+
+/** The same rule, without a password in clear. */
+export function hashed(rule: string): string {
+  return /^[<>]/.test(rule) ? (rule[0] === ">" ? "#" : "!") + hashOfPassword(rule.slice(1)) : rule;
+}
+
+/** The user's line in ACL LIST, and in an ACL file. */
+export function lineOf(user: User): string {
+  return ["user", user.name, ...Acl.shown(user).rules].join(" ");
+}
+
+export const UNMATCHED = "Unmatched parenthesis in acl selector";
+
+/**
+ * Joins the words of each selector into one rule.
+ *
+ * @throws RuleError
+ */
+export function rulesIn(given: readonly string[]): string[] {
+  const rules: string[] = [];
+  for (let first = 0, last = 0; first < given.length; first = ++last) {
+    while (given[first]!.startsWith("(") && !given[last]!.endsWith(")")) {
+      if (++last === given.length) throw new RuleError(given[first]!, UNMATCHED);
+    }
+    rules.push(given.slice(first, last + 1).join(" "));
+  }
+  return rules;
+}

@@ -1,0 +1,50 @@
+/** Checks the rules that a person has given, against the commands that a front end has. */
+
+import type { CommandRow } from "../session.ts";
+import { words } from "../../acl/categories.ts";
+import { Acl, hashed, RuleError, rulesIn, UNKNOWN_NAME } from "../../acl/rules.ts";
+import { RULE_BYTES_MAX } from "../../acl/users.ts";
+import type { User } from "../../../proto/gen/kv/v1/ring.ts";
+
+/** Rules may name these commands of Redis and Valkey, which nobody can run in kv. */
+const ABSENT = new Set(words(`
+  lolwut pfdebug pfselftest replconf restore-asking commandlog hotkeys client|capa client|import-source
+  module|load module|loadex module|unload script|show
+`));
+/** Redis has more subcommands of these than kv's rows list. */
+const OPEN_ENDED = ["cluster", "sentinel"];
+
+export interface Vocabulary {
+  readonly commands: ReadonlyMap<string, CommandRow>;
+  /** See `AclSettings`. */
+  readonly opensChannels: boolean;
+}
+
+function nameFault({ commands }: Vocabulary, rule: string): string | undefined {
+  const [name = "", first, ...more] = rule.slice(1).split("|"), command = commands.get(name)?.command;
+  if (ABSENT.has(rule.slice(1))) return undefined;
+  if (command === undefined) return UNKNOWN_NAME;
+  if (first === undefined) return undefined;
+  const isSubcommand = OPEN_ENDED.includes(name) || command.subcommands?.has(first) === true;
+  if (more.length > 0) {
+    return isSubcommand && rule[0] === "+"
+      ? "Allowing first-arg of a subcommand is not supported"
+      : UNKNOWN_NAME;
+  }
+  return isSubcommand || rule[0] === "+" && (first === "" || !command.subcommands) ? undefined : UNKNOWN_NAME;
+}
+
+/**
+ * The rules as a master takes them, which sees no password.
+ *
+ * @throws RuleError if they do not apply to the user
+ */
+export function checkedRules(user: User, given: readonly string[], vocabulary: Vocabulary): string[] {
+  if (given.reduce((sum, { length }) => sum + length + 1, 0) > RULE_BYTES_MAX) {
+    throw new RuleError("...", `The rules are too long (limit: ${RULE_BYTES_MAX} bytes)`);
+  }
+  const opened = (rule: string) => /^reset$/i.test(rule) ? [rule, "&*"] : rule.replace(/^\(/, "(&* ");
+  const rules = vocabulary.opensChannels ? rulesIn(given).flatMap(opened) : rulesIn(given);
+  new Acl(user).apply(rules, (rule) => nameFault(vocabulary, rule));
+  return rules.map(hashed);
+}

@@ -1,0 +1,73 @@
+/** ACL LOG: the denials at this front end. */
+
+import { lineOf } from "../commands/client.ts";
+import type { ClientSession } from "../session.ts";
+import type { Denial } from "../../keyspace/redis/denial.ts";
+
+export const LOG_LENGTH = 128;
+/** As in Redis, a denial joins an equal one among so many latest entries, if that is so recent. */
+const GROUPED_ENTRIES = 10;
+const GROUPED_MS = 60_000;
+const TEXT_BYTES_MAX = 1024;
+
+export interface LogEntry extends Denial {
+  readonly context: "toplevel" | "multi" | "lua";
+  readonly user: string;
+  readonly id: number;
+  readonly count: number;
+  readonly client: string;
+  readonly createdMs: number;
+  readonly updatedMs: number;
+}
+
+/** One for a front end. */
+export class AclLog {
+  /** The newest first. */
+  entries: LogEntry[] = [];
+  /** By CONFIG SET. */
+  length: number | undefined = undefined;
+  nextId = 0;
+}
+
+export function logLengthOf(session: ClientSession): number {
+  return session.shared(AclLog).length ?? session.server.process.acl?.logLength ?? LOG_LENGTH;
+}
+
+/** A failed login has the reason `auth`. */
+export function logDenial(
+  session: ClientSession,
+  denial: Denial,
+  context: LogEntry["context"] = session.transaction === undefined ? "toplevel" : "multi",
+  name = session.account.name,
+): void {
+  const log = session.shared(AclLog), { entries } = log, nowMs = Math.floor(session.world.clock.wallMs());
+  const { reason } = denial,
+    [object, user] = [clipped(denial.object), clipped(name)],
+    { denied } = session.server.stats;
+  denied.set(reason, (denied.get(reason) ?? 0) + 1);
+  const place = entries.slice(0, GROUPED_ENTRIES).findIndex((entry) =>
+    entry.reason === reason && entry.context === context && entry.object === object && entry.user === user &&
+    nowMs - entry.updatedMs <= GROUPED_MS
+  );
+  const { id, count, createdMs } = place < 0
+    ? { id: log.nextId++, count: 0, createdMs: nowMs }
+    : entries.splice(place, 1)[0]!;
+  const client = lineOf(session).trimEnd();
+  entries.unshift({
+    reason,
+    object,
+    context,
+    user,
+    id,
+    count: count + 1,
+    client,
+    createdMs,
+    updatedMs: nowMs,
+  });
+  entries.splice(logLengthOf(session));
+}
+
+/** A copy, since a slice would keep its whole request in memory. */
+function clipped(text: string): string {
+  return [...text.slice(0, TEXT_BYTES_MAX)].join("");
+}

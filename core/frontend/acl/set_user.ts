@@ -1,0 +1,47 @@
+/** Changes a user for a client. */
+
+import { checkedRules } from "./given_rules.ts";
+import { quotable } from "../errors.ts";
+import type { ClientSession } from "../session.ts";
+import { Acl, RuleError, UNMATCHED, userWith } from "../../acl/rules.ts";
+import { editing, nameFault } from "../../acl/users.ts";
+import { CommandError } from "../../keyspace/redis/reply.ts";
+import { DEFAULT_USER } from "../../platform/password.ts";
+import type { User } from "../../../proto/gen/kv/v1/ring.ts";
+
+/** Resolves when the rules apply at this front end, and at all servers that reply. */
+export async function setUser(session: ClientSession, name: string, given: readonly string[]): Promise<void> {
+  const { account, server: { accounts, commands } } = session, fault = nameFault(name);
+  if (fault !== undefined) throw new CommandError(`ERR ${fault}`);
+  const opensChannels = session.server.process.acl?.opensChannels ?? false,
+    blank = userWith(name, opensChannels ? ["&*"] : []);
+  const user = (await accounts.users(account)).find((each) => each.name === name) ?? blank;
+  try {
+    const rules = checkedRules(user, given, { commands, opensChannels });
+    const edit = name === DEFAULT_USER ? editOfDefault(session, user, rules) : { rules, initial: blank };
+    await account.changeUsers(editing([{ name, ...edit }]));
+  } catch (error) {
+    if (!(error instanceof RuleError)) throw error;
+    const { message } = error, rule = quotable(error.rule);
+    throw new CommandError(
+      message === UNMATCHED
+        ? `ERR ${message} starting at '${rule}'.`
+        : `ERR Error in ACL SETUSER modifier '${rule}': ${message}`,
+    );
+  }
+  await accounts.refresh();
+}
+
+/** The password of a front end enters the ring only with a change of the passwords. Until then a restart can change it. */
+function editOfDefault({ server: { accounts } }: ClientSession, user: User, rules: string[]) {
+  const { passwordHash = "", needsLogin } = accounts, acl = new Acl(user);
+  if (needsLogin && !acl.takesAnyPassword && new Acl(user).apply(rules).takesAnyPassword) {
+    throw new RuleError(
+      "nopass",
+      "A server that was started with a password or with --tls always asks for a login",
+    );
+  }
+  if (!acl.passwords.has(passwordHash)) return { rules, initial: user };
+  const own = rules.some((rule) => /^[#!]/.test(rule)) ? [`#${passwordHash}`] : [];
+  return { rules: [...own, ...rules], initial: acl.apply(["nopass"]).toUser() };
+}
