@@ -22,6 +22,7 @@ import { clientTransport } from "../../core/rpc/client.ts";
 import { redis } from "../../core/rpc/server_messages.ts";
 import { type SocketOptions, tcpSockets } from "../../core/rpc/sockets.ts";
 import type { ServerTransport } from "../../core/rpc/transport.ts";
+import { systemThreads } from "../../core/platform/threads.ts";
 
 /** The search for a free port gives up after this many. */
 const PORTS_TRIED_MAX = 1000;
@@ -68,7 +69,7 @@ export class RedisPort {
       const way = "With TLS, clients send the token of a user: unset it, and see kv user add --token";
       throw new KvError("invalid", `KV_REDIS_PASSWORD is for clusters without TLS. ${way}`);
     }
-    this.#world = { clock: systemClock, random: systemRandom, log: stderrLog(logLevel, "redis") };
+    this.#world = { clock: systemClock, random: systemRandom, log: stderrLog(logLevel, "redis"), threads: systemThreads };
     this.certificates = certificatesIn(tls, this.#world);
     const socketsOf: ServerPort["socketsOf"] = server?.socketsOf ?? tcpSockets;
     this.#sockets = socketsOf({

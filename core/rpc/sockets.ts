@@ -15,6 +15,9 @@ const KEEPALIVE_MS = 60_000;
 /** After `end`, the peer has this long to read the rest and close its side. */
 const LINGER_MS = 10_000;
 
+/** Deno reads a socket until it is empty, so a fast sender would stop all timers. After so much the event loop turns. */
+const TURN_BYTES = 256 << 10;
+
 export interface SocketOptions extends Pick<TransportOptions, "clock" | "log"> {
   readonly certificates?: ServerCertificates | undefined;
   /** For listening. By default clients need no certificate. */
@@ -82,6 +85,9 @@ async function listen(
 
 class TcpStream implements ByteStream {
   #isEnded = false;
+#isPaused = false;
+/** Read since it last let the event loop turn. From TURN_BYTES on, the socket is paused. */
+#turnBytes = 0;
 
   constructor(private readonly socket: Socket, private readonly clock: Clock, readonly remote: Address) {}
 
@@ -89,7 +95,10 @@ class TcpStream implements ByteStream {
     let failure: Error | undefined;
     this.socket.allowHalfOpen = true;
     this.socket
-      .on("data", (bytes: Buffer) => this.#isEnded || receiver.data(bytes))
+      .on("data", (bytes: Buffer) => {
+this.#count(bytes.length);
+if (!this.#isEnded) receiver.data(bytes);
+})
       .on("drain", () => receiver.drained?.())
       .on("end", () => receiver.ended === undefined ? this.end() : receiver.ended())
       .on("error", (error) => failure = error)
@@ -97,7 +106,16 @@ class TcpStream implements ByteStream {
     return this;
   }
 
-  get local(): Address {
+  #count(bytes: number): void {
+if ((this.#turnBytes += bytes) < TURN_BYTES) return;
+this.socket.pause();
+this.clock.afterTurn(() => {
+this.#turnBytes = 0;
+if (!this.#isPaused || this.#isEnded) this.socket.resume();
+});
+}
+
+get local(): Address {
     return isSocketFile(this.remote)
       ? this.remote
       : addressOf(this.socket.localAddress, this.socket.localPort);
@@ -112,11 +130,13 @@ class TcpStream implements ByteStream {
   }
 
   pause(): void {
-    if (!this.#isEnded) this.socket.pause();
+    this.#isPaused = true;
+if (!this.#isEnded) this.socket.pause();
   }
 
   resume(): void {
-    this.socket.resume();
+this.#isPaused = false;
+if (this.#turnBytes < TURN_BYTES) this.socket.resume();
   }
 
   /** Reads on: closing a socket with unread input sends a TCP reset, which discards what the peer has not read yet. */

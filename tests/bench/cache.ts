@@ -20,7 +20,7 @@ const value = "v".repeat(countFlag("value-bytes", args["value-bytes"], 1000));
 const keys = 100 * limit / value.length;
 
 const rows: string[][] = [];
-for (const policy of (args.policies ?? "allkeys-lru,allkeys-lfu").split(",")) {
+for (const policy of String(args.policies ?? "allkeys-lru,allkeys-lfu").split(",")) {
   for (const store of ["Redis", "kv server", "kv up"]) {
     await using parts = new AsyncDisposableStack();
     const { path } = parts.use(await TempDirectory.make()), port = freePort();
