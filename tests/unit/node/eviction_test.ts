@@ -115,6 +115,10 @@ Deno.test("eviction: a delegated key comes home first, and stays if its holder h
   await run(client.admin.setMaxmemory({ bytes: 1 }));
   await stage.pass(4000);
   assertEquals([await left("queue:a:", 20), await left("queue:a:", 40)], [20, 20]);
+  assertEquals(
+    (await run(client.databases.usage())).reduce((sum, { evictedKeys }) => sum + evictedKeys, 0),
+    20,
+  );
 });
 
 Deno.test("an owner refuses while the memory budget of a follower is used up", async () => {

@@ -180,6 +180,62 @@ Deno.test("a large unit publishes once, and in order", async () => {
   assertEquals([listener.messages, listener.gaps], [["news first", "news last"], []]);
 });
 
+Deno.test("a large read does not reply once its host has lost the lease", async () => {
+  await resetScripting();
+  const { connect, stage, run } = await largeWorld({ largeRows: 0 }),
+    { network, masters } = stage.cluster;
+  const host = stage.ownerOf("own"),
+    far = KEYS.find((key) => stage.ownerOf(key) !== host)!,
+    grantor = stage.ownerOf(far);
+  const follower = stage.inSync(stage.cluster.slotOf("own")).find((name) =>
+    name !== host.name && name !== grantor.name
+  )!;
+  await run(connect().send("GET own"));
+  for (const master of masters) master.kill("power");
+  network.slow(grantor.name, host.name, 400);
+  const script = "for i = 1, 1e5 do end return redis.call('exists', ARGV[1])";
+  let hasReplied = false;
+  const reply = connect().send("", { calls: [["eval_ro", script, "1", "own", far]] }).finally(() =>
+    hasReplied = true
+  );
+  await stage.until(
+    "it has the far key",
+    () =>
+      grantor.program!.storage.rowKeys(stage.cluster.slotOf(far), Space.Grants).some((holder) =>
+        Number(holder) >= 13
+      ),
+  );
+  network.cut(follower, host.name);
+  await stage.pass(2500);
+  assert(!hasReplied);
+  network.heal(follower, host.name);
+  assertEquals(await run(reply), "0");
+});
+
+Deno.test("a native put of a new key waits for a prefix that a large unit has", async () => {
+  const { connect, run, client, stage, rows } = await largeWorld();
+  const reply = connect().send(`KEYS key*; ${INCREMENT}`);
+  await stage.until("it stages", () => rows(Space.Staged).length > 0);
+  await run(client.put("key-new", "1"));
+  assert(stage.ownerOf("key-new").program!.storage.rowCount(stage.cluster.slotOf("key-new"), 0) > 1);
+  await run(reply);
+});
+
+Deno.test("a large unit leaves the batch that it has shared", async () => {
+  const { connect, run, call, batches } = await largeWorld({ msn: 1 });
+  await call("SET a 0");
+  const replies = Promise.all(["INCR a", INCREMENT, "INCR b"].map((text) => connect().send(text)));
+  assertEquals(await run(replies), ["1", all(1, "; "), "1"]);
+  assert(batches.some(({ units }) => units.length > 1));
+});
+
+Deno.test("a large unit's garbage is delivered after its pages", async () => {
+  const { call, stage, rows } = await largeWorld({ msn: 1 });
+  await call(`RPUSH list ${KEYS.map((key) => key.padEnd(900, ".")).join(" ")}; DEL list`);
+  assertEquals(await call("EXISTS list"), "0");
+  await stage.until("no page is left", () => rows(Space.Staged).length + rows(Space.Pages).length === 0);
+});
+
 Deno.test("a prefix overlaps the keys, groups and prefixes that share a key with it", () => {
   const [key, group, prefix] = ["\0q:a:1", "\x80q:a:", prefixName("\0q:a:2")];
   const names = NameMap.of([key, group, prefix, "\0q", "\x01q:a:2"]);
