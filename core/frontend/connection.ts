@@ -242,7 +242,8 @@ export class Connection implements ByteReceiver, ClientConnection {
     if (refusal !== undefined || row === undefined) {
       this.#refuse(row, refusal!);
     } else if (isQueued(session, row)) {
-      session.transaction!.queued.push({ row, args });
+      // The parser's array has room for 17 words, which would be half the memory of a long transaction.
+      session.transaction!.queued.push({ row, args: bytes < SMALL_BYTES ? args.slice() : args });
       session.transaction!.bytes += bytes;
       session.transaction!.words += args.length;
       this.#reply(QUEUED);

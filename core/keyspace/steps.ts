@@ -1,5 +1,7 @@
 /** Work that may be paused. A command with a long loop is a generator, and yields wherever it may be paused. */
 
+import type { Clock } from "../platform/ports.ts";
+
 /** A yield is cheap. Whoever runs the steps decides at which ones the event loop turns, and may drop them at any. */
 export type Steps<T> = Generator<void, T, void>;
 
@@ -25,4 +27,13 @@ export function* collected<T>(items: Iterable<T>): Steps<T[]> {
     yield;
   }
   return all;
+}
+
+/** Lets the event loop turn after each step. */
+export async function inTurns<T>(clock: Clock, steps: Steps<T>): Promise<T> {
+  for (;;) {
+    const step = steps.next();
+    if (step.done) return step.value;
+    await clock.sleep(0);
+  }
 }

@@ -3,7 +3,7 @@
 import type { ClientOptions } from "../client/api.ts";
 import { CommandError } from "../keyspace/redis/reply.ts";
 import { commandNamed } from "../keyspace/redis/table.ts";
-import { decodeCompletion } from "../keyspace/redis/unit.ts";
+import { decodeCompletion, decodeCompletionInSteps, TURN_COMMANDS } from "../keyspace/redis/unit.ts";
 import { bytesFromBinary, copyOf, readBinary } from "../platform/bytes.ts";
 import { KvError } from "../platform/errors.ts";
 import type { Clock, Log } from "../platform/ports.ts";
@@ -40,6 +40,7 @@ import {
   KeyPositions,
   type NamedClient,
 } from "../../proto/gen/kv/v1/redis.ts";
+import { inTurns } from "../keyspace/steps.ts";
 
 /** The log names so many of the writes that a closing router leaves in flight. */
 const LOGGED_WRITES_MAX = 20;
@@ -195,10 +196,13 @@ class RouterLane implements Lane {
     }
     const unit: PendingUnit = new PendingUnit(content, (result) => {
       if (result instanceof CommandError) return void (this.#isClosed || done(result));
-      const completion = decodeCompletion(result, content.multi);
       // A script declares many keys that it does not write.
       if (unit.writes && !unit.isScripted) blocking.wrote(unit);
-      if (!this.#isClosed) done(completion);
+      if (this.#isClosed) return;
+      if (content.calls.length <= TURN_COMMANDS) return done(decodeCompletion(result, content.multi));
+      void inTurns(this.router.clock, decodeCompletionInSteps(result)).then((completion) =>
+        this.#isClosed || done(completion)
+      );
     });
     blocking.add(this.#queue, unit);
   }

@@ -15,8 +15,10 @@ const KEEPALIVE_MS = 60_000;
 /** After `end`, the peer has this long to read the rest and close its side. */
 const LINGER_MS = 10_000;
 
-/** Deno reads a socket until it is empty, so a fast sender would stop all timers. After so much the event loop turns. */
-const TURN_BYTES = 256 << 10;
+/** Deno polls no other socket while one has input, so a fast sender would hold up heartbeats. After so much it pauses. */
+const TURN_BYTES = 512 << 10;
+/** A shorter read has most likely emptied the socket. */
+const FULL_READ_BYTES = 1 << 10;
 
 export interface SocketOptions extends Pick<TransportOptions, "clock" | "log"> {
   readonly certificates?: ServerCertificates | undefined;
@@ -85,9 +87,9 @@ async function listen(
 
 class TcpStream implements ByteStream {
   #isEnded = false;
-#isPaused = false;
-/** Read since it last let the event loop turn. From TURN_BYTES on, the socket is paused. */
-#turnBytes = 0;
+  #isPaused = false;
+  /** Read since it last let the event loop turn. From TURN_BYTES on, the socket is paused. */
+  #turnBytes = 0;
 
   constructor(private readonly socket: Socket, private readonly clock: Clock, readonly remote: Address) {}
 
@@ -96,9 +98,9 @@ class TcpStream implements ByteStream {
     this.socket.allowHalfOpen = true;
     this.socket
       .on("data", (bytes: Buffer) => {
-this.#count(bytes.length);
-if (!this.#isEnded) receiver.data(bytes);
-})
+        this.#count(bytes.length);
+        if (!this.#isEnded) receiver.data(bytes);
+      })
       .on("drain", () => receiver.drained?.())
       .on("end", () => receiver.ended === undefined ? this.end() : receiver.ended())
       .on("error", (error) => failure = error)
@@ -107,15 +109,18 @@ if (!this.#isEnded) receiver.data(bytes);
   }
 
   #count(bytes: number): void {
-if ((this.#turnBytes += bytes) < TURN_BYTES) return;
-this.socket.pause();
-this.clock.afterTurn(() => {
-this.#turnBytes = 0;
-if (!this.#isPaused || this.#isEnded) this.socket.resume();
-});
-}
+    this.#turnBytes = bytes < FULL_READ_BYTES ? 0 : this.#turnBytes + bytes;
+    if (this.#turnBytes < TURN_BYTES) return;
+    this.socket.pause();
+    const resume = () => {
+      this.#turnBytes = 0;
+      if (!this.#isPaused || this.#isEnded) this.socket.resume();
+    };
+    // A timer that is set now would be due before the loop has polled the other sockets.
+    this.clock.afterTurn(() => this.clock.after(1, resume));
+  }
 
-get local(): Address {
+  get local(): Address {
     return isSocketFile(this.remote)
       ? this.remote
       : addressOf(this.socket.localAddress, this.socket.localPort);
@@ -131,12 +136,12 @@ get local(): Address {
 
   pause(): void {
     this.#isPaused = true;
-if (!this.#isEnded) this.socket.pause();
+    if (!this.#isEnded) this.socket.pause();
   }
 
   resume(): void {
-this.#isPaused = false;
-if (this.#turnBytes < TURN_BYTES) this.socket.resume();
+    this.#isPaused = false;
+    if (this.#turnBytes < TURN_BYTES) this.socket.resume();
   }
 
   /** Reads on: closing a socket with unread input sends a TCP reset, which discards what the peer has not read yet. */

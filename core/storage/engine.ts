@@ -32,12 +32,12 @@ import { Mending } from "./mending.ts";
 import { DEFAULT_LIMITS, type EngineLimits, type EngineOptions } from "./options.ts";
 import { openIdentity, recover, type Recovered } from "./recovery.ts";
 import { Rescue } from "./rescue.ts";
-import { inTurns } from "./turns.ts";
 export type { EngineLimits } from "./options.ts";
 export { type LogRecord, RecordKind } from "./log/record.ts";
 export type { SlotView } from "./entries/slot_state.ts";
 import { MemoryBudget } from "./memory_budget.ts";
 import { Victims } from "./victims.ts";
+import { inTurns } from "../keyspace/steps.ts";
 
 /** The name of a row. */
 export interface RowAddress {

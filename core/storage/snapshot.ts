@@ -1,6 +1,6 @@
 import { assert, known } from "../platform/assert.ts";
 import { Buffer } from "node:buffer";
-import type { Steps } from "../keyspace/steps.ts";
+import { inTurns, type Steps } from "../keyspace/steps.ts";
 import { readBinary } from "../platform/bytes.ts";
 import { crc32 } from "../platform/checksum.ts";
 import { KvError, messageOf } from "../platform/errors.ts";
@@ -21,7 +21,6 @@ import type { SlotState } from "./entries/slot_state.ts";
 import { sessionsFromBytes, sessionsToBytes } from "./entries/sessions.ts";
 import { spaceIn } from "./log/effects.ts";
 import { bufferOf } from "./log/record.ts";
-import { inTurns } from "./turns.ts";
 import { ROW_COST_BYTES } from "./entries/key_index.ts";
 import type { MemoryBudget } from "./memory_budget.ts";
 import { RowSet } from "./entries/row_set.ts";

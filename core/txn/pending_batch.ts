@@ -10,7 +10,6 @@ import type { Waiter } from "../replication/write.ts";
 import { asKvError, errorFromDetail, errorToDetail } from "../rpc/errors.ts";
 import { mix } from "../storage/entries/sessions.ts";
 import { Outcome } from "../storage/log/record.ts";
-import { inTurns } from "../storage/turns.ts";
 import { fnv1a32Binary } from "../ring/keys.ts";
 import type { Claim, KeyAccess } from "./access.ts";
 import { readReply, writeAhead } from "./ahead.ts";
@@ -25,6 +24,7 @@ import { SlicedRun } from "./sliced_run.ts";
 import { bytesOf, CONTENDED_MS_MAX, isFileFree, notDone, type SlotParts, STUCK_MS } from "./slot.ts";
 import type { Waiters, Waiting } from "./waiters.ts";
 import { BatchResults, type CommandResult } from "../../proto/gen/kv/v1/txn.ts";
+import { inTurns } from "../keyspace/steps.ts";
 
 /** After this time without progress, a front end's batch runs without the units that still miss something. */
 const WAIT_MS = 20;

@@ -20,12 +20,11 @@ import type { Args } from "../../keyspace/redis/command.ts";
 import { CommandError, encodeReply, NULL_ARRAY, OK, type Reply } from "../../keyspace/redis/reply.ts";
 import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
 import type { KeyPosition } from "../../../proto/gen/kv/v1/redis.ts";
+import { TURN_COMMANDS } from "../../keyspace/redis/unit.ts";
 
 /** What a watched key is charged beyond its name. */
 const WATCH_OVERHEAD_BYTES = 32;
 const WATCH_BYTES_MAX = 16 << 20;
-/** After so many commands of a transaction the event loop turns. */
-const TURN_COMMANDS = 20_000;
 
 type Queued = Transaction["queued"][number];
 
@@ -85,7 +84,7 @@ async function exec(session: ClientSession): Promise<Reply | Encoded> {
   }
   if (watches?.hasFailed) return NULL_ARRAY;
   const watched = [...watches?.positions.values() ?? []];
-  const submitted = prepareAll(session, transaction.queued).then((steps) => {
+  const submitted = prepareAll(session, transaction.queued).then(async (steps) => {
     const prepared = steps.map(({ call }) => call).filter((call) => call !== undefined);
     const scripts = [
       ...new Set(prepared.filter(({ scripts }) => scripts).flatMap(({ scripts = [] }) => scripts)),
@@ -99,6 +98,7 @@ async function exec(session: ClientSession): Promise<Reply | Encoded> {
       isNoTouch: session.isNoTouch,
       scripts,
     };
+    if (steps.length > TURN_COMMANDS) await nextTurn(session);
     return { steps, completion: prepared.length + watched.length > 0 ? session.execute(unit) : undefined };
   });
   session.link.hold(submitted);
@@ -121,7 +121,7 @@ async function exec(session: ClientSession): Promise<Reply | Encoded> {
 }
 
 function nextTurn({ world }: ClientSession): Promise<void> {
-  return new Promise((resolve) => world.clock.after(0, resolve));
+  return new Promise((resolve) => world.clock.after(1, resolve));
 }
 
 async function prepareAll(session: ClientSession, queued: readonly Queued[]): Promise<Step[]> {

@@ -2,10 +2,12 @@
 
 import { readBinary } from "../../platform/bytes.ts";
 import { DATABASES, type RowName, rowName } from "../rows.ts";
+import type { Steps } from "../steps.ts";
 import { type Args, keysOf } from "./command.ts";
 import { OK_BYTES } from "./reply.ts";
 import { commandNamed } from "./table.ts";
 import { Completion, type KeyPosition } from "../../../proto/gen/kv/v1/redis.ts";
+import { Reader } from "../../../proto/wire.ts";
 
 /** The largest unit that fits into one message, with its scripts: 3 MiB of arguments and their framing. */
 export const REQUEST_BYTES_MAX = (3 << 20) + (512 << 10);
@@ -17,6 +19,11 @@ export const ORDINARY_WORDS_MAX = 50_000;
 /** The most units in a batch. A node of 0.3 refuses more than 256, and then gets them one by one. */
 export const UNITS_MAX = 1000;
 
+/** After so many commands of a MULTI, a front end lets the event loop turn. */
+export const TURN_COMMANDS = 20_000;
+
+/** Of `Completion.replies`, which is encoded first. */
+const REPLIES_TAG = 10;
 const NO_BYTES = new Uint8Array(0);
 
 /** Whether the unit goes to a worker without being decoded. */
@@ -40,6 +47,16 @@ export function decodeCompletion(bytes: Uint8Array, multi: boolean): Completion 
   return multi || bytes.length > 0
     ? Completion.decode(bytes)
     : { replies: [OK_BYTES], aborted: false, blocked: undefined };
+}
+
+/** For a long MULTI: the views of a million replies take most of a lease to make. */
+export function* decodeCompletionInSteps(bytes: Uint8Array): Steps<Completion> {
+  const reader = new Reader(bytes), replies: Uint8Array[] = [];
+  while (bytes[reader.pos] === REPLIES_TAG) {
+    reader.pos++;
+    if (replies.push(reader.bytes()) % TURN_COMMANDS === 0) yield;
+  }
+  return { ...Completion.decode(bytes.subarray(reader.pos)), replies };
 }
 
 /** The keys that the calls declare, then the watched ones, each once. */
