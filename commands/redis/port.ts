@@ -12,6 +12,7 @@ import type { Address, Transport } from "../../core/platform/ports.ts";
 import { DEFAULT_USER, passwordOfEnvironment } from "../../core/platform/password.ts";
 import type { Sockets } from "../../core/platform/sockets.ts";
 import { stderrLog, systemClock, systemRandom } from "../../core/platform/system.ts";
+import { systemThreads } from "../../core/platform/threads.ts";
 import { type Discover, discoverNodes, discoverSelf } from "../../core/frontend/discovery.ts";
 import type { FrontEnd } from "../../core/frontend/front_end.ts";
 import { Readiness } from "../../core/frontend/readiness.ts";
@@ -170,6 +171,7 @@ export class RedisPort {
       timeoutMs,
       pingPeriodMs,
       order: redisOrder,
+      answersSurveys: true,
       sentinel: { name: sentinelName, discover: this.#discovery(local), ...sentinel },
       limits: server?.limits ?? {},
       events: server?.events,
@@ -180,6 +182,8 @@ export class RedisPort {
         ...server?.process,
         id: process.pid,
         version: VERSION,
+        about: { os: `${Deno.build.os.replace(/^./, (first) => first.toUpperCase())} ${Deno.build.arch}` },
+        totalMemoryBytes: systemThreads.memoryBytes(),
         memoryBytes: () => process.memoryUsage().rss,
         cpuMicroseconds: () => process.cpuUsage(),
       },

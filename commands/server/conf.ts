@@ -2,6 +2,7 @@
 
 import { COMMAND_LINE, type Directive } from "./conf_syntax.ts";
 import { MISSING, NEEDLESS, OFF, REFUSED } from "./other_directives.ts";
+import { type ParameterName, PARAMETERS } from "../../core/frontend/diagnosis/settings.ts";
 import { LIMITS } from "../../core/frontend/limits.ts";
 import { DATABASES } from "../../core/keyspace/rows.ts";
 import { joinAddress, splitAddress } from "../../core/platform/address.ts";
@@ -53,6 +54,14 @@ function list(initial: string[], form: string, isValid: (word: string) => boolea
   return { default: initial, read };
 }
 
+/** Those of the slow log and the latency monitor. CONFIG SET takes the same values. */
+const DIAGNOSIS = Object.fromEntries(
+  Object.entries(PARAMETERS).map(([name, parameter]) => {
+    const read = (values: readonly string[]) => parameter.read(values.join(" ")) ?? wrong(parameter.form);
+    return [name, { default: parameter.default, read }];
+  }),
+) as Record<ParameterName, Kind<string>>;
+
 /** The host that a word of `bind` names. A leading `-` makes it optional. */
 export function boundHost(word: string): string {
   return word.replace(/^-/, "").replace(/^::\*$/, "::").replace(/^\*$/, "0.0.0.0");
@@ -99,6 +108,7 @@ const KINDS = {
   "databases": integer(DATABASES, 1),
   "daemonize": choice("no", "yes"),
   "pidfile": text(),
+  ...DIAGNOSIS,
   "logfile": text(),
   "loglevel": choice("notice", "debug", "verbose", "warning", "nothing"),
   "notify-keyspace-events": single(

@@ -22,7 +22,7 @@ export const OFF = /^(|no|off|0|no one)$/i;
 
 /** kv lacks what these ask for, and works without it. */
 export const MISSING = names(`
-  syslog-enabled latency-monitor-threshold enable-debug-command enable-module-command
+  syslog-enabled enable-debug-command enable-module-command
   enable-protected-configs oom-score-adj bind-source-addr socket-mark-id mptcp rdma-port tls-ciphers tls-ciphersuites
   tls-auto-reload-interval locale-collate supervised
 `);
@@ -39,7 +39,7 @@ export const NEEDLESS = names(`
   bgsave* tcp-backlog max-new-* client-output-buffer-limit client-query-buffer-limit proto-max-bulk-len rdma-*
   lua-* busy-reply-threshold shutdown-* tracking-table-max-keys extended-redis-compatibility
   always-show-logo set-proc-title proc-title-template crash-* ignore-warnings hide-user-data-from-log log-format
-  log-timestamp-format syslog-* slowlog-* commandlog-* latency-tracking*
+  log-timestamp-format syslog-* slowlog-entry-* commandlog-*
   tls-client-* tls-cluster tls-replication tls-dh-params-file tls-prefer-server-ciphers tls-session-*
 `);
 

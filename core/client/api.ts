@@ -234,6 +234,8 @@ export interface Databases {
 export interface DatabaseSize {
   keys: number;
   expiring: number;
+  /** With `estimate`: the sum of their TTLs, from samples. */
+  ttlSumMs: number;
 }
 
 /** A server's replicas, according to the ring. */

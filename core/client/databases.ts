@@ -49,9 +49,10 @@ export async function sizes(
     const reply = await askFirstOwner(context, databases.sizes, request, cursor.slots);
     cursor.slots = cursor.slots.slice(reply.slotsDone);
     for (const [db, keys] of reply.keys.entries()) {
-      const total = totals[db] ??= { keys: 0, expiring: 0 };
+      const total = totals[db] ??= { keys: 0, expiring: 0, ttlSumMs: 0 };
       total.keys += keys;
       total.expiring += reply.expiring[db]!;
+      total.ttlSumMs += reply.ttlSumsMs[db] ?? 0;
     }
   });
   return totals;

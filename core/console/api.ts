@@ -106,6 +106,8 @@ export interface KeyRow {
   readonly type: string;
   /** Of a string's value. */
   readonly bytes: number;
+  /** Of a collection in a list of keys. Absent if it could not be read. */
+  readonly members?: number | undefined;
   readonly version: number;
   readonly ttlMs?: number | undefined;
 }
@@ -136,4 +138,65 @@ export interface Members {
     readonly fields?: readonly (readonly [Clip, Clip])[] | undefined;
   }[];
   readonly next?: string | undefined;
+}
+
+/** `/console/diagnosis.json`. Words and keys have one character for each byte, and rates are per second. */
+export interface Diagnosis {
+  /** Defined if the lists have only this user's commands and connections. */
+  readonly onlyOf?: string | undefined;
+  readonly frontEnds: readonly { readonly address: string; readonly figures?: FrontEndFigures | undefined }[];
+  /** Slowest first. */
+  readonly slow: readonly SlowRow[];
+  readonly hot: readonly HotRow[];
+  readonly clients: readonly ClientRow[];
+}
+
+/** Absent for a front end that does not answer. */
+export interface FrontEndFigures {
+  readonly version: string;
+  readonly uptimeMs: number;
+  readonly memoryBytes: number;
+  readonly connections: number;
+  readonly commandsPerSecond: number;
+  readonly hits: number;
+  readonly misses: number;
+  /** The threshold of its slow log. Negative: that is off. */
+  readonly slowMs: number;
+}
+
+/** A client's connection. */
+export interface Origin {
+  readonly address: string;
+  readonly name: string;
+  readonly user: string;
+  readonly frontEnd: string;
+}
+
+export interface SlowRow extends Origin {
+  readonly agoMs: number;
+  readonly tookMs: number;
+  readonly words: readonly string[];
+}
+
+export interface HotRow {
+  readonly db: number;
+  readonly key: string;
+  readonly reads: number;
+  readonly writes: number;
+}
+
+export interface ClientRow extends Origin {
+  readonly state: string;
+  readonly lastCommand: string;
+  readonly commandsPerSecond: number;
+  readonly ageMs: number;
+  readonly unreadBytes: number;
+}
+
+/** `/console/large.json?db=N&slot=N&position=N&least=BYTES`: one step of a scan of all databases. */
+export interface LargeKeys {
+  /** The largest of this step. Here `bytes` is what MEMORY USAGE says. */
+  readonly keys: readonly (KeyRow & { readonly db: number })[];
+  /** Absent at the end. */
+  readonly next?: { readonly db: number; readonly slot: number; readonly position: number } | undefined;
 }

@@ -7,13 +7,16 @@ import icon from "./page/icon.svg" with { type: "text" };
 import style from "./page/style.css" with { type: "text" };
 import overviewStyle from "./page/overview.css" with { type: "text" };
 import keysStyle from "./page/keys.css" with { type: "text" };
+import diagnosisStyle from "./page/diagnosis.css" with { type: "text" };
 import bytes from "./page/bytes.js" with { type: "text" };
 import chart from "./page/chart.js" with { type: "text" };
 import charts from "./page/charts.js" with { type: "text" };
+import diagnosis from "./page/diagnosis.js" with { type: "text" };
 import dom from "./page/dom.js" with { type: "text" };
 import format from "./page/format.js" with { type: "text" };
 import key from "./page/key.js" with { type: "text" };
 import keyList from "./page/key_list.js" with { type: "text" };
+import largeKeys from "./page/large_keys.js" with { type: "text" };
 import location from "./page/location.js" with { type: "text" };
 import main from "./page/main.js" with { type: "text" };
 import overview from "./page/overview.js" with { type: "text" };
@@ -21,6 +24,7 @@ import periods from "./page/periods.js" with { type: "text" };
 import poll from "./page/poll.js" with { type: "text" };
 import ring from "./page/ring.js" with { type: "text" };
 import servers from "./page/servers.js" with { type: "text" };
+import table from "./page/table.js" with { type: "text" };
 import value from "./page/value.js" with { type: "text" };
 import type { HttpReply } from "./http.ts";
 
@@ -28,10 +32,12 @@ const SCRIPTS = {
   bytes,
   chart,
   charts,
+  diagnosis,
   dom,
   format,
   key,
   key_list: keyList,
+  large_keys: largeKeys,
   location,
   main,
   overview,
@@ -39,6 +45,7 @@ const SCRIPTS = {
   poll,
   ring,
   servers,
+  table,
   value,
   uplot: uplotScript,
 };
@@ -51,7 +58,10 @@ const fileOf = (type: string, body: string): HttpReply => (
 export const ASSETS: ReadonlyMap<string, HttpReply> = new Map([
   ["/", fileOf("text/html", index)],
   ["/console/icon.svg", fileOf("image/svg+xml", icon)],
-  ["/console/style.css", fileOf("text/css", [uplotStyle, style, overviewStyle, keysStyle].join("\n"))],
+  [
+    "/console/style.css",
+    fileOf("text/css", [uplotStyle, style, overviewStyle, keysStyle, diagnosisStyle].join("\n")),
+  ],
   ...Object.entries(SCRIPTS).map(([name, text]) =>
     [`/console/${name}.js`, fileOf("text/javascript", text)] as const
   ),

@@ -42,8 +42,12 @@ export async function keyList(account: Account, query: Query): Promise<KeyList> 
   return {
     user: account.name === DEFAULT_USER ? "" : account.name,
     sizes: await sizes,
-    entries: entries.map((entry) =>
-      "directory" in entry ? { ...entry, directory: base64(entry.directory) } : rowOf(entry)
+    entries: await Promise.all(
+      entries.map((entry) =>
+        "directory" in entry
+          ? { ...entry, directory: base64(entry.directory) }
+          : countedRow(account, db, entry)
+      ),
     ),
     next: page.next && base64(page.next),
     incomplete: page.failure?.message,
@@ -86,6 +90,15 @@ export async function keyDetail(account: Account, query: Query): Promise<KeyDeta
   });
   if (page === undefined) throw new KvError("unavailable", "the key is changing its type");
   return { slot, found: rowOf(found), content: membersOf(page, isWhole ? WHOLE_BYTES : MEMBER_BYTES) };
+}
+
+/** The row of a key, with the number of its members. */
+export async function countedRow({ client, backend }: Account, db: number, info: KeyInfo): Promise<KeyRow> {
+  const row = rowOf(info), query = { db, key: info.key, type: info.type, count: 0 };
+  if (row.type === "string") return row;
+  // The key's own page says why it cannot be read.
+  const page = await readMembers(new RedisCalls(client, backend), query).catch(() => undefined);
+  return { ...row, members: page?.total };
 }
 
 function rowOf({ key, type, bytes, version, ttlMs }: KeyInfo): KeyRow {

@@ -41,15 +41,23 @@ export function overviewOf(status: ClusterStatus, past: Past, reach: Reach, nowM
   );
   const masters = servers.filter(({ node, standby }) => node === undefined && !standby)
     .sort((a, b) => a.address < b.address ? -1 : 1);
+  const lost = past.lostMasters.all;
+  // The verdict names silent masters only when too few are left.
+  const dead = lost.filter(({ address }) =>
+    problems.every(({ what }) => !what.split(/[ ,()]/).includes(address))
+  ).map(({ address }) => (
+    { what: `master ${address} has stopped answering`, todo: "start it again, or another one with kv master" }
+  ));
+  const gone = lost.filter(({ address }) => masters.every((master) => master.address !== address));
   const traffics = servers.flatMap(({ reply }) => reply?.traffic ?? []);
   const rate = (of: (traffic: Traffic) => readonly number[]) =>
     sum(traffics.map((traffic) => 1000 * (of(traffic).at(-1) ?? 0) / traffic.stepMs));
   return {
     nowMs,
     version: VERSION,
-    verdict: { state, problems: problems.map(({ what, todo }) => ({ what, todo })) },
+    verdict: { state, problems: [...problems, ...dead].map(({ what, todo }) => ({ what, todo })) },
     nodes: rows.map(({ row }) => row),
-    masters: masters.map(masterRow),
+    masters: [...masters, ...gone].map(masterRow),
     slots: (ring?.slots ?? []).map(({ owner, isr }, slot) => ({
       owner: placeOf(owner),
       followers: isr.filter(({ id }) => id !== owner?.id).map(placeOf).filter((place) => place >= 0).sort((

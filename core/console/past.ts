@@ -2,6 +2,7 @@
 
 import type { ClusterEvent, History } from "./api.ts";
 import { eventsOf } from "./events.ts";
+import { LostMasters } from "./lost_masters.ts";
 import { Series, STEP_MS, stepAt, STEPS } from "./series.ts";
 import type { ClusterStatus, ServerStatus } from "../client/api.ts";
 import { HISTORY_MS, layoutOf, Layouts } from "../cluster/history.ts";
@@ -24,6 +25,7 @@ interface KnownNode {
 }
 
 export class Past {
+  readonly lostMasters = new LostMasters();
   #layouts = new Layouts();
   #ring: Ring | undefined;
   /** By ID. */
@@ -54,7 +56,8 @@ export class Past {
       const lag = Math.max(0, ...(lags.get(reply.node?.id) ?? []).map(({ lag }) => lag));
       series.addGauges({ lag, storedBytes: reply.storedBytes, freeBytes: reply.freeBytes }, sinceMs, atMs);
     }
-    this.#noteAnswers(servers, atMs);
+    this.lostMasters.note(servers, atMs);
+    this.#noteAnswers([...servers, ...this.lostMasters.all], atMs);
     this.#lastMs = atMs;
   }
 

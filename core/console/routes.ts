@@ -1,7 +1,9 @@
 /** The console's routes: its page, the state of the cluster, and keys. None of them changes anything. */
 
 import { ASSETS } from "./assets.ts";
+import { diagnosisOf } from "./diagnosis.ts";
 import { keyDetail, keyList } from "./keys.ts";
+import { largeKeys } from "./large_keys.ts";
 import { overviewOf, type RedisEndpoint } from "./overview.ts";
 import { Query } from "./query.ts";
 import { type Connection, Recorder } from "./recorder.ts";
@@ -106,6 +108,10 @@ export class ConsoleRoutes {
         // A page that opens asks for the overview at the same time, so this costs no further status.
         if (query.text("from") === "0") await this.#recorder.status();
         return past.history(query.number("from", Number.MAX_SAFE_INTEGER), clock.wallMs());
+      case "/console/diagnosis.json":
+        return await diagnosisOf(await this.#account(request, token));
+      case "/console/large.json":
+        return await largeKeys(await this.#account(request, token), query);
       case "/console/keys.json":
         return await keyList(await this.#account(request, token), query);
       case "/console/key.json":

@@ -7,9 +7,12 @@ import { SESSION_COMMANDS } from "./commands/connection.ts";
 import { DATABASE_COMMANDS } from "./commands/databases.ts";
 import { INFO_COMMAND } from "./commands/info.ts";
 import { COMMAND_COMMAND } from "./commands/introspection.ts";
+import { LATENCY_COMMAND } from "./commands/latency.ts";
+import { MONITOR_COMMAND } from "./commands/monitor.ts";
 import { FUNCTION_COMMAND, INVOKING_ROWS, SCRIPT_COMMAND } from "./commands/scripting.ts";
 import { SENTINEL_COMMAND } from "./commands/sentinel.ts";
 import { SERVER_COMMANDS } from "./commands/server.ts";
+import { SLOWLOG_COMMAND } from "./commands/slowlog.ts";
 import { PUBSUB_COMMAND } from "./commands/pubsub.ts";
 import { SUBSCRIPTION_COMMANDS } from "./commands/subscriptions.ts";
 import { TRANSACTION_COMMANDS } from "./commands/transactions.ts";
@@ -29,6 +32,9 @@ const LOCAL_COMMANDS = [
   COMMAND_COMMAND,
   CONFIG_COMMAND,
   INFO_COMMAND,
+  SLOWLOG_COMMAND,
+  LATENCY_COMMAND,
+  MONITOR_COMMAND,
   SCRIPT_COMMAND,
   FUNCTION_COMMAND,
   ...INVOKING_ROWS,

@@ -4,6 +4,8 @@ import { isHttp, isQueued, refusalOf } from "./admission.ts";
 import { INTERRUPTED, type Topic, type Unit } from "../router/backend.ts";
 import { behindFailure } from "../router/errors.ts";
 import type { Prepared } from "./command.ts";
+import type { Call } from "./diagnosis/call.ts";
+import { Observer } from "./diagnosis/observer.ts";
 import { encodeError, errorText, isOutage } from "./errors.ts";
 import { sizeText, SMALL_BYTES } from "./limits.ts";
 import { NO_BYTES, Output } from "./output.ts";
@@ -15,6 +17,7 @@ import {
   ClientSession,
   type CommandRow,
   Encoded,
+  type Executed,
   type Server,
   type SessionCommand,
 } from "./session.ts";
@@ -38,7 +41,7 @@ const QUEUED = bytesFromBinary("+QUEUED\r\n");
 const MESSAGE_KINDS = { channel: "message", pattern: "pmessage", shard: "smessage" } as const;
 
 /** Takes the reply of a command. Called once. */
-type Finish = (reply: Uint8Array) => void;
+type Finish = (reply: Uint8Array, executed?: Executed) => void;
 
 /** Serves one client. */
 export class Connection implements ByteReceiver, ClientConnection {
@@ -74,6 +77,7 @@ export class Connection implements ByteReceiver, ClientConnection {
   /** Defined while it waits for room for the rest of its request. */
   #cancelRoomTimer: Cancel | undefined = undefined;
   readonly #overdraft: Overdraft;
+  readonly #observer: Observer;
   readonly #cancelLoginTimer: Cancel | undefined;
 
   constructor(id: number, private readonly server: Server, private readonly stream: ByteStream) {
@@ -81,8 +85,12 @@ export class Connection implements ByteReceiver, ClientConnection {
     this.remote = stream.remote;
     this.session = new ClientSession(id, server, this);
     this.#overdraft = server.shared(Overdraft);
+    this.#observer = server.shared(Observer);
     this.#parser = new RequestParser(server.limits.requestBytes);
-    this.#output = new Output(stream, server.totals, () => this.resume());
+    this.#output = new Output(stream, server.totals, (bytes) => {
+      server.stats.outputBytes += bytes;
+      this.resume();
+    });
     const { authenticationMs } = server.limits;
     this.#cancelLoginTimer = this.session.isAuthenticated ? undefined : server.world.clock.after(
       authenticationMs,
@@ -134,9 +142,12 @@ export class Connection implements ByteReceiver, ClientConnection {
   }
 
   push(items: Reply[]): void {
+    this.send(encodeReply({ type: "push", items }, this.session.protocol));
+  }
+
+  send(bytes: Uint8Array): void {
     const { session, server: { limits } } = this;
     if (this.#state !== "open") return;
-    const bytes = encodeReply({ type: "push", items }, session.protocol);
     // A message must not overtake the reply to its SUBSCRIBE, nor an invalidation that to its read.
     if (this.#mayBlock || session.endWait !== undefined) this.#output.pushBeforeLast(bytes);
     else this.#output.fill(this.#output.reserve(), bytes);
@@ -177,7 +188,7 @@ export class Connection implements ByteReceiver, ClientConnection {
 
   kill(): void {
     const bytes = this.unreadBytes + this.stream.unsentBytes;
-    if (bytes > 0 && !this.session.isSubscribed) {
+    if (bytes > 0 && !this.session.isSubscribed && !this.session.isMonitoring) {
       const message = "closing a Redis connection with unread replies: popped elements among them are lost";
       this.server.world.log("warn", message, { client: this.remote, bytes });
     }
@@ -240,7 +251,7 @@ export class Connection implements ByteReceiver, ClientConnection {
     if (this.#subscribing > 0 && !joins) return false;
     const refusal = refusalOf(session, request, row);
     if (refusal !== undefined || row === undefined) {
-      this.#refuse(row, refusal!);
+      this.#refuse(row, args, refusal!);
     } else if (isQueued(session, row)) {
       // The parser's array has room for 17 words, which would be half the memory of a long transaction.
       session.transaction!.queued.push({ row, args: bytes < SMALL_BYTES ? args.slice() : args });
@@ -249,11 +260,11 @@ export class Connection implements ByteReceiver, ClientConnection {
       this.#reply(QUEUED);
     } else if (this.#isBehindFailure(row, bytes)) {
       if (row.command.runsTransaction) session.transaction = session.watches = undefined;
-      this.#begin(row, bytes)(encodeError(behindFailure().message));
+      this.#begin(row, args, bytes)(encodeError(behindFailure().message));
     } else {
       const isAlone = row.where === "here" && row.command.isPipelined?.(session, args) !== true;
       if (isAlone && !joins && this.#inFlight > 0 || this.#isPausedFor(row, args)) return false;
-      this.#run(row, args, this.#begin(row, bytes), isAlone);
+      this.#run(row, args, this.#begin(row, args, bytes), isAlone);
     }
     return true;
   }
@@ -272,9 +283,9 @@ export class Connection implements ByteReceiver, ClientConnection {
       this.session.transaction?.queued.some(({ row }) => mayWrite(row.command)) === true;
   }
 
-  #refuse(row: CommandRow | undefined, text: string): void {
+  #refuse(row: CommandRow | undefined, args: Args, text: string): void {
     const { session, server: { stats } } = this;
-    if (row !== undefined) stats.of(row.command.name).rejected++;
+    if (row !== undefined) stats.of(row.command, args).rejected++;
     if (row?.command.runsTransaction) {
       session.transaction = session.watches = undefined;
       text = `EXECABORT Transaction discarded because of: ${text.replace(/^ERR /, "")}`;
@@ -299,8 +310,8 @@ export class Connection implements ByteReceiver, ClientConnection {
   }
 
   /** Counts the command as in flight, until the returned function is called. */
-  #begin({ command }: CommandRow, bytes: number): Finish {
-    const { session, server } = this, { clock } = server.world;
+  #begin(row: CommandRow, args: Args, bytes: number): Finish {
+    const { session, server } = this, { command } = row, { clock } = server.world;
     const wasOff = session.replies === "off", isSilent = this.#isSilent();
     const mayBlock = command.flags.includes("blocking");
     const slot = this.#output.reserve(),
@@ -311,17 +322,15 @@ export class Connection implements ByteReceiver, ClientConnection {
     this.#inFlight++;
     this.#inFlightBytes += bytes;
     this.#mayBlock = mayBlock;
-    return (reply) => {
+    const queued = command.runsTransaction && session.transaction?.queued;
+    const call: Call = { session, row, args, db: session.db, queued, startMs };
+    this.#observer.started(call);
+    return (reply, executed) => {
       this.#inFlight--;
       this.#inFlightBytes -= bytes;
       if (mayBlock) this.#mayBlock = false;
       this.#replyBytes = Math.max(reply.length, this.#replyBytes * 0.9);
-      const { stats } = server, counts = stats.of(command.name);
-      const tookMs = mayBlock ? 0 : clock.monotonicMs() - startMs;
-      counts.calls++;
-      counts.totalMs += tookMs;
-      if (countError(session, command.name, reply)) counts.failed++;
-      if (!mayBlock) stats.latency.observe(tookMs);
+      this.#observer.finished(call, mayBlock, reply, executed);
       // CLIENT REPLY ON is answered, and so is what subscribes or unsubscribes. Writing resumes the connection.
       const isHeard = !isSilent || command.subscriptions !== undefined ||
         wasOff && !command.runsTransaction && session.replies === "on";
@@ -357,7 +366,9 @@ export class Connection implements ByteReceiver, ClientConnection {
   ): void {
     const { session } = this;
     const reply = (result: Reply | Encoded) =>
-      finish(result instanceof Encoded ? result.bytes : encodeReply(result, session.protocol));
+      result instanceof Encoded
+        ? finish(result.bytes, result.executed)
+        : finish(encodeReply(result, session.protocol));
     const outcome = command.run(session, args);
     if (!(outcome instanceof Promise)) return reply(outcome);
     const finished = outcome.then(reply, fail);
@@ -371,11 +382,12 @@ export class Connection implements ByteReceiver, ClientConnection {
   }
 
   #submit({ args, scripts }: Prepared, finish: Finish): void {
-    const { db, protocol, lane, isNoTouch } = this.session;
-    const unit: Unit = { calls: [args], multi: false, db, protocol, scripts, isNoTouch };
+    const { db, protocol, lane, isNoTouch } = this.session, isMonitored = this.#observer.feed.isWanted;
+    const unit: Unit = { calls: [args], multi: false, db, protocol, scripts, isNoTouch, isMonitored };
     lane.run(unit, (result) => {
       if (result === INTERRUPTED) return finish(NO_BYTES);
-      finish(result instanceof CommandError ? encodeError(result.message) : result.replies[0]!);
+      if (result instanceof CommandError) finish(encodeError(result.message));
+      else finish(result.replies[0]!, { completion: result });
     });
   }
 

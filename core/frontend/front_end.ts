@@ -3,7 +3,10 @@
 import type { Accounts } from "./accounts.ts";
 import { followUsers } from "./acl/checks.ts";
 import { ALL_COMMANDS } from "./catalog.ts";
+import type { Account } from "./command.ts";
 import { Connection } from "./connection.ts";
+import { Observer } from "./diagnosis/observer.ts";
+import { Respondents } from "./diagnosis/respondents.ts";
 import { discoverSelf } from "./discovery.ts";
 import { encodeError } from "./errors.ts";
 import { type Limits, limitsFor } from "./limits.ts";
@@ -13,7 +16,7 @@ import { Refusals } from "./refusals.ts";
 import { Stats } from "./stats.ts";
 import { known } from "../platform/assert.ts";
 import { defaultConfig } from "../platform/config.ts";
-import type { Metric } from "../platform/metrics.ts";
+import { counter, type Metric } from "../platform/metrics.ts";
 import type { Address, Cancel, Listener, World } from "../platform/ports.ts";
 import type { ByteReceiver, ByteStream, Sockets } from "../platform/sockets.ts";
 import { TrackingBudget } from "../router/tracking/budget.ts";
@@ -41,6 +44,8 @@ export interface FrontEndOptions extends Pick<World, "clock" | "random" | "log" 
   readonly keyspaceEvents: EventSetting;
   readonly limits?: Partial<Limits>;
   readonly process?: ProcessFacts;
+  /** The console, and monitors at other front ends, can ask it. */
+  readonly answersSurveys?: boolean;
   /** By default it names itself. */
   readonly sentinel?: SentinelOptions;
 }
@@ -62,6 +67,8 @@ export class FrontEnd implements Server {
   #pause: { readonly untilMs: number; readonly cancel: Cancel } | undefined = undefined;
   readonly #shared = new Map<unknown, unknown>();
   #listener: Listener | undefined = undefined;
+  readonly #respondents = new Respondents(this);
+  #id: string | undefined = undefined;
   #lastId = 0;
   #stopIdleChecks: Cancel | undefined = undefined;
   #stopping: Promise<void> | undefined = undefined;
@@ -74,6 +81,7 @@ export class FrontEnd implements Server {
     this.process = world.process ??
       { id: 0, version: "", memoryBytes: () => 0, cpuMicroseconds: () => ({ user: 0, system: 0 }) };
     this.startedMs = world.clock.monotonicMs();
+    this.shared(Observer).configure(this.process.parameters ?? {});
     const alone = { name: defaultConfig().sentinelName, discover: discoverSelf(() => Promise.resolve(true)) };
     this.sentinel = new Sentinel(world.sentinel ?? alone, world, this.sessions);
     followUsers(this);
@@ -91,6 +99,9 @@ export class FrontEnd implements Server {
       options.accounts.close();
       throw error;
     }
+    const admitAnonymous = () => options.accounts.anonymous && frontEnd.admitted(options.accounts.anonymous);
+    admitAnonymous();
+    options.accounts.onChange(admitAnonymous);
     if (options.sentinel?.shedsClients) frontEnd.sentinel.follow();
     if (frontEnd.limits.idleMs > 0) {
       frontEnd.#stopIdleChecks = options.clock.every(IDLE_PERIOD_MS, () => frontEnd.#closeIdle());
@@ -100,6 +111,14 @@ export class FrontEnd implements Server {
 
   get address(): Address {
     return known(this.#listener, "the front end listens").address;
+  }
+
+  get id(): string {
+    return this.#id ??= this.world.random.uuid();
+  }
+
+  admitted(account: Account): void {
+    if (this.world.answersSurveys) this.#respondents.add(account);
   }
 
   shared<T>(kind: new () => T): T {
@@ -126,11 +145,17 @@ export class FrontEnd implements Server {
     const sessions = [...this.sessions.values()];
     const counted = this.stats.metrics({
       connections: sessions.length,
+      connectionsMax: this.limits.connections,
       blocked: sessions.filter((session) => session.isBlocked).length,
       subscribers: sessions.filter((session) => session.isSubscribed).length,
       unreadBytes: this.totals.unreadBytes,
     });
-    return [...counted, this.shared(Refusals).metric()];
+    const slow = counter(
+      "kv_redis_slow_commands_total",
+      "Entries of the slow log.",
+      this.shared(Observer).slowLog.count,
+    );
+    return [...counted, slow, this.shared(Refusals).metric()];
   }
 
   /** Starts no further command, sends the replies to those in flight, and closes all connections. */
@@ -147,20 +172,24 @@ export class FrontEnd implements Server {
     for (const { link } of this.sessions.values()) link.kill();
     this.#pause?.cancel();
     await this.#listener?.close();
+    this.#respondents.close();
     this.accounts.close();
   }
 
   /** How long a stop may take for what is left now. */
   get #drainMs(): number {
     const mayLose = this.accounts.isWriting() ||
-      this.sessions.values().some(({ link, isSubscribed }) => link.unreadBytes > 0 && !isSubscribed);
+      this.sessions.values().some(({ link, isSubscribed, isMonitoring }) =>
+        link.unreadBytes > 0 && !isSubscribed && !isMonitoring
+      );
     return mayLose ? DRAIN_WRITES_MS : this.sessions.size > 0 ? DRAIN_MS : 0;
   }
 
   #closeIdle(): void {
     const nowMs = this.world.clock.monotonicMs();
     for (const session of this.sessions.values()) {
-      if (session.isBlocked || session.isSubscribed || session.isWriting || this.paused !== "none") {
+      const waits = session.isBlocked || session.isSubscribed || session.isMonitoring;
+      if (waits || session.isWriting || this.paused !== "none") {
         session.activeMs = nowMs;
       } else if (nowMs - session.activeMs > this.limits.idleMs) session.link.quit();
     }

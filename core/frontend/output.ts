@@ -29,11 +29,11 @@ export class Output {
   #isScheduled = false;
   #isDiscarding = false;
 
-  /** @param flushed called after a round of writes */
+  /** @param flushed called after a round of writes, with their size */
   constructor(
     private readonly stream: ByteStream,
     private readonly totals: { unreadBytes: number },
-    private readonly flushed: () => void,
+    private readonly flushed: (bytes: number) => void,
   ) {}
 
   /** The client has not read what was written. */
@@ -109,8 +109,10 @@ export class Output {
   }
 
   #flush(): void {
+    let bytes = 0;
     while (!this.#isCongested && this.#written < this.#ready.length) {
       const chunk = this.#takeChunk();
+      bytes += chunk.length;
       this.#hold(-chunk.length);
       this.#isCongested = !this.stream.write(chunk);
     }
@@ -118,7 +120,7 @@ export class Output {
       this.#ready = this.#ready.slice(this.#written);
       this.#written = 0;
     }
-    this.flushed();
+    this.flushed(bytes);
   }
 
   #takeChunk(): Uint8Array {

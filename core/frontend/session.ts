@@ -13,9 +13,16 @@ import { known } from "../platform/assert.ts";
 import type { Address } from "../platform/ports.ts";
 import type { Completion, KeyPosition } from "../../proto/gen/kv/v1/redis.ts";
 
+/** What a command has had an owner run. */
+export interface Executed {
+  readonly completion: Completion | undefined;
+  /** The commands of an EXEC. Those with a `call` are the unit's calls. */
+  readonly steps?: readonly { readonly row: CommandRow; readonly args: Args; readonly call?: object }[];
+}
+
 /** Any number of replies, already in the protocol's bytes. */
 export class Encoded {
-  constructor(readonly bytes: Uint8Array) {}
+  constructor(readonly bytes: Uint8Array, readonly executed?: Executed) {}
 }
 
 /** What a command of the front end returns. */
@@ -35,6 +42,8 @@ export interface ConnectionRules {
   readonly runsTransaction?: true;
   /** Whether the call runs without a login, because Sentinel clients send it. */
   readonly isDiscovery?: (session: ClientSession, args: Args) => boolean;
+  /** Whether this word of the call must never be shown. */
+  readonly isSecret?: (args: Args, index: number) => boolean;
   /** Whether the call runs during CLIENT PAUSE. */
   readonly ignoresPause?: (args: Args) => boolean;
 }
@@ -56,6 +65,8 @@ export type CommandRow =
 
 /** What all connections of a front end share. */
 export interface Server {
+  /** Tells this front end from all others. */
+  readonly id: string;
   readonly world: CommandContext["world"];
   readonly limits: Limits;
   readonly accounts: Accounts;
@@ -76,6 +87,8 @@ export interface Server {
   readonly paused: "none" | "write" | "all";
   pause(which: "write" | "all", durationMs: number): void;
   unpause(): void;
+  /** A connection has logged in. */
+  admitted(account: Account): void;
   shared<T>(kind: new () => T): T;
 }
 
@@ -95,6 +108,10 @@ export interface ProcessFacts {
   readonly acl?: AclSettings;
   /** Begins to stop the process. Undefined: no client may. */
   readonly shutdown?: () => void;
+  /** Further fields for INFO's section `server`. */
+  readonly about?: Readonly<Record<string, string>>;
+  /** Of the machine or container. */
+  readonly totalMemoryBytes?: number;
   memoryBytes(): number;
   cpuMicroseconds(): { readonly user: number; readonly system: number };
 }
@@ -109,6 +126,8 @@ export interface ClientConnection extends LaneListener {
   readonly isEnded: boolean;
   /** Sends a push message behind the replies of the commands so far, but ahead of one that blocks. */
   push(items: Reply[]): void;
+  /** The same for bytes that are encoded already. */
+  send(bytes: Uint8Array): void;
   /** The next command waits until the promise has settled. */
   hold(until: Promise<unknown>): void;
   /** Runs no further command, and closes after the replies so far. */
@@ -157,10 +176,6 @@ export interface SessionTracking {
   renew(): void;
 }
 
-class FrontEndId {
-  text: string | undefined = undefined;
-}
-
 /** One client, from its connection's start to its end. */
 export class ClientSession implements CommandContext {
   db = 0;
@@ -187,6 +202,9 @@ export class ClientSession implements CommandContext {
   lookups: Map<string, string> | undefined = undefined;
   readonly openedMs: number;
   activeMs: number;
+  /** When its last command had its reply. */
+  finishedMs = -Infinity;
+  monitor: { stop(): void } | undefined = undefined;
   /** Defined while it waits in WAIT. */
   endWait: ((error: CommandError | undefined) => void) | undefined = undefined;
   /** Undefined until it has authenticated. */
@@ -232,6 +250,10 @@ export class ClientSession implements CommandContext {
     return this.endWait !== undefined || this.#lane?.unblock(error) === true;
   }
 
+  get isMonitoring(): boolean {
+    return this.monitor !== undefined;
+  }
+
   get isSubscribed(): boolean {
     return this.subscriptionBytes > 0;
   }
@@ -247,6 +269,7 @@ export class ClientSession implements CommandContext {
     this.closeLane();
     this.#account = account;
     if (!this.#isClosed) this.tracking?.renew();
+    if (account !== undefined) this.server.admitted(account);
     if (this.name !== "") this.rename(this.name);
   }
 
@@ -265,16 +288,13 @@ export class ClientSession implements CommandContext {
     const wasNamed = this.name !== "";
     this.name = name;
     if (this.#isClosed || !this.isAuthenticated || !wasNamed && name === "") return;
-    this.lane.announce({ frontEnd: this.frontEndId, id, name, addr, laddr, user: "" });
+    this.lane.announce({ frontEnd: this.server.id, id, name, addr, laddr, user: "" });
   }
 
-  /** Tells this front end from all others. */
-  get frontEndId(): string {
-    return this.shared(FrontEndId).text ??= this.world.random.uuid();
-  }
-
-  /** Ends all subscriptions and waits. */
+  /** Ends all subscriptions and waits, and MONITOR. */
   closeLane(): void {
+    this.monitor?.stop();
+    this.monitor = undefined;
     this.#lane?.close();
     this.#lane = undefined;
     for (const names of Object.values(this.subscriptions)) names.clear();

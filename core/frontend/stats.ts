@@ -1,13 +1,20 @@
 /** What a front end counts, for its metrics and for INFO. */
 
+import { Durations } from "./diagnosis/durations.ts";
+import type { Args, CommandSpec } from "../keyspace/redis/command.ts";
 import { readBinary } from "../platform/bytes.ts";
 import { counter, gauge, Histogram, histogram, type Metric } from "../platform/metrics.ts";
 
 /** Scripts can make up error codes. Further ones are counted as `OTHER`. */
 const ERROR_CODES_MAX = 64;
 const MINUS = 45;
+/** Rates are of the last two seconds. */
+const SAMPLE_MS = 100;
+const SAMPLES = 20;
 
-/** The calls of one command. */
+type Traffic = Pick<Stats, "calls" | "inputBytes" | "outputBytes">;
+
+/** The calls of one command or subcommand. */
 export class CommandStats {
   calls = 0;
   totalMs = 0;
@@ -15,6 +22,10 @@ export class CommandStats {
   rejected = 0;
   /** Ran, and replied with an error. */
   failed = 0;
+  readonly durations = new Durations();
+
+  /** @param name without the subcommand */
+  constructor(readonly name: string) {}
 }
 
 /** Counters since the start, or since CONFIG RESETSTAT. */
@@ -25,17 +36,57 @@ export class Stats {
   refused = 0;
   /** Connections that were closed for going beyond a limit. */
   evicted = 0;
+  calls = 0;
   inputBytes = 0;
-  /** Only for names of the command tables. */
+  outputBytes = 0;
+  hits = 0;
+  misses = 0;
+  /** By `get` or `client|list`; only for names of the command tables. */
   readonly commands = new Map<string, CommandStats>();
   readonly errors = new Map<string, number>();
   /** Of commands that cannot block. */
   readonly latency = new Histogram();
+  /** Oldest first. */
+  readonly #samples: (Traffic & { readonly atMs: number })[] = [];
+  #sampledMs = -Infinity;
 
-  of(command: string): CommandStats {
-    let stats = this.commands.get(command);
-    if (stats === undefined) this.commands.set(command, stats = new CommandStats());
+  /** @param before the cluster's counters at the reset */
+  constructor(private readonly before = { expiredKeys: 0, evictedKeys: 0 }) {}
+
+  /** The growth of a counter of the cluster. It falls when an owner restarts. */
+  since(counter: "expiredKeys" | "evictedKeys", count: number): number {
+    return count < this.before[counter] ? count : count - this.before[counter];
+  }
+
+  of({ name, subcommands }: CommandSpec, args: Args): CommandStats {
+    const subcommand = subcommands && args[1]?.toLowerCase();
+    const title = subcommand && subcommands?.has(subcommand) ? `${name}|${subcommand}` : name;
+    let stats = this.commands.get(title);
+    if (stats === undefined) this.commands.set(title, stats = new CommandStats(name));
     return stats;
+  }
+
+  called(command: CommandSpec, args: Args): CommandStats {
+    const stats = this.of(command, args);
+    this.calls++;
+    stats.calls++;
+    return stats;
+  }
+
+  /** Before each command. A timer would wake an idle process. */
+  sample(atMs: number): void {
+    if (atMs - this.#sampledMs < SAMPLE_MS) return;
+    const { calls, inputBytes, outputBytes } = this;
+    this.#sampledMs = atMs;
+    if (this.#samples.push({ atMs, calls, inputBytes, outputBytes }) > SAMPLES) this.#samples.shift();
+  }
+
+  /** Per second. */
+  rates(nowMs: number): Traffic {
+    const first = this.#samples.find(({ atMs }) => nowMs - atMs <= SAMPLES * SAMPLE_MS);
+    const seconds = Math.max((SAMPLES - 1) * SAMPLE_MS, nowMs - (first?.atMs ?? nowMs)) / 1000;
+    const rate = (field: keyof Traffic) => (this[field] - (first ?? this)[field]) / seconds;
+    return { calls: rate("calls"), inputBytes: rate("inputBytes"), outputBytes: rate("outputBytes") };
   }
 
   /** Counts the reply if it is an error, and says whether it is. */
@@ -47,14 +98,29 @@ export class Stats {
     return true;
   }
 
-  metrics(now: { connections: number; blocked: number; subscribers: number; unreadBytes: number }): Metric[] {
+  metrics(
+    now: Record<"connections" | "connectionsMax" | "blocked" | "subscribers" | "unreadBytes", number>,
+  ): Metric[] {
+    const byName = [...Map.groupBy(this.commands.values(), ({ name }) => name)];
+    const sums = (of: (stats: CommandStats) => number): Metric["values"] =>
+      byName.map(([command, all]) => [{ command }, all.reduce((sum, stats) => sum + of(stats), 0)]);
     return [
       {
         name: "kv_redis_commands_total",
         kind: "counter",
         help: "Redis commands that have completed.",
-        values: [...this.commands].map(([command, { calls }]) => [{ command }, calls]),
+        values: sums(({ calls }) => calls),
       },
+      {
+        name: "kv_redis_command_seconds_total",
+        kind: "counter",
+        help: "The time that Redis commands have taken, if they cannot block.",
+        values: sums(({ totalMs }) => totalMs / 1000),
+      },
+      counter("kv_redis_keyspace_hits_total", "Keys that reads have found.", this.hits),
+      counter("kv_redis_keyspace_misses_total", "Keys that reads have not found.", this.misses),
+      counter("kv_redis_received_bytes_total", "Bytes from Redis clients.", this.inputBytes),
+      counter("kv_redis_sent_bytes_total", "Bytes to Redis clients.", this.outputBytes),
       {
         name: "kv_redis_errors_total",
         kind: "counter",
@@ -67,6 +133,7 @@ export class Stats {
         this.latency,
       ),
       gauge("kv_redis_connections", "Open connections of Redis clients.", now.connections),
+      gauge("kv_redis_connections_limit", "Further connections are refused.", now.connectionsMax),
       gauge("kv_redis_blocked_connections", "Redis clients that wait in a blocking command.", now.blocked),
       gauge("kv_redis_subscribed_connections", "Redis clients with a subscription.", now.subscribers),
       gauge("kv_redis_unread_bytes", "Replies that wait for Redis clients to read them.", now.unreadBytes),

@@ -5,6 +5,7 @@
  * Keys, arguments and page names are binary strings: one character per byte.
  */
 
+import type { Lookups } from "./lookups.ts";
 import type { Garbage, KeyUse, Row, RowHead } from "./rows.ts";
 import { isSteps, type Steps } from "./steps.ts";
 
@@ -18,6 +19,8 @@ export const REPLY_BYTES_MAX = 32 << 20;
 export interface Rows {
   /** How much the running command has missed so far. Above 0, its run is a trial. */
   missCount(): number;
+  /** Sees the results of {@link read} and {@link head}. Absent where no hit rate is kept. */
+  lookups?(): Lookups;
   /** Undefined if the key does not exist or has expired. A key that is empty or too long does not exist. */
   read(space: number, key: string): Row | undefined;
   /** Like {@link read}, for a command that needs no value. That of a string may then stay on the disk. */

@@ -1,8 +1,9 @@
 /** The service `Databases`: scans and counts the Redis databases in the slots that this node owns. */
 
 import type { Settle } from "./settle.ts";
+import { garbageOf } from "../keyspace/garbage.ts";
 import { matchesGlob } from "../keyspace/redis/glob.ts";
-import { DATABASES, TYPE_NAMES } from "../keyspace/rows.ts";
+import { DATABASES, RowType, TYPE_NAMES } from "../keyspace/rows.ts";
 import { bytesFromBinary, readBinary } from "../platform/bytes.ts";
 import { KvError } from "../platform/errors.ts";
 import type { Call, Caller, Clock, Services } from "../platform/ports.ts";
@@ -20,6 +21,8 @@ const PAGE_BYTES = 256 << 10;
 const PAGE_MS = 8;
 /** Keys looked at between two checks of these limits. With the longest keys, a page still fits into a message. */
 const STEP_KEYS = 64;
+/** The keys of a database that are looked at for its mean TTL. */
+const TTL_SAMPLES = 512;
 const EMPTY = new Uint8Array(0);
 
 /** The part of `Ownership` that these calls need. */
@@ -65,8 +68,10 @@ export class Databases {
         Math.min(STEP_KEYS, count - page.visited),
       );
       const nowMs = this.slots.clocks.now(slot);
-      for (const { key, type, expiresAtMs } of rows) {
-        page.visit(key, TYPE_NAMES[type], expiresAtMs > 0 && expiresAtMs <= nowMs);
+      for (const { key, type, expiresAtMs, valueBytes } of rows) {
+        const isShort = key.length + valueBytes < (request.minBytes ?? 0);
+        if (isShort && (type === RowType.String || !this.#hasPages(slot, db, key))) page.visited++;
+        else page.visit(key, TYPE_NAMES[type], expiresAtMs > 0 && expiresAtMs <= nowMs);
       }
       this.slots.ownerAt(slot).checkLease();
       page.position = next;
@@ -87,8 +92,27 @@ export class Databases {
       Array.from({ length: DATABASES }, (_, db) => ready.reduce((sum, slot) => sum + countOf(slot, db), 0));
     const keys = total((slot, db) => engine.rowCount(slot, db));
     const expiring = total((slot, db) => engine.slot(slot).expiring[db]!);
+    const ttlSumsMs = expiring.map((count, db) =>
+      estimate && count > 0 ? count * this.#meanTtlMs(ready, db) : 0
+    );
     for (const slot of ready) this.slots.ownerAt(slot).checkLease();
-    return { keys, expiring, slotsDone: ready.length };
+    return { keys, expiring, ttlSumsMs, slotsDone: ready.length };
+  }
+
+  #hasPages(slot: number, db: number, key: string): boolean {
+    const row = this.engine.readUncached(slot, key, db);
+    return row !== undefined && garbageOf(row) !== undefined;
+  }
+
+  /** A scan goes by hash, so its first keys are a fair sample. 0 if none of them has a TTL. */
+  #meanTtlMs(slots: readonly number[], db: number): number {
+    const expiring = slots.filter((slot) => this.engine.slot(slot).expiring[db]! > 0);
+    const ttls = expiring.flatMap((slot) => {
+      const { rows } = this.engine.scanRows(slot, db, 0, Math.ceil(TTL_SAMPLES / expiring.length));
+      const nowMs = this.slots.clocks.now(slot);
+      return rows.map(({ expiresAtMs }) => expiresAtMs - nowMs).filter((ms) => ms > 0);
+    });
+    return ttls.reduce((sum, ms) => sum + ms, 0) / Math.max(1, ttls.length);
   }
 
   /** The first slots that together have `count` keys. The others would have their delegations recalled in vain. */

@@ -3,7 +3,13 @@
 import type { Args } from "../keyspace/redis/command.ts";
 import { CommandError, type Protocol } from "../keyspace/redis/reply.ts";
 import type { TrackingBudget } from "./tracking/budget.ts";
-import type { Completion, KeyPosition, NamedClient, UnitTracking } from "../../proto/gen/kv/v1/redis.ts";
+import type {
+  Attendance,
+  Completion,
+  KeyPosition,
+  NamedClient,
+  UnitTracking,
+} from "../../proto/gen/kv/v1/redis.ts";
 
 /** The unit of atomicity: one command, a script, or a whole MULTI. */
 export interface Unit {
@@ -16,6 +22,8 @@ export interface Unit {
   readonly isNoTouch?: boolean | undefined;
   /** Set by the lane. */
   readonly tracking?: UnitTracking | undefined;
+  /** Its completion lists the commands that its scripts have called. */
+  readonly isMonitored?: boolean;
   readonly watched?: readonly KeyPosition[] | undefined;
   /** The texts of the scripts that the calls name by SHA-1. They are sent only to an owner that lacks them. */
   readonly scripts?: readonly string[] | undefined;
@@ -102,6 +110,12 @@ export interface CensusFilter {
   readonly pattern?: string | undefined;
 }
 
+/** A front end, as surveys reach it. */
+export interface Respondent {
+  readonly names: Omit<Attendance, "answer">;
+  readonly answer: (question: Uint8Array) => Uint8Array;
+}
+
 /** The cluster, with the rights of one user. */
 export interface Backend {
   open(listener: LaneListener): Lane;
@@ -109,6 +123,10 @@ export interface Backend {
   census(topic: Topic, filter: CensusFilter): Promise<Map<string, number>>;
   /** The named connections of all front ends but this one, as far as the user may see them. Rejects likewise. */
   namedClients(frontEnd: string): Promise<readonly NamedClient[]>;
+  /** From now on it takes the questions of admins and of this user. */
+  attend(respondent: Respondent): void;
+  /** Asks all front ends that attend. Rejects likewise. */
+  survey(question: Uint8Array): Promise<readonly Attendance[]>;
   /** A write has not completed: that of any lane, even a closed one, or a push back. */
   readonly isWriting: boolean;
   /** Logs the writes whose replies are lost by that. */

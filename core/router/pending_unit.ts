@@ -152,6 +152,7 @@ export class PendingUnit {
       protocol,
       watched: watched === undefined ? NONE : [...watched],
       scripts: this.sendsScripts ? (scripts ?? []).map(bytesFromBinary) : NONE,
+      isMonitored: this.content.isMonitored || undefined,
       connection,
       age: this.age,
       stay: this.stay || this.gatheredAt !== undefined,

@@ -7,6 +7,7 @@ import { decodeCompletion, decodeCompletionInSteps, TURN_COMMANDS } from "../key
 import { bytesFromBinary, copyOf, readBinary } from "../platform/bytes.ts";
 import { KvError } from "../platform/errors.ts";
 import type { Clock, Log } from "../platform/ports.ts";
+import { attend, SURVEY_SLOT } from "./attendance.ts";
 import {
   type Backend,
   type CensusFilter,
@@ -14,6 +15,7 @@ import {
   INTERRUPTED,
   type Lane,
   type LaneListener,
+  type Respondent,
   type Topic,
   type Tracker,
   type TrackingOptions,
@@ -35,6 +37,7 @@ import { Subscriber, Subscriptions, WIRE_TOPICS } from "./subscriptions.ts";
 import type { TrackingBudget } from "./tracking/budget.ts";
 import { type LaneTracker, Tracking } from "./tracking/tracking.ts";
 import {
+  type Attendance,
   type Completion,
   type KeyPosition,
   KeyPositions,
@@ -90,18 +93,27 @@ class Router implements Backend {
     const pattern = filter.pattern === undefined ? undefined : bytesFromBinary(filter.pattern);
     const census = { topic: WIRE_TOPICS[topic], pattern, names: (filter.names ?? []).map(bytesFromBinary) };
     const bytes = census.names.reduce((sum, { length }) => sum + length + 6, pattern?.length ?? 0);
-    const response = await this.#askAnyOwner({ $case: "census", census }, bytes);
+    const response = await this.#askOwner({ $case: "census", census }, bytes);
     const found = response.$case === "census" ? response.census.subscriptions : [];
     return new Map(found.map(({ name, count }) => [readBinary(name), count]));
   }
 
   async namedClients(frontEnd: string): Promise<readonly NamedClient[]> {
-    const response = await this.#askAnyOwner({ $case: "listClients", listClients: frontEnd }, 64);
+    const response = await this.#askOwner({ $case: "listClients", listClients: frontEnd }, 64);
     return response.$case === "clients" ? response.clients.clients : [];
   }
 
-  /** Every owner knows all subscriptions and named connections. */
-  #askAnyOwner(request: Request, bytes: number): Promise<Response> {
+  attend(respondent: Respondent): void {
+    attend(this.upstreams, respondent);
+  }
+
+  async survey(survey: Uint8Array): Promise<readonly Attendance[]> {
+    const response = await this.#askOwner({ $case: "survey", survey }, survey.length, SURVEY_SLOT);
+    return response.$case === "answers" ? response.answers.attendances : [];
+  }
+
+  /** Without a slot it asks any owner: each knows all subscriptions and named connections. */
+  #askOwner(request: Request, bytes: number, slot?: number): Promise<Response> {
     const { promise, resolve, reject } = Promise.withResolvers<Response>();
     const { upstreams } = this;
     let isOver = false;
@@ -109,9 +121,9 @@ class Router implements Backend {
       if (isOver) return;
       const error = upstreams.refusal(0);
       if (error !== undefined) return reject(refusal(error));
-      const upstream = [...upstreams.owners].find(({ isReady }) => isReady) ??
-        upstreams.ready(upstreams.slotOf(""), ask);
-      upstream?.request(request, bytes, undefined, (response) => {
+      const upstream = [...upstreams.owners].find(({ isReady }) => isReady && slot === undefined) ??
+        upstreams.ready(slot ?? upstreams.slotOf(""), ask);
+      upstream?.request(request, bytes, slot, (response) => {
         if (response instanceof KvError) {
           return response.code === "unreachable" ? ask() : reject(refusal(response));
         }
@@ -120,7 +132,7 @@ class Router implements Backend {
     };
     const cancel = this.clock.after(
       this.upstreams.timeoutMs,
-      () => reject(tryAgain(upstreams.trouble(upstreams.slotOf("")))),
+      () => reject(tryAgain(upstreams.trouble(slot ?? upstreams.slotOf("")))),
     );
     ask();
     return promise.finally(() => (isOver = true, cancel()));

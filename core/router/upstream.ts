@@ -122,7 +122,7 @@ export class Upstream {
     progress?: () => void,
   ): number {
     do this.#lastId = this.#lastId % ID_MAX + 1; while (this.#pending.get(this.#lastId) !== undefined);
-    const isWait = body.$case === "wait";
+    const isWait = body.$case === "wait" || body.$case === "attendance";
     const upload = body.$case === "batch" && bytes > REQUEST_BYTES_MAX
       ? uploadOf(body.batch, bytes)
       : undefined;

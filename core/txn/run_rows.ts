@@ -2,6 +2,7 @@
 
 import { type ClockReading, type Databases, NO_SKEW, PageMissing, type Rows } from "../keyspace/context.ts";
 import { garbageOf } from "../keyspace/garbage.ts";
+import { Lookups } from "../keyspace/lookups.ts";
 import {
   type Effect,
   type Garbage,
@@ -67,6 +68,7 @@ export class RunRows implements Rows {
   /** The latest of `claims`, and the stored row of its key once that has been read. Most accesses repeat the last key. */
   #last: KeyClaim | undefined;
   #lastStored: AppendedRow | undefined;
+  readonly #lookups = new Lookups();
   #fetches: Fetches | undefined;
   #databases: Databases | undefined;
   /** Of the current unit: the keys of which it has read a fetched page, and those of which it has missed a page. */
@@ -81,6 +83,10 @@ export class RunRows implements Rows {
     private readonly access: KeyAccess,
     private readonly run: RunHooks,
   ) {}
+
+  lookups(): Lookups {
+    return this.#lookups;
+  }
 
   missCount(): number {
     return this.misses.length;
@@ -143,11 +149,11 @@ export class RunRows implements Rows {
   }
 
   read(space: number, key: string): Row | undefined {
-    return this.#inUnixTime(key, this.#keyRow(space, key, "value").row);
+    return this.#lookups.count(this.#inUnixTime(key, this.#keyRow(space, key, "value").row));
   }
 
   head(space: number, key: string): RowHead | undefined {
-    return this.#inUnixTime(key, this.#keyRow(space, key, "head").row);
+    return this.#lookups.count(this.#inUnixTime(key, this.#keyRow(space, key, "head").row));
   }
 
   write(space: number, key: string, row: Row | undefined): void {

@@ -75,6 +75,17 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "{{ $labels.instance }} has refused or closed Redis connections at a limit"
+      - alert: KvRedisManyClients
+        expr: kv_redis_connections / kv_redis_connections_limit > 0.9
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }} has {{ $value | humanizePercentage }} of the Redis connections that it takes"
+      - alert: KvRedisRefusesCommands
+        expr: increase(kv_redis_limit_refusals_total[10m]) > 0
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }} has refused Redis commands at its {{ $labels.limit }} limit"
       - alert: KvRestarts
         expr: changes(process_start_time_seconds{job="kv"}[30m]) > 2
         labels: { severity: ticket }

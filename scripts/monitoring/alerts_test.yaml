@@ -147,3 +147,23 @@ tests:
         exp_alerts:
           - exp_labels: { severity: ticket, instance: a, job: kv }
             exp_annotations: { summary: "a restarts again and again: see its log and its memory" }
+  - name: a front end at its limits, and one that was there long ago
+    interval: 1m
+    input_series:
+      - { series: 'kv_redis_connections{instance="a"}', values: "95x20" }
+      - { series: 'kv_redis_connections{instance="b"}', values: "95x2 50x18" }
+      - { series: 'kv_redis_connections_limit{instance="a"}', values: "100x20" }
+      - { series: 'kv_redis_connections_limit{instance="b"}', values: "100x20" }
+      - { series: 'kv_redis_limit_refusals_total{instance="a",limit="value"}', values: "0x10 1x10" }
+      - { series: 'kv_redis_limit_refusals_total{instance="b",limit="value"}', values: "0 1x20" }
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: KvRedisManyClients
+        exp_alerts:
+          - exp_labels: { severity: ticket, instance: a }
+            exp_annotations: { summary: "a has 95% of the Redis connections that it takes" }
+      - eval_time: 15m
+        alertname: KvRedisRefusesCommands
+        exp_alerts:
+          - exp_labels: { severity: ticket, instance: a, limit: value }
+            exp_annotations: { summary: "a has refused Redis commands at its value limit" }

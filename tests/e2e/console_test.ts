@@ -72,12 +72,12 @@ async function clusterWithPast(stack: AsyncDisposableStack) {
   const second = start(...master, "--http", "127.0.0.1:");
   await second.ready("master");
   const [url] = await second.errorLine(/https:\S+/);
-  return { url, doomedAddress, send, token: tokens.ann };
+  return { url, doomedAddress, send, token: tokens.ann, startMaster: () => start(...master) };
 }
 
 Deno.test("console", needs("chromium", "zookeeper"), async (t) => {
   await using stack = new AsyncDisposableStack();
-  const { url, doomedAddress, send, token } = await clusterWithPast(stack);
+  const { url, doomedAddress, send, token, startMaster } = await clusterWithPast(stack);
   await send(
     ["select", "3"],
     ["hset", "shop:user/7", "name", "Zo\xc3\xab", "plan", "free"],
@@ -144,7 +144,7 @@ Deno.test("console", needs("chromium", "zookeeper"), async (t) => {
     );
     await send(["hset", "shop:user/7", "plan", "pro"], ["hset", "shop:user/8", "name", "Al"]);
     await browser.sees("#key", /changed at .* plan pro$/);
-    await browser.sees(".entries", /^hash 7 hash 8$/);
+    await browser.sees(".entries", /^hash 7 2 fields hash 8 1 field$/);
     await send(["del", "shop:user/7"]);
     await browser.sees("#key", /has been deleted/);
   });
@@ -202,11 +202,38 @@ Deno.test("console", needs("chromium", "zookeeper"), async (t) => {
     await browser.sees("#key tbody", /^\d{3} w/);
   });
 
+  await t.step("finds what is slow, hot and large, as far as the user may see", async () => {
+    await send(["set", "payroll:all", "x".repeat(99_000)], ["auth", token], ["client", "setname", "till"]);
+    await send(["eval_ro", "for i = 1, 2e7 do end", "0", MARKUP], ["get", "shop:logo"]);
+    await browser.click("header a", "Diagnosis");
+    await browser.sees("#slow", /EVAL_RO for i = 1, 2e7 do end 0 <img.* till ann/);
+    await browser.sees("#hot", /^Key \S+ \S+ shop:logo db.3 [<\d. ]+ –$/);
+    await browser.sees("#clients", /till \S+ .* GET/);
+    await browser.sees("#front-ends", /serving 1 /);
+    await browser.sees("#scan-state", /^Scanned/);
+    await browser.sees("#large", /^Key Type Length Size shop:all:hash db.3 hash 230 fields 2[\d.]+ kB/);
+    assertEquals((await browser.sees("#diagnosis", /clients of ann/)).match(/payroll|secret|writer/g), null);
+  });
+
+  await t.step("keeps a dead master among the servers and the problems", async () => {
+    const master = startMaster(), [, address] = await master.line(/^waiting master (\S+)$/);
+    await browser.click("header a", "Overview");
+    await browser.sees("#servers", new RegExp(`waiting ${address}`));
+    await master[Symbol.asyncDispose]();
+    await browser.sees("#servers", new RegExp(`no answer ${address}`));
+    const problem = `master ${address} has stopped answering`;
+    await eventually(
+      problem,
+      async () => (await browser.evaluate<string>("problems.textContent")).includes(problem),
+    );
+  });
+
   await t.step("fits a phone, raises no error, and cannot parse markup", async () => {
     await browser.resize(360, 700);
-    for (const [hash, selector] of [["#/", "#servers"], ["#/keys?db=3&key=shop:all:hash", "#key tbody"]]) {
+    const views = { "#/": "#servers", "#/keys?db=3&key=shop:all:hash": "#key tbody", "#/diagnosis": "#slow" };
+    for (const [hash, selector] of Object.entries(views)) {
       await browser.open(url + hash);
-      await browser.sees(selector!, /\d/);
+      await browser.sees(selector, /\d/);
       assert(await browser.evaluate("document.documentElement.scrollWidth <= innerWidth"), hash);
     }
     assertEquals(browser.errors, []);

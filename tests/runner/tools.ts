@@ -59,6 +59,12 @@ const TABLE = {
     use: /\bBrowser\.\w+\(/,
   },
   promtool: { title: "promtool", probe: "command -v promtool", packages: ["prometheus"], use: /"promtool"/ },
+  "redis-exporter": {
+    title: "Prometheus' exporter for Redis",
+    probe: "command -v prometheus-redis-exporter",
+    packages: ["prometheus-redis-exporter"],
+    use: /"prometheus-redis-exporter"/,
+  },
   openssl: {
     title: "OpenSSL 3",
     probe: "openssl version | grep '^OpenSSL [3-9]'",

@@ -24,6 +24,14 @@ export function count(number, what, plural = `${what}s`) {
   return `${integer(number)} ${number === 1 ? what : plural}`;
 }
 
+const MEMBERS = new Map([["hash", ["field"]], ["list", ["element"]], ["stream", ["entry", "entries"]]]);
+
+/** `3 fields`. @param {string} type @param {number} number */
+export function memberCount(type, number) {
+  const [one = "member", many] = MEMBERS.get(type) ?? [];
+  return count(number, one, many);
+}
+
 /** @param {number} bytes */
 export function size(bytes) {
   const power = Math.min(4, Math.floor(Math.log10(Math.max(1, bytes * 1.0005)) / 3));

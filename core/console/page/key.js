@@ -3,7 +3,7 @@
 /** @import { KeyDetail, Overview } from "../api.ts" */
 import { inline } from "./bytes.js";
 import { find, html, nodeLabel, onButton, update } from "./dom.js";
-import { clock, count, duration, size } from "./format.js";
+import { clock, duration, memberCount, size } from "./format.js";
 import { here, linkTo, queryOf, Trail } from "./location.js";
 import { PERIODS_MS } from "./periods.js";
 import { get, Poll, Refusal } from "./poll.js";
@@ -11,7 +11,6 @@ import { membersView, pager, stringView } from "./value.js";
 
 const PAUSE_PER_COST = 10;
 const PAUSE_MS_MAX = 15_000;
-const MEMBERS = new Map([["hash", ["field"]], ["list", ["element"]], ["stream", ["entry", "entries"]]]);
 
 /**
  * @typedef {object} Shown
@@ -122,7 +121,6 @@ function facts({ slot, found, content }) {
   const { owner = -1, followers = [] } = overview?.slots[slot] ?? {};
   const labels = (/** @type {readonly number[]} */ places) =>
     places.flatMap((place) => overview?.nodes[place] ?? []).map(nodeLabel);
-  const [one = "member", many] = MEMBERS.get(found?.type ?? "") ?? [];
   /** @type {(name: string, ...value: import("./dom.js").Child[]) => HTMLElement} */
   const fact = (name, ...value) =>
     html("div", {}, html("dt", {}, name), html("dd", {}, ...value.length > 0 ? value : ["none"]));
@@ -130,7 +128,10 @@ function facts({ slot, found, content }) {
     "dl.facts",
     {},
     found &&
-      fact("Size", content && "total" in content ? count(content.total, one, many) : size(found.bytes)),
+      fact(
+        "Size",
+        content && "total" in content ? memberCount(found.type, content.total) : size(found.bytes),
+      ),
     found && fact("TTL", found.ttlMs === undefined ? "none" : duration(found.ttlMs)),
     found && fact("Version", String(found.version)),
     fact("Slot", String(slot)),

@@ -3,7 +3,7 @@
 /** @import { KeyList } from "../api.ts" */
 import { fromTyped, inline, toTyped } from "./bytes.js";
 import { find, html, update } from "./dom.js";
-import { compact, count, duration, size } from "./format.js";
+import { compact, count, duration, memberCount, size } from "./format.js";
 import { here, linkTo, queryOf, Trail } from "./location.js";
 import { PERIODS_MS } from "./periods.js";
 import { get, Poll, Refusal } from "./poll.js";
@@ -112,8 +112,11 @@ function rowOf(entry) {
     ];
     return html("li", {}, html("a", { href: linkTo({ prefix, from: "" }) }, ...parts));
   }
-  const { type, bytes, ttlMs } = entry, key = atob(entry.key);
-  const facts = [ttlMs !== undefined && `TTL ${duration(ttlMs)}`, type === "string" && size(bytes)].filter(
+  const { type, bytes, members, ttlMs } = entry, key = atob(entry.key);
+  const facts = [
+    ttlMs !== undefined && `TTL ${duration(ttlMs)}`,
+    type === "string" ? size(bytes) : members !== undefined && memberCount(type, members),
+  ].filter(
     Boolean,
   ).join(" · ");
   const attributes = { href: linkTo({ key, cursor: "" }), "aria-current": key === here().key && "true" };

@@ -13,8 +13,10 @@ import { percentDecoded, percentEncoded } from "./bytes.js";
  * @property {string} cursor where the page of members begins
  */
 
-export function isAtKeys() {
-  return location.hash.startsWith("#/keys");
+export const VIEWS = ["overview", "keys", "diagnosis"];
+
+export function view() {
+  return VIEWS.find((name) => location.hash.startsWith(`#/${name}`)) ?? "overview";
 }
 
 /** @returns {Place} */

@@ -1,12 +1,14 @@
-/** The console's page: switches between its two views, and runs the polls that the visible one needs. */
+/** The console's page: switches between its views, and runs the polls that the visible one needs. */
 
 /** @import { Overview } from "../api.ts" */
 import { chartsPoll, markEvents } from "./charts.js";
+import { diagnosisPoll } from "./diagnosis.js";
 import { find } from "./dom.js";
 import { duration } from "./format.js";
 import { keyMoved, keyPoll, showPlacement } from "./key.js";
 import { listMoved, listPoll } from "./key_list.js";
-import { here, isAtKeys } from "./location.js";
+import { wantScan } from "./large_keys.js";
+import { here, view, VIEWS } from "./location.js";
 import { showOverview } from "./overview.js";
 import { PERIODS_MS } from "./periods.js";
 import { get, Poll, Refusal } from "./poll.js";
@@ -32,18 +34,20 @@ const overviewPoll = new Poll(PERIODS_MS.overview, async (signal) => {
 });
 
 function route() {
-  const [isVisible, atKeys] = [!document.hidden, isAtKeys()];
-  find("#overview").hidden = atKeys;
-  find("#keys").hidden = !atKeys;
-  find("#to-overview").ariaCurrent = atKeys ? null : "page";
-  find("#to-keys").ariaCurrent = atKeys ? "page" : null;
+  const [isVisible, atKeys, atOverview] = [!document.hidden, view() === "keys", view() === "overview"];
+  for (const name of VIEWS) {
+    find(`#${name}`).hidden = name !== view();
+    find(`#to-${name}`).ariaCurrent = name === view() ? "page" : null;
+  }
   if (atKeys) {
     listMoved();
     keyMoved();
   }
-  overviewPoll.periodMs = atKeys ? PERIODS_MS.overviewBesideKeys : PERIODS_MS.overview;
+  overviewPoll.periodMs = atOverview ? PERIODS_MS.overview : PERIODS_MS.overviewBesideKeys;
   overviewPoll.restart(isVisible);
-  chartsPoll.restart(isVisible && !atKeys);
+  chartsPoll.restart(isVisible && atOverview);
+  diagnosisPoll.restart(isVisible && view() === "diagnosis");
+  wantScan(isVisible && view() === "diagnosis");
   listPoll.restart(isVisible && atKeys);
   keyPoll.restart(isVisible && atKeys && here().key !== "");
 }

@@ -7,4 +7,7 @@ export const PERIODS_MS = {
   history: 5000,
   list: 5000,
   key: 1000,
+  diagnosis: 3000,
+  /** Between two steps of the one scan for large keys. */
+  scan: 20,
 };

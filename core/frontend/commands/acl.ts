@@ -131,8 +131,7 @@ async function save(session: ClientSession): Promise<Reply> {
   return OK;
 }
 
-/** The row. */
-export const ACL_COMMAND: SessionCommand = withSubcommands(
+const ROW = withSubcommands(
   { name: "acl", arity: -2, flags: ["noscript"], group: "server" },
   {
     cat: { arity: -2, usage: "[<category>]", run: categories },
@@ -153,3 +152,6 @@ export const ACL_COMMAND: SessionCommand = withSubcommands(
     whoami: { arity: 2, run: ({ account }) => account.name },
   },
 );
+
+/** The row. */
+export const ACL_COMMAND: SessionCommand = { ...ROW, isSecret: (_, index) => index > 1 };

@@ -25,6 +25,7 @@ function userOf(session: ClientSession): string {
 function flagsOf(session: ClientSession): string {
   const { tracking } = session;
   const flags = {
+    O: session.isMonitoring,
     P: session.isSubscribed,
     x: session.transaction !== undefined,
     b: session.isBlocked,
@@ -88,7 +89,7 @@ async function list(session: ClientSession, args: Args): Promise<Reply> {
     throw syntaxError();
   }
   const own = visibleTo(session).filter(filter).map(lineOf);
-  const others = option === undefined ? await session.account.backend.namedClients(session.frontEndId) : [];
+  const others = option === undefined ? await session.account.backend.namedClients(session.server.id) : [];
   return verbatim([...own, ...others.map(remoteLineOf)].join(""));
 }
 

@@ -1,6 +1,8 @@
-/** CONFIG. kv has its own settings, so Redis' parameters describe kv's behaviour and do not control it. */
+/** CONFIG. kv has its own settings, so most of Redis' parameters describe kv's behaviour and do not control it. */
 
 import { map, withSubcommands } from "./subcommands.ts";
+import { Observer } from "../diagnosis/observer.ts";
+import { isParameter, PARAMETERS } from "../diagnosis/settings.ts";
 import { quotable } from "../errors.ts";
 import type { ClientSession, SessionCommand } from "../session.ts";
 import { Stats } from "../stats.ts";
@@ -9,17 +11,15 @@ import { wrongArity } from "../../keyspace/redis/errors.ts";
 import { matchesGlob } from "../../keyspace/redis/glob.ts";
 import { CommandError, OK, type Reply } from "../../keyspace/redis/reply.ts";
 import { splitAddress } from "../../platform/address.ts";
-import { MAXMEMORY_FAULTS, maxmemoryOf, setMaxmemory } from "./maxmemory.ts";
+import { MAXMEMORY_FAULTS, maxmemoryOf, setMaxmemory, usageOf } from "./maxmemory.ts";
 
 const EVENTS = "notify-keyspace-events";
 const VALUE_BYTES_MAX = 1024;
 
-/** These tune Redis' encodings, snapshots and logs. A change is accepted and read back, and has no effect. */
+/** These tune Redis' encodings and snapshots. A change is accepted and read back, and has no effect. */
 const WITHOUT_EFFECT: Readonly<Record<string, string>> = {
   "save": "",
   "stop-writes-on-bgsave-error": "no",
-  "slowlog-log-slower-than": "-1",
-  "latency-monitor-threshold": "0",
   "lazyfree-lazy-user-del": "no",
   "lazyfree-lazy-eviction": "no",
   "maxmemory-samples": "16",
@@ -51,19 +51,29 @@ class Accepted {
 function factsOf(
   { server: { limits, address, process: { parameters } } }: ClientSession,
 ): Map<string, string> {
-  return new Map(Object.entries({
-    "appendonly": "yes",
-    "appendfsync": "always",
-    "cluster-enabled": "no",
-    "databases": "16",
-    "maxclients": String(limits.connections),
-    "port": String(splitAddress(address).port),
-    "proto-max-bulk-len": String(Math.min(limits.requestBytes, 2 ** 29)),
-    "replica-read-only": "yes",
-    "slave-read-only": "yes",
-    "timeout": String(limits.idleMs / 1000),
-    ...parameters,
-  }));
+  const unread = `0 ${limits.unreadBytes} ${limits.unreadMs / 1000}`;
+  return new Map(
+    Object.entries({
+      "appendonly": "yes",
+      "appendfsync": "always",
+      "cluster-enabled": "no",
+      "activedefrag": "no",
+      "bind": splitAddress(address).host,
+      "client-output-buffer-limit": `normal ${unread} slave 0 0 0 pubsub ${limits.unreadBytes} 0 0`,
+      "client-query-buffer-limit": String(limits.requestBytes),
+      "databases": "16",
+      "io-threads": "1",
+      "maxclients": String(limits.connections),
+      "port": String(splitAddress(address).port),
+      "proto-max-bulk-len": String(Math.min(limits.requestBytes, 2 ** 29)),
+      "replicaof": "",
+      "slaveof": "",
+      "replica-read-only": "yes",
+      "slave-read-only": "yes",
+      "timeout": String(limits.idleMs / 1000),
+      ...parameters,
+    }).filter(([name]) => !isParameter(name)),
+  );
 }
 
 async function get(session: ClientSession, args: Args): Promise<Reply> {
@@ -71,6 +81,7 @@ async function get(session: ClientSession, args: Args): Promise<Reply> {
   const events = session.server.keyspaceEvents.text;
   const all = [
     ...factsOf(session),
+    ...Object.entries(session.shared(Observer).settings.texts),
     ...session.shared(Accepted).values,
     ...Object.entries({ [EVENTS]: events, "maxmemory": String(bytes), "maxmemory-policy": policy }),
   ];
@@ -87,7 +98,10 @@ async function set(session: ClientSession, args: Args): Promise<Reply> {
     const name = args[i]!.toLowerCase(), value = args[i + 1]!;
     const failed = (why: string) =>
       new CommandError(`ERR CONFIG SET failed (possibly related to argument '${name}') - ${why}`);
-    if (name !== EVENTS && !facts.has(name) && !values.has(name) && !MAXMEMORY_FAULTS.has(name)) {
+    if (
+      name !== EVENTS && !isParameter(name) && !facts.has(name) && !values.has(name) &&
+      !MAXMEMORY_FAULTS.has(name)
+    ) {
       throw new CommandError(
         `ERR Unknown option or number of arguments for CONFIG SET - '${quotable(args[i]!)}'`,
       );
@@ -101,16 +115,20 @@ async function set(session: ClientSession, args: Args): Promise<Reply> {
     }
     const fault = MAXMEMORY_FAULTS.get(name)?.(value);
     if (fault !== undefined) throw failed(fault);
+    if (isParameter(name) && PARAMETERS[name].read(value) === undefined) {
+      throw failed(`argument must be ${PARAMETERS[name].form}`);
+    }
     changes.set(name, value);
   }
   if (changes.has(EVENTS)) await session.server.keyspaceEvents.set(changes.get(EVENTS)!);
   await setMaxmemory(session, changes);
   for (const [name, value] of changes) if (values.has(name)) values.set(name, value);
+  session.shared(Observer).configure(Object.fromEntries(changes));
   return OK;
 }
 
-function resetStats(session: ClientSession): Reply {
-  session.server.stats = new Stats();
+async function resetStats(session: ClientSession): Promise<Reply> {
+  session.server.stats = new Stats(await usageOf(session));
   return OK;
 }
 
@@ -119,12 +137,15 @@ function rewrite(): Reply {
 }
 
 /** The row. */
-export const CONFIG_COMMAND: SessionCommand = withSubcommands(
-  { name: "config", arity: -2, flags: ["admin", "noscript"], group: "server" },
-  {
-    get: { arity: -3, usage: "<pattern> ...", run: get },
-    set: { arity: -4, usage: "<parameter> <value> ...", run: set },
-    resetstat: { arity: 2, run: resetStats },
-    rewrite: { arity: 2, run: rewrite },
-  },
-);
+export const CONFIG_COMMAND: SessionCommand = {
+  ...withSubcommands(
+    { name: "config", arity: -2, flags: ["admin", "noscript"], group: "server" },
+    {
+      get: { arity: -3, usage: "<pattern> ...", run: get },
+      set: { arity: -4, usage: "<parameter> <value> ...", run: set },
+      resetstat: { arity: 2, run: resetStats },
+      rewrite: { arity: 2, run: rewrite },
+    },
+  ),
+  isSecret: (args, index) => args.slice(0, index).some((word) => /pass|auth|user/i.test(word)),
+};

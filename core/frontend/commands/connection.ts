@@ -62,6 +62,12 @@ async function hello(session: ClientSession, args: Args): Promise<Reply> {
   return map(...Object.entries({ ...facts, mode: "standalone", role: "master", modules: [] }).flat());
 }
 
+/** A wrong call may have its password anywhere. */
+function isSecretInHello(args: Args, index: number): boolean {
+  const isCredential = args.slice(Math.max(0, index - 2), index).some((word) => /^auth$/i.test(word));
+  return isCredential || !/^(2|3|auth|setname)$/i.test(args[index]!) && !/^setname$/i.test(args[index - 1]!);
+}
+
 function select(session: ClientSession, args: Args): Reply {
   session.db = parseDatabase(args[1]!);
   return OK;
@@ -94,8 +100,8 @@ const IN_ANY_STATE = { flags: BEFORE_AUTH, isNeverQueued: true, isAllowedWhileSu
 
 /** The rows of this family. */
 export const SESSION_COMMANDS: readonly SessionCommand[] = [
-  { name: "auth", arity: -2, flags: BEFORE_AUTH, group, run: auth },
-  { name: "hello", arity: -1, flags: BEFORE_AUTH, group, run: hello },
+  { name: "auth", arity: -2, flags: BEFORE_AUTH, group, run: auth, isSecret: always },
+  { name: "hello", arity: -1, flags: BEFORE_AUTH, group, run: hello, isSecret: isSecretInHello },
   { name: "quit", arity: -1, ...IN_ANY_STATE, group, run: quit },
   { name: "reset", arity: 1, ...IN_ANY_STATE, group, run: reset },
   {

@@ -192,8 +192,13 @@ export async function keyspaceInfo(context: CommandContext): Promise<Record<stri
   try {
     const totals = await sizes(context, { estimate: true, flush: false }, INFO_TIMEOUT_MS);
     return Object.fromEntries(
-      totals.flatMap(({ keys, expiring }, db) =>
-        keys > 0 ? [[`db${db}`, `keys=${keys},expires=${expiring},avg_ttl=0`]] : []
+      totals.flatMap(({ keys, expiring, ttlSumMs }, db) =>
+        keys > 0
+          ? [[
+            `db${db}`,
+            `keys=${keys},expires=${expiring},avg_ttl=${Math.round(ttlSumMs / (expiring || 1))}`,
+          ]]
+          : []
       ),
     );
   } catch (error) {

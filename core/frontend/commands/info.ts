@@ -1,15 +1,33 @@
-/** INFO. All but the section `keyspace` describe this front end. */
+/** INFO. Figures on keys are of the cluster, and all others of this front end. */
 
 import { keyspaceInfo } from "./databases.ts";
 import { REDIS_VERSION } from "./connection.ts";
 import { verbatim } from "./subcommands.ts";
+import { Observer } from "../diagnosis/observer.ts";
 import type { ClientSession, SessionCommand } from "../session.ts";
+import type { Topic } from "../../router/backend.ts";
 import type { Args } from "../../keyspace/redis/command.ts";
 import type { Reply } from "../../keyspace/redis/reply.ts";
 import { splitAddress } from "../../platform/address.ts";
 import { maxmemoryOf, usageOf } from "./maxmemory.ts";
 
 type Fields = Readonly<Record<string, string | number>>;
+/** Asks the cluster once for all sections. */
+type Usage = () => ReturnType<typeof usageOf>;
+
+const NOT_BY_DEFAULT = ["Commandstats", "Latencystats"];
+
+/** Fields for what kv never does, such as forking, so that monitors which expect them find them. */
+function zeros(names: string): Fields {
+  return Object.fromEntries(names.trim().split(/\s+/).map((name) => [name, 0]));
+}
+
+/** A size, and its twin for people. */
+function sized(name: string, bytes: number): Fields {
+  const power = Math.min(5, Math.floor(Math.log2(Math.max(1, bytes)) / 10));
+  const human = `${(bytes / 1024 ** power).toFixed(power === 0 ? 0 : 2)}${"BKMGTP"[power]}`;
+  return { [name]: bytes, [`${name}_human`]: human };
+}
 
 /** What stays the same from one INFO to the next. */
 class Memo {
@@ -25,6 +43,7 @@ function serverFields(session: ClientSession): Fields {
     redis_version: REDIS_VERSION,
     kv_version: server.process.version,
     redis_mode: "standalone",
+    ...server.process.about,
     arch_bits: 64,
     process_id: server.process.id,
     run_id: memo.runId,
@@ -32,56 +51,116 @@ function serverFields(session: ClientSession): Fields {
     server_time_usec: Math.floor(clock.wallMs() * 1000),
     uptime_in_seconds: seconds,
     uptime_in_days: Math.floor(seconds / 86_400),
+    io_threads_active: 0,
   };
 }
 
-function clientFields({ server: { sessions, limits } }: ClientSession): Fields {
+function clientFields({ server: { sessions, limits, paused } }: ClientSession): Fields {
+  const all = [...sessions.values()];
+  const largest = (field: "requestBytes" | "unreadBytes") =>
+    all.reduce((max, { link }) => Math.max(max, link[field]), 0);
   return {
     connected_clients: sessions.size,
+    cluster_connections: 0,
+    client_recent_max_input_buffer: largest("requestBytes"),
+    client_recent_max_output_buffer: largest("unreadBytes"),
+    pubsub_clients: all.filter((each) => each.isSubscribed).length,
+    watching_clients: all.filter((each) => each.watches !== undefined).length,
+    paused_actions: paused,
     maxclients: limits.connections,
-    blocked_clients: [...sessions.values()].filter((each) => each.isBlocked).length,
+    blocked_clients: all.filter((each) => each.isBlocked).length,
     tracking_clients: 0,
   };
 }
 
-async function memoryFields(session: ClientSession): Promise<Fields> {
-  const [{ usedBytes }, limit] = await Promise.all([usageOf(session), maxmemoryOf(session)]);
+async function memoryFields(session: ClientSession, usage: Usage): Promise<Fields> {
+  const [{ usedBytes }, limit] = await Promise.all([usage(), maxmemoryOf(session)]);
+  const { totals: { requestBytes, unreadBytes } } = session.server, memo = session.shared(Memo);
   // Monitors divide by it.
-  const bytes = Math.max(1, usedBytes), memo = session.shared(Memo);
-  const human = (size: number) => `${(size / 2 ** 20).toFixed(2)}M`;
-  memo.peakBytes = Math.max(memo.peakBytes, bytes);
+  const used = Math.max(1, usedBytes), resident = session.server.process.memoryBytes();
+  memo.peakBytes = Math.max(memo.peakBytes, used);
   return {
-    used_memory: bytes,
-    used_memory_human: human(bytes),
-    used_memory_rss: session.server.process.memoryBytes(),
-    used_memory_peak: memo.peakBytes,
-    used_memory_peak_human: human(memo.peakBytes),
-    maxmemory: limit.bytes,
-    maxmemory_human: limit.bytes === 0 ? "0B" : human(limit.bytes),
+    ...sized("used_memory", used),
+    ...sized("used_memory_rss", resident),
+    ...sized("used_memory_peak", memo.peakBytes),
+    used_memory_peak_perc: `${(100 * used / memo.peakBytes).toFixed(2)}%`,
+    ...sized("total_system_memory", session.server.process.totalMemoryBytes ?? 0),
+    ...sized("maxmemory", limit.bytes),
     maxmemory_policy: limit.policy,
+    mem_fragmentation_ratio: (resident / used).toFixed(2),
+    mem_fragmentation_bytes: resident - used,
+    mem_clients_normal: requestBytes + unreadBytes,
+    mem_allocator: "v8",
+    ...zeros("mem_clients_slaves mem_replication_backlog active_defrag_running"),
   };
 }
 
-async function statsFields(session: ClientSession): Promise<Fields> {
-  const { evictedKeys } = await usageOf(session), { stats, sessions } = session.server;
-  const distinct = (topic: "channel" | "pattern") =>
+/** Every acknowledged write is on disk, so nothing is unsaved. No RDB file was ever written. */
+async function persistenceFields(_: ClientSession, usage: Usage): Promise<Fields> {
+  return {
+    ...zeros("loading async_loading rdb_changes_since_last_save rdb_bgsave_in_progress rdb_saves"),
+    rdb_last_save_time: 0,
+    rdb_last_bgsave_status: "ok",
+    rdb_last_bgsave_time_sec: -1,
+    rdb_current_bgsave_time_sec: -1,
+    aof_enabled: 1,
+    ...zeros("aof_rewrite_in_progress aof_rewrite_scheduled aof_rewrites aof_delayed_fsync"),
+    aof_last_rewrite_time_sec: -1,
+    aof_current_rewrite_time_sec: -1,
+    aof_last_bgrewrite_status: "ok",
+    aof_last_write_status: (await usage()).isDiskFull ? "err" : "ok",
+  };
+}
+
+async function statsFields(
+  { server: { stats, sessions }, world }: ClientSession,
+  usage: Usage,
+): Promise<Fields> {
+  const distinct = (topic: Topic) =>
     new Set([...sessions.values()].flatMap(({ subscriptions }) => [...subscriptions[topic]])).size;
+  const { expiredKeys, evictedKeys } = await usage();
+  const rates = stats.rates(world.clock.monotonicMs());
   return {
     total_connections_received: stats.accepted,
-    total_commands_processed: stats.commands.values().reduce((sum, { calls }) => sum + calls, 0),
+    total_commands_processed: stats.calls,
+    instantaneous_ops_per_sec: Math.round(rates.calls),
     total_net_input_bytes: stats.inputBytes,
+    total_net_output_bytes: stats.outputBytes,
+    instantaneous_input_kbps: (rates.inputBytes / 1024).toFixed(2),
+    instantaneous_output_kbps: (rates.outputBytes / 1024).toFixed(2),
     rejected_connections: stats.refused,
-    evicted_keys: evictedKeys,
+    expired_keys: stats.since("expiredKeys", expiredKeys),
+    evicted_keys: stats.since("evictedKeys", evictedKeys),
     evicted_clients: stats.evicted,
+    keyspace_hits: stats.hits,
+    keyspace_misses: stats.misses,
     pubsub_channels: distinct("channel"),
     pubsub_patterns: distinct("pattern"),
+    pubsubshard_channels: distinct("shard"),
+    ...zeros(
+      "sync_full sync_partial_ok sync_partial_err latest_fork_usec total_forks migrate_cached_sockets",
+    ),
     total_error_replies: stats.errors.values().reduce((sum, count) => sum + count, 0),
+  };
+}
+
+function replicationFields(): Fields {
+  return {
+    role: "master",
+    connected_slaves: 0,
+    master_failover_state: "no-failover",
+    second_repl_offset: -1,
+    ...zeros("master_repl_offset repl_backlog_active repl_backlog_size repl_backlog_histlen"),
   };
 }
 
 function cpuFields({ server }: ClientSession): Fields {
   const { user, system } = server.process.cpuMicroseconds();
-  return { used_cpu_sys: (system / 1e6).toFixed(6), used_cpu_user: (user / 1e6).toFixed(6) };
+  return {
+    used_cpu_sys: (system / 1e6).toFixed(6),
+    used_cpu_user: (user / 1e6).toFixed(6),
+    ...zeros("used_cpu_sys_children used_cpu_user_children"),
+  };
 }
 
 function commandFields({ server: { stats } }: ClientSession): Fields {
@@ -99,31 +178,46 @@ function errorFields({ server: { stats } }: ClientSession): Fields {
   );
 }
 
+function latencyFields(session: ClientSession): Fields {
+  const { percentiles, tracksLatency } = session.shared(Observer).settings;
+  if (!tracksLatency || percentiles.length === 0) return {};
+  const timed = [...session.server.stats.commands].filter(([, { durations }]) => durations.count > 0);
+  return Object.fromEntries(timed.map(([name, { durations }]) => [
+    `latency_percentiles_usec_${name}`,
+    percentiles.map((percent) => `p${percent}=${durations.percentile(percent).toFixed(3)}`).join(),
+  ]));
+}
+
 /** In Redis' order. */
-const SECTIONS: Readonly<Record<string, (session: ClientSession) => Fields | Promise<Fields>>> = {
-  Server: serverFields,
-  Clients: clientFields,
-  Memory: memoryFields,
-  Persistence: () => ({ loading: 0, async_loading: 0, rdb_bgsave_in_progress: 0, aof_enabled: 1 }),
-  Stats: statsFields,
-  Replication: () => ({ role: "master", connected_slaves: 0, master_repl_offset: 0 }),
-  CPU: cpuFields,
-  Modules: () => ({}),
-  Commandstats: commandFields,
-  Errorstats: errorFields,
-  Cluster: () => ({ cluster_enabled: 0 }),
-  Keyspace: keyspaceInfo,
-};
+const SECTIONS: Readonly<Record<string, (session: ClientSession, usage: Usage) => Fields | Promise<Fields>>> =
+  {
+    Server: serverFields,
+    Clients: clientFields,
+    Memory: memoryFields,
+    Persistence: persistenceFields,
+    Stats: statsFields,
+    Replication: replicationFields,
+    CPU: cpuFields,
+    Modules: () => ({}),
+    Commandstats: commandFields,
+    Errorstats: errorFields,
+    Latencystats: latencyFields,
+    Cluster: () => ({ cluster_enabled: 0 }),
+    Keyspace: keyspaceInfo,
+  };
 
 async function info(session: ClientSession, args: Args): Promise<Reply> {
   const asked = new Set(args.length > 1 ? args.slice(1).map((word) => word.toLowerCase()) : ["default"]);
   const isAsked = (title: string) =>
     asked.has(title.toLowerCase()) || asked.has("all") || asked.has("everything") ||
-    asked.has("default") && title !== "Commandstats";
+    asked.has("default") && !NOT_BY_DEFAULT.includes(title);
+  let known: ReturnType<Usage> | undefined;
+  const usage = () => known ??= usageOf(session);
   const texts: string[] = [];
   for (const [title, fieldsOf] of Object.entries(SECTIONS)) {
     if (!isAsked(title)) continue;
-    const lines = Object.entries(await fieldsOf(session)).map(([name, value]) => `${name}:${value}\r\n`);
+    const lines = Object.entries(await fieldsOf(session, usage))
+      .map(([name, value]) => `${name}:${value}\r\n`);
     texts.push(`# ${title}\r\n${lines.join("")}`);
   }
   return verbatim(texts.join("\r\n"));

@@ -1,6 +1,7 @@
 /** COMMAND: describes the rows of both command tables. */
 
 import { map, withSubcommands } from "./subcommands.ts";
+import { docsOf } from "../docs/docs.ts";
 import type { ClientSession, SessionCommand } from "../session.ts";
 import { categoriesOf } from "../../acl/categories.ts";
 import { type Args, type CommandSpec, hasArity, keysOf } from "../../keyspace/redis/command.ts";
@@ -61,11 +62,14 @@ function info(session: ClientSession, args: Args): Reply {
   return chosen(session, args).map(infoOf);
 }
 
-/** kv has no texts for its commands. An error for the whole list makes redis-cli use its built-in help. */
 function docs(session: ClientSession, args: Args): Reply {
-  if (args.length === 2) throw new CommandError("ERR kv has no texts for its commands: use COMMAND INFO");
-  const found = [...new Set(chosen(session, args))].filter((command) => command !== undefined);
-  return map(...found.flatMap(({ name, group }) => [name, map("group", group)]));
+  const titles = args.length > 2
+    ? args.slice(2).map((word) => word.toLowerCase())
+    : session.server.commands.keys();
+  return map(...[...new Set(titles)].flatMap((title) => {
+    const command = named(session, title.split("|")[0]!), found = command && docsOf(command, title);
+    return found === undefined ? [] : [title, found];
+  }));
 }
 
 function list(session: ClientSession, args: Args): Reply {
@@ -107,7 +111,7 @@ export const COMMAND_COMMAND: SessionCommand = withSubcommands(
     "": { arity: 1, run: info },
     "count": { arity: 2, run: ({ server }) => server.commands.size },
     "info": { arity: -2, usage: "[<name> ...]", run: info },
-    "docs": { arity: -2, usage: "<name> ...", run: docs },
+    "docs": { arity: -2, usage: "[<name> ...]", run: docs },
     "list": { arity: -2, usage: "[FILTERBY MODULE|ACLCAT|PATTERN <value>]", run: list },
     "getkeys": {
       arity: -4,

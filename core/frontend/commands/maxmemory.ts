@@ -35,11 +35,13 @@ export async function maxmemoryOf({ account }: ClientSession): Promise<Maxmemory
 /** Without the owners that do not reply. */
 export async function usageOf(
   { account }: ClientSession,
-): Promise<{ usedBytes: number; evictedKeys: number }> {
+): Promise<{ usedBytes: number; evictedKeys: number; expiredKeys: number; isDiskFull: boolean }> {
   const replies = await account.client.databases.usage(BRIEFLY).catch(unlessUnavailable) ?? [];
   return {
     usedBytes: replies.flatMap(({ bytes }) => bytes).reduce((sum, bytes) => sum + bytes, 0),
     evictedKeys: replies.reduce((sum, { evictedKeys }) => sum + evictedKeys, 0),
+    expiredKeys: replies.reduce((sum, { expiredKeys }) => sum + expiredKeys, 0),
+    isDiskFull: replies.some(({ isDiskFull }) => isDiskFull),
   };
 }
 

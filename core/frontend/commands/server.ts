@@ -1,14 +1,14 @@
 /** WAIT, TIME and ROLE; the commands that tools probe a server with; and those that kv refuses, each with the way out. */
 
 import { timeoutOf } from "./client.ts";
-import { withSubcommands } from "./subcommands.ts";
+import { always, withSubcommands } from "./subcommands.ts";
 import { NO_BYTES } from "../output.ts";
 import { type ClientSession, Encoded, type SessionCommand } from "../session.ts";
 import type { Args } from "../../keyspace/redis/command.ts";
 import { timeReply } from "../../keyspace/redis/connection.ts";
 import { syntaxError } from "../../keyspace/redis/errors.ts";
 import { parseInteger } from "../../keyspace/redis/numbers.ts";
-import { CommandError, OK, type Reply } from "../../keyspace/redis/reply.ts";
+import { CommandError, type Reply } from "../../keyspace/redis/reply.ts";
 
 const WAIT_POLL_MS = 50;
 const group = "server";
@@ -62,7 +62,7 @@ function refused(name: string, arity: number, error: string, options?: RegExp): 
     const isValid = options === undefined || args.slice(1).every((word) => options.test(word));
     throw isValid ? new CommandError(`ERR ${error}`) : syntaxError();
   };
-  return { name, arity, flags: ["admin", "noscript"], group: "refused", run };
+  return { name, arity, flags: ["admin", "noscript"], group: "refused", run, isSecret: always };
 }
 
 /** A success would make a backup job copy a file that is missing, or that an earlier Redis has left. */
@@ -89,16 +89,6 @@ export const SERVER_COMMANDS: readonly SessionCommand[] = [
     group,
     run: () => ({ type: "status", text: "Background append only file rewriting started" }),
   },
-  withSubcommands(container("slowlog"), {
-    get: { arity: -2, usage: "[<count>]", run: nothing },
-    len: { arity: 2, run: () => 0 },
-    reset: { arity: 2, run: () => OK },
-  }),
-  withSubcommands(container("latency"), {
-    latest: { arity: 2, run: nothing },
-    history: { arity: 3, usage: "<event>", run: nothing },
-    reset: { arity: -2, usage: "[<event> ...]", run: () => 0 },
-  }),
   withSubcommands(container("module"), { list: { arity: 2, run: nothing } }),
   refused("save", 1, NO_RDB),
   refused("bgsave", -1, NO_RDB, /^schedule$/i),
@@ -115,7 +105,6 @@ export const SERVER_COMMANDS: readonly SessionCommand[] = [
   refused("migrate", -6, OWN_REPLICATION),
   refused("failover", -1, "kv fails over by itself: use kv admin drain to take a node out"),
   refused("swapdb", 3, "kv cannot swap databases, because their keys lie on all nodes: use MOVE"),
-  refused("monitor", 1, "kv has no MONITOR: use kv watch, or the metrics"),
   refused("debug", -2, "kv has no DEBUG command"),
   { name: "shutdown", arity: -1, flags: ["admin", "noscript", "no_multi"], group, run: shutdown },
 ];

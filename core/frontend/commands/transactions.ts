@@ -4,6 +4,7 @@ import { always } from "./subcommands.ts";
 import { lateRefusal } from "../acl/checks.ts";
 import type { Unit } from "../../router/backend.ts";
 import type { Prepared } from "../command.ts";
+import { Observer } from "../diagnosis/observer.ts";
 import { encodeError, errorText } from "../errors.ts";
 import { sizeText } from "../limits.ts";
 import { joined } from "../output.ts";
@@ -96,6 +97,7 @@ async function exec(session: ClientSession): Promise<Reply | Encoded> {
       protocol,
       watched,
       isNoTouch: session.isNoTouch,
+      isMonitored: session.shared(Observer).feed.isWanted,
       scripts,
     };
     if (steps.length > TURN_COMMANDS) await nextTurn(session);
@@ -112,12 +114,11 @@ async function exec(session: ClientSession): Promise<Reply | Encoded> {
     const reply = failure === undefined && row.where === "here" && !row.command.isOnWholeDatabase
       ? await runHere(session, row.command, args)
       : failure ?? fromOwner!;
-    const counts = session.server.stats.of(row.command.name);
-    counts.calls++;
+    const counts = session.server.stats.called(row.command, args);
     if (countError(session, row.command.name, reply)) counts.failed++;
     if (parts.push(reply) % TURN_COMMANDS === 0) await nextTurn(session);
   }
-  return new Encoded(joined(parts));
+  return new Encoded(joined(parts), { completion: await completion, steps });
 }
 
 function nextTurn({ world }: ClientSession): Promise<void> {

@@ -5,6 +5,7 @@ import { Abort, type Context } from "../context.ts";
 import type { RowType } from "../rows.ts";
 import type { Steps } from "../steps.ts";
 import type { Protocol, Reply } from "./reply.ts";
+import type { Trace } from "./trace.ts";
 
 /** A command's name and arguments, as binary strings. */
 export type Args = readonly string[];
@@ -20,6 +21,8 @@ export interface Session extends Context {
   isInScript: boolean;
   /** The command has blocked, and this is a further try. */
   isWoken: boolean;
+  /** Undefined until it is needed. */
+  trace: Trace | undefined;
   /** Runs another command without a pause, as scripts do. An error becomes its reply, and a command that would block times out. */
   call(args: Args): Reply;
   /** The row of a command, by its name in any case. */
@@ -82,6 +85,8 @@ export interface CommandSpec {
   readonly onlyStores?: true;
   /** It counts as a use of its keys even after CLIENT NO-TOUCH. */
   readonly alwaysTouches?: true;
+  /** It counts towards the hit rate, although it writes. */
+  readonly looksUp?: true;
   /** Its first argument is the database of the calls behind it. */
   readonly selectsDatabase?: true;
   /** Its section in Redis' documentation, such as `string`. No behaviour may depend on it. */

@@ -4,9 +4,18 @@ import { denialText } from "./denial.ts";
 import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
 import { checkReplyBytes, type Context, PageMissing, Refusal, type Rows } from "../context.ts";
 import { finished, isSteps, type Steps } from "../steps.ts";
-import { type Args, Blocked, type CallRights, hasArity, type Session } from "./command.ts";
+import {
+  type Args,
+  Blocked,
+  type CallRights,
+  type CommandSpec,
+  hasArity,
+  keysOf,
+  type Session,
+} from "./command.ts";
 import { CommandError, encodeInSteps, encodeReply, isAggregate, type Protocol, type Reply } from "./reply.ts";
 import { commandNamed } from "./table.ts";
+import { Trace } from "./trace.ts";
 import type { Completion, RedisUnit } from "../../../proto/gen/kv/v1/redis.ts";
 
 type Begun = Reply | Blocked | Steps<Reply | Blocked>;
@@ -38,6 +47,7 @@ export function openSession(
     isInScript: false,
     scripts,
     isWoken: false,
+    trace: undefined,
     commandNamed,
     call: (args) => callNested(session, args),
   };
@@ -49,6 +59,7 @@ export function openSession(
  * missed returns "0" for nil, which a script that counts on a value can add up or join.
  */
 function callNested(session: Session, args: Args): Reply {
+  session.trace?.called(session.db, args);
   try {
     return nested(dispatch(session, args));
   } catch (error) {
@@ -75,12 +86,21 @@ function begin(session: Session, args: Args, replyTo: typeof errorReply): Begun 
   }
   session.spend(1 + (args.length >> 2));
   session.onCall?.(session.db, args);
+  const lookups = session.rows.lookups?.();
+  if (lookups !== undefined) lookups.left = lookupsOf(command, args);
   try {
     const result = command.run(session, args);
     return isSteps(result) ? withErrorReply(result, replyTo) : result;
   } catch (error) {
     return replyTo(error);
   }
+}
+
+/** How many keys the command looks up, as the hit rate counts them. */
+function lookupsOf(command: CommandSpec, args: Args): number {
+  const { flags, looksUp, isScripted, keys, findKeys } = command;
+  if (isScripted || !looksUp && !flags.includes("readonly")) return 0;
+  return findKeys === undefined && keys?.[1] === 1 ? 1 : keysOf(command, args).length;
 }
 
 function* withErrorReply(steps: Steps<Reply | Blocked>, replyTo: typeof errorReply): Steps<Reply | Blocked> {
@@ -114,15 +134,26 @@ export function runUnit(
   const session = openSession(context, unit.db, protocol, scripts);
   session.rights = rights;
   session.isWoken = unit.awaited !== undefined;
-  if (unit.watched.length > 0 && hasChanged(context.rows, unit.watched)) return completionOf([], true);
-  if (calls.length === 0) return completionOf([]);
+  if (unit.isMonitored) session.trace = new Trace(true);
+  context.rows.lookups?.().reset();
+  if (unit.watched.length > 0 && hasChanged(context.rows, unit.watched)) {
+    return { ...completionOf(session, []), aborted: true };
+  }
+  if (calls.length === 0) return completionOf(session, []);
   const first = begin(session, calls[0]!, errorOrTrialReply);
   const isPlain = calls.length === 1 && !isSteps(first) && !(first instanceof Blocked) && !isAggregate(first);
-  return isPlain ? completionOf([encodeReply(first, protocol)]) : completeCalls(session, unit, calls, first);
+  return isPlain
+    ? completionOf(session, [encodeReply(first, protocol)])
+    : completeCalls(session, unit, calls, first);
 }
 
-function completionOf(replies: Uint8Array[], aborted = false): Completion {
-  return { replies, aborted, blocked: undefined };
+function completionOf(
+  { rows, trace }: Session,
+  replies: Uint8Array[],
+  blocked?: Completion["blocked"],
+): Completion {
+  const lookups = rows.lookups?.(), hits = lookups?.hits || undefined, misses = lookups?.misses || undefined;
+  return { replies, aborted: false, blocked, hits, misses, script: trace?.message };
 }
 
 /** The front end has checked them, but its ring may be older, and a user can run a front end of its own. */
@@ -147,10 +178,11 @@ function* completeCalls(
   calls: readonly Args[],
   first: Begun,
 ): Steps<Completion> {
-  const { rows } = session, protocol = unit.protocol === 3 ? 3 : 2, completion = completionOf([]);
-  let replyBytes = 0;
+  const { rows } = session, protocol = unit.protocol === 3 ? 3 : 2, replies: Uint8Array[] = [];
+  let replyBytes = 0, blocked: Completion["blocked"];
   for (let i = 0; i < calls.length; i++) {
     if (i > 0) yield;
+    if (session.trace !== undefined) session.trace.index = i;
     const begun = i === 0 ? first : begin(session, calls[i]!, errorOrTrialReply);
     const result = isSteps(begun) ? yield* begun : begun;
     const reply = unit.multi ? nested(result) : result;
@@ -158,7 +190,7 @@ function* completeCalls(
       const keys = reply.keys.map((key) => (
         { db: session.db, key: bytesFromBinary(key), position: rows.position(session.db, key) }
       ));
-      completion.blocked = {
+      blocked = {
         keys,
         timeoutMs: reply.timeoutMs,
         retry: (reply.retry ?? []).map(bytesFromBinary),
@@ -168,8 +200,8 @@ function* completeCalls(
     const encoded = isAggregate(sent)
       ? yield* encodeInSteps(sent, protocol, session, replyBytes)
       : encodeReply(sent, protocol);
-    completion.replies.push(encoded);
+    replies.push(encoded);
     checkReplyBytes(session, replyBytes += encoded.length);
   }
-  return completion;
+  return completionOf(session, replies, blocked);
 }

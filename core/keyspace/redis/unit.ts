@@ -38,8 +38,9 @@ export function wordsOf(calls: readonly Args[], watched: readonly KeyPosition[])
 
 /** A unit's result as bytes. A lone `+OK` has none, so a batch of SETs need not log its replies. */
 export function encodeCompletion(completion: Completion, multi: boolean): Uint8Array {
-  const isLoneOk = !multi && completion.replies[0] === OK_BYTES && completion.footprint === undefined;
-  return isLoneOk ? NO_BYTES : Completion.encode(completion).finish();
+  const { replies, hits, misses, script, footprint } = completion;
+  const isBare = !multi && replies[0] === OK_BYTES && (hits ?? misses ?? script ?? footprint) === undefined;
+  return isBare ? NO_BYTES : Completion.encode(completion).finish();
 }
 
 /** The inverse of {@link encodeCompletion}. */

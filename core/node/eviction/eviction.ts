@@ -173,6 +173,8 @@ export class Eviction {
       bytes,
       isExhausted: this.#isExhausted,
       evictedKeys: this.evictedKeys,
+      expiredKeys: slots.reduce((sum, slot) => sum + this.parts.engine.slot(slot).expired, 0),
+      isDiskFull: this.parts.engine.shortage !== "",
       ringVersion: ring?.version ?? 0,
     };
   }

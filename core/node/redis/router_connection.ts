@@ -20,6 +20,7 @@ import type { MessageHistory } from "./message_history.ts";
 import type { NamedClients } from "./named_clients.ts";
 import { SendBuffer } from "./send_buffer.ts";
 import { TrackedKeys, type TrackingParts } from "./tracked_keys.ts";
+import type { Surveys } from "./surveys.ts";
 import { Uploads, type UploadTotals } from "./uploads.ts";
 import {
   BatchKind,
@@ -59,6 +60,7 @@ export interface ConnectionParts extends TrackingParts {
   readonly nodeId: string;
   readonly clock: Clock;
   readonly transactions: Pick<Transactions, "run">;
+  readonly surveys: Surveys;
   readonly validator: WriteIdValidator;
   readonly metrics: Pick<OperationMetrics, "addRedis">;
   readonly channels: Channels;
@@ -124,6 +126,7 @@ export class RouterConnection implements Incoming<RedisRequests> {
     this.#unsent.close();
     this.#uploads.close();
     this.#tracked.close();
+    this.parts.surveys.remove(this);
     for (const end of this.#waits.values()) end();
     this.parts.channels.remove(this.#audience);
     this.parts.clients.remove(this);
@@ -183,6 +186,19 @@ export class RouterConnection implements Incoming<RedisRequests> {
         const slots = this.#tracked.update(body.track);
         return this.#unsent.add(id, { $case: "served", served: { slots } }, 4 * slots.length);
       }
+      case "attendance":
+        return this.parts.surveys.attend(
+          this,
+          this.caller,
+          body.attendance,
+          (question) => this.#unsent.add(id, { $case: "question", question }, question.length),
+        );
+      case "survey":
+        return void this.parts.surveys.ask(this, this.caller, body.survey).then(([attendances, bytes]) =>
+          this.#unsent.isFullFor(bytes)
+            ? this.#fail(id, UNREAD)
+            : this.#unsent.add(id, { $case: "answers", answers: { attendances } }, bytes)
+        );
       case "resume":
         return this.#resume(id, body.resume);
       case "namedClient":

@@ -16,6 +16,7 @@ import { MessageHistory } from "./message_history.ts";
 import { NamedClients } from "./named_clients.ts";
 import { RouterConnection } from "./router_connection.ts";
 import type { TrackedKeys } from "./tracked_keys.ts";
+import { Surveys } from "./surveys.ts";
 
 interface ServiceParts {
   readonly nodeId: string;
@@ -46,6 +47,7 @@ export class RedisService {
     const parts = {
       ...this.parts,
       validator,
+      surveys: new Surveys(this.parts.clock),
       uploadTotals: { ordinary: 0, large: 0 },
       channels: this.#channels,
       waits: this.#waits,

@@ -21,7 +21,7 @@ import {
 } from "./data_record.ts";
 import { type Places, ROW_COST_BYTES } from "./key_index.ts";
 import { effectsOf, spaceIn, tagOf, typeIn } from "../log/effects.ts";
-import { type LogRecord, RecordKind } from "../log/record.ts";
+import { type LogRecord, Outcome, RecordKind } from "../log/record.ts";
 import type { Damage } from "../log/slot_log.ts";
 import type { SlotState } from "./slot_state.ts";
 import { Listeners } from "../../platform/listeners.ts";
@@ -109,12 +109,14 @@ export class Entries {
       this.places.uses.written(this.put(slot, this.#append(slot, PUT, 0, record), record.hash), false);
     } else if (record.kind === RecordKind.Delete) this.#delete(slot, 0, record.key, record.hash, record.lsn);
     else if (record.kind === RecordKind.Many) this.#applyMany(slot, record);
+    if (record.kind === RecordKind.Delete && record.outcome === Outcome.Expired) slot.expired++;
     slot.sessions.apply(record);
   }
 
   #applyMany(slot: SlotState, record: LogRecord): void {
     const { lsn } = record;
-    for (const { space, key, row } of effectsOf(record)) {
+    for (const { space, key, row, expired } of effectsOf(record)) {
+      if (expired && space < DATABASES && record.outcome !== Outcome.Evicted) slot.expired++;
       const hash = fnv1a32Binary(key);
       if (row === undefined) {
         this.#delete(slot, space, key, hash, lsn);

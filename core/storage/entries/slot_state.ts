@@ -24,6 +24,7 @@ export class SlotState extends SlotLog implements SlotView {
   keys = 0;
   collections = 0;
   readonly expiring: number[] = new Array(DATABASES).fill(0);
+  expired = 0;
   bytes = 0;
   usedBytes = 0;
   digest = 0;
@@ -171,6 +172,8 @@ export interface SlotView {
   readonly collections: number;
   /** By database: the number of rows with a TTL. */
   readonly expiring: readonly number[];
+  /** The expiries of keys that this process has applied. */
+  readonly expired: number;
   /** The bytes of the keys and values of all rows. */
   readonly bytes: number;
   /** What counts against `maxmemory`: the rows of the databases and their pages, with their places in the index. */

@@ -2,6 +2,7 @@
 
 import type { ClockReading, Databases, Rows } from "../../keyspace/context.ts";
 import { garbageOf } from "../../keyspace/garbage.ts";
+import { Lookups } from "../../keyspace/lookups.ts";
 import {
   type Effect,
   type Garbage,
@@ -40,6 +41,7 @@ interface Hooks {
 
 /** Rows are stored with expiry times by their slot's clock, and shown in Unix time. */
 export class LargeRows implements Rows {
+  readonly #lookups = new Lookups();
   /** By slot. */
   readonly written = new Map<number, SlotEffects>();
   readonly #databases: LargeDatabases;
@@ -53,6 +55,10 @@ export class LargeRows implements Rows {
     this.#databases = new LargeDatabases(config.msn, stored, run.caller, run.spend);
   }
 
+  lookups(): Lookups {
+    return this.#lookups;
+  }
+
   missCount(): number {
     return 0;
   }
@@ -62,11 +68,11 @@ export class LargeRows implements Rows {
   }
 
   read(space: number, key: string): Row | undefined {
-    return this.#keyRow(space, key, "value");
+    return this.#lookups.count(this.#keyRow(space, key, "value"));
   }
 
   head(space: number, key: string): RowHead | undefined {
-    return this.#keyRow(space, key, "head");
+    return this.#lookups.count(this.#keyRow(space, key, "head"));
   }
 
   write(space: number, key: string, row: Row | undefined): void {

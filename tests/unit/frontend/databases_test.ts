@@ -109,7 +109,7 @@ Deno.test("the commands on a database wait for an owner as long as the setting t
 });
 
 Deno.test("the commands on a database see its keys of all types, and a flush deletes only those", async (t) => {
-  const { run, client, call, set, info, deletes } = await frontEnd();
+  const { run, client, call, set, info, deletes, clock } = await frontEnd();
   assertEquals([await call("randomkey"), await call("flushall"), await info()], [null, OK, {}]);
   await run(client.putMany(NAMES.map((key) => [key, ""])));
   await set(0, "hash", RowType.Hash);
@@ -130,9 +130,11 @@ Deno.test("the commands on a database see its keys of all types, and a flush del
       assertEquals(await call("randomkey", 9), bytesOf("nine"));
     }
     assert(drawn.size > 10);
-    assertEquals(await info(), {
+    const lines = await info(), ttlMs = Number(lines["db5"]!.split("=").at(-1));
+    assertAlmostEquals(ttlMs, 2.5e12 - clock.wallMs(), 60_000);
+    assertEquals(lines, {
       db0: "keys=301,expires=0,avg_ttl=0",
-      db5: "keys=2,expires=1,avg_ttl=0",
+      db5: `keys=2,expires=1,avg_ttl=${ttlMs}`,
       db9: "keys=1,expires=0,avg_ttl=0",
     });
   });

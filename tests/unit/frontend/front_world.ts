@@ -81,8 +81,9 @@ export class TestLane implements Lane {
     const { world } = this;
     world.units.push(unit);
     this.interrupt = () => done(INTERRUPTED);
-    const { db, protocol, multi, watched = [] } = unit;
+    const { db, protocol, multi, watched = [], isMonitored } = unit;
     const message = { ...RedisUnit.decode(new Uint8Array(0)), db, protocol, multi, watched: [...watched] };
+    message.isMonitored = isMonitored;
     message.scripts = (unit.scripts ?? []).map(bytesFromBinary);
     const run = () =>
       done(world.keyspace.atomically(() => finished(runUnit(world.keyspace.context, message, unit.calls))));
@@ -115,6 +116,7 @@ export class FrontWorld {
   readonly clock = new TestClock();
   readonly keyspace = new MemoryKeyspace();
   readonly units: Unit[] = [];
+  readonly logged: string[] = [];
   readonly lanes: TestLane[] = [];
   /** If defined, units wait here, and each function runs one. */
   held: (() => void)[] | undefined;
@@ -151,6 +153,7 @@ export class FrontWorld {
       clock: world.clock,
       random: new SeededRandom(1),
       log(level, message, fields) {
+        world.logged.push(`${level} ${fields?.text ?? message}`);
         if (level === "error") throw new Error(`${message}: ${JSON.stringify(fields)}`);
       },
       sockets: { listen } as Sockets,
@@ -179,7 +182,7 @@ export class FrontWorld {
       name,
       isAdmin,
       rights: new Permissions({ name, admin: isAdmin, tokenHash: "", rules: [] }),
-      backend: { open, namedClients: () => Promise.resolve([]) },
+      backend: { open, namedClients: () => Promise.resolve([]), survey: () => Promise.resolve([]) },
       client,
     } as unknown as Account;
   }

@@ -3,6 +3,7 @@
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { UserRights } from "../../../core/acl/rights.ts";
 import { Audience, Channels } from "../../../core/node/redis/channels.ts";
+import { Surveys } from "../../../core/node/redis/surveys.ts";
 import { NamedClients } from "../../../core/node/redis/named_clients.ts";
 import { type ConnectionParts, RouterConnection } from "../../../core/node/redis/router_connection.ts";
 import { WriteIdValidator } from "../../../core/node/write_ids.ts";
@@ -65,6 +66,7 @@ function open(caller: Caller = MEMBER) {
     tracking: new Set(),
     nodeId: "node",
     msn: 13,
+    surveys: new Surveys(clock),
     clock,
     transactions: { run: (_batch, waiter) => void running.push(waiter) },
     validator: new WriteIdValidator(clock),

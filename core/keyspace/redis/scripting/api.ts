@@ -6,6 +6,7 @@ import { sha1Hex } from "../../../platform/sha1.ts";
 import { type Args, hasArity, mayWrite, type Session } from "../command.ts";
 import { formatDouble } from "../numbers.ts";
 import type { Reply } from "../reply.ts";
+import { LOG_BYTES_MAX, Trace } from "../trace.ts";
 import { pushReply, pushSingleField, trimLineEnds } from "./convert.ts";
 import { INVALID_NAME, isValidName, SCRIPT_FLAGS } from "./shebang.ts";
 import type { TrialReplies } from "./trial_replies.ts";
@@ -49,7 +50,7 @@ export class RedisApi {
       status_reply: (lua) => singleFieldReply(lua, "ok"),
       acl_check_cmd: (lua) => this.#checkRights(lua),
       sha1hex,
-      log,
+      log: (lua) => log(lua, this.activity),
       set_repl: setReplication,
       replicate_commands: (lua) => (lua.pushBoolean(true), 1),
       breakpoint: (lua) => (lua.pushBoolean(false), 1),
@@ -191,12 +192,20 @@ function sha1hex(lua: Lua): number {
   return 1;
 }
 
-/** Checks its arguments, and logs nothing: a script may run several times, and must not be able to fill a node's log. */
-function log(lua: Lua): number {
+/** A library's top level logs nothing: it runs again whenever a node or thread loads the library. */
+function log(lua: Lua, activity: Activity | undefined): number {
   if (lua.top < 2) raise(lua, "ERR redis.log() requires two arguments or more.");
   if (!lua.isNumeric(1)) raise(lua, "ERR First argument must be a number (log level).");
   const level = Math.trunc(lua.toNumber(1));
-  return Object.values(LOG_LEVELS).includes(level) ? 0 : raise(lua, "ERR Invalid debug level.");
+  if (!Object.values(LOG_LEVELS).includes(level)) raise(lua, "ERR Invalid debug level.");
+  if (activity === undefined || !("session" in activity)) return 0;
+  lua.charge(lua.top);
+  const words = Array.from(
+    { length: lua.top - 1 },
+    (_, i) => lua.toText(i + 2)?.slice(0, LOG_BYTES_MAX) ?? [],
+  );
+  (activity.session.trace ??= new Trace(false)).logged(level, words.flat().join(" "));
+  return 0;
 }
 
 /** Every write is replicated, whatever the mode. */

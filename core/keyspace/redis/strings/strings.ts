@@ -172,8 +172,8 @@ export const STRING_COMMANDS: readonly RedisCommand[] = [
   { name: "mget", arity: -2, ...FAST_READ, keys: [1, -1, 1], run: mget },
   { name: "getrange", arity: 4, ...READ, run: getrange },
   { name: "substr", arity: 4, ...READ, run: getrange },
-  { name: "getex", arity: -2, ...KEY, flags: ["write", "fast"], onlyStores: true, run: getex },
-  { name: "getdel", arity: 2, ...KEY, flags: ["write", "fast"], run: getdel },
+  { name: "getex", arity: -2, ...KEY, flags: ["write", "fast"], onlyStores: true, looksUp: true, run: getex },
+  { name: "getdel", arity: 2, ...KEY, flags: ["write", "fast"], looksUp: true, run: getdel },
   {
     name: "set",
     arity: -3,
@@ -188,6 +188,7 @@ export const STRING_COMMANDS: readonly RedisCommand[] = [
   },
   {
     name: "getset",
+    looksUp: true,
     arity: 3,
     ...FAST_STORE,
     run: (session, args) => set(session, args, args[2]!, { get: "get" }),

@@ -32,6 +32,8 @@ export interface ScanRequest {
     | undefined;
   /** The caller is about to delete all keys. It needs the right to, and also gets the expired ones. */
   flush: boolean;
+  /** Leave out keys that certainly take fewer bytes, with their names. Nodes of 0.3 ignore this. */
+  minBytes?: number | undefined;
 }
 
 export interface ScanReply {
@@ -55,6 +57,8 @@ export interface SizesReply {
   /** By database: all keys of the finished slots, and those with a TTL. */
   keys: number[];
   expiring: number[];
+  /** With `estimate`: the sum of those TTLs, from samples. */
+  ttlSumsMs: number[];
   slotsDone: number;
 }
 
@@ -67,8 +71,10 @@ export interface UsageReply {
   bytes: number[];
   /** The policy lets the node free no more. */
   isExhausted: boolean;
+  isDiskFull: boolean;
   /** Since its start. */
   evictedKeys: number;
+  expiredKeys: number;
   ringVersion: number;
 }
 
@@ -216,7 +222,16 @@ export const KillScriptsReply = {
 };
 
 function createBaseScanRequest(): ScanRequest {
-  return { slots: [], position: 0, db: 0, count: 0, pattern: undefined, type: undefined, flush: false };
+  return {
+    slots: [],
+    position: 0,
+    db: 0,
+    count: 0,
+    pattern: undefined,
+    type: undefined,
+    flush: false,
+    minBytes: undefined,
+  };
 }
 
 export const ScanRequest = {
@@ -243,6 +258,9 @@ export const ScanRequest = {
     }
     if (message.flush !== false) {
       writer.uint32(56).bool(message.flush);
+    }
+    if (message.minBytes !== undefined) {
+      writer.uint32(64).uint64(message.minBytes);
     }
     return writer;
   },
@@ -315,6 +333,13 @@ export const ScanRequest = {
           }
 
           message.flush = reader.bool();
+          continue;
+        case 8:
+          if (tag !== 64) {
+            break;
+          }
+
+          message.minBytes = reader.uint64();
           continue;
       }
       reader.skip(tag);
@@ -459,7 +484,7 @@ export const SizesRequest = {
 };
 
 function createBaseSizesReply(): SizesReply {
-  return { keys: [], expiring: [], slotsDone: 0 };
+  return { keys: [], expiring: [], ttlSumsMs: [], slotsDone: 0 };
 }
 
 export const SizesReply = {
@@ -472,6 +497,11 @@ export const SizesReply = {
     writer.uint32(18).fork();
     for (const v of message.expiring) {
       writer.uint64(v);
+    }
+    writer.ldelim();
+    writer.uint32(34).fork();
+    for (const v of message.ttlSumsMs) {
+      writer.double(v);
     }
     writer.ldelim();
     if (message.slotsDone !== 0) {
@@ -527,6 +557,26 @@ export const SizesReply = {
           }
 
           break;
+        case 4:
+          if (tag === 33) {
+            reader.countElement();
+            message.ttlSumsMs.push(reader.double());
+
+            continue;
+          }
+
+          if (tag === 34) {
+            const end2 = reader.uint32() + reader.pos;
+            while (reader.pos < end2) {
+              reader.countElement();
+              message.ttlSumsMs.push(reader.double());
+            }
+            reader.expectEnd(end2);
+
+            continue;
+          }
+
+          break;
         case 3:
           if (tag !== 24) {
             break;
@@ -567,7 +617,15 @@ export const UsageRequest = {
 };
 
 function createBaseUsageReply(): UsageReply {
-  return { slots: [], bytes: [], isExhausted: false, evictedKeys: 0, ringVersion: 0 };
+  return {
+    slots: [],
+    bytes: [],
+    isExhausted: false,
+    isDiskFull: false,
+    evictedKeys: 0,
+    expiredKeys: 0,
+    ringVersion: 0,
+  };
 }
 
 export const UsageReply = {
@@ -585,8 +643,14 @@ export const UsageReply = {
     if (message.isExhausted !== false) {
       writer.uint32(24).bool(message.isExhausted);
     }
+    if (message.isDiskFull !== false) {
+      writer.uint32(88).bool(message.isDiskFull);
+    }
     if (message.evictedKeys !== 0) {
       writer.uint32(32).uint64(message.evictedKeys);
+    }
+    if (message.expiredKeys !== 0) {
+      writer.uint32(80).uint64(message.expiredKeys);
     }
     if (message.ringVersion !== 0) {
       writer.uint32(40).uint64(message.ringVersion);
@@ -648,12 +712,26 @@ export const UsageReply = {
 
           message.isExhausted = reader.bool();
           continue;
+        case 11:
+          if (tag !== 88) {
+            break;
+          }
+
+          message.isDiskFull = reader.bool();
+          continue;
         case 4:
           if (tag !== 32) {
             break;
           }
 
           message.evictedKeys = reader.uint64();
+          continue;
+        case 10:
+          if (tag !== 80) {
+            break;
+          }
+
+          message.expiredKeys = reader.uint64();
           continue;
         case 5:
           if (tag !== 40) {

@@ -37,6 +37,8 @@ export interface RedisRequest {
     | { $case: "batch"; batch: RedisBatch }
     | { $case: "wait"; wait: KeyPosition }
     | { $case: "endWait"; endWait: boolean }
+    | { $case: "attendance"; attendance: Attendance }
+    | { $case: "survey"; survey: Uint8Array }
     | { $case: "subscribe"; subscribe: Subscriptions }
     | { $case: "census"; census: Census }
     | { $case: "track"; track: Track }
@@ -75,6 +77,8 @@ export interface RedisEvent {
     | { $case: "results"; results: BatchResults }
     | { $case: "neverRuns"; neverRuns: boolean }
     | { $case: "changed"; changed: number }
+    | { $case: "question"; question: Uint8Array }
+    | { $case: "answers"; answers: Answers }
     | { $case: "refused"; refused: Subscriptions }
     | { $case: "census"; census: Subscriptions }
     | { $case: "published"; published: Published }
@@ -165,6 +169,21 @@ export interface NamedClients {
   clients: NamedClient[];
 }
 
+/** A front end takes the questions of surveys for one of its users. survey.proto has what they say. */
+export interface Attendance {
+  /** As in NamedClient. */
+  frontEnd: string;
+  address: string;
+  /** The node puts in the stream's user, unless that is an admin. */
+  user: string;
+  /** To the last question. */
+  answer?: Uint8Array | undefined;
+}
+
+export interface Answers {
+  attendances: Attendance[];
+}
+
 export interface Resumed {
   epoch: number;
   /** If not, the owner no longer has all the messages, and sends none of them. */
@@ -184,6 +203,10 @@ export interface RedisUnit {
   watched: KeyPosition[];
   /** Texts of scripts that the calls name by SHA-1. */
   scripts: Uint8Array[];
+  /** Report the commands that scripts call. */
+  isMonitored?:
+    | boolean
+    | undefined;
   /** Units of one connection keep their order within a batch. */
   connection: number;
   /** From an earlier result "not done"; 0: none. */
@@ -283,6 +306,12 @@ export interface Completion {
   replies: Uint8Array[];
   /** A watched key has changed, and no call has run. */
   aborted: boolean;
+  /** The keys that reading commands have found, and not found. */
+  hits?: number | undefined;
+  misses?: number | undefined;
+  script?:
+    | ScriptTrace
+    | undefined;
   /** The command has found nothing, and `replies` has its reply for a timeout. */
   blocked:
     | BlockedOn
@@ -296,6 +325,27 @@ export interface Denial {
   reason: string;
   /** Its name, with one character for each byte. */
   object: string;
+}
+
+/** What a unit's scripts have called and logged, up to a limit. */
+export interface ScriptTrace {
+  calls: ScriptCall[];
+  logs: ScriptLine[];
+  omittedCalls: number;
+  omittedLogs: number;
+}
+
+export interface ScriptCall {
+  /** The place of the script among the unit's calls. */
+  index: number;
+  db: number;
+  call: RedisCall | undefined;
+}
+
+export interface ScriptLine {
+  /** From redis.LOG_DEBUG to redis.LOG_WARNING. */
+  level: number;
+  text: Uint8Array;
 }
 
 export interface BlockedOn {
@@ -361,6 +411,12 @@ export const RedisRequest = {
       case "endWait":
         writer.uint32(32).bool(message.body.endWait);
         break;
+      case "attendance":
+        Attendance.encode(message.body.attendance, writer.uint32(242).fork()).ldelim();
+        break;
+      case "survey":
+        writer.uint32(250).bytes(message.body.survey);
+        break;
       case "subscribe":
         Subscriptions.encode(message.body.subscribe, writer.uint32(42).fork()).ldelim();
         break;
@@ -420,6 +476,20 @@ export const RedisRequest = {
           }
 
           message.body = { $case: "endWait", endWait: reader.bool() };
+          continue;
+        case 30:
+          if (tag !== 242) {
+            break;
+          }
+
+          message.body = { $case: "attendance", attendance: Attendance.decode(reader, reader.uint32(), message.body?.$case === "attendance" ? message.body.attendance : undefined) };
+          continue;
+        case 31:
+          if (tag !== 250) {
+            break;
+          }
+
+          message.body = { $case: "survey", survey: reader.bytes() };
           continue;
         case 5:
           if (tag !== 42) {
@@ -629,6 +699,12 @@ export const RedisEvent = {
       case "changed":
         writer.uint32(40).uint64(message.body.changed);
         break;
+      case "question":
+        writer.uint32(242).bytes(message.body.question);
+        break;
+      case "answers":
+        Answers.encode(message.body.answers, writer.uint32(250).fork()).ldelim();
+        break;
       case "refused":
         Subscriptions.encode(message.body.refused, writer.uint32(50).fork()).ldelim();
         break;
@@ -704,6 +780,20 @@ export const RedisEvent = {
           }
 
           message.body = { $case: "changed", changed: reader.uint64() };
+          continue;
+        case 30:
+          if (tag !== 242) {
+            break;
+          }
+
+          message.body = { $case: "question", question: reader.bytes() };
+          continue;
+        case 31:
+          if (tag !== 250) {
+            break;
+          }
+
+          message.body = { $case: "answers", answers: Answers.decode(reader, reader.uint32(), message.body?.$case === "answers" ? message.body.answers : undefined) };
           continue;
         case 6:
           if (tag !== 50) {
@@ -1306,6 +1396,105 @@ export const NamedClients = {
   },
 };
 
+function createBaseAttendance(): Attendance {
+  return { frontEnd: "", address: "", user: "", answer: undefined };
+}
+
+export const Attendance = {
+  encode(message: Attendance, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.frontEnd !== "") {
+      writer.uint32(10).string(message.frontEnd);
+    }
+    if (message.address !== "") {
+      writer.uint32(18).string(message.address);
+    }
+    if (message.user !== "") {
+      writer.uint32(26).string(message.user);
+    }
+    if (message.answer !== undefined) {
+      writer.uint32(34).bytes(message.answer);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: Attendance): Attendance {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseAttendance();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          message.frontEnd = reader.string();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+
+          message.address = reader.string();
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+
+          message.user = reader.string();
+          continue;
+        case 4:
+          if (tag !== 34) {
+            break;
+          }
+
+          message.answer = reader.bytes();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseAnswers(): Answers {
+  return { attendances: [] };
+}
+
+export const Answers = {
+  encode(message: Answers, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    for (const v of message.attendances) {
+      Attendance.encode(v!, writer.uint32(10).fork()).ldelim();
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: Answers): Answers {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseAnswers();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          reader.countElement();
+          message.attendances.push(Attendance.decode(reader, reader.uint32()));
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
 function createBaseResumed(): Resumed {
   return { epoch: 0, isComplete: false };
 }
@@ -1358,6 +1547,7 @@ function createBaseRedisUnit(): RedisUnit {
     protocol: 0,
     watched: [],
     scripts: [],
+    isMonitored: undefined,
     connection: 0,
     age: 0,
     stay: false,
@@ -1387,6 +1577,9 @@ export const RedisUnit = {
     }
     for (const v of message.scripts) {
       writer.uint32(50).bytes(v!);
+    }
+    if (message.isMonitored !== undefined) {
+      writer.uint32(240).bool(message.isMonitored);
     }
     if (message.connection !== 0) {
       writer.uint32(56).uint32(message.connection);
@@ -1463,6 +1656,13 @@ export const RedisUnit = {
 
           reader.countElement();
           message.scripts.push(reader.bytes());
+          continue;
+        case 30:
+          if (tag !== 240) {
+            break;
+          }
+
+          message.isMonitored = reader.bool();
           continue;
         case 7:
           if (tag !== 56) {
@@ -2053,7 +2253,15 @@ export const KeyPositions = {
 };
 
 function createBaseCompletion(): Completion {
-  return { replies: [], aborted: false, blocked: undefined, footprint: undefined };
+  return {
+    replies: [],
+    aborted: false,
+    hits: undefined,
+    misses: undefined,
+    script: undefined,
+    blocked: undefined,
+    footprint: undefined,
+  };
 }
 
 export const Completion = {
@@ -2063,6 +2271,15 @@ export const Completion = {
     }
     if (message.aborted !== false) {
       writer.uint32(16).bool(message.aborted);
+    }
+    if (message.hits !== undefined) {
+      writer.uint32(104).uint32(message.hits);
+    }
+    if (message.misses !== undefined) {
+      writer.uint32(112).uint32(message.misses);
+    }
+    if (message.script !== undefined) {
+      ScriptTrace.encode(message.script, writer.uint32(122).fork()).ldelim();
     }
     if (message.blocked !== undefined) {
       BlockedOn.encode(message.blocked, writer.uint32(26).fork()).ldelim();
@@ -2094,6 +2311,27 @@ export const Completion = {
           }
 
           message.aborted = reader.bool();
+          continue;
+        case 13:
+          if (tag !== 104) {
+            break;
+          }
+
+          message.hits = reader.uint32();
+          continue;
+        case 14:
+          if (tag !== 112) {
+            break;
+          }
+
+          message.misses = reader.uint32();
+          continue;
+        case 15:
+          if (tag !== 122) {
+            break;
+          }
+
+          message.script = ScriptTrace.decode(reader, reader.uint32(), message.script);
           continue;
         case 3:
           if (tag !== 26) {
@@ -2152,6 +2390,170 @@ export const Denial = {
           }
 
           message.object = reader.string();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseScriptTrace(): ScriptTrace {
+  return { calls: [], logs: [], omittedCalls: 0, omittedLogs: 0 };
+}
+
+export const ScriptTrace = {
+  encode(message: ScriptTrace, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    for (const v of message.calls) {
+      ScriptCall.encode(v!, writer.uint32(10).fork()).ldelim();
+    }
+    for (const v of message.logs) {
+      ScriptLine.encode(v!, writer.uint32(18).fork()).ldelim();
+    }
+    if (message.omittedCalls !== 0) {
+      writer.uint32(24).uint64(message.omittedCalls);
+    }
+    if (message.omittedLogs !== 0) {
+      writer.uint32(32).uint64(message.omittedLogs);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: ScriptTrace): ScriptTrace {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseScriptTrace();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          reader.countElement();
+          message.calls.push(ScriptCall.decode(reader, reader.uint32()));
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+
+          reader.countElement();
+          message.logs.push(ScriptLine.decode(reader, reader.uint32()));
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+
+          message.omittedCalls = reader.uint64();
+          continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+
+          message.omittedLogs = reader.uint64();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseScriptCall(): ScriptCall {
+  return { index: 0, db: 0, call: undefined };
+}
+
+export const ScriptCall = {
+  encode(message: ScriptCall, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.index !== 0) {
+      writer.uint32(8).uint32(message.index);
+    }
+    if (message.db !== 0) {
+      writer.uint32(16).uint32(message.db);
+    }
+    if (message.call !== undefined) {
+      RedisCall.encode(message.call, writer.uint32(26).fork()).ldelim();
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: ScriptCall): ScriptCall {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseScriptCall();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+
+          message.index = reader.uint32();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+
+          message.db = reader.uint32();
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+
+          message.call = RedisCall.decode(reader, reader.uint32(), message.call);
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseScriptLine(): ScriptLine {
+  return { level: 0, text: _m0.EMPTY_BYTES };
+}
+
+export const ScriptLine = {
+  encode(message: ScriptLine, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.level !== 0) {
+      writer.uint32(8).uint32(message.level);
+    }
+    if (message.text.length !== 0) {
+      writer.uint32(18).bytes(message.text);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: ScriptLine): ScriptLine {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseScriptLine();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+
+          message.level = reader.uint32();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+
+          message.text = reader.bytes();
           continue;
       }
       reader.skip(tag);

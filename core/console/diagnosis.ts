@@ -1,0 +1,45 @@
+/** Merges the reports of all front ends: slow commands, hot keys and clients. */
+
+import type { Diagnosis, FrontEndFigures } from "./api.ts";
+import type { Account } from "../frontend/command.ts";
+import { mergedKeys } from "../frontend/diagnosis/activity.ts";
+import { maySee } from "../frontend/diagnosis/call.ts";
+import { busiestFirst } from "../frontend/diagnosis/respondents.ts";
+import { survey, type Surveyed } from "../frontend/diagnosis/survey.ts";
+import { KvError, messageOf } from "../platform/errors.ts";
+import type { FrontEndReport } from "../../proto/gen/kv/v1/survey.ts";
+
+const ROWS_MAX = 50;
+
+/** Front ends on different machines may all listen at 0.0.0.0. */
+function addressOf({ address, answer }: Surveyed): string {
+  return /^[[\]0:.]+:\d+$/.test(address) && answer?.report?.reachedAt || address;
+}
+
+function figuresOf(report: FrontEndReport): FrontEndFigures {
+  const { version, uptimeMs, memoryBytes, connections, commandsPerSecond, hits, misses, slowMs } = report;
+  return { version, uptimeMs, memoryBytes, connections, commandsPerSecond, hits, misses, slowMs };
+}
+
+/** As far as the account may see. Rejects with a `KvError`. */
+export async function diagnosisOf(account: Account): Promise<Diagnosis> {
+  const all = await survey(account, { monitor: "" }).catch((error) => {
+    throw new KvError("unavailable", messageOf(error).replace(/^[A-Z]+ /, ""));
+  });
+  const rowsOf = <Row>(of: (report: FrontEndReport) => readonly Row[]) =>
+    all.flatMap((each) =>
+      (each.answer?.report ? of(each.answer.report) : [])
+        .map((row) => ({ ...row, user: each.user, frontEnd: addressOf(each) }))
+    );
+  const frontEnds = [...Map.groupBy(all, ({ frontEnd }) => frontEnd).values()].map((ofUsers) => {
+    const one = ofUsers.find(({ answer }) => answer?.report) ?? ofUsers[0]!;
+    return { address: addressOf(one), figures: one.answer?.report && figuresOf(one.answer.report) };
+  });
+  return {
+    onlyOf: maySee(account, undefined) ? undefined : account.name,
+    frontEnds: frontEnds.sort((a, b) => a.address < b.address ? -1 : 1),
+    slow: rowsOf(({ slow }) => slow).sort((a, b) => b.tookMs - a.tookMs).slice(0, ROWS_MAX),
+    hot: mergedKeys(all.flatMap(({ answer }) => answer?.report?.hot ?? [])).slice(0, ROWS_MAX),
+    clients: rowsOf(({ clients }) => clients).sort(busiestFirst).slice(0, ROWS_MAX),
+  };
+}

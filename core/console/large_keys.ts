@@ -1,0 +1,48 @@
+/** One step of the search for the largest keys. The page keeps the ranking, and says what size is still of interest. */
+
+import type { LargeKeys } from "./api.ts";
+import { countedRow } from "./keys.ts";
+import type { Query } from "./query.ts";
+import type { Account } from "../frontend/command.ts";
+import { DATABASES } from "../keyspace/rows.ts";
+import { readBinary } from "../platform/bytes.ts";
+import { RedisCalls } from "../router/calls.ts";
+
+const RANKED = 20;
+/** A step ends when it has looked at so many keys, or has so many to measure. */
+const STEP_KEYS = 10_000;
+const CANDIDATES = 200;
+const SCAN_KEYS = 2000;
+
+/** Owners skip short keys. The others are measured with the user's rights. */
+export async function largeKeys(account: Account, query: Query): Promise<LargeKeys> {
+  const { client } = account, all = [...(await client.ring()).slots.keys()];
+  const [db, minBytes] = [query.number("db", DATABASES - 1), query.number("least", Number.MAX_SAFE_INTEGER)];
+  let [slot, position] = [query.number("slot", all.length - 1), query.number("position", 2 ** 32 - 1)];
+  const candidates: Uint8Array[] = [], count = minBytes === 0 ? CANDIDATES : SCAN_KEYS;
+  for (let visited = 0; slot < all.length && visited < STEP_KEYS && candidates.length < CANDIDATES;) {
+    const page = await client.databases.scan({
+      slots: all.slice(slot),
+      position,
+      db,
+      count,
+      minBytes,
+      flush: false,
+    });
+    candidates.push(...page.keys);
+    [slot, position, visited] = [slot + page.slotsDone, page.position, visited + page.visited];
+  }
+  const call = new RedisCalls(client, account.backend).callIn(db);
+  const measured = await Promise.all(
+    candidates.map(async (key) => ({ key, bytes: Number(await call("memory", "usage", readBinary(key))) })),
+  );
+  const largest = measured.filter(({ bytes }) => bytes >= minBytes).sort((a, b) => b.bytes - a.bytes);
+  const rows = await Promise.all(
+    largest.slice(0, RANKED).map(async ({ key, bytes }) => {
+      const info = await client.databases.describe(db, key);
+      return info === undefined ? [] : [{ ...await countedRow(account, db, info), db, bytes }];
+    }),
+  );
+  const nextDatabase = db + 1 < DATABASES ? { db: db + 1, slot: 0, position: 0 } : undefined;
+  return { keys: rows.flat(), next: slot < all.length ? { db, slot, position } : nextDatabase };
+}

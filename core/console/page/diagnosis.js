@@ -1,0 +1,99 @@
+/** What the front ends report: slow commands, hot keys and clients. */
+
+/** @import { ClientRow, Diagnosis, FrontEndFigures, HotRow, Origin, SlowRow } from "../api.ts" */
+/** @import { Column } from "./table.js" */
+import { inline } from "./bytes.js";
+import { find, html } from "./dom.js";
+import { compact, duration, integer, latency, size } from "./format.js";
+import { PERIODS_MS } from "./periods.js";
+import { get, Poll, Refusal } from "./poll.js";
+import { keyLink, showTable } from "./table.js";
+
+/** @param {number} value */
+const rate = (value) =>
+  value === 0 ? "–" : value < 0.1 ? "< 0.1" : compact(Number(value.toFixed(value < 10 ? 1 : 0)));
+/** @param {Origin} origin */
+const client = ({ name, address }) =>
+  html("span", {}, name && `${name} `, html(name ? "span.soft" : "span", {}, address));
+
+/** @type {Column<Origin>[]} */
+const ORIGIN = [["User", ({ user }) => user], ["Front end", ({ frontEnd }) => frontEnd]];
+
+/** @type {Column<SlowRow>[]} */
+const SLOW = [
+  [
+    "Command",
+    ({ words }) => html("div.command", { tabindex: 0 }, ...words.flatMap((word) => [inline(word), " "])),
+  ],
+  ["Took", ({ tookMs }) => html("b", {}, latency(tookMs)), "number"],
+  ["When", ({ agoMs }) => `${duration(Math.max(1000, agoMs))} ago`, "number"],
+  ["Client", ({ name, address }) => html("span.client", { title: `${name} ${address}` }, name || address)],
+  ...ORIGIN,
+];
+
+/** @type {Column<HotRow>[]} */
+const HOT = [
+  ["Key", ({ db, key }) => keyLink(db, key)],
+  ["Reads/s", ({ reads }) => rate(reads), "number"],
+  ["Writes/s", ({ writes }) => rate(writes), "number"],
+];
+
+/** @type {Column<ClientRow>[]} */
+const CLIENTS = [
+  ["Client", client],
+  ["Commands/s", ({ commandsPerSecond }) => rate(commandsPerSecond), "number"],
+  ["Last command", ({ lastCommand }) => lastCommand !== "NULL" && lastCommand.toUpperCase()],
+  ["State", ({ state }) => state],
+  ["Unread", ({ unreadBytes }) => unreadBytes > 0 && size(unreadBytes), "number"],
+  ["Age", ({ ageMs }) => duration(ageMs), "number"],
+  ...ORIGIN,
+];
+
+/** @typedef {Column<Diagnosis["frontEnds"][number]>} FrontEndColumn */
+/** @param {string} name @param {(figures: FrontEndFigures) => string} of @returns {FrontEndColumn} */
+const figure = (name, of) => [name, ({ figures }) => figures && of(figures), "number"];
+
+/** @type {FrontEndColumn[]} */
+const FRONT_ENDS = [
+  ["Address", ({ address }) => address],
+  [
+    "State",
+    ({ figures }) =>
+      figures ? html("span.status.good", {}, "serving") : html("span.status.bad", {}, "no answer"),
+  ],
+  figure("Clients", ({ connections }) => integer(connections)),
+  figure("Commands/s", ({ commandsPerSecond }) => rate(commandsPerSecond)),
+  figure(
+    "Hit rate",
+    ({ hits, misses }) => hits + misses === 0 ? "–" : `${compact(100 * hits / (hits + misses))} %`,
+  ),
+  figure("Slow log", ({ slowMs }) => slowMs < 0 ? "off" : `from ${latency(slowMs)}`),
+  figure("Memory", ({ memoryBytes }) => size(memoryBytes)),
+  figure("Uptime", ({ uptimeMs }) => duration(uptimeMs)),
+  figure("Version", ({ version }) => version),
+];
+
+/** @param {string} text */
+function note(text) {
+  find("#diagnosis-note").textContent = text;
+  find("#diagnosis-note").hidden = text === "";
+}
+
+export const diagnosisPoll = new Poll(PERIODS_MS.diagnosis, async (signal) => {
+  /** @type {Diagnosis} */
+  const { onlyOf, frontEnds, slow, hot, clients } = await get("diagnosis.json", signal);
+  note(
+    onlyOf === undefined ? "" : `Only the commands and clients of ${onlyOf} are shown. An admin sees all.`,
+  );
+  showTable("#slow", SLOW, slow, "The slow logs are empty.");
+  showTable("#hot", HOT, hot, "No command has named a key lately.");
+  showTable("#clients", CLIENTS, clients, "No Redis client is connected.");
+  showTable(
+    "#front-ends",
+    FRONT_ENDS,
+    frontEnds,
+    "None is connected. One with passwords connects at its first login.",
+  );
+}, (error) => {
+  if (error instanceof Refusal) note(`The front ends cannot be asked: ${error.message}`);
+});

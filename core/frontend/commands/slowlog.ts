@@ -1,0 +1,45 @@
+/** SLOWLOG. Each subcommand concerns the entries that the user may see. */
+
+import { withSubcommands } from "./subcommands.ts";
+import { maySee } from "../diagnosis/call.ts";
+import { Observer } from "../diagnosis/observer.ts";
+import type { SlowEntry } from "../diagnosis/slow_log.ts";
+import type { ClientSession, SessionCommand } from "../session.ts";
+import type { Args } from "../../keyspace/redis/command.ts";
+import { parseInteger } from "../../keyspace/redis/numbers.ts";
+import { CommandError, OK, type Reply } from "../../keyspace/redis/reply.ts";
+
+function visibleTo(session: ClientSession): SlowEntry[] {
+  return session.shared(Observer).slowLog.entries.filter(({ user }) => maySee(session.account, user));
+}
+
+function get(session: ClientSession, args: Args): Reply {
+  if (args.length > 3) {
+    throw new CommandError(
+      `ERR unknown subcommand or wrong number of arguments for '${args[1]}'. Try SLOWLOG HELP.`,
+    );
+  }
+  const problem = "ERR count should be greater than or equal to -1",
+    count = parseInteger(args[2] ?? "10", problem);
+  if (count < -1) throw new CommandError(problem);
+  return visibleTo(session).reverse().slice(0, count < 0 ? undefined : count).map((entry) => {
+    const { id, atMs, tookMs, words, address, name } = entry;
+    return [id, Math.floor(atMs / 1000), Math.round(tookMs * 1000), words, address, name];
+  });
+}
+
+function reset(session: ClientSession): Reply {
+  const { slowLog } = session.shared(Observer);
+  slowLog.entries = slowLog.entries.filter(({ user }) => !maySee(session.account, user));
+  return OK;
+}
+
+/** The row. */
+export const SLOWLOG_COMMAND: SessionCommand = withSubcommands(
+  { name: "slowlog", arity: -2, flags: ["admin", "noscript"], group: "server" },
+  {
+    get: { arity: -2, usage: "[<count>]", run: get },
+    len: { arity: 2, run: (session) => visibleTo(session).length },
+    reset: { arity: 2, run: reset },
+  },
+);

@@ -1,0 +1,33 @@
+/** A command as the tools of diagnosis see it, and who may see it. */
+
+import type { Account } from "../command.ts";
+import type { ClientSession, CommandRow, Transaction } from "../session.ts";
+import type { Args } from "../../keyspace/redis/command.ts";
+import { type Extent, shortened } from "../../keyspace/redis/trace.ts";
+
+/** A command that has started. */
+export interface Call {
+  readonly session: ClientSession;
+  readonly row: CommandRow;
+  readonly args: Args;
+  readonly db: number;
+  /** Those of an EXEC. */
+  readonly queued: Transaction["queued"] | undefined;
+  /** By the monotonic clock. */
+  readonly startMs: number;
+}
+
+/** Undefined before a login. */
+export function accountOf(session: ClientSession): Account | undefined {
+  return session.isAuthenticated ? session.account : undefined;
+}
+
+/** Commands name keys and values, so only an admin sees those of other users. */
+export function maySee(viewer: Account, user: string | undefined): boolean {
+  return viewer.isAdmin || viewer.name === user;
+}
+
+/** The start of a command, without its secrets. */
+export function shownWords({ row: { command }, args }: Pick<Call, "row" | "args">, extent: Extent): string[] {
+  return shortened(args, extent).map((word, i) => i > 0 && command.isSecret?.(args, i) ? "(redacted)" : word);
+}

@@ -1,0 +1,82 @@
+/** Turns the commands of a front end into lines of MONITOR. */
+
+import { accountOf, type Call, shownWords } from "./call.ts";
+import type { ClientSession, Executed } from "../session.ts";
+import type { Args } from "../../keyspace/redis/command.ts";
+import { MONITORED } from "../../keyspace/redis/trace.ts";
+
+/** Of one transaction. */
+const COMMANDS_MAX = 10_000;
+const ESCAPES: Readonly<Record<string, string>> = {
+  "\\": "\\",
+  '"': '"',
+  "\n": "n",
+  "\r": "r",
+  "\t": "t",
+  "\x07": "a",
+  "\b": "b",
+};
+
+/** Gets a line in printable ASCII, and the user whose command it is. */
+export type FeedListener = (line: string, user: string | undefined) => void;
+
+function lineOf(atMs: number, db: number, source: string, words: Args): string {
+  const escape = (byte: string) =>
+    `\\${ESCAPES[byte] ?? `x${byte.charCodeAt(0).toString(16).padStart(2, "0")}`}`;
+  const quoted = words.map((word) => `"${word.replace(/[^ -~]|["\\]/g, escape)}"`);
+  return `${(atMs / 1000).toFixed(6)} [${db} ${source}] ${quoted.join(" ")}`;
+}
+
+/** Says that lines are missing, in a form that libraries can parse. */
+export function gapLine(atMs: number, source: string, what: string): string {
+  return lineOf(atMs, 0, source, [`(not shown: ${what})`]);
+}
+
+/** As in Redis, commands for admins are left out, and a transaction's commands come right before its EXEC. */
+function* linesOf(call: Call, executed: Executed | undefined): Generator<string> {
+  const { world: { clock }, link: { remote } } = call.session, trace = executed?.completion?.script;
+  const atMs = clock.wallMs() - (clock.monotonicMs() - call.startMs);
+  const scripted = Map.groupBy(trace?.calls ?? [], ({ index }) => index);
+  const steps = executed?.steps ?? [{ ...call, call }];
+  let { db } = call, index = 0;
+  for (const step of steps.slice(0, COMMANDS_MAX)) {
+    const { flags, selectsDatabase } = step.row.command;
+    if (selectsDatabase && /^(\d|1[0-5])$/.test(step.args[1]!)) db = Number(step.args[1]);
+    if (!flags.includes("admin")) yield lineOf(atMs, db, remote, shownWords(step, MONITORED));
+    if (step.call === undefined) continue;
+    for (const each of scripted.get(index++) ?? []) yield lineOf(atMs, each.db, "lua", each.call?.args ?? []);
+  }
+  const omitted = (trace?.omittedCalls ?? 0) + Math.max(0, steps.length - COMMANDS_MAX);
+  if (omitted > 0) yield gapLine(atMs, remote, `${omitted} commands`);
+  if (executed?.steps !== undefined) yield lineOf(atMs, db, remote, call.args);
+}
+
+/** Only its result tells what a script or transaction has run. The connection's later lines wait for that. */
+export class Feed {
+  readonly listeners = new Set<FeedListener>();
+  /** The calls of each connection that are not shown yet, in order, with their lines once those are known. */
+  readonly #held = new WeakMap<ClientSession, Map<Call, string[] | undefined>>();
+
+  get isWanted(): boolean {
+    return this.listeners.size > 0;
+  }
+
+  started(call: Call): void {
+    const { session, row: { command } } = call;
+    this.#held.set(session, (this.#held.get(session) ?? new Map()).set(call, undefined));
+    if (!command.isScripted && !command.runsTransaction) this.finished(call, undefined);
+  }
+
+  finished(call: Call, executed: Executed | undefined): void {
+    const held = this.#held.get(call.session);
+    if (!held?.has(call)) return;
+    held.set(call, [...linesOf(call, executed)]);
+    // The user changes only while nothing else is in flight.
+    const user = accountOf(call.session)?.name;
+    for (const [each, lines] of held) {
+      if (lines === undefined) return;
+      held.delete(each);
+      for (const line of lines) for (const listener of this.listeners) listener(line, user);
+    }
+  }
+}

@@ -1,0 +1,64 @@
+/** Sees every command of a front end start and finish. This is the hot path of all diagnosis. */
+
+import { Activity } from "./activity.ts";
+import type { Call } from "./call.ts";
+import { Feed } from "./feed.ts";
+import { ScriptLog } from "./script_log.ts";
+import { Settings } from "./settings.ts";
+import { SlowLog } from "./slow_log.ts";
+import { Spikes } from "./spikes.ts";
+import { countError } from "../refusals.ts";
+import type { Executed } from "../session.ts";
+
+/** One for a front end. */
+export class Observer {
+  settings = new Settings();
+  readonly slowLog = new SlowLog();
+  /** By event. */
+  readonly spikes = new Map<string, Spikes>();
+  readonly activity = new Activity();
+  readonly feed = new Feed();
+  readonly #scriptLog = new ScriptLog();
+
+  /** Takes valid values. Other parameters than its own are ignored. */
+  configure(changes: Readonly<Record<string, string>>): void {
+    this.settings = new Settings({ ...this.settings.texts, ...changes });
+    this.slowLog.trim(this.settings.slowEntries);
+  }
+
+  started(call: Call): void {
+    call.session.server.stats.sample(call.startMs);
+    this.activity.add(call);
+    if (this.feed.isWanted) this.feed.started(call);
+  }
+
+  /** The time of a command that may block says nothing about the server, and counts as 0. */
+  finished(call: Call, mayBlock: boolean, reply: Uint8Array, executed: Executed | undefined): void {
+    const { session, row: { command }, startMs } = call,
+      { stats, world } = session.server,
+      { settings } = this;
+    const counts = stats.called(command, call.args), completion = executed?.completion;
+    if (countError(session, command.name, reply)) counts.failed++;
+    if (completion !== undefined) {
+      stats.hits += completion.hits ?? 0;
+      stats.misses += completion.misses ?? 0;
+      if (completion.script !== undefined) this.#scriptLog.write(session, completion.script);
+    }
+    if (command.isScripted || command.runsTransaction) this.feed.finished(call, executed);
+    const nowMs = mayBlock ? startMs : world.clock.monotonicMs(), tookMs = nowMs - startMs;
+    counts.totalMs += tookMs;
+    if (!mayBlock) stats.latency.observe(tookMs);
+    if (!mayBlock && settings.tracksLatency) counts.durations.add(tookMs);
+    // Otherwise the pipeline behind a slow command would push that out of the log.
+    const ownMs = mayBlock ? 0 : Math.min(tookMs, nowMs - session.finishedMs);
+    session.finishedMs = nowMs;
+    if (ownMs >= settings.slowMs) this.slowLog.add(call, ownMs, settings.slowEntries);
+    if (ownMs >= settings.spikeMs) this.#spike(call, ownMs);
+  }
+
+  #spike({ session, row }: Call, tookMs: number): void {
+    const event = row.command.flags.includes("fast") ? "fast-command" : "command";
+    if (!this.spikes.has(event)) this.spikes.set(event, new Spikes());
+    this.spikes.get(event)!.add(session.world.clock.wallMs(), tookMs);
+  }
+}

@@ -1,0 +1,128 @@
+/** Answers the console, and the monitors at other front ends. Each user's router carries only that user's part. */
+
+import { accountOf } from "./call.ts";
+import type { Feed, FeedListener } from "./feed.ts";
+import { Observer } from "./observer.ts";
+import { decoded } from "./survey.ts";
+import type { Account } from "../command.ts";
+import type { ClientSession, Server } from "../session.ts";
+import type { Cancel } from "../../platform/ports.ts";
+import { Answer, type BusyClient, type FrontEndReport, Question } from "../../../proto/gen/kv/v1/survey.ts";
+
+/** Of each list in a report. */
+const ROWS_MAX = 50;
+/** A monitor that has not asked for this long has gone. It outlasts a failover. */
+const TAP_MS = 10_000;
+const TAP_BYTES_MAX = 2 << 20;
+const TAPS_MAX = 32;
+const NO_LINES = { lines: [], lineCount: 0, tap: "" };
+
+/** For sorting. */
+export function busiestFirst(a: BusyClient, b: BusyClient): number {
+  return b.unreadBytes - a.unreadBytes || b.commandsPerSecond - a.commandsPerSecond;
+}
+
+function stateOf(session: ClientSession): string {
+  if (session.isMonitoring) return "monitoring";
+  if (session.isBlocked) return "blocked";
+  return session.isSubscribed ? "subscribed" : session.transaction === undefined ? "" : "in MULTI";
+}
+
+function reportOf(server: Server, user: string): FrontEndReport {
+  const { stats, sessions, world: { clock } } = server, nowMs = clock.monotonicMs();
+  const { slowLog, activity, settings: { slowMs } } = server.shared(Observer);
+  const clients = [...sessions.values()].filter((each) => accountOf(each)?.name === user).map((session) => ({
+    address: session.link.remote,
+    name: session.name,
+    state: stateOf(session),
+    lastCommand: session.lastCommand,
+    commandsPerSecond: activity.commandsPerSecond(session, nowMs),
+    ageMs: nowMs - session.openedMs,
+    unreadBytes: session.link.unreadBytes,
+  }));
+  const slow = slowLog.entries.filter((entry) => entry.user === user).sort((a, b) => b.tookMs - a.tookMs);
+  return {
+    version: server.process.version,
+    reachedAt: sessions.values().next().value?.link.local ?? "",
+    uptimeMs: nowMs - server.startedMs,
+    memoryBytes: server.process.memoryBytes(),
+    connections: sessions.size,
+    commandsPerSecond: stats.rates(nowMs).calls,
+    hits: stats.hits,
+    misses: stats.misses,
+    slowMs: Number.isFinite(slowMs) ? slowMs : -1,
+    slow: slow.slice(0, ROWS_MAX).map((each) => (
+      { ...each, words: [...each.words], agoMs: clock.wallMs() - each.atMs }
+    )),
+    hot: activity.hotKeys(user, nowMs).slice(0, ROWS_MAX),
+    clients: clients.sort(busiestFirst).slice(0, ROWS_MAX),
+  };
+}
+
+/** One user's lines that a monitor elsewhere has not fetched yet. */
+class Tap {
+  cancelEnd: Cancel = () => {};
+  #lines: string[] = [];
+  #bytes = 0;
+  #count = 0;
+
+  constructor(private readonly id: string, readonly user: string, private readonly feed: Feed) {
+    feed.listeners.add(this.#add);
+  }
+
+  readonly #add: FeedListener = (line, user) => {
+    if (user !== this.user) return;
+    this.#count++;
+    if ((this.#bytes += line.length) <= TAP_BYTES_MAX) this.#lines.push(line);
+  };
+
+  take(): Answer {
+    this.#bytes = 0;
+    return { lines: this.#lines.splice(0), lineCount: this.#count, tap: this.id };
+  }
+
+  close(): void {
+    this.cancelEnd();
+    this.feed.listeners.delete(this.#add);
+  }
+}
+
+/** One for a front end. */
+export class Respondents {
+  readonly #attending = new WeakSet<Account>();
+  /** By user and monitor. */
+  readonly #taps = new Map<string, Tap>();
+
+  constructor(private readonly server: Server) {}
+
+  /** From now on the account's router takes questions. */
+  add(account: Account): void {
+    if (this.#attending.has(account)) return;
+    this.#attending.add(account);
+    const { id: frontEnd, address } = this.server, user = account.name;
+    account.backend.attend({
+      names: { frontEnd, address, user },
+      answer: (question) => Answer.encode(this.#answer(user, decoded(Question, question))).finish(),
+    });
+  }
+
+  close(): void {
+    for (const tap of this.#taps.values()) tap.close();
+  }
+
+  #answer(user: string, question: Question | undefined): Answer {
+    const { server } = this, { clock, random } = server.world;
+    // A monitor's ID begins with that of its front end, whose lines it has already.
+    if (question === undefined || question.monitor.startsWith(server.id)) return NO_LINES;
+    if (question.monitor === "") return { ...NO_LINES, report: reportOf(server, user) };
+    const name = `${user} ${question.monitor}`, known = this.#taps.get(name);
+    if (!known && [...this.#taps.values()].filter((tap) => tap.user === user).length === TAPS_MAX) {
+      return NO_LINES;
+    }
+    const tap = known ?? new Tap(random.uuid(), user, server.shared(Observer).feed);
+    this.#taps.set(name, tap);
+    tap.cancelEnd();
+    tap.cancelEnd = clock.after(TAP_MS, () => (tap.close(), this.#taps.delete(name)));
+    return tap.take();
+  }
+}

@@ -1,0 +1,31 @@
+/** Writes what scripts pass to `redis.log` into the front end's log. */
+
+import type { ClientSession } from "../session.ts";
+import type { ScriptTrace } from "../../../proto/gen/kv/v1/redis.ts";
+
+/** By Redis' level. */
+const LEVELS = ["debug", "debug", "info", "warn"] as const;
+/** For each level, so that a client cannot fill the disk, and debug lines displace no warning. */
+const LINES_PER_SECOND = 100;
+
+/** One for a front end. */
+export class ScriptLog {
+  #second = 0;
+  readonly #counts = new Map<string, number>();
+
+  write({ world: { clock, log }, link }: ClientSession, { logs, omittedLogs }: ScriptTrace): void {
+    const second = Math.floor(clock.monotonicMs() / 1000), client = link.remote;
+    if (second !== this.#second) this.#counts.clear();
+    this.#second = second;
+    for (const line of logs) {
+      const level = LEVELS[line.level] ?? "warn", count = this.#counts.get(level) ?? 0;
+      this.#counts.set(level, count + 1);
+      if (count < LINES_PER_SECOND) {
+        const rest = line === logs.at(-1) && omittedLogs > 0 && { furtherLinesDropped: omittedLogs };
+        log(level, "a script logs", { text: new TextDecoder().decode(line.text), client, ...rest });
+      } else if (count === LINES_PER_SECOND) {
+        log(level, "dropping what scripts log for the rest of this second", { limit: LINES_PER_SECOND });
+      }
+    }
+  }
+}

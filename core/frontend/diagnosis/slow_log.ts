@@ -1,0 +1,57 @@
+/** The latest slow commands of a front end. */
+
+import { accountOf, type Call, shownWords } from "./call.ts";
+import { type Extent, shortened } from "../../keyspace/redis/trace.ts";
+import type { Address } from "../../platform/ports.ts";
+
+/** As in Redis. */
+const EXTENT: Extent = { words: 32, wordBytes: 128, bytes: Infinity };
+const IN_TRANSACTION: Extent = { words: 4, wordBytes: 64, bytes: 32 };
+/** Whatever `slowlog-max-len` says. An entry takes up to 6 KiB. */
+const ENTRIES_MAX = 10_000;
+
+export interface SlowEntry {
+  readonly id: number;
+  /** Unix time. */
+  readonly atMs: number;
+  readonly tookMs: number;
+  readonly words: readonly string[];
+  readonly address: Address;
+  readonly name: string;
+  readonly user: string | undefined;
+}
+
+/** A transaction runs as a whole, so its commands are the arguments of its EXEC. */
+function wordsOf(call: Call): string[] {
+  if (call.queued === undefined) return shownWords(call, EXTENT);
+  const commands = call.queued.map((each, i) =>
+    i < EXTENT.words ? shownWords(each, IN_TRANSACTION).join(" ") : ""
+  );
+  return shortened([call.args[0]!, ...commands], EXTENT);
+}
+
+/** IDs go on after a reset, since monitors tell new entries by them. */
+export class SlowLog {
+  /** Oldest first. */
+  entries: SlowEntry[] = [];
+  /** All that there have been. */
+  count = 0;
+
+  add(call: Call, tookMs: number, length: number): void {
+    const { session } = call;
+    this.entries.push({
+      id: this.count++,
+      atMs: session.world.clock.wallMs(),
+      tookMs,
+      words: wordsOf(call),
+      address: session.link.remote,
+      name: session.name,
+      user: accountOf(session)?.name,
+    });
+    this.trim(length);
+  }
+
+  trim(length: number): void {
+    while (this.entries.length > Math.min(length, ENTRIES_MAX)) this.entries.shift();
+  }
+}

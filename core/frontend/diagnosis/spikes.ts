@@ -1,0 +1,18 @@
+/** The history of one event of the latency monitor. */
+
+/** As in Redis. */
+const SAMPLES_MAX = 160;
+
+/** In whole seconds of Unix time, and whole milliseconds. */
+export class Spikes {
+  /** The worst of each second, oldest first. */
+  readonly samples: [second: number, ms: number][] = [];
+  worstMs = 0;
+
+  add(atMs: number, tookMs: number): void {
+    const second = Math.floor(atMs / 1000), ms = Math.floor(tookMs), last = this.samples.at(-1);
+    this.worstMs = Math.max(this.worstMs, ms);
+    if (last?.[0] === second) last[1] = Math.max(last[1], ms);
+    else if (this.samples.push([second, ms]) > SAMPLES_MAX) this.samples.shift();
+  }
+}

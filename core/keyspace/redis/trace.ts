@@ -1,0 +1,66 @@
+/**
+ * What a unit's scripts have logged and called. It travels to the front end with the replies, so that a run that is
+ * repeated leaves no line.
+ */
+
+import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
+import type { ScriptTrace } from "../../../proto/gen/kv/v1/redis.ts";
+
+const LOGS_MAX = 100;
+/** A line of `redis.log` is cut here. */
+export const LOG_BYTES_MAX = 1024;
+const CALL_BYTES_MAX = 256 << 10;
+/** What a word takes beside its content. */
+const WORD_BYTES = 8;
+
+/** How much of a command is shown. No word begins after `bytes`. */
+export interface Extent {
+  readonly words: number;
+  readonly wordBytes: number;
+  readonly bytes: number;
+}
+
+/** That of a line of MONITOR. */
+export const MONITORED: Extent = { words: 1024, wordBytes: 16 << 10, bytes: 64 << 10 };
+
+/** The start of a command, with Redis' marks for what is left out. It keeps no long string alive. */
+export function shortened(args: readonly string[], { words, wordBytes, bytes }: Extent): string[] {
+  const shown: string[] = [], count = args.length > words ? words - 1 : args.length;
+  while (shown.length < count && bytes > 0) {
+    const word = args[shown.length]!, start = readBinary(bytesFromBinary(word.slice(0, wordBytes)));
+    shown.push(word.length > wordBytes ? `${start}... (${word.length - wordBytes} more bytes)` : start);
+    bytes -= start.length;
+  }
+  return shown.length < args.length
+    ? [...shown, `... (${args.length - shown.length} more arguments)`]
+    : shown;
+}
+
+/** Of one run of a unit. */
+export class Trace {
+  /** Undefined while there is nothing to tell. */
+  message: ScriptTrace | undefined = undefined;
+  /** The place of the running call in its unit. */
+  index = 0;
+  #callBytes = 0;
+
+  constructor(private readonly isMonitored: boolean) {}
+
+  called(db: number, args: readonly string[]): void {
+    if (!this.isMonitored) return;
+    if (this.#callBytes > CALL_BYTES_MAX) return void this.#opened.omittedCalls++;
+    const shown = shortened(args, MONITORED);
+    for (const word of shown) this.#callBytes += word.length + WORD_BYTES;
+    this.#opened.calls.push({ index: this.index, db, call: { args: shown } });
+  }
+
+  logged(level: number, text: string): void {
+    const trace = this.#opened;
+    if (trace.logs.length === LOGS_MAX) trace.omittedLogs++;
+    else trace.logs.push({ level, text: bytesFromBinary(text.slice(0, LOG_BYTES_MAX)) });
+  }
+
+  get #opened(): ScriptTrace {
+    return this.message ??= { calls: [], logs: [], omittedCalls: 0, omittedLogs: 0 };
+  }
+}

@@ -1,0 +1,105 @@
+/** Passes a question to all front ends, and collects their answers. They have no port that the cluster knows. */
+
+import { copyOf } from "../../platform/bytes.ts";
+import { KvError } from "../../platform/errors.ts";
+import type { Caller, Clock } from "../../platform/ports.ts";
+import type { Attendance } from "../../../proto/gen/kv/v1/redis.ts";
+
+const ANSWER_MS = 1000;
+const QUESTION_BYTES_MAX = 1024;
+const NAME_BYTES_MAX = 4096;
+/** Of one survey. Further front ends are listed without their answers. */
+const ANSWER_BYTES_MAX = 16 << 20;
+/** Of one stream, at a time. */
+const SURVEYS_MAX = 16;
+
+interface Question {
+  readonly bytes: Uint8Array;
+  answered(answer: Uint8Array | undefined): void;
+}
+
+/** One user's router at a front end. It has one question at a time. */
+class Attendee {
+  readonly waiting = new Set<Question>();
+  asked: Question | undefined;
+  /** Defined while it waits for a question. */
+  send: ((question: Uint8Array) => void) | undefined;
+  /** It has let a question time out, so no survey waits for it until it is heard again. */
+  isLate = false;
+
+  constructor(readonly caller: Caller, readonly names: Omit<Attendance, "answer">) {}
+
+  advance(): void {
+    const [next] = this.waiting, { send } = this;
+    if (next === undefined || send === undefined) return;
+    this.waiting.delete(next);
+    [this.asked, this.send] = [next, undefined];
+    send(next.bytes);
+  }
+}
+
+/** The node reads neither questions nor answers. Only an admin's question reaches the routers of other users. */
+export class Surveys {
+  /** Both by stream. */
+  readonly #attendees = new Map<object, Attendee>();
+  readonly #running = new WeakMap<object, number>();
+
+  constructor(private readonly clock: Clock) {}
+
+  /** Takes the answer to the last question. `send` gets the next. */
+  attend(stream: object, caller: Caller, attendance: Attendance, send: Attendee["send"]): void {
+    const { answer, frontEnd, address } = attendance, user = caller.isAdmin ? attendance.user : caller.name;
+    if (frontEnd.length + address.length + user.length > NAME_BYTES_MAX) {
+      throw new KvError("too-large", `a front end's names exceed the limit of ${NAME_BYTES_MAX} bytes`);
+    }
+    const attendee = this.#attendees.get(stream) ?? new Attendee(caller, { frontEnd, address, user });
+    this.#attendees.set(stream, attendee);
+    attendee.asked?.answered(answer);
+    [attendee.asked, attendee.send, attendee.isLate] = [undefined, send, false];
+    attendee.advance();
+  }
+
+  remove(stream: object): void {
+    const attendee = this.#attendees.get(stream);
+    this.#attendees.delete(stream);
+    for (const question of [attendee?.asked, ...attendee?.waiting ?? []]) question?.answered(undefined);
+  }
+
+  /** Resolves within a second, with the answers and their size. Throws KvError if it is refused. */
+  ask(stream: object, caller: Caller, question: Uint8Array): Promise<[Attendance[], number]> {
+    const running = this.#running.get(stream) ?? 0;
+    if (question.length > QUESTION_BYTES_MAX || running === SURVEYS_MAX) {
+      throw new KvError(
+        "too-large",
+        `over the limit of ${SURVEYS_MAX} questions of ${QUESTION_BYTES_MAX} bytes`,
+      );
+    }
+    this.#running.set(stream, running + 1);
+    let bytes = 0;
+    const answers = this.#attendees.values()
+      .filter((each) => caller.isAdmin || each.caller.name === caller.name)
+      .map(async (attendee) => {
+        const given = attendee.isLate ? undefined : await this.#askOne(attendee, copyOf(question));
+        const answer = bytes < ANSWER_BYTES_MAX ? given : undefined;
+        bytes += 3 * Object.values(attendee.names).join().length + 32 + (answer?.length ?? 0);
+        return { ...attendee.names, answer };
+      });
+    return Promise.all(answers).then((all) => {
+      this.#running.set(stream, this.#running.get(stream)! - 1);
+      return [all, bytes];
+    });
+  }
+
+  #askOne(attendee: Attendee, bytes: Uint8Array): Promise<Uint8Array | undefined> {
+    const { promise, resolve } = Promise.withResolvers<Uint8Array | undefined>();
+    const question: Question = { bytes, answered: (answer) => resolve(answer && copyOf(answer)) };
+    const cancel = this.clock.after(ANSWER_MS, () => {
+      attendee.waiting.delete(question);
+      attendee.isLate = true;
+      resolve(undefined);
+    });
+    attendee.waiting.add(question);
+    attendee.advance();
+    return promise.finally(cancel);
+  }
+}

@@ -1,0 +1,23 @@
+/** Keeps a request at the owner of one slot, whose reply is the next question of a survey. */
+
+import { KvError } from "../platform/errors.ts";
+import type { Respondent } from "./backend.ts";
+import type { Upstreams } from "./upstreams.ts";
+
+/** Front ends meet at its owner. */
+export const SURVEY_SLOT = 0;
+
+/** Goes on until the upstreams close. It sends nothing while nobody asks. */
+export function attend(upstreams: Upstreams, { names, answer: answerTo }: Respondent): void {
+  const again = () => send(undefined);
+  const send = (answer: Uint8Array | undefined): void => {
+    const request = { $case: "attendance", attendance: { ...names, answer } } as const;
+    const bytes = 1024 + (answer?.length ?? 0);
+    upstreams.ready(SURVEY_SLOT, again)?.request(request, bytes, SURVEY_SLOT, (response) => {
+      // A node of 0.3 refuses, until it restarts as a newer one.
+      if (response instanceof KvError || response.$case !== "question") upstreams.afterChange(again);
+      else send(answerTo(response.question));
+    });
+  };
+  again();
+}

@@ -1,0 +1,45 @@
+/** A node's surveys of front ends that are slow, leave, or belong to other users. */
+
+import { assertEquals } from "@std/assert";
+import { TestClock } from "../storage/world.ts";
+import { Surveys } from "../../../core/node/redis/surveys.ts";
+import { type Caller, MEMBER } from "../../../core/platform/ports.ts";
+
+function world() {
+  const clock = new TestClock(), surveys = new Surveys(clock);
+  /** Returns its stream. Calling that answers the last question with itself. */
+  const attendee = (caller: Caller) => {
+    let answer: Uint8Array | undefined;
+    const stream = (): void =>
+      surveys.attend(
+        stream,
+        caller,
+        { frontEnd: "", address: "", user: "root", answer },
+        (asked) => answer = asked,
+      );
+    return stream(), stream;
+  };
+  const ask = async (caller: Caller, question: number) =>
+    (await surveys.ask({}, caller, Uint8Array.of(question)))[0].map(({ user, answer }) =>
+      `${user} ${answer ?? "-"}`
+    );
+  return { clock, surveys, attendee, ask };
+}
+
+Deno.test("surveys: a user reaches only that user's routers, which cannot take another name", async () => {
+  const { attendee, ask } = world(), ann = { ...MEMBER, name: "ann", isAdmin: false };
+  const [ofRoot, ofAnn] = [attendee(MEMBER), attendee(ann)], answers = [ask(ann, 1), ask(MEMBER, 2)];
+  for (const answer of [ofRoot, ofAnn, ofAnn]) answer();
+  assertEquals(await Promise.all(answers), [["ann 1"], ["root 2", "ann 2"]]);
+});
+
+Deno.test("surveys: a silent front end holds up one survey, and its late answer is taken for no other", async () => {
+  const { clock, surveys, attendee, ask } = world(), stream = attendee(MEMBER), first = ask(MEMBER, 1);
+  clock.advance(1000);
+  assertEquals([await first, await ask(MEMBER, 2)], [["root -"], ["root -"]]);
+  stream();
+  const [third, fourth] = [ask(MEMBER, 3), ask(MEMBER, 4)];
+  stream();
+  surveys.remove(stream);
+  assertEquals([await third, await fourth, await ask(MEMBER, 5)], [["root 3"], ["root -"], []]);
+});
