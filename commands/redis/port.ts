@@ -23,7 +23,6 @@ import { clientTransport } from "../../core/rpc/client.ts";
 import { redis } from "../../core/rpc/server_messages.ts";
 import { type SocketOptions, tcpSockets } from "../../core/rpc/sockets.ts";
 import type { ServerTransport } from "../../core/rpc/transport.ts";
-import { systemThreads } from "../../core/platform/threads.ts";
 
 /** The search for a free port gives up after this many. */
 const PORTS_TRIED_MAX = 1000;
