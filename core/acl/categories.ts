@@ -21,7 +21,7 @@ const OF_GROUP: Readonly<Record<string, string>> = {
 const EXCEPTIONS = byCommand({
   "": `
     acl|whoami acl|cat acl|genpass cluster memory|doctor memory|stats memory|malloc-stats memory|purge`,
-  "admin": "acl module",
+  "admin": "acl latency module monitor slowlog",
   "admin connection": "client|kill client|list client|no-evict client|pause client|unblock client|unpause",
   "admin fast": "lastsave role",
   "blocking connection": "wait waitaof",

@@ -123,6 +123,7 @@ export class Permissions implements CallRights {
   readonly hasOnlyGrants: boolean;
   readonly acl: Acl;
   readonly scopes: readonly Scope[];
+  #seesAllCommands: boolean | undefined;
 
   constructor(readonly user: User) {
     this.name = user.name || DEFAULT_USER;
@@ -136,6 +137,17 @@ export class Permissions implements CallRights {
   get isAdmin(): boolean {
     return this.isUnrestricted ||
       this.mayRunAny(["acl|setuser"]) && this.scopes.some((scope) => scope.mayUseAll(Right.Read, ALL_KEYS));
+  }
+
+  /** It may look at the commands that its own connections send. */
+  get mayDiagnose(): boolean {
+    return this.mayRunAny(["monitor", "slowlog|get"]);
+  }
+
+  /** And at those of other users, since it can read their keys anyway. */
+  get seesAllCommands(): boolean {
+    return this.#seesAllCommands ??= this.isAdmin ||
+      this.mayDiagnose && this.scopes.some((scope) => scope.mayUseAll(Right.Read, ALL_KEYS));
   }
 
   mayRun(command: CommandSpec, first?: string): boolean {

@@ -6,7 +6,8 @@ import { mergedKeys } from "../frontend/diagnosis/activity.ts";
 import { maySee } from "../frontend/diagnosis/call.ts";
 import { busiestFirst } from "../frontend/diagnosis/respondents.ts";
 import { survey, type Surveyed } from "../frontend/diagnosis/survey.ts";
-import { KvError, messageOf } from "../platform/errors.ts";
+import { messageOf } from "../platform/errors.ts";
+import { ReplyError } from "../router/calls.ts";
 import type { FrontEndReport } from "../../proto/gen/kv/v1/survey.ts";
 
 const ROWS_MAX = 50;
@@ -24,7 +25,7 @@ function figuresOf(report: FrontEndReport): FrontEndFigures {
 /** As far as the account may see. Rejects with a `KvError`. */
 export async function diagnosisOf(account: Account): Promise<Diagnosis> {
   const all = await survey(account, { monitor: "" }).catch((error) => {
-    throw new KvError("unavailable", messageOf(error).replace(/^[A-Z]+ /, ""));
+    throw new ReplyError(messageOf(error));
   });
   const rowsOf = <Row>(of: (report: FrontEndReport) => readonly Row[]) =>
     all.flatMap((each) =>

@@ -123,7 +123,7 @@ export interface Backend {
   census(topic: Topic, filter: CensusFilter): Promise<Map<string, number>>;
   /** The named connections of all front ends but this one, as far as the user may see them. Rejects likewise. */
   namedClients(frontEnd: string): Promise<readonly NamedClient[]>;
-  /** From now on it takes the questions of admins and of this user. */
+  /** From now on it takes the questions of those who may see this user's commands. */
   attend(respondent: Respondent): void;
   /** Asks all front ends that attend. Rejects likewise. */
   survey(question: Uint8Array): Promise<readonly Attendance[]>;

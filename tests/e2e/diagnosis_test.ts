@@ -58,6 +58,38 @@ async function checkExporter(address: string): Promise<void> {
   });
 }
 
+/** Each user sends a command to the monitor's front end, and one to another. */
+async function checkUsers(here: string, there: string): Promise<void> {
+  const rules = { ann: "~ann:* +@all", bob: "~bob:* +@all", ops: "%R~* +monitor +slowlog" };
+  await redisReplies(
+    here,
+    ...Object.entries(rules).map(([name, rule]) => `ACL SETUSER ${name} on >hush ${rule}`),
+  );
+  for (const user of Object.keys(rules)) {
+    await settles(
+      "it knows the user",
+      async () => assertMatch(await redisReplies(there, `AUTH ${user} hush`, `GET ${user}:0`), /^\+OK/),
+    );
+  }
+  for (const [viewer, seen] of [["ann", "ann:1 ann:2"], ["ops", "ann:1 ann:2 bob:1 bob:2"]] as const) {
+    using monitor = await Connection.open(Number(portOf(here)));
+    await monitor.send([["AUTH", viewer, "hush"], ["MONITOR"]]);
+    for (const user of ["bob", "ann"]) {
+      await redisReplies(here, `AUTH ${user} hush`, `GET ${user}:1`);
+      await redisReplies(there, `AUTH ${user} hush`, `GET ${user}:2`);
+    }
+    let text = "";
+    while (!seen.split(" ").every((key) => text.includes(key))) text += (await monitor.next()).text;
+    assertEquals(text.match(/(ann|bob):\d|hush/g)!.sort().join(" "), seen);
+    const log = await redisReplies(here, `AUTH ${viewer} hush`, "SLOWLOG GET -1");
+    assertEquals(["ann:1", "bob:1", "hush"].map((word) => log.includes(word)), [
+      true,
+      viewer === "ops",
+      false,
+    ]);
+  }
+}
+
 Deno.test("diagnosis: a sharded cluster with two front ends", async (t) => {
   await using directory = await TempDirectory.make();
   const free = ["--addr", "--http", "--redis"].flatMap((flag) => [flag, "127.0.0.1:"]);
@@ -104,6 +136,8 @@ Deno.test("diagnosis: a sharded cluster with two front ends", async (t) => {
     }
     assertMatch(await redisReplies(second, "LATENCY DOCTOR"), /- get: 51 x [^]*Nodes:/);
   });
+
+  await t.step("only who may read all keys sees the commands of others", () => checkUsers(second, first));
 
   await t.step({ name: "Prometheus' exporter", ...needs("redis-exporter"), fn: () => checkExporter(second) });
 });

@@ -22,9 +22,9 @@ export function accountOf(session: ClientSession): Account | undefined {
   return session.isAuthenticated ? session.account : undefined;
 }
 
-/** Commands name keys and values, so only an admin sees those of other users. */
+/** Whether the viewer may see the user's commands, which name keys and values. */
 export function maySee(viewer: Account, user: string | undefined): boolean {
-  return viewer.isAdmin || viewer.name === user;
+  return viewer.rights.seesAllCommands || viewer.name === user;
 }
 
 /** The start of a command, without its secrets. */

@@ -1,5 +1,6 @@
 /** Passes a question to all front ends, and collects their answers. They have no port that the cluster knows. */
 
+import { permissionsOf } from "../../acl/rights.ts";
 import { copyOf } from "../../platform/bytes.ts";
 import { KvError } from "../../platform/errors.ts";
 import type { Caller, Clock } from "../../platform/ports.ts";
@@ -27,7 +28,7 @@ class Attendee {
   /** It has let a question time out, so no survey waits for it until it is heard again. */
   isLate = false;
 
-  constructor(readonly caller: Caller, readonly names: Omit<Attendance, "answer">) {}
+  constructor(readonly names: Omit<Attendance, "answer">) {}
 
   advance(): void {
     const [next] = this.waiting, { send } = this;
@@ -38,7 +39,7 @@ class Attendee {
   }
 }
 
-/** The node reads neither questions nor answers. Only an admin's question reaches the routers of other users. */
+/** The node reads neither questions nor answers. It decides whose routers a question reaches. */
 export class Surveys {
   /** Both by stream. */
   readonly #attendees = new Map<object, Attendee>();
@@ -48,11 +49,11 @@ export class Surveys {
 
   /** Takes the answer to the last question. `send` gets the next. */
   attend(stream: object, caller: Caller, attendance: Attendance, send: Attendee["send"]): void {
-    const { answer, frontEnd, address } = attendance, user = caller.isAdmin ? attendance.user : caller.name;
+    const { answer, frontEnd, address } = attendance, user = permissionsOf(caller)?.name ?? attendance.user;
     if (frontEnd.length + address.length + user.length > NAME_BYTES_MAX) {
       throw new KvError("too-large", `a front end's names exceed the limit of ${NAME_BYTES_MAX} bytes`);
     }
-    const attendee = this.#attendees.get(stream) ?? new Attendee(caller, { frontEnd, address, user });
+    const attendee = this.#attendees.get(stream) ?? new Attendee({ frontEnd, address, user });
     this.#attendees.set(stream, attendee);
     attendee.asked?.answered(answer);
     [attendee.asked, attendee.send, attendee.isLate] = [undefined, send, false];
@@ -67,6 +68,10 @@ export class Surveys {
 
   /** Resolves within a second, with the answers and their size. Throws KvError if it is refused. */
   ask(stream: object, caller: Caller, question: Uint8Array): Promise<[Attendance[], number]> {
+    const rights = permissionsOf(caller);
+    if (rights?.mayDiagnose === false) {
+      throw new KvError("forbidden", `the user ${rights.name} may run neither SLOWLOG GET nor MONITOR`);
+    }
     const running = this.#running.get(stream) ?? 0;
     if (question.length > QUESTION_BYTES_MAX || running === SURVEYS_MAX) {
       throw new KvError(
@@ -77,7 +82,7 @@ export class Surveys {
     this.#running.set(stream, running + 1);
     let bytes = 0;
     const answers = this.#attendees.values()
-      .filter((each) => caller.isAdmin || each.caller.name === caller.name)
+      .filter(({ names }) => rights === undefined || rights.seesAllCommands || names.user === rights.name)
       .map(async (attendee) => {
         const given = attendee.isLate ? undefined : await this.#askOne(attendee, copyOf(question));
         const answer = bytes < ANSWER_BYTES_MAX ? given : undefined;

@@ -1,7 +1,9 @@
 /** A node's surveys of front ends that are slow, leave, or belong to other users. */
 
-import { assertEquals } from "@std/assert";
+import { assertEquals, assertRejects } from "@std/assert";
 import { TestClock } from "../storage/world.ts";
+import { UserRights } from "../../../core/acl/rights.ts";
+import { userWith } from "../../../core/acl/rules.ts";
 import { Surveys } from "../../../core/node/redis/surveys.ts";
 import { type Caller, MEMBER } from "../../../core/platform/ports.ts";
 
@@ -27,10 +29,12 @@ function world() {
 }
 
 Deno.test("surveys: a user reaches only that user's routers, which cannot take another name", async () => {
-  const { attendee, ask } = world(), ann = { ...MEMBER, name: "ann", isAdmin: false };
+  const { attendee, ask } = world(), ann = new UserRights(userWith("ann", ["~ann:*", "+@admin"]));
   const [ofRoot, ofAnn] = [attendee(MEMBER), attendee(ann)], answers = [ask(ann, 1), ask(MEMBER, 2)];
   for (const answer of [ofRoot, ofAnn, ofAnn]) answer();
   assertEquals(await Promise.all(answers), [["ann 1"], ["root 2", "ann 2"]]);
+  const denied = new UserRights(userWith("app", ["~*", "+@all", "-@admin"]));
+  await assertRejects(() => ask(denied, 3), Error, "neither SLOWLOG GET nor MONITOR");
 });
 
 Deno.test("surveys: a silent front end holds up one survey, and its late answer is taken for no other", async () => {
