@@ -10,7 +10,7 @@ import { enterNetwork } from "../e2e/harness/network.ts";
 import { pause, runKv, TempDirectory } from "../e2e/harness/process.ts";
 import { ServerMachine, settledOwner } from "../e2e/harness/servers.ts";
 
-const SETTLE_MS = 15_000, IDLE_MS = 20_000;
+const SETTLE_MS = 15_000, IDLE_MS = 60_000;
 
 const args = parseArgs(Deno.args, { string: ["runs", "only"] });
 const runs = countFlag("runs", args.runs, 5), parts = listFlag("only", args.only, ["lone", "failover"]);

@@ -1,11 +1,13 @@
 /** The commands on whole databases. They go slot by slot, so they do not see or change the keys of one moment. */
 
-import type { CommandContext, LocalCommand } from "../command.ts";
+import type { CommandContext } from "../command.ts";
+import { joined } from "../output.ts";
+import { Encoded, type SessionCommand } from "../session.ts";
 import { atEveryOwner, type SlotCursor } from "../../client/owners.ts";
 import type { Args } from "../../keyspace/redis/command.ts";
 import { checkFlushMode, DATABASE_SPECS, POSITIONS, SAMPLE_KEYS } from "../../keyspace/redis/databases.ts";
 import { parseCursor, parseScanOptions } from "../../keyspace/redis/members/scan.ts";
-import { CommandError, OK, type Reply } from "../../keyspace/redis/reply.ts";
+import { CommandError, encodeReply, OK, type Reply } from "../../keyspace/redis/reply.ts";
 import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
 import { KvError, messageOf } from "../../platform/errors.ts";
 import { fnv1a32, slotOf } from "../../ring/keys.ts";
@@ -14,8 +16,10 @@ import type { ScanReply, ScanRequest, SizesRequest } from "../../../proto/gen/kv
 
 /** Keys to look at in one call, where the client has not said how many. */
 const PAGE_KEYS = 2000;
-/** The limit of a reply of KEYS. SCAN ends its page there. */
-const REPLY_BYTES_MAX = 32 << 20;
+/** The limit of a reply of KEYS: some five million names. */
+const REPLY_BYTES_MAX = 256 << 20;
+/** SCAN ends its page there. */
+const SCAN_BYTES = 16 << 20;
 /** What a key takes in a reply besides its own bytes, at most. */
 const KEY_OVERHEAD_BYTES = 9;
 /** The keys of one DEL of a flush. Each may be a collection, which deletes some hundred rows at once. */
@@ -76,7 +80,7 @@ async function scan(context: CommandContext, args: Args): Promise<Reply> {
   const pages: Uint8Array[][] = [];
   for (
     let visited = 0, bytes = 0;
-    cursor.slots.length > 0 && visited < count && bytes < REPLY_BYTES_MAX / 2;
+    cursor.slots.length > 0 && visited < count && bytes < SCAN_BYTES;
   ) {
     const page = await nextPage(context, cursor, filter, Math.min(count - visited, PAGE_KEYS));
     pages.push(page.keys);
@@ -87,17 +91,19 @@ async function scan(context: CommandContext, args: Args): Promise<Reply> {
   return [String(slot === undefined ? 0 : slot * POSITIONS + cursor.position), pages.flat()];
 }
 
-async function keys(context: CommandContext, args: Args): Promise<Reply> {
+/** Each page is encoded as it comes, since all at once would stall the process. */
+async function keys(context: CommandContext, args: Args): Promise<Encoded> {
   const filter = { db: context.db, flush: false, pattern: bytesFromBinary(args[1]!) };
-  const pages: Uint8Array[][] = [];
-  let bytes = 0;
+  const pages: Uint8Array[] = [];
+  let bytes = 0, count = 0;
   await atEveryOwner(await ringOf(context), async (cursor) => {
     const page = await nextPage(context, cursor, filter, PAGE_KEYS);
-    pages.push(page.keys);
-    if ((bytes += bytesOf(page.keys)) <= REPLY_BYTES_MAX) return;
+    pages.push(joined(page.keys.map((key) => encodeReply(key, context.protocol))));
+    count += page.keys.length;
+    if ((bytes += pages.at(-1)!.length) <= REPLY_BYTES_MAX) return;
     throw new CommandError(`ERR the reply would exceed the limit of ${REPLY_BYTES_MAX} bytes; use SCAN`);
   });
-  return pages.flat();
+  return new Encoded(joined([bytesFromBinary(`*${count}\r\n`), ...pages]));
 }
 
 async function dbsize(context: CommandContext): Promise<Reply> {
@@ -207,7 +213,7 @@ export async function keyspaceInfo(context: CommandContext): Promise<Record<stri
   }
 }
 
-export const DATABASE_COMMANDS: readonly LocalCommand[] = [
+export const DATABASE_COMMANDS: readonly SessionCommand[] = [
   { ...DATABASE_SPECS.scan, run: scan },
   { ...DATABASE_SPECS.keys, run: keys },
   { ...DATABASE_SPECS.randomkey, run: randomkey },

@@ -7,6 +7,8 @@ import { RowType } from "../../../core/keyspace/rows.ts";
 import { Databases } from "../../../core/node/databases.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 import { type Caller, MEMBER } from "../../../core/platform/ports.ts";
+import { Encoded } from "../../../core/frontend/session.ts";
+import { valueOf } from "../../../core/router/calls.ts";
 import type { Lane } from "../../../core/router/backend.ts";
 import type { CommandContext, RunsHere } from "../../../core/frontend/command.ts";
 import { DATABASE_COMMANDS, keyspaceInfo } from "../../../core/frontend/commands/databases.ts";
@@ -26,7 +28,9 @@ import {
 import { command, world } from "../txn/world.ts";
 
 const NAMES = Array.from({ length: 300 }, (_, i) => `key${i}`).sort();
-const texts = (reply: Reply) => (reply as Uint8Array[]).map(textOf).sort();
+const texts = (reply: Reply | Encoded) =>
+  (reply instanceof Encoded ? valueOf(textOf(reply.bytes)) as string[] : (reply as Uint8Array[]).map(textOf))
+    .sort();
 
 async function frontEnd() {
   const cluster = await world();

@@ -155,10 +155,13 @@ Deno.test("streams: a blocked XREADGROUP writes nothing, and learns that its gro
   assertEquals(redis.call(...retry!), "-UNBLOCKED the stream key no longer exists");
 });
 
-Deno.test("streams: a long backlog is delivered in parts, and short commands stay cheap beside it", () => {
+Deno.test("streams: a long backlog is delivered in parts only during an upgrade, and short commands stay cheap beside it", () => {
   const length = 15_000;
   const redis = filled(length);
   redis.call("xgroup create s g 0");
+  redis.call("xgroup create s whole 0");
+  assertEquals(idsRead(redis.call("xreadgroup group whole c streams s >")).length, length);
+  redis.limits.pieceBytes = undefined;
   const parts: string[][] = [];
   do parts.push(idsRead(redis.call("xreadgroup group g c streams s >"))); while (parts.at(-1)!.length > 0);
   assertEquals(parts.flat(), spelled(Array.from({ length }, (_, i) => i + 1)));
@@ -189,6 +192,7 @@ Deno.test("streams: a long backlog is delivered in parts, and short commands sta
 
 Deno.test("streams: a history that is scattered over many pages is delivered in parts that fit into a record", () => {
   const redis = filled(6000);
+  redis.limits.pieceBytes = undefined;
   redis.call("xgroup create s g 0");
   // The long name leaves one of the other consumer's entries in each page.
   for (let n = 0; n < 6000; n++) {
@@ -202,6 +206,7 @@ Deno.test("streams: a history that is scattered over many pages is delivered in 
 
 Deno.test("streams: long entries are delivered and claimed a few at a time", () => {
   const redis = filled(5, "v".repeat(900_000));
+  redis.limits.pieceBytes = undefined;
   redis.call("xgroup create s g 0");
   const read = (id: string) => idsRead(redis.call(`xreadgroup group g c count 5 streams s ${id}`));
   assertEquals([read(">"), read(">"), read("0")], [["1-0", "2-0"], ["3-0", "4-0"], ["1-0", "2-0"]]);

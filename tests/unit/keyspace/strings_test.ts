@@ -1,6 +1,6 @@
 /** Strings, keys and TTLs, where the comparison with Redis cannot look: kv's limits, its clocks, and trial runs. */
 
-import { assert, assertEquals, assertThrows } from "@std/assert";
+import { assert, assertEquals, assertMatch, assertThrows } from "@std/assert";
 import { Refusal } from "../../../core/keyspace/context.ts";
 import { MemoryKeyspace } from "./memory.ts";
 
@@ -26,7 +26,7 @@ Deno.test("strings: below level 4 a value grows to the limit, and a write beyond
 Deno.test("strings: LCS of long values is refused before its table is allocated", () => {
   const redis = new MemoryKeyspace();
   redis.call("setrange a 1000000 x");
-  assertThrows(() => redis.call("lcs a a"), Refusal);
+  assertMatch(String(redis.call("lcs a a")), /Insufficient memory/);
 });
 
 Deno.test("expiry: a key lives until its TTL has elapsed, and writes in place keep the TTL", () => {

@@ -163,7 +163,7 @@ function* xautoclaim(session: Session, args: Args): Steps<Reply> {
   const stream = new Stream(session, args[1]!);
   const group = requireGroup(stream, args[2]!);
   const claim = Object.assign(new Claim(group, args[3]!, idleMsMin), { isJustId });
-  const allowance = new Allowance(args[3]!);
+  const allowance = new Allowance(session, args[3]!);
   const chosen: [Pending, string | undefined][] = [];
   let [cursor, looks] = [ID_MIN, count * LOOKS_PER_CLAIM];
   for (const pending of group.pendingRange(undefined, start)) {

@@ -142,7 +142,7 @@ function* xreadgroup(session: Session, args: Args): Steps<Reply | Blocked> {
     requireGroup(stream, groupName, " in XREADGROUP with GROUP option");
     return { stream, after: parseGroupId(text) };
   });
-  const delivery = { ...request, consumerName, allowance: new Allowance(consumerName) };
+  const delivery = { ...request, consumerName, allowance: new Allowance(session, consumerName) };
   const found: (Reply[] | undefined)[] = [];
   // A missing page leaves its stream half changed, so the trial must end if that is named again.
   const mayGoOn = new Set(request.keys).size === reads.length;

@@ -9,8 +9,9 @@ import { CommandError, type Reply } from "../reply.ts";
 import { EMPTY, stringIn } from "./value.ts";
 import { OptionCursor } from "../options.ts";
 
-/** Of the table. With a command's budget this also bounds its memory, at one bit a cell. */
+/** Of the table, which takes one bit a cell. The limit is Redis'. */
 const CELLS_PER_FUEL = 128;
+const CELLS_MAX = 2 ** 27;
 
 /** A run of bytes that both strings have, by its first index in each. */
 interface Match {
@@ -68,7 +69,11 @@ function lcs(session: Session, args: Args): Reply {
     throw new CommandError("ERR The specified keys must contain string values");
   });
   const { flags, lengthMin } = parseOptions(args);
-  session.spend(Math.ceil((a.length + 1) * (b.length + 1) / CELLS_PER_FUEL));
+  const cells = (a.length + 1) * (b.length + 1);
+  if (cells > CELLS_MAX) {
+    throw new CommandError("ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len");
+  }
+  session.spend(Math.ceil(cells / CELLS_PER_FUEL));
   const matches = findMatches(a, b);
   const total = matches.reduce((sum, { length }) => sum + length, 0);
   if (flags.has("len")) return total;
