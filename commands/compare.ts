@@ -8,7 +8,7 @@ import { openRdb } from "./import/rdb.ts";
 import type { Source } from "./import/source.ts";
 import { databaseOf } from "./keyspace/stored.ts";
 import { NO_VALUE, Sieve } from "../core/bulk/entry.ts";
-import { type Fingerprint, Fingerprints } from "../core/bulk/fingerprints.ts";
+import { type Fingerprint, Fingerprints, keyOfField } from "../core/bulk/fingerprints.ts";
 import { KeyList, keyName } from "../core/bulk/key_list.ts";
 import { entriesIn } from "../core/bulk/live_entries.ts";
 import { ScratchFile } from "../core/bulk/scratch_file.ts";
@@ -51,9 +51,10 @@ Stop the writers first: the two sides are read at different moments.`,
       new KeyList((line) => io.out(`${line}\n`), flags.boolean("verbose")),
       systemClock.wallMs(),
     ];
+    const ofFields = fieldDifferences(here, there, nowMs);
     let keys = 0;
     for (const [name, own, other] of here.beside(there)) {
-      const how = difference(own, other, nowMs);
+      const how = difference(own, other, nowMs, ofFields.get(name));
       if (how !== undefined) differing.add(keyName(bytesFromBinary(name.slice(1)), name.charCodeAt(0)), how);
       keys++;
     }
@@ -117,19 +118,39 @@ async function readBoth(
   return [here, there] as const;
 }
 
+/** By key: the first difference among its fields that have a TTL. */
+function fieldDifferences(here: Fingerprints, there: Fingerprints, nowMs: number): Map<string, string> {
+  const found = new Map<string, string>();
+  for (const [name, own, other] of here.fields.beside(there.fields)) {
+    const how = found.has(keyOfField(name)) ? undefined : difference(own, other, nowMs);
+    if (how === undefined) continue;
+    found.set(
+      keyOfField(name),
+      own && other
+        ? `a field differs: ${how}`
+        : `a field with a TTL ${own ? "here" : "there"} has none or is missing ${own ? "there" : "here"}`,
+    );
+  }
+  return found;
+}
+
 /** It never shows a value. A key that has expired by now may rightly be missing on one side. */
 function difference(
   here: Fingerprint | undefined,
   there: Fingerprint | undefined,
   nowMs: number,
+  ofFields?: string,
 ): string | undefined {
   if (here === undefined || there === undefined) {
-    if (((here ?? there)?.expiresMs ?? Infinity) <= nowMs + SAME_EXPIRY_MS) return undefined;
+    const { expiresMs = Infinity, emptyMs = Infinity } = (here ?? there)!;
+    if (Math.min(expiresMs, emptyMs) <= nowMs + SAME_EXPIRY_MS) return undefined;
     return here === undefined ? "it is missing here" : "it is only here";
   }
   if (there.obstacle !== undefined) return `it cannot be compared: ${there.obstacle}`;
   if (here.type !== there.type) return `it is a ${here.type} here, and a ${there.type} there`;
-  if (here.size !== there.size) {
+  if (ofFields !== undefined) return ofFields;
+  // With equal digests, fields have expired between the two reads.
+  if (here.digest !== there.digest && here.size !== there.size) {
     return `the ${here.type} has the length ${here.size} here, and ${there.size} there`;
   }
   if (here.digest !== there.digest) return `the content of the ${here.type} differs`;

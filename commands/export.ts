@@ -29,7 +29,8 @@ It is not a snapshot, as kv backup is: a key that exists throughout is printed e
 An export that fails after its first line prints a count and exits with 5.
 
 --format rdb prints a snapshot of one moment instead, with expiry times and function libraries, which
-Redis 7.0 and later load. It needs the right to read all keys, and room for them in $TMPDIR.`,
+Redis 7.0 and later load; with TTLs on hash fields, Redis 7.4. It needs the right to read all keys,
+and room for them in $TMPDIR.`,
   examples: [
     "kv export > all.jsonl",
     "kv export user: --db 0 > users.jsonl",
@@ -56,7 +57,9 @@ Redis 7.0 and later load. It needs the right to read all keys, and room for them
         const ttlMs = ttlOf(expiresMs, systemClock);
         if (ttlMs !== undefined) expiring++;
         if ((expiresMs ?? 0) - systemClock.wallMs() > TTL_MS_MAX) capped++;
-        for (const line of linesOf(keyFields(space, key), { value, part }, { ttlMs })) io.out(line);
+        for (const line of linesOf(keyFields(space, key), { value, part }, { ttlMs }, systemClock.wallMs())) {
+          io.out(line);
+        }
         lines++;
         if (part?.isLast ?? true) bar.show(++keys, keys);
       }

@@ -122,9 +122,8 @@ async function checkLimits(context: Context, file: BackupFile, backup: Summary, 
   const longest = {
     keyBytes: backup.longestKeyBytes,
     valueBytes: backup.longestValueBytes,
-    isCollection: !limits.hasLongValues,
   };
-  if (limitViolation(limits, longest) === undefined) return;
+  if (limits.hasLongValues && limitViolation(limits, longest) === undefined) return;
   const [rejected, sieve] = [keyList(context), new Sieve()];
   for await (const keys of file.keys()) {
     const nowMs = systemClock.wallMs();
@@ -142,7 +141,7 @@ async function checkLimits(context: Context, file: BackupFile, backup: Summary, 
     ...backup.longestKeyBytes > limits.keyBytesMax
       ? [`start its nodes with --key-bytes-max ${backup.longestKeyBytes}`]
       : [],
-    ...limitViolation(limits, { ...longest, keyBytes: 1 }) === undefined ? [] : ["upgrade all its servers"],
+    ...limits.hasLongValues ? [] : ["upgrade all its servers"],
   ];
   throw new UsageError(
     `this cluster cannot store ${rejected.count} of ${backup.keys} keys. Nothing was restored. Add --skip, or ${

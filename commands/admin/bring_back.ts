@@ -136,7 +136,7 @@ function effectNow({ value, collection, expiresMs }: OldWrite): { readonly ttlMs
 async function presentOf(client: Client, { db, key }: OldKey): Promise<Present | undefined> {
   try {
     // Older servers know only this call. It refuses a collection, and a long string.
-    if (db === 0) return await client.get(key);
+    if (db === 0 && key.length > 0) return await client.get(key);
   } catch (error) {
     if (!(error instanceof KvError && ["refused", "too-large"].includes(error.code))) throw error;
   }
@@ -174,7 +174,10 @@ async function carryOut(client: Client, to: Destination, plan: Planned): Promise
   const old = effectNow(write);
   if (old === undefined && condition.ifAbsent) return { ...write, why: "same" };
   let isWritten: boolean;
-  if (db !== 0 || old !== undefined && (collection !== undefined || value!.length > to.valueBytesMax)) {
+  if (
+    db !== 0 || key.length === 0 ||
+    old !== undefined && (collection !== undefined || value!.length > to.valueBytesMax)
+  ) {
     const { ifVersion } = condition;
     isWritten = await writeByRedis(
       to,

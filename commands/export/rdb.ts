@@ -11,9 +11,10 @@ import type { Scope } from "../../core/bulk/listing.ts";
 import { RdbWriter } from "../../core/bulk/rdb/writer.ts";
 import { ScratchFile } from "../../core/bulk/scratch_file.ts";
 import type { SavedRow } from "../../core/client/api.ts";
-import { Space } from "../../core/keyspace/rows.ts";
+import { RowType, Space } from "../../core/keyspace/rows.ts";
 import { openNameless } from "../../core/platform/disk.ts";
 import { systemClock } from "../../core/platform/system.ts";
+import { summaryOf } from "../../core/keyspace/tree/deadlines.ts";
 
 export async function exportRdb(context: Context, { prefix, db }: Scope): Promise<number> {
   const { io } = context;
@@ -34,7 +35,12 @@ export async function exportRdb(context: Context, { prefix, db }: Scope): Promis
       io.err("warning: the file is not of one moment, because the cluster has older servers");
     }
     const nowMs = systemClock.wallMs();
-    const writer = new RdbWriter((bytes) => io.out(bytes), scratch, nowMs);
+    const hasFieldTtls = spool.hasFieldTtls &&
+      Array(slots).keys().some((slot) =>
+        spool.rowsOf(slot).keys().some((row) => isWanted(row) && firstDeadlineOf(row) !== undefined)
+      );
+    if (hasFieldTtls) io.err("some hash fields have TTLs, so the file needs Redis 7.4 or later, or kv");
+    const writer = new RdbWriter((bytes) => io.out(bytes), scratch, nowMs, hasFieldTtls);
     for (let slot = 0; slot < slots; slot++) {
       const rows = spool.rowsOf(slot);
       for (const row of rows.keys()) {
@@ -42,7 +48,7 @@ export async function exportRdb(context: Context, { prefix, db }: Scope): Promis
         else if (isWanted(row) && checkWhole(row, rows, damaged)) {
           if (row.type === undefined) writer.add(row);
           else {for await (const content of readStored(storedOf(row, rows), nowMs)) {
-              writer.add({ ...row, ...content });
+              writer.add({ ...row, ...content }, firstDeadlineOf(row));
             }}
           bar.show(slots + slot, ++keys);
         }
@@ -58,4 +64,8 @@ export async function exportRdb(context: Context, { prefix, db }: Scope): Promis
   damaged.print();
   io.err(`${damaged.count} damaged keys were left out`);
   return ExitCode.unfinished;
+}
+
+function firstDeadlineOf({ type, value }: SavedRow): number | undefined {
+  return type === "hash" ? summaryOf({ type: RowType.Hash, value })?.firstMs : undefined;
 }

@@ -70,7 +70,7 @@ export async function* entriesOf(
   io: Pick<Io, "err">,
 ): AsyncGenerator<Entry[]> {
   const ignored = new Set<string>();
-  const contents = new ContentParser();
+  const contents = new ContentParser(systemClock);
   let entries: Entry[] = [];
   try {
     for await (const lines of batches) {

@@ -90,7 +90,7 @@ async function serverLayout(
   for (const database of databases) {
     const redis = await connect();
     if (database !== 0) await select(redis, database, shard !== undefined);
-    const fieldTtls = new FieldTtls(redis, facts.get(`db${database}`));
+    const fieldTtls = new FieldTtls(facts.get(`db${database}`));
     keyspaces.push({ redis, space: only === undefined ? database : 0, fieldTtls });
   }
   const check = async () => {

@@ -3,9 +3,9 @@
 import { type RedisConnection, RedisError } from "./redis_connection.ts";
 import { FieldTtlError, type FieldTtls } from "./redis_field_ttls.ts";
 import type { SourceKey } from "./source.ts";
-import { GONE, inTurn, NO_TTL, readLive } from "../../core/bulk/collections/live.ts";
-import { type CollectionType, isCollectionType } from "../../core/bulk/collections/parts.ts";
-import { ChangedError, type Reading } from "../../core/bulk/collections/read.ts";
+import { inTurn, readLive } from "../../core/bulk/collections/live.ts";
+import { type CollectionType, isCollectionType } from "../../core/keyspace/serial/parts.ts";
+import { ChangedError, GONE, NO_TTL, type Reading } from "../../core/bulk/collections/read.ts";
 import { NO_VALUE } from "../../core/bulk/entry.ts";
 import { inBatches } from "../../core/bulk/put.ts";
 import type { Call, Value } from "../../core/router/calls.ts";
@@ -121,7 +121,7 @@ async function* partsOf(
     type,
     firstPageItems,
     nowMs: () => systemClock.wallMs(),
-    siftFields: (fields) => fieldTtls.sift(key, fields),
+    askFieldTimes: (...words) => fieldTtls.ask(() => call(...words)),
     differs: (how) => differences.add(how),
   };
   try {

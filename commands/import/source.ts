@@ -1,6 +1,6 @@
 /** The interface of a database that `kv import` reads. A source never writes to its database. */
 
-import type { Part } from "../../core/bulk/collections/parts.ts";
+import type { Part } from "../../core/keyspace/serial/parts.ts";
 
 export interface Source extends Disposable {
   /** Every key, in groups. Values may be left out. */

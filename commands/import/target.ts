@@ -4,7 +4,7 @@ import type { SourceKey } from "./source.ts";
 import { ExtraKeys } from "../bulk/extra_keys.ts";
 import { destinationFor } from "../bulk/options.ts";
 import type { Context } from "../framework/command.ts";
-import { ITEM_WORDS_MAX } from "../../core/bulk/collections/parts.ts";
+import { ITEM_WORDS_MAX } from "../../core/keyspace/serial/parts.ts";
 import type { Destination } from "../../core/bulk/destination.ts";
 import { type Entry, NO_VALUE, sizesOf } from "../../core/bulk/entry.ts";
 import { clusterLimits, limitViolation } from "../../core/bulk/limits.ts";

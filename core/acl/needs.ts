@@ -16,7 +16,7 @@ const KEY_NEEDS = byCommand({
   "Write": `
     append del expire expireat geoadd hdel hexpire hexpireat hmset hpersist hpexpire hpexpireat hset hsetex hsetnx
     linsert lpush lpushx lrem lset ltrim mset msetex msetnx persist pexpire pexpireat pfadd psetex rpush rpushx sadd
-    setex setnx setrange srem unlink xack xadd xautoclaim xclaim xdel xgroup xsetid xtrim zadd zrem zremrangebylex
+    restore setex setnx setrange srem unlink xack xadd xautoclaim xclaim xdel xgroup xsetid xtrim zadd zrem zremrangebylex
     zremrangebyrank zremrangebyscore`,
   "Write Read":
     "bitop geosearchstore sdiffstore sinterstore sunionstore zdiffstore zinterstore zrangestore zunionstore",

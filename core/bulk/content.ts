@@ -3,13 +3,14 @@
  * pieces. Their lines come first, and the key's line has only its length. commands/manual/formats.md has the fields.
  */
 
-import { PartParser, partToJson } from "./collections/json.ts";
-import { largestElement } from "./collections/parts.ts";
+import { type Notation, PartParser, partToJson } from "./collections/json.ts";
+import { largestElement } from "../keyspace/serial/parts.ts";
 import { type Entry, NO_VALUE } from "./entry.ts";
 import { bytesField, FieldError, type Fields, integerField } from "./json.ts";
 import { bytesFromBinary } from "../platform/bytes.ts";
 import { jsonLine } from "../platform/escapes.ts";
 import { STRING_BYTES_MAX, VALUE_BYTES_MAX } from "../platform/limits.ts";
+import type { Clock } from "../platform/ports.ts";
 import { jsonField } from "../platform/text.ts";
 
 export type Content = Pick<Entry, "value" | "part">;
@@ -19,11 +20,16 @@ const PIECE_BYTES = 1 << 20;
 const PIECES_MAX = 1 << 16;
 
 /** Each line begins with the fields of `name`, and the last one ends with those of `rest`. */
-export function* linesOf(name: Fields, { value, part }: Content, rest: Fields): Generator<string> {
+export function* linesOf(
+  name: Fields,
+  { value, part }: Content,
+  rest: Fields,
+  nowMs?: Notation["nowMs"],
+): Generator<string> {
   if ((part === undefined ? value.length : largestElement(part)) <= VALUE_BYTES_MAX) {
     return yield jsonLine({
       ...name,
-      ...part === undefined ? jsonField("value", value) : partToJson(part),
+      ...part === undefined ? jsonField("value", value) : partToJson(part, { nowMs }),
       ...rest,
     });
   }
@@ -32,7 +38,7 @@ export function* linesOf(name: Fields, { value, part }: Content, rest: Fields): 
     words.push(word);
     return { long: word.length };
   };
-  const content = part === undefined ? { long: value.length } : partToJson(part, asLong);
+  const content = part === undefined ? { long: value.length } : partToJson(part, { nowMs, element: asLong });
   const bytes = part === undefined ? value : bytesFromBinary(words.join(""));
   for (let at = 0; at < bytes.length; at += PIECE_BYTES) {
     yield jsonLine({ ...name, ...jsonField("piece", bytes.subarray(at, at + PIECE_BYTES)) });
@@ -42,9 +48,14 @@ export function* linesOf(name: Fields, { value, part }: Content, rest: Fields): 
 
 /** Reads the lines of one file. */
 export class ContentParser {
-  readonly #parts = new PartParser();
+  readonly #parts: PartParser;
   /** The pieces that no line has used yet. bytes <= STRING_BYTES_MAX */
   #long: { readonly name: string; readonly pieces: Uint8Array[]; bytes: number } | undefined;
+
+  /** @param clock for an export, whose TTLs count from now */
+  constructor(clock?: Clock) {
+    this.#parts = new PartParser(clock);
+  }
 
   /** Why the last line cannot be the last of its key. Undefined if it can. */
   get unfinished(): string | undefined {

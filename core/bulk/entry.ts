@@ -1,6 +1,6 @@
 /** What import and restore write: strings, and the parts of collections. */
 
-import { largestElement, longestName, type Part } from "./collections/parts.ts";
+import { largestElement, longestName, type Part } from "../keyspace/serial/parts.ts";
 import { cappedTtlMs, type Sizes } from "./limits.ts";
 import type { Clock } from "../platform/ports.ts";
 
@@ -39,6 +39,7 @@ export function sizesOf({ key, value, part }: Entry): Sizes {
     valueBytes: largestElement(part),
     isCollection: true,
     nameBytes: longestName(part),
+    hasFieldTtls: part.items.some(({ expiresMs }) => expiresMs !== undefined),
   };
 }
 

@@ -1,6 +1,6 @@
 /** Compares two sets of keys that do not fit in memory: each key is reduced to a fingerprint, and those are sorted on disk. */
 
-import type { Item, Part } from "./collections/parts.ts";
+import type { Item, Part } from "../keyspace/serial/parts.ts";
 import type { Entry } from "./entry.ts";
 import { mergeRuns, writeRun } from "./runs.ts";
 import type { Extent, ScratchFile } from "./scratch_file.ts";
@@ -12,6 +12,7 @@ import { newSha256 } from "../platform/sha256.ts";
 
 const RUN_BYTES = 16 << 20;
 const ENTRY_BYTES = 200;
+const DIGEST_CHARS = 64;
 /** A string up to this length is its own digest. */
 const SHORT_BYTES = 63;
 /** In the words of a pending entry. A server reports only the time since. */
@@ -23,6 +24,8 @@ export interface Fingerprint {
   readonly size: number;
   readonly digest: string;
   readonly expiresMs: number | undefined;
+  /** Of a hash whose fields all have TTLs: when the last one expires. */
+  readonly emptyMs?: number | undefined;
   /** Why its content is unknown. */
   readonly obstacle?: string | undefined;
 }
@@ -33,12 +36,20 @@ export class Fingerprints {
   #unwritten = new Map<RowName, string>();
   #bytes = 0;
   /** Of the collection that is being added. The sum of the items' hashes does not depend on their order. */
-  #open = { size: 0, sum: 0n };
+  #open = { size: 0, sum: 0n, emptyMs: 0 };
+  #fields: Fingerprints | undefined;
 
   constructor(private readonly file: ScratchFile) {}
 
+  /** The hash fields that have a TTL. They expire one by one, so each counts as a key here, and not in its hash's digest. */
+  get fields(): Fingerprints {
+    return this.#fields ??= new Fingerprints(this.file);
+  }
+
   add({ space = 0, key, value, part, expiresMs }: Entry, obstacle?: string): void {
-    if (part !== undefined) this.#addItems(part);
+    // A key of Redis may be too long for a run. No key of kv is as long as what is left of it.
+    const name = rowName(space, readBinary(key.subarray(0, KEY_BYTES_MAX + 1)));
+    if (part !== undefined) this.#addItems(name, part);
     if (part?.isLast === false && obstacle === undefined) return;
     const content = part === undefined
       ? {
@@ -50,14 +61,15 @@ export class Fingerprints {
     const print: Fingerprint = {
       ...content,
       expiresMs,
+      emptyMs: part !== undefined && this.#open.emptyMs < Infinity ? this.#open.emptyMs : undefined,
       obstacle: obstacle && encodeURIComponent(obstacle.toWellFormed()),
     };
-    // A key of Redis may be too long for a run. No key of kv is as long as what is left of it.
-    this.#unwritten.set(
-      rowName(space, readBinary(key.subarray(0, KEY_BYTES_MAX + 1))),
-      JSON.stringify(print),
-    );
-    if ((this.#bytes += key.length + ENTRY_BYTES) >= RUN_BYTES) this.#flush();
+    this.#keep(name, print);
+  }
+
+  #keep(name: string, print: Fingerprint): void {
+    this.#unwritten.set(name, JSON.stringify(print));
+    if ((this.#bytes += name.length + ENTRY_BYTES) >= RUN_BYTES) this.#flush();
   }
 
   /** Yields each key of either side once, sorted, with its fingerprints here and there. */
@@ -74,10 +86,17 @@ export class Fingerprints {
     for (; next !== undefined; next = others.next().value) yield [next.name, undefined, next.print];
   }
 
-  #addItems({ type, items, isFirst }: Part): void {
-    const open = this.#open = isFirst ? { size: 0, sum: 0n } : this.#open;
+  #addItems(name: RowName, { type, items, isFirst }: Part): void {
+    const open = this.#open = isFirst ? { size: 0, sum: 0n, emptyMs: 0 } : this.#open;
     for (const item of items) {
-      open.sum += BigInt(`0x${sha256(JSON.stringify([item.section, comparable(type, item, open.size)]))}`);
+      const { words, expiresMs } = item;
+      open.emptyMs = Math.max(open.emptyMs, expiresMs ?? Infinity);
+      if (expiresMs !== undefined) {
+        const print = { type: "field", size: words[1]!.length, digest: sha256(words[1]!), expiresMs };
+        this.fields.#keep(name + sha256(words[0]!), print);
+      } else {open.sum += BigInt(
+          `0x${sha256(JSON.stringify([item.section, comparable(type, item, open.size)]))}`,
+        );}
       if (item.section === "members" || item.section === "entries") open.size++;
     }
   }
@@ -97,6 +116,11 @@ export class Fingerprints {
       };
     }
   }
+}
+
+/** The key that a name of {@link Fingerprints.fields} belongs to. */
+export function keyOfField(name: string): RowName {
+  return name.slice(0, -DIGEST_CHARS);
 }
 
 /** Servers print equal scores differently, and those before Redis 7 report no deleted ID. */

@@ -9,7 +9,7 @@ import { LARGE_LEVEL } from "../ring/ring.ts";
 export interface Limits {
   readonly keyBytesMax: number;
   readonly valueBytesMax: number;
-  /** Then `valueBytesMax` binds only native puts. */
+  /** Then `valueBytesMax` binds only native puts; fields may have TTLs, and a key may be empty. */
   readonly hasLongValues: boolean;
 }
 
@@ -20,6 +20,7 @@ export interface Sizes {
   readonly isCollection?: boolean;
   /** The longest name of a stream's group or consumer. */
   readonly nameBytes?: number;
+  readonly hasFieldTtls?: boolean;
   readonly ttlMs?: number | undefined;
 }
 
@@ -71,9 +72,10 @@ async function probeLimits(client: Client, prefix: Uint8Array): Promise<Settings
 /** Why a cluster with these limits refuses the put; undefined if it accepts it. */
 export function limitViolation(
   limits: Limits,
-  { keyBytes, valueBytes, isCollection, nameBytes = 0, ttlMs = 0 }: Sizes,
+  { keyBytes, valueBytes, isCollection, nameBytes = 0, ttlMs = 0, hasFieldTtls }: Sizes,
 ): string | undefined {
-  if (keyBytes === 0) return "the key is empty";
+  if (keyBytes === 0 && !limits.hasLongValues) return "the key is empty, which older servers refuse";
+  if (hasFieldTtls && !limits.hasLongValues) return "a field has a TTL, which older servers cannot store";
   if (keyBytes > limits.keyBytesMax) {
     return `the key has ${keyBytes} bytes, over the limit of ${limits.keyBytesMax} (keyBytesMax)`;
   }

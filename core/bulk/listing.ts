@@ -4,7 +4,7 @@ import { expiryOf } from "./entry.ts";
 import type { Client, KeyInfo, ListOptions } from "../client/api.ts";
 import { DATABASES } from "../keyspace/rows.ts";
 import type { Clock } from "../platform/ports.ts";
-import { TRANSACTIONS_LEVEL } from "../ring/ring.ts";
+import { LARGE_LEVEL, TRANSACTIONS_LEVEL } from "../ring/ring.ts";
 
 /** A part of the keyspace. */
 export interface Scope {
@@ -28,16 +28,25 @@ export async function* keysIn(
   { prefix, db }: Scope,
   options: Pick<ListOptions, "keysOnly" | "timeoutMs"> = {},
 ): AsyncGenerator<ListedKey> {
+  const { level } = await client.ring();
+  // No range has the empty key.
+  const emptyKey = async (space: number) => {
+    if (prefix.length > 0 || level < LARGE_LEVEL) return [];
+    const found = await client.databases.describe(space, prefix, { ...options, value: !options.keysOnly });
+    return found === undefined ? [] : [listedOf(space, found, clock)];
+  };
   // Unlike a list, browsing leaves out in silence what the user may not read.
   if ((db ?? 0) > 0) await Array.fromAsync(client.list(prefix, { ...options, limit: 1, keysOnly: true }));
   else {
+    yield* await emptyKey(0);
     for await (const listed of client.list(prefix, { ...options, collections: true })) {
       const { key, value, collection: type = "string", ttlMs } = listed;
       yield { space: 0, key, value, type, expiresMs: expiryOf(ttlMs, clock) };
     }
   }
-  const last = db ?? ((await client.ring()).level < TRANSACTIONS_LEVEL ? 0 : DATABASES - 1);
+  const last = db ?? (level < TRANSACTIONS_LEVEL ? 0 : DATABASES - 1);
   for (let space = db || 1; space <= last; space++) {
+    yield* await emptyKey(space);
     let from: Uint8Array | undefined;
     do {
       const page = await client.databases.browse(space, prefix, {
@@ -45,10 +54,12 @@ export async function* keysIn(
         from,
         values: !options.keysOnly,
       });
-      yield* (page.entries as KeyInfo[]).map(({ key, value, type, ttlMs }) => (
-        { space, key, value, type, expiresMs: expiryOf(ttlMs, clock) }
-      ));
+      yield* (page.entries as KeyInfo[]).map((found) => listedOf(space, found, clock));
       from = page.next;
     } while (from !== undefined);
   }
+}
+
+function listedOf(space: number, { key, value, type, ttlMs }: KeyInfo, clock: Clock): ListedKey {
+  return { space, key, value, type, expiresMs: expiryOf(ttlMs, clock) };
 }

@@ -1,7 +1,7 @@
 /** Reads the keys of a running cluster with their contents. It is no snapshot. */
 
-import { GONE, inTurn, NO_TTL, readLive } from "./collections/live.ts";
-import { isCollectionType } from "./collections/parts.ts";
+import { inTurn, readLive } from "./collections/live.ts";
+import { isCollectionType } from "../keyspace/serial/parts.ts";
 import type { Entry } from "./entry.ts";
 import { keyName } from "./key_list.ts";
 import { keysIn, type ListedKey, type Scope } from "./listing.ts";
@@ -12,6 +12,8 @@ import { KvError } from "../platform/errors.ts";
 import { STRING_BYTES_MAX } from "../platform/limits.ts";
 import type { Clock } from "../platform/ports.ts";
 import { RedisCalls } from "../router/calls.ts";
+import { GONE, NO_TTL } from "./collections/read.ts";
+import { LARGE_LEVEL } from "../ring/ring.ts";
 
 /** So many keys are read at once. */
 const KEYS_AT_ONCE = 32;
@@ -21,8 +23,11 @@ const RANGE_BYTES = 64 << 20;
 /** Sorted by database, then by key. Several collections are read at once. */
 export async function* entriesIn(client: Client, clock: Clock, scope: Scope): AsyncGenerator<Entry> {
   const [redis, waiting] = [new RedisCalls(client), [] as ListedKey[]];
+  const hasFieldTtls = (await client.ring()).level >= LARGE_LEVEL;
   async function* flush(): AsyncGenerator<Entry> {
-    for await (const group of inTurn(waiting.splice(0).map((listed) => entriesOf(redis, clock, listed)))) {
+    for await (
+      const group of inTurn(waiting.splice(0).map((listed) => entriesOf(redis, clock, listed, hasFieldTtls)))
+    ) {
       yield* group;
     }
   }
@@ -33,7 +38,12 @@ export async function* entriesIn(client: Client, clock: Clock, scope: Scope): As
   yield* flush();
 }
 
-async function* entriesOf(redis: RedisCalls, clock: Clock, listed: ListedKey): AsyncGenerator<Entry> {
+async function* entriesOf(
+  redis: RedisCalls,
+  clock: Clock,
+  listed: ListedKey,
+  hasFieldTtls: boolean,
+): AsyncGenerator<Entry> {
   const { space, key, value, type } = listed;
   if (type === "string") return yield listed;
   try {
@@ -41,6 +51,7 @@ async function* entriesOf(redis: RedisCalls, clock: Clock, listed: ListedKey): A
     if (!isCollectionType(type)) throw new KvError("refused", "only a newer kv can read its type");
     const reading = {
       call: redis.callIn(space),
+      askFieldTimes: hasFieldTtls ? redis.callIn(space) : undefined,
       key: readBinary(key),
       type,
       nowMs: () => clock.wallMs(),

@@ -1,6 +1,6 @@
 /** Puts a stream of keys with bounded memory, and counts what was written, for import and restore. */
 
-import { bytesOfItems } from "./collections/parts.ts";
+import { bytesOfItems } from "../keyspace/serial/parts.ts";
 import { CollectionWriter, putString, runIf } from "./collections/write.ts";
 import type { Destination } from "./destination.ts";
 import { type Entry, ttlOf } from "./entry.ts";
@@ -94,7 +94,7 @@ export class BulkPut {
     for (const batch of inBatches(keys, ({ key }) => key.length)) {
       await Promise.all(batch.map(async ({ space = 0, key }) => {
         try {
-          if (space === 0) await to.client.delete(key, { timeoutMs: to.timeoutMs });
+          if (space === 0 && key.length > 0) await to.client.delete(key, { timeoutMs: to.timeoutMs });
           else await to.redis.callIn(space)("DEL", readBinary(key));
           this.#deleted++;
         } catch (cause) {
@@ -169,7 +169,9 @@ export class BulkPut {
     if (part !== undefined) {
       return await new CollectionWriter(to, space, key, part.type).write(part.items, expiresMs, condition);
     }
-    if (space !== 0 || value.length > to.valueBytesMax) return await putString(to, entry, condition);
+    if (space !== 0 || key.length === 0 || value.length > to.valueBytesMax) {
+      return await putString(to, entry, condition);
+    }
     const [options, ttlMs] = [{ ...condition, timeoutMs: to.timeoutMs }, ttlOf(expiresMs, to.clock)];
     const { outcome } = await to.client.put(
       key,

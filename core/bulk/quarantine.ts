@@ -1,6 +1,6 @@
 /** Reads the files in a node's `aside/` directory, in which `core/storage/rescue.ts` quarantines a replica. */
 
-import { isCollectionType } from "./collections/parts.ts";
+import { isCollectionType } from "../keyspace/serial/parts.ts";
 import { isWhole, type Stored } from "./collections/stored.ts";
 import { bytesField, expiryField, FieldError, type Fields, fromLine, integerField } from "./json.ts";
 import { DATABASES, LONG_STRING, type RowName, rowName, Space } from "../keyspace/rows.ts";

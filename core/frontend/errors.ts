@@ -50,5 +50,5 @@ export function unknownCommand(args: Args): string {
   for (let i = 1; i < args.length && quoted.length < QUOTED_MAX; i++) {
     quoted += `'${quotable(args[i]!, QUOTED_MAX - quoted.length)}' `;
   }
-  return `ERR unknown command '${quotable(args[0]!)}', with args beginning with: ${quoted}`;
+  return `ERR unknown command '${quotable(args[0]!)}'${quoted && `, with args beginning with: ${quoted}`}`;
 }

@@ -5,28 +5,23 @@
 
 import { CommandError } from "../keyspace/redis/reply.ts";
 import { ALL_LIBRARIES_BYTES_MAX } from "../keyspace/redis/scripting/libraries.ts";
-import { bytesFromBinary, readBinary } from "../platform/bytes.ts";
-import { Checksum, CHECKSUM_BYTES } from "../rdb/checksum.ts";
+import { readBinary } from "../platform/bytes.ts";
 import { Opcode, RDB_VERSION, RdbError } from "../rdb/format.ts";
-import { Input, TooLongError } from "../rdb/input.ts";
-import { encodeByte, encodeString, littleEndian } from "../rdb/output.ts";
-
-/** Later versions encode libraries alike. */
-const VERSION = littleEndian(RDB_VERSION, 2);
+import { TooLongError } from "../rdb/input.ts";
+import { encodeByte, encodeString } from "../rdb/output.ts";
+import { BAD_PAYLOAD, openPayload, sealPayload } from "../rdb/payload.ts";
 
 /** The payload of these libraries. */
 export function encodePayload(codes: readonly string[]): string {
-  const body = codes.map((code) => encodeByte(Opcode.Library) + encodeString(code)).join("") + VERSION;
-  return body + new Checksum().add(bytesFromBinary(body)).text;
+  return readBinary(
+    sealPayload(codes.map((code) => encodeByte(Opcode.Library) + encodeString(code)), RDB_VERSION),
+  );
 }
 
-/** The code of each library in the payload. */
+/** The code of each library in the payload. All versions encode them alike. */
 export function decodePayload(payload: string): string[] {
-  const body = bytesFromBinary(payload.slice(0, -CHECKSUM_BYTES));
-  if (body.length < VERSION.length || new Checksum().add(body).text !== payload.slice(-CHECKSUM_BYTES)) {
-    throw new CommandError("ERR DUMP payload version or checksum are wrong");
-  }
-  const [input, codes] = [Input.of(body.subarray(0, -VERSION.length)), [] as string[]];
+  const input = openPayload(payload)?.input, codes: string[] = [];
+  if (input === undefined) throw new CommandError(BAD_PAYLOAD);
   try {
     for (let bytesLeft = ALL_LIBRARIES_BYTES_MAX; input.left > 0; bytesLeft -= codes.at(-1)!.length) {
       if (input.byte() !== Opcode.Library) throw new CommandError("ERR given type is not a function");

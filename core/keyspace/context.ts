@@ -21,7 +21,7 @@ export interface Rows {
   missCount(): number;
   /** Sees the results of {@link read} and {@link head}. Absent where no hit rate is kept. */
   lookups?(): Lookups;
-  /** Undefined if the key does not exist or has expired. A key that is empty or too long does not exist. */
+  /** Undefined if the key does not exist or has expired. A key that is too long does not exist. */
   read(space: number, key: string): Row | undefined;
   /** Like {@link read}, for a command that needs no value. That of a string may then stay on the disk. */
   head(space: number, key: string): RowHead | undefined;
@@ -47,10 +47,16 @@ export interface Rows {
     hasNewId?: boolean,
   ): void;
   writeGarbage(space: number, key: string, garbage: Garbage): void;
+  /** See `timerEffect`. */
+  writeTimer(space: number, key: string, atMs: number): void;
+  /** Runs `work`, which touches only this key, and deletes what has expired there. Even a read may do that, and any reader. */
+  asExpiry(space: number, key: string, work: () => void): void;
   /** Whether two keys lie in one slot, so that pages can pass from one to the other without being copied. */
   shareSlot(a: string, b: string): boolean;
   /** The clock of the key's slot. It stands still during a run. */
   clock(space: number, key: string): ClockReading;
+  /** A time as the key's slot stores it, less the same time as Unix time. */
+  clockOffsetMs(space: number, key: string): number;
   /** The version that a native get would return; 0 if the key does not exist, Infinity if it has none yet. */
   version(space: number, key: string): number;
   /**
@@ -171,6 +177,15 @@ export function checkReplyBytes({ limits }: Pick<Context, "limits">, bytes: numb
   const { replyBytesMax = REPLY_BYTES_MAX } = limits;
   if (bytes <= replyBytesMax) return;
   throw new Refusal("too-large", `the reply exceeds the limit of ${replyBytesMax} bytes`);
+}
+
+/** Refuses what the older servers of the cluster would misread. */
+export function checkUpgraded(limits: Context["limits"], what: string): void {
+  if (limits.pieceBytes !== undefined) return;
+  throw new Refusal(
+    "invalid",
+    `${what} needs every server to run this version: finish the upgrade (see kv status)`,
+  );
 }
 
 /** Rolls the whole command back, with all of its MULTI or script, because of a limit or a right. */

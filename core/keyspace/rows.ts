@@ -19,6 +19,8 @@ export const Space = {
   System: 21,
   /** The effects of large units, until their slots have them. */
   Staged: 22,
+  /** One for each hash with TTLs on fields, in its slot. It is due with the first of them. */
+  Timers: 23,
 } as const;
 
 /** The numbers are stored. Rows outside the databases are strings. */
@@ -94,4 +96,9 @@ export function rowName(space: number, key: string): RowName {
 /** Whether rows of this space lie in the slot that their key hashes to. Only these can be delegated. */
 export function isKeySpace(space: number): boolean {
   return space < DATABASES || space === Space.System;
+}
+
+/** Whether rows of this space only note what is to be deleted. A write does not count as growth for them. */
+export function isCleanupSpace(space: number): boolean {
+  return space === Space.Garbage || space === Space.Timers;
 }

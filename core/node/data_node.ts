@@ -52,6 +52,7 @@ import type {
   InspectRequest,
 } from "../../proto/gen/kv/v1/cluster.ts";
 import type { StatusReply } from "../../proto/gen/kv/v1/kv.ts";
+import { Reaper } from "./reaper.ts";
 
 /** The default memory budget. The rest is for large commands, clients' buffers and garbage. */
 const MEMORY_SHARE = 0.75;
@@ -257,7 +258,8 @@ export class DataNode {
       return new OperateStream(executor, clock, replies, senders, caller);
     });
     bindKeyCalls(services, this.#rings, world, new UnaryCalls(executor, senders.metrics, clock));
-    this.#expiry = new Expiry(engine, ownership, executor, clock, this.options.world.isAlone);
+    const reaper = new Reaper(engine, ownership, transactions, clock);
+    this.#expiry = new Expiry(engine, ownership, executor, reaper, clock, this.options.world.isAlone);
     const { settle } = this.#slots;
     new Lists(engine, ownership, config.msn, settle).bind(services);
     new Databases(engine, ownership, settle).bind(services);

@@ -77,7 +77,7 @@ export class DumpStream implements Incoming<DumpRequest> {
     for (const slot of slots.length > 0 ? slots : [...this.slots.owned]) {
       using stack = new DisposableStack();
       for (const { key, value, version } of await this.#freeze(slot, stack)) {
-        if (this.caller.refusal("read", key) === undefined) {
+        if (key.length > 0 && this.caller.refusal("read", key) === undefined) {
           entries.push({ key, value: keysOnly ? EMPTY : value, version, slot });
         }
         bytes += key.length + value.length + ENTRY_OVERHEAD_BYTES;

@@ -147,7 +147,7 @@ export class Lists {
     const [from, until] = [shortened(request.from), shortened(request.until)];
     const refusal = caller.refusalOfAll(from, until);
     if (refusal !== undefined) throw refusal;
-    return { asked: this.#owned(request.slots), from: readBinary(from), until: readBinary(until) };
+    return { asked: this.#owned(request.slots), from: readBinary(from) || "\0", until: readBinary(until) };
   }
 
   /** No slots means all that this node owns. */

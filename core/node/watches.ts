@@ -31,6 +31,7 @@ import type {
   WatchReply,
   WatchRequest,
 } from "../../proto/gen/kv/v1/kv.ts";
+import { hasDeadlines, shiftDeadlines } from "../keyspace/tree/deadlines.ts";
 
 /** The minimum interval between two replies with changes, so that busy keys share replies. */
 const BATCH_MS = 5;
@@ -63,7 +64,7 @@ export class Watches {
 
   constructor(
     readonly engine: Engine,
-    readonly ownership: Pick<Ownership, "ownerAt" | "onEnd">,
+    readonly ownership: Pick<Ownership, "clocks" | "ownerAt" | "onEnd">,
     readonly clock: Clock,
     readonly msn: number,
     readonly settle: Settle,
@@ -433,7 +434,10 @@ class WatchStream implements Incoming<WatchRequest> {
     if (!this.#pages) return flattened(this.watches.engine, { slot, space, key }, row);
     const isLong = space === Space.Pages ? stubIn(row.value) !== undefined : row.type === RowType.PagedString;
     if (isLong && !this.#longValues) throw unreadable(slot, "long Redis values");
-    return row;
+    if (key === "" && !this.#longValues) throw unreadable(slot, "an empty key");
+    if (!hasDeadlines(row)) return row;
+    if (!this.#longValues) throw unreadable(slot, "TTLs on hash fields");
+    return shiftDeadlines(row, -this.watches.ownership.clocks.offsetMs(slot));
   }
 
   #shows(type: RowType): boolean {
@@ -442,7 +446,7 @@ class WatchStream implements Incoming<WatchRequest> {
 
   #seesAny(watch: SlotWatch, sorted: readonly RowName[]): boolean {
     return this.#spaces.some((space) => {
-      const from = rowName(space, this.#from);
+      const from = rowName(space, this.#pages ? "" : this.#from || "\0");
       const first = sorted[firstWhere(sorted.length, (at) => sorted[at]! >= from)];
       return first?.charCodeAt(0) === space && this.#isVisible(watch, space, first.slice(1));
     });
@@ -455,6 +459,8 @@ class WatchStream implements Incoming<WatchRequest> {
   }
 
   #isInRange(key: string): boolean {
+    // Only a backup gets the empty key.
+    if (key === "") return this.#pages && this.caller.refusal("read", EMPTY) === undefined;
     return key >= this.#from && (this.#until === "" || key < this.#until);
   }
 
@@ -464,7 +470,7 @@ class WatchStream implements Incoming<WatchRequest> {
     const entries: ListedEntry[] = [];
     let next: string | undefined;
     let visited = 0;
-    for (const key of engine.keysFrom(watch.slot, from, this.#until, this.#spaces[0])) {
+    for (const key of engine.keysFrom(watch.slot, from || "\0", this.#until, this.#spaces[0])) {
       if (visited++ > 0 && budget.isSpent) {
         next = key;
         break;
@@ -525,6 +531,7 @@ function boundOf(bytes: Uint8Array): string {
 /** Older versions of `kv backup` read a slot with an unordered watch. Their backup must not silently lack data. */
 function checkOnlyStrings(engine: Engine, slot: number): void {
   const { keys, collections } = engine.slot(slot);
+  if (engine.rowInfo(slot, 0, "") !== undefined) throw unreadable(slot, "an empty key");
   if (collections === 0 && keys === engine.rowCount(slot, 0) && engine.rowCount(slot, Space.System) === 0) {
     return;
   }

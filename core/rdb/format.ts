@@ -2,6 +2,10 @@
 
 /** The version that kv writes: that of Redis 7.0. */
 export const RDB_VERSION = 10;
+/** That of Redis 7.4, for a file with TTLs on hash fields. */
+export const FIELD_TTLS_VERSION = 12;
+/** Valkey counts its own versions from here. */
+export const FIRST_VALKEY_VERSION = 80;
 
 /** The byte before a key. Redis and Valkey give different meanings to those from 22 on. */
 export const ValueType = {

@@ -17,6 +17,8 @@ import type { SlotClocks } from "./slot_clocks.ts";
 import { requestHash, valueFault, type Waiter, type WriteIdentity, type WriteRequest } from "./write.ts";
 import { MEMORY_SHARES, slotScaleOf } from "../platform/limits.ts";
 import { memoryFull } from "../storage/memory_budget.ts";
+import { hasDeadlines } from "../keyspace/tree/deadlines.ts";
+import { timerEffect } from "../keyspace/timers.ts";
 
 /** A row in the appended state. Its expiry time goes by the slot's clock, and may have passed. */
 export interface AppendedRow {
@@ -185,7 +187,8 @@ export class Appender {
    * that it is gone: the next owner could still return it.
    */
   expire(space: number, key: string, hash: number, waiter: CommitWaiter): void {
-    if (space === 0) this.#lastOf(key, hash);
+    // In a record of one key, the empty one means none.
+    if (space === 0 && key !== "") this.#lastOf(key, hash);
     else if (this.#hasExpired(this.row(space, key).row?.expiresAtMs ?? 0)) this.#expireRow(space, key);
     const last = this.pending.lastOfRow(space, key, hash);
     if (last === undefined) waiter.done();
@@ -237,13 +240,16 @@ export class Appender {
     this.appendEffects(() => this.#replacing({ space, key, row: undefined, expired: true }), true);
   }
 
-  /** The effect, and a garbage row for the pages of the collection that it replaces. */
+  /** The effect, and those that discard the pages and the timer of the collection that it replaces. */
   #replacing(effect: Effect): Effect[] {
     const { row } = this.head(effect.space, effect.key, fnv1a32Binary(effect.key));
     const garbage = row && garbageOf(row);
-    if (garbage === undefined) return [effect];
+    const effects = row && hasDeadlines(row)
+      ? [effect, timerEffect(effect.space, effect.key, Infinity)]
+      : [effect];
+    if (garbage === undefined) return effects;
     const garbageRow = { type: RowType.String, value: garbage.value, expiresAtMs: 0 };
-    return [effect, { space: Space.Garbage, key: garbage.name, row: garbageRow, expired: false }];
+    return [...effects, { space: Space.Garbage, key: garbage.name, row: garbageRow, expired: false }];
   }
 
   /** Replies when the record that the reply was decided on has committed. */

@@ -35,7 +35,7 @@ export interface Range {
   readonly until: Uint8Array;
 }
 
-/** The lowest possible key, since no key is empty. */
+/** The lowest key of a range. Only Redis commands can use the empty one. */
 const FIRST_KEY = new Uint8Array(1);
 
 /** The range of the keys with this prefix. */

@@ -20,6 +20,7 @@ import type { ReplacingParts } from "./snapshot.ts";
 import { type Entries, STEP_ROWS } from "./entries/entries.ts";
 import type { SlotState } from "./entries/slot_state.ts";
 import { effectsOf, spaceIn, typeIn } from "./log/effects.ts";
+import { shiftDeadlines } from "../keyspace/tree/deadlines.ts";
 
 /** Yield to the event loop after reading or writing this much. */
 const STEP_BYTES = 256 << 10;
@@ -182,9 +183,10 @@ function* lines(slot: SlotState, entries: Entries, toWallMs: ToWallMs): Generato
   const { places } = entries;
   const content = ({ type, value, expiresAtMs }: Row) => ({
     // The field of a collection has another name, so that `kv import` cannot take its encoding for a string.
-    ...type === RowType.String
-      ? jsonField("value", value)
-      : { type: STORED_TYPE_NAMES[type], ...jsonField("root", value) },
+    ...type === RowType.String ? jsonField("value", value) : {
+      type: STORED_TYPE_NAMES[type],
+      ...jsonField("root", shiftDeadlines({ type, value }, toWallMs(0)).value),
+    },
     ...expiresAtMs === 0 ? {} : { expiresMs: Math.ceil(toWallMs(expiresAtMs)) },
   });
   for (const row of rowsOf(slot)) {

@@ -1,7 +1,7 @@
 /** The rights and limits that every run checks, large or not. Each check throws a `Refusal`. */
 
 import { channelRefusal, permissionsOf } from "../acl/rights.ts";
-import { type Context, Refusal } from "../keyspace/context.ts";
+import { checkUpgraded, type Context, Refusal } from "../keyspace/context.ts";
 import { isKeySpace, type Row, RowType, Space } from "../keyspace/rows.ts";
 import { bytesFromBinary } from "../platform/bytes.ts";
 import { KEY_BYTES_MAX } from "../platform/limits.ts";
@@ -18,7 +18,7 @@ const NO_BOUND = new Uint8Array(0);
 
 /** Whether such a key can exist. */
 export function isValid(key: string): boolean {
-  return key.length > 0 && key.length <= KEY_BYTES_MAX;
+  return key.length <= KEY_BYTES_MAX;
 }
 
 /** For keys that are left out, not refused. */
@@ -71,7 +71,7 @@ export function checkLimits(
   if (!Number.isSafeInteger(expiresAtMs)) {
     throw new Refusal("invalid", `the expiry time is over the limit of ${Number.MAX_SAFE_INTEGER} ms`);
   }
-  if (key === "") throw new Refusal("invalid", "the key is empty; it must have at least 1 byte");
+  if (key === "") checkUpgraded(limits, "the empty key");
   if (key.length > keyBytesMax) {
     throw new Refusal("too-large", `the key has ${key.length} bytes, over the limit of ${keyBytesMax}`);
   }

@@ -1,6 +1,6 @@
 /** The rows that one run has written, private until the run appends them as a record. */
 
-import { type Effect, Space } from "../keyspace/rows.ts";
+import { type Effect, isCleanupSpace, Space } from "../keyspace/rows.ts";
 import { ID_BYTES } from "../keyspace/tree/names.ts";
 import type { AppendedRow } from "../replication/appender.ts";
 import { bytesOf } from "./slot.ts";
@@ -42,7 +42,7 @@ export class Overlay {
   grows(slots?: ReadonlySet<number>): boolean {
     let growth = 0;
     for (const { slot, space, effect, storedBytes } of this.#written) {
-      if (space !== Space.Garbage && slots?.has(slot) !== false) growth += sizeOf(effect!.row) - storedBytes;
+      if (!isCleanupSpace(space) && slots?.has(slot) !== false) growth += sizeOf(effect!.row) - storedBytes;
     }
     return growth > 0;
   }
@@ -58,7 +58,7 @@ export class Overlay {
   get change(): { readonly added: number; readonly removed: number } {
     let added = 0, removed = 0;
     for (const { cell: { space, effect, storedBytes }, before } of this.#undo) {
-      if (space === Space.Garbage) continue;
+      if (isCleanupSpace(space)) continue;
       const growth = sizeOf(effect!.row) - (before === undefined ? storedBytes : sizeOf(before.row));
       if (growth > 0) added += growth;
       else removed -= growth;

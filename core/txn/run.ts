@@ -142,6 +142,14 @@ export class Run implements RunHooks {
     return this.batch.caller;
   }
 
+  get limits(): Context["limits"] {
+    return this.#context.limits;
+  }
+
+  get notify(): Context["notify"] {
+    return this.#context.notify;
+  }
+
   get hasEffects(): boolean {
     return this.rows.overlay.size > 0 || this.messages.length > 0;
   }

@@ -84,10 +84,10 @@ export class RunDatabases implements Databases {
     if (delegations.some((delegation) => !grantor.hasEnded(delegation))) throw needsLocks();
     const note = (space: number, key: string, exists: boolean) => {
       this.run.spend(1 / 8);
-      if (space === db && key !== "" && key.startsWith(prefix)) written.set(key, exists);
+      if (space === db && key.startsWith(prefix)) written.set(key, exists);
     };
     for (let record = owner.appender.pending.oldest; record !== undefined; record = record.next) {
-      note(0, record.key, record.exists);
+      if (record.key !== "") note(0, record.key, record.exists);
       for (const { effect } of record.rows ?? []) note(effect.space, effect.key, effect.row !== undefined);
       rows.pendingLsn = Math.max(rows.pendingLsn, record.lsn);
     }

@@ -1,6 +1,13 @@
 /** The rows as one run sees them: its overlay, over this slot's appended state and the keys that the slot holds. */
 
-import { type ClockReading, type Databases, NO_SKEW, PageMissing, type Rows } from "../keyspace/context.ts";
+import {
+  type ClockReading,
+  type Context,
+  type Databases,
+  NO_SKEW,
+  PageMissing,
+  type Rows,
+} from "../keyspace/context.ts";
 import { garbageOf } from "../keyspace/garbage.ts";
 import { Lookups } from "../keyspace/lookups.ts";
 import {
@@ -28,6 +35,8 @@ import { isGroup, type Name } from "./names.ts";
 import { Overlay } from "./overlay.ts";
 import { RunDatabases } from "./run_databases.ts";
 import { isFileFree, type SlotParts } from "./slot.ts";
+import { expireWholeHash, timerEffect } from "../keyspace/timers.ts";
+import { hasDeadlines } from "../keyspace/tree/deadlines.ts";
 
 /** Pages are guessed for a unit that declares so many keys for each collection in which its trial has missed one. */
 const KEYS_PER_PAGE_MISS = 16;
@@ -39,6 +48,7 @@ const FAR_OFF_MS = 5000;
 export type Miss = () => boolean;
 
 const ABSENT: AppendedRow = { row: undefined, changedLsn: 0, pendingLsn: 0 };
+const EXPIRED: AppendedRow = { ...ABSENT, changedLsn: Infinity };
 
 /** What the rows need of their run. */
 export interface RunHooks {
@@ -53,6 +63,8 @@ export interface RunHooks {
   /** The name to ask for. It may throw, to send the unit to another slot. */
   nameFor(key: RowName): Name;
   spend(fuel: number): void;
+  readonly limits: Context["limits"];
+  readonly notify: Context["notify"];
   /** The overlay has grown. Throws if it is too large. */
   checkSize(): void;
 }
@@ -77,6 +89,8 @@ export class RunRows implements Rows {
   #clocks: Map<number, ClockReading> | undefined;
   /** Of this slot's clock. It stands still during a run, as the readings do. */
   #ownOffsetMs: number | undefined;
+  /** Within {@link asExpiry}, where writes claim their key only as reads do. */
+  #isExpiring = false;
 
   constructor(
     private readonly parts: SlotParts,
@@ -158,13 +172,11 @@ export class RunRows implements Rows {
 
   write(space: number, key: string, row: Row | undefined): void {
     if (row === undefined && !isValid(key)) return;
-    if (row !== undefined) checkLimits(this.parts.config, space, key, row);
+    if (row !== undefined && !this.#isExpiring) checkLimits(this.run.limits, space, key, row);
     const { slot } = this.#claim(space, key, true);
     if (row !== undefined && row.expiresAtMs !== 0) {
-      // The offset of another slot's clock comes with its reading.
-      this.clock(space, key);
       // 0 would mean no expiry.
-      row = { ...row, expiresAtMs: Math.max(1, row.expiresAtMs + this.#offsetMs(slot)) };
+      row = { ...row, expiresAtMs: Math.max(1, row.expiresAtMs + this.clockOffsetMs(space, key)) };
     }
     this.#set(slot, { space, key, row, expired: false });
   }
@@ -191,6 +203,31 @@ export class RunRows implements Rows {
 
   writeGarbage(space: number, key: string, { name, value }: Garbage): void {
     this.#setInner(this.#claim(space, key, true).slot, Space.Garbage, name, value);
+  }
+
+  writeTimer(space: number, key: string, atMs: number): void {
+    this.#set(this.#claim(space, key, true).slot, timerEffect(space, key, atMs));
+  }
+
+  asExpiry(space: number, key: string, work: () => void): void {
+    // It waits for older pins as a write does. Otherwise a long read of a hash whose fields keep expiring would never end.
+    const claim = { ...this.#claim(space, key, false), writes: true };
+    const isResolved = () => this.access.acquire(claim, this.run.priority);
+    if (!isResolved()) this.misses.push(isResolved);
+    // The overlay must learn the sizes of the rows, or a full node would take the change for growth.
+    this.#lastStored = undefined;
+    this.#isExpiring = true;
+    try {
+      work();
+    } finally {
+      this.#isExpiring = false;
+    }
+  }
+
+  clockOffsetMs(space: number, key: string): number {
+    // The offset of another slot's clock comes with its reading.
+    this.clock(space, key);
+    return this.#offsetMs(this.#slotOf(key));
   }
 
   shareSlot(a: string, b: string): boolean {
@@ -290,6 +327,9 @@ export class RunRows implements Rows {
       ? { row: written.row, changedLsn: Infinity, pendingLsn: 0 }
       : (claim.holds ? this.#lastStored ??= this.#stored(claim, space, key, need) : undefined) ?? ABSENT;
     const { row } = found;
+    if (row !== undefined && hasDeadlines(row) && expireWholeHash(this, this.run.notify, space, key, row)) {
+      return EXPIRED;
+    }
     if (row === undefined || row.expiresAtMs === 0) return found;
     const expiresAtMs = row.expiresAtMs - this.#offsetMs(claim.slot);
     if (this.#isFarOff(claim, expiresAtMs) || expiresAtMs > this.clock(space, key).earliestMs) return found;
@@ -297,7 +337,8 @@ export class RunRows implements Rows {
     this.#set(claim.slot, { space, key, row: undefined, expired: true });
     const garbage = garbageOf(row);
     if (garbage !== undefined) this.#setInner(claim.slot, Space.Garbage, garbage.name, garbage.value);
-    return { row: undefined, changedLsn: Infinity, pendingLsn: 0 };
+    if (hasDeadlines(row)) this.#set(claim.slot, timerEffect(space, key, Infinity));
+    return EXPIRED;
   }
 
   /** A group is held for long, so the reading of its grantor's clock is often old. That will do for a lock with 30 s left. */
@@ -321,7 +362,7 @@ export class RunRows implements Rows {
     const bytes = found.row?.value.length ?? 0;
     this.run.spend(2 + (bytes >> 11));
     this.pendingLsn = Math.max(this.pendingLsn, found.pendingLsn);
-    if (!this.run.isReadOnly) this.overlay.noteStored(claim.slot, space, key, found);
+    if (!this.run.isReadOnly || this.#isExpiring) this.overlay.noteStored(claim.slot, space, key, found);
     return found;
   }
 
@@ -354,6 +395,7 @@ export class RunRows implements Rows {
 
   /** Checks the user's right, and whether this slot may use the key. */
   #claim(space: number, key: string, writes: boolean, need: Need = "head"): KeyClaim {
+    writes &&= !this.#isExpiring;
     const last = this.#last, isLast = last?.bareKey === key && last.space === space;
     const known = isLast ? last : this.claims.find(space, key);
     if (!isLast) {

@@ -66,8 +66,12 @@ export function sameShape(words: Words): Case {
   return normalized(words, shapeOf);
 }
 
-/** Integers of 0 or more may differ by this much: for times. */
+/** Integers of 0 or more may differ by this much, also in an array: for times. */
 export function within(words: Words, tolerance: number): Case {
   const valueOf = ({ mark, text }: Resp) => mark === ":" && Number(text) >= 0 ? Number(text) : NaN;
-  return { words, agree: (ours, theirs) => Math.abs(valueOf(ours) - valueOf(theirs)) <= tolerance };
+  const agree = (ours: Resp, theirs: Resp): boolean =>
+    ours.items !== undefined && ours.items.length === theirs.items?.length
+      ? ours.items.every((item, i) => agree(item, theirs.items![i]!))
+      : show(ours) === show(theirs) || Math.abs(valueOf(ours) - valueOf(theirs)) <= tolerance;
+  return { words, agree };
 }

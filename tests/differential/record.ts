@@ -1,4 +1,4 @@
-/** `deno task transcripts [NAME]...`: records these transcripts, or all, from the installed Redis 7.0. */
+/** `deno task transcripts [NAME]...`: records these transcripts, or all, from the installed Redis 8.8. */
 
 import { DIALOGUES } from "./dialogues/all.ts";
 import { startReferenceRedis } from "./redis.ts";
@@ -14,7 +14,7 @@ const names = DIALOGUES.map(({ name }) => name);
 const chosen = Deno.args.map((name) =>
   DIALOGUES[names.indexOf(name)] ?? fail(`there is no dialogue "${name}"; choose from ${names.join(", ")}`)
 );
-if (!isAvailable("redis-7.0")) fail(lackOf("redis-7.0"));
+if (!isAvailable("redis-8")) fail(lackOf("redis-8"));
 for (const dialogue of chosen.length > 0 ? chosen : DIALOGUES) {
   await using stack = new AsyncDisposableStack();
   await record(dialogue, await startReferenceRedis(stack));

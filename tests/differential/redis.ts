@@ -1,9 +1,10 @@
-/** The installed `redis-server`, as the reference of the differential test. */
+/** A real Redis, as the reference of the differential test. */
 
 import { freePort } from "../e2e/harness/ports.ts";
 import { eventually, KvProcess, TempDirectory } from "../e2e/harness/process.ts";
 import { Connection } from "./resp.ts";
 import type { Target } from "./run.ts";
+import { REFERENCE_REDIS } from "../runner/tools.ts";
 
 /** The classes of notifications that are compared. When a key expires depends on the clock, so `x` is not among them. */
 export const EVENT_KINDS = "g$lshzt";
@@ -25,7 +26,7 @@ export async function startReferenceRedis(stack: AsyncDisposableStack): Promise<
   // A bug in a generator, such as a huge count, must not take the machine's memory.
   // SORT ALPHA goes by Redis' locale.
   const via = ["sh", "-c", 'ulimit -d 1000000; LC_ALL=C exec "$0" "$@"'];
-  stack.use(new KvProcess(flags, { program: "redis-server", cwd, via }));
+  stack.use(new KvProcess(flags, { program: REFERENCE_REDIS, cwd, via }));
   const client = stack.use(await eventually("Redis listens", () => Connection.open(port), 10));
   const subscriber = stack.use(await Connection.open(port));
   await subscriber.send([["psubscribe", "__keyevent@*"]]);

@@ -68,21 +68,21 @@ export function caseOf(made: Words | Case): Case {
 
 /** The same command, called by a script that declares no key. */
 function scripted(words: Words): Words {
-  // A script may not use BLOCK. If another argument is wrong too, kv and Redis name different faults.
-  if (words.some((word) => String(word).toLowerCase() === "block")) return words;
   return ["eval", "return redis.pcall(unpack(ARGV))", 0, ...words];
 }
 
-/** Redis drops the sign of a score of -0 while its sorted set is small. */
-function withoutNegativeZero(reply: Resp): Resp {
-  if (reply.items !== undefined) return { ...reply, items: reply.items.map(withoutNegativeZero) };
-  return reply.text === "-0" ? { ...reply, text: "0" } : reply;
+/** Redis drops the sign of a score of -0 while its sorted set is small, and now and then prints a needless 17th digit. */
+function withPlainDoubles(reply: Resp): Resp {
+  if (reply.items !== undefined) return { ...reply, items: reply.items.map(withPlainDoubles) };
+  return /^-0$|^-?[\d.]{17,}(e[+-]\d+)?$/.test(reply.text ?? "")
+    ? { ...reply, text: `${Number(reply.text)}` }
+    : reply;
 }
 
 export function agrees({ words, agree }: Case, ours: Resp, theirs: Resp): boolean {
   if (show(ours) === show(theirs)) return true;
-  if (words.some((word) => String(word).startsWith("zset:"))) {
-    [ours, theirs] = [withoutNegativeZero(ours), withoutNegativeZero(theirs)];
+  if (words.some((word) => /^(zset:|geo$)/.test(`${word}`))) {
+    [ours, theirs] = [withPlainDoubles(ours), withPlainDoubles(theirs)];
   }
   return show(ours) === show(theirs) || agree(ours, theirs);
 }

@@ -1,5 +1,5 @@
 /**
- * Transcripts: the replies of Redis 7.0 to a dialogue, kept as text so that kv is compared with them on any
+ * Transcripts: the replies of Redis 8.8 to a dialogue, kept as text so that kv is compared with them on any
  * machine. The dialogue gives the commands and the rules of comparison, the transcript the replies.
  */
 
@@ -37,7 +37,7 @@ async function exchange(target: Target, { words }: Case): Promise<Exchange> {
 }
 
 export async function record(dialogue: Dialogue, redis: Target): Promise<void> {
-  const lines = [`# Replies of Redis 7.0, written by \`${TASK}\` at ${new Date().toISOString()}`];
+  const lines = [`# Replies of Redis 8.8, written by \`${TASK}\` at ${new Date().toISOString()}`];
   await dialogue.play(async (command) => {
     const result = await exchange(redis, caseOf(command));
     lines.push(formatExchange(result));
@@ -55,7 +55,7 @@ export function readTranscript(dialogue: Dialogue): Transcript {
 export async function replay(dialogue: Dialogue, { exchanges }: Transcript, kv: Target): Promise<void> {
   let done = 0;
   const failure = (problem: string) => new Error(`${pathOf(dialogue)}:${done + 2}: ${problem}`);
-  const stale = () => failure(`the dialogue has changed; with Redis 7.0, run ${TASK} ${dialogue.name}`);
+  const stale = () => failure(`the dialogue has changed; with Redis 8.8, run ${TASK} ${dialogue.name}`);
   await dialogue.play(async (command) => {
     const asked = caseOf(command);
     const [ours, theirs] = [await exchange(kv, asked), exchanges[done]];
@@ -70,7 +70,9 @@ export async function replay(dialogue: Dialogue, { exchanges }: Transcript, kv: 
   if (done < exchanges.length) throw stale();
 }
 
-/** Sends commands that are separated by `;` or line ends, and whose words have no blanks. */
+/** Sends commands that are separated by `;` or line ends, and whose words have no blanks. `''` is the empty word. */
 export async function say(ask: Ask, text: string, rule: (words: Words) => Case = caseOf): Promise<void> {
-  for (const command of text.trim().split(/\s*[;\n]\s*/)) await ask(rule(command.split(/ +/)));
+  for (const command of text.trim().split(/\s*[;\n]\s*/)) {
+    await ask(rule(command.split(/ +/).map((word) => word === "''" ? "" : word)));
+  }
 }

@@ -21,7 +21,7 @@ for (
 ) {
   Deno.test(
     `Redis: random commands get the same replies from a ${layout} cluster${suffix}`,
-    needs("redis-7.0"),
+    needs("redis-8"),
     async () => {
       await using stack = new AsyncDisposableStack();
       const { path } = stack.use(await TempDirectory.make());

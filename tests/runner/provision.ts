@@ -14,7 +14,7 @@ export function toolsOf(jobs: readonly Job[]): ToolName[] {
   return declaredTools(jobs.map(textOf).join("\n"));
 }
 
-/** Only root on a system with apt gets packages. Returns the tools that are still missing. */
+/** Only root on a system with apt gets Debian's packages. Returns the tools that are still missing. */
 export function provision(jobs: readonly Job[]): ToolName[] {
   // Fetched now, they do not count against a test's timeout. If this fails, so do the tests.
   if (jobs.some((job) => /\bstartLibraries\(/.test(textOf(job)))) {
@@ -22,7 +22,19 @@ export function provision(jobs: readonly Job[]): ToolName[] {
   }
   // The stage "build" provides "packed".
   const missing = toolsOf(jobs).filter((name) => name !== "packed" && !isAvailable(name));
-  if (Deno.uid() !== 0 || !shell("command -v apt-get >/dev/null")) return missing;
+  for (const conda of missing.flatMap((name) => TOOLS[name].conda ?? [])) {
+    const create =
+      'micromamba create --quiet --yes --override-channels --channel conda-forge --prefix "$1" "$2"';
+    // It would replace an environment that the user has named.
+    shell(
+      `command -v micromamba >/dev/null && test ! -e "$1/bin" && ${create}`,
+      conda.directory,
+      conda.package,
+    );
+  }
+  if (Deno.uid() !== 0 || !shell("command -v apt-get >/dev/null")) {
+    return missing.filter((name) => !isAvailable(name));
+  }
   const packages = [...new Set(missing.flatMap((name) => TOOLS[name].packages ?? []))]
     .filter((name) => !shell('dpkg -s "$1" 2>/dev/null | grep -q "ok installed"', name));
   if (packages.length > 0) install(packages);

@@ -1,5 +1,7 @@
 /** What tests need beyond Deno. {@link needs} is the only way to skip a test. */
 
+import { resolve } from "node:path";
+
 interface Tool {
   /** For people: what it is. */
   readonly title: string;
@@ -7,6 +9,8 @@ interface Tool {
   readonly probe: string;
   /** Of Debian 12. */
   readonly packages?: readonly string[];
+  /** Of conda-forge, for what Debian lacks. */
+  readonly conda?: { readonly package: string; readonly directory: string };
   /** How to get it, where the packages are not enough. */
   readonly advice?: string;
   /** Matches a test file that uses the tool, and so must declare it. */
@@ -15,6 +19,10 @@ interface Tool {
 
 /** Debian installs Python's libraries for this interpreter. */
 export const PYTHON = "/usr/bin/python3";
+
+/** Where the Redis is installed with which kv is compared. */
+const REDIS_8 = Deno.env.get("KV_REDIS_8") || resolve(import.meta.dirname!, "../../.tools/redis-8");
+export const REFERENCE_REDIS = `${REDIS_8}/bin/redis-server`;
 
 const PRIVILEGED = "run the tests as root; a container must be privileged";
 
@@ -39,12 +47,20 @@ const TABLE = {
     packages: ["redis-server"],
     use: /"redis-cli"|\bredisCli\(/,
   },
-  // Other versions differ in error texts and in how they print doubles.
+  // The oldest that must load kv's RDB files.
   "redis-7.0": {
     title: "Redis 7.0",
     probe: "redis-server --version | grep -F ' v=7.0.'",
     packages: ["redis-server"],
     advice: "the first redis-server on the PATH must be a 7.0, as that of Debian 12 and Ubuntu 24.04 is",
+  },
+  // Other versions differ in error texts.
+  "redis-8": {
+    title: "Redis 8.8",
+    probe: `"${REFERENCE_REDIS}" --version | grep -F ' v=8.8.'`,
+    conda: { package: "redis-server=8.8.0", directory: REDIS_8 },
+    advice:
+      "install micromamba, with which scripts/test gets it; or name a directory with bin/redis-server in KV_REDIS_8",
     use: /\bstartReferenceRedis\(/,
   },
   "redis-py": { title: "redis-py", probe: `${PYTHON} -c 'import redis'`, packages: ["python3-redis"] },

@@ -5,9 +5,9 @@
 
 import type { User } from "../../../proto/gen/kv/v1/ring.ts";
 
-/** The newest format: it has long values. Readers ignore fields that they do not know. */
+/** The newest format: it has long values, TTLs on fields, or an empty key. Readers ignore fields that they do not know. */
 export const FORMAT = 3;
-/** A backup with collections or databases, but no long value. */
+/** A backup with collections or databases, but none of those. */
 export const COLLECTIONS_FORMAT = 2;
 /** A backup with only strings of database 0 has this format, which every release reads. */
 export const STRINGS_FORMAT = 1;

@@ -10,6 +10,7 @@ import { stubIn } from "../../keyspace/tree/stub.ts";
 import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
 import { KvError } from "../../platform/errors.ts";
 import { VALUE_BYTES_MAX } from "../../platform/limits.ts";
+import { hasDeadlines } from "../../keyspace/tree/deadlines.ts";
 
 /** Rows that change again within so many bytes reach the file only once. */
 const MEMORY_BYTES_MAX = 32 * 2 ** 20;
@@ -43,6 +44,8 @@ export interface SlotRows {
 export class Spool implements SnapshotSink {
   /** The oldest format of backup that has room for all rows so far. */
   format = STRINGS_FORMAT;
+  /** Whether any hash so far had a TTL on a field. */
+  hasFieldTtls = false;
   readonly #slots = new Map<number, { readonly keys: Table; readonly pages: Table }>();
   /** At least what the tables' `contents` take. */
   #memoryBytes = 0;
@@ -60,7 +63,11 @@ export class Spool implements SnapshotSink {
   put(slot: number, { space, key, value, version, type = "string", expiresMs = NaN }: SavedRow): void {
     const code = STORED_TYPE_NAMES.findIndex((name) => name === type);
     if (code < 0) throw new KvError("refused", "the cluster has a data type that only a newer kv can save");
-    this.format = Math.max(this.format, formatFor(space, code, value));
+    this.hasFieldTtls ||= hasDeadlines({ type: code as RowType, value });
+    this.format = Math.max(
+      this.format,
+      this.hasFieldTtls || key.length === 0 ? FORMAT : formatFor(space, code, value),
+    );
     head[TYPE] = code;
     headView.setFloat64(VERSION, version);
     headView.setFloat64(EXPIRES, expiresMs);

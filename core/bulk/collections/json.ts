@@ -7,9 +7,10 @@ import {
   ITEM_WORDS_MAX,
   type Part,
   SECTIONS,
-} from "./parts.ts";
+} from "../../keyspace/serial/parts.ts";
 import { bytesField, FieldError, type Fields, integerField, objectOf } from "../json.ts";
 import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
+import type { Clock } from "../../platform/ports.ts";
 import { utf8 } from "../../platform/text.ts";
 
 /** What a line of a collection may have, beside the fields of any key. */
@@ -24,23 +25,38 @@ const SPECIAL_SCORES: readonly unknown[] = ["inf", "-inf", "-0"];
 
 type Encoding = (word: string) => unknown;
 
-/** The fields of a part's line. `element` is called for the words of members and entries, in order. */
-export function partToJson({ type, items, isLast }: Part, element: Encoding = textOf): Fields {
+export interface Notation {
+  /** Defined in an export: the present, from which its TTLs count. A backup has Unix times. */
+  readonly nowMs?: number | undefined;
+  /** Is called for the words of members and entries, in order. */
+  readonly element?: Encoding;
+}
+
+/** The fields of a part's line. */
+export function partToJson({ type, items, isLast }: Part, notation: Notation): Fields {
   const fields: Record<string, unknown> = { type };
   for (const [section, some] of Map.groupBy(items, ({ section }) => section)) {
-    const all = some.map((item) => itemToJson(type, item, element));
+    const all = some.map((item) => itemToJson(type, item, notation));
     fields[section] = section === "state" ? all[0] : all;
   }
   return isLast ? fields : { ...fields, more: true };
 }
 
-function itemToJson(type: CollectionType, { section, words }: Item, element: Encoding): unknown {
+function itemToJson(
+  type: CollectionType,
+  { section, words, expiresMs }: Item,
+  { nowMs, element = textOf }: Notation,
+): unknown {
   const [a, b, c, d, e] = words as [string, string, string, string, string];
   const count = (word: string) => word === "" ? undefined : Number(word);
   switch (section) {
     case "members":
       if (type === "zset") return [element(a), SPECIAL_SCORES.includes(b) ? b : Number(b)];
-      return type === "hash" ? words.map(element) : element(a);
+      if (expiresMs === undefined) return type === "hash" ? words.map(element) : element(a);
+      return [
+        ...words.map(element),
+        nowMs === undefined ? { expiresMs } : { ttlMs: Math.max(1, Math.ceil(expiresMs - nowMs)) },
+      ];
     case "groups":
       return { name: textOf(a), lastId: b, entriesRead: count(c) };
     case "consumers":
@@ -82,7 +98,20 @@ function arrayOf(json: unknown, what: string, fits: (length: number) => boolean 
   throw new FieldError(what);
 }
 
-function memberOf(type: CollectionType, json: unknown): string[] {
+function memberOf(type: CollectionType, json: unknown, nowMs: number | undefined): Item {
+  if (type !== "hash" || !Array.isArray(json) || json.length !== 3) {
+    return { section: "members", words: wordsOf(type, json) };
+  }
+  const time = objectOf(json[2], "what follows the value of a field");
+  const ms = integerField(time, nowMs === undefined ? "expiresMs" : "ttlMs", 1, Number.MAX_SAFE_INTEGER);
+  return {
+    section: "members",
+    words: wordsOf(type, json.slice(0, 2)),
+    expiresMs: Math.ceil(nowMs ?? 0) + ms,
+  };
+}
+
+function wordsOf(type: CollectionType, json: unknown): string[] {
   if (type === "list" || type === "set") return [wordOf(json)];
   const shape = type === "hash" ? "[field, value]" : "[member, score]";
   const [name, value] = arrayOf(json, `a member of a ${type} is not ${shape}`, (length) => length === 2);
@@ -177,6 +206,9 @@ class StreamParser {
 export class PartParser {
   #open: { readonly name: string; readonly type: CollectionType; readonly stream: StreamParser } | undefined;
 
+  /** @param clock for an export, whose TTLs count from now */
+  constructor(private readonly clock: Clock | undefined) {}
+
   /** The last line has announced another one. */
   get isOpen(): boolean {
     return this.#open !== undefined;
@@ -210,7 +242,7 @@ export class PartParser {
         ? [fields[section]]
         : arrayOf(fields[section], `"${section}" is not an array`);
       return all.map((json): Item =>
-        section === "members" ? { section, words: memberOf(type, json) } : open.stream.item(section, json)
+        section === "members" ? memberOf(type, json, this.clock?.wallMs()) : open.stream.item(section, json)
       );
     });
     if (type === "stream" && open.stream.hasEnded === more) {

@@ -1,10 +1,7 @@
 /** Reads the collections of a running server, which clients may change, delete or let expire meanwhile. */
 
-import type { Part } from "./parts.ts";
-import { ChangedError, readCollection, type Reading } from "./read.ts";
-
-/** The replies of PTTL. 0 is a key's last millisecond. */
-export const NO_TTL = -1, GONE = -2;
+import type { Part } from "../../keyspace/serial/parts.ts";
+import { ChangedError, GONE, NO_TTL, readCollection, type Reading } from "./read.ts";
 
 export interface LivePart {
   readonly part: Part;

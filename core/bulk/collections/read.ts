@@ -3,10 +3,21 @@
  * and stored rows. If the collection changes meanwhile, every member that is there throughout is read.
  */
 
-import { bytesOfItems, type CollectionType, inParts, type Item, type Part, type Section } from "./parts.ts";
-import { STREAM_DIFFERENCES } from "../differences.ts";
+import {
+  bytesOfItems,
+  type CollectionType,
+  inParts,
+  type Item,
+  type Part,
+  type Section,
+  wordOf,
+} from "../../keyspace/serial/parts.ts";
+import { STREAM_DIFFERENCES } from "../../keyspace/serial/differences.ts";
 import type { Call, Value } from "../../router/calls.ts";
 import { KvError } from "../../platform/errors.ts";
+
+/** The replies of PTTL and its relatives. 0 is a key's last millisecond. */
+export const NO_TTL = -1, GONE = -2;
 
 const PAGE_ITEMS_MAX = 1000;
 /** A list has no cursor that survives a pop, so most lists should come in one page. */
@@ -35,8 +46,8 @@ export interface Reading {
   readonly firstPageItems?: number | undefined;
   /** Is told how many items the next command asks for, if it is one for a page. */
   readonly asksFor?: (items: number) => void;
-  /** Gets each page of a hash, and resolves with the fields to keep. */
-  readonly siftFields?: (fields: Item[]) => Promise<Item[]>;
+  /** Runs HPEXPIRETIME. Without it, or if it resolves with null, no field of a hash has a TTL. */
+  readonly askFieldTimes?: Call | undefined;
   /** Is told, perhaps repeatedly, what a stream has that its items cannot express. */
   readonly differs?: (how: string) => void;
 }
@@ -82,7 +93,7 @@ async function* scan(
   reading: Reading,
   type: keyof typeof SCANS,
 ): AsyncGenerator<Item[]> {
-  const { call, key, siftFields } = reading;
+  const { call, key } = reading;
   const [pager, width] = [new Pager(PAGE_ITEMS_MAX, reading), type === "set" ? 1 : 2];
   let cursor = "0";
   const readPage = async (count: number) => {
@@ -95,8 +106,23 @@ async function* scan(
   };
   do {
     const { items } = await pager.next(readPage);
-    yield type === "hash" && siftFields !== undefined ? await siftFields(items) : items;
+    yield type === "hash" && items.length > 0 ? await withTimes(reading, items) : items;
   } while (cursor !== "0");
+}
+
+/** Drops the fields that have gone since they were read: they may have expired. */
+async function withTimes({ key, askFieldTimes }: Reading, fields: Item[]): Promise<Item[]> {
+  const times = await askFieldTimes?.(
+    "HPEXPIRETIME",
+    key,
+    "FIELDS",
+    `${fields.length}`,
+    ...fields.map(({ words }) => words[0]!),
+  );
+  if (!Array.isArray(times)) return fields;
+  return fields.flatMap((field, i) =>
+    times[i] === GONE ? [] : times[i] === NO_TTL ? field : { ...field, expiresMs: Number(times[i]) }
+  );
 }
 
 /** Each page begins with the last element of the one before, which shows that no element has moved. */
@@ -188,11 +214,4 @@ function itemOf(section: Section, words: readonly string[]): Item {
 function fieldsOf(reply: Value): (name: string) => string {
   const words = reply as Value[];
   return (name) => wordOf(words.find((_, i) => i % 2 === 1 && words[i - 1] === name));
-}
-
-/** Only a command such as XSETID can take a counter beyond the safe integers. */
-export function wordOf(value: Value | undefined): string {
-  return String(
-    typeof value === "number" ? Math.max(0, Math.min(value, Number.MAX_SAFE_INTEGER)) : value ?? "",
-  );
 }

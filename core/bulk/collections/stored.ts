@@ -1,11 +1,11 @@
 /** Reads a collection or a paged string from its stored rows, as a backup and a quarantine file have them, by running kv's own commands. */
 
-import type { CollectionType } from "./parts.ts";
+import type { CollectionType } from "../../keyspace/serial/parts.ts";
 import { readCollection } from "./read.ts";
 import type { Content } from "../content.ts";
 import { NO_VALUE } from "../entry.ts";
 import { type Call, valueOf } from "../../router/calls.ts";
-import type { Context, Rows } from "../../keyspace/context.ts";
+import { type Context, NO_SKEW, type Rows } from "../../keyspace/context.ts";
 import { encodeReply } from "../../keyspace/redis/reply.ts";
 import { openSession } from "../../keyspace/redis/session.ts";
 import { LONG_STRING, type RowType, TYPE_NAMES } from "../../keyspace/rows.ts";
@@ -15,13 +15,14 @@ import { walkPages } from "../../keyspace/tree/walk.ts";
 import { readBinary } from "../../platform/bytes.ts";
 import { KvError } from "../../platform/errors.ts";
 import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from "../../platform/limits.ts";
+import { hasDeadlines } from "../../keyspace/tree/deadlines.ts";
 
 /** A command that reads more is repeated for fewer items. */
 const READ_BYTES_MAX = 16 << 20;
 
 export interface Stored {
   readonly type: CollectionType | typeof LONG_STRING;
-  /** The value of the key's row. */
+  /** The value of the key's row. Its deadlines are Unix times. */
   readonly root: Uint8Array;
   /** By the name of a page of the key's slot. */
   readonly page: (name: string) => Uint8Array | undefined;
@@ -72,7 +73,17 @@ export async function* readStored({ type, root, page }: Stored, nowMs: number): 
       return valueOf(readBinary(encodeReply(reply, 2)));
     });
   const asksFor = (items: number) => void (bytesMax = items > 1 ? READ_BYTES_MAX : Infinity);
-  for await (const part of readCollection({ call, key: "key", type, nowMs: () => nowMs, asksFor })) {
+  const askFieldTimes = hasDeadlines(row) ? call : undefined;
+  for await (
+    const part of readCollection({
+      call,
+      key: "key",
+      type,
+      nowMs: () => nowMs,
+      asksFor,
+      askFieldTimes,
+    })
+  ) {
     yield { value: NO_VALUE, part };
   }
 }
@@ -85,5 +96,9 @@ const NO_ROWS: Rows = {
   ...{ read: refuse, head: refuse, write: refuse, readPage: refuse, writePage: refuse, writeGarbage: refuse },
   missCount: () => 0,
   databases: refuse,
-  ...{ shareSlot: refuse, clock: refuse, version: refuse, position: refuse, isUnchangedSince: refuse },
+  ...{ writeTimer: refuse, asExpiry: refuse },
+  // No field expires while it is read.
+  clock: () => ({ earliestMs: 0, latestMs: 0, skew: NO_SKEW }),
+  clockOffsetMs: () => 0,
+  ...{ shareSlot: refuse, version: refuse, position: refuse, isUnchangedSince: refuse },
 };

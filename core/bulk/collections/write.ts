@@ -1,14 +1,15 @@
 /** Writes keys by Redis commands. A collection appears whole or not at all: it is built under a temporary key, and renamed. */
 
-import { type CollectionType, inRuns, type Item, type Section } from "./parts.ts";
+import { type CollectionType, inRuns, type Item } from "../../keyspace/serial/parts.ts";
 import type { Destination } from "../destination.ts";
 import { type Entry, ttlOf } from "../entry.ts";
-import type { RedisCalls } from "../../router/calls.ts";
+import { type RedisCalls, ReplyError } from "../../router/calls.ts";
 import type { Args } from "../../keyspace/redis/command.ts";
 import { readBinary } from "../../platform/bytes.ts";
 import { KvError } from "../../platform/errors.ts";
 import { VALUE_BYTES_MAX } from "../../platform/limits.ts";
 import { fnv1a32Binary, slotOf } from "../../ring/keys.ts";
+import { addingCalls, fieldTtlCalls } from "../../keyspace/serial/calls.ts";
 
 /** Each step renews it. After `kill -9` the temporary key stays this long. */
 const TEMPORARY_TTL_MS = 600_000;
@@ -17,8 +18,6 @@ const RANDOM_CHARS = 12;
 
 /** A long string is written in ranges of this size. */
 const RANGE_BYTES = 1 << 20;
-
-const ADDS = { string: "SETRANGE", hash: "HSET", list: "RPUSH", set: "SADD", zset: "ZADD" } as const;
 
 /** Without a field, the key is overwritten. */
 export interface Condition {
@@ -73,6 +72,8 @@ export class CollectionWriter {
   readonly #key: string;
   readonly #temporary: string;
   #hasBegun = false;
+  /** A field without a TTL, so that the temporary hash stays although all others expire. */
+  #standIn: string | undefined;
 
   constructor(
     private readonly to: Destination,
@@ -89,13 +90,23 @@ export class CollectionWriter {
     for (const run of inRuns(items)) {
       const isFirst = !this.#hasBegun;
       this.#hasBegun = true;
-      const adds = type === "stream" ? streamCalls(key, run, isFirst) : [memberCall(key, type, run)];
-      const calls = [["EXISTS", key], ...adds, ["PEXPIRE", key, `${TEMPORARY_TTL_MS}`]];
+      const adds = addingCalls(key, type, run, isFirst);
+      const calls = [["EXISTS", key], ...adds, ...this.#fieldTtlCalls(run), [
+        "PEXPIRE",
+        key,
+        `${TEMPORARY_TTL_MS}`,
+      ]];
       const replies = await this.to.redis.multi(this.db, calls);
       if (replies![0] !== (isFirst ? 0 : 1)) {
         throw new KvError("unavailable", "its temporary key has expired, or another client has changed it");
       }
     }
+  }
+
+  #fieldTtlCalls(items: readonly Item[]): Args[] {
+    const key = this.#temporary, calls = fieldTtlCalls(key, items);
+    if (calls.length === 0) return [];
+    return [["HSET", key, this.#standIn ??= MARKER + this.to.random.uuid(), ""], ...calls];
   }
 
   /** Gives the collection its key. Resolves with whether the condition held. */
@@ -110,8 +121,13 @@ export class CollectionWriter {
         [condition.ifAbsent ? "RENAMENX" : "RENAME", temporary, key],
         // If the key exists, the temporary one must not stay without its TTL.
         ["DEL", temporary],
+        ...this.#standIn === undefined ? [] : [["HDEL", key, this.#standIn]],
       ]);
       return isWritten = replies !== undefined && replies[1] !== 0;
+    } catch (error) {
+      // HDEL has met the key that stays.
+      if (condition.ifAbsent && error instanceof ReplyError && error.kind === "WRONGTYPE") return false;
+      throw error;
     } finally {
       if (!isWritten) await this.discard();
     }
@@ -132,37 +148,3 @@ function temporaryKey(key: string, { slots, keyBytesMax, random }: Destination):
     if (slotOf(fnv1a32Binary(name), slots) === slot) return name;
   }
 }
-
-function memberCall(key: string, type: keyof typeof ADDS, items: readonly Item[]): Args {
-  return [ADDS[type], key, ...items.flatMap(({ words }) => type === "zset" ? words.toReversed() : words)];
-}
-
-function streamCalls(key: string, items: readonly Item[], isFirst: boolean): Args[] {
-  const calls: Args[] = isFirst ? withStandIn(key, "0-1", []) : [];
-  for (const { section, words } of items) calls.push(...STREAM_CALLS[section](key, words));
-  return calls;
-}
-
-/** Runs commands while the stream, which is empty and is made if need be, has an entry with this ID. */
-function withStandIn(key: string, id: string, calls: readonly Args[]): Args[] {
-  return [["XADD", key, id, "", ""], ...calls, ["XTRIM", key, "MAXLEN", "0"], ["XSETID", key, "0-0"]];
-}
-
-function option(name: string, word: string | undefined): string[] {
-  return word ? [name, word] : [];
-}
-
-const STREAM_CALLS: Record<Section, (key: string, words: readonly string[]) => Args[]> = {
-  members: () => [],
-  groups: (key, [name, id, read]) => [["XGROUP", "CREATE", key, name!, id!, ...option("ENTRIESREAD", read)]],
-  consumers: (key, words) => [["XGROUP", "CREATECONSUMER", key, ...words]],
-  // XCLAIM needs the entry, which may have been deleted. That is why pending entries come before the real ones.
-  pending: (key, [group, consumer, id, atMs, count]) =>
-    withStandIn(key, id!, [
-      ["XCLAIM", key, group!, consumer!, "0", id!, "TIME", atMs!, "RETRYCOUNT", count!, "FORCE", "JUSTID"],
-    ]),
-  entries: (key, words) => [["XADD", key, ...words]],
-  state: (key, [id, added, deleted]) => [
-    ["XSETID", key, id!, ...option("ENTRIESADDED", added), ...option("MAXDELETEDID", deleted)],
-  ],
-};

@@ -1,7 +1,7 @@
 /** Reads an RDB file of Redis or Valkey as a stream of keys. */
 
-import { type Encoding, ENCODINGS, type Findings, skipModule } from "./read_values.ts";
-import { inRuns } from "../collections/parts.ts";
+import { type Encoding, ENCODINGS, type Findings, skipModule } from "../../keyspace/serial/read_values.ts";
+import { inRuns } from "../../keyspace/serial/parts.ts";
 import { type Entry, NO_VALUE } from "../entry.ts";
 import { keyName } from "../key_list.ts";
 import { AOF_ADVICE, RDB_SIGNATURE } from "../redis_files.ts";

@@ -1,30 +1,21 @@
-/** Writes an RDB file that Redis 7.0 and its successors load, as a stream. */
+/** Writes an RDB file that Redis 7.0 and its successors load, as a stream. TTLs on fields need Redis 7.4. */
 
-import { type Encoder, StreamEncoder } from "./write_stream.ts";
-import type { CollectionType, Item, Part } from "../collections/parts.ts";
+import type { Encoder } from "../../keyspace/serial/write_stream.ts";
+import type { Part } from "../../keyspace/serial/parts.ts";
 import type { Entry } from "../entry.ts";
 import type { Extent, ScratchFile } from "../scratch_file.ts";
-import { parseDouble } from "../../keyspace/redis/numbers.ts";
 import { known } from "../../platform/assert.ts";
 import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
 import { Checksum } from "../../rdb/checksum.ts";
-import { Opcode, RDB_VERSION, ValueType } from "../../rdb/format.ts";
-import { encodeByte, encodeDouble, encodeLength, encodeString, littleEndian } from "../../rdb/output.ts";
+import { FIELD_TTLS_VERSION, Opcode, RDB_VERSION, ValueType } from "../../rdb/format.ts";
+import { encodeByte, encodeLength, encodeString, littleEndian } from "../../rdb/output.ts";
+import { encoderFor } from "../../keyspace/serial/write_values.ts";
 
 const BUFFER_BYTES = 1 << 16;
 
-/** The plain encodings. Redis packs small collections when it loads them. */
-const TYPES: Readonly<Record<CollectionType, number>> = {
-  list: ValueType.List,
-  set: ValueType.Set,
-  hash: ValueType.Hash,
-  zset: ValueType.SortedSet,
-  stream: ValueType.StreamWithCounters,
-};
-
 export class RdbWriter {
   readonly #checksum = new Checksum();
-  #buffered = `REDIS${String(RDB_VERSION).padStart(4, "0")}`;
+  #buffered: string;
   #space = 0;
   /** The collection whose last part has yet to come. Its count must precede it, so its parts wait in the scratch file. */
   #open: { readonly encoder: Encoder; readonly parts: Extent[] } | undefined;
@@ -33,7 +24,9 @@ export class RdbWriter {
     private readonly out: (bytes: Uint8Array) => void,
     private readonly scratch: ScratchFile,
     private readonly nowMs: number,
+    hasFieldTtls: boolean,
   ) {
+    this.#buffered = `REDIS${String(hasFieldTtls ? FIELD_TTLS_VERSION : RDB_VERSION).padStart(4, "0")}`;
     this.#write(
       encodeByte(Opcode.Property) + encodeString("ctime") + encodeString(`${Math.floor(nowMs / 1000)}`),
     );
@@ -44,11 +37,15 @@ export class RdbWriter {
     this.#write(encodeByte(Opcode.Library) + encodeString(code));
   }
 
-  /** No key may occur twice. */
-  add(entry: Entry): void {
+  /**
+   * No key may occur twice.
+   *
+   * @param firstMs for a hash with TTLs on fields: when the first of them expires
+   */
+  add(entry: Entry, firstMs?: number): void {
     const { value, part } = entry;
-    if (part !== undefined) return this.#addPart(entry, part);
-    this.#begin(entry, ValueType.String, value.length);
+    if (part !== undefined) return this.#addPart(entry, part, firstMs);
+    this.#begin(entry, ValueType.String, encodeLength(value.length));
     this.#writeBytes(value);
   }
 
@@ -58,28 +55,23 @@ export class RdbWriter {
     this.out(bytesFromBinary(this.#checksum.text));
   }
 
-  #addPart(entry: Entry, { type, items, isFirst, isLast }: Part): void {
-    if (isFirst) {
-      this.#open = {
-        encoder: type === "stream" ? new StreamEncoder(this.nowMs) : new MemberEncoder(type),
-        parts: [],
-      };
-    }
+  #addPart(entry: Entry, { type, items, isFirst, isLast }: Part, firstMs: number | undefined): void {
+    if (isFirst) this.#open = { encoder: encoderFor(type, this.nowMs, firstMs), parts: [] };
     const { encoder, parts } = known(this.#open, "the first part of a collection");
     const text = encoder.encode(items);
     if (!isLast) return void parts.push(this.scratch.append(bytesFromBinary(text)));
     this.#open = undefined;
-    this.#begin(entry, TYPES[type], encoder.count);
+    this.#begin(entry, encoder.code, encoder.head);
     for (const extent of parts) this.#writeBytes(this.scratch.read(extent));
     this.#write(text);
   }
 
-  #begin({ space = 0, key, expiresMs }: Entry, type: number, length: number): void {
+  #begin({ space = 0, key, expiresMs }: Entry, type: number, head: string): void {
     if (space !== this.#space) this.#write(encodeByte(Opcode.Database) + encodeLength(this.#space = space));
     if (expiresMs !== undefined) {
       this.#write(encodeByte(Opcode.ExpiryMs) + littleEndian(Math.ceil(expiresMs), 8));
     }
-    this.#write(encodeByte(type) + encodeString(readBinary(key)) + encodeLength(length));
+    this.#write(encodeByte(type) + encodeString(readBinary(key)) + head);
   }
 
   #write(text: string): void {
@@ -100,20 +92,5 @@ export class RdbWriter {
   #emit(bytes: Uint8Array): void {
     this.#checksum.add(bytes);
     this.out(bytes);
-  }
-}
-
-class MemberEncoder implements Encoder {
-  count = 0;
-
-  constructor(private readonly type: CollectionType) {}
-
-  encode(items: readonly Item[]): string {
-    this.count += items.length;
-    return items.flatMap(({ words }) =>
-      this.type === "zset"
-        ? [encodeString(words[0]!), encodeDouble(parseDouble(words[1]!))]
-        : words.map(encodeString)
-    ).join("");
   }
 }

@@ -12,9 +12,7 @@ import { syntaxError } from "../../keyspace/redis/errors.ts";
 import { parseInteger } from "../../keyspace/redis/numbers.ts";
 import { CommandError, OK, type Reply } from "../../keyspace/redis/reply.ts";
 import { DEFAULT_USER } from "../../platform/password.ts";
-
-/** The version of Redis whose behaviour kv follows. Libraries choose their commands by it. */
-export const REDIS_VERSION = "7.0.15";
+import { REDIS_VERSION } from "../../keyspace/redis/version.ts";
 
 /** A failed attempt leaves the session as it was. */
 async function login(session: ClientSession, command: string, user: string, password: string): Promise<void> {

@@ -1,7 +1,7 @@
 /** INFO. Figures on keys are of the cluster, and all others of this front end. */
 
 import { keyspaceInfo } from "./databases.ts";
-import { REDIS_VERSION } from "./connection.ts";
+import { REDIS_VERSION } from "../../keyspace/redis/version.ts";
 import { verbatim } from "./subcommands.ts";
 import { Observer } from "../diagnosis/observer.ts";
 import type { ClientSession, SessionCommand } from "../session.ts";

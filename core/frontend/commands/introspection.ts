@@ -114,10 +114,10 @@ export const COMMAND_COMMAND: SessionCommand = withSubcommands(
     "docs": { arity: -2, usage: "[<name> ...]", run: docs },
     "list": { arity: -2, usage: "[FILTERBY MODULE|ACLCAT|PATTERN <value>]", run: list },
     "getkeys": {
-      arity: -4,
-      usage: "<command> <arg> ...",
+      arity: -3,
+      usage: "<command> [<arg> ...]",
       run: (session, args) => keysIn(session, args).keys,
     },
-    "getkeysandflags": { arity: -4, usage: "<command> <arg> ...", run: keysWithFlags },
+    "getkeysandflags": { arity: -3, usage: "<command> [<arg> ...]", run: keysWithFlags },
   },
 );

@@ -1,4 +1,4 @@
-/** WAIT, TIME and ROLE; the commands that tools probe a server with; and those that kv refuses, each with the way out. */
+/** WAIT, WAITAOF, TIME and ROLE; the commands that tools probe a server with; and those that kv refuses, each with the way out. */
 
 import { timeoutOf } from "./client.ts";
 import { always, withSubcommands } from "./subcommands.ts";
@@ -7,7 +7,7 @@ import { type ClientSession, Encoded, type SessionCommand } from "../session.ts"
 import type { Args } from "../../keyspace/redis/command.ts";
 import { timeReply } from "../../keyspace/redis/connection.ts";
 import { syntaxError } from "../../keyspace/redis/errors.ts";
-import { parseInteger } from "../../keyspace/redis/numbers.ts";
+import { parseCount, parseInteger, parseIntegerIn } from "../../keyspace/redis/numbers.ts";
 import { CommandError, type Reply } from "../../keyspace/redis/reply.ts";
 
 const WAIT_POLL_MS = 50;
@@ -20,9 +20,8 @@ async function replicasInSync({ account }: ClientSession): Promise<number> {
 }
 
 /** An acknowledged write is on all in-sync replicas already. So this waits only if there are too few of them. */
-async function wait(session: ClientSession, args: Args): Promise<Reply> {
-  const wanted = parseInteger(args[1]!), { clock } = session.world;
-  const untilMs = clock.monotonicMs() + (timeoutOf(args[2]!) || Infinity);
+async function awaitReplicas(session: ClientSession, wanted: number, timeout: string): Promise<number> {
+  const { clock } = session.world, untilMs = clock.monotonicMs() + (timeoutOf(timeout) || Infinity);
   let count = await replicasInSync(session), unblocked: { error: CommandError | undefined } | undefined;
   session.endWait = (error) => unblocked = { error };
   try {
@@ -39,8 +38,21 @@ async function wait(session: ClientSession, args: Args): Promise<Reply> {
   return count;
 }
 
-function waitInMulti(session: ClientSession, args: Args): Promise<Reply> {
-  return wait(session, /^\d+$/.test(args[2]!) ? args.with(2, "1") : args);
+async function wait(session: ClientSession, args: Args): Promise<Reply> {
+  return await awaitReplicas(session, parseInteger(args[1]!), args[2]!);
+}
+
+/** The owner and those replicas have also fsynced it. */
+async function waitaof(session: ClientSession, args: Args): Promise<Reply> {
+  parseIntegerIn(args[1]!, 0, 1);
+  return [1, await awaitReplicas(session, parseCount(args[2]!), args[3]!)];
+}
+
+/** A command whose last word is its timeout. In a MULTI that elapses at once. */
+function waiting(name: string, arity: number, run: typeof wait): SessionCommand {
+  const runInMulti: typeof wait = (session, args) =>
+    run(session, /^\d+$/.test(args.at(-1)!) ? args.with(-1, "1") : args);
+  return { name, arity, flags: ["noscript"], group: "generic", run, runInMulti };
 }
 
 /** As in Redis, the connection closes without a reply. */
@@ -68,7 +80,6 @@ function refused(name: string, arity: number, error: string, options?: RegExp): 
 /** A success would make a backup job copy a file that is missing, or that an earlier Redis has left. */
 const NO_RDB =
   "kv writes no RDB file, and every acknowledged write is on disk already: use kv backup for a backup";
-const NO_PAYLOADS = "kv has no DUMP format: use COPY within kv, and kv export and kv import to move keys";
 const NO_CLUSTER = "This instance has cluster support disabled";
 const OWN_REPLICATION = "kv replicates by itself: use kv import and kv export to move data";
 const container = (name: string) => ({ name, arity: -2, flags: ["noscript"], group }) as const;
@@ -76,7 +87,8 @@ const nothing = () => [];
 
 /** The rows of this family. */
 export const SERVER_COMMANDS: readonly SessionCommand[] = [
-  { name: "wait", arity: 3, flags: ["noscript"], group: "generic", run: wait, runInMulti: waitInMulti },
+  waiting("wait", 3, wait),
+  waiting("waitaof", 4, waitaof),
   { name: "time", arity: 1, flags: ["fast"], group, run: ({ world }) => timeReply(world.clock.wallMs()) },
   { name: "role", arity: 1, flags: ["noscript", "fast"], group, run: () => ["master", 0, []] },
   // No file was ever saved.
@@ -92,8 +104,6 @@ export const SERVER_COMMANDS: readonly SessionCommand[] = [
   withSubcommands(container("module"), { list: { arity: 2, run: nothing } }),
   refused("save", 1, NO_RDB),
   refused("bgsave", -1, NO_RDB, /^schedule$/i),
-  refused("dump", 2, NO_PAYLOADS),
-  refused("restore", -4, NO_PAYLOADS),
   refused("cluster", -2, NO_CLUSTER),
   refused("readonly", 1, NO_CLUSTER),
   refused("readwrite", 1, NO_CLUSTER),
@@ -104,7 +114,6 @@ export const SERVER_COMMANDS: readonly SessionCommand[] = [
   refused("psync", -3, OWN_REPLICATION),
   refused("migrate", -6, OWN_REPLICATION),
   refused("failover", -1, "kv fails over by itself: use kv admin drain to take a node out"),
-  refused("swapdb", 3, "kv cannot swap databases, because their keys lie on all nodes: use MOVE"),
   refused("debug", -2, "kv has no DEBUG command"),
   { name: "shutdown", arity: -1, flags: ["admin", "noscript", "no_multi"], group, run: shutdown },
 ];

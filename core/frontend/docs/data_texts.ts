@@ -37,7 +37,7 @@ mset 1.0.1 (<key> <value>) ... -- Write several strings at one moment
 msetex 8.4.0 <numkeys> (<key> <value>) ... [NX|XX] [${TTL}|KEEPTTL] -- Write several strings with one TTL
 msetnx 1.0.1 (<key> <value>) ... -- Write several strings, or none if any of the keys exists
 psetex 2.6.0 <key> <ms> <value> -- Write a string with a TTL in milliseconds
-set 1.0.0 <key> <value> [NX|XX|IFEQ <expected>] [GET] [${TTL}|KEEPTTL]
+set 1.0.0 <key> <value> [NX|XX|IFEQ <expected>|IFNE <other>] [GET] [${TTL}|KEEPTTL]
   -- Write a string in place of whatever the key holds
 setex 2.0.0 <key> <seconds> <value> -- Write a string with a TTL in seconds
 setnx 1.0.0 <key> <value> -- Write a string unless the key exists

@@ -101,6 +101,7 @@ config|resetstat 2.0.0 -- Start this front end's counters at 0
 config|rewrite 2.8.0 -- Refused: kv does not edit its configuration file
 config|set 2.0.0 -- Change parameters, all or none
 dbsize 1.0.0 -- Count the database's keys
+swapdb 4.0.0 <index1> <index2> -- Exchange the keys of two databases
 flushall 1.0.0 [ASYNC|SYNC] -- Empty all 16 databases
 flushdb 1.0.0 [ASYNC|SYNC] -- Empty the current database
 info 1.0.0 [<section> ...] -- Show figures of this front end, and of the cluster's keys

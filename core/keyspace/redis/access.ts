@@ -1,9 +1,10 @@
 /** How commands read, replace and delete whole keys of the session's database, whatever their type. */
 
-import { garbageOf } from "../garbage.ts";
 import { type Row, RowType } from "../rows.ts";
 import type { Session } from "./command.ts";
 import { wrongType } from "./errors.ts";
+import { discard } from "../timers.ts";
+import { hasDeadlines, summaryOf } from "../tree/deadlines.ts";
 
 /** The part of a session that replacing and deleting need. A native transaction has it too. */
 export type Database = Pick<Session, "rows" | "notify" | "db">;
@@ -36,6 +37,7 @@ export function ofType(row: Row | undefined, type: RowType): Row | undefined {
 export function replaceKey(session: Database, key: string, row: Row, db: number = session.db): void {
   const existed = discardPages(session, key, db);
   session.rows.write(db, key, row);
+  if (hasDeadlines(row)) session.rows.writeTimer(db, key, summaryOf(row)!.firstMs);
   if (!existed) session.notify("n", "new", db, key);
 }
 
@@ -51,7 +53,6 @@ export function deleteKey(session: Database, key: string, db: number = session.d
 export function discardPages({ rows }: Database, key: string, db: number): boolean {
   const head = rows.head(db, key);
   const collection = head && head.type !== RowType.String ? rows.read(db, key) : undefined;
-  const garbage = collection && garbageOf(collection);
-  if (garbage !== undefined) rows.writeGarbage(db, key, garbage);
+  if (collection !== undefined) discard(rows, db, key, collection);
   return head !== undefined;
 }

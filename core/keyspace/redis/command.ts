@@ -100,8 +100,6 @@ export interface CommandSpec {
 }
 
 export interface RedisCommand extends CommandSpec {
-  /** The error for a call that a script may not make. */
-  readonly refusalInScript?: (args: Args) => string | undefined;
   /** The arity has been checked. Throws `CommandError` for an error reply. One that may take long returns steps. */
   readonly run: (session: Session, args: Args) => Reply | Blocked | Steps<Reply | Blocked>;
   /** Defined exactly if it has the flag `blocking`. */

@@ -1,13 +1,16 @@
-/** The commands on whole databases, within a script or MULTI. Outside those the front end runs them, slot by slot. */
+/** The commands on whole databases, within a script or MULTI. Outside those the front end runs all but SWAPDB, slot by slot. */
 
-import { Refusal } from "../context.ts";
-import { DATABASES, TYPE_NAMES } from "../rows.ts";
+import { type Databases, Refusal } from "../context.ts";
+import { DATABASES, type Row, TYPE_NAMES } from "../rows.ts";
 import type { Args, CommandSpec, RedisCommand, Session } from "./command.ts";
 import { syntaxError } from "./errors.ts";
 import { matchesGlob } from "./glob.ts";
 import { discardPages } from "./access.ts";
 import { parseCursor, parseScanOptions } from "./members/scan.ts";
 import { OK, type Reply } from "./reply.ts";
+import { summaryOf } from "../tree/deadlines.ts";
+import { parseIntegerIn } from "./numbers.ts";
+import { parseDatabase } from "./connection.ts";
 
 /** A cursor is `slot * POSITIONS + position`. It stays a safe integer, which some clients need. */
 export const POSITIONS = 2 ** 32;
@@ -101,10 +104,35 @@ function randomkey(session: Session): Reply {
   return null;
 }
 
-function flush(session: Session, args: Args, dbs: Iterable<number>): Reply {
-  checkFlushMode(args);
+function writableDatabases(session: Session): Databases {
   const databases = session.rows.databases(), refusal = databases.refusalOfAll("write");
   if (refusal !== undefined) throw new Refusal("forbidden", refusal);
+  return databases;
+}
+
+/** A key stays in its slot, so its pages stay where they are. */
+function swapdb(session: Session, args: Args): Reply {
+  for (const [i, which] of ["first", "second"].entries()) {
+    parseIntegerIn(args[1 + i]!, -(2 ** 31), 2 ** 31 - 1, `ERR invalid ${which} DB index`);
+  }
+  const [{ rows }, a, b] = [session, parseDatabase(args[1]!), parseDatabase(args[2]!)];
+  const databases = writableDatabases(session);
+  const put = (db: number, key: string, row: Row | undefined, former: Row | undefined) => {
+    if (row !== former) rows.write(db, key, row);
+    const [timerMs, formerMs] = [row && summaryOf(row)?.firstMs, former && summaryOf(former)?.firstMs];
+    if (timerMs !== formerMs) rows.writeTimer(db, key, timerMs ?? Infinity);
+  };
+  for (const key of a === b ? [] : new Set([...databases.keys(a, ""), ...databases.keys(b, "")])) {
+    const [inA, inB] = [rows.read(a, key), rows.read(b, key)];
+    put(a, key, inB, inA);
+    put(b, key, inA, inB);
+  }
+  return OK;
+}
+
+function flush(session: Session, args: Args, dbs: Iterable<number>): Reply {
+  checkFlushMode(args);
+  const databases = writableDatabases(session);
   for (const db of dbs) {
     for (const key of databases.keys(db, "")) {
       if (discardPages(session, key, db)) session.rows.write(db, key, undefined);
@@ -114,6 +142,7 @@ function flush(session: Session, args: Args, dbs: Iterable<number>): Reply {
 }
 
 export const WHOLE_DATABASE_COMMANDS: readonly RedisCommand[] = [
+  { name: "swapdb", arity: 3, flags: ["write"], readsByPattern: () => true, group: "server", run: swapdb },
   { ...DATABASE_SPECS.scan, run: scan },
   { ...DATABASE_SPECS.keys, run: (session, args) => keys(session, args[1]!) },
   { ...DATABASE_SPECS.randomkey, run: randomkey },

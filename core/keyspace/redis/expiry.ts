@@ -21,6 +21,8 @@ export const TIME_FORMS = {
   pxat: { unitMs: 1, isRelative: false },
 } as const satisfies Record<string, TimeForm>;
 
+export const TIME_OPTIONS: ReadonlyMap<string, TimeForm> = new Map(Object.entries(TIME_FORMS));
+
 /** An expiry time as a command was given it. */
 export interface Expiry {
   /** Unix time. */
@@ -63,7 +65,7 @@ export function persist(session: Session, key: string, row: Row | undefined): bo
 /** Whether a new expiry time may replace the current one, which is Infinity without a TTL. */
 type Condition = (atMs: number, currentMs: number) => boolean;
 
-const CONDITIONS = new Map<string, Condition>([
+export const CONDITIONS = new Map<string, Condition>([
   ["nx", (_, currentMs) => currentMs === Infinity],
   ["xx", (_, currentMs) => currentMs < Infinity],
   ["gt", (atMs, currentMs) => atMs > currentMs],

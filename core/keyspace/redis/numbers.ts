@@ -22,8 +22,6 @@ const NOT_A_FLOAT = "ERR value is not a valid float";
 
 const INTEGER = /^(?:0|-?[1-9]\d{0,18})$/;
 const DECIMAL = /^[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?$/i;
-/** In exponential notation: 17 digits, of which the last is even, and then exactly one half. */
-const TIE = /^(\d\.\d{15}[02468])50*(e.*)$/;
 /** An integer of this many characters is exact as a double. */
 const SAFE_LENGTH = 15;
 const INT32_LENGTH = 9;
@@ -87,20 +85,16 @@ export function parseDouble(text: string, message = NOT_A_FLOAT): number {
   return doubleOf(text) ?? fail(message);
 }
 
-/** As C's `%.17g`: 0.1 is `0.10000000000000001`. */
+/** The shortest digits that give the same double, in the notation that Redis chooses for them. */
 export function formatDouble(value: number): string {
   if (Number.isSafeInteger(value)) return Object.is(value, -0) ? "-0" : String(value);
   if (Number.isNaN(value)) return "nan";
   if (value < 0) return `-${formatDouble(-value)}`;
   if (value === Infinity) return "inf";
-  // JavaScript rounds a tie up, and C to the even digit.
-  const tie = TIE.test(value.toExponential(17)) && TIE.exec(value.toExponential(100));
-  const [mantissa = "", power = ""] = (tie ? tie[1]! + tie[2]! : value.toExponential(16)).split("e");
-  const digits = mantissa.replace(".", "").replace(/0+$/, "");
-  const exponent = Number(power);
-  if (exponent < -4 || exponent >= 17) {
-    return `${withPoint(digits, 1)}e${power[0]}${power.slice(1).padStart(2, "0")}`;
-  }
+  if (Number.isInteger(value) && value <= 2 ** 62) return String(BigInt(value));
+  const scientific = value.toExponential(), [mantissa = "", power] = scientific.split("e");
+  const digits = mantissa.replace(".", ""), exponent = Number(power), decimals = digits.length - 1 - exponent;
+  if (decimals < -7 || decimals >= 7 && Math.abs(exponent) >= 4) return scientific;
   return exponent < 0 ? `0.${"0".repeat(-exponent - 1)}${digits}` : withPoint(digits, exponent + 1);
 }
 

@@ -17,6 +17,7 @@ import type { Reply } from "./reply.ts";
 import { StringValue } from "./strings/value.ts";
 import { SortedSet } from "./zsets/sorted_set.ts";
 import { OptionCursor } from "./options.ts";
+import { hasDeadlines } from "../tree/deadlines.ts";
 
 const EMBEDDED_BYTES_MAX = 44;
 
@@ -24,6 +25,7 @@ const EMBEDDED_BYTES_MAX = 44;
 const PACKED_FIELDS_MAX = 512;
 const PACKED_MEMBERS_MAX = 128;
 const PACKED_BYTES_MAX = 64;
+const PACKED_LIST_BYTES_MAX = 8 << 10;
 /** The entries of a tree that MEMORY USAGE looks at: by default, and at most. */
 const SAMPLES = 16;
 const SAMPLES_MAX = 1000;
@@ -42,11 +44,12 @@ function encodingOf(row: Row, session: Session, key: string): string {
       const hash = MemberMap.of(session, key, row);
       const isPacked = hash.size <= PACKED_FIELDS_MAX &&
         Iterator.from(hash).every(({ name, value }) => isShort(name) && isShort(value));
-      return isPacked ? "listpack" : "hashtable";
+      return !isPacked ? "hashtable" : hasDeadlines(row) ? "listpackex" : "listpack";
     }
     case RowType.Set: {
       const set = MemberMap.of(session, key, row);
-      return isIntegerSet(set.size, Iterator.from(set).map(({ name }) => name)) ? "intset" : "hashtable";
+      if (isIntegerSet(set.size, Iterator.from(set).map(({ name }) => name))) return "intset";
+      return set.isListed ? "listpack" : "hashtable";
     }
     case RowType.SortedSet: {
       const set = SortedSet.open(session, key);
@@ -54,8 +57,13 @@ function encodingOf(row: Row, session: Session, key: string): string {
         Iterator.from(set).every(({ name }) => isShort(name));
       return isPacked ? "listpack" : "skiplist";
     }
-    case RowType.List:
-      return "quicklist";
+    case RowType.List: {
+      let bytes = 0;
+      const { tree } = new StoredCollection(session, key, row.type, row);
+      return tree.ascending().every(({ value }) => (bytes += 2 + value.length) <= PACKED_LIST_BYTES_MAX)
+        ? "listpack"
+        : "quicklist";
+    }
     case RowType.Stream:
       return "stream";
   }

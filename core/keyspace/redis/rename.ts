@@ -10,25 +10,31 @@ import { parseDatabase } from "./connection.ts";
 import { noSuchKey, syntaxError } from "./errors.ts";
 import { CommandError, OK, type Reply } from "./reply.ts";
 import { OptionCursor } from "./options.ts";
+import { hasDeadlines, shiftDeadlines } from "../tree/deadlines.ts";
 
 const SAME_KEY = "ERR source and destination objects are the same";
 
-/** The row's expiry time by the clock of another key's slot. It changes only if the two clocks provably differ. */
-function expiryAt({ rows, db }: Session, row: Row, from: string, to: string, toDb: number): number {
-  if (row.expiresAtMs === 0 || rows.shareSlot(from, to)) return row.expiresAtMs;
+/** The row with its times by the clock of another key's slot. As Unix times they change only if the two clocks provably differ. */
+function retimed({ rows, db }: Session, row: Row, from: string, to: string, toDb: number): Row {
+  if (row.expiresAtMs === 0 && !hasDeadlines(row) || rows.shareSlot(from, to)) return row;
   const [source, target] = [rows.clock(db, from).skew, rows.clock(toDb, to).skew];
   const [leastMs, mostMs] = [target.leastMs - source.mostMs, target.mostMs - source.leastMs];
-  return leastMs > SKEW_MS || mostMs < -SKEW_MS ? row.expiresAtMs + mostMs : row.expiresAtMs;
+  const aheadMs = leastMs > SKEW_MS || mostMs < -SKEW_MS ? mostMs : 0;
+  const offsetMs = rows.clockOffsetMs(toDb, to) - rows.clockOffsetMs(db, from);
+  return {
+    ...shiftDeadlines(row, aheadMs + offsetMs),
+    expiresAtMs: row.expiresAtMs && row.expiresAtMs + aheadMs,
+  };
 }
 
 /** Stores a copy of the row of `from`, and of its pages, under another key. */
 function duplicate(session: Session, row: Row, from: string, to: string, toDb: number): void {
   const write = (name: string, page?: Uint8Array) => session.rows.writePage(toDb, to, name, page, true);
-  const { type } = row;
+  const { type, expiresAtMs } = row;
   const value = type === RowType.String
     ? row.value
     : copyCollection(row.value, pageSourceOf(session, from), write);
-  replaceKey(session, to, { type, value, expiresAtMs: expiryAt(session, row, from, to, toDb) }, toDb);
+  replaceKey(session, to, retimed(session, { type, value, expiresAtMs }, from, to, toDb), toDb);
 }
 
 /** Moves the row of `from` to another key. Within a slot its pages stay where they are. */
@@ -39,6 +45,7 @@ function transfer(session: Session, row: Row, from: string, to: string, toDb: nu
     duplicate(session, row, from, to, toDb);
     discardPages(session, from, db);
   }
+  if (hasDeadlines(row)) rows.writeTimer(db, from, Infinity);
   rows.write(db, from, undefined);
 }
 

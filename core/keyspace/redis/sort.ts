@@ -16,6 +16,7 @@ import { doubleOf, parseInteger } from "./numbers.ts";
 import { CommandError, type Reply } from "./reply.ts";
 import { scoredOf } from "./zsets/encoding.ts";
 import { OptionCursor } from "./options.ts";
+import { Hash } from "./hashes/hash.ts";
 
 const SORTED_AT_ONCE = 2048;
 const COMPARISON_FUEL = 1 / 16;
@@ -72,7 +73,7 @@ function lookUp(session: Session, pattern: string, element: string): string | nu
   if (row === undefined || !(field === "" ? isString(row.type) : row.type === RowType.Hash)) return null;
   const value = finished(
     unlessPageMissing(() =>
-      field === "" ? readBinary(stringIn(session, key, row)) : MemberMap.of(session, key, row).get(field)
+      field === "" ? readBinary(stringIn(session, key, row)) : Hash.at(session, key, [field]).get(field)
     ),
   );
   return spendOnRepeat(session, value ?? null);

@@ -5,7 +5,8 @@ import { WHOLE_DATABASE_COMMANDS } from "./databases.ts";
 import { CONNECTION_COMMANDS } from "./connection.ts";
 import { EXPIRY_COMMANDS } from "./expiry.ts";
 import { KEY_COMMANDS } from "./keys.ts";
-import { HASH_COMMANDS } from "./hashes.ts";
+import { HASH_COMMANDS } from "./hashes/fields.ts";
+import { FIELD_TTL_COMMANDS } from "./hashes/ttls.ts";
 import { SET_COMMANDS } from "./sets.ts";
 import { LIST_ELEMENT_COMMANDS } from "./lists/elements.ts";
 import { LIST_END_COMMANDS } from "./lists/ends.ts";
@@ -27,6 +28,8 @@ import { ZSET_ALGEBRA_COMMANDS } from "./zsets/algebra.ts";
 import { ZSET_MEMBER_COMMANDS } from "./zsets/members.ts";
 import { ZSET_POP_COMMANDS } from "./zsets/pops.ts";
 import { ZSET_RANGE_COMMANDS } from "./zsets/ranges.ts";
+import { DUMP_COMMAND } from "./dump.ts";
+import { RESTORE_COMMAND } from "./restore.ts";
 
 const FAMILIES: readonly (readonly RedisCommand[])[] = [
   WHOLE_DATABASE_COMMANDS,
@@ -35,6 +38,7 @@ const FAMILIES: readonly (readonly RedisCommand[])[] = [
   SCRIPTING_COMMANDS,
   KEY_COMMANDS,
   RENAME_COMMANDS,
+  [DUMP_COMMAND, RESTORE_COMMAND],
   OBJECT_COMMANDS,
   EXPIRY_COMMANDS,
   LIST_END_COMMANDS,
@@ -47,6 +51,7 @@ const FAMILIES: readonly (readonly RedisCommand[])[] = [
   BITFIELD_COMMANDS,
   HYPERLOGLOG_COMMANDS,
   HASH_COMMANDS,
+  FIELD_TTL_COMMANDS,
   SET_COMMANDS,
   SORT_COMMANDS,
   ZSET_MEMBER_COMMANDS,

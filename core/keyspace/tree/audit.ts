@@ -1,11 +1,14 @@
 /** Checks that the pages of a slot are whole trees, and that none has leaked. For tests and the simulation. */
 
 import { OPAQUE, type Subtree, subtreesOf } from "../garbage.ts";
-import { type Garbage, type Row, RowType } from "../rows.ts";
-import { decodeHead } from "./collection.ts";
+import { type Garbage, type Row, type RowName, RowType } from "../rows.ts";
+import { Collection, decodeHead } from "./collection.ts";
 import { DamagedCollection, Page } from "./page.ts";
 import { ID_BYTES, pageName } from "./names.ts";
 import { readWholePage } from "./stub.ts";
+import { Deadlines, summaryOf } from "./deadlines.ts";
+import { HASHED, Members } from "./member_map.ts";
+import { readBinary } from "../../platform/bytes.ts";
 
 /** The rows of one slot, at rest: no key is delegated. */
 export interface SlotRows {
@@ -48,12 +51,14 @@ export function auditPages({ keys, pages, garbage }: SlotRows): string[] {
     check(`key ${JSON.stringify(name)}`, () => {
       const { id, roots, header } = decodeHead(value);
       // A list has no keys, and a small hash or set keeps the order of insertion.
-      const isSorted = type === RowType.SortedSet || type === RowType.Stream || header !== "";
+      const isSorted = type === RowType.SortedSet || type === RowType.Stream ||
+        (type === RowType.Hash ? header[0] === HASHED : header !== "");
       if (roots[0].length === 0 && type !== RowType.Stream) throw new DamagedCollection("it is empty");
       for (const root of roots) {
         for (const child of root.children()) visit(id, child);
-        if (isSorted) checkOrder(root, id, pages, "", undefined);
+        if (isSorted || root === roots[1]) checkOrder(root, id, pages, "", undefined);
       }
+      if (type === RowType.Hash) checkDeadlines(value, pages);
     });
   }
   for (const row of garbage) {
@@ -63,6 +68,27 @@ export function auditPages({ keys, pages, garbage }: SlotRows): string[] {
   return leaked === 0
     ? problems
     : [...problems, `no key or garbage row reaches ${leaked} of ${pages.size} pages`];
+}
+
+/** Returns what is wrong. Exactly the hashes with deadlines must have timers, which are due with their first. */
+export function auditTimers(keys: Iterable<readonly [RowName, Row]>, timers: Iterable<Row>): string[] {
+  const times = new Map(Array.from(timers, ({ value, expiresAtMs }) => [readBinary(value), expiresAtMs]));
+  const wrong: RowName[] = [];
+  for (const [name, row] of keys) {
+    if (times.get(name) !== summaryOf(row)?.firstMs) wrong.push(name);
+    times.delete(name);
+  }
+  return [...wrong, ...times.keys()].map((name) =>
+    `key ${JSON.stringify(name)}: its timer does not match its fields`
+  );
+}
+
+function checkDeadlines(value: Uint8Array, pages: SlotRows["pages"]): void {
+  const hash = new Collection({ read: (name) => pages.get(name), spend: () => {}, random: () => 0 }, value);
+  const fields = new Members(hash);
+  if (!new Deadlines(hash).isSound((field) => fields.has(field))) {
+    throw new DamagedCollection("its deadlines do not match its fields");
+  }
 }
 
 /** All keys at or below the page must ascend from `low` to before `high`. Its pages exist. */

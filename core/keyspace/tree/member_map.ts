@@ -22,8 +22,8 @@ const HASH_BYTES = 4;
 /** Like a listpack of Redis, a map keeps the order of insertion while it has this few members, with names and values this short. */
 const LISTED_MAX = 128;
 const LISTED_BYTES_MAX = 64;
-/** The collection's header once its tree is sorted by hash. */
-const HASHED = "h";
+/** The collection's header begins with this once its tree is sorted by hash. */
+export const HASHED = "h";
 /** Redis scans a small collection in one call, whatever the count. */
 const WHOLE_SCAN = { members: 512, bytes: 16 << 10 };
 /** A scan stops short of its count here, well within the limit of a reply. */
@@ -118,7 +118,7 @@ export class Members implements Iterable<Member> {
   }
 
   get isListed(): boolean {
-    return this.content.header !== HASHED;
+    return this.content.header[0] !== HASHED;
   }
 
   get(name: string): string | undefined {

@@ -302,7 +302,7 @@ export class RouterConnection implements Incoming<RedisRequests> {
     if (refusal !== undefined) throw refusal;
     this.#waits.get(id)?.();
     // Such a key never exists, so its wait never fires.
-    if (key.length === 0 || key.length > KEY_BYTES_MAX) return;
+    if (key.length > KEY_BYTES_MAX) return;
     const bytes = key.length + WAIT_BYTES;
     if (this.#waitBytes + bytes > WAIT_BYTES_MAX) {
       const limit = `the limit of ${WAIT_BYTES_MAX} bytes; each counts ${WAIT_BYTES} and its name`;

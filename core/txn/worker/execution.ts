@@ -3,7 +3,7 @@
 import { UserRights } from "../../acl/rights.ts";
 import { Abort, type Context, Refusal } from "../../keyspace/context.ts";
 import { ScriptMissing } from "../../keyspace/redis/command.ts";
-import { isKeySpace, Space } from "../../keyspace/rows.ts";
+import { isCleanupSpace, isKeySpace, Space } from "../../keyspace/rows.ts";
 import { finished } from "../../keyspace/steps.ts";
 import { messageOf, OUT_OF_MEMORY } from "../../platform/errors.ts";
 import { type Caller, MEMBER } from "../../platform/ports.ts";
@@ -25,7 +25,7 @@ const REQUEST_FUEL = 20;
 const PART_ORDER = [
   (space: number) => space === Space.Pages,
   isKeySpace,
-  (space: number) => space === Space.Garbage,
+  isCleanupSpace,
 ];
 
 /** Ends a run without a conclusion. With `ready`, it can be repeated once that has settled. */
@@ -45,6 +45,8 @@ export class Execution {
   readonly caller: Caller;
   readonly isReadOnly: boolean;
   readonly #messages: (Message | KeyEvent)[] = [];
+  /** By class of notification. */
+  readonly #wanted: Record<string, boolean> = {};
   #written: ReadonlyMap<number, SlotEffects> = new Map();
   #reply: Uint8Array = new Uint8Array(0);
   #fuel = 0;
@@ -74,6 +76,11 @@ export class Execution {
     if ((this.#heldBytes += bytes) > this.task.memoryBytesMax) {
       throw new Refusal("too-large", outOfMemory(this.task));
     }
+  };
+
+  readonly notify: Context["notify"] = (kind, event, db, key) => {
+    this.#wanted[kind] ??= this.ask("wants", kind);
+    if (this.#wanted[kind]) this.#send({ kind, event, db, key });
   };
 
   run(parse: Parse): Conclusion | Interrupted {
@@ -139,14 +146,15 @@ export class Execution {
     return request;
   }
 
+  #send(message: Message | KeyEvent): void {
+    this.spend(2 + (sizeOf(message) >> 8));
+    this.hold(ROW_OVERHEAD_BYTES + sizeOf(message));
+    this.#messages.push(message);
+  }
+
   #contextOf(rows: LargeRows): Context {
     const { config, nowMs, seed, memoryBytesMax } = this.task;
-    const wanted: Record<string, boolean> = {}, counts = new Map<string, number>();
-    const send = (message: Message | KeyEvent) => {
-      this.spend(2 + (sizeOf(message) >> 8));
-      this.hold(ROW_OVERHEAD_BYTES + sizeOf(message));
-      this.#messages.push(message);
-    };
+    const counts = new Map<string, number>();
     return {
       rows,
       limits: { ...config, replyBytesMax: Math.min(REPLY_BYTES_MAX, memoryBytesMax) },
@@ -156,15 +164,12 @@ export class Execution {
       spent: () => this.#fuel,
       publish: (channel, payload, isSharded = false) => {
         checkChannel(this, channel);
-        send({ channel, payload, isSharded });
+        this.#send({ channel, payload, isSharded });
         const id = `${isSharded} ${channel}`;
         if (!counts.has(id)) counts.set(id, this.ask("subscribers", channel, isSharded));
         return counts.get(id)!;
       },
-      notify: (kind, event, db, key) => {
-        wanted[kind] ??= this.ask("wants", kind);
-        if (wanted[kind]) send({ kind, event, db, key });
-      },
+      notify: this.notify,
       retryAfter: (ready) => {
         throw new Interrupted(ready);
       },

@@ -1,11 +1,11 @@
 /** The rows as a large run sees them: its own writes, over the stored rows. A missing row blocks it, so it has no trials. */
 
-import type { ClockReading, Databases, Rows } from "../../keyspace/context.ts";
-import { garbageOf } from "../../keyspace/garbage.ts";
+import type { ClockReading, Context, Databases, Rows } from "../../keyspace/context.ts";
 import { Lookups } from "../../keyspace/lookups.ts";
 import {
   type Effect,
   type Garbage,
+  isCleanupSpace,
   type Row,
   type RowHead,
   type RowName,
@@ -21,6 +21,7 @@ import { LargeDatabases } from "./databases.ts";
 import type { Task } from "./protocol.ts";
 import type { StoredRow } from "./queries.ts";
 import { ROW_OVERHEAD_BYTES, type StoredRows } from "./stored_rows.ts";
+import { discard, expireWholeHash, timerEffect } from "../../keyspace/timers.ts";
 
 const UNREAD = new Uint8Array(0);
 
@@ -31,12 +32,13 @@ export interface SlotEffects {
   growth: number;
 }
 
-/** What the rows need of their run. Both functions throw at a limit. */
+/** What the rows need of their run. The functions throw at a limit. */
 interface Hooks {
   readonly caller: Caller;
   readonly isReadOnly: boolean;
   spend(fuel: number): void;
   hold(bytes: number): void;
+  readonly notify: Context["notify"];
 }
 
 /** Rows are stored with expiry times by their slot's clock, and shown in Unix time. */
@@ -46,6 +48,7 @@ export class LargeRows implements Rows {
   readonly written = new Map<number, SlotEffects>();
   readonly #databases: LargeDatabases;
   #last = { space: -1, key: "", name: "" };
+  #isExpiring = false;
 
   constructor(
     private readonly config: Task["config"],
@@ -77,8 +80,8 @@ export class LargeRows implements Rows {
 
   write(space: number, key: string, row: Row | undefined): void {
     if (row === undefined && !isValid(key)) return;
-    if (row !== undefined) checkLimits(this.config, space, key, row);
-    checkRight(this.run, space, key, true);
+    if (row !== undefined && !this.#isExpiring) checkLimits(this.config, space, key, row);
+    checkRight(this.run, space, key, !this.#isExpiring);
     const slot = this.#slotOf(key);
     if (row !== undefined && row.expiresAtMs !== 0) {
       row = { ...row, expiresAtMs: Math.max(1, row.expiresAtMs + this.stored.clock(slot).offsetMs) };
@@ -93,13 +96,33 @@ export class LargeRows implements Rows {
   }
 
   writePage(space: number, key: string, page: string, value: Uint8Array | undefined): void {
-    checkRight(this.run, space, key, true);
+    checkRight(this.run, space, key, !this.#isExpiring);
     this.#setInner(this.#slotOf(key), Space.Pages, page, value);
   }
 
   writeGarbage(space: number, key: string, { name, value }: Garbage): void {
-    checkRight(this.run, space, key, true);
+    checkRight(this.run, space, key, !this.#isExpiring);
     this.#setInner(this.#slotOf(key), Space.Garbage, name, value);
+  }
+
+  writeTimer(space: number, key: string, atMs: number): void {
+    checkRight(this.run, space, key, !this.#isExpiring);
+    const effect = timerEffect(space, key, atMs);
+    this.#set(this.#slotOf(key), rowName(effect.space, effect.key), effect, undefined);
+  }
+
+  asExpiry(_space: number, _key: string, work: () => void): void {
+    this.#isExpiring = true;
+    try {
+      work();
+    } finally {
+      this.#isExpiring = false;
+    }
+  }
+
+  clockOffsetMs(space: number, key: string): number {
+    this.clock(space, key);
+    return this.stored.clock(this.#slotOf(key)).offsetMs;
   }
 
   shareSlot(a: string, b: string): boolean {
@@ -141,12 +164,14 @@ export class LargeRows implements Rows {
     checkRight(this.run, space, key, false);
     const slot = this.#slotOf(key), name = this.#nameOf(space, key), row = this.#row(slot, name, need);
     this.run.spend(1);
+    if (row !== undefined && expireWholeHash(this, this.run.notify, space, key, row)) return undefined;
     if (row === undefined || row.expiresAtMs === 0) return row;
     const { offsetMs, earliestMs } = this.stored.clock(slot), expiresAtMs = row.expiresAtMs - offsetMs;
     if (expiresAtMs > earliestMs) return { ...row, expiresAtMs: Math.ceil(expiresAtMs) };
-    const garbage = row.type === RowType.String ? undefined : garbageOf(this.#row(slot, name, "value")!);
+    if (row.type !== RowType.String) {
+      this.asExpiry(space, key, () => discard(this, space, key, this.#row(slot, name, "value")!));
+    }
     this.#setKey(slot, { space, key, row: undefined, expired: true });
-    if (garbage !== undefined) this.#setInner(slot, Space.Garbage, garbage.name, garbage.value);
     return undefined;
   }
 
@@ -154,6 +179,8 @@ export class LargeRows implements Rows {
     const written = this.#effect(slot, name);
     if (written !== undefined) return written.row;
     const { type, expiresAtMs, value = UNREAD } = this.stored.key(slot, name, need);
+    // Only its header tells whether a hash has any field left.
+    if (type === RowType.Hash && value === UNREAD && need === "head") return this.#row(slot, name, "value");
     return type === undefined ? undefined : { type, value, expiresAtMs };
   }
 
@@ -187,7 +214,7 @@ export class LargeRows implements Rows {
     const storedSize = stored?.type === undefined ? 0 : 1 + stored.valueBytes;
     written.effects.set(name, effect);
     written.bytes += bytes;
-    if (effect.space !== Space.Garbage) {
+    if (!isCleanupSpace(effect.space)) {
       written.growth += sizeOf(effect) - (before ? sizeOf(before) : storedSize);
     }
     this.run.spend(2 + (sizeOf(effect) >> 11));

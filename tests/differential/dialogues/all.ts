@@ -8,9 +8,10 @@ import { FRONT_END } from "./front_end.ts";
 import { LARGE } from "./large.ts";
 import { LUA } from "./lua.ts";
 import { SCRIPTING } from "./scripting.ts";
+import { PAYLOADS } from "./payloads.ts";
 
 /** These need only a keyspace. */
-export const OF_KEYSPACE = [...await drawnDialogues(), CONDITIONS, LARGE, LUA];
+export const OF_KEYSPACE = [...await drawnDialogues(), CONDITIONS, LARGE, LUA, PAYLOADS];
 /** These need a front end and its cluster. */
 export const OF_CLUSTER = [FRONT_END, SCRIPTING, DATABASES];
 /** ACL needs real servers: those of the simulation admit everybody. */

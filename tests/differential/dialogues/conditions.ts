@@ -19,6 +19,17 @@ const CASES = [
   `set k 7 exat ${T}; {persist k,getex k persist,append k 1,setrange k 0 1,incrbyfloat k 1}; expiretime k`,
   "mset k 1 {,to 2}; {rename k to,renamenx k to,copy k to,copy k to replace}; mget k to",
   `hset k f {v,${"v".repeat(65)}}; sadd to {1,a}; object encoding k; object encoding to`,
+  "set {to,k} old; set k new {ifeq,ifne} {old,other} {,get}; get k",
+  `mset k 1 {,to 2}; expireat k ${T}; msetex 2 k 3 to 4 {,nx,xx} {keepttl,exat ${
+    T + 1
+  }}; mget k to; expiretime k`,
+  `hsetex k {,exat ${T}} fields 1 f v; hexpireat k {1,${T},${
+    T + 1
+  }} {nx,xx,gt,lt} fields 1 f; hexpiretime k fields 1 f`,
+  `hsetex k pxat ${T}001 fields 1 f 1; {hset k,hincrby k,hsetex k keepttl fields 1} f 2; hexpiretime k fields 1 f`,
+  `hset k f v; hpexpireat k {${2 ** 46 - 1},${2 ** 46}} fields 1 f; object encoding k`,
+  "zadd k {0.1,1e-5,1.25e-7,12345.6789012,1e17,1e19,1.234567890123e19} a; {zrank,zrevrank} k a withscore",
+  `${GROUP}; xdel k {3,2,1 2}; xread streams k to + +`,
   "hset k {f,other} old; hsetnx k f new; hget k f",
   "zadd k 2 a 2 b 2 c; zadd k {,nx,xx,gt,lt,xx gt} {,ch} 1 a 2 b 3 c 4 d; zrange k 0 -1 withscores",
   "zadd k 2 a; zadd k {nx,xx,gt,lt} incr {-1 a,0 a,1 a,1 b}",
@@ -32,6 +43,7 @@ const CASES = [
   `${GROUP}; xreadgroup group g ann {,noack} streams k >; xack k g 1 3; xpending k g`,
   `${GROUP}; xreadgroup group g ann count 1 streams k >; xclaim k g bob 0 1 2 {justid,force}; xpending k g`,
   `${GROUP}; xreadgroup group g ann streams k >; xautoclaim k g bob 0 0 {justid,count 1}; xpending k g`,
+  `${GROUP}; xgroup {setid k g,create k h} 1 entriesread {1,2}; xinfo groups k`,
   "xadd k {,nomkstream} 1 f a; xsetid k 5; xadd k 5-* f b",
 ];
 

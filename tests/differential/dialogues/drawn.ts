@@ -55,6 +55,7 @@ async function play(ask: Ask, name: string, families: ReadonlyMap<string, Family
     if (!dice.chance(SHORT_CONTENT / (lengths.get(key) ?? 1))) return;
     const [content] = families.get(SHOWN_BY[key.split(":")[0]!] ?? "")?.inspect?.(key) ?? [];
     if (content !== undefined) lengths.set(key, JSON.stringify((await ask(content)).reply).length);
+    if (name === "field_ttls") await ask(families.get(name)!.inspect!(key)[0]!);
     if (name === "keys" || name === "strings") await ask(families.get("keys")!.inspect!(key)[0]!);
   };
   for (const protocol of [2, 3]) {

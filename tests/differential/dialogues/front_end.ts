@@ -36,10 +36,11 @@ const SUBSCRIPTIONS = `
   unsubscribe other; sunsubscribe shard; punsubscribe n*; unsubscribe; get a; pubsub numsub news`;
 
 const SERVER = `
-  role; module list; slowlog reset; latency latest; latency history x; latency reset; bgsave x
+  role; slowlog reset; latency latest; latency history x; latency reset; bgsave x
   config get databases; config get nothing; config set nothing 1; config resetstat
   command getkeys mset a 1 b 2; command getkeys eval x 1 k v; command getkeys ping; command info nothing
-  command list filterby pattern getd*; wait x 0; wait 0 -1; cluster info; readonly; readwrite; asking`;
+  command list filterby pattern getd*; wait x 0; wait 0 -1
+  waitaof 2 0 0; waitaof 0 -1 0; cluster info; readonly; readwrite; asking`;
 
 async function databases(ask: Ask): Promise<void> {
   await say(ask, "flushall; dbsize; randomkey; scan 0; keys *; mset a 1 ab 2 b 3; rpush list x; dbsize");
@@ -55,8 +56,13 @@ export const FRONT_END: Dialogue = {
     for (const protocol of [2, 3]) {
       await ask(bothMatch(`hello ${protocol}`, new RegExp(`"proto" :"${protocol}".*"standalone".*"master"`)));
       for (const commands of [CONNECTION, TRANSACTIONS, SUBSCRIPTIONS, SERVER]) await say(ask, commands);
-      await say(ask, "time; lastsave; client id; command count; wait 0 0; slowlog len", sameShape);
+      await say(
+        ask,
+        "time; lastsave; client id; command count; wait 0 0; waitaof 0 0 0; slowlog len",
+        sameShape,
+      );
       await ask(bothMatch("client info", / name=ann .* db=0 sub=0 psub=0 /));
+      await ask(bothMatch("module list", /^\*/));
       await ask(bothMatch("info cluster", /cluster_enabled:0/));
       await databases(ask);
       await say(ask, "set a 1; select 1; multi; reset; exec; get a; client getname");

@@ -67,7 +67,7 @@ const ERRORS = [
 ];
 
 const STANDARD = each(
-  "_VERSION, redis.REDIS_VERSION, redis.REDIS_VERSION_NUM, redis.sha1hex('\\255')",
+  "_VERSION, type(redis.REDIS_VERSION), redis.REDIS_VERSION_NUM >= 0x070400, redis.sha1hex('\\255')",
   "10 / 2, 1e15, 1e100, 2^53, 0x100000000, -1 % 3, 'k' .. 1800000000000",
   "string.format('%d %i %5d %-15d| %015d %+d %.15d', 1800000000000, -3.7, -1, 2^40, -2^40, 2^40, 2^33)",
   "string.format('%x %X %#x %o %u %x %% %s %q %5.1f %c', 2^40, 2^40 + 255, 2^32, 2^33, 2^53, -1, 1, 'a\\n', 1.25, 65)",
@@ -91,7 +91,7 @@ const STANDARD = each(
   "(function() local n = 0; for _ in pairs(bit) do n = n + 1 end; return n, type(rawget(_G, 'cjson')) end)()",
   "pairs(nil)",
   ...[
-    "os",
+    "os.execute, os.time, type(os.clock())",
     "io",
     "package",
     "debug",

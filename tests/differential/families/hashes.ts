@@ -27,6 +27,7 @@ export default {
       d.chance(0.5) ? unordered(["hgetall", key(d)], 2) : unordered([d.pick(["hkeys", "hvals"]), key(d)]),
     (d) => sameShape(["hrandfield", key(d), ...d.maybe(drawCount(d), ...d.options(2, "WITHVALUES"))]),
     (d) => wholeScan(["hscan", key(d), ...scanArguments(d)], 2),
+    (d) => wholeScan(["hscan", key(d), ...scanArguments(d), "count", 9999, "NOVALUES"]),
   ],
   inspect: (key) => [unordered(["hgetall", key], 2)],
 } satisfies Family;

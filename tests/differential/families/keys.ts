@@ -2,11 +2,14 @@
 
 import type { Dice } from "../dice.ts";
 import { type Family, sameShape, within } from "../family.ts";
-import { expiryTime } from "../times.ts";
+import { expiryTime, SKEW_SECONDS } from "../times.ts";
+import { sealPayload } from "../../../core/rdb/payload.ts";
+import { readBinary } from "../../../core/platform/bytes.ts";
 
 const EXPIRES = [["expire", "ex"], ["pexpire", "px"], ["expireat", "exat"], ["pexpireat", "pxat"]] as const;
-/** By how much the two servers may differ in when they run a command. */
-const SKEW_SECONDS = 60;
+
+/** Of the string `v`. */
+const PAYLOAD = readBinary(sealPayload(["\0\x01v"], 10));
 
 const database = (d: Dice) => d.chance(0.1) ? d.pick([-1, 16, "x", 2 ** 31]) : d.below(2);
 
@@ -32,6 +35,16 @@ export default {
     (d) => ["select", d.chance(0.7) ? 0 : database(d)],
     (d) => sameShape(["object", d.pick(["encoding", "refcount", "idletime"]), d.anyKey()]),
     (d) => sameShape(["memory", "usage", d.anyKey(), ...d.options(1, ["samples", d.integer(-1, 5)])]),
+    (d) => sameShape(["dump", d.anyKey()]),
+    (
+      d,
+    ) => [
+      "restore",
+      d.anyKey(),
+      d.pick([0, 9_000_000, -1]),
+      d.pick([PAYLOAD, PAYLOAD, "x"]),
+      ...d.options(2, "replace", "absttl"),
+    ],
     (d) => ["persist", d.anyKey()],
     (d) => within([d.pick(["ttl", "expiretime"]), d.key("string")], SKEW_SECONDS),
     (d) => within([d.pick(["pttl", "pexpiretime"]), d.key("string")], SKEW_SECONDS * 1000),

@@ -31,7 +31,8 @@ export default {
     (d) => d.chance(0.5) ? ["lmove", key(d), key(d), end(d), end(d)] : ["rpoplpush", key(d), key(d)],
     (d) => [d.chance(0.2) ? "del" : "llen", key(d)],
     (d) => ["lindex", key(d), index(d)],
-    (d) => ["lset", key(d), index(d), d.member()],
+    // Redis cuts this index to 32 bits in a short list.
+    (d) => ["lset", key(d), d.integer(-d.pick([5, 300]), d.pick([5, 300])), d.member()],
     (d) => [d.pick(["lrange", "lrange", "ltrim"]), key(d), index(d), index(d)],
     (d) => ["linsert", key(d), d.pick(["BEFORE", "after", "after", "at"]), d.member(), d.member()],
     (d) => ["lrem", key(d), signed(d), d.member()],
@@ -43,8 +44,9 @@ export default {
     ],
     // Redis notices a timeout only ten times a second, so few of these may block.
     (d) =>
-      d.chance(0.9) ? ["llen", key(d)] : d.pick([
-        [d.pick(["blpop", "brpop"]), ...keys(d), timeout(d)],
+      d.chance(0.7) ? ["llen", key(d)] : d.pick([
+        ["blpop", ...keys(d), timeout(d)],
+        ["brpop", ...keys(d), timeout(d)],
         ["blmpop", timeout(d), ...multiPop(d)],
         ["blmove", key(d), key(d), end(d), end(d), timeout(d)],
         ["brpoplpush", key(d), key(d), timeout(d)],

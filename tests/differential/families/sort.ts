@@ -8,8 +8,7 @@ const SCRATCH = "scratch";
 const CLEAR_ERRNO = ["sscan", "absent", 0];
 const PATTERNS = ["#", "counter:*", "string:*", "hash:*->w", "hash:*->", "list:*", "none", "*"];
 
-const element = (d: Dice) =>
-  d.chance(0.02) ? d.pick(["", " 1", "1 ", "x", "-inf", "1e2"]) : `${d.int(-1, 9)}`;
+const element = (d: Dice) => d.chance(0.02) ? d.pick(["1 ", "x", "-inf", "1e2"]) : `${d.int(-1, 9)}`;
 const limit = (d: Dice) => ["limit", d.int64(-2, 6), d.int64(-2, 12)];
 
 function fill(d: Dice, type: "list" | "set" | "zset"): Words {
@@ -24,12 +23,18 @@ function sortScratch(d: Dice): Sequence {
   const get = () => ["get", d.pick(PATTERNS)];
   const options = d.options(4, "desc", "ASC", limit(d), get(), get(), ["store", d.key("list")]);
   const command = [d.chance(0.8) ? "sort" : "sort_ro", SCRATCH, ...order, ...options];
-  return { steps: [fill(d, d.pick(["list", "set", "zset"])), CLEAR_ERRNO, command, ["del", SCRATCH]] };
+  // Redis 8 refuses a weight that is empty or begins with a zero byte. To kv it is 0, as to Redis 7.
+  const weights = /^(counter|string)/.test(`${order[1]}`)
+    ? ["0", "1", "2"].map((n) => ["set", `${order[1]}`.replace("*", n), element(d), "xx"])
+    : [];
+  return {
+    steps: [fill(d, d.pick(["list", "set", "zset"])), ...weights, CLEAR_ERRNO, command, ["del", SCRATCH]],
+  };
 }
 
 /** Redis compares texts only up to a zero byte, unless it stores the result. */
 function sortShared(d: Dice): Sequence {
-  const words = ["sort", d.anyKey(), ...d.options(3, "alpha", "alpha", "desc", limit(d))];
+  const words = ["sort", d.anyKey(), "alpha", ...d.options(2, "desc", limit(d))];
   return { steps: [CLEAR_ERRNO, d.chance(0.5) ? [...words, "store", d.key("list")] : sameShape(words)] };
 }
 

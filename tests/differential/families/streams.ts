@@ -26,6 +26,10 @@ const ODD_IDS = [
 /** An hour. Entries are idle for much less, or, by `IDLE` and `TIME`, for much more. */
 const LONG_MS = 3_600_000;
 
+const TIMES = ["idle", "inactive", "seen-time", "active-time"];
+/** Properties of what only Redis 8 has. */
+const NEWER = /^(idmp-|pids-|iids-|nacked-)/;
+
 const key = (d: Dice) => d.key("stream");
 const group = (d: Dice) => d.pick(["g", "g", "g", "g", "", "other"]);
 const consumer = (d: Dice) => d.pick(["ann", "bob", "", "block", "c".repeat(600)]);
@@ -62,7 +66,8 @@ function streams(d: Dice, usual: string): Words {
 /** Times agree if both are short, or both long. The sizes of Redis' radix tree do not count. */
 function timeless(words: Words): Case {
   const blur = (reply: Resp, name?: string | null, isTime = false): Resp => {
-    const { mark, text, items } = reply;
+    const { mark, text } = reply;
+    const items = reply.items?.filter((_, i, all) => !NEWER.test(all[i - i % 2]!.text ?? ""));
     if (items !== undefined) {
       const isPending = /^\d+-\d+$/.test(items[0]?.text ?? "") && items.at(-1)!.mark === ":";
       return {
@@ -72,17 +77,19 @@ function timeless(words: Words): Case {
     }
     if (mark !== ":") return reply;
     if (name?.startsWith("radix-tree")) return { mark, text: "" };
-    if (!isTime && name !== "idle" && name !== "seen-time") return reply;
+    if (!isTime && !TIMES.includes(name ?? "") || text === "-1") return reply;
     const ms = Number(text);
     return { mark, text: String(Math.min(ms, Math.abs(Date.now() - ms)) >= LONG_MS) };
   };
   return normalized(words, (reply) => blur(reply));
 }
 
+/** Redis 8 cuts a count down to the entries added. kv keeps it, since a restore creates the groups first. */
+const entriesRead = (d: Dice) => ["entriesread", d.integer(-2, 0)];
 const add = (d: Dice) => ["xadd", key(d), d.chance(0.7) ? `${d.int(0, 9)}-*` : id(d), ...fields(d)];
 const create = (d: Dice) => [
   ...["xgroup", "CREATE", key(d), group(d), d.pick(["0", "$", id(d)])],
-  ...d.options(2, "mkstream", ["entriesread", d.integer(-2, 9)]),
+  ...d.options(2, "mkstream", entriesRead(d)),
 ];
 const readGroup = (d: Dice) => [
   ...["xreadgroup", "GROUP", group(d), consumer(d)],
@@ -111,7 +118,7 @@ export default {
     (d) => [
       "xread",
       ...d.options(2, ["count", d.int64(-1, 9)], ["block", 1], ...d.chance(0.1) ? ["noack"] : []),
-      ...streams(d, d.pick(["0", "$"])),
+      ...streams(d, d.pick(["0", "$", "+"])),
     ],
     (d) => [
       ...["xsetid", key(d), d.chance(0.02) ? `${LAST}-${LAST}` : id(d)],
@@ -121,7 +128,7 @@ export default {
     (d) => ["xgroup", "create", key(d), "g", "0", "mkstream"],
     (d) => [
       ...["xgroup", "setid", key(d), group(d), d.pick(["0", "$", id(d)])],
-      ...d.options(1, ["entriesread", d.integer(-2, 9)]),
+      ...d.options(1, entriesRead(d)),
     ],
     (d) =>
       d.chance(0.2)

@@ -1,15 +1,11 @@
 /** Strings and counters. */
 
-import type { Dice, Words } from "../dice.ts";
+import type { Dice } from "../dice.ts";
 import type { Family } from "../family.ts";
-import { expiryTime } from "../times.ts";
+import { expiryTime, timeOptions } from "../times.ts";
 
 const key = (d: Dice) => d.key(d.chance(0.8) ? "string" : "counter");
 const pairs = (d: Dice) => [...d.repeat(1, 3, () => [key(d), d.text()]), ...d.chance(0.05) ? ["odd"] : []];
-
-function timeOptions(d: Dice): Words[] {
-  return (["ex", "px", "exat", "pxat"] as const).map((form) => [form, expiryTime(d, form)]);
-}
 
 export default {
   generators: [
@@ -23,6 +19,20 @@ export default {
       d.text(),
       ...d.options(3, "nx", "XX", "get", "KeepTTL", "persist", ...timeOptions(d)),
     ],
+    (
+      d,
+    ) => [
+      "set",
+      key(d),
+      d.text(2),
+      d.pick(["ifeq", "IFNE"]),
+      d.text(2),
+      ...d.options(2, "get", "keepttl", ["ifeq", "m0"], ...timeOptions(d)),
+    ],
+    (d) => {
+      const words = pairs(d), count = d.chance(0.1) ? d.pick([0, 9, "x"]) : words.length >> 1;
+      return ["msetex", count, ...words, ...d.options(2, "nx", "XX", "keepttl", ...timeOptions(d))];
+    },
     (d) => [d.pick(["setnx", "getset", "append"]), key(d), d.text()],
     (d) => ["setex", key(d), expiryTime(d, "ex"), d.text()],
     (d) => ["psetex", key(d), expiryTime(d, "px"), d.text()],

@@ -77,6 +77,7 @@ export default {
     (d) => ["zincrby", key(d), d.chance(0.02) ? "nx" : score(d), d.member()],
     (d) => ["zrem", key(d), ...d.chance(0.2) ? d.many() : d.repeat(1, 5, () => d.member())],
     (d) => [d.pick(["zscore", "zrank", "zrevrank"]), key(d), d.member()],
+    (d) => [d.pick(["zrank", "zrevrank"]), key(d), d.member(), ...d.options(2, "WITHSCORE")],
     (d) => d.chance(0.3) ? ["zcard", key(d)] : ["zmscore", key(d), ...d.repeat(0, 4, () => d.member())],
     (d) => ["zrange", key(d), ...anyRange(d), ...d.maybe("withscores")],
     (d) => ["zrangestore", key(d), key(d), ...anyRange(d), ...d.chance(0.03) ? ["withscores"] : []],

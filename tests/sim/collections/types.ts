@@ -33,7 +33,10 @@ export const TYPE_COMMANDS: Readonly<Record<CollectionType, TypeCommands>> = {
   },
   hash: {
     isSequence: false,
-    add: (key, members) => [["HSET", key, ...members.flatMap((each) => [`${parseInt(each)}`, each])]],
+    add: (key, members) => [
+      ["HSET", key, ...members.flatMap((each) => [`${parseInt(each)}`, each])], // It outlasts the run. The audit then finds any deadline or timer that a command has lost or left.
+      ["HEXPIRE", key, "1000000", "FIELDS", "1", `${parseInt(members[0]!)}`],
+    ],
     shrink: (key, _, members) => ["HDEL", key, ...members.map((each) => `${parseInt(each)}`)],
     count: (key) => ["HLEN", key],
     read: (key) => ["HVALS", key],

@@ -1,7 +1,7 @@
 /** Invariant 20, and the second half of 12: what the storage of a cluster at rest must look like. */
 
-import { DATABASES, Space } from "../../../core/keyspace/rows.ts";
-import { auditPages } from "../../../core/keyspace/tree/audit.ts";
+import { DATABASES, rowName, Space } from "../../../core/keyspace/rows.ts";
+import { auditPages, auditTimers } from "../../../core/keyspace/tree/audit.ts";
 import type { DataNode } from "../../../core/node/data_node.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 import { followersOf, hasUseFor, placementOf } from "../../../core/ring/placement.ts";
@@ -53,16 +53,20 @@ export function orphanedReplicas(
   });
 }
 
-/** Unsound trees, and pages that no key or several keys reach. */
+/** Unsound trees and timers, and pages that no key or several keys reach. */
 export function treeFaults(cluster: Cluster): string[] {
   return ofOwners(cluster, (storage, slot) => {
     const rowsOf = (space: number) =>
       [...storage.rowKeys(slot, space)].map((key) => [key, storage.readUncached(slot, key, space)!] as const);
+    const keys = Array.from(
+      { length: DATABASES },
+      (_, db) => rowsOf(db).map(([key, row]) => [rowName(db, key), row] as const),
+    ).flat();
     return auditPages({
-      keys: Array.from({ length: DATABASES }, (_, db) => rowsOf(db)).flat(),
+      keys,
       pages: new Map(rowsOf(Space.Pages).map(([name, { value }]) => [name, value])),
       garbage: rowsOf(Space.Garbage).map(([name, { value }]) => ({ name, value })),
-    });
+    }).concat(auditTimers(keys, rowsOf(Space.Timers).map(([, row]) => row)));
   });
 }
 

@@ -39,8 +39,8 @@ export const CLOCK_MUTANTS: readonly Mutant[] = [
     [
       "clocks: a rename ignores skew",
       "keyspace/redis/rename.ts",
-      "? row.expiresAtMs + mostMs :",
-      "? row.expiresAtMs :",
+      "? mostMs :",
+      "? 0 :",
       "a key expires early",
     ],
   ]),

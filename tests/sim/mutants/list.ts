@@ -21,6 +21,7 @@ import { CLOCK_MUTANTS } from "./clocks.ts";
 import { CLUSTER_MUTANTS } from "./cluster.ts";
 import { COLLECTION_MUTANTS } from "./collections.ts";
 import { DATABASE_MUTANTS } from "./databases.ts";
+import { FIELD_TTL_MUTANTS } from "./field_ttls.ts";
 import { LONG_VALUE_MUTANTS } from "./long_values.ts";
 import type { Mutant } from "./mutant.ts";
 import { ROUTER_MUTANTS } from "./router.ts";
@@ -31,6 +32,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...TRANSACTION_MUTANTS,
   ...ROUTER_MUTANTS,
   ...COLLECTION_MUTANTS,
+  ...FIELD_TTL_MUTANTS,
   ...LONG_VALUE_MUTANTS,
   ...DATABASE_MUTANTS,
   ...CATCH_UP_MUTANTS,

@@ -12,10 +12,12 @@ import { readBinary } from "../../../core/platform/bytes.ts";
 import type { WorkloadClient } from "../client.ts";
 import type { Surroundings } from "./surroundings.ts";
 
+const FIELDS = ["x", "y", "z"];
 const TTLS_MS = [5, 50, 300, 1000, 3000, 30_000];
 /** The keys that it is given are undeclared, so it runs at the home of their group. */
 const SET_SCRIPT =
   "redis.call('SET', ARGV[1], ARGV[3], 'PX', ARGV[4]) redis.call('SET', ARGV[2], ARGV[3], 'PX', ARGV[4])";
+const CALL_SCRIPT = "return redis.call(unpack(ARGV))";
 const GET_SCRIPT = "return redis.call('MGET', ARGV[1], ARGV[2])";
 
 /** One write of one key. Times are true times. */
@@ -32,16 +34,20 @@ interface Write {
 
 type Found = readonly (string | null)[];
 
-/** Three keys of one group. Each operation uses one or two of them. */
+/** Three keys of one group, and three fields of a hash in it. Each operation uses one or two of them. */
 export class ExpiringKeys {
   readonly violations: string[] = [];
   readonly #writes: ReadonlyMap<string, Write[]>;
   /** By key: the reads that found nothing. */
   readonly #absences: { readonly key: string; readonly callMs: number; readonly returnMs: number }[] = [];
   #values = 0;
+  readonly #keys: readonly string[];
+  readonly #hash: string;
 
   constructor(prefix: string, private readonly around: Surroundings) {
-    this.#writes = new Map(["x", "y", "z"].map((name) => [`${prefix}:0:ttl-${name}`, []]));
+    this.#keys = FIELDS.map((name) => `${prefix}:0:ttl-${name}`);
+    this.#hash = `${prefix}:0:ttl-hash`;
+    this.#writes = new Map([...this.#keys, ...FIELDS].map((name) => [name, []]));
   }
 
   useNative(by: WorkloadClient, way: keyof typeof NATIVE_WAYS, timeoutMs: number): Promise<void> {
@@ -72,6 +78,7 @@ export class ExpiringKeys {
   }
 
   useRedis(by: WorkloadClient, way: keyof typeof REDIS_WAYS, redis: Redis): Promise<void> {
+    if (by.random.chance(0.4)) return this.#useFields(by, way, redis);
     const read = (keys: readonly string[]) =>
       (way === "script"
         ? redis.send("EVAL", GET_SCRIPT, "1", keys[0]!, ...keys)
@@ -86,13 +93,23 @@ export class ExpiringKeys {
     return this.#use(by, way === "command" ? 1 : 2, read, write);
   }
 
+  #useFields(by: WorkloadClient, way: keyof typeof REDIS_WAYS, redis: Redis): Promise<void> {
+    const send = (name: string, ...words: string[]) =>
+      way === "command"
+        ? redis.send(name, this.#hash, ...words)
+        : redis.send("EVAL", CALL_SCRIPT, "1", this.#keys[0]!, name, this.#hash, ...words);
+    const write = (fields: readonly string[], value: string, ttlMs: number) =>
+      send("HSETEX", "PX", `${ttlMs}`, "FIELDS", "2", ...fields.flatMap((field) => [field, value]));
+    return this.#use(by, 2, (fields) => send("HMGET", ...fields) as Promise<Found>, write, FIELDS);
+  }
+
   async #use(
     { name, random, workload: { trace } }: WorkloadClient,
     count: number,
     read: (keys: readonly string[]) => Promise<Found>,
     write: (keys: readonly string[], value: string, ttlMs: number) => Promise<unknown>,
+    all = this.#keys,
   ): Promise<void> {
-    const all = [...this.#writes.keys()];
     const keys = random.sample(count, all.length).map((i) => all[i]!);
     const callMs = this.around.nowMs();
     if (random.chance(0.65)) {

@@ -223,7 +223,6 @@ Deno.test("backup reader: it refuses what a restore could not write, and names t
     [backupText([], { ...HEADER, kvBackup: 4 }), /use a newer kv/],
     [backupText([], { ...HEADER, users: [{ ...BOSS, name: "No Name" }] }), /invalid name/],
     [backupText([], HEADER, 2 ** 53), /"versions"/],
-    [backupText([{ ...entry, key: "" }]), /line 2: the key is empty/],
     [backupText([{ key: "a", valueBase64: "%" }]), /base64/],
     [backupText([{ ...entry, expiresMs: "soon" }]), /"expiresMs"/],
     [backupText([entry, entry]), /line 3: the key occurs twice/],

@@ -28,7 +28,7 @@ const PLANTED = [
 
 Deno.test(
   "compare: equal keys of all types are equal, and each kind of difference is named",
-  needs("redis-7.0"),
+  needs("redis-8"),
   async () => {
     await using stack = new AsyncDisposableStack();
     const [redis, cluster] = [await startReferenceRedis(stack), new MemoryCluster()];

@@ -51,7 +51,6 @@ Deno.test("export: it says when a prefix matches nothing, and when its output is
 
 Deno.test("import: a wrong line is named with its cause; earlier lines are put, and no later one", async () => {
   const cases: [string | Uint8Array, RegExp][] = [
-    ['{"key":"","value":"x"}', /the key is empty/],
     ['{"key":"b"}', /it has no value/],
     ['{"key":"b","value":42}', /"value" is not a string/],
     ['{"key":"b","value":"\\ud800"}', /lone surrogate/],

@@ -85,19 +85,17 @@ Deno.test("import --replace: nothing is deleted if keys of the source may be mis
   assertEquals(target.texts(), { a: "0", extra: "" });
 });
 
-Deno.test("import: a hash with a field TTL is named, and a field that has just expired is dropped", async () => {
+Deno.test("import: fields keep their TTLs, and one that has just expired is dropped", async () => {
   using source = new StandIn("HSET plain name Ada expired 1");
   for (let i = 0; i < 1500; i++) source.data.redis(0, `HSET logins f${i} 1`);
-  source.replies["HPTTL"] = (args) =>
-    args.slice(4).map((field) => ({ f1499: 9000, expired: -2 })[field] ?? -1);
+  source.replies["HPEXPIRETIME"] = (args) =>
+    args.slice(4).map((field) => ({ f1499: 4102444800000, expired: -2 })[field] ?? -1);
   const target = new MemoryCluster();
-  const { code, err } = await source.importInto(target);
-  assertEquals([code, target.keyspace.keys.size], [2, 0]);
-  assertStringIncludes(err, "logins: its field f1499 has a TTL");
-  await source.importInto(target, "", "--skip");
-  assertEquals([target.redis(0, "HKEYS plain"), target.keyspace.keys.size], [["name"], 1]);
+  await source.importInto(target);
+  assertEquals(target.redis(0, "HPEXPIRETIME logins FIELDS 2 f0 f1499"), [-1, 4102444800000]);
+  assertEquals(target.redis(0, "HKEYS plain"), ["name"]);
 
-  source.replies["HPTTL"] = refused;
+  source.replies["HPEXPIRETIME"] = refused;
   for (const [counts, code] of [["subexpiry=0", 0], ["subexpiry=1", 2], ["keys_with_volatile_items=1", 2]]) {
     source.replies["INFO"] = () => `redis_version:8.8.0\r\ndb0:keys=2,${counts}`;
     assertEquals((await source.importInto(target)).code, code, `${counts}`);

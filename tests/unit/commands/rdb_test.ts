@@ -95,14 +95,14 @@ async function imported(file: Uint8Array, ...flags: string[]) {
 const SERVERS = ["redis-8.8", "valkey-9.1"];
 
 for (const server of SERVERS) {
-  Deno.test(`RDB: what only ${server} can store is named before anything is put`, async () => {
-    const refused = await imported(saved(server));
-    assertEquals([refused.code, refused.cluster.keyspace.keys.size], [2, 0]);
+  Deno.test(`RDB: a file of ${server} comes in, and what kv cannot store is named first`, async () => {
     const { cluster, code, err } = await imported(saved(server), "--skip");
     for (const key of ["packed", "table"]) {
-      assertMatch(err, new RegExp(`^${key}: its field b has a TTL`, "m"));
+      assertEquals(cluster.redis(0, `HPEXPIRETIME ${key} FIELDS 2 a b`), [-1, 4102444800000]);
     }
     if (server === "redis-8.8") {
+      const refused = await imported(saved(server));
+      assertEquals([refused.code, refused.cluster.keyspace.keys.size], [2, 0]);
       for (
         const line of [
           /^array: .* type, array/m,

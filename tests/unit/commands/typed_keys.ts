@@ -119,13 +119,13 @@ export function readsOf({ key, type }: TypedKey): Args[] {
   return [["PTTL", key], reads[type]];
 }
 
-/** One line for comparisons, without what may differ: the order of members, and the times of consumers. */
+/** One line for comparisons, without what may differ: the order of members, the times of consumers, and by version lags and digits. */
 export function contentOf({ type }: TypedKey, [ttlMs, reply]: readonly unknown[]): string {
   const hours = (ms: unknown) => Math.round(Number(ms) / HOUR_MS);
   const stable = (value: unknown): unknown =>
     !Array.isArray(value)
       ? /^1\d{12}$/.test(`${value}`) ? hours(value) : `${value}`
-      : value.map((each, i) => /^(seen-time|radix-tree-\w+)$/.test(`${value[i - 1]}`) ? "" : stable(each));
+      : value.filter((_, i) => !/^(\w+-time|radix-tree-\w+|lag)$/.test(`${value[i - i % 2]}`)).map(stable);
   const words = reply as string[];
   const pairs = () => words.flatMap((name, i) => i % 2 === 0 ? [JSON.stringify([name, words[i + 1]])] : []);
   const content = type === "hash"
@@ -134,6 +134,8 @@ export function contentOf({ type }: TypedKey, [ttlMs, reply]: readonly unknown[]
     ? words.toSorted()
     : type === "stream"
     ? stable(reply)
+    : type === "zset"
+    ? words.map((word, i) => i % 2 === 0 || /^-0$|inf/.test(word) ? word : Number(word))
     : reply;
   return JSON.stringify([Number(ttlMs) < 0 ? Number(ttlMs) : hours(ttlMs), content]);
 }

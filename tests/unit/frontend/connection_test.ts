@@ -19,7 +19,7 @@ Deno.test("replies keep the order of the requests, whichever completes first", a
   held.pop()!();
   assertEquals(
     await client.ask(),
-    ":1 +PONG +OK :2 -ERR unknown command 'nope', with args beginning with:  $-1",
+    ":1 +PONG +OK :2 -ERR unknown command 'nope' $-1",
   );
   assertEquals(held.length, 1);
 });

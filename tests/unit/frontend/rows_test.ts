@@ -19,7 +19,11 @@ Deno.test("rows: under the order keys a write waits for other kinds of write, un
   for (const { name, group, flags, onlyStores } of REDIS_COMMANDS.values().filter(mayWrite)) {
     const earlier = new Precedence("keys");
     earlier.add(jobOf(name === "set" ? "append" : "set", "data", "1"), HELD);
-    assertEquals(earlier.of(jobOf(name, "1", "1")), onlyStores ? undefined : HELD, name);
+    assertEquals(
+      earlier.of(jobOf(name, "1", "1", ...name === "msetex" ? ["1"] : [])),
+      onlyStores ? undefined : HELD,
+      name,
+    );
     if (!onlyStores) continue;
     assert(
       ["string", "bitmap", "hyperloglog", "hash", "generic"].includes(group),

@@ -3,13 +3,10 @@
 import { assertEquals, assertMatch } from "@std/assert";
 import { FrontWorld } from "./front_world.ts";
 
-Deno.test("no reply makes a backup job believe in a file or a payload", async () => {
+Deno.test("no reply makes a backup job believe in a file", async () => {
   const client = (await FrontWorld.start()).connect();
   for (const command of ["save", "bgsave", "bgsave schedule"]) {
     assertMatch(await client.ask(command), /^-ERR .*use kv backup/);
-  }
-  for (const command of ["dump a", "restore a 0 x replace"]) {
-    assertMatch(await client.ask(command), /^-ERR .*kv export/);
   }
   assertEquals(await client.ask("lastsave", "bgsave now"), ":0 -ERR syntax error");
 });

@@ -1,14 +1,15 @@
 /** A keyspace in memory with a settable clock, on which unit tests run Redis commands without a cluster. */
 
 import { Abort, type Context, Refusal, type Rows } from "../../../core/keyspace/context.ts";
-import { garbageOf, sweep } from "../../../core/keyspace/garbage.ts";
+import { sweep } from "../../../core/keyspace/garbage.ts";
 import { type Args, Blocked, type Session } from "../../../core/keyspace/redis/command.ts";
 import { encodeReply, type Protocol, type Reply } from "../../../core/keyspace/redis/reply.ts";
 import { dispatch, openSession } from "../../../core/keyspace/redis/session.ts";
 import { type Row, type RowName, rowName, RowType } from "../../../core/keyspace/rows.ts";
-import { auditPages } from "../../../core/keyspace/tree/audit.ts";
+import { auditPages, auditTimers } from "../../../core/keyspace/tree/audit.ts";
 import { readBinary } from "../../../core/platform/bytes.ts";
 import { fnv1a32Binary, slotOf } from "../../../core/ring/keys.ts";
+import { discard, expireWholeHash, timerEffect } from "../../../core/keyspace/timers.ts";
 
 /** A reply as plain data: statuses, errors and doubles are `+OK`, `-ERR ...` and `1.5`, and all aggregates are arrays. */
 export type Plain = string | number | bigint | boolean | null | Plain[];
@@ -36,6 +37,9 @@ export class MemoryKeyspace {
   readonly pages = new Map<string, Uint8Array>();
   /** By `rowName(slot, name)`. */
   readonly garbage = new Map<string, Uint8Array>();
+  readonly timers = new Map<RowName, Row>();
+  /** By key: the offset of its slot's clock. */
+  readonly offsetMs = new Map<string, number>();
   /** Each as `kind event db key`. */
   readonly notifications: string[] = [];
   readonly messages: [channel: string, message: string][] = [];
@@ -111,7 +115,7 @@ export class MemoryKeyspace {
         pages: new Map(own(this.pages)),
         garbage: own(this.garbage).map(([name, value]) => ({ name, value })),
       });
-    }).flat();
+    }).flat().concat(auditTimers(this.keys, this.timers.values()));
   }
 
   /** Deletes the pages of the garbage rows, as the owners do, in at most this many steps of `pagesMax` pages. */
@@ -156,9 +160,9 @@ export class MemoryKeyspace {
       }),
       read: (space, key) => {
         const row = this.keys.get(rowName(space, key));
+        if (row && expireWholeHash(rows, this.context.notify, space, key, row)) return undefined;
         if (row === undefined || row.expiresAtMs === 0 || row.expiresAtMs > this.nowMs) return row;
-        const garbage = garbageOf(row);
-        if (garbage !== undefined) rows.writeGarbage(space, key, garbage);
+        discard(rows, space, key, row);
         rows.write(space, key, undefined);
         this.context.notify("x", "expired", space, key);
         return undefined;
@@ -177,6 +181,9 @@ export class MemoryKeyspace {
         value,
       ) => (this.context.spend(2), this.#set(this.pages, inSlot(key, page), value)),
       writeGarbage: (_, key, { name, value }) => this.#set(this.garbage, inSlot(key, name), value),
+      writeTimer: (db, key, atMs) => this.#set(this.timers, rowName(db, key), timerEffect(db, key, atMs).row),
+      asExpiry: (_db, _key, work) => work(),
+      clockOffsetMs: (_, key) => this.offsetMs.get(key) ?? 0,
       shareSlot: (a, b) => this.slotOf(a) === this.slotOf(b),
       clock: (_, key) => {
         const leastMs = this.skewMs.get(key) ?? 0, mostMs = leastMs + this.clockSpreadMs;
@@ -190,7 +197,6 @@ export class MemoryKeyspace {
   }
 
   #checkLimits(key: string, { type, value, expiresAtMs }: Row): void {
-    if (key === "") throw new Refusal("invalid", "the key is empty");
     if (key.length > this.limits.keyBytesMax) throw new Refusal("too-large", "the key is too long");
     if (type === RowType.String && value.length > this.limits.valueBytesMax) {
       throw new Refusal("too-large", "the value is too long");

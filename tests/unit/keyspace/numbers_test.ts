@@ -32,10 +32,10 @@ Deno.test("numbers: doubles are read as by strtod", () => {
   }
 });
 
-Deno.test("numbers: doubles are printed with 17 digits, and a tie goes to the even one", () => {
+Deno.test("numbers: doubles are printed with the fewest digits", () => {
   assertEquals(
     [0.1, -1.5, -0, 1e16, 1e17, 0.0001, 0.00001, 2 ** -25, -Infinity, 1e100].map(formatDouble).join(" "),
-    "0.10000000000000001 -1.5 -0 10000000000000000 1e+17 0.0001 1.0000000000000001e-05 2.9802322387695312e-08 -inf 1e+100",
+    "0.1 -1.5 -0 10000000000000000 100000000000000000 0.0001 0.00001 2.9802322387695312e-8 -inf 1e+100",
   );
 });
 

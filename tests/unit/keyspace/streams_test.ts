@@ -137,9 +137,15 @@ Deno.test("streams: a blocked XREAD resolves $ once", () => {
   );
 });
 
-Deno.test("streams: a blocked XREADGROUP writes nothing, and learns that its group or key has gone", () => {
+Deno.test("streams: a blocked XREADGROUP writes once a second at most, and learns that its group or key has gone", () => {
   const redis = filled(1);
   redis.call("xgroup create s g $");
+  for (const passedMs of [0, 5000]) {
+    redis.nowMs += passedMs;
+    redis.call("xreadgroup group g c streams s >");
+    assertEquals(redis.call("xinfo consumers s g"), [["name", "c", "pending", 0, "idle", 0, "inactive", -1]]);
+  }
+  redis.nowMs += 999;
   const before = [...redis.keys.values()][0];
   const { retry } = blocked(redis, "xreadgroup noack block 0 group g c streams s >");
   assert([...redis.keys.values()][0] === before);
@@ -149,10 +155,10 @@ Deno.test("streams: a blocked XREADGROUP writes nothing, and learns that its gro
   redis.call("xgroup destroy s g");
   assertEquals(
     redis.call(...retry!),
-    "-NOGROUP the consumer group this client was blocked on no longer exists",
+    "-NOGROUP No such key 's' or consumer group 'g' in XREADGROUP with GROUP option",
   );
   redis.call("set s text");
-  assertEquals(redis.call(...retry!), "-UNBLOCKED the stream key no longer exists");
+  assertEquals(redis.call(...retry!), "-WRONGTYPE Operation against a key holding the wrong kind of value");
 });
 
 Deno.test("streams: a long backlog is delivered in parts only during an upgrade, and short commands stay cheap beside it", () => {

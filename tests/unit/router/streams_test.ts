@@ -43,7 +43,7 @@ Deno.test("clients that block on a stream", async (t) => {
     await call("xgroup destroy s g");
     assertEquals(
       await run(third.reply),
-      "NOGROUP the consumer group this client was blocked on no longer exists",
+      "NOGROUP No such key 's' or consumer group 'g' in XREADGROUP with GROUP option",
     );
   });
 

@@ -1,6 +1,6 @@
 /** Coordinates, distances and units in arguments and replies. */
 
-import { formatDouble, parseDouble } from "../numbers.ts";
+import { doubleReply, formatDouble, parseDouble } from "../numbers.ts";
 import { CommandError, type Reply } from "../reply.ts";
 import { LATITUDE_MAX, LONGITUDE_MAX, type Point } from "./grid.ts";
 
@@ -24,11 +24,9 @@ export function parsePoint(longitudeText: string, latitudeText: string): Point {
   return { longitude, latitude };
 }
 
-/** Longitude and latitude, with up to 17 decimals. */
+/** Longitude and latitude. */
 export function pointReply({ longitude, latitude }: Point): Reply {
-  return [longitude, latitude].map((degrees) => (
-    { type: "double", text: fixed(degrees, 17).replace(/\.?0+$/, "") }
-  ));
+  return [longitude, latitude].map(doubleReply);
 }
 
 /** A bulk string in both protocols. */

@@ -10,7 +10,7 @@ type MapType = typeof RowType.Hash | typeof RowType.Set;
 
 /** Changes are written by {@link save}. */
 export class MemberMap extends Members {
-  private constructor(private readonly stored: StoredCollection) {
+  protected constructor(protected readonly stored: StoredCollection) {
     super(stored);
   }
 
@@ -50,8 +50,8 @@ export class MemberMap extends Members {
     return yield* super.setAll(members);
   }
 
-  /** Writes the changes and sends the notification. A map without members deletes its key. */
-  save(event: string): void {
-    this.stored.save(event);
+  /** Writes the changes and sends the notifications. A map without members deletes its key. */
+  save(...events: string[]): void {
+    this.stored.save(...events);
   }
 }

@@ -14,6 +14,7 @@ export interface ScanOptions {
   pattern?: string;
   /** In lower case. */
   type?: string;
+  omitsValues?: boolean;
 }
 
 export interface Scannable<M> {
@@ -30,9 +31,14 @@ export function parseCursor(text: string): number {
 }
 
 /** The words behind the cursor. */
-export function parseScanOptions(words: Args, allowsType: boolean): ScanOptions {
+export function parseScanOptions(words: Args, allowsType: boolean, isHash = false): ScanOptions {
   const options: ScanOptions = { count: DEFAULT_COUNT };
   for (const cursor = new OptionCursor(words); cursor.hasMore;) {
+    if (cursor.accept("novalues")) {
+      if (!isHash) throw new CommandError("ERR NOVALUES option can only be used in HSCAN");
+      options.omitsValues = true;
+      continue;
+    }
     const [option, value] = [cursor.nextName(), cursor.next()];
     if (option === "match") options.pattern = value;
     else if (option === "type" && allowsType) options.type = value.toLowerCase();
@@ -42,7 +48,7 @@ export function parseScanOptions(words: Args, allowsType: boolean): ScanOptions 
 }
 
 /**
- * Runs `COMMAND key cursor [MATCH pattern] [COUNT count]`.
+ * Runs `COMMAND key cursor [MATCH pattern] [COUNT count] [NOVALUES]`.
  *
  * @param open reads the key; undefined if it does not exist
  * @param itemsOf what a member adds to the reply
@@ -57,12 +63,17 @@ export function scanMembers<M extends { readonly name: string }>(
   const collection = open();
   // Redis does not look at the options then.
   if (collection === undefined) return ["0", []];
-  const { count, pattern = "*" } = parseScanOptions(args.slice(3), false);
+  const { count, pattern = "*", omitsValues } = parseScanOptions(
+    args.slice(3),
+    false,
+    args[0]!.toLowerCase() === "hscan",
+  );
   const { cursor, members } = collection.scan(from, count);
   const matches = ({ name }: M) => {
     session.spend(name.length * pattern.length / 256);
     // In Redis only the plain `*` matches the empty member, not `**`.
     return name === "" ? pattern === "" : matchesGlob(pattern, name);
   };
-  return [String(cursor), (pattern === "*" ? members : members.filter(matches)).flatMap(itemsOf)];
+  const found = pattern === "*" ? members : members.filter(matches);
+  return [String(cursor), omitsValues ? found.map(({ name }) => name) : found.flatMap(itemsOf)];
 }

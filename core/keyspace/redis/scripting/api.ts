@@ -1,4 +1,4 @@
-/** The table `redis` that scripts see, and Redis' variant of `pcall`. */
+/** The table `redis` that scripts see, `os.clock`, and Redis' variant of `pcall`. */
 
 import { denialText } from "../denial.ts";
 import { GLOBALS, type Lua, REGISTRY, Type } from "../../../lua/state.ts";
@@ -10,6 +10,7 @@ import { LOG_BYTES_MAX, Trace } from "../trace.ts";
 import { pushReply, pushSingleField, trimLineEnds } from "./convert.ts";
 import { INVALID_NAME, isValidName, SCRIPT_FLAGS } from "./shebang.ts";
 import type { TrialReplies } from "./trial_replies.ts";
+import { REDIS_VERSION, REDIS_VERSION_NUM } from "../version.ts";
 
 /** A function that a library has registered. */
 export interface FunctionInfo {
@@ -55,8 +56,8 @@ export class RedisApi {
       replicate_commands: (lua) => (lua.pushBoolean(true), 1),
       breakpoint: (lua) => (lua.pushBoolean(false), 1),
       debug: () => 0,
-      REDIS_VERSION: "7.0.15",
-      REDIS_VERSION_NUM: 0x07000f,
+      REDIS_VERSION,
+      REDIS_VERSION_NUM,
       ...LOG_LEVELS,
       ...REPLICATION_MODES,
     });
@@ -64,7 +65,17 @@ export class RedisApi {
     lua.pushCopy(-1);
     lua.setField(-3, "server");
     lua.setField(-2, "redis");
+    lua.pushTable();
+    lua.setFields({ clock: (lua) => this.#clock(lua) });
+    lua.setField(-2, "os");
     lua.pop();
+  }
+
+  /** Seconds of CPU time, estimated from the fuel, so that runs stay deterministic. */
+  #clock(lua: Lua): number {
+    const { activity } = this;
+    lua.pushNumber(activity !== undefined && "session" in activity ? activity.session.spent() / 1e6 : 0);
+    return 1;
   }
 
   #invocation(lua: Lua, what: string): Extract<Activity, { session: Session }> {
@@ -142,7 +153,7 @@ function argumentsOf(lua: Lua): Args | string {
     else if (type === Type.Number) {
       const value = lua.toNumber(i + 1);
       lua.charge(Number.isSafeInteger(value) ? 0.1 : 2);
-      args[i] = formatDouble(value);
+      args[i] = value === 0 ? "0" : formatDouble(value);
     } else return "ERR Lua redis lib command arguments must be strings or integers";
   }
   return args;
@@ -158,7 +169,7 @@ function refusalOf(session: Session, args: Args, isReadOnly: boolean): string | 
     return `ERR ACL failure in script: ${denialText(session.rights!.name, denial)}`;
   }
   if (isReadOnly && mayWrite(command)) return "ERR Write commands are not allowed from read-only scripts.";
-  return command.refusalInScript?.(args);
+  return undefined;
 }
 
 /** An error of `redis.call` is a table. For scripts that predate Redis 7, `pcall` returns its text. */
@@ -197,7 +208,7 @@ function log(lua: Lua, activity: Activity | undefined): number {
   if (lua.top < 2) raise(lua, "ERR redis.log() requires two arguments or more.");
   if (!lua.isNumeric(1)) raise(lua, "ERR First argument must be a number (log level).");
   const level = Math.trunc(lua.toNumber(1));
-  if (!Object.values(LOG_LEVELS).includes(level)) raise(lua, "ERR Invalid debug level.");
+  if (!Object.values(LOG_LEVELS).includes(level)) raise(lua, "ERR Invalid log level.");
   if (activity === undefined || !("session" in activity)) return 0;
   lua.charge(lua.top);
   const words = Array.from(

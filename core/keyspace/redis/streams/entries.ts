@@ -128,6 +128,9 @@ function xsetid(session: Session, args: Args): Reply {
   }
   const stream = new Stream(session, args[1]!);
   if (!stream.exists) throw noSuchKey();
+  if (id < stream.maxDeletedId) {
+    throw new CommandError("ERR The ID specified in XSETID is smaller than current max_deleted_entry_id");
+  }
   if (stream.rankAfter(id) < stream.length) throw tooSmall("ID", "target stream top item");
   if (added !== undefined && added < stream.length) throw tooSmall("entries_added", "target stream length");
   stream.lastId = id;

@@ -4,7 +4,7 @@
  *
  *     key                                        value
  *     0, group name                              number, last delivered ID, entries read (-1: unknown), nothing
- *     group number, "c", consumer name           number, time last seen
+ *     group number, "c", consumer name           number, time last seen, and if it differs: time last active, nothing
  *     group number, "o", consumer number, ID     nothing: the pending entry belongs to this consumer
  *     group number, "p", ID                      consumer number, consumer name, time of delivery, deliveries
  */
@@ -25,6 +25,17 @@ export interface Consumer {
   readonly number: number;
   readonly name: string;
 }
+
+export interface TimedConsumer extends Consumer {
+  /** When it last asked for entries. */
+  readonly seenMs: number;
+  /** When it last got any that are pending; or {@link NEVER}. */
+  readonly activeMs: number;
+}
+
+export const NEVER = -1;
+/** Attempts that find nothing are logged this often, however fast a consumer polls. */
+const SEEN_STEP_MS = 1000;
 
 /** An entry that has been delivered and not acknowledged. The entry itself may have been deleted since. */
 export interface Pending {
@@ -87,7 +98,7 @@ export class Group {
     this.stream.index.delete(GROUPS + this.name);
   }
 
-  consumer(name: string): Consumer | undefined {
+  consumer(name: string): TimedConsumer | undefined {
     const value = this.stream.index.get(`${this.#prefix}c${name}`);
     return value === undefined ? undefined : decodeConsumer(name, value);
   }
@@ -98,21 +109,31 @@ export class Group {
   }
 
   /** In the order of their names. */
-  consumers(): (Consumer & { readonly seenMs: number })[] {
+  consumers(): TimedConsumer[] {
     const entries = this.stream.index.ascending(...this.#consumerRanks());
     return Array.from(entries, ({ key, value }) => decodeConsumer(key.slice(NUMBER_BYTES + 1), value));
   }
 
   /** Notes that the consumer has been seen now. A new one is created, with its notification. */
-  meet(name: string): Consumer {
+  meet(name: string, isActive: boolean): Consumer {
     const { stream } = this;
     const known = this.consumer(name);
     const number = known?.number ?? numberFor(stream, "consumer", name);
-    stream.index.set(`${this.#prefix}c${name}`, encodeWords([number, stream.nowMs]));
+    const active = isActive ? [] : [known?.activeMs ?? NEVER, ""];
+    stream.index.set(`${this.#prefix}c${name}`, encodeWords([number, stream.nowMs, ...active]));
     if (known === undefined) {
       stream.session.notify("t", "xgroup-createconsumer", stream.session.db, stream.key);
     }
     return { number, name };
+  }
+
+  /** The consumer has asked for entries in vain. Returns whether that has changed the stream. */
+  meetIdle(name: string): boolean {
+    const { nowMs, session } = this.stream, seenMs = this.consumer(name)?.seenMs ?? -Infinity;
+    // A change wakes the other blocked consumers, who must not wake this one in turn.
+    if (session.isWoken || nowMs - seenMs < SEEN_STEP_MS) return false;
+    this.meet(name, false);
+    return true;
   }
 
   /** Deletes its pending entries too, and returns their number. */
@@ -223,9 +244,10 @@ function idIn({ key }: Entry): Id {
   return storedId(key.slice(-ID_BYTES));
 }
 
-function decodeConsumer(name: string, value: string): Consumer & { readonly seenMs: number } {
-  const [number, seenMs] = decodeWords(value);
-  return { name, number: Number(storedInteger(number)), seenMs: Number(storedInteger(seenMs)) };
+function decodeConsumer(name: string, value: string): TimedConsumer {
+  const [number, seenMs, active = seenMs] = decodeWords(value);
+  const activeMs = active === `${NEVER}` ? NEVER : Number(storedInteger(active));
+  return { name, number: Number(storedInteger(number)), seenMs: Number(storedInteger(seenMs)), activeMs };
 }
 
 function decodePending(id: Id, value: string): Pending {

@@ -72,7 +72,7 @@ class Claim {
   deliveries: bigint | undefined;
   isForced = false;
   isJustId = false;
-  /** It is created with its first entry. */
+  /** Defined once it has got an entry. */
   #consumer: Consumer | undefined;
 
   constructor(
@@ -96,7 +96,7 @@ class Claim {
     }
     if (pending === undefined ? !this.isForced : !this.isDue(pending)) return;
     const deliveries = this.deliveries ?? (pending?.deliveries ?? 1n) + (this.isJustId ? 0n : 1n);
-    const consumer = this.#consumer ??= group.meet(this.name);
+    const consumer = this.#consumer ??= group.meet(this.name, true);
     group.setPending({ id, consumer, deliveredMs: this.deliveredMs, deliveries });
     this.claimed.push(this.isJustId ? formatId(id) : entryReply({ key: id, value: fields }));
   }
@@ -146,7 +146,7 @@ function* xclaim(session: Session, args: Args): Steps<Reply> {
     claim.attempt(id, group.pending(id), stream.entries.get(id));
     yield;
   }
-  if (movesOn || claim.count > 0) stream.save();
+  if (group.meetIdle(args[3]!) || movesOn || claim.count > 0) stream.save();
   return claim.claimed;
 }
 
@@ -180,7 +180,7 @@ function* xautoclaim(session: Session, args: Args): Steps<Reply> {
     claim.attempt(pending.id, pending, fields);
     yield;
   }
-  if (claim.count > 0) stream.save();
+  if (group.meetIdle(args[3]!) || claim.count > 0) stream.save();
   return [formatId(cursor), claim.claimed, claim.dropped];
 }
 

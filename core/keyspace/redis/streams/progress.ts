@@ -1,6 +1,6 @@
 /**
  * How far a group has got: `entries-read` and `lag`. Both count entries that may have been deleted since, so ranks do not give
- * them. They are unknown in the same cases as in Redis 7.0.
+ * them. They are unknown in the same cases as in Redis.
  */
 
 import type { Group } from "./group.ts";
@@ -10,20 +10,18 @@ import type { Stream } from "./stream.ts";
 /** For a stream whose entries do not change meanwhile. */
 export class Progress {
   readonly #firstId: Id;
-  /** The last ID that XDEL has deleted behind the first entry. */
+  /** The last ID that XDEL has deleted. */
   readonly #lastGap: Id | undefined;
 
   constructor(private readonly stream: Stream) {
     const { length, maxDeletedId } = stream;
     this.#firstId = stream.firstId;
-    this.#lastGap = length > 0 && maxDeletedId !== ID_MIN && maxDeletedId >= this.#firstId
-      ? maxDeletedId
-      : undefined;
+    this.#lastGap = length > 0 && maxDeletedId !== ID_MIN ? maxDeletedId : undefined;
   }
 
   /** Moves the group on to its next entry. */
   advance(group: Group, id: Id): void {
-    const counted = this.#trustedCount(group, id);
+    const counted = group.lastId < this.#firstId ? null : this.#trustedCount(group);
     if (counted !== null) group.entriesRead = counted + 1n;
     else if (this.stream.added !== 0n) group.entriesRead = this.#addedUpTo(id);
     group.lastId = id;
@@ -31,23 +29,24 @@ export class Progress {
 
   /** The number of entries that have been added and not yet delivered; null if that is unknown. */
   lag(group: Group): bigint | null {
-    const { added } = this.stream;
-    if (added === 0n) return 0n;
-    const read = this.#trustedCount(group, group.lastId) ?? this.#addedUpTo(group.lastId);
+    const { added, length, maxDeletedId } = this.stream;
+    if (added === 0n || length === 0) return 0n;
+    if (group.lastId < this.#firstId && maxDeletedId < this.#firstId) return BigInt(length);
+    const read = this.#trustedCount(group) ?? this.#addedUpTo(group.lastId);
     return read === null ? null : BigInt.asIntN(64, added - read);
   }
 
   /** The group's own count holds while no gap lies ahead of it. */
-  #trustedCount({ entriesRead }: Group, at: Id): bigint | null {
-    return this.#lastGap !== undefined && this.#lastGap >= at ? null : entriesRead;
+  #trustedCount({ entriesRead, lastId }: Group): bigint | null {
+    return this.#lastGap !== undefined && this.#lastGap >= lastId ? null : entriesRead;
   }
 
-  /** It is known only at the two ends of the stream. */
+  /** It is known only at the two ends of the stream, which is not empty. */
   #addedUpTo(id: Id): bigint | null {
-    const { added, length, lastId } = this.stream;
-    if (id > lastId) return null;
-    if (id === lastId || length === 0) return added;
-    if (id > this.#firstId || this.#lastGap !== undefined) return null;
+    const { added, length, lastId, maxDeletedId } = this.stream;
+    if (id > lastId || id !== ID_MIN && id < maxDeletedId) return null;
+    if (id === lastId) return added;
+    if (id > this.#firstId || maxDeletedId >= this.#firstId) return null;
     return added - BigInt(id === this.#firstId ? length - 1 : length);
   }
 }

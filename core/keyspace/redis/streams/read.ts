@@ -54,8 +54,9 @@ function parseRequest(args: Args, isForGroup: boolean): Request {
   const rest = cursor.rest();
   const streams = rest.length / 2;
   if (!Number.isInteger(streams)) {
+    const [name, others] = isForGroup ? ["xreadgroup", " or '>'"] : ["xread", ", '+', or '$'"];
     throw new CommandError(
-      "ERR Unbalanced XREAD list of streams: for each stream key an ID or '$' must be specified.",
+      `ERR Unbalanced '${name}' list of streams: for each stream key an ID${others} must be specified.`,
     );
   }
   return { ...request, keys: rest.slice(0, streams), ids: rest.slice(streams) };
@@ -112,12 +113,16 @@ function* xread(session: Session, args: Args): Steps<Reply | Blocked> {
         "ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.",
       );
     }
-    return { stream, after: text === "$" ? stream.lastId : parseId(text) };
+    return {
+      stream,
+      after: text === "$" || text === "+" ? stream.lastId : parseId(text),
+      wantsLast: text === "+",
+    };
   });
   const found: (Reply[] | undefined)[] = [];
-  for (const { stream, after } of reads) {
+  for (const { stream, after, wantsLast } of reads) {
     const entries = yield* unlessPageMissing(() => {
-      const from = stream.rankAfter(after);
+      const from = wantsLast ? stream.length - 1 : stream.rankAfter(after);
       return entryReplies(stream.entries.ascending(from, from + request.count));
     });
     found.push(entries?.length === 0 ? undefined : entries);
@@ -129,16 +134,10 @@ function* xreadgroup(session: Session, args: Args): Steps<Reply | Blocked> {
   const request = parseRequest(args, true);
   if (request.reader === undefined) throw new CommandError("ERR Missing GROUP option for XREADGROUP");
   const [groupName, consumerName] = request.reader;
-  const rows = readAll(session, request.keys);
+  readAll(session, request.keys);
   const open = opener(session);
   const reads = request.ids.map((text, i) => {
-    if (session.isWoken && rows[i]?.type !== RowType.Stream) {
-      throw new CommandError("UNBLOCKED the stream key no longer exists");
-    }
     const stream = open(request.keys[i]!);
-    if (session.isWoken && Group.find(stream, groupName) === undefined) {
-      throw new CommandError("NOGROUP the consumer group this client was blocked on no longer exists");
-    }
     requireGroup(stream, groupName, " in XREADGROUP with GROUP option");
     return { stream, after: parseGroupId(text) };
   });
@@ -161,10 +160,10 @@ function* xreadgroup(session: Session, args: Args): Steps<Reply | Blocked> {
 
 /** `>` is the highest ID, as in Redis. */
 function parseGroupId(text: string): Id {
-  if (text !== "$") return text === ">" ? ID_MAX : parseId(text);
+  if (text !== "$" && text !== "+") return text === ">" ? ID_MAX : parseId(text);
   throw new CommandError(
-    "ERR The $ ID is meaningless in the context of XREADGROUP: you want to read the history of this consumer by " +
-      "specifying a proper ID, or use the > ID to get new messages. The $ ID would just return an empty result set.",
+    `ERR The ${text} ID is meaningless in the context of XREADGROUP: you want to read the history of this consumer by ` +
+      `specifying a proper ID, or use the > ID to get new messages. The ${text} ID would just return an empty result set.`,
   );
 }
 
@@ -173,7 +172,7 @@ interface Delivery extends Request {
   readonly allowance: Allowance;
 }
 
-/** Changes nothing if there is nothing new, so that a client that waits logs nothing. */
+/** The caller saves the stream, unless there is nothing new. */
 function* deliverNew(
   group: Group,
   { count, isNoAck, consumerName, allowance }: Delivery,
@@ -185,8 +184,11 @@ function* deliverNew(
     if (!allowance.take(entry.value)) break;
     entries.push(entry);
   }
-  if (entries.length === 0) return undefined;
-  const [consumer, progress] = [group.meet(consumerName), new Progress(stream)];
+  if (entries.length === 0) {
+    if (group.meetIdle(consumerName)) stream.save();
+    return undefined;
+  }
+  const [consumer, progress] = [group.meet(consumerName, !isNoAck), new Progress(stream)];
   for (const { key: id } of entries) {
     progress.advance(group, id);
     if (!isNoAck) group.setPending({ id, consumer, deliveredMs: stream.nowMs, deliveries: 1n });
@@ -203,7 +205,7 @@ function* deliverAgain(
   { count, consumerName, allowance }: Delivery,
 ): Steps<Reply[]> {
   const { stream } = group;
-  const consumer = group.meet(consumerName);
+  const consumer = group.meet(consumerName, false);
   // Pending entries of other consumers may lie between these, so that each changes a page of its own.
   const others = group.pendingCount() - group.pendingCount(consumer);
   const due = [];
@@ -225,17 +227,6 @@ function* deliverAgain(
   return replies;
 }
 
-/** A group, a consumer or a key may be named "block" too. */
-function refusalInScript(args: Args): string | undefined {
-  for (const cursor = new OptionCursor(args, 1); cursor.hasMore;) {
-    const option = cursor.nextName();
-    if (option === "streams") break;
-    if (option === "block") return `ERR ${args[0]} command is not allowed with BLOCK option from scripts`;
-    if (option === "group") cursor.take(Math.min(2, cursor.left));
-  }
-  return undefined;
-}
-
 export const STREAM_READ_COMMANDS: readonly RedisCommand[] = [
   {
     name: "xread",
@@ -243,7 +234,6 @@ export const STREAM_READ_COMMANDS: readonly RedisCommand[] = [
     flags: ["readonly", "blocking"],
     findKeys,
     group: "stream",
-    refusalInScript,
     run: xread,
     blocking: { awaits: RowType.Stream, kind: (args) => JSON.stringify(args) },
   },
@@ -253,7 +243,6 @@ export const STREAM_READ_COMMANDS: readonly RedisCommand[] = [
     flags: ["write", "blocking"],
     findKeys,
     group: "stream",
-    refusalInScript,
     run: xreadgroup,
     blocking: { kind: ([, , group]) => `group ${group}` },
   },

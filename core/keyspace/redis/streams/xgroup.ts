@@ -67,7 +67,7 @@ function destroy(session: Session, args: Args): Reply {
 function createConsumer(session: Session, args: Args): Reply {
   const group = requireGroupOfKey(open(session, args), args[3]!);
   if (group.consumer(args[4]!) !== undefined) return 0;
-  group.meet(args[4]!);
+  group.meet(args[4]!, false);
   group.stream.save();
   return 1;
 }

@@ -6,7 +6,7 @@ import { noSuchKey, subcommandSyntaxError } from "../errors.ts";
 import { parseInteger } from "../numbers.ts";
 import type { Reply } from "../reply.ts";
 import { withSubcommands } from "../subcommands.ts";
-import { type Consumer, Group, requireGroupOfKey } from "./group.ts";
+import { type Consumer, Group, NEVER, requireGroupOfKey } from "./group.ts";
 import { formatId } from "./ids.ts";
 import { Progress } from "./progress.ts";
 import { entryReplies, entryReply, Stream } from "./stream.ts";
@@ -52,6 +52,7 @@ function consumers(session: Session, args: Args): Reply {
       name: consumer.name,
       pending: group.pendingCount(consumer),
       idle: Math.max(0, group.stream.nowMs - consumer.seenMs),
+      inactive: consumer.activeMs === NEVER ? NEVER : Math.max(0, group.stream.nowMs - consumer.activeMs),
     })
   );
 }
@@ -88,7 +89,12 @@ function* fullGroup(group: Group, progress: Progress, count: number): Steps<Repl
   const consumers: Reply[] = [];
   for (const each of group.consumers()) {
     consumers.push(
-      map({ "name": each.name, "seen-time": each.seenMs, ...yield* fullPending(group, each, count) }),
+      map({
+        "name": each.name,
+        "seen-time": each.seenMs,
+        "active-time": each.activeMs,
+        ...yield* fullPending(group, each, count),
+      }),
     );
   }
   const pending = yield* fullPending(group, undefined, count);

@@ -68,12 +68,11 @@ const ONES_IN_BYTE = Uint8Array.from(
 );
 
 function* bitcount(session: Session, args: Args): Steps<Reply> {
-  const value = openString(session, args[1]!);
-  if (!value.exists) return 0;
   if (args.length === 3 || args.length > 5) throw syntaxError();
   const [start, end] = [parseInteger(args[2] ?? "0"), parseInteger(args[3] ?? "-1")];
+  const unit = parseUnit(args[4]), value = openString(session, args[1]!);
   if (start < 0 && start > end) return 0;
-  const [from, to] = bitRange(value, start, end, parseUnit(args[4]));
+  const [from, to] = bitRange(value, start, end, unit);
   let count = 0;
   for (const { at, bytes } of value.extents(from >>> 3, Math.ceil(to / 8))) {
     session.spend(bytes.length >> 9);
@@ -94,14 +93,14 @@ function countOnes(value: Uint8Array, at: number, to: number): number {
 function* bitpos(session: Session, args: Args): Steps<Reply> {
   const bit = parseInteger(args[2]!);
   if (bit !== 0 && bit !== 1) throw new CommandError("ERR The bit argument must be 1 or 0.");
-  const value = openString(session, args[1]!);
-  if (!value.exists) return bit === 1 ? -1 : 0;
   if (args.length > 6) throw syntaxError();
   const [start, unit, end] = [
     parseInteger(args[3] ?? "0"),
     parseUnit(args[5]),
     parseInteger(args[4] ?? "-1"),
   ];
+  const value = openString(session, args[1]!);
+  if (!value.exists) return bit === 1 ? -1 : 0;
   const [from, to] = bitRange(value, start, end, unit);
   let next = from;
   for (const { at, bytes } of value.extents(from >>> 3, Math.ceil(to / 8))) {

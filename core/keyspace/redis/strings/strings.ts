@@ -2,12 +2,12 @@
 
 import { STRING_BYTES_MAX } from "../../../platform/limits.ts";
 import { checkReplyBytes } from "../../context.ts";
-import { isString } from "../../rows.ts";
+import { isString, type RowHead } from "../../rows.ts";
 import { deleteKey, readAll } from "../access.ts";
 import type { Args, RedisCommand, Session } from "../command.ts";
 import { syntaxError, wrongArity } from "../errors.ts";
-import { parseExpiry, persist, setExpiry, TIME_FORMS, type TimeForm } from "../expiry.ts";
-import { parseInteger } from "../numbers.ts";
+import { parseExpiry, persist, setExpiry, TIME_FORMS, TIME_OPTIONS, type TimeForm } from "../expiry.ts";
+import { int64Of, parseInteger, parseIntegerIn } from "../numbers.ts";
 import { CommandError, OK, type Reply } from "../reply.ts";
 import {
   clampRange,
@@ -19,28 +19,33 @@ import {
   type StringValue,
 } from "./value.ts";
 import { OptionCursor } from "../options.ts";
+import { readBinary } from "../../../platform/bytes.ts";
 
-/** The options of SET and GETEX, in lower case. Those of one field exclude each other, but each may be repeated. */
+/** The options of SET, MSETEX and GETEX, in lower case. Those of one field exclude each other, but each may be repeated. */
 interface Options {
   condition?: string;
   ttl?: string;
   get?: string;
+  /** The argument of IFEQ or IFNE. */
+  compared?: string;
   /** The argument of EX, PX, EXAT or PXAT. */
   time?: { readonly text: string; readonly form: TimeForm };
 }
 
 type OptionFields = ReadonlyMap<string, "condition" | "ttl" | "get">;
 
-const TIMES: ReadonlyMap<string, TimeForm> = new Map(Object.entries(TIME_FORMS));
-const TIME_OPTIONS = [...TIMES.keys()].map((name) => [name, "ttl"] as const);
-const GETEX_OPTIONS: OptionFields = new Map([...TIME_OPTIONS, ["persist", "ttl"]]);
-const SET_OPTIONS: OptionFields = new Map([
-  ...TIME_OPTIONS,
+const TTL_OPTIONS = [...TIME_OPTIONS.keys()].map((name) => [name, "ttl"] as const);
+const GETEX_OPTIONS: OptionFields = new Map([...TTL_OPTIONS, ["persist", "ttl"]]);
+const MSETEX_OPTIONS: OptionFields = new Map([
+  ...TTL_OPTIONS,
   ["keepttl", "ttl"],
   ["nx", "condition"],
   ["xx", "condition"],
-  ["get", "get"],
 ]);
+const SET_OPTIONS: OptionFields = new Map([...MSETEX_OPTIONS, ["ifeq", "condition"], ["ifne", "condition"], [
+  "get",
+  "get",
+]]);
 
 function parseOptions(args: Args, from: number, fields: OptionFields): Options {
   const options: Options = {};
@@ -48,8 +53,9 @@ function parseOptions(args: Args, from: number, fields: OptionFields): Options {
     const name = cursor.nextName();
     const field = fields.get(name);
     if (field === undefined || (options[field] ??= name) !== name) throw syntaxError();
-    const form = TIMES.get(name);
+    const form = TIME_OPTIONS.get(name);
     if (form !== undefined) options.time = { text: cursor.next(), form };
+    if (name === "ifeq" || name === "ifne") options.compared = cursor.next();
   }
   return options;
 }
@@ -59,13 +65,25 @@ function store(session: Session, key: string, text: string, expiresAtMs = 0): vo
   session.notify("$", "set", session.db, key);
 }
 
+/** Whether NX or XX, if either is given, lets a command write over this. */
+function admits(condition: string | undefined, old: RowHead | undefined): boolean {
+  return condition !== (old === undefined ? "xx" : "nx");
+}
+
 /** SET, and the older commands that are special cases of it. */
-function set(session: Session, args: Args, text: string, { condition, ttl, get, time }: Options): Reply {
+function set(
+  session: Session,
+  args: Args,
+  text: string,
+  { condition, compared, ttl, get, time }: Options,
+): Reply {
   const key = args[1]!;
   const expiry = time && parseExpiry(session, args, time.text, time.form, true);
-  const oldValue = get ? readString(session, key) : undefined;
+  const oldValue = get || compared !== undefined ? readString(session, key) : undefined;
   const old = session.rows.head(session.db, key);
-  const applies = condition !== (old === undefined ? "xx" : "nx");
+  const applies = compared === undefined
+    ? admits(condition, old)
+    : (oldValue?.length === compared.length && readBinary(oldValue) === compared) === (condition === "ifeq");
   if (applies) {
     store(session, key, text, ttl === "keepttl" ? old?.expiresAtMs : expiry?.atMs);
     if (expiry !== undefined) session.notify("g", "expire", session.db, key);
@@ -117,6 +135,38 @@ function msetnx(session: Session, args: Args): Reply {
   if (args.length % 2 === 0) throw wrongArity("msetnx");
   if (readAll(session, args.filter((_, i) => i % 2 === 1)).some((row) => row !== undefined)) return 0;
   mset(session, args);
+  return 1;
+}
+
+/** None if the count is wrong. */
+function msetexKeys(args: Args): string[] {
+  const count = Number(int64Of(args[1] ?? "") ?? 0);
+  return count > 0 && 2 * count <= args.length - 2
+    ? Array.from({ length: count }, (_, i) => args[2 + 2 * i]!)
+    : [];
+}
+
+function msetex(session: Session, args: Args): Reply {
+  const count = parseIntegerIn(args[1]!, 1, 2 ** 31 - 1, "ERR invalid numkeys value"),
+    keys = msetexKeys(args);
+  if (keys.length < count) throw new CommandError("ERR wrong number of key-value pairs");
+  const { condition, ttl, time } = parseOptions(args, 2 + 2 * count, MSETEX_OPTIONS);
+  // Each goes by the clock of its own slot.
+  const expiries = keys.map((key) =>
+    time && parseExpiry(session, [args[0]!, key], time.text, time.form, true)
+  );
+  const olds = keys.map((key) => session.rows.head(session.db, key));
+  if (!olds.every((old) => admits(condition, old))) return 0;
+  for (const [i, key] of keys.entries()) {
+    storeString(
+      session,
+      key,
+      args[3 + 2 * i]!,
+      (ttl === "keepttl" ? olds[i]?.expiresAtMs : expiries[i]?.atMs) ?? 0,
+    );
+    if (time !== undefined) session.notify("g", "expire", session.db, key);
+    session.notify("$", "set", session.db, key);
+  }
   return 1;
 }
 
@@ -197,6 +247,15 @@ export const STRING_COMMANDS: readonly RedisCommand[] = [
   { name: "psetex", arity: 4, ...STORE, run: setWithTtl(TIME_FORMS.px) },
   { name: "mset", arity: -3, ...STORE, keys: [1, -1, 2], run: mset },
   { name: "msetnx", arity: -3, ...STORE, keys: [1, -1, 2], run: msetnx },
+  {
+    name: "msetex",
+    arity: -4,
+    flags: STORE.flags,
+    onlyStores: true,
+    group: "string",
+    findKeys: msetexKeys,
+    run: msetex,
+  },
   { name: "append", arity: 3, ...FAST_STORE, run: append },
   { name: "setrange", arity: 4, ...STORE, run: setrange },
 ];

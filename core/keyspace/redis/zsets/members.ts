@@ -2,11 +2,11 @@
 
 import type { Steps } from "../../steps.ts";
 import type { Args, RedisCommand, Session } from "../command.ts";
-import { syntaxError } from "../errors.ts";
+import { syntaxError, wrongArity } from "../errors.ts";
 import { randomMembers } from "../members/random.ts";
 import { scanMembers } from "../members/scan.ts";
 import { doubleReply, formatDouble, parseDouble } from "../numbers.ts";
-import { CommandError, type Reply } from "../reply.ts";
+import { CommandError, NULL_ARRAY, type Reply } from "../reply.ts";
 import type { Scored } from "./encoding.ts";
 import { SortedSet } from "./sorted_set.ts";
 import { OptionCursor } from "../options.ts";
@@ -95,9 +95,14 @@ function scoresOf(session: Session, args: Args): Reply[] {
 }
 
 function zrank(session: Session, args: Args, isReversed: boolean): Reply {
+  if (args.length > 4) throw wrongArity(args[0]!.toLowerCase());
+  const withScore = args.length === 4;
+  if (withScore && args[3]!.toLowerCase() !== "withscore") throw syntaxError();
   const set = SortedSet.open(session, args[1]!);
   const rank = set.rankOf(args[2]!);
-  return rank === undefined ? null : isReversed ? set.size - 1 - rank : rank;
+  if (rank === undefined) return withScore ? NULL_ARRAY : null;
+  const shown = isReversed ? set.size - 1 - rank : rank;
+  return withScore ? [shown, doubleReply(set.scoreOf(args[2]!)!)] : shown;
 }
 
 function existing(session: Session, key: string): SortedSet | undefined {
@@ -129,8 +134,8 @@ export const ZSET_MEMBER_COMMANDS: readonly RedisCommand[] = [
   { name: "zcard", arity: 2, ...READ, run: (session, args) => SortedSet.open(session, args[1]!).size },
   { name: "zscore", arity: 3, ...READ, run: (session, args) => scoresOf(session, args)[0]! },
   { name: "zmscore", arity: -3, ...READ, run: scoresOf },
-  { name: "zrank", arity: 3, ...READ, run: (session, args) => zrank(session, args, false) },
-  { name: "zrevrank", arity: 3, ...READ, run: (session, args) => zrank(session, args, true) },
+  { name: "zrank", arity: -3, ...READ, run: (session, args) => zrank(session, args, false) },
+  { name: "zrevrank", arity: -3, ...READ, run: (session, args) => zrank(session, args, true) },
   { name: "zscan", arity: -3, ...READ, flags: ["readonly"], run: zscan },
   { name: "zrandmember", arity: -2, ...READ, flags: ["readonly"], run: zrandmember },
 ];

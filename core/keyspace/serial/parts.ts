@@ -1,6 +1,6 @@
 /** A collection on its way between a file and a server: a series of items, in parts of bounded size. */
 
-import { TYPE_NAMES } from "../../keyspace/rows.ts";
+import { TYPE_NAMES } from "../rows.ts";
 
 export type CollectionType = Exclude<typeof TYPE_NAMES[number], "string">;
 
@@ -21,6 +21,8 @@ export type Section = typeof SECTIONS[number];
 export interface Item {
   readonly section: Section;
   readonly words: readonly string[];
+  /** Of a hash's field with a TTL: Unix time, in whole milliseconds. */
+  readonly expiresMs?: number | undefined;
 }
 
 /** The parts of a collection follow each other directly. */
@@ -100,4 +102,11 @@ export async function* inParts(
     }
   }
   if (held.length > 0) yield { type, items: held, isFirst, isLast: true };
+}
+
+/** Only a command such as XSETID can take a counter beyond the safe integers. */
+export function wordOf(value: unknown): string {
+  return String(
+    typeof value === "number" ? Math.max(0, Math.min(value, Number.MAX_SAFE_INTEGER)) : value ?? "",
+  );
 }

@@ -1,10 +1,8 @@
 /** Reads the value of a key in an RDB file, in any encoding. */
 
 import { readStream } from "./read_stream.ts";
-import type { CollectionType, Item } from "../collections/parts.ts";
-import { fieldTtlObstacle } from "../differences.ts";
-import { doubleOf, formatDouble } from "../../keyspace/redis/numbers.ts";
-import { bytesFromBinary } from "../../platform/bytes.ts";
+import type { CollectionType, Item } from "./parts.ts";
+import { doubleOf, formatDouble } from "../redis/numbers.ts";
 import { damaged, RdbError, ValueType } from "../../rdb/format.ts";
 import type { Input } from "../../rdb/input.ts";
 import { intset, listpack, type Words, ziplist, zipmap } from "../../rdb/packed.ts";
@@ -23,7 +21,7 @@ export interface Encoding {
   read(input: Input, findings: Findings): Iterable<Item>;
 }
 
-type WordsOf = (input: Input, findings: Findings) => Iterable<string>;
+type WordsOf = (input: Input) => Iterable<string>;
 
 const MODULE_NAME_DIGITS = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
 const ModuleField = { End: 0, Signed: 1, Unsigned: 2, Float: 3, Double: 4, String: 5 } as const;
@@ -36,8 +34,8 @@ const ARRAY_NUMBERS = [1, 2];
 
 /** A count, and then so many of `each`. */
 function counted(each: WordsOf): WordsOf {
-  return function* (input, findings) {
-    for (let left = input.length(); left > 0; left--) yield* each(input, findings);
+  return function* (input) {
+    for (let left = input.length(); left > 0; left--) yield* each(input);
   };
 }
 
@@ -47,8 +45,8 @@ function packed(unpack: (bytes: Uint8Array) => Words): WordsOf {
 
 function members(type: CollectionType, wordsOf: WordsOf): Encoding {
   const width = type === "hash" || type === "zset" ? 2 : 1;
-  function* read(input: Input, findings: Findings): Generator<Item> {
-    for (const words of inGroups(wordsOf(input, findings), width)) {
+  function* read(input: Input): Generator<Item> {
+    for (const words of inGroups(wordsOf(input), width)) {
       if (type === "zset" && doubleOf(words[1]!) === undefined) damaged("a score is not a number");
       yield { section: "members", words };
     }
@@ -71,23 +69,30 @@ function scoreText(input: Input): string {
   return SPECIAL_SCORES[length] ?? input.text(length);
 }
 
-function fieldOf(findings: Findings, field: string, value: string, hasTtl: boolean): string[] {
-  if (hasTtl) findings.obstacle ??= fieldTtlObstacle(bytesFromBinary(field));
-  return [field, value];
+/** @param expiresMs 0: never */
+function fieldOf(words: string[], expiresMs: number): Item {
+  if (!Number.isInteger(expiresMs) || expiresMs < 0) damaged("the expiry time of a field is no time");
+  return { section: "members", words, expiresMs: expiresMs || undefined };
 }
 
-function* hashWithTtls(input: Input, findings: Findings): Generator<string> {
-  const _earliestMs = input.unsigned(8);
+function* hashWithTtls(input: Input): Generator<Item> {
+  const firstMs = input.unsigned(8);
   for (let left = input.length(); left > 0; left--) {
-    const hasTtl = input.length() > 0;
-    yield* fieldOf(findings, input.word(), input.word(), hasTtl);
+    const sinceMs = input.length();
+    yield fieldOf([input.word(), input.word()], sinceMs && firstMs + sinceMs - 1);
   }
 }
 
-function* listpackWithTtls(input: Input, findings: Findings): Generator<string> {
-  const _earliestMs = input.unsigned(8);
+function* listpackWithTtls(input: Input): Generator<Item> {
+  const _firstMs = input.unsigned(8);
   for (const [field, value, expiry] of inGroups(listpack(input.string()), 3)) {
-    yield* fieldOf(findings, field!, value!, expiry !== "0");
+    yield fieldOf([field!, value!], Number(expiry));
+  }
+}
+
+function* valkeyHashWithTtls(input: Input): Generator<Item> {
+  for (let left = input.length(); left > 0; left--) {
+    yield fieldOf([input.word(), input.word()], Math.max(0, Number(input.signed(8))));
   }
 }
 
@@ -172,19 +177,13 @@ const COMMON: readonly [number, Encoding][] = [
 export const ENCODINGS: Readonly<Record<string, ReadonlyMap<number, Encoding>>> = {
   REDIS: new Map([
     ...COMMON,
-    [ValueType.HashWithTtls, members("hash", hashWithTtls)],
-    [ValueType.HashListpackWithTtls, members("hash", listpackWithTtls)],
+    [ValueType.HashWithTtls, { type: "hash", read: hashWithTtls }],
+    [ValueType.HashListpackWithTtls, { type: "hash", read: listpackWithTtls }],
     ...[ValueType.StreamWithProducers, ValueType.StreamWithReleases].map(stream),
     [ValueType.Array, foreign(skipArray)],
   ]),
   VALKEY: new Map([
     ...COMMON,
-    [
-      ValueType.ValkeyHashWithTtls,
-      members(
-        "hash",
-        counted((input, findings) => fieldOf(findings, input.word(), input.word(), input.signed(8) !== "-1")),
-      ),
-    ],
+    [ValueType.ValkeyHashWithTtls, { type: "hash", read: valkeyHashWithTtls }],
   ]),
 };

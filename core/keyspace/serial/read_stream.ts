@@ -1,8 +1,7 @@
 /** Reads a stream in an RDB file. There the entries precede the groups, so they are passed over first, and read last. */
 
-import type { Item } from "../collections/parts.ts";
-import { wordOf } from "../collections/read.ts";
-import { STREAM_DIFFERENCES } from "../differences.ts";
+import { type Item, wordOf } from "./parts.ts";
+import { STREAM_DIFFERENCES } from "./differences.ts";
 import { damaged, EntryFlag, UNKNOWN_COUNT, ValueType } from "../../rdb/format.ts";
 import { Input } from "../../rdb/input.ts";
 import { listpack } from "../../rdb/packed.ts";

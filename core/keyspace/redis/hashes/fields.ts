@@ -1,18 +1,18 @@
-/** The commands on hashes. */
+/** The commands on the fields and values of hashes. */
 
-import { RowType } from "../rows.ts";
-import { collected, type Steps } from "../steps.ts";
-import type { Member } from "../tree/member_map.ts";
-import type { Args, RedisCommand, Session } from "./command.ts";
-import { wrongArity } from "./errors.ts";
-import { addFloats, addInt64, parseInt64, parseLongDouble } from "./numbers.ts";
-import { CommandError, OK, type Reply } from "./reply.ts";
-import { MemberMap } from "./members/collection.ts";
-import { randomMembers } from "./members/random.ts";
-import { spendOnRepeat } from "./members/repeats.ts";
-import { scanMembers } from "./members/scan.ts";
+import { collected, type Steps } from "../../steps.ts";
+import type { Member } from "../../tree/member_map.ts";
+import type { Args, RedisCommand, Session } from "../command.ts";
+import { wrongArity } from "../errors.ts";
+import { addFloats, addInt64, parseInt64, parseLongDouble } from "../numbers.ts";
+import { CommandError, OK, type Reply } from "../reply.ts";
+import { randomMembers } from "../members/random.ts";
+import { spendOnRepeat } from "../members/repeats.ts";
+import { scanMembers } from "../members/scan.ts";
+import { Hash } from "./hash.ts";
 
-const open = (session: Session, args: Args) => MemberMap.open(session, args[1]!, RowType.Hash);
+const open = (session: Session, args: Args) => Hash.at(session, args[1]!, args);
+const openWhole = (session: Session, args: Args) => Hash.at(session, args[1]!);
 
 /** Returns the number of new fields. */
 function* setFields(session: Session, args: Args): Steps<number> {
@@ -21,6 +21,7 @@ function* setFields(session: Session, args: Args): Steps<number> {
   const fields: Member[] = [];
   for (let i = 2; i < args.length; i += 2) fields.push({ name: args[i]!, value: args[i + 1]! });
   const added = yield* hash.setAll(fields);
+  for (let i = 0; hash.hasTtls && i < fields.length; i++) yield void hash.persist(fields[i]!.name);
   hash.save("hset");
   return added;
 }
@@ -79,7 +80,7 @@ const withValue = ({ name, value }: Member) => [name, value];
 
 function* hgetall(session: Session, args: Args): Steps<Reply> {
   const items: Reply[] = [];
-  for (const { name, value } of open(session, args)) {
+  for (const { name, value } of openWhole(session, args)) {
     items.push(name, value);
     yield;
   }
@@ -88,11 +89,11 @@ function* hgetall(session: Session, args: Args): Steps<Reply> {
 
 function hrandfield(session: Session, args: Args): Steps<Reply> {
   const values = { option: "withvalues", of: ({ value }: Member) => value };
-  return randomMembers(session, args, () => open(session, args).unlessEmpty(), values);
+  return randomMembers(session, args, () => openWhole(session, args).unlessEmpty(), values);
 }
 
 function hscan(session: Session, args: Args): Reply {
-  return scanMembers(session, args, () => open(session, args).unlessEmpty(), withValue);
+  return scanMembers(session, args, () => openWhole(session, args).unlessEmpty(), withValue);
 }
 
 const HASH = { keys: [1, 1, 1], group: "hash" } as const;
@@ -110,7 +111,7 @@ export const HASH_COMMANDS: readonly RedisCommand[] = [
   { name: "hget", arity: 3, ...READ, run: (session, args) => open(session, args).get(args[2]!) ?? null },
   { name: "hmget", arity: -3, ...READ, run: hmget },
   { name: "hexists", arity: 3, ...READ, run: (session, args) => Number(open(session, args).has(args[2]!)) },
-  { name: "hlen", arity: 2, ...READ, run: (session, args) => open(session, args).size },
+  { name: "hlen", arity: 2, ...READ, run: (session, args) => openWhole(session, args).size },
   {
     name: "hstrlen",
     arity: 3,
@@ -118,12 +119,12 @@ export const HASH_COMMANDS: readonly RedisCommand[] = [
     run: (session, args) => open(session, args).get(args[2]!)?.length ?? 0,
   },
   { name: "hgetall", arity: 2, ...READ_MANY, run: hgetall },
-  { name: "hkeys", arity: 2, ...READ_MANY, run: (session, args) => open(session, args).names() },
+  { name: "hkeys", arity: 2, ...READ_MANY, run: (session, args) => openWhole(session, args).names() },
   {
     name: "hvals",
     arity: 2,
     ...READ_MANY,
-    run: (session, args) => collected(Iterator.from(open(session, args)).map(({ value }) => value)),
+    run: (session, args) => collected(Iterator.from(openWhole(session, args)).map(({ value }) => value)),
   },
   { name: "hrandfield", arity: -2, ...READ_MANY, run: hrandfield },
   { name: "hscan", arity: -3, ...READ_MANY, run: hscan },

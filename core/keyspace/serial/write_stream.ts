@@ -1,15 +1,17 @@
 /** Encodes a stream for an RDB file; `read_stream.ts` has the layout. */
 
-import type { Item } from "../collections/parts.ts";
+import type { Item } from "./parts.ts";
 import { known } from "../../platform/assert.ts";
-import { EntryFlag, UNKNOWN_COUNT } from "../../rdb/format.ts";
+import { EntryFlag, UNKNOWN_COUNT, ValueType } from "../../rdb/format.ts";
 import { bigEndian, encodeLength, encodeString, littleEndian } from "../../rdb/output.ts";
 import { encodeListpack } from "../../rdb/packed.ts";
 
 /** Takes the items of one collection, in order. */
 export interface Encoder {
-  /** The number that precedes all that has been encoded. */
-  readonly count: number;
+  /** Its `ValueType`. */
+  readonly code: number;
+  /** What precedes all that has been encoded, and counts it. */
+  readonly head: string;
   encode(items: readonly Item[]): string;
 }
 
@@ -26,8 +28,8 @@ interface Group {
 
 /** It keeps the groups until the stream's last item. */
 export class StreamEncoder implements Encoder {
-  /** The nodes. */
-  count = 0;
+  readonly code = ValueType.StreamWithCounters;
+  #nodes = 0;
   #length = 0;
   #firstId: string | undefined;
   readonly #groups = new Map<string, Group>();
@@ -35,12 +37,16 @@ export class StreamEncoder implements Encoder {
   /** @param nowMs when the consumers count as last seen */
   constructor(private readonly nowMs: number) {}
 
+  get head(): string {
+    return encodeLength(this.#nodes);
+  }
+
   encode(items: readonly Item[]): string {
     const entries = items.filter(({ section }) => section === "entries").map(({ words }) => words);
     this.#length += entries.length;
     this.#firstId ??= entries[0]?.[0];
     let text = "";
-    for (let at = 0; at < entries.length; at += NODE_ENTRIES_MAX, this.count++) {
+    for (let at = 0; at < entries.length; at += NODE_ENTRIES_MAX, this.#nodes++) {
       text += encodeNode(entries.slice(at, at + NODE_ENTRIES_MAX));
     }
     for (const { section, words } of items) {

@@ -1,0 +1,98 @@
+/** DUMP: a key's value in Redis' format, so that it can move either way. */
+
+import { FIELD_TTLS_VERSION, RDB_VERSION, ValueType } from "../../rdb/format.ts";
+import { encodeByte, encodeLength } from "../../rdb/output.ts";
+import { sealPayload } from "../../rdb/payload.ts";
+import { isString, RowType, TYPE_NAMES } from "../rows.ts";
+import { type CollectionType, inRuns, type Item } from "../serial/parts.ts";
+import { encoderFor } from "../serial/write_values.ts";
+import { collected, type Steps } from "../steps.ts";
+import { openCollection } from "./collection.ts";
+import type { Args, RedisCommand, Session } from "./command.ts";
+import { Hash } from "./hashes/hash.ts";
+import { MemberMap } from "./members/collection.ts";
+import { formatDouble } from "./numbers.ts";
+import type { Reply } from "./reply.ts";
+import { Group } from "./streams/group.ts";
+import { formatId } from "./streams/ids.ts";
+import { Stream } from "./streams/stream.ts";
+import { decodeWords } from "./streams/words.ts";
+import { stringIn } from "./strings/value.ts";
+import { SortedSet } from "./zsets/sorted_set.ts";
+
+const member = (...words: string[]): Item => ({ section: "members", words });
+
+function* hashItems(session: Session, key: string): Generator<Item> {
+  const hash = Hash.at(session, key);
+  for (const { name, value } of hash) {
+    const atMs = hash.expiryOf(name);
+    yield { ...member(name, value), expiresMs: atMs < Infinity ? atMs : undefined };
+  }
+}
+
+/** Group by group, which is all the order that the encoder needs. */
+function* streamItems(session: Session, key: string): Generator<Item> {
+  const stream = new Stream(session, key);
+  for (const group of Group.all(stream)) {
+    yield { section: "groups", words: [group.name, formatId(group.lastId), `${group.entriesRead ?? ""}`] };
+    for (const { name } of group.consumers()) yield { section: "consumers", words: [group.name, name] };
+    for (const { consumer, id, deliveredMs, deliveries } of group.pendingRange()) {
+      yield {
+        section: "pending",
+        words: [group.name, consumer.name, formatId(id), `${deliveredMs}`, `${deliveries}`],
+      };
+    }
+  }
+  for (const { key: id, value } of stream.entries.ascending()) {
+    yield { section: "entries", words: [formatId(id), ...decodeWords(value)] };
+  }
+  yield {
+    section: "state",
+    words: [formatId(stream.lastId), `${stream.added}`, formatId(stream.maxDeletedId)],
+  };
+}
+
+const ITEMS: Readonly<Record<CollectionType, (session: Session, key: string) => Iterable<Item>>> = {
+  hash: hashItems,
+  list: (session, key) =>
+    openCollection(session, key, RowType.List).tree.ascending().map(({ value }) => member(value)),
+  set: (session, key) =>
+    Iterator.from(MemberMap.open(session, key, RowType.Set)).map(({ name }) => member(name)),
+  zset: (session, key) =>
+    Iterator.from(SortedSet.open(session, key)).map(({ name, score }) => member(name, formatDouble(score))),
+  stream: streamItems,
+};
+
+function sealed(session: Session, content: readonly (string | Uint8Array)[], version: number): Reply {
+  for (const { length } of content) session.spend(length >> 6);
+  return sealPayload(content, version);
+}
+
+function* dump(session: Session, [, key = ""]: Args): Steps<Reply> {
+  const row = session.rows.read(session.db, key);
+  if (row === undefined) return null;
+  if (isString(row.type)) {
+    const value = stringIn(session, key, row);
+    return sealed(session, [encodeByte(ValueType.String), encodeLength(value.length), value], RDB_VERSION);
+  }
+  const type = TYPE_NAMES[row.type] as CollectionType, items = yield* collected(ITEMS[type](session, key));
+  const firstMs = items.reduce((least, { expiresMs = Infinity }) => Math.min(least, expiresMs), Infinity);
+  const encoder = encoderFor(type, session.nowMs, firstMs < Infinity ? firstMs : undefined);
+  const texts = yield* collected(
+    inRuns(items).map((run) => (session.spend(4 * run.length), encoder.encode(run))),
+  );
+  return sealed(
+    session,
+    [encodeByte(encoder.code), encoder.head, ...texts],
+    firstMs < Infinity ? FIELD_TTLS_VERSION : RDB_VERSION,
+  );
+}
+
+export const DUMP_COMMAND: RedisCommand = {
+  name: "dump",
+  arity: 2,
+  flags: ["readonly"],
+  keys: [1, 1, 1],
+  group: "generic",
+  run: dump,
+};

@@ -1,0 +1,110 @@
+/** The hash at a key, with the TTLs of its fields. */
+
+import { checkUpgraded } from "../../context.ts";
+import { RowType } from "../../rows.ts";
+import { dueThroughMs } from "../../timers.ts";
+import { Deadlines, summaryOf } from "../../tree/deadlines.ts";
+import { readTyped } from "../access.ts";
+import { StoredCollection } from "../collection.ts";
+import type { Args, Session } from "../command.ts";
+import { MemberMap } from "../members/collection.ts";
+
+/** Spent ahead for each expired field, so that a run which cannot delete them all gives up at once. */
+const FUEL_PER_EXPIRY = 25;
+
+/** An expired field is deleted, never hidden: the clock of the slot's next owner may be behind. Setting a value keeps its TTL. */
+export class Hash extends MemberMap {
+  readonly #deadlines: Deadlines;
+  /** The first deadline when it was read or saved, which is the time of its timer. */
+  #timerMs: number;
+
+  private constructor(session: Session, key: string) {
+    const row = readTyped(session, key, RowType.Hash);
+    super(new StoredCollection(session, key, RowType.Hash, row));
+    this.#deadlines = new Deadlines(this.stored);
+    this.#timerMs = (row && summaryOf(row)?.firstMs) ?? Infinity;
+  }
+
+  /**
+   * The hash without its expired fields; empty if the key does not exist. Throws WRONGTYPE.
+   *
+   * @param named if given, it includes all fields that the command touches. Others may then stay, however many have expired
+   */
+  static at(session: Session, key: string, named?: Args): Hash {
+    const hash = new Hash(session, key);
+    if (!hash.#isDue(hash.#timerMs)) return hash;
+    const due = named?.filter((field) => hash.#isDue(hash.#deadlines.get(field))) ?? hash.#due(Infinity);
+    if (due.length === 0) return hash;
+    Hash.#purge(session, key, due);
+    return new Hash(session, key);
+  }
+
+  /** For a key whose timer is due: deletes up to `max` expired fields. Returns whether there may be more. */
+  static reap(session: Session, key: string, max: number): boolean {
+    const { rows, db } = session;
+    const hash = rows.head(db, key)?.type === RowType.Hash ? new Hash(session, key) : undefined;
+    const due = hash === undefined ? [] : hash.#due(max);
+    if (due.length > 0) Hash.#purge(session, key, due);
+    // A timer outlives a key that was lost to corruption.
+    else {rows.asExpiry(db, key, () =>
+        rows.writeTimer(db, key, hash === undefined ? Infinity : hash.#timerMs));}
+    return due.length === max;
+  }
+
+  static #purge(session: Session, key: string, fields: Args): void {
+    session.rows.asExpiry(session.db, key, () => {
+      const hash = new Hash(session, key);
+      for (const field of fields) hash.delete(field);
+      hash.save("hexpired");
+    });
+  }
+
+  get hasTtls(): boolean {
+    return this.#deadlines.size > 0;
+  }
+
+  /** Unix time. Infinity if the field has no TTL. */
+  expiryOf(field: string): number {
+    const atMs = this.#deadlines.get(field);
+    return atMs === Infinity ? atMs : atMs - this.#offsetMs;
+  }
+
+  /** The field must exist. */
+  expireAt(field: string, unixMs: number): void {
+    checkUpgraded(this.stored.session.limits, "a TTL on a field");
+    this.#deadlines.set(field, unixMs + this.#offsetMs);
+  }
+
+  /** Returns whether the field had a TTL. */
+  persist(field: string): boolean {
+    return this.#deadlines.delete(field);
+  }
+
+  override delete(field: string): boolean {
+    this.persist(field);
+    return super.delete(field);
+  }
+
+  override save(...events: string[]): void {
+    const { session: { rows, db }, key } = this.stored, firstMs = this.#deadlines.summarize();
+    super.save(...events);
+    if (firstMs !== this.#timerMs) rows.writeTimer(db, key, this.#timerMs = firstMs);
+  }
+
+  get #offsetMs(): number {
+    const { session: { rows, db }, key } = this.stored;
+    return rows.clockOffsetMs(db, key);
+  }
+
+  #isDue(atMs: number): boolean {
+    const { session, key } = this.stored;
+    return atMs < Infinity && atMs <= dueThroughMs(session.rows, session.db, key);
+  }
+
+  #due(max: number): string[] {
+    const { session, key } = this.stored;
+    const count = Math.min(max, this.#deadlines.countDue(dueThroughMs(session.rows, session.db, key)));
+    session.spend(FUEL_PER_EXPIRY * count);
+    return this.#deadlines.earliest(count);
+  }
+}

@@ -1,0 +1,105 @@
+/** RESTORE: stores what DUMP of kv, Redis or Valkey has returned. */
+
+import { damaged, FIRST_VALKEY_VERSION, RdbError, ValueType } from "../../rdb/format.ts";
+import { BAD_PAYLOAD, openPayload } from "../../rdb/payload.ts";
+import { Refusal } from "../context.ts";
+import { addingCalls, fieldTtlCalls } from "../serial/calls.ts";
+import { bytesOfItems, inRuns } from "../serial/parts.ts";
+import { ENCODINGS, type Findings } from "../serial/read_values.ts";
+import { isSteps, type Steps } from "../steps.ts";
+import { deleteKey } from "./access.ts";
+import type { Args, RedisCommand, Session } from "./command.ts";
+import { syntaxError } from "./errors.ts";
+import { parseExpiry, TIME_FORMS } from "./expiry.ts";
+import { parseInteger } from "./numbers.ts";
+import { OptionCursor } from "./options.ts";
+import { CommandError, OK, type Reply } from "./reply.ts";
+
+/** IDLETIME and FREQ are only checked: accesses are not logged. */
+function parseOptions(args: Args): { mayReplace: boolean; isAbsolute: boolean } {
+  let [mayReplace, isAbsolute, hint] = [false, false, ""];
+  for (const cursor = new OptionCursor(args, 4); cursor.hasMore;) {
+    if (cursor.accept("replace")) mayReplace = true;
+    else if (cursor.accept("absttl")) isAbsolute = true;
+    else if (hint !== "freq" && cursor.accept("idletime", 1)) {
+      hint = "idletime";
+      if (parseInteger(cursor.next()) < 0) throw new CommandError("ERR Invalid IDLETIME value, must be >= 0");
+    } else if (hint !== "idletime" && cursor.accept("freq", 1)) {
+      hint = "freq";
+      const frequency = parseInteger(cursor.next());
+      if (frequency < 0 || frequency > 255) {
+        throw new CommandError("ERR Invalid FREQ value, must be >= 0 and <= 255");
+      }
+    } else throw syntaxError();
+  }
+  return { mayReplace, isAbsolute };
+}
+
+/** The commands that store the payload's value under an absent key. */
+function* callsFor(session: Session, key: string, payload: string): Steps<Args[]> {
+  // It may be compressed to a small share of its content.
+  session.spend(payload.length >> 3);
+  const { input, version = 0 } = openPayload(payload) ?? {};
+  if (input === undefined) throw new CommandError(BAD_PAYLOAD);
+  const findings: Findings = { obstacle: undefined, differences: new Set() }, calls: Args[] = [];
+  try {
+    const code = input.byte();
+    if (code === ValueType.String) return [["SET", key, input.word()]];
+    const { type, read } = ENCODINGS[version >= FIRST_VALKEY_VERSION ? "VALKEY" : "REDIS"]!.get(code) ??
+      damaged("its type is unknown");
+    for (const run of inRuns(read(input, findings))) {
+      session.spend(2 * run.length + (bytesOfItems(run) >> 5));
+      yield void calls.push(...addingCalls(key, type!, run, calls.length === 0), ...fieldTtlCalls(key, run));
+    }
+    const loss = findings.obstacle ?? [...findings.differences].map((how) => `with kv import, ${how}`)[0];
+    if (loss !== undefined) throw new CommandError(`ERR kv cannot store this value as it is: ${loss}`);
+    return calls.length > 0 ? calls : damaged("it is empty");
+  } catch (error) {
+    throw error instanceof RdbError ? new CommandError("ERR Bad data format") : error;
+  }
+}
+
+/** Sends no notification. An error rolls all of it back. */
+function* runQuietly(session: Session, calls: readonly Args[]): Steps<void> {
+  const quiet: Session = { ...session, notify: () => {} };
+  try {
+    for (const args of calls) {
+      const result = session.commandNamed(args[0]!)!.run(quiet, args);
+      if (isSteps(result)) yield* result;
+      yield;
+    }
+  } catch (error) {
+    throw error instanceof CommandError
+      ? new Refusal("invalid", `Bad data format (${error.message})`)
+      : error;
+  }
+}
+
+function* restore(session: Session, args: Args): Steps<Reply> {
+  const [{ rows, db }, key, { mayReplace, isAbsolute }] = [session, args[1]!, parseOptions(args)];
+  const existed = rows.head(db, key) !== undefined;
+  if (existed && !mayReplace) throw new CommandError("BUSYKEY Target key name already exists.");
+  if (parseInteger(args[2]!) < 0) throw new CommandError("ERR Invalid TTL value, must be >= 0");
+  const expiry = args[2] === "0"
+    ? undefined
+    : parseExpiry(session, args, args[2]!, isAbsolute ? TIME_FORMS.pxat : TIME_FORMS.px, true);
+  const calls = yield* callsFor(session, key, args[3]!);
+  if (expiry?.isPast) return deleteKey(session, key), OK;
+  yield* runQuietly(session, [
+    ["DEL", key],
+    ...calls,
+    ...expiry ? [["PEXPIREAT", key, `${expiry.atMs}`]] : [],
+  ]);
+  if (!existed) session.notify("n", "new", db, key);
+  session.notify("g", "restore", db, key);
+  return OK;
+}
+
+export const RESTORE_COMMAND: RedisCommand = {
+  name: "restore",
+  arity: -4,
+  flags: ["write", "denyoom"],
+  keys: [1, 1, 1],
+  group: "generic",
+  run: restore,
+};

@@ -1,0 +1,69 @@
+/** The commands that build a collection out of its items. */
+
+import type { Args } from "../redis/command.ts";
+import { DEADLINE_MS_MAX } from "../tree/deadlines.ts";
+import type { CollectionType, Item, Section } from "./parts.ts";
+
+const ADDS = { string: "SETRANGE", hash: "HSET", list: "RPUSH", set: "SADD", zset: "ZADD" } as const;
+
+/** Adds a run of items, without the TTLs of fields. Those of a string are offsets with their bytes. */
+export function addingCalls(
+  key: string,
+  type: CollectionType | "string",
+  items: readonly Item[],
+  isFirst: boolean,
+): Args[] {
+  return type === "stream" ? streamCalls(key, items, isFirst) : [memberCall(key, type, items)];
+}
+
+/** They delete the fields that have expired, and so may delete the key. */
+export function fieldTtlCalls(key: string, items: readonly Item[]): Args[] {
+  const expiring = items.filter(({ expiresMs }) => expiresMs !== undefined);
+  return Array.from(
+    Map.groupBy(expiring, ({ expiresMs }) => Math.min(expiresMs!, DEADLINE_MS_MAX)),
+    (
+      [atMs, fields],
+    ) => [
+      "HPEXPIREAT",
+      key,
+      `${atMs}`,
+      "FIELDS",
+      `${fields.length}`,
+      ...fields.map(({ words }) => words[0]!),
+    ],
+  );
+}
+
+function memberCall(key: string, type: keyof typeof ADDS, items: readonly Item[]): Args {
+  return [ADDS[type], key, ...items.flatMap(({ words }) => type === "zset" ? words.toReversed() : words)];
+}
+
+function streamCalls(key: string, items: readonly Item[], isFirst: boolean): Args[] {
+  const calls: Args[] = isFirst ? withStandIn(key, "0-1", []) : [];
+  for (const { section, words } of items) calls.push(...STREAM_CALLS[section](key, words));
+  return calls;
+}
+
+/** Runs commands while the stream, which is empty and is made if need be, has an entry with this ID. */
+function withStandIn(key: string, id: string, calls: readonly Args[]): Args[] {
+  return [["XADD", key, id, "", ""], ...calls, ["XTRIM", key, "MAXLEN", "0"], ["XSETID", key, "0-0"]];
+}
+
+function option(name: string, word: string | undefined): string[] {
+  return word ? [name, word] : [];
+}
+
+const STREAM_CALLS: Record<Section, (key: string, words: readonly string[]) => Args[]> = {
+  members: () => [],
+  groups: (key, [name, id, read]) => [["XGROUP", "CREATE", key, name!, id!, ...option("ENTRIESREAD", read)]],
+  consumers: (key, words) => [["XGROUP", "CREATECONSUMER", key, ...words]],
+  // XCLAIM needs the entry, which may have been deleted. That is why pending entries come before the real ones.
+  pending: (key, [group, consumer, id, atMs, count]) =>
+    withStandIn(key, id!, [
+      ["XCLAIM", key, group!, consumer!, "0", id!, "TIME", atMs!, "RETRYCOUNT", count!, "FORCE", "JUSTID"],
+    ]),
+  entries: (key, words) => [["XADD", key, ...words]],
+  state: (key, [id, added, deleted]) => [
+    ["XSETID", key, id!, ...option("ENTRIESADDED", added), ...option("MAXDELETEDID", deleted)],
+  ],
+};

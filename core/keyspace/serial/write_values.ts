@@ -1,0 +1,50 @@
+/** Encodes a collection as RDB has it. */
+
+import { ValueType } from "../../rdb/format.ts";
+import { encodeDouble, encodeLength, encodeString, littleEndian } from "../../rdb/output.ts";
+import { parseDouble } from "../redis/numbers.ts";
+import type { CollectionType, Item } from "./parts.ts";
+import { type Encoder, StreamEncoder } from "./write_stream.ts";
+
+type MemberType = Exclude<CollectionType, "stream">;
+
+/** The plain encodings. Redis packs small collections when it loads them. */
+const TYPES: Readonly<Record<MemberType, number>> = {
+  list: ValueType.List,
+  set: ValueType.Set,
+  hash: ValueType.Hash,
+  zset: ValueType.SortedSet,
+};
+
+/** @param firstMs for a hash with TTLs on fields: when the first of them expires */
+export function encoderFor(type: CollectionType, nowMs: number, firstMs: number | undefined): Encoder {
+  return type === "stream" ? new StreamEncoder(nowMs) : new MemberEncoder(type, firstMs);
+}
+
+class MemberEncoder implements Encoder {
+  #count = 0;
+
+  constructor(private readonly type: MemberType, private readonly firstMs: number | undefined) {}
+
+  get code(): number {
+    return this.firstMs === undefined ? TYPES[this.type] : ValueType.HashWithTtls;
+  }
+
+  get head(): string {
+    return (this.firstMs === undefined ? "" : littleEndian(this.firstMs, 8)) + encodeLength(this.#count);
+  }
+
+  encode(items: readonly Item[]): string {
+    this.#count += items.length;
+    return items.flatMap(({ words, expiresMs }) =>
+      this.type === "zset"
+        ? [encodeString(words[0]!), encodeDouble(parseDouble(words[1]!))]
+        : [this.#expiryOf(expiresMs), ...words.map(encodeString)]
+    ).join("");
+  }
+
+  #expiryOf(expiresMs: number | undefined): string {
+    if (this.firstMs === undefined) return "";
+    return encodeLength(expiresMs === undefined ? 0 : expiresMs - this.firstMs + 1);
+  }
+}

@@ -1,0 +1,49 @@
+/** Timers: the rows by which the expiry sweep finds the hashes that have expired fields. */
+
+import { bytesFromBinary } from "../platform/bytes.ts";
+import { sha1Hex } from "../platform/sha1.ts";
+import type { Context, Rows } from "./context.ts";
+import { type Effect, type Row, rowName, RowType, Space } from "./rows.ts";
+import { hasDeadlines, summaryOf } from "./tree/deadlines.ts";
+import { garbageOf } from "./garbage.ts";
+
+/** Sets the timer of a key to a time of its slot's clock. Infinity deletes it. */
+export function timerEffect(db: number, key: string, atMs: number): Effect {
+  const name = rowName(db, key);
+  const row = atMs === Infinity
+    ? undefined
+    : { type: RowType.String, value: bytesFromBinary(name), expiresAtMs: Math.max(1, atMs) };
+  // The name itself may be one byte too long for a key.
+  return { space: Space.Timers, key: sha1Hex(name), row, expired: false };
+}
+
+/** The fields of this key have expired if their deadlines are not above this. */
+export function dueThroughMs(rows: Rows, db: number, key: string): number {
+  return rows.clock(db, key).earliestMs + rows.clockOffsetMs(db, key);
+}
+
+/** Deletes the row if it is a hash whose fields have all expired, in constant time. Returns whether it did. */
+export function expireWholeHash(
+  rows: Rows,
+  notify: Context["notify"],
+  db: number,
+  key: string,
+  row: Row,
+): boolean {
+  const lastMs = summaryOf(row)?.lastMs ?? Infinity;
+  if (lastMs === Infinity || lastMs > dueThroughMs(rows, db, key)) return false;
+  rows.asExpiry(db, key, () => {
+    discard(rows, db, key, row);
+    rows.write(db, key, undefined);
+  });
+  notify("h", "hexpired", db, key);
+  notify("g", "del", db, key);
+  return true;
+}
+
+/** Makes a collection's pages garbage, and deletes its timer. The caller replaces or deletes its row. */
+export function discard(rows: Rows, db: number, key: string, row: Row): void {
+  const garbage = garbageOf(row);
+  if (garbage !== undefined) rows.writeGarbage(db, key, garbage);
+  if (hasDeadlines(row)) rows.writeTimer(db, key, Infinity);
+}

@@ -1,0 +1,131 @@
+/** When the fields of a hash expire: its second tree, and a summary in its header. Times go by the slot's clock. */
+
+import { type Row, RowType } from "../rows.ts";
+import { type Collection, decodeHead, encodeHead } from "./collection.ts";
+import { HASHED } from "./member_map.ts";
+import { decodeUint, encodeUint } from "./page.ts";
+import { readBinary } from "../../platform/bytes.ts";
+
+/** The latest Unix time at which a field can expire, as in Redis. */
+export const DEADLINE_MS_MAX = 2 ** 46 - 1;
+
+const TIME_BYTES = 7;
+/** Added to a stored time, which may be negative. */
+const BIAS_MS = 2 ** 50;
+/** The first byte of an entry. The first half of the tree is by field, and the second by time. */
+const BY_FIELD = "f", BY_TIME = "t";
+/** In place of {@link HASHED}. */
+const LISTED = "l";
+/** In a key's row, the lengths of the ID and of the header come first, in one byte each. */
+const HEADER_LENGTH_AT = 1;
+
+type KeyRow = Pick<Row, "type" | "value">;
+
+export interface Summary {
+  /** The times in the tree count from this one, so that they can all be moved at once. */
+  readonly baseMs: number;
+  readonly firstMs: number;
+  /** When the hash loses its last field. Infinity if any field has no TTL. */
+  readonly lastMs: number;
+}
+
+const encodeTime = (ms: number) => ms === Infinity ? "" : encodeUint(ms + BIAS_MS, TIME_BYTES);
+const decodeTime = (text: string, at: number) =>
+  at < text.length ? decodeUint(text, at, TIME_BYTES) - BIAS_MS : Infinity;
+
+function decodeSummary(header: string): Summary {
+  const time = (i: number) => decodeTime(header, 1 + i * TIME_BYTES);
+  return { baseMs: time(0), firstMs: time(1), lastMs: time(2) };
+}
+
+function withSummary(header: string, { baseMs, firstMs, lastMs }: Summary, laterMs = 0): string {
+  return (header[0] ?? LISTED) + [baseMs, firstMs, lastMs].map((ms) => encodeTime(ms + laterMs)).join("");
+}
+
+/** Whether it is a hash with a TTL on some field. */
+export function hasDeadlines({ type, value }: KeyRow): boolean {
+  return type === RowType.Hash && value[HEADER_LENGTH_AT]! > HASHED.length;
+}
+
+/** Undefined unless the row {@link hasDeadlines}. It decodes no tree, so a damaged hash can still be deleted. */
+export function summaryOf(row: KeyRow): Summary | undefined {
+  if (!hasDeadlines(row)) return undefined;
+  const { value } = row, at = HEADER_LENGTH_AT + 1 + value[0]!;
+  return decodeSummary(readBinary(value.subarray(at, at + value[HEADER_LENGTH_AT]!)));
+}
+
+/** The row for a clock that is this far ahead. Its pages stay valid. */
+export function shiftDeadlines<R extends KeyRow>(row: R, aheadMs: number): R {
+  if (aheadMs === 0 || !hasDeadlines(row)) return row;
+  const head = decodeHead(row.value), header = withSummary(head.header, decodeSummary(head.header), aheadMs);
+  return { ...row, value: encodeHead({ ...head, header }) };
+}
+
+/** Each field with a TTL exists, and has two entries: field → time, and time, field → nothing. */
+export class Deadlines {
+  readonly #baseMs: number;
+
+  constructor(private readonly hash: Collection) {
+    this.#baseMs = this.size === 0 ? 0 : decodeSummary(hash.header).baseMs;
+  }
+
+  get size(): number {
+    return this.hash.index.count / 2;
+  }
+
+  /** Infinity: none. */
+  get(field: string): number {
+    return this.size === 0
+      ? Infinity
+      : this.#baseMs + decodeTime(this.hash.index.get(BY_FIELD + field) ?? "", 0);
+  }
+
+  set(field: string, atMs: number): void {
+    const { index } = this.hash, time = encodeTime(atMs - this.#baseMs);
+    const former = index.set(BY_FIELD + field, time);
+    if (former !== undefined) index.delete(BY_TIME + former + field);
+    index.set(BY_TIME + time + field, "");
+  }
+
+  /** Returns whether the field had one. */
+  delete(field: string): boolean {
+    const { index } = this.hash, former = this.size === 0 ? undefined : index.delete(BY_FIELD + field);
+    return former !== undefined && index.delete(BY_TIME + former + field) !== undefined;
+  }
+
+  countDue(nowMs: number): number {
+    return this.hash.index.rankOf(BY_TIME + encodeTime(nowMs + 1 - this.#baseMs)) - this.size;
+  }
+
+  /** The fields that expire first. */
+  earliest(count: number): string[] {
+    return Array.from(
+      this.hash.index.ascending(this.size, this.size + count),
+      ({ key }) => key.slice(1 + TIME_BYTES),
+    );
+  }
+
+  /** Brings the header up to date. Returns the first deadline. */
+  summarize(): number {
+    const { hash, size } = this, baseMs = this.#baseMs;
+    if (size === 0) {
+      hash.header = hash.header[0] === HASHED ? HASHED : "";
+      return Infinity;
+    }
+    const timeAt = (rank: number) => baseMs + decodeTime(hash.index.at(size + rank)!.key, 1);
+    const firstMs = timeAt(0), lastMs = size === hash.tree.count ? timeAt(size - 1) : Infinity;
+    hash.header = withSummary(hash.header, { baseMs, firstMs, lastMs });
+    return firstMs;
+  }
+
+  /** Whether the entries pair up and name existing fields, and the header is true. O(n log n). */
+  isSound(has: (field: string) => boolean): boolean {
+    const { index, header } = this.hash;
+    const isPaired = Number.isInteger(this.size) &&
+      index.ascending(0, this.size).every(({ key, value }) =>
+        key[0] === BY_FIELD && has(key.slice(1)) && index.get(BY_TIME + value + key.slice(1)) === ""
+      );
+    if (isPaired) this.summarize();
+    return isPaired && this.hash.header === header;
+  }
+}

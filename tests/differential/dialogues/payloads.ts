@@ -1,0 +1,53 @@
+/** RESTORE of what Redis has dumped. */
+
+import { sameShape, unordered } from "../family.ts";
+import { FAR_SECONDS as T } from "../times.ts";
+import { type Dialogue, say } from "../transcript.ts";
+
+const LONG = "v".repeat(70);
+
+/** Commands that fill `k`, and commands that show `to`. */
+const VALUES = [
+  ["set k 70000", "get to"],
+  [`set k ${LONG}`, "get to"],
+  ["rpush k a 1", "lindex to 0; lindex to 1"],
+  ["sadd k 1 2", "smembers to"],
+  ["sadd k a b", "smembers to"],
+  [`zadd k 0.1 a inf ${LONG}`, "zrange to 0 -1 withscores"],
+  ...["v", LONG].map((
+    value,
+  ) => [`hset k a 1 b ${value}; hexpireat k ${T} fields 1 b`, "hgetall to; hexpiretime to fields 1 b"]),
+  [
+    "xadd k 1 f a; xadd k 2 f b; xgroup create k g 0; xreadgroup group g ann streams k >; xdel k 1",
+    "xrange to - +; xpending to g; xinfo groups to",
+  ],
+];
+
+const OPTIONS = [
+  "0",
+  "-1 replace",
+  `${T}000 replace absttl`,
+  "1 replace absttl",
+  "0 idletime -1",
+  "0 freq 256",
+  "0 freq 1 idletime 1",
+  "0 idletime 5",
+];
+
+export const PAYLOADS: Dialogue = {
+  name: "payloads",
+  async play(ask) {
+    const dump = async () => (await ask(sameShape(["dump", "k"]))).reply.text!;
+    for (const [fill, show] of VALUES) {
+      await say(ask, `del k; ${fill}`);
+      await ask(["restore", "to", 0, await dump(), "replace"]);
+      await say(ask, show!, unordered);
+    }
+    await say(ask, "dump absent; set k v; restore to 0 x replace; type to");
+    const payload = await dump();
+    for (const [ttl, ...options] of OPTIONS.map((text) => text.split(" "))) {
+      await ask(["restore", "to", ttl!, payload, ...options]);
+      await say(ask, "expiretime to");
+    }
+  },
+};

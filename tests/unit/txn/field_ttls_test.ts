@@ -1,0 +1,136 @@
+/** TTLs of hash fields in a simulated cluster, against true time. */
+
+import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
+import type { SavedRow } from "../../../core/client/api.ts";
+import { openSession } from "../../../core/keyspace/redis/session.ts";
+import { RowType, Space } from "../../../core/keyspace/rows.ts";
+import { summaryOf } from "../../../core/keyspace/tree/deadlines.ts";
+import { Reaper } from "../../../core/node/reaper.ts";
+import { UserRights } from "../../../core/acl/rights.ts";
+import { KeyAccess, User } from "../../../proto/gen/kv/v1/ring.ts";
+import { treeFaults } from "../../sim/invariants/space.ts";
+import { WALL_START_MS } from "../../sim/world/clock.ts";
+import { world } from "../router/world.ts";
+import { command, world as unitWorld } from "./world.ts";
+
+const KEYS = Array.from({ length: 8 }, (_, i) => `key${i}`);
+const pairs = (count: number, stem = "f") =>
+  `FIELDS ${count} ${Array.from({ length: count }, (_, i) => `${stem}${i} v`).join(" ")}`;
+
+async function timedWorld(config: Parameters<typeof world>[0] = {}) {
+  const base = await world(config), { cluster } = base.stage;
+  const owned = () =>
+    cluster.nodes.flatMap(({ program }) =>
+      cluster.slots.filter((slot) => program?.replica(slot)?.owner).map((slot) => program!.storage.slot(slot))
+    );
+  return {
+    ...base,
+    nowMs: () => Math.floor(WALL_START_MS + cluster.scheduler.nowMs),
+    rows: (space: number) => owned().reduce((sum, slot) => sum + slot.rowsIn(space), 0),
+    async assertSound() {
+      await base.stage.pass(2000);
+      assertEquals([treeFaults(cluster), cluster.violations], [[], []]);
+    },
+  };
+}
+
+/** Leaves expired fields to the commands. */
+function withoutReaper(): Disposable {
+  const { add } = Reaper.prototype;
+  Reaper.prototype.add = () => {};
+  return { [Symbol.dispose]: () => void (Reaper.prototype.add = add) };
+}
+
+for (const config of [{ msn: 1 }, {}, { largeRows: 2 }]) {
+  Deno.test(`fields keep their times through RENAME, COPY and a failover, and go untouched: ${JSON.stringify(config)}`, async () => {
+    const { call, stage, nowMs, rows, assertSound } = await timedWorld(config);
+    const dueMs = nowMs() + 20_000;
+    await call(`HSETEX h PXAT ${dueMs} ${pairs(600)}; HSETEX h PXAT ${dueMs + 3000} FIELDS 1 late v`);
+    for (const key of KEYS.slice(0, 3)) assertEquals(await call(`COPY h copy; RENAME copy ${key}`), "1; OK");
+    assertEquals(await call("MOVE h 1; HSET key0 f0 kept"), "1; 0");
+    await assertSound();
+    stage.ownerOf("key1").kill("power");
+    await stage.pass(dueMs - nowMs() - 200);
+    assertEquals(await call("HPEXPIRETIME key1 FIELDS 2 f599 late"), `${dueMs} ${dueMs + 3000}`);
+    await stage.pass(2000);
+    assertEquals([rows(Space.Pages) < 20, rows(Space.Timers)], [true, 4]);
+    await assertSound();
+    assertEquals([rows(0), rows(1), rows(Space.Timers), await call("HGETALL key0")], [1, 0, 0, "f0 kept"]);
+  });
+
+  Deno.test(`a timer goes with its hash: ${JSON.stringify(config)}`, async () => {
+    const { call, run, client, rows, stage, assertSound } = await timedWorld(config);
+    for (const key of KEYS) await call(`HSETEX ${key} EX 9000 FIELDS 1 f v`);
+    await run(client.put("key0", "x"));
+    await run(client.delete("key1"));
+    await call("DEL key2; SET key3 x; HPERSIST key4 FIELDS 1 f; HDEL key5 f; PEXPIRE key6 500");
+    await call("PEXPIRE key7 1");
+    await stage.pass(3);
+    assertEquals(await call("EXISTS key7"), "0");
+    await assertSound();
+    assertEquals(rows(Space.Timers), 0);
+  });
+
+  Deno.test(`a read logs the expiry that it has seen: ${JSON.stringify(config)}`, async () => {
+    using _ = withoutReaper();
+    const { call, stage, rows, assertSound } = await timedWorld(config);
+    for (const key of KEYS) await call(`HSETEX ${key} PX 1000 ${pairs(40)}`);
+    for (const key of KEYS.slice(0, 4)) await call(`HSET ${key} kept v`);
+    await stage.pass(2000);
+    assertEquals(await call("HGET key0 f1"), "nil");
+    assertEquals(await call("HLEN key0; HKEYS key1; HVALS key2; HSCAN key3 0"), "1; kept; v; 0 kept v");
+    assertEquals(await call(`EXISTS ${KEYS.join(" ")}`), "4");
+    stage.ownerOf("key0").kill("power");
+    await stage.pass(3000);
+    await assertSound();
+    assertEquals([rows(0), rows(Space.Timers)], [4, 0]);
+  });
+}
+
+Deno.test("a step of a node's clock changes no TTL of a field, also in a copy or a backup", async () => {
+  const { call, stage, run, client, assertSound } = await timedWorld();
+  await call("HSETEX h EX 30 FIELDS 1 f v; HSET h kept v");
+  stage.ownerOf("h").clock!.wallJumps(3_600_000);
+  await stage.pass(2000);
+  const saved: SavedRow[] = [];
+  await run(client.snapshot({ put: (_, row) => void saved.push(row), delete() {}, clear() {} }));
+  assertEquals(
+    `${summaryOf({ ...saved[0]!, type: RowType.Hash })!.firstMs}`,
+    await call("HPEXPIRETIME h FIELDS 1 f"),
+  );
+  await call("HSETEX h EX 28 FIELDS 1 g v");
+  for (const key of KEYS) await call(`COPY h ${key}`);
+  for (const key of KEYS) assertMatch(await call(`HLEN h; HTTL ${key} FIELDS 2 f g`), /^3; 2\d 2\d$/, key);
+  await assertSound();
+  await stage.pass(28_000);
+  for (const key of KEYS) assertEquals(await call(`HKEYS ${key}`), "kept");
+});
+
+Deno.test("a command on one field leaves the other expired ones, and HLEN deletes any number", async () => {
+  using _ = withoutReaper();
+  const { call, stage, rows, assertSound } = await timedWorld({ msn: 1 });
+  await call(`HSET h kept v; HSETEX h PX 5000 ${pairs(13_000)}`);
+  await stage.pass(6000);
+  assertEquals(await call("HSETNX h f7 new; HINCRBY h f8 1; HTTL h FIELDS 3 f7 f8 f9"), "1; 1; -1 -1 -2");
+  assert(rows(Space.Pages) > 100);
+  assertEquals(await call("HLEN h"), "3");
+  await assertSound();
+});
+
+Deno.test("a user who may only read deletes expired fields, and gains no right by that", async () => {
+  using _ = withoutReaper();
+  const { run, complete, slotOf, stage } = await unitWorld();
+  const rules = [{ prefix: new Uint8Array(0), access: KeyAccess.READ }];
+  const caller = new UserRights({ ...User.decode(new Uint8Array(0)), name: "reader", rules });
+  const send = (text: string, more = {}) => {
+    const unit = command(
+      ["h"],
+      (context) => text.split("; ").map((each) => openSession(context, 0, 2).call(each.split(" "))),
+    );
+    return run(complete(slotOf("h"), unit, more));
+  };
+  await send("HSET h kept v; HSETEX h PX 10 FIELDS 1 f v");
+  await stage.pass(100);
+  await assertRejects(() => send("HLEN h; HSET h g v", { caller }), Error, "may not write");
+  assertEquals((await send("HLEN h", { caller, kind: "read" })).text, "1");
+});
