@@ -2,6 +2,7 @@
 
 import { COMMAND_LINE, type Directive } from "./conf_syntax.ts";
 import { MISSING, NEEDLESS, OFF, REFUSED } from "./other_directives.ts";
+import { LOG_LENGTH, LOG_LENGTH_MAX } from "../../core/frontend/acl/settings.ts";
 import { type ParameterName, PARAMETERS } from "../../core/frontend/diagnosis/settings.ts";
 import { LIMITS } from "../../core/frontend/limits.ts";
 import { DATABASES } from "../../core/keyspace/rows.ts";
@@ -85,7 +86,7 @@ const KINDS = {
   "requirepass": text(),
   "aclfile": text(),
   "acl-pubsub-default": choice("resetchannels", "allchannels"),
-  "acllog-max-len": integer(128, 0, 100_000),
+  "acllog-max-len": integer(LOG_LENGTH, 0, LOG_LENGTH_MAX),
   "timeout": integer(0, 0),
   "tcp-keepalive": integer(300, 0, 32_767),
   "maxclients": integer(LIMITS.connections, 1),

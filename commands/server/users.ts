@@ -28,6 +28,7 @@ const RETRY_MS = 200;
 const lineFor = ({ name, rules }: Declaration) => lineOf(userWith(name, rules));
 
 export class DeclaredUsers implements AclFile {
+  readonly settings: AclSettings;
   readonly #path: string | undefined;
   readonly #atStart: readonly Declaration[];
 
@@ -41,16 +42,12 @@ export class DeclaredUsers implements AclFile {
         `it cannot be combined with user lines, as at ${plan.users[0]!.place}`,
       );
     }
-    this.#atStart = this.#read();
-  }
-
-  get settings(): AclSettings {
-    const { conf } = this.plan, file = this.#path === undefined ? undefined : this;
-    return {
-      opensChannels: conf["acl-pubsub-default"] === "allchannels",
-      logLength: conf["acllog-max-len"],
-      file,
+    this.settings = {
+      opensChannels: plan.conf["acl-pubsub-default"] === "allchannels",
+      logLength: plan.conf["acllog-max-len"],
+      file: this.#path === undefined ? undefined : this,
     };
+    this.#atStart = this.#read();
   }
 
   /** The default user is guarded, while kv's own port admits anybody. */

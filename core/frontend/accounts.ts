@@ -44,11 +44,11 @@ export interface AccountOptions extends Omit<ClientOptions, "transport" | "close
   backendOf(options: ClientOptions): Backend;
 }
 
-/** What `kv server` was told about users. */
+/** CONFIG SET changes them. */
 export interface AclSettings {
   /** `acl-pubsub-default allchannels`. */
-  readonly opensChannels: boolean;
-  readonly logLength: number;
+  opensChannels: boolean;
+  logLength: number;
   readonly file?: AclFile | undefined;
 }
 

@@ -49,7 +49,7 @@ export function refusalOf(
   const denial = session.isAuthenticated ? rightsRefusal(session, row, args) : undefined;
   if (denial !== undefined) return denial;
   if (session.protocol === 2 && session.isSubscribed && !row.command.isAllowedWhileSubscribed) {
-    const title = row.command.hasSubcommands ? args.slice(0, 2).join("|").toLowerCase() : name;
+    const title = row.command.subcommands ? args.slice(0, 2).join("|").toLowerCase() : name;
     return `ERR Can't execute '${title}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET ` +
       "are allowed in this context";
   }

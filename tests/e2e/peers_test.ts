@@ -44,24 +44,34 @@ Deno.test(
   },
 );
 
-Deno.test("peers: --zk uses an ensemble that exists, and --msn shards", needs("zookeeper"), async () => {
-  await using stack = new AsyncDisposableStack();
-  const { path } = stack.use(await TempDirectory.make());
-  const flags = [...PEERS, "--msn", "13", "--zk", `${stack.use(await Ensemble.start(path, 1)).addresses}`];
-  const machines = HOSTS.map((host) =>
-    stack.use(new ServerMachine([...flagsOf(path, host), ...flags], { via: ["env", "JAVA_HOME=/none"] }))
-  );
-  await machines[0]!.replies("MSET a 1 b 2 c 3", /^\+OK$/);
-  await eventually(
-    "all own slots",
-    async () =>
-      (await runKv(["status", "--addr", HOSTS.join()])).out.match(/^verdict: healthy|^data .* serving/gm)
-        ?.length === 4,
-    500,
-  );
-  await machines[0]!.process.kill();
-  await machines[1]!.replies("EXISTS a b c", /^:3$/);
-});
+Deno.test(
+  "peers: --zk uses an ensemble that exists, --msn shards, and users are shared",
+  needs("zookeeper"),
+  async () => {
+    await using stack = new AsyncDisposableStack();
+    const { path } = stack.use(await TempDirectory.make());
+    const flags = [...PEERS, "--msn", "13", "--zk", `${stack.use(await Ensemble.start(path, 1)).addresses}`];
+    Deno.writeTextFileSync(`${path}/users.acl`, "user app on >pw ~* +@all\n");
+    flags.push("--aclfile", `${path}/users.acl`);
+    const machines = HOSTS.map((host) =>
+      stack.use(new ServerMachine([...flagsOf(path, host), ...flags], { via: ["env", "JAVA_HOME=/none"] }))
+    );
+    await machines[0]!.replies("MSET a 1 b 2 c 3", /^\+OK$/);
+    await eventually(
+      "all own slots",
+      async () =>
+        (await runKv(["status", "--addr", HOSTS.join()])).out.match(/^verdict: healthy|^data .* serving/gm)
+          ?.length === 4,
+      500,
+    );
+    await Promise.all(machines.map(({ process }) => process.ready("redis")));
+    await machines[1]!.replies("ACL SETUSER app -flushall", /^\+OK$/);
+    await machines[0]!.process.kill();
+    await machines[1]!.replies("EXISTS a b c", /^:3$/);
+    machines[0]!.start();
+    assertMatch(await machines[0]!.ask("AUTH app pw", "FLUSHALL"), /^\+OK -NOPERM/);
+  },
+);
 
 Deno.test("peers: what is missing is named", async () => {
   await using directory = await TempDirectory.make();

@@ -8,8 +8,9 @@ import { describe, writeAllTypes } from "./redis_data.ts";
 import { checkOut } from "./sources.ts";
 import { Cluster } from "../e2e/harness/cluster.ts";
 import { Load, openClient } from "../e2e/harness/load.ts";
-import { eventually, KvProcess, patient, TempDirectory } from "../e2e/harness/process.ts";
+import { eventually, KvProcess, patient, settles, TempDirectory } from "../e2e/harness/process.ts";
 import { Ensemble } from "../e2e/harness/zookeepers.ts";
+import { redisReplies } from "../e2e/redis/inline.ts";
 import { LEVEL, TRANSACTIONS_LEVEL } from "../../core/ring/ring.ts";
 import { needs } from "../runner/tools.ts";
 
@@ -110,6 +111,8 @@ Deno.test(
       master.program = undefined;
       await cluster.restart(master);
     }
+    const restrict = () => redisReplies(current, "ACL SETUSER default -flushall");
+    await settles("rules are refused", async () => assertMatch(await restrict(), /finish the upgrade/));
     await cluster.restartInTurn(async (node) => {
       node.program = undefined;
       await more();
@@ -131,6 +134,10 @@ Deno.test(
       assertEquals(after.values[key], value, key);
       // A released node that stalls moves expiry times.
       assert(Math.abs(after.expiryTimes[key]! - before.expiryTimes[key]!) < 60_000, key);
+    }
+    assertEquals(await restrict(), "+OK");
+    for (const address of [current, released]) {
+      assertMatch(await redisReplies(address, "FLUSHALL"), /^-NOPERM/);
     }
   },
 );

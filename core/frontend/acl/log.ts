@@ -1,10 +1,10 @@
 /** ACL LOG: the denials at this front end. */
 
+import { aclSettingsOf } from "./settings.ts";
 import { lineOf } from "../commands/client.ts";
 import type { ClientSession } from "../session.ts";
 import type { Denial } from "../../keyspace/redis/denial.ts";
 
-export const LOG_LENGTH = 128;
 /** As in Redis, a denial joins an equal one among so many latest entries, if that is so recent. */
 const GROUPED_ENTRIES = 10;
 const GROUPED_MS = 60_000;
@@ -24,13 +24,7 @@ export interface LogEntry extends Denial {
 export class AclLog {
   /** The newest first. */
   entries: LogEntry[] = [];
-  /** By CONFIG SET. */
-  length: number | undefined = undefined;
   nextId = 0;
-}
-
-export function logLengthOf(session: ClientSession): number {
-  return session.shared(AclLog).length ?? session.server.process.acl?.logLength ?? LOG_LENGTH;
 }
 
 /** A failed login has the reason `auth`. */
@@ -64,7 +58,7 @@ export function logDenial(
     createdMs,
     updatedMs: nowMs,
   });
-  entries.splice(logLengthOf(session));
+  entries.splice(aclSettingsOf(session).logLength);
 }
 
 /** A copy, since a slice would keep its whole request in memory. */

@@ -1,6 +1,8 @@
 /** CONFIG. kv has its own settings, so most of Redis' parameters describe kv's behaviour and do not control it. */
 
 import { map, withSubcommands } from "./subcommands.ts";
+import { configureAcl } from "../acl/set_user.ts";
+import { ACL_FAULTS, aclParameters } from "../acl/settings.ts";
 import { Observer } from "../diagnosis/observer.ts";
 import { isParameter, PARAMETERS } from "../diagnosis/settings.ts";
 import { quotable } from "../errors.ts";
@@ -15,6 +17,7 @@ import { MAXMEMORY_FAULTS, maxmemoryOf, setMaxmemory, usageOf } from "./maxmemor
 
 const EVENTS = "notify-keyspace-events";
 const VALUE_BYTES_MAX = 1024;
+const FAULTS = new Map([...MAXMEMORY_FAULTS, ...ACL_FAULTS]);
 
 /** These tune Redis' encodings and snapshots. A change is accepted and read back, and has no effect. */
 const WITHOUT_EFFECT: Readonly<Record<string, string>> = {
@@ -57,6 +60,7 @@ function factsOf(
       "appendonly": "yes",
       "appendfsync": "always",
       "cluster-enabled": "no",
+      "aclfile": "",
       "activedefrag": "no",
       "bind": splitAddress(address).host,
       "client-output-buffer-limit": `normal ${unread} slave 0 0 0 pubsub ${limits.unreadBytes} 0 0`,
@@ -72,7 +76,7 @@ function factsOf(
       "slave-read-only": "yes",
       "timeout": String(limits.idleMs / 1000),
       ...parameters,
-    }).filter(([name]) => !isParameter(name)),
+    }).filter(([name]) => !isParameter(name) && !ACL_FAULTS.has(name)),
   );
 }
 
@@ -81,6 +85,7 @@ async function get(session: ClientSession, args: Args): Promise<Reply> {
   const events = session.server.keyspaceEvents.text;
   const all = [
     ...factsOf(session),
+    ...Object.entries(aclParameters(session)),
     ...Object.entries(session.shared(Observer).settings.texts),
     ...session.shared(Accepted).values,
     ...Object.entries({ [EVENTS]: events, "maxmemory": String(bytes), "maxmemory-policy": policy }),
@@ -100,7 +105,7 @@ async function set(session: ClientSession, args: Args): Promise<Reply> {
       new CommandError(`ERR CONFIG SET failed (possibly related to argument '${name}') - ${why}`);
     if (
       name !== EVENTS && !isParameter(name) && !facts.has(name) && !values.has(name) &&
-      !MAXMEMORY_FAULTS.has(name)
+      !FAULTS.has(name)
     ) {
       throw new CommandError(
         `ERR Unknown option or number of arguments for CONFIG SET - '${quotable(args[i]!)}'`,
@@ -113,7 +118,7 @@ async function set(session: ClientSession, args: Args): Promise<Reply> {
     if (facts.has(name) && facts.get(name) !== value.toLowerCase()) {
       throw failed("can't set immutable config");
     }
-    const fault = MAXMEMORY_FAULTS.get(name)?.(value);
+    const fault = FAULTS.get(name)?.(value);
     if (fault !== undefined) throw failed(fault);
     if (isParameter(name) && PARAMETERS[name].read(value) === undefined) {
       throw failed(`argument must be ${PARAMETERS[name].form}`);
@@ -121,6 +126,7 @@ async function set(session: ClientSession, args: Args): Promise<Reply> {
     changes.set(name, value);
   }
   if (changes.has(EVENTS)) await session.server.keyspaceEvents.set(changes.get(EVENTS)!);
+  await configureAcl(session, changes);
   await setMaxmemory(session, changes);
   for (const [name, value] of changes) if (values.has(name)) values.set(name, value);
   session.shared(Observer).configure(Object.fromEntries(changes));

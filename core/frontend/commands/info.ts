@@ -141,6 +141,10 @@ async function statsFields(
       "sync_full sync_partial_ok sync_partial_err latest_fork_usec total_forks migrate_cached_sockets",
     ),
     total_error_replies: stats.errors.values().reduce((sum, count) => sum + count, 0),
+    acl_access_denied_auth: stats.denied.get("auth") ?? 0,
+    acl_access_denied_cmd: stats.denied.get("command") ?? 0,
+    acl_access_denied_key: stats.denied.get("key") ?? 0,
+    acl_access_denied_channel: stats.denied.get("channel") ?? 0,
   };
 }
 

@@ -7,6 +7,7 @@ import { ScriptLog } from "./script_log.ts";
 import { Settings } from "./settings.ts";
 import { SlowLog } from "./slow_log.ts";
 import { Spikes } from "./spikes.ts";
+import { logDenial } from "../acl/log.ts";
 import { countError } from "../refusals.ts";
 import type { Executed } from "../session.ts";
 
@@ -42,7 +43,10 @@ export class Observer {
     if (completion !== undefined) {
       stats.hits += completion.hits ?? 0;
       stats.misses += completion.misses ?? 0;
-      if (completion.script !== undefined) this.#scriptLog.write(session, completion.script);
+      if (completion.script !== undefined) {
+        this.#scriptLog.write(session, completion.script);
+        for (const denial of completion.script.denials) logDenial(session, denial, "lua");
+      }
     }
     if (command.isScripted || command.runsTransaction) this.feed.finished(call, executed);
     const nowMs = mayBlock ? startMs : world.clock.monotonicMs(), tookMs = nowMs - startMs;

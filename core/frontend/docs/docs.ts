@@ -29,13 +29,8 @@ export const ENTRIES: ReadonlyMap<string, Entry> = new Map(
   }),
 );
 
-function subcommandTitles({ name, subcommands, hasSubcommands }: CommandSpec): string[] {
-  if (subcommands !== undefined) {
-    return [...subcommands.keys()].filter(Boolean).map((each) => `${name}|${each}`);
-  }
-  return hasSubcommands
-    ? [...ENTRIES.keys().filter((title) => title.startsWith(`${name}|`)), `${name}|help`]
-    : [];
+function subcommandTitles({ name, subcommands }: CommandSpec): string[] {
+  return [...subcommands?.keys() ?? []].filter(Boolean).map((each) => `${name}|${each}`);
 }
 
 /** The documentation of the command, or of a subcommand. Undefined if it has none of this title. */

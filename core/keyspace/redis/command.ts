@@ -93,9 +93,7 @@ export interface CommandSpec {
   readonly group: string;
   /** The error for a call that is refused even before it is queued in a MULTI. */
   readonly refusal?: (args: Args) => string | undefined;
-  /** Errors name such a command as `client|list`. */
-  readonly hasSubcommands?: boolean;
-  /** By name. */
+  /** By name. Errors name one as `client|list`. */
   readonly subcommands?: ReadonlyMap<string, { readonly arity: number; readonly usage?: string }>;
 }
 

@@ -3,13 +3,14 @@
  * encoding that Redis would use for such a value, and reports the bytes of the key, its row and its pages.
  */
 
+import { withSubcommands } from "./subcommands.ts";
 import { readBinary } from "../../platform/bytes.ts";
 import { type Row, RowType } from "../rows.ts";
 import { entryBytes } from "../tree/page.ts";
 import type { Tree } from "../tree/tree.ts";
 import { StoredCollection } from "./collection.ts";
 import type { Args, RedisCommand, Session } from "./command.ts";
-import { syntaxError, unknownSubcommand, wrongArity } from "./errors.ts";
+import { syntaxError } from "./errors.ts";
 import { MemberMap } from "./members/collection.ts";
 import { isIntegerSet } from "./sets.ts";
 import { int64Of, parseInteger } from "./numbers.ts";
@@ -88,32 +89,13 @@ const PROPERTIES = new Map<string, (row: Row, session: Session, key: string) => 
   ["refcount", () => 1],
 ]);
 
-function help(args: Args, usages: readonly string[]): Reply {
-  const name = args[0]!.toLowerCase();
-  if (args[1]!.toLowerCase() !== "help") throw unknownSubcommand(args);
-  if (args.length !== 2) throw wrongArity(`${name}|help`);
-  const title = `${name.toUpperCase()} <subcommand> [<arg> [value] [opt] ...]. Subcommands are:`;
-  return [title, ...usages, "HELP"].map((text) => ({ type: "status", text }));
-}
-
 function object(session: Session, args: Args): Reply {
-  const name = args[1]!.toLowerCase();
-  const property = PROPERTIES.get(name);
-  if (property === undefined) {
-    return help(
-      args,
-      [...PROPERTIES.keys()].map((each) => `${each.toUpperCase()} <key>`),
-    );
-  }
-  if (args.length !== 3) throw wrongArity(`object|${name}`);
-  const row = session.rows.read(session.db, args[2]!);
+  const property = PROPERTIES.get(args[1]!.toLowerCase())!, row = session.rows.read(session.db, args[2]!);
   return row === undefined ? null : property(row, session, args[2]!);
 }
 
 function memory(session: Session, args: Args): Reply {
-  if (args[1]!.toLowerCase() !== "usage") return help(args, ["USAGE <key> [SAMPLES <count>]"]);
-  const key = args[2];
-  if (key === undefined) throw wrongArity("memory|usage");
+  const key = args[2]!;
   let samples = SAMPLES;
   for (const cursor = new OptionCursor(args, 3); cursor.hasMore;) {
     cursor.expect("samples", 1);
@@ -128,23 +110,15 @@ function memory(session: Session, args: Args): Reply {
   return key.length + row.value.length + pageBytes(tree, samples) + pageBytes(index, samples);
 }
 
+const INSPECTS = { arity: -2, flags: ["readonly"], keys: [2, 2, 1] } as const;
+
 export const OBJECT_COMMANDS: readonly RedisCommand[] = [
-  {
-    name: "object",
-    hasSubcommands: true,
-    arity: -2,
-    flags: ["readonly"],
-    keys: [2, 2, 1],
-    group: "generic",
-    run: object,
-  },
-  {
-    name: "memory",
-    hasSubcommands: true,
-    arity: -2,
-    flags: ["readonly"],
-    keys: [2, 2, 1],
-    group: "server",
-    run: memory,
-  },
+  withSubcommands<Session, Reply>(
+    { name: "object", ...INSPECTS, group: "generic" },
+    Object.fromEntries(PROPERTIES.keys().map((name) => [name, { arity: 3, usage: "<key>", run: object }])),
+  ),
+  withSubcommands<Session, Reply>(
+    { name: "memory", ...INSPECTS, group: "server" },
+    { usage: { arity: -3, usage: "<key> [SAMPLES <count>]", run: memory } },
+  ),
 ];

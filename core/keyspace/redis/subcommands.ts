@@ -42,5 +42,5 @@ export function withSubcommands<S, Result>(
     if (refused !== undefined) throw new CommandError(refused);
     return all.get(nameIn(args))!.run(session, args);
   };
-  return { ...spec, hasSubcommands: true, subcommands: all, refusal, run };
+  return { ...spec, subcommands: all, refusal, run };
 }

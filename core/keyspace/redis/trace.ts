@@ -4,7 +4,7 @@
  */
 
 import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
-import type { ScriptTrace } from "../../../proto/gen/kv/v1/redis.ts";
+import type { Denial, ScriptTrace } from "../../../proto/gen/kv/v1/redis.ts";
 
 const LOGS_MAX = 100;
 /** A line of `redis.log` is cut here. */
@@ -60,7 +60,12 @@ export class Trace {
     else trace.logs.push({ level, text: bytesFromBinary(text.slice(0, LOG_BYTES_MAX)) });
   }
 
+  denied({ reason, object }: Denial): void {
+    const { denials } = this.#opened;
+    if (denials.length < LOGS_MAX) denials.push({ reason, object: object.slice(0, LOG_BYTES_MAX) });
+  }
+
   get #opened(): ScriptTrace {
-    return this.message ??= { calls: [], logs: [], omittedCalls: 0, omittedLogs: 0 };
+    return this.message ??= { calls: [], logs: [], denials: [], omittedCalls: 0, omittedLogs: 0 };
   }
 }

@@ -166,6 +166,7 @@ function refusalOf(session: Session, args: Args, isReadOnly: boolean): string | 
   if (command.flags.includes("noscript")) return "ERR This Redis command is not allowed from script";
   const denial = session.rights?.denialAhead(command, args);
   if (denial !== undefined) {
+    (session.trace ??= new Trace(false)).denied(denial);
     return `ERR ACL failure in script: ${denialText(session.rights!.name, denial)}`;
   }
   if (isReadOnly && mayWrite(command)) return "ERR Write commands are not allowed from read-only scripts.";

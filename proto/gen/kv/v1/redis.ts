@@ -333,6 +333,8 @@ export interface ScriptTrace {
   logs: ScriptLine[];
   omittedCalls: number;
   omittedLogs: number;
+  /** The calls that the user's rules have denied, for ACL LOG. */
+  denials: Denial[];
 }
 
 export interface ScriptCall {
@@ -2400,7 +2402,7 @@ export const Denial = {
 };
 
 function createBaseScriptTrace(): ScriptTrace {
-  return { calls: [], logs: [], omittedCalls: 0, omittedLogs: 0 };
+  return { calls: [], logs: [], omittedCalls: 0, omittedLogs: 0, denials: [] };
 }
 
 export const ScriptTrace = {
@@ -2416,6 +2418,9 @@ export const ScriptTrace = {
     }
     if (message.omittedLogs !== 0) {
       writer.uint32(32).uint64(message.omittedLogs);
+    }
+    for (const v of message.denials) {
+      Denial.encode(v!, writer.uint32(42).fork()).ldelim();
     }
     return writer;
   },
@@ -2456,6 +2461,14 @@ export const ScriptTrace = {
           }
 
           message.omittedLogs = reader.uint64();
+          continue;
+        case 5:
+          if (tag !== 42) {
+            break;
+          }
+
+          reader.countElement();
+          message.denials.push(Denial.decode(reader, reader.uint32()));
           continue;
       }
       reader.skip(tag);

@@ -1,0 +1,107 @@
+/** Grants beside rules, and what servers admit. tests/e2e/acl_test.ts compares the rules themselves with Redis. */
+
+import { assert, assertEquals, assertMatch, assertThrows } from "@std/assert";
+import { SeededRandom } from "../../sim/world/random.ts";
+import { checkUserChange, identify, usersShownTo } from "../../../core/acl/disclosure.ts";
+import { Permissions } from "../../../core/acl/permissions.ts";
+import { UserRights } from "../../../core/acl/rights.ts";
+import { Acl, userWith } from "../../../core/acl/rules.ts";
+import { editing, withUserChange } from "../../../core/acl/users.ts";
+import { RingAccess } from "../../../core/cluster/access.ts";
+import { RingKeeper } from "../../../core/cluster/rings.ts";
+import { runUnit } from "../../../core/keyspace/redis/session.ts";
+import { bytesFromBinary } from "../../../core/platform/bytes.ts";
+import { KvError } from "../../../core/platform/errors.ts";
+import { hashOfPassword, tokenOfPassword } from "../../../core/platform/password.ts";
+import type { Peer } from "../../../core/platform/ports.ts";
+import type { Ring } from "../../../core/ring/ring.ts";
+import { RedisUnit } from "../../../proto/gen/kv/v1/redis.ts";
+import { KeyAccess, type User } from "../../../proto/gen/kv/v1/ring.ts";
+import { MemoryKeyspace } from "../keyspace/memory.ts";
+
+const user = (rules: string, name = "u") => userWith(name, rules.split(" "));
+
+function admits(users: User[], peer: Partial<Peer>, path = "/kv.v1.Redis/Run"): boolean {
+  const rings = new RingKeeper(), access = new RingAccess(rings);
+  rings.offer({ version: 1, users } as Partial<Ring> as Ring);
+  try {
+    access.admit({ isMember: false, user: undefined, token: undefined, ...peer }, path);
+    return true;
+  } catch (error) {
+    if (error instanceof KvError && error.code === "forbidden") return false;
+    throw error;
+  }
+}
+
+Deno.test("the patterns that show grants allow the same keys, or fewer if a prefix has a space", () => {
+  const random = new SeededRandom(1);
+  for (let round = 0; round < 300; round++) {
+    const alphabet = ["ab*", "]-\\", "^[?", "a b"][round % 4]!;
+    const word = (max: number) =>
+      Array.from({ length: random.below(max) }, () => alphabet[random.below(3)]).join("");
+    const rules = [...new Set(Array.from({ length: 6 }, () => word(4)))]
+      .map((prefix) => ({ prefix: bytesFromBinary(prefix), access: random.below(3) }));
+    const granted = { name: "u", admin: false, tokenHash: "", rules };
+    const both = [granted, Acl.shown(granted).toUser()].map((each) => new UserRights(each));
+    for (let i = 0; i < 50; i++) {
+      const key = bytesFromBinary(word(5));
+      const [byGrants, byPatterns] = both.map((each) => !each.refusal(i % 2 ? "read" : "write", key));
+      assert(byGrants === byPatterns || byGrants && alphabet.includes(" "), `round ${round}`);
+    }
+  }
+});
+
+Deno.test("a grant that a pattern would override is refused, and none revokes all", () => {
+  const deny = (prefix: string) =>
+    withUserChange([user("on ~* &* +@all")], {
+      name: "u",
+      change: { $case: "allow", allow: { prefix: bytesFromBinary(prefix), access: KeyAccess.NONE } },
+    });
+  assertMatch(deny("secret") as string, /may allow more/);
+  const rights = new Permissions(deny("")[0] as User);
+  assertEquals([rights.maySee("a"), rights.mayRunAny(["acl|setuser"])], [false, false]);
+});
+
+Deno.test("an owner checks the calls of a front end again", () => {
+  const unit = RedisUnit.decode(new Uint8Array(0)),
+    rights = new Permissions(user("%W~a +@all -del -@dangerous"));
+  for (const call of [["get", "a"], ["del", "a"], ["set", "b", "1"]]) {
+    assertThrows(() => runUnit(new MemoryKeyspace().context, unit, [call], rights), Error, "o permissions");
+  }
+});
+
+Deno.test("servers admit a password only with its name, and no user who is off", () => {
+  const users = [user("on >pw +get"), user("off >pw", "gone"), user("on nopass ~* &* +@all", "default")];
+  assert(admits(users, { token: "u:pw" }));
+  for (const token of ["pw", "u:", `u:${hashOfPassword("pw")}`, "gone:pw", "default:x", ":"]) {
+    assert(!admits(users, { token }), token);
+  }
+  assert(!admits(users, { user: "gone" }));
+  for (const path of ["Databases/Scan", "Admin/ChangeUser"]) {
+    assert(!admits(users, { user: "u" }, `/kv.v1.${path}`));
+  }
+  assert(tokenOfPassword("pw") !== hashOfPassword("pw"));
+});
+
+Deno.test("a front end that knows no rules is turned away where they restrict", () => {
+  const older = { isMember: true, isUnnamed: true };
+  assert(admits([user("on nopass ~* &* +@all", "default"), user("on")], older));
+  for (const rule of ["off", ">pw", "-flushall"]) {
+    assert(!admits([user(`on nopass ~* &* +@all ${rule}`, "default")], older), rule);
+  }
+  assertThrows(() => identify(new UserRights(user("on ~* &* +@all -info")), {}, 1), KvError, "upgrade");
+  assertEquals(
+    identify(new UserRights({ name: "u", admin: false, tokenHash: "", rules: [] }), {}, 1).user,
+    "u",
+  );
+});
+
+Deno.test("hashes and changes of users are only for those with the command", () => {
+  const caller = (rule: string) => new UserRights(user(rule));
+  const seesHash = (rule: string) => JSON.stringify(usersShownTo(caller(rule), [user(">pw")])).includes("#");
+  assertEquals(["+acl|list", "+acl|users", "+@all -@admin"].map(seesHash), [true, false, false]);
+  assertThrows(
+    () => checkUserChange(caller("+acl|deluser"), editing([{ name: "u", rules: ["+@all"] }])),
+    KvError,
+  );
+});
