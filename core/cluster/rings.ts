@@ -143,7 +143,8 @@ export function bindRouting(
   services.unary(routing.status, (_, caller) => self.status(caller));
 }
 
-function messageFor(caller: Caller, ring: Ring): RingMessage {
+/** The ring, with as much of the users as the caller may see. */
+export function messageFor(caller: Caller, ring: Ring): RingMessage {
   return { ...ringToMessage(ring), users: usersShownTo(caller, ring.users ?? []) };
 }
 

@@ -1,6 +1,6 @@
 /** The master process: its election, its services, and its loop over the coordinator. */
 
-import { checkUserChange, usersShownTo } from "../acl/disclosure.ts";
+import { checkUserChange } from "../acl/disclosure.ts";
 import { RingAccess } from "../cluster/access.ts";
 import { bindHistory } from "../cluster/history.ts";
 import { bindKeyCalls } from "../cluster/key_calls.ts";
@@ -12,7 +12,7 @@ import {
   type StoredRing,
   UnreadableRing,
 } from "../cluster/registry.ts";
-import { bindRouting, RingKeeper } from "../cluster/rings.ts";
+import { bindRouting, messageFor, RingKeeper } from "../cluster/rings.ts";
 import { VERSION } from "../platform/version.ts";
 import { type ServerOptions, SessionLoop, type SessionUser } from "../cluster/session.ts";
 import type { Session } from "../coordination/coordinator.ts";
@@ -23,8 +23,7 @@ import { KvError } from "../platform/errors.ts";
 import { Listeners } from "../platform/listeners.ts";
 import { eventLoopDelay, type Metric } from "../platform/metrics.ts";
 import { OwnTime } from "../platform/own_time.ts";
-import type { Address, Cancel, Listener, Services } from "../platform/ports.ts";
-import { ringToMessage } from "../ring/document.ts";
+import { type Address, type Cancel, type Listener, MEMBER, type Services } from "../platform/ports.ts";
 import { checkSameSettings, clusterSettingsOf } from "../ring/ring.ts";
 import { admin } from "../rpc/messages.ts";
 import { cluster } from "../rpc/server_messages.ts";
@@ -213,13 +212,15 @@ export class Master implements SessionUser {
     });
     services.unary(admin.rebalance, ({ undo }) => this.#request({ kind: "rebalance", undo }));
     services.unary(admin.forceOwner, (request) => this.#request({ kind: "force", request }));
-    services.unary(admin.changeUser, async (request, caller) => {
+    services.unary(admin.changeUser, (request, caller) => {
       checkUserChange(caller, request);
-      const ring = await this.#request({ kind: "user", request });
-      return { ...ring, users: usersShownTo(caller, ring.users) };
+      return this.#request({ kind: "user", request }, caller);
     });
     services.unary(admin.raiseVersions, ({ above }) => this.#request({ kind: "raise", above }));
-    services.unary(admin.setMaxmemory, (request) => this.#request({ kind: "maxmemory", request }));
+    services.unary(
+      admin.setMaxmemory,
+      (request, caller) => this.#request({ kind: "maxmemory", request }, caller),
+    );
     services.unary(admin.acceptRing, ({ from }) => this.#request({ kind: "accept", from }));
     services.unary(cluster.suspect, (request) => {
       if (!this.active) throw notInCharge();
@@ -228,9 +229,9 @@ export class Master implements SessionUser {
     });
   }
 
-  async #request(request: RingRequest): Promise<RingMessage> {
+  async #request(request: RingRequest, caller = MEMBER): Promise<RingMessage> {
     if (this.#leader === undefined) throw notInCharge();
-    return ringToMessage(await this.#leader.request(request));
+    return messageFor(caller, await this.#leader.request(request));
   }
 
   /** Releases the lock if another master is waiting, which may do better. */

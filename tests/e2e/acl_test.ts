@@ -85,6 +85,7 @@ async function changes({ connect, set }: Cluster): Promise<void> {
   await Promise.all([a("subscribe a"), b("subscribe b"), queued("multi"), root("mset app:1 1 secret 2")]);
   await queued("incr app:1");
   const popped = blocked("blpop app:list 0");
+  for (const call of ["flushall", "swapdb 0 1"]) assertMatch(await app(call), /NOPERM/);
   assertEquals(await app("keys *"), '*[$"app:1"]');
   await set("app -incr -echo resetchannels &a");
   await settles("the other front end follows", async () => assertMatch(await app("echo 1"), /NOPERM/));
@@ -108,12 +109,16 @@ async function singleRights({ connect, set }: Cluster): Promise<void> {
     ["function", "load", "replace", library],
     ..."fcall f 0; function list; script load return; eval return 0; dbsize; randomkey; scan 0; flushall; acl users"
       .split("; ").map((call) => call.split(" ")),
+    ["config", "set", "maxmemory", "0"],
+    ["swapdb", "2", "3"],
     ["acl", "setuser", "made"],
     ["acl", "deluser", "made", "single"],
   ];
   for (const call of calls) {
     await set(
-      `single reset on >pw ~* +${call.slice(0, /^(acl|function|script)$/.test(call[0]!) ? 2 : 1).join("|")}`,
+      `single reset on >pw ~* +${
+        call.slice(0, /^(acl|config|function|script)$/.test(call[0]!) ? 2 : 1).join("|")
+      }`,
     );
     assertNotMatch(await (await connect("single pw"))(call), /^-/, call.join(" "));
   }
