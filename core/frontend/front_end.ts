@@ -55,7 +55,7 @@ export class FrontEnd implements Server {
   readonly commands = ALL_COMMANDS;
   readonly sessions = new Map<number, ClientSession>();
   readonly totals = { requestBytes: 0, unreadBytes: 0 };
-  readonly limits: Limits;
+  limits: Limits;
   readonly trackingBudget: TrackingBudget;
   readonly accounts: Accounts;
   readonly process: ProcessFacts;
@@ -103,9 +103,7 @@ export class FrontEnd implements Server {
     admitAnonymous();
     options.accounts.onChange(admitAnonymous);
     if (options.sentinel?.shedsClients) frontEnd.sentinel.follow();
-    if (frontEnd.limits.idleMs > 0) {
-      frontEnd.#stopIdleChecks = options.clock.every(IDLE_PERIOD_MS, () => frontEnd.#closeIdle());
-    }
+    frontEnd.limit(frontEnd.limits);
     return frontEnd;
   }
 
@@ -119,6 +117,15 @@ export class FrontEnd implements Server {
 
   admitted(account: Account): void {
     if (this.world.answersSurveys) this.#respondents.add(account);
+  }
+
+  limit({ connections, idleMs }: Pick<Limits, "connections" | "idleMs">): void {
+    this.limits = { ...this.limits, connections, idleMs };
+    this.#stopIdleChecks?.();
+    const isDue = idleMs > 0 && this.#stopping === undefined;
+    this.#stopIdleChecks = isDue
+      ? this.world.clock.every(IDLE_PERIOD_MS, () => this.#closeIdle())
+      : undefined;
   }
 
   shared<T>(kind: new () => T): T {

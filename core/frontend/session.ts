@@ -87,6 +87,7 @@ export interface Server {
   readonly paused: "none" | "write" | "all";
   pause(which: "write" | "all", durationMs: number): void;
   unpause(): void;
+  limit(changes: Pick<Limits, "connections" | "idleMs">): void;
   /** A connection has logged in. */
   admitted(account: Account): void;
   shared<T>(kind: new () => T): T;

@@ -1,6 +1,6 @@
 /** The tools that find a problem, on a sharded cluster with two front ends, and in `kv server`. */
 
-import { assert, assertEquals, assertMatch } from "@std/assert";
+import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
 import type { Diagnosis } from "../../core/console/api.ts";
 import { Connection } from "../differential/resp.ts";
 import { freePort } from "./harness/ports.ts";
@@ -160,6 +160,10 @@ Deno.test(
       await server.ask("SLOWLOG LEN", "CONFIG SET slowlog-max-len 1", "CONFIG GET slowlog-max-len"),
       ":3 +OK *2 $15 slowlog-max-len $1 1",
     );
+    using idle = await Connection.open(Number(port));
+    await idle.send([["CONFIG", "SET", "timeout", "1"]]);
+    await assertRejects(() => idle.next(), Error, "closed");
+    await server.replies("CONFIG SET timeout 0", /^\+OK$/);
     assertMatch(
       await redisCli(["-p", port, "help", "zadd"]),
       /key \[NX\|XX\] \[GT\|LT\] \[CH\] \[INCR\] score member \[score member \.\.\.\][^]*Write members with/,

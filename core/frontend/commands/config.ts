@@ -4,8 +4,9 @@ import { map, withSubcommands } from "./subcommands.ts";
 import { configureAcl } from "../acl/set_user.ts";
 import { ACL_FAULTS, aclParameters } from "../acl/settings.ts";
 import { Observer } from "../diagnosis/observer.ts";
-import { isParameter, PARAMETERS } from "../diagnosis/settings.ts";
+import { integer, type Parameter, PARAMETERS } from "../diagnosis/settings.ts";
 import { quotable } from "../errors.ts";
+import { LIMITS } from "../limits.ts";
 import type { ClientSession, SessionCommand } from "../session.ts";
 import { Stats } from "../stats.ts";
 import type { Args } from "../../keyspace/redis/command.ts";
@@ -17,7 +18,17 @@ import { MAXMEMORY_FAULTS, maxmemoryOf, setMaxmemory, usageOf } from "./maxmemor
 
 const EVENTS = "notify-keyspace-events";
 const VALUE_BYTES_MAX = 1024;
-const FAULTS = new Map([...MAXMEMORY_FAULTS, ...ACL_FAULTS]);
+
+type Values = Readonly<Record<string, string>>;
+
+/** Parameters that can be changed, and are kept in one place. */
+interface Family {
+  values(session: ClientSession): Values | Promise<Values>;
+  /** For each of its parameters: why a value is invalid. */
+  readonly faults: ReadonlyMap<string, (value: string) => string | undefined>;
+  /** Gets valid changes of its own parameters. */
+  apply(session: ClientSession, changes: ReadonlyMap<string, string>): unknown;
+}
 
 /** These tune Redis' encodings and snapshots. A change is accepted and read back, and has no effect. */
 const WITHOUT_EFFECT: Readonly<Record<string, string>> = {
@@ -47,8 +58,63 @@ const WITHOUT_EFFECT: Readonly<Record<string, string>> = {
 
 /** The present values of {@link WITHOUT_EFFECT}. */
 class Accepted {
-  readonly values = new Map(Object.entries(WITHOUT_EFFECT));
+  readonly values = { ...WITHOUT_EFFECT };
 }
+
+function faultsOf(parameters: Readonly<Record<string, Parameter>>): Family["faults"] {
+  return new Map(
+    Object.entries(parameters).map(([name, { read, form }]) => [
+      name,
+      (value) => read(value) === undefined ? `argument must be ${form}` : undefined,
+    ]),
+  );
+}
+
+function unchecked(names: readonly string[]): Family["faults"] {
+  return new Map(names.map((name) => [name, () => undefined]));
+}
+
+/** Those whose change can fail come first. */
+const FAMILIES: readonly Family[] = [
+  {
+    values: ({ server }) => ({ [EVENTS]: server.keyspaceEvents.text }),
+    faults: unchecked([EVENTS]),
+    apply: ({ server }, changes) => server.keyspaceEvents.set(changes.get(EVENTS)!),
+  },
+  { values: aclParameters, faults: ACL_FAULTS, apply: configureAcl },
+  {
+    values: (session) =>
+      maxmemoryOf(session).then(({ bytes, policy }) => ({
+        "maxmemory": `${bytes}`,
+        "maxmemory-policy": policy,
+      })),
+    faults: MAXMEMORY_FAULTS,
+    apply: setMaxmemory,
+  },
+  {
+    values: ({ server: { limits } }) => ({
+      maxclients: `${limits.connections}`,
+      timeout: `${limits.idleMs / 1000}`,
+    }),
+    faults: faultsOf({ maxclients: integer(LIMITS.connections, 1), timeout: integer(0, 0) }),
+    apply: ({ server }, changes) =>
+      server.limit({
+        connections: Number(changes.get("maxclients") ?? server.limits.connections),
+        idleMs: 1000 * Number(changes.get("timeout") ?? server.limits.idleMs / 1000),
+      }),
+  },
+  {
+    values: (session) => session.shared(Observer).settings.texts,
+    faults: faultsOf(PARAMETERS),
+    apply: (session, changes) => session.shared(Observer).configure(Object.fromEntries(changes)),
+  },
+  {
+    values: (session) => session.shared(Accepted).values,
+    faults: unchecked(Object.keys(WITHOUT_EFFECT)),
+    apply: (session, changes) => Object.assign(session.shared(Accepted).values, Object.fromEntries(changes)),
+  },
+];
+const FAULTS = new Map(FAMILIES.flatMap(({ faults }) => [...faults]));
 
 /** These state facts, and cannot be changed. */
 function factsOf(
@@ -67,29 +133,20 @@ function factsOf(
       "client-query-buffer-limit": String(limits.requestBytes),
       "databases": "16",
       "io-threads": "1",
-      "maxclients": String(limits.connections),
       "port": String(splitAddress(address).port),
       "proto-max-bulk-len": String(Math.min(limits.requestBytes, 2 ** 29)),
       "replicaof": "",
       "slaveof": "",
       "replica-read-only": "yes",
       "slave-read-only": "yes",
-      "timeout": String(limits.idleMs / 1000),
       ...parameters,
-    }).filter(([name]) => !isParameter(name) && !ACL_FAULTS.has(name)),
+    }).filter(([name]) => !FAULTS.has(name)),
   );
 }
 
 async function get(session: ClientSession, args: Args): Promise<Reply> {
-  const { bytes, policy } = await maxmemoryOf(session);
-  const events = session.server.keyspaceEvents.text;
-  const all = [
-    ...factsOf(session),
-    ...Object.entries(aclParameters(session)),
-    ...Object.entries(session.shared(Observer).settings.texts),
-    ...session.shared(Accepted).values,
-    ...Object.entries({ [EVENTS]: events, "maxmemory": String(bytes), "maxmemory-policy": policy }),
-  ];
+  const changeable = await Promise.all(FAMILIES.map((family) => family.values(session)));
+  const all = [...factsOf(session), ...changeable.flatMap((values) => Object.entries(values))];
   const patterns = args.slice(2).map((pattern) => pattern.toLowerCase());
   return map(...all.filter(([name]) => patterns.some((pattern) => matchesGlob(pattern, name))).flat());
 }
@@ -97,16 +154,13 @@ async function get(session: ClientSession, args: Args): Promise<Reply> {
 /** Sets all parameters or none. */
 async function set(session: ClientSession, args: Args): Promise<Reply> {
   if (args.length % 2 !== 0) throw wrongArity("config|set");
-  const facts = factsOf(session), { values } = session.shared(Accepted);
+  const facts = factsOf(session);
   const changes = new Map<string, string>();
   for (let i = 2; i < args.length; i += 2) {
     const name = args[i]!.toLowerCase(), value = args[i + 1]!;
     const failed = (why: string) =>
       new CommandError(`ERR CONFIG SET failed (possibly related to argument '${name}') - ${why}`);
-    if (
-      name !== EVENTS && !isParameter(name) && !facts.has(name) && !values.has(name) &&
-      !FAULTS.has(name)
-    ) {
+    if (!facts.has(name) && !FAULTS.has(name)) {
       throw new CommandError(
         `ERR Unknown option or number of arguments for CONFIG SET - '${quotable(args[i]!)}'`,
       );
@@ -120,16 +174,12 @@ async function set(session: ClientSession, args: Args): Promise<Reply> {
     }
     const fault = FAULTS.get(name)?.(value);
     if (fault !== undefined) throw failed(fault);
-    if (isParameter(name) && PARAMETERS[name].read(value) === undefined) {
-      throw failed(`argument must be ${PARAMETERS[name].form}`);
-    }
     changes.set(name, value);
   }
-  if (changes.has(EVENTS)) await session.server.keyspaceEvents.set(changes.get(EVENTS)!);
-  await configureAcl(session, changes);
-  await setMaxmemory(session, changes);
-  for (const [name, value] of changes) if (values.has(name)) values.set(name, value);
-  session.shared(Observer).configure(Object.fromEntries(changes));
+  for (const family of FAMILIES) {
+    const own = new Map([...changes].filter(([name]) => family.faults.has(name)));
+    if (own.size > 0) await family.apply(session, own);
+  }
   return OK;
 }
 

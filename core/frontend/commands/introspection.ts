@@ -36,49 +36,63 @@ function keySpecsOf(command: CommandSpec): Reply[] {
   return [spec(search("index", "index", first), range)];
 }
 
-function infoOf(command: CommandSpec | undefined): Reply {
-  if (command === undefined) return null;
-  const { name, arity, flags, keys = [0, 0, 0], findKeys } = command;
+function subcommandsOf({ subcommands }: CommandSpec): string[] {
+  return [...subcommands?.keys() ?? []].filter((name) => name !== "");
+}
+
+function titleOf({ name }: CommandSpec, subcommand: string | undefined): string {
+  return subcommand === undefined ? name : `${name}|${subcommand}`;
+}
+
+function infoOf(command: CommandSpec, subcommand?: string): Reply {
+  const { flags, keys = [0, 0, 0], findKeys } = command;
+  const arity = subcommand === undefined ? command.arity : command.subcommands?.get(subcommand)?.arity;
+  if (arity === undefined || subcommand === "") return null;
+  const below = subcommand === undefined ? subcommandsOf(command).map((name) => infoOf(command, name)) : [];
   return [
-    name,
+    titleOf(command, subcommand),
     arity,
     words(findKeys === undefined ? flags : [...flags, "movablekeys"]),
     ...keys,
-    words(categoriesOf(command).map((category) => `@${category}`)),
+    words(categoriesOf(command, subcommand).map((category) => `@${category}`)),
     words([]),
     { type: "set", items: keySpecsOf(command) },
-    words([]),
+    below.length > 0 ? below : words([]),
   ];
 }
 
-/** The commands that the arguments name; all if they name none. */
-function chosen(session: ClientSession, args: Args): (CommandSpec | undefined)[] {
-  return args.length > 2 ? args.slice(2).map((name) => named(session, name)) : specsOf(session);
+/** The titles that the arguments name, such as `get` or `client|list`; all commands if they name none. */
+function chosen({ server }: ClientSession, args: Args): string[] {
+  return args.length > 2 ? args.slice(2).map((word) => word.toLowerCase()) : [...server.commands.keys()];
 }
 
 function info(session: ClientSession, args: Args): Reply {
   const { size } = session.server.commands;
   if (args.length - 2 > 4 * size) throw new CommandError(`ERR too many command names (limit: ${4 * size})`);
-  return chosen(session, args).map(infoOf);
+  return chosen(session, args).map((title) => {
+    const [name = "", subcommand] = title.split(/\|(.*)/s), command = named(session, name);
+    return command === undefined ? null : infoOf(command, subcommand);
+  });
 }
 
 function docs(session: ClientSession, args: Args): Reply {
-  const titles = args.length > 2
-    ? args.slice(2).map((word) => word.toLowerCase())
-    : session.server.commands.keys();
-  return map(...[...new Set(titles)].flatMap((title) => {
+  return map(...[...new Set(chosen(session, args))].flatMap((title) => {
     const command = named(session, title.split("|")[0]!), found = command && docsOf(command, title);
     return found === undefined ? [] : [title, found];
   }));
 }
 
 function list(session: ClientSession, args: Args): Reply {
-  const all = specsOf(session);
+  const all = specsOf(session).flatMap((command) =>
+    [undefined, ...subcommandsOf(command)].map((each) => (
+      { name: titleOf(command, each), categories: categoriesOf(command, each) }
+    ))
+  );
   if (args.length === 2) return all.map(({ name }) => name);
   const [option, kind = "", value = ""] = args.slice(2).map((word) => word.toLowerCase());
-  const filter = new Map<string, (command: CommandSpec) => boolean>([
+  const filter = new Map<string, (command: typeof all[number]) => boolean>([
     ["module", () => false],
-    ["aclcat", (command) => categoriesOf(command).includes(value)],
+    ["aclcat", ({ categories }) => categories.includes(value)],
     ["pattern", ({ name }) => matchesGlob(value, name)],
   ]).get(kind);
   if (args.length !== 5 || option !== "filterby" || filter === undefined) throw syntaxError();

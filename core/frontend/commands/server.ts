@@ -1,7 +1,7 @@
 /** WAIT, WAITAOF, TIME and ROLE; the commands that tools probe a server with; and those that kv refuses, each with the way out. */
 
 import { timeoutOf } from "./client.ts";
-import { always, withSubcommands } from "./subcommands.ts";
+import { always, verbatim, withSubcommands } from "./subcommands.ts";
 import { NO_BYTES } from "../output.ts";
 import { type ClientSession, Encoded, type SessionCommand } from "../session.ts";
 import type { Args } from "../../keyspace/redis/command.ts";
@@ -9,6 +9,7 @@ import { timeReply } from "../../keyspace/redis/connection.ts";
 import { syntaxError } from "../../keyspace/redis/errors.ts";
 import { parseCount, parseInteger, parseIntegerIn } from "../../keyspace/redis/numbers.ts";
 import { CommandError, type Reply } from "../../keyspace/redis/reply.ts";
+import { REDIS_VERSION } from "../../keyspace/redis/version.ts";
 
 const WAIT_POLL_MS = 50;
 const group = "server";
@@ -68,6 +69,10 @@ function shutdown(session: ClientSession, args: Args): Encoded {
   return new Encoded(NO_BYTES);
 }
 
+function versions({ server }: ClientSession): Reply {
+  return verbatim(`kv ${server.process.version}, as Redis ver. ${REDIS_VERSION}\n`);
+}
+
 /** A command that kv does not run. Words that are not among its `options` get Redis' syntax error. */
 function refused(name: string, arity: number, error: string, options?: RegExp): SessionCommand {
   const run = (_: ClientSession, args: Args) => {
@@ -91,6 +96,7 @@ export const SERVER_COMMANDS: readonly SessionCommand[] = [
   waiting("waitaof", 4, waitaof),
   { name: "time", arity: 1, flags: ["fast"], group, run: ({ world }) => timeReply(world.clock.wallMs()) },
   { name: "role", arity: 1, flags: ["noscript", "fast"], group, run: () => ["master", 0, []] },
+  { name: "lolwut", arity: -1, flags: ["readonly", "fast"], group, run: versions },
   // No file was ever saved.
   { name: "lastsave", arity: 1, flags: ["fast"], group, run: () => 0 },
   // Compaction always runs in the background.

@@ -51,7 +51,12 @@ function* linesOf(call: Call, executed: Executed | undefined): Generator<string>
   if (executed?.steps !== undefined) yield lineOf(atMs, db, remote, call.args);
 }
 
-/** Only its result tells what a script or transaction has run. The connection's later lines wait for that. */
+/** Only its result tells what a script or EXEC has run. And a monitor must get no line for its own RESET. */
+export function isShownLate({ isScripted, isNeverQueued }: Call["row"]["command"]): boolean {
+  return isScripted === true || isNeverQueued === true;
+}
+
+/** Most commands are shown when they start, but never ahead of an earlier one of their connection. */
 export class Feed {
   readonly listeners = new Set<FeedListener>();
   /** The calls of each connection that are not shown yet, in order, with their lines once those are known. */
@@ -64,7 +69,7 @@ export class Feed {
   started(call: Call): void {
     const { session, row: { command } } = call;
     this.#held.set(session, (this.#held.get(session) ?? new Map()).set(call, undefined));
-    if (!command.isScripted && !command.runsTransaction) this.finished(call, undefined);
+    if (!isShownLate(command)) this.finished(call, undefined);
   }
 
   finished(call: Call, executed: Executed | undefined): void {

@@ -2,7 +2,7 @@
 
 import { Activity } from "./activity.ts";
 import type { Call } from "./call.ts";
-import { Feed } from "./feed.ts";
+import { Feed, isShownLate } from "./feed.ts";
 import { ScriptLog } from "./script_log.ts";
 import { Settings } from "./settings.ts";
 import { SlowLog } from "./slow_log.ts";
@@ -48,7 +48,7 @@ export class Observer {
         for (const denial of completion.script.denials) logDenial(session, denial, "lua");
       }
     }
-    if (command.isScripted || command.runsTransaction) this.feed.finished(call, executed);
+    if (isShownLate(command)) this.feed.finished(call, executed);
     const nowMs = mayBlock ? startMs : world.clock.monotonicMs(), tookMs = nowMs - startMs;
     counts.totalMs += tookMs;
     if (!mayBlock) stats.latency.observe(tookMs);

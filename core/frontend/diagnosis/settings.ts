@@ -7,7 +7,8 @@ export interface Parameter {
   read(text: string): string | undefined;
 }
 
-function integer(initial: number, min: number): Parameter {
+/** A parameter that is a whole number. */
+export function integer(initial: number, min: number): Parameter {
   const read = (text: string) => /^(0|-?[1-9]\d{0,18})$/.test(text) && Number(text) >= min ? text : undefined;
   return { default: String(initial), form: `an integer of at least ${min}`, read };
 }
@@ -35,11 +36,6 @@ export const PARAMETERS = {
 } satisfies Record<string, Parameter>;
 
 export type ParameterName = keyof typeof PARAMETERS;
-
-/** Whether it is one of {@link PARAMETERS}. */
-export function isParameter(name: string): name is ParameterName {
-  return Object.hasOwn(PARAMETERS, name);
-}
 
 /** The values of {@link PARAMETERS}. A threshold that is off is Infinity. */
 export class Settings {

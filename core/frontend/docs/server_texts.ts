@@ -113,6 +113,7 @@ latency|histogram 7.0.0 -- Count each command's calls by duration
 latency|history 2.8.13 -- List an event's spikes
 latency|latest 2.8.13 -- Show the last and the worst spike of each event
 latency|reset 2.8.13 -- Forget the spikes of these events, or of all
+lolwut 5.0.0 -- Name the versions of kv, and of the Redis that it follows
 memory 4.0.0 -- Inspect sizes
 memory|usage 4.0.0 <key> [SAMPLES <count>] -- Estimate the bytes that a key takes
 module 4.0.0 -- For compatibility: kv has no modules

@@ -67,6 +67,11 @@ export const FRONT_END: Dialogue = {
       await databases(ask);
       await say(ask, "set a 1; select 1; multi; reset; exec; get a; client getname");
     }
+    await say(
+      ask,
+      "monitor; reset; slowlog get 0; slowlog get -2; slowlog get x; latency graph x; latency histogram x",
+    );
+    await ask(bothMatch("lolwut", /Redis ver\. \d/));
     await say(ask, "bgrewriteaof; quit");
   },
 };

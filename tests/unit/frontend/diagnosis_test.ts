@@ -100,7 +100,7 @@ Deno.test("MONITOR: keeps a connection's order, with what transactions and scrip
   await client.ask(`EVAL "for i = 1, 500 do redis.call('echo', ARGV[1]) end" 0 ${"x".repeat(1000)}`);
   const lines = await linesOf(monitor);
   assertEquals(lines.at(-1), `[0 1001] "(not shown: ${502 - lines.length} commands)"`);
-  await monitor.ask("RESET");
+  assertEquals(await monitor.ask("RESET"), "+RESET");
   await client.ask("GET a");
   assertEquals([await monitor.ask(), world.units.at(-1)!.isMonitored], ["", false]);
 });
@@ -172,4 +172,12 @@ Deno.test("rates and hot keys: follow the load, among many cold keys, and fade",
   world.clock.advance(30_000);
   assertEquals(hot(), []);
   assertMatch(await client.ask("INFO stats"), /instantaneous_ops_per_sec:0 /);
+});
+
+Deno.test("CONFIG SET maxclients holds at once, and COMMAND knows subcommands", async () => {
+  const world = await FrontWorld.start(), client = world.connect();
+  assertMatch(await client.ask("CONFIG SET maxclients 0", "CONFIG SET maxclients 1"), /^-ERR .* \+OK$/);
+  assertMatch(await world.connect().ask(), /max number of clients/);
+  assertMatch(await bare(client.ask("COMMAND INFO config|GET get|x")), /^\*2 \*10 config\|get :-3 .* \$-1$/);
+  assertEquals(await bare(client.ask("COMMAND LIST FILTERBY PATTERN slowlog|l*")), "*1 slowlog|len");
 });

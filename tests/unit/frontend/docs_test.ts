@@ -46,7 +46,7 @@ Deno.test("COMMAND DOCS: has a summary of every command, and its shortest call h
       check(title, each, command.subcommands?.get(title.split("|")[1]!)?.arity);
     }
   }
-  assertEquals(wrong, []);
+  assertEquals([wrong, [...unused]], [[], []]);
 });
 
 Deno.test("COMMAND DOCS: a token is repeated with its value only if the dots stand behind both", () => {
