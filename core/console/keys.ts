@@ -23,6 +23,11 @@ const SIZES_TIMEOUT_MS = 500;
 
 const base64 = (bytes: Uint8Array) => Buffer.from(bytes).toString("base64");
 
+/** Looking at a key must not save it from eviction. */
+export function callsOf({ client, backend }: Account): RedisCalls {
+  return new RedisCalls(client, backend, { isNoTouch: true });
+}
+
 export async function keyList(account: Account, query: Query): Promise<KeyList> {
   const [db, prefix] = [query.number("db", DATABASES - 1), query.bytes("prefix")];
   const sizes = sizesOf(account).catch(() => undefined);
@@ -74,7 +79,7 @@ export async function keyDetail(account: Account, query: Query): Promise<KeyDeta
     return { slot, found: rowOf(found), content: { value: clip(value, isWhole ? Infinity : VALUE_BYTES) } };
   }
   // What follows may be newer than the version. The next poll then reads it once more.
-  const redis = new RedisCalls(client, account.backend);
+  const redis = callsOf(account);
   if (type === LONG_STRING) {
     const bytesMax = isWhole ? WHOLE_BYTES : VALUE_BYTES;
     const start = await redis.callIn(db)("GETRANGE", readBinary(key), "0", `${bytesMax}`);
@@ -93,11 +98,11 @@ export async function keyDetail(account: Account, query: Query): Promise<KeyDeta
 }
 
 /** The row of a key, with the number of its members. */
-export async function countedRow({ client, backend }: Account, db: number, info: KeyInfo): Promise<KeyRow> {
+export async function countedRow(account: Account, db: number, info: KeyInfo): Promise<KeyRow> {
   const row = rowOf(info), query = { db, key: info.key, type: info.type, count: 0 };
   if (row.type === "string") return row;
   // The key's own page says why it cannot be read.
-  const page = await readMembers(new RedisCalls(client, backend), query).catch(() => undefined);
+  const page = await readMembers(callsOf(account), query).catch(() => undefined);
   return { ...row, members: page?.total };
 }
 

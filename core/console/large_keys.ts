@@ -1,12 +1,11 @@
 /** One step of the search for the largest keys. The page keeps the ranking, and says what size is still of interest. */
 
 import type { LargeKeys } from "./api.ts";
-import { countedRow } from "./keys.ts";
+import { callsOf, countedRow } from "./keys.ts";
 import type { Query } from "./query.ts";
 import type { Account } from "../frontend/command.ts";
 import { DATABASES } from "../keyspace/rows.ts";
 import { readBinary } from "../platform/bytes.ts";
-import { RedisCalls } from "../router/calls.ts";
 
 const RANKED = 20;
 /** A step ends when it has looked at so many keys, or has so many to measure. */
@@ -32,7 +31,7 @@ export async function largeKeys(account: Account, query: Query): Promise<LargeKe
     candidates.push(...page.keys);
     [slot, position, visited] = [slot + page.slotsDone, page.position, visited + page.visited];
   }
-  const call = new RedisCalls(client, account.backend).callIn(db);
+  const call = callsOf(account).callIn(db);
   const measured = await Promise.all(
     candidates.map(async (key) => ({ key, bytes: Number(await call("memory", "usage", readBinary(key))) })),
   );

@@ -6,7 +6,7 @@ import { CommandError, type Decoded, decodeReply } from "../keyspace/redis/reply
 import { known } from "../platform/assert.ts";
 import { bytesFromBinary, readBinary } from "../platform/bytes.ts";
 import { type ErrorCode, KvError } from "../platform/errors.ts";
-import type { Backend } from "./backend.ts";
+import type { Backend, Unit } from "./backend.ts";
 import { createRouter } from "./router.ts";
 
 /** A reply of RESP2. Strings are binary. */
@@ -45,8 +45,15 @@ const CODES: Readonly<Record<string, ErrorCode>> = {
 export class RedisCalls {
   #router: Backend | undefined;
 
-  /** @param router one that the caller has already, with the rights of the client */
-  constructor(private readonly client: Client, router?: Backend) {
+  /**
+   * @param router one that the caller has already, with the rights of the client
+   * @param manner of all its units
+   */
+  constructor(
+    private readonly client: Client,
+    router?: Backend,
+    private readonly manner: Pick<Unit, "isNoTouch"> = {},
+  ) {
     this.#router = router;
   }
 
@@ -62,6 +69,7 @@ export class RedisCalls {
   async multi(db: number, calls: readonly Args[], unchanged?: Unchanged): Promise<Value[] | undefined> {
     const watched = unchanged && [{ db, key: bytesFromBinary(unchanged.key), position: unchanged.since }];
     const unit = {
+      ...this.manner,
       calls,
       multi: calls.length !== 1 || watched !== undefined,
       db,

@@ -29,8 +29,7 @@ function get(session: ClientSession, args: Args): Reply {
 }
 
 function reset(session: ClientSession): Reply {
-  const { slowLog } = session.shared(Observer);
-  slowLog.entries = slowLog.entries.filter(({ user }) => !maySee(session.account, user));
+  session.shared(Observer).slowLog.reset((user) => maySee(session.account, user));
   return OK;
 }
 

@@ -40,7 +40,7 @@ function reportOf(server: Server, user: string): FrontEndReport {
     ageMs: nowMs - session.openedMs,
     unreadBytes: session.link.unreadBytes,
   }));
-  const slow = slowLog.entries.filter((entry) => entry.user === user).sort((a, b) => b.tookMs - a.tookMs);
+  const slow = slowLog.slowest(user, clock.wallMs());
   return {
     version: server.process.version,
     reachedAt: sessions.values().next().value?.link.local ?? "",

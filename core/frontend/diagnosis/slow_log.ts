@@ -9,6 +9,7 @@ const EXTENT: Extent = { words: 32, wordBytes: 128, bytes: Infinity };
 const IN_TRANSACTION: Extent = { words: 4, wordBytes: 64, bytes: 32 };
 /** Whatever `slowlog-max-len` says. An entry takes up to 6 KiB. */
 const ENTRIES_MAX = 10_000;
+const WORST_MS = 3_600_000;
 
 export interface SlowEntry {
   readonly id: number;
@@ -36,10 +37,12 @@ export class SlowLog {
   entries: SlowEntry[] = [];
   /** All that there have been. */
   count = 0;
+  /** By user and command. Under load, ordinary commands push the one that has held them up out of `entries`. */
+  readonly #worst = new Map<string | undefined, Map<string, SlowEntry>>();
 
   add(call: Call, tookMs: number, length: number): void {
-    const { session } = call;
-    this.entries.push({
+    const { session, row: { command } } = call;
+    const entry = {
       id: this.count++,
       atMs: session.world.clock.wallMs(),
       tookMs,
@@ -47,8 +50,27 @@ export class SlowLog {
       address: session.link.remote,
       name: session.name,
       user: accountOf(session)?.name,
-    });
+    };
+    this.entries.push(entry);
     this.trim(length);
+    if (length === 0) return;
+    if (!this.#worst.has(entry.user)) this.#worst.set(entry.user, new Map());
+    const ofUser = this.#worst.get(entry.user)!, worst = ofUser.get(command.name);
+    if (!worst || tookMs >= worst.tookMs || entry.atMs - worst.atMs > WORST_MS) {
+      ofUser.set(command.name, entry);
+    }
+  }
+
+  /** The user's entries, with the worst of each command for up to an hour. Slowest first. */
+  slowest(user: string, nowMs: number): SlowEntry[] {
+    const worst = [...this.#worst.get(user)?.values() ?? []].filter(({ atMs }) => nowMs - atMs <= WORST_MS);
+    return [...new Set([...worst, ...this.entries.filter((entry) => entry.user === user)])]
+      .sort((a, b) => b.tookMs - a.tookMs);
+  }
+
+  reset(isOfUser: (user: string | undefined) => boolean): void {
+    this.entries = this.entries.filter(({ user }) => !isOfUser(user));
+    for (const user of this.#worst.keys().filter(isOfUser)) this.#worst.delete(user);
   }
 
   trim(length: number): void {

@@ -52,7 +52,10 @@ Deno.test("SLOWLOG: has the slow command, and neither the pipeline behind it nor
   await client.ask("CONFIG SET slowlog-max-len 2 slowlog-log-slower-than -1");
   await slowly(world, client, 99, "GET unlogged");
   assertMatch(await client.ask("SLOWLOG GET -1"), /^\*2 \*6 :2 /);
-  assertEquals(await client.ask("SLOWLOG RESET", "SLOWLOG LEN"), "+OK :0");
+  const slowest = (nowMs: number) =>
+    world.frontEnd.shared(Observer).slowLog.slowest("default", nowMs).map(({ tookMs }) => tookMs);
+  assertEquals([slowest(5000), slowest(4_000_000)], [[25, 10, 10], [10, 10]]);
+  assertEquals([await client.ask("SLOWLOG RESET", "SLOWLOG LEN"), slowest(5000)], ["+OK :0", []]);
 });
 
 Deno.test("SLOWLOG and MONITOR: show no secret, also in a transaction or a wrong call", async () => {
