@@ -69,7 +69,7 @@ export const FRONT_END: Dialogue = {
     }
     await say(
       ask,
-      "monitor; reset; slowlog get 0; slowlog get -2; slowlog get x; latency graph x; latency histogram x",
+      "slowlog get 0; slowlog get -2; slowlog get x; latency graph x; latency histogram x",
     );
     await ask(bothMatch("lolwut", /Redis ver\. \d/));
     await say(ask, "bgrewriteaof; quit");

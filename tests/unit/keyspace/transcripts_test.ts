@@ -22,8 +22,10 @@ Deno.test("every command that kv runs succeeds in a transcript", () => {
       .map(({ args }) => args[0]!.toLowerCase()),
   );
   const missing = [...ALL_COMMANDS].flatMap(([name, { command }]) =>
-    // A Redis server has no SENTINEL, and gives no reply to SHUTDOWN.
-    covered.has(name) || name === "shutdown" || ["refused", "sentinel"].includes(command.group) ? [] : [name]
+    // A Redis server has no SENTINEL, and gives no reply to SHUTDOWN, and many to MONITOR.
+    covered.has(name) || /^(shutdown|monitor)$/.test(name) || ["refused", "sentinel"].includes(command.group)
+      ? []
+      : [name]
   );
   const advice = "add them in tests/differential, and run scripts/deno task transcripts";
   assertEquals(missing, [], `these commands have no transcript: ${advice}`);
