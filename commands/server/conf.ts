@@ -89,6 +89,7 @@ const KINDS = {
   "acllog-max-len": integer(LOG_LENGTH, 0, LOG_LENGTH_MAX),
   "timeout": integer(0, 0),
   "tcp-keepalive": integer(300, 0, 32_767),
+  "tracking-table-max-keys": integer(LIMITS.trackedKeys, 0),
   "maxclients": integer(LIMITS.connections, 1),
   "maxmemory": single(NO_MAXMEMORY.bytes, "a size, such as 512mb", parseMemory),
   "maxmemory-policy": choice(

@@ -37,7 +37,7 @@ export const NEEDLESS = names(`
   maxmemory-eviction-tenacity key-memory-histograms
   hz dynamic-hz io-threads* events-per-io-thread lookahead prefetch-batch-max-size server-cpulist server_cpulist bio*
   bgsave* tcp-backlog max-new-* client-output-buffer-limit client-query-buffer-limit proto-max-bulk-len rdma-*
-  lua-* busy-reply-threshold shutdown-* tracking-table-max-keys extended-redis-compatibility
+  lua-* busy-reply-threshold shutdown-* extended-redis-compatibility
   always-show-logo set-proc-title proc-title-template crash-* ignore-warnings hide-user-data-from-log log-format
   log-timestamp-format syslog-* slowlog-entry-* commandlog-*
   tls-client-* tls-cluster tls-replication tls-dh-params-file tls-prefer-server-ciphers tls-session-*

@@ -142,7 +142,11 @@ function redisPortOf(
     sentinel: { greetsAnybody: !isAlone, shedsClients: !isAlone },
     server: {
       password,
-      limits: { connections: conf.maxclients, idleMs: 1000 * conf.timeout },
+      limits: {
+        connections: conf.maxclients,
+        idleMs: 1000 * conf.timeout,
+        trackedKeys: conf["tracking-table-max-keys"],
+      },
       events: conf["notify-keyspace-events"],
       process: { parameters, shutdown, acl: users.settings },
       socketsOf: (options, needsLogin) => serverSockets(plan, options, needsLogin),

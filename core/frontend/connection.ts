@@ -1,18 +1,19 @@
 /** One client connection: takes its requests in order, starts each when it may run, and bounds what it holds. */
 
 import { isHttp, isQueued, refusalOf } from "./admission.ts";
-import { INTERRUPTED, type Topic, type Unit } from "../router/backend.ts";
+import { type Done, INTERRUPTED, type Topic, type Unit } from "../router/backend.ts";
 import { behindFailure } from "../router/errors.ts";
 import type { Prepared } from "./command.ts";
 import type { Call } from "./diagnosis/call.ts";
 import { Observer } from "./diagnosis/observer.ts";
 import { encodeError, errorText, isOutage } from "./errors.ts";
 import { sizeText, SMALL_BYTES } from "./limits.ts";
-import { NO_BYTES, Output } from "./output.ts";
+import { NO_BYTES, Output, type ReplySlot } from "./output.ts";
 import { Overdraft } from "./overdraft.ts";
 import { countError } from "./refusals.ts";
 import { ProtocolError, type Request, RequestParser } from "./parser.ts";
 import {
+  type Behind,
   type ClientConnection,
   ClientSession,
   type CommandRow,
@@ -26,6 +27,7 @@ import { CommandError, encodeReply, type Reply } from "../keyspace/redis/reply.t
 import { bytesFromBinary } from "../platform/bytes.ts";
 import type { Address, Cancel } from "../platform/ports.ts";
 import type { ByteReceiver, ByteStream } from "../platform/sockets.ts";
+import type { Completion } from "../../proto/gen/kv/v1/redis.ts";
 
 /** A connection starts no command while it has this many in flight, or this many bytes of them. */
 const IN_FLIGHT_MAX = 1000;
@@ -55,6 +57,8 @@ export class Connection implements ByteReceiver, ClientConnection {
   readonly #output: Output;
   /** A request that has been parsed, and must wait. */
   #next: Request | undefined = undefined;
+  /** While it tracks: the place of the command that began last, until that has its reply. */
+  #newest: ReplySlot | undefined = undefined;
   /** The size of all input, and its size at the last call of `failing`. */
   #receivedBytes = 0;
   #failedBytes = 0;
@@ -141,15 +145,25 @@ export class Connection implements ByteReceiver, ClientConnection {
     this.push([MESSAGE_KINDS[topic], ...topic === "pattern" ? [name] : [], channel, payload]);
   }
 
-  push(items: Reply[]): void {
-    this.send(encodeReply({ type: "push", items }, this.session.protocol));
+  run(unit: Unit, done: Done<Completion>): void {
+    const slot = this.#newest, { lane } = this.session;
+    if (slot === undefined) return lane.run(unit, done);
+    lane.run(unit, (result) => {
+      this.#output.markCompleted(slot);
+      done(result);
+    });
   }
 
-  send(bytes: Uint8Array): void {
+  push(items: Reply[], behind?: Behind): void {
+    this.send(encodeReply({ type: "push", items }, this.session.protocol), behind);
+  }
+
+  send(bytes: Uint8Array, behind: Behind = "begun"): void {
     const { session, server: { limits } } = this;
     if (this.#state !== "open") return;
     // A message must not overtake the reply to its SUBSCRIBE, nor an invalidation that to its read.
-    if (this.#mayBlock || session.endWait !== undefined) this.#output.pushBeforeLast(bytes);
+    if (behind === "completed") this.#output.pushBehindCompleted(bytes);
+    else if (this.#mayBlock || session.endWait !== undefined) this.#output.pushBeforeLast(bytes);
     else this.#output.fill(this.#output.reserve(), bytes);
     const isBehind = this.unreadBytes > limits.unreadBytes || this.#output.isCongested && this.#isEvictable;
     if (isBehind) this.#evictUnread();
@@ -318,7 +332,9 @@ export class Connection implements ByteReceiver, ClientConnection {
       startMs = session.activeMs = this.#advancedMs ??= clock.monotonicMs();
     if (session.lastCommand !== command.name) session.lookups = undefined;
     session.lastCommand = command.name;
+    session.lastSubcommand = command.subcommands && args[1]?.toLowerCase();
     session.tracking?.begin(command);
+    this.#newest = session.tracking && slot;
     this.#inFlight++;
     this.#inFlightBytes += bytes;
     this.#mayBlock = mayBlock;
@@ -326,6 +342,7 @@ export class Connection implements ByteReceiver, ClientConnection {
     const call: Call = { session, row, args, db: session.db, queued, startMs };
     this.#observer.started(call);
     return (reply, executed) => {
+      if (this.#newest === slot) this.#newest = undefined;
       this.#inFlight--;
       this.#inFlightBytes -= bytes;
       if (mayBlock) this.#mayBlock = false;
@@ -382,9 +399,9 @@ export class Connection implements ByteReceiver, ClientConnection {
   }
 
   #submit({ args, scripts }: Prepared, finish: Finish): void {
-    const { db, protocol, lane, isNoTouch } = this.session, isMonitored = this.#observer.feed.isWanted;
+    const { db, protocol, isNoTouch } = this.session, isMonitored = this.#observer.feed.isWanted;
     const unit: Unit = { calls: [args], multi: false, db, protocol, scripts, isNoTouch, isMonitored };
-    lane.run(unit, (result) => {
+    this.run(unit, (result) => {
       if (result === INTERRUPTED) return finish(NO_BYTES);
       if (result instanceof CommandError) finish(encodeError(result.message));
       else finish(result.replies[0]!, { completion: result });

@@ -11,6 +11,9 @@ export class ReplySlot {
   /** Undefined until the command has completed. */
   bytes: Uint8Array | undefined = undefined;
   next: ReplySlot | undefined = undefined;
+
+  /** @param number never falls along `next` */
+  constructor(readonly number: number) {}
 }
 
 /** Holds replies until their turn has come, and the stream takes them. */
@@ -22,6 +25,8 @@ export class Output {
   #last: ReplySlot | undefined = undefined;
   /** The slot before #last, while there is one. */
   #beforeLast: ReplySlot | undefined = undefined;
+  /** The newest slot that is marked as completed, or was pushed behind such a one, until it is ready. */
+  #completed: ReplySlot | undefined = undefined;
   /** What may be written, from index #written on. */
   #ready: Uint8Array[] = [];
   #written = 0;
@@ -43,7 +48,7 @@ export class Output {
 
   /** The place for the reply to the next request. */
   reserve(): ReplySlot {
-    const slot = new ReplySlot();
+    const slot = new ReplySlot((this.#last?.number ?? 0) + 1);
     if (this.#last === undefined) this.#first = slot;
     else this.#last.next = slot;
     this.#beforeLast = this.#last;
@@ -54,19 +59,38 @@ export class Output {
     if (this.#isDiscarding) return;
     slot.bytes = bytes;
     this.#hold(bytes.length);
-    for (; this.#first?.bytes !== undefined; this.#first = this.#first.next) this.#send(this.#first.bytes);
+    for (; this.#first?.bytes !== undefined; this.#first = this.#first.next) {
+      this.#send(this.#first.bytes);
+      if (this.#first === this.#completed) this.#completed = undefined;
+    }
     if (this.#first === undefined) this.#last = undefined;
     if (this.#first === this.#last) this.#beforeLast = undefined;
   }
 
   /** Sends bytes that answer no request, ahead of the newest reply if that is not ready. */
   pushBeforeLast(bytes: Uint8Array): void {
-    if (this.#isDiscarding) return;
+    this.#insertAfter(this.#beforeLast, bytes);
+  }
+
+  /** The command has its result, and will fill the slot. */
+  markCompleted(slot: ReplySlot): void {
+    if (slot.bytes === undefined && slot.number > (this.#completed?.number ?? 0)) this.#completed = slot;
+  }
+
+  /** Sends bytes that answer no request, right behind the replies that are marked as completed. */
+  pushBehindCompleted(bytes: Uint8Array): void {
+    this.#completed = this.#insertAfter(this.#completed, bytes);
+  }
+
+  #insertAfter(before: ReplySlot | undefined, bytes: Uint8Array): ReplySlot | undefined {
+    if (this.#isDiscarding) return undefined;
     this.#hold(bytes.length);
-    if (this.#beforeLast === undefined) return this.#send(bytes);
-    const slot = new ReplySlot();
-    [slot.bytes, slot.next] = [bytes, this.#last];
-    this.#beforeLast = this.#beforeLast.next = slot;
+    if (before === undefined) return void this.#send(bytes);
+    const slot = new ReplySlot(before.number);
+    [slot.bytes, slot.next, before.next] = [bytes, before.next, slot];
+    if (before === this.#last) [this.#beforeLast, this.#last] = [before, slot];
+    else if (before === this.#beforeLast) this.#beforeLast = slot;
+    return slot;
   }
 
   /** The stream takes writes again. */
@@ -79,7 +103,7 @@ export class Output {
   discard(): void {
     this.#hold(-this.heldBytes);
     [this.#first, this.#last, this.#ready, this.#written] = [undefined, undefined, [], 0];
-    this.#beforeLast = undefined;
+    this.#beforeLast = this.#completed = undefined;
     [this.#isDiscarding, this.#isCongested] = [true, false];
   }
 

@@ -1,7 +1,7 @@
 /** The state of one client connection, and of its front end, as the connection and server commands see it. */
 
 import type { Accounts, AclSettings } from "./accounts.ts";
-import type { Lane, LaneListener, Topic, Tracker, Unit } from "../router/backend.ts";
+import type { Done, Lane, LaneListener, Topic, Tracker, Unit } from "../router/backend.ts";
 import type { TrackingBudget } from "../router/tracking/budget.ts";
 import type { Account, CommandContext, RunsAtOwner } from "./command.ts";
 import type { Limits } from "./limits.ts";
@@ -117,6 +117,12 @@ export interface ProcessFacts {
   cpuMicroseconds(): { readonly user: number; readonly system: number };
 }
 
+/**
+ * The replies that a push message follows: of all commands that have begun, except one that blocks; or only of those whose
+ * units have completed while the connection was tracking.
+ */
+export type Behind = "begun" | "completed";
+
 /** The connection of a session. */
 export interface ClientConnection extends LaneListener {
   readonly local: Address;
@@ -125,8 +131,10 @@ export interface ClientConnection extends LaneListener {
   readonly unreadBytes: number;
   /** The client sends no more. */
   readonly isEnded: boolean;
-  /** Sends a push message behind the replies of the commands so far, but ahead of one that blocks. */
-  push(items: Reply[]): void;
+  /** Runs a unit for the command that began last. */
+  run(unit: Unit, done: Done<Completion>): void;
+  /** Sends a push message, by default behind the commands that have begun. */
+  push(items: Reply[], behind?: Behind): void;
   /** The same for bytes that are encoded already. */
   send(bytes: Uint8Array): void;
   /** The next command waits until the promise has settled. */
@@ -200,6 +208,7 @@ export class ClientSession implements CommandContext {
   };
   subscriptionBytes = 0;
   lastCommand = "NULL";
+  lastSubcommand: string | undefined = undefined;
   lookups: Map<string, string> | undefined = undefined;
   readonly openedMs: number;
   activeMs: number;
@@ -312,7 +321,7 @@ export class ClientSession implements CommandContext {
   }
 
   execute(unit: Unit): Promise<Completion> {
-    return completed((done) => this.lane.run(unit, done));
+    return completed((done) => this.link.run(unit, done));
   }
 }
 

@@ -9,7 +9,7 @@ import { isAvailable, needs, PYTHON } from "../runner/tools.ts";
 const OF_NPM = [
   "ioredis",
   "node-redis",
-  "node-redis-cache",
+  "clientSideCache",
   "connect-redis",
   "rate-limiter-flexible",
   "redlock",

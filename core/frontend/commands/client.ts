@@ -41,6 +41,7 @@ function flagsOf(session: ClientSession): string {
 /** One line of CLIENT LIST, with Redis' fields in their order. Those of Redis' internals are constant. */
 export function lineOf(session: ClientSession): string {
   const { link, subscriptions, transaction, watches, tracking, library } = session;
+  const command = [session.lastCommand, session.lastSubcommand].filter(Boolean).join("|");
   const secondsSince = (ms: number) => Math.floor((session.world.clock.monotonicMs() - ms) / 1000);
   return `id=${session.id} addr=${link.remote} laddr=${link.local} fd=${session.id} name=${session.name} ` +
     `age=${secondsSince(session.openedMs)} idle=${secondsSince(session.activeMs)} flags=${
@@ -51,7 +52,7 @@ export function lineOf(session: ClientSession): string {
     `watch=${watches?.positions.size ?? 0} qbuf=${link.requestBytes} ` +
     `qbuf-free=0 argv-mem=0 multi-mem=${transaction?.bytes ?? 0} rbs=0 rbp=0 obl=0 oll=0 ` +
     `omem=${link.unreadBytes} tot-mem=${link.requestBytes + link.unreadBytes} events=r ` +
-    `cmd=${session.lastCommand} user=${userOf(session)} redir=${tracking?.redirect ?? -1} ` +
+    `cmd=${command} user=${userOf(session)} redir=${tracking?.redirect ?? -1} ` +
     `resp=${session.protocol} lib-name=${library["lib-name"]} lib-ver=${library["lib-ver"]}\n`;
 }
 
@@ -111,13 +112,21 @@ function killFilter(option: string, value: string): Filter {
   return (other) => other.id === id;
 }
 
-function kill(session: ClientSession, args: Args): Reply {
+/** Only an admin learns which users exist. */
+async function checkUser({ server, account }: ClientSession, user: string): Promise<void> {
+  if (!account.isAdmin || server.sessions.values().some((other) => userOf(other) === user)) return;
+  if ((await server.accounts.users(account)).some(({ name }) => name === user)) return;
+  throw new CommandError(`ERR No such user '${quotable(user)}'`);
+}
+
+async function kill(session: ClientSession, args: Args): Promise<Reply> {
   const isOldForm = args.length === 3;
   const words = isOldForm ? ["addr", args[2]!, "skipme", "no"] : args.slice(2);
   if (words.length % 2 !== 0) throw syntaxError();
   let victims = visibleTo(session), skipsItself = true;
   for (let i = 0; i < words.length; i += 2) {
     const option = words[i]!.toLowerCase();
+    if (option === "user") await checkUser(session, words[i + 1]!);
     if (option === "skipme") skipsItself = choice(words[i + 1]!, ["yes", "no"]) === "yes";
     else victims = victims.filter(killFilter(option, words[i + 1]!));
   }

@@ -69,7 +69,7 @@ function clientFields({ server: { sessions, limits, paused } }: ClientSession): 
     paused_actions: paused,
     maxclients: limits.connections,
     blocked_clients: all.filter((each) => each.isBlocked).length,
-    tracking_clients: 0,
+    tracking_clients: all.filter((each) => each.tracking !== undefined).length,
   };
 }
 
@@ -113,7 +113,7 @@ async function persistenceFields(_: ClientSession, usage: Usage): Promise<Fields
 }
 
 async function statsFields(
-  { server: { stats, sessions }, world }: ClientSession,
+  { server: { stats, sessions, trackingBudget }, world }: ClientSession,
   usage: Usage,
 ): Promise<Fields> {
   const distinct = (topic: Topic) =>
@@ -140,6 +140,10 @@ async function statsFields(
     ...zeros(
       "sync_full sync_partial_ok sync_partial_err latest_fork_usec total_forks migrate_cached_sockets",
     ),
+    tracking_total_keys: trackingBudget.total("keys"),
+    tracking_total_items: trackingBudget.total("items"),
+    tracking_total_prefixes:
+      new Set(sessions.values().flatMap(({ tracking }) => tracking?.tracker.prefixes ?? [])).size,
     total_error_replies: stats.errors.values().reduce((sum, count) => sum + count, 0),
     acl_access_denied_auth: stats.denied.get("auth") ?? 0,
     acl_access_denied_cmd: stats.denied.get("command") ?? 0,

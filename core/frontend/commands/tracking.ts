@@ -52,7 +52,9 @@ class ClientTracking implements SessionTracking, TrackingOptions {
       this.isRedirectBroken = true;
       if (session.protocol === 3) session.link.push(["tracking-redir-broken", redirect]);
     } else if (target.protocol === 3) {
-      target.link.push(["invalidate", keys]);
+      // A key that is being read is tracked anew when that read completes. A prefix is not.
+      const isOfOwnRead = redirect === 0 && keys !== null && this.mode !== "bcast";
+      target.link.push(["invalidate", keys], isOfOwnRead ? "completed" : "begun");
     } else if (redirect !== 0 && target.isSubscribed) {
       target.link.push(["message", INVALIDATION_CHANNEL, keys]);
     }
@@ -114,10 +116,11 @@ function modeOf({ flags, prefixes }: Request, before: Mode | undefined): Mode {
 
 /** In sorted order, a prefix that overlaps any other one overlaps its neighbour. */
 function checkOverlaps(added: readonly string[], existing: readonly string[]): void {
-  const all = [...added, ...existing];
+  // Only the empty prefix can overlap other existing ones.
+  const all = [...added, ...existing.includes("") ? [""] : existing];
   const order = [...all.keys()].sort((a, b) => Number(all[a]! > all[b]!) - Number(all[a]! < all[b]!));
   const at = order.findIndex((index, i) => i > 0 && all[index]!.startsWith(all[order[i - 1]!]!));
-  if (at < 0 || added.length === 0) return;
+  if (at < 0) return;
   const pair = order.slice(at - 1, at + 1), first = Math.min(...pair), second = Math.max(...pair);
   throw new CommandError(
     `ERR Prefix '${quotable(all[first]!)}' overlaps with ${

@@ -59,11 +59,21 @@ export class FootprintRecorder {
   }
 
   #observed(rows: Rows): Rows {
+    // NOLOOP must not take an expiry for the connection's own write.
+    let isExpiring = false;
+    const asExpiry: Rows["asExpiry"] = (space, key, work) => {
+      isExpiring = true;
+      try {
+        rows.asExpiry(space, key, work);
+      } finally {
+        isExpiring = false;
+      }
+    };
     const write: Rows["write"] = (space, key, row) => {
       rows.write(space, key, row);
-      if (space >= DATABASES || this.#written.has(key)) return;
+      if (isExpiring || space >= DATABASES || this.#written.has(key)) return;
       if ((this.#writtenBytes += trackedBytes(key)) <= WRITTEN_BYTES_MAX) this.#written.add(key);
     };
-    return rowsWith(rows, { write });
+    return rowsWith(rows, { write, asExpiry });
   }
 }

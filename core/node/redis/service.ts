@@ -38,7 +38,7 @@ export class RedisService {
   constructor(private readonly parts: ServiceParts) {
     this.#waits = new KeyWaits(parts.engine, parts.ownership);
     this.#history = new MessageHistory(parts.engine, parts.ownership);
-    parts.ownership.onEnd((slot) => this.#tracking.forEach((tracked) => tracked.lose(slot)));
+    parts.ownership.onEnd((slot) => this.#tracking.forEach((tracked) => tracked.ended(slot)));
     parts.transactions.subscribers = this.#channels;
   }
 

@@ -10,7 +10,7 @@ import { KvError } from "../../platform/errors.ts";
 import type { Caller, Cancel } from "../../platform/ports.ts";
 import { PrefixMap } from "../../platform/prefix_map.ts";
 import type { Ownership } from "../../replication/ownership.ts";
-import { checkSlots, fnv1a32Binary, slotOf } from "../../ring/keys.ts";
+import { checkSlots, fnv1a32, fnv1a32Binary, slotOf } from "../../ring/keys.ts";
 import type { Engine } from "../../storage/engine.ts";
 import type { LogRecord } from "../../storage/log/record.ts";
 import { checkDatabase } from "./runnable_unit.ts";
@@ -34,7 +34,9 @@ export interface TrackingParts {
 
 /** A key is invalidated once, in whichever database it changes, and is then no longer tracked. */
 export class TrackedKeys {
-  readonly #keys = new Set<string>();
+  /** Only slots that this node owns. */
+  readonly #bySlot = new Map<number, { readonly keys: Set<string>; bytes: number }>();
+  /** The sum over the slots. */
   #bytes = 0;
   #prefixes = new PrefixMap<true>();
   /** The slots that were reported as lost since the last request. */
@@ -56,10 +58,10 @@ export class TrackedKeys {
     tracking.add(this);
     if (prefixes !== undefined) this.#setPrefixes(prefixes.prefixes);
     for (const { db, key, position } of keys) {
-      if (position === undefined) this.#forget(readBinary(key));
+      if (position === undefined) this.#forget(slotOf(fnv1a32(key), msn), readBinary(key));
       else if (!this.#add(db, key, position)) changed.push(key);
     }
-    if (this.#keys.size === 0 && this.#prefixes.isEmpty) tracking.delete(this);
+    if (this.#bytes === 0 && this.#prefixes.isEmpty) tracking.delete(this);
     this.#send(changed, []);
     return slots.filter((slot) => ownership.owners.get(slot)?.canServe);
   }
@@ -78,7 +80,7 @@ export class TrackedKeys {
     const keys: Uint8Array[] = [], broadcast: WrittenKey[] = [];
     const authorOf = this.#authors.size === 0 ? undefined : this.#authors.get(writeIdOf(record));
     for (const { key, expired } of effects) {
-      if (this.#forget(key)) keys.push(bytesFromBinary(key));
+      if (this.#forget(record.slot, key)) keys.push(bytesFromBinary(key));
       if (this.#prefixes.prefixesOf(key).length === 0) continue;
       const written = {
         key: bytesFromBinary(key),
@@ -87,12 +89,19 @@ export class TrackedKeys {
       if (this.caller.refusal("read", written.key) === undefined) broadcast.push(written);
     }
     if (keys.length + broadcast.length === 0) return;
-    if (this.unsent.isFullFor(bytesOf(keys, broadcast))) this.lose(record.slot);
+    if (this.unsent.isFullFor(bytesOf(keys, broadcast))) this.#lose(record.slot);
     else this.#send(keys, broadcast);
   }
 
+  /** This node no longer owns the slot. */
+  ended(slot: number): void {
+    this.#bytes -= this.#bySlot.get(slot)?.bytes ?? 0;
+    this.#bySlot.delete(slot);
+    this.#lose(slot);
+  }
+
   /** Changes of the slot may go unreported. */
-  lose(slot: number): void {
+  #lose(slot: number): void {
     if (this.#lost.has(slot)) return;
     this.#lost.add(slot);
     this.unsent.add(0, { $case: "invalidation", invalidation: { keys: [], broadcast: [], lostSlot: slot } });
@@ -111,19 +120,24 @@ export class TrackedKeys {
     const key = readBinary(bytes), hash = fnv1a32Binary(key), slot = slotOf(hash, msn);
     if (ownership.owners.get(slot)?.state !== "serving") return false;
     if (engine.changedLsn(slot, db, key, hash) > position) return false;
-    if (this.#keys.has(key)) return true;
+    const tracked = this.#bySlot.get(slot) ?? { keys: new Set<string>(), bytes: 0 };
+    if (tracked.keys.has(key)) return true;
     if (this.#bytes + trackedBytes(key) > STREAM_BYTES_MAX) {
       throw new KvError("too-large", `the tracked keys exceed the limit of ${STREAM_BYTES_MAX} bytes`);
     }
-    this.#keys.add(key);
+    this.#bySlot.set(slot, tracked);
+    tracked.keys.add(key);
+    tracked.bytes += trackedBytes(key);
     this.#bytes += trackedBytes(key);
     return true;
   }
 
-  #forget(key: string): boolean {
-    const wasTracked = this.#keys.delete(key);
-    if (wasTracked) this.#bytes -= trackedBytes(key);
-    return wasTracked;
+  #forget(slot: number, key: string): boolean {
+    const tracked = this.#bySlot.get(slot);
+    if (!tracked?.keys.delete(key)) return false;
+    tracked.bytes -= trackedBytes(key);
+    this.#bytes -= trackedBytes(key);
+    return true;
   }
 
   #setPrefixes(prefixes: readonly Uint8Array[]): void {
@@ -157,7 +171,7 @@ function authorsOf(units: readonly RedisUnit[]): (key: string) => number {
     for (const { args } of calls) {
       const command = commandNamed(args[0]);
       if (command === undefined || !mayWrite(command)) continue;
-      if (command.isScripted || command.isOnWholeDatabase) ofAnyKey = shared(ofAnyKey, author);
+      if (command.isScripted || command.readsByPattern?.(args)) ofAnyKey = shared(ofAnyKey, author);
       else for (const key of keysOfCall(args)) byKey.set(key, shared(byKey.get(key), author));
     }
   }

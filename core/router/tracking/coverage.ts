@@ -18,7 +18,7 @@ const ITEM_BYTES = 24;
 
 export interface CoverageListener {
   hasKeysIn(slot: number): boolean;
-  /** Changes of these slots may have been missed. All their keys must be forgotten before this returns. */
+  /** Changes of these slots may have been missed. Their keys no longer count as reported. */
   lost(slots: ReadonlySet<number>): void;
   /** The changes of some slot arrive from now on, and earlier ones may not have. */
   gained(): void;
@@ -49,6 +49,7 @@ export class Coverage {
   #losses: number;
   #stopChecks: Cancel | undefined;
   #isScheduled = false;
+  #isClosed = false;
 
   constructor(
     private readonly upstreams: Upstreams,
@@ -72,6 +73,7 @@ export class Coverage {
 
   /** Without a position the key is no longer tracked. */
   report(slot: number, key: string, db = 0, position?: number): void {
+    if (this.#isClosed) return;
     const cover = this.#coverOf(slot);
     cover.unsent.push({ db, key: bytesFromBinary(key), position });
     this.#wake(cover);
@@ -105,7 +107,7 @@ export class Coverage {
   }
 
   close(): void {
-    this.#prefixes = [];
+    this.#isClosed = true;
     this.#lose(() => true);
     for (const { finish } of this.#waiting) finish(tryAgain("the front end is stopping"));
     this.#stopChecks?.();
@@ -123,7 +125,7 @@ export class Coverage {
   }
 
   #coverAll(): void {
-    if (this.#prefixes.length === 0) return;
+    if (this.#prefixes.length === 0 || this.#isClosed) return;
     for (let slot = 0; slot < this.upstreams.slotCount; slot++) this.#coverOf(slot);
   }
 
@@ -146,7 +148,7 @@ export class Coverage {
     this.#coverAll();
   }
 
-  /** The node keeps a key until it hears otherwise, or the stream ends. */
+  /** The node keeps a key until it hears otherwise, loses its slot, or the stream ends. */
   #end(cover: Cover): void {
     this.#covers.delete(cover.slot);
     this.#due.delete(cover);

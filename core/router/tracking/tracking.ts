@@ -11,14 +11,13 @@ import type { Done, Tracker, TrackingOptions, Unit } from "../backend.ts";
 import type { Upstreams } from "../upstreams.ts";
 import type { TrackingBudget } from "./budget.ts";
 import { Coverage, type CoverageListener } from "./coverage.ts";
-import { type Entry, KeyTable, type Reader } from "./key_table.ts";
+import { KeyTable, type Reader } from "./key_table.ts";
 import type { Footprint, Invalidation, UnitTracking } from "../../../proto/gen/kv/v1/redis.ts";
 
 const AUTHOR_MAX = 2 ** 32 - 1;
 
 /** One connection, from CLIENT TRACKING ON to OFF. */
 export class LaneTracker implements Tracker, Reader {
-  readonly entries = new Set<Entry>();
   /** Those that all owners have confirmed. */
   prefixes: readonly string[] = [];
   /** Those that wait for that. */
@@ -59,7 +58,7 @@ export class Tracking implements CoverageListener {
 
   constructor(private readonly upstreams: Upstreams, clock: Clock, private readonly budget: TrackingBudget) {
     this.#coverage = new Coverage(upstreams, clock, this);
-    this.#table = new KeyTable(this.#coverage, budget);
+    this.#table = new KeyTable(this.#coverage, budget, clock);
     upstreams.onInvalidation((_, invalidation) => this.#received(invalidation));
   }
 
@@ -115,12 +114,12 @@ export class Tracking implements CoverageListener {
   }
 
   invalidateAll(readers: ReadonlySet<Reader>): void {
-    this.#table.remove(readers);
+    this.#table.drop(readers);
     for (const { options } of readers) options.invalidated(null);
   }
 
   leave(tracker: LaneTracker): void {
-    this.#table.remove(new Set([tracker]));
+    this.#table.drop([tracker]);
     if (this.#broadcasters.delete(tracker)) this.#indexPrefixes();
   }
 
@@ -148,7 +147,7 @@ export class Tracking implements CoverageListener {
     const command = commandNamed(args[0]);
     if (command === undefined || !mayWrite(command)) return false;
     if (tracker?.hasRead) return true;
-    if (command.isScripted || command.isOnWholeDatabase) return this.#table.keys > 0;
+    if (command.isScripted || command.readsByPattern?.(args)) return this.#table.keys > 0;
     return keysOf(command, args).some((key) => this.#table.has(key));
   }
 

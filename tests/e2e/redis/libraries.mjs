@@ -73,7 +73,7 @@ const WORKLOADS = {
     };
   },
 
-  async "node-redis-cache"() {
+  async "clientSideCache"() {
     const cached = await createClient({ url, RESP: 3, clientSideCache: { ttl: 0 }, ...PATIENT }).connect();
     const writer = await createClient({ url, ...PATIENT }).connect(), keys = keysOf("cached");
     const allAre = async (value) =>

@@ -9,11 +9,31 @@ const STALE = "a cached value stays stale";
 
 export const TRACKING_MUTANTS: readonly Mutant[] = [
   ...mutantsOf("core", { profile: "transactions" }, [
-    ["tracking: a commit invalidates no key", NODE, "if (this.#forget(key)) keys", "if (!key) keys", STALE],
+    [
+      "tracking: a commit invalidates no key",
+      NODE,
+      "if (this.#forget(record.slot, key)) keys",
+      "if (!key) keys",
+      STALE,
+    ],
     ["tracking: a lost slot drops no cache", TRACKING, "options.invalidated(null)", "void options", STALE],
   ]),
   ...mutantsOf("core", { test: "tests/unit/frontend/tracking_test.ts" }, [
     ["tracking: a write between read and report is missed", NODE, "hash) > position", "hash) < 0", STALE],
+    [
+      "tracking: a key of a dropped cache counts as reported",
+      "router/tracking/key_table.ts",
+      "some(({ reader }) => reader !== undefined)",
+      "length > 0",
+      STALE,
+    ],
+    [
+      "tracking: an invalidation overtakes the reply of EXEC",
+      "frontend/session.ts",
+      "this.link.run(",
+      "this.lane.run(",
+      STALE,
+    ],
     ["tracking: a silent owner is trusted", COVERAGE, "> UNCONFIRMED_MS_MAX", "> Infinity", STALE],
     ["tracking: an owner without a lease confirms", NODE, "?.canServe", "", STALE],
     ["tracking: a broken stream is trusted", COVERAGE, "upstream === broken", "upstream === null", STALE],

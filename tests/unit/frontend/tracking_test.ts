@@ -7,8 +7,11 @@ import { resetScripting } from "../../../core/keyspace/redis/scripting/runtime.t
 import type { Transport } from "../../../core/platform/ports.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 import type { Sockets } from "../../../core/platform/sockets.ts";
+import { TrackingBudget } from "../../../core/router/tracking/budget.ts";
+import { KeyTable } from "../../../core/router/tracking/key_table.ts";
 import type { RedisRequests } from "../../../proto/gen/kv/v1/redis.ts";
 import { world } from "../router/world.ts";
+import { TestClock } from "../storage/world.ts";
 import { TestClient } from "./front_world.ts";
 
 async function trackingWorld(config: Parameters<typeof world>[0] = {}, limits: Partial<Limits> = {}) {
@@ -78,6 +81,8 @@ for (const config of [{}, { msn: 1 }, { largeRows: 1 }]) {
       ["set k 1 px 1500", "get k", () => other("", 1500)],
       ["set k 1", "multi; pttl k; get k; exec", "expire k 100"],
       ["hset k f 1", "hgetall k", "rename k r"],
+      ["hset k f 1 g 1; hpexpire k 1500 fields 1 f", "hgetall k", () => other("", 1500)],
+      ["set k 1", "get k", "swapdb 0 5"],
       [`rpush k ${"long-member ".repeat(500)}`, "lindex k 250", "lset k 250 same-length"],
       ["", "xread block 10 streams k $", "xadd k * f v"],
       ["", `eval "return redis.call('get', 'k')" 0`, `eval "redis.call('set', 'k', 1)" 0`],
@@ -103,6 +108,8 @@ Deno.test("tracking: an own write invalidates right behind its reply, also befor
   assertEquals(await ask("mset d 1 x 1"), "+OK invalidate d");
   await neighbour("set e 1");
   assertEquals(await ask(), "invalidate e");
+  assertEquals(await ask("get g; set g 1; get h; ping"), "_ +OK invalidate g _ +PONG");
+  assertEquals(await ask("get g; multi; del g; exec; get h"), "1 +OK +QUEUED :1 invalidate g _");
   assertEquals(await ask("get f; set f 1; blpop q 0"), "_ +OK invalidate f");
   await neighbour("set a 1");
   assertEquals(await ask(), "invalidate a");
@@ -179,6 +186,39 @@ Deno.test("tracking: a full table invalidates its oldest keys, and an empty one 
   assertEquals(streams.requests, requests);
 });
 
+Deno.test("tracking: an eviction invalidates", async () => {
+  const { track, other } = await trackingWorld({ msn: 1 }), ask = await track();
+  await ask("set k 1 ex 1000");
+  assertEquals(await ask("get k"), "1");
+  await other(
+    `config set maxmemory-policy volatile-ttl maxmemory 20000; set big ${"x".repeat(30_000)}`,
+    3000,
+  );
+  assertEquals(await ask("get k"), "invalidate k _");
+});
+
+Deno.test("the handshake and a cached read of rueidis; NO-TOUCH and MAXAGE", async () => {
+  const { connect, other } = await trackingWorld({ msn: 1 }), ask = await connect();
+  assertMatch(
+    await ask(
+      "hello 3; client tracking on optin; client setinfo LIB-NAME rueidis; client setinfo LIB-VER 1.0; cluster slots",
+    ),
+    /\+OK \+OK \+OK -ERR This instance has cluster support disabled$/,
+  );
+  assertEquals(await ask("client caching yes; multi; pttl k; get k; exec"), "+OK +OK +QUEUED +QUEUED :-2 _");
+  assertMatch(
+    await ask("info clients stats", 1000),
+    /tracking_clients:1 .* tracking_total_keys:1 tracking_total_items:1 /,
+  );
+  await other("set k 1", 20_000);
+  assertMatch(
+    await ask("client no-touch on; client info"),
+    /^invalidate k .*flags=tT .* cmd=client\|info .* lib-name=rueidis lib-ver=1.0/,
+  );
+  assertMatch(await ask("get k; object idletime k; touch k; object idletime k"), /^1 :\d\d :1 :\d$/);
+  assertEquals(await (await connect())("client kill maxage 100; client kill maxage 10 skipme no"), ":0 :1");
+});
+
 Deno.test("tracking: a write between a read and its report to the owner", async () => {
   const { track, other, streams } = await trackingWorld(), ask = await track();
   streams.held = [];
@@ -186,6 +226,20 @@ Deno.test("tracking: a write between a read and its report to the owner", async 
   await other("set k 1");
   for (const send of streams.held) send();
   assertEquals(await ask(), "invalidate k");
+});
+
+Deno.test("tracking: a key that is read again before its dropped cache is swept is reported again", () => {
+  const reported: string[] = [], clock = new TestClock();
+  const report = (_slot: number, key: string, _db?: number, position?: number) =>
+    void (position && reported.push(key));
+  const table = new KeyTable({ report }, new TrackingBudget(0, Infinity), clock);
+  const reader = { options: { tracksReads: true, skipsOwnWrites: false, invalidated() {} } };
+  for (let i = 1; i <= 5000; i++) table.add(reader, 0, 0, `k${i}`, 1);
+  table.drop([reader]);
+  assert(table.has("k5000"));
+  table.add(reader, 0, 0, "k5000", 1);
+  for (let turn = 0; turn < 3; turn++) clock.advance(1);
+  assertEquals([reported.slice(5000), table.keys, table.items], [["k5000"], 1, 1]);
 });
 
 for (const mode of ["", "bcast"]) {
