@@ -182,5 +182,5 @@ export class ConsoleRoutes {
 
 const NO_LOGIN = new KvError(
   "forbidden",
-  "keys need a password: a user's token, or without TLS that of KV_REDIS_PASSWORD",
+  "keys need a password: a user's token or NAME:PASSWORD, or without TLS that of KV_REDIS_PASSWORD",
 );

@@ -1,7 +1,9 @@
 /** The service `Databases`: scans and counts the Redis databases in the slots that this node owns. */
 
 import type { Settle } from "./settle.ts";
+import { permissionsOf } from "../acl/rights.ts";
 import { garbageOf } from "../keyspace/garbage.ts";
+import { denialText } from "../keyspace/redis/denial.ts";
 import { matchesGlob } from "../keyspace/redis/glob.ts";
 import { DATABASES, RowType, TYPE_NAMES } from "../keyspace/rows.ts";
 import { bytesFromBinary, readBinary } from "../platform/bytes.ts";
@@ -51,7 +53,7 @@ export class Databases {
     if (db >= DATABASES || count === 0) {
       throw new KvError("invalid", "a scan needs a database from 0 to 15, and a count above 0");
     }
-    if (flush) checkAll(caller, "write");
+    if (flush) checkFlush(caller, ["flushdb", "flushall"]);
     // A slot is settled at its start only. A key that is created later need not be found.
     const settle = (slot: number) =>
       slot === slots[0] && position > 0
@@ -84,7 +86,8 @@ export class Databases {
   async sizes({ slots, estimate, flush }: SizesRequest, caller: Caller, call: Call): Promise<SizesReply> {
     const { engine } = this;
     checkSlots(slots, engine.options.settings.msn);
-    checkAll(caller, flush ? "write" : "read");
+    if (flush) checkFlush(caller, ["flushall"]);
+    else checkAll(caller, "read");
     const settle = (slot: number) =>
       estimate ? undefined : this.settle(slot, {}, patienceOf(call, engine.options.clock));
     const ready = await this.#ready(slots, settle);
@@ -146,6 +149,15 @@ export class Databases {
 function patienceOf(call: Call, clock: Clock): () => boolean {
   const untilMs = clock.monotonicMs() + Math.min(SETTLE_WAIT_MS, call.timeLeftMs() / 2);
   return () => call.timeLeftMs() > 0 && clock.monotonicMs() < untilMs;
+}
+
+/** A front end may have older rules, or know none. */
+function checkFlush(caller: Caller, commands: readonly string[]): void {
+  const rights = permissionsOf(caller);
+  if (rights?.mayRunAny(commands) === false) {
+    throw new KvError("forbidden", denialText(rights.name, { reason: "command", object: commands[0]! }));
+  }
+  checkAll(caller, "write");
 }
 
 function checkAll(caller: Caller, kind: "read" | "write"): void {

@@ -10,7 +10,7 @@ import type { User } from "../../../proto/gen/kv/v1/ring.ts";
 const ABSENT = new Set(words(`
   pfdebug pfselftest replconf restore-asking commandlog hotkeys client|capa client|import-source
   module|load module|loadex module|unload script|show memory|doctor memory|malloc-stats memory|purge
-  memory|stats stralgo post host:
+  memory|stats stralgo post host: delex digest increx trimslots xackdel xcfgset xdelex xidmprecord xnack
 `));
 /** Redis has more subcommands of these than kv's rows list. */
 const OPEN_ENDED = ["cluster", "sentinel"];

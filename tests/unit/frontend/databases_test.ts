@@ -2,6 +2,7 @@
 
 import { assert, assertAlmostEquals, assertEquals, assertMatch, assertRejects } from "@std/assert";
 import { UserRights } from "../../../core/acl/rights.ts";
+import { userWith as withRules } from "../../../core/acl/rules.ts";
 import { CommandError, OK, type Reply } from "../../../core/keyspace/redis/reply.ts";
 import { RowType } from "../../../core/keyspace/rows.ts";
 import { Databases } from "../../../core/node/databases.ts";
@@ -197,6 +198,10 @@ Deno.test("a node's scan hides expired keys and those that the user may not read
   const [blind, reader] = [userWith(KeyAccess.NONE), userWith(KeyAccess.READ)];
   const page = await scan(blind);
   assertEquals([texts(page.keys), page.slotsDone], [["team/a"], 1]);
+  const noFlush = new UserRights(withRules("u", ["~*", "+@all", "-@dangerous"]), true);
+  for (const call of [scan, sizes]) {
+    await assertRejects(() => call(noFlush, true), KvError, "to run the 'flush");
+  }
   assertEquals(texts((await scan(MEMBER, true)).keys), ["secret/b", "team/a", "team/expired"]);
   assertEquals((await sizes(reader)).keys[0], 3);
   for (const refused of [() => sizes(blind), () => sizes(reader, true), () => scan(reader, true)]) {
