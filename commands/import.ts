@@ -1,4 +1,4 @@
-/** `kv import`: puts the keys of a JSON lines or RDB file, of Redis or of etcd. The sources are in `import/`. */
+/** `kv import`: puts the keys of a JSON lines, RDB or AOF file, of Redis or of etcd. The sources are in `import/`. */
 
 import { type Entry, Sieve } from "../core/bulk/entry.ts";
 import { BulkPut } from "../core/bulk/put.ts";
@@ -14,6 +14,7 @@ import {
   refuseTyped,
   UsageError,
 } from "./framework/command.ts";
+import { aofFiles } from "./import/aof_files.ts";
 import { type Endpoint, endpointFlags, endpointOf, isUrl } from "./import/endpoint.ts";
 import { entriesOf, InputError, linesAt } from "./import/json_lines.ts";
 import { openRdb } from "./import/rdb.ts";
@@ -24,7 +25,7 @@ import { KvError } from "../core/platform/errors.ts";
 import { type KeyList, keyName } from "../core/bulk/key_list.ts";
 
 export const importCommand: Command = {
-  summary: "put the keys of a JSON lines or RDB file, of Redis or of etcd",
+  summary: "put the keys of a JSON lines, RDB or AOF file, of Redis or of etcd",
   usage: "import [FILE | URL] [flags]",
   description:
     `Puts every key of the source, with its type, TTL and database. A key that exists gets the new value.
@@ -35,11 +36,16 @@ or else in all databases. For etcd and for a URL with /NUMBER, the default is da
 FILE, or standard input, has the lines of kv export. At a wrong line kv names it and exits with 2. The
 lines before it have been put, and no later one. FILE may also be an RDB file of Redis or Valkey.
 It is checked whole before anything is put, and its function libraries come along.
+An append-only file, or the directory of one, replaces all that the cluster has.
 
 URL is redis[s]://, valkey[s]:// or etcd[s]:// (the s means TLS), then [USER:PASSWORD@]HOST[:PORT].
 kv reads every shard of a Redis Cluster, and every database. If the URL ends in /NUMBER, it reads
 that database only, into database 0 or that of --db. It changes nothing in the source. A first pass
 lists the keys that this cluster cannot store. If there are any, nothing is put without --skip.
+
+--follow makes the cluster a replica of a live Redis: it takes a snapshot, and then every write. It
+refuses other writes until REPLICAOF NO ONE or --unfollow, also if this process ends. Run it again to
+resume. WAIT at the source counts kv once the writes are durable here.
 
 An import that fails after its first write for any other reason prints a count and exits with 5.`,
   examples: [
@@ -48,6 +54,7 @@ An import that fails after its first write for any other reason prints a count a
     "kv import dump.rdb",
     "kv import redis://127.0.0.1:6379",
     "kv import redis://127.0.0.1:6379 --replace",
+    "kv import redis://127.0.0.1:6379 --follow --users",
     "kv import etcds://root@127.0.0.1:2379 --source-ca ca.crt --source-password-file password --skip",
   ],
   arity: [0, 1],
@@ -57,22 +64,35 @@ An import that fails after its first write for any other reason prints a count a
     flag("db NUMBER", "put all keys into this Redis database"),
     flag("skip", "leave out the keys that this cluster cannot store"),
     flag("replace", "also delete the keys that the source does not have"),
+    flag("follow", "keep applying the writes of the Redis, as its replica"),
+    flag("unfollow", "end that, and take writes again"),
+    flag("users", "also copy the ACL users of the Redis"),
     ...endpointFlags,
     verboseFlag,
   ],
   async run(context) {
     const [word = "-"] = context.args;
-    await (isUrl(word) ? importDatabase : importFile)(context, word);
+    if (!context.flags.boolean("unfollow")) await (isUrl(word) ? importDatabase : importFile)(context, word);
+    else if (context.args.length > 0 || context.flags.boolean("follow")) {
+      throw new UsageError("--unfollow takes no source");
+    } else await (await import("./import/follow.ts")).endFollowing(context);
     return ExitCode.done;
   },
 };
 
 async function importFile(context: Context, path: string): Promise<void> {
   refuseTyped(context.typed, endpointFlags.map(({ name }) => name), (flag) => `${flag} is only for a URL`);
+  refuseRedisFlags(context);
+  const log = path === "-" ? undefined : aofFiles(path);
+  if (log !== undefined) return await (await import("./import/aof.ts")).importAof(context, log);
   using rdb = path === "-" ? undefined : openRdb(path, sourceOptions(context));
   await (rdb === undefined
     ? importLines(context, path)
     : importSource(context, rdb, databaseOf(context.flags)));
+}
+
+function refuseRedisFlags({ typed }: Context): void {
+  refuseTyped(typed, ["follow", "users"], (flag) => `${flag} is only for the URL of a Redis`);
 }
 
 async function importLines(context: Context, path: string): Promise<void> {
@@ -114,7 +134,12 @@ async function importLines(context: Context, path: string): Promise<void> {
 async function importDatabase(context: Context, url: string): Promise<void> {
   const { flags } = context;
   const endpoint = endpointOf(url, flags);
+  if (endpoint.kind !== "redis") refuseRedisFlags(context);
+  if (flags.boolean("follow")) {
+    return await (await import("./import/follow.ts")).followRedis(context, endpoint);
+  }
   using source = await openSource(context, endpoint);
+  if (flags.boolean("users")) await (await import("./import/redis_users.ts")).importUsers(context, endpoint);
   const isOneDatabase = endpoint.kind === "etcd" || endpoint.database !== undefined;
   await importSource(context, source, databaseOf(flags) ?? (isOneDatabase ? 0 : undefined));
 }
@@ -171,7 +196,7 @@ function sourceOptions({ io, flags, config }: Context): SourceOptions {
     if (flags.boolean("replace")) throw new KvError("refused", `${text}. So --replace deletes nothing`);
     warn(text);
   };
-  return { timeoutMs: config.timeoutMs, warn, warnOfMissedKeys };
+  return { timeoutMs: config.timeoutMs, warn, warnOfMissedKeys, copiesUsers: flags.boolean("users") };
 }
 
 /** Loads the library of a database only when it is needed. */

@@ -4,6 +4,7 @@ import type { Context } from "../framework/command.ts";
 import type { Destination } from "../../core/bulk/destination.ts";
 import type { Entry } from "../../core/bulk/entry.ts";
 import { inBatches } from "../../core/bulk/put.ts";
+import { CHECKPOINT_KEY } from "../../core/keyspace/redis/replica.ts";
 import { CATALOG_KEY, codeKey, type LibraryInfo } from "../../core/keyspace/redis/scripting/libraries.ts";
 import { readBinary } from "../../core/platform/bytes.ts";
 import { KvError } from "../../core/platform/errors.ts";
@@ -27,7 +28,13 @@ export async function restoreLibraries(
   let restored = [...saved.keys()];
   if (present.size === 0) {
     // The rows refer to each other, so only here can they be copied as they are, without running any Lua.
-    for (const batch of inBatches(rows, ({ value }) => value.length, BATCH_BYTES)) {
+    for (
+      const batch of inBatches(
+        rows.filter(({ key }) => readBinary(key) !== CHECKPOINT_KEY),
+        ({ value }) => value.length,
+        BATCH_BYTES,
+      )
+    ) {
       await client.fill(batch, { timeoutMs });
     }
   } else if (flags.boolean("replace")) {

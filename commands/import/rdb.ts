@@ -42,7 +42,7 @@ export function openRdb(path: string, options: SourceOptions): Source | undefine
   return { inspect: read, read, libraries: () => libraries, [Symbol.dispose]: () => opened.close() };
 }
 
-function rdbFile(name: string, file: Deno.FsFile): RdbFile {
+export function rdbFile(name: string, file: Deno.FsFile): RdbFile {
   const readAt = (position: number, length: number) => {
     const bytes = new Uint8Array(length);
     file.seekSync(position, Deno.SeekMode.Start);

@@ -13,7 +13,7 @@ import {
   type Shard,
   shardsOf,
 } from "./redis_layout.ts";
-import { warnOfLeftovers } from "./redis_leftovers.ts";
+import { librariesOf, warnOfLeftovers } from "./redis_leftovers.ts";
 import type { Source, SourceKey, SourceOptions } from "./source.ts";
 import { readBinary } from "../../core/platform/bytes.ts";
 import { KvError } from "../../core/platform/errors.ts";
@@ -33,6 +33,7 @@ export async function openRedis(endpoint: Endpoint, options: SourceOptions): Pro
   const connect: Connect = async (server) =>
     opened.use(await RedisConnection.open(endpoint, server, options.timeoutMs));
   const { keyspaces, check } = await layoutOf(endpoint, connect, options);
+  const libraries = await librariesOf(keyspaces[0]!.redis, options.warn);
   const connections = opened.move();
   async function* read(fits: (key: SourceKey) => boolean): AsyncGenerator<SourceKey[]> {
     for (const keyspace of keyspaces) {
@@ -40,7 +41,12 @@ export async function openRedis(endpoint: Endpoint, options: SourceOptions): Pro
     }
     await check();
   }
-  return { inspect: () => read(() => false), read, [Symbol.dispose]: () => connections.dispose() };
+  return {
+    inspect: () => read(() => false),
+    read,
+    libraries: () => libraries,
+    [Symbol.dispose]: () => connections.dispose(),
+  };
 }
 
 async function layoutOf(endpoint: Endpoint, connect: Connect, options: SourceOptions): Promise<Layout> {
@@ -64,11 +70,11 @@ async function serverLayout(
   connect: () => Promise<RedisConnection>,
   shard: Shard | undefined,
   only: number | undefined,
-  { warn, warnOfMissedKeys }: SourceOptions,
+  { warn, warnOfMissedKeys, copiesUsers }: SourceOptions,
 ): Promise<Layout> {
   const server = await connect();
   const facts = await serverFacts(server);
-  await warnOfLeftovers(server, warn);
+  await warnOfLeftovers(server, warn, copiesUsers);
   if (facts.size === 0) {
     warnOfMissedKeys("INFO and HELLO are refused: if this is one shard or a stale replica, keys are missed");
   }

@@ -1,40 +1,55 @@
-/** Names what a Redis server has beside its keys, which an import leaves behind. */
+/** What a Redis server has beside its keys: function libraries, which come along, and what an import leaves behind. */
 
 import { type RedisConnection, RedisError } from "./redis_connection.ts";
+import type { SourceOptions } from "./source.ts";
+import { readBinary } from "../../core/platform/bytes.ts";
 import { excerpt } from "../../core/platform/text.ts";
 
-interface Leftover {
-  readonly what: string;
-  readonly command: readonly [string, ...string[]];
-  names(reply: unknown[]): unknown[];
-  readonly advice: string;
+type Warn = SourceOptions["warn"];
+
+/** Their code. */
+export async function librariesOf(redis: RedisConnection, warn: Warn): Promise<string[]> {
+  const libraries = await list(
+    redis,
+    warn,
+    "function libraries",
+    "FUNCTION",
+    "LIST",
+    "WITHCODE",
+  ) as Buffer[][];
+  return libraries.map((fields) =>
+    readBinary(fields[fields.findLastIndex((name) => `${name}` === "library_code") + 1]!)
+  );
 }
 
-const LEFTOVERS: readonly Leftover[] = [{
-  what: "function libraries",
-  command: ["FUNCTION", "LIST"],
-  names: (libraries) => libraries.map((fields) => (fields as unknown[])[1]),
-  advice: "load them into kv with FUNCTION LOAD, or with FUNCTION DUMP and FUNCTION RESTORE",
-}, {
-  what: "ACL users",
-  command: ["ACL", "USERS"],
-  names: (users) => users.filter((name) => String(name) !== "default"),
-  advice: "save the output of ACL LIST, and run kv user load FILE",
-}, {
-  what: "search indexes",
-  command: ["FT._LIST"],
-  names: (indexes) => indexes,
-  advice: "kv has none",
-}];
+export async function warnOfLeftovers(
+  redis: RedisConnection,
+  warn: Warn,
+  copiesUsers = false,
+): Promise<void> {
+  const name = (what: string, found: unknown[], advice: string) => {
+    const names = found.map((each) => excerpt(String(each))).sort();
+    if (names.length > 0) warn(`the ${what} are left out (${names.join(", ")}): ${advice}`);
+  };
+  const users = copiesUsers ? [] : await list(redis, warn, "ACL users", "ACL", "USERS");
+  name("ACL users", users.filter((user) => String(user) !== "default"), "--users copies them");
+  name("search indexes", await list(redis, warn, "search indexes", "FT._LIST"), "kv has none");
+}
 
-export async function warnOfLeftovers(redis: RedisConnection, warn: (text: string) => void): Promise<void> {
-  for (const { what, command, names, advice } of LEFTOVERS) {
-    try {
-      const found = names(await redis.send(...command)).map((name) => excerpt(String(name)));
-      if (found.length > 0) warn(`the ${what} are left out (${found.sort().join(", ")}): ${advice}`);
-    } catch (error) {
-      if (!(error instanceof RedisError && error.isRefusal)) throw error;
-      if (error.kind === "NOPERM") warn(`${command.join(" ")} is refused: any ${what} are left out`);
+/** Empty if the server refuses the command. */
+async function list(
+  redis: RedisConnection,
+  warn: Warn,
+  what: string,
+  ...command: [string, ...string[]]
+): Promise<unknown[]> {
+  try {
+    return await redis.send(...command);
+  } catch (error) {
+    if (!(error instanceof RedisError && error.isRefusal)) throw error;
+    if (error.kind === "NOPERM") {
+      warn(`${command.slice(0, 2).join(" ")} is refused: any ${what} are left out`);
     }
+    return [];
   }
 }

@@ -31,6 +31,7 @@ export interface SourceKey {
 export interface SourceOptions {
   /** How long the database may stay silent. */
   readonly timeoutMs: number;
+  readonly copiesUsers?: boolean;
   /** Prints each text once. */
   warn(text: string): void;
   /** As `warn`, if keys may be missed. It throws if those would be deleted in the target. */

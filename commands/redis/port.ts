@@ -45,7 +45,7 @@ export interface PortOptions {
 interface ServerPort extends Pick<StartOptions, "limits" | "events"> {
   /** The nodes take it too, so it works with TLS. */
   readonly password: string | undefined;
-  readonly process: Pick<ProcessFacts, "acl" | "parameters" | "shutdown">;
+  readonly process: Pick<ProcessFacts, "acl" | "parameters" | "shutdown" | "sourceLogin">;
   /** In place of the one listener at `address`. */
   socketsOf(options: SocketOptions, needsLogin: () => boolean): Sockets;
 }
@@ -69,7 +69,12 @@ export class RedisPort {
       const way = "With TLS, clients send the token of a user: unset it, and see kv user add --token";
       throw new KvError("invalid", `KV_REDIS_PASSWORD is for clusters without TLS. ${way}`);
     }
-    this.#world = { clock: systemClock, random: systemRandom, log: stderrLog(logLevel, "redis"), threads: systemThreads };
+    this.#world = {
+      clock: systemClock,
+      random: systemRandom,
+      log: stderrLog(logLevel, "redis"),
+      threads: systemThreads,
+    };
     this.certificates = certificatesIn(tls, this.#world);
     const socketsOf: ServerPort["socketsOf"] = server?.socketsOf ?? tcpSockets;
     this.#sockets = socketsOf({

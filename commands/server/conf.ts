@@ -12,6 +12,7 @@ import { messageOf } from "../../core/platform/errors.ts";
 import { closest } from "../../core/platform/text.ts";
 import { isEventClasses } from "../../core/router/keyspace_events.ts";
 import { NO_MAXMEMORY, parseMemory, POLICIES } from "../../core/ring/maxmemory.ts";
+import { sourceAddress } from "../../core/frontend/commands/replication.ts";
 
 /** `read` throws what the directive takes. */
 interface Kind<T> {
@@ -54,6 +55,18 @@ function list(initial: string[], form: string, isValid: (word: string) => boolea
   };
   return { default: initial, read };
 }
+
+/** A host and a port, or nothing. */
+const SOURCE: Kind<string[]> = {
+  default: [],
+  read(values) {
+    const words = values.join(" ").trim().split(/\s+/);
+    if (values.length > 0 && OFF.test(words.join(" "))) return [];
+    return words.length === 2 && sourceAddress(words[0]!, words[1]!)
+      ? words
+      : wrong("a host and a port, or no one");
+  },
+};
 
 /** Those of the slow log and the latency monitor. CONFIG SET takes the same values. */
 const DIAGNOSIS = Object.fromEntries(
@@ -107,6 +120,13 @@ const KINDS = {
   "appendonly": choice("no", "yes"),
   "appendfilename": text("appendonly.aof"),
   "appenddirname": text("appendonlydir"),
+  "aof-load-truncated": choice("yes", "no"),
+  "replicaof": SOURCE,
+  "masterauth": text(),
+  "masteruser": text(),
+  "tls-replication": choice("no", "yes"),
+  "tls-client-cert-file": text(),
+  "tls-client-key-file": text(),
   "databases": integer(DATABASES, 1),
   "daemonize": choice("no", "yes"),
   "pidfile": text(),
@@ -150,7 +170,7 @@ export function confOf(directives: readonly Directive[], flags: readonly string[
   );
   const [places, problems, others] = [new Map<Name, string>(), [] as string[], [] as Directive[]];
   for (const directive of directives) {
-    const name = directive.name.replace("slave", "replica") as Name;
+    const name = directive.name.replace("slave", "replica").replace(/^primary/, "master") as Name;
     if (!Object.hasOwn(KINDS, name)) {
       if (directive.name !== "user") others.push(directive);
       continue;

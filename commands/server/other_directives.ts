@@ -1,13 +1,9 @@
 /** The directives of Redis and Valkey that kv does not act on. A name may end in `*`. */
 
-const OWN_REPLICATION = "kv replicates by itself. Use --peers for replicas, and kv import to copy a Redis";
-
 /** These guard data or access, so they stop the start. */
 export const REFUSED: ReadonlyMap<string, string> = new Map(Object.entries({
   "rename-command": "kv cannot rename commands. To deny one, use a user line with -COMMAND",
   "tls-auth-clients-user": "a Redis client logs in with a password, not with its certificate",
-  "replicaof": OWN_REPLICATION,
-  "slaveof": OWN_REPLICATION,
   "sentinel": "every Redis port of kv answers as a Sentinel. See --peers and --sentinel-name",
   "cluster-enabled": "kv does not speak Redis Cluster's protocol. To shard, see --msn",
   "loadmodule": "kv has no modules",
@@ -30,7 +26,7 @@ export const MISSING = names(`
 /** They tune Redis' snapshots, log, replication, encodings, allocator and threads. */
 export const NEEDLESS = names(`
   save stop-writes-on-bgsave-error rdb* appendfsync no-appendfsync-on-rewrite aof* auto-aof-* sanitize-dump-payload
-  repl-* replica-* slave-* masterauth masteruser primaryauth primaryuser min-replicas-max-lag min-slaves-max-lag
+  repl-* replica-* slave-* min-replicas-max-lag min-slaves-max-lag
   dual-channel-replication-enabled propagation-error-behavior cluster-* slot-migration-* availability-zone
   hash-max-* hash-seed list-max-* list-compress-depth set-max-* zset-max-* stream-* hll-sparse-max-bytes array-* vset-*
   active* lazyfree-* jemalloc-bg-thread disable-thp oom-score-adj-values lfu-* maxmemory-samples maxmemory-clients
@@ -40,7 +36,7 @@ export const NEEDLESS = names(`
   lua-* busy-reply-threshold shutdown-* extended-redis-compatibility
   always-show-logo set-proc-title proc-title-template crash-* ignore-warnings hide-user-data-from-log log-format
   log-timestamp-format syslog-* slowlog-entry-* commandlog-*
-  tls-client-* tls-cluster tls-replication tls-dh-params-file tls-prefer-server-ciphers tls-session-*
+  tls-client-* tls-cluster tls-dh-params-file tls-prefer-server-ciphers tls-session-*
 `);
 
 function names(list: string): RegExp {

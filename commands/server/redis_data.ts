@@ -11,48 +11,64 @@ import { replaceFileNow } from "../../core/platform/replace_file.ts";
 /** It exists from before the node's first start until the last key is in. */
 const MARKER = "loading";
 
+interface RedisData {
+  readonly path: string;
+  /** An append-only log, or else an RDB file. */
+  readonly isLog: boolean;
+}
+
 /**
- * The RDB file that must be loaded before any client is served. To be called before the node starts.
+ * What must be loaded before any client is served. To be called before the node starts.
  *
  * @throws KvError `refused`
  */
-export function pendingRdb(plan: Plan, isAlone: boolean): string | undefined {
-  const { directory, conf, places } = plan, isResumed = existsSync(`${directory}/${MARKER}`);
+export function pendingRedisData(plan: Plan, isAlone: boolean): RedisData | undefined {
+  const { directory, conf } = plan, isResumed = existsSync(`${directory}/${MARKER}`);
   if (existsSync(`${directory}/node`) && !isResumed) return undefined;
-  const [rdb, ...logs] = (["dbfilename", "appenddirname", "appendfilename"] as const).map((name) =>
-    pathOf(plan, name)
-  )
-    .map((path) => path !== undefined && quietly(() => Deno.statSync(path).size) ? path : undefined);
-  const log = conf.appendonly === "no" && places.has("appendonly") ? undefined : logs.find(Boolean);
-  if (log !== undefined) {
-    throw new KvError(
-      "refused",
-      `kv cannot read ${log}, the append-only log of a Redis. Stop that Redis with SHUTDOWN SAVE, ` +
-        "and add --appendonly no: kv then loads its RDB file",
-    );
-  }
-  if (rdb === undefined) {
+  // A replica gets its keys from its source.
+  const data = conf.replicaof.length > 0 && !isResumed ? undefined : redisData(plan);
+  if (data === undefined) {
     if (!isResumed) return undefined;
     throw new KvError(
       "refused",
-      `the load of an RDB file is unfinished. Put it back, or delete ${directory} to start empty`,
+      `the load of Redis' files is unfinished. Put them back, or delete ${directory} to start empty`,
     );
   }
   if (!isAlone) {
     throw new KvError(
       "refused",
-      `${rdb} has the data of a Redis. Start one machine alone first, which loads it. ` +
-        'On the others, move it away, or add --dbfilename ""',
+      `${data.path} has the data of a Redis. Start one machine alone first, which loads it. ` +
+        'On the others, move it away, or add --dbfilename "" --appendonly no',
     );
   }
   replaceFileNow(systemDisk, directory, MARKER, new Uint8Array());
-  return rdb;
+  return data;
+}
+
+/** As in Redis, `appendonly` decides between the log and the RDB file. */
+function redisData(plan: Plan): RedisData | undefined {
+  const { conf, places } = plan, logs = pathOf(plan, "appenddirname");
+  const hasContent = (path: string | undefined) =>
+    path !== undefined && quietly(() => Deno.statSync(path).size);
+  const hasLogs = logs !== undefined && quietly(() => [...Deno.readDirSync(logs)].length);
+  const rdb = [pathOf(plan, "dbfilename")].find(hasContent);
+  const log = hasLogs
+    ? `${logs}/${conf.appendfilename}.manifest`
+    : [pathOf(plan, "appendfilename")].find(hasContent);
+  if (log === undefined || conf.appendonly === "no" && places.has("appendonly")) {
+    return rdb === undefined ? undefined : { path: rdb, isLog: false };
+  }
+  if (rdb === undefined || conf.appendonly === "yes") return { path: log, isLog: true };
+  throw new KvError(
+    "refused",
+    `either of ${log} and ${rdb} may be stale. Add --appendonly yes to load the first, or --appendonly no`,
+  );
 }
 
 /** It replaces what an interrupted load has left. */
-export async function loadRdb(
-  { io, config, commands, directory, password }: Plan,
-  path: string,
+export async function loadRedisData(
+  { io, conf, config, commands, directory, password }: Plan,
+  { path, isLog }: RedisData,
   node: Address,
 ): Promise<void> {
   const { connect } = await import("../../core/client/connect.ts");
@@ -62,13 +78,22 @@ export async function loadRdb(
     const isEmpty = (await client.status()).servers.every(({ reply }) =>
       reply?.slots.every(({ keys }) => keys === 0)
     );
-    await commands.run("import", [path, ...isEmpty ? [] : ["--replace"]], io, {
+    // The replay of a log may have been interrupted.
+    if ((await client.ring()).following) {
+      await commands.run("import", ["--unfollow"], io, { client, config, addresses: node });
+    }
+    const flags = [
+      ...isEmpty && !isLog ? [] : ["--replace"],
+      ...isLog && conf["aof-load-truncated"] === "yes" ? ["--skip"] : [],
+    ];
+    await commands.run("import", [path, ...flags], io, {
       client,
       config,
       addresses: node,
     });
   } catch (cause) {
-    const way = `Start again to retry. Or delete ${directory}, start with --dbfilename "", and use kv import`;
+    const way =
+      `Start again to retry. Or delete ${directory}, start with --dbfilename "" --appendonly no, and use kv import`;
     throw new KvError("refused", `${path} was not loaded: ${messageOf(cause)}. ${way}`, {}, { cause });
   } finally {
     client.close();

@@ -6,7 +6,8 @@ import { firstAddress, serverSockets } from "./listeners.ts";
 import { hasPeers, type Machine } from "./machine.ts";
 import { pathOf, type Plan, planOf } from "./plan.ts";
 import { holdDirectory, isDaemon, openLog, startDaemon, writePid } from "./process.ts";
-import { loadRdb, pendingRdb } from "./redis_data.ts";
+import { loadRedisData, pendingRedisData } from "./redis_data.ts";
+import { Replica } from "./replica.ts";
 import { DeclaredUsers } from "./users.ts";
 import { Directories } from "../directories.ts";
 import { type Context, ExitCode } from "../framework/command.ts";
@@ -23,6 +24,8 @@ import { applyMaxmemory } from "./maxmemory.ts";
 /** CONFIG GET gives no secret, and has its own values for the rest of these. */
 const UNLISTED = [
   "requirepass",
+  "masterauth",
+  "masteruser",
   "appendonly",
   "databases",
   "maxmemory",
@@ -32,13 +35,13 @@ const UNLISTED = [
 
 export async function runServer(context: Context): Promise<number> {
   const plan = await planOf(context);
-  const users = new DeclaredUsers(plan);
+  const users = new DeclaredUsers(plan), replica = new Replica(plan);
   if (isDaemon(plan)) return await startDaemon(plan);
   const machine = hasPeers(plan.typed)
     ? (await import("./peers/machine.ts")).peerMachine(plan)
     : loneMachine(plan);
   const [started, shutdown] = [new Started(), Promise.withResolvers<void>()];
-  const port = redisPortOf(plan, machine, users, shutdown.resolve);
+  const port = redisPortOf(plan, machine, users, replica, shutdown.resolve);
   await using cleanup = new AsyncDisposableStack();
   cleanup.defer(holdDirectory(plan));
   await port.checkAddress();
@@ -50,7 +53,7 @@ export async function runServer(context: Context): Promise<number> {
     stopRequest(plan),
     shutdown.promise,
     started.failed,
-    start(plan, machine, port, users, started).then(() => started.failed),
+    start(plan, machine, port, users, replica, started).then(() => started.failed),
   ]);
   return ExitCode.done;
 }
@@ -60,10 +63,11 @@ async function start(
   machine: Machine,
   port: RedisPort,
   users: DeclaredUsers,
+  replica: Replica,
   started: Started,
 ): Promise<void> {
   const { io, config, password } = plan, directory = `${plan.directory}/node`;
-  const rdb = pendingRdb(plan, machine.isAlone);
+  const redisData = pendingRedisData(plan, machine.isAlone);
   const worldOf = async (name: string) => ({
     ...await realWorld(config, name, password),
     isAlone: machine.isAlone,
@@ -103,12 +107,13 @@ async function start(
   // Otherwise the master would see its only node fail.
   if (machine.isAlone) started.add(() => master.stop());
   started.nodes.set(node.address, world.transport);
-  if (rdb !== undefined) await loadRdb(plan, rdb, node.address);
+  if (redisData !== undefined) await loadRedisData(plan, redisData, node.address);
   await applyMaxmemory(plan, node, world.clock);
   await users.apply(node.address, machine.isAlone);
   if (users.leavesOwnPortOpen) {
     io.err(`warning: kv's own port, ${node.address}, asks for no user. Guard it with requirepass or --tls`);
   }
+  started.add(await replica.start(node, world));
   started.add(() => port.close());
   await port.open([node.address], started.nodes);
   started.servers.push(port.source);
@@ -127,6 +132,7 @@ function redisPortOf(
   plan: Plan,
   { isAlone }: Machine,
   users: DeclaredUsers,
+  replica: Replica,
   shutdown: () => void,
 ): RedisPort {
   const { conf, config, password } = plan;
@@ -148,7 +154,7 @@ function redisPortOf(
         trackedKeys: conf["tracking-table-max-keys"],
       },
       events: conf["notify-keyspace-events"],
-      process: { parameters, shutdown, acl: users.settings },
+      process: { parameters, shutdown, acl: users.settings, sourceLogin: replica.login },
       socketsOf: (options, needsLogin) => serverSockets(plan, options, needsLogin),
     },
   });

@@ -5,6 +5,7 @@ import type { Entry } from "./entry.ts";
 import { mergeRuns, writeRun } from "./runs.ts";
 import type { Extent, ScratchFile } from "./scratch_file.ts";
 import { parseDouble } from "../keyspace/redis/numbers.ts";
+import { encodeSketch, isSketch, mergeSketch, REGISTERS } from "../keyspace/redis/strings/sketch.ts";
 import { type RowName, rowName } from "../keyspace/rows.ts";
 import { readBinary } from "../platform/bytes.ts";
 import { KEY_BYTES_MAX } from "../platform/limits.ts";
@@ -51,6 +52,7 @@ export class Fingerprints {
     const name = rowName(space, readBinary(key.subarray(0, KEY_BYTES_MAX + 1)));
     if (part !== undefined) this.#addItems(name, part);
     if (part?.isLast === false && obstacle === undefined) return;
+    if (isSketch(value)) value = plainSketch(value);
     const content = part === undefined
       ? {
         type: "string",
@@ -129,6 +131,12 @@ function comparable(type: Part["type"], { section, words }: Item, rank: number):
   if (type === "zset") return [words[0]!, `${parseDouble(words[1]!)}`];
   if (section === "state") return words.map((word) => word || "0-0");
   return section === "pending" ? words.with(DELIVERY_TIME, "") : words;
+}
+
+/** Equal HyperLogLogs may differ in their encodings and cached counts. */
+function plainSketch(sketch: Uint8Array): Uint8Array {
+  const registers = new Uint8Array(REGISTERS);
+  return mergeSketch(registers, sketch) ? encodeSketch(registers) : sketch;
 }
 
 function sha256(data: string | Uint8Array): string {

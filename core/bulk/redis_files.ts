@@ -6,13 +6,16 @@ export const REDIS_SIGNATURE_BYTES = 16;
 /** Its groups are the server and the version. */
 export const RDB_SIGNATURE = /^(REDIS(?=\d{4})|VALKEY(?=\d{3}))(\d+)/;
 
-export const AOF_ADVICE = "an append-only file of Redis or Valkey, which kv cannot read. Serve it with " +
-  "redis-server --port 6390 --dir DIR --appendonly yes, and run kv import redis://127.0.0.1:6390";
+/** A command, or a timestamp. */
+export const AOF_SIGNATURE = /^(\*\d+\r\n\$|#TS:\d)/;
+
+export const AOF_ADVICE =
+  "an append-only file of Redis or Valkey. Run kv import FILE.aof, with a regular file";
 
 /** What the file is, and the way out; undefined for any other file. `start` is a binary string. */
 export function redisFileAdvice(start: string): string | undefined {
   if (RDB_SIGNATURE.test(start)) {
     return "an RDB file of Redis or Valkey. Run kv import FILE, with a regular file";
   }
-  if (/^\*\d+\r\n\$/.test(start)) return AOF_ADVICE;
+  if (AOF_SIGNATURE.test(start)) return AOF_ADVICE;
 }

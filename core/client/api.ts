@@ -12,6 +12,7 @@ import type {
   ChangeUserRequest,
   CopyState,
   ForceOwnerRequest,
+  SetFollowingRequest,
   SetMaxmemoryRequest,
 } from "../../proto/gen/kv/v1/admin.ts";
 import type { StatusReply } from "../../proto/gen/kv/v1/kv.ts";
@@ -297,6 +298,8 @@ export interface Admin {
   raiseVersions(above: number): Promise<Ring>;
   /** Resolves with the new ring. */
   setMaxmemory(request: SetMaxmemoryRequest): Promise<Ring>;
+  /** Resolves with the new ring. */
+  setFollowing(request: SetFollowingRequest): Promise<Ring>;
   /**
    * For a coordinator that was restored from a backup: replaces its ring by that of `from`, or by the newest that any
    * node has. Resolves with the new ring.

@@ -11,6 +11,7 @@ import type {
   ChangeUserRequest,
   CopyState,
   ForceOwnerRequest,
+  SetFollowingRequest,
   SetMaxmemoryRequest,
 } from "../../proto/gen/kv/v1/admin.ts";
 import type { StatusReply } from "../../proto/gen/kv/v1/kv.ts";
@@ -101,6 +102,11 @@ export class Servers implements Admin {
   async setMaxmemory(request: SetMaxmemoryRequest): Promise<Ring> {
     const master = await this.#activeMaster();
     return ringFromMessage(await this.#change(master, admin.setMaxmemory, request));
+  }
+
+  async setFollowing(request: SetFollowingRequest): Promise<Ring> {
+    const master = await this.#activeMaster();
+    return ringFromMessage(await this.#change(master, admin.setFollowing, request));
   }
 
   async acceptRing(from: NodeRef | undefined): Promise<Ring> {

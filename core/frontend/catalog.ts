@@ -9,6 +9,7 @@ import { INFO_COMMAND } from "./commands/info.ts";
 import { COMMAND_COMMAND } from "./commands/introspection.ts";
 import { LATENCY_COMMAND } from "./commands/latency.ts";
 import { MONITOR_COMMAND } from "./commands/monitor.ts";
+import { REPLICATION_COMMANDS } from "./commands/replication.ts";
 import { FUNCTION_COMMAND, INVOKING_ROWS, SCRIPT_COMMAND } from "./commands/scripting.ts";
 import { SENTINEL_COMMAND } from "./commands/sentinel.ts";
 import { SERVER_COMMANDS } from "./commands/server.ts";
@@ -26,6 +27,7 @@ const LOCAL_COMMANDS = [
   ...SUBSCRIPTION_COMMANDS,
   PUBSUB_COMMAND,
   ...SERVER_COMMANDS,
+  ...REPLICATION_COMMANDS,
   SENTINEL_COMMAND,
   ACL_COMMAND,
   CLIENT_COMMAND,

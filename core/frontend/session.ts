@@ -107,6 +107,8 @@ export interface ProcessFacts {
   /** What `kv server` was configured with, as binary strings. */
   readonly parameters?: Readonly<Record<string, string>>;
   readonly acl?: AclSettings;
+  /** `masteruser` and `masterauth`, as binary strings. CONFIG SET changes them. Undefined: it cannot follow a Redis. */
+  readonly sourceLogin?: Map<string, string>;
   /** Begins to stop the process. Undefined: no client may. */
   readonly shutdown?: () => void;
   /** Further fields for INFO's section `server`. */

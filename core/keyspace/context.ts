@@ -8,6 +8,7 @@
 import type { Lookups } from "./lookups.ts";
 import type { Garbage, KeyUse, Row, RowHead } from "./rows.ts";
 import { isSteps, type Steps } from "./steps.ts";
+import type { Following } from "../../proto/gen/kv/v1/ring.ts";
 
 /** The replies of a command, or of a batch, that logs none. */
 export const REPLY_BYTES_MAX = 32 << 20;
@@ -118,6 +119,8 @@ export interface Context {
     /** Undefined: {@link REPLY_BYTES_MAX}. */
     readonly replyBytesMax?: number;
   };
+  /** The ring's, at the start of the run. While it is defined, every `earliestMs` is 0, so nothing expires. */
+  readonly following?: Following | undefined;
   /** Unix time at the start of the run, for what is no TTL: stream IDs, idle times, `TIME`. */
   readonly nowMs: number;
   /** Uniform in [0, 1). A run repeats the numbers of the trial before it, so that it needs the same pages. */
@@ -193,7 +196,7 @@ export class Refusal extends Abort {
   override name = "Refusal";
   /** @param message names the limit or the right */
   constructor(
-    readonly code: "too-large" | "forbidden" | "invalid" | "damaged" | "internal",
+    readonly code: "too-large" | "forbidden" | "invalid" | "damaged" | "refused" | "internal",
     message: string,
   ) {
     super(message);

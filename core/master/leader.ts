@@ -53,9 +53,11 @@ import { cluster } from "../rpc/server_messages.ts";
 import type {
   ChangeUserRequest,
   ForceOwnerRequest,
+  SetFollowingRequest,
   SetMaxmemoryRequest,
 } from "../../proto/gen/kv/v1/admin.ts";
 import type { ProposeRequest, RefusedProposal, SuspectRequest } from "../../proto/gen/kv/v1/cluster.ts";
+import { withFollowing } from "../ring/following.ts";
 import { withMaxmemory } from "../ring/maxmemory.ts";
 
 interface LeaderOptions {
@@ -81,6 +83,7 @@ export type RingRequest =
   /** Evens out the nodes' shares of the slots, or with `undo` returns to the nearest-label rule. */
   | { readonly kind: "rebalance"; readonly undo: boolean }
   | { readonly kind: "user"; readonly request: ChangeUserRequest }
+  | { readonly kind: "following"; readonly request: SetFollowingRequest }
   | { readonly kind: "maxmemory"; readonly request: SetMaxmemoryRequest }
   | { readonly kind: "raise"; readonly above: number }
   | { readonly kind: "force"; readonly request: ForceOwnerRequest }
@@ -482,6 +485,8 @@ function changedBy(
       return withoutMember(ring, request.ref, isLost);
     case "rebalance":
       return rebalanced(ring, request.undo);
+    case "following":
+      return withFollowing(ring, request.request);
     case "maxmemory":
       return withMaxmemory(ring, request.request);
     case "raise":

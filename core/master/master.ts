@@ -221,6 +221,7 @@ export class Master implements SessionUser {
       admin.setMaxmemory,
       (request, caller) => this.#request({ kind: "maxmemory", request }, caller),
     );
+    services.unary(admin.setFollowing, (request) => this.#request({ kind: "following", request }));
     services.unary(admin.acceptRing, ({ from }) => this.#request({ kind: "accept", from }));
     services.unary(cluster.suspect, (request) => {
       if (!this.active) throw notInCharge();

@@ -56,6 +56,7 @@ export class Expiry {
     const latestMs = Math.max(...owners.keys().map((slot) => clocks.now(slot)));
     // TTLs depend on the offsets, so followers save them here too.
     clocks.save();
+    if (clocks.isExpirySuspended) return;
     do {
       const { keys, next } = this.engine.expiredKeys(this.#row, STEP_ROWS, latestMs);
       this.#row = next;

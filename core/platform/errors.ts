@@ -62,3 +62,10 @@ export function messageOf(error: unknown): string {
 
 /** A refusal whose message begins so reaches Redis clients as `-OOM`. */
 export const OUT_OF_MEMORY = "out of memory";
+
+/** How the message begins when a write is refused because the cluster follows a Redis. Libraries know the sentence. */
+export const READ_ONLY = "You can't write against a read only replica.";
+
+export function readOnlyText(source: string): string {
+  return `${READ_ONLY} kv follows ${source} until REPLICAOF NO ONE or kv import --unfollow`;
+}

@@ -233,7 +233,7 @@ export class Appender {
   }
 
   #hasExpired(expiresAtMs: number): boolean {
-    return expiresAtMs !== 0 && expiresAtMs <= this.parts.clocks.now(this.owner.slot);
+    return expiresAtMs !== 0 && this.parts.clocks.isDue(this.owner.slot, expiresAtMs);
   }
 
   #expireRow(space: number, key: string): void {

@@ -148,6 +148,7 @@ export class Ownership implements GrantedLeases {
     if (this.#ring === undefined) this.#notBeforeMs.fill(this.#startMs + ring.promiseMs);
     if (this.parts.isAlone) this.#notBeforeMs.fill(0);
     this.#ring = ring;
+    this.clocks.isExpirySuspended = ring.following !== undefined;
     for (const [slot, entry] of ring.slots.entries()) {
       if (!this.#isOurs(slot)) this.#end(slot, "the slot has another owner now");
       else if (this.#owners.get(slot)?.epoch !== entry.epoch) this.#begin(slot, entry);

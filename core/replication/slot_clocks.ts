@@ -36,6 +36,8 @@ export type HeartbeatClocks = Pick<Heartbeat, "slots" | "clocksMs" | "offsetsMs"
  * and a heartbeat that proves the owner's clock to differ. A pause or a delay proves nothing.
  */
 export class SlotClocks {
+  /** The cluster follows a Redis, which decides when a value expires. The clocks go on. */
+  isExpirySuspended = false;
   readonly #wall: WallClock;
   /** By slot; integers. */
   readonly #offsetMs: Float64Array;
@@ -66,9 +68,13 @@ export class SlotClocks {
     return expiresAtMs;
   }
 
+  isDue(slot: number, expiresAtMs: number): boolean {
+    return expiresAtMs <= this.now(slot) && !this.isExpirySuspended;
+  }
+
   /** What remains of a TTL: at most what was set, and 0 only if it has expired. */
   ttlMs(slot: number, expiresAtMs: number): number {
-    return expiresAtMs <= this.now(slot) ? 0 : Math.max(1, expiresAtMs - this.#latestMs(slot));
+    return this.isDue(slot, expiresAtMs) ? 0 : Math.max(1, expiresAtMs - this.#latestMs(slot));
   }
 
   /** The reference less Unix time. It is 0 unless a clock has stepped, or the nodes' clocks differ. */

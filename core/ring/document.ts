@@ -123,7 +123,7 @@ function sameEntry(a: SlotEntry, b: SlotEntry): boolean {
 
 /** @throws KvError `invalid` if the message breaks an invariant of {@link Ring} */
 export function ringFromMessage(message: RingMessage): Ring {
-  const { settings, forced, users, versionsAbove, maxmemory, replicas: _, ...others } = message;
+  const { settings, forced, users, versionsAbove, maxmemory, following, replicas: _, ...others } = message;
   if (settings === undefined) return refuse("settings are missing");
   checkSettings(settings as ClusterSettings);
   const nodes = message.nodes.map(({ ref, address, label, leaving, standIn, zone }, i) => {
@@ -146,6 +146,7 @@ export function ringFromMessage(message: RingMessage): Ring {
     ...(users.length > 0 ? { users } : {}),
     ...(versionsAbove === 0 ? {} : { versionsAbove }),
     ...maxmemory && { maxmemory },
+    ...following && { following },
   };
   checkRing(ring);
   return ring;

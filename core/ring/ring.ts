@@ -4,7 +4,7 @@ import type { Config } from "../platform/config.ts";
 import { KvError } from "../platform/errors.ts";
 import { LEVELS_MAX, msnProblem } from "../platform/limits.ts";
 import type { User } from "../../proto/gen/kv/v1/ring.ts";
-import type { Maxmemory } from "../../proto/gen/kv/v1/ring.ts";
+import type { Following, Maxmemory } from "../../proto/gen/kv/v1/ring.ts";
 
 /**
  * The highest feature level that this version supports. Each change to messages, files or the ring that older
@@ -56,6 +56,8 @@ export interface Ring {
   readonly versionsAbove?: number;
   /** Absent until it is first set. */
   readonly maxmemory?: Maxmemory;
+  /** Present while the cluster is a replica of a Redis. */
+  readonly following?: Following | undefined;
   /** Sorted by name. Clients do not receive this field. */
   readonly users?: readonly User[];
   /** The master that wrote this version. */

@@ -8,18 +8,20 @@ import type {
   Completion,
   KeyPosition,
   NamedClient,
+  Replay,
   UnitTracking,
 } from "../../proto/gen/kv/v1/redis.ts";
 
 /** The unit of atomicity: one command, a script, or a whole MULTI. */
 export interface Unit {
-  /** Each is a row of `REDIS_COMMANDS`, with a valid arity. Empty only in a MULTI that watches keys. */
+  /** Each is a row of `REDIS_COMMANDS`, with a valid arity. Empty only in a MULTI that watches keys, or in a replay. */
   readonly calls: readonly Args[];
   readonly multi: boolean;
   readonly db: number;
   readonly protocol: Protocol;
   /** See `RedisUnit.isNoTouch`. */
   readonly isNoTouch?: boolean | undefined;
+  readonly replay?: Replay | undefined;
   /** Set by the lane. */
   readonly tracking?: UnitTracking | undefined;
   /** Its completion lists the commands that its scripts have called. */

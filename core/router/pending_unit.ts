@@ -84,7 +84,7 @@ export class PendingUnit {
   constructor(readonly content: Unit, done: OnResult) {
     const { calls, multi, watched = NONE } = content;
     const first = commandNamed(calls[0]?.[0]), name = first?.name ?? "";
-    let writes = false, isScripted = false, readsByPattern = false;
+    let writes = content.replay?.checkpoint !== undefined, isScripted = false, readsByPattern = false;
     for (const args of calls) {
       if (multi) this.#bytes += FIELD_BYTES;
       for (const arg of args) this.#bytes += arg.length + FIELD_BYTES;
@@ -95,6 +95,7 @@ export class PendingUnit {
       readsByPattern ||= command.readsByPattern?.(args) === true;
     }
     for (const { key } of watched) this.#bytes += key.length + 4 * FIELD_BYTES;
+    if (content.replay !== undefined) this.#bytes += JSON.stringify(content.replay).length;
     this.#done = done;
     const isLarge = this.isLong = this.goesAlone = isLargeRequest(this.#bytes, wordsOf(calls, watched));
     if (isLarge && (multi || first?.blocking === undefined)) {
@@ -158,6 +159,7 @@ export class PendingUnit {
       stay: this.stay || this.gatheredAt !== undefined,
       awaited: this.awaited,
       isNoTouch: this.content.isNoTouch || undefined,
+      replay: this.content.replay,
       tracking: this.content.tracking,
       isLong: this.isLong || undefined,
     };

@@ -90,6 +90,7 @@ export class Run implements RunHooks {
   readonly claims: Claim[] = [];
   readonly isReadOnly: boolean;
   readonly reserves: boolean;
+  readonly following: Context["following"];
   readonly beganMs: number | undefined;
   isFinished = false;
   /** A unit is not done, and shares a key with a long one. */
@@ -132,6 +133,7 @@ export class Run implements RunHooks {
     readonly nowMs: number,
   ) {
     this.isReadOnly = batch.kind === "read" || batch.kind === "reserve";
+    this.following = parts.ownership.ring?.following;
     this.reserves = batch.kind === "reserve";
     this.beganMs = isLong(batch) ? parts.clock.monotonicMs() : undefined;
     this.rows = new RunRows(parts, access, this);
@@ -504,6 +506,7 @@ export class Run implements RunHooks {
       limits: allowsLongValues(this.parts)
         ? config
         : { keyBytesMax: config.keyBytesMax, valueBytesMax: config.valueBytesMax },
+      following: this.following,
       nowMs: this.nowMs,
       random: () => (this.drawn[this.#index] ??= [])[this.#draws++] ??= random.number(),
       spend: (fuel) => this.spend(fuel),

@@ -60,6 +60,7 @@ export interface RunHooks {
   readonly isReadOnly: boolean;
   /** It reads keys in order to write them later, so it waits for older pins as a write does. */
   readonly reserves: boolean;
+  readonly following: Context["following"];
   /** The name to ask for. It may throw, to send the unit to another slot. */
   nameFor(key: RowName): Name;
   spend(fuel: number): void;
@@ -235,6 +236,11 @@ export class RunRows implements Rows {
   }
 
   clock(space: number, key: string): ClockReading {
+    const reading = this.#reading(space, key);
+    return this.run.following === undefined ? reading : { ...reading, earliestMs: 0 };
+  }
+
+  #reading(space: number, key: string): ClockReading {
     const slot = this.#slotOf(key);
     const readings = this.#clocks ??= new Map<number, ClockReading>(), known = readings.get(slot);
     if (known !== undefined) return known;

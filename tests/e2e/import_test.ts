@@ -198,7 +198,7 @@ test(
     await cli("FUNCTION", "LOAD", "#!lua name=shop\nredis.register_function('f', function() end)");
     assertMatch(
       (await imported([url])).err,
-      /libraries are left out \(shop\).*\n.*users are left out \(ada\)/,
+      /users are left out \(ada\)[^]*library shop was loaded/,
     );
     const untrusted = await imported([`rediss://ada:open-sesame@127.0.0.1:${port}`]);
     const wrong = await imported([`rediss://ada:shut-sesame@127.0.0.1:${port}`, ...files]);

@@ -77,7 +77,7 @@ serverTest(
   async (dir, _, flags) => {
     const lines = [
       'rename-command FLUSHALL ""',
-      "replicaof 127.0.0.1 1",
+      "replicaof 127.0.0.1",
       "tls-auth-clients-user CN",
       "timeout soon",
       "prot 1",

@@ -23,6 +23,8 @@ export const PYTHON = "/usr/bin/python3";
 /** Where the Redis is installed with which kv is compared. */
 const REDIS_8 = Deno.env.get("KV_REDIS_8") || resolve(import.meta.dirname!, "../../.tools/redis-8");
 export const REFERENCE_REDIS = `${REDIS_8}/bin/redis-server`;
+const VALKEY_9 = Deno.env.get("KV_VALKEY") || resolve(import.meta.dirname!, "../../.tools/valkey");
+export const VALKEY = `${VALKEY_9}/bin/valkey-server`;
 
 const PRIVILEGED = "run the tests as root; a container must be privileged";
 
@@ -62,6 +64,13 @@ const TABLE = {
     advice:
       "install micromamba, with which scripts/test gets it; or name a directory with bin/redis-server in KV_REDIS_8",
     use: /\bstartReferenceRedis\(/,
+  },
+  valkey: {
+    title: "Valkey 9",
+    probe: `"${VALKEY}" --version | grep -F ' v=9.'`,
+    conda: { package: "valkey-server=9.1.0", directory: VALKEY_9 },
+    advice:
+      "install micromamba, with which scripts/test gets it; or name a directory with bin/valkey-server in KV_VALKEY",
   },
   "redis-py": { title: "redis-py", probe: `${PYTHON} -c 'import redis'`, packages: ["python3-redis"] },
   celery: { title: "Celery", probe: `${PYTHON} -c 'import celery'`, packages: ["python3-celery"] },

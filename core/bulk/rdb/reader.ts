@@ -24,6 +24,8 @@ export interface RdbFile {
   readonly name: string;
   readonly size: number;
   readonly readAt: ReadAt;
+  /** It begins an append-only log, whose commands the caller reads. */
+  readonly isPreamble?: boolean;
 }
 
 /** A string, or a part of a collection. After an obstacle, the key's further parts must be dropped. */
@@ -43,6 +45,8 @@ export interface Warnings {
 export class RdbReader {
   /** The code of the function libraries that it has passed. */
   readonly libraries: string[] = [];
+  /** The database in which the replication stream behind this snapshot begins. */
+  streamDb = 0;
   readonly #input: Input;
   #libraryBytes = 0;
   #space = 0;
@@ -53,6 +57,11 @@ export class RdbReader {
 
   constructor(private readonly file: RdbFile, private readonly warnings: Warnings) {
     this.#input = new Input(file.readAt, file.size);
+  }
+
+  /** In bytes. */
+  get position(): number {
+    return this.#input.position;
   }
 
   /**
@@ -76,7 +85,7 @@ export class RdbReader {
         this.#key = this.#expiresMs = undefined;
       }
       if (Number(version) >= FIRST_VERSION_WITH_CHECKSUM) this.#verify();
-      this.#checkEnd();
+      if (!this.file.isPreamble) this.#checkEnd();
     } catch (cause) {
       if (!(cause instanceof RdbError)) throw cause;
       const key = this.#key === undefined ? "" : `, in the key ${keyName(this.#key, this.#space)}`;
@@ -139,10 +148,11 @@ export class RdbReader {
 
   #note(property: string, value: string): void {
     const { file: { name }, warnings } = this;
+    if (property === "repl-stream-db") this.streamDb = Math.max(0, Number(value) || 0);
     if (property === "slot-info") {
       warnings.warnOfMissedKeys(`${name} has the keys of only one shard of a cluster`);
     }
-    if (property === "aof-base" && value === "1") {
+    if (property === "aof-base" && value === "1" && !this.file.isPreamble) {
       warnings.warnOfMissedKeys(
         `${name} is the base of an append-only log, and lacks the writes in the files beside it`,
       );

@@ -15,6 +15,7 @@ import { matchesGlob } from "../../keyspace/redis/glob.ts";
 import { CommandError, OK, type Reply } from "../../keyspace/redis/reply.ts";
 import { splitAddress } from "../../platform/address.ts";
 import { MAXMEMORY_FAULTS, maxmemoryOf, setMaxmemory, usageOf } from "./maxmemory.ts";
+import { sourceOf } from "./replication.ts";
 
 const EVENTS = "notify-keyspace-events";
 const VALUE_BYTES_MAX = 1024;
@@ -113,6 +114,13 @@ const FAMILIES: readonly Family[] = [
     faults: unchecked(Object.keys(WITHOUT_EFFECT)),
     apply: (session, changes) => Object.assign(session.shared(Accepted).values, Object.fromEntries(changes)),
   },
+  {
+    // The login at a followed Redis is never shown.
+    faults: unchecked(["masteruser", "masterauth"]),
+    values: () => ({}),
+    apply: ({ server }, changes) =>
+      changes.forEach((value, name) => server.process.sourceLogin?.set(name, value)),
+  },
 ];
 const FAULTS = new Map(FAMILIES.flatMap(({ faults }) => [...faults]));
 
@@ -146,7 +154,9 @@ function factsOf(
 
 async function get(session: ClientSession, args: Args): Promise<Reply> {
   const changeable = await Promise.all(FAMILIES.map((family) => family.values(session)));
-  const all = [...factsOf(session), ...changeable.flatMap((values) => Object.entries(values))];
+  const source = (await sourceOf(session))?.join(" ") ?? "";
+  const facts = factsOf(session).set("replicaof", source).set("slaveof", source);
+  const all = [...facts, ...changeable.flatMap((values) => Object.entries(values))];
   const patterns = args.slice(2).map((pattern) => pattern.toLowerCase());
   return map(...all.filter(([name]) => patterns.some((pattern) => matchesGlob(pattern, name))).flat());
 }

@@ -9,9 +9,10 @@ import { checkFlushMode, DATABASE_SPECS, POSITIONS, SAMPLE_KEYS } from "../../ke
 import { parseCursor, parseScanOptions } from "../../keyspace/redis/members/scan.ts";
 import { CommandError, encodeReply, OK, type Reply } from "../../keyspace/redis/reply.ts";
 import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
-import { KvError, messageOf } from "../../platform/errors.ts";
+import { KvError, messageOf, readOnlyText } from "../../platform/errors.ts";
 import { fnv1a32, slotOf } from "../../ring/keys.ts";
 import { type Ring, TRANSACTIONS_LEVEL } from "../../ring/ring.ts";
+import { refusal } from "../../router/errors.ts";
 import type { ScanReply, ScanRequest, SizesRequest } from "../../../proto/gen/kv/v1/databases.ts";
 
 /** Keys to look at in one call, where the client has not said how many. */
@@ -159,6 +160,9 @@ function del({ account }: CommandContext, db: number, keys: readonly Uint8Array[
 async function flush(context: CommandContext, args: Args, choose: () => Promise<number[]>): Promise<Reply> {
   checkFlushMode(args);
   const ring = await ringOf(context);
+  if (ring.following !== undefined) {
+    throw refusal(new KvError("refused", readOnlyText(ring.following.source)));
+  }
   let hasBegun = false, areCachesDropped = false;
   // Once a node has accepted the user's right, and before the deletes, which would invalidate key by key.
   const dropCaches = () => {

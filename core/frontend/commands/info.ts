@@ -10,6 +10,7 @@ import type { Args } from "../../keyspace/redis/command.ts";
 import type { Reply } from "../../keyspace/redis/reply.ts";
 import { splitAddress } from "../../platform/address.ts";
 import { maxmemoryOf, usageOf } from "./maxmemory.ts";
+import { roleInfo } from "./replication.ts";
 
 type Fields = Readonly<Record<string, string | number>>;
 /** Asks the cluster once for all sections. */
@@ -152,13 +153,13 @@ async function statsFields(
   };
 }
 
-function replicationFields(): Fields {
+async function replicationFields(session: ClientSession): Promise<Fields> {
   return {
-    role: "master",
+    ...await roleInfo(session),
     connected_slaves: 0,
     master_failover_state: "no-failover",
     second_repl_offset: -1,
-    ...zeros("master_repl_offset repl_backlog_active repl_backlog_size repl_backlog_histlen"),
+    ...zeros("repl_backlog_active repl_backlog_size repl_backlog_histlen"),
   };
 }
 

@@ -1,4 +1,4 @@
-/** WAIT, WAITAOF, TIME and ROLE; the commands that tools probe a server with; and those that kv refuses, each with the way out. */
+/** WAIT, WAITAOF and TIME; the commands that tools probe a server with; and those that kv refuses, each with the way out. */
 
 import { timeoutOf } from "./client.ts";
 import { always, verbatim, withSubcommands } from "./subcommands.ts";
@@ -95,7 +95,6 @@ export const SERVER_COMMANDS: readonly SessionCommand[] = [
   waiting("wait", 3, wait),
   waiting("waitaof", 4, waitaof),
   { name: "time", arity: 1, flags: ["fast"], group, run: ({ world }) => timeReply(world.clock.wallMs()) },
-  { name: "role", arity: 1, flags: ["noscript", "fast"], group, run: () => ["master", 0, []] },
   { name: "lolwut", arity: -1, flags: ["readonly", "fast"], group, run: versions },
   // No file was ever saved.
   { name: "lastsave", arity: 1, flags: ["fast"], group, run: () => 0 },
@@ -114,8 +113,6 @@ export const SERVER_COMMANDS: readonly SessionCommand[] = [
   refused("readonly", 1, NO_CLUSTER),
   refused("readwrite", 1, NO_CLUSTER),
   refused("asking", 1, NO_CLUSTER),
-  refused("replicaof", 3, OWN_REPLICATION),
-  refused("slaveof", 3, OWN_REPLICATION),
   refused("sync", 1, OWN_REPLICATION),
   refused("psync", -3, OWN_REPLICATION),
   refused("migrate", -6, OWN_REPLICATION),

@@ -119,7 +119,9 @@ memory|usage 4.0.0 <key> [SAMPLES <count>] -- Estimate the bytes that a key take
 module 4.0.0 -- For compatibility: kv has no modules
 module|list 4.0.0 -- Get an empty list
 monitor 1.0.0 -- Follow the commands of all front ends
-role 2.8.12 -- Get master: every front end takes writes
+replicaof 5.0.0 host port -- Follow a Redis, or with NO ONE take writes again
+slaveof 1.0.0 host port -- Follow a Redis, as REPLICAOF does
+role 2.8.12 -- Tell whether the cluster takes writes, or follows a Redis
 sentinel 2.8.4 -- Find a front end, as Sentinel clients do
 sentinel|get-master-addr-by-name 2.8.4 -- Tell which front end to use
 sentinel|master 2.8.4 -- Describe the front end to use

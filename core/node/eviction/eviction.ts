@@ -64,7 +64,9 @@ export class Eviction {
     services.unary(databases.usage, () => this.#usage());
   }
 
-  adopt({ maxmemory = NO_MAXMEMORY }: Pick<Ring, "maxmemory">): void {
+  adopt({ maxmemory = NO_MAXMEMORY, following }: Pick<Ring, "maxmemory" | "following">): void {
+    // Later commands of the source may depend on any key.
+    if (following !== undefined) maxmemory = NO_MAXMEMORY;
     if (maxmemory.bytes !== this.#setting.bytes || maxmemory.policy !== this.#setting.policy) {
       this.#setting = maxmemory;
       this.#fallsShort = false;

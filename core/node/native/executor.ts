@@ -7,7 +7,7 @@ import type { KeyView, ReadCommand } from "../../keyspace/native/command.ts";
 import { rowName, RowType, Space } from "../../keyspace/rows.ts";
 import { readBinary } from "../../platform/bytes.ts";
 import type { Config } from "../../platform/config.ts";
-import { KvError } from "../../platform/errors.ts";
+import { KvError, readOnlyText } from "../../platform/errors.ts";
 import { KEY_BYTES_MAX, TTL_MS_MAX } from "../../platform/limits.ts";
 import type { Clock } from "../../platform/ports.ts";
 import type { CommitWaiter } from "../../replication/appender.ts";
@@ -61,7 +61,7 @@ export class Executor {
 
   constructor(
     private readonly engine: Engine,
-    private readonly ownership: Pick<Ownership, "ownerOf" | "ownerAt">,
+    private readonly ownership: Pick<Ownership, "ownerOf" | "ownerAt" | "ring">,
     private readonly transactions: Pick<Transactions, "of" | "run">,
     private readonly uncommitted: Uncommitted,
     private readonly limits: Pick<Config, "keyBytesMax" | "valueBytesMax" | "msn">,
@@ -114,8 +114,10 @@ export class Executor {
     return keyFault(key, KEY_BYTES_MAX);
   }
 
-  /** Why the write is invalid or over a limit; undefined if it is neither. */
+  /** Why the write is refused whatever the key holds; undefined if it is not. */
   writeFault(write: IncomingWrite): KvError | undefined {
+    const following = this.ownership.ring?.following;
+    if (following !== undefined) return new KvError("refused", readOnlyText(following.source));
     const keyBytesMax = write.command.removesOnly ? KEY_BYTES_MAX : this.limits.keyBytesMax;
     return keyFault(write.key, keyBytesMax) ?? valueFault(write.value, this.limits.valueBytesMax) ??
       ttlFault(write.ttlMs) ??

@@ -4,6 +4,7 @@ import { permissionsOf } from "../../acl/rights.ts";
 import { type Context, type Rows, rowsWith } from "../../keyspace/context.ts";
 import type { Args } from "../../keyspace/redis/command.ts";
 import { FootprintRecorder } from "../../keyspace/redis/footprint.ts";
+import { asReplica, runReplay } from "../../keyspace/redis/replica.ts";
 import { runUnit } from "../../keyspace/redis/session.ts";
 import { commandNamed } from "../../keyspace/redis/table.ts";
 import { declaredKeys, encodeCompletion } from "../../keyspace/redis/unit.ts";
@@ -53,8 +54,12 @@ export class RunnableRedisUnit implements RunnableUnit {
   run(context: Context, caller: Caller): Uint8Array | Steps<Uint8Array> {
     const { unit } = this, calls = this.#calls;
     if (!unit.multi && calls.length === 0) return positionsOf(context.rows, unit.watched);
+    if (unit.replay !== undefined) {
+      return this.#encodeAfter(runReplay(context, unit, unit.replay, caller.isAdmin), undefined);
+    }
     const recorder = unit.tracking && new FootprintRecorder(context, unit.tracking);
     if (recorder !== undefined) context = recorder.context;
+    if (context.following !== undefined) context = asReplica(context, context.following.source);
     const rows = unit.awaited && withoutOtherTypes(context.rows, calls[0] ?? [], unit.awaited);
     const result = runUnit(
       rows === undefined ? context : { ...context, rows },

@@ -118,6 +118,7 @@ export class LargeRun {
       request: units[0]!.encoded!(),
       caller,
       isReadOnly: kind === "read",
+      following: this.parts.ownership.ring?.following,
       config,
       ...partSizeOf(config),
     };

@@ -158,6 +158,7 @@ export class Execution {
     return {
       rows,
       limits: { ...config, replyBytesMax: Math.min(REPLY_BYTES_MAX, memoryBytesMax) },
+      following: this.task.following,
       nowMs,
       random: randomFrom(seed),
       spend: this.spend,

@@ -91,13 +91,14 @@ class PooledWorker {
   }
 
   #run(
-    { request, caller, config, isReadOnly, partRows, partBytes }: LargeUnit,
+    { request, caller, config, isReadOnly, following, partRows, partBytes }: LargeUnit,
     source: RowSource,
   ): Promise<Ending> {
     const { clock, random, threads } = this.parts, { msn, keyBytesMax, valueBytesMax, pieceBytes } = config;
     assert(caller.isAdmin || caller instanceof UserRights, "a caller is an admin or a user");
     const task: Task = {
       ...{ isReadOnly, partRows, partBytes, config: { msn, keyBytesMax, valueBytesMax, pieceBytes } },
+      following,
       requestBytes: request.reduce((sum, { length }) => sum + length, 0),
       user: caller instanceof UserRights ? caller.user : undefined,
       nowMs: Math.floor(clock.wallMs()),

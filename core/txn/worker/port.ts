@@ -5,6 +5,7 @@ import type { Config } from "../../platform/config.ts";
 import type { Caller } from "../../platform/ports.ts";
 import type { Message, Subscribers } from "../batch.ts";
 import type { ErrorDetail } from "../../../proto/gen/kv/v1/kv.ts";
+import type { Following } from "../../../proto/gen/kv/v1/ring.ts";
 
 export interface LargeUnit {
   /** An encoded `RedisUnit`, in pieces of any size. They are copied. */
@@ -12,6 +13,7 @@ export interface LargeUnit {
   readonly caller: Caller;
   /** It has no effects but expiries. */
   readonly isReadOnly: boolean;
+  readonly following?: Following | undefined;
   readonly config: Pick<Config, "msn" | "keyBytesMax" | "valueBytesMax" | "pieceBytes">;
   /** A part ends at either size. Chunks of the reply have `partBytes`. */
   readonly partRows: number;

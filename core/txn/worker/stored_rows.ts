@@ -129,7 +129,12 @@ export class StoredRows {
     const { nowMs, dueMs, offsetMs } = decodeAnswer(answers[0]!);
     const earliestMs = Math.floor(nowMs - offsetMs), latestMs = Math.ceil(dueMs - offsetMs);
     const skew = { leastMs: earliestMs - Math.ceil(atMs), mostMs: latestMs - Math.floor(sentMs) };
-    return this.#clocks[slot] = { earliestMs, latestMs, skew, offsetMs };
+    return this.#clocks[slot] = {
+      earliestMs: this.task.following ? 0 : earliestMs,
+      latestMs,
+      skew,
+      offsetMs,
+    };
   }
 
   /** For rows that the run may not need. */

@@ -101,6 +101,7 @@ export class FakeClient implements Client {
       await this.#ask(`raise versions above ${above}`);
       return await this.ring();
     },
+    setFollowing: () => this.ring(),
     setMaxmemory: () => this.ring(),
     acceptRing: async (from) => {
       await this.#ask(`accept ${from?.id ?? "the newest"}`);

@@ -194,7 +194,7 @@ Deno.test("import and restore: a file of Redis is named as one, with a way out",
       assertEquals(code, 2);
       assertMatch(
         err,
-        /is an (RDB|append-only) file .* kv import |cannot be read at byte \d+: it is cut off/,
+        /is an (RDB|append-only) file .* kv import |is cut off/,
       );
     }
   }

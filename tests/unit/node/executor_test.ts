@@ -277,6 +277,7 @@ async function operationsOf(clock: TestClock, read = (): ReturnType<SlotOwner["r
   /** Gets that wait for the slot to be served, or for the followers to confirm. */
   const waiting: (() => void)[] = [];
   const owner = {
+    slot: 0,
     read,
     write: (_request: unknown, waiter: Waiter) => waiter.done(1, 1, 1),
     ttlMs: () => Infinity,

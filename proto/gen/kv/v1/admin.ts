@@ -6,7 +6,7 @@
 
 /* eslint-disable */
 import * as _m0 from "../../../wire.ts";
-import { NodeRef, Ring, Rule, User } from "./ring.ts";
+import { Following, NodeRef, Ring, Rule, User } from "./ring.ts";
 
 export interface DrainRequest {
   /** The intended process. Another process on the same port must refuse. */
@@ -135,6 +135,15 @@ export interface SetMaxmemoryRequest {
   bytes?: number | undefined;
   policy?: string | undefined;
   isConfigured?: boolean | undefined;
+}
+
+export interface SetFollowingRequest {
+  /** Absent: the cluster takes writes again. */
+  following?:
+    | Following
+    | undefined;
+  /** The request is refused unless this is the present writer. Empty: there is none. */
+  replaces: string;
 }
 
 function createBaseDrainRequest(): DrainRequest {
@@ -1064,6 +1073,50 @@ export const SetMaxmemoryRequest = {
   },
 };
 
+function createBaseSetFollowingRequest(): SetFollowingRequest {
+  return { following: undefined, replaces: "" };
+}
+
+export const SetFollowingRequest = {
+  encode(message: SetFollowingRequest, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.following !== undefined) {
+      Following.encode(message.following, writer.uint32(10).fork()).ldelim();
+    }
+    if (message.replaces !== "") {
+      writer.uint32(18).string(message.replaces);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: SetFollowingRequest): SetFollowingRequest {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseSetFollowingRequest();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          message.following = Following.decode(reader, reader.uint32(), message.following);
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+
+          message.replaces = reader.string();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
 /** Operator requests. One that cannot be carried out fails with REFUSED and the reason. */
 export type AdminDefinition = typeof AdminDefinition;
 export const AdminDefinition = {
@@ -1143,6 +1196,15 @@ export const AdminDefinition = {
     setMaxmemory: {
       name: "SetMaxmemory",
       requestType: SetMaxmemoryRequest,
+      requestStream: false,
+      responseType: Ring,
+      responseStream: false,
+      options: {},
+    },
+    /** To the active master: begin or end following a Redis, or fence off the last writer. */
+    setFollowing: {
+      name: "SetFollowing",
+      requestType: SetFollowingRequest,
       requestStream: false,
       responseType: Ring,
       responseStream: false,

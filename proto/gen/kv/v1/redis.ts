@@ -223,7 +223,25 @@ export interface RedisUnit {
     | boolean
     | undefined;
   /** If it is alone in its batch, it may run in slices for seconds. */
-  isLong?: boolean | undefined;
+  isLong?:
+    | boolean
+    | undefined;
+  /** From level 4 on. */
+  replay?: Replay | undefined;
+}
+
+/**
+ * Makes a MULTI one of a followed Redis. It has no replies, and is refused whole if a call fails.
+ * Without calls and `checkpoint`, it only reads: its reply is the stored checkpoint.
+ */
+export interface Replay {
+  /** The unit is aborted unless this is the ring's writer, and `expected` is absent or the stored checkpoint. */
+  writer: string;
+  expected?:
+    | string
+    | undefined;
+  /** Stored with the unit's effects. ASCII; empty: none. */
+  checkpoint?: string | undefined;
 }
 
 /** What client-side caching needs to know of a unit. */
@@ -1557,6 +1575,7 @@ function createBaseRedisUnit(): RedisUnit {
     tracking: undefined,
     isNoTouch: undefined,
     isLong: undefined,
+    replay: undefined,
   };
 }
 
@@ -1603,6 +1622,9 @@ export const RedisUnit = {
     }
     if (message.isLong !== undefined) {
       writer.uint32(88).bool(message.isLong);
+    }
+    if (message.replay !== undefined) {
+      Replay.encode(message.replay, writer.uint32(178).fork()).ldelim();
     }
     return writer;
   },
@@ -1714,6 +1736,67 @@ export const RedisUnit = {
           }
 
           message.isLong = reader.bool();
+          continue;
+        case 22:
+          if (tag !== 178) {
+            break;
+          }
+
+          message.replay = Replay.decode(reader, reader.uint32(), message.replay);
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseReplay(): Replay {
+  return { writer: "", expected: undefined, checkpoint: undefined };
+}
+
+export const Replay = {
+  encode(message: Replay, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.writer !== "") {
+      writer.uint32(10).string(message.writer);
+    }
+    if (message.expected !== undefined) {
+      writer.uint32(18).string(message.expected);
+    }
+    if (message.checkpoint !== undefined) {
+      writer.uint32(26).string(message.checkpoint);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: Replay): Replay {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseReplay();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          message.writer = reader.string();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+
+          message.expected = reader.string();
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+
+          message.checkpoint = reader.string();
           continue;
       }
       reader.skip(tag);

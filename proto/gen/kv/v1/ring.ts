@@ -207,7 +207,11 @@ export interface Ring {
   /** After a restore: all later writes get versions above this. */
   versionsAbove: number;
   /** From level 4 on. Absent: no limit, and no eviction. */
-  maxmemory?: Maxmemory | undefined;
+  maxmemory?:
+    | Maxmemory
+    | undefined;
+  /** From level 4 on. */
+  following?: Following | undefined;
 }
 
 /** Redis' bound on the data of the whole cluster. */
@@ -218,6 +222,16 @@ export interface Maxmemory {
   policy: string;
   /** Directives of `kv server` have set it, so it ends when they are removed. */
   isConfigured?: boolean | undefined;
+}
+
+/** The cluster is a replica of a Redis: it refuses the writes of clients, and neither expires nor evicts keys. */
+export interface Following {
+  /** HOST:PORT, or the path of an append-only log. */
+  source: string;
+  /** A random ID. Only units with it in their Replay may write. */
+  writer: string;
+  /** Who writes. "import": a `kv import`. "server": the `kv server` that owns slot 0. "none": it is being ended. */
+  runner: string;
 }
 
 function createBaseNodeRef(): NodeRef {
@@ -1233,6 +1247,7 @@ function createBaseRing(): Ring {
     level: 0,
     versionsAbove: 0,
     maxmemory: undefined,
+    following: undefined,
   };
 }
 
@@ -1291,6 +1306,9 @@ export const Ring = {
     }
     if (message.maxmemory !== undefined) {
       Maxmemory.encode(message.maxmemory, writer.uint32(194).fork()).ldelim();
+    }
+    if (message.following !== undefined) {
+      Following.encode(message.following, writer.uint32(202).fork()).ldelim();
     }
     return writer;
   },
@@ -1434,6 +1452,13 @@ export const Ring = {
 
           message.maxmemory = Maxmemory.decode(reader, reader.uint32(), message.maxmemory);
           continue;
+        case 25:
+          if (tag !== 202) {
+            break;
+          }
+
+          message.following = Following.decode(reader, reader.uint32(), message.following);
+          continue;
       }
       reader.skip(tag);
     }
@@ -1465,6 +1490,7 @@ export const Ring = {
       level: isSet(object.level) ? globalThis.Number(object.level) : 0,
       versionsAbove: isSet(object.versionsAbove) ? globalThis.Number(object.versionsAbove) : 0,
       maxmemory: isSet(object.maxmemory) ? Maxmemory.fromJSON(object.maxmemory) : undefined,
+      following: isSet(object.following) ? Following.fromJSON(object.following) : undefined,
     };
   },
 
@@ -1523,6 +1549,9 @@ export const Ring = {
     }
     if (message.maxmemory !== undefined) {
       obj.maxmemory = Maxmemory.toJSON(message.maxmemory);
+    }
+    if (message.following !== undefined) {
+      obj.following = Following.toJSON(message.following);
     }
     return obj;
   },
@@ -1599,6 +1628,82 @@ export const Maxmemory = {
     }
     if (message.isConfigured !== undefined) {
       obj.isConfigured = message.isConfigured;
+    }
+    return obj;
+  },
+};
+
+function createBaseFollowing(): Following {
+  return { source: "", writer: "", runner: "" };
+}
+
+export const Following = {
+  encode(message: Following, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.source !== "") {
+      writer.uint32(10).string(message.source);
+    }
+    if (message.writer !== "") {
+      writer.uint32(18).string(message.writer);
+    }
+    if (message.runner !== "") {
+      writer.uint32(26).string(message.runner);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: Following): Following {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseFollowing();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          message.source = reader.string();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+
+          message.writer = reader.string();
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+
+          message.runner = reader.string();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+
+  fromJSON(object: any): Following {
+    return {
+      source: isSet(object.source) ? globalThis.String(object.source) : "",
+      writer: isSet(object.writer) ? globalThis.String(object.writer) : "",
+      runner: isSet(object.runner) ? globalThis.String(object.runner) : "",
+    };
+  },
+
+  toJSON(message: Following): unknown {
+    const obj: any = {};
+    if (message.source !== "") {
+      obj.source = message.source;
+    }
+    if (message.writer !== "") {
+      obj.writer = message.writer;
+    }
+    if (message.runner !== "") {
+      obj.runner = message.runner;
     }
     return obj;
   },

@@ -1,0 +1,102 @@
+/** Replays an append-only log. Meanwhile the cluster follows it, so that no key expires before its last command. */
+
+import { dirname, resolve } from "node:path";
+import { rdbFile } from "./rdb.ts";
+import { applyChunk } from "./replay/apply.ts";
+import { importReplayer } from "./replay/cluster.ts";
+import { CommandLog } from "./replay/command_log.ts";
+import { checkSnapshot, loadSnapshot } from "./replay/snapshot.ts";
+import { Status } from "./replay/status.ts";
+import { type Context, refuseTyped } from "../framework/command.ts";
+import type { RdbFile } from "../../core/bulk/rdb/reader.ts";
+import { RDB_SIGNATURE, REDIS_SIGNATURE_BYTES } from "../../core/bulk/redis_files.ts";
+import { readBinary } from "../../core/platform/bytes.ts";
+import { KvError, messageOf } from "../../core/platform/errors.ts";
+import { systemClock } from "../../core/platform/system.ts";
+
+const CHUNK_BYTES = 256 << 10;
+
+/** The commands of a file begin at `offset`. */
+interface Commands {
+  readonly file: RdbFile;
+  readonly offset: number;
+}
+
+/** All files are read once before anything is written. */
+export async function importAof(context: Context, paths: readonly string[]): Promise<void> {
+  const { io, flags, typed } = context, status = new Status(io);
+  refuseTyped(typed, ["prefix", "db"], (flag) => `${flag} is not for an append-only log: import an RDB file`);
+  using opened = new DisposableStack();
+  const files = paths.map((path) => ({ ...rdbFile(path, opened.use(open(path))), isPreamble: true }));
+  const client = await context.connect(), base = files[0]!;
+  const snapshot = RDB_SIGNATURE.test(readBinary(base.readAt(0, Math.min(base.size, REDIS_SIGNATURE_BYTES))))
+    ? await checkSnapshot(
+      client,
+      base,
+      status.warn,
+      (keys) => status.show("checking", keys, Infinity, "keys"),
+    )
+    : undefined;
+  const all = files.map((file) => ({ file, offset: file === base ? snapshot?.reader.position ?? 0 : 0 }));
+  let [total, done] = [0, 0];
+  for (const each of all) total += await check(each, status, each === all.at(-1), flags.boolean("skip"));
+  const source = resolve(paths.length > 1 ? dirname(base.name) : base.name);
+  const replayer = await importReplayer(client, source, flags.boolean("replace"));
+  await replayer.takeOver();
+  const committed = (_: unknown, count: number) => status.show("replaying", done += count, total, "commands");
+  try {
+    await loadSnapshot(replayer, snapshot, (keys) => status.show("loading", keys, snapshot!.keys, "keys"));
+    for (const each of all) {
+      const applying = { replayer, log: logOf(each), checkpointAt: () => ({}), committed };
+      for (const chunk of chunksOf(each)) await applyChunk(applying, chunk);
+    }
+    await replayer.end();
+  } catch (cause) {
+    const way = "kv refuses writes until an import succeeds, or kv import --unfollow";
+    throw new KvError("outcome-unknown", `stopped partway: ${messageOf(cause)}. ${way}`, {}, { cause });
+  }
+  status.say(`${snapshot?.keys ?? 0} keys were loaded, and ${total} commands replayed`);
+}
+
+function open(path: string): Deno.FsFile {
+  try {
+    return Deno.openSync(path);
+  } catch (cause) {
+    throw new KvError("invalid", `a file of the log cannot be read: ${messageOf(cause)}`, {}, { cause });
+  }
+}
+
+function logOf({ file, offset }: Commands): CommandLog {
+  return new CommandLog(file.name, { offset, db: 0 });
+}
+
+function* chunksOf({ file, offset }: Commands): Generator<Uint8Array> {
+  for (let at = offset; at < file.size; at += CHUNK_BYTES) {
+    yield file.readAt(at, Math.min(CHUNK_BYTES, file.size - at));
+  }
+}
+
+/** Resolves with the number of commands. A crash of Redis can cut off only the last file. */
+async function check(
+  commands: Commands,
+  status: Status,
+  isLast: boolean,
+  skipsEnd: boolean,
+): Promise<number> {
+  const log = logOf(commands), { name, size } = commands.file;
+  let count = 0;
+  for (const chunk of chunksOf(commands)) {
+    for (const { calls } of log.read(chunk)) count += calls.length;
+    status.show("checking commands", log.place.offset, size, "bytes");
+    await systemClock.sleep(0);
+  }
+  if (log.place.offset === size) return count;
+  const problem = `${name} is cut off or damaged: its last ${
+    size - log.place.offset
+  } bytes are no whole transaction`;
+  if (!isLast || !skipsEnd) {
+    throw new KvError("invalid", `${problem}. Nothing was put${isLast ? "; --skip leaves them out" : ""}`);
+  }
+  status.warn(`${problem}, and are left out`);
+  return count;
+}

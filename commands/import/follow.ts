@@ -1,0 +1,68 @@
+/** `kv import URL --follow` and `kv import --unfollow`. */
+
+import { addressOf, type Endpoint } from "./endpoint.ts";
+import { RedisConnection } from "./redis_connection.ts";
+import { warnOfLeftovers } from "./redis_leftovers.ts";
+import { importUsers } from "./redis_users.ts";
+import { importReplayer, replayParts } from "./replay/cluster.ts";
+import { Follower } from "./replay/follower.ts";
+import { checkSource } from "./replay/link.ts";
+import { Status } from "./replay/status.ts";
+import { type Context, refuseTyped, UsageError } from "../framework/command.ts";
+import { stopSignal } from "../framework/io.ts";
+import { KvError, messageOf } from "../../core/platform/errors.ts";
+import { systemClock } from "../../core/platform/system.ts";
+import { Fenced, type Replayer, unfollow } from "../../core/router/replay.ts";
+
+const POLL_MS = 50;
+const STILL_READ_ONLY =
+  "kv still refuses writes. To go on, run this again; to end it, run kv import --unfollow";
+
+export async function followRedis(context: Context, endpoint: Endpoint): Promise<void> {
+  const { io, flags, typed, config: { timeoutMs } } = context;
+  const whole = "--follow copies all keys as they are, since a command may depend on any";
+  refuseTyped(typed, ["prefix", "db", "skip"], (flag) => `${whole}: leave out ${flag}`);
+  if (endpoint.database !== undefined) throw new UsageError(`${whole}: name no database in the URL`);
+  const [status, stop] = [new Status(io), new AbortController()];
+  {
+    using redis = await RedisConnection.open(endpoint, endpoint, timeoutMs);
+    await checkSource(redis);
+    await warnOfLeftovers(redis, status.warn, flags.boolean("users"));
+  }
+  const client = await context.connect(), source = addressOf(endpoint);
+  const replayer = await importReplayer(client, source, flags.boolean("replace"));
+  if (flags.boolean("users")) await importUsers(context, endpoint);
+  await replayer.takeOver();
+  void stopSignal(io, ["SIGINT", "SIGTERM"]).then(() => stop.abort());
+  try {
+    await new Follower({ replayer, status, endpoint: () => endpoint, timeoutMs, signal: stop.signal }).run();
+  } catch (cause) {
+    io.progress?.("");
+    const { position, isPartial } = replayer.checkpoint;
+    if (position !== undefined || isPartial) {
+      throw new KvError("outcome-unknown", `stopped: ${messageOf(cause)}. ${STILL_READ_ONLY}`, {}, { cause });
+    }
+    await replayer.end();
+    throw cause;
+  }
+  if (stop.signal.aborted) throw new KvError("outcome-unknown", `interrupted. ${STILL_READ_ONLY}`);
+  if (!await wasEnded(replayer)) throw new Fenced();
+  status.say(`kv no longer follows ${source}`);
+}
+
+/** Whether the writer that has replaced this one ends the following. */
+async function wasEnded({ parts, writer }: Replayer): Promise<boolean> {
+  for (;; await systemClock.sleep(POLL_MS)) {
+    const { following } = await parts.client.ring();
+    if (following?.writer !== writer) return following === undefined || following.runner === "none";
+  }
+}
+
+export async function endFollowing(context: Context): Promise<void> {
+  const { io } = context, last = await unfollow(replayParts(await context.connect()));
+  if (last === undefined) return io.err("kv follows nothing");
+  if (last.isPartial) io.err("warning: the load was unfinished, so keys are missing or incomplete");
+  io.err(
+    `kv takes writes again${last.position ? `, after offset ${last.position.offset} of the source` : ""}`,
+  );
+}

@@ -1,0 +1,26 @@
+/** `kv import --users`: copies the ACL users of a Redis, with the hashes of their passwords. */
+
+import type { Endpoint } from "./endpoint.ts";
+import { RedisConnection } from "./redis_connection.ts";
+import type { Context } from "../framework/command.ts";
+import { declarationsOf } from "../user/declarations.ts";
+import { editing } from "../../core/acl/users.ts";
+import { KvError } from "../../core/platform/errors.ts";
+import { DEFAULT_USER } from "../../core/platform/password.ts";
+import { excerpt, utf8 } from "../../core/platform/text.ts";
+
+/** All or none. Each replaces the user of its name. A default user that admits anybody must not open this cluster. */
+export async function importUsers(context: Context, endpoint: Endpoint): Promise<void> {
+  using redis = await RedisConnection.open(endpoint, endpoint, context.config.timeoutMs);
+  const lines = (await redis.send<Buffer[]>("ACL", "LIST")).map((line) => {
+    const values = line.toString().split(" ").slice(1).filter(Boolean), name = excerpt(values[0] ?? "");
+    const place = `the user ${name} of ${redis.address}`;
+    if (utf8(line) === undefined) throw new KvError("invalid", `${place} is not in UTF-8: use ACL SETUSER`);
+    return { values, name, place };
+  }).filter(({ name, values }) =>
+    !(name === DEFAULT_USER && values.includes("on") && values.includes("nopass"))
+  );
+  if (lines.length === 0) return context.io.err("the source has no users to copy");
+  await (await context.connect()).admin.changeUser(editing(declarationsOf(lines)));
+  context.io.err(`the users were copied: ${lines.map(({ name }) => name).join(", ")}`);
+}

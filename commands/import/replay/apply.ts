@@ -1,0 +1,53 @@
+/** Applies a log of commands in order. Transactions share a unit, and none is split. */
+
+import type { CommandLog, Place, Transaction } from "./command_log.ts";
+import { deleteKeys, UNIT_WEIGHT, weightOf } from "./snapshot.ts";
+import { ReplyError } from "../../../core/router/calls.ts";
+import { type Checkpoint, isOutage, type Replayer } from "../../../core/router/replay.ts";
+
+export interface Applying {
+  readonly replayer: Replayer;
+  readonly log: CommandLog;
+  /** What to commit with the transactions before this place. */
+  checkpointAt(place: Place): Checkpoint;
+  committed(place: Place, commands: number): void;
+}
+
+/** At a transaction that cannot be applied it rejects with `invalid`, and all before that one have committed. */
+export async function applyChunk(applying: Applying, chunk: Uint8Array): Promise<void> {
+  const waiting: Transaction[] = [];
+  let weight = 0;
+  const commitWaiting = () => (weight = 0, commit(applying, waiting.splice(0)));
+  try {
+    for (const transaction of applying.log.read(chunk)) {
+      const { calls, from } = transaction, name = calls.length === 1 ? calls[0]![0]!.toLowerCase() : "";
+      if (name === "flushall" || name === "flushdb") {
+        // All keys may be too many for one unit. After a crash the flush is the first command, and is repeated.
+        await commitWaiting();
+        await deleteKeys(applying.replayer, name === "flushdb" ? from.db : undefined);
+        waiting.push({ ...transaction, calls: [] });
+        continue;
+      }
+      waiting.push(transaction);
+      if ((weight += weightOf(calls)) >= UNIT_WEIGHT) await commitWaiting();
+    }
+  } finally {
+    await commitWaiting();
+  }
+}
+
+/** A unit that is refused is halved, until its parts fit or the faulty transaction is found. */
+async function commit(applying: Applying, transactions: readonly Transaction[]): Promise<void> {
+  if (transactions.length === 0) return;
+  const { from } = transactions[0]!, { to } = transactions.at(-1)!, half = transactions.length >> 1;
+  const calls = transactions.flatMap(({ calls }) => calls);
+  try {
+    await applying.replayer.commit(applying.checkpointAt(to), from.db, calls);
+    applying.committed(to, calls.length);
+  } catch (error) {
+    if (!(error instanceof ReplyError) || isOutage(error)) throw error;
+    if (half === 0) throw applying.log.faultAt(from, error);
+    await commit(applying, transactions.slice(0, half));
+    await commit(applying, transactions.slice(half));
+  }
+}

@@ -1,0 +1,38 @@
+/** The cluster that a replay writes to. */
+
+import { keyCount } from "./snapshot.ts";
+import type { Client } from "../../../core/client/api.ts";
+import { CATALOG_KEY } from "../../../core/keyspace/redis/scripting/libraries.ts";
+import { KvError } from "../../../core/platform/errors.ts";
+import { systemClock, systemRandom } from "../../../core/platform/system.ts";
+import { RedisCalls } from "../../../core/router/calls.ts";
+import { Replayer, type ReplayParts } from "../../../core/router/replay.ts";
+import { createRouter } from "../../../core/router/router.ts";
+
+/** It outlasts a failover, since a snapshot that fails must start over. */
+const WRITE_TIMEOUT_MS = 60_000;
+
+/** They end with the client. */
+export function replayParts(client: Client): ReplayParts {
+  const backend = client.attach((own) => createRouter({ ...own, timeoutMs: WRITE_TIMEOUT_MS }));
+  return { client, backend, clock: systemClock, random: systemRandom };
+}
+
+/** What a snapshot would replace; undefined if there is nothing. */
+export async function contentOf({ client, backend }: ReplayParts): Promise<string | undefined> {
+  const keys = await keyCount(client);
+  if (keys > 0) return `${keys} keys`;
+  const libraries = await new RedisCalls(client, backend).callIn(0)("script", CATALOG_KEY, "list");
+  return libraries === "[]" ? undefined : "function libraries";
+}
+
+/** It has not taken over yet. Unless it `replaces`, the cluster must be empty or follow this source already. */
+export async function importReplayer(client: Client, source: string, replaces: boolean): Promise<Replayer> {
+  const parts = replayParts(client), { following } = await client.ring();
+  const content = replaces || following?.source === source ? undefined : await contentOf(parts);
+  if (content === undefined) return new Replayer(parts, { source, runner: "import" }, following);
+  throw new KvError(
+    "invalid",
+    `this cluster has ${content}, which would be deleted. To allow that, add --replace`,
+  );
+}

@@ -1,0 +1,149 @@
+/** Reads the commands that Redis writes to its replicas and its append-only log, as the calls that owners run. */
+
+import { decodePayload } from "../../../core/frontend/function_payload.ts";
+import { ProtocolError, RequestParser } from "../../../core/frontend/parser.ts";
+import { type Args, hasArity } from "../../../core/keyspace/redis/command.ts";
+import { callName } from "../../../core/keyspace/redis/replica.ts";
+import { CommandError } from "../../../core/keyspace/redis/reply.ts";
+import { CATALOG_KEY } from "../../../core/keyspace/redis/scripting/libraries.ts";
+import { commandNamed } from "../../../core/keyspace/redis/table.ts";
+import { UPLOAD_BYTES_MAX } from "../../../core/keyspace/redis/unit.ts";
+import { DATABASES } from "../../../core/keyspace/rows.ts";
+import { KvError } from "../../../core/platform/errors.ts";
+import { sha1Hex } from "../../../core/platform/sha1.ts";
+
+/** A place between two transactions, and the database that is selected there. */
+export interface Place {
+  readonly offset: number;
+  readonly db: number;
+}
+
+/** One command, or all of a MULTI. It has no calls if it changes nothing, as a ping. */
+export interface Transaction {
+  readonly calls: readonly Args[];
+  readonly from: Place;
+  readonly to: Place;
+}
+
+/** A `#` begins an annotation of a log. */
+const WITHOUT_EFFECT = /^(ping$|replconf$|#)/;
+
+export class CommandLog {
+  readonly #parser = new RequestParser(UPLOAD_BYTES_MAX);
+  /** By SHA-1. Before version 7, Redis may send scripts in place of their effects. */
+  readonly #scripts = new Map<string, string>();
+  #fedOffset: number;
+  #db: number;
+  #calls: Args[] = [];
+  #isInMulti = false;
+
+  /** @param place the end of the last whole transaction */
+  constructor(readonly name: string, public place: Place) {
+    [this.#fedOffset, this.#db] = [place.offset, place.db];
+  }
+
+  /**
+   * The transactions that end in this chunk.
+   *
+   * @throws KvError `invalid`, after those before the fault
+   */
+  *read(chunk: Uint8Array): Generator<Transaction> {
+    const parser = this.#parser;
+    parser.feed(chunk);
+    this.#fedOffset += chunk.length;
+    try {
+      for (let request = parser.next(true); request !== undefined; request = parser.next(true)) {
+        const offset = this.#fedOffset - parser.heldBytes, from = this.place;
+        if (request.args === undefined || offset - from.offset > UPLOAD_BYTES_MAX) {
+          throw new CommandError("a command or transaction is over the limit of a request");
+        }
+        this.#take(request.args);
+        if (!this.#isInMulti) {
+          yield { calls: this.#calls.splice(0), from, to: this.place = { offset, db: this.#db } };
+        }
+      }
+    } catch (error) {
+      if (!(error instanceof ProtocolError || error instanceof CommandError)) throw error;
+      throw this.faultAt(this.place, error);
+    }
+  }
+
+  faultAt({ offset }: Place, cause: Error): KvError {
+    const problem = cause.message.replace(/^ERR |; nothing was done$/g, "");
+    return new KvError("invalid", `${this.name} cannot be applied at offset ${offset}: ${problem}`, {}, {
+      cause,
+    });
+  }
+
+  #take(args: Args): void {
+    const name = args[0]!.toLowerCase();
+    if (name === "multi" || name === "exec") {
+      if (this.#isInMulti === (name === "multi")) throw new CommandError(`${callName(args)} is out of place`);
+      this.#isInMulti = name === "multi";
+    } else if (name === "script") {
+      if (args[1]?.toLowerCase() === "load") this.#remember(args[2] ?? "");
+      else this.#scripts.clear();
+    } else if (!WITHOUT_EFFECT.test(name)) {
+      const call = this.#callOf(name, args), command = commandNamed(call[0]);
+      if (command === undefined) throw new CommandError(`kv has no command ${callName(args)}`);
+      if (!hasArity(command, call)) {
+        throw new CommandError(`${callName(args)} has a wrong number of arguments`);
+      }
+      this.#calls.push(call);
+    }
+  }
+
+  #callOf(name: string, args: Args): Args {
+    switch (name) {
+      case "select":
+        this.#db = Number(args[1]);
+        if (/^\d+$/.test(args[1] ?? "") && this.#db < DATABASES) return args;
+        throw new CommandError(`it uses database ${this.#db}, and kv has databases 0 to ${DATABASES - 1}`);
+      case "eval":
+        this.#remember(args[1] ?? "");
+        return args;
+      case "evalsha": {
+        const text = this.#scripts.get(args[1]?.toLowerCase() ?? "");
+        if (text === undefined) throw new CommandError("EVALSHA names a script that kv has not been sent");
+        return ["eval", text, ...args.slice(2)];
+      }
+      case "function":
+        return ["function", CATALOG_KEY, ...libraryChange(args)];
+      case "xadd":
+      case "xtrim":
+        return withPlainTrim(args);
+      default:
+        return args;
+    }
+  }
+
+  #remember(script: string): void {
+    this.#scripts.set(sha1Hex(script), script);
+  }
+}
+
+function libraryChange([, action = "", ...rest]: Args): Args {
+  switch (action.toLowerCase()) {
+    case "load":
+      return ["replace", ...rest.slice(-1)];
+    case "restore":
+      return [rest[1]?.toLowerCase() ?? "append", ...decodePayload(rest[0] ?? "")];
+    case "flush":
+      return ["flush"];
+    default:
+      return [action.toLowerCase(), ...rest];
+  }
+}
+
+/** Redis makes an approximate trim exact, but leaves its LIMIT, which only a replica accepts there. KEEPREF is the default. */
+function withPlainTrim(args: Args): Args {
+  const kept = args.slice(0, 2);
+  for (let at = 2;;) {
+    const option = args[at]?.toLowerCase();
+    if (option === "limit") at += 2;
+    else if (option === "keepref") at++;
+    else if (option === "nomkstream") kept.push(args[at++]!);
+    else if (option !== "maxlen" && option !== "minid") return kept.concat(args.slice(at));
+    else kept.push(...args.slice(at, at += /^[=~]$/.test(args[at + 1] ?? "") ? 3 : 2));
+  }
+}

@@ -1,0 +1,134 @@
+/** Keeps a cluster equal to a live Redis, through broken links and outages. See README.md. */
+
+import { applyChunk } from "./apply.ts";
+import { CommandLog, type Place } from "./command_log.ts";
+import { checkSource, Link } from "./link.ts";
+import { checkSnapshot, keyCount, loadSnapshot } from "./snapshot.ts";
+import type { Status } from "./status.ts";
+import { addressOf, type Endpoint } from "../endpoint.ts";
+import { RedisConnection, RedisError } from "../redis_connection.ts";
+import { ScratchFile } from "../../../core/bulk/scratch_file.ts";
+import { openNameless } from "../../../core/platform/disk.ts";
+import { KvError, messageOf } from "../../../core/platform/errors.ts";
+import { systemClock } from "../../../core/platform/system.ts";
+import { Fenced, isOutage, type Position, type Replayer } from "../../../core/router/replay.ts";
+
+const RETRY_MS = 1000;
+/** The checkpoint is renewed this often. That shows the writer to be alive, and tells it when it is fenced off. */
+const RENEW_MS = 900;
+
+export interface FollowerOptions {
+  readonly replayer: Replayer;
+  readonly status: Status;
+  /** Asked for each connection, since the password may change. */
+  readonly endpoint: () => Endpoint;
+  readonly timeoutMs: number;
+  readonly signal: AbortSignal;
+}
+
+export class Follower {
+  #renewedMs = -Infinity;
+
+  constructor(private readonly options: FollowerOptions) {}
+
+  /** Resolves when it is fenced off or aborted. Rejects at a fault that a retry would meet again. */
+  async run(): Promise<void> {
+    const { replayer, status, signal } = this.options;
+    for (let problem: string | undefined; !signal.aborted;) {
+      try {
+        if (!replayer.isSettled) await replayer.takeOver();
+        await replayer.commit({ state: "connect", error: problem });
+        if (problem !== undefined) await systemClock.sleep(RETRY_MS);
+        await this.#follow(() => problem = undefined);
+      } catch (error) {
+        if (signal.aborted || replayer.isReplaced) return;
+        if (error instanceof Fenced) continue;
+        // A wrong password may be mended at either end.
+        if (!isOutage(error) && !(error instanceof RedisError)) {
+          await replayer.commit({ state: "stopped", error: messageOf(error) }).catch(() => {});
+          throw error;
+        }
+        if (problem !== messageOf(error)) status.warn(`${problem = messageOf(error)}; trying again`);
+      }
+    }
+  }
+
+  async #follow(onConnected: () => void): Promise<never> {
+    const { replayer, status, timeoutMs } = this.options, endpoint = this.options.endpoint();
+    {
+      using redis = await RedisConnection.open(endpoint, endpoint, timeoutMs);
+      await checkSource(redis);
+    }
+    using link = new Link(endpoint, this.#pulse);
+    const start = await link.handshake(replayer.checkpoint.position);
+    const position = start.isFull ? await this.#synchronize(link, start.position) : start.position;
+    await replayer.commit({ position, isPartial: false, state: "connected", error: undefined });
+    link.acknowledge(position.offset);
+    onConnected();
+    status.say(`following ${addressOf(endpoint)} from offset ${position.offset}`);
+    return await this.#stream(
+      link,
+      new CommandLog(`the stream of ${addressOf(endpoint)}`, position),
+      position,
+    );
+  }
+
+  async #synchronize(link: Link, position: Position): Promise<Position> {
+    const { replayer, status } = this.options,
+      { client } = replayer.parts,
+      before = replayer.checkpoint.position;
+    if (before !== undefined) {
+      status.warn(
+        `the source cannot go on at offset ${before.offset}: it has restarted, or repl-backlog-size is too low`,
+      );
+    }
+    status.say("waiting for a snapshot");
+    await replayer.commit({ state: "sync", error: undefined });
+    using scratch = new ScratchFile(openNameless);
+    const file = await link.download(
+      scratch,
+      (bytes, total) => status.show("receiving", bytes, total, "bytes"),
+    );
+    const pulseOf = (phase: string, total: number) => (keys: number) => {
+      status.show(phase, keys, total, "keys");
+      return this.#pulse();
+    };
+    const snapshot = await checkSnapshot(client, file, status.warn, pulseOf("checking", Infinity));
+    const isReborn = snapshot.keys === 0 && before !== undefined &&
+      before.replicationId !== position.replicationId;
+    if (isReborn && await keyCount(client) > 0) {
+      throw new KvError(
+        "refused",
+        "the source has come back empty, so kv keeps its keys. To drop them, end the following, and begin anew",
+      );
+    }
+    await loadSnapshot(replayer, snapshot, pulseOf("loading", snapshot.keys));
+    status.say(`${snapshot.keys} keys were loaded`);
+    return { ...position, db: snapshot.reader.streamDb };
+  }
+
+  async #stream(link: Link, log: CommandLog, start: Position): Promise<never> {
+    const { replayer, status } = this.options;
+    let [readOffset, commands] = [start.offset, 0];
+    const lagAt = ({ offset }: Place) => readOffset + link.unreadBytes - offset;
+    const checkpointAt = (place: Place) => ({ position: { ...start, ...place }, lagBytes: lagAt(place) });
+    const committed = (place: Place, count: number) => {
+      link.acknowledge(place.offset);
+      this.#renewedMs = systemClock.monotonicMs();
+      commands += count;
+    };
+    for (;;) {
+      const chunk = await link.read();
+      readOffset += chunk.length;
+      await applyChunk({ replayer, log, checkpointAt, committed }, chunk);
+      status.show("following", commands, Infinity, "commands", `, lag ${lagAt(log.place)} bytes`);
+    }
+  }
+
+  readonly #pulse = async (): Promise<void> => {
+    this.options.signal.throwIfAborted();
+    if (systemClock.monotonicMs() - this.#renewedMs < RENEW_MS) return;
+    await this.options.replayer.commit({});
+    this.#renewedMs = systemClock.monotonicMs();
+  };
+}

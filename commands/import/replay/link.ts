@@ -1,0 +1,182 @@
+/** A replica's connection to Redis: the handshake of PSYNC, the snapshot's transfer, and acknowledgements. */
+
+import { connect, isIP, type Socket } from "node:net";
+import { connect as connectTls } from "node:tls";
+import { Backlog } from "./backlog.ts";
+import { addressOf, type Endpoint, withoutPassword } from "../endpoint.ts";
+import { type RedisConnection, RedisError } from "../redis_connection.ts";
+import { modeOf, serverFacts } from "../redis_layout.ts";
+import type { RdbFile } from "../../../core/bulk/rdb/reader.ts";
+import type { ScratchFile } from "../../../core/bulk/scratch_file.ts";
+import { encodeReply } from "../../../core/keyspace/redis/reply.ts";
+import { binaryFromText, readBinary } from "../../../core/platform/bytes.ts";
+import { KvError, messageOf } from "../../../core/platform/errors.ts";
+import { systemClock } from "../../../core/platform/system.ts";
+import type { Position } from "../../../core/router/replay.ts";
+
+const TICK_MS = 1000;
+/** Redis' `repl-timeout`. It pings every 10 s. Ticks do not count while this process stands still. */
+const SILENT_TICKS_MAX = 60;
+const LINE_BYTES_MAX = 4096;
+/** Valkey sends the TTLs of fields only to a replica that is new enough. */
+const VALKEY_VERSION = "9.0.0";
+const OTHER_ROUTES =
+  "Stop the writers, and run kv import without --follow; or import an RDB file of a backup";
+
+/** Refuses what has no single stream with all keys. */
+export async function checkSource(redis: RedisConnection): Promise<void> {
+  const facts = await serverFacts(redis);
+  if (modeOf(facts) === "sentinel") {
+    throw new KvError("invalid", `${redis.address} is a Redis Sentinel, which has no keys. Name its master`);
+  }
+  if (modeOf(facts) === "cluster") {
+    throw new KvError(
+      "invalid",
+      `${redis.address} is in a Redis Cluster, which kv cannot follow. ${OTHER_ROUTES}`,
+    );
+  }
+}
+
+/** It always reads, however slowly its bytes are taken. */
+export class Link implements Disposable {
+  readonly #address: string;
+  readonly #socket: Socket;
+  readonly #backlog = new Backlog();
+  readonly #stopTicks = systemClock.every(TICK_MS, () => this.#tick());
+  #silentTicks = 0;
+  #wake = () => {};
+  #failure: KvError | undefined;
+  /** Undefined until the stream may begin. */
+  #acknowledged: number | undefined;
+
+  /** @param pulse is awaited before each read */
+  constructor(private readonly endpoint: Endpoint, private readonly pulse: () => Promise<void>) {
+    const { host, port, tls } = endpoint;
+    this.#address = addressOf(endpoint);
+    this.#socket = tls === undefined
+      ? connect({ host, port })
+      : connectTls({ host, port, ...tls, ...isIP(host) === 0 && { servername: host } });
+    this.#socket.setNoDelay()
+      .on("data", (chunk: Uint8Array) => this.#receive(chunk))
+      .on("error", (error) => this.#fail(messageOf(error)))
+      .on("close", () => this.#fail("the connection was closed"));
+  }
+
+  get unreadBytes(): number {
+    return this.#backlog.bytes;
+  }
+
+  /** Asks for the stream behind `from`. With `isFull` a snapshot comes first. */
+  async handshake(from: Position | undefined): Promise<{ position: Position; isFull: boolean }> {
+    const { user = "default", password } = this.endpoint;
+    if (password !== undefined) {
+      const reply = await this.#ask("AUTH", ...user === "default" ? [] : [user], password);
+      if (reply[0] === "-") throw this.#errorOf("AUTH", reply);
+    }
+    const capabilities = await this.#ask("REPLCONF", "capa", "eof", "capa", "psync2");
+    if (capabilities.startsWith("-NOPERM")) throw this.#errorOf("REPLCONF", capabilities);
+    await this.#ask("REPLCONF", "version", VALKEY_VERSION);
+    const reply = await this.#ask("PSYNC", from?.replicationId ?? "?", `${from ? from.offset + 1 : -1}`);
+    if (reply[0] === "-") throw this.#errorOf("PSYNC", reply);
+    const [, replicationId, offset] = /^\+FULLRESYNC (\w{40}) (\d{1,16})$/.exec(reply) ?? [];
+    if (replicationId) return { position: { replicationId, offset: Number(offset), db: 0 }, isFull: true };
+    const resumed = /^\+CONTINUE(?: (\w{40}))?$/.exec(reply);
+    if (resumed === null || from === undefined) throw this.#strange();
+    return { position: { ...from, replicationId: resumed[1] ?? from.replicationId }, isFull: false };
+  }
+
+  /** A snapshot has a length, or ends in a mark. Behind a mark, Redis sends nothing until it gets an acknowledgement. */
+  async download(file: ScratchFile, progress: (bytes: number, total: number) => void): Promise<RdbFile> {
+    const line = await this.#line(),
+      [header, mark, length] = /^\$(?:EOF:(.{40})|(\d{1,15}))$/.exec(line) ?? [];
+    if (header === undefined) throw line[0] === "-" ? this.#errorOf("the snapshot", line) : this.#strange();
+    const total = Number(length ?? Infinity), markBytes = mark?.length ?? 0;
+    let size = 0;
+    for (let tail = ""; size < total && tail !== mark; progress(size, total)) {
+      const chunk = await this.read(), own = chunk.subarray(0, total - size);
+      this.#backlog.unshift(chunk.subarray(own.length));
+      size += file.append(own).length;
+      if (mark !== undefined) tail = (tail + readBinary(own.subarray(-markBytes))).slice(-markBytes);
+    }
+    // It starts the stream and keeps the link, and claims no byte of it.
+    this.acknowledge(0);
+    const readAt = (position: number, length: number) => file.read({ position, length });
+    return { name: `the snapshot of ${this.#address}`, size: size - markBytes, readAt };
+  }
+
+  /** The next bytes; none after a second without any. What came before a failure is still returned. */
+  async read(): Promise<Uint8Array> {
+    await this.pulse();
+    if (this.#backlog.bytes === 0) {
+      if (this.#failure !== undefined) throw this.#failure;
+      await new Promise<void>((resolve) => this.#wake = resolve);
+    }
+    return this.#backlog.shift();
+  }
+
+  /** All up to the offset must be durable: WAIT at the source counts on it. */
+  acknowledge(offset: number): void {
+    this.#acknowledged = offset;
+    this.#send("REPLCONF", "ACK", `${offset}`);
+  }
+
+  [Symbol.dispose](): void {
+    this.#stopTicks();
+    this.#fail("the connection was closed");
+    this.#backlog[Symbol.dispose]();
+  }
+
+  #receive(chunk: Uint8Array): void {
+    if (this.#failure !== undefined) return;
+    this.#silentTicks = 0;
+    try {
+      this.#backlog.push(chunk);
+    } catch (error) {
+      this.#fail(`its stream cannot be kept in $TMPDIR: ${messageOf(error)}`);
+    }
+    this.#wake();
+  }
+
+  #tick(): void {
+    if (++this.#silentTicks > SILENT_TICKS_MAX) this.#fail(`it was silent for ${SILENT_TICKS_MAX} s`);
+    if (this.#acknowledged !== undefined) this.acknowledge(this.#acknowledged);
+    this.#wake();
+  }
+
+  #send(...words: string[]): void {
+    if (this.#failure === undefined) this.#socket.write(encodeReply(words.map(binaryFromText), 2));
+  }
+
+  #ask(...words: string[]): Promise<string> {
+    this.#send(...words);
+    return this.#line();
+  }
+
+  /** While Redis prepares a snapshot, it sends empty lines. */
+  async #line(): Promise<string> {
+    for (let line = ""; line.length < LINE_BYTES_MAX;) {
+      const chunk = await this.read(), end = chunk.indexOf("\n".charCodeAt(0)) + 1 || chunk.length;
+      this.#backlog.unshift(chunk.subarray(end));
+      line = (line + readBinary(chunk, 0, end)).trimStart();
+      if (line.endsWith("\n")) return line.trimEnd();
+    }
+    throw this.#strange();
+  }
+
+  #fail(reason: string): void {
+    this.#failure ??= new KvError("unavailable", `the link to Redis at ${this.#address} is down: ${reason}`);
+    this.#socket.destroy();
+    this.#wake();
+  }
+
+  #errorOf(command: string, reply: string): KvError {
+    const error = new RedisError(this.#address, command, withoutPassword(reply.slice(1), this.endpoint));
+    if (command === "AUTH" || !error.isRefusal) return error;
+    const why = "Following needs the rights +psync +replconf, and hosted services often forbid it";
+    return new KvError(error.code, `${error.message}. ${why}. ${OTHER_ROUTES}`);
+  }
+
+  #strange(): KvError {
+    return new KvError("refused", `${this.#address} does not answer PSYNC as Redis does. ${OTHER_ROUTES}`);
+  }
+}

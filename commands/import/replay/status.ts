@@ -1,0 +1,35 @@
+/** How far a replay is: a line that changes on a terminal, and elsewhere a line now and then. */
+
+import type { Io } from "../../framework/io.ts";
+import { systemClock } from "../../../core/platform/system.ts";
+
+const TERMINAL_MS = 500, LOG_MS = 10_000;
+
+export class Status {
+  #last = { phase: "", done: 0, atMs: 0, line: "" };
+
+  constructor(
+    private readonly io: Pick<Io, "err" | "progress">,
+    readonly warn = (text: string): void => this.say(`warning: ${text}`),
+  ) {}
+
+  readonly say = (line: string): void => {
+    this.io.progress?.("");
+    this.io.err(line);
+  };
+
+  /** @param total Infinity if it is unknown */
+  show(phase: string, done: number, total: number, unit: string, more = ""): void {
+    const { io } = this, last = this.#last, atMs = systemClock.monotonicMs();
+    if (phase !== last.phase || done < last.done) return void (this.#last = { phase, done, atMs, line: "" });
+    if (atMs - last.atMs < (io.progress === undefined ? LOG_MS : TERMINAL_MS)) return;
+    const rate = Math.ceil(1000 * (done - last.done) / (atMs - last.atMs)), isBounded = total < Infinity;
+    const left = isBounded && rate > 0 ? `, ${Math.ceil((total - done) / rate)} s left` : "";
+    const line = `${phase}: ${done}${
+      isBounded ? ` of ${total}` : ""
+    } ${unit}, ${rate} a second${left}${more}`;
+    this.#last = { phase, done, atMs, line };
+    if (io.progress !== undefined) io.progress(line);
+    else if (line !== last.line) io.err(line);
+  }
+}

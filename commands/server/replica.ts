@@ -1,0 +1,117 @@
+/** `kv server` as the replica of a Redis. The ring names the source, and the machine that owns slot 0 follows it. */
+
+import { pathOf, type Plan } from "./plan.ts";
+import type { Endpoint } from "../import/endpoint.ts";
+import type { Client } from "../../core/client/api.ts";
+import { sourceAddress } from "../../core/frontend/commands/replication.ts";
+import type { DataNode } from "../../core/node/data_node.ts";
+import { splitAddress } from "../../core/platform/address.ts";
+import { binaryFromText, bytesFromBinary } from "../../core/platform/bytes.ts";
+import { messageOf } from "../../core/platform/errors.ts";
+import type { World } from "../../core/platform/ports.ts";
+import { readTextFile } from "../../core/platform/text_input.ts";
+import { ownerAddress } from "../../core/ring/ring.ts";
+import { isOutage, Replayer } from "../../core/router/replay.ts";
+import type { Following } from "../../proto/gen/kv/v1/ring.ts";
+
+const POLL_MS = 500;
+
+export class Replica {
+  /** See `ProcessFacts.sourceLogin`. */
+  readonly login: Map<string, string>;
+  /** Defined while it follows. */
+  #running: AbortController | undefined;
+  /** The writer that has met a fault. REPLICAOF or a restart tries again. */
+  #stopped: string | undefined;
+
+  constructor(private readonly plan: Plan) {
+    const names = ["masteruser", "masterauth"] as const;
+    this.login = new Map(names.map((name) => [name, binaryFromText(plan.conf[name])]));
+  }
+
+  /** Resolves when the directive is in force, with what stops the following in this process. */
+  async start(node: DataNode, { clock, log }: World): Promise<() => Promise<void>> {
+    while (!await this.#applyDirective(node)) await clock.sleep(POLL_MS);
+    const stopPolls = clock.every(POLL_MS, () => {
+      const { ring } = node, following = ring?.following;
+      if (following?.runner !== "server" || ownerAddress(ring!, 0) !== node.address) {
+        return this.#running?.abort();
+      }
+      if (this.#running !== undefined || following.writer === this.#stopped) return;
+      const { signal } = this.#running = new AbortController();
+      this.#follow(node, following, log, signal)
+        .catch((error) =>
+          log("error", "following has stopped, and writes are still refused", { error: messageOf(error) })
+        )
+        .finally(() => this.#running = undefined);
+    });
+    return () => {
+      stopPolls();
+      this.#running?.abort();
+      return Promise.resolve();
+    };
+  }
+
+  /** False: try again. A directive that was forgotten after the switch must not delete what has been written since. */
+  async #applyDirective(node: DataNode): Promise<boolean> {
+    const { conf: { replicaof: [host = "", port = ""] }, io } = this.plan, source = sourceAddress(host, port);
+    const following = node.ring?.following;
+    if (source === undefined || following?.source === source) return true;
+    const { contentOf, replayParts } = await import("../import/replay/cluster.ts");
+    using cleanup = new DisposableStack();
+    const parts = replayParts(await this.#connect(node, cleanup));
+    const replayer = new Replayer(parts, { source, runner: "server" }, following);
+    try {
+      const content = following === undefined ? await contentOf(parts) : undefined;
+      if (content === undefined) await replayer.takeOver();
+      else {io.err(
+          `warning: replicaof is ignored, since kv has ${content} of its own. The command REPLICAOF replaces them`,
+        );}
+      return true;
+    } catch (error) {
+      if (isOutage(error) || replayer.isReplaced) return false;
+      throw error;
+    }
+  }
+
+  async #follow(node: DataNode, following: Following, log: World["log"], signal: AbortSignal): Promise<void> {
+    const { replayParts } = await import("../import/replay/cluster.ts");
+    const { Follower } = await import("../import/replay/follower.ts");
+    const { Status } = await import("../import/replay/status.ts");
+    using cleanup = new DisposableStack();
+    const { source } = following, { timeoutMs } = this.plan.config;
+    const replayer = new Replayer(replayParts(await this.#connect(node, cleanup)), {
+      source,
+      runner: "server",
+    }, following);
+    const status = new Status({ err: (line) => log("info", line, {}) }, (text) => log("warn", text, {}));
+    try {
+      await new Follower({ replayer, status, endpoint: () => this.#endpointOf(source), timeoutMs, signal })
+        .run();
+    } catch (error) {
+      this.#stopped = replayer.writer;
+      throw error;
+    }
+  }
+
+  async #connect(node: DataNode, cleanup: DisposableStack): Promise<Client> {
+    const { connect } = await import("../../core/client/connect.ts"), { config, password } = this.plan;
+    return cleanup.adopt(connect(node.address, { ...config, password }), (client) => client.close());
+  }
+
+  #endpointOf(source: string): Endpoint {
+    const { plan } = this;
+    const [user, password] = ["masteruser", "masterauth"].map((name) =>
+      new TextDecoder().decode(bytesFromBinary(this.login.get(name)!)) || undefined
+    );
+    const files = Object.entries({
+      ca: pathOf(plan, "tls-ca-cert-file"),
+      cert: pathOf(plan, "tls-client-cert-file") ?? pathOf(plan, "tls-cert-file"),
+      key: pathOf(plan, "tls-client-key-file") ?? pathOf(plan, "tls-key-file"),
+    });
+    const tls = plan.conf["tls-replication"] === "no"
+      ? undefined
+      : Object.fromEntries(files.flatMap(([name, path]) => path ? [[name, readTextFile(path)]] : []));
+    return { kind: "redis", ...splitAddress(source), user, password, tls, database: undefined };
+  }
+}

@@ -1,0 +1,128 @@
+/** REPLICAOF, ROLE and INFO's section `replication`. They change and read the ring; `kv server` acts on it. */
+
+import type { ClientSession, SessionCommand } from "../session.ts";
+import type { Args } from "../../keyspace/redis/command.ts";
+import { CommandError, OK, type Reply } from "../../keyspace/redis/reply.ts";
+import { joinAddress } from "../../platform/address.ts";
+import { binaryFromText } from "../../platform/bytes.ts";
+import { KvError } from "../../platform/errors.ts";
+import {
+  type Checkpoint,
+  readCheckpoint,
+  Replayer,
+  type ReplayParts,
+  unfollow,
+} from "../../router/replay.ts";
+
+/** Client libraries send INFO when they connect, so it must not wait for a failover. */
+const BRIEF_MS = 250;
+/** A writer renews the checkpoint every second. */
+const SILENT_MS = 10_000;
+
+/** Undefined unless the words are a host and a port. */
+export function sourceAddress(host: string, port: string): string | undefined {
+  const isValid = /^([\w.-]{1,253}|[\da-f:.]{2,45})$/i.test(host) && /^[1-9]\d*$/.test(port) &&
+    +port <= 65_535;
+  return isValid ? joinAddress({ host, port: +port }) : undefined;
+}
+
+function partsOf({ account: { client, backend }, world: { clock, random } }: ClientSession): ReplayParts {
+  return { client, backend, clock, random };
+}
+
+/** Undefined: the cluster follows nothing, as far as is known. */
+export async function sourceOf(
+  { account }: ClientSession,
+): Promise<[host: string, port: number] | undefined> {
+  const following = (await account.client.ring({ timeoutMs: BRIEF_MS }).catch(ignoreKvError))?.following;
+  if (following === undefined) return undefined;
+  const [, host = following.source, port = 0] = /^\[?(.*?)\]?:(\d+)$/.exec(following.source) ?? [];
+  return [binaryFromText(host), Number(port)];
+}
+
+async function linkOf(session: ClientSession) {
+  const { account, world: { clock } } = session, source = await sourceOf(session);
+  if (source === undefined) return undefined;
+  const checkpoint: Checkpoint = await readCheckpoint(account.backend).catch(ignoreKvError) ?? {};
+  const { state = "connect", atMs = 0, position } = checkpoint, silentMs = Math.max(0, clock.wallMs() - atMs);
+  return {
+    ...checkpoint,
+    host: source[0],
+    port: source[1],
+    offset: position?.offset ?? -1,
+    silentMs,
+    state: state === "stopped" || silentMs > SILENT_MS ? "connect" : state,
+  };
+}
+
+function ignoreKvError(error: unknown): undefined {
+  if (!(error instanceof KvError)) throw error;
+}
+
+/** The first fields of INFO's section. */
+export async function roleInfo(session: ClientSession): Promise<Record<string, string | number>> {
+  const link = await linkOf(session);
+  if (link === undefined) return { role: "master", master_repl_offset: 0 };
+  const offset = Math.max(0, link.offset), isUp = link.state === "connected";
+  return {
+    role: "slave",
+    master_host: link.host,
+    master_port: link.port,
+    master_link_status: isUp ? "up" : "down",
+    master_last_io_seconds_ago: isUp ? Math.floor(link.silentMs / 1000) : -1,
+    master_sync_in_progress: Number(link.state === "sync"),
+    // It may name a key.
+    ...link.error && session.account.isAdmin && { master_link_error: link.error.replaceAll(/\s+/g, " ") },
+    slave_read_repl_offset: offset + (link.lagBytes ?? 0),
+    slave_repl_offset: offset,
+    slave_priority: 0,
+    slave_read_only: 1,
+    master_repl_offset: offset,
+  };
+}
+
+async function role(session: ClientSession): Promise<Reply> {
+  const link = await linkOf(session);
+  return link === undefined ? ["master", 0, []] : ["slave", link.host, link.port, link.state, link.offset];
+}
+
+async function replicaOf(session: ClientSession, [, host = "", port = ""]: Args): Promise<Reply> {
+  if (!session.account.isAdmin) throw new CommandError("NOPERM only an admin may run REPLICAOF");
+  const parts = partsOf(session), { following } = await parts.client.ring();
+  const { isPartial, state } = following === undefined ? {} : await readCheckpoint(parts.backend);
+  if (`${host} ${port}`.toLowerCase() === "no one") {
+    if (isPartial || state === "sync") {
+      throw new CommandError(
+        "LOADING kv has only a part of the snapshot. Wait for master_link_status:up, or run kv import --unfollow",
+      );
+    }
+    await unfollow(parts);
+    return OK;
+  }
+  const source = sourceAddress(host, port);
+  if (source === undefined) throw new CommandError("ERR Invalid master host or port");
+  if (session.server.process.sourceLogin === undefined) {
+    throw new CommandError(`ERR only kv server follows by itself: run kv import redis://${source} --follow`);
+  }
+  if (following?.source === source && following.runner === "server" && state !== "stopped") {
+    return { type: "status", text: "OK Already connected to specified master" };
+  }
+  const replayer = new Replayer(parts, { source, runner: "server" }, following);
+  await replayer.takeOver();
+  // The link to an earlier source must not count as up. If the server has taken over already, it sees to that.
+  await replayer.commit({ state: "connect", error: undefined }).catch(ignoreKvError);
+  return OK;
+}
+
+const REPLICAOF = {
+  arity: 3,
+  flags: ["admin", "noscript", "no_multi"],
+  group: "server",
+  run: replicaOf,
+} as const;
+
+export const REPLICATION_COMMANDS: readonly SessionCommand[] = [
+  { name: "role", arity: 1, flags: ["noscript", "fast"], group: "server", run: role },
+  { name: "replicaof", ...REPLICAOF },
+  { name: "slaveof", ...REPLICAOF },
+];

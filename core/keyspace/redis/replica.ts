@@ -1,0 +1,69 @@
+/** How units run while the cluster follows a Redis: those that replay its commands, and those of clients. */
+
+import { bytesFromBinary } from "../../platform/bytes.ts";
+import { readOnlyText } from "../../platform/errors.ts";
+import { excerpt } from "../../platform/text.ts";
+import { type Context, Refusal, rowsWith } from "../context.ts";
+import { type RowHead, RowType, Space } from "../rows.ts";
+import { isSteps, type Steps } from "../steps.ts";
+import type { Args } from "./command.ts";
+import { readSystem } from "./scripting/libraries.ts";
+import { runUnit } from "./session.ts";
+import { commandNamed } from "./table.ts";
+import { keysOfCall } from "./unit.ts";
+import type { Completion, RedisUnit, Replay } from "../../../proto/gen/kv/v1/redis.ts";
+
+/** Of the row in `Space.System`. It exists only while the cluster follows. */
+export const CHECKPOINT_KEY = "checkpoint";
+const ERROR_MARK = "-".charCodeAt(0);
+
+/** For a client's unit: it cannot write, and sees no key whose time has passed, although only the source deletes it. */
+export function asReplica(context: Context, source: string): Context {
+  const { rows } = context;
+  const live = <R extends RowHead>(space: number, key: string, row: R | undefined) =>
+    row?.expiresAtMs && row.expiresAtMs < rows.clock(space, key).latestMs ? undefined : row;
+  return {
+    ...context,
+    rows: rowsWith(rows, {
+      read: (space, key) => live(space, key, rows.read(space, key)),
+      head: (space, key) => live(space, key, rows.head(space, key)),
+    }),
+    onCall: (db, args) => {
+      if (commandNamed(args[0])?.flags.includes("write")) throw new Refusal("refused", readOnlyText(source));
+      context.onCall?.(db, args);
+    },
+  };
+}
+
+/** See {@link Replay}. */
+export function* runReplay(
+  context: Context,
+  unit: RedisUnit,
+  { writer, expected, checkpoint }: Replay,
+  isAdmin: boolean,
+): Steps<Completion> {
+  const { rows } = context, calls = unit.calls.map(({ args }) => args);
+  const stored = () => readSystem(context, CHECKPOINT_KEY) ?? "";
+  const done = { replies: [], aborted: false, blocked: undefined };
+  if (calls.length === 0 && checkpoint === undefined) {
+    return { ...done, replies: [bytesFromBinary(stored())] };
+  }
+  if (!isAdmin) throw new Refusal("forbidden", "only an admin may replay the commands of a Redis");
+  // A trial goes on, to find all its misses.
+  const isStale = expected !== undefined && stored() !== expected && rows.missCount() === 0;
+  if (isStale || writer !== context.following?.writer) return { ...done, aborted: true };
+  if (checkpoint !== undefined) {
+    const row = { type: RowType.String, value: bytesFromBinary(checkpoint), expiresAtMs: 0 };
+    rows.write(Space.System, CHECKPOINT_KEY, checkpoint === "" ? undefined : row);
+  }
+  const result = runUnit(context, unit, calls), { replies } = isSteps(result) ? yield* result : result;
+  const failed = replies.findIndex((reply) => reply[0] === ERROR_MARK);
+  if (failed < 0 || rows.missCount() > 0) return done;
+  const error = new TextDecoder().decode(replies[failed]).slice(1).trimEnd();
+  throw new Refusal("invalid", `${callName(calls[failed]!)} has failed: ${error}`);
+}
+
+/** The command and its first key. Other arguments may be secret. */
+export function callName(args: Args): string {
+  return [args[0]!.toUpperCase(), ...keysOfCall(args).slice(0, 1)].map((word) => excerpt(word)).join(" ");
+}

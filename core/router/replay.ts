@@ -1,0 +1,199 @@
+/** The one writer of a cluster that follows a Redis: how it takes over, commits with its offset, and ends. */
+
+import type { Backend } from "./backend.ts";
+import { ReplyError } from "./calls.ts";
+import type { Client } from "../client/api.ts";
+import type { Args } from "../keyspace/redis/command.ts";
+import { CommandError } from "../keyspace/redis/reply.ts";
+import { readBinary } from "../platform/bytes.ts";
+import { KvError, messageOf } from "../platform/errors.ts";
+import type { World } from "../platform/ports.ts";
+import { OTHER_WRITER } from "../ring/following.ts";
+import type { SetFollowingRequest } from "../../proto/gen/kv/v1/admin.ts";
+import type { Completion, Replay } from "../../proto/gen/kv/v1/redis.ts";
+import type { Following } from "../../proto/gen/kv/v1/ring.ts";
+
+/** How long the master and the owners may take for a change of the ring. */
+const CHANGE_MS = 60_000;
+const POLL_MS = 10, RETRY_MS = 250;
+
+export interface ReplayParts extends Pick<World, "clock" | "random"> {
+  readonly client: Client;
+  readonly backend: Backend;
+}
+
+/** A place between two transactions of a replication stream. */
+export interface Position {
+  readonly replicationId: string;
+  readonly offset: number;
+  /** The database that is selected there. */
+  readonly db: number;
+}
+
+/** Stored as JSON. */
+export interface Checkpoint {
+  /** Defined => the keys are those that the source had there. */
+  readonly position?: Position | undefined;
+  /** The old keys are being replaced by a snapshot. */
+  readonly isPartial?: boolean;
+  /** As ROLE names them; or `stopped`, by a fault that a retry would meet again. */
+  readonly state?: "connect" | "sync" | "connected" | "stopped";
+  readonly error?: string | undefined;
+  /** Received, and not yet applied. */
+  readonly lagBytes?: number;
+  /** Unix time. A writer that is alive renews it. */
+  readonly atMs?: number;
+}
+
+/** The ring or the checkpoint is no longer this writer's. Nothing was done. */
+export class Fenced extends KvError {
+  constructor() {
+    super("refused", OTHER_WRITER);
+  }
+}
+
+export class Replayer {
+  /** It has taken over, and since then no unit was fenced off or had an unknown outcome. */
+  isSettled = false;
+  /** Another writer has come between, so it can never take over again. */
+  isReplaced = false;
+  /** isSettled => it is the stored checkpoint. */
+  #stored = "";
+  #writer: string;
+  /** Of a take-over whose outcome is unknown. The next one repeats it. */
+  #proposed: string | undefined;
+
+  /** @param replaced the ring's, as the caller has seen it */
+  constructor(
+    readonly parts: ReplayParts,
+    private readonly role: { readonly source: string; readonly runner: "import" | "server" | "none" },
+    replaced: Following | undefined,
+  ) {
+    this.#writer = replaced?.writer ?? "";
+  }
+
+  get writer(): string {
+    return this.#writer;
+  }
+
+  get checkpoint(): Checkpoint {
+    return JSON.parse(this.#stored || "{}");
+  }
+
+  /** Fences off all earlier units, its own too. */
+  async takeOver(): Promise<void> {
+    const writer = this.#proposed ??= this.parts.random.uuid(), isFirst = this.#writer === "";
+    try {
+      await changeRing(this.parts, { following: { ...this.role, writer }, replaces: this.#writer });
+    } catch (error) {
+      this.isReplaced = messageOf(error).includes(OTHER_WRITER);
+      throw error;
+    }
+    [this.#writer, this.#proposed] = [writer, undefined];
+    this.#stored = await storedText(this.parts.backend);
+    // Clients have written since, so one that a lost write has left is void.
+    if (isFirst && this.#stored !== "") await this.#swap("", 0, []);
+    this.isSettled = true;
+  }
+
+  /** Runs the calls and changes the checkpoint, atomically. One at a time. */
+  commit(change: Checkpoint, db = 0, calls: readonly Args[] = []): Promise<void> {
+    const text = JSON.stringify({
+      ...this.checkpoint,
+      ...change,
+      atMs: Math.floor(this.parts.clock.wallMs()),
+    });
+    return this.#swap(text.replaceAll(/[^ -~]/g, "?"), db, calls);
+  }
+
+  /** Runs the calls atomically, without touching the checkpoint's slot. */
+  async write(db: number, calls: readonly Args[]): Promise<void> {
+    await this.#run({}, db, calls);
+  }
+
+  /** Resolves when all owners take the writes of clients. */
+  async end(): Promise<void> {
+    await this.#swap("", 0, []);
+    await changeRing(this.parts, { replaces: this.#writer });
+  }
+
+  async #swap(checkpoint: string, db: number, calls: readonly Args[]): Promise<void> {
+    await this.#run({ expected: this.#stored, checkpoint }, db, calls);
+    this.#stored = checkpoint;
+  }
+
+  async #run(replay: Omit<Replay, "writer">, db: number, calls: readonly Args[]): Promise<void> {
+    try {
+      await run(this.parts.backend, { ...replay, writer: this.#writer }, db, calls);
+    } catch (error) {
+      if (error instanceof Fenced || isOutage(error)) this.isSettled = false;
+      throw error;
+    }
+  }
+}
+
+/** Ends the following, whoever does it. Resolves with the last checkpoint; undefined if the cluster followed nothing. */
+export async function unfollow(parts: ReplayParts): Promise<Checkpoint | undefined> {
+  const { following } = await parts.client.ring();
+  if (following === undefined) return undefined;
+  const replayer = new Replayer(parts, { source: following.source, runner: "none" }, following);
+  try {
+    await replayer.takeOver();
+  } catch (error) {
+    if (!replayer.isReplaced) throw error;
+    await parts.clock.sleep(RETRY_MS);
+    return await unfollow(parts);
+  }
+  const { checkpoint } = replayer;
+  await replayer.end();
+  return checkpoint;
+}
+
+export async function readCheckpoint(backend: Backend): Promise<Checkpoint> {
+  return JSON.parse(await storedText(backend) || "{}");
+}
+
+/** Whether waiting may help. */
+export function isOutage(error: unknown): boolean {
+  return error instanceof KvError &&
+    ["unavailable", "unreachable", "overloaded", "outcome-unknown"].includes(error.code);
+}
+
+async function storedText(backend: Backend): Promise<string> {
+  return readBinary((await run(backend, { writer: "" }, 0, [])).replies[0]!);
+}
+
+function run(backend: Backend, replay: Replay, db: number, calls: readonly Args[]): Promise<Completion> {
+  const lane = backend.open({ message: () => {}, gap: () => {} });
+  return new Promise<Completion>((resolve, reject) =>
+    lane.run({ calls, multi: true, db, protocol: 2, replay }, (result) => {
+      if (result instanceof CommandError) reject(new ReplyError(result.message));
+      else if (result.aborted) reject(new Fenced());
+      else resolve(result);
+    })
+  ).finally(() => lane.close());
+}
+
+/** Resolves when the owners of all slots have the change. A later owner has a later ring. */
+async function changeRing({ client, clock }: ReplayParts, request: SetFollowingRequest): Promise<void> {
+  let version: number | undefined, reason = "some owners do not reply";
+  for (const untilMs = clock.monotonicMs() + CHANGE_MS; clock.monotonicMs() < untilMs;) {
+    try {
+      const wanted = version ??= (await client.admin.setFollowing(request)).version;
+      const [ring, owners] = [await client.ring(), await client.databases.usage()];
+      const informed = new Set(
+        owners.flatMap(({ ringVersion, slots }) => ringVersion >= wanted ? slots : []),
+      );
+      if (ring.version >= wanted && informed.size === ring.slots.length) return;
+      await clock.sleep(POLL_MS);
+    } catch (error) {
+      if (!isOutage(error)) throw error;
+      reason = (error as KvError).message;
+      await clock.sleep(RETRY_MS);
+    }
+  }
+  throw new KvError(
+    "outcome-unknown",
+    `the cluster has not confirmed what it follows: ${reason}. See kv status`,
+  );
+}

@@ -1,0 +1,64 @@
+/** Reading the stream of a Redis. */
+
+import { assert, assertEquals, assertThrows } from "@std/assert";
+import { Backlog } from "../../../commands/import/replay/backlog.ts";
+import { CommandLog } from "../../../commands/import/replay/command_log.ts";
+import { encodeReply } from "../../../core/keyspace/redis/reply.ts";
+import { KvError } from "../../../core/platform/errors.ts";
+import { sha1Hex } from "../../../core/platform/sha1.ts";
+import { Dice } from "../../differential/dice.ts";
+
+const encoded = (text: string) =>
+  Buffer.concat(text.split("; ").map((call) => encodeReply(call.split(" "), 2)));
+const STREAM = encoded(
+  "PING; MULTI; SELECT 2; INCR a; EXEC; XADD s KEEPREF MAXLEN = 5 LIMIT 9 1-1 limit 2; FUNCTION FLUSH ASYNC; " +
+    `SCRIPT LOAD return; EVALSHA ${sha1Hex("return")} 0`,
+);
+
+function read(...chunks: Uint8Array[]) {
+  const log = new CommandLog("the log", { offset: 100, db: 1 });
+  return chunks.flatMap((chunk) => [...log.read(chunk)]);
+}
+
+Deno.test("command log: transactions and offsets do not depend on where chunks end", () => {
+  const whole = read(STREAM);
+  assertEquals(whole.map(({ from, calls }) => [from.db, ...calls.flat()].join(" ")), [
+    "1",
+    "1 SELECT 2 INCR a",
+    "2 XADD s MAXLEN = 5 1-1 limit 2",
+    "2 function libraries flush",
+    "2",
+    "2 eval return 0",
+  ]);
+  assertEquals(whole.at(-1)!.to.offset, 100 + STREAM.length);
+  for (const at of STREAM.keys()) assertEquals(read(STREAM.subarray(0, at), STREAM.subarray(at)), whole);
+});
+
+Deno.test("command log: what kv cannot apply is named with its offset, and any damage is an error of the input", () => {
+  for (const text of ["JSON.SET a . 1", "SELECT 16", "EXEC", "MULTI; MULTI", "INCR", "FUNCTION RESTORE x"]) {
+    assertThrows(() => read(encoded(`PING; ${text}`)), KvError, "the log cannot be applied at offset 114");
+  }
+  const dice = new Dice(1);
+  for (let round = 0; round < 3000; round++) {
+    try {
+      read(new Uint8Array(STREAM).with(dice.int(0, STREAM.length - 1), dice.int(0, 127)));
+    } catch (error) {
+      assert(error instanceof KvError && error.code === "invalid", String(error));
+    }
+  }
+});
+
+Deno.test("backlog: bytes keep their order through memory and files", () => {
+  using backlog = new Backlog(50);
+  const dice = new Dice(1), sent: number[] = [], taken: number[] = [];
+  for (let step = 0; step < 500 || backlog.bytes > 0; step++) {
+    if (step < 500 && dice.chance(0.6)) {
+      backlog.push(Uint8Array.from({ length: dice.int(1, 40) }, () => sent.push(sent.length % 256) - 1));
+      continue;
+    }
+    const chunk = backlog.shift(), count = dice.int(1, 200);
+    taken.push(...chunk.subarray(0, count));
+    backlog.unshift(chunk.subarray(count));
+  }
+  assertEquals(taken, sent);
+});
