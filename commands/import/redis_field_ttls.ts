@@ -27,9 +27,8 @@ export class FieldTtls {
       return await send();
     } catch (error) {
       if (!(error instanceof RedisError && error.isRefusal)) throw error;
-      this.#hasNone = this.counts === undefined
-        ? error.kind !== "NOPERM"
-        : !/(subexpiry|keys_with_volatile_items)=[1-9]/.test(this.counts);
+      const hashes = /(?:subexpiry|keys_with_volatile_items)=(\d+)/.exec(this.counts ?? "")?.[1];
+      this.#hasNone = hashes === undefined ? error.kind !== "NOPERM" : hashes === "0";
       if (this.#hasNone) return null;
       throw new FieldTtlError("its fields may have TTLs. Allow HPEXPIRETIME to read them");
     }

@@ -92,6 +92,8 @@ export class RunRows implements Rows {
   #ownOffsetMs: number | undefined;
   /** Within {@link asExpiry}, where writes claim their key only as reads do. */
   #isExpiring = false;
+  /** Whether the run has deleted any key for its TTL. */
+  #hasExpired = false;
 
   constructor(
     private readonly parts: SlotParts,
@@ -178,6 +180,10 @@ export class RunRows implements Rows {
     if (row !== undefined && row.expiresAtMs !== 0) {
       // 0 would mean no expiry.
       row = { ...row, expiresAtMs: Math.max(1, row.expiresAtMs + this.clockOffsetMs(space, key)) };
+    }
+    // The record will no longer tell of the expiry.
+    if (this.#hasExpired && this.overlay.get(slot, space, key)?.expired) {
+      this.run.notify("x", "expired", space, key);
     }
     this.#set(slot, { space, key, row, expired: false });
   }
@@ -343,6 +349,7 @@ export class RunRows implements Rows {
     this.#set(claim.slot, { space, key, row: undefined, expired: true });
     const garbage = garbageOf(row);
     if (garbage !== undefined) this.#setInner(claim.slot, Space.Garbage, garbage.name, garbage.value);
+    this.#hasExpired = true;
     if (hasDeadlines(row)) this.#set(claim.slot, timerEffect(space, key, Infinity));
     return EXPIRED;
   }

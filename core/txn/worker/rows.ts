@@ -191,6 +191,8 @@ export class LargeRows implements Rows {
   #setKey(slot: number, effect: Effect): void {
     const name = this.#nameOf(effect.space, effect.key), stored = this.stored.key(slot, name, "head");
     const before = this.#set(slot, name, effect, stored);
+    // No record will tell of that expiry.
+    if (before?.expired) this.run.notify("x", "expired", effect.space, effect.key);
     const existed = (before === undefined ? stored.type : before.row) !== undefined;
     if (before === undefined && !existed) this.#databases.created(slot, name);
     this.#databases.changeCount(effect.space, Number(effect.row !== undefined) - Number(existed));

@@ -60,6 +60,13 @@ export const FIELD_TTL_MUTANTS: readonly Mutant[] = [
       "",
       "a reader writes",
     ],
+    [
+      "field TTLs: a read's expiry counts as growth",
+      "txn/run_rows.ts",
+      " || this.#isExpiring",
+      "",
+      "a full node refuses reads",
+    ],
   ]),
   ...mutantsOf("core", { test: "tests/unit/commands/field_ttls_test.ts" }, [
     [

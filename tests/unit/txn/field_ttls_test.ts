@@ -1,6 +1,6 @@
 /** TTLs of hash fields in a simulated cluster, against true time. */
 
-import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
+import { assert, assertEquals, assertMatch, assertRejects, assertThrows } from "@std/assert";
 import type { SavedRow } from "../../../core/client/api.ts";
 import { openSession } from "../../../core/keyspace/redis/session.ts";
 import { RowType, Space } from "../../../core/keyspace/rows.ts";
@@ -12,6 +12,8 @@ import { treeFaults } from "../../sim/invariants/space.ts";
 import { WALL_START_MS } from "../../sim/world/clock.ts";
 import { world } from "../router/world.ts";
 import { command, world as unitWorld } from "./world.ts";
+import { KeyspaceEvents } from "../../../core/router/keyspace_events.ts";
+import { MemoryKeyspace } from "../keyspace/memory.ts";
 
 const KEYS = Array.from({ length: 8 }, (_, i) => `key${i}`);
 const pairs = (count: number, stem = "f") =>
@@ -69,6 +71,21 @@ for (const config of [{ msn: 1 }, {}, { largeRows: 2 }]) {
     assertEquals(await call("EXISTS key7"), "0");
     await assertSound();
     assertEquals(rows(Space.Timers), 0);
+  });
+
+  Deno.test(`subscribers hear of expired fields, and of an expired key that is written again: ${JSON.stringify(config)}`, async () => {
+    const { call, connect, newRouter, run, stage } = await timedWorld(config);
+    const keyspaceEvents = new KeyspaceEvents(), subscriber = connect(newRouter({ keyspaceEvents }));
+    await run(keyspaceEvents.set("KA"));
+    await run(subscriber.subscribe("channel", "__keyspace@0__:h"));
+    await call("HSETEX h PX 500 FIELDS 1 f v; HSETEX h PX 2000 FIELDS 1 g v");
+    await stage.pass(3000);
+    await call("SET h v PXAT 1; MSET h w a 1 b 2");
+    await stage.pass(500);
+    assertEquals(
+      subscriber.messages.map((text) => text.split(" ")[1]).join(" "),
+      "hset hexpire hset hexpire hexpired hexpired del set expire expired set",
+    );
   });
 
   Deno.test(`a read logs the expiry that it has seen: ${JSON.stringify(config)}`, async () => {
@@ -133,4 +150,21 @@ Deno.test("a user who may only read deletes expired fields, and gains no right b
   await stage.pass(100);
   await assertRejects(() => send("HLEN h; HSET h g v", { caller }), Error, "may not write");
   assertEquals((await send("HLEN h", { caller, kind: "read" })).text, "1");
+});
+
+Deno.test("fields expire on a full disk", async () => {
+  using _ = withoutReaper();
+  const { call, stage } = await timedWorld({ reserveBytes: 64 << 20 });
+  await call(`HSETEX h EX 99 FIELDS 1 kept v; HSETEX h PX 500 ${pairs(200)}`);
+  await stage.pass(1000);
+  stage.ownerOf("h").disk!.full(50 << 20);
+  assertMatch(await call(`HSET h more ${"x".repeat(1 << 20)}`), /disk .* is full/);
+  assertEquals([await call("HGET h f7"), await call("HKEYS h")], ["nil", "kept"]);
+});
+
+Deno.test("no field gets a TTL while older servers would misread it", () => {
+  const keyspace = new MemoryKeyspace();
+  keyspace.limits.pieceBytes = undefined;
+  assertThrows(() => keyspace.call("HSETEX h EX 9 FIELDS 1 f v"), Error, "finish the upgrade");
+  assertEquals(keyspace.call("HSETEX h FNX FIELDS 1 f v"), 1);
 });

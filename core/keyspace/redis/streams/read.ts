@@ -16,9 +16,6 @@ import { Progress } from "./progress.ts";
 import { entryReplies, entryReply, Stream } from "./stream.ts";
 import { OptionCursor } from "../options.ts";
 
-/** The most entries for a client that has blocked without `COUNT`, as in Redis. */
-const WOKEN_COUNT = 1000;
-
 /** The number of arguments of each option. */
 const OPTIONS: ReadonlyMap<string, number> = new Map([["block", 1], ["count", 1], ["group", 2], [
   "noack",
@@ -98,7 +95,7 @@ function outcome(
   const pairs = found.flatMap((entries, i) => entries === undefined ? [] : [[keys[i]!, entries]]);
   if (pairs.length > 0) return protocol === 3 ? { type: "map", items: pairs.flat() } : pairs;
   if (timeoutMs === undefined) return NULL_ARRAY;
-  const most = String(count === Infinity ? WOKEN_COUNT : Math.min(count, Number.MAX_SAFE_INTEGER));
+  const most = String(Math.min(count, Number.MAX_SAFE_INTEGER));
   const options = ["count", most, "block", String(timeoutMs), "streams"];
   return new Blocked([...new Set(keys)], timeoutMs, NULL_ARRAY, [...retry, ...options, ...keys, ...ids]);
 }
