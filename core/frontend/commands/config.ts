@@ -18,6 +18,7 @@ import { MAXMEMORY_FAULTS, maxmemoryOf, setMaxmemory, usageOf } from "./maxmemor
 import { sourceOf } from "./replication.ts";
 
 const EVENTS = "notify-keyspace-events";
+const TRACKED_KEYS = "tracking-table-max-keys";
 const VALUE_BYTES_MAX = 1024;
 
 type Values = Readonly<Record<string, string>>;
@@ -103,6 +104,14 @@ const FAMILIES: readonly Family[] = [
         connections: Number(changes.get("maxclients") ?? server.limits.connections),
         idleMs: 1000 * Number(changes.get("timeout") ?? server.limits.idleMs / 1000),
       }),
+  },
+  {
+    values: ({ server }) => ({ [TRACKED_KEYS]: `${server.trackingBudget.keysMax}` }),
+    faults: faultsOf({ [TRACKED_KEYS]: integer(LIMITS.trackedKeys, 0) }),
+    apply({ server: { trackingBudget } }, changes) {
+      trackingBudget.keysMax = Number(changes.get(TRACKED_KEYS));
+      trackingBudget.enforce();
+    },
   },
   {
     values: (session) => session.shared(Observer).settings.texts,

@@ -180,6 +180,7 @@ Deno.test("tracking: a full table invalidates its oldest keys, and an empty one 
   ]);
   assertEquals(await ask("client tracking on; mget a b c d"), "+OK _ _ _ _ invalidate a");
   assertEquals(await ask(`get ${"e".repeat(1200)}`), "_ invalidate b invalidate c");
+  assertEquals(await ask("config set tracking-table-max-keys 1"), "invalidate d +OK");
   await ask("client tracking off", 2000);
   const { requests } = streams;
   await ask("", 2000);
