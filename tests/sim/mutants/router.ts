@@ -23,8 +23,8 @@ const STORY_MUTANTS = mutantsOf("core", {
   [
     "a wait is lost with a delegation",
     "node/redis/service.ts",
-    "if (effect.space >= DATABASES) continue;",
-    'if (effect.space >= DATABASES || record.clientId === "") continue;',
+    "this.#waits.committed(",
+    'if (record.clientId !== "") this.#waits.committed(',
     "a push at a holder wakes nobody",
   ],
   [
