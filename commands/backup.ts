@@ -19,6 +19,8 @@ import { throttleAfter } from "../core/platform/own_time.ts";
 import { systemClock, systemRandom } from "../core/platform/system.ts";
 import { ScratchFile } from "../core/bulk/scratch_file.ts";
 import { openNameless, systemDisk } from "../core/platform/disk.ts";
+import { finished } from "../core/keyspace/steps.ts";
+import { keysExpected } from "./bulk/progress.ts";
 
 /** Servers on a small machine notice a busy core, even at a low priority. So a verify sleeps 3 times as long as it works. */
 const VERIFY_THROTTLE = 3;
@@ -78,10 +80,10 @@ async function save(context: Context, path: string): Promise<number> {
   const client = await connect();
   const ring = await client.ring();
   const [slots, users] = [ring.slots.length, await usersOf(client, ring)];
-  // Reading the slots is the first half of the bar, and writing them the second.
-  const bar = new Bar(io, 2 * slots);
+  // Reading the keys is the first half of the bar, and writing them the second.
+  const total = await keysExpected(io, client), bar = new Bar(io, 2 * total);
   using scratch = new ScratchFile(() => openNameless(dirname(target)));
-  const spool = new Spool(scratch, (read) => bar.show(read, 0));
+  const spool = new Spool(scratch, (read) => bar.show(Math.min(read, total), read));
   const damaged = keyList(context);
   let isOfOneMoment: boolean;
   try {
@@ -90,11 +92,13 @@ async function save(context: Context, path: string): Promise<number> {
     // An older kv would restore such a user without its restrictions.
     const format = users?.some(needsAcl) ? FORMAT : spool.format;
     await writer.header(format, { clusterId: ring.clusterId, slots, atMs, isOfOneMoment, users });
-    for (const [i, slot] of slotOrder(slots).entries()) {
-      const rows = spool.rowsOf(slot);
-      const whole = rows.keys().filter((row) => checkWhole(row, rows, damaged));
+    for (const slot of slotOrder(slots)) {
+      const rows = finished(spool.rowsOf(slot));
+      const whole = rows.keys().filter((row) => {
+        bar.show(total + writer.keys, writer.keys);
+        return finished(checkWhole(row, rows, damaged));
+      });
       await writer.slot(slot, whole, (row) => readStored(storedOf(row, rows), systemClock.wallMs()));
-      bar.show(slots + i + 1, writer.keys);
     }
     await writer.end(versions);
   } finally {

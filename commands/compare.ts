@@ -15,6 +15,7 @@ import { ScratchFile } from "../core/bulk/scratch_file.ts";
 import { bytesFromBinary } from "../core/platform/bytes.ts";
 import { openNameless } from "../core/platform/disk.ts";
 import { systemClock } from "../core/platform/system.ts";
+import { keysExpected } from "./bulk/progress.ts";
 
 /** Both sides report TTLs, which age on their way here. */
 const SAME_EXPIRY_MS = 2000;
@@ -91,17 +92,18 @@ async function readBoth(
   db: number | undefined,
   scratch: ScratchFile,
 ) {
+  const client = await connect();
   const [here, there, sieve, bar] = [
     new Fingerprints(scratch),
     new Fingerprints(scratch),
     new Sieve(),
-    new Bar(io, 0),
+    new Bar(io, 2 * await keysExpected(io, client)),
   ];
   let read = 0;
   try {
-    for await (const entry of entriesIn(await connect(), systemClock, { prefix: NO_VALUE, db })) {
+    for await (const entry of entriesIn(client, systemClock, { prefix: NO_VALUE, db })) {
       here.add(entry);
-      bar.show(++read, read);
+      if (entry.part?.isLast ?? true) bar.show(++read, read);
     }
     for await (const keys of source.read(({ obstacle }) => obstacle === undefined)) {
       for (const found of keys) {
@@ -110,7 +112,7 @@ async function readBoth(
         const space = db ?? Math.min(found.space ?? 0, DATABASE_MAX);
         there.add({ ...found, space, value: found.value ?? NO_VALUE }, found.obstacle);
       }
-      bar.show(read += keys.length, read);
+      bar.show(read += keys.filter(({ part }) => part?.isLast ?? true).length, read);
     }
   } finally {
     bar.end();

@@ -1,4 +1,4 @@
-/** `kv export`: prints keys as JSON lines or as an RDB file; `kv import` reads both. */
+/** `kv export`: prints keys as JSON lines or as an RDB file; `kv import` reads both. Or copies them to a Redis. */
 
 import { linesOf } from "../core/bulk/content.ts";
 import { ttlOf } from "../core/bulk/entry.ts";
@@ -9,17 +9,24 @@ import { exportRdb } from "./export/rdb.ts";
 import { Bar } from "./framework/bar.ts";
 import { clientFlags, type Command, ExitCode, flag, UsageError } from "./framework/command.ts";
 import { bytesOf } from "./framework/io.ts";
-import { isDatabaseUrl } from "./import/endpoint.ts";
+import { endpointFlags, isDatabaseUrl } from "./import/endpoint.ts";
 import { databaseOf } from "./keyspace/stored.ts";
 import { noKeyMessage } from "./listing.ts";
 import type { Client } from "../core/client/api.ts";
 import { KvError } from "../core/platform/errors.ts";
 import { systemClock } from "../core/platform/system.ts";
 import { TTL_MS_MAX } from "../core/platform/limits.ts";
+import { keysIn } from "../core/bulk/listing.ts";
+
+const URL_FLAGS = [
+  flag("follow", "for a URL: keep copying the keys that change"),
+  flag("replace", "for a URL: overwrite its keys, and delete those that only it has"),
+  ...endpointFlags,
+];
 
 export const exportCommand: Command = {
-  summary: "print keys as JSON lines, or as an RDB file for Redis",
-  usage: "export [PREFIX] [flags] > FILE",
+  summary: "print keys as JSON lines or an RDB file, or copy them to a Redis",
+  usage: "export [PREFIX | URL] [flags]",
   description:
     `Prints each key with this prefix as a line of JSON: {"key", "value", "ttlMs"}. Bytes that are not
 UTF-8 go in "keyBase64" and "valueBase64"; "ttlMs" is the remaining TTL, if there is one. A key of
@@ -30,22 +37,42 @@ An export that fails after its first line prints a count and exits with 5.
 
 --format rdb prints a snapshot of one moment instead, with expiry times and function libraries, which
 Redis 7.0 and later load; with TTLs on hash fields, Redis 7.4. It needs the right to read all keys,
-and room for them in $TMPDIR.`,
+and room for them in $TMPDIR.
+
+With a URL, as for kv import, it copies such a snapshot into an empty Redis, Valkey or other kv; the
+--source-* flags then apply to that server. --follow goes on with the keys that change, and prints
+"equal" when none is left. Ctrl-C or SIGTERM ends it after a last round: with 0 if the two are equal,
+and with 4 if clients still write. Versions, users and settings are not copied.`,
   examples: [
     "kv export > all.jsonl",
     "kv export user: --db 0 > users.jsonl",
     "kv export --format rdb > dump.rdb",
+    "kv export redis://127.0.0.1:6380 --follow",
   ],
   arity: [0, 1],
   flags: [
     ...clientFlags,
     flag("db NUMBER", "only this Redis database (default: all)"),
     flag("format jsonl|rdb", "default: jsonl"),
+    ...URL_FLAGS,
     verboseFlag,
   ],
   async run(context) {
     const { io, flags, args: [word = ""], connect } = context;
     const [prefix, db] = [bytesOf(word), databaseOf(flags)];
+    const urlFlag = URL_FLAGS.find(({ name }) => name in context.typed);
+    if (isDatabaseUrl(word)) {
+      const client = await connect();
+      // Without such a flag, it is a prefix if any key has it.
+      if (
+        urlFlag !== undefined ||
+        (await keysIn({ client, clock: systemClock }, { prefix, db }, { keysOnly: true }).next()).done
+      ) {
+        return await (await import("./export/redis.ts")).exportToRedis(context, client);
+      }
+    } else if (urlFlag !== undefined) {
+      throw new UsageError(`--${urlFlag.name} needs a URL, such as redis://HOST:PORT`);
+    }
     if (flags.text("format") === "rdb") return await exportRdb(context, { prefix, db });
     const client = await connect();
     const bar = new Bar(io, io.progress === undefined || (db ?? 0) > 0 ? 0 : await client.count(prefix));
@@ -73,12 +100,6 @@ and room for them in $TMPDIR.`,
     if (capped > 0) io.err(`${capped} keys had their TTL cut to the limit of 100 years`);
     if (expiring > 0) {
       io.err(`${expiring} keys have a TTL, which will count from their import. kv backup keeps expiry times`);
-    }
-    if (keys === 0 && isDatabaseUrl(word)) {
-      throw new UsageError(
-        "kv export cannot copy to or from a URL: its argument is a prefix, and no key has this one. " +
-          "kv export > FILE writes JSON lines; kv import URL reads Redis or etcd",
-      );
     }
     if (keys === 0 && word !== "") {
       const hint = /\.\w+$/.test(word)

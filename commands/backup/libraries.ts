@@ -1,11 +1,12 @@
 /** Restores the function libraries of a backup or an RDB file. A cluster without keys may have some: FLUSHALL keeps them. */
 
 import type { Context } from "../framework/command.ts";
+import { savedLibraries } from "../../core/bulk/backup/saved_keys.ts";
 import type { Destination } from "../../core/bulk/destination.ts";
 import type { Entry } from "../../core/bulk/entry.ts";
 import { inBatches } from "../../core/bulk/put.ts";
 import { CHECKPOINT_KEY } from "../../core/keyspace/redis/replica.ts";
-import { CATALOG_KEY, codeKey, type LibraryInfo } from "../../core/keyspace/redis/scripting/libraries.ts";
+import { CATALOG_KEY } from "../../core/keyspace/redis/scripting/libraries.ts";
 import { readBinary } from "../../core/platform/bytes.ts";
 import { KvError } from "../../core/platform/errors.ts";
 import { excerpt } from "../../core/platform/text.ts";
@@ -90,16 +91,6 @@ async function loadMissing(
     }
   }
   return loaded;
-}
-
-export function savedLibraries(rows: readonly Entry[]): Libraries {
-  const texts = new Map(rows.map(({ key, value }) => [readBinary(key), readBinary(value)]));
-  const catalog: LibraryInfo[] = JSON.parse(texts.get(CATALOG_KEY) ?? "[]");
-  return new Map(catalog.map(({ name, sha }) => {
-    const code = texts.get(codeKey(sha));
-    if (code === undefined) throw new KvError("invalid", `the backup lacks the code of the library ${name}`);
-    return [name, code];
-  }));
 }
 
 async function presentLibraries(call: Call): Promise<Libraries> {

@@ -16,11 +16,15 @@ export function keyList({ io, flags }: Context): KeyList {
   return new KeyList((line) => io.err(line), flags.boolean("verbose"));
 }
 
+export function copyTimeoutMs({ typed, config }: Context): number {
+  return "timeout-ms" in typed ? config.timeoutMs : Math.max(config.timeoutMs, WRITE_TIMEOUT_MS);
+}
+
 export function destinationFor(
-  { typed, config }: Context,
+  context: Context,
   client: Client,
   limits: Limits,
 ): Promise<Destination> {
-  const timeoutMs = "timeout-ms" in typed ? config.timeoutMs : Math.max(config.timeoutMs, WRITE_TIMEOUT_MS);
+  const timeoutMs = copyTimeoutMs(context);
   return destinationOf(client, { ...limits, timeoutMs, clock: systemClock, random: systemRandom });
 }

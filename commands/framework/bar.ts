@@ -1,19 +1,32 @@
 /** A progress bar for commands that handle many keys. */
 
 import type { Io } from "./io.ts";
+import { duration } from "../../core/platform/quantities.ts";
 
-const BAR_WIDTH = 30;
+const BAR_WIDTH = 20;
 const SHOW_EVERY_MS = 100;
+/** Before that, a rate says little. */
+const LONG_MS = 1000;
 
-/** `[#########      ]  60 %  12000 keys`, on a terminal. */
+/** `[#########      ]  60 %  12000 keys, 4000/s, 2 s left`, on a terminal. */
 export class Bar {
   #shownMs = 0;
+  readonly #startMs = performance.now();
+  /** The count of keys starts anew with each pass of the work. */
+  #passMs = this.#startMs;
+  #keys = 0;
 
   /** @param total 0 if the total is unknown */
   constructor(private readonly io: Io, private readonly total: number) {}
 
+  get isLong(): boolean {
+    return performance.now() - this.#startMs >= LONG_MS;
+  }
+
   show(done: number, keys: number, more = ""): void {
     const nowMs = performance.now();
+    if (keys < this.#keys) this.#passMs = nowMs;
+    this.#keys = keys;
     if (this.io.progress === undefined || nowMs - this.#shownMs < SHOW_EVERY_MS) return;
     this.#shownMs = nowMs;
     const share = Math.min(1, done / this.total);
@@ -23,7 +36,10 @@ export class Bar {
       : `[${"#".repeat(full)}${" ".repeat(BAR_WIDTH - full)}] ${
         String(Math.floor(100 * share)).padStart(3)
       } %  `;
-    this.io.progress(`${bar}${keys} keys${more}`);
+    const passMs = nowMs - this.#passMs, leftMs = (nowMs - this.#startMs) * (1 - share) / share;
+    const rate = passMs >= LONG_MS ? `, ${Math.round(1000 * keys / passMs)}/s` : "";
+    const left = this.isLong && share > 0 && share < 1 ? `, ${duration(Math.max(1000, leftMs))} left` : "";
+    this.io.progress(`${bar}${keys} keys${more}${rate}${left}`);
   }
 
   end(): void {

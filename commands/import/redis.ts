@@ -122,7 +122,7 @@ async function select(redis: RedisConnection, database: number, isCluster: boole
 }
 
 /** Yields every key that exists throughout. If Redis shrinks its table, SCAN repeats keys of the last page; they are dropped. */
-async function* scan(redis: RedisConnection): AsyncGenerator<Buffer[]> {
+export async function* scan(redis: RedisConnection): AsyncGenerator<Buffer[]> {
   let [cursor, previous] = ["0", new Map<string, Buffer>()];
   do {
     const [next, keys] = await redis.send<[Buffer, Buffer[]]>("SCAN", cursor, "COUNT", SCAN_COUNT);

@@ -1,6 +1,7 @@
 /** The Redis port of a process, on the real network. Only a command that opens one loads this file. */
 
 import process from "node:process";
+import { temporarySnapshot } from "./snapshots.ts";
 import type { Source } from "../monitor/sources.ts";
 import { VERSION } from "../../core/platform/version.ts";
 import { joinAddress, splitAddress } from "../../core/platform/address.ts";
@@ -45,7 +46,10 @@ export interface PortOptions {
 interface ServerPort extends Pick<StartOptions, "limits" | "events"> {
   /** The nodes take it too, so it works with TLS. */
   readonly password: string | undefined;
-  readonly process: Pick<ProcessFacts, "acl" | "parameters" | "shutdown" | "sourceLogin">;
+  readonly process: Pick<
+    ProcessFacts,
+    "acl" | "dumpFile" | "snapshot" | "parameters" | "shutdown" | "sourceLogin"
+  >;
   /** In place of the one listener at `address`. */
   socketsOf(options: SocketOptions, needsLogin: () => boolean): Sockets;
 }
@@ -183,6 +187,7 @@ export class RedisPort {
       password: this.#password,
       transportOf: (token) => withShortcut(this.#transportOf(token), local, token),
       process: {
+        snapshot: temporarySnapshot,
         ...server?.process,
         id: process.pid,
         version: VERSION,

@@ -12,8 +12,10 @@ import { DeclaredUsers } from "./users.ts";
 import { Directories } from "../directories.ts";
 import { type Context, ExitCode } from "../framework/command.ts";
 import { RedisPort } from "../redis/port.ts";
+import { OwnDumpFile, temporarySnapshot } from "../redis/snapshots.ts";
 import { announcePage, openMonitor, realWorld, stopRequest } from "../servers.ts";
 import { howToReach, Started } from "../up/cluster.ts";
+import type { ProcessFacts } from "../../core/frontend/session.ts";
 import { Master } from "../../core/master/master.ts";
 import { DataNode } from "../../core/node/data_node.ts";
 import { joinAddress, splitAddress } from "../../core/platform/address.ts";
@@ -41,7 +43,7 @@ export async function runServer(context: Context): Promise<number> {
     ? (await import("./peers/machine.ts")).peerMachine(plan)
     : loneMachine(plan);
   const [started, shutdown] = [new Started(), Promise.withResolvers<void>()];
-  const port = redisPortOf(plan, machine, users, replica, shutdown.resolve);
+  const port = redisPortOf(plan, machine, users, replica, started, shutdown.resolve);
   await using cleanup = new AsyncDisposableStack();
   cleanup.defer(holdDirectory(plan));
   await port.checkAddress();
@@ -133,6 +135,7 @@ function redisPortOf(
   { isAlone }: Machine,
   users: DeclaredUsers,
   replica: Replica,
+  started: Started,
   shutdown: () => void,
 ): RedisPort {
   const { conf, config, password } = plan;
@@ -154,10 +157,26 @@ function redisPortOf(
         trackedKeys: conf["tracking-table-max-keys"],
       },
       events: conf["notify-keyspace-events"],
-      process: { parameters, shutdown, acl: users.settings, sourceLogin: replica.login },
+      process: {
+        ...rdbFilesOf(plan, started),
+        parameters,
+        shutdown,
+        acl: users.settings,
+        sourceLogin: replica.login,
+      },
       socketsOf: (options, needsLogin) => serverSockets(plan, options, needsLogin),
     },
   });
+}
+
+function rdbFilesOf(plan: Plan, { nodes }: Started): Pick<ProcessFacts, "dumpFile" | "snapshot"> {
+  const { config, password, directory } = plan, path = pathOf(plan, "dbfilename");
+  const connect = async () =>
+    (await import("../../core/client/connect.ts")).connect([...nodes.keys()].join(), { ...config, password });
+  return {
+    dumpFile: path === undefined ? undefined : new OwnDumpFile(path, connect),
+    snapshot: (request) => temporarySnapshot(request, directory),
+  };
 }
 
 /** Where Sentinel clients are sent. Undefined: to the address at which they have asked. */

@@ -133,10 +133,14 @@ export class Permissions implements CallRights {
     this.scopes = this.acl.selectors.map((each, i) => new Scope(each, new Grants(i === 0 ? user.rules : [])));
   }
 
+  get readsAllKeys(): boolean {
+    return this.isUnrestricted || this.scopes.some((scope) => scope.mayUseAll(Right.Read, ALL_KEYS));
+  }
+
   /** It reads all keys, and can give itself any right. So nothing of other users is hidden from it. */
   get isAdmin(): boolean {
     return this.isUnrestricted ||
-      this.mayRunAny(["acl|setuser"]) && this.scopes.some((scope) => scope.mayUseAll(Right.Read, ALL_KEYS));
+      this.mayRunAny(["acl|setuser"]) && this.readsAllKeys;
   }
 
   /** It may look at the commands that its own connections send. */
@@ -147,7 +151,7 @@ export class Permissions implements CallRights {
   /** And at those of other users, since it can read their keys anyway. */
   get seesAllCommands(): boolean {
     return this.#seesAllCommands ??= this.isAdmin ||
-      this.mayDiagnose && this.scopes.some((scope) => scope.mayUseAll(Right.Read, ALL_KEYS));
+      this.mayDiagnose && this.readsAllKeys;
   }
 
   mayRun(command: CommandSpec, first?: string): boolean {

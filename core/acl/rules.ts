@@ -12,7 +12,7 @@ export const ALL_RIGHTS = ["~*", "&*", "+@all"];
 export const ADMIN_DENIALS = words(`
   acl|deluser acl|dryrun acl|getuser acl|list acl|load acl|log acl|save acl|setuser acl|users client|pause
   client|unpause config|resetstat config|set function|delete function|flush function|load function|restore
-  latency|reset script|flush shutdown
+  bgsave save latency|reset script|flush shutdown
 `).map((name) => `-${name}`);
 
 export const UNKNOWN_NAME = "Unknown command or category name in ACL";

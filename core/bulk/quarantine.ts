@@ -7,6 +7,7 @@ import { DATABASES, LONG_STRING, type RowName, rowName, Space } from "../keyspac
 import { readBinary } from "../platform/bytes.ts";
 import type { Line } from "../platform/text_input.ts";
 import { Outbox } from "../../proto/gen/kv/v1/txn.ts";
+import { finished } from "../keyspace/steps.ts";
 
 export interface OldKey {
   readonly db: number;
@@ -46,7 +47,7 @@ export function parseQuarantine(files: Iterable<{ name: string; lines: Iterable<
   const { writes, unreadable, inTransit, hasFunctions } = reader;
   const { whole = [], damaged = [] } = Object.groupBy(
     writes.values(),
-    ({ collection }) => collection === undefined || isWhole(collection) ? "whole" : "damaged",
+    ({ collection }) => collection === undefined || finished(isWhole(collection)) ? "whole" : "damaged",
   );
   return {
     writes: whole,

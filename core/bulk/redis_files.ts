@@ -19,3 +19,11 @@ export function redisFileAdvice(start: string): string | undefined {
   }
   if (AOF_SIGNATURE.test(start)) return AOF_ADVICE;
 }
+
+/** The property `writer` = `kv`, which follows the header of kv's RDB files. Redis does not keep it. */
+export const OWN_PROPERTY = "\xfa\x06writer\x02kv";
+export const OWN_START_BYTES = "REDIS0010".length + OWN_PROPERTY.length;
+
+export function isWrittenByKv(start: string): boolean {
+  return RDB_SIGNATURE.test(start) && start.endsWith(OWN_PROPERTY, OWN_START_BYTES);
+}

@@ -4,6 +4,7 @@ import type { Extent, ScratchFile } from "./scratch_file.ts";
 import { readBinary, writeBinary } from "../platform/bytes.ts";
 import { LruCache } from "../platform/lru_cache.ts";
 import { firstWhere } from "../platform/search.ts";
+import type { Steps } from "../keyspace/steps.ts";
 
 /** A record is the lengths of its name (u16) and of its content (u32), and then those two. */
 const HEAD_BYTES = 6;
@@ -77,15 +78,21 @@ export class RunIndex {
   readonly #blocks: (Extent & { readonly first: string })[] = [];
   readonly #cache = new LruCache<Map<string, Extent>>(INDEX_CACHE_BYTES, ({ size }) => size * INDEXED_BYTES);
 
-  constructor(private readonly file: ScratchFile, sorted: Iterable<RunRecord>) {
+  constructor(private readonly file: ScratchFile) {}
+
+  /** To be run once. Returns the number of records. */
+  *fill(sorted: Iterable<RunRecord>): Steps<number> {
     let block = new Map<string, string>();
     for (const { name, position, length } of sorted) {
       block.set(name, `${position} ${length}`);
       if (block.size < INDEX_BLOCK_NAMES) continue;
       this.#write(block);
       block = new Map();
+      yield;
     }
+    const count = this.#blocks.length * INDEX_BLOCK_NAMES + block.size;
     if (block.size > 0) this.#write(block);
+    return count;
   }
 
   /** The extent of the record's content. */

@@ -117,9 +117,12 @@ export interface SnapshotSink {
   /** Drops all rows of the slot. */
   clear(slot: number): void;
   put(slot: number, row: SavedRow): void;
-  delete(slot: number, space: number, key: Uint8Array): void;
-  /** So many slots have been read. */
-  progress?(slots: number): void;
+  delete(slot: number, space: number, key: Uint8Array, hasExpired?: boolean): void;
+  /**
+   * With this, one snapshot follows another. It is called when the sink is at a cut, and later changes keep coming.
+   * It resolves with true when it wants the next cut, and with false to end.
+   */
+  atCut?(): Promise<boolean>;
 }
 
 export interface LockOptions extends CallOptions {

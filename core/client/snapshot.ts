@@ -22,35 +22,53 @@ export async function takeSnapshot(
   context: CallContext,
   sink: SnapshotSink,
 ): Promise<{ readonly isOfOneMoment: boolean }> {
-  const { clock, random, signal, source, timeoutMs } = context;
+  const { signal, source, timeoutMs } = context;
   const { slots } = await abortable(source.wait(timeoutMs), signal);
   const mirror = new Mirror(context, sink, slots.length);
-  let untilMs: number | undefined;
   try {
-    for (let attempt = 0, notBeforeMs = -Infinity;; attempt++) {
-      for (mirror.check(); !mirror.isComplete || clock.monotonicMs() < notBeforeMs; mirror.check()) {
-        await pause(context, CHECK_PERIOD_MS);
-      }
-      if (source.current!.level < TRANSACTIONS_LEVEL) return { isOfOneMoment: false };
-      const startMs = clock.monotonicMs();
-      untilMs ??= startMs + timeoutMs;
-      const holdMs = HOLDS_MS[Math.min(attempt, HOLDS_MS.length - 1)]!;
-      const failure = await stopAtCut(context, mirror, holdMs);
-      if (failure === undefined) return { isOfOneMoment: true };
-      if (isPermanent(failure)) throw failure;
-      // A node that is storing a large command has held nothing, and will be done.
-      if (failure instanceof KvError && failure.code === "overloaded") attempt--;
-      if (attempt + 1 >= ATTEMPTS_MAX && clock.monotonicMs() >= untilMs) {
-        const message = `the nodes could not hold their writes at one moment (${messageOf(failure)})`;
-        throw new KvError("unavailable", `${message}: see kv status`, {}, { cause: failure });
-      }
-      void source.ask();
-      // The nodes rest three times as long as they have held. The random part keeps two backups apart.
-      const heldMs = Math.min(holdMs, clock.monotonicMs() - startMs);
-      notBeforeMs = clock.monotonicMs() + 3 * heldMs + holdMs * (1 + random.number());
+    for (;;) {
+      const isOfOneMoment = await reachCut(context, mirror);
+      if (!isOfOneMoment || sink.atCut === undefined) return { isOfOneMoment };
+      if (!await followUntil(context, mirror, sink.atCut())) return { isOfOneMoment };
     }
   } finally {
     mirror.close();
+  }
+}
+
+async function followUntil<T>(context: CallContext, mirror: Mirror, work: Promise<T>): Promise<T> {
+  let isDone = false;
+  const done = () => void (isDone = true);
+  work.then(done, done);
+  for (mirror.thaw(); !isDone; await pause(context, CHECK_PERIOD_MS)) mirror.check();
+  return await work;
+}
+
+/** Leaves the mirror frozen at a cut. False: it is complete, but older servers cannot give a cut. */
+async function reachCut(context: CallContext, mirror: Mirror): Promise<boolean> {
+  const { clock, random, source, timeoutMs } = context;
+  let untilMs: number | undefined;
+  for (let attempt = 0, notBeforeMs = -Infinity;; attempt++) {
+    for (mirror.check(); !mirror.isComplete || clock.monotonicMs() < notBeforeMs; mirror.check()) {
+      await pause(context, CHECK_PERIOD_MS);
+    }
+    if (source.current!.level < TRANSACTIONS_LEVEL) return false;
+    const startMs = clock.monotonicMs();
+    untilMs ??= startMs + timeoutMs;
+    const holdMs = HOLDS_MS[Math.min(attempt, HOLDS_MS.length - 1)]!;
+    const failure = await stopAtCut(context, mirror, holdMs);
+    if (failure === undefined) return true;
+    if (isPermanent(failure)) throw failure;
+    // A node that is storing a large command has held nothing, and will be done.
+    if (failure instanceof KvError && failure.code === "overloaded") attempt--;
+    if (attempt + 1 >= ATTEMPTS_MAX && clock.monotonicMs() >= untilMs) {
+      const message = `the nodes could not hold their writes at one moment (${messageOf(failure)})`;
+      throw new KvError("unavailable", `${message}: see kv status`, {}, { cause: failure });
+    }
+    void source.ask();
+    // The nodes rest three times as long as they have held. The random part keeps two backups apart.
+    const heldMs = Math.min(holdMs, clock.monotonicMs() - startMs);
+    notBeforeMs = clock.monotonicMs() + 3 * heldMs + holdMs * (1 + random.number());
   }
 }
 

@@ -13,6 +13,8 @@ import { REPLICATION_COMMANDS } from "./commands/replication.ts";
 import { FUNCTION_COMMAND, INVOKING_ROWS, SCRIPT_COMMAND } from "./commands/scripting.ts";
 import { SENTINEL_COMMAND } from "./commands/sentinel.ts";
 import { SERVER_COMMANDS } from "./commands/server.ts";
+import { SAVE_COMMANDS } from "./commands/save.ts";
+import { SYNC_COMMANDS } from "./commands/sync.ts";
 import { SLOWLOG_COMMAND } from "./commands/slowlog.ts";
 import { PUBSUB_COMMAND } from "./commands/pubsub.ts";
 import { SUBSCRIPTION_COMMANDS } from "./commands/subscriptions.ts";
@@ -28,6 +30,8 @@ const LOCAL_COMMANDS = [
   PUBSUB_COMMAND,
   ...SERVER_COMMANDS,
   ...REPLICATION_COMMANDS,
+  ...SAVE_COMMANDS,
+  ...SYNC_COMMANDS,
   SENTINEL_COMMAND,
   ACL_COMMAND,
   CLIENT_COMMAND,

@@ -6,11 +6,12 @@ import type { TrackingBudget } from "../router/tracking/budget.ts";
 import type { Account, CommandContext, RunsAtOwner } from "./command.ts";
 import type { Limits } from "./limits.ts";
 import type { Sentinel } from "./sentinel.ts";
+import type { DumpFile, SnapshotRequest } from "./snapshots.ts";
 import type { Stats } from "./stats.ts";
 import type { Args, CommandSpec, RedisCommand } from "../keyspace/redis/command.ts";
 import { CommandError, type Protocol, type Reply } from "../keyspace/redis/reply.ts";
 import { known } from "../platform/assert.ts";
-import type { Address } from "../platform/ports.ts";
+import type { Address, DiskFile } from "../platform/ports.ts";
 import type { Completion, KeyPosition } from "../../proto/gen/kv/v1/redis.ts";
 
 /** What a command has had an owner run. */
@@ -109,6 +110,9 @@ export interface ProcessFacts {
   readonly acl?: AclSettings;
   /** `masteruser` and `masterauth`, as binary strings. CONFIG SET changes them. Undefined: it cannot follow a Redis. */
   readonly sourceLogin?: Map<string, string>;
+  readonly dumpFile?: DumpFile | undefined;
+  /** Writes an RDB file that has no name. The caller closes it. */
+  readonly snapshot?: (request: SnapshotRequest) => Promise<DiskFile>;
   /** Begins to stop the process. Undefined: no client may. */
   readonly shutdown?: () => void;
   /** Further fields for INFO's section `server`. */

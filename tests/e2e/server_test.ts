@@ -168,3 +168,37 @@ serverTest("it loads Redis' dump.rdb once, and leaves the file alone", async (di
   }
   assertEquals(Deno.readFileSync(`${dir}/dump.rdb`), dump);
 });
+
+serverTest("SAVE, BGSAVE, redis-cli --rdb and an export give a Redis its keys", async (dir, port, flags) => {
+  const [node, other] = [`127.0.0.1:${freePort()}`, `${freePort()}`], url = `redis://127.0.0.1:${other}`;
+  await using server = new ServerMachine([...flags, "--addr", node]);
+  assertEquals(
+    await server.ask("LASTSAVE", "SETRANGE long 3000000 x", "SAVE", "RPUSH jobs a b"),
+    ":0 :3000001 +OK :2",
+  );
+  assertMatch(await server.ask("BGSAVE", "SAVE"), /^\+Background saving started -ERR .*in progress/);
+  await server.replies("INFO persistence", /in_progress:0 rdb_saves:2 rdb_last_save_time:\d{10} \w+:ok/);
+  await redisCli(["-p", port, "--rdb", `${dir}/sent.rdb`]);
+  assertEquals((await runKv(["compare", `${dir}/sent.rdb`, "--addr", node])).out, "all 2 keys are equal\n");
+  assertMatch(await server.ask("REPLCONF listening-port 1", "SYNC"), /kv export/);
+  assertMatch(await server.ask("ACL SETUSER u on >p ~a* +@all", "AUTH u p", "SYNC"), /-NOPERM/);
+
+  await using redis = new KvProcess([...flags, "--port", other], { program: "redis-server" });
+  await redis.line(/Ready to accept/);
+  const there = (...commands: string[]) => redisReplies(`127.0.0.1:${other}`, ...commands);
+  assertEquals(await there("LLEN jobs", "STRLEN long", "SAVE", "SET extra 1"), ":2 :3000001 +OK +OK");
+  assertMatch(await server.ask("BGSAVE", "INFO persistence"), /^-ERR kv has not written .*bgsave_status:err/);
+
+  const follow = ["--addr", node, "--follow", "--replace"];
+  assertMatch((await runKv(["export", `redis://127.0.0.1:${port}`, ...follow])).err, /is this cluster/);
+  await using copy = new KvProcess(["export", url, ...follow]);
+  await copy.line(/^equal/);
+  await server.ask(
+    "LPOP jobs",
+    "DEL long",
+    `FUNCTION LOAD "#!lua name=l\\nredis.register_function('f', function() return 7 end)"`,
+  );
+  copy.signal("SIGTERM");
+  assertEquals(await copy.ended(), 0, copy.err);
+  assertEquals(await there("LLEN jobs", "DBSIZE", "FCALL f 0"), ":1 :1 :7");
+});

@@ -4,15 +4,38 @@ import type { SlotRows } from "./spool.ts";
 import { isWhole, type Stored } from "../collections/stored.ts";
 import { type KeyList, keyName } from "../key_list.ts";
 import type { SavedRow } from "../../client/api.ts";
+import type { Entry } from "../entry.ts";
+import { CATALOG_KEY, codeKey, type LibraryInfo } from "../../keyspace/redis/scripting/libraries.ts";
+import { RowType } from "../../keyspace/rows.ts";
+import type { Steps } from "../../keyspace/steps.ts";
+import { summaryOf } from "../../keyspace/tree/deadlines.ts";
+import { readBinary } from "../../platform/bytes.ts";
+import { KvError } from "../../platform/errors.ts";
 
 /** For a row with a type. */
-export function storedOf({ type, value }: SavedRow, { page }: SlotRows): Stored {
+export function storedOf({ type, value }: SavedRow, { page }: Pick<SlotRows, "page">): Stored {
   return { type: type as Stored["type"], root: value, page };
 }
 
 /** False if it has been added to `damaged`: one damaged collection must not cost all other keys. */
-export function checkWhole(row: SavedRow, rows: SlotRows, damaged: KeyList): boolean {
-  if (row.type === undefined || isWhole(storedOf(row, rows))) return true;
+export function* checkWhole(row: SavedRow, rows: SlotRows, damaged: KeyList): Steps<boolean> {
+  if (row.type === undefined || (yield* isWhole(storedOf(row, rows)))) return true;
   damaged.add(keyName(row.key, row.space), `the ${row.type} is damaged`);
   return false;
+}
+
+/** For a hash with TTLs on fields: when the first of them expires. */
+export function firstDeadlineOf({ type, value }: SavedRow): number | undefined {
+  return type === "hash" ? summaryOf({ type: RowType.Hash, value })?.firstMs : undefined;
+}
+
+/** The code, by the library's name. */
+export function savedLibraries(rows: readonly Entry[]): ReadonlyMap<string, string> {
+  const texts = new Map(rows.map(({ key, value }) => [readBinary(key), readBinary(value)]));
+  const catalog: LibraryInfo[] = JSON.parse(texts.get(CATALOG_KEY) ?? "[]");
+  return new Map(catalog.map(({ name, sha }) => {
+    const code = texts.get(codeKey(sha));
+    if (code === undefined) throw new KvError("invalid", `the backup lacks the code of the library ${name}`);
+    return [name, code];
+  }));
 }

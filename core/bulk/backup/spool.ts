@@ -1,7 +1,7 @@
 /** Holds a snapshot of the cluster while it is taken: the latest changes in memory, all else in a temporary file. */
 
 import { COLLECTIONS_FORMAT, FORMAT, STRINGS_FORMAT } from "./format.ts";
-import { mergeRuns, RunIndex, type RunRecord, writeRun } from "../runs.ts";
+import { mergeRuns, RunIndex, writeRun } from "../runs.ts";
 import type { Extent, ScratchFile } from "../scratch_file.ts";
 import type { SavedRow, SnapshotSink } from "../../client/api.ts";
 import { type RowName, rowName, RowType, Space, STORED_TYPE_NAMES } from "../../keyspace/rows.ts";
@@ -11,6 +11,7 @@ import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
 import { KvError } from "../../platform/errors.ts";
 import { VALUE_BYTES_MAX } from "../../platform/limits.ts";
 import { hasDeadlines } from "../../keyspace/tree/deadlines.ts";
+import type { Steps } from "../../keyspace/steps.ts";
 
 /** Rows that change again within so many bytes reach the file only once. */
 const MEMORY_BYTES_MAX = 32 * 2 ** 20;
@@ -46,13 +47,15 @@ export class Spool implements SnapshotSink {
   format = STRINGS_FORMAT;
   /** Whether any hash so far had a TTL on a field. */
   hasFieldTtls = false;
+  /** A key that has changed counts again. */
+  keysRead = 0;
   readonly #slots = new Map<number, { readonly keys: Table; readonly pages: Table }>();
   /** At least what the tables' `contents` take. */
   #memoryBytes = 0;
 
   constructor(
     private readonly file: ScratchFile,
-    readonly progress: (slots: number) => void = () => {},
+    private readonly progress: (keysRead: number) => void = () => {},
     private readonly memoryBytesMax = MEMORY_BYTES_MAX,
   ) {}
 
@@ -60,32 +63,30 @@ export class Spool implements SnapshotSink {
     this.#slots.delete(slot);
   }
 
-  put(slot: number, { space, key, value, version, type = "string", expiresMs = NaN }: SavedRow): void {
-    const code = STORED_TYPE_NAMES.findIndex((name) => name === type);
-    if (code < 0) throw new KvError("refused", "the cluster has a data type that only a newer kv can save");
+  put(slot: number, row: SavedRow): void {
+    const { space, key, value } = row, code = codeOf(row);
     this.hasFieldTtls ||= hasDeadlines({ type: code as RowType, value });
     this.format = Math.max(
       this.format,
       this.hasFieldTtls || key.length === 0 ? FORMAT : formatFor(space, code, value),
     );
-    head[TYPE] = code;
-    headView.setFloat64(VERSION, version);
-    headView.setFloat64(EXPIRES, expiresMs);
-    this.#add(slot, space, key, readBinary(head) + readBinary(value));
+    this.#add(slot, space, key, encodeRow(row));
+    if (space !== Space.Pages) this.progress(++this.keysRead);
   }
 
   delete(slot: number, space: number, key: Uint8Array): void {
     this.#add(slot, space, key, DELETED);
   }
 
-  rowsOf(slot: number): SlotRows {
+  *rowsOf(slot: number): Steps<SlotRows> {
     this.#flush();
     const { file } = this;
     const live = (space: number) =>
       mergeRuns(file, this.#table(slot, space).runs).filter(({ length }) => length > DELETED.length);
-    const pages = new RunIndex(file, live(Space.Pages));
+    const pages = new RunIndex(file);
+    yield* pages.fill(live(Space.Pages));
     return {
-      keys: () => live(0).map((record) => this.#rowOf(record)),
+      keys: () => live(0).map((record) => decodeRow(record.name, record.content ?? file.read(record))),
       page: (name) => {
         const extent = pages.find(rowName(Space.Pages, name));
         return extent && file.read(extent).subarray(HEAD_BYTES);
@@ -114,20 +115,33 @@ export class Spool implements SnapshotSink {
     }
     this.#memoryBytes = 0;
   }
+}
 
-  #rowOf(record: RunRecord): SavedRow {
-    const { name, content = this.file.read(record) } = record;
-    head.set(content.subarray(0, HEAD_BYTES));
-    const [type, expiresMs] = [head[TYPE]!, headView.getFloat64(EXPIRES)];
-    return {
-      space: name.charCodeAt(0),
-      key: bytesFromBinary(name.slice(1)),
-      value: content.subarray(HEAD_BYTES),
-      version: headView.getFloat64(VERSION),
-      type: type === 0 ? undefined : STORED_TYPE_NAMES[type],
-      expiresMs: Number.isNaN(expiresMs) ? undefined : expiresMs,
-    };
-  }
+function codeOf({ type = "string" }: SavedRow): number {
+  const code = STORED_TYPE_NAMES.findIndex((name) => name === type);
+  if (code < 0) throw new KvError("refused", "the cluster has a data type that only a newer kv can save");
+  return code;
+}
+
+/** All but its name, as a binary string. */
+export function encodeRow(row: SavedRow): string {
+  head[TYPE] = codeOf(row);
+  headView.setFloat64(VERSION, row.version);
+  headView.setFloat64(EXPIRES, row.expiresMs ?? NaN);
+  return readBinary(head) + readBinary(row.value);
+}
+
+export function decodeRow(name: RowName, content: Uint8Array): SavedRow {
+  head.set(content.subarray(0, HEAD_BYTES));
+  const [type, expiresMs] = [head[TYPE]!, headView.getFloat64(EXPIRES)];
+  return {
+    space: name.charCodeAt(0),
+    key: bytesFromBinary(name.slice(1)),
+    value: content.subarray(HEAD_BYTES),
+    version: headView.getFloat64(VERSION),
+    type: type === 0 ? undefined : STORED_TYPE_NAMES[type],
+    expiresMs: Number.isNaN(expiresMs) ? undefined : expiresMs,
+  };
 }
 
 function formatFor(space: number, type: number, value: Uint8Array): number {

@@ -8,7 +8,7 @@ import { type Call, valueOf } from "../../router/calls.ts";
 import { type Context, NO_SKEW, type Rows } from "../../keyspace/context.ts";
 import { encodeReply } from "../../keyspace/redis/reply.ts";
 import { openSession } from "../../keyspace/redis/session.ts";
-import { LONG_STRING, type RowType, TYPE_NAMES } from "../../keyspace/rows.ts";
+import { LONG_STRING, type Row, type RowType, STORED_TYPE_NAMES } from "../../keyspace/rows.ts";
 import { DamagedCollection } from "../../keyspace/tree/page.ts";
 import { PagedString } from "../../keyspace/tree/paged_string.ts";
 import { walkPages } from "../../keyspace/tree/walk.ts";
@@ -16,6 +16,8 @@ import { readBinary } from "../../platform/bytes.ts";
 import { KvError } from "../../platform/errors.ts";
 import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from "../../platform/limits.ts";
 import { hasDeadlines } from "../../keyspace/tree/deadlines.ts";
+import type { Session } from "../../keyspace/redis/command.ts";
+import type { Steps } from "../../keyspace/steps.ts";
 
 /** A command that reads more is repeated for fewer items. */
 const READ_BYTES_MAX = 16 << 20;
@@ -29,9 +31,9 @@ export interface Stored {
 }
 
 /** Whether all its pages are there, and fit together. */
-export function isWhole({ root, page }: Stored): boolean {
+export function* isWhole({ root, page }: Stored): Steps<boolean> {
   try {
-    for (const _ of walkPages(root, page));
+    for (const _ of walkPages(root, page)) yield;
     return true;
   } catch (error) {
     if (error instanceof DamagedCollection) return false;
@@ -42,29 +44,15 @@ export function isWhole({ root, page }: Stored): boolean {
 /** The collection must be whole. */
 export async function* readStored({ type, root, page }: Stored, nowMs: number): AsyncGenerator<Content> {
   if (type === LONG_STRING) return yield { value: PagedString.stored(root, page).read() };
-  const row = { type: TYPE_NAMES.indexOf(type) as RowType, value: root, expiresAtMs: 0 };
   let [bytes, bytesMax] = [0, Infinity];
-  const readPage: Rows["readPage"] = (_space, _key, name) => {
+  const readPage = (name: string) => {
     const found = page(name);
     if ((bytes += found?.length ?? 0) > bytesMax) {
       throw new KvError("too-large", "the items are too large to read at once");
     }
     return found;
   };
-  const context: Context = {
-    rows: { ...NO_ROWS, read: () => row, readPage },
-    limits: { keyBytesMax: KEY_BYTES_MAX, valueBytesMax: VALUE_BYTES_MAX },
-    ...{
-      nowMs,
-      random: () => 0,
-      spend: () => {},
-      spent: () => 0,
-      publish: refuse,
-      notify: refuse,
-      retryAfter: refuse,
-    },
-  };
-  const session = openSession(context, 0, 2);
+  const session = sessionOver({ type, root, page: readPage }, nowMs);
   const call: Call = (...words) =>
     Promise.try(() => {
       bytes = 0;
@@ -73,7 +61,7 @@ export async function* readStored({ type, root, page }: Stored, nowMs: number): 
       return valueOf(readBinary(encodeReply(reply, 2)));
     });
   const asksFor = (items: number) => void (bytesMax = items > 1 ? READ_BYTES_MAX : Infinity);
-  const askFieldTimes = hasDeadlines(row) ? call : undefined;
+  const askFieldTimes = hasDeadlines(rowOf({ type, root, page })) ? call : undefined;
   for await (
     const part of readCollection({
       call,
@@ -86,6 +74,29 @@ export async function* readStored({ type, root, page }: Stored, nowMs: number): 
   ) {
     yield { value: NO_VALUE, part };
   }
+}
+
+function rowOf({ type, root }: Stored): Row {
+  return { type: STORED_TYPE_NAMES.indexOf(type) as RowType, value: root, expiresAtMs: 0 };
+}
+
+/** For reading. Every key has this collection. */
+export function sessionOver(stored: Stored, nowMs: number): Session {
+  const row = rowOf(stored);
+  const context: Context = {
+    rows: { ...NO_ROWS, read: () => row, readPage: (_space, _key, name) => stored.page(name) },
+    limits: { keyBytesMax: KEY_BYTES_MAX, valueBytesMax: VALUE_BYTES_MAX },
+    ...{
+      nowMs,
+      random: () => 0,
+      spend: () => {},
+      spent: () => 0,
+      publish: refuse,
+      notify: refuse,
+      retryAfter: refuse,
+    },
+  };
+  return openSession(context, 0, 2);
 }
 
 function refuse(): never {

@@ -10,9 +10,13 @@ import { Checksum } from "../../rdb/checksum.ts";
 import { FIELD_TTLS_VERSION, Opcode, RDB_VERSION, ValueType } from "../../rdb/format.ts";
 import { encodeByte, encodeLength, encodeString, littleEndian } from "../../rdb/output.ts";
 import { encoderFor } from "../../keyspace/serial/write_values.ts";
+import { OWN_PROPERTY } from "../redis_files.ts";
+import type { Steps } from "../../keyspace/steps.ts";
+import type { PagedString } from "../../keyspace/tree/paged_string.ts";
 
 const BUFFER_BYTES = 1 << 16;
 
+/** No key may be added twice. */
 export class RdbWriter {
   readonly #checksum = new Checksum();
   #buffered: string;
@@ -27,6 +31,7 @@ export class RdbWriter {
     hasFieldTtls: boolean,
   ) {
     this.#buffered = `REDIS${String(hasFieldTtls ? FIELD_TTLS_VERSION : RDB_VERSION).padStart(4, "0")}`;
+    this.#write(OWN_PROPERTY);
     this.#write(
       encodeByte(Opcode.Property) + encodeString("ctime") + encodeString(`${Math.floor(nowMs / 1000)}`),
     );
@@ -37,16 +42,16 @@ export class RdbWriter {
     this.#write(encodeByte(Opcode.Library) + encodeString(code));
   }
 
-  /**
-   * No key may occur twice.
-   *
-   * @param firstMs for a hash with TTLs on fields: when the first of them expires
-   */
-  add(entry: Entry, firstMs?: number): void {
-    const { value, part } = entry;
-    if (part !== undefined) return this.#addPart(entry, part, firstMs);
-    this.#begin(entry, ValueType.String, encodeLength(value.length));
-    this.#writeBytes(value);
+  addString(entry: Entry): void {
+    this.#begin(entry, ValueType.String, encodeLength(entry.value.length));
+    this.#writeBytes(entry.value);
+  }
+
+  *addPaged(entry: Entry, string: PagedString): Steps<void> {
+    this.#begin(entry, ValueType.String, encodeLength(string.length));
+    for (let at = 0; at < string.length; at += BUFFER_BYTES) {
+      yield this.#writeBytes(string.read(at, at + BUFFER_BYTES));
+    }
   }
 
   end(): void {
@@ -55,14 +60,15 @@ export class RdbWriter {
     this.out(bytesFromBinary(this.#checksum.text));
   }
 
-  #addPart(entry: Entry, { type, items, isFirst, isLast }: Part, firstMs: number | undefined): void {
+  /** @param firstMs for a hash with TTLs on fields: when the first of them expires */
+  *addPart(entry: Entry, { type, items, isFirst, isLast }: Part, firstMs: number | undefined): Steps<void> {
     if (isFirst) this.#open = { encoder: encoderFor(type, this.nowMs, firstMs), parts: [] };
     const { encoder, parts } = known(this.#open, "the first part of a collection");
     const text = encoder.encode(items);
     if (!isLast) return void parts.push(this.scratch.append(bytesFromBinary(text)));
     this.#open = undefined;
     this.#begin(entry, encoder.code, encoder.head);
-    for (const extent of parts) this.#writeBytes(this.scratch.read(extent));
+    for (const extent of parts) yield this.#writeBytes(this.scratch.read(extent));
     this.#write(text);
   }
 

@@ -91,12 +91,17 @@ export class Mirror {
     return this.#slots.filter(({ slot, lsn }) => lsn < cut[slot]!).map(({ slot }) => slot);
   }
 
-  /** Gives the sink what has come meanwhile. With a cut it leaves out the changes beyond that, and closes the mirror. */
+  /** Gives the sink what has come meanwhile. With a cut it stays frozen, and keeps the changes beyond that. */
   thaw(cut?: readonly number[]): void {
     const backlog = this.#backlog ?? [];
     this.#backlog = undefined;
     for (const { slot, news, atMs } of backlog) this.#apply(slot, news, atMs, cut?.[slot]);
-    if (cut !== undefined) this.close();
+    if (cut === undefined) return;
+    this.#backlog = backlog.map(({ slot, news, atMs }) => {
+      const changes = news.changes.filter(({ version }) => version > cut[slot]!);
+      return { slot, news: { ...news, changes }, atMs };
+    });
+    for (const each of this.#slots) each.listings = 0;
   }
 
   /** Replaces the stream of this slot, which may have broken in silence. */
@@ -210,7 +215,6 @@ export class Mirror {
     each.waitedSinceMs = undefined;
     if (!each.isListed) return this.#await(each, `${each.feed!.address} does not answer`);
     if (stretch === undefined) return;
-    this.sink.progress?.(this.#slots.filter(({ isListed }) => isListed).length);
     this.#subscribe(source.current!);
   }
 
@@ -221,7 +225,7 @@ export class Mirror {
     };
     for (const change of news.changes) {
       if (change.version > throughLsn) break;
-      if (change.deleted) sink.delete(slot, change.space ?? 0, change.key);
+      if (change.deleted) sink.delete(slot, change.space ?? 0, change.key, change.expired);
       else put(change);
     }
     if (isFirst(news)) sink.clear(slot);

@@ -8,7 +8,7 @@ import type { User } from "../../../proto/gen/kv/v1/ring.ts";
 
 /** Rules may name these commands of Redis and Valkey, which nobody can run in kv. */
 const ABSENT = new Set(words(`
-  pfdebug pfselftest replconf restore-asking commandlog hotkeys client|capa client|import-source
+  pfdebug pfselftest restore-asking commandlog hotkeys client|capa client|import-source
   module|load module|loadex module|unload script|show memory|doctor memory|malloc-stats memory|purge
   memory|stats stralgo post host: delex digest increx trimslots xackdel xcfgset xdelex xidmprecord xnack
 `));

@@ -11,6 +11,7 @@ import type { Reply } from "../../keyspace/redis/reply.ts";
 import { splitAddress } from "../../platform/address.ts";
 import { maxmemoryOf, usageOf } from "./maxmemory.ts";
 import { roleInfo } from "./replication.ts";
+import { saveFields } from "./save.ts";
 
 type Fields = Readonly<Record<string, string | number>>;
 /** Asks the cluster once for all sections. */
@@ -96,14 +97,11 @@ async function memoryFields(session: ClientSession, usage: Usage): Promise<Field
   };
 }
 
-/** Every acknowledged write is on disk, so nothing is unsaved. No RDB file was ever written. */
-async function persistenceFields(_: ClientSession, usage: Usage): Promise<Fields> {
+/** Every acknowledged write is on disk, so nothing is unsaved. */
+async function persistenceFields(session: ClientSession, usage: Usage): Promise<Fields> {
   return {
-    ...zeros("loading async_loading rdb_changes_since_last_save rdb_bgsave_in_progress rdb_saves"),
-    rdb_last_save_time: 0,
-    rdb_last_bgsave_status: "ok",
-    rdb_last_bgsave_time_sec: -1,
-    rdb_current_bgsave_time_sec: -1,
+    ...zeros("loading async_loading rdb_changes_since_last_save"),
+    ...saveFields(session),
     aof_enabled: 1,
     ...zeros("aof_rewrite_in_progress aof_rewrite_scheduled aof_rewrites aof_delayed_fsync"),
     aof_last_rewrite_time_sec: -1,

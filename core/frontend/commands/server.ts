@@ -1,6 +1,8 @@
 /** WAIT, WAITAOF and TIME; the commands that tools probe a server with; and those that kv refuses, each with the way out. */
 
 import { timeoutOf } from "./client.ts";
+import { save } from "./save.ts";
+import { NO_REPLICAS } from "./sync.ts";
 import { always, verbatim, withSubcommands } from "./subcommands.ts";
 import { NO_BYTES } from "../output.ts";
 import { type ClientSession, Encoded, type SessionCommand } from "../session.ts";
@@ -57,13 +59,18 @@ function waiting(name: string, arity: number, run: typeof wait): SessionCommand 
 }
 
 /** As in Redis, the connection closes without a reply. */
-function shutdown(session: ClientSession, args: Args): Encoded {
+async function shutdown(session: ClientSession, args: Args): Promise<Encoded> {
   const options = args.slice(1).map((word) => word.toLowerCase()), { shutdown } = session.server.process;
   if (!options.every((word) => /^(nosave|save|now|force|abort)$/.test(word))) throw syntaxError();
   if (shutdown === undefined) {
     throw new CommandError("ERR a client cannot stop kv: send SIGTERM to the process");
   }
   if (options.includes("abort")) throw new CommandError("ERR No shutdown in progress.");
+  try {
+    if (options.includes("save")) await save(session.server);
+  } catch (error) {
+    if (!options.includes("force")) throw error;
+  }
   shutdown();
   session.link.quit();
   return new Encoded(NO_BYTES);
@@ -73,18 +80,14 @@ function versions({ server }: ClientSession): Reply {
   return verbatim(`kv ${server.process.version}, as Redis ver. ${REDIS_VERSION}\n`);
 }
 
-/** A command that kv does not run. Words that are not among its `options` get Redis' syntax error. */
-function refused(name: string, arity: number, error: string, options?: RegExp): SessionCommand {
-  const run = (_: ClientSession, args: Args) => {
-    const isValid = options === undefined || args.slice(1).every((word) => options.test(word));
-    throw isValid ? new CommandError(`ERR ${error}`) : syntaxError();
+/** A command that kv does not run. */
+function refused(name: string, arity: number, error: string): SessionCommand {
+  const run = () => {
+    throw new CommandError(`ERR ${error}`);
   };
   return { name, arity, flags: ["admin", "noscript"], group: "refused", run, isSecret: always };
 }
 
-/** A success would make a backup job copy a file that is missing, or that an earlier Redis has left. */
-const NO_RDB =
-  "kv writes no RDB file, and every acknowledged write is on disk already: use kv backup for a backup";
 const NO_CLUSTER = "This instance has cluster support disabled";
 const OWN_REPLICATION = "kv replicates by itself: use kv import and kv export to move data";
 const container = (name: string) => ({ name, arity: -2, flags: ["noscript"], group }) as const;
@@ -96,8 +99,6 @@ export const SERVER_COMMANDS: readonly SessionCommand[] = [
   waiting("waitaof", 4, waitaof),
   { name: "time", arity: 1, flags: ["fast"], group, run: ({ world }) => timeReply(world.clock.wallMs()) },
   { name: "lolwut", arity: -1, flags: ["readonly", "fast"], group, run: versions },
-  // No file was ever saved.
-  { name: "lastsave", arity: 1, flags: ["fast"], group, run: () => 0 },
   // Compaction always runs in the background.
   {
     name: "bgrewriteaof",
@@ -107,14 +108,11 @@ export const SERVER_COMMANDS: readonly SessionCommand[] = [
     run: () => ({ type: "status", text: "Background append only file rewriting started" }),
   },
   withSubcommands(container("module"), { list: { arity: 2, run: nothing } }),
-  refused("save", 1, NO_RDB),
-  refused("bgsave", -1, NO_RDB, /^schedule$/i),
   refused("cluster", -2, NO_CLUSTER),
   refused("readonly", 1, NO_CLUSTER),
   refused("readwrite", 1, NO_CLUSTER),
   refused("asking", 1, NO_CLUSTER),
-  refused("sync", 1, OWN_REPLICATION),
-  refused("psync", -3, OWN_REPLICATION),
+  refused("psync", -3, NO_REPLICAS),
   refused("migrate", -6, OWN_REPLICATION),
   refused("failover", -1, "kv fails over by itself: use kv admin drain to take a node out"),
   refused("debug", -2, "kv has no DEBUG command"),

@@ -105,7 +105,11 @@ swapdb 4.0.0 <index1> <index2> -- Exchange the keys of two databases
 flushall 1.0.0 [ASYNC|SYNC] -- Empty all 16 databases
 flushdb 1.0.0 [ASYNC|SYNC] -- Empty the current database
 info 1.0.0 [<section> ...] -- Show figures of this front end, and of the cluster's keys
-lastsave 1.0.0 -- Get 0: kv writes no RDB file
+lastsave 1.0.0 -- Tell when kv server last wrote its RDB file, or 0
+save 1.0.0 -- Write kv server's RDB file
+bgsave 1.0.0 [SCHEDULE] -- Begin to write kv server's RDB file
+sync 1.0.0 -- Get an RDB file, as redis-cli --rdb does
+replconf 3.0.0 [<option> <value>] ... -- Choose what SYNC sends
 latency 2.8.13 -- Inspect how long commands take at this front end
 latency|doctor 2.8.13 -- Sum up spikes, costly commands and slow nodes
 latency|graph 2.8.13 -- Draw an event's spikes as bars

@@ -31,8 +31,7 @@ function* hashItems(session: Session, key: string): Generator<Item> {
 }
 
 /** Group by group, which is all the order that the encoder needs. */
-function* streamItems(session: Session, key: string): Generator<Item> {
-  const stream = new Stream(session, key);
+export function* groupItems(stream: Stream): Generator<Item> {
   for (const group of Group.all(stream)) {
     yield { section: "groups", words: [group.name, formatId(group.lastId), `${group.entriesRead ?? ""}`] };
     for (const { name } of group.consumers()) yield { section: "consumers", words: [group.name, name] };
@@ -43,10 +42,19 @@ function* streamItems(session: Session, key: string): Generator<Item> {
       };
     }
   }
+}
+
+function* streamItems(session: Session, key: string): Generator<Item> {
+  const stream = new Stream(session, key);
+  yield* groupItems(stream);
   for (const { key: id, value } of stream.entries.ascending()) {
     yield { section: "entries", words: [formatId(id), ...decodeWords(value)] };
   }
-  yield {
+  yield stateItem(stream);
+}
+
+export function stateItem(stream: Stream): Item {
+  return {
     section: "state",
     words: [formatId(stream.lastId), `${stream.added}`, formatId(stream.maxDeletedId)],
   };

@@ -49,6 +49,11 @@ function withStandIn(key: string, id: string, calls: readonly Args[]): Args[] {
   return [["XADD", key, id, "", ""], ...calls, ["XTRIM", key, "MAXLEN", "0"], ["XSETID", key, "0-0"]];
 }
 
+/** For a pending item whose entry exists. */
+export function claimCall(key: string, [group, consumer, id, atMs, count]: readonly string[]): Args {
+  return ["XCLAIM", key, group!, consumer!, "0", id!, "TIME", atMs!, "RETRYCOUNT", count!, "FORCE", "JUSTID"];
+}
+
 function option(name: string, word: string | undefined): string[] {
   return word ? [name, word] : [];
 }
@@ -58,10 +63,7 @@ const STREAM_CALLS: Record<Section, (key: string, words: readonly string[]) => A
   groups: (key, [name, id, read]) => [["XGROUP", "CREATE", key, name!, id!, ...option("ENTRIESREAD", read)]],
   consumers: (key, words) => [["XGROUP", "CREATECONSUMER", key, ...words]],
   // XCLAIM needs the entry, which may have been deleted. That is why pending entries come before the real ones.
-  pending: (key, [group, consumer, id, atMs, count]) =>
-    withStandIn(key, id!, [
-      ["XCLAIM", key, group!, consumer!, "0", id!, "TIME", atMs!, "RETRYCOUNT", count!, "FORCE", "JUSTID"],
-    ]),
+  pending: (key, words) => withStandIn(key, words[2]!, [claimCall(key, words)]),
   entries: (key, words) => [["XADD", key, ...words]],
   state: (key, [id, added, deleted]) => [
     ["XSETID", key, id!, ...option("ENTRIESADDED", added), ...option("MAXDELETEDID", deleted)],

@@ -61,6 +61,11 @@ export function shiftDeadlines<R extends KeyRow>(row: R, aheadMs: number): R {
   return { ...row, value: encodeHead({ ...head, header }) };
 }
 
+/** The field that a key of the tree's first half names. */
+export function fieldOfDeadline(key: string): string | undefined {
+  return key[0] === BY_FIELD ? key.slice(1) : undefined;
+}
+
 /** Each field with a TTL exists, and has two entries: field → time, and time, field → nothing. */
 export class Deadlines {
   readonly #baseMs: number;

@@ -43,7 +43,8 @@ export function keyOf(name: string): string {
   return encodeUint(Math.imul(hash ^ hash >>> 11, 32769) >>> 0, HASH_BYTES) + name;
 }
 
-function memberOf({ key, value }: Entry): Member {
+/** Reads an entry of a tree that is sorted by hash. */
+export function memberOf({ key, value }: Entry): Member {
   return { name: key.slice(HASH_BYTES), value };
 }
 

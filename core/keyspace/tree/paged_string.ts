@@ -39,6 +39,11 @@ export class PagedString {
     return this.#length;
   }
 
+  /** Where the chunk with this key of the tree begins. */
+  offsetOf(key: string): number {
+    return decodeUint(key, 0, 4) * this.#chunkBytes;
+  }
+
   /** What is stored from `from` to before `to`, in order. All other bytes are zeros. */
   *extents(from: number, to: number): Generator<Extent, void> {
     const { tree } = this.collection, size = this.#chunkBytes;
@@ -47,7 +52,7 @@ export class PagedString {
     const first = tree.rankOf(keyOf(Math.floor(from / size)));
     const end = tree.rankOf(`${keyOf(Math.floor((to - 1) / size))}\0`);
     for (const { key, value } of tree.views(first, end)) {
-      const start = decodeUint(key, 0, 4) * size, at = Math.max(start, from);
+      const start = this.offsetOf(key), at = Math.max(start, from);
       yield { at, bytes: value.subarray(at - start, to - start) };
     }
   }

@@ -15,6 +15,7 @@ import { jsonField } from "../../../core/platform/text.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
 import { ScratchFile } from "../../../core/bulk/scratch_file.ts";
 import { openNameless } from "../../../core/platform/disk.ts";
+import { finished } from "../../../core/keyspace/steps.ts";
 
 function clusterWith(keys: readonly TypedKey[]): MemoryCluster {
   const cluster = new MemoryCluster();
@@ -244,7 +245,7 @@ Deno.test("spool: the last write of each row counts, in memory or in the file, a
     }
   }
   for (const [slot, expected] of model.entries()) {
-    const rows = spool.rowsOf(slot).keys().map(({ key, value, version }) =>
+    const rows = finished(spool.rowsOf(slot)).keys().map(({ key, value, version }) =>
       `${readBinary(key)},${readBinary(value)} ${version}`
     );
     assertEquals(rows.toArray(), [...expected.keys()].sort().map((key) => `${key},${expected.get(key)}`));
@@ -263,7 +264,7 @@ Deno.test("spool: pages are found by name, among many runs and index blocks", as
     if (random.chance(0.2)) spool.delete(0, row.space, row.key), model.delete(name);
     else spool.put(0, { ...row, type: undefined, expiresMs: undefined }), model.set(name, value);
   }
-  const rows = spool.rowsOf(0);
+  const rows = finished(spool.rowsOf(0));
   for (const name of ["a", ...Array.from({ length: 1000 }, (_, i) => `page${i}`), "z"]) {
     const page = rows.page(name);
     assertEquals(page && readBinary(page), model.get(name), name);

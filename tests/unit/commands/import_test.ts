@@ -176,9 +176,9 @@ Deno.test("import: a source that accepts the connection but never completes the 
   }
 });
 
-Deno.test("export: the URL of a database is refused, unless keys begin with it", async () => {
+Deno.test("export: the URL of a database is a prefix if keys begin with it", async () => {
   const cluster = new MemoryCluster().store("redis://known", "1");
-  const { code, err } = await cluster.kv(["export", "redis://:sesame@h"]);
+  const { code, err } = await cluster.kv(["export", "etcd://u:sesame@127.0.0.1"]);
   assertEquals([code, err.includes("sesame")], [2, false]);
   assertEquals((await cluster.kv(["export", "redis://"])).out, line("redis://known", "1"));
 });

@@ -125,7 +125,9 @@ export function contentOf({ type }: TypedKey, [ttlMs, reply]: readonly unknown[]
   const stable = (value: unknown): unknown =>
     !Array.isArray(value)
       ? /^1\d{12}$/.test(`${value}`) ? hours(value) : `${value}`
-      : value.filter((_, i) => !/^(\w+-time|radix-tree-\w+|lag)$/.test(`${value[i - i % 2]}`)).map(stable);
+      : value.filter((_, i) =>
+        !/^(\w+-time|radix-tree-\w+|lag|(idmp|pids|iids|nacked)-\w+)$/.test(`${value[i - i % 2]}`)
+      ).map(stable);
   const words = reply as string[];
   const pairs = () => words.flatMap((name, i) => i % 2 === 0 ? [JSON.stringify([name, words[i + 1]])] : []);
   const content = type === "hash"

@@ -19,7 +19,9 @@ type World = Awaited<ReturnType<typeof world>>;
 
 class MemorySink implements SnapshotSink {
   readonly #slots = new Map<number, Map<string, SavedRow>>();
+  /** The listings of so many slots have begun. */
   progress = (_slots: number) => {};
+  atCut?: () => Promise<boolean>;
 
   get rows(): SavedRow[] {
     return [...this.#slots.values()].flatMap((rows) => [...rows.values()]);
@@ -27,6 +29,7 @@ class MemorySink implements SnapshotSink {
 
   clear(slot: number): void {
     this.#slots.set(slot, new Map());
+    this.progress(this.#slots.size);
   }
 
   put(slot: number, row: SavedRow): void {
@@ -71,6 +74,10 @@ async function assertWhole(
 ) {
   const before = transfers.acknowledged;
   assertEquals(await run(client.snapshot(sink)), { isOfOneMoment: true });
+  assertBalanced(sink, before);
+}
+
+function assertBalanced(sink: MemorySink, before: number): void {
   const sum = (prefix: string) =>
     sink.rows.reduce((sum, { key, value }) => sum + (textOf(key).startsWith(prefix) ? +textOf(value) : 0), 0);
   assertEquals(sum("account"), 0, "a transfer is torn");
@@ -87,6 +94,23 @@ Deno.test("a backup is of one moment: each has the same sum, while transfers run
   }
   transfers.isOver = true;
   assertEquals(each.stage.cluster.violations, []);
+});
+
+Deno.test("one snapshot after another: each is of one moment, also after a failover", async () => {
+  const each = await world(), clock = each.stage.cluster.clients[0]!.clock!;
+  const [transfers, sink] = [startTransfers(each), new MemorySink()];
+  let [cuts, before] = [0, 0];
+  sink.atCut = async () => {
+    assertBalanced(sink, before);
+    if (++cuts === 5) return false;
+    if (cuts === 3) each.stage.ownerOf(ACCOUNTS[0]!).kill("process");
+    await clock.sleep(30);
+    before = transfers.acknowledged;
+    return true;
+  };
+  await each.run(each.client.snapshot(sink));
+  transfers.isOver = true;
+  assertEquals([cuts, each.stage.cluster.violations], [5, []]);
 });
 
 for (const [when, slots] of [["while it lists", 3], ["just before its cut", 13]] as const) {

@@ -1,0 +1,125 @@
+/** `kv export URL`: copies the cluster into a server of Redis' protocol, once or until a signal. */
+
+import { RedisTarget, type TargetOptions } from "./redis_target.ts";
+import { CopyReport, withProgressLines } from "./report.ts";
+import { copyTimeoutMs } from "../bulk/options.ts";
+import { keysExpected } from "../bulk/progress.ts";
+import { type Context, ExitCode, UsageError } from "../framework/command.ts";
+import { stopSignal } from "../framework/io.ts";
+import { addressOf, endpointOf } from "../import/endpoint.ts";
+import { databaseOf } from "../keyspace/stored.ts";
+import { keyName } from "../../core/bulk/key_list.ts";
+import { copyCluster } from "../../core/bulk/outbound/follow.ts";
+import { Pacer } from "../../core/bulk/pacer.ts";
+import type { Client } from "../../core/client/api.ts";
+import { bytesFromBinary } from "../../core/platform/bytes.ts";
+import { openNameless } from "../../core/platform/disk.ts";
+import { KvError, messageOf } from "../../core/platform/errors.ts";
+import { duration } from "../../core/platform/quantities.ts";
+import { systemClock } from "../../core/platform/system.ts";
+import { TRANSACTIONS_LEVEL } from "../../core/ring/ring.ts";
+
+const SLICE_MS = 20;
+const LAYER_BYTES = 16 << 20;
+const RETRY_MS = 3000;
+const SKEW_MS_MAX = 1000;
+
+export async function exportToRedis(context: Context, client: Client): Promise<number> {
+  const { io, flags, args: [url] } = context,
+    endpoint = endpointOf(url!, flags),
+    address = addressOf(endpoint);
+  if (endpoint.kind !== "redis") throw new UsageError("kv export cannot copy to etcd: name a redis:// URL");
+  if (flags.text("format") !== undefined) throw new UsageError("--format is for a file, not for a URL");
+  const db = databaseOf(flags) ?? (endpoint.database === undefined ? undefined : 0);
+  if (db !== databaseOf(flags)) {
+    io.err("the URL names one database, so only database 0 is copied; --db chooses another");
+  }
+  const options = { endpoint, db, timeoutMs: copyTimeoutMs(context), replaces: flags.boolean("replace") };
+  const { level, following } = await client.ring();
+  if (level < TRANSACTIONS_LEVEL) {
+    throw new KvError("refused", "the cluster has older servers: upgrade them first");
+  }
+  // Its keys may be old or incomplete, and the target may be their source.
+  if (following !== undefined) {
+    throw new UsageError("this cluster still follows a Redis: finish that move with REPLICAOF NO ONE");
+  }
+  await checkTarget(context, client, options);
+  const stop = flags.boolean("follow") ? stopRequest(context) : undefined;
+  for (;; await systemClock.sleep(RETRY_MS)) {
+    try {
+      if (await copy(context, client, options, stop) || stop === undefined) break;
+      io.err(
+        `clients still write to this cluster, so ${address} lacks their latest writes. Stop them, and run this again with --replace`,
+      );
+      return ExitCode.unfinished;
+    } catch (cause) {
+      if (stop?.aborted === false && cause instanceof KvError && cause.code === "unavailable") {
+        io.err(`warning: ${cause.message}. The copy starts over`);
+        continue;
+      }
+      const message = `the copy is incomplete: ${messageOf(cause)}. To finish, run it again with --replace`;
+      throw new KvError("outcome-unknown", message, {}, { cause });
+    }
+  }
+  io.err("not copied: versions, users, settings, and the scripts of SCRIPT LOAD");
+  return ExitCode.done;
+}
+
+function stopRequest({ io }: Context): AbortSignal {
+  const stop = new AbortController();
+  void stopSignal(io, ["SIGINT", "SIGTERM"], "copying the last round; a second signal stops at once").then(
+    () => stop.abort(),
+  );
+  io.err(
+    "to switch: stop the writers, end this with Ctrl-C or SIGTERM, and start them on the target if it exits with 0",
+  );
+  return stop.signal;
+}
+
+async function checkTarget({ io }: Context, client: Client, options: TargetOptions): Promise<void> {
+  using target = new RedisTarget(options);
+  await target.open();
+  const address = addressOf(options.endpoint);
+  if (await target.sharesKeys(async (db, key) => await client.databases.describe(db, key) !== undefined)) {
+    throw new UsageError(
+      `${address} is this cluster itself. --addr names the cluster, and the URL the target`,
+    );
+  }
+  const first = options.replaces ? undefined : await target.keys().next();
+  if (first?.done === false) {
+    const key = keyName(bytesFromBinary(first.value.slice(1)), first.value.charCodeAt(0));
+    throw new UsageError(
+      `${address} has keys, such as ${key}. Nothing was copied; --replace overwrites or deletes them all`,
+    );
+  }
+  const skewMs = await target.skewMs();
+  if (skewMs > SKEW_MS_MAX) {
+    io.err(`warning: the clock of ${address} is off by ${duration(skewMs)}, and so will the TTLs be`);
+  }
+}
+
+/** One attempt. Resolves with whether the two are equal. */
+async function copy(
+  context: Context,
+  client: Client,
+  options: TargetOptions,
+  stop: AbortSignal | undefined,
+): Promise<boolean> {
+  const io = withProgressLines(context.io);
+  using target = new RedisTarget(options);
+  using listener = new CopyReport(io, addressOf(options.endpoint), await keysExpected(io, client));
+  await target.open();
+  return await copyCluster({
+    client,
+    target,
+    listener,
+    stop,
+    timeoutMs: options.timeoutMs,
+    slots: (await client.ring()).slots.length,
+    pacer: new Pacer(systemClock, SLICE_MS),
+    spilling: { open: openNameless, memoryBytes: LAYER_BYTES },
+  }).catch((error) => {
+    listener.failed();
+    throw error;
+  });
+}

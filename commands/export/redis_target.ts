@@ -1,0 +1,207 @@
+/** A Redis, a Redis Cluster or another kv as the target of an export. */
+
+import { shardFinder } from "./hash_slots.ts";
+import type { Endpoint, HostPort } from "../import/endpoint.ts";
+import { scan } from "../import/redis.ts";
+import { RedisConnection, RedisError } from "../import/redis_connection.ts";
+import { modeOf, serverFacts, shardsOf } from "../import/redis_layout.ts";
+import { keyName } from "../../core/bulk/key_list.ts";
+import type { Target } from "../../core/bulk/outbound/target.ts";
+import type { Args } from "../../core/keyspace/redis/command.ts";
+import { DATABASES, type RowName, rowName } from "../../core/keyspace/rows.ts";
+import { bytesFromBinary, readBinary } from "../../core/platform/bytes.ts";
+import { KvError } from "../../core/platform/errors.ts";
+import { systemClock, systemRandom } from "../../core/platform/system.ts";
+
+/** Two batches are in flight. A command counts with its words, and {@link COMMAND_BYTES}. */
+const BATCH_BYTES = 1 << 20;
+const COMMAND_BYTES = 1000;
+const PROBE_TTL_MS = 60_000;
+/** These errors may pass. */
+const OUTAGES = /^(TRYAGAIN|UNKNOWN|LOADING|BUSY|MOVED|ASK|CLUSTERDOWN|NOREPLICAS)$/;
+
+export interface TargetOptions {
+  readonly endpoint: Endpoint;
+  readonly timeoutMs: number;
+  /** The only database of the cluster that is copied. */
+  readonly db: number | undefined;
+  /** It may lose its own keys and libraries. */
+  readonly replaces: boolean;
+}
+
+interface Server {
+  readonly place: HostPort;
+  readonly control: RedisConnection;
+  /** From before the copy. */
+  readonly facts: ReadonlyMap<string, string>;
+  /** By the cluster's database. A SELECT that failed within a pipeline would misdirect the commands behind it. */
+  readonly databases: Map<number, RedisConnection>;
+}
+
+const wire = (word: string) => /[\x80-\xff]/.test(word) ? Buffer.from(word, "latin1") : word;
+
+export class RedisTarget implements Target, Disposable {
+  readonly #opened = new DisposableStack();
+  readonly #servers: Server[] = [];
+  #serverOf = (_key: string) => 0;
+  #hasStreamCounters = true;
+  #libraries: ReadonlyMap<string, string> | undefined;
+  /** These never reject. */
+  #batch: Promise<unknown>[] = [];
+  #formerBatch: Promise<unknown>[] = [];
+  #batchBytes = 0;
+  #failure: Error | undefined;
+
+  constructor(private readonly options: TargetOptions) {}
+
+  async open(): Promise<void> {
+    const { endpoint } = this.options, seed = await this.#server(endpoint), mode = modeOf(seed.facts);
+    if (mode === "sentinel") {
+      throw new KvError("invalid", `${seed.control.address} is a Redis Sentinel. Name its master`);
+    }
+    this.#hasStreamCounters = !(parseInt(seed.facts.get("redis_version") ?? "") < 7);
+    if (mode !== "cluster") return void this.#servers.push(seed);
+    const shards = await shardsOf(seed.control, endpoint);
+    for (const shard of shards) this.#servers.push(await this.#server(shard));
+    this.#serverOf = shardFinder(shards);
+  }
+
+  /** By how much its clock certainly differs from this machine's. */
+  async skewMs(): Promise<number> {
+    const beforeMs = systemClock.wallMs(), time = await this.#servers[0]!.control.optional<Buffer[]>("TIME");
+    const thereMs = time ? 1000 * Number(time[0]) + Number(time[1]) / 1000 : beforeMs;
+    return Math.max(0, beforeMs - thereMs, thereMs - systemClock.wallMs());
+  }
+
+  /** Whether a key that is written here for a moment appears in the cluster. */
+  async sharesKeys(isInCluster: (db: number, key: string) => Promise<boolean>): Promise<boolean> {
+    const { db = 0, endpoint: { database = db } } = this.options, key = `kv-export:${systemRandom.uuid()}`;
+    const server = this.#servers[this.#serverOf(key)]!, redis = await this.#database(server, db);
+    await redis.send("SET", key, "", "PX", `${PROBE_TTL_MS}`);
+    try {
+      return database < DATABASES && await isInCluster(database, key);
+    } finally {
+      await redis.send("DEL", key);
+    }
+  }
+
+  takes(db: number): boolean {
+    return db === (this.options.db ?? db);
+  }
+
+  async *keys(): AsyncGenerator<RowName> {
+    for (const server of this.#servers) {
+      for (let db = 0; db < DATABASES; db++) {
+        const exists = this.options.db !== undefined || db === 0 ||
+          await server.control.optional("SELECT", `${db}`) && await server.control.optional("DBSIZE") !== 0;
+        if (!exists || !this.takes(db)) continue;
+        for await (const keys of scan(await this.#database(server, db))) {
+          yield* keys.map((key) => rowName(db, readBinary(key)));
+        }
+      }
+    }
+  }
+
+  async send(name: RowName, args: Args): Promise<void> {
+    const db = name.charCodeAt(0), key = name.slice(1), server = this.#servers[this.#serverOf(key)]!;
+    const redis = server.databases.get(db) ?? await this.#database(server, db);
+    const words = this.#hasStreamCounters ? args : withoutStreamCounters(args);
+    this.#batch.push(
+      redis.send(words[0]!, ...words.slice(1).map(wire)).catch((error) =>
+        this.#failure ??= named(keyName(bytesFromBinary(key), db), error)
+      ),
+    );
+    this.#batchBytes += words.reduce((bytes, { length }) => bytes + length, COMMAND_BYTES);
+    if (this.#batchBytes >= BATCH_BYTES) await this.#endBatch();
+  }
+
+  async has(name: RowName): Promise<boolean> {
+    const key = name.slice(1),
+      redis = await this.#database(this.#servers[this.#serverOf(key)]!, name.charCodeAt(0));
+    return await redis.send("EXISTS", wire(key)) === 1;
+  }
+
+  async setLibraries(libraries: ReadonlyMap<string, string>): Promise<boolean> {
+    if (this.#libraries === undefined && this.options.replaces && this.options.db === undefined) {
+      for (const { control } of this.#servers) await control.optional("FUNCTION", "FLUSH");
+    }
+    const former: typeof libraries = this.#libraries ?? new Map();
+    const only = (one: typeof former, other: typeof former) =>
+      [...one].filter(([name, code]) => other.get(name) !== code);
+    // All deletions come first, since a function may have moved to another library.
+    const calls = [
+      ...only(former, libraries).map(([name]) => ({ name, words: ["DELETE", name] })),
+      ...only(libraries, former).map(([name, code]) => ({ name, words: ["LOAD", "REPLACE", code] })),
+    ];
+    for (const { name, words } of calls) {
+      await Promise.all(this.#servers.map(({ control }) => control.send("FUNCTION", ...words.map(wire))))
+        .catch((error) => Promise.reject(named(`the function library ${name}`, error)));
+    }
+    this.#libraries = libraries;
+    return calls.length > 0;
+  }
+
+  async settle(): Promise<void> {
+    await this.#endBatch();
+    await this.#endBatch();
+    for (const { control, facts } of this.#servers) {
+      const evicted = Number((await serverFacts(control)).get("evicted_keys")) -
+        Number(facts.get("evicted_keys"));
+      if (evicted > 0) {
+        throw new KvError(
+          "refused",
+          `Redis at ${control.address} has evicted ${evicted} keys: raise its maxmemory`,
+        );
+      }
+    }
+  }
+
+  [Symbol.dispose](): void {
+    this.#opened.dispose();
+  }
+
+  /** Waits for the batch before. */
+  async #endBatch(): Promise<void> {
+    await Promise.all(this.#formerBatch);
+    [this.#formerBatch, this.#batch, this.#batchBytes] = [this.#batch, [], 0];
+    if (this.#failure !== undefined) throw this.#failure;
+  }
+
+  async #connect(place: HostPort): Promise<RedisConnection> {
+    return this.#opened.use(await RedisConnection.open(this.options.endpoint, place, this.options.timeoutMs));
+  }
+
+  async #server(place: HostPort): Promise<Server> {
+    const control = await this.#connect(place);
+    return { place, control, facts: await serverFacts(control), databases: new Map() };
+  }
+
+  async #database({ place, databases }: Server, db: number): Promise<RedisConnection> {
+    if (databases.has(db)) return databases.get(db)!;
+    const redis = await this.#connect(place), there = this.options.endpoint.database ?? db;
+    if (there !== 0) {
+      await redis.send("SELECT", `${there}`).catch((error) => Promise.reject(named(`database ${db}`, error)));
+    }
+    databases.set(db, redis);
+    return redis;
+  }
+}
+
+/** Its code is `unavailable` only if another attempt may succeed. */
+function named(what: string, cause: Error): Error {
+  if (!(cause instanceof RedisError)) return cause;
+  const hint = /unknown command.*HPEXPIREAT/i.test(cause.message)
+    ? ". TTLs on hash fields need Redis 7.4 or Valkey 9"
+    : "";
+  return new KvError(
+    OUTAGES.test(cause.kind) ? "unavailable" : "refused",
+    `${what}: ${cause.message}${hint}`,
+    {},
+    { cause },
+  );
+}
+
+/** Redis before 7 has none. */
+function withoutStreamCounters(args: Args): Args {
+  return args[0] === "XSETID" ? args.slice(0, 3) : args[0] === "XGROUP" ? args.slice(0, 5) : args;
+}

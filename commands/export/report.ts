@@ -1,0 +1,71 @@
+/** What an export to a URL says while it runs. Only `equal` and `behind` go to standard output. */
+
+import { Bar } from "../framework/bar.ts";
+import type { Io } from "../framework/io.ts";
+import type { Applied, Progress } from "../../core/bulk/outbound/copier.ts";
+import type { CopyListener } from "../../core/bulk/outbound/follow.ts";
+import { duration } from "../../core/platform/quantities.ts";
+
+const LINE_EVERY_MS = 10_000;
+
+/** Without a terminal, progress is a line now and then. */
+export function withProgressLines(io: Io): Io {
+  let shownMs = performance.now();
+  const progress = (text: string) => {
+    if (text === "" || performance.now() - shownMs < LINE_EVERY_MS) return;
+    shownMs = performance.now();
+    io.err(text);
+  };
+  return { progress, ...io };
+}
+
+export class CopyReport implements CopyListener, Disposable {
+  readonly #reading: Bar;
+  #pass: Bar | undefined;
+  /** Undefined before the end of the first round. */
+  #appliedMs: number | undefined;
+  #isEqual = false;
+
+  constructor(private readonly io: Io, private readonly address: string, keysExpected: number) {
+    this.#reading = new Bar(io, keysExpected);
+  }
+
+  reading(keys: number): void {
+    this.#reading.show(keys, keys, " read");
+  }
+
+  readonly applying: Progress = (pass, done, total) => {
+    if (done === 0) this.#pass = new Bar(this.io, total);
+    else if (this.#pass?.isLong) this.#pass.show(done, done, ` ${pass}`);
+  };
+
+  applied({ keys, swept }: Applied, lagMs: number): void {
+    const { io, address } = this, formerMs = this.#appliedMs, nowMs = this.#appliedMs = performance.now();
+    io.progress?.("");
+    if (swept > 0) io.err(`${swept} keys that only ${address} had were deleted`);
+    if (formerMs === undefined) return io.err(`${keys} keys were copied to ${address}`);
+    io.progress?.(
+      `following: ${keys} keys in the last round, ${Math.ceil(1000 * keys / (nowMs - formerMs))}/s, lag ${
+        duration(lagMs)
+      }`,
+    );
+  }
+
+  equal(isEqual: boolean): void {
+    this.#isEqual = isEqual;
+    this.io.progress?.("");
+    this.io.out(
+      isEqual
+        ? `equal: ${this.address} has every write so far\n`
+        : `behind: ${this.address} may lack writes\n`,
+    );
+  }
+
+  failed(): void {
+    if (this.#isEqual) this.equal(false);
+  }
+
+  [Symbol.dispose](): void {
+    this.io.progress?.("");
+  }
+}

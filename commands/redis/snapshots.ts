@@ -1,0 +1,95 @@
+/** The RDB files of a Redis port, on the real disk. The code that writes them is loaded at first use. */
+
+import { basename, dirname } from "node:path";
+import { quietly } from "../framework/io.ts";
+import { KeyList } from "../../core/bulk/key_list.ts";
+import { Pacer } from "../../core/bulk/pacer.ts";
+import { isWrittenByKv, OWN_START_BYTES } from "../../core/bulk/redis_files.ts";
+import { ScratchFile } from "../../core/bulk/scratch_file.ts";
+import type { Client } from "../../core/client/api.ts";
+import type { DumpFile, SnapshotRequest } from "../../core/frontend/snapshots.ts";
+import { readBinary } from "../../core/platform/bytes.ts";
+import { openNameless, systemDisk } from "../../core/platform/disk.ts";
+import { KvError } from "../../core/platform/errors.ts";
+import type { DiskFile } from "../../core/platform/ports.ts";
+import { systemClock } from "../../core/platform/system.ts";
+
+/** Commands wait this long for a snapshot's work. */
+const SLICE_MS = 2;
+
+/** Temporary files go into `directory`, by default $TMPDIR. */
+async function writeInto(
+  file: DiskFile,
+  { client, signal, hasKeys }: SnapshotRequest,
+  directory?: string,
+): Promise<void> {
+  const { writeRdb } = await import("../../core/bulk/rdb/snapshot.ts");
+  using scratch = new ScratchFile(() => openNameless(directory));
+  const refuse = (problem: string) => {
+    throw new KvError("refused", `${problem}. kv export --format rdb saves what it can`);
+  };
+  let size = 0;
+  const { isOfOneMoment } = await writeRdb({
+    client,
+    scratch,
+    pacer: new Pacer(systemClock, SLICE_MS, signal),
+    damaged: new KeyList(refuse, true),
+    isWanted: () => hasKeys,
+    out(bytes) {
+      file.write(bytes, size);
+      size += bytes.length;
+    },
+  });
+  if (!isOfOneMoment) refuse("the cluster has older servers, which cannot give a snapshot of one moment");
+}
+
+/** See `ProcessFacts.snapshot`. */
+export async function temporarySnapshot(request: SnapshotRequest, directory?: string): Promise<DiskFile> {
+  const file = openNameless(directory);
+  try {
+    await writeInto(file, request, directory);
+    return file;
+  } catch (error) {
+    file.close();
+    throw error;
+  }
+}
+
+/** `dbfilename`. It replaces only what kv has written. */
+export class OwnDumpFile implements DumpFile {
+  /** @param connect opens a client with the server's own rights */
+  constructor(private readonly path: string, private readonly connect: () => Promise<Client>) {}
+
+  get savedMs(): number {
+    return quietly(() => isWrittenByKv(this.#start()) && Deno.statSync(this.path).mtime?.getTime()) || 0;
+  }
+
+  check(): void {
+    if (!systemDisk.exists(this.path) || isWrittenByKv(this.#start())) return;
+    throw new KvError(
+      "refused",
+      `kv has not written ${this.path}, and never changes it: move it away, or set another dbfilename`,
+    );
+  }
+
+  async save(): Promise<void> {
+    const directory = dirname(this.path), temporary = `${directory}/temp-kv-${basename(this.path)}`;
+    using stack = new DisposableStack();
+    const client = stack.adopt(await this.connect(), (client) => client.close());
+    const file = stack.adopt(systemDisk.open(temporary, "if-missing", 0o640), (file) => file.close());
+    stack.defer(() => quietly(() => systemDisk.remove(temporary)));
+    file.truncate(0);
+    await writeInto(file, { client, hasKeys: true }, directory);
+    await file.sync();
+    this.check();
+    await systemDisk.rename(temporary, this.path);
+    await systemDisk.syncDirectory(directory);
+  }
+
+  /** Empty if it cannot be read. */
+  #start(): string {
+    const bytes = new Uint8Array(OWN_START_BYTES);
+    using file = quietly(() => Deno.openSync(this.path));
+    return readBinary(bytes, 0, quietly(() => file?.readSync(bytes)) ?? 0);
+  }
+}

@@ -1,0 +1,207 @@
+/** Applies rounds to a target. After each, the target has what the cluster had at the round's cut. */
+
+import { Layer, Layers, type Spilling, TOMBSTONE } from "./layers.ts";
+import { PATCHES } from "./patch.ts";
+import { type KeyChange, pageIn, type Round } from "./round.ts";
+import type { Target } from "./target.ts";
+import type { Versions } from "./tree_diff.ts";
+import { firstDeadlineOf, savedLibraries, storedOf } from "../backup/saved_keys.ts";
+import { decodeRow, encodeRow } from "../backup/spool.ts";
+import { readStored, type Stored } from "../collections/stored.ts";
+import { keyName } from "../key_list.ts";
+import type { Pacer } from "../pacer.ts";
+import type { SavedRow } from "../../client/api.ts";
+import type { Args } from "../../keyspace/redis/command.ts";
+import { LONG_STRING, type RowName, Space } from "../../keyspace/rows.ts";
+import { addingCalls, fieldTtlCalls } from "../../keyspace/serial/calls.ts";
+import { decodeHead } from "../../keyspace/tree/collection.ts";
+import { DamagedCollection } from "../../keyspace/tree/page.ts";
+import { PagedString } from "../../keyspace/tree/paged_string.ts";
+import { readBinary } from "../../platform/bytes.ts";
+import { KvError } from "../../platform/errors.ts";
+import { fnv1a32Binary, slotOf } from "../../ring/keys.ts";
+
+const STRING_PART_BYTES = 1 << 20;
+/** A patch waits for a reply first, so a collection with fewer members is copied whole. */
+const PATCHED_MEMBERS_MIN = 200;
+
+export interface CopyParts {
+  readonly target: Target;
+  readonly pacer: Pacer;
+  readonly spilling: Spilling;
+  readonly slots: number;
+}
+
+/** Each pass counts keys from 0. `total` is 0 if it is unknown. */
+export type Progress = (
+  pass: "found there" | "checked there" | "written",
+  done: number,
+  total: number,
+) => void;
+
+export interface Applied {
+  /** Those that clients have written or deleted. */
+  readonly keys: number;
+  /** Those that only the target had. */
+  readonly swept: number;
+  readonly hasNewLibraries: boolean;
+}
+
+/** After a failure it must not be used again. */
+export class Copier implements Disposable {
+  /** Within a round, the newest layer of each is that round's. */
+  readonly #pages: Layers;
+  /** The rows of the keys that are {@link isRemembered}. */
+  readonly #roots: Layers;
+  readonly #functionRows = new Map<RowName, SavedRow>();
+
+  constructor(private readonly parts: CopyParts) {
+    [this.#pages, this.#roots] = [new Layers(parts.spilling), new Layers(parts.spilling)];
+  }
+
+  /** It disposes of the round's layers. */
+  async apply(round: Round, progress: Progress): Promise<Applied> {
+    const { target, pacer, spilling } = this.parts, roots = this.#roots.push(new Layer(spilling));
+    using changed = round.keys;
+    await pacer.run(this.#pages.push(round.pages).seal());
+    await pacer.run(changed.seal());
+    const swept = await this.#sweep(round, progress);
+    let [keys, done] = [0, 0];
+    for (const change of round.changes()) {
+      const { name, row } = change;
+      progress("written", done++, changed.size);
+      if (name.charCodeAt(0) === Space.System) {
+        if (row === undefined) this.#functionRows.delete(name);
+        else this.#functionRows.set(name, row);
+        continue;
+      }
+      const content = this.#roots.get(name, 1), old = content && decodeRow(name, content);
+      await this.#copy(round, change, old);
+      if (row !== undefined && isRemembered(row)) roots.set(name, encodeRow(row));
+      else if (old !== undefined) roots.set(name, TOMBSTONE);
+      if (!isExpiry(change, old, pacer.clock.wallMs())) keys++;
+    }
+    const hasNewLibraries = await target.setLibraries(savedLibraries([...this.#functionRows.values()]));
+    await target.settle();
+    await pacer.run(roots.seal());
+    for (const layers of [this.#pages, this.#roots]) await pacer.run(layers.compact());
+    return { keys, swept, hasNewLibraries };
+  }
+
+  [Symbol.dispose](): void {
+    this.#pages[Symbol.dispose]();
+    this.#roots[Symbol.dispose]();
+  }
+
+  /** Deletes what the listings of slots have left out. */
+  async #sweep({ listings, keys }: Round, progress: Progress): Promise<number> {
+    if (listings.size === 0) return 0;
+    const { target, slots, spilling, pacer } = this.parts;
+    const isGone = (name: RowName) => listings.has(slotOf(fnv1a32Binary(name, 1), slots)) && !keys.has(name);
+    for (const name of this.#functionRows.keys()) if (isGone(name)) this.#functionRows.delete(name);
+    // It sorts them. Lookups in the order of SCAN would each read a block of the index.
+    using there = new Layer(spilling);
+    for await (const name of target.keys()) {
+      progress("found there", there.size, 0);
+      there.set(name, "");
+    }
+    await pacer.run(there.seal());
+    let [swept, done] = [0, 0];
+    for (const [name] of there.entries()) {
+      progress("checked there", done++, there.size);
+      if (pacer.isDue) await pacer.pause();
+      if (!isGone(name)) continue;
+      await this.#send(name, ["DEL", name.slice(1)]);
+      swept++;
+    }
+    return swept;
+  }
+
+  async #copy({ pages }: Round, { name, slot, row }: KeyChange, old: SavedRow | undefined): Promise<void> {
+    const key = name.slice(1);
+    if (row === undefined) return await this.#send(name, ["DEL", key]);
+    const stored = (row: SavedRow, skipped: number) =>
+      storedOf(row, { page: (page) => this.#pages.get(pageIn(slot, page), skipped) });
+    try {
+      if (row.type === undefined) await this.#send(name, ["SET", key, readBinary(row.value)]);
+      else {
+        const now = stored(row, 0), isWritten = (page: string) => pages.has(pageIn(slot, page));
+        if (
+          old === undefined || !isPatchable(old, row) ||
+          !await this.#patch(name, { old: stored(old, 1), now, isWritten })
+        ) {
+          for await (const args of wholeCalls(key, now, this.parts.pacer.clock.wallMs())) {
+            await this.#send(name, args);
+          }
+        }
+      }
+    } catch (cause) {
+      if (!(cause instanceof DamagedCollection)) throw cause;
+      const message = `the ${row.type} ${keyName(row.key, row.space)} is damaged: delete or restore it`;
+      throw new KvError("refused", message, {}, { cause });
+    }
+    if (row.expiresMs !== undefined) {
+      await this.#send(name, ["PEXPIREAT", key, `${Math.ceil(row.expiresMs)}`]);
+    }
+  }
+
+  /** Leaves the key without a TTL. */
+  async #patch(name: RowName, versions: Versions): Promise<boolean> {
+    // Its former TTL may have elapsed there, and must not do so halfway.
+    await this.#send(name, ["PERSIST", name.slice(1)]);
+    if (!await this.parts.target.has(name)) return false;
+    for (const patch = PATCHES[versions.now.type](name.slice(1), versions);;) {
+      const step = patch.next();
+      if (step.done) return step.value;
+      await this.#send(name, step.value);
+    }
+  }
+
+  #send(name: RowName, args: Args): Promise<void> {
+    const { pacer, target } = this.parts;
+    return pacer.isDue ? pacer.pause().then(() => target.send(name, args)) : target.send(name, args);
+  }
+}
+
+const membersOf = ({ value }: SavedRow) => decodeHead(value).roots[0].count;
+
+function isLarge(row: SavedRow): boolean {
+  return row.type === LONG_STRING || row.type !== undefined && membersOf(row) >= PATCHED_MEMBERS_MIN;
+}
+
+function isRemembered(row: SavedRow): boolean {
+  return isLarge(row) || firstDeadlineOf(row) !== undefined;
+}
+
+function isPatchable(old: SavedRow, row: SavedRow): boolean {
+  const { id } = decodeHead(row.value);
+  return isLarge(old) && old.type === row.type && id !== "" && id === decodeHead(old.value).id;
+}
+
+/** Keys and fields go on expiring when the writers have stopped. */
+function isExpiry({ row, hasExpired }: KeyChange, old: SavedRow | undefined, nowMs: number): boolean {
+  if (hasExpired || old === undefined || (firstDeadlineOf(old) ?? Infinity) > nowMs) return hasExpired;
+  return row === undefined || row.type === old.type && membersOf(row) < membersOf(old);
+}
+
+/** Not RESTORE: servers differ in the payloads that they take, and hosted ones may lack it. */
+async function* wholeCalls(key: string, stored: Stored, nowMs: number): AsyncGenerator<Args> {
+  yield ["DEL", key];
+  if (stored.type === LONG_STRING) {
+    const string = PagedString.stored(stored.root, stored.page);
+    for (let at = 0; at < string.length; at += STRING_PART_BYTES) {
+      yield ["SETRANGE", key, `${at}`, readBinary(string.read(at, at + STRING_PART_BYTES))];
+    }
+    return;
+  }
+  const last: Args[] = [];
+  for await (const { part } of readStored(stored, nowMs)) {
+    const { type, items, isFirst } = part!;
+    yield* [...addingCalls(key, type, items, isFirst), ...fieldTtlCalls(key, items)];
+    // Redis 8 cuts a group's count to the entries that the stream has had so far.
+    for (const { section, words: [group, id, read] } of items) {
+      if (section === "groups" && read) last.push(["XGROUP", "SETID", key, group!, id!, "ENTRIESREAD", read]);
+    }
+  }
+  yield* last;
+}

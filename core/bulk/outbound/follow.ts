@@ -1,0 +1,103 @@
+/** Copies a cluster into a target: decides when to cut the next round, and when the two are equal. */
+
+import { type Applied, Copier, type CopyParts, type Progress } from "./copier.ts";
+import { Round } from "./round.ts";
+import type { Client, SnapshotSink } from "../../client/api.ts";
+
+/** A cut holds all writes for a moment. So under load there is this much time between rounds. */
+const PERIOD_MS = 2000;
+/** After this long without a write, the writers may have stopped. */
+const QUIET_MS = 200;
+const POLL_MS = 20;
+/** After the request to stop: one for the last writes, and one that must find no more. */
+const LAST_ROUNDS = 2;
+
+export interface CopyListener {
+  /** Only before the first cut. */
+  reading(keys: number): void;
+  readonly applying: Progress;
+  /** The first round, or one with writes. The target is `lagMs` behind. */
+  applied(round: Applied, lagMs: number): void;
+  /** A whole round has had no write, or one has come since. */
+  equal(isEqual: boolean): void;
+}
+
+export interface CopyJob extends CopyParts {
+  readonly client: Client;
+  readonly timeoutMs: number;
+  readonly listener: CopyListener;
+  /** Asks for the last rounds. Undefined: there is only one round. */
+  readonly stop: AbortSignal | undefined;
+}
+
+/** Resolves with whether the two are equal. Either way, the target has all writes from before `stop`. */
+export async function copyCluster(job: CopyJob): Promise<boolean> {
+  await using rounds = new Rounds(job);
+  await job.client.snapshot(rounds.sink, { timeoutMs: job.timeoutMs });
+  return rounds.isEqual;
+}
+
+class Rounds implements AsyncDisposable {
+  isEqual = false;
+  readonly #copier: Copier;
+  #next: Round;
+  /** Undefined before the first cut. */
+  #working: Promise<boolean> | undefined;
+  #lastRounds = 0;
+  #isClosed = false;
+
+  readonly sink: SnapshotSink = {
+    clear: (slot) => this.#next.clear(slot),
+    put: (slot, row) => {
+      this.#next.put(slot, row);
+      if (this.#working === undefined) this.job.listener.reading(this.#next.keys.size);
+    },
+    delete: (...deletion) => this.#next.delete(...deletion),
+    atCut: () => this.#working = this.#work(this.#working === undefined),
+  };
+
+  constructor(private readonly job: CopyJob) {
+    this.#copier = new Copier(job);
+    this.#next = this.#newRound();
+  }
+
+  /** A round that has begun is finished, so that the target is of one moment even if the cluster is lost. */
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#isClosed = true;
+    await this.#working?.catch(() => {});
+    for (const part of [this.#copier, this.#next.keys, this.#next.pages]) part[Symbol.dispose]();
+  }
+
+  #newRound(): Round {
+    return new Round(this.job.spilling, (db) => this.job.target.takes(db));
+  }
+
+  /** Resolves with true when the next cut is due. */
+  async #work(isFirst: boolean): Promise<boolean> {
+    const { pacer: { clock }, listener, stop } = this.job, round = this.#next, cutMs = clock.monotonicMs();
+    this.#next = this.#newRound();
+    const applied = await this.#copier.apply(round, listener.applying);
+    const hasWrites = isFirst || applied.keys + applied.swept > 0 || applied.hasNewLibraries;
+    this.#setEqual(!hasWrites);
+    if (hasWrites) listener.applied(applied, clock.monotonicMs() - cutMs);
+    if (stop === undefined || this.#lastRounds >= (hasWrites ? LAST_ROUNDS : 1)) return false;
+    await this.#rest(stop);
+    if (stop.aborted) this.#lastRounds++;
+    return true;
+  }
+
+  async #rest(stop: AbortSignal): Promise<void> {
+    const { clock } = this.job.pacer, next = this.#next, startMs = clock.monotonicMs();
+    for (let writes = 0, writtenMs = startMs; !this.#isClosed; await clock.sleep(POLL_MS)) {
+      const nowMs = clock.monotonicMs();
+      if (next.writes > writes) [writes, writtenMs] = [next.writes, nowMs];
+      if (stop.aborted && (this.#lastRounds === 0 || nowMs - startMs >= QUIET_MS)) return;
+      const isDue = this.isEqual ? writes > 0 && nowMs - startMs >= QUIET_MS : nowMs - writtenMs >= QUIET_MS;
+      if (isDue || !next.isEmpty && nowMs - startMs >= PERIOD_MS) return;
+    }
+  }
+
+  #setEqual(isEqual: boolean): void {
+    if (isEqual !== this.isEqual) this.job.listener.equal(this.isEqual = isEqual);
+  }
+}

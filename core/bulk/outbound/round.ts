@@ -1,0 +1,82 @@
+/** The rows that have changed between two cuts. */
+
+import { Layer, type Spilling, TOMBSTONE } from "./layers.ts";
+import { decodeRow, encodeRow } from "../backup/spool.ts";
+import type { SavedRow, SnapshotSink } from "../../client/api.ts";
+import { DATABASES, type RowName, rowName, Space } from "../../keyspace/rows.ts";
+import { decodeUint, encodeUint } from "../../keyspace/tree/page.ts";
+import { readBinary } from "../../platform/bytes.ts";
+
+/** The content of a key is its slot (2 bytes), that slot's listing (2), whether it has expired (1), and its row, if any. */
+const [LISTING_AT, EXPIRED_AT, ROW_AT] = [2, 4, 5];
+
+export interface KeyChange {
+  readonly name: RowName;
+  readonly slot: number;
+  /** Undefined: it is deleted. */
+  readonly row: SavedRow | undefined;
+  readonly hasExpired: boolean;
+}
+
+export function pageIn(slot: number, name: string): string {
+  return encodeUint(slot, 2) + name;
+}
+
+export class Round implements SnapshotSink {
+  readonly keys: Layer;
+  /** By {@link pageIn}. */
+  readonly pages: Layer;
+  /** How often each slot was listed anew. Of such a slot the round has all keys, but not all deletions. */
+  readonly listings = new Map<number, number>();
+  /** The changes of keys in these databases, other than by expiry. */
+  writes = 0;
+
+  constructor(spilling: Spilling, private readonly isWanted: (db: number) => boolean) {
+    [this.keys, this.pages] = [new Layer(spilling), new Layer(spilling)];
+  }
+
+  get isEmpty(): boolean {
+    return this.keys.size + this.pages.size + this.listings.size === 0;
+  }
+
+  clear(slot: number): void {
+    this.listings.set(slot, this.#listingOf(slot) + 1);
+  }
+
+  put(slot: number, row: SavedRow): void {
+    this.#set(
+      slot,
+      row.space,
+      row.key,
+      row.space === Space.Pages ? readBinary(row.value) : encodeRow(row),
+      false,
+    );
+  }
+
+  delete(slot: number, space: number, key: Uint8Array, hasExpired = false): void {
+    this.#set(slot, space, key, TOMBSTONE, hasExpired);
+  }
+
+  /** A key that the last listing of its slot has not repeated is deleted. */
+  *changes(): Generator<KeyChange> {
+    for (const [name, content] of this.keys.entries()) {
+      const head = readBinary(content, 0, ROW_AT), slot = decodeUint(head, 0, 2);
+      const exists = content.length > ROW_AT && decodeUint(head, LISTING_AT, 2) === this.#listingOf(slot);
+      const row = exists ? decodeRow(name, content.subarray(ROW_AT)) : undefined;
+      yield { name, slot, row, hasExpired: content[EXPIRED_AT] === 1 };
+    }
+  }
+
+  #set(slot: number, space: number, key: Uint8Array, content: string, hasExpired: boolean): void {
+    if (space === Space.Pages) return this.pages.set(pageIn(slot, readBinary(key)), content);
+    if (space < DATABASES && !this.isWanted(space)) return;
+    if (space < DATABASES && !hasExpired) this.writes++;
+    const head = encodeUint(slot, 2) + encodeUint(this.#listingOf(slot), 2) +
+      encodeUint(Number(hasExpired), 1);
+    this.keys.set(rowName(space, readBinary(key)), head + content);
+  }
+
+  #listingOf(slot: number): number {
+    return this.listings.get(slot) ?? 0;
+  }
+}

@@ -1,0 +1,100 @@
+/** Compares two versions of a collection's tree. It reads the inner pages, but no leaf that they share. */
+
+import type { Stored } from "../collections/stored.ts";
+import { decodeHead } from "../../keyspace/tree/collection.ts";
+import { pageName } from "../../keyspace/tree/names.ts";
+import { DamagedCollection, type Entry, Page } from "../../keyspace/tree/page.ts";
+import { readWholePage } from "../../keyspace/tree/stub.ts";
+
+export interface Versions {
+  readonly old: Stored;
+  readonly now: Stored;
+  /** Whether this page was written in between. */
+  readonly isWritten: (name: string) => boolean;
+}
+
+/** An entry that differs. A value is undefined in the version that lacks the key. */
+export interface Difference {
+  readonly key: string;
+  readonly old: string | undefined;
+  readonly now: string | undefined;
+}
+
+interface Leaf {
+  /** Undefined for a root. */
+  readonly name: string | undefined;
+  /** Of its first entry. */
+  readonly rank: number;
+  readonly count: number;
+  readonly read: () => Page;
+}
+
+function leavesOf({ root, page }: Stored, tree: 0 | 1): Leaf[] {
+  const { id, roots: { [tree]: top } } = decodeHead(root), leaves: Leaf[] = [];
+  let rank = 0;
+  const visit = (name: string | undefined, { height, count }: Pick<Page, "height" | "count">) => {
+    const read = () => {
+      if (name === undefined) return top;
+      const bytes = readWholePage(name, page);
+      if (bytes === undefined) throw new DamagedCollection("a page is missing");
+      return Page.decode(bytes, height);
+    };
+    if (height > 0) {
+      return read().children().forEach((child): void => visit(pageName(id, child.number), child));
+    }
+    leaves.push({ name, rank, count, read });
+    rank += count;
+  };
+  visit(undefined, top);
+  return leaves;
+}
+
+export class TreeDiff {
+  readonly #old: readonly Leaf[];
+  readonly #now: readonly Leaf[];
+  /** The old rank of each leaf that both have. */
+  readonly #shared = new Map<Leaf["name"], number>();
+
+  constructor({ old, now, isWritten }: Versions, tree: 0 | 1 = 0) {
+    [this.#old, this.#now] = [leavesOf(old, tree), leavesOf(now, tree)];
+    const names = new Set(this.#now.map(({ name }) => name));
+    for (const { name, rank } of this.#old) {
+      if (name !== undefined && names.has(name) && !isWritten(name)) this.#shared.set(name, rank);
+    }
+  }
+
+  /** For a tree that is sorted by key, and in that order. */
+  *differences(): Generator<Difference> {
+    const olds = this.#unshared(this.#old);
+    let old = olds.next().value;
+    for (const { key, value } of this.#unshared(this.#now)) {
+      for (; old !== undefined && old.key < key; old = olds.next().value) {
+        yield { key: old.key, old: old.value, now: undefined };
+      }
+      const former = old?.key === key ? old.value : undefined;
+      if (former !== undefined) old = olds.next().value;
+      if (former !== value) yield { key, old: former, now: value };
+    }
+    for (; old !== undefined; old = olds.next().value) yield { key: old.key, old: old.value, now: undefined };
+  }
+
+  /** For a list: the longest run of shared leaves that are adjacent in both. */
+  longestRun(): { readonly oldRank: number; readonly rank: number; readonly count: number } {
+    let run = { oldRank: 0, rank: 0, count: 0 }, longest = run;
+    for (const { name, rank, count } of this.#now) {
+      const oldRank = this.#shared.get(name);
+      if (oldRank === undefined) continue;
+      const continues = oldRank === run.oldRank + run.count && rank === run.rank + run.count;
+      run = continues ? { ...run, count: run.count + count } : { oldRank, rank, count };
+      if (run.count > longest.count) longest = run;
+    }
+    return longest;
+  }
+
+  *#unshared(leaves: readonly Leaf[]): Generator<Entry, undefined> {
+    for (const { name, read } of leaves) {
+      if (this.#shared.has(name)) continue;
+      for (let i = 0, page = read(); i < page.length; i++) yield page.entryAt(i);
+    }
+  }
+}

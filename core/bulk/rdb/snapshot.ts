@@ -1,0 +1,85 @@
+/** Writes a snapshot of the cluster as an RDB file. It works in short steps, so it may share a thread with a node. */
+
+import { RdbWriter } from "./writer.ts";
+import { checkWhole, firstDeadlineOf, savedLibraries, storedOf } from "../backup/saved_keys.ts";
+import { type SlotRows, Spool } from "../backup/spool.ts";
+import { readStored } from "../collections/stored.ts";
+import type { KeyList } from "../key_list.ts";
+import type { Pacer } from "../pacer.ts";
+import type { ScratchFile } from "../scratch_file.ts";
+import type { Client, SavedRow } from "../../client/api.ts";
+import { LONG_STRING, Space } from "../../keyspace/rows.ts";
+import type { Steps } from "../../keyspace/steps.ts";
+import { PagedString } from "../../keyspace/tree/paged_string.ts";
+
+/** So much is sorted in one step. */
+const SPOOL_BYTES = 4 << 20;
+
+export interface RdbJob {
+  readonly client: Client;
+  readonly pacer: Pacer;
+  readonly scratch: ScratchFile;
+  /** Takes the keys that are left out. */
+  readonly damaged: KeyList;
+  readonly isWanted: (row: SavedRow) => boolean;
+  readonly out: (bytes: Uint8Array) => void;
+  /** The keys that have been read, and those that have been written. */
+  readonly progress?: (read: number, written: number) => void;
+}
+
+export interface RdbSummary {
+  readonly keys: number;
+  readonly isOfOneMoment: boolean;
+  readonly hasFieldTtls: boolean;
+}
+
+export async function writeRdb(job: RdbJob): Promise<RdbSummary> {
+  const { client, pacer, scratch, isWanted, progress } = job;
+  const slots = (await client.ring()).slots.length, functionRows: SavedRow[] = [];
+  const spool = new Spool(scratch, (read) => progress?.(read, 0), SPOOL_BYTES);
+  const { isOfOneMoment } = await client.snapshot(spool, { signal: pacer.signal });
+  const hasFieldTtls = spool.hasFieldTtls && await pacer.run(findFieldTtl(spool, slots, job));
+  const writer = new RdbWriter(job.out, scratch, pacer.clock.wallMs(), hasFieldTtls);
+  let keys = 0;
+  for (let slot = 0; slot < slots; slot++) {
+    const rows = await pacer.run(spool.rowsOf(slot));
+    for (const row of rows.keys()) {
+      if (pacer.isDue) await pacer.pause();
+      if (row.space === Space.System) functionRows.push(row);
+      else if (isWanted(row) && await writeKey(job, writer, row, rows)) keys++;
+      progress?.(spool.keysRead, keys);
+    }
+  }
+  for (const code of savedLibraries(functionRows).values()) writer.library(code);
+  writer.end();
+  return { keys, isOfOneMoment, hasFieldTtls };
+}
+
+function* findFieldTtl(spool: Spool, slots: number, { isWanted }: RdbJob): Steps<boolean> {
+  for (let slot = 0; slot < slots; slot++) {
+    for (const row of (yield* spool.rowsOf(slot)).keys()) {
+      if (isWanted(row) && firstDeadlineOf(row) !== undefined) return true;
+      yield;
+    }
+  }
+  return false;
+}
+
+/** False if it is damaged. */
+async function writeKey(
+  { pacer, damaged }: RdbJob,
+  writer: RdbWriter,
+  row: SavedRow,
+  rows: SlotRows,
+): Promise<boolean> {
+  if (row.type === undefined) writer.addString(row);
+  else if (!await pacer.run(checkWhole(row, rows, damaged))) return false;
+  else if (row.type === LONG_STRING) {
+    await pacer.run(writer.addPaged(row, PagedString.stored(row.value, rows.page)));
+  } else {
+    for await (const { part } of readStored(storedOf(row, rows), pacer.clock.wallMs())) {
+      await pacer.run(writer.addPart(row, part!, firstDeadlineOf(row)));
+    }
+  }
+  return true;
+}

@@ -1,0 +1,87 @@
+/** SAVE, BGSAVE and LASTSAVE. No reply may make a backup job copy a file that is missing or old. */
+
+import type { ClientSession, Server, SessionCommand } from "../session.ts";
+import type { Args } from "../../keyspace/redis/command.ts";
+import { syntaxError } from "../../keyspace/redis/errors.ts";
+import { CommandError, OK, type Reply } from "../../keyspace/redis/reply.ts";
+import { KvError, messageOf } from "../../platform/errors.ts";
+
+const NO_FILE = "ERR only kv server writes an RDB file, if it has a dbfilename. " +
+  "Every acknowledged write is on disk already: use kv backup or redis-cli --rdb for a backup";
+
+class Saves {
+  count = 0;
+  /** Defined while one runs. */
+  sinceMs: number | undefined;
+  lastTookMs: number | undefined;
+  /** Unix time of the last success. */
+  savedMs: number | undefined;
+  hasFailed = false;
+}
+
+/** Throws at once if it cannot begin. */
+export function save(server: Server): Promise<void> {
+  const { process: { dumpFile }, world: { clock, log } } = server, saves = server.shared(Saves);
+  if (saves.sinceMs !== undefined) throw new CommandError("ERR Background save already in progress");
+  try {
+    if (dumpFile === undefined) throw new CommandError(NO_FILE);
+    dumpFile.check();
+  } catch (error) {
+    // redis-cli exits with 0 after an error reply, so a job may look only at INFO.
+    saves.hasFailed = true;
+    throw error;
+  }
+  saves.savedMs ??= dumpFile.savedMs;
+  const sinceMs = saves.sinceMs = clock.monotonicMs();
+  return dumpFile.save().then(() => {
+    [saves.hasFailed, saves.savedMs] = [false, clock.wallMs()];
+    saves.count++;
+    log("info", "DB saved on disk");
+  }, (cause) => {
+    saves.hasFailed = true;
+    log("error", "the RDB file was not saved", { error: messageOf(cause) });
+    throw new KvError("refused", `the RDB file was not saved: ${messageOf(cause)}`, {}, { cause });
+  }).finally(() => {
+    [saves.sinceMs, saves.lastTookMs] = [undefined, clock.monotonicMs() - sinceMs];
+  });
+}
+
+function saveInBackground({ server }: ClientSession, args: Args): Reply {
+  if (args.length > 2 || !/^schedule$/i.test(args[1] ?? "schedule")) throw syntaxError();
+  // The log and INFO report a failure.
+  save(server).catch(() => {});
+  return { type: "status", text: "Background saving started" };
+}
+
+const seconds = (ms: number | undefined) => ms === undefined ? -1 : Math.floor(ms / 1000);
+
+function lastSave({ server }: ClientSession): number {
+  return seconds(server.shared(Saves).savedMs ??= server.process.dumpFile?.savedMs ?? 0);
+}
+
+/** For INFO. */
+export function saveFields(session: ClientSession): Record<string, string | number> {
+  const { count, sinceMs, lastTookMs, hasFailed } = session.server.shared(Saves);
+  return {
+    rdb_bgsave_in_progress: Number(sinceMs !== undefined),
+    rdb_saves: count,
+    rdb_last_save_time: lastSave(session),
+    rdb_last_bgsave_status: hasFailed ? "err" : "ok",
+    rdb_last_bgsave_time_sec: seconds(lastTookMs),
+    rdb_current_bgsave_time_sec: seconds(sinceMs && session.world.clock.monotonicMs() - sinceMs),
+  };
+}
+
+const group = "server";
+
+export const SAVE_COMMANDS: readonly SessionCommand[] = [
+  {
+    name: "save",
+    arity: 1,
+    flags: ["admin", "noscript", "no_multi"],
+    group,
+    run: ({ server }) => save(server).then(() => OK),
+  },
+  { name: "bgsave", arity: -1, flags: ["admin", "noscript"], group, run: saveInBackground },
+  { name: "lastsave", arity: 1, flags: ["fast"], group, run: lastSave },
+];

@@ -1,0 +1,188 @@
+/** Rounds of an export to a URL, from an in-memory cluster into real servers. */
+
+import { assert, assertEquals, assertMatch } from "@std/assert";
+import { MemoryCluster, tempDirectory } from "./bulk_world.ts";
+import { contentOf, drawKeys, readsOf, type TypedKey } from "./typed_keys.ts";
+import { fuzz } from "../fuzz.ts";
+import { freePort } from "../../e2e/harness/ports.ts";
+import { KvProcess } from "../../e2e/harness/process.ts";
+import { Connection, range } from "../../releases/connection.ts";
+import { needs, REFERENCE_REDIS } from "../../runner/tools.ts";
+import type { SeededRandom } from "../../sim/world/random.ts";
+import { shardFinder } from "../../../commands/export/hash_slots.ts";
+import { RedisTarget } from "../../../commands/export/redis_target.ts";
+import { FlagValues } from "../../../commands/framework/command.ts";
+import { endpointOf } from "../../../commands/import/endpoint.ts";
+import { Copier } from "../../../core/bulk/outbound/copier.ts";
+import { Round } from "../../../core/bulk/outbound/round.ts";
+import { Pacer } from "../../../core/bulk/pacer.ts";
+import type { SavedRow } from "../../../core/client/api.ts";
+import { readBinary } from "../../../core/platform/bytes.ts";
+import { openNameless } from "../../../core/platform/disk.ts";
+import { systemClock } from "../../../core/platform/system.ts";
+
+const MEMBERS = 2000;
+const LARGE = (["string", "hash", "list", "set", "zset", "stream"] as const).map((type): TypedKey => ({
+  db: 2,
+  key: type,
+  type,
+  commands: [],
+}));
+
+async function startCopy(stack: AsyncDisposableStack, program: string) {
+  const [port, cwd, cluster] = [freePort(), stack.use(await tempDirectory()).path, new MemoryCluster()];
+  await stack.use(new KvProcess(["--bind", "127.0.0.1", "--port", `${port}`, "--save", ""], { program, cwd }))
+    .line(/Ready to accept/);
+  const [redis, url] = [stack.use(new Connection(`127.0.0.1:${port}`)), `redis://127.0.0.1:${port}`];
+  const endpoint = endpointOf(url, new FlagValues([], {})),
+    spilling = { open: openNameless, memoryBytes: 30_000 };
+  const target = stack.use(new RedisTarget({ endpoint, timeoutMs: 60_000, db: undefined, replaces: true }));
+  await target.open();
+  const copier = stack.use(new Copier({ target, spilling, slots: 1, pacer: new Pacer(systemClock, 100) }));
+  let former = new Map<string, SavedRow>();
+  const received = async () => Number(/total_net_input_bytes:(\d+)/.exec(`${await redis.send("INFO")}`)![1]);
+  /** Resolves with the bytes that it has sent. */
+  async function round(isListed = false): Promise<number> {
+    const [rows, next, before] = [
+      new Map<string, SavedRow>(),
+      new Round(spilling, () => true),
+      await received(),
+    ];
+    await cluster.snapshot({
+      clear() {},
+      delete() {},
+      put: (_, row) => rows.set(`${row.space} ${readBinary(row.key)}`, row),
+    });
+    if (isListed) {
+      for (const row of former.values().take(8)) next.put(0, row);
+      next.clear(0);
+      former.clear();
+    }
+    for (const [name, { space, key }] of former) if (!rows.has(name)) next.delete(0, space, key);
+    for (const [name, row] of rows) {
+      if (former.get(name)?.value !== row.value || former.get(name)?.expiresMs !== row.expiresMs) {
+        next.put(0, row);
+      }
+    }
+    former = rows;
+    await copier.apply(next, () => {});
+    return await received() - before;
+  }
+  async function assertSame(keys: readonly TypedKey[]): Promise<void> {
+    for (const key of keys) {
+      await redis.send("SELECT", `${key.db}`);
+      const there = await Promise.all(readsOf(key).map((words) => redis.send(...words)));
+      const here = readsOf(key).map((words) => cluster.redis(key.db, ...words));
+      assert(
+        contentOf(key, here) === contentOf(key, there),
+        `the ${key.type} ${key.key.slice(0, 6)} differs`,
+      );
+    }
+  }
+  const run = (commands: string) => commands.split(/;\s+/).forEach((command) => cluster.redis(2, command));
+  for (const i of range(MEMBERS)) run(additions(i));
+  run("XGROUP CREATE stream g 0");
+  return { cluster, redis, url, round, run, assertSame };
+}
+
+const member = (i: number) => `${i}`.padEnd(40, "m");
+
+function additions(i: number): string {
+  const name = member(i);
+  return `SETRANGE string ${50 * i} ${name}; HSET hash ${name} ${i}; RPUSH list ${name}; SADD set ${name};
+    ZADD zset ${i} ${name}; XADD stream ${i + 1} f ${name}`;
+}
+
+function drawChange(random: SeededRandom, hasFieldTtls: boolean): string {
+  const [i, few, { key }] = [random.below(MEMBERS), 1 + random.below(30), random.pick(LARGE)];
+  const [name, hot] = [member(i), member(few % 5)];
+  return random.pick([
+    `SETBIT string ${700 * i} 1`,
+    `APPEND string ${name}`,
+    `HSET hash ${name} x ${hot} y`,
+    `HDEL hash ${name}`,
+    ...hasFieldTtls
+      ? [`HEXPIRE hash ${9000 * few} FIELDS 2 ${name} ${hot}`, `HPERSIST hash FIELDS 1 ${hot}`]
+      : [],
+    `LPOP list ${few}`,
+    `RPOP list ${few}`,
+    `LPUSH list a ${name}`,
+    `LSET list ${i >> 1} x`,
+    `LREM list 1 ${name}`,
+    `SREM set ${name}`,
+    `SPOP set ${few}`,
+    `ZINCRBY zset 0.5 ${name}`,
+    `ZADD zset -inf ${name}`,
+    `ZREMRANGEBYRANK zset ${i} ${i + few}`,
+    `XDEL stream ${i}`,
+    `XTRIM stream MINID ${few}`,
+    `XACK stream g ${few}`,
+    `XREADGROUP GROUP g ${hot} COUNT ${few} STREAMS stream >`,
+    `XGROUP DELCONSUMER stream g ${hot}`,
+    `EXPIRE ${key} 360000`,
+    `PERSIST ${key}`,
+    `COPY ${key} copy REPLACE; RENAME copy ${key}`,
+  ]);
+}
+
+for (
+  const [tools, program, name] of [[needs("redis-7.0"), "redis-server", "7.0"], [
+    needs("redis-8"),
+    REFERENCE_REDIS,
+    "8",
+  ]] as const
+) {
+  Deno.test(
+    `export to Redis ${name}: any keys are equal after each round of random changes`,
+    tools,
+    () =>
+      fuzz(1, async (random) => {
+        await using stack = new AsyncDisposableStack();
+        const { cluster, redis, url, round, run, assertSame } = await startCopy(stack, program),
+          keys = drawKeys(random, 20);
+        for (const { db, commands } of keys) for (const words of commands) cluster.redis(db, ...words);
+        await redis.send("SET", "only there", "1");
+        await round(true);
+        await assertSame(keys);
+        for (const [i, { db, key }] of keys.slice(0, 12).entries()) {
+          run(additions(MEMBERS + i));
+          for (const _ of range(12)) run(drawChange(random, name === "8"));
+          cluster.redis(db, "DEL", key);
+          await round(i % 6 === 0);
+          await assertSame(LARGE);
+        }
+        assertEquals((await cluster.kv(["compare", url])).out, "all 14 keys are equal\n");
+      }),
+  );
+}
+
+Deno.test(
+  "export to Redis: of a large key only the change is sent, unless it has expired there",
+  needs("redis-7.0"),
+  async () => {
+    await using stack = new AsyncDisposableStack();
+    const { cluster, redis, url, round, run, assertSame } = await startCopy(stack, "redis-server");
+    const whole = await round(true);
+    run(
+      `${additions(MEMBERS)}; LPOP list; XTRIM stream MINID 9; XREADGROUP GROUP g c COUNT 2 STREAMS stream >`,
+    );
+    assert(await round() < whole / 30);
+    await assertSame(LARGE);
+    await redis.send("FLUSHALL");
+    run(additions(MEMBERS + 1));
+    await round();
+    await assertSame(LARGE);
+
+    const { code, err } = await cluster.kv(["export", url]);
+    assertMatch(`${code} ${err}`, /^2 .*has keys, such as \w+ \(database 2\).*--replace/);
+    run(`HEXPIRE hash 9000 FIELDS 1 ${member(1)}`);
+    assertMatch(await round().then(String, String), /hash \(database 2\).*need Redis 7.4/);
+  },
+);
+
+Deno.test("export to a Redis Cluster: a key goes by its hash tag", () => {
+  const shardOf = shardFinder(
+    ["a 0-12181 12183-16383", "b 12182"].map((identity) => ({ host: "", port: 1, identity })),
+  );
+  assertEquals(["foo", "a{foo}{b}", "{}{foo}", "{{foo}", "bar"].map(shardOf), [1, 1, 0, 0, 0]);
+});
