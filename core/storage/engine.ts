@@ -85,6 +85,8 @@ export class Engine {
   readonly #replacing: ReplacingParts;
   /** Numbers the snapshots. */
   #snapshots = 0;
+  /** Of the records since a commit last had compaction look for garbage. */
+  #appliedBytes = 0;
   readonly #sorter: Sorter;
   #failure: Error | undefined;
   #closed = false;
@@ -328,8 +330,14 @@ export class Engine {
       this.#groups.fail(error);
     }
     this.#groups.committed(state);
-    // Deleting pages frees much and logs little, so the next checkpoint may be far off.
-    if (hadGarbage && state.rowsIn(Space.Garbage) === 0) queueMicrotask(() => this.#compaction.consider());
+    for (const { byteLength } of taken) this.#appliedBytes += byteLength;
+    // The next checkpoint may be far off: deleting pages logs little, and a long tail is applied after its checkpoint.
+    if (
+      hadGarbage && state.rowsIn(Space.Garbage) === 0 || this.#appliedBytes >= this.limits.checkpointBytes
+    ) {
+      this.#appliedBytes = 0;
+      queueMicrotask(() => this.#compaction.consider());
+    }
     return taken;
   }
 

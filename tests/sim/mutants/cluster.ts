@@ -366,6 +366,7 @@ export const CLUSTER_MUTANTS: readonly Mutant[] = [
     find: "if (sequence >= client.lowestUnfinished) return false;",
     replace: "return false;",
     why: "a late attempt of a long-acknowledged write takes effect again",
+    test: "tests/unit/replication/slot_owner_test.ts",
   },
   {
     name: "an owner stops waiting for a follower that the ring lists",
