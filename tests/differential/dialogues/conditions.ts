@@ -47,9 +47,19 @@ const CASES = [
   "xadd k {,nomkstream} 1 f a; xsetid k 5; xadd k 5-* f b",
 ];
 
+/** In a script these time out at once. */
+const NEVER_BLOCKING = [
+  "{blpop,brpop,bzpopmin,bzpopmax} none 0",
+  "{brpoplpush none to,blmove none to left left} 0",
+  "xread block 0 streams none $",
+];
+
 export const CONDITIONS: Dialogue = {
   name: "conditions",
   async play(ask) {
     for (const text of CASES.flatMap(expand)) await say(ask, `del k to; ${text}`);
+    for (const call of NEVER_BLOCKING.flatMap(expand)) {
+      await ask(["eval", "return redis.call(unpack(ARGV))", 0, ...call.split(" ")]);
+    }
   },
 };

@@ -106,7 +106,7 @@ function commandsOf(end: End): RedisCommand[] {
     {
       name: `b${end}pop`,
       arity: -3,
-      flags: ["write", "noscript", "blocking"],
+      flags: ["write", "blocking"],
       keys: [1, -2, 1],
       group: "list",
       run: (session, args) => blockingPop(session, args, end),
@@ -118,7 +118,7 @@ function commandsOf(end: End): RedisCommand[] {
 const MOVING = { flags: ["write", "denyoom"], keys: [1, 2, 1], group: "list" } as const;
 const BLOCKING_MOVE = {
   ...MOVING,
-  flags: ["write", "denyoom", "noscript", "blocking"],
+  flags: ["write", "denyoom", "blocking"],
   blocking: AWAITS_LIST,
 } as const;
 

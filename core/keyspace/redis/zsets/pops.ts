@@ -80,7 +80,7 @@ export const ZSET_POP_COMMANDS: readonly RedisCommand[] = [
     {
       name: `bzpop${end}`,
       arity: -3,
-      flags: ["write", "noscript", "blocking", "fast"],
+      flags: ["write", "blocking", "fast"],
       keys: [1, -2, 1],
       group,
       run: (session, args) => bzpop(session, args, end),
