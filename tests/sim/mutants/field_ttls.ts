@@ -72,8 +72,8 @@ export const FIELD_TTL_MUTANTS: readonly Mutant[] = [
     [
       "field TTLs: a backup leaves them out",
       "bulk/collections/stored.ts",
-      "hasDeadlines(row) ? call : undefined",
-      "undefined",
+      "? call :",
+      "? undefined :",
       "restored fields never expire",
     ],
   ]),
