@@ -23,12 +23,16 @@ export interface SlowEntry {
 }
 
 /** A transaction runs as a whole, so its commands are the arguments of its EXEC. */
-function wordsOf(call: Call): string[] {
-  if (call.queued === undefined) return shownWords(call, EXTENT);
-  const commands = call.queued.map((each, i) =>
+function wordsOf(call: Call): readonly string[] {
+  const { args, row, queued } = call;
+  // Under overload every command is slow, and copying each would add to that.
+  const isShort = args.length <= EXTENT.words && args.every(({ length }) => length <= EXTENT.wordBytes);
+  if (isShort && queued === undefined && row.command.isSecret === undefined) return args;
+  if (queued === undefined) return shownWords(call, EXTENT);
+  const commands = queued.map((each, i) =>
     i < EXTENT.words ? shownWords(each, IN_TRANSACTION).join(" ") : ""
   );
-  return shortened([call.args[0]!, ...commands], EXTENT);
+  return shortened([args[0]!, ...commands], EXTENT);
 }
 
 /** IDs go on after a reset, since monitors tell new entries by them. */
