@@ -76,6 +76,8 @@ export class Connection implements ByteReceiver, ClientConnection {
   #isAdvancing = false;
   /** The commands of a pipeline start together, so they share one reading of the clock. */
   #advancedMs: number | undefined = undefined;
+  /** So do the replies of owners that share a write. */
+  #repliedMs: number | undefined = undefined;
   #isPaused = false;
   #cancelUnreadTimer: Cancel | undefined = undefined;
   /** Defined while it waits for room for the rest of its request. */
@@ -93,6 +95,7 @@ export class Connection implements ByteReceiver, ClientConnection {
     this.#parser = new RequestParser(server.limits.requestBytes);
     this.#output = new Output(stream, server.totals, (bytes) => {
       server.stats.outputBytes += bytes;
+      this.#repliedMs = undefined;
       this.resume();
     });
     const { authenticationMs } = server.limits;
@@ -347,11 +350,13 @@ export class Connection implements ByteReceiver, ClientConnection {
       this.#inFlightBytes -= bytes;
       if (mayBlock) this.#mayBlock = false;
       this.#replyBytes = Math.max(reply.length, this.#replyBytes * 0.9);
-      this.#observer.finished(call, mayBlock, reply, executed);
+      const nowMs = (executed && this.#repliedMs) ?? clock.monotonicMs();
+      this.#observer.finished(call, mayBlock ? undefined : nowMs, reply, executed);
       // CLIENT REPLY ON is answered, and so is what subscribes or unsubscribes. Writing resumes the connection.
       const isHeard = !isSilent || command.subscriptions !== undefined ||
         wasOff && !command.runsTransaction && session.replies === "on";
       this.#output.fill(slot, isHeard ? reply : NO_BYTES);
+      if (this.#output.isScheduled) this.#repliedMs = nowMs;
       if (this.isEnded) this.resume();
     };
   }

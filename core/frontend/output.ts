@@ -46,6 +46,11 @@ export class Output {
     return this.#isCongested;
   }
 
+  /** It writes at the end of this turn. */
+  get isScheduled(): boolean {
+    return this.#isScheduled;
+  }
+
   /** The place for the reply to the next request. */
   reserve(): ReplySlot {
     const slot = new ReplySlot((this.#last?.number ?? 0) + 1);

@@ -33,10 +33,10 @@ export class Observer {
     if (this.feed.isWanted) this.feed.started(call);
   }
 
-  /** The time of a command that may block says nothing about the server, and counts as 0. */
-  finished(call: Call, mayBlock: boolean, reply: Uint8Array, executed: Executed | undefined): void {
+  /** @param endMs undefined for a command that may block: its time says nothing about the server, and counts as 0 */
+  finished(call: Call, endMs: number | undefined, reply: Uint8Array, executed: Executed | undefined): void {
     const { session, row: { command }, startMs } = call,
-      { stats, world } = session.server,
+      { stats } = session.server,
       { settings } = this;
     const counts = stats.called(command, call.args), completion = executed?.completion;
     if (countError(session, command.name, reply)) counts.failed++;
@@ -49,12 +49,14 @@ export class Observer {
       }
     }
     if (isShownLate(command)) this.feed.finished(call, executed);
-    const nowMs = mayBlock ? startMs : world.clock.monotonicMs(), tookMs = nowMs - startMs;
+    const mayBlock = endMs === undefined,
+      nowMs = mayBlock || endMs < startMs ? startMs : endMs,
+      tookMs = nowMs - startMs;
     counts.totalMs += tookMs;
     if (!mayBlock) stats.latency.observe(tookMs);
     if (!mayBlock && settings.tracksLatency) counts.durations.add(tookMs);
     // Otherwise the pipeline behind a slow command would push that out of the log.
-    const ownMs = mayBlock ? 0 : Math.min(tookMs, nowMs - session.finishedMs);
+    const ownMs = mayBlock ? 0 : Math.max(0, Math.min(tookMs, nowMs - session.finishedMs));
     session.finishedMs = nowMs;
     if (ownMs >= settings.slowMs) this.slowLog.add(call, ownMs, settings.slowEntries);
     if (ownMs >= settings.spikeMs) this.#spike(call, ownMs);
