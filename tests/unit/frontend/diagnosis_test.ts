@@ -67,7 +67,7 @@ Deno.test("SLOWLOG and MONITOR: show no secret, also in a transaction or a wrong
     "AUTH ann hush",
     "HELLO 2 AUTH setname hush",
     "HELLO 2 AUHT ann hush",
-    "CONFIG SET masterauth hush requirepass hush",
+    "CONFIG SET masterauth hush tls-key-file-pass hush",
     "CONFIG SET requirepass hush hush",
     "ACL SETUSER ann #hush",
     "MIGRATE host 1 key 0 1 AUTH hush",
