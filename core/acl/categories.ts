@@ -19,7 +19,7 @@ const OF_GROUP: Readonly<Record<string, string>> = {
 
 /** A subcommand that is not listed has the categories of its command. */
 const EXCEPTIONS = byCommand({
-  "": "acl|whoami acl|cat acl|genpass cluster",
+  "": "acl|whoami acl|cat acl|genpass cluster memory|doctor memory|malloc-stats memory|purge memory|stats",
   "admin": "acl latency module monitor slowlog",
   "admin connection": "client|kill client|list client|no-evict client|pause client|unblock client|unpause",
   "admin fast": "lastsave role",

@@ -8,6 +8,7 @@ import { DATABASE_COMMANDS } from "./commands/databases.ts";
 import { INFO_COMMAND } from "./commands/info.ts";
 import { COMMAND_COMMAND } from "./commands/introspection.ts";
 import { LATENCY_COMMAND } from "./commands/latency.ts";
+import { MEMORY_COMMAND } from "./commands/memory.ts";
 import { MONITOR_COMMAND } from "./commands/monitor.ts";
 import { REPLICATION_COMMANDS } from "./commands/replication.ts";
 import { FUNCTION_COMMAND, INVOKING_ROWS, SCRIPT_COMMAND } from "./commands/scripting.ts";
@@ -40,6 +41,7 @@ const LOCAL_COMMANDS = [
   INFO_COMMAND,
   SLOWLOG_COMMAND,
   LATENCY_COMMAND,
+  MEMORY_COMMAND,
   MONITOR_COMMAND,
   SCRIPT_COMMAND,
   FUNCTION_COMMAND,

@@ -41,12 +41,16 @@ export interface CommandContext {
   execute(unit: Unit): Promise<Completion>;
 }
 
-/** What an owner runs in place of the client's command. Its reply is the command's. */
+/** What an owner runs in place of the client's command. */
 export interface Prepared {
   /** A call of a row of `REDIS_COMMANDS`. */
   readonly args: Args;
   /** See `Unit.scripts`. */
   readonly scripts?: readonly string[];
+  /** Turns its reply into the command's. Never throws. Undefined: they are the same. */
+  readonly conclude?: (reply: Uint8Array) => Uint8Array;
+  /** It may change the libraries, which the later calls of its MULTI must see. */
+  readonly changesLibraries?: boolean;
 }
 
 /**
@@ -69,6 +73,8 @@ export interface RunsAtOwner<C = CommandContext> extends CommandSpec {
   /**
    * Runs in the connection's order, while earlier units may be in flight; later commands wait for a promise. In a MULTI
    * it runs at EXEC, and an error becomes this call's reply.
+   *
+   * @param followsChange an earlier call of its MULTI has `changesLibraries`
    */
-  readonly prepare: (context: C, args: Args) => Prepared | Promise<Prepared>;
+  readonly prepare: (context: C, args: Args, followsChange?: boolean) => Prepared | Promise<Prepared>;
 }

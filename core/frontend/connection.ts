@@ -263,7 +263,8 @@ export class Connection implements ByteReceiver, ClientConnection {
       this.#close();
       return true;
     }
-    const row = server.commands.get(args[0]?.toLowerCase() ?? "");
+    const named = server.commands.get(args[0]?.toLowerCase() ?? "");
+    const row = named?.command.rowFor?.(args) ?? named;
     const joins = this.#subscribing > 0 && joinsSubscribing(session, row, args);
     if (this.#subscribing > 0 && !joins) return false;
     const refusal = refusalOf(session, request, row);
@@ -403,13 +404,13 @@ export class Connection implements ByteReceiver, ClientConnection {
     this.hold(finished);
   }
 
-  #submit({ args, scripts }: Prepared, finish: Finish): void {
+  #submit({ args, scripts, conclude }: Prepared, finish: Finish): void {
     const { db, protocol, isNoTouch } = this.session, isMonitored = this.#observer.feed.isWanted;
     const unit: Unit = { calls: [args], multi: false, db, protocol, scripts, isNoTouch, isMonitored };
     this.run(unit, (result) => {
       if (result === INTERRUPTED) return finish(NO_BYTES);
       if (result instanceof CommandError) finish(encodeError(result.message));
-      else finish(result.replies[0]!, { completion: result });
+      else finish(conclude?.(result.replies[0]!) ?? result.replies[0]!, { completion: result });
     });
   }
 

@@ -3,7 +3,7 @@
 import type { Accounts, AclSettings } from "./accounts.ts";
 import type { Done, Lane, LaneListener, Topic, Tracker, Unit } from "../router/backend.ts";
 import type { TrackingBudget } from "../router/tracking/budget.ts";
-import type { Account, CommandContext, RunsAtOwner } from "./command.ts";
+import type { Account, CommandContext, Prepared, RunsAtOwner } from "./command.ts";
 import type { Limits } from "./limits.ts";
 import type { Sentinel } from "./sentinel.ts";
 import type { DumpFile, SnapshotRequest } from "./snapshots.ts";
@@ -31,6 +31,8 @@ export type Outcome = Reply | Encoded | Promise<Reply | Encoded>;
 
 /** How a command departs from what a connection does with all others. */
 export interface ConnectionRules {
+  /** The row that runs this call instead, if the command's subcommands run in different places. */
+  readonly rowFor?: (args: Args) => CommandRow | undefined;
   /** It runs at once, also between MULTI and EXEC. */
   readonly isNeverQueued?: true;
   /** A subscriber may send it in RESP2, where replies cannot be told from messages. */
@@ -51,6 +53,10 @@ export interface ConnectionRules {
 
 /** A command that sees the whole session. Every `RunsHere` is one. */
 export interface SessionCommand extends CommandSpec, ConnectionRules {
+  /** What an owner runs for it within a transaction. Undefined: it runs here all the same. */
+  readonly prepareInMulti?: (session: ClientSession, args: Args) => Prepared | undefined;
+  /** Within a transaction it runs while the calls are prepared, since those behind it depend on it. */
+  readonly runsBeforeCommit?: true;
   /** Replaces `run` within a transaction, where nothing waits. */
   readonly runInMulti?: (session: ClientSession, args: Args) => Outcome;
   readonly run: (session: ClientSession, args: Args) => Outcome;

@@ -1,4 +1,7 @@
-/** Counts how often commands find the keys that they read, for the hit rate. */
+/** Counts how often commands find the keys that they read, for the hit rate and for `keymiss`. */
+
+/** The class of the one notification that tells of no change. */
+export const KEY_MISS = "m";
 
 /** A command may read a key several times, so only as many reads count as it has keys. */
 export class Lookups {
@@ -7,12 +10,16 @@ export class Lookups {
   /** The reads of the current command that are yet to count. */
   left = 0;
 
+  constructor(private readonly onMiss?: (space: number, key: string) => void) {}
+
   /** Passes the row on. */
-  count<R>(row: R | undefined): R | undefined {
+  count<R>(space: number, key: string, row: R | undefined): R | undefined {
     if (this.left === 0) return row;
     this.left--;
-    if (row === undefined) this.misses++;
-    else this.hits++;
+    if (row === undefined) {
+      this.misses++;
+      this.onMiss?.(space, key);
+    } else this.hits++;
     return row;
   }
 

@@ -24,12 +24,12 @@ export class LruCache<V> {
 
   /** A value that exceeds the whole bound is not stored. */
   set(key: string, value: V): void {
-    this.#delete(key);
+    this.delete(key);
     const bytes = ENTRY_BYTES + this.bytesOf(value);
     if (bytes > this.bytesMax) return;
     for (const oldest of this.#entries.keys()) {
       if (this.#bytes + bytes <= this.bytesMax) break;
-      this.#delete(oldest);
+      this.delete(oldest);
     }
     this.#entries.set(this.#newest = key, value);
     this.#bytes += bytes;
@@ -40,7 +40,7 @@ export class LruCache<V> {
     this.#bytes = 0;
   }
 
-  #delete(key: string): void {
+  delete(key: string): void {
     const value = this.#entries.get(key);
     if (value === undefined) return;
     this.#entries.delete(key);

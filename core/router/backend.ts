@@ -21,6 +21,8 @@ export interface Unit {
   readonly protocol: Protocol;
   /** See `RedisUnit.isNoTouch`. */
   readonly isNoTouch?: boolean | undefined;
+  /** See `RedisUnit.isFlush`. */
+  readonly isFlush?: true;
   readonly replay?: Replay | undefined;
   /** Set by the lane. */
   readonly tracking?: UnitTracking | undefined;

@@ -159,6 +159,7 @@ export class PendingUnit {
       stay: this.stay || this.gatheredAt !== undefined,
       awaited: this.awaited,
       isNoTouch: this.content.isNoTouch || undefined,
+      isFlush: this.content.isFlush,
       replay: this.content.replay,
       tracking: this.content.tracking,
       isLong: this.isLong || undefined,

@@ -282,7 +282,13 @@ export class PendingBatch implements Waiting {
       // An earlier attempt may still arrive, and must find this result.
       this.#note(outcome, run.results);
     } else {
-      const reply = () => this.#reply(outcome, run.results);
+      const reply = () => {
+        // These are only `keymiss` notifications, which have no place in the log.
+        for (const send of run.messages) {
+          send(this.parts.subscribers(), { slot: batch.slot, epoch: 0, lsn: 0 });
+        }
+        this.#reply(outcome, run.results);
+      };
       owner.whenReadable(run.rows.pendingLsn, { done: reply, failed: (error) => this.fail(notDone(error)) });
     }
     for (const { key, slot } of run.claims) access.holder.find(slot)?.used(key, nowMs);

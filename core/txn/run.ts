@@ -1,6 +1,7 @@
 /** One run of a batch: executes its units on an overlay, and says what became of each. */
 
 import { Abort, type Context, Refusal, REPLY_BYTES_MAX } from "../keyspace/context.ts";
+import { KEY_MISS } from "../keyspace/lookups.ts";
 import { groupOf } from "../keyspace/groups.ts";
 import { ScriptMissing } from "../keyspace/redis/command.ts";
 import type { RowName } from "../keyspace/rows.ts";
@@ -116,7 +117,9 @@ export class Run implements RunHooks {
   /** The connections whose first unit that is not done waits for a miss, with that unit's place. */
   #waiting: Map<number, number> | undefined;
   /** What the run had before the current unit. */
-  readonly #before = { messages: 0, published: 0, publishedBytes: 0, rows: 0, isEmpty: true };
+  /** How many of `messages` are `keymiss` notifications, which need no record. */
+  #keyMisses = 0;
+  readonly #before = { messages: 0, keyMisses: 0, published: 0, publishedBytes: 0, rows: 0, isEmpty: true };
   readonly #context: Context;
 
   /**
@@ -153,7 +156,7 @@ export class Run implements RunHooks {
   }
 
   get hasEffects(): boolean {
-    return this.rows.overlay.size > 0 || this.messages.length > 0;
+    return this.rows.overlay.size > 0 || this.messages.length > this.#keyMisses;
   }
 
   /** Runs to the end; a long unit, for one slice. Throws KvError if the slot's storage cannot be read. */
@@ -296,6 +299,7 @@ export class Run implements RunHooks {
     this.rows.overlay.savepoint();
     this.#before.rows = this.rows.overlay.size;
     this.#before.messages = this.messages.length;
+    this.#before.keyMisses = this.#keyMisses;
     this.#before.published = this.published.length;
     this.#before.publishedBytes = this.#publishedBytes;
     this.#before.isEmpty = this.#replyBytes === 0 && !this.hasEffects;
@@ -304,6 +308,7 @@ export class Run implements RunHooks {
   #rollBack(): void {
     this.rows.overlay.rollBack();
     this.messages.length = this.#before.messages;
+    this.#keyMisses = this.#before.keyMisses;
     this.published.length = this.#before.published;
     this.#publishedBytes = this.#before.publishedBytes;
   }
@@ -521,7 +526,9 @@ export class Run implements RunHooks {
         return subscribers().count(channel, isSharded);
       },
       notify: (kind, event, space, key) => {
-        if (subscribers().wants(kind)) this.messages.push((to) => to.notify(kind, event, space, key));
+        if (!subscribers().wants(kind)) return;
+        if (kind === KEY_MISS) this.#keyMisses++;
+        this.messages.push((to) => to.notify(kind, event, space, key));
       },
       retryAfter: (ready) => {
         let isReady = false;

@@ -9,7 +9,7 @@ import {
   type Rows,
 } from "../keyspace/context.ts";
 import { garbageOf } from "../keyspace/garbage.ts";
-import { Lookups } from "../keyspace/lookups.ts";
+import { KEY_MISS, Lookups } from "../keyspace/lookups.ts";
 import {
   type Effect,
   type Garbage,
@@ -81,7 +81,7 @@ export class RunRows implements Rows {
   /** The latest of `claims`, and the stored row of its key once that has been read. Most accesses repeat the last key. */
   #last: KeyClaim | undefined;
   #lastStored: AppendedRow | undefined;
-  readonly #lookups = new Lookups();
+  readonly #lookups = new Lookups((space, key) => this.run.notify(KEY_MISS, "keymiss", space, key));
   #fetches: Fetches | undefined;
   #databases: Databases | undefined;
   /** Of the current unit: the keys of which it has read a fetched page, and those of which it has missed a page. */
@@ -166,11 +166,11 @@ export class RunRows implements Rows {
   }
 
   read(space: number, key: string): Row | undefined {
-    return this.#lookups.count(this.#inUnixTime(key, this.#keyRow(space, key, "value").row));
+    return this.#lookups.count(space, key, this.#inUnixTime(key, this.#keyRow(space, key, "value").row));
   }
 
   head(space: number, key: string): RowHead | undefined {
-    return this.#lookups.count(this.#inUnixTime(key, this.#keyRow(space, key, "head").row));
+    return this.#lookups.count(space, key, this.#inUnixTime(key, this.#keyRow(space, key, "head").row));
   }
 
   write(space: number, key: string, row: Row | undefined): void {

@@ -9,8 +9,8 @@ import type { User } from "../../../proto/gen/kv/v1/ring.ts";
 /** Rules may name these commands of Redis and Valkey, which nobody can run in kv. */
 const ABSENT = new Set(words(`
   pfdebug pfselftest restore-asking commandlog hotkeys client|capa client|import-source
-  module|load module|loadex module|unload script|show memory|doctor memory|malloc-stats memory|purge
-  memory|stats stralgo post host: delex digest increx trimslots xackdel xcfgset xdelex xidmprecord xnack
+  module|load module|loadex module|unload script|show
+  stralgo post host: delex digest increx trimslots xackdel xcfgset xdelex xidmprecord xnack
 `));
 /** Redis has more subcommands of these than kv's rows list. */
 const OPEN_ENDED = ["cluster", "sentinel"];

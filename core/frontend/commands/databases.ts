@@ -147,7 +147,7 @@ function del({ account }: CommandContext, db: number, keys: readonly Uint8Array[
   const lane = account.backend.open({ message: () => {}, gap: () => {} });
   const calls = [["del", ...keys.map((key) => readBinary(key))]];
   return new Promise<void>((resolve, reject) =>
-    lane.run({ calls, multi: false, db, protocol: 2 }, (result) => {
+    lane.run({ calls, multi: false, db, protocol: 2, isFlush: true }, (result) => {
       if (result instanceof CommandError) return reject(result);
       const reply = readBinary(result.replies[0]!);
       if (reply.startsWith("-")) reject(new CommandError(reply.slice(1).trimEnd()));
@@ -197,24 +197,25 @@ async function usedDatabases(context: CommandContext): Promise<number[]> {
   );
 }
 
-/** The fields of INFO's section `keyspace`. There are none if a slot is unavailable, or the user may not read all keys. */
-export async function keyspaceInfo(context: CommandContext): Promise<Record<string, string>> {
+/** By database. There are none if a slot is unavailable, or the user may not read all keys. */
+export async function estimatedSizes(context: CommandContext): ReturnType<typeof sizes> {
   try {
-    const totals = await sizes(context, { estimate: true, flush: false }, INFO_TIMEOUT_MS);
-    return Object.fromEntries(
-      totals.flatMap(({ keys, expiring, ttlSumMs }, db) =>
-        keys > 0
-          ? [[
-            `db${db}`,
-            `keys=${keys},expires=${expiring},avg_ttl=${Math.round(ttlSumMs / (expiring || 1))}`,
-          ]]
-          : []
-      ),
-    );
+    return await sizes(context, { estimate: true, flush: false }, INFO_TIMEOUT_MS);
   } catch (error) {
     if (!(error instanceof KvError)) throw error;
-    return {};
+    return [];
   }
+}
+
+/** The fields of INFO's section `keyspace`. */
+export async function keyspaceInfo(context: CommandContext): Promise<Record<string, string>> {
+  return Object.fromEntries(
+    (await estimatedSizes(context)).flatMap(({ keys, expiring, ttlSumMs }, db) =>
+      keys > 0
+        ? [[`db${db}`, `keys=${keys},expires=${expiring},avg_ttl=${Math.round(ttlSumMs / (expiring || 1))}`]]
+        : []
+    ),
+  );
 }
 
 export const DATABASE_COMMANDS: readonly SessionCommand[] = [

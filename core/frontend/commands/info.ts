@@ -75,7 +75,8 @@ function clientFields({ server: { sessions, limits, paused } }: ClientSession): 
   };
 }
 
-async function memoryFields(session: ClientSession, usage: Usage): Promise<Fields> {
+/** The section `memory`. */
+export async function memoryFields(session: ClientSession, usage: Usage): Promise<Fields> {
   const [{ usedBytes }, limit] = await Promise.all([usage(), maxmemoryOf(session)]);
   const { totals: { requestBytes, unreadBytes } } = session.server, memo = session.shared(Memo);
   // Monitors divide by it.

@@ -2,6 +2,7 @@
 
 import { map, withSubcommands } from "./subcommands.ts";
 import { docsOf } from "../docs/docs.ts";
+import { reportedFlags, tipsOf } from "../docs/hints.ts";
 import type { ClientSession, SessionCommand } from "../session.ts";
 import { categoriesOf } from "../../acl/categories.ts";
 import { type Args, type CommandSpec, hasArity, keysOf } from "../../keyspace/redis/command.ts";
@@ -45,17 +46,17 @@ function titleOf({ name }: CommandSpec, subcommand: string | undefined): string 
 }
 
 function infoOf(command: CommandSpec, subcommand?: string): Reply {
-  const { flags, keys = [0, 0, 0], findKeys } = command;
+  const { keys = [0, 0, 0] } = command;
   const arity = subcommand === undefined ? command.arity : command.subcommands?.get(subcommand)?.arity;
   if (arity === undefined || subcommand === "") return null;
   const below = subcommand === undefined ? subcommandsOf(command).map((name) => infoOf(command, name)) : [];
   return [
     titleOf(command, subcommand),
     arity,
-    words(findKeys === undefined ? flags : [...flags, "movablekeys"]),
+    words(reportedFlags(command)),
     ...keys,
     words(categoriesOf(command, subcommand).map((category) => `@${category}`)),
-    words([]),
+    { type: "set", items: tipsOf(titleOf(command, subcommand)) },
     { type: "set", items: keySpecsOf(command) },
     below.length > 0 ? below : words([]),
   ];

@@ -6,11 +6,11 @@
 import { map, withSubcommands } from "./subcommands.ts";
 import type { CommandContext, Prepared, RunsAtOwner } from "../command.ts";
 import { decodePayload, encodePayload } from "../function_payload.ts";
-import type { ClientSession } from "../session.ts";
+import type { ClientSession, SessionCommand } from "../session.ts";
 import type { Args } from "../../keyspace/redis/command.ts";
 import { unknownSubcommand } from "../../keyspace/redis/errors.ts";
 import { matchesGlob } from "../../keyspace/redis/glob.ts";
-import { CommandError, OK, type Reply } from "../../keyspace/redis/reply.ts";
+import { CommandError, encodeReply, OK, type Reply } from "../../keyspace/redis/reply.ts";
 import { INVOKING_COMMANDS, splitArguments } from "../../keyspace/redis/scripting/commands.ts";
 import { CATALOG_KEY, functionKey, type LibraryInfo } from "../../keyspace/redis/scripting/libraries.ts";
 import { readBinary } from "../../platform/bytes.ts";
@@ -21,6 +21,8 @@ import { sha1Hex } from "../../platform/sha1.ts";
 export const TEXT_BYTES_MAX = 16 * 1024 * 1024;
 /** The time of a match is the product of the lengths. */
 const PATTERN_BYTES_MAX = 256;
+const ERROR_MARK = "-".charCodeAt(0);
+const NOT_COMPILED = /^-ERR (Error compiling script|[\w ]+ shebang)/;
 
 /** The texts that this front end knows, by SHA-1. */
 class Texts {
@@ -39,11 +41,20 @@ async function ask(context: CommandContext, ...args: Args): Promise<string> {
   const { replies } = await context.execute({ calls: [args], multi: false, db: 0, protocol: 2 });
   const reply = readBinary(replies[0]!);
   if (reply.startsWith("-")) throw new CommandError(reply.slice(1, -2));
+  return bulkIn(reply);
+}
+
+function bulkIn(reply: string): string {
   return reply.slice(reply.indexOf("\n") + 1, -2);
 }
 
 /** `suffix` is "" or "_ro". */
-type Prepare = (context: CommandContext, args: Args, suffix: string) => Prepared | Promise<Prepared>;
+type Prepare = (
+  context: CommandContext,
+  args: Args,
+  suffix: string,
+  followsChange: boolean,
+) => Prepared | Promise<Prepared>;
 
 /** A new script travels with its command, since no owner can have it. */
 function prepareEval(context: CommandContext, args: Args, suffix: string): Prepared {
@@ -54,7 +65,13 @@ function prepareEval(context: CommandContext, args: Args, suffix: string): Prepa
     return { args: [`evalsha${suffix}`, sha, ...args.slice(2)], scripts: [text] };
   }
   texts.evaluated.set(sha, text);
-  return { args };
+  const conclude = (reply: Uint8Array) => {
+    if (reply[0] === ERROR_MARK && NOT_COMPILED.test(readBinary(reply.subarray(0, 64)))) {
+      texts.evaluated.delete(sha);
+    }
+    return reply;
+  };
+  return { args, conclude };
 }
 
 function prepareEvalsha(context: CommandContext, args: Args): Prepared {
@@ -66,7 +83,13 @@ function prepareEvalsha(context: CommandContext, args: Args): Prepared {
 }
 
 /** It sees every FUNCTION LOAD that had completed when it arrived, through any front end. */
-async function prepareFcall(context: CommandContext, args: Args): Promise<Prepared> {
+async function prepareFcall(
+  context: CommandContext,
+  args: Args,
+  _: string,
+  followsChange: boolean,
+): Promise<Prepared> {
+  if (followsChange) return { args: args.with(1, `:${args[1]}`) };
   const { libraries } = context.shared(Texts);
   const key = functionKey(args[1]!);
   const lookups = context.lookups ??= new Map<string, string>();
@@ -89,7 +112,11 @@ const PREPARE: Readonly<Record<string, Prepare>> = {
 
 export const INVOKING_ROWS: readonly RunsAtOwner[] = INVOKING_COMMANDS.map(({ run: _, ...spec }) => {
   const [base = "", readOnly] = spec.name.split("_");
-  return { ...spec, prepare: (context, args) => PREPARE[base]!(context, args, readOnly ? "_ro" : "") };
+  return {
+    ...spec,
+    prepare: (context, args, followsChange = false) =>
+      PREPARE[base]!(context, args, readOnly ? "_ro" : "", followsChange),
+  };
 });
 
 async function loadScript(context: CommandContext, [, , text = ""]: Args): Promise<Reply> {
@@ -122,7 +149,7 @@ function debug(_: CommandContext, [, , mode = ""]: Args): Reply {
   throw new CommandError("ERR kv has no Lua debugger");
 }
 
-export const SCRIPT_COMMAND = withSubcommands({
+const SCRIPT_ROW = withSubcommands({
   name: "script",
   arity: -2,
   flags: ["noscript"],
@@ -140,40 +167,43 @@ export const SCRIPT_COMMAND = withSubcommands({
   debug: { arity: 3, usage: "NO", run: debug },
 });
 
-function changeLibraries(
-  session: ClientSession,
-  action: string,
-  operands: Args,
-): Promise<string> {
-  return ask(session, "function", CATALOG_KEY, action, ...operands);
+export const SCRIPT_COMMAND: SessionCommand = { ...SCRIPT_ROW, runsBeforeCommit: true };
+
+/** A subcommand of FUNCTION: one call at an owner, whose bulk string gives the reply. */
+interface Question {
+  readonly args: Args;
+  readonly changesLibraries: boolean;
+  readonly answer: (text: string) => Reply;
 }
 
-async function readLibraries(
-  context: CommandContext,
-  withCode: boolean,
-): Promise<(LibraryInfo & { code?: string })[]> {
-  return JSON.parse(await ask(context, "script", CATALOG_KEY, withCode ? "export" : "list"));
+function changeLibraries(action: string, operands: Args, answer: Question["answer"] = () => OK): Question {
+  return { args: ["function", CATALOG_KEY, action, ...operands], changesLibraries: true, answer };
 }
 
-function loadLibrary(session: ClientSession, args: Args): Promise<Reply> {
+type Libraries = readonly (LibraryInfo & { code?: string })[];
+
+function readLibraries(withCode: boolean, answer: (libraries: Libraries) => Reply): Question {
+  const args = ["script", CATALOG_KEY, withCode ? "export" : "list"];
+  return { args, changesLibraries: false, answer: (text) => answer(JSON.parse(text)) };
+}
+
+function loadLibrary(args: Args): Question {
   const options = args.slice(2, -1);
   const unknown = options.find((option) => option.toLowerCase() !== "replace");
   if (unknown !== undefined) throw new CommandError(`ERR Unknown option given: ${unknown}`);
-  return changeLibraries(session, options.length > 0 ? "replace" : "load", args.slice(-1));
+  return changeLibraries(options.length > 0 ? "replace" : "load", args.slice(-1), (name) => name);
 }
 
-async function deleteLibrary(session: ClientSession, args: Args): Promise<Reply> {
-  await changeLibraries(session, "delete", args.slice(2));
-  return OK;
+function deleteLibrary(args: Args): Question {
+  return changeLibraries("delete", args.slice(2));
 }
 
-async function flushLibraries(session: ClientSession, args: Args): Promise<Reply> {
+function flushLibraries(args: Args): Question {
   if (!hasFlushMode(args)) throw new CommandError("ERR FUNCTION FLUSH only supports SYNC|ASYNC option");
-  await changeLibraries(session, "flush", []);
-  return OK;
+  return changeLibraries("flush", []);
 }
 
-async function restoreLibraries(session: ClientSession, args: Args): Promise<Reply> {
+function restoreLibraries(args: Args): Question {
   if (args.length > 4) throw unknownSubcommand(args);
   const policy = args[3]?.toLowerCase() ?? "append";
   if (!["append", "replace", "flush"].includes(policy)) {
@@ -181,15 +211,14 @@ async function restoreLibraries(session: ClientSession, args: Args): Promise<Rep
       "ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.",
     );
   }
-  await changeLibraries(session, policy, decodePayload(args[2]!));
-  return OK;
+  return changeLibraries(policy, decodePayload(args[2]!));
 }
 
-async function dumpLibraries(context: CommandContext): Promise<Reply> {
-  return encodePayload((await readLibraries(context, true)).map(({ code = "" }) => code));
+function dumpLibraries(): Question {
+  return readLibraries(true, (all) => encodePayload(all.map(({ code = "" }) => code)));
 }
 
-async function listLibraries(context: CommandContext, args: Args): Promise<Reply> {
+function listLibraries(args: Args): Question {
   let withCode = false;
   let pattern: string | undefined;
   for (let i = 2; i < args.length; i++) {
@@ -203,7 +232,11 @@ async function listLibraries(context: CommandContext, args: Args): Promise<Reply
       }
     } else throw new CommandError(`ERR Unknown argument ${args[i]}`);
   }
-  const matching = (await readLibraries(context, withCode))
+  return readLibraries(withCode, (all) => describeLibraries(all, pattern));
+}
+
+function describeLibraries(all: Libraries, pattern: string | undefined): Reply {
+  const matching = all
     .filter(({ name }) => matchesGlob(pattern?.toLowerCase() ?? "*", name.toLowerCase()));
   return matching.map(({ name, functions, code }) => {
     const described = functions.map(({ name, description, flags }) => {
@@ -215,23 +248,45 @@ async function listLibraries(context: CommandContext, args: Args): Promise<Reply
   });
 }
 
-async function stats(context: CommandContext): Promise<Reply> {
-  const libraries = await readLibraries(context, false);
+function stats(libraries: Libraries): Reply {
   const functions = libraries.flatMap((library) => library.functions);
   const counts = map("libraries_count", libraries.length, "functions_count", functions.length);
   return map("running_script", null, "engines", map("LUA", counts));
 }
 
-export const FUNCTION_COMMAND = withSubcommands(
-  { name: "function", arity: -2, flags: ["noscript", "no_multi"], group: "scripting" },
-  {
-    load: { arity: -3, usage: "[REPLACE] <code>", run: loadLibrary },
-    delete: { arity: 3, usage: "<library>", run: deleteLibrary },
-    flush: { arity: -2, usage: "[ASYNC|SYNC]", run: flushLibraries },
-    list: { arity: -2, usage: "[LIBRARYNAME <pattern>] [WITHCODE]", run: listLibraries },
-    stats: { arity: 2, run: stats },
-    dump: { arity: 2, run: dumpLibraries },
-    restore: { arity: -3, usage: "<payload> [FLUSH|APPEND|REPLACE]", run: restoreLibraries },
-    kill: { arity: 2, run: kill },
-  },
-);
+function asking(arity: number, usage: string, questionOf: (args: Args) => Question) {
+  const run = async (context: CommandContext, words: Args) => {
+    const { args, answer } = questionOf(words);
+    return answer(await ask(context, ...args));
+  };
+  return { arity, usage, questionOf, run };
+}
+
+const ASKING: Readonly<Record<string, ReturnType<typeof asking>>> = {
+  load: asking(-3, "[REPLACE] <code>", loadLibrary),
+  delete: asking(3, "<library>", deleteLibrary),
+  flush: asking(-2, "[ASYNC|SYNC]", flushLibraries),
+  list: asking(-2, "[LIBRARYNAME <pattern>] [WITHCODE]", listLibraries),
+  stats: asking(2, "", () => readLibraries(false, stats)),
+  dump: asking(2, "", dumpLibraries),
+  restore: asking(-3, "<payload> [FLUSH|APPEND|REPLACE]", restoreLibraries),
+};
+
+function prepareInMulti(session: ClientSession, args: Args): Prepared | undefined {
+  const question = ASKING[args[1]!.toLowerCase()]?.questionOf(args);
+  return question && {
+    ...question,
+    conclude: (reply) =>
+      reply[0] === ERROR_MARK
+        ? reply
+        : encodeReply(question.answer(bulkIn(readBinary(reply))), session.protocol),
+  };
+}
+
+export const FUNCTION_COMMAND: SessionCommand = {
+  ...withSubcommands(
+    { name: "function", arity: -2, flags: ["noscript"], group: "scripting" },
+    { ...ASKING, kill: { arity: 2, run: kill } },
+  ),
+  prepareInMulti,
+};

@@ -29,10 +29,10 @@ const WATCH_BYTES_MAX = 16 << 20;
 
 type Queued = Transaction["queued"][number];
 
-/** A queued command at EXEC: what the owner runs for it, or the error of its preparation, or neither. */
+/** A queued command at EXEC: what the owner runs for it, or the reply that it has got ahead, or neither. */
 interface Step extends Queued {
   readonly call?: Prepared;
-  readonly failure?: Uint8Array;
+  readonly early?: Uint8Array;
 }
 
 function multi(session: ClientSession): Reply {
@@ -109,11 +109,13 @@ async function exec(session: ClientSession): Promise<Reply | Encoded> {
   if (aborted) return NULL_ARRAY;
   const parts = [bytesFromBinary(`*${steps.length}\r\n`)];
   let next = 0;
-  for (const { row, args, call, failure } of steps) {
+  for (const { row, args, call, early } of steps) {
     const fromOwner = call === undefined ? undefined : replies[next++];
-    const reply = failure === undefined && row.where === "here" && !row.command.isOnWholeDatabase
+    const runsNow = early === undefined && row.where === "here" &&
+      (call === undefined || row.command.selectsDatabase);
+    const reply = runsNow
       ? await runHere(session, row.command, args)
-      : failure ?? fromOwner!;
+      : early ?? call!.conclude?.(fromOwner!) ?? fromOwner!;
     const counts = session.server.stats.called(row.command, args);
     if (countError(session, row.command.name, reply)) counts.failed++;
     if (parts.push(reply) % TURN_COMMANDS === 0) await nextTurn(session);
@@ -127,36 +129,52 @@ function nextTurn({ world }: ClientSession): Promise<void> {
 
 async function prepareAll(session: ClientSession, queued: readonly Queued[]): Promise<Step[]> {
   const steps: Step[] = [];
+  let followsChange = false;
   for (const { row, args } of queued) {
     if ((steps.length + 1) % TURN_COMMANDS === 0) await nextTurn(session);
     const refusal = lateRefusal(session, row, args);
     if (refusal !== undefined) {
-      steps.push({ row, args, failure: encodeError(refusal) });
-      continue;
-    }
-    if (row.where !== "prepared") {
-      // SELECT runs in both places: at the owner for the calls behind it, and here for later commands.
-      const isForOwner = row.where === "owner" || row.command.selectsDatabase ||
-        row.command.isOnWholeDatabase;
-      steps.push(isForOwner ? { row, args, call: { args } } : { row, args });
+      steps.push({ row, args, early: encodeError(refusal) });
       continue;
     }
     try {
-      steps.push({ row, args, call: await row.command.prepare(session, args) });
+      const step: Step = row.where === "owner"
+        ? { row, args, call: { args } }
+        : row.where === "prepared"
+        ? { row, args, call: await row.command.prepare(session, args, followsChange) }
+        : { row, args, ...await prepareHere(session, row.command, args) };
+      if (step.call?.changesLibraries) followsChange = true;
+      steps.push(step);
     } catch (error) {
       const text = errorText(error, session.world.log);
       // An outage must not commit the transaction without one of its commands.
       if (/^(TRYAGAIN|UNKNOWN) /.test(text)) throw new CommandError(text.replace(/^UNKNOWN/, "TRYAGAIN"));
-      steps.push({ row, args, failure: encodeError(text) });
+      steps.push({ row, args, early: encodeError(text) });
     }
   }
   return steps;
 }
 
+async function prepareHere(
+  session: ClientSession,
+  command: SessionCommand,
+  args: Args,
+): Promise<Pick<Step, "call" | "early">> {
+  if (command.runsBeforeCommit) return { early: await replyOf(session, command, args) };
+  // SELECT runs in both places: at the owner for the calls behind it, and here for later commands.
+  if (command.selectsDatabase || command.isOnWholeDatabase) return { call: { args } };
+  const call = command.prepareInMulti?.(session, args);
+  return call === undefined ? {} : { call };
+}
+
+async function replyOf(session: ClientSession, command: SessionCommand, args: Args): Promise<Uint8Array> {
+  const reply = await (command.runInMulti ?? command.run)(session, args);
+  return reply instanceof Encoded ? reply.bytes : encodeReply(reply, session.protocol);
+}
+
 async function runHere(session: ClientSession, command: SessionCommand, args: Args): Promise<Uint8Array> {
   try {
-    const reply = await (command.runInMulti ?? command.run)(session, args);
-    return reply instanceof Encoded ? reply.bytes : encodeReply(reply, session.protocol);
+    return await replyOf(session, command, args);
   } catch (error) {
     return encodeError(errorText(error, session.world.log));
   }

@@ -119,6 +119,10 @@ latency|latest 2.8.13 -- Show the last and the worst spike of each event
 latency|reset 2.8.13 -- Forget the spikes of these events, or of all
 lolwut 5.0.0 -- Name the versions of kv, and of the Redis that it follows
 memory 4.0.0 -- Inspect sizes
+memory|doctor 4.0.0 -- Say which limits on memory are near
+memory|malloc-stats 4.0.0 -- Has no figures: kv does not use jemalloc
+memory|purge 4.0.0 -- Does nothing: kv does not use jemalloc
+memory|stats 4.0.0 -- Show the size of the data and of the clients' buffers
 memory|usage 4.0.0 <key> [SAMPLES <count>] -- Estimate the bytes that a key takes
 module 4.0.0 -- For compatibility: kv has no modules
 module|list 4.0.0 -- Get an empty list

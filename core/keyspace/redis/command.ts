@@ -44,7 +44,7 @@ export interface CallRights {
   mayReadByPattern(command: CommandSpec, args: Args): boolean;
 }
 
-/** What `COMMAND` reports, as far as kv uses it. */
+/** The flags of Redis that kv goes by. */
 export type Flag =
   | "write"
   | "readonly"
@@ -100,6 +100,8 @@ export interface CommandSpec {
 export interface RedisCommand extends CommandSpec {
   /** The arity has been checked. Throws `CommandError` for an error reply. One that may take long returns steps. */
   readonly run: (session: Session, args: Args) => Reply | Blocked | Steps<Reply | Blocked>;
+  /** Whether the script that this call has just run declares `allow-oom`. */
+  readonly allowsOom?: (args: Args) => boolean;
   /** Defined exactly if it has the flag `blocking`. */
   readonly blocking?: BlockingSpec;
 }

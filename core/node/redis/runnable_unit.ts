@@ -60,6 +60,9 @@ export class RunnableRedisUnit implements RunnableUnit {
     const recorder = unit.tracking && new FootprintRecorder(context, unit.tracking);
     if (recorder !== undefined) context = recorder.context;
     if (context.following !== undefined) context = asReplica(context, context.following.source);
+    if (unit.isFlush && (permissionsOf(caller)?.mayRunAny(["flushdb", "flushall"]) ?? true)) {
+      context = withoutDelEvents(context);
+    }
     const rows = unit.awaited && withoutOtherTypes(context.rows, calls[0] ?? [], unit.awaited);
     const result = runUnit(
       rows === undefined ? context : { ...context, rows },
@@ -80,7 +83,10 @@ export class RunnableRedisUnit implements RunnableUnit {
   }
 
   runsWhenFull(): boolean {
-    return !this.hasScript() && !this.#calls.some(([name]) => commandNamed(name)?.flags.includes("denyoom"));
+    return this.#calls.every((args) => {
+      const command = commandNamed(args[0]);
+      return command?.isScripted ? command.allowsOom?.(args) : !command?.flags.includes("denyoom");
+    });
   }
 
   *#encodeAfter(steps: Steps<Completion>, recorder: FootprintRecorder | undefined): Steps<Uint8Array> {
@@ -96,6 +102,13 @@ export class RunnableRedisUnit implements RunnableUnit {
 /** Decodes a large unit at its worker. */
 export function parseUnit(request: Uint8Array): RunnableUnit {
   return new RunnableRedisUnit(RedisUnit.decode(request));
+}
+
+function withoutDelEvents(context: Context): Context {
+  const notify: Context["notify"] = (kind, event, db, key) => {
+    if (event !== "del") context.notify(kind, event, db, key);
+  };
+  return { ...context, notify };
 }
 
 function positionsOf(rows: Rows, watched: RedisUnit["watched"]): Uint8Array {

@@ -71,11 +71,11 @@ export class LargeRows implements Rows {
   }
 
   read(space: number, key: string): Row | undefined {
-    return this.#lookups.count(this.#keyRow(space, key, "value"));
+    return this.#lookups.count(space, key, this.#keyRow(space, key, "value"));
   }
 
   head(space: number, key: string): RowHead | undefined {
-    return this.#lookups.count(this.#keyRow(space, key, "head"));
+    return this.#lookups.count(space, key, this.#keyRow(space, key, "head"));
   }
 
   write(space: number, key: string, row: Row | undefined): void {

@@ -1,7 +1,7 @@
 /** The commands that a front end runs itself. */
 
 import { type Case, sameShape, unordered, wholeScan } from "../family.ts";
-import { show } from "../resp.ts";
+import { type Resp, show } from "../resp.ts";
 import { type Ask, type Dialogue, say } from "../transcript.ts";
 
 /** For a reply that describes the server: both must have this part. */
@@ -42,6 +42,25 @@ const SERVER = `
   command list filterby pattern getd*; wait x 0; wait 0 -1
   waitaof 2 0 0; waitaof 0 -1 0; cluster info; readonly; readwrite; asking`;
 
+/** Of COMMAND INFO: the flags and the tips, in any order. */
+function sameHints(name: string): Case {
+  const hints = ({ items }: Resp) =>
+    [2, 7].map((at) => items![0]!.items![at]!.items!.map((each) => show(each)).sort()).join(";");
+  return { words: ["command", "info", name], agree: (ours, theirs) => hints(ours) === hints(theirs) };
+}
+
+async function reports(ask: Ask): Promise<void> {
+  for (
+    const name of "blpop dbsize del eval exec hgetall info mset multi publish scan sort_ro ttl".split(" ")
+  ) {
+    await ask(sameHints(name));
+  }
+  await say(ask, "flushall; mset a 1 b 2; memory purge; memory stats x; memory nothing; memory usage");
+  await say(ask, "multi; del b; memory usage b; memory purge; set b 2; exec");
+  await ask(bothMatch("memory stats", /"total.allocated" :"\d+".*"keys.count" :"2"/));
+  await ask(bothMatch("memory doctor", /^\$.*memory/));
+}
+
 async function databases(ask: Ask): Promise<void> {
   await say(ask, "flushall; dbsize; randomkey; scan 0; keys *; mset a 1 ab 2 b 3; rpush list x; dbsize");
   await say(ask, "keys *; keys a?; keys [ab]", unordered);
@@ -71,6 +90,7 @@ export const FRONT_END: Dialogue = {
       ask,
       "slowlog get 0; slowlog get -2; slowlog get x; latency graph x; latency histogram x",
     );
+    await reports(ask);
     await ask(bothMatch("lolwut", /Redis ver\. \d/));
     await say(ask, "bgrewriteaof; quit");
   },

@@ -1,6 +1,6 @@
 /** SCRIPT, FUNCTION, EVALSHA and FCALL. */
 
-import type { Dialogue } from "../transcript.ts";
+import { type Ask, type Dialogue, say } from "../transcript.ts";
 import { decodePayload, encodePayload } from "../../../core/frontend/function_payload.ts";
 import { sha1Hex } from "../../../core/platform/sha1.ts";
 
@@ -105,12 +105,43 @@ export const SCRIPTING_COMMANDS = LINES.map(([line, ...words]) =>
   line!.split(" ").map((word) => word === "%" ? words.shift()! : word)
 );
 
+async function inTransactions(ask: Ask): Promise<void> {
+  await say(ask, "script flush; multi; fcall put 1 k early");
+  for (const code of [WRITER, WRITER]) await ask(["function", "load", code]);
+  await say(ask, "fcall PUT 1 k loaded; fcall put:x 0; function list; function stats; function flush now");
+  await ask(["script", "load", GET]);
+  await say(ask, `evalsha ${sha1Hex(GET)} 1 k; script flush; evalsha ${sha1Hex(GET)} 1 k; exec`);
+  await say(ask, "watch k; set k 1; multi; function flush; exec; fcall put 1 k kept");
+  await say(
+    ask,
+    "multi; function delete absent; fcall put 1 k v; function delete writer; fcall put 1 k w; exec",
+  );
+}
+
+async function failingScripts(ask: Ask): Promise<void> {
+  for (const text of ["return (", "#!lua flags=odd\nreturn 1", "return redis.error_reply('NO luck')"]) {
+    await ask(["eval", text, 0]);
+    await say(ask, `script exists ${sha1Hex(text)}; evalsha ${sha1Hex(text)} 0`);
+  }
+}
+
+async function blockingCalls(ask: Ask): Promise<void> {
+  const calls = "blpop l 0; brpop l 0; blmove l m left right 0; brpoplpush l m 0; bzpopmin z 0; bzpopmax z 0";
+  for (const before of ["del l m z", "rpush l a b c d; zadd z 1 a 2 b"]) {
+    await say(ask, before);
+    for (const call of calls.split("; ")) {
+      await ask(["eval", "return redis.call(unpack(ARGV))", 0, ...call.split(" ")]);
+    }
+  }
+}
+
 export const SCRIPTING: Dialogue = {
   name: "scripting",
   async play(ask) {
     for (const protocol of [2, 3]) {
       await ask({ words: ["hello", protocol], agree: () => true });
       for (const words of SCRIPTING_COMMANDS) await ask(words);
+      for (const part of [inTransactions, failingScripts, blockingCalls]) await part(ask);
     }
     await ask(["script", "load", GET]);
     await ask(["evalsha", sha1Hex(GET), 1, "k"]);

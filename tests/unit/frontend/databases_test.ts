@@ -37,7 +37,8 @@ async function frontEnd() {
   const cluster = await world();
   const { client, complete, slotOf, stage } = cluster;
   const deletes = { fail: false };
-  const run: Lane["run"] = ({ calls: [args], db }, done) => {
+  const run: Lane["run"] = ({ calls: [args], db, isFlush }, done) => {
+    assert(isFlush);
     if (deletes.fail) return done(new CommandError("TRYAGAIN no owner"));
     const keys = args!.slice(1);
     void complete(

@@ -1,6 +1,8 @@
 /** maxmemory on a simulated cluster. */
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
+import { sha1Hex } from "../../../core/platform/sha1.ts";
+import { resetScripting } from "../../../core/keyspace/redis/scripting/runtime.ts";
 import { parseMemory } from "../../../core/ring/maxmemory.ts";
 import { world } from "../router/world.ts";
 
@@ -78,6 +80,23 @@ for (const msn of [1, 13]) {
     assertEquals(await fill("key", 20), "OK");
   });
 }
+
+Deno.test("eviction: at the limit, only a script or function with allow-oom adds data", async () => {
+  await resetScripting();
+  const { call, connect, run } = await cache(1, "noeviction");
+  const send = (args: string[], scripts: string[] = []) =>
+    run(connect().send("", { calls: [args], scripts }));
+  for (let i = 0; await call(`SET k${i} ${VALUE}`) === "OK"; i++) assert(i < 230);
+  const body = "return redis.call('set', KEYS[1], 1)";
+  for (const [flag, reply] of [["allow-stale", /^OOM/], ["allow-oom", /^OK/]] as const) {
+    const script = `#!lua flags=${flag}\n${body}`;
+    const library = "#!lua name=l\n" +
+      `redis.register_function{function_name='f', flags={'${flag}'}, callback=function(KEYS) ${body} end}`;
+    assertMatch(await send(["EVAL", script, "1", "a"]), reply);
+    assertMatch(await send(["EVALSHA", sha1Hex(script), "1", "b"]), reply);
+    assertMatch(await send(["FCALL", `${sha1Hex(library)}:F`, "1", "c"], [library]), reply);
+  }
+});
 
 Deno.test("eviction: nothing goes without a limit, and a large collection is enough", async () => {
   const { call, fill, left, limit, stage } = await cache(1, "allkeys-lru", 0);

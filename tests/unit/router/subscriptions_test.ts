@@ -72,6 +72,29 @@ Deno.test("messages reach the subscribers of all front ends", async (t) => {
   );
 });
 
+for (const msn of [1, 13]) {
+  Deno.test(`a read of an absent key sends keymiss once, and a flush sends no del: ${msn} slots`, async () => {
+    const { call, connect, newRouter, run, stage } = await world({ msn });
+    const keyspaceEvents = new KeyspaceEvents(), listener = connect(newRouter({ keyspaceEvents }));
+    const events = async () => (await stage.pass(50),
+      listener.messages.splice(0).map((text) => text.split(":")[1]));
+    await call("mset a 1 b 2 c 3");
+    await run(keyspaceEvents.set("Egm"));
+    await run(listener.subscribe("pattern", "__keyevent*"));
+    const position = async () => (await run(connect().watch("x")))[0]!.position;
+    await stage.pass(1000);
+    const before = await position();
+    await call("get x");
+    assertEquals([await events(), await position()], [["keymiss x"], before], "it needs no record");
+    await call("mget a x b y c");
+    assertEquals(await events(), ["keymiss x", "keymiss y"]);
+    await call("get a; del a; hget a f; incr new");
+    assertEquals(await events(), ["del a", "keymiss a"]);
+    assertEquals(await run(connect().send("del b", { isFlush: true })), "1");
+    assertEquals(await events(), []);
+  });
+}
+
 Deno.test("subscribers get each message once and in order through failovers, and stay connected", async (t) => {
   const { call, connect, killAtCommit, newRouter, run, stage } = await world();
   const keyspaceEvents = new KeyspaceEvents();

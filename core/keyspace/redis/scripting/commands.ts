@@ -2,18 +2,19 @@
  * The scripting commands at an owner. The front end's rows of the same names hide them, and rewrite what clients send.
  *
  * - `EVAL` is the client's, and `EVALSHA` has its SHA-1 in lower case.
- * - `FCALL SHA:NAME` names the function with the SHA-1 of its library.
+ * - `FCALL SHA:NAME` names the function with the SHA-1 of its library. Without one, the owner looks it up.
  * - `SCRIPT SUBJECT ACTION ...` reads, and `FUNCTION SUBJECT ACTION ...` writes. A command without keys goes to the slot of
  *   its first argument, so the subject is the key of the row that it needs first. Each replies with one bulk string.
  */
 
+import { sha1Hex } from "../../../platform/sha1.ts";
 import type { Steps } from "../../steps.ts";
 import type { Args, RedisCommand, Session } from "../command.ts";
 import { syntaxError } from "../errors.ts";
 import { int64Of, parseInteger } from "../numbers.ts";
 import { CommandError, type Reply } from "../reply.ts";
-import { deleteLibrary, loadLibraries, readCatalog, readCode, readSystem } from "./libraries.ts";
-import { hashOf, runtimeFor } from "./runtime.ts";
+import { deleteLibrary, functionKey, loadLibraries, readCatalog, readCode, readSystem } from "./libraries.ts";
+import { cachedFlags, hashOf, runtimeFor } from "./runtime.ts";
 
 const FIRST_KEY = 3;
 
@@ -53,11 +54,23 @@ function evaluate(
   return runtime.invoke(session, { image, name: sha, isFunction: false, isReadOnly, keys, args });
 }
 
+function functionIn([, word = ""]: Args): [sha: string, name: string] {
+  const colon = word.indexOf(":");
+  return [word.slice(0, colon), word.slice(colon + 1)];
+}
+
+function storedLibrary(session: Session, functionName: string): [sha: string, code: string] {
+  const sha = readSystem(session, functionKey(functionName)), code = sha && readCode(session, sha);
+  if (sha === undefined || code === undefined) throw functionNotFound();
+  return [sha, code];
+}
+
 function fcall(session: Session, args: Args, isReadOnlyCommand: boolean): Steps<Reply> {
-  const [sha = "", called = ""] = args[1]!.split(":");
+  const [given, called] = functionIn(args);
+  const [sha, code] = given === "" ? storedLibrary(session, called) : [given];
   const split = splitArguments(args, "ERR Bad number of keys provided");
   const runtime = runtimeFor(session);
-  const { image, functions } = runtime.library(session, sha);
+  const { image, functions } = runtime.library(session, sha, code);
   const info = functions.get(called.toLowerCase());
   if (info === undefined) throw functionNotFound();
   const isReadOnly = declaresNoWrites(info.flags, isReadOnlyCommand);
@@ -103,8 +116,13 @@ function change(session: Session, [, , action = "", ...rest]: Args): Reply {
   return "";
 }
 
-function withReadOnlyForm(name: string, run: Run): RedisCommand[] {
-  const spec = { arity: -3, findKeys, group: "scripting", isScripted: true } as const;
+function withReadOnlyForm(
+  name: string,
+  run: Run,
+  flagsOf: (args: Args) => readonly string[],
+): RedisCommand[] {
+  const allowsOom = (args: Args) => flagsOf(args).includes("allow-oom");
+  const spec = { arity: -3, findKeys, allowsOom, group: "scripting", isScripted: true } as const;
   return [
     {
       ...spec,
@@ -126,9 +144,14 @@ export const INVOKING_COMMANDS: readonly RedisCommand[] = [
   ...withReadOnlyForm(
     "eval",
     (session, args, ro) => evaluate(session, args, ro, hashOf(session, args[1]!), args[1]),
+    ([, text = ""]) => cachedFlags(sha1Hex(text)),
   ),
-  ...withReadOnlyForm("evalsha", (session, args, ro) => evaluate(session, args, ro, args[1]!)),
-  ...withReadOnlyForm("fcall", fcall),
+  ...withReadOnlyForm(
+    "evalsha",
+    (session, args, ro) => evaluate(session, args, ro, args[1]!),
+    ([, sha = ""]) => cachedFlags(sha),
+  ),
+  ...withReadOnlyForm("fcall", fcall, (args) => cachedFlags(...functionIn(args))),
 ];
 
 export const SCRIPTING_COMMANDS: readonly RedisCommand[] = [

@@ -63,6 +63,11 @@ export function runtimeFor(context: Context): Runtime {
   throw new CommandError(`ERR the node cannot load its Lua engine; reinstall kv there: ${loaded.message}`);
 }
 
+/** The flags of a script, or of a library's function. There are none unless it is compiled and cached. */
+export function cachedFlags(sha: string, functionName?: string): readonly string[] {
+  return loaded instanceof Runtime ? loaded.flagsOf(sha, functionName) ?? [] : [];
+}
+
 /** Loads the engine of a worker's thread, which has a larger heap and never pauses. */
 export function loadForLargeUnits(): Promise<void> {
   return load(THREAD_LIMITS);
@@ -92,6 +97,11 @@ export class Runtime {
   forget(): void {
     this.#scripts.clear();
     this.#libraries.clear();
+  }
+
+  flagsOf(sha: string, functionName: string | undefined): readonly string[] | undefined {
+    if (functionName === undefined) return this.#scripts.get(sha)?.flags;
+    return this.#libraries.get(sha)?.functions.get(functionName.toLowerCase())?.flags;
   }
 
   /** Without `text`, a script that is not cached must have come with the command. */

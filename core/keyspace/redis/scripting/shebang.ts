@@ -2,7 +2,7 @@
 
 import { CommandError } from "../reply.ts";
 
-/** Only `no-writes` has an effect. The others concern states that kv does not have. */
+/** Only `no-writes` and `allow-oom` have an effect. The others concern states that kv does not have. */
 export const SCRIPT_FLAGS = ["no-writes", "allow-oom", "allow-stale", "no-cluster", "allow-cross-slot-keys"];
 
 const LINE_BYTES_MAX = 4096;
