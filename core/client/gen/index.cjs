@@ -1428,7 +1428,8 @@ function createBaseUser() {
     name: "",
     tokenHash: "",
     admin: false,
-    rules: []
+    rules: [],
+    acl: void 0
   };
 }
 var User = {
@@ -1444,6 +1445,9 @@ var User = {
     }
     for (const v of message.rules) {
       Rule.encode(v, writer.uint32(34).fork()).ldelim();
+    }
+    if (message.acl !== void 0) {
+      Acl.encode(message.acl, writer.uint32(42).fork()).ldelim();
     }
     return writer;
   },
@@ -1479,6 +1483,12 @@ var User = {
           reader.countElement();
           message.rules.push(Rule.decode(reader, reader.uint32()));
           continue;
+        case 5:
+          if (tag !== 42) {
+            break;
+          }
+          message.acl = Acl.decode(reader, reader.uint32(), message.acl);
+          continue;
       }
       reader.skip(tag);
     }
@@ -1490,7 +1500,8 @@ var User = {
       name: isSet(object.name) ? globalThis.String(object.name) : "",
       tokenHash: isSet(object.tokenHash) ? globalThis.String(object.tokenHash) : "",
       admin: isSet(object.admin) ? globalThis.Boolean(object.admin) : false,
-      rules: globalThis.Array.isArray(object?.rules) ? object.rules.map((e) => Rule.fromJSON(e)) : []
+      rules: globalThis.Array.isArray(object?.rules) ? object.rules.map((e) => Rule.fromJSON(e)) : [],
+      acl: isSet(object.acl) ? Acl.fromJSON(object.acl) : void 0
     };
   },
   toJSON(message) {
@@ -1506,6 +1517,54 @@ var User = {
     }
     if (message.rules?.length) {
       obj.rules = message.rules.map((e) => Rule.toJSON(e));
+    }
+    if (message.acl !== void 0) {
+      obj.acl = Acl.toJSON(message.acl);
+    }
+    return obj;
+  }
+};
+function createBaseAcl() {
+  return {
+    rules: []
+  };
+}
+var Acl = {
+  encode(message, writer = Writer.create()) {
+    for (const v of message.rules) {
+      writer.uint32(10).string(v);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseAcl();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          reader.countElement();
+          message.rules.push(reader.string());
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  },
+  fromJSON(object) {
+    return {
+      rules: globalThis.Array.isArray(object?.rules) ? object.rules.map((e) => globalThis.String(e)) : []
+    };
+  },
+  toJSON(message) {
+    const obj = {};
+    if (message.rules?.length) {
+      obj.rules = message.rules;
     }
     return obj;
   }
@@ -1528,7 +1587,9 @@ function createBaseRing() {
     forced: [],
     users: [],
     level: 0,
-    versionsAbove: 0
+    versionsAbove: 0,
+    maxmemory: void 0,
+    following: void 0
   };
 }
 var Ring = {
@@ -1583,6 +1644,12 @@ var Ring = {
     }
     if (message.versionsAbove !== 0) {
       writer.uint32(152).uint64(message.versionsAbove);
+    }
+    if (message.maxmemory !== void 0) {
+      Maxmemory.encode(message.maxmemory, writer.uint32(194).fork()).ldelim();
+    }
+    if (message.following !== void 0) {
+      Following.encode(message.following, writer.uint32(202).fork()).ldelim();
     }
     return writer;
   },
@@ -1701,6 +1768,18 @@ var Ring = {
           }
           message.versionsAbove = reader.uint64();
           continue;
+        case 24:
+          if (tag !== 194) {
+            break;
+          }
+          message.maxmemory = Maxmemory.decode(reader, reader.uint32(), message.maxmemory);
+          continue;
+        case 25:
+          if (tag !== 202) {
+            break;
+          }
+          message.following = Following.decode(reader, reader.uint32(), message.following);
+          continue;
       }
       reader.skip(tag);
     }
@@ -1725,7 +1804,9 @@ var Ring = {
       forced: globalThis.Array.isArray(object?.forced) ? object.forced.map((e) => ForcedOwner.fromJSON(e)) : [],
       users: globalThis.Array.isArray(object?.users) ? object.users.map((e) => User.fromJSON(e)) : [],
       level: isSet(object.level) ? globalThis.Number(object.level) : 0,
-      versionsAbove: isSet(object.versionsAbove) ? globalThis.Number(object.versionsAbove) : 0
+      versionsAbove: isSet(object.versionsAbove) ? globalThis.Number(object.versionsAbove) : 0,
+      maxmemory: isSet(object.maxmemory) ? Maxmemory.fromJSON(object.maxmemory) : void 0,
+      following: isSet(object.following) ? Following.fromJSON(object.following) : void 0
     };
   },
   toJSON(message) {
@@ -1780,6 +1861,156 @@ var Ring = {
     }
     if (message.versionsAbove !== 0) {
       obj.versionsAbove = Math.round(message.versionsAbove);
+    }
+    if (message.maxmemory !== void 0) {
+      obj.maxmemory = Maxmemory.toJSON(message.maxmemory);
+    }
+    if (message.following !== void 0) {
+      obj.following = Following.toJSON(message.following);
+    }
+    return obj;
+  }
+};
+function createBaseMaxmemory() {
+  return {
+    bytes: 0,
+    policy: "",
+    isConfigured: void 0
+  };
+}
+var Maxmemory = {
+  encode(message, writer = Writer.create()) {
+    if (message.bytes !== 0) {
+      writer.uint32(8).uint64(message.bytes);
+    }
+    if (message.policy !== "") {
+      writer.uint32(18).string(message.policy);
+    }
+    if (message.isConfigured !== void 0) {
+      writer.uint32(24).bool(message.isConfigured);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseMaxmemory();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+          message.bytes = reader.uint64();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+          message.policy = reader.string();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+          message.isConfigured = reader.bool();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  },
+  fromJSON(object) {
+    return {
+      bytes: isSet(object.bytes) ? globalThis.Number(object.bytes) : 0,
+      policy: isSet(object.policy) ? globalThis.String(object.policy) : "",
+      isConfigured: isSet(object.isConfigured) ? globalThis.Boolean(object.isConfigured) : void 0
+    };
+  },
+  toJSON(message) {
+    const obj = {};
+    if (message.bytes !== 0) {
+      obj.bytes = Math.round(message.bytes);
+    }
+    if (message.policy !== "") {
+      obj.policy = message.policy;
+    }
+    if (message.isConfigured !== void 0) {
+      obj.isConfigured = message.isConfigured;
+    }
+    return obj;
+  }
+};
+function createBaseFollowing() {
+  return {
+    source: "",
+    writer: "",
+    runner: ""
+  };
+}
+var Following = {
+  encode(message, writer = Writer.create()) {
+    if (message.source !== "") {
+      writer.uint32(10).string(message.source);
+    }
+    if (message.writer !== "") {
+      writer.uint32(18).string(message.writer);
+    }
+    if (message.runner !== "") {
+      writer.uint32(26).string(message.runner);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseFollowing();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          message.source = reader.string();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+          message.writer = reader.string();
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+          message.runner = reader.string();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  },
+  fromJSON(object) {
+    return {
+      source: isSet(object.source) ? globalThis.String(object.source) : "",
+      writer: isSet(object.writer) ? globalThis.String(object.writer) : "",
+      runner: isSet(object.runner) ? globalThis.String(object.runner) : ""
+    };
+  },
+  toJSON(message) {
+    const obj = {};
+    if (message.source !== "") {
+      obj.source = message.source;
+    }
+    if (message.writer !== "") {
+      obj.writer = message.writer;
+    }
+    if (message.runner !== "") {
+      obj.runner = message.runner;
     }
     return obj;
   }
@@ -2457,6 +2688,9 @@ var ChangeUserRequest = {
       case "allow":
         Rule.encode(message.change.allow, writer.uint32(42).fork()).ldelim();
         break;
+      case "edits":
+        UserEdits.encode(message.change.edits, writer.uint32(50).fork()).ldelim();
+        break;
     }
     return writer;
   },
@@ -2509,6 +2743,111 @@ var ChangeUserRequest = {
             allow: Rule.decode(reader, reader.uint32(), message.change?.$case === "allow" ? message.change.allow : void 0)
           };
           continue;
+        case 6:
+          if (tag !== 50) {
+            break;
+          }
+          message.change = {
+            $case: "edits",
+            edits: UserEdits.decode(reader, reader.uint32(), message.change?.$case === "edits" ? message.change.edits : void 0)
+          };
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseUserEdits() {
+  return {
+    edits: []
+  };
+}
+var UserEdits = {
+  encode(message, writer = Writer.create()) {
+    for (const v of message.edits) {
+      UserEdit.encode(v, writer.uint32(10).fork()).ldelim();
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseUserEdits();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          reader.countElement();
+          message.edits.push(UserEdit.decode(reader, reader.uint32()));
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseUserEdit() {
+  return {
+    name: "",
+    rules: [],
+    remove: false,
+    initial: void 0
+  };
+}
+var UserEdit = {
+  encode(message, writer = Writer.create()) {
+    if (message.name !== "") {
+      writer.uint32(10).string(message.name);
+    }
+    for (const v of message.rules) {
+      writer.uint32(18).string(v);
+    }
+    if (message.remove !== false) {
+      writer.uint32(24).bool(message.remove);
+    }
+    if (message.initial !== void 0) {
+      User.encode(message.initial, writer.uint32(34).fork()).ldelim();
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseUserEdit();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          message.name = reader.string();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+          reader.countElement();
+          message.rules.push(reader.string());
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+          message.remove = reader.bool();
+          continue;
+        case 4:
+          if (tag !== 34) {
+            break;
+          }
+          message.initial = User.decode(reader, reader.uint32(), message.initial);
+          continue;
       }
       reader.skip(tag);
     }
@@ -2540,6 +2879,100 @@ var AcceptRingRequest = {
             break;
           }
           message.from = NodeRef.decode(reader, reader.uint32(), message.from);
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseSetMaxmemoryRequest() {
+  return {
+    bytes: void 0,
+    policy: void 0,
+    isConfigured: void 0
+  };
+}
+var SetMaxmemoryRequest = {
+  encode(message, writer = Writer.create()) {
+    if (message.bytes !== void 0) {
+      writer.uint32(8).uint64(message.bytes);
+    }
+    if (message.policy !== void 0) {
+      writer.uint32(18).string(message.policy);
+    }
+    if (message.isConfigured !== void 0) {
+      writer.uint32(24).bool(message.isConfigured);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseSetMaxmemoryRequest();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+          message.bytes = reader.uint64();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+          message.policy = reader.string();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+          message.isConfigured = reader.bool();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseSetFollowingRequest() {
+  return {
+    following: void 0,
+    replaces: ""
+  };
+}
+var SetFollowingRequest = {
+  encode(message, writer = Writer.create()) {
+    if (message.following !== void 0) {
+      Following.encode(message.following, writer.uint32(10).fork()).ldelim();
+    }
+    if (message.replaces !== "") {
+      writer.uint32(18).string(message.replaces);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseSetFollowingRequest();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          message.following = Following.decode(reader, reader.uint32(), message.following);
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+          message.replaces = reader.string();
           continue;
       }
       reader.skip(tag);
@@ -2616,6 +3049,24 @@ var AdminDefinition = {
     raiseVersions: {
       name: "RaiseVersions",
       requestType: RaiseVersionsRequest,
+      requestStream: false,
+      responseType: Ring,
+      responseStream: false,
+      options: {}
+    },
+    /** To the active master: bound the cluster's data, or say what happens at that bound. */
+    setMaxmemory: {
+      name: "SetMaxmemory",
+      requestType: SetMaxmemoryRequest,
+      requestStream: false,
+      responseType: Ring,
+      responseStream: false,
+      options: {}
+    },
+    /** To the active master: begin or end following a Redis, or fence off the last writer. */
+    setFollowing: {
+      name: "SetFollowing",
+      requestType: SetFollowingRequest,
       requestStream: false,
       responseType: Ring,
       responseStream: false,
@@ -5056,10 +5507,15 @@ var PingReply = {
   }
 };
 function createBaseIdentifyRequest() {
-  return {};
+  return {
+    knowsAcl: void 0
+  };
 }
 var IdentifyRequest = {
-  encode(_, writer = Writer.create()) {
+  encode(message, writer = Writer.create()) {
+    if (message.knowsAcl !== void 0) {
+      writer.uint32(8).bool(message.knowsAcl);
+    }
     return writer;
   },
   decode(input, length, into) {
@@ -5069,6 +5525,12 @@ var IdentifyRequest = {
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+          message.knowsAcl = reader.bool();
+          continue;
       }
       reader.skip(tag);
     }
@@ -5079,7 +5541,9 @@ var IdentifyRequest = {
 function createBaseIdentity() {
   return {
     user: "",
-    admin: false
+    admin: false,
+    rights: void 0,
+    ringVersion: void 0
   };
 }
 var Identity = {
@@ -5089,6 +5553,12 @@ var Identity = {
     }
     if (message.admin !== false) {
       writer.uint32(16).bool(message.admin);
+    }
+    if (message.rights !== void 0) {
+      User.encode(message.rights, writer.uint32(26).fork()).ldelim();
+    }
+    if (message.ringVersion !== void 0) {
+      writer.uint32(32).uint64(message.ringVersion);
     }
     return writer;
   },
@@ -5110,6 +5580,18 @@ var Identity = {
             break;
           }
           message.admin = reader.bool();
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+          message.rights = User.decode(reader, reader.uint32(), message.rights);
+          continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+          message.ringVersion = reader.uint64();
           continue;
       }
       reader.skip(tag);
@@ -6339,7 +6821,8 @@ function createBaseScanRequest() {
     count: 0,
     pattern: void 0,
     type: void 0,
-    flush: false
+    flush: false,
+    minBytes: void 0
   };
 }
 var ScanRequest = {
@@ -6366,6 +6849,9 @@ var ScanRequest = {
     }
     if (message.flush !== false) {
       writer.uint32(56).bool(message.flush);
+    }
+    if (message.minBytes !== void 0) {
+      writer.uint32(64).uint64(message.minBytes);
     }
     return writer;
   },
@@ -6427,6 +6913,12 @@ var ScanRequest = {
             break;
           }
           message.flush = reader.bool();
+          continue;
+        case 8:
+          if (tag !== 64) {
+            break;
+          }
+          message.minBytes = reader.uint64();
           continue;
       }
       reader.skip(tag);
@@ -6566,6 +7058,7 @@ function createBaseSizesReply() {
   return {
     keys: [],
     expiring: [],
+    ttlSumsMs: [],
     slotsDone: 0
   };
 }
@@ -6579,6 +7072,11 @@ var SizesReply = {
     writer.uint32(18).fork();
     for (const v of message.expiring) {
       writer.uint64(v);
+    }
+    writer.ldelim();
+    writer.uint32(34).fork();
+    for (const v of message.ttlSumsMs) {
+      writer.double(v);
     }
     writer.ldelim();
     if (message.slotsDone !== 0) {
@@ -6625,11 +7123,164 @@ var SizesReply = {
             continue;
           }
           break;
+        case 4:
+          if (tag === 33) {
+            reader.countElement();
+            message.ttlSumsMs.push(reader.double());
+            continue;
+          }
+          if (tag === 34) {
+            const end22 = reader.uint32() + reader.pos;
+            while (reader.pos < end22) {
+              reader.countElement();
+              message.ttlSumsMs.push(reader.double());
+            }
+            reader.expectEnd(end22);
+            continue;
+          }
+          break;
         case 3:
           if (tag !== 24) {
             break;
           }
           message.slotsDone = reader.uint32();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseUsageRequest() {
+  return {};
+}
+var UsageRequest = {
+  encode(_, writer = Writer.create()) {
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseUsageRequest();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseUsageReply() {
+  return {
+    slots: [],
+    bytes: [],
+    isExhausted: false,
+    isDiskFull: false,
+    evictedKeys: 0,
+    expiredKeys: 0,
+    ringVersion: 0
+  };
+}
+var UsageReply = {
+  encode(message, writer = Writer.create()) {
+    writer.uint32(10).fork();
+    for (const v of message.slots) {
+      writer.uint32(v);
+    }
+    writer.ldelim();
+    writer.uint32(18).fork();
+    for (const v of message.bytes) {
+      writer.uint64(v);
+    }
+    writer.ldelim();
+    if (message.isExhausted !== false) {
+      writer.uint32(24).bool(message.isExhausted);
+    }
+    if (message.isDiskFull !== false) {
+      writer.uint32(88).bool(message.isDiskFull);
+    }
+    if (message.evictedKeys !== 0) {
+      writer.uint32(32).uint64(message.evictedKeys);
+    }
+    if (message.expiredKeys !== 0) {
+      writer.uint32(80).uint64(message.expiredKeys);
+    }
+    if (message.ringVersion !== 0) {
+      writer.uint32(40).uint64(message.ringVersion);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseUsageReply();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag === 8) {
+            reader.countElement();
+            message.slots.push(reader.uint32());
+            continue;
+          }
+          if (tag === 10) {
+            const end22 = reader.uint32() + reader.pos;
+            while (reader.pos < end22) {
+              reader.countElement();
+              message.slots.push(reader.uint32());
+            }
+            reader.expectEnd(end22);
+            continue;
+          }
+          break;
+        case 2:
+          if (tag === 16) {
+            reader.countElement();
+            message.bytes.push(reader.uint64());
+            continue;
+          }
+          if (tag === 18) {
+            const end22 = reader.uint32() + reader.pos;
+            while (reader.pos < end22) {
+              reader.countElement();
+              message.bytes.push(reader.uint64());
+            }
+            reader.expectEnd(end22);
+            continue;
+          }
+          break;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+          message.isExhausted = reader.bool();
+          continue;
+        case 11:
+          if (tag !== 88) {
+            break;
+          }
+          message.isDiskFull = reader.bool();
+          continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+          message.evictedKeys = reader.uint64();
+          continue;
+        case 10:
+          if (tag !== 80) {
+            break;
+          }
+          message.expiredKeys = reader.uint64();
+          continue;
+        case 5:
+          if (tag !== 40) {
+            break;
+          }
+          message.ringVersion = reader.uint64();
           continue;
       }
       reader.skip(tag);
@@ -7279,6 +7930,15 @@ var DatabasesDefinition = {
       requestType: SizesRequest,
       requestStream: false,
       responseType: SizesReply,
+      responseStream: false,
+      options: {}
+    },
+    /** What counts against maxmemory, in the slots that this node owns. */
+    usage: {
+      name: "Usage",
+      requestType: UsageRequest,
+      requestStream: false,
+      responseType: UsageReply,
       responseStream: false,
       options: {}
     },
@@ -8468,13 +9128,23 @@ async function sizes(context, query) {
     for (const [db, keys] of reply.keys.entries()) {
       const total = totals[db] ??= {
         keys: 0,
-        expiring: 0
+        expiring: 0,
+        ttlSumMs: 0
       };
       total.keys += keys;
       total.expiring += reply.expiring[db];
+      total.ttlSumMs += reply.ttlSumsMs[db] ?? 0;
     }
   });
   return totals;
+}
+async function usage(context) {
+  const deadlineMs = deadlineOf(context), { level, slots } = await waitForRing(context);
+  if (level < LARGE_LEVEL) return [];
+  const { parts } = await askOwners(context, databases.usage, () => ({}), [
+    ...slots.keys()
+  ], deadlineMs);
+  return parts.map(({ reply }) => reply);
 }
 async function killScripts(context) {
   const deadlineMs = deadlineOf(context), { level, slots } = await waitForRing(context);
@@ -9637,7 +10307,7 @@ function refuse(what) {
   throw new KvError("invalid", `ring: ${what}`);
 }
 function ringFromMessage(message) {
-  const { settings, forced, users, versionsAbove, replicas: _, ...others } = message;
+  const { settings, forced, users, versionsAbove, maxmemory, following, replicas: _, ...others } = message;
   if (settings === void 0) return refuse("settings are missing");
   checkSettings(settings);
   const nodes = message.nodes.map(({ ref, address, label, leaving, standIn, zone }, i) => {
@@ -9680,6 +10350,12 @@ function ringFromMessage(message) {
     } : {},
     ...versionsAbove === 0 ? {} : {
       versionsAbove
+    },
+    ...maxmemory && {
+      maxmemory
+    },
+    ...following && {
+      following
     }
   };
   checkRing(ring);
@@ -10111,6 +10787,8 @@ var RingSource = class {
 };
 
 // core/client/servers.ts
+var SPREAD_MS = 2e3;
+var SPREAD_POLL_MS = 10;
 var Servers = class {
   options;
   source;
@@ -10180,13 +10858,34 @@ var Servers = class {
   }
   async changeUser(request) {
     const master = await this.#activeMaster();
-    return ringFromMessage(await this.#change(master, admin.changeUser, request));
+    const ring = ringFromMessage(await this.#change(master, admin.changeUser, request));
+    const servers = /* @__PURE__ */ new Set([
+      ...this.options.masters,
+      ...membersWithSync(ring).map(({ address }) => address)
+    ]);
+    await Promise.allSettled(servers.values().map((address) => this.#awaitRing(address, ring.version)));
+    return ring;
+  }
+  async #awaitRing(address, version) {
+    const { clock, transport } = this.options, untilMs = clock.monotonicMs() + SPREAD_MS;
+    while ((await transport.call(address, routing.ping, {}, SPREAD_MS)).ringVersion < version) {
+      if (clock.monotonicMs() > untilMs) return;
+      await clock.sleep(SPREAD_POLL_MS);
+    }
   }
   async raiseVersions(above) {
     const master = await this.#activeMaster();
     return ringFromMessage(await this.#change(master, admin.raiseVersions, {
       above
     }));
+  }
+  async setMaxmemory(request) {
+    const master = await this.#activeMaster();
+    return ringFromMessage(await this.#change(master, admin.setMaxmemory, request));
+  }
+  async setFollowing(request) {
+    const master = await this.#activeMaster();
+    return ringFromMessage(await this.#change(master, admin.setFollowing, request));
   }
   async acceptRing(from) {
     const master = await this.#master(({ halted }) => halted !== "") ?? raise("refused", "no master has stopped because of its ring: there is nothing to accept");
@@ -10405,12 +11104,24 @@ var Mirror = class {
     if (listed !== void 0) throw new KvError("unavailable", `slot ${listed.slot} had to be read again`);
     return this.#slots.filter(({ slot, lsn }) => lsn < cut[slot]).map(({ slot }) => slot);
   }
-  /** Gives the sink what has come meanwhile. With a cut it leaves out the changes beyond that, and closes the mirror. */
+  /** Gives the sink what has come meanwhile. With a cut it stays frozen, and keeps the changes beyond that. */
   thaw(cut) {
     const backlog = this.#backlog ?? [];
     this.#backlog = void 0;
     for (const { slot, news, atMs } of backlog) this.#apply(slot, news, atMs, cut?.[slot]);
-    if (cut !== void 0) this.close();
+    if (cut === void 0) return;
+    this.#backlog = backlog.map(({ slot, news, atMs }) => {
+      const changes = news.changes.filter(({ version }) => version > cut[slot]);
+      return {
+        slot,
+        news: {
+          ...news,
+          changes
+        },
+        atMs
+      };
+    });
+    for (const each of this.#slots) each.listings = 0;
   }
   /** Replaces the stream of this slot, which may have broken in silence. */
   reconnect(slot) {
@@ -10543,7 +11254,6 @@ var Mirror = class {
     each.waitedSinceMs = void 0;
     if (!each.isListed) return this.#await(each, `${each.feed.address} does not answer`);
     if (stretch === void 0) return;
-    this.sink.progress?.(this.#slots.filter(({ isListed }) => isListed).length);
     this.#subscribe(source.current);
   }
   #apply(slot, news, atMs, throughLsn = Infinity) {
@@ -10553,7 +11263,7 @@ var Mirror = class {
     };
     for (const change of news.changes) {
       if (change.version > throughLsn) break;
-      if (change.deleted) sink.delete(slot, change.space ?? 0, change.key);
+      if (change.deleted) sink.delete(slot, change.space ?? 0, change.key, change.expired);
       else put(change);
     }
     if (isFirst(news)) sink.clear(slot);
@@ -10590,39 +11300,54 @@ var HOLDS_MS = [
 var ATTEMPTS_MAX = 16;
 var CATCH_UP_MS = 3e3;
 async function takeSnapshot(context, sink) {
-  const { clock, random, signal, source, timeoutMs } = context;
+  const { signal, source, timeoutMs } = context;
   const { slots } = await abortable(source.wait(timeoutMs), signal);
   const mirror = new Mirror(context, sink, slots.length);
-  let untilMs;
   try {
-    for (let attempt = 0, notBeforeMs = -Infinity; ; attempt++) {
-      for (mirror.check(); !mirror.isComplete || clock.monotonicMs() < notBeforeMs; mirror.check()) {
-        await pause(context, CHECK_PERIOD_MS);
-      }
-      if (source.current.level < TRANSACTIONS_LEVEL) return {
-        isOfOneMoment: false
+    for (; ; ) {
+      const isOfOneMoment = await reachCut(context, mirror);
+      if (!isOfOneMoment || sink.atCut === void 0) return {
+        isOfOneMoment
       };
-      const startMs = clock.monotonicMs();
-      untilMs ??= startMs + timeoutMs;
-      const holdMs = HOLDS_MS[Math.min(attempt, HOLDS_MS.length - 1)];
-      const failure = await stopAtCut(context, mirror, holdMs);
-      if (failure === void 0) return {
-        isOfOneMoment: true
+      if (!await followUntil(context, mirror, sink.atCut())) return {
+        isOfOneMoment
       };
-      if (isPermanent(failure)) throw failure;
-      if (failure instanceof KvError && failure.code === "overloaded") attempt--;
-      if (attempt + 1 >= ATTEMPTS_MAX && clock.monotonicMs() >= untilMs) {
-        const message = `the nodes could not hold their writes at one moment (${messageOf(failure)})`;
-        throw new KvError("unavailable", `${message}: see kv status`, {}, {
-          cause: failure
-        });
-      }
-      void source.ask();
-      const heldMs = Math.min(holdMs, clock.monotonicMs() - startMs);
-      notBeforeMs = clock.monotonicMs() + 3 * heldMs + holdMs * (1 + random.number());
     }
   } finally {
     mirror.close();
+  }
+}
+async function followUntil(context, mirror, work) {
+  let isDone = false;
+  const done = () => void (isDone = true);
+  work.then(done, done);
+  for (mirror.thaw(); !isDone; await pause(context, CHECK_PERIOD_MS)) mirror.check();
+  return await work;
+}
+async function reachCut(context, mirror) {
+  const { clock, random, source, timeoutMs } = context;
+  let untilMs;
+  for (let attempt = 0, notBeforeMs = -Infinity; ; attempt++) {
+    for (mirror.check(); !mirror.isComplete || clock.monotonicMs() < notBeforeMs; mirror.check()) {
+      await pause(context, CHECK_PERIOD_MS);
+    }
+    if (source.current.level < TRANSACTIONS_LEVEL) return false;
+    const startMs = clock.monotonicMs();
+    untilMs ??= startMs + timeoutMs;
+    const holdMs = HOLDS_MS[Math.min(attempt, HOLDS_MS.length - 1)];
+    const failure = await stopAtCut(context, mirror, holdMs);
+    if (failure === void 0) return true;
+    if (isPermanent(failure)) throw failure;
+    if (failure instanceof KvError && failure.code === "overloaded") attempt--;
+    if (attempt + 1 >= ATTEMPTS_MAX && clock.monotonicMs() >= untilMs) {
+      const message = `the nodes could not hold their writes at one moment (${messageOf(failure)})`;
+      throw new KvError("unavailable", `${message}: see kv status`, {}, {
+        cause: failure
+      });
+    }
+    void source.ask();
+    const heldMs = Math.min(holdMs, clock.monotonicMs() - startMs);
+    notBeforeMs = clock.monotonicMs() + 3 * heldMs + holdMs * (1 + random.number());
   }
 }
 async function stopAtCut(context, mirror, holdMs) {
@@ -11302,6 +12027,7 @@ var KvClient = class {
       browse: (db, prefix, options2 = {}) => this.#scoped(options2, (context) => browse(context, checkedDatabase(db), boundOf(prefix, "the prefix"), options2)),
       scan: (request, options2) => this.#scoped(options2, (context) => scan(context, request)),
       sizes: (request, options2) => this.#scoped(options2, (context) => sizes(context, request)),
+      usage: (options2) => this.#scoped(options2, usage),
       killScripts: (options2) => this.#scoped(options2, killScripts),
       describe: (db, key, options2 = {}) => this.#scoped(options2, (context) => describe(context, checkedDatabase(db), boundOf(key, "the key"), options2)),
       watch: (db, what, options2) => this.#watchDatabase(checkedDatabase(db), what, options2)
@@ -11747,11 +12473,12 @@ function newSha256() {
 }
 
 // core/platform/password.ts
+var NO_PASSWORD = "-";
 function passwordOfEnvironment() {
   return environment("KV_REDIS_PASSWORD");
 }
 function tokenOfPassword(password) {
-  return password && newSha256().update(password).digest("hex");
+  return password && newSha256().update(`kv token ${password}`).digest("hex");
 }
 
 // core/client/open.ts
@@ -11760,7 +12487,7 @@ function openClient(addresses, { clock = systemClock, log, certificates, token: 
   if (token !== void 0 && certificates === void 0) {
     throw new KvError("invalid", "a token needs encryption: set KV_TLS to the directory with ca.crt, or unset KV_TOKEN");
   }
-  const shown = certificates === void 0 ? tokenOfPassword(password ?? passwordOfEnvironment()) : token;
+  const shown = certificates === void 0 ? tokenOfPassword(password ?? passwordOfEnvironment()) || NO_PASSWORD : token;
   const transport = transportWith({
     clock,
     log,
@@ -12561,9 +13288,9 @@ var Certificates = class {
     const way = `Add its CA to ${ca}, and any intermediate CAs to the end of ${cert}`;
     throw invalid2(`${this.#path("cert")} is not signed by a CA in ${ca}. ${way}`);
   }
-  #lacksUsage(usage) {
+  #lacksUsage(usage2) {
     const need = "A server needs serverAuth and clientAuth, a user needs clientAuth";
-    return invalid2(`${this.#path("cert")} lacks the extended key usage ${usage}. ${need}`);
+    return invalid2(`${this.#path("cert")} lacks the extended key usage ${usage2}. ${need}`);
   }
   #decoded(file, decode) {
     try {
@@ -12579,8 +13306,8 @@ var Certificates = class {
     return this.#path(own.includes(certificate) ? "cert" : "ca");
   }
 };
-function allows({ usages }, usage) {
-  return usages?.includes(OID[usage]) ?? true;
+function allows({ usages }, usage2) {
+  return usages?.includes(OID[usage2]) ?? true;
 }
 function subjectOf({ own: [leaf] }) {
   return (leaf && new import_node_crypto3.X509Certificate(leaf.der).subject)?.replaceAll("\n", ", ") ?? "";
