@@ -49,6 +49,7 @@ export class Precedence<B> {
 
   add(unit: PendingUnit, place: B | typeof HELD): void {
     this.#all = join(this.#all, place);
+    if (this.order === "strict") return;
     for (const key of unit.bareKeys) this.#byKey.set(key, join(this.#byKey.get(key), place));
     if (unit.isWide) this.#wide = join(this.#wide, place);
     if (!unit.writes) return;

@@ -55,16 +55,15 @@ export class Victims {
     return this.entries.places.end;
   }
 
-  /** Reads the clock, for the uses and writes that follow. */
-  tick(): void {
-    this.entries.places.uses.advance(this.clock.monotonicMs() - this.#startMs);
+  /** Sets the time for the uses and writes that follow. */
+  tick(nowMs: number = this.clock.monotonicMs()): void {
+    this.entries.places.uses.advance(nowMs - this.#startMs);
   }
 
+  /** At the time of the last {@link tick}. */
   touch(slot: number, space: number, key: string, hash?: number): void {
     const row = this.entries.rowOf(this.slots[slot]!, space, key, hash);
-    if (row < 0) return;
-    this.tick();
-    this.entries.places.uses.touch(row);
+    if (row >= 0) this.entries.places.uses.touch(row);
   }
 
   useOf(slot: number, space: number, key: string): KeyUse | undefined {

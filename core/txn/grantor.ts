@@ -285,6 +285,7 @@ export class Grantor {
       if (error instanceof KvError) return undefined;
       throw error;
     }
+    engine.victims.tick();
     const names = new Set(grant.names.map((name) => readBinary(name)));
     for (const name of held.keys()) {
       if (names.has(name)) continue;

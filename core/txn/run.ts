@@ -141,6 +141,7 @@ export class Run implements RunHooks {
     this.beganMs = isLong(batch) ? parts.clock.monotonicMs() : undefined;
     this.rows = new RunRows(parts, access, this);
     this.#context = this.#newContext();
+    parts.engine.victims.tick();
   }
 
   get caller(): Batch["caller"] {
@@ -360,17 +361,18 @@ export class Run implements RunHooks {
 
   /** A unit that also removes data gets more room, so that workers can drain a queue whose producers are refused. */
   #lacksMemory(): boolean {
-    const { overlay } = this.rows, share = overlay.highestOfSlots(this.#memoryShareOf);
+    const { overlay } = this.rows, share = overlay.highestOfSlots((slot) => this.#memoryShareOf(slot));
     if (share < MEMORY_SHARES.full) return false;
     const { added, removed } = overlay.change;
     if (share >= MEMORY_SHARES.overfull) return added > removed;
     return added > 0 && removed === 0 && this.#unit!.runsWhenFull?.() !== true;
   }
 
-  readonly #memoryShareOf = (slot: number): number => {
+  /** Not a field: V8 allocates such a function in the old generation, where it would keep each run alive. */
+  #memoryShareOf(slot: number): number {
     const { owner } = this.parts;
     return slot === owner.slot ? owner.memoryShare : this.access.holder.find(slot)?.memoryShare ?? 0;
-  };
+  }
 
   /** A batch has one write ID, so a unit that shares it must first come again alone. */
   #large(): Attempted {
@@ -490,7 +492,7 @@ export class Run implements RunHooks {
   #betterSlot({ keys, stay }: RunnableUnit): number | undefined {
     const { owner: { slot: here }, config: { msn } } = this.parts;
     const { grantor, holder } = this.access;
-    if (stay || keys.length === 0) return undefined;
+    if (stay || keys.length === 0 || msn === 1) return undefined;
     const group = groupOf(keys[0]!);
     if (group !== undefined && holder.isHot(group)) return undefined;
     let lowest = Infinity, hasAny = false;

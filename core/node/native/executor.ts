@@ -153,7 +153,7 @@ export class Executor {
     const { command, key, hash, reader } = read;
     let owner: SlotOwner | undefined;
     try {
-      this.#checkDeadline(reader);
+      this.engine.victims.tick(this.#checkDeadline(reader));
       owner = this.ownership.ownerOf(hash);
       const slot = this.transactions.of(owner);
       if (slot?.isOpen === false && !slot.admits(rowName(0, key), false, Infinity)) {
