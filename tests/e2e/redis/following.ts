@@ -27,17 +27,22 @@ export async function startSource(
   const connection = stack.use(await eventually("Redis listens", () => Connection.open(port), 10));
   const send = (commands: readonly Words[]) => connection.send(commands.map((words) => words.map(String)));
   // Before its first replica, Redis counts no offsets. Then any replica satisfies a WAIT, and only the next one tells.
-  const wait = async (ms: number) => {
-    const commands = [["PUBLISH", "switch", ""], ["WAIT", 1, ms]];
-    return (await send(commands))[1]!.text === "1" && (await send(commands))[1]!.text === "1";
+  const wait = async (ms: number, replicas = 1) => {
+    const commands = [["PUBLISH", "switch", ""], ["WAIT", replicas, ms]];
+    return (await send(commands))[1]!.text === `${replicas}` &&
+      (await send(commands))[1]!.text === `${replicas}`;
   };
   return {
     ...{ path, port, process, send, wait },
     url: `redis://127.0.0.1:${port}`,
     ask: (...commands: string[]) => redisReplies(`127.0.0.1:${port}`, ...commands),
-    /** Until a replica has all writes. Fails if the process that follows has ended. */
-    async caughtUp(follower: KvProcess) {
-      await eventually("WAIT counts kv", async () => follower.hasEnded || await wait(1000) || undefined, 1);
+    /** Until so many replicas have all writes. Fails if the process that follows has ended. */
+    async caughtUp(follower: KvProcess, replicas = 1) {
+      await eventually(
+        "WAIT counts kv",
+        async () => follower.hasEnded || await wait(1000, replicas) || undefined,
+        1,
+      );
       assertEquals(follower.hasEnded, false, follower.err);
     },
   };
@@ -98,6 +103,9 @@ export async function followRandomCommands(program: string, msn: number, rounds:
   const source = await startSource(stack, program), target = await startTarget(stack, "--msn", `${msn}`);
   const first = Number(Deno.env.get("KV_DIFF_SEED") ?? 0);
   await sendRandomCommands(source, first);
+  // Redis does not replicate all: not a group's count of read entries, nor each idle consumer.
+  const reference = await startSource(stack, program, `--replicaof 127.0.0.1 ${source.port}`);
+  await source.caughtUp(reference.process);
   let follower = target.follow(source.url);
   await follower.errorLine(/^waiting for a snapshot/);
   const faults = [
@@ -108,14 +116,14 @@ export async function followRandomCommands(program: string, msn: number, rounds:
   for (let round = 1; round <= rounds; round++) {
     await sendRandomCommands(source, first + round);
     if (round % 4 === 2) await faults[(round >> 2) % faults.length]!();
-    await source.caughtUp(follower);
-    if (round % 4 === 0) await target.assertEqualTo(source.url, `round ${round} of KV_DIFF_SEED=${first}`);
+    await source.caughtUp(follower, 2);
+    if (round % 4 === 0) await target.assertEqualTo(reference.url, `round ${round} of KV_DIFF_SEED=${first}`);
   }
-  assertMatch(await source.ask("INFO stats"), /sync_full:1\b/);
+  assertMatch(await source.ask("INFO stats"), /sync_full:2\b/);
   assertEquals(await target.server.ask("REPLICAOF NO ONE", "SET ours 1"), "+OK +OK");
   assertEquals(await follower.ended(), 0, follower.err);
   await settles(
     "the link is closed",
-    async () => assertMatch(await source.ask("INFO"), /connected_slaves:0/),
+    async () => assertMatch(await source.ask("INFO"), /connected_slaves:1/),
   );
 }
