@@ -8,6 +8,7 @@ import { ServerMachine } from "../harness/servers.ts";
 import { Dice, type Words } from "../../differential/dice.ts";
 import { Connection } from "../../differential/resp.ts";
 import { caseOf, loadFamilies } from "../../differential/run.ts";
+import { commandNamed } from "../../../core/keyspace/redis/table.ts";
 
 const ROUND_COMMANDS = 400;
 
@@ -93,7 +94,11 @@ export async function sendRandomCommands({ send }: Source, seed: number): Promis
   };
   for (let sent = 0; sent < ROUND_COMMANDS;) {
     const commands = Array.from({ length: dice.int(1, 8) }, draw).flat();
-    sent += (await send(dice.chance(0.2) ? [["MULTI"], ...commands, ["EXEC"]] : commands)).length;
+    sent += commands.length;
+    if (dice.chance(0.2)) await send([["MULTI"], ...commands, ["EXEC"]]);
+    else if (!commands.some(([name]) => commandNamed(`${name}`)?.blocking)) await send(commands);
+    // Valkey 9.1 can leave the rest of a pipeline unanswered behind a command that has blocked.
+    else for (const command of commands) await send([command]);
   }
 }
 
