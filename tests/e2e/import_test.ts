@@ -9,6 +9,7 @@ import { eventually, TempDirectory } from "./harness/process.ts";
 import { MemoryCluster } from "../unit/commands/bulk_world.ts";
 import { TestAuthority } from "../unit/rpc/certificates.ts";
 import { type Needs, needs } from "../runner/tools.ts";
+import { resetScripting } from "../../core/keyspace/redis/scripting/runtime.ts";
 
 /** For a busy machine. */
 const PATIENT = ["--timeout-ms", "60000"];
@@ -195,6 +196,7 @@ test(
     assertEquals([all.code, all.cluster.texts()], [0, { a: "0" }], all.err);
     assertEquals(all.cluster.redis(2, "XLEN", "b"), 1);
     assertStringIncludes(all.err, "FUNCTION LIST is refused: any function libraries are left out");
+    await resetScripting();
     await cli("FUNCTION", "LOAD", "#!lua name=shop\nredis.register_function('f', function() end)");
     assertMatch(
       (await imported([url])).err,
