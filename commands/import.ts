@@ -218,7 +218,9 @@ async function openSource(context: Context, endpoint: Endpoint): Promise<Source>
 async function inspect(context: Context, source: Source, target: Target) {
   const [rejected, sieve] = [keyList(context), new Sieve()];
   let total = 0;
+  using bar = new Bar(context.io, 0);
   for await (const keys of source.inspect()) {
+    bar.show(total, total, " checked");
     for (const found of keys) {
       if (!sieve.isOpenFor(found)) continue;
       if (found.part?.isFirst ?? true) total++;
@@ -228,6 +230,7 @@ async function inspect(context: Context, source: Source, target: Target) {
       rejected.add(keyName(found.key, found.space), obstacle);
     }
   }
+  bar.end();
   rejected.print();
   if (rejected.count === 0 || context.flags.boolean("skip")) return { total, rejected };
   throw new UsageError(

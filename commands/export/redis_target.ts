@@ -12,10 +12,12 @@ import { DATABASES, type RowName, rowName } from "../../core/keyspace/rows.ts";
 import { bytesFromBinary, readBinary } from "../../core/platform/bytes.ts";
 import { KvError } from "../../core/platform/errors.ts";
 import { systemClock, systemRandom } from "../../core/platform/system.ts";
+import { fnv1a32Binary, slotOf } from "../../core/ring/keys.ts";
 
 /** Two batches are in flight. A command counts with its words, and {@link COMMAND_BYTES}. */
 const BATCH_BYTES = 1 << 20;
 const COMMAND_BYTES = 1000;
+const SLOT_LANES_MAX = 137;
 const PROBE_TTL_MS = 60_000;
 /** These errors may pass. */
 const OUTAGES = /^(TRYAGAIN|UNKNOWN|LOADING|BUSY|MOVED|ASK|CLUSTERDOWN|NOREPLICAS)$/;
@@ -34,8 +36,15 @@ interface Server {
   readonly control: RedisConnection;
   /** From before the copy. */
   readonly facts: ReadonlyMap<string, string>;
-  /** By the cluster's database. A SELECT that failed within a pipeline would misdirect the commands behind it. */
-  readonly databases: Map<number, RedisConnection>;
+  /** Those of a kv; otherwise 1. */
+  readonly slots: number;
+  /** By {@link laneOf}. A SELECT that failed within a pipeline would misdirect the commands behind it. */
+  readonly lanes: Map<number, RedisConnection>;
+}
+
+/** A connection serves one database. At a kv it also keeps to one slot, so that no write needs a transaction across slots. */
+function laneOf({ slots }: Server, db: number, key: string): number {
+  return db + DATABASES * (slots === 1 ? 0 : slotOf(fnv1a32Binary(key), slots) % SLOT_LANES_MAX);
 }
 
 const wire = (word: string) => /[\x80-\xff]/.test(word) ? Buffer.from(word, "latin1") : word;
@@ -76,7 +85,7 @@ export class RedisTarget implements Target, Disposable {
   /** Whether a key that is written here for a moment appears in the cluster. */
   async sharesKeys(isInCluster: (db: number, key: string) => Promise<boolean>): Promise<boolean> {
     const { db = 0, endpoint: { database = db } } = this.options, key = `kv-export:${systemRandom.uuid()}`;
-    const server = this.#servers[this.#serverOf(key)]!, redis = await this.#database(server, db);
+    const server = this.#servers[this.#serverOf(key)]!, redis = await this.#lane(server, db);
     await redis.send("SET", key, "", "PX", `${PROBE_TTL_MS}`);
     try {
       return database < DATABASES && await isInCluster(database, key);
@@ -95,7 +104,7 @@ export class RedisTarget implements Target, Disposable {
         const exists = this.options.db !== undefined || db === 0 ||
           await server.control.optional("SELECT", `${db}`) && await server.control.optional("DBSIZE") !== 0;
         if (!exists || !this.takes(db)) continue;
-        for await (const keys of scan(await this.#database(server, db))) {
+        for await (const keys of scan(await this.#lane(server, db))) {
           yield* keys.map((key) => rowName(db, readBinary(key)));
         }
       }
@@ -104,7 +113,7 @@ export class RedisTarget implements Target, Disposable {
 
   async send(name: RowName, args: Args): Promise<void> {
     const db = name.charCodeAt(0), key = name.slice(1), server = this.#servers[this.#serverOf(key)]!;
-    const redis = server.databases.get(db) ?? await this.#database(server, db);
+    const redis = server.lanes.get(laneOf(server, db, key)) ?? await this.#lane(server, db, key);
     const words = this.#hasStreamCounters ? args : withoutStreamCounters(args);
     this.#batch.push(
       redis.send(words[0]!, ...words.slice(1).map(wire)).catch((error) =>
@@ -117,7 +126,7 @@ export class RedisTarget implements Target, Disposable {
 
   async has(name: RowName): Promise<boolean> {
     const key = name.slice(1),
-      redis = await this.#database(this.#servers[this.#serverOf(key)]!, name.charCodeAt(0));
+      redis = await this.#lane(this.#servers[this.#serverOf(key)]!, name.charCodeAt(0), key);
     return await redis.send("EXISTS", wire(key)) === 1;
   }
 
@@ -173,16 +182,18 @@ export class RedisTarget implements Target, Disposable {
 
   async #server(place: HostPort): Promise<Server> {
     const control = await this.#connect(place);
-    return { place, control, facts: await serverFacts(control), databases: new Map() };
+    const facts = await serverFacts(control);
+    return { place, control, facts, slots: Number(facts.get("kv_slots")) || 1, lanes: new Map() };
   }
 
-  async #database({ place, databases }: Server, db: number): Promise<RedisConnection> {
-    if (databases.has(db)) return databases.get(db)!;
+  async #lane(server: Server, db: number, key = ""): Promise<RedisConnection> {
+    const { place, lanes } = server, lane = laneOf(server, db, key);
+    if (lanes.has(lane)) return lanes.get(lane)!;
     const redis = await this.#connect(place), there = this.options.endpoint.database ?? db;
     if (there !== 0) {
       await redis.send("SELECT", `${there}`).catch((error) => Promise.reject(named(`database ${db}`, error)));
     }
-    databases.set(db, redis);
+    lanes.set(lane, redis);
     return redis;
   }
 }

@@ -9,7 +9,7 @@ const SHOW_EVERY_MS = 100;
 const LONG_MS = 1000;
 
 /** `[#########      ]  60 %  12000 keys, 4000/s, 2 s left`, on a terminal. */
-export class Bar {
+export class Bar implements Disposable {
   #shownMs = 0;
   readonly #startMs = performance.now();
   /** The count of keys starts anew with each pass of the work. */
@@ -40,6 +40,10 @@ export class Bar {
     const rate = passMs >= LONG_MS ? `, ${Math.round(1000 * keys / passMs)}/s` : "";
     const left = this.isLong && share > 0 && share < 1 ? `, ${duration(Math.max(1000, leftMs))} left` : "";
     this.io.progress(`${bar}${keys} keys${more}${rate}${left}`);
+  }
+
+  [Symbol.dispose](): void {
+    this.end();
   }
 
   end(): void {

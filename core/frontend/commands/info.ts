@@ -9,7 +9,7 @@ import type { Topic } from "../../router/backend.ts";
 import type { Args } from "../../keyspace/redis/command.ts";
 import type { Reply } from "../../keyspace/redis/reply.ts";
 import { splitAddress } from "../../platform/address.ts";
-import { maxmemoryOf, usageOf } from "./maxmemory.ts";
+import { BRIEFLY, maxmemoryOf, unlessUnavailable, usageOf } from "./maxmemory.ts";
 import { roleInfo } from "./replication.ts";
 import { saveFields } from "./save.ts";
 
@@ -112,6 +112,11 @@ async function persistenceFields(session: ClientSession, usage: Usage): Promise<
   };
 }
 
+async function clusterFields({ account }: ClientSession): Promise<Fields> {
+  const ring = await account.client.ring(BRIEFLY).catch(unlessUnavailable);
+  return { cluster_enabled: 0, kv_slots: ring?.slots.length ?? 0 };
+}
+
 async function statsFields(
   { server: { stats, sessions, trackingBudget }, world }: ClientSession,
   usage: Usage,
@@ -210,7 +215,7 @@ const SECTIONS: Readonly<Record<string, (session: ClientSession, usage: Usage) =
     Commandstats: commandFields,
     Errorstats: errorFields,
     Latencystats: latencyFields,
-    Cluster: () => ({ cluster_enabled: 0 }),
+    Cluster: clusterFields,
     Keyspace: keyspaceInfo,
   };
 

@@ -7,7 +7,7 @@ import { LARGE_LEVEL } from "../../ring/ring.ts";
 import type { Maxmemory } from "../../../proto/gen/kv/v1/ring.ts";
 
 /** Client libraries send INFO when they connect, so it must not wait for a failover. */
-const BRIEFLY = { timeoutMs: 250 };
+export const BRIEFLY = { timeoutMs: 250 };
 /** CONFIG SET waits this long for the owners to have the change. Others get it with their next ring. */
 const SPREAD_MS = 2000;
 const POLL_MS = 5;
@@ -67,6 +67,6 @@ export async function setMaxmemory(
   }
 }
 
-function unlessUnavailable(error: unknown): undefined {
+export function unlessUnavailable(error: unknown): undefined {
   if (!(error instanceof KvError)) throw error;
 }

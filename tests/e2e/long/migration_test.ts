@@ -27,7 +27,7 @@ interface Move {
 /** Resolves with what the application has printed. */
 async function move({ from, command, addr, port, killNode, finish }: Move): Promise<string> {
   await using application = startLibraries("moving.mjs", from), stack = new AsyncDisposableStack();
-  const work = () => application.lines(/^ran /, (application.out.match(/^ran /gm)?.length ?? 0) + 25);
+  const work = () => application.lines(/^ran /, (application.out.match(/^ran /gm)?.length ?? 0) + 7);
   const startCopy = async () => {
     const copy = stack.use(
       new KvProcess([command, `redis://${at(port)}`, "--addr", addr, "--follow", "--replace"]),

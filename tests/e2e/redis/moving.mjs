@@ -16,7 +16,7 @@ process.on("SIGTERM", () => isStopping = true);
 const worker = new Worker("moving", async ({ name }) => {
   console.log(`ran ${name}`);
   await redis.multi().incr("runs").hincrby("runs by job", name, 1).exec();
-  if (!isLast) await sleep(100);
+  if (!isLast) await sleep(400);
 }, { connection, lockDuration: 600_000, concurrency: isLast ? 16 : 1 });
 
 async function add(count) {
@@ -31,8 +31,8 @@ async function add(count) {
 
 if (!isLast) await add(200);
 while (isLast ? await queue.count() > 0 : !isStopping) {
-  if (!isLast) await add(3);
-  await sleep(200);
+  if (!isLast) await add(2);
+  await sleep(800);
 }
 await worker.close();
 await Promise.all([queue.close(), redis.quit()]);
