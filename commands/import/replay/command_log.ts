@@ -109,6 +109,10 @@ export class CommandLog {
       }
       case "function":
         return ["function", CATALOG_KEY, ...libraryChange(args)];
+      case "hpersist":
+      case "hgetdel":
+        // Valkey takes any word in this place.
+        return args.toSpliced(2, 1, "FIELDS");
       case "xadd":
       case "xtrim":
         return withPlainTrim(args);
