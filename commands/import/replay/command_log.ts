@@ -113,6 +113,8 @@ export class CommandLog {
       case "hgetdel":
         // Valkey takes any word in this place.
         return args.toSpliced(2, 1, "FIELDS");
+      case "hsetex":
+        return withOneExpiry(args);
       case "xadd":
       case "xtrim":
         return withPlainTrim(args);
@@ -150,4 +152,15 @@ function withPlainTrim(args: Args): Args {
     else if (option !== "maxlen" && option !== "minid") return kept.concat(args.slice(at));
     else kept.push(...args.slice(at, at += /^[=~]$/.test(args[at + 1] ?? "") ? 3 : 2));
   }
+}
+
+/** Valkey lets HSETEX repeat an option. The last one counts. */
+function withOneExpiry(args: Args): Args {
+  const options = new Map<string, Args>();
+  let at = 2;
+  while (at < args.length && args[at]!.toLowerCase() !== "fields") {
+    const option = args[at]!.toLowerCase(), hasTime = /^[ep]x(at)?$/.test(option);
+    options.set(hasTime ? "time" : option, args.slice(at, at += hasTime ? 2 : 1));
+  }
+  return args.slice(0, 2).concat(...options.values(), args.slice(at));
 }
