@@ -86,7 +86,7 @@ Deno.test("databases: scanned, counted, saved, restored and flushed", async () =
   // INFO leaves the counts out if a node is slow.
   await eventually(
     "INFO has the counts",
-    async () => (await redis("INFO keyspace")).includes(`db3:keys=${KEYS + 1},expires=1,avg_ttl=`),
+    async () => (await redis("INFO keyspace")).join().includes(`db3:keys=${KEYS + 1},expires=1,avg_ttl=`),
   );
   assertMatch((await redis("SELECT 3", "TTL ttl", "SET key7 newer"))[1]!, /^:\d{3,4}$/);
 

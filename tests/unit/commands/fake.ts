@@ -114,7 +114,7 @@ export class FakeClient implements Client {
     scan: () => Promise.reject(new Error("only a front end scans")),
     sizes: () => Promise.reject(new Error("only a front end asks for sizes")),
     browse: () => Promise.resolve({ entries: [], next: undefined, failure: undefined }),
-    describe: () => Promise.reject(new Error("the fake has no databases")),
+    describe: () => Promise.resolve(undefined),
     watch: (_db, what, options) => this.watch(what, options),
   };
   /** Thrown by the operations on these keys. */

@@ -54,7 +54,7 @@ for (const [name, load] of COMMANDS) {
     for (const example of command.examples) {
       assertStringIncludes(stdout, `  $ ${example}\n`);
       const [, words] = /\bkv (.*?)( [<>] .*)?$/.exec(example)!;
-      const [first, ...rest] = words!.split(" ");
+      const [first, ...rest] = words!.match(/'[^']*'|\S+/g)!;
       assertEquals(first, name);
       parseCommandLine(rest, command, settings);
     }

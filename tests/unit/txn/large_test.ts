@@ -201,7 +201,7 @@ Deno.test("a large read does not reply once its host has lost the lease", async 
   await stage.until(
     "it has the far key",
     () =>
-      grantor.program!.storage.rowKeys(stage.cluster.slotOf(far), Space.Grants).some((holder) =>
+      (grantor.program as DataNode).storage.rowKeys(stage.cluster.slotOf(far), Space.Grants).some((holder) =>
         Number(holder) >= 13
       ),
   );
@@ -217,7 +217,9 @@ Deno.test("a native put of a new key waits for a prefix that a large unit has", 
   const reply = connect().send(`KEYS key*; ${INCREMENT}`);
   await stage.until("it stages", () => rows(Space.Staged).length > 0);
   await run(client.put("key-new", "1"));
-  assert(stage.ownerOf("key-new").program!.storage.rowCount(stage.cluster.slotOf("key-new"), 0) > 1);
+  assert(
+    (stage.ownerOf("key-new").program as DataNode).storage.rowCount(stage.cluster.slotOf("key-new"), 0) > 1,
+  );
   await run(reply);
 });
 
