@@ -14,7 +14,8 @@ const CONNECTION = `
   auth secret; auth default secret; auth a b c; acl whoami; acl users
   client getname; client setname ann; client getname; client nothing; client reply on; client reply x
   client no-evict off; client getredir; client tracking off; client trackinginfo; client caching yes
-  client unblock 999999; client kill id 999999; client pause 0; client pause x; client unpause`;
+  client unblock 999999; client kill id 999999; client pause 0; client pause x; client unpause
+  replicaof no one; slaveof no one`;
 
 const TRANSACTIONS = `
   exec; discard; multi; exec

@@ -121,9 +121,10 @@ Deno.test("lua: the globals are those of Redis, and bytecode does not load", asy
   assertEquals(
     redis.call("eval", `${list}; return table.concat(names, ' ')`, 0),
     "ARGV KEYS _G _VERSION assert bit cjson cmsgpack collectgarbage coroutine error gcinfo getmetatable ipairs load " +
-      "loadstring math next pairs pcall rawequal rawget rawset redis select server setmetatable string struct table " +
+      "loadstring math next os pairs pcall rawequal rawget rawset redis select server setmetatable string struct table " +
       "tonumber tostring type unpack xpcall",
   );
+  assertEquals(redis.call("eval", `${list.replace("_G", "os")}; return names`, 0), ["clock"]);
   const bytecode = redis.call("eval", "return string.dump(function() return 1 end)", 0) as string;
   assertMatch(redis.wire("eval", bytecode, 0), /^-ERR Error compiling script/);
   const inPieces = "local n = 0; return type(load(function() n = n + 1; return ARGV[1]:sub(n, n) end))";
