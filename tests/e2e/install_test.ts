@@ -81,6 +81,9 @@ async function withCluster(
   using redis = await Connection.open(Number((await up.ready("redis")).split(":").at(-1)));
   const [reply] = await redis.send([["eval", "return redis.call('get', 'greeting')", "0"]]);
   assertEquals(reply!.text, "hello");
+  // Only a worker thread has so much Lua heap.
+  const [large] = await redis.send([["eval", "return #string.rep(string.rep('x', 1e4), 7e3)", "0"]]);
+  assertEquals(large!.text, "70000000");
   await use?.(env.KV_ADDR);
 }
 

@@ -114,7 +114,9 @@ export class CommandLog {
         // Valkey takes any word in this place.
         return args.toSpliced(2, 1, "FIELDS");
       case "hsetex":
-        return withOneExpiry(args);
+        return withOneExpiry(args, 2);
+      case "msetex":
+        return withOneExpiry(args, 2 + 2 * Number(args[1]));
       case "xadd":
       case "xtrim":
         return withPlainTrim(args);
@@ -154,13 +156,13 @@ function withPlainTrim(args: Args): Args {
   }
 }
 
-/** Valkey lets HSETEX repeat an option. The last one counts. */
-function withOneExpiry(args: Args): Args {
+/** Valkey lets a command repeat its expiry, and makes only the last one absolute. That one counts. */
+function withOneExpiry(args: Args, from: number): Args {
   const options = new Map<string, Args>();
-  let at = 2;
+  let at = from;
   while (at < args.length && args[at]!.toLowerCase() !== "fields") {
     const option = args[at]!.toLowerCase(), hasTime = /^[ep]x(at)?$/.test(option);
     options.set(hasTime ? "time" : option, args.slice(at, at += hasTime ? 2 : 1));
   }
-  return args.slice(0, 2).concat(...options.values(), args.slice(at));
+  return args.slice(0, from).concat(...options.values(), args.slice(at));
 }
