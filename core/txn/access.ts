@@ -4,6 +4,7 @@ import type { RowName } from "../keyspace/rows.ts";
 import { type Grantor, isAtLargeUnit, isOverdue } from "./grantor.ts";
 import type { Holder } from "./holder.ts";
 import type { Name } from "./names.ts";
+import type { Peek } from "./peek.ts";
 import type { SlotParts } from "./slot.ts";
 
 /** A unit's claim on a key. */
@@ -14,6 +15,8 @@ export interface Claim {
   /** What to ask for if that is another slot: the key, or its group. */
   readonly name: Name;
   readonly writes: boolean;
+  /** Defined if the key is read without a grant. */
+  readonly peek?: Peek | undefined;
 }
 
 /** Shared by the units and the native operations of one slot. */
@@ -22,8 +25,15 @@ export class KeyAccess {
 
   /** Whether the claim holds now. Call it again while it does not: that repeats the recall or the ask. */
   acquire(claim: Claim, priority: number): boolean {
-    const { key, slot, writes } = claim;
-    if (!this.#isHere(claim, priority)) return false;
+    return this.#isHere(claim, priority) && this.#isUnopposed(claim, priority);
+  }
+
+  /** As {@link acquire}, but it sets nothing in motion. */
+  allows(claim: Claim, priority: number): boolean {
+    return this.holds(claim) && this.#isUnopposed(claim, priority);
+  }
+
+  #isUnopposed({ key, slot, writes }: Claim, priority: number): boolean {
     return !writes || !this.parts.pins.defends(key, slot, priority) && !this.holder.find(slot)?.isBacklogged;
   }
 

@@ -33,6 +33,7 @@ import type { Need } from "./foreign_rows.ts";
 import { checkLimits, checkRight, isValid } from "./key_checks.ts";
 import { isGroup, type Name } from "./names.ts";
 import { Overlay } from "./overlay.ts";
+import { type Peek, type Peeker, readingOf } from "./peek.ts";
 import { RunDatabases } from "./run_databases.ts";
 import { isFileFree, type SlotParts } from "./slot.ts";
 import { expireWholeHash, timerEffect } from "../keyspace/timers.ts";
@@ -78,6 +79,10 @@ export class RunRows implements Rows {
   readonly claims = new Claims();
   /** The newest uncommitted record that the run has read. */
   pendingLsn = 0;
+  /** Set for a run that only reads, and may do so without grants. */
+  peeker: Peeker | undefined;
+  /** Its misses send no ask, recall or fetch, since nobody will wait for them. */
+  isQuiet = false;
   /** The latest of `claims`, and the stored row of its key once that has been read. Most accesses repeat the last key. */
   #last: KeyClaim | undefined;
   #lastStored: AppendedRow | undefined;
@@ -100,6 +105,12 @@ export class RunRows implements Rows {
     private readonly access: KeyAccess,
     private readonly run: RunHooks,
   ) {}
+
+  /** The current unit has missed nothing, and the run has neither effects nor read anything uncommitted. */
+  get isSettled(): boolean {
+    return this.misses.length === 0 && this.overlay.size === 0 &&
+      (this.pendingLsn === 0 || this.pendingLsn <= this.parts.owner.committedLsn);
+  }
 
   lookups(): Lookups {
     return this.#lookups;
@@ -127,6 +138,7 @@ export class RunRows implements Rows {
    * has not reached, and returns their claims. If it goes from one collection to the next, their pages are guessed too.
    */
   prefetch(declared: readonly RowName[]): Claim[] {
+    if (this.isQuiet) return [];
     const ahead = declared.flatMap((name) => this.#prefetchKey(name) ?? []), missed = this.#pagesMissed;
     if (missed === undefined || declared.length < KEYS_PER_PAGE_MISS * missed.size) return ahead;
     // A pop declares many queues, and reads only one.
@@ -161,7 +173,7 @@ export class RunRows implements Rows {
     if (this.run.caller.refusal("read", bytesFromBinary(key)) !== undefined) return undefined;
     const claim = this.#newClaim(space, key, false, undefined);
     if (this.access.isStuck(claim, this.parts.clock.monotonicMs())) return undefined;
-    this.#guess(claim, space, [key]);
+    if (claim.peek === undefined) this.#guess(claim, space, [key]);
     return claim;
   }
 
@@ -219,8 +231,9 @@ export class RunRows implements Rows {
   asExpiry(space: number, key: string, work: () => void): void {
     // It waits for older pins as a write does. Otherwise a long read of a hash whose fields keep expiring would never end.
     const claim = { ...this.#claim(space, key, false), writes: true };
-    const isResolved = () => this.access.acquire(claim, this.run.priority);
-    if (!isResolved()) this.misses.push(isResolved);
+    const isResolved = () => this.#acquire(claim);
+    if (claim.peek !== undefined) this.#borrow(claim);
+    else if (!isResolved()) this.misses.push(isResolved);
     // The overlay must learn the sizes of the rows, or a full node would take the change for growth.
     this.#lastStored = undefined;
     this.#isExpiring = true;
@@ -248,13 +261,13 @@ export class RunRows implements Rows {
 
   #reading(space: number, key: string): ClockReading {
     const slot = this.#slotOf(key);
+    const peeked = this.#peekAt(space, key)?.clock();
+    if (peeked !== undefined) return peeked;
     const readings = this.#clocks ??= new Map<number, ClockReading>(), known = readings.get(slot);
     if (known !== undefined) return known;
-    const { clock, owner, ownership: { clocks } } = this.parts;
+    const { clock, owner } = this.parts;
     if (slot === owner.slot || !isValid(key)) {
-      const offsetMs = this.#offsetMs(owner.slot);
-      const latestMs = Math.ceil(clocks.expiryAfter(owner.slot, 0) - offsetMs);
-      const reading = { earliestMs: Math.floor(clocks.now(owner.slot) - offsetMs), latestMs, skew: NO_SKEW };
+      const reading = readingOf(this.parts, owner.slot, this.#offsetMs(owner.slot));
       if (slot === owner.slot) readings.set(slot, reading);
       return reading;
     }
@@ -289,6 +302,8 @@ export class RunRows implements Rows {
     const { owner } = this.parts;
     const slot = this.#slotOf(key);
     if (!isValid(key)) return 0;
+    const peek = this.#peekAt(space, key);
+    if (peek !== undefined) return peek.lsn;
     if (slot !== owner.slot) {
       const holding = this.access.holder.of(slot);
       if (isAwaited) holding.awaits(rowName(space, key));
@@ -345,6 +360,7 @@ export class RunRows implements Rows {
     if (row === undefined || row.expiresAtMs === 0) return found;
     const expiresAtMs = row.expiresAtMs - this.#offsetMs(claim.slot);
     if (this.#isFarOff(claim, expiresAtMs) || expiresAtMs > this.clock(space, key).earliestMs) return found;
+    if (claim.peek !== undefined) return this.#borrow(claim), EXPIRED;
     // Nobody may see the key gone before that is logged: the clock of the next owner may be behind.
     this.#set(claim.slot, { space, key, row: undefined, expired: true });
     const garbage = garbageOf(row);
@@ -382,6 +398,7 @@ export class RunRows implements Rows {
   /** Notes the miss, and makes its first request. */
   #miss(wanted: Wanted): void {
     const { access, parts: { engine, owner }, run: { priority } } = this, { claim, key } = wanted;
+    if (claim.peek !== undefined) return this.#borrow(claim);
     const fetches = this.#fetches ??= new Fetches();
     const isResolved = () => {
       if (!access.acquire(claim, priority)) return false;
@@ -389,11 +406,30 @@ export class RunRows implements Rows {
       return fetches.poll(access.holder.of(claim.slot).rows, wanted);
     };
     this.misses.push(isResolved);
-    if (claim.holds) isResolved();
+    if (claim.holds && !this.isQuiet) isResolved();
+  }
+
+  /** Makes the unit a trial, whose next run does not peek at the key. */
+  #borrow({ key }: Claim): void {
+    this.peeker!.borrow(key);
+    this.misses.push(() => true);
+  }
+
+  #peekAt(space: number, key: string): Peek | undefined {
+    if (this.peeker === undefined || !isValid(key) || this.#slotOf(key) === this.parts.owner.slot) {
+      return undefined;
+    }
+    return this.#claim(space, key, false).peek;
+  }
+
+  #acquire(claim: Claim): boolean {
+    const { access, run: { priority } } = this;
+    return this.isQuiet ? access.allows(claim, priority) : access.acquire(claim, priority);
   }
 
   #tryRead(claim: KeyClaim, space: number, key: string, need: Need): AppendedRow | undefined {
     const { engine, owner } = this.parts;
+    if (claim.peek !== undefined) return claim.peek.read(claim, space, key, need);
     if (claim.slot !== owner.slot) {
       const found = this.access.holder.of(claim.slot).rows.read(space, key, claim.key, need);
       if (found?.fetchedBytes === undefined || need === "head") return found;
@@ -420,7 +456,7 @@ export class RunRows implements Rows {
     if (known === undefined) this.run.spend(2);
     writes ||= this.run.reserves && this.run.caller.refusal("write", bytesFromBinary(key)) === undefined;
     const claim = this.#newClaim(space, key, writes, known);
-    claim.holds = this.access.acquire(claim, this.run.priority);
+    claim.holds = claim.peek !== undefined || this.#acquire(claim);
     if (known === undefined) this.claims.add(claim);
     else this.claims.replace(claim);
     this.#last = claim;
@@ -433,7 +469,11 @@ export class RunRows implements Rows {
   #newClaim(space: number, bareKey: string, writes: boolean, known: KeyClaim | undefined): KeyClaim {
     const key = known?.key ?? rowName(space, bareKey);
     const hash = known?.hash ?? fnv1a32Binary(bareKey), slot = slotOf(hash, this.parts.config.msn);
-    return { key, slot, name: this.run.nameFor(key), writes, space, bareKey, hash, holds: false };
+    const isElsewhere = this.peeker !== undefined && slot !== this.parts.owner.slot &&
+      this.access.holder.find(slot)?.has(key) !== true;
+    const peek = isElsewhere ? this.peeker!.peek(key, slot) : undefined;
+    const name = peek === undefined ? this.run.nameFor(key) : key;
+    return { key, slot, name, writes, space, bareKey, hash, holds: false, peek };
   }
 
   #setInner(slot: number, space: number, key: string, value: Uint8Array | undefined): void {
@@ -452,8 +492,10 @@ export class RunRows implements Rows {
     this.run.checkSize();
   }
 
+  /** For another slot, the key in question must be the one claimed last. */
   #offsetMs(slot: number): number {
-    const { owner, ownership } = this.parts;
+    const { owner, ownership } = this.parts, last = this.#last;
+    if (last?.peek !== undefined && last.slot === slot) return last.peek.offsetMs;
     if (slot !== owner.slot) return this.access.holder.of(slot).grantorClock.offsetMs;
     return this.#ownOffsetMs ??= ownership.clocks.offsetMs(slot);
   }

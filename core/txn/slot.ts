@@ -1,6 +1,6 @@
 /** What the parts of one slot's transaction layer share. */
 
-import { type Effect, RowType } from "../keyspace/rows.ts";
+import { type Effect, type RowName, RowType } from "../keyspace/rows.ts";
 import { bytesFromBinary, readBinary } from "../platform/bytes.ts";
 import type { Config } from "../platform/config.ts";
 import { KvError } from "../platform/errors.ts";
@@ -37,6 +37,8 @@ export interface NodeParts extends Pick<World, "clock" | "random" | "log"> {
   readonly subscribers: () => Subscribers;
   /** The number of the next exchange. It counts per process, which is the only one to own a slot in its epoch. */
   readonly nextExchange: () => number;
+  /** Whether the owner serves its slot, and has not delegated this key of it. */
+  readonly isHome: (owner: SlotOwner, key: RowName) => boolean;
   /** Sends a message to the owner of a slot. It may be lost. */
   readonly send: (from: number, to: number, body: MessageBody) => void;
   /** Lets this node's replica of a slot commit through a position that its owner has committed. */
@@ -89,15 +91,16 @@ export function committedRow(
   space: number,
   key: string,
   isBrief: boolean,
+  hash: number = fnv1a32Binary(key),
 ): AppendedRow {
-  const info = isBrief ? engine.rowInfo(slot, space, key) : undefined;
+  const info = isBrief ? engine.rowInfo(slot, space, key, hash) : undefined;
   if (info?.type === RowType.String && info.valueBytes > BRIEF_BYTES_MAX) {
     const row = { type: info.type, value: new Uint8Array(0), expiresAtMs: info.expiresAtMs };
     return { row, changedLsn: info.version, pendingLsn: 0, unreadBytes: info.valueBytes };
   }
-  const entry = engine.readRow(slot, space, key);
+  const entry = engine.readRow(slot, space, key, hash);
   const row = entry && { type: entry.type, value: entry.value, expiresAtMs: entry.expiresAtMs };
-  return { row, changedLsn: entry?.version ?? engine.changedLsn(slot, space, key), pendingLsn: 0 };
+  return { row, changedLsn: entry?.version ?? engine.changedLsn(slot, space, key, hash), pendingLsn: 0 };
 }
 
 /** An effect as it is stored in the outbox, and sent. */

@@ -70,6 +70,7 @@ export class Transactions {
       turns: new Turns(parts.clock),
       subscribers: () => this.subscribers,
       nextExchange: () => ++this.#exchanges,
+      isHome: (owner, key) => this.of(owner)?.admits(key, false, Infinity) === true,
       send: (from, to, body) => this.#peers.send({ from, to, body }),
     };
     engine.onRejected((slot, fromLsn) => this.#slots[slot]?.rejected(fromLsn));
