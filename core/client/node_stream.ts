@@ -5,7 +5,7 @@
 
 import { assert } from "../platform/assert.ts";
 import { KvError, messageOf, UnreachableError } from "../platform/errors.ts";
-import type { Cancel, Method, Outgoing, World } from "../platform/ports.ts";
+import type { Cancel, Incoming, Method, Outgoing, World } from "../platform/ports.ts";
 import { backoffMs } from "../platform/system.ts";
 import type { RingNode } from "../ring/ring.ts";
 import { routing } from "../rpc/messages.ts";
@@ -70,6 +70,11 @@ export class NodeStream<Request, Reply extends { readonly nodeId: string }> {
   /** Why the node cannot be reached at present; undefined while nothing is known to be wrong. */
   get lastError(): KvError | undefined {
     return this.#lastError;
+  }
+
+  /** See `Outgoing.localReceiver`. */
+  get localReceiver(): Incoming<Request> | undefined {
+    return this.isOpen ? this.#outgoing!.localReceiver?.() : undefined;
   }
 
   /** Does nothing during a backoff. */

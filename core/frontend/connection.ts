@@ -1,7 +1,7 @@
 /** One client connection: takes its requests in order, starts each when it may run, and bounds what it holds. */
 
 import { isHttp, isQueued, refusalOf } from "./admission.ts";
-import { type Done, INTERRUPTED, type Topic, type Unit } from "../router/backend.ts";
+import { type Arrival, type Done, INTERRUPTED, type Topic, type Unit } from "../router/backend.ts";
 import { behindFailure } from "../router/errors.ts";
 import type { Prepared } from "./command.ts";
 import type { Call } from "./diagnosis/call.ts";
@@ -46,7 +46,7 @@ const MESSAGE_KINDS = { channel: "message", pattern: "pmessage", shard: "smessag
 type Finish = (reply: Uint8Array, executed?: Executed) => void;
 
 /** Serves one client. */
-export class Connection implements ByteReceiver, ClientConnection {
+export class Connection implements ByteReceiver, ClientConnection, Arrival {
   readonly session: ClientSession;
   readonly local: Address;
   readonly remote: Address;
@@ -111,6 +111,15 @@ export class Connection implements ByteReceiver, ClientConnection {
     return this.#output.heldBytes;
   }
 
+  get atMs(): number {
+    const { clock } = this.server.world;
+    return this.#isAdvancing ? this.#advancedMs ??= clock.monotonicMs() : clock.monotonicMs();
+  }
+
+  get isFollowed(): boolean {
+    return this.#parser.heldBytes > 0;
+  }
+
   data(bytes: Uint8Array): void {
     if (this.#state !== "open") return;
     this.server.stats.inputBytes += bytes.length;
@@ -150,11 +159,11 @@ export class Connection implements ByteReceiver, ClientConnection {
 
   run(unit: Unit, done: Done<Completion>): void {
     const slot = this.#newest, { lane } = this.session;
-    if (slot === undefined) return lane.run(unit, done);
+    if (slot === undefined) return lane.run(unit, done, this);
     lane.run(unit, (result) => {
       this.#output.markCompleted(slot);
       done(result);
-    });
+    }, this);
   }
 
   push(items: Reply[], behind?: Behind): void {
@@ -351,7 +360,7 @@ export class Connection implements ByteReceiver, ClientConnection {
       this.#inFlightBytes -= bytes;
       if (mayBlock) this.#mayBlock = false;
       this.#replyBytes = Math.max(reply.length, this.#replyBytes * 0.9);
-      const nowMs = (executed && this.#repliedMs) ?? clock.monotonicMs();
+      const nowMs = (executed && !this.#isAdvancing ? this.#repliedMs : undefined) ?? clock.monotonicMs();
       this.#observer.finished(call, mayBlock ? undefined : nowMs, reply, executed);
       // CLIENT REPLY ON is answered, and so is what subscribes or unsubscribes. Writing resumes the connection.
       const isHeard = !isSilent || command.subscriptions !== undefined ||

@@ -26,7 +26,7 @@ import { KvError } from "../platform/errors.ts";
 import { Listeners } from "../platform/listeners.ts";
 import { type Metric } from "../platform/metrics.ts";
 import type { Address, Caller, Cancel, Listener, Services } from "../platform/ports.ts";
-import { whyUnusable } from "../replication/ownership.ts";
+import { type Ownership, whyUnusable } from "../replication/ownership.ts";
 import { checkSlots } from "../ring/keys.ts";
 import { placementOf, takesOnlyStandbys, withoutMember } from "../ring/placement.ts";
 import {
@@ -140,6 +140,11 @@ export class DataNode {
   /** For checkers; only after {@link start}. */
   get transactions(): Transactions {
     return this.#slots.transactions;
+  }
+
+  /** For checkers; only after {@link start}. */
+  get ownership(): Ownership {
+    return this.#slots.ownership;
   }
 
   /** The newest that it has. */

@@ -158,6 +158,8 @@ export interface Outgoing<M> {
   end(): void;
   /** Ends the stream at once, in both directions. */
   cancel(error?: Error): void;
+  /** The other end, if it is in this process, has received all messages, and the stream is open. */
+  localReceiver?(): Incoming<M> | undefined;
 }
 
 /** The sending half at the end that answers. It can also make the other side wait. */

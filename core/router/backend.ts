@@ -33,6 +33,14 @@ export interface Unit {
   readonly scripts?: readonly string[] | undefined;
 }
 
+/** How a unit has come from its client. It is read before `Lane.run` returns. */
+export interface Arrival {
+  /** By the monotonic clock. */
+  readonly atMs: number;
+  /** More of the connection's input waits behind it. */
+  readonly isFollowed: boolean;
+}
+
 /** Called exactly once, unless the lane is closed first. The error's message is the Redis error, with its code. */
 export type Done<T> = (result: T | CommandError) => void;
 
@@ -79,8 +87,10 @@ export interface Lane {
   /**
    * A blocking command completes when it is served or times out, and the front end hands over nothing behind it until
    * then. A refusal is `NOPERM`, `ERR`, `TRYAGAIN` (nothing was done) or `UNKNOWN` (it may have been).
+   *
+   * @param arrival lets it take the direct path, on which a read completes within this call
    */
-  run(unit: Unit, done: Done<Completion>): void;
+  run(unit: Unit, done: Done<Completion>, arrival?: Arrival): void;
   /** A command that ran in the front end, such as FLUSHDB, has failed in an outage. See `LaneListener.failing`. */
   failed(): void;
   /** The present positions of the keys, for `Unit.watched`. Nothing else of this lane is in flight. */

@@ -12,7 +12,7 @@ import { assert } from "../platform/assert.ts";
 import { bytesFromBinary, copyOf, readBinary } from "../platform/bytes.ts";
 import { KvError } from "../platform/errors.ts";
 import type { World } from "../platform/ports.ts";
-import type { Done, Unit } from "./backend.ts";
+import type { Arrival, Done, Unit } from "./backend.ts";
 import { Blocker } from "./blocker.ts";
 import type { Dispatcher } from "./dispatcher.ts";
 import { isUnknown, refusal, tryAgain } from "./errors.ts";
@@ -89,9 +89,14 @@ export class Blocking {
   }
 
   /** Queues a unit that does not block. */
-  add(lane: LaneQueue, unit: PendingUnit): void {
+  add(lane: LaneQueue, unit: PendingUnit, arrival: Arrival | undefined): void {
     this.#precedence.holdBack(lane, unit, !unit.writes);
-    this.dispatcher.add(lane, unit);
+    this.dispatcher.add(lane, unit, arrival);
+  }
+
+  /** Whether a blocking command is being tried on one of the keys. */
+  isTrying(db: number, keys: readonly string[]): boolean {
+    return this.#precedence.hasAny(db, keys);
   }
 
   /** The unit has written its keys. If another slot holds one, its wait fires only with the write-back. */

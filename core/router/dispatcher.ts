@@ -1,28 +1,23 @@
 /** Gathers the units of all connections into batches by slot, and sends each unit again until it has run or is out of time. */
 
-import { assert } from "../platform/assert.ts";
 import { KvError } from "../platform/errors.ts";
 import type { Cancel, World } from "../platform/ports.ts";
 import { backoffMs } from "../platform/system.ts";
-import { UNITS_MAX } from "../keyspace/redis/unit.ts";
 import { errorFromDetail } from "../rpc/errors.ts";
+import type { Arrival } from "./backend.ts";
+import { Batch, BATCH_BYTES, type BatchesListener } from "./batch.ts";
 import { isTransient, refusal, tryAgain, unknown } from "./errors.ts";
 import { type Gathering, gatheringOf } from "./gathering.ts";
 import type { PendingUnit } from "./pending_unit.ts";
 import { LaneQueue } from "./lane_queue.ts";
-import type { Upstream } from "./upstream.ts";
 import type { Upstreams } from "./upstreams.ts";
 import { HELD, type Order, type Place, Precedence } from "./order.ts";
 import { KEYLESS_SLOT, type Routes } from "./routes.ts";
 import type { Settled, SlotWriter } from "./writer.ts";
 import { type Traffic, Writers } from "./writers.ts";
 import { BatchKind } from "../../proto/gen/kv/v1/redis.ts";
-import type { NotDone } from "../../proto/gen/kv/v1/txn.ts";
+import type { CommandResult, NotDone } from "../../proto/gen/kv/v1/txn.ts";
 
-/** A batch grows up to this size. A larger unit goes alone. */
-const BATCH_BYTES = 1 << 20;
-/** Only a gathered batch has more, since its cost for each slot is shared by the keys there. */
-const SHORT_BATCH_UNITS = 256;
 /** A pass over a connection looks at this many units, so that a long pipeline costs linear time. */
 const WINDOW = 512;
 /** So many new units are sent without waiting for the end of the turn, while they are still in the CPU's cache. */
@@ -33,47 +28,6 @@ const NOT_DONE_BACKOFF_MS_MAX = 20;
 const CONTENDED_MS = 500;
 const SWEEP_PERIOD_MS = 100;
 const NO_CLIENT_ID = new Uint8Array(0);
-
-/** Units for one slot. */
-class Batch {
-  readonly entries: { readonly unit: PendingUnit; readonly lane: LaneQueue }[] = [];
-  bytes = 0;
-  sentMs = 0;
-
-  /** @param writer undefined for a read batch */
-  constructor(
-    readonly upstream: Upstream,
-    readonly slot: number,
-    readonly traffic: Traffic,
-    readonly writer: SlotWriter | undefined,
-  ) {}
-
-  get writes(): boolean {
-    return this.writer !== undefined;
-  }
-
-  add(lane: LaneQueue, unit: PendingUnit): void {
-    assert(unit.state === "queued", "a unit is in one batch at a time");
-    assert(
-      lane.order !== "strict" || lane.units[0] === unit || this.entries.at(-1)?.lane === lane,
-      "in strict order a connection has one batch in flight",
-    );
-    this.entries.push({ unit, lane });
-    this.bytes += unit.bytes;
-    unit.state = "sent";
-  }
-
-  hasSpaceForAll({ units, bytes }: Gathering): boolean {
-    return this.entries.length + units.length <= UNITS_MAX && this.bytes + bytes <= BATCH_BYTES;
-  }
-
-  hasSpaceFor(unit: PendingUnit): boolean {
-    const first = this.entries[0]?.unit;
-    return first === undefined ||
-      this.entries.length < SHORT_BATCH_UNITS && this.bytes + unit.bytes <= BATCH_BYTES && !unit.goesAlone &&
-        !first.goesAlone;
-  }
-}
 
 /** The batches of one turn. */
 class Round {
@@ -87,13 +41,17 @@ class Round {
 }
 
 /** While a slot has all its write batches in flight, what comes forms the next one. Read batches are not limited. */
-export class Dispatcher {
+export class Dispatcher implements BatchesListener {
   readonly #writers: Writers;
   /** By slot: the lanes that wait for a writer, in the order of their arrival. */
   readonly #stalled: (Set<LaneQueue> | undefined)[] = [];
   /** The lanes that have units, or have had some since the last sweep. */
   readonly #active = new Set<LaneQueue>();
   #awake: LaneQueue[] = [];
+  /** The batches of the direct path since the last flush, and the latest one of each slot. */
+  #opened: Batch[] = [];
+  readonly #open: (Batch | undefined)[] = [];
+  #isFlushDue = false;
   /** Units that were added since the last flush. */
   #added = 0;
   #lanes = 0;
@@ -124,15 +82,42 @@ export class Dispatcher {
     return lane;
   }
 
-  add(lane: LaneQueue, unit: PendingUnit): void {
+  /** @param arrival without it, the unit never takes the direct path */
+  add(lane: LaneQueue, unit: PendingUnit, arrival?: Arrival): void {
     if (this.#isClosed) return unit.finish(tryAgain("the front end is stopping"));
-    unit.queuedMs = this.ports.clock.monotonicMs();
+    unit.queuedMs = arrival?.atMs ?? this.ports.clock.monotonicMs();
     if (lane.order === "strict" && unit.writes && unit.bareKeys.length === 0) unit.home = KEYLESS_SLOT;
-    lane.units.push(unit);
-    this.#active.add(lane);
-    this.#cancelSweep ??= this.ports.clock.every(SWEEP_PERIOD_MS, () => this.#sweep());
-    this.#wake(lane);
+    if (lane.units.push(unit) === 1) this.#active.add(lane);
+    this.#cancelSweep ??= this.ports.clock.every(SWEEP_PERIOD_MS, this.#sweep);
+    if (arrival === undefined || !this.#runDirectly(lane, unit, arrival)) this.#wake(lane);
     if (++this.#added === EARLY_FLUSH_UNITS) queueMicrotask(this.#flush);
+  }
+
+  /** Has a node of this process run the lane's last unit now. False if it must be queued. It overtakes no queued unit. */
+  #runDirectly(lane: LaneQueue, unit: PendingUnit, { isFollowed }: Arrival): boolean {
+    const isFirst = lane.units.length === 1;
+    if (this.#awake.length > 0 || !unit.mayRunDirectly || isFirst && !unit.writes) return false;
+    const slot = this.routes.slotFor(unit);
+    if (slot === undefined || this.#stalled[slot] !== undefined) return false;
+    // Grants are asked for once per turn, and a pipeline over many slots is better gathered as a whole.
+    const mayNeedGrants = unit.bareKeys.length > 1 || isFirst && isFollowed;
+    if (mayNeedGrants && this.upstreams.slotCount > 1) return false;
+    const upstream = this.upstreams.ownerOf(slot), known = this.#open[slot];
+    if (upstream?.direct === undefined) return false;
+    if (known?.open?.hasRoom && known.hasSpaceFor(unit)) {
+      if (!isFirst && known.entries.at(-1)!.unit !== lane.units.at(-2)) return false;
+      known.add(lane, unit);
+      known.open.add(unit.attempt(lane.id));
+      return true;
+    }
+    const writer = isFirst ? this.#writers.take(slot, "short", true) : undefined;
+    if (writer === undefined) return false;
+    const batch = this.#open[slot] = new Batch(upstream, slot, "short", writer, this);
+    this.#opened.push(batch);
+    this.#flushAfterTurn();
+    batch.add(lane, unit);
+    batch.open = writer.open(upstream, unit.attempt(lane.id), batch);
+    return true;
   }
 
   close(): void {
@@ -151,14 +136,27 @@ export class Dispatcher {
   #wake(lane: LaneQueue): void {
     if (lane.isAwake) return;
     lane.isAwake = true;
-    if (this.#awake.push(lane) === 1) this.ports.clock.afterTurn(this.#flush);
+    this.#awake.push(lane);
+    this.#flushAfterTurn();
+  }
+
+  #flushAfterTurn(): void {
+    if (!this.#isFlushDue) this.ports.clock.afterTurn(this.#flush);
+    this.#isFlushDue = true;
   }
 
   /** The commands of all connections that were read in this turn share messages and commits. */
   readonly #flush = (): void => {
-    const lanes = this.#awake;
+    const lanes = this.#awake, opened = this.#opened;
     this.#awake = [];
+    this.#opened = [];
     this.#added = 0;
+    this.#isFlushDue = false;
+    for (const batch of opened) {
+      batch.open?.close();
+      this.#open[batch.slot] = batch.open = undefined;
+    }
+    if (lanes.length === 0) return;
     for (const lane of lanes) lane.isAwake = false;
     // Writers are scarce, so the lanes that have waited longest get them.
     lanes.sort((a, b) => a.waitingSinceMs - b.waitingSinceMs);
@@ -204,7 +202,7 @@ export class Dispatcher {
     if (!batch?.hasSpaceForAll(gathering)) {
       const writer = this.#writerFor(lane, slot, "gathered");
       if (writer === undefined) return true;
-      round.gathered.set(slot, batch = new Batch(upstream, slot, "gathered", writer));
+      round.gathered.set(slot, batch = new Batch(upstream, slot, "gathered", writer, this));
       round.batches.push(batch);
     }
     for (const unit of units) {
@@ -241,7 +239,7 @@ export class Dispatcher {
     if (known?.hasSpaceFor(unit)) return known;
     const writer = unit.writes ? this.#writerFor(lane, slot, traffic, known !== undefined) : undefined;
     if (unit.writes && writer === undefined) return undefined;
-    const batch = new Batch(upstream, slot, traffic, writer);
+    const batch = new Batch(upstream, slot, traffic, writer, this);
     open?.set(slot, batch);
     round.batches.push(batch);
     return batch;
@@ -262,10 +260,7 @@ export class Dispatcher {
     batch.sentMs = nowMs;
     const { upstream, slot, entries, bytes, writer } = batch;
     const attempts = entries.map(({ unit, lane }) => unit.attempt(lane.id));
-    const progress = () => this.#progressed(batch);
-    if (writer !== undefined) {
-      return writer.send(upstream, attempts, bytes, (settled) => this.#settled(batch, settled), progress);
-    }
+    if (writer !== undefined) return writer.send(upstream, attempts, bytes, batch);
     const read = {
       slot,
       kind: BatchKind.READ_BATCH,
@@ -277,16 +272,16 @@ export class Dispatcher {
     upstream.request({ $case: "batch", batch: read }, bytes, slot, (response) => {
       if (response instanceof KvError) {
         this.upstreams.refused(upstream, response);
-        return this.#settled(batch, response);
+        return this.settled(batch, response);
       }
       const results = response.$case === "results" ? response.results.results : [];
       const error = "this version does not know the node's reply";
-      this.#settled(batch, results.length === attempts.length ? results : new KvError("internal", error));
-    }, progress);
+      this.settled(batch, results.length === attempts.length ? results : new KvError("internal", error));
+    }, () => batch.progressed());
   }
 
   /** The lanes that wait for the batch's writer make progress with it. */
-  #progressed({ entries, slot, traffic }: Batch): void {
+  progressed({ entries, slot, traffic }: Batch): void {
     const nowMs = this.ports.clock.monotonicMs();
     for (const { lane } of entries) lane.progressMs = nowMs;
     for (const lane of this.#stalled[slot] ?? []) {
@@ -294,7 +289,7 @@ export class Dispatcher {
     }
   }
 
-  #settled(batch: Batch, settled: Settled): void {
+  settled(batch: Batch, settled: Settled): void {
     const nowMs = this.ports.clock.monotonicMs();
     if (batch.traffic === "gathered" && nowMs - batch.sentMs >= CONTENDED_MS) this.routes.meet(nowMs);
     if (settled instanceof KvError) this.#failed(batch, settled, nowMs);
@@ -321,18 +316,24 @@ export class Dispatcher {
     }
     for (let i = 0; i < batch.entries.length; i++) {
       const { unit, lane } = batch.entries[i]!;
-      this.#wake(lane);
-      if (settled instanceof KvError || unit.state !== "sent") continue;
-      const { result } = settled[i]!;
-      if (lane.units[0] === unit) lane.progressMs = nowMs;
-      if (unit.isScripted) this.routes.ran(unit);
-      if (result?.$case === "done") unit.finish(result.done);
-      else if (result?.$case === "refused") {
-        const error = errorFromDetail(result.refused);
-        if (error.code === "unavailable") lane.fail(unit, tryAgain(error.message));
-        else unit.finish(refusal(error));
-      } else lane.fail(unit, unknown("this version does not know the node's reply"));
+      if (!(settled instanceof KvError) && unit.state === "sent") {
+        this.#finish(lane, unit, settled[i]!, nowMs);
+      }
+      if (batch.entries[i + 1]?.lane === lane) continue;
+      if (lane.units.every(({ state }) => state === "over")) lane.units = [];
+      else this.#wake(lane);
     }
+  }
+
+  #finish(lane: LaneQueue, unit: PendingUnit, { result }: CommandResult, nowMs: number): void {
+    if (lane.units[0] === unit) lane.progressMs = nowMs;
+    if (unit.isScripted) this.routes.ran(unit);
+    if (result?.$case === "done") unit.finish(result.done);
+    else if (result?.$case === "refused") {
+      const error = errorFromDetail(result.refused);
+      if (error.code === "unavailable") lane.fail(unit, tryAgain(error.message));
+      else unit.finish(refusal(error));
+    } else lane.fail(unit, unknown("this version does not know the node's reply"));
   }
 
   #notDone(
@@ -397,7 +398,7 @@ export class Dispatcher {
   }
 
   /** Fails the units that have made no progress for too long. */
-  #sweep(): void {
+  readonly #sweep = (): void => {
     for (const lane of this.#active) if (lane.units.length === 0) this.#active.delete(lane);
     if (this.#active.size === 0) {
       this.#cancelSweep?.();
@@ -407,5 +408,5 @@ export class Dispatcher {
     const troubleOf = (unit: PendingUnit) =>
       this.upstreams.trouble(unit.gatheredAt ?? this.routes.slotFor(unit), unit.lastReason);
     for (const lane of this.#active) lane.timeOut(nowMs, this.upstreams.timeoutMs, troubleOf);
-  }
+  };
 }

@@ -16,6 +16,8 @@ const UNIT_BYTES = 64;
 const FAILED_GATHERINGS_MAX = 2;
 /** A large unit is routed by the first keys of its first calls. It is wide, so its order does not depend on them. */
 const ROUTING_KEYS = 16;
+/** A larger unit gains nothing by the direct path. */
+const DIRECT_BYTES_MAX = 256 << 10;
 /** Shared by all messages, and never changed. */
 const NONE: never[] = [];
 
@@ -144,26 +146,19 @@ export class PendingUnit {
       !this.content.watched?.length;
   }
 
+  /** The node attributes a tracking client's writes by whole batches. */
+  get mayRunDirectly(): boolean {
+    return this.notBeforeMs === 0 && this.#bytes <= DIRECT_BYTES_MAX && !this.content.tracking?.author;
+  }
+
   attempt(connection: number): RedisUnit {
-    const { calls, multi, db, protocol, watched, scripts } = this.content;
-    return {
-      calls: calls.map((args) => ({ args })),
-      multi,
-      db,
-      protocol,
-      watched: watched === undefined ? NONE : [...watched],
-      scripts: this.sendsScripts ? (scripts ?? []).map(bytesFromBinary) : NONE,
-      isMonitored: this.content.isMonitored || undefined,
-      connection,
-      age: this.age,
-      stay: this.stay || this.gatheredAt !== undefined,
-      awaited: this.awaited,
-      isNoTouch: this.content.isNoTouch || undefined,
-      isFlush: this.content.isFlush,
-      replay: this.content.replay,
-      tracking: this.content.tracking,
-      isLong: this.isLong || undefined,
-    };
+    const message = messageOf(this.content, connection);
+    if (this.sendsScripts) message.scripts = (this.content.scripts ?? []).map(bytesFromBinary);
+    message.age = this.age;
+    message.stay = this.stay || this.gatheredAt !== undefined;
+    message.awaited = this.awaited;
+    message.isLong = this.isLong || undefined;
+    return message;
   }
 
   /** Reports the result, unless one has been reported. A write in flight still holds back the units behind it. */
@@ -186,4 +181,27 @@ export class PendingUnit {
     this.#done = undefined;
     return true;
   }
+}
+
+/** The message of a unit's first attempt. */
+export function messageOf(content: Unit, connection: number): RedisUnit {
+  const { calls, multi, db, protocol, watched } = content;
+  return {
+    calls: calls.length === 1 ? [{ args: calls[0]! }] : calls.map((args) => ({ args })),
+    multi,
+    db,
+    protocol,
+    watched: watched === undefined ? NONE : [...watched],
+    scripts: NONE,
+    isMonitored: content.isMonitored || undefined,
+    connection,
+    age: 0,
+    stay: false,
+    awaited: undefined,
+    isNoTouch: content.isNoTouch || undefined,
+    isFlush: content.isFlush,
+    replay: content.replay,
+    tracking: content.tracking,
+    isLong: undefined,
+  };
 }

@@ -1,6 +1,7 @@
 /** The {@link Backend} of one user: takes the units of that user's connections to the slots' owners. */
 
 import type { ClientOptions } from "../client/api.ts";
+import { keysOf, mayWrite, type RedisCommand } from "../keyspace/redis/command.ts";
 import { CommandError } from "../keyspace/redis/reply.ts";
 import { commandNamed } from "../keyspace/redis/table.ts";
 import { decodeCompletion, decodeCompletionInSteps, TURN_COMMANDS } from "../keyspace/redis/unit.ts";
@@ -9,6 +10,7 @@ import { KvError } from "../platform/errors.ts";
 import type { Clock, Log } from "../platform/ports.ts";
 import { attend, SURVEY_SLOT } from "./attendance.ts";
 import {
+  type Arrival,
   type Backend,
   type CensusFilter,
   type Done,
@@ -25,7 +27,7 @@ import type { Blocker } from "./blocker.ts";
 import { Blocking } from "./blocking.ts";
 import { Dispatcher } from "./dispatcher.ts";
 import { refusal, tryAgain } from "./errors.ts";
-import { PendingUnit } from "./pending_unit.ts";
+import { messageOf, PendingUnit } from "./pending_unit.ts";
 import { KeyspaceEvents } from "./keyspace_events.ts";
 import type { LaneQueue } from "./lane_queue.ts";
 import type { Request, Response } from "./upstream.ts";
@@ -47,6 +49,8 @@ import { inTurns } from "../keyspace/steps.ts";
 
 /** The log names so many of the writes that a closing router leaves in flight. */
 const LOGGED_WRITES_MAX = 20;
+/** A read of more words gains nothing by the direct path. */
+const DIRECT_WORDS_MAX = 256;
 
 export interface RouterOptions extends ClientOptions {
   /** Default: `strict`. */
@@ -184,14 +188,14 @@ class RouterLane implements Lane {
     return this.#queue.units.some(({ writes, state }) => writes && state !== "over");
   }
 
-  run(content: Unit, done: Done<Completion>): void {
+  run(content: Unit, done: Done<Completion>, arrival?: Arrival): void {
     const { tracking } = this.router, tracker = this.#tracker?.isClosed ? undefined : this.#tracker;
     const wish = tracking?.wishFor(content, tracker);
-    if (wish === undefined) return this.#submit(content, done);
+    if (wish === undefined) return this.#submit(content, done, arrival);
     this.#submit({ ...content, tracking: wish }, (result) => {
       done(result);
       if (!(result instanceof CommandError)) tracking!.completed(wish, result.footprint, tracker);
-    });
+    }, arrival);
   }
 
   track(options: TrackingOptions, budget: TrackingBudget): Tracker {
@@ -200,12 +204,27 @@ class RouterLane implements Lane {
     return this.#tracker = router.tracking.open(options);
   }
 
-  #submit(content: Unit, done: Done<Completion>): void {
-    const { blocking } = this.router;
-    if (!content.multi && commandNamed(content.calls[0]![0])?.blocking !== undefined) {
-      this.#blocker = blocking.start(this.#queue, content, done);
+  #submit(content: Unit, done: Done<Completion>, arrival: Arrival | undefined): void {
+    const command = content.multi ? undefined : commandNamed(content.calls[0]![0]);
+    if (command?.blocking !== undefined) {
+      this.#blocker = this.router.blocking.start(this.#queue, content, done);
       return;
     }
+    const completion = arrival && command && this.#readDirectly(command, content);
+    if (completion === undefined) this.#enqueue(content, done, arrival);
+    else done(completion);
+  }
+
+  #readDirectly(command: RedisCommand, content: Unit): Completion | undefined {
+    const { upstreams, blocking } = this.router, args = content.calls[0]!;
+    if (this.#queue.units.length > 0 || mayWrite(command) || args.length > DIRECT_WORDS_MAX) return undefined;
+    const keys = keysOf(command, args), slot = upstreams.slotOf(keys[0] ?? "");
+    if (slot === undefined || blocking.isTrying(content.db, keys)) return undefined;
+    return upstreams.ownerOf(slot)?.direct?.read(slot, messageOf(content, this.#queue.id));
+  }
+
+  #enqueue(content: Unit, done: Done<Completion>, arrival: Arrival | undefined): void {
+    const { blocking } = this.router;
     const unit: PendingUnit = new PendingUnit(content, (result) => {
       if (result instanceof CommandError) return void (this.#isClosed || done(result));
       // A script declares many keys that it does not write.
@@ -216,7 +235,7 @@ class RouterLane implements Lane {
         this.#isClosed || done(completion)
       );
     });
-    blocking.add(this.#queue, unit);
+    blocking.add(this.#queue, unit, arrival);
   }
 
   /** Each key is read at its own slot, because positions are those of that slot's log. */

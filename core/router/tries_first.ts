@@ -3,7 +3,7 @@
  * command runs: a client that pushes and then reads finds its element gone, and a new blocking pop overtakes no older one.
  */
 
-import type { RowName } from "../keyspace/rows.ts";
+import { type RowName, rowName } from "../keyspace/rows.ts";
 import type { Clock } from "../platform/ports.ts";
 import type { PendingUnit } from "./pending_unit.ts";
 import type { LaneQueue } from "./lane_queue.ts";
@@ -39,6 +39,13 @@ export class TriesFirst {
     for (const key of attempt.keys) {
       if (byKey.get(key)?.delete(attempt) && byKey.get(key)!.size === 0) byKey.delete(key);
     }
+  }
+
+  hasAny(db: number, keys: readonly string[]): boolean {
+    if (this.#first.size + this.#serving.size === 0) return false;
+    return keys.map((key) => rowName(db, key)).some((name) =>
+      this.#first.has(name) || this.#serving.has(name)
+    );
   }
 
   /** Delays a new unit if it must wait. Units for one slot keep their order without that, and share a commit. */

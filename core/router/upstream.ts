@@ -1,7 +1,9 @@
 /** A router's connection to one data node or standby: numbers requests, and matches replies to them. */
 
 import { NodeStream, type StreamPorts } from "../client/node_stream.ts";
+import { DirectPath, type OpenBatch } from "../keyspace/redis/direct_path.ts";
 import { REQUEST_BYTES_MAX } from "../keyspace/redis/unit.ts";
+import { known } from "../platform/assert.ts";
 import { KvError, UnreachableError } from "../platform/errors.ts";
 import { NumberMap } from "../platform/number_map.ts";
 import type { RingNode } from "../ring/ring.ts";
@@ -11,10 +13,12 @@ import { PART_BYTES, type Upload, uploadOf } from "./upload.ts";
 import {
   type Invalidation,
   type Published,
+  type RedisBatch,
   RedisEvent,
   type RedisEvents,
   type RedisRequest,
   type RedisRequests,
+  type RedisUnit,
 } from "../../proto/gen/kv/v1/redis.ts";
 
 /** Requests of one turn share a message up to this size. A larger one goes alone. */
@@ -103,6 +107,12 @@ export class Upstream {
     return this.isOpen && !this.#stream.isBlocked;
   }
 
+  /** Defined if the node is in this process, and no request waits. */
+  get direct(): DirectPath | undefined {
+    const node = this.#queue.length === 0 ? this.#stream.localReceiver : undefined;
+    return node instanceof DirectPath && node.isFree ? node : undefined;
+  }
+
   /** The node has owed replies for a while. */
   get isSilent(): boolean {
     return this.#stream.isSilent;
@@ -121,16 +131,21 @@ export class Upstream {
     done: OnResponse,
     progress?: () => void,
   ): number {
-    do this.#lastId = this.#lastId % ID_MAX + 1; while (this.#pending.get(this.#lastId) !== undefined);
     const isWait = body.$case === "wait" || body.$case === "attendance";
     const upload = body.$case === "batch" && bytes > REQUEST_BYTES_MAX
       ? uploadOf(body.batch, bytes)
       : undefined;
-    this.#pending.set(this.#lastId, { slot, isWait, done, progress, upload });
-    if (!isWait) this.#owed++;
-    if (upload === undefined) this.#enqueue({ id: this.#lastId, body }, bytes);
-    else this.#continueUpload(this.#lastId);
-    return this.#lastId;
+    const id = this.#expect({ slot, isWait, done, progress, upload });
+    if (upload === undefined) this.#enqueue({ id, body }, bytes);
+    else this.#continueUpload(id);
+    return id;
+  }
+
+  /** Like {@link request}, by the {@link direct} path. */
+  openBatch(batch: RedisBatch, done: OnResponse, progress: () => void): OpenBatch<RedisUnit> | undefined {
+    const id = this.#expect({ slot: batch.slot, isWait: false, done, progress, upload: undefined });
+    this.#stream.probe();
+    return known(this.direct, "the direct path").open(id, batch);
   }
 
   /** The request's callback is not called. */
@@ -156,6 +171,13 @@ export class Upstream {
     const wasOpen = this.isOpen;
     this.#stream.close();
     this.#ended(error, wasOpen);
+  }
+
+  #expect(pending: Pending): number {
+    do this.#lastId = this.#lastId % ID_MAX + 1; while (this.#pending.get(this.#lastId) !== undefined);
+    this.#pending.set(this.#lastId, pending);
+    if (!pending.isWait) this.#owed++;
+    return this.#lastId;
   }
 
   #take(id: number): Pending | undefined {

@@ -79,7 +79,8 @@ export class Upstreams implements RingListener, UpstreamListener {
 
   /** Undefined before the first ring. */
   slotOf(key: string): number | undefined {
-    return this.#owners.length === 0 ? undefined : slotOf(fnv1a32Binary(key), this.#owners.length);
+    const { length } = this.#owners;
+    return length === 0 ? undefined : length === 1 ? 0 : slotOf(fnv1a32Binary(key), length);
   }
 
   ownerOf(slot: number): Upstream | undefined {

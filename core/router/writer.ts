@@ -4,6 +4,7 @@
  * is not lost in a failover, and no pop is repeated for a client that has gone.
  */
 
+import type { OpenBatch } from "../keyspace/redis/direct_path.ts";
 import { assert } from "../platform/assert.ts";
 import { KvError } from "../platform/errors.ts";
 import type { Cancel, World } from "../platform/ports.ts";
@@ -19,13 +20,19 @@ const EMPTY_RESULT: CommandResult = { result: { $case: "done", done: new Uint8Ar
 /** One result for each unit; or an error, after which nothing was done, unless it is `outcome-unknown`. */
 export type Settled = readonly CommandResult[] | KvError;
 
+/** Hears of one batch. */
+export interface BatchListener {
+  /** The number of its units. */
+  readonly size: number;
+  settled(settled: Settled): void;
+  progressed(): void;
+}
+
 /** The slot keeps the results of a client's last batch only, which is enough because one is in flight. */
 export class SlotWriter {
   #clientId: Uint8Array;
   #sequence = 0;
-  #flight:
-    | { readonly batch: RedisBatch; done(settled: Settled): void; readonly progress: () => void }
-    | undefined;
+  #flight: { readonly batch: RedisBatch; readonly listener: BatchListener } | undefined;
   #failures = 0;
   /** Defined while the next inquiry waits for its backoff. */
   #cancelBackoff: Cancel | undefined;
@@ -38,13 +45,26 @@ export class SlotWriter {
     this.#clientId = uuidV7(ports.clock, ports.random);
   }
 
-  send(
-    upstream: Upstream,
-    units: RedisUnit[],
-    bytes: number,
-    done: (settled: Settled) => void,
-    progress: () => void,
-  ): void {
+  send(upstream: Upstream, units: RedisUnit[], bytes: number, listener: BatchListener): void {
+    upstream.request(
+      { $case: "batch", batch: this.#begin(units, listener) },
+      bytes,
+      this.slot,
+      (response) => this.#replied(upstream, response, false),
+      this.#progressed,
+    );
+  }
+
+  /** Like {@link send}, by the upstream's direct path. */
+  open(upstream: Upstream, first: RedisUnit, listener: BatchListener): OpenBatch<RedisUnit> | undefined {
+    return upstream.openBatch(
+      this.#begin([first], listener),
+      (response) => this.#replied(upstream, response, false),
+      this.#progressed,
+    );
+  }
+
+  #begin(units: RedisUnit[], listener: BatchListener): RedisBatch {
     assert(this.#flight === undefined, "a writer has one batch in flight");
     const batch = {
       slot: this.slot,
@@ -54,15 +74,9 @@ export class SlotWriter {
       sequence: ++this.#sequence,
       requestHash: 1 + this.ports.random.below(2 ** 30),
     };
-    this.#flight = { batch, done, progress };
+    this.#flight = { batch, listener };
     this.#failures = 0;
-    upstream.request(
-      { $case: "batch", batch },
-      bytes,
-      this.slot,
-      (response) => this.#replied(upstream, response, false),
-      progress,
-    );
+    return batch;
   }
 
   /** The slot may have a new owner, so an inquiry need not wait. */
@@ -78,6 +92,8 @@ export class SlotWriter {
     this.#cancelBackoff = this.#flight = undefined;
   }
 
+  readonly #progressed = (): void => this.#flight?.listener.progressed();
+
   readonly #inquire = (): void => {
     this.#cancelBackoff = undefined;
     const batch = this.#flight?.batch;
@@ -90,18 +106,19 @@ export class SlotWriter {
       INQUIRY_BYTES,
       this.slot,
       replied,
-      this.#flight?.progress,
+      this.#progressed,
     );
   };
 
   #replied(upstream: Upstream, response: Response | KvError, isInquiry: boolean): void {
     if (this.#flight === undefined) return;
     if (!(response instanceof KvError)) {
+      const { size } = this.#flight.listener;
       if (response.$case === "allEmpty") {
-        return this.#settle(this.#flight.batch.units.map(() => EMPTY_RESULT));
+        return this.#settle(new Array<CommandResult>(size).fill(EMPTY_RESULT));
       }
       const results = response.$case === "results" ? response.results.results : [];
-      if (results.length === this.#flight.batch.units.length) return this.#settle(results);
+      if (results.length === size) return this.#settle(results);
       return this.#settle(
         response.$case === "neverRuns"
           ? new KvError("unavailable", "the connection to the slot's owner was lost")
@@ -129,8 +146,8 @@ export class SlotWriter {
   }
 
   #settle(settled: Settled): void {
-    const { done } = this.#flight!;
+    const { listener } = this.#flight!;
     this.#flight = undefined;
-    done(settled);
+    listener.settled(settled);
   }
 }

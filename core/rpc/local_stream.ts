@@ -23,6 +23,8 @@ export class LocalStream<Q, A> implements Replies<A> {
       this.#isCancelled = true;
       this.cancel(error ?? new UnreachableError("the client has cancelled the stream"));
     },
+    localReceiver: () =>
+      this.#ending === undefined && this.#requests.length === 0 ? this.#incoming : undefined,
   };
   #incoming: Incoming<Q> | undefined;
   readonly #requests: Q[] = [];

@@ -51,7 +51,8 @@ export interface Batch {
   readonly kind: BatchKind;
   readonly slot: number;
   readonly caller: Caller;
-  readonly units: readonly RunnableUnit[];
+  /** They grow in number only while the batch is open. */
+  readonly units: RunnableUnit[];
   /** Validated by the front end. */
   readonly identity: WriteIdentity;
   /** Tells this batch from another one under the same ID. Not 0. */

@@ -13,7 +13,7 @@ import { Outcome } from "../storage/log/record.ts";
 import { fnv1a32Binary } from "../ring/keys.ts";
 import type { Claim, KeyAccess } from "./access.ts";
 import { readReply, writeAhead } from "./ahead.ts";
-import type { Batch, BatchWaiter } from "./batch.ts";
+import type { Batch, BatchWaiter, RunnableUnit } from "./batch.ts";
 import type { LargeHolders } from "./large/holders.ts";
 import { LargeRun } from "./large/run.ts";
 import { messagesRow } from "./messages.ts";
@@ -61,7 +61,7 @@ export interface BatchParts extends SlotParts {
 export class PendingBatch implements Waiting {
   pinned: Set<string> | undefined;
   readonly priority: number;
-  readonly #ages: readonly number[];
+  readonly #ages: number[];
   readonly #drawn: number[][] = [];
   readonly #arrivedMs: number;
   /** When it last made progress: it arrived, ran a slice, or got something that it had missed. */
@@ -96,13 +96,20 @@ export class PendingBatch implements Waiting {
     this.#hash = mix(batch.requestHash, fnv1a32Binary(batch.caller.name)) || 1;
   }
 
+  /** Before the first poll. The unit is new, and so the youngest. */
+  add(unit: RunnableUnit): void {
+    this.batch.units.push(unit);
+    this.#ages.push(this.parts.ages.stamp());
+  }
+
   fail(error: Error): void {
     this.#dropSliced();
     this.#large?.close();
     this.waiter.failed(asKvError(error));
   }
 
-  poll(nowMs: number): boolean {
+  /** @param begun takes the place of a new run */
+  poll(nowMs: number, begun?: Run): boolean {
     const { batch, parts: { owner } } = this;
     if (this.#large !== undefined) return this.#pollLarge(this.#large, nowMs);
     const waitedMs = nowMs - this.#progressMs;
@@ -128,7 +135,7 @@ export class PendingBatch implements Waiting {
     }
     if (batch.kind === "inquiry") return this.#note(Outcome.NotDone, []);
     if (isLong(batch)) return this.#isKnownLarge ? this.#enlarge(nowMs) : this.#runSlice(nowMs);
-    const run = this.#newRun().execute();
+    const run = (begun ?? this.newRun()).execute();
     // The other units of the batch need not wait for a long one.
     return this.#ran(run, isLast || run.isBehindLong && !isTransaction, nowMs);
   }
@@ -158,7 +165,7 @@ export class PendingBatch implements Waiting {
     return Math.min(sinceMs, this.#arrivedMs + extraMs) + waitMsOf(this.batch, this.parts);
   }
 
-  #newRun(): Run {
+  newRun(): Run {
     const wallMs = Math.floor(this.parts.clock.wallMs());
     const nowMs = Math.abs(wallMs - this.#keptTimeMs) < KEPT_TIME_MS_MAX ? this.#keptTimeMs : wallMs;
     return new Run(this.parts, this.parts.access, this.batch, this.#ages, this.#drawn, this.priority, nowMs);
@@ -190,7 +197,7 @@ export class PendingBatch implements Waiting {
     if (this.#sliced?.isAbandoned) this.#dropSliced();
     if (this.#sliced === undefined) {
       [this.#misses, this.#missed] = [[], []];
-      this.#sliced = new SlicedRun(this.parts, this, () => this.#newRun());
+      this.#sliced = new SlicedRun(this.parts, this, () => this.newRun());
       return false;
     }
     const run = this.#sliced.advance();

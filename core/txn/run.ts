@@ -9,6 +9,7 @@ import { finished, isSteps, type Steps } from "../keyspace/steps.ts";
 import { bytesFromBinary } from "../platform/bytes.ts";
 import { KvError, messageOf } from "../platform/errors.ts";
 import { rangeOf } from "../ring/keys.ts";
+import type { Ring } from "../ring/ring.ts";
 import { errorToDetail } from "../rpc/errors.ts";
 import { LostValue } from "../storage/entries/corrupt_row.ts";
 import type { Claim, KeyAccess } from "./access.ts";
@@ -20,6 +21,7 @@ import { TRIALS } from "./large/reruns.ts";
 import { isLargeClaim, isLargeWork } from "./large/thresholds.ts";
 import { bytesOfMessage } from "./messages.ts";
 import { type Name, partOf, slotOfName } from "./names.ts";
+import { CurrentPeeker } from "./peek.ts";
 import { type Miss, type RunHooks, RunRows } from "./run_rows.ts";
 import type { SlotParts } from "./slot.ts";
 import type { MessagePlace } from "../../proto/gen/kv/v1/redis.ts";
@@ -44,6 +46,8 @@ const SLICED_KEYS_MAX = 32_768;
 const FUEL_PER_STEP = 0.125;
 /** After this much work the rest of a batch is not done, so that other clients get their turn. */
 const BATCH_FUEL = 10_000;
+/** A read without a batch gives up after this much. */
+const READER_FUEL_MAX = 2000;
 /** What one record may hold, with the reply. So a record fits into a replication batch, and into an exchange. */
 export const RECORD_BYTES_MAX = 3 << 20;
 export const RECORD_ROWS_MAX = 16_384;
@@ -57,6 +61,8 @@ class Redirect extends Abort {
   }
 }
 
+type RunBatch = Pick<Batch, "kind" | "caller" | "units">;
+
 /** A unit's result, or why it is not done. */
 type Attempted = Required<CommandResult> | Partial<NotDone>;
 
@@ -67,7 +73,7 @@ const TOO_MANY = new Refusal("too-large", "the command touches too many keys");
 const TOO_LONG = new Abort("the command is long");
 
 /** Whether the batch is one long unit, whose runs pause. */
-export function isLong({ units }: Batch): boolean {
+export function isLong({ units }: RunBatch): boolean {
   return units.length === 1 && units[0]!.isLong === true;
 }
 
@@ -100,7 +106,12 @@ export class Run implements RunHooks {
   isLarge = false;
   /** A unit may name its keys after the time, so the next run should have the same `nowMs`. */
   keepsTime = false;
-  readonly #steps = this.#executeAll();
+  /** Of a long unit. */
+  #steps: Steps<void> | undefined;
+  /** A unit that is not done holds back the later ones of its connection. */
+  #heldBack: Set<number> | undefined;
+  readonly #ring: Ring | undefined;
+  #stepFuelMax = STEP_FUEL_MAX;
   #replyBytes = 0;
   #publishedBytes = 0;
   #fuel = 0;
@@ -116,11 +127,11 @@ export class Run implements RunHooks {
   #heated: Name | undefined;
   /** The connections whose first unit that is not done waits for a miss, with that unit's place. */
   #waiting: Map<number, number> | undefined;
-  /** What the run had before the current unit. */
   /** How many of `messages` are `keymiss` notifications, which need no record. */
   #keyMisses = 0;
+  /** What the run had before the current unit. */
   readonly #before = { messages: 0, keyMisses: 0, published: 0, publishedBytes: 0, rows: 0, isEmpty: true };
-  readonly #context: Context;
+  readonly #context: Context & { nowMs: number };
 
   /**
    * @param ages those of the units
@@ -129,19 +140,38 @@ export class Run implements RunHooks {
   constructor(
     private readonly parts: SlotParts,
     private readonly access: KeyAccess,
-    private readonly batch: Batch,
+    private readonly batch: RunBatch,
     private readonly ages: readonly number[],
     private readonly drawn: number[][],
     readonly priority: number,
-    readonly nowMs: number,
+    nowMs: number,
   ) {
     this.isReadOnly = batch.kind === "read" || batch.kind === "reserve";
-    this.following = parts.ownership.ring?.following;
+    this.#ring = parts.ownership.ring;
+    this.following = this.#ring?.following;
     this.reserves = batch.kind === "reserve";
     this.beganMs = isLong(batch) ? parts.clock.monotonicMs() : undefined;
     this.rows = new RunRows(parts, access, this);
-    this.#context = this.#newContext();
+    this.#context = this.#newContext(nowMs);
     parts.engine.victims.tick();
+  }
+
+  /** A run for {@link read}. It has no age, so it wins no conflict. */
+  static reader(parts: SlotParts, access: KeyAccess, caller: Batch["caller"]): Run {
+    const run = new Run(parts, access, { kind: "read", caller, units: [] }, [], [], Infinity, 0);
+    run.#stepFuelMax = READER_FUEL_MAX;
+    run.rows.peeker = new CurrentPeeker(parts);
+    run.rows.isQuiet = true;
+    return run;
+  }
+
+  get nowMs(): number {
+    return this.#context.nowMs;
+  }
+
+  /** Whether a further unit would run. */
+  get hasFuel(): boolean {
+    return this.#fuel <= BATCH_FUEL;
   }
 
   get caller(): Batch["caller"] {
@@ -162,26 +192,67 @@ export class Run implements RunHooks {
 
   /** Runs to the end; a long unit, for one slice. Throws KvError if the slot's storage cannot be read. */
   execute(): this {
-    this.isFinished = this.#steps.next().done === true;
+    if (this.beganMs !== undefined) {
+      this.isFinished = (this.#steps ??= this.#executeLong()).next().done === true;
+      return this;
+    }
+    this.proceed();
+    if (this.#waiting !== undefined && this.batch.units.length > 1) this.#tryHeldBack(this.#waiting);
+    this.isFinished = true;
     return this;
   }
 
-  *#executeAll(): Steps<void> {
-    /** A unit that is not done holds back the later ones of its connection. */
-    let heldBack: Set<number> | undefined;
-    for (let i = 0; i < this.batch.units.length; i++) {
+  /** Runs the units that have no result yet. Throws as {@link execute} does. */
+  proceed(): void {
+    for (let i = this.results.length; i < this.batch.units.length; i++) {
       const unit = this.batch.units[i]!;
-      const mustWait = heldBack?.has(unit.connection) || this.#fuel > BATCH_FUEL;
-      const attempt = mustWait ? {} : this.#attempt(unit, i);
-      const result = isSteps(attempt) ? yield* attempt : attempt;
-      if ("result" in result) this.results.push(result);
-      else {
-        (heldBack ??= new Set()).add(unit.connection);
-        const notDone = { age: this.ages[i]!, needsScript: false, ...result };
-        this.results.push({ result: { $case: "notDone", notDone } });
-      }
+      const mustWait = this.#heldBack?.has(unit.connection) || !this.hasFuel;
+      this.#addResult(unit, mustWait ? {} : finished(this.#attempt(unit, i)));
     }
-    if (this.#waiting !== undefined && this.batch.units.length > 1) this.#tryHeldBack(this.#waiting);
+  }
+
+  /** The next unit may have been sent after the run began, so it needs the present time. */
+  renew(): void {
+    this.#context.nowMs = Math.floor(this.parts.clock.wallMs());
+    this.rows.renew();
+  }
+
+  /** Whether it has this caller's rights, and the present limits. */
+  serves(caller: Batch["caller"]): boolean {
+    return caller === this.caller && this.#ring === this.parts.ownership.ring;
+  }
+
+  /** Runs a unit outside the batch. True if its result may be returned at once. Otherwise the run must be dropped. */
+  read(unit: RunnableUnit, nowMs: number): boolean {
+    const { rows } = this;
+    this.#fuel = 0;
+    this.drawn.pop();
+    this.renew();
+    try {
+      const result = this.#begin(unit, 0);
+      if (isSteps(result)) finished(this.#inSlices(result));
+    } catch {
+      // In a batch it will get its refusal, or what it lacks.
+      return false;
+    }
+    if (!rows.isSettled || this.messages.length > 0) return false;
+    this.parts.engine.victims.tick(nowMs);
+    if (unit.onlyInspects?.() !== true) rows.touch();
+    rows.next(false);
+    this.#unit = undefined;
+    return true;
+  }
+
+  *#executeLong(): Steps<void> {
+    const unit = this.batch.units[0]!, attempt = this.#attempt(unit, 0);
+    this.#addResult(unit, isSteps(attempt) ? yield* attempt : attempt);
+  }
+
+  #addResult({ connection }: RunnableUnit, attempted: Attempted): void {
+    if ("result" in attempted) return void this.results.push(attempted);
+    (this.#heldBack ??= new Set()).add(connection);
+    const notDone = { age: this.ages[this.results.length]!, needsScript: false, ...attempted };
+    this.results.push({ result: { $case: "notDone", notDone } });
   }
 
   /**
@@ -238,7 +309,7 @@ export class Run implements RunHooks {
   spend(fuel: number): void {
     this.#fuel += fuel;
     const isOverall = this.#fuel - this.#unitStart > UNIT_FUEL_MAX;
-    if (!isOverall && this.#fuel - this.#stepStart <= STEP_FUEL_MAX) return;
+    if (!isOverall && this.#fuel - this.#stepStart <= this.#stepFuelMax) return;
     const max = isOverall ? UNIT_FUEL_MAX : STEP_FUEL_MAX;
     const limit = `the limit of ${max} units of work (about ${max / 1000} ms)`;
     const where = isOverall ? "" : " in one step, such as one pcall or one command within a script";
@@ -255,7 +326,7 @@ export class Run implements RunHooks {
   /** A script that touches an undeclared key of its first key's group runs at the group's home, which asks for all of it. */
   nameFor(key: RowName): Name {
     const { owner, config: { msn }, clock } = this.parts;
-    const group = groupOf(key);
+    const group = msn === 1 ? undefined : groupOf(key);
     if (group === undefined) return key;
     const { keys, stay } = this.#unit!;
     if (group === this.#heated && keys[0] !== undefined && groupOf(keys[0]) === group) return group;
@@ -489,10 +560,11 @@ export class Run implements RunHooks {
   }
 
   /** Any slot can run any unit. It is cheaper where its keys are. */
-  #betterSlot({ keys, stay }: RunnableUnit): number | undefined {
+  #betterSlot(unit: RunnableUnit): number | undefined {
     const { owner: { slot: here }, config: { msn } } = this.parts;
     const { grantor, holder } = this.access;
-    if (stay || keys.length === 0 || msn === 1) return undefined;
+    if (unit.stay || msn === 1 || unit.keys.length === 0) return undefined;
+    const { keys } = unit;
     const group = groupOf(keys[0]!);
     if (group !== undefined && holder.isHot(group)) return undefined;
     let lowest = Infinity, hasAny = false;
@@ -506,7 +578,7 @@ export class Run implements RunHooks {
     return hasAny || group !== undefined && slotOfName(group, msn) === here ? undefined : lowest;
   }
 
-  #newContext(): Context {
+  #newContext(nowMs: number): Context {
     const { config, random, subscribers } = this.parts;
     return {
       rows: this.rows,
@@ -514,7 +586,7 @@ export class Run implements RunHooks {
         ? config
         : { keyBytesMax: config.keyBytesMax, valueBytesMax: config.valueBytesMax },
       following: this.following,
-      nowMs: this.nowMs,
+      nowMs,
       random: () => (this.drawn[this.#index] ??= [])[this.#draws++] ??= random.number(),
       spend: (fuel) => this.spend(fuel),
       spent: () => this.#fuel,

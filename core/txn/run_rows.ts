@@ -124,6 +124,11 @@ export class RunRows implements Rows {
     return this.#databases ??= new RunDatabases(this.parts, this.access.grantor, this.run, this);
   }
 
+  /** The next unit reads the clocks anew. */
+  renew(): void {
+    this.#clocks = this.#ownOffsetMs = undefined;
+  }
+
   /** Starts the next unit. With `sharesFetches` it counts towards the limits of the one before. */
   next(sharesFetches: boolean): void {
     if (!sharesFetches) this.#fetches = undefined;

@@ -6,7 +6,7 @@ import { KvError } from "../platform/errors.ts";
 import type { Caller } from "../platform/ports.ts";
 import type { SlotOwner } from "../replication/slot_owner.ts";
 import { KeyAccess } from "./access.ts";
-import type { Batch, BatchWaiter } from "./batch.ts";
+import type { Batch, BatchWaiter, RunnableUnit } from "./batch.ts";
 import { type BatchParts, PendingBatch } from "./pending_batch.ts";
 import { type Delegation, Grantor, isAtLargeUnit, isOverdue } from "./grantor.ts";
 import { Holder } from "./holder.ts";
@@ -15,7 +15,9 @@ import { LargeHolders } from "./large/holders.ts";
 import { Reruns } from "./large/reruns.ts";
 import { LongRuns } from "./long_runs.ts";
 import type { KeyRange } from "./names.ts";
+import { OpenSlotBatch } from "./open_batch.ts";
 import { ageOf, Pins, priorityOf } from "./pins.ts";
+import { Run } from "./run.ts";
 import { CONTENDED_MS_MAX, type NodeParts, STUCK_MS } from "./slot.ts";
 import { Waiters, type Waiting } from "./waiters.ts";
 import type { SlotMessage } from "../../proto/gen/kv/v1/txn.ts";
@@ -43,6 +45,10 @@ export interface NativeWaiter {
 /** Reads the slot's grants and outbox when it is made, which may throw KvError. */
 export class SlotTransactions {
   readonly #parts: BatchParts;
+  /** It is closed before another batch runs, and before any name is granted or returned. */
+  #open: OpenSlotBatch | undefined;
+  /** Serves the reads without a batch. None of them has left anything in it. */
+  #reader: Run | undefined;
   #isAwake = false;
   #auditedMs = -Infinity;
   /** It has only delegations, so nothing but their audit is due until it is woken. A busy group leaves all slots so. */
@@ -99,12 +105,39 @@ export class SlotTransactions {
 
   run(batch: Batch, waiter: BatchWaiter): void {
     const { waiters, clock } = this.#parts;
+    this.#open?.close();
     if (batch.kind !== "reserve") {
       for (const { age } of batch.units) if (age > 0 && waiters.size > 0) waiters.endReservations(age);
     }
-    const nowMs = clock.monotonicMs(), pending = new PendingBatch(this.#parts, batch, waiter, nowMs);
+    this.start(new PendingBatch(this.#parts, batch, waiter, clock.monotonicMs()), undefined);
+  }
+
+  open(batch: Batch, waiter: BatchWaiter): OpenSlotBatch {
+    const parts = this.#parts;
+    this.#open?.close();
+    return this.#open = new OpenSlotBatch(
+      parts,
+      new PendingBatch(parts, batch, waiter, parts.clock.monotonicMs()),
+      this,
+    );
+  }
+
+  /** See `Transactions.read`. */
+  read(caller: Caller, unit: RunnableUnit, nowMs: number): boolean {
+    const { owner } = this, parts = this.#parts;
+    if (!owner.canServe || owner.mustConfirm) return false;
+    if (!this.#reader?.serves(caller)) this.#reader = Run.reader(parts, parts.access, caller);
+    if (this.#reader.read(unit, nowMs)) return true;
+    this.#reader = undefined;
+    return false;
+  }
+
+  /** @param run of all its units, on the slot as it is now */
+  start(pending: PendingBatch, run: Run | undefined): void {
+    const { waiters, clock } = this.#parts;
+    this.#open = undefined;
     try {
-      if (!pending.poll(nowMs)) waiters.add(pending);
+      if (!pending.poll(clock.monotonicMs(), run)) waiters.add(pending);
     } catch (error) {
       pending.fail(error as Error);
     }
@@ -197,6 +230,7 @@ export class SlotTransactions {
   receive(message: SlotMessage): void {
     const { access: { grantor, holder }, clock, waiters, largeHolders } = this.#parts;
     const { from, to, body } = message;
+    this.#open?.close();
     if (to !== this.owner.slot) {
       largeHolders.of(to).receive(message, clock.monotonicMs());
       return this.#wake();
@@ -235,6 +269,7 @@ export class SlotTransactions {
   rejected(fromLsn: number): void {
     const { grantor, holder } = this.#parts.access;
     this.#parts.longRuns.abandonAll();
+    this.#open?.abandonRun();
     grantor.rejected(fromLsn);
     for (const holding of holder.holdings) holding.rejected(fromLsn);
     this.#wake();
@@ -257,6 +292,7 @@ export class SlotTransactions {
     if (this.#isResting && nowMs - this.#auditedMs < AUDIT_MS) return true;
     if (this.owner.state === "closed") return false;
     const { access, waiters } = this.#parts;
+    this.#open?.close();
     if (nowMs - this.#auditedMs >= AUDIT_MS) {
       this.#auditedMs = nowMs;
       access.grantor.audit(nowMs);
@@ -293,6 +329,7 @@ export class SlotTransactions {
 
   #advance(nowMs: number): void {
     const { access, waiters } = this.#parts;
+    this.#open?.close();
     waiters.poll(nowMs);
     access.grantor.offerFreeNames(nowMs);
     for (const holding of access.holder.holdings) holding.flush(nowMs);

@@ -1,14 +1,15 @@
 /** The transaction layer of a node: one {@link SlotTransactions} for each slot that it serves, and their one timer. */
 
+import type { OpenBatch } from "../keyspace/redis/direct_path.ts";
 import { Space } from "../keyspace/rows.ts";
 import { KvError } from "../platform/errors.ts";
-import type { Cancel, Services, World } from "../platform/ports.ts";
+import type { Caller, Cancel, Services, World } from "../platform/ports.ts";
 import type { Ownership } from "../replication/ownership.ts";
 import type { SlotOwner } from "../replication/slot_owner.ts";
 import { type NodeRef, TRANSACTIONS_LEVEL, upgradeFirst } from "../ring/ring.ts";
 import { asKvError } from "../rpc/errors.ts";
 import { databases } from "../rpc/messages.ts";
-import type { Batch, BatchWaiter, Subscribers } from "./batch.ts";
+import type { Batch, BatchWaiter, RunnableUnit, Subscribers } from "./batch.ts";
 import type { Delegation } from "./grantor.ts";
 import { HOLDERS_PER_SLOT } from "./large/holders.ts";
 import { DEFERRED_MS, LargeQueue } from "./large/queue.ts";
@@ -107,6 +108,24 @@ export class Transactions {
     } catch (error) {
       waiter.failed(asKvError(error));
     }
+  }
+
+  /** Like {@link run}, for a write batch that may get further units in this turn. Undefined: it takes none. */
+  open(batch: Batch, waiter: BatchWaiter): OpenBatch<RunnableUnit> | undefined {
+    const slot = this.#inUse(batch.slot);
+    return slot === undefined ? void this.run(batch, waiter) : slot.open(batch, waiter);
+  }
+
+  /** Runs a unit that only reads, without a batch. Its result is valid only if this returns true. */
+  read(slot: number, caller: Caller, unit: RunnableUnit, nowMs: number): boolean {
+    return this.#inUse(slot)?.read(caller, unit, nowMs) === true;
+  }
+
+  #inUse(slot: number): SlotTransactions | undefined {
+    const found = this.#slots[slot];
+    return found?.owner.state === "serving" && this.parts.ownership.ring!.level >= TRANSACTIONS_LEVEL
+      ? found
+      : undefined;
   }
 
   /**

@@ -70,6 +70,8 @@ export class Cluster {
   readonly standbys: Machine<DataNode>[];
   readonly clients: Machine<WorkloadClient>[];
   readonly frontEnds: Machine<SimFrontEnd>[] = [];
+  /** Those in the processes of nodes. */
+  readonly #nodeFrontEnds = new Map<Machine<Program>, { readonly address: Address; program?: SimFrontEnd }>();
   readonly transactions: TransactionLoad | undefined;
   readonly collections: CollectionLoad | undefined;
   /** Of both of these. */
@@ -154,6 +156,11 @@ export class Cluster {
     if (count > 0) this.network.onMessage = (sent) => this.sent.emit(sent);
     const addresses = range(count).map((i) => `10.0.5.${i}:6379`);
     this.frontEnds.push(...addresses.map((address, i) => this.#frontEnd(`frontend${i + 1}`, address)));
+    for (const [i, node] of this.nodes.slice(0, this.plan.transactions?.nodeFrontEnds ?? 0).entries()) {
+      const address = `10.0.6.${i}:6379`;
+      this.#nodeFrontEnds.set(node, { address });
+      addresses.push(address);
+    }
     return {
       plan: this.plan,
       frontEnds: addresses,
@@ -161,6 +168,12 @@ export class Cluster {
       mayHaveLost: () => this.mayHaveLost,
       count: (what) => this.count(what),
     };
+  }
+
+  /** The writes of a client that has gone still run. */
+  get isFrontEndWriting(): boolean {
+    return this.frontEnds.some(({ program }) => program?.isWriting) ||
+      this.#nodeFrontEnds.entries().some(([node, { program }]) => node.alive && program?.isWriting);
   }
 
   /** Whether any slot may have lost acknowledged writes. */
@@ -387,6 +400,16 @@ export class Cluster {
     return new Machine(this.#surroundings(), name, random, disk, (world, coordinator, machine) => {
       const port = machine.random.chance(0.5) ? 7000 : 0;
       const options = { world, coordinator, config: this.plan.config, directory: DIRECTORY, role };
+      const own = this.#nodeFrontEnds.get(machine);
+      if (own !== undefined) {
+        own.program = new SimFrontEnd(
+          world,
+          own.address,
+          this.workload.masters,
+          this.plan.transactions?.order,
+        );
+        void own.program.start();
+      }
       return new DataNode({ ...options, address: `${host}:${port}` });
     }, mayRestart);
   }

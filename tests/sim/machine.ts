@@ -47,6 +47,8 @@ export interface Program {
 export class Machine<P extends Program> {
   process: SimProcess | undefined;
   program: P | undefined;
+  /** The ports of its last process. */
+  world: World | undefined;
   /** The process sees this clock. */
   clock: SimClock | undefined;
   /** Its last start has succeeded, and it has not ended since. */
@@ -121,7 +123,7 @@ export class Machine<P extends Program> {
     this.clock = clock;
     const transport = new SimTransport(network, process);
     const disk = this.#disk?.mount(process, clock) ?? NO_DISK;
-    const world = { clock, random: random.fork("program"), disk, transport, log };
+    const world = this.world = { clock, random: random.fork("program"), disk, transport, log };
     this.surroundings.trace(`${this.name}: started`);
     const program = this.make(world, new SimCoordinator(ensemble, process, log), this);
     this.program = program;

@@ -39,6 +39,8 @@ export interface TransactionPlan {
   /** Each transaction draws one of these. */
   readonly ways: readonly WayName[];
   readonly frontEnds: number;
+  /** The first nodes have one each, too, which uses the direct path. */
+  readonly nodeFrontEnds?: number;
   /** Transactions in flight per client. */
   readonly concurrency: number;
   readonly thinkMs: number;
@@ -344,6 +346,7 @@ function drawTransactions(random: SeededRandom, profile: string): TransactionPla
     lists: random.pick([2, 3, 4, 8]),
     ways,
     frontEnds: random.pick([1, 2, 2]),
+    nodeFrontEnds: random.fork("direct").pick([0, 2, 3]),
     concurrency: isOwn ? random.pick([2, 3, 4]) : random.pick(isBeside ? [0, 0, 1] : [1, 2]),
     thinkMs: random.pick([10, 50, 150]),
     hasTtls: isApart || random.chance(0.4),

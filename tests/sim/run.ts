@@ -141,8 +141,7 @@ class Run {
     if (!await this.#until(() => !calls.isWaiting(programs), RECOVERY_MS_MAX)) {
       return this.#late("a transaction had no reply");
     }
-    const isWriting = () => cluster.frontEnds.some(({ program }) => program?.isWriting);
-    if (!await this.#until(() => !isWriting(), 4 * RECOVERY_MS_MAX)) {
+    if (!await this.#until(() => !cluster.isFrontEndWriting, 4 * RECOVERY_MS_MAX)) {
       return this.#late("a front end still wrote");
     }
     const leftovers = () => delegations.leftovers(nodes.flatMap(({ program }) => program ?? []));

@@ -85,6 +85,8 @@ export interface CommandSpec {
   readonly onlyStores?: true;
   /** It counts as a use of its keys even after CLIENT NO-TOUCH. */
   readonly alwaysTouches?: true;
+  /** It never counts so: tools send it for every key, which must not make all keys recent. */
+  readonly onlyInspects?: true;
   /** It counts towards the hit rate, although it writes. */
   readonly looksUp?: true;
   /** Its first argument is the database of the calls behind it. */

@@ -110,7 +110,7 @@ function memory(session: Session, args: Args): Reply {
   return key.length + row.value.length + pageBytes(tree, samples) + pageBytes(index, samples);
 }
 
-const INSPECTS = { arity: -2, flags: ["readonly"], keys: [2, 2, 1] } as const;
+const INSPECTS = { onlyInspects: true, arity: -2, flags: ["readonly"], keys: [2, 2, 1] } as const;
 
 export const OBJECT_COMMANDS: readonly RedisCommand[] = [
   withSubcommands<Session, Reply>(

@@ -1,5 +1,6 @@
 /** The stream of one Redis front end and user. Any user may open it, so it trusts no field and bounds all that it keeps. */
 
+import { DirectPath, type OpenBatch } from "../../keyspace/redis/direct_path.ts";
 import { UNITS_MAX } from "../../keyspace/redis/unit.ts";
 import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
 import { KvError } from "../../platform/errors.ts";
@@ -9,11 +10,11 @@ import { NO_IDENTITY, type WriteIdentity } from "../../replication/write.ts";
 import { checkSlots } from "../../ring/keys.ts";
 import { asKvError, errorToDetail } from "../../rpc/errors.ts";
 import { Outcome } from "../../storage/log/record.ts";
-import type { Batch, BatchReply } from "../../txn/batch.ts";
+import type { Batch, BatchReply, BatchWaiter } from "../../txn/batch.ts";
 import type { Transactions } from "../../txn/transactions.ts";
 import type { OperationMetrics } from "../operation_metrics.ts";
 import type { WriteIdValidator } from "../write_ids.ts";
-import { checkDatabase, RunnableRedisUnit } from "./runnable_unit.ts";
+import { checkDatabase, DirectRead, RunnableRedisUnit } from "./runnable_unit.ts";
 import { Audience, type Channels } from "./channels.ts";
 import type { KeyWaits } from "./key_waits.ts";
 import type { MessageHistory } from "./message_history.ts";
@@ -25,6 +26,7 @@ import { Uploads, type UploadTotals } from "./uploads.ts";
 import {
   BatchKind,
   type Census,
+  type Completion,
   type KeyPosition,
   type MessagePlace,
   type Published,
@@ -59,7 +61,7 @@ const UNREAD = new KvError("outcome-unknown", "the front end has not read its ea
 export interface ConnectionParts extends TrackingParts {
   readonly nodeId: string;
   readonly clock: Clock;
-  readonly transactions: Pick<Transactions, "run">;
+  readonly transactions: Pick<Transactions, "run" | "open" | "read">;
   readonly surveys: Surveys;
   readonly validator: WriteIdValidator;
   readonly metrics: Pick<OperationMetrics, "addRedis">;
@@ -71,7 +73,7 @@ export interface ConnectionParts extends TrackingParts {
 }
 
 /** Requests start in order. While the front end does not read its replies, none starts and no message is read. */
-export class RouterConnection implements Incoming<RedisRequests> {
+export class RouterConnection extends DirectPath implements Incoming<RedisRequests> {
   readonly #unsent: SendBuffer;
   readonly #uploads: Uploads;
   readonly #tracked: TrackedKeys;
@@ -97,11 +99,43 @@ export class RouterConnection implements Incoming<RedisRequests> {
     private readonly outgoing: Replies<RedisEvents>,
     private readonly caller: Caller,
   ) {
+    super();
     this.#unsent = new SendBuffer(outgoing, parts.clock, () => this.#advance());
     this.#tracked = new TrackedKeys(parts, caller, this.#unsent);
     this.#uploads = new Uploads(parts.uploadTotals);
     this.#audience = new Audience(caller, (message) => this.#publish(message));
     outgoing.send({ nodeId: parts.nodeId, events: [], part: new Uint8Array(0), isLastPart: false });
+  }
+
+  get isFree(): boolean {
+    return this.#queue.length === 0 && this.#mayStart;
+  }
+
+  read(slot: number, message: RedisUnit): Completion | undefined {
+    const { clock, transactions, metrics } = this.parts;
+    const unit = new DirectRead(message), startMs = clock.monotonicMs();
+    const isDone = transactions.read(slot, this.caller, unit, startMs), endMs = clock.monotonicMs();
+    this.#worked(endMs - startMs);
+    if (isDone) metrics.addRedis("read", undefined, startMs, endMs);
+    return isDone ? unit.completion : undefined;
+  }
+
+  open(id: number, request: RedisBatch): OpenBatch<RedisUnit> | undefined {
+    const { clock, transactions } = this.parts, cameAtMs = clock.monotonicMs();
+    try {
+      const batch = this.#validated(id, request), flight = this.#admit(id, request, batch, cameAtMs);
+      const open = transactions.open(batch, flight);
+      this.#worked(clock.monotonicMs() - cameAtMs);
+      return open && new OpenRedisBatch(open, (unit) => {
+        const bytes = bytesOfUnit(unit), startMs = clock.monotonicMs();
+        flight.bytes += bytes;
+        this.#batchBytes += bytes;
+        open.add(new RunnableRedisUnit(unit));
+        this.#worked(clock.monotonicMs() - startMs);
+      });
+    } catch (error) {
+      return void this.#fail(id, asKvError(error));
+    }
   }
 
   message({ requests }: RedisRequests): void {
@@ -148,7 +182,7 @@ export class RouterConnection implements Incoming<RedisRequests> {
       this.#busyMs = clock.monotonicMs() - startMs;
     }
     if (this.#isClosed) return;
-    if (this.#busyMs >= UNTIMED_MS) this.#cancelTurn ??= clock.after(0, () => this.#nextTurn());
+    this.#worked(0);
     const hasRest = this.#queue.length > 0;
     if (hasRest !== this.#isPaused) this.outgoing[hasRest ? "pause" : "resume"]();
     this.#isPaused = hasRest;
@@ -162,11 +196,16 @@ export class RouterConnection implements Incoming<RedisRequests> {
       this.#busyMs < TURN_MS;
   }
 
-  #nextTurn(): void {
+  #worked(ms: number): void {
+    this.#busyMs += ms;
+    if (this.#busyMs >= UNTIMED_MS) this.#cancelTurn ??= this.parts.clock.after(0, this.#nextTurn);
+  }
+
+  readonly #nextTurn = (): void => {
     this.#cancelTurn = undefined;
     this.#busyMs = 0;
     this.#advance();
-  }
+  };
 
   #start({ id, body }: RedisRequest, cameAtMs: number): void {
     switch (body?.$case) {
@@ -217,13 +256,18 @@ export class RouterConnection implements Incoming<RedisRequests> {
 
   #run(id: number, request: RedisBatch, cameAtMs: number): void {
     const batch = this.#validated(id, request);
+    this.parts.transactions.run(batch, this.#admit(id, request, batch, cameAtMs));
+  }
+
+  /** Counts the batch as in flight, until it has its reply. */
+  #admit(id: number, request: RedisBatch, batch: Batch, cameAtMs: number): BatchWaiter & { bytes: number } {
     const bytes = request.units.reduce((sum, unit) => sum + bytesOfUnit(unit), 0);
     const endAttribution = this.#tracked.expect(request);
     const finish = (reply: BatchReply | KvError) => {
       endAttribution?.();
       this.#batches--;
       this.#uploads.release(id);
-      this.#batchBytes -= bytes;
+      this.#batchBytes -= flight.bytes;
       this.#count(batch, reply, cameAtMs);
       if (reply instanceof KvError) this.#fail(id, reply);
       else this.#reply(id, reply);
@@ -232,7 +276,8 @@ export class RouterConnection implements Incoming<RedisRequests> {
     };
     this.#batches++;
     this.#batchBytes += bytes;
-    this.parts.transactions.run(batch, { done: finish, failed: finish, progress: () => this.#progress(id) });
+    const flight = { bytes, done: finish, failed: finish, progress: () => this.#progress(id) };
+    return flight;
   }
 
   #progress(id: number): void {
@@ -375,6 +420,21 @@ export class RouterConnection implements Incoming<RedisRequests> {
       this.#unsent.add(0, { $case: "published", published }, bytes);
     } else if (!this.#hasGap) this.#unsent.add(0, { $case: "gap", gap: true });
     this.#hasGap = isFull;
+  }
+}
+
+class OpenRedisBatch implements OpenBatch<RedisUnit> {
+  constructor(
+    private readonly batch: Omit<OpenBatch<never>, "add">,
+    readonly add: (unit: RedisUnit) => void,
+  ) {}
+
+  get hasRoom(): boolean {
+    return this.batch.hasRoom;
+  }
+
+  close(): void {
+    this.batch.close();
   }
 }
 

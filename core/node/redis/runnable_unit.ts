@@ -16,19 +16,14 @@ import type { Caller } from "../../platform/ports.ts";
 import type { RunnableUnit } from "../../txn/batch.ts";
 import { type BlockedOn, type Completion, KeyPositions, RedisUnit } from "../../../proto/gen/kv/v1/redis.ts";
 
-/** Tools send these for every key, which must not make all keys recent. */
-const INSPECTING = new Set<string | undefined>(
-  "exists expiretime memory object pexpiretime pttl ttl type".split(" "),
-);
-
 /** A unit of a front end. It is a class: for each closure of a generator V8 would build a prototype and a shape. */
 export class RunnableRedisUnit implements RunnableUnit {
-  readonly keys: readonly RowName[];
   readonly connection: number;
   readonly age: number;
   readonly stay: boolean;
   readonly isLong: boolean;
   readonly #calls: readonly Args[];
+  #keys: readonly RowName[] | undefined = undefined;
 
   /** @throws KvError `invalid` */
   constructor(private readonly unit: RedisUnit) {
@@ -39,12 +34,15 @@ export class RunnableRedisUnit implements RunnableUnit {
       throw new KvError("invalid", `there is no RESP version ${protocol}`);
     }
     if (!multi && calls.length > 1) throw new KvError("invalid", "only a MULTI can have several calls");
-    this.#calls = calls.map(({ args }) => args);
-    this.keys = declaredKeys(db, this.#calls, watched);
+    this.#calls = calls.length === 1 ? [calls[0]!.args] : calls.map(({ args }) => args);
     this.connection = unit.connection;
     this.age = unit.age;
     this.stay = unit.stay;
     this.isLong = unit.isLong ?? false;
+  }
+
+  get keys(): readonly RowName[] {
+    return this.#keys ??= declaredKeys(this.unit.db, this.#calls, this.unit.watched);
   }
 
   encoded(): readonly Uint8Array[] {
@@ -79,7 +77,7 @@ export class RunnableRedisUnit implements RunnableUnit {
 
   onlyInspects(): boolean {
     if (this.unit.isNoTouch) return !this.#calls.some(([name]) => commandNamed(name)?.alwaysTouches);
-    return this.#calls.every(([name]) => INSPECTING.has(commandNamed(name)?.name));
+    return this.#calls.every((args) => commandNamed(args[0])?.onlyInspects);
   }
 
   runsWhenFull(): boolean {
@@ -95,7 +93,21 @@ export class RunnableRedisUnit implements RunnableUnit {
 
   #encode(completion: Completion, recorder: FootprintRecorder | undefined): Uint8Array {
     if (recorder !== undefined) completion.footprint = recorder.footprint();
+    return this.resultOf(completion);
+  }
+
+  protected resultOf(completion: Completion): Uint8Array {
     return encodeCompletion(completion, this.unit.multi);
+  }
+}
+
+/** A command whose completion is neither logged nor sent, and so need not be encoded. */
+export class DirectRead extends RunnableRedisUnit {
+  completion: Completion | undefined = undefined;
+
+  protected override resultOf(completion: Completion): Uint8Array {
+    this.completion = completion;
+    return completion.replies[0]!;
   }
 }
 

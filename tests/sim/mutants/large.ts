@@ -106,8 +106,8 @@ export const LARGE_MUTANTS: readonly Mutant[] = mutantsOf("core/txn", {
   [
     "a unit becomes large in a shared batch",
     "pending_batch.ts",
-    "const run = this.#newRun().execute();",
-    "const run = this.#newRun().execute(); if (run.isLarge) return this.#enlarge(nowMs);",
+    "const run = (begun ?? this.newRun()).execute();",
+    "const run = (begun ?? this.newRun()).execute(); if (run.isLarge) return this.#enlarge(nowMs);",
     "one write ID would have two results",
   ],
   [

@@ -27,6 +27,7 @@ import type { Mutant } from "./mutant.ts";
 import { ROUTER_MUTANTS } from "./router.ts";
 import { TRANSACTION_MUTANTS } from "./transactions.ts";
 import { EVICTION_MUTANTS } from "./eviction.ts";
+import { DIRECT_MUTANTS } from "./direct.ts";
 
 export const MUTANTS: readonly Mutant[] = [
   ...TRANSACTION_MUTANTS,

@@ -1,11 +1,13 @@
 /** A Redis front end as the program of a simulated machine. */
 
-import type { Address, World } from "../../../core/platform/ports.ts";
+import type { Address, Transport, World } from "../../../core/platform/ports.ts";
 import type { FrontEnd } from "../../../core/frontend/front_end.ts";
 import { startFrontEnd } from "../../../core/frontend/start.ts";
 import type { Order } from "../../../core/router/order.ts";
 import type { Program } from "../machine.ts";
 import { SimSockets } from "../world/sockets.ts";
+import { SimTransport } from "../world/transport.ts";
+import { redis } from "../../../core/rpc/server_messages.ts";
 
 /** What `kv redis` runs, on the simulated ports. */
 export class SimFrontEnd implements Program {
@@ -31,7 +33,7 @@ export class SimFrontEnd implements Program {
       address,
       masters,
       order,
-      transportOf: () => transport,
+      transportOf: () => withShortcut(transport),
     });
   }
 
@@ -43,4 +45,18 @@ export class SimFrontEnd implements Program {
   async stop(): Promise<void> {
     await this.#frontEnd?.stop();
   }
+}
+
+/** A node of the same process is reached by a local stream, and so by the direct path. */
+function withShortcut(transport: Transport): Transport {
+  if (!(transport instanceof SimTransport)) return transport;
+  return {
+    call: (...what) => transport.call(...what),
+    listen: (...what) => transport.listen(...what),
+    close: () => transport.close(),
+    stream(to, method, replies) {
+      const local = method.path === redis.run.path ? transport.localStream(to, method, replies) : undefined;
+      return local?.client ?? transport.stream(to, method, replies);
+    },
+  };
 }

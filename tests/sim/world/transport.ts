@@ -14,6 +14,7 @@ import {
   type Transport,
   type UnaryHandler,
 } from "../../../core/platform/ports.ts";
+import { LocalStream } from "../../../core/rpc/local_stream.ts";
 import type { Link, SimNetwork } from "./network.ts";
 import type { SimProcess } from "./scheduler.ts";
 import { SimStream } from "./stream.ts";
@@ -22,6 +23,8 @@ import { SimStream } from "./stream.ts";
 export class Listening {
   readonly calls = new Map<string, (request: Uint8Array, call: HandledCall) => Promise<Uint8Array>>();
   readonly streams = new Map<string, (stream: SimStream) => void>();
+
+  readonly handlers = new Map<string, unknown>();
 
   get services(): Services {
     return {
@@ -33,6 +36,7 @@ export class Listening {
         );
       },
       stream: <Q, A>(method: Method<Q, A>, handler: StreamHandler<Q, A>) => {
+        this.handlers.set(method.path, handler);
         this.streams.set(method.path, (stream) => accept(stream, method, handler));
       },
     };
@@ -112,6 +116,8 @@ class Call implements Link {
 
 /** The transport of one process. */
 export class SimTransport implements Transport {
+  readonly #localStreams = new Set<{ cancel(): void }>();
+
   constructor(readonly network: SimNetwork<Listening>, readonly process: SimProcess) {}
 
   call<Q, A>(to: Address, method: Method<Q, A>, request: Q, timeoutMs: number): Promise<A> {
@@ -151,6 +157,27 @@ export class SimTransport implements Transport {
     });
     const ended = () => stream.server.take(() => stream.server.incoming?.ended());
     return stream.outgoing<Q>(client, method.encodeRequest, ended, !method.requestStream);
+  }
+
+  /** Undefined unless this process listens at the address. */
+  localStream<Q, A>(
+    to: Address,
+    method: Method<Q, A>,
+    replies: Incoming<A>,
+    caller = MEMBER,
+  ): LocalStream<Q, A> | undefined {
+    const server = this.network.servers.get(to);
+    if (server?.process !== this.process) return undefined;
+    const stream: LocalStream<Q, A> = new LocalStream(replies, {
+      failed: (error) =>
+        void this.network.scheduler.after(0, () => {
+          throw error;
+        }, this.process),
+      closed: () => void this.#localStreams.delete(stream),
+    });
+    this.#localStreams.add(stream);
+    stream.start(server.listening.handlers.get(method.path) as StreamHandler<Q, A>, caller);
+    return stream;
   }
 
   listen(address: Address, bind: (services: Services) => void): Promise<Listener> {
@@ -208,6 +235,7 @@ export class SimTransport implements Transport {
   }
 
   #closeServerStreams(): void {
+    for (const stream of this.#localStreams) stream.cancel();
     for (const link of [...this.network.links]) {
       if (link instanceof SimStream && link.server.process === this.process) {
         link.reset(new UnreachableError("server stopped"));

@@ -14,7 +14,7 @@ import {
 import { cluster } from "../node/cluster.ts";
 
 /** A reply without RESP's framing: its integers, strings and errors, separated by spaces. */
-function plain(reply: Uint8Array): string {
+export function plain(reply: Uint8Array): string {
   const lines = readBinary(reply).split("\r\n").slice(0, -1).map((line) =>
     /^[$*]-1$/.test(line) ? "nil" : line
   );

@@ -1,0 +1,22 @@
+/** How a front end has a node of its own process run units as they are parsed. See `core/router/README.md`. */
+
+import type { Completion, RedisBatch, RedisUnit } from "../../../proto/gen/kv/v1/redis.ts";
+
+/** A write batch whose units run as they come. Its reply is that of any batch. */
+export interface OpenBatch<Unit> {
+  /** False once it has been closed, which its slot may do at any time, or has done enough work. */
+  readonly hasRoom: boolean;
+  add(unit: Unit): void;
+  /** Logs it. This must be called by the end of the turn; a second call does nothing. */
+  close(): void;
+}
+
+/** The node's end of a stream. Its calls have the rights and limits of that stream's requests. */
+export abstract class DirectPath {
+  /** Whether the other two may be called. */
+  abstract readonly isFree: boolean;
+  /** Undefined, and nothing was done, unless the unit is short and all that it reads is committed and at hand. */
+  abstract read(slot: number, unit: RedisUnit): Completion | undefined;
+  /** Starts the request with this ID. Undefined: it takes no further units. */
+  abstract open(id: number, batch: RedisBatch): OpenBatch<RedisUnit> | undefined;
+}

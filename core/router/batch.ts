@@ -1,0 +1,79 @@
+/** Units that go to one slot together. */
+
+import type { OpenBatch } from "../keyspace/redis/direct_path.ts";
+import { UNITS_MAX } from "../keyspace/redis/unit.ts";
+import { assert } from "../platform/assert.ts";
+import type { Gathering } from "./gathering.ts";
+import type { LaneQueue } from "./lane_queue.ts";
+import type { PendingUnit } from "./pending_unit.ts";
+import type { Upstream } from "./upstream.ts";
+import type { BatchListener, Settled, SlotWriter } from "./writer.ts";
+import type { Traffic } from "./writers.ts";
+import type { RedisUnit } from "../../proto/gen/kv/v1/redis.ts";
+
+/** A batch grows up to this size. A larger unit goes alone. */
+export const BATCH_BYTES = 1 << 20;
+/** Only a gathered batch has more, since its cost for each slot is shared by the keys there. */
+const SHORT_BATCH_UNITS = 256;
+
+/** Hears of all batches. */
+export interface BatchesListener {
+  settled(batch: Batch, settled: Settled): void;
+  progressed(batch: Batch): void;
+}
+
+/** It lasts for one attempt. */
+export class Batch implements BatchListener {
+  readonly entries: { readonly unit: PendingUnit; readonly lane: LaneQueue }[] = [];
+  bytes = 0;
+  sentMs = 0;
+  /** The node's end, during the turn in which it goes by the direct path. */
+  open: OpenBatch<RedisUnit> | undefined = undefined;
+
+  /** @param writer undefined for a read batch */
+  constructor(
+    readonly upstream: Upstream,
+    readonly slot: number,
+    readonly traffic: Traffic,
+    readonly writer: SlotWriter | undefined,
+    private readonly listener: BatchesListener,
+  ) {}
+
+  get size(): number {
+    return this.entries.length;
+  }
+
+  get writes(): boolean {
+    return this.writer !== undefined;
+  }
+
+  add(lane: LaneQueue, unit: PendingUnit): void {
+    assert(unit.state === "queued", "a unit is in one batch at a time");
+    assert(
+      lane.order !== "strict" || lane.units[0] === unit || this.entries.at(-1)?.lane === lane,
+      "in strict order a connection has one batch in flight",
+    );
+    this.entries.push({ unit, lane });
+    this.bytes += unit.bytes;
+    unit.state = "sent";
+  }
+
+  hasSpaceForAll({ units, bytes }: Gathering): boolean {
+    return this.entries.length + units.length <= UNITS_MAX && this.bytes + bytes <= BATCH_BYTES;
+  }
+
+  hasSpaceFor(unit: PendingUnit): boolean {
+    const first = this.entries[0]?.unit;
+    return first === undefined ||
+      this.entries.length < SHORT_BATCH_UNITS && this.bytes + unit.bytes <= BATCH_BYTES && !unit.goesAlone &&
+        !first.goesAlone;
+  }
+
+  settled(settled: Settled): void {
+    this.listener.settled(this, settled);
+  }
+
+  progressed(): void {
+    this.listener.progressed(this);
+  }
+}

@@ -1,0 +1,73 @@
+/** A batch whose first run begins before all its units have come. */
+
+import type { OpenBatch } from "../keyspace/redis/direct_path.ts";
+import { assert } from "../platform/assert.ts";
+import type { Ring } from "../ring/ring.ts";
+import type { RunnableUnit } from "./batch.ts";
+import type { PendingBatch } from "./pending_batch.ts";
+import type { Run } from "./run.ts";
+import type { SlotParts } from "./slot.ts";
+
+/**
+ * Nobody sees its run before it is closed. Then it starts like any batch, which checks the lease and the write ID.
+ * The run counts only if the slot is as it was. So that it mostly is, the transaction layer closes it before any other work.
+ */
+export class OpenSlotBatch implements OpenBatch<RunnableUnit> {
+  /** Undefined once it is closed, or the run is of no use. */
+  #run: Run | undefined;
+  #isClosed = false;
+  readonly #lastLsn: number;
+  readonly #ring: Ring | undefined;
+
+  constructor(
+    private readonly parts: SlotParts,
+    private readonly pending: PendingBatch,
+    private readonly slot: { start(pending: PendingBatch, run: Run | undefined): void },
+  ) {
+    this.#lastLsn = parts.owner.lastLsn;
+    this.#ring = parts.ownership.ring;
+    this.#run = pending.newRun();
+    this.#proceed(this.#run);
+  }
+
+  get hasRoom(): boolean {
+    return this.#validRun?.hasFuel === true;
+  }
+
+  add(unit: RunnableUnit): void {
+    const run = this.#run;
+    assert(run !== undefined, "units are added only to a batch with room");
+    this.pending.add(unit);
+    run.renew();
+    this.#proceed(run);
+  }
+
+  /** The log has lost records, which the run may have read. */
+  abandonRun(): void {
+    this.#run = undefined;
+  }
+
+  close(): void {
+    if (this.#isClosed) return;
+    const run = this.#validRun;
+    this.#isClosed = true;
+    this.#run = undefined;
+    this.slot.start(this.pending, run);
+  }
+
+  get #validRun(): Run | undefined {
+    const { owner, ownership } = this.parts;
+    const isUnchanged = owner.state === "serving" && owner.lastLsn === this.#lastLsn &&
+      ownership.ring === this.#ring;
+    return isUnchanged ? this.#run : undefined;
+  }
+
+  #proceed(run: Run): void {
+    try {
+      run.proceed();
+    } catch {
+      // The storage has failed. The next run reports that.
+      this.abandonRun();
+    }
+  }
+}

@@ -1,0 +1,79 @@
+/** Mutants of the direct path. */
+
+import { type Mutant, mutantsOf } from "./mutant.ts";
+
+const SLOT = "txn/slot_transactions.ts";
+const STREAM = "node/redis/router_connection.ts";
+const STALE = "a deposed owner returns a stale value";
+const FORBIDDEN = "a user gets a key without the right to it";
+
+export const DIRECT_MUTANTS: readonly Mutant[] = mutantsOf("core", {
+  test: "tests/unit/router/direct_test.ts",
+}, [
+  ["direct: a read needs no lease", SLOT, "!owner.canServe || ", "", STALE],
+  ["direct: a read is not confirmed", SLOT, " || owner.mustConfirm", "", STALE],
+  [
+    "direct: an open batch needs no lease",
+    "txn/pending_batch.ts",
+    "(refusal !== undefined) return this.#waitUnless(idleMs",
+    "(refusal && !begun) return this.#waitUnless(idleMs",
+    STALE,
+  ],
+  [
+    "direct: a read shows what has not committed",
+    "txn/run.ts",
+    "!rows.isSettled || this.messages",
+    "this.messages",
+    "a failover takes back what was read",
+  ],
+  [
+    "direct: a read has the rights of the one before",
+    "txn/run.ts",
+    "caller === this.caller && ",
+    "",
+    FORBIDDEN,
+  ],
+  [
+    "direct: an open batch has all rights",
+    STREAM,
+    "transactions.open(batch,",
+    "transactions.open({ ...batch, caller: { name: '', isAdmin: true } },",
+    FORBIDDEN,
+  ],
+  [
+    "direct: rights outlast their stream",
+    "rpc/local_stream.ts",
+    "this.#ending === undefined && this.#requests",
+    "this.#requests",
+    FORBIDDEN,
+  ],
+  [
+    "direct: an open batch has no write ID",
+    STREAM,
+    "transactions.open(batch,",
+    "transactions.open({ ...batch, identity: NO_IDENTITY },",
+    "a write is applied twice",
+  ],
+  [
+    "direct: an open batch ignores other records",
+    "txn/open_batch.ts",
+    "owner.lastLsn === this.#lastLsn",
+    "true",
+    "an update is lost",
+  ],
+  [
+    "direct: a read overtakes its connection",
+    "router/router.ts",
+    "this.#queue.units.length > 0 || ",
+    "",
+    "a client misses its own write",
+  ],
+  [
+    "direct: a write overtakes its connection",
+    "router/dispatcher.ts",
+    "!isFirst && known.entries",
+    "false && known.entries",
+    "a pipeline runs out of order",
+  ],
+  ["direct: the clock stands still", "txn/run.ts", "this.rows.renew();", "", "an expired key is returned"],
+]);

@@ -1,0 +1,150 @@
+/** The direct path: a router in the process of a slot's owner. */
+
+import { assert, assertEquals, assertMatch } from "@std/assert";
+import { UserRights } from "../../../core/acl/rights.ts";
+import { userWith } from "../../../core/acl/rules.ts";
+import { CommandError } from "../../../core/keyspace/redis/reply.ts";
+import { RowType } from "../../../core/keyspace/rows.ts";
+import type { DataNode } from "../../../core/node/data_node.ts";
+import { bytesFromBinary } from "../../../core/platform/bytes.ts";
+import { type Caller, MEMBER, type Transport } from "../../../core/platform/ports.ts";
+import { redis } from "../../../core/rpc/server_messages.ts";
+import type { Machine } from "../../sim/machine.ts";
+import type { SimTransport } from "../../sim/world/transport.ts";
+import { plain, world } from "./world.ts";
+
+const ONLY_OWN = new UserRights(userWith("ann", ["~own*", "+@all"]), true);
+
+async function atOwner(config: Parameters<typeof world>[0] = { msn: 1 }) {
+  const base = await world(config);
+  const node = base.stage.ownerOf("k") as Machine<DataNode>, ports = node.world!;
+  const own = ports.transport as SimTransport;
+  const login = async (caller: Caller) => {
+    const user = { caller, endStream: () => {} };
+    const transport: Transport = {
+      ...base.ports.transport,
+      call: (...what) => own.call(...what),
+      stream(to, method, replies) {
+        const local = method.path === redis.run.path && own.localStream(to, method, replies, user.caller);
+        if (!local) return own.stream(to, method, replies);
+        user.endStream = () => local.cancel();
+        return local.client;
+      },
+    };
+    const router = base.newRouter({ ...ports, transport });
+    /** Each call makes a connection. `atOnce` has the reply if it came within the call. */
+    const connect = () => {
+      const { lane } = base.connect(router);
+      return (text: string) => {
+        const { promise, resolve } = Promise.withResolvers<string>();
+        let reply: string | undefined;
+        lane.run({ calls: [text.split(" ")], multi: false, db: 0, protocol: 2 }, (result) => {
+          resolve(reply = result instanceof CommandError ? result.message : plain(result.replies[0]!));
+        }, { atMs: ports.clock.monotonicMs(), isFollowed: false });
+        return Object.assign(promise, { atOnce: reply });
+      };
+    };
+    const send = connect();
+    await base.run(send("get k"));
+    return { user, connect, send };
+  };
+  await base.call("set k 1");
+  const owner = node.program!.ownership.ownerAt(base.stage.cluster.slotOf("k"));
+  const isolate = () => {
+    const { network, names } = base.stage.cluster;
+    for (const name of names.filter((name) => name !== node.name)) {
+      network.cut(name, node.name);
+      network.cut(node.name, name);
+    }
+  };
+  return { ...base, ...await login(MEMBER), login, node, owner, isolate };
+}
+
+for (const msn of [1, 13]) {
+  Deno.test(`a read completes at once, and the writes of a turn run once and share a record (${msn} slots)`, async () => {
+    const { send, connect, run, owner } = await atOwner({ msn });
+    assertEquals(send("get k").atOnce, "1");
+    const { appender, lastLsn } = owner, row = appender.row.bind(appender);
+    let reads = 0;
+    appender.row = (...what) => (reads += Number(what[1] === "k"), row(...what));
+    const replies = [send("incr k"), send("get k"), connect()("incr k"), connect()("incr k")];
+    assertEquals(reads, 1);
+    assertEquals(await run(Promise.all(replies)), ["2", "2", "3", "4"]);
+    assertEquals([reads, owner.lastLsn - lastLsn], [1, 1]);
+  });
+}
+
+Deno.test("a read shows no write that has not committed", async () => {
+  const { send, connect, stage, isolate } = await atOwner();
+  isolate();
+  void send("set k 2");
+  assertEquals(connect()("get k").atOnce, "1");
+  await stage.pass(5);
+  assertEquals(connect()("get k").atOnce, undefined);
+});
+
+Deno.test("an owner without a lease serves nothing directly", async () => {
+  const { connect, stage, isolate, call, run } = await atOwner();
+  isolate();
+  await stage.pass(4000);
+  assertEquals(await call("set k 2"), "OK");
+  const replies = [connect()("set k 3 nx get"), connect()("get k")];
+  for (const reply of await run(Promise.all(replies))) assertMatch(reply, /^(TRYAGAIN|UNKNOWN)/);
+});
+
+Deno.test("reads that must be confirmed take no direct path", async () => {
+  const { send, run } = await atOwner({ msn: 1, reads: "confirmed" });
+  const reply = send("get k");
+  assertEquals([reply.atOnce, await run(reply)], [undefined, "1"]);
+});
+
+Deno.test("each user has its own rights, and loses them with its stream", async () => {
+  const { send, login, run, user } = await atOwner();
+  const ann = await login(ONLY_OWN);
+  assertEquals(send("get k").atOnce, "1");
+  assertMatch(await run(ann.send("get k")), /^NOPERM/);
+  assertEquals(ann.send("get own").atOnce, "nil");
+  const [done, denied] = await run(Promise.all([send("set k 2"), ann.send("set k 3")]));
+  assertEquals([done, denied.split(" ")[0], send("get k").atOnce], ["OK", "NOPERM", "2"]);
+  user.caller = ONLY_OWN;
+  user.endStream();
+  assertMatch(await run(send("get k")), /^NOPERM/);
+});
+
+Deno.test("a deposed owner's front end learns its replies by the write ID", async () => {
+  const { send, connect, stage, isolate, node, run, call } = await atOwner();
+  const { network, nodes } = stage.cluster;
+  for (const { name } of nodes) if (name !== node.name) network.cut(name, node.name);
+  const replies = [send("incr k"), connect()("incr k")];
+  await stage.pass(50);
+  isolate();
+  await stage.until("another node owns the slot", () => stage.ownerOf("k") !== node);
+  network.healAll();
+  assertEquals(await run(Promise.all(replies)), ["2", "3"]);
+  assertEquals(await call("get k"), "3");
+});
+
+Deno.test("an open batch runs again if another record has come first", async () => {
+  const { send, run, owner } = await atOwner();
+  const first = send("incr k"), row = { type: RowType.String, value: bytesFromBinary("10"), expiresAtMs: 0 };
+  owner.appender.appendEffects(() => [{ space: 0, key: "k", row, expired: false }], false);
+  assertEquals(await run(Promise.all([first, send("incr k")])), ["11", "12"]);
+});
+
+Deno.test("a unit waits for its connection's earlier batch", async () => {
+  const { send, connect, run, keysBeside, stage, node } = await atOwner({ msn: 13 });
+  const [near] = keysBeside("k", "near", 1);
+  const far = [..."abcdefghijlmnop"].find((key) => stage.ownerOf(key) !== node)!;
+  const first = send(`mset ${far} 1 ${near} 1`);
+  await stage.pass(0.01);
+  const replies = [first, connect()("incr k"), send(`incr ${near}`), send(`get ${near}`)];
+  assertEquals(await run(Promise.all(replies)), ["OK", "2", "2", "2"]);
+});
+
+Deno.test("each read goes by the present time", async () => {
+  const { send, run, stage } = await atOwner();
+  await run(send("pexpire k 1000"));
+  const before = Number(send("pttl k").atOnce);
+  await stage.pass(500);
+  assert(Number(send("pttl k").atOnce) < before - 450);
+});
