@@ -18,7 +18,7 @@ const FRAME_BYTES = 256 << 10;
 /** So much waits for a stream that takes no more, so that a burst of fetched rows is not lost and read again. */
 const WAITING_BYTES_MAX = 8 << 20;
 /** The most that the numbers and tags take: of a message, and of an element of its lists. */
-const [FIELDS_BYTES, ELEMENT_BYTES] = [160, 48];
+const [FIELDS_BYTES, ELEMENT_BYTES] = [224, 48];
 
 /** Slots of one node converse in microtasks. Every so often a timer takes over, so that they cannot starve the event loop. */
 const FLUSHES_PER_YIELD = 256;
@@ -150,6 +150,10 @@ function sizeOf({ body }: SlotMessage): number {
     case "queryReply":
       return FIELDS_BYTES + (body.queryReply.answer?.length ?? 0) +
         3 * (body.queryReply.error?.message.length ?? 0);
+    case "validation":
+      return body.validation.keys.reduce((sum, { name }) => sum + name.length + ELEMENT_BYTES, FIELDS_BYTES);
+    case "validationReply":
+      return FIELDS_BYTES + body.validationReply.invalid.length * ELEMENT_BYTES;
     case "keepAlive":
     case "offer":
     case undefined:

@@ -116,6 +116,7 @@ export class Node {
         subscribers: () => ({ count: () => 0, publish: () => {}, wants: () => false, notify: () => {} }),
         nextExchange: () => ++this.#exchanges,
         send: (from, to, body) => void this.bench.inFlight.push({ from, to, body }),
+        isHome: () => false,
         commitThrough: () => {},
       },
       this.owner,

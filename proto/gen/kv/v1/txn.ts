@@ -31,6 +31,8 @@ export interface SlotMessage {
     | { $case: "keepAlive"; keepAlive: KeepAlive }
     | { $case: "query"; query: HolderQuery }
     | { $case: "queryReply"; queryReply: QueryReply }
+    | { $case: "validation"; validation: Validation }
+    | { $case: "validationReply"; validationReply: ValidationReply }
     | undefined;
 }
 
@@ -167,7 +169,11 @@ export interface Fetch {
   epoch: number;
   sentMs: number;
   /** The values of large strings and pages may be left out. */
-  isBrief?: boolean | undefined;
+  isBrief?:
+    | boolean
+    | undefined;
+  /** Present if the sender only peeks at the key: its epoch, and a number for its attempt. From ring level 4 on. */
+  reader?: Mark | undefined;
 }
 
 export interface FetchReply {
@@ -177,6 +183,45 @@ export interface FetchReply {
   lsn: number;
   /** Absent while the grantor has no lease. */
   clock: FetchedClock | undefined;
+  peek?: FetchedPeek | undefined;
+}
+
+/** For a Fetch with a reader. */
+export interface FetchedPeek {
+  reader:
+    | Mark
+    | undefined;
+  /** The owner's. */
+  epoch: number;
+  /** The LSN of the key's last change. */
+  changedLsn: number;
+}
+
+/** To the node that owns `to`: are these keys of its slots still as they were read? From ring level 4 on. */
+export interface Validation {
+  id: Mark | undefined;
+  keys: PeekedKey[];
+}
+
+export interface PeekedKey {
+  name: Uint8Array;
+  /** The committed position in the log of the key's slot at which it was read. */
+  epoch: number;
+  lsn: number;
+  /** The read counts as a use, for eviction. */
+  isUse: boolean;
+}
+
+export interface ValidationReply {
+  id: Mark | undefined;
+  invalid: InvalidPeek[];
+}
+
+export interface InvalidPeek {
+  /** In `Validation.keys`. */
+  index: number;
+  /** The key has changed by this committed position of its slot. Absent: the node cannot tell. */
+  position: Mark | undefined;
 }
 
 /** A reading of the grantor's clock, as in an ExchangeReply. */
@@ -340,6 +385,12 @@ export const SlotMessage = {
       case "queryReply":
         QueryReply.encode(message.body.queryReply, writer.uint32(90).fork()).ldelim();
         break;
+      case "validation":
+        Validation.encode(message.body.validation, writer.uint32(98).fork()).ldelim();
+        break;
+      case "validationReply":
+        ValidationReply.encode(message.body.validationReply, writer.uint32(106).fork()).ldelim();
+        break;
     }
     return writer;
   },
@@ -427,6 +478,20 @@ export const SlotMessage = {
           }
 
           message.body = { $case: "queryReply", queryReply: QueryReply.decode(reader, reader.uint32(), message.body?.$case === "queryReply" ? message.body.queryReply : undefined) };
+          continue;
+        case 12:
+          if (tag !== 98) {
+            break;
+          }
+
+          message.body = { $case: "validation", validation: Validation.decode(reader, reader.uint32(), message.body?.$case === "validation" ? message.body.validation : undefined) };
+          continue;
+        case 13:
+          if (tag !== 106) {
+            break;
+          }
+
+          message.body = { $case: "validationReply", validationReply: ValidationReply.decode(reader, reader.uint32(), message.body?.$case === "validationReply" ? message.body.validationReply : undefined) };
           continue;
       }
       reader.skip(tag);
@@ -1169,7 +1234,7 @@ export const ExchangeReply = {
 };
 
 function createBaseFetch(): Fetch {
-  return { key: _m0.EMPTY_BYTES, rows: [], epoch: 0, sentMs: 0, isBrief: undefined };
+  return { key: _m0.EMPTY_BYTES, rows: [], epoch: 0, sentMs: 0, isBrief: undefined, reader: undefined };
 }
 
 export const Fetch = {
@@ -1188,6 +1253,9 @@ export const Fetch = {
     }
     if (message.isBrief !== undefined) {
       writer.uint32(40).bool(message.isBrief);
+    }
+    if (message.reader !== undefined) {
+      Mark.encode(message.reader, writer.uint32(50).fork()).ldelim();
     }
     return writer;
   },
@@ -1235,6 +1303,13 @@ export const Fetch = {
 
           message.isBrief = reader.bool();
           continue;
+        case 6:
+          if (tag !== 50) {
+            break;
+          }
+
+          message.reader = Mark.decode(reader, reader.uint32(), message.reader);
+          continue;
       }
       reader.skip(tag);
     }
@@ -1244,7 +1319,7 @@ export const Fetch = {
 };
 
 function createBaseFetchReply(): FetchReply {
-  return { key: _m0.EMPTY_BYTES, rows: [], lsn: 0, clock: undefined };
+  return { key: _m0.EMPTY_BYTES, rows: [], lsn: 0, clock: undefined, peek: undefined };
 }
 
 export const FetchReply = {
@@ -1260,6 +1335,9 @@ export const FetchReply = {
     }
     if (message.clock !== undefined) {
       FetchedClock.encode(message.clock, writer.uint32(34).fork()).ldelim();
+    }
+    if (message.peek !== undefined) {
+      FetchedPeek.encode(message.peek, writer.uint32(42).fork()).ldelim();
     }
     return writer;
   },
@@ -1299,6 +1377,265 @@ export const FetchReply = {
           }
 
           message.clock = FetchedClock.decode(reader, reader.uint32(), message.clock);
+          continue;
+        case 5:
+          if (tag !== 42) {
+            break;
+          }
+
+          message.peek = FetchedPeek.decode(reader, reader.uint32(), message.peek);
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseFetchedPeek(): FetchedPeek {
+  return { reader: undefined, epoch: 0, changedLsn: 0 };
+}
+
+export const FetchedPeek = {
+  encode(message: FetchedPeek, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.reader !== undefined) {
+      Mark.encode(message.reader, writer.uint32(10).fork()).ldelim();
+    }
+    if (message.epoch !== 0) {
+      writer.uint32(16).uint64(message.epoch);
+    }
+    if (message.changedLsn !== 0) {
+      writer.uint32(24).uint64(message.changedLsn);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: FetchedPeek): FetchedPeek {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseFetchedPeek();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          message.reader = Mark.decode(reader, reader.uint32(), message.reader);
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+
+          message.epoch = reader.uint64();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+
+          message.changedLsn = reader.uint64();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseValidation(): Validation {
+  return { id: undefined, keys: [] };
+}
+
+export const Validation = {
+  encode(message: Validation, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.id !== undefined) {
+      Mark.encode(message.id, writer.uint32(10).fork()).ldelim();
+    }
+    for (const v of message.keys) {
+      PeekedKey.encode(v!, writer.uint32(18).fork()).ldelim();
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: Validation): Validation {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseValidation();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          message.id = Mark.decode(reader, reader.uint32(), message.id);
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+
+          reader.countElement();
+          message.keys.push(PeekedKey.decode(reader, reader.uint32()));
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBasePeekedKey(): PeekedKey {
+  return { name: _m0.EMPTY_BYTES, epoch: 0, lsn: 0, isUse: false };
+}
+
+export const PeekedKey = {
+  encode(message: PeekedKey, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.name.length !== 0) {
+      writer.uint32(10).bytes(message.name);
+    }
+    if (message.epoch !== 0) {
+      writer.uint32(16).uint64(message.epoch);
+    }
+    if (message.lsn !== 0) {
+      writer.uint32(24).uint64(message.lsn);
+    }
+    if (message.isUse !== false) {
+      writer.uint32(32).bool(message.isUse);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: PeekedKey): PeekedKey {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBasePeekedKey();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          message.name = reader.bytes();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+
+          message.epoch = reader.uint64();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+
+          message.lsn = reader.uint64();
+          continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+
+          message.isUse = reader.bool();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseValidationReply(): ValidationReply {
+  return { id: undefined, invalid: [] };
+}
+
+export const ValidationReply = {
+  encode(message: ValidationReply, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.id !== undefined) {
+      Mark.encode(message.id, writer.uint32(10).fork()).ldelim();
+    }
+    for (const v of message.invalid) {
+      InvalidPeek.encode(v!, writer.uint32(18).fork()).ldelim();
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: ValidationReply): ValidationReply {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseValidationReply();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          message.id = Mark.decode(reader, reader.uint32(), message.id);
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+
+          reader.countElement();
+          message.invalid.push(InvalidPeek.decode(reader, reader.uint32()));
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseInvalidPeek(): InvalidPeek {
+  return { index: 0, position: undefined };
+}
+
+export const InvalidPeek = {
+  encode(message: InvalidPeek, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.index !== 0) {
+      writer.uint32(8).uint32(message.index);
+    }
+    if (message.position !== undefined) {
+      Mark.encode(message.position, writer.uint32(18).fork()).ldelim();
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: InvalidPeek): InvalidPeek {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseInvalidPeek();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+
+          message.index = reader.uint32();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+
+          message.position = Mark.decode(reader, reader.uint32(), message.position);
           continue;
       }
       reader.skip(tag);
