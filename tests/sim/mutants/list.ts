@@ -32,6 +32,7 @@ import { DIRECT_MUTANTS } from "./direct.ts";
 export const MUTANTS: readonly Mutant[] = [
   ...TRANSACTION_MUTANTS,
   ...ROUTER_MUTANTS,
+  ...DIRECT_MUTANTS,
   ...COLLECTION_MUTANTS,
   ...FIELD_TTL_MUTANTS,
   ...LONG_VALUE_MUTANTS,

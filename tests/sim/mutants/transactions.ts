@@ -321,7 +321,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
   {
     name: "a command overtakes one of its connection that is not done",
     file: "core/txn/run.ts",
-    find: "(heldBack ??= new Set()).add(unit.connection);",
+    find: "(this.#heldBack ??= new Set()).add(connection);",
     replace: "",
     why: "a pipeline runs out of order",
     test: "tests/unit/txn/delegation_test.ts",
