@@ -1,7 +1,7 @@
 /** One client connection: takes its requests in order, starts each when it may run, and bounds what it holds. */
 
 import { isHttp, isQueued, refusalOf } from "./admission.ts";
-import { type Arrival, type Done, INTERRUPTED, type Topic, type Unit } from "../router/backend.ts";
+import { type Done, INTERRUPTED, type Topic, type Unit } from "../router/backend.ts";
 import { behindFailure } from "../router/errors.ts";
 import type { Prepared } from "./command.ts";
 import type { Call } from "./diagnosis/call.ts";
@@ -42,11 +42,17 @@ const ROOM_POLL_MS = 20;
 const QUEUED = bytesFromBinary("+QUEUED\r\n");
 const MESSAGE_KINDS = { channel: "message", pattern: "pmessage", shard: "smessage" } as const;
 
-/** Takes the reply of a command. Called once. */
-type Finish = (reply: Uint8Array, executed?: Executed) => void;
+/** A command in flight. It is finished once. */
+interface Flight extends Call {
+  readonly slot: ReplySlot;
+  readonly bytes: number;
+  readonly mayBlock: boolean;
+  /** CLIENT REPLY, as it was when the command began. */
+  readonly replies: ClientSession["replies"];
+}
 
 /** Serves one client. */
-export class Connection implements ByteReceiver, ClientConnection, Arrival {
+export class Connection implements ByteReceiver, ClientConnection {
   readonly session: ClientSession;
   readonly local: Address;
   readonly remote: Address;
@@ -74,9 +80,12 @@ export class Connection implements ByteReceiver, ClientConnection, Arrival {
   #mayBlock = false;
   #state: "open" | "quitting" | "closed" = "open";
   #isAdvancing = false;
-  /** The commands of a pipeline start together, so they share one reading of the clock. */
-  #advancedMs: number | undefined = undefined;
-  /** So do the replies of owners that share a write. */
+  /** The commands of a pipeline start together, so they share a reading of the clock until one of them has run. */
+  readonly #arrival = { nowMs: NaN, isFollowed: false };
+  /** The name of the last known command, and its row. */
+  #name = "";
+  #named: CommandRow | undefined = undefined;
+  /** The replies of owners that share a write share a reading, too. */
   #repliedMs: number | undefined = undefined;
   #isPaused = false;
   #cancelUnreadTimer: Cancel | undefined = undefined;
@@ -109,15 +118,6 @@ export class Connection implements ByteReceiver, ClientConnection, Arrival {
 
   get unreadBytes(): number {
     return this.#output.heldBytes;
-  }
-
-  get atMs(): number {
-    const { clock } = this.server.world;
-    return this.#isAdvancing ? this.#advancedMs ??= clock.monotonicMs() : clock.monotonicMs();
-  }
-
-  get isFollowed(): boolean {
-    return this.#parser.heldBytes > 0;
   }
 
   data(bytes: Uint8Array): void {
@@ -158,12 +158,17 @@ export class Connection implements ByteReceiver, ClientConnection, Arrival {
   }
 
   run(unit: Unit, done: Done<Completion>): void {
-    const slot = this.#newest, { lane } = this.session;
-    if (slot === undefined) return lane.run(unit, done, this);
-    lane.run(unit, (result) => {
+    const slot = this.#newest, arrival = this.#arrival;
+    if (!this.#isAdvancing) arrival.nowMs = this.server.world.clock.monotonicMs();
+    arrival.isFollowed = this.#next !== undefined || this.#parser.heldBytes > 0;
+    this.session.lane.run(unit, slot === undefined ? done : this.#marking(slot, done), arrival);
+  }
+
+  #marking(slot: ReplySlot, done: Done<Completion>): Done<Completion> {
+    return (result) => {
       this.#output.markCompleted(slot);
       done(result);
-    }, this);
+    };
   }
 
   push(items: Reply[], behind?: Behind): void {
@@ -240,10 +245,12 @@ export class Connection implements ByteReceiver, ClientConnection, Arrival {
 
   /** Starts all commands that may start. True if the input has run out. */
   #advance(): boolean {
-    this.#advancedMs = undefined;
+    let isFirst = true;
     while (this.#state === "open" && this.#holds === this.#subscribing && !this.#mayBlock && this.#hasRoom) {
       const request = this.#next ?? this.#parser.next(this.session.isAuthenticated);
       if (request === undefined) return true;
+      if (isFirst) this.#arrival.nowMs = this.server.world.clock.monotonicMs();
+      isFirst = false;
       this.#next = this.#start(request) ? undefined : request;
       if (this.#next !== undefined) break;
     }
@@ -272,7 +279,7 @@ export class Connection implements ByteReceiver, ClientConnection, Arrival {
       this.#close();
       return true;
     }
-    const named = server.commands.get(args[0]?.toLowerCase() ?? "");
+    const named = this.#rowNamed(args[0] ?? "");
     const row = named?.command.rowFor?.(args) ?? named;
     const joins = this.#subscribing > 0 && joinsSubscribing(session, row, args);
     if (this.#subscribing > 0 && !joins) return false;
@@ -280,20 +287,26 @@ export class Connection implements ByteReceiver, ClientConnection, Arrival {
     if (refusal !== undefined || row === undefined) {
       this.#refuse(row, args, refusal!);
     } else if (isQueued(session, row)) {
-      // The parser's array has room for 17 words, which would be half the memory of a long transaction.
-      session.transaction!.queued.push({ row, args: bytes < SMALL_BYTES ? args.slice() : args });
+      session.transaction!.queued.push({ row, args });
       session.transaction!.bytes += bytes;
       session.transaction!.words += args.length;
       this.#reply(QUEUED);
     } else if (this.#isBehindFailure(row, bytes)) {
       if (row.command.runsTransaction) session.transaction = session.watches = undefined;
-      this.#begin(row, args, bytes)(encodeError(behindFailure().message));
+      this.#finish(this.#begin(row, args, bytes), encodeError(behindFailure().message));
     } else {
       const isAlone = row.where === "here" && row.command.isPipelined?.(session, args) !== true;
       if (isAlone && !joins && this.#inFlight > 0 || this.#isPausedFor(row, args)) return false;
-      this.#run(row, args, this.#begin(row, args, bytes), isAlone);
+      this.#run(this.#begin(row, args, bytes), isAlone);
     }
     return true;
+  }
+
+  #rowNamed(name: string): CommandRow | undefined {
+    if (name === this.#name) return this.#named;
+    this.#named = this.server.commands.get(name.toLowerCase());
+    this.#name = this.#named === undefined ? "" : name;
+    return this.#named;
   }
 
   /** Whether the request that was parsed last uses keys, and began to arrive before an earlier one failed. */
@@ -325,24 +338,21 @@ export class Connection implements ByteReceiver, ClientConnection, Arrival {
   }
 
   #reply(bytes: Uint8Array): void {
-    this.session.activeMs = this.#advancedMs ??= this.server.world.clock.monotonicMs();
-    if (!this.#isSilent()) this.#output.fill(this.#output.reserve(), bytes);
+    this.session.activeMs = this.#arrival.nowMs;
+    if (this.#takeReplyMode() === "on") this.#output.fill(this.#output.reserve(), bytes);
   }
 
-  /** Whether CLIENT REPLY suppresses the reply to the command that starts now. */
-  #isSilent(): boolean {
+  /** What CLIENT REPLY says for the command that starts now. */
+  #takeReplyMode(): ClientSession["replies"] {
     const { replies } = this.session;
     if (replies === "skip-next") this.session.replies = "on";
-    return replies !== "on";
+    return replies;
   }
 
-  /** Counts the command as in flight, until the returned function is called. */
-  #begin(row: CommandRow, args: Args, bytes: number): Finish {
-    const { session, server } = this, { command } = row, { clock } = server.world;
-    const wasOff = session.replies === "off", isSilent = this.#isSilent();
+  #begin(row: CommandRow, args: Args, bytes: number): Flight {
+    const { session } = this, { command } = row, replies = this.#takeReplyMode();
     const mayBlock = command.flags.includes("blocking");
-    const slot = this.#output.reserve(),
-      startMs = session.activeMs = this.#advancedMs ??= clock.monotonicMs();
+    const slot = this.#output.reserve(), startMs = session.activeMs = this.#arrival.nowMs;
     if (session.lastCommand !== command.name) session.lookups = undefined;
     session.lastCommand = command.name;
     session.lastSubcommand = command.subcommands && args[1]?.toLowerCase();
@@ -352,58 +362,57 @@ export class Connection implements ByteReceiver, ClientConnection, Arrival {
     this.#inFlightBytes += bytes;
     this.#mayBlock = mayBlock;
     const queued = command.runsTransaction && session.transaction?.queued;
-    const call: Call = { session, row, args, db: session.db, queued, startMs };
-    this.#observer.started(call);
-    return (reply, executed) => {
-      if (this.#newest === slot) this.#newest = undefined;
-      this.#inFlight--;
-      this.#inFlightBytes -= bytes;
-      if (mayBlock) this.#mayBlock = false;
-      this.#replyBytes = Math.max(reply.length, this.#replyBytes * 0.9);
-      const nowMs = (executed && !this.#isAdvancing ? this.#repliedMs : undefined) ?? clock.monotonicMs();
-      this.#observer.finished(call, mayBlock ? undefined : nowMs, reply, executed);
-      // CLIENT REPLY ON is answered, and so is what subscribes or unsubscribes. Writing resumes the connection.
-      const isHeard = !isSilent || command.subscriptions !== undefined ||
-        wasOff && !command.runsTransaction && session.replies === "on";
-      this.#output.fill(slot, isHeard ? reply : NO_BYTES);
-      if (this.#output.isScheduled) this.#repliedMs = nowMs;
-      if (this.isEnded) this.resume();
-    };
+    const flight = { session, row, args, db: session.db, queued, startMs, slot, bytes, mayBlock, replies };
+    this.#observer.started(flight);
+    return flight;
   }
 
-  #run(row: CommandRow, args: Args, finish: Finish, isAlone: boolean): void {
-    const fail = (error: unknown) => {
-      const text = errorText(error, this.server.world.log);
-      if (mayWrite(row.command) && isOutage(text)) this.session.lane.failed();
-      finish(encodeError(text));
-    };
+  #finish(flight: Flight, reply: Uint8Array, executed?: Executed): void {
+    const { row: { command }, slot, mayBlock, replies } = flight;
+    if (this.#newest === slot) this.#newest = undefined;
+    this.#inFlight--;
+    this.#inFlightBytes -= flight.bytes;
+    if (mayBlock) this.#mayBlock = false;
+    this.#replyBytes = Math.max(reply.length, this.#replyBytes * 0.9);
+    const knownMs = executed && (this.#isAdvancing ? this.#arrival.nowMs : this.#repliedMs);
+    const nowMs = this.#arrival.nowMs = knownMs ?? this.server.world.clock.monotonicMs();
+    this.#observer.finished(flight, mayBlock ? undefined : nowMs, reply, executed);
+    // CLIENT REPLY ON is answered, and so is what subscribes or unsubscribes. Writing resumes the connection.
+    const isHeard = replies === "on" || command.subscriptions !== undefined ||
+      replies === "off" && !command.runsTransaction && this.session.replies === "on";
+    this.#output.fill(slot, isHeard ? reply : NO_BYTES);
+    if (this.#output.isScheduled && !this.#isAdvancing) this.#repliedMs = nowMs;
+    if (this.isEnded) this.resume();
+  }
+
+  #fail(flight: Flight, error: unknown): void {
+    const text = errorText(error, this.server.world.log);
+    if (mayWrite(flight.row.command) && isOutage(text)) this.session.lane.failed();
+    this.#finish(flight, encodeError(text));
+  }
+
+  #run(flight: Flight, isAlone: boolean): void {
+    const { row, args } = flight;
     try {
-      if (row.where === "owner") return this.#submit({ args }, finish);
-      if (row.where === "here") return this.#runHere(row.command, args, finish, fail, isAlone);
+      if (row.where === "owner") return this.#submit(flight, flight);
+      if (row.where === "here") return this.#runHere(flight, row.command, isAlone);
       const prepared = row.command.prepare(this.session, args);
-      if (prepared instanceof Promise) {
-        this.hold(prepared.then((call) => this.#submit(call, finish)).catch(fail));
-      } else this.#submit(prepared, finish);
+      if (prepared instanceof Promise) this.#submitLater(flight, prepared);
+      else this.#submit(flight, prepared);
     } catch (error) {
-      fail(error);
+      this.#fail(flight, error);
     }
   }
 
-  #runHere(
-    command: SessionCommand,
-    args: Args,
-    finish: Finish,
-    fail: (error: unknown) => void,
-    isAlone: boolean,
-  ): void {
+  #runHere(flight: Flight, command: SessionCommand, isAlone: boolean): void {
     const { session } = this;
     const reply = (result: Reply | Encoded) =>
       result instanceof Encoded
-        ? finish(result.bytes, result.executed)
-        : finish(encodeReply(result, session.protocol));
-    const outcome = command.run(session, args);
+        ? this.#finish(flight, result.bytes, result.executed)
+        : this.#finish(flight, encodeReply(result, session.protocol));
+    const outcome = command.run(session, flight.args);
     if (!(outcome instanceof Promise)) return reply(outcome);
-    const finished = outcome.then(reply, fail);
+    const finished = outcome.then(reply, (error) => this.#fail(flight, error));
     if (!isAlone) return;
     if (command.subscriptions !== undefined) {
       this.#subscribing++;
@@ -413,13 +422,19 @@ export class Connection implements ByteReceiver, ClientConnection, Arrival {
     this.hold(finished);
   }
 
-  #submit({ args, scripts, conclude }: Prepared, finish: Finish): void {
+  #submitLater(flight: Flight, prepared: Promise<Prepared>): void {
+    this.hold(
+      prepared.then((call) => this.#submit(flight, call)).catch((error) => this.#fail(flight, error)),
+    );
+  }
+
+  #submit(flight: Flight, { args, scripts, conclude }: Prepared): void {
     const { db, protocol, isNoTouch } = this.session, isMonitored = this.#observer.feed.isWanted;
     const unit: Unit = { calls: [args], multi: false, db, protocol, scripts, isNoTouch, isMonitored };
     this.run(unit, (result) => {
-      if (result === INTERRUPTED) return finish(NO_BYTES);
-      if (result instanceof CommandError) finish(encodeError(result.message));
-      else finish(conclude?.(result.replies[0]!) ?? result.replies[0]!, { completion: result });
+      if (result === INTERRUPTED) return this.#finish(flight, NO_BYTES);
+      if (result instanceof CommandError) this.#finish(flight, encodeError(result.message));
+      else this.#finish(flight, conclude?.(result.replies[0]!) ?? result.replies[0]!, { completion: result });
     });
   }
 

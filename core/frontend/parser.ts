@@ -13,6 +13,9 @@ const UNAUTHENTICATED_BULK_BYTES_MAX = 16 * 1024;
 const WORDS_MAX = 2 ** 31 - 1;
 /** A longer word leaves the input in pieces, so that the input need not grow to its size. */
 const PIECE_BYTES = 1 << 20;
+/** An array for up to so many words is made at its final size. */
+const PRESIZED_WORDS_MAX = 64;
+const NAME_BYTES_MAX = 24;
 
 const [CR, LF, STAR, DOLLAR, MINUS, ZERO] = [13, 10, 42, 36, 45, 48];
 const EMPTY: Uint8Array = new Uint8Array(0);
@@ -38,8 +41,11 @@ export class RequestParser {
   #input = EMPTY;
   #at = 0;
   #end = 0;
-  /** The words so far of the array that is being read. Undefined while one is being skipped. */
-  #words: string[] | undefined = [];
+  /** The array that is being read, and the number of its words so far. Undefined between requests, or while one is being skipped. */
+  #words: string[] | undefined = undefined;
+  #wordCount = 0;
+  /** The last command's name. Reusing the string spares hashing it for each lookup. */
+  #name = "";
   /** The bulk strings that this array still lacks; 0: between requests. */
   #missing = 0;
   /** The bytes that its next bulk string still lacks, with the line end; 0: the length comes first. */
@@ -107,8 +113,8 @@ export class RequestParser {
       if (!this.#readBulk()) return undefined;
     }
     const request = { args: this.#words, bytes: this.#requestBytes };
-    this.#words = [];
-    this.#requestBytes = 0;
+    this.#words = undefined;
+    this.#wordCount = this.#requestBytes = 0;
     return request;
   }
 
@@ -122,7 +128,7 @@ export class RequestParser {
     }
     if (count > 0) {
       this.#missing = count;
-      if (count > REQUEST_WORDS_MAX) this.#words = undefined;
+      if (count <= REQUEST_WORDS_MAX) this.#words = new Array<string>(Math.min(count, PRESIZED_WORDS_MAX));
       this.#requestBytes = lineEnd + 2 - this.#at;
     }
     this.#at = lineEnd + 2;
@@ -151,16 +157,31 @@ export class RequestParser {
   #readBulk(): boolean {
     const taken = Math.min(this.#bulkBytes, this.#end - this.#at);
     if (this.#words !== undefined) {
-      if (taken === this.#bulkBytes) {
-        const last = readBinary(this.#input, this.#at, this.#at + taken - 2);
-        if (this.#begun.length === 0) this.#words.push(last);
-        else pushLongWord(this.#words, [...this.#begun.splice(0), last]);
-      } else if (taken < PIECE_BYTES || taken > this.#bulkBytes - 2) return false;
+      if (taken === this.#bulkBytes) this.#endWord(this.#words, taken - 2);
+      else if (taken < PIECE_BYTES || taken > this.#bulkBytes - 2) return false;
       else this.#begun.push(readBinary(this.#input, this.#at, this.#at + taken));
     }
     this.#at += taken;
     this.#bulkBytes -= taken;
     return this.#bulkBytes === 0;
+  }
+
+  #endWord(words: string[], length: number): void {
+    const index = this.#wordCount++;
+    const last = index === 0 && length <= NAME_BYTES_MAX
+      ? this.#readName(length)
+      : readBinary(this.#input, this.#at, this.#at + length);
+    if (this.#begun.length === 0) return void (words[index] = last);
+    words.length = index;
+    pushLongWord(words, [...this.#begun.splice(0), last]);
+  }
+
+  #readName(length: number): string {
+    let isSame = this.#name.length === length;
+    for (let i = 0; isSame && i < length; i++) {
+      isSame = this.#name.charCodeAt(i) === this.#input[this.#at + i];
+    }
+    return isSame ? this.#name : this.#name = readBinary(this.#input, this.#at, this.#at + length);
   }
 
   /** The index of the byte that ends the present line; -1 if it has not come yet. */

@@ -10,6 +10,8 @@ const BYTE_BY_BYTE_MAX = 64;
 const ASCII_MAX = 0x7f;
 
 const encoder = new TextEncoder();
+/** By length. A new array for each string would take eight times its memory. */
+const codeArrays = new Array<number[] | undefined>(BYTE_BY_BYTE_MAX + 1);
 
 /** The binary string of the bytes from `from` to `to`. */
 export function readBinary(bytes: Uint8Array, from = 0, to: number = bytes.length): string {
@@ -18,7 +20,7 @@ export function readBinary(bytes: Uint8Array, from = 0, to: number = bytes.lengt
     if (bytes instanceof Buffer) return bytes.toString("latin1", from, to);
     return Buffer.from(bytes.buffer, bytes.byteOffset + from, to - from).toString("latin1");
   }
-  const codes = new Array<number>(to - from);
+  const codes = codeArrays[to - from] ??= Array.from({ length: to - from }, () => 0);
   for (let i = 0; i < codes.length; i++) codes[i] = bytes[from + i]!;
   return String.fromCharCode.apply(null, codes);
 }

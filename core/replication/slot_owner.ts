@@ -186,6 +186,11 @@ export class SlotOwner implements Owner {
     return this.#state === "serving" && this.#leaseHolds();
   }
 
+  /** The same, by readings of both clocks that were taken in this turn, after the read arrived. */
+  canServeAt(nowMs: number, wallMs: number): boolean {
+    return this.#leaseHolds(nowMs, wallMs) && this.#state === "serving";
+  }
+
   /** No record waits for its commit. */
   get idle(): boolean {
     return this.appender.pending.isEmpty;
@@ -540,12 +545,12 @@ export class SlotOwner implements Owner {
     return LEASE_SHARE * this.#parts.leases.promiseMs;
   }
 
-  #leaseHolds(knownNowMs?: number): boolean {
+  #leaseHolds(knownNowMs?: number, knownWallMs?: number): boolean {
     const { leaseUntilMs, leaseUntilWallMs } = this.inSync;
     if (leaseUntilMs === Infinity) return true;
     const { clock } = this.#parts;
     const nowMs = knownNowMs ?? clock.monotonicMs();
-    const wallMs = clock.wallMs();
+    const wallMs = knownWallMs ?? clock.wallMs();
     // The wall clock counts too, because the monotonic one stands still during a suspend. If the wall clock has
     // been stepped since the lease began, it says nothing about the length of a suspend, so the lease is void.
     const apartMs = (wallMs - nowMs) - (leaseUntilWallMs - leaseUntilMs);

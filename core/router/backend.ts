@@ -1,6 +1,7 @@
 /** What the front end needs of the cluster. `router/` implements it, once for each user. */
 
 import type { Args } from "../keyspace/redis/command.ts";
+import type { Moment } from "../keyspace/redis/direct_path.ts";
 import { CommandError, type Protocol } from "../keyspace/redis/reply.ts";
 import type { TrackingBudget } from "./tracking/budget.ts";
 import type {
@@ -33,10 +34,8 @@ export interface Unit {
   readonly scripts?: readonly string[] | undefined;
 }
 
-/** How a unit has come from its client. It is read before `Lane.run` returns. */
-export interface Arrival {
-  /** By the monotonic clock. */
-  readonly atMs: number;
+/** How a unit has come from its client. It is used only before `Lane.run` returns. */
+export interface Arrival extends Moment {
   /** More of the connection's input waits behind it. */
   readonly isFollowed: boolean;
 }

@@ -85,7 +85,7 @@ export class Dispatcher implements BatchesListener {
   /** @param arrival without it, the unit never takes the direct path */
   add(lane: LaneQueue, unit: PendingUnit, arrival?: Arrival): void {
     if (this.#isClosed) return unit.finish(tryAgain("the front end is stopping"));
-    unit.queuedMs = arrival?.atMs ?? this.ports.clock.monotonicMs();
+    unit.queuedMs = arrival?.nowMs ?? this.ports.clock.monotonicMs();
     if (lane.order === "strict" && unit.writes && unit.bareKeys.length === 0) unit.home = KEYLESS_SLOT;
     if (lane.units.push(unit) === 1) this.#active.add(lane);
     this.#cancelSweep ??= this.ports.clock.every(SWEEP_PERIOD_MS, this.#sweep);
@@ -94,20 +94,20 @@ export class Dispatcher implements BatchesListener {
   }
 
   /** Has a node of this process run the lane's last unit now. False if it must be queued. It overtakes no queued unit. */
-  #runDirectly(lane: LaneQueue, unit: PendingUnit, { isFollowed }: Arrival): boolean {
+  #runDirectly(lane: LaneQueue, unit: PendingUnit, arrival: Arrival): boolean {
     const isFirst = lane.units.length === 1;
     if (this.#awake.length > 0 || !unit.mayRunDirectly || isFirst && !unit.writes) return false;
     const slot = this.routes.slotFor(unit);
     if (slot === undefined || this.#stalled[slot] !== undefined) return false;
     // Grants are asked for once per turn, and a pipeline over many slots is better gathered as a whole.
-    const mayNeedGrants = unit.bareKeys.length > 1 || isFirst && isFollowed;
+    const mayNeedGrants = unit.bareKeys.length > 1 || isFirst && arrival.isFollowed;
     if (mayNeedGrants && this.upstreams.slotCount > 1) return false;
     const upstream = this.upstreams.ownerOf(slot), known = this.#open[slot];
     if (upstream?.direct === undefined) return false;
     if (known?.open?.hasRoom && known.hasSpaceFor(unit)) {
       if (!isFirst && known.entries.at(-1)!.unit !== lane.units.at(-2)) return false;
       known.add(lane, unit);
-      known.open.add(unit.attempt(lane.id));
+      known.open.add(unit.attempt(lane.id), arrival);
       return true;
     }
     const writer = isFirst ? this.#writers.take(slot, "short", true) : undefined;
@@ -116,7 +116,7 @@ export class Dispatcher implements BatchesListener {
     this.#opened.push(batch);
     this.#flushAfterTurn();
     batch.add(lane, unit);
-    batch.open = writer.open(upstream, unit.attempt(lane.id), batch);
+    batch.open = writer.open(upstream, unit.attempt(lane.id), arrival, batch);
     return true;
   }
 

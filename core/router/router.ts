@@ -44,6 +44,7 @@ import {
   type KeyPosition,
   KeyPositions,
   type NamedClient,
+  type UnitTracking,
 } from "../../proto/gen/kv/v1/redis.ts";
 import { inTurns } from "../keyspace/steps.ts";
 
@@ -192,6 +193,17 @@ class RouterLane implements Lane {
     const { tracking } = this.router, tracker = this.#tracker?.isClosed ? undefined : this.#tracker;
     const wish = tracking?.wishFor(content, tracker);
     if (wish === undefined) return this.#submit(content, done, arrival);
+    this.#submitTracked(content, wish, tracker, done, arrival);
+  }
+
+  #submitTracked(
+    content: Unit,
+    wish: UnitTracking,
+    tracker: LaneTracker | undefined,
+    done: Done<Completion>,
+    arrival: Arrival | undefined,
+  ): void {
+    const { tracking } = this.router;
     this.#submit({ ...content, tracking: wish }, (result) => {
       done(result);
       if (!(result instanceof CommandError)) tracking!.completed(wish, result.footprint, tracker);
@@ -210,17 +222,17 @@ class RouterLane implements Lane {
       this.#blocker = this.router.blocking.start(this.#queue, content, done);
       return;
     }
-    const completion = arrival && command && this.#readDirectly(command, content);
+    const completion = arrival && command && this.#readDirectly(command, content, arrival);
     if (completion === undefined) this.#enqueue(content, done, arrival);
     else done(completion);
   }
 
-  #readDirectly(command: RedisCommand, content: Unit): Completion | undefined {
+  #readDirectly(command: RedisCommand, content: Unit, arrival: Arrival): Completion | undefined {
     const { upstreams, blocking } = this.router, args = content.calls[0]!;
     if (this.#queue.units.length > 0 || mayWrite(command) || args.length > DIRECT_WORDS_MAX) return undefined;
     const keys = keysOf(command, args), slot = upstreams.slotOf(keys[0] ?? "");
     if (slot === undefined || blocking.isTrying(content.db, keys)) return undefined;
-    return upstreams.ownerOf(slot)?.direct?.read(slot, messageOf(content, this.#queue.id));
+    return upstreams.ownerOf(slot)?.direct?.read(slot, messageOf(content, this.#queue.id), arrival);
   }
 
   #enqueue(content: Unit, done: Done<Completion>, arrival: Arrival | undefined): void {

@@ -1,7 +1,7 @@
 /** A router's connection to one data node or standby: numbers requests, and matches replies to them. */
 
 import { NodeStream, type StreamPorts } from "../client/node_stream.ts";
-import { DirectPath, type OpenBatch } from "../keyspace/redis/direct_path.ts";
+import { DirectPath, type Moment, type OpenBatch } from "../keyspace/redis/direct_path.ts";
 import { REQUEST_BYTES_MAX } from "../keyspace/redis/unit.ts";
 import { known } from "../platform/assert.ts";
 import { KvError, UnreachableError } from "../platform/errors.ts";
@@ -142,10 +142,15 @@ export class Upstream {
   }
 
   /** Like {@link request}, by the {@link direct} path. */
-  openBatch(batch: RedisBatch, done: OnResponse, progress: () => void): OpenBatch<RedisUnit> | undefined {
+  openBatch(
+    batch: RedisBatch,
+    moment: Moment,
+    done: OnResponse,
+    progress: () => void,
+  ): OpenBatch<RedisUnit> | undefined {
     const id = this.#expect({ slot: batch.slot, isWait: false, done, progress, upload: undefined });
     this.#stream.probe();
-    return known(this.direct, "the direct path").open(id, batch);
+    return known(this.direct, "the direct path").open(id, batch, moment);
   }
 
   /** The request's callback is not called. */

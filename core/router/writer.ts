@@ -4,7 +4,7 @@
  * is not lost in a failover, and no pop is repeated for a client that has gone.
  */
 
-import type { OpenBatch } from "../keyspace/redis/direct_path.ts";
+import type { Moment, OpenBatch } from "../keyspace/redis/direct_path.ts";
 import { assert } from "../platform/assert.ts";
 import { KvError } from "../platform/errors.ts";
 import type { Cancel, World } from "../platform/ports.ts";
@@ -56,9 +56,15 @@ export class SlotWriter {
   }
 
   /** Like {@link send}, by the upstream's direct path. */
-  open(upstream: Upstream, first: RedisUnit, listener: BatchListener): OpenBatch<RedisUnit> | undefined {
+  open(
+    upstream: Upstream,
+    first: RedisUnit,
+    moment: Moment,
+    listener: BatchListener,
+  ): OpenBatch<RedisUnit> | undefined {
     return upstream.openBatch(
       this.#begin([first], listener),
+      moment,
       (response) => this.#replied(upstream, response, false),
       this.#progressed,
     );

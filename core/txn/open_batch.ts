@@ -38,7 +38,7 @@ export class OpenSlotBatch implements OpenBatch<RunnableUnit> {
     const run = this.#run;
     assert(run !== undefined, "units are added only to a batch with room");
     this.pending.add(unit);
-    run.renew();
+    run.renew(this.parts.clock.wallMs());
     this.#proceed(run);
   }
 

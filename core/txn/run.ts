@@ -212,8 +212,8 @@ export class Run implements RunHooks {
   }
 
   /** The next unit may have been sent after the run began, so it needs the present time. */
-  renew(): void {
-    this.#context.nowMs = Math.floor(this.parts.clock.wallMs());
+  renew(wallMs: number): void {
+    this.#context.nowMs = Math.floor(wallMs);
     this.rows.renew();
   }
 
@@ -223,11 +223,11 @@ export class Run implements RunHooks {
   }
 
   /** Runs a unit outside the batch. True if its result may be returned at once. Otherwise the run must be dropped. */
-  read(unit: RunnableUnit, nowMs: number): boolean {
+  read(unit: RunnableUnit, nowMs: number, wallMs: number): boolean {
     const { rows } = this;
     this.#fuel = 0;
     this.drawn.pop();
-    this.renew();
+    this.renew(wallMs);
     try {
       const result = this.#begin(unit, 0);
       if (isSteps(result)) finished(this.#inSlices(result));
@@ -326,7 +326,7 @@ export class Run implements RunHooks {
   /** A script that touches an undeclared key of its first key's group runs at the group's home, which asks for all of it. */
   nameFor(key: RowName): Name {
     const { owner, config: { msn }, clock } = this.parts;
-    const group = msn === 1 ? undefined : groupOf(key);
+    const group = msn === 1 || this.rows.isQuiet ? undefined : groupOf(key);
     if (group === undefined) return key;
     const { keys, stay } = this.#unit!;
     if (group === this.#heated && keys[0] !== undefined && groupOf(keys[0]) === group) return group;

@@ -124,10 +124,10 @@ export class SlotTransactions {
 
   /** See `Transactions.read`. */
   read(caller: Caller, unit: RunnableUnit, nowMs: number): boolean {
-    const { owner } = this, parts = this.#parts;
-    if (!owner.canServe || owner.mustConfirm) return false;
+    const { owner } = this, parts = this.#parts, wallMs = parts.clock.wallMs();
+    if (!owner.canServeAt(nowMs, wallMs) || owner.mustConfirm) return false;
     if (!this.#reader?.serves(caller)) this.#reader = Run.reader(parts, parts.access, caller);
-    if (this.#reader.read(unit, nowMs)) return true;
+    if (this.#reader.read(unit, nowMs, wallMs)) return true;
     this.#reader = undefined;
     return false;
   }

@@ -2,11 +2,19 @@
 
 import type { Completion, RedisBatch, RedisUnit } from "../../../proto/gen/kv/v1/redis.ts";
 
+/**
+ * A reading of the monotonic clock from this turn, taken after the unit arrived. The node renews it when it has run the
+ * unit, so that each command costs one reading.
+ */
+export interface Moment {
+  nowMs: number;
+}
+
 /** A write batch whose units run as they come. Its reply is that of any batch. */
 export interface OpenBatch<Unit> {
   /** False once it has been closed, which its slot may do at any time, or has done enough work. */
   readonly hasRoom: boolean;
-  add(unit: Unit): void;
+  add(unit: Unit, moment: Moment): void;
   /** Logs it. This must be called by the end of the turn; a second call does nothing. */
   close(): void;
 }
@@ -16,7 +24,7 @@ export abstract class DirectPath {
   /** Whether the other two may be called. */
   abstract readonly isFree: boolean;
   /** Undefined, and nothing was done, unless the unit is short and all that it reads is committed and at hand. */
-  abstract read(slot: number, unit: RedisUnit): Completion | undefined;
+  abstract read(slot: number, unit: RedisUnit, moment: Moment): Completion | undefined;
   /** Starts the request with this ID. Undefined: it takes no further units. */
-  abstract open(id: number, batch: RedisBatch): OpenBatch<RedisUnit> | undefined;
+  abstract open(id: number, batch: RedisBatch, moment: Moment): OpenBatch<RedisUnit> | undefined;
 }

@@ -21,6 +21,8 @@ export type Tagged =
 /** One step of encoding ends after so many items or bytes. */
 const [PART_ITEMS, PART_BYTES] = [1024, 64 << 10];
 
+const [CR, LF, DOLLAR, ZERO] = [13, 10, 36, 48];
+
 export const OK: Reply = { type: "status", text: "OK" };
 /** What {@link encodeReply} returns for {@link OK}. */
 export const OK_BYTES = bytesFromBinary("+OK\r\n");
@@ -39,11 +41,53 @@ export class CommandError extends Error {
 export function encodeReply(reply: Reply, protocol: Protocol): Uint8Array {
   if (reply === OK) return OK_BYTES;
   if (!(reply instanceof Uint8Array)) return bytesFromBinary(textOf(reply, protocol));
-  const head = `$${reply.length}\r\n`, bytes = newBytes(head.length + reply.length + 2);
-  writeBinary(head, bytes, 0);
-  bytes.set(reply, head.length);
-  writeBinary("\r\n", bytes, head.length + reply.length);
+  const bytes = newBytes(bulkBytes(reply.length));
+  writeBulk(reply, bytes, 0);
   return bytes;
+}
+
+/** Like {@link encodeReply}; undefined for an aggregate, unless that is short and has only bulk strings and nulls. */
+export function encodePlain(reply: Reply, protocol: Protocol): Uint8Array | undefined {
+  const items = itemsOf(reply);
+  if (items === undefined) return encodeReply(reply, protocol);
+  if (items.length > PART_ITEMS || !items.every(isBulk)) return undefined;
+  const head = headOf(reply, protocol), nil = textOf(null, protocol);
+  let length = head.length, at = head.length;
+  for (const item of items) length += item === null ? nil.length : bulkBytes(item.length);
+  if (length > PART_BYTES) return undefined;
+  const bytes = newBytes(length);
+  writeBinary(head, bytes, 0);
+  for (const item of items) {
+    if (item === null) writeBinary(nil, bytes, at);
+    at = item === null ? at + nil.length : writeBulk(item, bytes, at);
+  }
+  return bytes;
+}
+
+function isBulk(reply: Reply): reply is string | Uint8Array | null {
+  return reply === null || typeof reply === "string" || reply instanceof Uint8Array;
+}
+
+function digitsOf(length: number): number {
+  let digits = 1;
+  for (let bound = 10; length >= bound; bound *= 10) digits++;
+  return digits;
+}
+
+function bulkBytes(length: number): number {
+  return "$\r\n\r\n".length + digitsOf(length) + length;
+}
+
+/** Returns its end. */
+function writeBulk(content: string | Uint8Array, into: Uint8Array, at: number): number {
+  const { length } = content, from = at + digitsOf(length) + 3, to = from + length;
+  into[at] = DOLLAR;
+  for (let i = from - 3, rest = length; i > at; i--, rest = rest / 10 | 0) into[i] = ZERO + rest % 10;
+  into[from - 2] = into[to] = CR;
+  into[from - 1] = into[to + 1] = LF;
+  if (typeof content === "string") writeBinary(content, into, from);
+  else into.set(content, from);
+  return to + 2;
 }
 
 /** A reply as a client sees it. Strings are binary, any aggregate is an array, and `E` stands for an error. */
@@ -82,11 +126,6 @@ export function decodeReply<E>(
     end = item[1];
   }
   return [items, end];
-}
-
-/** Whether the reply contains other replies. */
-export function isAggregate(reply: Reply): boolean {
-  return itemsOf(reply) !== undefined;
 }
 
 /** Like {@link encodeReply}, for an aggregate of any size. It is refused as soon as it exceeds the limit, with `bytesBefore`. */

@@ -13,7 +13,7 @@ import {
   keysOf,
   type Session,
 } from "./command.ts";
-import { CommandError, encodeInSteps, encodeReply, isAggregate, type Protocol, type Reply } from "./reply.ts";
+import { CommandError, encodeInSteps, encodePlain, type Protocol, type Reply } from "./reply.ts";
 import { commandNamed } from "./table.ts";
 import { Trace } from "./trace.ts";
 import type { Completion, RedisUnit } from "../../../proto/gen/kv/v1/redis.ts";
@@ -141,10 +141,9 @@ export function runUnit(
   }
   if (calls.length === 0) return completionOf(session, []);
   const first = begin(session, calls[0]!, errorOrTrialReply);
-  const isPlain = calls.length === 1 && !isSteps(first) && !(first instanceof Blocked) && !isAggregate(first);
-  return isPlain
-    ? completionOf(session, [encodeReply(first, protocol)])
-    : completeCalls(session, unit, calls, first);
+  const isOnly = calls.length === 1 && !isSteps(first) && !(first instanceof Blocked);
+  const plain = isOnly ? encodePlain(first, protocol) : undefined;
+  return plain === undefined ? completeCalls(session, unit, calls, first) : completionOf(session, [plain]);
 }
 
 function completionOf(
@@ -197,9 +196,8 @@ function* completeCalls(
       };
     }
     const sent = reply instanceof Blocked ? reply.timeoutReply : reply;
-    const encoded = isAggregate(sent)
-      ? yield* encodeInSteps(sent, protocol, session, replyBytes)
-      : encodeReply(sent, protocol);
+    const encoded = encodePlain(sent, protocol) ??
+      (yield* encodeInSteps(sent, protocol, session, replyBytes));
     replies.push(encoded);
     checkReplyBytes(session, replyBytes += encoded.length);
   }

@@ -62,9 +62,12 @@ const FAMILIES: readonly (readonly RedisCommand[])[] = [
   GEO_SEARCH_COMMANDS,
 ];
 
+/** V8 reads a field much faster if all rows have the same fields, in the same order. */
+const BLANK_ROW = Object.fromEntries(FAMILIES.flat().flatMap(Object.keys).map((field) => [field, undefined]));
+
 /** By name, in lower case. */
 export const REDIS_COMMANDS: ReadonlyMap<string, RedisCommand> = new Map(
-  FAMILIES.flat().map((command) => [command.name, command]),
+  FAMILIES.flat().map((command) => [command.name, { ...BLANK_ROW, ...command }]),
 );
 
 /** Clients send names in one case, which spares `toLowerCase` and the hashing of its result. */
@@ -72,7 +75,14 @@ const BY_SPELLING: ReadonlyMap<string, RedisCommand> = new Map(
   [...REDIS_COMMANDS].flatMap(([name, command]) => [[name, command], [name.toUpperCase(), command]]),
 );
 
+/** A command is looked up several times on its way. */
+const last = { name: "", command: undefined as RedisCommand | undefined };
+
 /** The row of a command, by its name in any case. */
 export function commandNamed(name = ""): RedisCommand | undefined {
-  return BY_SPELLING.get(name) ?? BY_SPELLING.get(name.toLowerCase());
+  if (name === last.name) return last.command;
+  const command = BY_SPELLING.get(name) ?? BY_SPELLING.get(name.toLowerCase());
+  if (command === undefined) return undefined;
+  last.name = name;
+  return last.command = command;
 }

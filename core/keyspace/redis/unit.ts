@@ -25,6 +25,8 @@ export const TURN_COMMANDS = 20_000;
 /** Of `Completion.replies`, which is encoded first. */
 const REPLIES_TAG = 10;
 const NO_BYTES = new Uint8Array(0);
+/** Shared, and never changed. */
+const BARE_OK: Completion = { replies: [OK_BYTES], aborted: false, blocked: undefined };
 
 /** Whether the unit goes to a worker without being decoded. */
 export function isLargeRequest(bytes: number, words: number): boolean {
@@ -45,9 +47,7 @@ export function encodeCompletion(completion: Completion, multi: boolean): Uint8A
 
 /** The inverse of {@link encodeCompletion}. */
 export function decodeCompletion(bytes: Uint8Array, multi: boolean): Completion {
-  return multi || bytes.length > 0
-    ? Completion.decode(bytes)
-    : { replies: [OK_BYTES], aborted: false, blocked: undefined };
+  return multi || bytes.length > 0 ? Completion.decode(bytes) : BARE_OK;
 }
 
 /** For a long MULTI: the views of a million replies take most of a lease to make. */

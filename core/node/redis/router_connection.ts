@@ -1,6 +1,6 @@
 /** The stream of one Redis front end and user. Any user may open it, so it trusts no field and bounds all that it keeps. */
 
-import { DirectPath, type OpenBatch } from "../../keyspace/redis/direct_path.ts";
+import { DirectPath, type Moment, type OpenBatch } from "../../keyspace/redis/direct_path.ts";
 import { UNITS_MAX } from "../../keyspace/redis/unit.ts";
 import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
 import { KvError } from "../../platform/errors.ts";
@@ -111,27 +111,26 @@ export class RouterConnection extends DirectPath implements Incoming<RedisReques
     return this.#queue.length === 0 && this.#mayStart;
   }
 
-  read(slot: number, message: RedisUnit): Completion | undefined {
-    const { clock, transactions, metrics } = this.parts;
-    const unit = new DirectRead(message), startMs = clock.monotonicMs();
-    const isDone = transactions.read(slot, this.caller, unit, startMs), endMs = clock.monotonicMs();
-    this.#worked(endMs - startMs);
-    if (isDone) metrics.addRedis("read", undefined, startMs, endMs);
+  read(slot: number, message: RedisUnit, moment: Moment): Completion | undefined {
+    const { transactions, metrics } = this.parts, unit = new DirectRead(message), startMs = moment.nowMs;
+    const isDone = transactions.read(slot, this.caller, unit, startMs);
+    this.#workedSince(moment);
+    if (isDone) metrics.addRedis("read", undefined, startMs, moment.nowMs);
     return isDone ? unit.completion : undefined;
   }
 
-  open(id: number, request: RedisBatch): OpenBatch<RedisUnit> | undefined {
-    const { clock, transactions } = this.parts, cameAtMs = clock.monotonicMs();
+  open(id: number, request: RedisBatch, moment: Moment): OpenBatch<RedisUnit> | undefined {
+    const { transactions } = this.parts;
     try {
-      const batch = this.#validated(id, request), flight = this.#admit(id, request, batch, cameAtMs);
+      const batch = this.#validated(id, request), flight = this.#admit(id, request, batch, moment.nowMs);
       const open = transactions.open(batch, flight);
-      this.#worked(clock.monotonicMs() - cameAtMs);
-      return open && new OpenRedisBatch(open, (unit) => {
-        const bytes = bytesOfUnit(unit), startMs = clock.monotonicMs();
+      this.#workedSince(moment);
+      return open && new OpenRedisBatch(open, (unit, moment) => {
+        const bytes = bytesOfUnit(unit);
         flight.bytes += bytes;
         this.#batchBytes += bytes;
-        open.add(new RunnableRedisUnit(unit));
-        this.#worked(clock.monotonicMs() - startMs);
+        open.add(new RunnableRedisUnit(unit), moment);
+        this.#workedSince(moment);
       });
     } catch (error) {
       return void this.#fail(id, asKvError(error));
@@ -182,7 +181,7 @@ export class RouterConnection extends DirectPath implements Incoming<RedisReques
       this.#busyMs = clock.monotonicMs() - startMs;
     }
     if (this.#isClosed) return;
-    this.#worked(0);
+    this.#awaitTurn();
     const hasRest = this.#queue.length > 0;
     if (hasRest !== this.#isPaused) this.outgoing[hasRest ? "pause" : "resume"]();
     this.#isPaused = hasRest;
@@ -196,8 +195,14 @@ export class RouterConnection extends DirectPath implements Incoming<RedisReques
       this.#busyMs < TURN_MS;
   }
 
-  #worked(ms: number): void {
-    this.#busyMs += ms;
+  #workedSince(moment: Moment): void {
+    const nowMs = this.parts.clock.monotonicMs();
+    this.#busyMs += nowMs - moment.nowMs;
+    moment.nowMs = nowMs;
+    this.#awaitTurn();
+  }
+
+  #awaitTurn(): void {
     if (this.#busyMs >= UNTIMED_MS) this.#cancelTurn ??= this.parts.clock.after(0, this.#nextTurn);
   }
 
@@ -426,7 +431,7 @@ export class RouterConnection extends DirectPath implements Incoming<RedisReques
 class OpenRedisBatch implements OpenBatch<RedisUnit> {
   constructor(
     private readonly batch: Omit<OpenBatch<never>, "add">,
-    readonly add: (unit: RedisUnit) => void,
+    readonly add: OpenBatch<RedisUnit>["add"],
   ) {}
 
   get hasRoom(): boolean {

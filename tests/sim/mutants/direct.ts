@@ -10,7 +10,7 @@ const FORBIDDEN = "a user gets a key without the right to it";
 export const DIRECT_MUTANTS: readonly Mutant[] = mutantsOf("core", {
   test: "tests/unit/router/direct_test.ts",
 }, [
-  ["direct: a read needs no lease", SLOT, "!owner.canServe || ", "", STALE],
+  ["direct: a read needs no lease", SLOT, "!owner.canServeAt(nowMs, wallMs) || ", "", STALE],
   ["direct: a read is not confirmed", SLOT, " || owner.mustConfirm", "", STALE],
   [
     "direct: an open batch needs no lease",

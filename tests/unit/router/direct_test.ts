@@ -40,7 +40,7 @@ async function atOwner(config: Parameters<typeof world>[0] = { msn: 1 }) {
         let reply: string | undefined;
         lane.run({ calls: [text.split(" ")], multi: false, db: 0, protocol: 2 }, (result) => {
           resolve(reply = result instanceof CommandError ? result.message : plain(result.replies[0]!));
-        }, { atMs: ports.clock.monotonicMs(), isFollowed: false });
+        }, { nowMs: ports.clock.monotonicMs(), isFollowed: false });
         return Object.assign(promise, { atOnce: reply });
       };
     };
