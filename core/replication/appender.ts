@@ -8,7 +8,7 @@ import { KvError } from "../platform/errors.ts";
 import { fnv1a32Binary } from "../ring/keys.ts";
 import { asKvError } from "../rpc/errors.ts";
 import type { Engine } from "../storage/engine.ts";
-import { effectsOf, encodeEffects } from "../storage/log/effects.ts";
+import { effectsOf, encodedMany } from "../storage/log/effects.ts";
 import { bareRecord, type LogRecord, noteValue, Outcome, RecordKind } from "../storage/log/record.ts";
 import { AppendedView } from "./appended_view.ts";
 import { type PendingRecord, PendingRecords, type Uncommitted } from "./pending.ts";
@@ -134,10 +134,10 @@ export class Appender {
     return this.#appendMany(record, effectsAt(record.lsn), mayUseReserve);
   }
 
-  #appendMany(record: Draft, effects: readonly Effect[], mayUseReserve: boolean): number {
-    record.value = encodeEffects(effects, mayUseReserve);
+  #appendMany(head: Draft, effects: readonly Effect[], mayUseReserve: boolean): number {
+    const record = encodedMany(head, effects, mayUseReserve);
     this.#engine.append(record);
-    this.pending.add(record, record.lsn, undefined, undefined, effects);
+    this.pending.add(record, record.lsn, undefined, undefined);
     return record.lsn;
   }
 

@@ -7,13 +7,13 @@ import type { Effect } from "../keyspace/rows.ts";
 import { assert } from "../platform/assert.ts";
 import { NumberMap } from "../platform/number_map.ts";
 import { fnv1a32Binary } from "../ring/keys.ts";
-import { type LogRecord, RecordKind } from "../storage/log/record.ts";
+import { EncodedRecord, type LogRecord, RecordKind } from "../storage/log/record.ts";
 import type { Waiter, WriteRequest } from "./write.ts";
 
 /** Above this many clients, the tables of those with nothing in flight are dropped. */
 const IDLE_CLIENTS_MAX = 64;
 /** A table that has held more rows is dropped when it is empty. */
-const IDLE_ROWS_MAX = 512;
+const IDLE_ROWS_MAX = 4096;
 
 /** A record that was appended and is not committed yet. */
 export interface PendingRecord {
@@ -130,9 +130,8 @@ export class PendingRecords {
     version: number,
     reply: Uint8Array | undefined,
     waiter: Waiter | undefined,
-    effects?: readonly Effect[],
   ): void {
-    const { lsn, key, outcome, clientId, sequence, requestHash, expiresAtMs } = appended;
+    const { lsn, key, outcome, clientId, sequence, requestHash, expiresAtMs, effects } = appended;
     const record: PendingRecord = {
       lsn,
       key,
@@ -158,7 +157,10 @@ export class PendingRecords {
       hash: fnv1a32Binary(effect.key) | 0,
       other: undefined,
     }));
-    this.#hold(record, key.length + appended.value.length);
+    this.#hold(
+      record,
+      key.length + (appended instanceof EncodedRecord ? appended.valueBytes : appended.value.length),
+    );
     this.#link(record);
     if (this.onWrite !== undefined) {
       for (const { space, key } of effects ?? [{ space: 0, key: appended.key }]) this.onWrite(space, key);

@@ -13,7 +13,7 @@ import { Checkpoints } from "./checkpoint.ts";
 import { DiskReserve } from "./disk_reserve.ts";
 import { Compaction } from "./entries/compaction.ts";
 import type { FileLock } from "./entries/data_files.ts";
-import { aside, type Entry, type RowInfo } from "./entries/entries.ts";
+import type { Entry, RowInfo } from "./entries/entries.ts";
 import { SCAN_END } from "./entries/key_index.ts";
 import { RowScan } from "./entries/row_scan.ts";
 import { Scrub } from "./entries/scrub.ts";
@@ -262,7 +262,7 @@ export class Engine {
       throw new RangeError(`a key of ${record.key.length} bytes exceeds ${KEY_BYTES_MAX}`);
     }
     const bytes = encoded(record);
-    this.#reserve.admit(bytes.byteLength, mayUseReserve(record));
+    this.#reserve.admit(bytes.byteLength, mayUseReserve(bytes));
     this.#groups.add(bytes, slot.append(bytes));
   }
 
@@ -470,7 +470,7 @@ export class Engine {
   /** Like {@link read}, but bypasses the cache, so that a scan does not evict hot keys. */
   readUncached(slot: number, key: string, space = 0): Entry | undefined {
     if (this.#closed) throw this.#unavailable();
-    return this.recovered.entries.read(this.#intact(slot), space, key, 0, aside);
+    return this.recovered.entries.read(this.#intact(slot), space, key, 0, false);
   }
 
   /** Resolves when {@link read} will not block on the disk. Returns undefined if it is unlikely to block. */
@@ -478,7 +478,7 @@ export class Engine {
     if (!this.options.disk.isCold()) return undefined;
     const { entries } = this.recovered;
     const row = entries.rowOf(this.#slot(slotOf(hash, this.#slots.length)), 0, key, hash);
-    return row < 0 ? undefined : entries.prefetch(row);
+    return row < 0 || entries.isCached(row) ? undefined : entries.prefetch(row);
   }
 
   /**
@@ -534,6 +534,10 @@ export class Engine {
 
   sessions(slot: number): ClientSessions {
     return this.#slot(slot).sessions;
+  }
+
+  get hasLockedFile(): boolean {
+    return this.recovered.files.locks.held > 0;
   }
 
   /** The read-write lock of the data file for keys with this hash. */

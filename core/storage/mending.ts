@@ -2,7 +2,6 @@
 
 import { KvError } from "../platform/errors.ts";
 import { dataChecksum, readDataHead } from "./entries/data_record.ts";
-import { aside } from "./entries/entries.ts";
 import type { SlotState } from "./entries/slot_state.ts";
 import { bufferOf } from "./log/record.ts";
 import type { ReplacingParts } from "./snapshot.ts";
@@ -39,7 +38,7 @@ export class Mending {
     const slot = this.slot(number);
     const row = this.#rowOf(slot, wanted);
     try {
-      return row < 0 ? undefined : this.parts.entries.recordAt(slot, row, aside);
+      return row < 0 ? undefined : this.parts.entries.recordAt(slot, row);
     } catch (error) {
       if (error instanceof KvError) return undefined;
       throw error;

@@ -6,7 +6,7 @@ import type { GroupLimits } from "./log/group_commit.ts";
 
 /** Limits and tuning of the engine. Sizes are in bytes. */
 export interface EngineLimits extends GroupLimits {
-  /** The size of the block cache for the data files. */
+  /** The size of the row cache. */
   readonly cacheBytesMax: number;
   /** A checkpoint is taken after this much log. */
   readonly checkpointBytes: number;

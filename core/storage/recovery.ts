@@ -52,8 +52,8 @@ export function* recover(
   const { salt, settings } = identity;
   const places = new Places();
   const slots = Array.from({ length: settings.msn }, (_, slot) => new SlotState(slot, places, settings.msn));
-  const files = new DataFiles(disk, `${directory}/files`, salt, settings.levels, options.cacheBytesMax);
-  const entries = new Entries(files, places, log, options.corruptRowsMax);
+  const files = new DataFiles(disk, `${directory}/files`, salt, settings.levels);
+  const entries = new Entries(files, places, log, options.cacheBytesMax, options.corruptRowsMax);
   const suspects = yield* loadCheckpoint(manifest, entries, slots, log);
   files.removeAllBut(new Set());
   const logDirectory = makeLogDirectory(disk, directory, identity);

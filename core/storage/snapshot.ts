@@ -16,7 +16,7 @@ import {
   RESULTS,
 } from "./entries/data_record.ts";
 import { STRETCH_BYTES } from "./entries/data_files.ts";
-import { aside, type Entries, STEP_ROWS } from "./entries/entries.ts";
+import { type Entries, STEP_ROWS } from "./entries/entries.ts";
 import type { SlotState } from "./entries/slot_state.ts";
 import { sessionsFromBytes, sessionsToBytes } from "./entries/sessions.ts";
 import { spaceIn } from "./log/effects.ts";
@@ -102,7 +102,7 @@ export class OutgoingSnapshot {
       encoder.encode(kind, slot.slot, version, 0, key, value, ...NO_PLACE, tag);
     // Fails before gigabytes are sent in vain.
     for (const [row, { version }] of slot.corruptRows) {
-      if (version > since) entries.recordAt(slot, row, aside);
+      if (version > since) entries.recordAt(slot, row);
     }
     for (let at = 0; at < results.length; at += RESULTS_BYTES) {
       yield encode(RESULTS, 0, "", results.subarray(at, at + RESULTS_BYTES));

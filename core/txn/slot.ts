@@ -75,9 +75,10 @@ export function isFileFree(
   engine: Engine,
   key: string,
   access: "read" | "write",
-  hash: number = fnv1a32Binary(key),
+  hash?: number,
 ): boolean {
-  const lock = engine.lockOf(hash);
+  if (!engine.hasLockedFile) return true;
+  const lock = engine.lockOf(hash ?? fnv1a32Binary(key));
   if (access === "read" ? !lock.tryRead() : !lock.tryWrite()) return false;
   if (access === "read") lock.releaseRead();
   else lock.releaseWrite();

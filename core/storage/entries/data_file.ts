@@ -1,17 +1,17 @@
 /** One append-only data file. */
 
 import { assert, known } from "../../platform/assert.ts";
-import { copyOf, newBytes } from "../../platform/bytes.ts";
+import { newBytes } from "../../platform/bytes.ts";
 import { type Disk, DiskError, type DiskFile, isRefusal } from "../../platform/ports.ts";
-import { BLOCK_BYTES, type BlockCache } from "./block_cache.ts";
+import { type Buffer, bufferOf } from "../log/record.ts";
 
-/** Complete blocks are written in batches of at least this many, because a system call costs more than copying them. */
-const BATCH_BLOCKS = 4;
+/** Data files are written in blocks of this size. */
+export const BLOCK_BYTES = 4 << 10;
 
-/** Longer values bypass the cache, because they would evict many others. */
-const CACHED_BYTES_MAX = 4 * BLOCK_BYTES;
+/** Complete blocks are written in batches of at least this size, because a system call costs more than copying them. */
+export const BATCH_BYTES = 4 * BLOCK_BYTES;
 
-const batch = new Uint8Array(16 * BLOCK_BYTES);
+const NO_TAIL = bufferOf(new Uint8Array(0));
 
 /** The identity and dependencies of a {@link DataFile}. */
 interface DataFileParts {
@@ -23,7 +23,6 @@ interface DataFileParts {
   readonly path: string;
   readonly seed: number;
   readonly disk: Disk;
-  readonly cache: BlockCache;
 }
 
 /**
@@ -47,10 +46,10 @@ export class DataFile {
   /** The length including appends that are not written yet. */
   #size: number;
   #file: DiskFile | undefined;
-  /** The blocks that are not written yet. The last one is incomplete unless size is a multiple of BLOCK_BYTES. */
-  readonly #dirty: Uint8Array[] = [];
-  /** The number of the first dirty block. BLOCK_BYTES * (#dirtyFrom + #dirty.length) >= size */
-  #dirtyFrom = 0;
+  /** The file from `#tailOffset` on, which is not written yet, or only by a flush. */
+  #tail = NO_TAIL;
+  /** A multiple of BLOCK_BYTES. #tailOffset <= size <= #tailOffset + #tail.bytes.length */
+  #tailOffset = 0;
   /** The length that is durable, or that existed when the file was opened. #syncedSize <= #size */
   #syncedSize: number;
   /** The latest sync. Syncs run one at a time, because the kernel reports a write error to only one of them. */
@@ -96,86 +95,64 @@ export class DataFile {
     return this.#size - this.#syncedSize;
   }
 
-  /** Appends the record and returns its offset. A full disk is not an error here, but a DiskError `io` is thrown. */
-  append(record: Uint8Array): number {
+  /** Appends the bytes and returns their offset. A full disk is not an error here, but a DiskError `io` is thrown. */
+  append(bytes: Uint8Array): number {
     const offset = this.#size;
-    let done = 0;
-    let completed = false;
-    while (done < record.length) {
-      const number = Math.floor(this.#size / BLOCK_BYTES);
-      const at = this.#size % BLOCK_BYTES;
-      const part = Math.min(record.length - done, BLOCK_BYTES - at);
-      this.#dirtyBlock(number).set(part === record.length ? record : record.subarray(done, done + part), at);
-      done += part;
-      this.#size += part;
-      completed ||= at + part === BLOCK_BYTES;
-    }
-    if (completed) this.#writeComplete();
+    const rest = bytes.length > BATCH_BYTES ? this.#writeThrough(bytes) : bytes;
+    this.reserve(rest.length).bytes.set(rest, this.tailBytes);
+    this.extend(rest.length);
     return offset;
   }
 
-  /**
-   * Returns a copy of a range within the file, with zeros where the file on disk is too short. It cannot return a view,
-   * because the cache soon reuses the block's memory.
-   */
-  read(offset: number, length: number): Uint8Array {
-    const at = offset % BLOCK_BYTES, number = (offset - at) / BLOCK_BYTES;
-    if (length > CACHED_BYTES_MAX || number < this.#dirtyFrom && !this.parts.cache.admits(this.id, number)) {
-      return this.readUncached(offset, length);
-    }
-    if (at + length <= BLOCK_BYTES) return copyOf(this.peek(offset, length));
-    const bytes = newBytes(length);
-    let done = 0;
-    while (done < length) {
-      const from = (offset + done) % BLOCK_BYTES;
-      const part = Math.min(length - done, BLOCK_BYTES - from);
-      bytes.set(this.#block((offset + done - from) / BLOCK_BYTES).subarray(from, from + part), done);
-      done += part;
-    }
-    return bytes;
+  get tailBytes(): number {
+    return this.#size - this.#tailOffset;
   }
 
-  /** Loads the range into the page cache. Returns undefined if this process already has it in memory. */
+  /** Returns memory with room for `length` bytes at {@link tailBytes}. The caller fills it, and calls {@link extend}. */
+  reserve(length: number): Buffer {
+    const needed = this.tailBytes + length, { bytes } = this.#tail;
+    if (needed <= bytes.length) return this.#tail;
+    this.#tail = bufferOf(new Uint8Array(Math.max(BLOCK_BYTES, 2 ** Math.ceil(Math.log2(needed)))));
+    this.#tail.bytes.set(bytes);
+    return this.#tail;
+  }
+
+  /** Appends reserved bytes. Throws like {@link append}. */
+  extend(length: number): void {
+    this.#size += length;
+    const { tailBytes } = this, rest = tailBytes % BLOCK_BYTES;
+    // A full disk is tried again only once per block.
+    if (tailBytes < BATCH_BYTES || rest >= length) return;
+    try {
+      this.#write(tailBytes - rest);
+    } catch (error) {
+      if (!isRefusal(error)) throw error;
+    }
+  }
+
+  /** Loads the range into the page cache. Returns undefined if this process has it in memory. */
   prefetch(offset: number, length: number): Promise<void> | undefined {
-    const { cache, disk } = this.parts;
-    const end = Math.min(offset + length, this.#dirtyFrom * BLOCK_BYTES);
-    for (let at = offset - offset % BLOCK_BYTES; at < end; at += BLOCK_BYTES) {
-      const isCached = length <= CACHED_BYTES_MAX && cache.get(this.id, at / BLOCK_BYTES) !== undefined;
-      if (!isCached) return disk.prefetch(this.path, at, end - at);
-    }
-    return undefined;
+    const end = Math.min(offset + length, this.#tailOffset);
+    return offset < end ? this.parts.disk.prefetch(this.path, offset, end - offset) : undefined;
   }
 
-  /** Like {@link read}, but may return a view of a block, which is valid only until the next call. */
-  peek(offset: number, length: number): Uint8Array {
-    const at = offset % BLOCK_BYTES;
-    if (at + length > BLOCK_BYTES) return this.readUncached(offset, length);
-    return this.#block((offset - at) / BLOCK_BYTES).subarray(at, at + length);
-  }
-
-  /** Like {@link read}, but bypasses the cache. */
-  readUncached(offset: number, length: number): Uint8Array {
+  /** Like {@link fill}, into new memory. */
+  read(offset: number, length: number): Uint8Array {
     const bytes = newBytes(length);
     this.fill(bytes, offset);
     return bytes;
   }
 
-  /** Fills `bytes` from `offset` on, bypassing the cache. Bytes beyond the end of the file are zeros. */
+  /** Fills `bytes` from `offset` on. Bytes beyond the end of the file are zeros. */
   fill(bytes: Uint8Array, offset: number): void {
-    const storedBytes = Math.max(0, this.#dirtyFrom * BLOCK_BYTES - offset);
+    const storedBytes = Math.max(0, this.#tailOffset - offset);
     const stored = storedBytes < bytes.length ? bytes.subarray(0, storedBytes) : bytes;
-    const readBytes = this.#file?.read(stored, offset) ?? 0;
+    const readBytes = storedBytes === 0 ? 0 : this.#file?.read(stored, offset) ?? 0;
     if (readBytes === bytes.length) return;
     bytes.fill(0, readBytes);
-    for (const [i, block] of this.#dirty.entries()) {
-      const number = this.#dirtyFrom + i;
-      const start = Math.max(offset, number * BLOCK_BYTES);
-      const end = Math.min(offset + bytes.length, (number + 1) * BLOCK_BYTES);
-      if (start < end) {
-        const from = start - number * BLOCK_BYTES;
-        bytes.set(block.subarray(from, from + end - start), start - offset);
-      }
-    }
+    const from = offset + storedBytes - this.#tailOffset;
+    const to = Math.min(offset + bytes.length, this.#size) - this.#tailOffset;
+    if (from < to) bytes.set(this.#tail.bytes.subarray(from, to), storedBytes);
   }
 
   /** Like {@link fill}, but unreadable blocks become zeros too. Returns their numbers. */
@@ -194,9 +171,9 @@ export class DataFile {
     return unreadable;
   }
 
-  /** Writes all dirty blocks. Throws DiskError `full` if there is no space; the blocks then stay in memory. */
+  /** Writes the tail. Throws DiskError `full` if there is no space; it then stays in memory. */
   flush(): void {
-    this.#write(this.#dirty.length);
+    this.#write(this.tailBytes);
   }
 
   /** Flushes and syncs the file. After one sync has failed, all later ones fail. */
@@ -225,40 +202,26 @@ export class DataFile {
     this.#missing = Math.max(0, size - file.sizeBytes());
     this.#file = file;
     const tail = size % BLOCK_BYTES;
-    this.#dirtyFrom = (size - tail) / BLOCK_BYTES;
-    if (tail === 0) return;
-    const block = new Uint8Array(BLOCK_BYTES);
-    if (tryTo(() => file.read(block.subarray(0, tail), size - tail))) this.#dirty.push(block);
-    else this.#size = ++this.#dirtyFrom * BLOCK_BYTES; // an unreadable block cannot be appended to
+    this.#tailOffset = size - tail;
+    if (tail === 0 || tryTo(() => file.read(this.reserve(0).bytes.subarray(0, tail), size - tail))) return;
+    // An unreadable block cannot be appended to.
+    this.#size = this.#tailOffset += BLOCK_BYTES;
   }
 
-  /** Returns the block to append to: the last dirty one, or a new one. */
-  #dirtyBlock(number: number): Uint8Array {
-    const at = number - this.#dirtyFrom;
-    if (at === this.#dirty.length) this.#dirty.push(this.parts.cache.take());
-    return this.#dirty[at]!;
-  }
-
-  #block(number: number): Uint8Array {
-    const { cache } = this.parts;
-    const held = number < this.#dirtyFrom
-      ? cache.get(this.id, number)
-      : this.#dirty[number - this.#dirtyFrom];
-    if (held !== undefined) return held;
-    const block = cache.take();
-    block.fill(0, known(this.#file, "the file of a complete block").read(block, number * BLOCK_BYTES));
-    cache.put(this.id, number, block);
-    return block;
-  }
-
-  #writeComplete(): void {
-    const complete = Math.floor(this.#size / BLOCK_BYTES) - this.#dirtyFrom;
-    if (complete < BATCH_BLOCKS) return;
+  /** Appends the bytes up to their last complete block without copying them, unless the disk is full. Returns the rest. */
+  #writeThrough(bytes: Uint8Array): Uint8Array {
+    const from = -this.tailBytes & BLOCK_BYTES - 1, to = bytes.length - (bytes.length - from) % BLOCK_BYTES;
+    this.reserve(from).bytes.set(bytes.subarray(0, from), this.tailBytes);
+    this.#size += from;
     try {
-      this.#write(complete);
+      this.flush();
+      (this.#file ??= this.#create()).write(bytes.subarray(from, to), this.#size);
     } catch (error) {
       if (!isRefusal(error)) throw error;
+      return bytes.subarray(from);
     }
+    this.#tailOffset = this.#size += to - from;
+    return bytes.subarray(to);
   }
 
   #create(): DiskFile {
@@ -268,23 +231,16 @@ export class DataFile {
     return file;
   }
 
-  /** Writes the first `blocks` dirty blocks. */
-  #write(blocks: number): void {
-    if (blocks === 0) return;
-    const dirtyEnd = this.#dirtyFrom + this.#dirty.length;
-    assert(BLOCK_BYTES * dirtyEnd >= this.#size, "BLOCK_BYTES * (dirtyFrom + dirty.length) >= size");
-    const { cache } = this.parts;
-    const file = this.#file ??= this.#create();
-    for (const end = this.#dirtyFrom + blocks; this.#dirtyFrom < end;) {
-      const start = this.#dirtyFrom * BLOCK_BYTES;
-      const batchBytes = Math.min(batch.length, end * BLOCK_BYTES - start);
-      const bytes = Math.min(batchBytes, this.#size - start);
-      for (let at = 0; at < bytes; at += BLOCK_BYTES) batch.set(this.#dirty[at / BLOCK_BYTES]!, at);
-      file.write(batch.subarray(0, bytes), start);
-      const complete = Math.floor(bytes / BLOCK_BYTES);
-      for (const block of this.#dirty.splice(0, complete)) cache.put(this.id, this.#dirtyFrom++, block);
-      if (bytes < batchBytes) return;
-    }
+  /** Writes so much of the tail, which includes all its complete blocks, and drops those. */
+  #write(length: number): void {
+    if (length === 0) return;
+    const { bytes } = this.#tail, { tailBytes } = this, complete = length - length % BLOCK_BYTES;
+    assert(length <= tailBytes && tailBytes <= bytes.length, "size <= tailOffset + tail.bytes.length");
+    (this.#file ??= this.#create()).write(bytes.subarray(0, length), this.#tailOffset);
+    this.#tailOffset += complete;
+    // It has grown while the disk was full.
+    if (bytes.length > 2 * BATCH_BYTES) this.#tail = bufferOf(bytes.slice(complete, tailBytes));
+    else bytes.copyWithin(0, complete, tailBytes);
   }
 }
 

@@ -3,8 +3,7 @@
 import { assert, known } from "../../platform/assert.ts";
 import type { Disk } from "../../platform/ports.ts";
 import { fileCount, fileIndex, fileIndexPath } from "../../ring/keys.ts";
-import { BLOCK_BYTES, BlockCache } from "./block_cache.ts";
-import { DataFile } from "./data_file.ts";
+import { BLOCK_BYTES, DataFile } from "./data_file.ts";
 import { seedOf } from "./data_record.ts";
 
 /** One of the files over which keys are spread by hash: its lock, and its one or two generations. */
@@ -34,7 +33,7 @@ class StretchReader {
   /** The returned bytes are valid until the next call. */
   readonly read = (file: DataFile, offset: number, length: number): Uint8Array => {
     const at = offset % STRETCH_BYTES;
-    if (length > BLOCK_BYTES || at + length > STRETCH_BYTES) return file.readUncached(offset, length);
+    if (length > BLOCK_BYTES || at + length > STRETCH_BYTES) return file.read(offset, length);
     if (file !== this.#file || offset < this.#start || offset + length > this.#end) {
       this.#file = undefined;
       this.#start = offset - at;
@@ -53,7 +52,7 @@ export class DataFiles {
   readonly shards: readonly Shard[];
   readonly #byHash: readonly Shard[];
   readonly #byId: (DataFile | undefined)[] = [];
-  readonly #cache: BlockCache;
+  readonly locks: LockCount = { held: 0 };
   readonly stretches = new StretchReader();
   /** Files that are no longer in use, but that the last checkpoint may still name. */
   readonly #dropped: DataFile[] = [];
@@ -63,13 +62,11 @@ export class DataFiles {
     readonly directory: string,
     readonly salt: number,
     readonly levels: number,
-    cacheBytesMax: number,
   ) {
-    this.#cache = new BlockCache(cacheBytesMax);
     const none = { current: undefined, older: undefined };
     this.shards = Array.from(
       { length: fileCount(levels) },
-      (_, index) => ({ index, lock: new FileLock(), ...none }),
+      (_, index) => ({ index, lock: new FileLock(this.locks), ...none }),
     );
     // A key's file depends only on its hash modulo the number of files.
     this.#byHash = this.shards.map((_, hash) => this.shards[fileIndex(hash, levels)]!);
@@ -153,10 +150,7 @@ export class DataFiles {
     const path = `${this.directory}/${fileIndexPath(index, this.levels)}.${generation}`;
     const seed = seedOf(this.salt, index, generation);
     const id = this.#byId.length;
-    const file = new DataFile(
-      { id, index, generation, path, seed, disk: this.disk, cache: this.#cache },
-      size,
-    );
+    const file = new DataFile({ id, index, generation, path, seed, disk: this.disk }, size);
     this.#byId.push(file);
     return file;
   }
@@ -184,6 +178,11 @@ export class DataFiles {
   }
 }
 
+/** Counts the holders of several locks. */
+interface LockCount {
+  held: number;
+}
+
 /**
  * A fair read-write lock. The `try` methods acquire it at once or fail. The others call back when they have acquired
  * it, in FIFO order, so a waiting writer blocks later readers.
@@ -200,15 +199,19 @@ export class FileLock {
   #head = 0;
   #waking = false;
 
+  constructor(private readonly count: LockCount = { held: 0 }) {}
+
   tryRead(): boolean {
     if (this.#writing || this.#queue.length > 0) return false;
     this.#readers++;
+    this.count.held++;
     return true;
   }
 
   tryWrite(): boolean {
     if (this.#writing || this.#readers > 0 || this.#queue.length > 0) return false;
     this.#writing = true;
+    this.count.held++;
     return true;
   }
 
@@ -227,12 +230,14 @@ export class FileLock {
   releaseRead(): void {
     assert(this.#readers > 0, "a read lock is held when it is released");
     this.#readers--;
+    this.count.held--;
     this.#wake();
   }
 
   releaseWrite(): void {
     assert(this.#writing, "a write lock is held when it is released");
     this.#writing = false;
+    this.count.held--;
     this.#wake();
   }
 
@@ -275,6 +280,7 @@ export class FileLock {
     }
     if (next.write) this.#writing = true;
     else this.#readers++;
+    this.count.held++;
     return next.acquired;
   }
 }

@@ -3,8 +3,7 @@
 import { readBinary, writeBinary } from "../../platform/bytes.ts";
 import { crc32Within, placeSeed } from "../../platform/checksum.ts";
 import { KEY_BYTES_MAX } from "../../platform/limits.ts";
-import { BLOCK_BYTES } from "./block_cache.ts";
-import type { DataFile } from "./data_file.ts";
+import { BLOCK_BYTES, type DataFile } from "./data_file.ts";
 import { type Buffer, bufferOf } from "../log/record.ts";
 
 /*

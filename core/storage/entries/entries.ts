@@ -23,6 +23,7 @@ import { type Places, ROW_COST_BYTES } from "./key_index.ts";
 import { effectsOf, spaceIn, tagOf, typeIn } from "../log/effects.ts";
 import { type LogRecord, Outcome, RecordKind } from "../log/record.ts";
 import type { Damage } from "../log/slot_log.ts";
+import { COPIED_BYTES_MAX, RowCache } from "./row_cache.ts";
 import type { SlotState } from "./slot_state.ts";
 import { Listeners } from "../../platform/listeners.ts";
 
@@ -36,6 +37,10 @@ export const STEP_ROWS = 4096;
  */
 export class Entries {
   readonly #encoder = new DataRecordEncoder();
+  /** It has only current values: a row leaves it before it is overwritten or deleted. */
+  readonly #cache: RowCache;
+  /** The last row that has left it so; -1 if that was not cached. */
+  #uncachedRow = -1;
   /** Called before a row's record is overwritten, deleted or moved. */
   leaving: (slot: SlotState, row: number) => void = () => {};
   /** Each is called before a row is overwritten or deleted. */
@@ -51,8 +56,11 @@ export class Entries {
     readonly files: DataFiles,
     readonly places: Places,
     readonly log: Log,
-    private readonly corruptRowsMax = 0,
-  ) {}
+    cacheBytesMax: number,
+    private readonly corruptRowsMax: number,
+  ) {
+    this.#cache = new RowCache(cacheBytesMax);
+  }
 
   /** Marks the slot as corrupt. Listeners run in a microtask, so that the current operation finishes first. */
   damaged(slot: SlotState, damage: Damage): void {
@@ -70,6 +78,7 @@ export class Entries {
     const { places } = this;
     const file = this.files.byId(places.file(row));
     file.damaged = true;
+    this.#cache.delete(row);
     if (slot.corruptRows.has(row)) return;
     const damage = { file: file.path, offset: places.offset(row), reason };
     const space = spaceIn(places.tag(row));
@@ -106,7 +115,7 @@ export class Entries {
 
   apply(slot: SlotState, record: LogRecord): void {
     if (record.kind === RecordKind.Put) {
-      this.places.uses.written(this.put(slot, this.#append(slot, PUT, 0, record), record.hash), false);
+      this.places.uses.written(this.#store(slot, 0, record, false), false);
     } else if (record.kind === RecordKind.Delete) this.#delete(slot, 0, record.key, record.hash, record.lsn);
     else if (record.kind === RecordKind.Many) this.#applyMany(slot, record);
     if (record.kind === RecordKind.Delete && record.outcome === Outcome.Expired) slot.expired++;
@@ -114,7 +123,7 @@ export class Entries {
   }
 
   #applyMany(slot: SlotState, record: LogRecord): void {
-    const { lsn } = record;
+    const { lsn } = record, isOwn = record.effects !== undefined;
     for (const { space, key, row, expired } of effectsOf(record)) {
       if (expired && space < DATABASES && record.outcome !== Outcome.Evicted) slot.expired++;
       const hash = fnv1a32Binary(key);
@@ -123,12 +132,20 @@ export class Entries {
         continue;
       }
       const entry = { key, hash, lsn, value: row.value, expiresAtMs: row.expiresAtMs };
-      this.places.uses.written(
-        this.put(slot, this.#append(slot, PUT, tagOf(space, row.type), entry), hash),
-        true,
-      );
+      // The next command on a collection reads what the last one has written.
+      const isHot = isOwn && (space === Space.Pages || row.type !== RowType.String);
+      this.places.uses.written(this.#store(slot, tagOf(space, row.type), entry, isHot), true);
       if (space === Space.Replies) this.replyRows.emit(slot.slot, key, lsn, row.value);
     }
+  }
+
+  /** Returns the entry's row. A row that was cached stays so. */
+  #store(slot: SlotState, tag: number, entry: EntryRecord, isHot: boolean): number {
+    const row = this.put(slot, this.#append(slot, PUT, tag, entry), entry.hash);
+    if ((isHot || row === this.#uncachedRow) && entry.value.length <= COPIED_BYTES_MAX) {
+      this.#cache.set(row, entry.value);
+    }
+    return row;
   }
 
   /** Deletes the row if its version is below `lsn`. A fuzzy snapshot may have brought a newer one. */
@@ -186,17 +203,34 @@ export class Entries {
   }
 
   /** The value must not be modified. Throws KvError `damaged` if the record is corrupt. */
-  read(slot: SlotState, space: number, key: string, hash?: number, read = copied): Entry | undefined {
+  read(slot: SlotState, space: number, key: string, hash?: number, usesCache = true): Entry | undefined {
     const row = this.rowOf(slot, space, key, hash);
     if (row < 0) return undefined;
     const { places } = this;
-    const value = this.recordAt(slot, row, read).subarray(DATA_HEAD_BYTES + key.length);
+    const value = usesCache
+      ? this.#cache.get(row, places.valueBytes(row)) ?? this.#load(slot, row)
+      : this.#valueAt(slot, row);
     return {
       value,
       version: places.version(row),
       expiresAtMs: places.expiresAtMs(row),
       type: typeIn(places.tag(row)),
     };
+  }
+
+  #load(slot: SlotState, row: number): Uint8Array {
+    const value = this.#valueAt(slot, row);
+    if (!this.#cache.admits(row, value.length)) return value;
+    this.#cache.set(row, value);
+    return this.#cache.get(row, value.length)!;
+  }
+
+  #valueAt(slot: SlotState, row: number): Uint8Array {
+    return this.recordAt(slot, row).subarray(DATA_HEAD_BYTES + this.places.keyBytes(row));
+  }
+
+  isCached(row: number): boolean {
+    return this.#cache.has(row);
   }
 
   /** See {@link DataFile.prefetch}. */
@@ -213,7 +247,7 @@ export class Entries {
     const { places } = this;
     const length = this.#recordBytes(row);
     try {
-      const record = this.files.byId(places.file(row)).readUncached(places.offset(row), length);
+      const record = this.files.byId(places.file(row)).read(places.offset(row), length);
       return dataChecksum(record) === places.checksum(row);
     } catch (error) {
       if (!(error instanceof DiskError) || isRefusal(error)) throw error;
@@ -284,6 +318,7 @@ export class Entries {
   }
 
   #discount(slot: SlotState, keyBytes: number, row: number): void {
+    this.#uncachedRow = this.#cache.delete(row) ? row : -1;
     this.leaving(slot, row);
     if (this.frozen.size > 0) { for (const keep of this.frozen) keep(slot, row); }
     if (slot.corruptRows.size > 0) slot.corruptRows.delete(row);
@@ -329,7 +364,7 @@ export class Entries {
    * Fetches the row's record with `read`. Throws KvError `damaged` if it is corrupt, or `unavailable` if the disk is
    * busy.
    */
-  recordAt(slot: SlotState, row: number, read: ReadRecord): Uint8Array {
+  recordAt(slot: SlotState, row: number, read = copied): Uint8Array {
     const { places } = this;
     const file = this.files.byId(places.file(row));
     const offset = places.offset(row);
@@ -354,8 +389,6 @@ export class Entries {
 type ReadRecord = (file: DataFile, offset: number, length: number) => Uint8Array;
 
 const copied: ReadRecord = (file, offset, length) => file.read(offset, length);
-/** Bypasses the cache. */
-export const aside: ReadRecord = (file, offset, length) => file.readUncached(offset, length);
 
 /** Whether the tag is that of a row in space 0 that is not a string. */
 function isNativeCollection(tag: number): boolean {

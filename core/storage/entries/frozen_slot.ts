@@ -2,7 +2,7 @@
 
 import { KvError } from "../../platform/errors.ts";
 import { DATA_HEAD_BYTES, dataChecksum, dataRecordBytes } from "./data_record.ts";
-import { aside, type Entries } from "./entries.ts";
+import type { Entries } from "./entries.ts";
 import type { KeyIndex } from "./key_index.ts";
 import { RowSet } from "./row_set.ts";
 import type { SlotState } from "./slot_state.ts";
@@ -88,9 +88,9 @@ function read(entries: Entries, slot: SlotState, noted: Noted): FrozenEntry {
   const isCurrent = places.isOf(row, slot.slot) && places.version(row) === version &&
     places.checksum(row) === checksum;
   const record = isCurrent
-    ? entries.recordAt(slot, row, aside)
+    ? entries.recordAt(slot, row)
     : files.isInUse(file)
-    ? files.byId(file).readUncached(offset, dataRecordBytes(keyBytes, valueBytes))
+    ? files.byId(file).read(offset, dataRecordBytes(keyBytes, valueBytes))
     : undefined;
   if (record === undefined || !isCurrent && dataChecksum(record) !== checksum) throw changedTooMuch(slot);
   const valueAt = DATA_HEAD_BYTES + keyBytes;

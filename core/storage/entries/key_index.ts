@@ -26,6 +26,10 @@ export class KeyIndex {
   /** By the low bits of the mixed hash: one, or 2^SPLIT_BITS. */
   #tables = [new Table(0)];
   #size = 0;
+  /** The last lookup, until a key is added or deleted. A command looks its key up several times. */
+  #lastKey: string | undefined;
+  #lastHash = 0;
+  #lastRow = -1;
 
   constructor(readonly places: Places, private readonly splitSize = SPLIT_SIZE) {}
 
@@ -35,12 +39,16 @@ export class KeyIndex {
 
   /** The key's row; -1 if it is absent. `hash` is fnv1a32 of the key. */
   get(key: string, hash: number): number {
+    if ((hash | 0) === this.#lastHash && key === this.#lastKey) return this.#lastRow;
     const table = this.#tableOf(mixedHash(hash)), cell = table.find(this.places, key, hash);
-    return cell < 0 ? -1 : table.cells[cell + 1]! - 1;
+    this.#lastKey = key;
+    this.#lastHash = hash | 0;
+    return this.#lastRow = cell < 0 ? -1 : table.cells[cell + 1]! - 1;
   }
 
   /** Adds a key that is absent. Its row must already hold it. */
   add(hash: number, row: number): void {
+    this.#lastKey = undefined;
     if (this.#size++ === this.splitSize && this.#tables.length === 1) this.#split();
     this.#tableOf(mixedHash(hash)).add(hash, row + 1);
   }
@@ -49,6 +57,7 @@ export class KeyIndex {
   delete(key: string, hash: number): number {
     const table = this.#tableOf(mixedHash(hash)), cell = table.find(this.places, key, hash);
     if (cell < 0) return -1;
+    this.#lastKey = undefined;
     this.#size--;
     return table.remove(cell) - 1;
   }

@@ -2,9 +2,17 @@
 
 import { DATABASES, type Effect, RowType } from "../../keyspace/rows.ts";
 import { assert } from "../../platform/assert.ts";
-import { newBytes, readBinary, writeBinary } from "../../platform/bytes.ts";
+import { readBinary, writeBinary } from "../../platform/bytes.ts";
 import { KEY_BYTES_MAX } from "../../platform/limits.ts";
-import { bufferOf, type LogRecord, Outcome, RecordKind } from "./record.ts";
+import {
+  type Buffer,
+  bufferOf,
+  type EncodedRecord,
+  encodedWith,
+  type LogRecord,
+  Outcome,
+  RecordKind,
+} from "./record.ts";
 
 /*
  * One byte, 1 if the record may use the disk's reserve. Then the effects, each row at most once, little-endian:
@@ -40,11 +48,23 @@ export function effectBytes({ key, row }: Effect): number {
   return EFFECT_HEAD_BYTES + (row.expiresAtMs === 0 ? 0 : TTL_BYTES) + key.length + row.value.length;
 }
 
-/** Encodes the value of a `Many` record. No two effects may name the same row. */
-export function encodeEffects(effects: readonly Effect[], mayUseReserve: boolean): Uint8Array {
-  const { bytes, view } = bufferOf(newBytes(effects.reduce((sum, each) => sum + effectBytes(each), 1)));
-  bytes[0] = Number(mayUseReserve);
-  let at = 1;
+/** Encodes a `Many` record. No two effects may name the same row. The record keeps them, so they must not change. */
+export function encodedMany(
+  head: LogRecord,
+  effects: readonly Effect[],
+  mayUseReserve: boolean,
+): EncodedRecord {
+  const valueBytes = effects.reduce((sum, each) => sum + effectBytes(each), 1);
+  return encodedWith(head, valueBytes, (into, at) => writeEffects(effects, mayUseReserve, into, at), effects);
+}
+
+function writeEffects(
+  effects: readonly Effect[],
+  mayUseReserve: boolean,
+  { bytes, view }: Buffer,
+  at: number,
+): void {
+  bytes[at++] = Number(mayUseReserve);
   for (const { space, key, row, expired } of effects) {
     assert(space >= 0 && space < SPACES && key.length <= KEY_BYTES_MAX, "an effect names a storable row");
     const hasTtl = row !== undefined && row.expiresAtMs !== 0;
@@ -63,11 +83,10 @@ export function encodeEffects(effects: readonly Effect[], mayUseReserve: boolean
     bytes.set(row.value, at);
     at += row.value.length;
   }
-  return bytes;
 }
 
-/** What a record of any kind does to rows. The values are views of the record's memory. */
-export function effectsOf(record: LogRecord): Effect[] {
+/** What a record of any kind does to rows. The values may be views of the record's memory. */
+export function effectsOf(record: LogRecord): readonly Effect[] {
   switch (record.kind) {
     case RecordKind.Put: {
       const row = { type: RowType.String, value: record.value, expiresAtMs: record.expiresAtMs };
@@ -76,7 +95,7 @@ export function effectsOf(record: LogRecord): Effect[] {
     case RecordKind.Delete:
       return [{ space: 0, key: record.key, row: undefined, expired: record.outcome === Outcome.Expired }];
     case RecordKind.Many:
-      return decodeEffects(record.value);
+      return record.effects ?? decodeEffects(record.value);
     default:
       return [];
   }
@@ -106,6 +125,6 @@ function decodeEffects(value: Uint8Array): Effect[] {
 }
 
 /** Whether the record may be logged while the disk has only its reserve left: it cannot grow the data. */
-export function mayUseReserve(record: LogRecord): boolean {
-  return record.kind === RecordKind.Many ? record.value[0] === 1 : record.kind !== RecordKind.Put;
+export function mayUseReserve(record: EncodedRecord): boolean {
+  return record.kind === RecordKind.Many ? record.firstValueByte === 1 : record.kind !== RecordKind.Put;
 }

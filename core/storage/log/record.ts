@@ -1,5 +1,6 @@
 /** The binary format of log records and groups. The log, replication messages and the recent records all use it. */
 
+import type { Effect } from "../../keyspace/rows.ts";
 import { readBinary, readNumber, writeBinary } from "../../platform/bytes.ts";
 import { crc32, crc32Within, seedEffects } from "../../platform/checksum.ts";
 import { KvError } from "../../platform/errors.ts";
@@ -34,6 +35,8 @@ export interface LogRecord {
   readonly requestHash: number;
   /** When the key expires, by the slot clock; 0 if it has no TTL. */
   readonly expiresAtMs: number;
+  /** What the value of a Many encodes, if this process has made the record. */
+  readonly effects?: readonly Effect[] | undefined;
 }
 
 /** The kinds of records. */
@@ -165,6 +168,7 @@ export class EncodedRecord implements LogRecord {
     private readonly end: number,
     key?: string,
     clientId?: string,
+    readonly effects?: readonly Effect[],
   ) {
     const { view } = buffer;
     this.kind = view.getUint8(at + 8);
@@ -216,12 +220,21 @@ export class EncodedRecord implements LogRecord {
     return this.buffer.bytes.subarray(this.#valueAt, this.end);
   }
 
+  get valueBytes(): number {
+    return this.buffer.view.getUint32(this.at + 16, true);
+  }
+
+  /** `value[0]`, without the cost of a view. */
+  get firstValueByte(): number | undefined {
+    return this.buffer.bytes[this.#valueAt];
+  }
+
   get #clientAt(): number {
     return this.at + RECORD_HEAD_BYTES + this.buffer.view.getUint16(this.at + 12, true);
   }
 
   get #valueAt(): number {
-    return this.end - this.buffer.view.getUint32(this.at + 16, true);
+    return this.end - this.valueBytes;
   }
 
   /** Whether this record directly follows `other` in memory. */
@@ -263,8 +276,18 @@ let used = 0;
 /** Encodes the record, unless it is encoded already. */
 export function encoded(record: LogRecord): EncodedRecord {
   if (record instanceof EncodedRecord) return record;
-  const { key, clientId, value } = record;
-  const length = RECORD_HEAD_BYTES + key.length + clientId.length + value.length;
+  return encodedWith(record, record.value.length, ({ bytes }, at) => bytes.set(record.value, at));
+}
+
+/** Encodes the record with a value that is written in place. */
+export function encodedWith(
+  record: Omit<LogRecord, "value">,
+  valueBytes: number,
+  writeValue: (into: Buffer, at: number) => void,
+  effects?: readonly Effect[],
+): EncodedRecord {
+  const { key, clientId } = record;
+  const length = RECORD_HEAD_BYTES + key.length + clientId.length + valueBytes;
   if (used + length > slab.bytes.length) {
     slab = bufferOf(new Uint8Array(Math.max(SLAB_BYTES, length)));
     used = 0;
@@ -274,14 +297,14 @@ export function encoded(record: LogRecord): EncodedRecord {
   const { bytes, view } = slab;
   writeBinary(key, bytes, at + RECORD_HEAD_BYTES);
   writeBinary(clientId, bytes, at + RECORD_HEAD_BYTES + key.length);
-  bytes.set(value, end - value.length);
+  writeValue(slab, end - valueBytes);
   view.setUint32(at + 4, crc32Within(bytes, at + RECORD_HEAD_BYTES, end), true);
   view.setUint8(at + 8, record.kind);
   view.setUint8(at + 9, record.outcome);
   view.setUint16(at + 10, record.slot, true);
   view.setUint16(at + 12, key.length, true);
   view.setUint16(at + 14, clientId.length, true);
-  view.setUint32(at + 16, value.length, true);
+  view.setUint32(at + 16, valueBytes, true);
   view.setUint32(at + 20, record.hash, true);
   view.setFloat64(at + 24, record.epoch, true);
   view.setFloat64(at + 32, record.lsn, true);
@@ -290,7 +313,7 @@ export function encoded(record: LogRecord): EncodedRecord {
   view.setUint32(at + 56, record.requestHash, true);
   view.setFloat64(at + 60, record.expiresAtMs, true);
   view.setUint32(at, crc32Within(bytes, at + 4, at + RECORD_HEAD_BYTES), true);
-  return new EncodedRecord(slab, at, end, key, clientId);
+  return new EncodedRecord(slab, at, end, key, clientId, effects);
 }
 
 /** The record at offset `at`. Its header must be valid. */

@@ -24,6 +24,7 @@ import { DATABASE_MUTANTS } from "./databases.ts";
 import { FIELD_TTL_MUTANTS } from "./field_ttls.ts";
 import { LONG_VALUE_MUTANTS } from "./long_values.ts";
 import type { Mutant } from "./mutant.ts";
+import { ROW_MUTANTS } from "./rows.ts";
 import { ROUTER_MUTANTS } from "./router.ts";
 import { TRANSACTION_MUTANTS } from "./transactions.ts";
 import { EVICTION_MUTANTS } from "./eviction.ts";
@@ -40,6 +41,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...CATCH_UP_MUTANTS,
   ...LARGE_MUTANTS,
   ...EVICTION_MUTANTS,
+  ...ROW_MUTANTS,
   ...CLOCK_MUTANTS,
   ...CLUSTER_MUTANTS,
 ];

@@ -33,7 +33,7 @@ Deno.test("pending: rows with one hash keep their last writes through commits an
     const filler = Array.from({ length: lsn % 200 === 0 ? 600 : 0 }, (_, i) => ({ space: 16, key: `${i}` }));
     const effects = [...ROWS.filter(() => random.number() < 0.3), ...filler]
       .map((name) => ({ ...name, row: undefined, expired: false }));
-    pending.add(recordAt(lsn), lsn, undefined, undefined, effects);
+    pending.add({ ...recordAt(lsn), effects }, lsn, undefined, undefined);
     model.push({ lsn, effects });
     while (model.length > 0 && random.number() < 0.45) pending.takeThrough(model.shift()!.lsn);
     if (model.length > 1 && random.number() < 0.1) pending.takeFrom(model.splice(-2)[0]!.lsn);

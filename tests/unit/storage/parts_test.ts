@@ -4,7 +4,6 @@ import { Buffer } from "node:buffer";
 import { crc32, crc32Within, placeSeed } from "../../../core/platform/checksum.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 import { DiskError } from "../../../core/platform/ports.ts";
-import { BLOCK_BYTES, BlockCache } from "../../../core/storage/entries/block_cache.ts";
 import { DataFile } from "../../../core/storage/entries/data_file.ts";
 import { FileLock } from "../../../core/storage/entries/data_files.ts";
 import {
@@ -361,32 +360,6 @@ Deno.test("key index: matches a Map through inserts, deletes and resizes", () =>
   assertEquals(new Map(found), twin);
 });
 
-Deno.test("block cache: returns cached blocks, respects its limit, and keeps recently used blocks", () => {
-  const random = seeded(3);
-  const cache = new BlockCache(50 * BLOCK_BYTES);
-  const put = new Map<string, Uint8Array>();
-  const memory = new Set<Uint8Array>();
-  for (let i = 0; i < 20_000; i++) {
-    const [file, number] = [random.below(3), random.below(100)];
-    const found = cache.get(file, number);
-    if (found !== undefined) {
-      assert(found === put.get(`${file} ${number}`));
-      continue;
-    }
-    const block = cache.take();
-    for (const [key, bytes] of put) if (bytes === block) put.delete(key);
-    memory.add(block);
-    put.set(`${file} ${number}`, block);
-    cache.put(file, number, block);
-  }
-  const held = Array.from({ length: 300 }, (_, i) => cache.get(Math.floor(i / 100), i % 100));
-  assertEquals([held.filter(Boolean).length, memory.size], [50, 51]);
-  for (let i = 0; i < 49; i++) cache.put(9, i, cache.take());
-  const used = [0, 1].map((number) => cache.get(9, number));
-  for (let i = 100; i < 140; i++) cache.put(9, i, cache.take());
-  assertEquals([0, 1].map((number) => cache.get(9, number)), used);
-});
-
 Deno.test("results: match a Map through inserts, replacements and drops, in any sequence order", () => {
   const random = seeded(4);
   const results = new Results();
@@ -420,28 +393,10 @@ Deno.test("crc: matches zlib for short and long inputs", () => {
   }
 });
 
-Deno.test("data file: a full cache takes a block on its second miss, so single reads evict nothing", () => {
-  const disk = new SimDisk(new TestClock(), seeded(1));
-  const cache = new BlockCache(64 * BLOCK_BYTES);
-  const file = new DataFile({ id: 1, index: 0, generation: 0, path: "data", seed: 0, disk, cache }, 0);
-  const blocks = Array.from({ length: 256 }, (_, number) => number);
-  for (const number of blocks) file.append(new Uint8Array(BLOCK_BYTES).fill(number));
-  file.flush();
-  const cached = () => blocks.filter((number) => cache.get(1, number) !== undefined);
-  const read = (number: number) =>
-    assertEquals([...file.read(number * BLOCK_BYTES + 9, 2)], [number, number]);
-  const before = cached();
-  blocks.slice(0, 100).forEach(read);
-  assertEquals([cached(), before.includes(99)], [before, false]);
-  read(99);
-  assertEquals([cached().length, cached().includes(99)], [64, true]);
-});
-
 Deno.test("data file: reads back what was appended, whenever blocks are written or refused by a full disk", () => {
   const random = seeded(5);
   const disk = new SimDisk(new TestClock(), random);
-  const cache = new BlockCache(4 * BLOCK_BYTES);
-  const parts = { id: 1, index: 0, generation: 0, path: "data", seed: 0, disk, cache };
+  const parts = { id: 1, index: 0, generation: 0, path: "data", seed: 0, disk };
   let file = new DataFile(parts, 0);
   const twin = Buffer.alloc(4 << 20);
   let size = 0;
@@ -455,11 +410,8 @@ Deno.test("data file: reads back what was appended, whenever blocks are written 
     if (random.below(20) === 0 && !flushes(file)) refused++;
     const offset = random.below(size);
     const length = Math.min(1 + random.below(20_000), size - offset);
-    for (
-      const found of [file.read(offset, length), file.peek(offset, length), file.readUncached(offset, length)]
-    ) {
-      assert(twin.subarray(offset, offset + length).equals(found), `${length} bytes at ${offset} of ${size}`);
-    }
+    const found = file.read(offset, length);
+    assert(twin.subarray(offset, offset + length).equals(found), `${length} bytes at ${offset} of ${size}`);
     if (random.below(50) > 0 || !flushes(file)) continue;
     file.close();
     file = new DataFile({ ...parts, id: i }, size);
@@ -481,7 +433,7 @@ function flushes(file: DataFile): boolean {
 /** A data file of records with values of these sizes, read back from the disk; counts the bytes that are read. */
 function fileOf(valueBytes: readonly number[]): { file: DataFile; read: () => number; disk: SimDisk } {
   const disk = new SimDisk(new TestClock(), seeded(1));
-  const parts = { id: 0, index: 0, generation: 1, path: "f", seed: 7, disk, cache: new BlockCache(1 << 14) };
+  const parts = { id: 0, index: 0, generation: 1, path: "f", seed: 7, disk };
   const written = new DataFile(parts, 0);
   const encoder = new DataRecordEncoder();
   for (const [i, length] of valueBytes.entries()) {

@@ -5,13 +5,14 @@ import { type Effect, RowType, Space } from "../../../core/keyspace/rows.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 import { KEY_BYTES_MAX } from "../../../core/platform/limits.ts";
 import { type Engine, RecordKind } from "../../../core/storage/engine.ts";
-import { effectBytes, effectsOf, encodeEffects } from "../../../core/storage/log/effects.ts";
+import { effectBytes, effectsOf } from "../../../core/storage/log/effects.ts";
 import { bareRecord, Outcome } from "../../../core/storage/log/record.ts";
 import { SimDisk } from "../../sim/world/disk.ts";
 import {
   bytesOf,
   copySlot,
   effect,
+  encodeEffects,
   many,
   openOn,
   put,

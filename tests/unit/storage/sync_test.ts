@@ -7,7 +7,6 @@ import { DiskError, type DiskFile } from "../../../core/platform/ports.ts";
 import { systemClock, systemRandom } from "../../../core/platform/system.ts";
 import { fileIndex, fnv1a32Binary } from "../../../core/ring/keys.ts";
 import { Engine } from "../../../core/storage/engine.ts";
-import { BlockCache } from "../../../core/storage/entries/block_cache.ts";
 import { DataFile } from "../../../core/storage/entries/data_file.ts";
 import { SimDisk } from "../../sim/world/disk.ts";
 import { commitAll, openOn, put, recordFor, seeded, SETTINGS, TestClock, textOf, written } from "./world.ts";
@@ -36,8 +35,7 @@ async function until(condition: () => boolean): Promise<void> {
 }
 
 function newFile(disk: SimDisk): DataFile {
-  const cache = new BlockCache(0);
-  return new DataFile({ id: 1, index: 0, generation: 1, path: "data", seed: 0, disk, cache }, 0);
+  return new DataFile({ id: 1, index: 0, generation: 1, path: "data", seed: 0, disk }, 0);
 }
 
 Deno.test("data file: only what was appended before a successful sync counts as synced", async () => {

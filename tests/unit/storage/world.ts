@@ -10,7 +10,8 @@ import {
 } from "../../../core/platform/ports.ts";
 import { fnv1a32Binary } from "../../../core/ring/keys.ts";
 import { type Effect, type RowType } from "../../../core/keyspace/rows.ts";
-import { encodeEffects, SPACES } from "../../../core/storage/log/effects.ts";
+import { bareRecord } from "../../../core/storage/log/record.ts";
+import { encodedMany, SPACES } from "../../../core/storage/log/effects.ts";
 import type { SlotState } from "../../../core/storage/entries/slot_state.ts";
 import { Engine, type EngineLimits, type LogRecord, RecordKind } from "../../../core/storage/engine.ts";
 import { scanSegment } from "../../../core/storage/log/scan.ts";
@@ -212,6 +213,10 @@ export function effect(name: string, content?: string, expiresAtMs = 0): Effect 
     : { type: type as RowType, value: bytesOf(value), expiresAtMs };
   return { space, key, row, expired: false };
 }
+
+/** The value of a `Many` record. */
+export const encodeEffects = (effects: Effect[], mayUseReserve: boolean) =>
+  encodedMany(bareRecord(RecordKind.Many, 0, 1, 1), effects, mayUseReserve).value;
 
 /** The fields of a `Many` record. */
 export const many = (...effects: Effect[]) => ({

@@ -1,0 +1,161 @@
+/** The cache of the values of hot rows. */
+
+import { assert } from "../../platform/assert.ts";
+
+const SLAB_BYTES = 16 << 10;
+/** A longer value keeps the memory into which it was read. */
+export const COPIED_BYTES_MAX = 4 << 10;
+/** No value takes more of the cache, because it would evict many others. */
+const VALUE_SHARE_MAX = 1 / 32;
+/** What an entry takes of its slab at least. That bounds `Slab.rows`. */
+const ENTRY_BYTES_MIN = 64;
+
+/** A cell has a row plus 1 (0: none), the place of its value, and the mark of the last row that missed here. */
+const [ROW, SLAB, OFFSET, MISSED, CELL_LENGTH] = [0, 1, 2, 3, 4];
+const [BYTES_PER_CELL, CELLS_MAX] = [128, 2 ** 26];
+/** Views are on the JavaScript heap, so there are few however large the cache is. */
+const [VIEW_BYTES, CELLS_PER_VIEW, VIEWS_MAX] = [128, 16, 2 ** 14];
+
+/** Its bytes are written once, so a value stays valid for its reader after it is evicted. */
+interface Slab {
+  readonly id: number;
+  readonly bytes: Uint8Array;
+  /** That of `bytes`, whose getter is slow. */
+  readonly buffer: ArrayBufferLike;
+  /** All that were ever put here. */
+  readonly rows: number[];
+  /** The cells that point here, plus 1 while it takes values. It is dropped at 0. */
+  references: number;
+}
+
+/**
+ * Verified values, by their rows in the index. Row numbers are dense, so the table is direct-mapped. Values are
+ * appended to slabs, and the oldest slab is evicted as a whole. The caller deletes a row before it changes.
+ */
+export class RowCache {
+  readonly #cells: Int32Array;
+  /** What {@link get} has last returned, and for which row plus 1. A row that has a view has a cell. */
+  readonly #views: (Uint8Array | undefined)[];
+  readonly #viewRows: Int32Array;
+  /** Oldest first. */
+  readonly #slabs = new Set<Slab>();
+  readonly #byId: (Slab | undefined)[] = [];
+  readonly #freeIds: number[] = [];
+  #open: Slab | undefined;
+  #openBytes = 0;
+  /** What further slabs may take. 0 <= #freeBytes */
+  #freeBytes: number;
+  readonly #slabBytes: number;
+  /** Negative if the cache is too small for any. */
+  readonly #valueBytesMax: number;
+  #missedBytes = 0;
+
+  constructor(private readonly bytesMax: number) {
+    const cells = 1 << Math.log2(Math.max(CELLS_PER_VIEW, Math.min(CELLS_MAX, bytesMax / BYTES_PER_CELL)));
+    const views = Math.min(VIEWS_MAX, cells / CELLS_PER_VIEW);
+    this.#cells = new Int32Array(CELL_LENGTH * cells);
+    this.#views = new Array(views).fill(undefined);
+    this.#viewRows = new Int32Array(views);
+    this.#freeBytes = Math.max(0, bytesMax - this.#cells.byteLength - VIEW_BYTES * views);
+    this.#slabBytes = Math.min(SLAB_BYTES, Math.floor(this.#freeBytes / 4));
+    this.#valueBytesMax = this.#slabBytes < ENTRY_BYTES_MIN ? -1 : VALUE_SHARE_MAX * bytesMax;
+  }
+
+  has(row: number): boolean {
+    return this.#slabs.size > 0 && this.#cells[this.#cellOf(row) + ROW] === row + 1;
+  }
+
+  /** The row's value, which has this length. For a hot row it is the same array each time. */
+  get(row: number, length: number): Uint8Array | undefined {
+    const view = row & this.#views.length - 1;
+    if (this.#viewRows[view] === row + 1) return this.#views[view];
+    if (!this.has(row)) return undefined;
+    const cell = this.#cellOf(row), { buffer } = this.#byId[this.#cells[cell + SLAB]!]!;
+    this.#viewRows[view] = row + 1;
+    return this.#views[view] = new Uint8Array(buffer, this.#cells[cell + OFFSET]!, length);
+  }
+
+  /**
+   * Notes a miss, and returns whether to cache the value. It displaces others only on its second recent miss, so random
+   * reads of much data copy little, and evict few hot rows.
+   */
+  admits(row: number, length: number): boolean {
+    if (length > this.#valueBytesMax) return false;
+    const cells = this.#cells, cell = this.#cellOf(row);
+    if (cells[cell + ROW] === 0 && this.#freeBytes >= length + this.#slabBytes) return true;
+    // Marks change whenever the misses would have filled the cache.
+    this.#missedBytes += length + ENTRY_BYTES_MIN;
+    const mark = row + 1 ^ Math.imul(this.#missedBytes / this.bytesMax, 0x9e3779b1);
+    return cells[cell + MISSED] === (cells[cell + MISSED] = mark);
+  }
+
+  /** Above {@link COPIED_BYTES_MAX}, the value's buffer is kept, and must hold little else. */
+  set(row: number, value: Uint8Array): void {
+    const cells = this.#cells, cell = this.#cellOf(row);
+    if (cells[cell + ROW] !== 0) this.delete(cells[cell + ROW]! - 1);
+    if (value.length > this.#valueBytesMax) return;
+    const isCopied = value.length <= COPIED_BYTES_MAX, bytes = Math.max(ENTRY_BYTES_MIN, value.length);
+    const slab = isCopied ? this.#slabWithRoom(bytes) : this.#addSlab(value.buffer);
+    cells[cell + ROW] = row + 1;
+    cells[cell + SLAB] = slab.id;
+    cells[cell + OFFSET] = isCopied ? this.#openBytes : value.byteOffset;
+    slab.rows.push(row);
+    slab.references++;
+    if (!isCopied) return;
+    slab.bytes.set(value, this.#openBytes);
+    this.#openBytes += bytes;
+  }
+
+  /** Returns whether the row was cached. */
+  delete(row: number): boolean {
+    if (!this.has(row)) return false;
+    const cell = this.#cellOf(row), view = row & this.#views.length - 1;
+    this.#cells[cell + ROW] = 0;
+    this.#release(this.#byId[this.#cells[cell + SLAB]!]!);
+    if (this.#viewRows[view] !== row + 1) return true;
+    this.#viewRows[view] = 0;
+    this.#views[view] = undefined;
+    return true;
+  }
+
+  #cellOf(row: number): number {
+    return CELL_LENGTH * row & this.#cells.length - 1;
+  }
+
+  #slabWithRoom(bytes: number): Slab {
+    if (this.#open !== undefined && this.#openBytes + bytes <= this.#slabBytes) return this.#open;
+    this.#close();
+    this.#open = this.#addSlab(new ArrayBuffer(this.#slabBytes));
+    this.#open.references++;
+    this.#openBytes = 0;
+    return this.#open;
+  }
+
+  #close(): void {
+    if (this.#open !== undefined) this.#release(this.#open);
+    this.#open = undefined;
+  }
+
+  #addSlab(buffer: ArrayBufferLike): Slab {
+    while (this.#freeBytes < buffer.byteLength) this.#evict(this.#slabs.values().next().value!);
+    const id = this.#freeIds.pop() ?? this.#byId.length;
+    const slab = this.#byId[id] = { id, bytes: new Uint8Array(buffer), buffer, rows: [], references: 0 };
+    this.#slabs.add(slab);
+    this.#freeBytes -= buffer.byteLength;
+    return slab;
+  }
+
+  #evict(slab: Slab): void {
+    if (slab === this.#open) this.#close();
+    for (const row of slab.rows) if (this.#cells[this.#cellOf(row) + SLAB] === slab.id) this.delete(row);
+    assert(slab.references === 0, "no cell points to an evicted slab");
+  }
+
+  #release(slab: Slab): void {
+    if (--slab.references > 0) return;
+    this.#slabs.delete(slab);
+    this.#byId[slab.id] = undefined;
+    this.#freeIds.push(slab.id);
+    this.#freeBytes += slab.bytes.length;
+  }
+}
