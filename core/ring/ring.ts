@@ -25,6 +25,8 @@ export const FINE_SKIPPING_LEVEL = 3;
 export const TRANSACTIONS_LEVEL = 3;
 /** From this level on, a cluster may have large values, large commands and eviction. */
 export const LARGE_LEVEL = 4;
+/** From this level on, nodes read each other's keys without grants. */
+export const PEEKS_LEVEL = 4;
 /** From this level on, users may have ACL rules, and nodes enforce rights without TLS too. */
 export const ACL_LEVEL = 4;
 

@@ -228,9 +228,13 @@ export class Dispatcher implements BatchesListener {
     if (error !== undefined) return void unit.finish(refusal(error));
     // A read joins a write batch only here, because its reply is then logged.
     if (earlier !== undefined) {
-      const mayJoin = earlier.slot === slot && (earlier.writes || !unit.writes) && earlier.hasSpaceFor(unit);
-      return mayJoin ? earlier : undefined;
+      if (unit.writes && !earlier.writes || !earlier.hasSpaceFor(unit)) return undefined;
+      if (earlier.slot === slot) return earlier;
+      const mayCarry = !earlier.writes && lane.order === "strict" && this.upstreams.mayPeek &&
+        slot === this.routes.homeOf(unit);
+      return mayCarry && lane.carried.add(unit) ? earlier : undefined;
     }
+    lane.carried.begin(unit);
     const upstream = this.upstreams.ready(slot, lane.wake);
     if (upstream === undefined || slot === undefined) return undefined;
     const traffic = unit.isLong ? "long" : "short";
@@ -346,7 +350,9 @@ export class Dispatcher implements BatchesListener {
     unit.age = age;
     unit.isBehindLong ||= isBehindLong === true;
     if (isBehindLong) lane.progressMs = nowMs;
-    if (slot !== undefined) this.routes.redirect(unit, slot);
+    const wasCarried = lane.carried.notDone(unit, isHeldBack);
+    if (wasCarried && slot === unit.home) unit.slot = slot;
+    else if (slot !== undefined) this.routes.redirect(unit, slot);
     else if (isLong) this.routes.lengthen(unit);
     else if (needsScript) {
       if (unit.sendsScripts) {

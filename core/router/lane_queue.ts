@@ -3,6 +3,7 @@
 import type { CommandError } from "../keyspace/redis/reply.ts";
 import type { Cancel } from "../platform/ports.ts";
 import { behindFailure, tryAgain, unknown } from "./errors.ts";
+import { CarriedReads } from "./carried_reads.ts";
 import type { PendingUnit } from "./pending_unit.ts";
 import type { Order } from "./order.ts";
 
@@ -15,6 +16,7 @@ export class LaneQueue {
   units: PendingUnit[] = [];
   /** When its oldest unit last completed, moved up or was worked on. The units behind it have made progress until then. */
   progressMs = 0;
+  readonly carried = new CarriedReads();
   /** The next flush will look at it. */
   isAwake = false;
   timer: { readonly atMs: number; readonly cancel: Cancel } | undefined;

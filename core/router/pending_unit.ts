@@ -61,6 +61,8 @@ export class PendingUnit {
   gatheredAt: number | undefined;
   /** The gathered batches that failed as a whole while it was the first of its connection. */
   failedGatherings = 0;
+  /** Its place, from 1, among the reads that its batch carries for its connection; 0: it is not carried. */
+  carriedAs = 0;
   redirects = 0;
   stay = false;
   age = 0;

@@ -6,7 +6,7 @@ import { REQUEST_BYTES_MAX, UPLOAD_BYTES_MAX } from "../keyspace/redis/unit.ts";
 import { KvError, UnreachableError } from "../platform/errors.ts";
 import { Listeners } from "../platform/listeners.ts";
 import { fnv1a32Binary, slotOf } from "../ring/keys.ts";
-import { keyOf, LARGE_LEVEL, membersOf, type Ring, TRANSACTIONS_LEVEL } from "../ring/ring.ts";
+import { keyOf, LARGE_LEVEL, membersOf, PEEKS_LEVEL, type Ring, TRANSACTIONS_LEVEL } from "../ring/ring.ts";
 import { Upstream, type UpstreamListener } from "./upstream.ts";
 import type { Invalidation, Published } from "../../proto/gen/kv/v1/redis.ts";
 
@@ -120,6 +120,11 @@ export class Upstreams implements RingListener, UpstreamListener {
     // The user may have been added again.
     upstream.open();
     return upstream.lastError;
+  }
+
+  /** Whether all owners read the keys of other slots without grants. */
+  get mayPeek(): boolean {
+    return (this.#source.current?.level ?? 0) >= PEEKS_LEVEL;
   }
 
   /** Why the nodes take no unit of this size. */

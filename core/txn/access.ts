@@ -4,7 +4,6 @@ import type { RowName } from "../keyspace/rows.ts";
 import { type Grantor, isAtLargeUnit, isOverdue } from "./grantor.ts";
 import type { Holder } from "./holder.ts";
 import type { Name } from "./names.ts";
-import type { Peek } from "./peek.ts";
 import type { SlotParts } from "./slot.ts";
 
 /** A unit's claim on a key. */
@@ -15,8 +14,6 @@ export interface Claim {
   /** What to ask for if that is another slot: the key, or its group. */
   readonly name: Name;
   readonly writes: boolean;
-  /** Defined if the key is read without a grant. */
-  readonly peek?: Peek | undefined;
 }
 
 /** Shared by the units and the native operations of one slot. */

@@ -1,6 +1,8 @@
 /** The keys that the running unit has touched. */
 
+import type { ClockReading } from "../keyspace/context.ts";
 import type { Claim } from "./access.ts";
+import type { ForeignRows, HeldRow, Need } from "./foreign_rows.ts";
 
 /** Up to so many claims are searched one by one, which is faster than building a Map. */
 const UNINDEXED_MAX = 4;
@@ -12,6 +14,27 @@ export interface KeyClaim extends Claim {
   readonly bareKey: string;
   readonly hash: number;
   holds: boolean;
+  readonly peek: Peek | undefined;
+}
+
+/** A read of a key's committed state, without a grant. See peeks/README.md. */
+export interface Peek {
+  /** The position in the log of the key's slot that its rows are of. */
+  readonly epoch: number;
+  readonly lsn: number;
+  /** It is known to hold in the turn of its run. */
+  readonly isCurrent: boolean;
+  /** The rows of its position can no longer be read. */
+  readonly isLost: boolean;
+  /** Defined if its rows come from another node. */
+  readonly fetched: ForeignRows | undefined;
+  /** The slot's clock less Unix time. */
+  readonly offsetMs: number;
+  /** The key's owner is yet to count it, for eviction. */
+  isUse: boolean;
+  /** The key's row, or one of its pages. Undefined, here and for the clock: it is a miss. */
+  read(claim: KeyClaim, space: number, key: string, need: Need): HeldRow | undefined;
+  clock(): ClockReading | undefined;
 }
 
 /** Claims are found by the bare key, so that an access builds and hashes no name. */

@@ -29,7 +29,7 @@ export interface Wanted {
   readonly upcoming?: (() => Iterable<string>) | undefined;
 }
 
-/** The keys that its methods are given must be held. */
+/** The keys that its methods are given must be held, or peeked at. */
 export class Fetches {
   /** The bytes that each request expects, and their sum. */
   readonly #inFlight = new Map<object, number>();

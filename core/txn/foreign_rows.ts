@@ -5,7 +5,7 @@ import { decodeUint, NUMBER_BYTES } from "../keyspace/tree/page.ts";
 import { ID_BYTES, pageName } from "../keyspace/tree/names.ts";
 import { bytesFromBinary, readBinary } from "../platform/bytes.ts";
 import type { AppendedRow } from "../replication/appender.ts";
-import { bytesOf, committedRow, fromForeignRow, isFileFree, type SlotParts } from "./slot.ts";
+import { bytesOf, committedRow, fromForeignRow, isFileFree, isWhole, type SlotParts } from "./slot.ts";
 import type { FetchReply, Mark } from "../../proto/gen/kv/v1/txn.ts";
 
 /** A fetch without a reply is sent again after the first time, then twice as late each time. */
@@ -53,7 +53,12 @@ export class ForeignRows {
   /** When the last fetch was sent, unless a reply has come since. */
   #unansweredMs = -Infinity;
 
-  constructor(private readonly parts: SlotParts, private readonly grantor: number) {}
+  /** @param reader given if these are the fetched rows of one peek */
+  constructor(
+    private readonly parts: SlotParts,
+    private readonly grantor: number,
+    private readonly reader?: Mark,
+  ) {}
 
   /**
    * The row; undefined if it must be fetched.
@@ -187,9 +192,7 @@ export class ForeignRows {
 
   /** Whether this node has the grantor's slot, whole and recent enough. */
   get hasReplica(): boolean {
-    const { committedLsn, fuzzyThroughLsn, damage, busy } = this.parts.engine.slot(this.grantor);
-    return committedLsn >= this.grantorLsn && committedLsn >= fuzzyThroughLsn && damage === undefined &&
-      busy === undefined;
+    return this.reader === undefined && isWhole(this.parts.engine, this.grantor, this.grantorLsn);
   }
 
   #isInReplica(key: string): boolean {
@@ -212,6 +215,7 @@ export class ForeignRows {
       rows: [name, ...others].map(bytesFromBinary),
       isBrief: need === "head",
       epoch: owner.epoch,
+      reader: this.reader,
       sentMs: this.#unansweredMs = nowMs,
     };
     send(owner.slot, this.grantor, { $case: "fetch", fetch: asked });

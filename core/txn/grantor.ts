@@ -11,6 +11,7 @@ import {
   compareMarks,
   isFileFree,
   NO_MARK,
+  type NodeParts,
   type SlotParts,
   STUCK_MS,
   toForeignRow,
@@ -52,12 +53,12 @@ export interface Delegation {
 }
 
 /** Whether its holder has been asked in vain for so long that it is probably unavailable. */
-export function isOverdue({ endLsn, recalledMs, wantedSinceMs }: Delegation, { pace }: SlotParts): boolean {
+export function isOverdue({ endLsn, recalledMs, wantedSinceMs }: Delegation, { pace }: NodeParts): boolean {
   return endLsn === Infinity && recalledMs - wantedSinceMs >= pace.scale(STUCK_MS);
 }
 
 /** Whether a large unit has it, whose holder is alive. That may take long, so those who wait move their deadlines. */
-export function isAtLargeUnit(delegation: Delegation, parts: SlotParts): boolean {
+export function isAtLargeUnit(delegation: Delegation, parts: NodeParts): boolean {
   return delegation.holder >= parts.config.msn && delegation.endLsn === Infinity &&
     !isOverdue(delegation, parts);
 }
@@ -72,6 +73,8 @@ interface Wish {
 
 /** The grants are rows of the slot, so they survive failovers. This class indexes them by name. */
 export class Grantor {
+  /** The last record with pages of a large unit. Those come in parts, so an earlier state may have half a collection. */
+  partialLsn = 0;
   /** Of overlapping names, those with endLsn = Infinity have one holder. */
   readonly #delegations = new NameMap<Delegation[]>();
   /** By holder: the epoch and time of its last logged exchange. */
@@ -205,7 +208,7 @@ export class Grantor {
   }
 
   /** Sends committed rows, and the slot's clock. The holder decides whether they are recent enough. */
-  fetch(holder: number, { key, rows: names, epoch, sentMs, isBrief = false }: Fetch): void {
+  fetch(holder: number, { key, rows: names, epoch, sentMs, isBrief = false, reader }: Fetch): void {
     const { engine, owner: { slot, committedLsn: lsn, canServe }, send } = this.parts;
     const rows: ForeignRow[] = [];
     let bytes = 0;
@@ -218,11 +221,18 @@ export class Grantor {
       bytes += bytesOf(effect);
     }
     const clock = canServe ? { epoch, sentMs, ...timesOf(this.parts, slot) } : undefined;
-    send(slot, holder, { $case: "fetchReply", fetchReply: { key, rows, lsn, clock } });
+    const peek = reader &&
+      {
+        reader,
+        epoch: this.parts.owner.epoch,
+        changedLsn: engine.changedLsn(slot, key[0]!, readBinary(key, 1)),
+      };
+    send(slot, holder, { $case: "fetchReply", fetchReply: { key, rows, lsn, clock, peek } });
   }
 
   /** The log has lost its records from `fromLsn` on. */
   rejected(fromLsn: number): void {
+    this.partialLsn = Math.min(this.partialLsn, fromLsn - 1);
     for (const delegation of this.delegationsIn({})) {
       if (delegation.startLsn >= fromLsn) delegation.endLsn = 0;
       else if (delegation.endLsn >= fromLsn) delegation.endLsn = Infinity;
@@ -284,6 +294,9 @@ export class Grantor {
     } catch (error) {
       if (error instanceof KvError) return undefined;
       throw error;
+    }
+    if (holder >= this.parts.config.msn && effects.some(({ space }) => space === Space.Pages)) {
+      this.partialLsn = grant.lsn;
     }
     engine.victims.tick();
     const names = new Set(grant.names.map((name) => readBinary(name)));

@@ -1,9 +1,9 @@
 /** What a holder knows of its grantor's clock. */
 
-import type { ClockReading } from "../keyspace/context.ts";
+import { type ClockReading, NO_SKEW } from "../keyspace/context.ts";
 import { CLOCK_DRIFT, SKEW_MS } from "../platform/timing.ts";
 import type { NodeParts, SlotParts } from "./slot.ts";
-import type { ExchangeReply, FetchReply } from "../../proto/gen/kv/v1/txn.ts";
+import type { ExchangeReply, FetchedClock, FetchReply } from "../../proto/gen/kv/v1/txn.ts";
 
 /** A reading of the grantor's clock is used for this long. Its error grows by up to 20 % of its age. */
 export const CLOCK_AGE_MS_MAX = 250;
@@ -24,6 +24,16 @@ export function timesOf({ ownership: { clocks } }: NodeParts, slot: number): Slo
   return { nowMs: clocks.now(slot), dueMs: clocks.expiryAfter(slot, 0), offsetMs: clocks.offsetMs(slot) };
 }
 
+/** The clock of a slot that this node owns, in Unix time. */
+export function readingOf(
+  { ownership: { clocks } }: NodeParts,
+  slot: number,
+  offsetMs: number,
+): ClockReading {
+  const latestMs = Math.ceil(clocks.expiryAfter(slot, 0) - offsetMs);
+  return { earliestMs: Math.floor(clocks.now(slot) - offsetMs), latestMs, skew: NO_SKEW };
+}
+
 /** The holder's time before which the grantor has not read its clock, if it has kept the request for `keptMs`. */
 export function notBeforeMs(sentMs: number, keptMs: number): number {
   return sentMs + (1 - CLOCK_DRIFT) * keptMs;
@@ -37,6 +47,13 @@ export class GrantorClock {
   #delayed = 0;
 
   constructor(private readonly parts: SlotParts, private readonly grantor: number) {}
+
+  /** With one reading, which has just come. */
+  static of(parts: SlotParts, grantor: number, fetched: FetchedClock): GrantorClock {
+    const clock = new GrantorClock(parts, grantor);
+    clock.#take(fetched, fetched.sentMs);
+    return clock;
+  }
 
   /** The grantor's slot clock less Unix time. */
   get offsetMs(): number {

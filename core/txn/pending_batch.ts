@@ -17,6 +17,7 @@ import type { Batch, BatchWaiter, RunnableUnit } from "./batch.ts";
 import type { LargeHolders } from "./large/holders.ts";
 import { LargeRun } from "./large/run.ts";
 import { messagesRow } from "./messages.ts";
+import { BatchPeeker } from "./peeks/batch_peeker.ts";
 import { ageOf, priorityOf } from "./pins.ts";
 import { isLong, MANY_NAMES, mayBeLarge, RECORD_ROWS_MAX, Run } from "./run.ts";
 import type { Miss } from "./run_rows.ts";
@@ -75,6 +76,7 @@ export class PendingBatch implements Waiting {
   /** The Unix time of its last run, if that is to be kept. */
   #keptTimeMs = -Infinity;
   #hasRecord = false;
+  readonly #peeker: BatchPeeker | undefined;
   #polledMs = -Infinity;
   /** The fewest misses of the last run that a poll has found open. */
   #openMisses = 0;
@@ -94,6 +96,9 @@ export class PendingBatch implements Waiting {
     this.priority = priorityOf(this.#ages.reduce((a, b) => Math.min(a, b), this.#ages[0] ?? 0), batch.slot);
     this.#arrivedMs = this.#progressMs = this.#activeMs = nowMs;
     this.#hash = mix(batch.requestHash, fnv1a32Binary(batch.caller.name)) || 1;
+    if (batch.kind === "read" && parts.config.msn > 1) {
+      this.#peeker = new BatchPeeker(parts, batch, isLong(batch));
+    }
   }
 
   /** Before the first poll. The unit is new, and so the youngest. */
@@ -103,6 +108,7 @@ export class PendingBatch implements Waiting {
   }
 
   fail(error: Error): void {
+    this.#peeker?.close();
     this.#dropSliced();
     this.#large?.close();
     this.waiter.failed(asKvError(error));
@@ -137,7 +143,7 @@ export class PendingBatch implements Waiting {
     if (isLong(batch)) return this.#isKnownLarge ? this.#enlarge(nowMs) : this.#runSlice(nowMs);
     const run = (begun ?? this.newRun()).execute();
     // The other units of the batch need not wait for a long one.
-    return this.#ran(run, isLast || run.isBehindLong && !isTransaction, nowMs);
+    return this.#ran(run, isLast && nowMs >= this.#lastRunMs || run.isBehindLong && !isTransaction, nowMs);
   }
 
   /** A batch that still waits has no record, so its writes are dropped. */
@@ -148,6 +154,7 @@ export class PendingBatch implements Waiting {
     }
     this.#dropSliced();
     this.#large?.close();
+    this.#peeker?.close();
     const error = new KvError("refused", "Script killed by user with SCRIPT KILL; nothing was done");
     this.#reply(Outcome.Replied, [{ result: { $case: "refused", refused: errorToDetail(error) } }]);
     return true;
@@ -162,13 +169,26 @@ export class PendingBatch implements Waiting {
     // Giving up costs two more runs, and helps only the batch's other connections.
     const isShared = this.batch.units.some(({ connection }, _, all) => connection !== all[0]!.connection);
     const sinceMs = this.#activeMs + extraMs / (isShared ? 8 : 2);
-    return Math.min(sinceMs, this.#arrivedMs + extraMs) + waitMsOf(this.batch, this.parts);
+    // What peeks have fetched would be lost with the batch.
+    const peekedMs = (this.#peeker?.activeMs ?? -Infinity) + extraMs;
+    return Math.max(Math.min(sinceMs, this.#arrivedMs + extraMs), peekedMs) +
+      waitMsOf(this.batch, this.parts);
   }
 
   newRun(): Run {
     const wallMs = Math.floor(this.parts.clock.wallMs());
     const nowMs = Math.abs(wallMs - this.#keptTimeMs) < KEPT_TIME_MS_MAX ? this.#keptTimeMs : wallMs;
-    return new Run(this.parts, this.parts.access, this.batch, this.#ages, this.#drawn, this.priority, nowMs);
+    const run = new Run(
+      this.parts,
+      this.parts.access,
+      this.batch,
+      this.#ages,
+      this.#drawn,
+      this.priority,
+      nowMs,
+    );
+    run.rows.peeker = this.#peeker?.next();
+    return run;
   }
 
   /** Repeats the requests for what the last run has missed. Returns whether all of it can be had now. */
@@ -226,6 +246,7 @@ export class PendingBatch implements Waiting {
       replayer = this.#replayer();
     assert(isLong(batch), "a large unit is alone in its batch");
     this.#dropSliced();
+    this.#peeker?.close();
     parts.pins.release(this);
     this.#large = new LargeRun(parts, parts.largeHolders, {
       batch,
@@ -296,8 +317,12 @@ export class PendingBatch implements Waiting {
         }
         this.#reply(outcome, run.results);
       };
-      owner.whenReadable(run.rows.pendingLsn, { done: reply, failed: (error) => this.fail(notDone(error)) });
+      owner.whenReadable(run.rows.pendingLsn, {
+        done: this.#validating(run, reply),
+        failed: (error) => this.fail(notDone(error)),
+      });
     }
+    this.#peeker?.close();
     for (const { key, slot } of run.claims) access.holder.find(slot)?.used(key, nowMs);
     if (batch.kind === "reserve") {
       const writable = run.claims.filter(({ writes }) => writes);
@@ -307,6 +332,7 @@ export class PendingBatch implements Waiting {
     const oldest = Math.min(
       ...run.results.map(({ result }) => result?.$case === "notDone" ? result.notDone.age : Infinity),
     );
+    this.#peeker?.giveUp(oldest);
     const renew = () => run.misses.forEach((isResolved) => isResolved());
     waiters.reserve(
       priorityOf(oldest, batch.slot),
@@ -315,6 +341,27 @@ export class PendingBatch implements Waiting {
       renew,
     );
     return true;
+  }
+
+  /**
+   * What to call in place of `reply` once the records have committed that the run depends on. It takes effect then, or in
+   * its own turn if there are none. Each peek must be known to hold at or after that moment.
+   */
+  #validating({ peeked, hasEffects, rows }: Run, reply: () => void): () => void {
+    if (peeked.length === 0) return reply;
+    const isDelayed = hasEffects || rows.pendingLsn > this.parts.owner.committedLsn;
+    const unproven = isDelayed ? peeked : peeked.filter(({ peek }) => !peek!.isCurrent);
+    if (unproven.length === 0) return reply;
+    return () => this.#peeker!.validate(unproven, (isValid) => isValid ? reply() : this.#beginAgain());
+  }
+
+  /** Only for a read, whose record has nothing but expiries. */
+  #beginAgain(): void {
+    const { owner, waiters, clock, wake } = this.parts;
+    if (owner.state === "closed") return this.fail(owner.readRefusal()!);
+    [this.#misses, this.#missed, this.#hasRecord, this.#activeMs] = [[], [], false, clock.monotonicMs()];
+    waiters.add(this);
+    wake();
   }
 
   /** What must hold in the turn in which a run takes effect. */
@@ -361,10 +408,11 @@ export class PendingBatch implements Waiting {
     const appendedMs = clock.monotonicMs();
     // The run itself is not kept until the commit.
     const { messages, results, isReadOnly } = run;
+    const answer = this.#validating(run, () => this.#reply(outcome, results));
     const done = () => {
       pace.committed(clock.monotonicMs() - appendedMs);
       for (const send of messages) send(subscribers(), { slot: batch.slot, epoch: owner.epoch, lsn });
-      this.#reply(outcome, results);
+      answer();
     };
     owner.appender.whenCommitted(lsn, {
       done,

@@ -15,13 +15,14 @@ import { LostValue } from "../storage/entries/corrupt_row.ts";
 import type { Claim, KeyAccess } from "./access.ts";
 import { AHEAD_BYTES_MAX, allowsLongValues, bytesAhead } from "./ahead.ts";
 import type { Batch, Message, RunnableUnit, Subscribers } from "./batch.ts";
+import type { KeyClaim } from "./claims.ts";
 import { NAME_BYTES_MAX } from "./holding.ts";
 import { checkChannel } from "./key_checks.ts";
 import { TRIALS } from "./large/reruns.ts";
 import { isLargeClaim, isLargeWork } from "./large/thresholds.ts";
 import { bytesOfMessage } from "./messages.ts";
 import { type Name, partOf, slotOfName } from "./names.ts";
-import { CurrentPeeker } from "./peek.ts";
+import { CurrentPeeker } from "./peeks/peeker.ts";
 import { type Miss, type RunHooks, RunRows } from "./run_rows.ts";
 import type { SlotParts } from "./slot.ts";
 import type { MessagePlace } from "../../proto/gen/kv/v1/redis.ts";
@@ -95,6 +96,8 @@ export class Run implements RunHooks {
   readonly missedClaims: Claim[] = [];
   /** Of the units that are done. */
   readonly claims: Claim[] = [];
+  /** Of the units that are done or refused. Claims with a peek are in neither of the lists above. */
+  readonly peeked: KeyClaim[] = [];
   readonly isReadOnly: boolean;
   readonly reserves: boolean;
   readonly following: Context["following"];
@@ -278,8 +281,8 @@ export class Run implements RunHooks {
   }
 
   /** Runs a unit as a trial. Returns its claims; undefined if it will not be done in this batch. */
-  #try(unit: RunnableUnit, index: number): readonly Claim[] | undefined {
-    if (unit.keys.length >= MANY_NAMES || this.#betterSlot(unit) !== undefined) return undefined;
+  #try(unit: RunnableUnit, index: number): readonly KeyClaim[] | undefined {
+    if (unit.keys.length >= MANY_NAMES || this.#betterSlot(unit, index) !== undefined) return undefined;
     this.rows.next(true);
     try {
       const result = this.#begin(unit, index);
@@ -297,13 +300,13 @@ export class Run implements RunHooks {
     return misses.length === 0 ? claims.all : [...claims.all, ...this.#prefetch()];
   }
 
-  #prefetch(): Claim[] {
+  #prefetch(): KeyClaim[] {
     return this.rows.prefetch(this.#unit!.keys.slice(0, RECORD_ROWS_MAX));
   }
 
-  #waitFor(claims: Iterable<Claim>): void {
+  #waitFor(claims: Iterable<KeyClaim>): void {
     for (const miss of this.rows.misses) this.misses.push(miss);
-    for (const claim of claims) this.missedClaims.push(claim);
+    for (const claim of claims) if (claim.peek === undefined) this.missedClaims.push(claim);
   }
 
   spend(fuel: number): void {
@@ -345,7 +348,7 @@ export class Run implements RunHooks {
 
   /** Runs one unit. Unless it is done, it leaves no effect. */
   #attempt(unit: RunnableUnit, index: number): Attempted | Steps<Attempted> {
-    const slot = this.#betterSlot(unit);
+    const slot = this.#betterSlot(unit, index);
     if (slot !== undefined) return { slot };
     this.#savepoint();
     this.rows.next(false);
@@ -404,7 +407,7 @@ export class Run implements RunHooks {
     if (outcome instanceof Uint8Array && rows.misses.length === 0 && overflow === undefined) {
       if (this.#lacksMemory()) return this.#rollBack(), refused("disk-full", MEMORY_FULL);
       this.#replyBytes += outcome.length + 8;
-      for (const claim of rows.claims.all) this.claims.push(claim);
+      for (const claim of rows.claims.all) (claim.peek === undefined ? this.claims : this.peeked).push(claim);
       if (this.#unit!.onlyInspects?.() !== true) rows.touch();
       return { result: { $case: "done", done: outcome } };
     }
@@ -413,6 +416,8 @@ export class Run implements RunHooks {
     if (outcome instanceof ScriptMissing) return { needsScript: true };
     if (outcome === TOO_LONG) return { isLong: true };
     if (rows.misses.length > 0) return this.#missed(outcome);
+    // A refusal may stem from rows that never existed together.
+    for (const claim of rows.claims.all) if (claim.peek !== undefined) this.peeked.push(claim);
     if (outcome instanceof Refusal) return refused(outcome.code, outcome.message);
     // It may fit into a record of its own.
     return overflow !== undefined && before.isEmpty ? refused("too-large", overflow) : {};
@@ -504,7 +509,7 @@ export class Run implements RunHooks {
   }
 
   #missed(outcome: Uint8Array | Abort): Attempted {
-    const claims: readonly Claim[] = this.rows.claims.all;
+    const claims = this.rows.claims.all.filter(needsMessages);
     // The keys of a group need one name per slot, however many they are.
     const names = new Map(claims.map((claim) => [partOf(claim.name, claim.slot), claim]));
     const bytes = new Map<number, number>();
@@ -526,7 +531,9 @@ export class Run implements RunHooks {
       return refused("too-large", `the command touches more than ${limit}`);
     }
     // A trial that has reached a limit would not get to its further keys.
-    const ahead = outcome instanceof Refusal || outcome === TOO_LARGE ? [] : this.#prefetch();
+    const ahead = outcome instanceof Refusal || outcome === TOO_LARGE
+      ? []
+      : this.#prefetch().filter(needsMessages);
     const { connection, isLong } = this.#unit!;
     for (const claim of ahead) names.set(partOf(claim.name, claim.slot), claim);
     const isCostly = names.size >= MANY_NAMES || this.#fuel - this.#unitStart > TRIAL_FUEL_MAX;
@@ -537,7 +544,8 @@ export class Run implements RunHooks {
     const nowMs = this.parts.clock.monotonicMs();
     const isBehindLong = this.beganMs === undefined &&
       claims.some((claim) =>
-        this.parts.longRuns.use(claim.key, claim.slot) || this.access.isBehindLarge(claim, nowMs)
+        claim.peek === undefined &&
+        (this.parts.longRuns.use(claim.key, claim.slot) || this.access.isBehindLarge(claim, nowMs))
       );
     this.isBehindLong ||= isBehindLong;
     if (isBehindLong) return { isBehindLong };
@@ -560,7 +568,7 @@ export class Run implements RunHooks {
   }
 
   /** Any slot can run any unit. It is cheaper where its keys are. */
-  #betterSlot(unit: RunnableUnit): number | undefined {
+  #betterSlot(unit: RunnableUnit, index = 0): number | undefined {
     const { owner: { slot: here }, config: { msn } } = this.parts;
     const { grantor, holder } = this.access;
     if (unit.stay || msn === 1 || unit.keys.length === 0) return undefined;
@@ -575,7 +583,9 @@ export class Run implements RunHooks {
       hasAny ||= slot === here || holder.find(slot)?.has(key) === true;
       lowest = Math.min(lowest, slot);
     }
-    return hasAny || group !== undefined && slotOfName(group, msn) === here ? undefined : lowest;
+    if (hasAny || group !== undefined && slotOfName(group, msn) === here) return undefined;
+    const isPipelined = index > 0 && this.batch.units[index - 1]!.connection === unit.connection;
+    return isPipelined && this.rows.peeker?.carries(keys) ? undefined : lowest;
   }
 
   #newContext(nowMs: number): Context {
@@ -612,6 +622,11 @@ export class Run implements RunHooks {
       },
     };
   }
+}
+
+/** False for a peek at rows that this node has. */
+function needsMessages({ peek }: KeyClaim): boolean {
+  return peek === undefined || peek.fetched !== undefined;
 }
 
 function refused(code: KvError["code"], message: string): Required<CommandResult> {

@@ -27,13 +27,14 @@ import type { Caller } from "../platform/ports.ts";
 import type { AppendedRow } from "../replication/appender.ts";
 import { fnv1a32Binary, slotOf } from "../ring/keys.ts";
 import type { Claim, KeyAccess } from "./access.ts";
-import { Claims, type KeyClaim } from "./claims.ts";
+import { Claims, type KeyClaim, type Peek } from "./claims.ts";
 import { Fetches, type Wanted } from "./fetches.ts";
-import type { Need } from "./foreign_rows.ts";
+import type { ForeignRows, Need } from "./foreign_rows.ts";
+import { readingOf } from "./grantor_clock.ts";
 import { checkLimits, checkRight, isValid } from "./key_checks.ts";
 import { isGroup, type Name } from "./names.ts";
 import { Overlay } from "./overlay.ts";
-import { type Peek, type Peeker, readingOf } from "./peek.ts";
+import type { Peeker } from "./peeks/peeker.ts";
 import { RunDatabases } from "./run_databases.ts";
 import { isFileFree, type SlotParts } from "./slot.ts";
 import { expireWholeHash, timerEffect } from "../keyspace/timers.ts";
@@ -142,7 +143,7 @@ export class RunRows implements Rows {
    * A trial may end early, as a script does that adds up absent values. This asks for and fetches the declared keys that it
    * has not reached, and returns their claims. If it goes from one collection to the next, their pages are guessed too.
    */
-  prefetch(declared: readonly RowName[]): Claim[] {
+  prefetch(declared: readonly RowName[]): KeyClaim[] {
     if (this.isQuiet) return [];
     const ahead = declared.flatMap((name) => this.#prefetchKey(name) ?? []), missed = this.#pagesMissed;
     if (missed === undefined || declared.length < KEYS_PER_PAGE_MISS * missed.size) return ahead;
@@ -154,9 +155,14 @@ export class RunRows implements Rows {
 
   #guessPages(claim: KeyClaim): void {
     const holding = this.access.holder.find(claim.slot);
-    if (holding?.has(claim.key) !== true) return;
+    const rows = claim.peek !== undefined
+      ? claim.peek.fetched
+      : holding?.has(claim.key)
+      ? holding.rows
+      : undefined;
+    if (rows === undefined) return;
     try {
-      this.#guess(claim, Space.Pages, (this.#fetches ??= new Fetches()).pagesToGuess(holding.rows, claim));
+      this.#guess(claim, Space.Pages, (this.#fetches ??= new Fetches()).pagesToGuess(rows, claim));
     } catch (error) {
       // The unit reports that if it reads the collection.
       if (!(error instanceof DamagedCollection)) throw error;
@@ -165,6 +171,11 @@ export class RunRows implements Rows {
 
   #guess(claim: KeyClaim, space: number, keys: readonly string[]): void {
     const { access, parts: { owner }, run: { priority } } = this, fetches = this.#fetches ??= new Fetches();
+    if (claim.peek !== undefined) {
+      if (claim.peek.fetched === undefined) return;
+      const isFetched = () => this.peeker!.poll(claim, (rows) => fetches.pollGuess(rows, claim, space, keys));
+      return void (isFetched() || this.misses.push(isFetched));
+    }
     const isResolved = () =>
       access.acquire(claim, priority) &&
       (claim.slot === owner.slot || fetches.pollGuess(access.holder.of(claim.slot).rows, claim, space, keys));
@@ -178,7 +189,7 @@ export class RunRows implements Rows {
     if (this.run.caller.refusal("read", bytesFromBinary(key)) !== undefined) return undefined;
     const claim = this.#newClaim(space, key, false, undefined);
     if (this.access.isStuck(claim, this.parts.clock.monotonicMs())) return undefined;
-    if (claim.peek === undefined) this.#guess(claim, space, [key]);
+    this.#guess(claim, space, [key]);
     return claim;
   }
 
@@ -266,8 +277,8 @@ export class RunRows implements Rows {
 
   #reading(space: number, key: string): ClockReading {
     const slot = this.#slotOf(key);
-    const peeked = this.#peekAt(space, key)?.clock();
-    if (peeked !== undefined) return peeked;
+    const peek = this.#peekAt(space, key);
+    if (peek !== undefined) return peek.clock() ?? this.#missClock(this.#claim(space, key, false));
     const readings = this.#clocks ??= new Map<number, ClockReading>(), known = readings.get(slot);
     if (known !== undefined) return known;
     const { clock, owner } = this.parts;
@@ -283,6 +294,13 @@ export class RunRows implements Rows {
     if (holds) this.misses.push(this.#clockMiss(slot));
     // Any time will do for a trial.
     return { earliestMs: clock.wallMs(), latestMs: clock.wallMs(), skew: NO_SKEW };
+  }
+
+  /** The clock of a peek comes with any row. Until then nothing expires, which would take a grant. */
+  #missClock(claim: KeyClaim): ClockReading {
+    const wanted: Wanted = { claim, space: claim.space, key: claim.bareKey, need: "head" };
+    this.#missRemote(claim, (rows) => (this.#fetches ??= new Fetches()).poll(rows, wanted));
+    return { earliestMs: 0, latestMs: this.parts.clock.wallMs(), skew: NO_SKEW };
   }
 
   version(space: number, key: string): number {
@@ -324,13 +342,18 @@ export class RunRows implements Rows {
   }
 
   useOf(space: number, key: string): KeyUse | undefined {
+    // Only the key's owner counts all uses.
+    if (this.#peekAt(space, key) !== undefined && !this.parts.ownership.owners.has(this.#slotOf(key))) {
+      this.#borrow(this.#claim(space, key, false));
+    }
     return this.parts.engine.victims.useOf(this.#slotOf(key), space, key);
   }
 
   /** Notes that the current unit has used its keys. */
   touch(): void {
-    for (const { slot, space, bareKey, hash } of this.claims.all) {
-      this.parts.engine.victims.touch(slot, space, bareKey, hash);
+    for (const { slot, space, bareKey, hash, peek } of this.claims.all) {
+      if (peek?.isCurrent === false) peek.isUse = true;
+      else this.parts.engine.victims.touch(slot, space, bareKey, hash);
     }
   }
 
@@ -403,8 +426,10 @@ export class RunRows implements Rows {
   /** Notes the miss, and makes its first request. */
   #miss(wanted: Wanted): void {
     const { access, parts: { engine, owner }, run: { priority } } = this, { claim, key } = wanted;
-    if (claim.peek !== undefined) return this.#borrow(claim);
-    const fetches = this.#fetches ??= new Fetches();
+    const fetches = this.#fetches ??= new Fetches(), { peek } = claim;
+    if (peek?.isLost) return this.#borrow(claim);
+    if (peek?.fetched !== undefined) return this.#missRemote(claim, (rows) => fetches.poll(rows, wanted));
+    if (peek !== undefined) return void this.misses.push(() => isFileFree(engine, key, "read"));
     const isResolved = () => {
       if (!access.acquire(claim, priority)) return false;
       if (claim.slot === owner.slot) return isFileFree(engine, key, "read");
@@ -412,6 +437,12 @@ export class RunRows implements Rows {
     };
     this.misses.push(isResolved);
     if (claim.holds && !this.isQuiet) isResolved();
+  }
+
+  #missRemote(claim: KeyClaim, pollRows: (rows: ForeignRows) => boolean): void {
+    const isResolved = () => this.peeker!.poll(claim, pollRows);
+    this.misses.push(isResolved);
+    isResolved();
   }
 
   /** Makes the unit a trial, whose next run does not peek at the key. */
@@ -434,9 +465,10 @@ export class RunRows implements Rows {
 
   #tryRead(claim: KeyClaim, space: number, key: string, need: Need): AppendedRow | undefined {
     const { engine, owner } = this.parts;
-    if (claim.peek !== undefined) return claim.peek.read(claim, space, key, need);
-    if (claim.slot !== owner.slot) {
-      const found = this.access.holder.of(claim.slot).rows.read(space, key, claim.key, need);
+    if (claim.peek !== undefined || claim.slot !== owner.slot) {
+      const found = claim.peek !== undefined
+        ? claim.peek.read(claim, space, key, need)
+        : this.access.holder.of(claim.slot).rows.read(space, key, claim.key, need);
       if (found?.fetchedBytes === undefined || need === "head") return found;
       (this.#fetches ??= new Fetches()).count(found);
       if (space === Space.Pages) (this.#pagesRead ??= new Set()).add(claim.key);
@@ -474,9 +506,8 @@ export class RunRows implements Rows {
   #newClaim(space: number, bareKey: string, writes: boolean, known: KeyClaim | undefined): KeyClaim {
     const key = known?.key ?? rowName(space, bareKey);
     const hash = known?.hash ?? fnv1a32Binary(bareKey), slot = slotOf(hash, this.parts.config.msn);
-    const isElsewhere = this.peeker !== undefined && slot !== this.parts.owner.slot &&
-      this.access.holder.find(slot)?.has(key) !== true;
-    const peek = isElsewhere ? this.peeker!.peek(key, slot) : undefined;
+    const mayPeek = this.peeker !== undefined && this.access.holder.find(slot)?.has(key) !== true;
+    const peek = mayPeek ? this.peeker!.peek(key, slot) : undefined;
     const name = peek === undefined ? this.run.nameFor(key) : key;
     return { key, slot, name, writes, space, bareKey, hash, holds: false, peek };
   }

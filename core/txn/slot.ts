@@ -15,6 +15,7 @@ import type { LargeQueue } from "./large/queue.ts";
 import type { Reruns } from "./large/reruns.ts";
 import type { Pace } from "./pace.ts";
 import type { LongRuns, Turns } from "./long_runs.ts";
+import type { Readers } from "./peeks/readers.ts";
 import type { Ages, Pins } from "./pins.ts";
 import type { Workers } from "./worker/port.ts";
 import type { ForeignRow, Mark, SlotMessage } from "../../proto/gen/kv/v1/txn.ts";
@@ -32,6 +33,7 @@ export interface NodeParts extends Pick<World, "clock" | "random" | "log"> {
   readonly largeQueue: LargeQueue;
   readonly ages: Ages;
   readonly pace: Pace;
+  readonly readers: Readers;
   readonly turns: Turns;
   readonly workers: Workers;
   readonly subscribers: () => Subscribers;
@@ -83,6 +85,12 @@ export function isFileFree(
   if (access === "read") lock.releaseRead();
   else lock.releaseWrite();
   return true;
+}
+
+/** Whether this node's replica of the slot can be read, and has committed through `lsn`. */
+export function isWhole(engine: Engine, slot: number, lsn: number): boolean {
+  const { committedLsn, fuzzyThroughLsn, damage, busy } = engine.slot(slot);
+  return committedLsn >= lsn && committedLsn >= fuzzyThroughLsn && damage === undefined && busy === undefined;
 }
 
 /** A row of this node's replica. If `isBrief`, a large string or page comes from the index alone, without its value. */

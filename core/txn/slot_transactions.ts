@@ -79,6 +79,10 @@ export class SlotTransactions {
     if (!this.#isIdle) this.#wake();
   }
 
+  get grantor(): Grantor {
+    return this.#parts.access.grantor;
+  }
+
   /** No key is delegated or pinned, so native operations need not ask. */
   get isOpen(): boolean {
     return this.#parts.access.grantor.isEmpty && this.#parts.waiters.size === 0;

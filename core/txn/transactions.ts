@@ -16,11 +16,13 @@ import { DEFERRED_MS, LargeQueue } from "./large/queue.ts";
 import { Turns } from "./long_runs.ts";
 import type { KeyRange } from "./names.ts";
 import { Pace } from "./pace.ts";
+import { Readers } from "./peeks/readers.ts";
+import { Validator } from "./peeks/validator.ts";
 import { delegation, Peers } from "./peers.ts";
 import { Ages } from "./pins.ts";
 import type { NodeParts } from "./slot.ts";
 import { SlotTransactions } from "./slot_transactions.ts";
-import type { SlotMessage } from "../../proto/gen/kv/v1/txn.ts";
+import type { InvalidPeek, SlotMessage } from "../../proto/gen/kv/v1/txn.ts";
 
 /** While any slot has work in progress. It is also how long hot rows gather before they are written back. */
 const TICK_MS = 10;
@@ -61,13 +63,14 @@ export class Transactions {
 
   constructor(private readonly parts: TransactionsParts) {
     const { engine, ownership, self } = parts;
-    const ages = new Ages();
+    const ages = new Ages(), pace = new Pace();
     this.#peers = new Peers(parts, self, () => ownership.ring, ages, (message) => this.#receive(message));
     this.#node = {
       ...parts,
       largeQueue: new LargeQueue(),
       ages,
-      pace: new Pace(),
+      pace,
+      readers: new Readers({ ...parts, pace, send: (message) => this.#peers.send(message) }),
       turns: new Turns(parts.clock),
       subscribers: () => this.subscribers,
       nextExchange: () => ++this.#exchanges,
@@ -191,6 +194,7 @@ export class Transactions {
     this.#isStopped = true;
     this.parts.workers.close();
     this.#cancelTick?.();
+    this.#node.readers.stop();
     this.#peers.close();
     for (const slot of this.#slots.keys()) this.#close(slot);
   }
@@ -203,12 +207,24 @@ export class Transactions {
   }
 
   #receive(message: SlotMessage): void {
+    const { from, to, body } = message, { readers, send } = this.#node;
+    if (this.#isStopped) return;
+    if (body?.$case === "validation") {
+      const { id, keys } = body.validation;
+      const reply = (invalid: InvalidPeek[]) =>
+        send(to, from, { $case: "validationReply", validationReply: { id, invalid } });
+      new Validator(this.#node, (owner) => this.of(owner), keys, reply).run();
+    } else if (body?.$case === "validationReply") readers.validated(to, body.validationReply);
+    else if (body?.$case === "fetchReply" && body.fetchReply.peek?.reader !== undefined) {
+      readers.fetchers.get(body.fetchReply.peek.reader.number)?.(message, body.fetchReply);
+    } else this.#receiveAtSlot(message);
+  }
+
+  #receiveAtSlot(message: SlotMessage): void {
     const { ownership, config, log } = this.parts;
     const owner = ownership.owners.get(message.to % config.msn);
     const isKnown = Math.max(message.from, message.to) < (1 + HOLDERS_PER_SLOT) * config.msn;
-    if (owner === undefined || !isKnown || message.from === message.to || this.#isStopped) {
-      return;
-    }
+    if (owner === undefined || !isKnown || message.from === message.to) return;
     try {
       this.of(owner)?.receive(message);
     } catch (error) {

@@ -120,11 +120,11 @@ export class Ledger {
     this.#current = Array.from({ length: size }, (_, place) => this.#newList(place));
   }
 
-  draw(random: Random): Attempt["steps"] {
+  draw(random: Random, onlyReads = false): Attempt["steps"] {
     const count = 1 + random.below(Math.min(STEPS_MAX, this.#current.length));
     const places = new Set([random.below(this.#current.length)]);
     while (places.size < count) places.add(random.below(this.#current.length));
-    const writes = random.number() < 0.75;
+    const writes = !onlyReads && random.number() < 0.75;
     const [first, ...others] = [...places].map((place) => {
       const current = this.#current[place]!;
       const appends = writes && random.number() < 0.7;

@@ -20,6 +20,8 @@ const BACKOFF_MS = 100;
 /** These send all their commands without waiting for a reply. */
 const PIPELINED_WAYS = ["command", "command", "MGET", "MULTI", "script"] as const;
 const PIPELINE_LENGTHS = [2, 3, 8, 16];
+/** This share of the pipelines only reads, so that one batch carries it across slots and nodes. */
+const READ_PIPELINE_SHARE = 0.4;
 
 /** The connection of a pipelined transaction, and its place among those whose order is promised. */
 interface Pipelined {
@@ -110,7 +112,11 @@ export class TransactionLoad {
   /** The order `keys` is checked for the transactions that begin with one key. */
   async #runPipeline(by: WorkloadClient, timeoutMs: number): Promise<boolean> {
     const { random, workload } = by, id = ++this.#pipelines, isPlain = random.chance(0.5);
-    const drawn = Array.from({ length: random.pick(PIPELINE_LENGTHS) }, () => this.#ledger.draw(random));
+    const onlyReads = random.chance(READ_PIPELINE_SHARE);
+    const drawn = Array.from(
+      { length: random.pick(PIPELINE_LENGTHS) },
+      () => this.#ledger.draw(random, onlyReads),
+    );
     const isOrdered = ([{ list }]: Attempt["steps"]) =>
       this.shape.order === "strict" || list === drawn[0]![0].list && list.keys.length === 1;
     workload.left -= Math.min(workload.left, drawn.length >> 1);

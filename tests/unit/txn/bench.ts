@@ -18,6 +18,7 @@ import type { Batch, BatchReply, RunnableUnit } from "../../../core/txn/batch.ts
 import { Pace } from "../../../core/txn/pace.ts";
 import { LargeQueue } from "../../../core/txn/large/queue.ts";
 import { Turns } from "../../../core/txn/long_runs.ts";
+import { Readers } from "../../../core/txn/peeks/readers.ts";
 import { Ages } from "../../../core/txn/pins.ts";
 import { SlotTransactions } from "../../../core/txn/slot_transactions.ts";
 import type { SlotMessage } from "../../../proto/gen/kv/v1/txn.ts";
@@ -116,6 +117,7 @@ export class Node {
         subscribers: () => ({ count: () => 0, publish: () => {}, wants: () => false, notify: () => {} }),
         nextExchange: () => ++this.#exchanges,
         send: (from, to, body) => void this.bench.inFlight.push({ from, to, body }),
+        readers: new Readers({ clock, pace: this.pace, ownership: { ring: undefined }, send: () => {} }),
         isHome: () => false,
         commitThrough: () => {},
       },

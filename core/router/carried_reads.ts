@@ -1,0 +1,39 @@
+/**
+ * In strict order a connection has one batch in flight, so reads of many slots would take a round each. Instead the batch of
+ * the first read *carries* those behind it, and its slot peeks at their keys.
+ */
+
+import { UNITS_MAX } from "../keyspace/redis/unit.ts";
+import type { PendingUnit } from "./pending_unit.ts";
+
+/** Where carrying is in vain, one batch in so many tries it again. */
+const BATCHES_PER_TRY = 8;
+
+/** For one connection. An owner runs nothing behind a unit that it turns away, so the number adapts to what gets done. */
+export class CarriedReads {
+  /** How many the connection's latest batch carries, and how many one may. */
+  #count = 0;
+  #max = UNITS_MAX;
+
+  /** The connection's next batch has got its first unit. */
+  begin(first: PendingUnit): void {
+    this.#max = Math.min(UNITS_MAX, this.#max < 1 ? this.#max + 1 / BATCHES_PER_TRY : 2 * this.#max);
+    this.#count = first.carriedAs = 0;
+  }
+
+  /** Returns whether the batch takes it. */
+  add(unit: PendingUnit): boolean {
+    const isFree = unit.mayBeGathered && unit.slot === undefined && !unit.stay && unit.bareKeys.length > 0;
+    if (!isFree || this.#count + 1 > this.#max) return false;
+    unit.carriedAs = ++this.#count;
+    return true;
+  }
+
+  /** Returns whether the unit was carried. */
+  notDone(unit: PendingUnit, isHeldBack: boolean): boolean {
+    const { carriedAs } = unit;
+    unit.carriedAs = 0;
+    if (carriedAs > 0 && !isHeldBack) this.#max = Math.max(carriedAs - 1, Math.floor(0.4 * this.#count));
+    return carriedAs > 0;
+  }
+}

@@ -1,0 +1,70 @@
+/** What one attempt of a batch has fetched without grants: rows, and the clocks of their slots. */
+
+import type { RowName } from "../../keyspace/rows.ts";
+import { readBinary } from "../../platform/bytes.ts";
+import { ForeignRows } from "../foreign_rows.ts";
+import { GrantorClock } from "../grantor_clock.ts";
+import type { SlotParts } from "../slot.ts";
+import { FetchedPeek } from "./peek.ts";
+import type { FetchReply, Mark } from "../../../proto/gen/kv/v1/txn.ts";
+
+/** It must be closed. Each key has rows of its own, since `RENAME` moves pages from one key to another. */
+export class FetchedKeys {
+  /** By slot. Each was read after the batch had arrived. */
+  readonly clocks = new Map<number, GrantorClock>();
+  /** Since when a reply has been due; undefined: none has been asked for since the last one. */
+  awaitedMs: number | undefined;
+  readonly #peeks = new Map<RowName, FetchedPeek>();
+  /** By slot: the key whose fetch is to bring the clock. */
+  readonly #clockKeys = new Map<number, RowName>();
+  readonly #id: Mark;
+  #bytes = 0;
+
+  /** @param lost the key has changed between two fetches, or its owner has no lease */
+  constructor(private readonly parts: SlotParts, private readonly lost: (key: RowName) => void) {
+    const { readers, owner } = parts;
+    this.#id = readers.newId(owner);
+    readers.fetchers.set(this.#id.number, ({ from, to }, reply) => {
+      if (to === owner.slot && reply.peek!.reader!.epoch === owner.epoch) this.#take(from, reply);
+    });
+  }
+
+  peek(key: RowName, slot: number): FetchedPeek {
+    let peek = this.#peeks.get(key);
+    if (peek === undefined) {
+      this.#peeks.set(key, peek = new FetchedPeek(this.parts, new ForeignRows(this.parts, slot, this.#id)));
+    }
+    peek.reading = undefined;
+    return peek;
+  }
+
+  /** Fetches the clock of the key's slot. Returns whether it is here. */
+  pollClock(key: RowName, slot: number): boolean {
+    if (this.clocks.has(slot)) return true;
+    this.#clockKeys.set(slot, key = this.#clockKeys.get(slot) ?? key);
+    this.peek(key, slot).fetched.fetch(key.charCodeAt(0), key.slice(1), key, "head");
+    return false;
+  }
+
+  close(): void {
+    this.parts.readers.fetchers.delete(this.#id.number);
+    this.parts.readers.fetchedBytes -= this.#bytes;
+  }
+
+  #take(slot: number, reply: FetchReply): void {
+    const key = readBinary(reply.key), peek = this.#peeks.get(key), { epoch, changedLsn } = reply.peek!;
+    if (peek === undefined) return;
+    this.awaitedMs = undefined;
+    this.parts.wake();
+    if (reply.clock === undefined) return this.lost(key);
+    if (peek.ownerClock === undefined) {
+      [peek.epoch, peek.lsn, peek.changedLsn] = [epoch, reply.lsn, changedLsn];
+      this.clocks.set(slot, peek.ownerClock = GrantorClock.of(this.parts, slot, reply.clock));
+    } else if (epoch !== peek.epoch || changedLsn !== peek.changedLsn) return this.lost(key);
+    peek.lsn = Math.min(peek.lsn, reply.lsn);
+    const { fetched } = peek, before = fetched.cachedBytes;
+    fetched.fetched(reply);
+    this.#bytes += fetched.cachedBytes - before;
+    this.parts.readers.fetchedBytes += fetched.cachedBytes - before;
+  }
+}

@@ -1,0 +1,107 @@
+/** Where a peek gets its rows: from a slot of this node, from its replica of another, or from that one's owner. */
+
+import type { ClockReading } from "../../keyspace/context.ts";
+import { KvError } from "../../platform/errors.ts";
+import type { AppendedRow } from "../../replication/appender.ts";
+import { fnv1a32Binary } from "../../ring/keys.ts";
+import type { KeyClaim, Peek } from "../claims.ts";
+import type { ForeignRows, Need } from "../foreign_rows.ts";
+import { type GrantorClock, readingOf } from "../grantor_clock.ts";
+import { committedRow, isFileFree, isWhole, type NodeParts } from "../slot.ts";
+
+/** Reads this node's storage. */
+abstract class StoredPeek {
+  readonly epoch: number;
+  readonly lsn: number;
+  readonly fetched = undefined;
+  isUse = false;
+  isLost = false;
+
+  constructor(protected readonly parts: NodeParts, protected readonly slot: number) {
+    ({ committedEpoch: this.epoch, committedLsn: this.lsn } = parts.engine.slot(slot));
+  }
+
+  read(claim: KeyClaim, space: number, key: string, need: Need): AppendedRow | undefined {
+    const { parts: { engine }, slot } = this, hash = space === claim.space ? claim.hash : fnv1a32Binary(key);
+    // A long run reads over many turns.
+    this.isLost ||= !isWhole(engine, slot, this.lsn) ||
+      engine.slot(slot).committedLsn > this.lsn &&
+        engine.changedLsn(slot, claim.space, claim.bareKey, claim.hash) > this.lsn;
+    if (this.isLost || !isFileFree(engine, key, "read", hash)) return undefined;
+    return committedRow(engine, slot, space, key, need === "head", hash);
+  }
+}
+
+/** Of a slot that this node owns. */
+export class LocalPeek extends StoredPeek implements Peek {
+  #offsetMs: number | undefined;
+  #reading: ClockReading | undefined;
+
+  constructor(parts: NodeParts, slot: number, readonly isCurrent: boolean) {
+    super(parts, slot);
+  }
+
+  get offsetMs(): number {
+    return this.#offsetMs ??= this.parts.ownership.clocks.offsetMs(this.slot);
+  }
+
+  clock(): ClockReading {
+    return this.#reading ??= readingOf(this.parts, this.slot, this.offsetMs);
+  }
+}
+
+/** Of a slot that this node follows. The replica may be behind, which the validation finds. */
+export class ReplicaPeek extends StoredPeek implements Peek {
+  readonly isCurrent = false;
+  #reading: ClockReading | undefined;
+
+  constructor(parts: NodeParts, slot: number, private readonly ownerClock: GrantorClock | undefined) {
+    super(parts, slot);
+  }
+
+  get offsetMs(): number {
+    return this.ownerClock?.offsetMs ?? 0;
+  }
+
+  override read(claim: KeyClaim, space: number, key: string, need: Need): AppendedRow | undefined {
+    try {
+      return super.read(claim, space, key, need);
+    } catch (error) {
+      if (!(error instanceof KvError)) throw error;
+      // The owner's copy may be intact.
+      return void (this.isLost = true);
+    }
+  }
+
+  clock(): ClockReading | undefined {
+    return this.#reading ??= this.ownerClock?.bounds(this.parts.clock.monotonicMs());
+  }
+}
+
+/** Of a key whose rows are fetched. It lasts for all runs of an attempt, and all its rows are of one version of the key. */
+export class FetchedPeek implements Peek {
+  readonly isCurrent = false;
+  readonly isLost = false;
+  isUse = false;
+  /** These come with the first rows. */
+  epoch = 0;
+  lsn = 0;
+  changedLsn = 0;
+  ownerClock: GrantorClock | undefined;
+  /** Of the current run. */
+  reading: ClockReading | undefined;
+
+  constructor(private readonly parts: NodeParts, readonly fetched: ForeignRows) {}
+
+  get offsetMs(): number {
+    return this.ownerClock?.offsetMs ?? 0;
+  }
+
+  read(claim: KeyClaim, space: number, key: string, need: Need): AppendedRow | undefined {
+    return this.fetched.read(space, key, claim.key, need);
+  }
+
+  clock(): ClockReading | undefined {
+    return this.reading ??= this.ownerClock?.bounds(this.parts.clock.monotonicMs());
+  }
+}

@@ -1,0 +1,126 @@
+/** What the batches of a node share when they peek: their requests in flight, and what they have learned. */
+
+import type { RowName } from "../../keyspace/rows.ts";
+import type { Cancel, Clock } from "../../platform/ports.ts";
+import type { Ownership } from "../../replication/ownership.ts";
+import type { Pace } from "../pace.ts";
+import type {
+  FetchReply,
+  InvalidPeek,
+  Mark,
+  PeekedKey,
+  SlotMessage,
+  ValidationReply,
+} from "../../../proto/gen/kv/v1/txn.ts";
+
+/** A node that leaves a request unanswered for this long is *silent*, until it answers a probe. */
+export const PATIENCE_MS = 300;
+const SWEEP_MS = 50;
+const PROBE_MS = 100;
+/** How long, and for how many keys and units, conflicts are remembered. */
+const CONTENDED_MS = 1000;
+const CONTENDED_MAX = 4096;
+
+/** The slot at which a batch runs. */
+interface Asker {
+  readonly slot: number;
+  readonly epoch: number;
+}
+
+interface Request {
+  readonly asker: Asker;
+  readonly node: string;
+  readonly done: (invalid: readonly InvalidPeek[] | undefined) => void;
+  /** Counted in sweeps, so that a pause of this node is not held against another. */
+  waitedMs: number;
+}
+
+interface ReadersParts {
+  readonly clock: Clock;
+  readonly pace: Pace;
+  readonly ownership: Pick<Ownership, "ring">;
+  readonly send: (message: SlotMessage) => void;
+}
+
+/** A reply counts only for the slot and epoch that asked: another process may have used the same number. */
+export class Readers {
+  /** What all batches keep of fetched rows. */
+  fetchedBytes = 0;
+  /** Takes the replies to fetches, by the number of the attempt. */
+  readonly fetchers = new Map<number, (message: SlotMessage, reply: FetchReply) => void>();
+  readonly #requests = new Map<number, Request>();
+  /** By node ID: when it was last probed. */
+  readonly #silent = new Map<string, number>();
+  /** By a key or a unit's age: until when. */
+  readonly #contended = new Map<RowName | number, number>();
+  #lastNumber = 0;
+  #cancelSweep: Cancel | undefined;
+
+  constructor(private readonly parts: ReadersParts) {}
+
+  newId({ epoch }: Asker): Mark {
+    return { epoch, number: ++this.#lastNumber };
+  }
+
+  /** The ID of the slot's owner; empty if it has none. */
+  nodeOf(slot: number): string {
+    return this.parts.ownership.ring?.slots[slot]?.owner?.id ?? "";
+  }
+
+  /** Asks the owner of the slot `to`. Calls back once; with undefined if there is no reply. */
+  validate(asker: Asker, to: number, keys: PeekedKey[], done: Request["done"]): void {
+    const id = this.newId(asker);
+    this.#requests.set(id.number, { asker, node: this.nodeOf(to), done, waitedMs: 0 });
+    this.parts.send({ from: asker.slot, to, body: { $case: "validation", validation: { id, keys } } });
+    this.#cancelSweep ??= this.parts.clock.after(SWEEP_MS, () => this.#sweep());
+  }
+
+  validated(slot: number, { id, invalid }: ValidationReply): void {
+    const request = id && this.#requests.get(id.number);
+    if (request === undefined || request.asker.slot !== slot || request.asker.epoch !== id!.epoch) return;
+    this.#requests.delete(id!.number);
+    this.#silent.delete(request.node);
+    request.done(invalid);
+  }
+
+  /** Whether the slot's owner is silent. If so, it is probed now and then. */
+  isSilent(asker: Asker, slot: number): boolean {
+    const probedMs = this.#silent.size === 0 ? undefined : this.#silent.get(this.nodeOf(slot));
+    if (probedMs === undefined) return false;
+    const nowMs = this.parts.clock.monotonicMs();
+    if (nowMs - probedMs < PROBE_MS) return true;
+    this.#silent.set(this.nodeOf(slot), nowMs);
+    this.validate(asker, slot, [], () => {});
+    return true;
+  }
+
+  noteSilent(node: string): void {
+    if (!this.#silent.has(node)) this.#silent.set(node, -Infinity);
+  }
+
+  isContended(keyOrAge: RowName | number): boolean {
+    const untilMs = this.#contended.size === 0 ? undefined : this.#contended.get(keyOrAge);
+    if (untilMs === undefined) return false;
+    return this.parts.clock.monotonicMs() < untilMs || !this.#contended.delete(keyOrAge);
+  }
+
+  noteContended(keyOrAge: RowName | number): void {
+    if (this.#contended.size >= CONTENDED_MAX) this.#contended.clear();
+    this.#contended.set(keyOrAge, this.parts.clock.monotonicMs() + CONTENDED_MS);
+  }
+
+  stop(): void {
+    this.#cancelSweep?.();
+  }
+
+  #sweep(): void {
+    const { clock, pace } = this.parts;
+    for (const [number, request] of [...this.#requests]) {
+      if ((request.waitedMs += SWEEP_MS) <= pace.scale(PATIENCE_MS)) continue;
+      this.#requests.delete(number);
+      this.noteSilent(request.node);
+      request.done(undefined);
+    }
+    this.#cancelSweep = this.#requests.size > 0 ? clock.after(SWEEP_MS, () => this.#sweep()) : undefined;
+  }
+}

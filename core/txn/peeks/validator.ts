@@ -1,0 +1,82 @@
+/** An owner's side of a validation: it checks that keys are still as a reader has seen them. It logs nothing. */
+
+import type { RowName } from "../../keyspace/rows.ts";
+import { readBinary } from "../../platform/bytes.ts";
+import { KvError } from "../../platform/errors.ts";
+import type { SlotOwner } from "../../replication/slot_owner.ts";
+import { isAtLargeUnit, isOverdue } from "../grantor.ts";
+import { isGroup, slotOfName } from "../names.ts";
+import type { NodeParts } from "../slot.ts";
+import type { SlotTransactions } from "../slot_transactions.ts";
+import { PATIENCE_MS } from "./readers.ts";
+import type { InvalidPeek, PeekedKey } from "../../../proto/gen/kv/v1/txn.ts";
+
+/** Serves one request. The keys need not be checked at the same moment. */
+export class Validator {
+  readonly #invalid: InvalidPeek[] = [];
+  /** The keys without a verdict, and one more until all have been looked at. */
+  #open = 1;
+
+  constructor(
+    private readonly parts: NodeParts,
+    private readonly served: (owner: SlotOwner) => SlotTransactions | undefined,
+    private readonly keys: readonly PeekedKey[],
+    private readonly reply: (invalid: InvalidPeek[]) => void,
+  ) {}
+
+  run(): void {
+    this.parts.engine.victims.tick();
+    this.#open += this.keys.length;
+    for (let index = 0; index < this.keys.length; index++) this.#check(index);
+    this.#end();
+  }
+
+  #check(index: number): void {
+    const { ownership, config } = this.parts, name = readBinary(this.keys[index]!.name);
+    const owner = ownership.owners.get(slotOfName(name, config.msn));
+    try {
+      const slot = owner?.canServe ? this.served(owner) : undefined;
+      if (slot === undefined) this.#refuse(index);
+      else if (slot.grantor.delegationOf(name) !== undefined) this.#recall(slot, name, index);
+      else this.#compare(slot, name, index);
+    } catch (error) {
+      if (!(error instanceof KvError)) throw error;
+      this.#refuse(index);
+    }
+  }
+
+  /** If readers borrowed each delegated key, they would keep a popular one delegated among themselves for good. */
+  #recall(slot: SlotTransactions, name: RowName, index: number): void {
+    const { parts } = this, delegation = slot.grantor.delegationOf(name)!;
+    if (isGroup(delegation.name) || isOverdue(delegation, parts) || isAtLargeUnit(delegation, parts)) {
+      return this.#refuse(index);
+    }
+    slot.wait(name, false, {
+      untilMs: parts.clock.monotonicMs() + parts.pace.scale(PATIENCE_MS) / 2,
+      resume: () => this.#check(index),
+      failed: () => this.#refuse(index),
+    });
+  }
+
+  #compare({ owner, grantor }: SlotTransactions, name: RowName, index: number): void {
+    const { engine } = this.parts, { epoch, lsn, isUse } = this.keys[index]!;
+    const space = name.charCodeAt(0), key = name.slice(1), info = engine.rowInfo(owner.slot, space, key);
+    const changedLsn = info?.version ?? engine.changedLsn(owner.slot, space, key);
+    const hasExpired = owner.ttlMs(info?.expiresAtMs ?? 0) === 0;
+    if (epoch !== owner.epoch || changedLsn > lsn || grantor.partialLsn > lsn || hasExpired) {
+      return this.#end({ index, position: { epoch: owner.epoch, number: owner.committedLsn } });
+    }
+    if (isUse) engine.victims.touch(owner.slot, space, key);
+    if (owner.mustConfirm) owner.confirm({ failed: () => this.#refuse(index) }, () => this.#end());
+    else this.#end();
+  }
+
+  #refuse(index: number): void {
+    this.#end({ index, position: undefined });
+  }
+
+  #end(invalid?: InvalidPeek): void {
+    if (invalid !== undefined) this.#invalid.push(invalid);
+    if (--this.#open === 0) this.reply(this.#invalid);
+  }
+}
