@@ -25,6 +25,7 @@ import { FIELD_TTL_MUTANTS } from "./field_ttls.ts";
 import { LONG_VALUE_MUTANTS } from "./long_values.ts";
 import type { Mutant } from "./mutant.ts";
 import { ROW_MUTANTS } from "./rows.ts";
+import { PEEK_MUTANTS } from "./peeks.ts";
 import { ROUTER_MUTANTS } from "./router.ts";
 import { TRANSACTION_MUTANTS } from "./transactions.ts";
 import { EVICTION_MUTANTS } from "./eviction.ts";
@@ -32,6 +33,7 @@ import { DIRECT_MUTANTS } from "./direct.ts";
 
 export const MUTANTS: readonly Mutant[] = [
   ...TRANSACTION_MUTANTS,
+  ...PEEK_MUTANTS,
   ...ROUTER_MUTANTS,
   ...DIRECT_MUTANTS,
   ...COLLECTION_MUTANTS,

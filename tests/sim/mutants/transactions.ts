@@ -85,8 +85,8 @@ const ROWS: readonly Row[] = [
   [
     "a lagging replica is read",
     "foreign_rows.ts",
-    "committedLsn >= this.grantorLsn &&",
-    "",
+    "this.grantor, this.grantorLsn)",
+    "this.grantor, 0)",
     "a read is stale",
   ],
   [

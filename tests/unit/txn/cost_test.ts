@@ -7,26 +7,11 @@ import { ForeignRows } from "../../../core/txn/foreign_rows.ts";
 import { Overlay } from "../../../core/txn/overlay.ts";
 import { Run } from "../../../core/txn/run.ts";
 import { RunRows } from "../../../core/txn/run_rows.ts";
+import { observe } from "./spies.ts";
 
 const MIB = 1 << 20;
 
 type Call = (string | number)[];
-
-/** Calls `seen` after each call of the method, until it is disposed of. */
-function observe<Name extends string, Self extends Record<Name, (...args: never[]) => unknown>>(
-  prototype: Self,
-  name: Name,
-  seen: (self: Self, args: Parameters<Self[Name]>, result: ReturnType<Self[Name]>) => void,
-): Disposable {
-  const method = prototype[name];
-  prototype[name] = new Proxy(method, {
-    apply(_, self: Self, args: Parameters<Self[Name]>) {
-      const result = method.apply(self, args) as ReturnType<Self[Name]>;
-      return seen(self, args, result), result;
-    },
-  });
-  return { [Symbol.dispose]: () => void (prototype[name] = method) };
-}
 
 async function costWorld() {
   await resetScripting();

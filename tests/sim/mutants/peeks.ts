@@ -1,0 +1,127 @@
+/** Bugs in reads without grants. */
+
+import { type Mutant, mutantsOf, type Row } from "./mutant.ts";
+
+const BY = { test: "tests/unit/txn/peeks_test.ts", profile: "transactions" };
+
+/** By a part of the name of the test that finds them. */
+const ROWS: Record<string, Row[]> = {
+  "a changed key": [[
+    "a peek is valid although its key has changed",
+    "peeks/validator.ts",
+    "changedLsn > lsn ||",
+    "",
+    "a read is stale or torn",
+  ]],
+  "without a lease": [[
+    "a local peek needs no lease",
+    "peeks/peeker.ts",
+    "owner.canServe &&",
+    "",
+    "a deposed owner is read",
+  ], [
+    "a peek is validated without a lease",
+    "peeks/validator.ts",
+    "owner?.canServe ?",
+    "owner ?",
+    "a deposed owner is read",
+  ]],
+  "confirmed reads": [[
+    "a local peek is not confirmed",
+    "peeks/peeker.ts",
+    "!owner.mustConfirm &&",
+    "",
+    "it relies on clocks",
+  ], [
+    "a validated peek is not confirmed",
+    "peeks/validator.ts",
+    "if (owner.mustConfirm)",
+    "if (false)",
+    "it relies on clocks",
+  ]],
+  "a delegated key": [[
+    "a local peek reads a delegated key",
+    "peeks/peeker.ts",
+    "parts.isHome(owner, key)",
+    "true",
+    "it misses the holder's write",
+  ], [
+    "a peek at a delegated key is valid",
+    "peeks/validator.ts",
+    "slot.grantor.delegationOf(name) !== undefined",
+    "false",
+    "it misses the holder's write",
+  ]],
+  "another epoch": [[
+    "a peek of another epoch is valid",
+    "peeks/validator.ts",
+    "epoch !== owner.epoch ||",
+    "",
+    "its log may have been lost",
+  ], [
+    "a peek takes another process's validation",
+    "peeks/readers.ts",
+    "request.asker.epoch !== id!.epoch",
+    "false",
+    "other keys were checked",
+  ]],
+  "an expired key": [[
+    "a peek at an expired key is valid",
+    "peeks/validator.ts",
+    " || hasExpired",
+    "",
+    "the key outlives its TTL",
+  ], [
+    "a peek hides an expired key without a record",
+    "run_rows.ts",
+    "this.#borrow(claim), EXPIRED",
+    "EXPIRED",
+    "it may come back",
+  ]],
+  "a large unit": [[
+    "a peek between the parts of a large unit is valid",
+    "peeks/validator.ts",
+    "grantor.partialLsn > lsn ||",
+    "",
+    "it has read half a collection",
+  ]],
+  "between two fetches": [[
+    "a peek mixes the pages of two versions",
+    "peeks/fetched_keys.ts",
+    "changedLsn !== peek.changedLsn",
+    "false",
+    "a command runs on a broken tree",
+  ]],
+  "waiting for a commit": [[
+    "a local peek stays valid while its run waits",
+    "pending_batch.ts",
+    "isDelayed ? peeked :",
+    "false ? peeked :",
+    "two writes are seen in both orders",
+  ]],
+  "a refusal": [[
+    "the peeks of a refused unit are not validated",
+    "run.ts",
+    "if (claim.peek !== undefined) this.peeked.push(claim);",
+    ";",
+    "a sound key is reported as damaged",
+  ]],
+  "does not starve": [[
+    "a read peeks for ever",
+    "peeks/batch_peeker.ts",
+    "this.#attemptsLeft--;",
+    "",
+    "it starves",
+  ]],
+  "uses are counted": [[
+    "a peek is no use of its key",
+    "peeks/validator.ts",
+    "if (isUse)",
+    "if (false)",
+    "a popular key is evicted",
+  ]],
+};
+
+export const PEEK_MUTANTS: readonly Mutant[] = Object.entries(ROWS).flatMap(([filter, rows]) =>
+  mutantsOf("core/txn", BY, rows).map((mutant) => ({ ...mutant, filter }))
+);
