@@ -84,12 +84,13 @@ Deno.test("a read shows no write that has not committed", async () => {
 });
 
 Deno.test("an owner without a lease serves nothing directly", async () => {
-  const { connect, stage, isolate, call, run } = await atOwner();
+  const { connect, stage, isolate, owner } = await atOwner();
   isolate();
-  await stage.pass(4000);
-  assertEquals(await call("set k 2"), "OK");
-  const replies = [connect()("set k 3 nx get"), connect()("get k")];
-  for (const reply of await run(Promise.all(replies))) assertMatch(reply, /^(TRYAGAIN|UNKNOWN)/);
+  await stage.until("the lease lapses", () => !owner.canServe);
+  const replies: string[] = [];
+  for (const text of ["set k 3 nx get", "get k"]) void connect()(text).then((reply) => replies.push(reply));
+  await stage.pass(1);
+  assertEquals([owner.state, replies], ["serving", []]);
 });
 
 Deno.test("reads that must be confirmed take no direct path", async () => {
@@ -112,14 +113,17 @@ Deno.test("each user has its own rights, and loses them with its stream", async 
 });
 
 Deno.test("a deposed owner's front end learns its replies by the write ID", async () => {
-  const { send, connect, stage, isolate, node, run, call } = await atOwner();
+  const { send, connect, stage, node, run, call } = await atOwner();
   const { network, nodes } = stage.cluster;
-  for (const { name } of nodes) if (name !== node.name) network.cut(name, node.name);
+  for (const { name } of nodes) if (name !== node.name) network.slow(name, node.name, 300);
   const replies = [send("incr k"), connect()("incr k")];
   await stage.pass(50);
-  isolate();
+  node.pause();
+  network.reset(node.process!);
   await stage.until("another node owns the slot", () => stage.ownerOf("k") !== node);
+  await stage.pass(1000);
   network.healAll();
+  node.resume();
   assertEquals(await run(Promise.all(replies)), ["2", "3"]);
   assertEquals(await call("get k"), "3");
 });
