@@ -5,6 +5,7 @@
  * Keys, arguments and page names are binary strings: one character per byte.
  */
 
+import type { Value } from "./drafts.ts";
 import type { Lookups } from "./lookups.ts";
 import type { Garbage, KeyUse, Row, RowHead } from "./rows.ts";
 import { isSteps, type Steps } from "./steps.ts";
@@ -24,10 +25,12 @@ export interface Rows {
   lookups?(): Lookups;
   /** Undefined if the key does not exist or has expired. A key that is too long does not exist. */
   read(space: number, key: string): Row | undefined;
+  /** Like {@link read}, but what the run has written is not encoded for it. */
+  readDraft(space: number, key: string): Row<Value> | undefined;
   /** Like {@link read}, for a command that needs no value. That of a string may then stay on the disk. */
   head(space: number, key: string): RowHead | undefined;
   /** Replaces or deletes the row, and nothing else: the caller sees to the pages of a collection. */
-  write(space: number, key: string, row: Row | undefined): void;
+  write(space: number, key: string, row: Row<Value> | undefined): void;
   /**
    * A page of the collection at this key, which must have been read.
    *
@@ -38,13 +41,13 @@ export interface Rows {
     key: string,
     page: string,
     upcoming?: () => Iterable<string>,
-  ): Uint8Array | undefined;
+  ): Value | undefined;
   /** @param hasNewId this run has drawn the ID in the page's name, so no stored row leads to the page */
   writePage(
     space: number,
     key: string,
     page: string,
-    value: Uint8Array | undefined,
+    value: Value | undefined,
     hasNewId?: boolean,
   ): void;
   writeGarbage(space: number, key: string, garbage: Garbage): void;

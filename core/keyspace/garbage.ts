@@ -1,6 +1,7 @@
 /** What remains to be deleted when a collection with pages is deleted, trimmed, replaced or expires. */
 
 import { bytesFromBinary, readBinary } from "../platform/bytes.ts";
+import type { Value } from "./drafts.ts";
 import { type Garbage, type Row, RowType } from "./rows.ts";
 import { decodeHead } from "./tree/collection.ts";
 import { type Child, DamagedCollection, decodeUint, encodeUint, NUMBER_BYTES, Page } from "./tree/page.ts";
@@ -15,7 +16,7 @@ export const OPAQUE = 255;
 const SUBTREE_BYTES = 1 + NUMBER_BYTES;
 
 /** The garbage row for all pages of a key's row; undefined if it has none, or is too damaged to name them. */
-export function garbageOf(row: Pick<Row, "type" | "value">): Garbage | undefined {
+export function garbageOf(row: Pick<Row<Value>, "type" | "value">): Garbage | undefined {
   if (row.type === RowType.String) return undefined;
   const head = unlessDamaged(() => decodeHead(row.value));
   if (head === undefined || head.id === "") return undefined;

@@ -56,9 +56,10 @@ export interface RowHead {
   readonly expiresAtMs: number;
 }
 
-export interface Row extends RowHead {
+/** Within a run, the value of a collection may be a draft: see `drafts.ts`. */
+export interface Row<V = Uint8Array> extends RowHead {
   /** Never modified. */
-  readonly value: Uint8Array;
+  readonly value: V;
 }
 
 /** What a node knows of a key's recent use. */
@@ -69,12 +70,12 @@ export interface KeyUse {
 }
 
 /** A change of one row. Here `expiresAtMs` goes by the clock of the row's slot. */
-export interface Effect {
+export interface Effect<V = Uint8Array> {
   readonly space: number;
   /** A binary string. */
   readonly key: string;
   /** Undefined: the row is deleted. */
-  readonly row: Row | undefined;
+  readonly row: Row<V> | undefined;
   /** It is deleted because its TTL has elapsed, or it is evicted. */
   readonly expired: boolean;
 }

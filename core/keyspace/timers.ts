@@ -3,6 +3,7 @@
 import { bytesFromBinary } from "../platform/bytes.ts";
 import { sha1Hex } from "../platform/sha1.ts";
 import type { Context, Rows } from "./context.ts";
+import type { Value } from "./drafts.ts";
 import { type Effect, type Row, rowName, RowType, Space } from "./rows.ts";
 import { hasDeadlines, summaryOf } from "./tree/deadlines.ts";
 import { garbageOf } from "./garbage.ts";
@@ -28,7 +29,7 @@ export function expireWholeHash(
   notify: Context["notify"],
   db: number,
   key: string,
-  row: Row,
+  row: Row<Value>,
 ): boolean {
   const lastMs = summaryOf(row)?.lastMs ?? Infinity;
   if (lastMs === Infinity || lastMs > dueThroughMs(rows, db, key)) return false;
@@ -42,7 +43,7 @@ export function expireWholeHash(
 }
 
 /** Makes a collection's pages garbage, and deletes its timer. The caller replaces or deletes its row. */
-export function discard(rows: Rows, db: number, key: string, row: Row): void {
+export function discard(rows: Rows, db: number, key: string, row: Row<Value>): void {
   const garbage = garbageOf(row);
   if (garbage !== undefined) rows.writeGarbage(db, key, garbage);
   if (hasDeadlines(row)) rows.writeTimer(db, key, Infinity);

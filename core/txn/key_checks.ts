@@ -2,6 +2,7 @@
 
 import { channelRefusal, permissionsOf } from "../acl/rights.ts";
 import { checkUpgraded, type Context, Refusal } from "../keyspace/context.ts";
+import type { Value } from "../keyspace/drafts.ts";
 import { isKeySpace, type Row, RowType, Space } from "../keyspace/rows.ts";
 import { bytesFromBinary } from "../platform/bytes.ts";
 import { KEY_BYTES_MAX } from "../platform/limits.ts";
@@ -65,7 +66,7 @@ export function checkLimits(
   limits: Context["limits"],
   space: number,
   key: string,
-  { type, value, expiresAtMs }: Row,
+  { type, value, expiresAtMs }: Row<Value>,
 ): void {
   const { keyBytesMax, valueBytesMax } = limits;
   if (!Number.isSafeInteger(expiresAtMs)) {
@@ -75,10 +76,10 @@ export function checkLimits(
   if (key.length > keyBytesMax) {
     throw new Refusal("too-large", `the key has ${key.length} bytes, over the limit of ${keyBytesMax}`);
   }
-  if (type === RowType.String && space !== Space.System && value.length > valueBytesMax) {
+  if (type === RowType.String && space !== Space.System && value.byteLength > valueBytesMax) {
     throw new Refusal(
       "too-large",
-      `the value has ${value.length} bytes, over the limit of ${valueBytesMax}`,
+      `the value has ${value.byteLength} bytes, over the limit of ${valueBytesMax}`,
     );
   }
 }

@@ -1,5 +1,6 @@
 /** The rows that one run has written, private until the run appends them as a record. */
 
+import { encodedEffect, type Value } from "../keyspace/drafts.ts";
 import { type Effect, isCleanupSpace, Space } from "../keyspace/rows.ts";
 import { ID_BYTES } from "../keyspace/tree/names.ts";
 import type { AppendedRow } from "../replication/appender.ts";
@@ -10,7 +11,7 @@ interface Cell {
   readonly slot: number;
   readonly space: number;
   /** Undefined: it is unchanged. */
-  effect: Effect | undefined;
+  effect: Effect<Value> | undefined;
   /** The size of the row below the overlay, if that has been read. */
   storedBytes: number;
   /** The savepoint under which it was last written. */
@@ -29,7 +30,7 @@ export class Overlay {
   /** The cells with an effect, in the order of their first writes. */
   readonly #written: Cell[] = [];
   /** Each cell at most once, so that a row which is written many times takes the memory of two. */
-  readonly #undo: { readonly cell: Cell; readonly before: Effect | undefined }[] = [];
+  readonly #undo: { readonly cell: Cell; readonly before: Effect<Value> | undefined }[] = [];
   #savepoint = 0;
   #savedSize = 0;
   #savedBytes = 0;
@@ -66,11 +67,11 @@ export class Overlay {
     return { added, removed };
   }
 
-  get(slot: number, space: number, key: string): Effect | undefined {
+  get(slot: number, space: number, key: string): Effect<Value> | undefined {
     return this.size === 0 ? undefined : this.#find(slot, space, key)?.effect;
   }
 
-  set(slot: number, effect: Effect): void {
+  set(slot: number, effect: Effect<Value>): void {
     const cell = this.#cellOf(slot, effect.space, effect.key), before = cell.effect;
     if (cell.savepoint !== this.#savepoint) this.#undo.push({ cell, before });
     cell.savepoint = this.#savepoint;
@@ -108,13 +109,15 @@ export class Overlay {
     this.bytes = this.#savedBytes;
   }
 
-  /** The net effects on this slot, and those on the others. */
+  /** The net effects on this slot, and those on the others. This encodes the drafts. */
   split(here: number): { own: Effect[]; foreign: Map<number, Effect[]> | undefined } {
     const own: Effect[] = [];
     let foreign: Map<number, Effect[]> | undefined;
     for (const { slot, effect } of this.#written) {
-      if (slot === here) own.push(effect!);
-      else ((foreign ??= new Map()).get(slot) ?? foreign.set(slot, []).get(slot)!).push(effect!);
+      if (slot === here) own.push(encodedEffect(effect!));
+      else {((foreign ??= new Map()).get(slot) ?? foreign.set(slot, []).get(slot)!).push(
+          encodedEffect(effect!),
+        );}
     }
     return { own, foreign };
   }
@@ -135,6 +138,6 @@ export class Overlay {
   }
 }
 
-function sizeOf(row: Effect["row"]): number {
-  return row === undefined ? 0 : 1 + row.value.length;
+function sizeOf(row: Effect<Value>["row"]): number {
+  return row === undefined ? 0 : 1 + row.value.byteLength;
 }

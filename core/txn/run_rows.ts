@@ -8,6 +8,7 @@ import {
   PageMissing,
   type Rows,
 } from "../keyspace/context.ts";
+import { encodedRow, type Value } from "../keyspace/drafts.ts";
 import { garbageOf } from "../keyspace/garbage.ts";
 import { KEY_MISS, Lookups } from "../keyspace/lookups.ts";
 import {
@@ -194,6 +195,10 @@ export class RunRows implements Rows {
   }
 
   read(space: number, key: string): Row | undefined {
+    return encodedRow(this.readDraft(space, key));
+  }
+
+  readDraft(space: number, key: string): Row<Value> | undefined {
     return this.#lookups.count(space, key, this.#inUnixTime(key, this.#keyRow(space, key, "value").row));
   }
 
@@ -201,7 +206,7 @@ export class RunRows implements Rows {
     return this.#lookups.count(space, key, this.#inUnixTime(key, this.#keyRow(space, key, "head").row));
   }
 
-  write(space: number, key: string, row: Row | undefined): void {
+  write(space: number, key: string, row: Row<Value> | undefined): void {
     if (row === undefined && !isValid(key)) return;
     if (row !== undefined && !this.#isExpiring) checkLimits(this.run.limits, space, key, row);
     const { slot } = this.#claim(space, key, true);
@@ -221,7 +226,7 @@ export class RunRows implements Rows {
     key: string,
     page: string,
     upcoming?: () => Iterable<string>,
-  ): Uint8Array | undefined {
+  ): Value | undefined {
     const claim = this.#claim(space, key, false);
     const written = this.overlay.get(claim.slot, Space.Pages, page);
     if (written !== undefined) return written.row?.value;
@@ -231,7 +236,7 @@ export class RunRows implements Rows {
     throw new PageMissing(() => this.overlay.set(claim.slot, { space, key, row: undefined, expired: false }));
   }
 
-  writePage(space: number, key: string, page: string, value: Uint8Array | undefined, hasNewId = false): void {
+  writePage(space: number, key: string, page: string, value: Value | undefined, hasNewId = false): void {
     if (hasNewId) this.overlay.noteNewId(page);
     this.#setInner(this.#claim(space, key, true).slot, Space.Pages, page, value);
   }
@@ -367,13 +372,13 @@ export class RunRows implements Rows {
     return () => this.access.holder.of(slot).clock(this.parts.clock.monotonicMs()) !== undefined;
   }
 
-  #inUnixTime(key: string, row: Row | undefined): Row | undefined {
+  #inUnixTime(key: string, row: Row<Value> | undefined): Row<Value> | undefined {
     if (row === undefined || row.expiresAtMs === 0) return row;
     return { ...row, expiresAtMs: Math.ceil(row.expiresAtMs - this.#offsetMs(this.#slotOf(key))) };
   }
 
   /** A key's row. One that has expired is deleted first. One that is missing reads as absent, so a trial finds further misses. */
-  #keyRow(space: number, key: string, need: Need): AppendedRow {
+  #keyRow(space: number, key: string, need: Need): { row: Row<Value> | undefined; changedLsn: number } {
     if (!isValid(key)) return ABSENT;
     const claim = this.#claim(space, key, false, need);
     const written = this.overlay.get(claim.slot, space, key);
@@ -512,7 +517,7 @@ export class RunRows implements Rows {
     return { key, slot, name, writes, space, bareKey, hash, holds: false, peek };
   }
 
-  #setInner(slot: number, space: number, key: string, value: Uint8Array | undefined): void {
+  #setInner(slot: number, space: number, key: string, value: Value | undefined): void {
     this.#set(slot, {
       space,
       key,
@@ -521,8 +526,8 @@ export class RunRows implements Rows {
     });
   }
 
-  #set(slot: number, effect: Effect): void {
-    const bytes = effect.row?.value.length ?? 0;
+  #set(slot: number, effect: Effect<Value>): void {
+    const bytes = effect.row?.value.byteLength ?? 0;
     this.run.spend(2 + (bytes >> 11));
     this.overlay.set(slot, effect);
     this.run.checkSize();

@@ -1,5 +1,6 @@
 /** What the parts of one slot's transaction layer share. */
 
+import type { Value } from "../keyspace/drafts.ts";
 import { type Effect, type RowName, RowType } from "../keyspace/rows.ts";
 import { bytesFromBinary, readBinary } from "../platform/bytes.ts";
 import type { Config } from "../platform/config.ts";
@@ -138,8 +139,8 @@ export function viewOfForeignRow({ name, value, type, expiresAtMs, expired }: Fo
 }
 
 /** About what an effect takes in a record or a message. */
-export function bytesOf({ key, row }: Effect): number {
-  return 32 + key.length + (row?.value.length ?? 0);
+export function bytesOf({ key, row }: Effect<Value>): number {
+  return 32 + key.length + (row?.value.byteLength ?? 0);
 }
 
 /** The record that a unit depended on has an unknown outcome. The unit itself has certainly done nothing. */

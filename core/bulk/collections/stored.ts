@@ -84,7 +84,12 @@ function rowOf({ type, root }: Stored): Row {
 export function sessionOver(stored: Stored, nowMs: number): Session {
   const row = rowOf(stored);
   const context: Context = {
-    rows: { ...NO_ROWS, read: () => row, readPage: (_space, _key, name) => stored.page(name) },
+    rows: {
+      ...NO_ROWS,
+      read: () => row,
+      readDraft: () => row,
+      readPage: (_space, _key, name) => stored.page(name),
+    },
     limits: { keyBytesMax: KEY_BYTES_MAX, valueBytesMax: VALUE_BYTES_MAX },
     ...{
       nowMs,
@@ -107,7 +112,7 @@ const NO_ROWS: Rows = {
   ...{ read: refuse, head: refuse, write: refuse, readPage: refuse, writePage: refuse, writeGarbage: refuse },
   missCount: () => 0,
   databases: refuse,
-  ...{ writeTimer: refuse, asExpiry: refuse },
+  ...{ readDraft: refuse, writeTimer: refuse, asExpiry: refuse },
   // No field expires while it is read.
   clock: () => ({ earliestMs: 0, latestMs: 0, skew: NO_SKEW }),
   clockOffsetMs: () => 0,

@@ -30,7 +30,7 @@ interface Leaf {
 }
 
 function leavesOf({ root, page }: Stored, tree: 0 | 1): Leaf[] {
-  const { id, roots: { [tree]: top } } = decodeHead(root), leaves: Leaf[] = [];
+  const { id, roots } = decodeHead(root), top = roots[tree].encoded(), leaves: Leaf[] = [];
   let rank = 0;
   const visit = (name: string | undefined, { height, count }: Pick<Page, "height" | "count">) => {
     const read = () => {

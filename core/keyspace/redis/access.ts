@@ -1,5 +1,6 @@
 /** How commands read, replace and delete whole keys of the session's database, whatever their type. */
 
+import type { Value } from "../drafts.ts";
 import { type Row, RowType } from "../rows.ts";
 import type { Session } from "./command.ts";
 import { wrongType } from "./errors.ts";
@@ -10,8 +11,8 @@ import { hasDeadlines, summaryOf } from "../tree/deadlines.ts";
 export type Database = Pick<Session, "rows" | "notify" | "db">;
 
 /** The key's row, or undefined if it does not exist. Throws WRONGTYPE for another type. */
-export function readTyped(session: Session, key: string, type: RowType): Row | undefined {
-  return ofType(session.rows.read(session.db, key), type);
+export function readTyped(session: Session, key: string, type: RowType): Row<Value> | undefined {
+  return ofType(session.rows.readDraft(session.db, key), type);
 }
 
 /** Reads all keys before it checks any type, so that one trial run finds all that are missing. */
@@ -25,7 +26,7 @@ export function readAll(session: Session, keys: readonly string[]): (Row | undef
 }
 
 /** Passes the row on, or throws WRONGTYPE. */
-export function ofType(row: Row | undefined, type: RowType): Row | undefined {
+export function ofType<V>(row: Row<V> | undefined, type: RowType): Row<V> | undefined {
   if (row !== undefined && row.type !== type) throw wrongType();
   return row;
 }
@@ -34,7 +35,7 @@ export function ofType(row: Row | undefined, type: RowType): Row | undefined {
  * Stores a row in place of whatever the key holds, whose pages become garbage. So it is not for the new root of the same
  * collection. The only notification that it sends is `new`.
  */
-export function replaceKey(session: Database, key: string, row: Row, db: number = session.db): void {
+export function replaceKey(session: Database, key: string, row: Row<Value>, db: number = session.db): void {
   const existed = discardPages(session, key, db);
   session.rows.write(db, key, row);
   if (hasDeadlines(row)) session.rows.writeTimer(db, key, summaryOf(row)!.firstMs);
@@ -52,7 +53,7 @@ export function deleteKey(session: Database, key: string, db: number = session.d
 /** Makes the key's pages garbage; the caller replaces or deletes its row. Returns whether the key exists. */
 export function discardPages({ rows }: Database, key: string, db: number): boolean {
   const head = rows.head(db, key);
-  const collection = head && head.type !== RowType.String ? rows.read(db, key) : undefined;
+  const collection = head && head.type !== RowType.String ? rows.readDraft(db, key) : undefined;
   if (collection !== undefined) discard(rows, db, key, collection);
   return head !== undefined;
 }

@@ -1,9 +1,10 @@
 /** How commands open, change and save the collection at a key of the session's database. */
 
 import { Refusal } from "../context.ts";
+import type { Value } from "../drafts.ts";
 import { garbageFor } from "../garbage.ts";
 import { type Row, RowType } from "../rows.ts";
-import { Collection, encodeHead } from "../tree/collection.ts";
+import { Collection, HeadDraft } from "../tree/collection.ts";
 import type { PageSource } from "../tree/pages.ts";
 import { deleteKey, readTyped, replaceKey } from "./access.ts";
 import type { Session } from "./command.ts";
@@ -60,7 +61,7 @@ export function pageSourceOf(session: Session, key: string): PageSource {
 
 /** Nothing is written before {@link save}, so an error reply before it leaves the key as it was. */
 export class StoredCollection extends Collection {
-  #row: Row | undefined;
+  #row: Row<Value> | undefined;
 
   /**
    * @param row the key's row, of this type; undefined for a new collection
@@ -70,7 +71,7 @@ export class StoredCollection extends Collection {
     readonly session: Session,
     readonly key: string,
     readonly type: CollectionType,
-    row: Row | undefined,
+    row: Row<Value> | undefined,
     private readonly expiresAtMs = 0,
   ) {
     super(pageSourceOf(session, key), row?.value);
@@ -98,7 +99,7 @@ export class StoredCollection extends Collection {
     const { id, nextNumber } = pages;
     this.#row = isGone ? undefined : {
       type,
-      value: encodeHead({ id, nextNumber, header, roots: [tree.root, index.root] }),
+      value: new HeadDraft(id, nextNumber, header, [tree.root, index.root]),
       expiresAtMs: former?.expiresAtMs ?? this.expiresAtMs,
     };
     if (former !== undefined) rows.write(db, key, this.#row);
@@ -110,7 +111,7 @@ export class StoredCollection extends Collection {
 
   #savePages(): void {
     const { session: { rows, db }, key, pages } = this;
-    const dropped = pages.save((name, bytes, hasNewId) => rows.writePage(db, key, name, bytes, hasNewId));
+    const dropped = pages.save((name, value, hasNewId) => rows.writePage(db, key, name, value, hasNewId));
     if (dropped !== undefined) rows.writeGarbage(db, key, garbageFor(pages.id, dropped));
   }
 }

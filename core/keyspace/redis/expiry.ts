@@ -1,5 +1,6 @@
 /** TTLs: their arithmetic by the clock of the key's slot, and the commands that set, report and remove them. */
 
+import type { Value } from "../drafts.ts";
 import type { Row } from "../rows.ts";
 import { deleteKey } from "./access.ts";
 import type { Args, RedisCommand, Session } from "./command.ts";
@@ -48,14 +49,14 @@ export function parseExpiry(
 }
 
 /** Gives an existing key an expiry time, or deletes the key if that time has passed. */
-export function setExpiry(session: Session, key: string, row: Row, { atMs, isPast }: Expiry): void {
+export function setExpiry(session: Session, key: string, row: Row<Value>, { atMs, isPast }: Expiry): void {
   if (isPast) return void deleteKey(session, key);
   session.rows.write(session.db, key, { ...row, expiresAtMs: atMs });
   session.notify("g", "expire", session.db, key);
 }
 
 /** Removes the TTL of a key. Returns whether it had one. */
-export function persist(session: Session, key: string, row: Row | undefined): boolean {
+export function persist(session: Session, key: string, row: Row<Value> | undefined): boolean {
   if (row === undefined || row.expiresAtMs === 0) return false;
   session.rows.write(session.db, key, { ...row, expiresAtMs: 0 });
   session.notify("g", "persist", session.db, key);
@@ -89,7 +90,7 @@ function expire(session: Session, args: Args, form: TimeForm): number {
   const key = args[1]!;
   const conditions = parseConditions(args.slice(3));
   const expiry = parseExpiry(session, args, args[2]!, form, false);
-  const row = session.rows.read(session.db, key);
+  const row = session.rows.readDraft(session.db, key);
   if (row === undefined || !conditions.every((holds) => holds(expiry.atMs, row.expiresAtMs || Infinity))) {
     return 0;
   }

@@ -1,6 +1,7 @@
 /** RENAME, MOVE and COPY: commands that give a key's value, with its TTL, to another key. */
 
 import { SKEW_MS } from "../../platform/timing.ts";
+import type { Value } from "../drafts.ts";
 import { type Row, RowType } from "../rows.ts";
 import { copyCollection } from "../tree/copy.ts";
 import { discardPages, readAll, replaceKey } from "./access.ts";
@@ -29,7 +30,7 @@ function retimed({ rows, db }: Session, row: Row, from: string, to: string, toDb
 
 /** Stores a copy of the row of `from`, and of its pages, under another key. */
 function duplicate(session: Session, row: Row, from: string, to: string, toDb: number): void {
-  const write = (name: string, page?: Uint8Array) => session.rows.writePage(toDb, to, name, page, true);
+  const write = (name: string, page?: Value) => session.rows.writePage(toDb, to, name, page, true);
   const { type, expiresAtMs } = row;
   const value = type === RowType.String
     ? row.value

@@ -26,6 +26,7 @@ export function asReplica(context: Context, source: string): Context {
     ...context,
     rows: rowsWith(rows, {
       read: (space, key) => live(space, key, rows.read(space, key)),
+      readDraft: (space, key) => live(space, key, rows.readDraft(space, key)),
       head: (space, key) => live(space, key, rows.head(space, key)),
     }),
     onCall: (db, args) => {

@@ -56,7 +56,7 @@ export function auditPages({ keys, pages, garbage }: SlotRows): string[] {
       if (roots[0].length === 0 && type !== RowType.Stream) throw new DamagedCollection("it is empty");
       for (const root of roots) {
         for (const child of root.children()) visit(id, child);
-        if (isSorted || root === roots[1]) checkOrder(root, id, pages, "", undefined);
+        if (isSorted || root === roots[1]) checkOrder(root.encoded(), id, pages, "", undefined);
       }
       if (type === RowType.Hash) checkDeadlines(value, pages);
     });

@@ -1,6 +1,7 @@
 /** A collection: the key's row, with a header and the roots of two trees, and the pages below them. */
 
-import { newBytes, writeBinary } from "../../platform/bytes.ts";
+import { newBytes } from "../../platform/bytes.ts";
+import { type Draft, encodedValue, type Value } from "../drafts.ts";
 import {
   DamagedCollection,
   decodeUint,
@@ -8,9 +9,11 @@ import {
   entryBytes,
   NUMBER_BYTES,
   Page,
+  writeEntry,
   writeEntryHead,
 } from "./page.ts";
 import { ID_BYTES, pageName } from "./names.ts";
+import type { AnyPage } from "./page_draft.ts";
 import { Pages, type PageSource } from "./pages.ts";
 import { Tree } from "./tree.ts";
 
@@ -20,13 +23,13 @@ export interface Head {
   readonly id: string;
   readonly nextNumber: number;
   readonly header: string;
-  readonly roots: readonly [Page, Page];
+  readonly roots: readonly [AnyPage, AnyPage];
 }
 
 const EMPTY_HEAD: Head = { id: "", nextNumber: 1, header: "", roots: [EMPTY_PAGE, EMPTY_PAGE] };
 
 /**
- * The rows that were decoded or encoded last: the commands of a batch or script tend to share them. Neither a row's value nor a
+ * The rows that were decoded last: the commands of a batch or script tend to share them. Neither a row's value nor a
  * head ever changes, so no entry is stale, not even after a rollback.
  */
 const RECENT_MAX = 16;
@@ -40,9 +43,10 @@ function remember(value: Uint8Array, head: Head): Head {
 }
 
 /** Throws {@link DamagedCollection} if the bytes are not the row of a collection. */
-export function decodeHead(value: Uint8Array): Head {
-  const index = recent.values.indexOf(value);
-  return index < 0 ? remember(value, parseHead(value)) : recent.heads[index]!;
+export function decodeHead(value: Value): Head {
+  if (value instanceof HeadDraft) return value;
+  const bytes = encodedValue(value), index = recent.values.indexOf(bytes);
+  return index < 0 ? remember(bytes, parseHead(bytes)) : recent.heads[index]!;
 }
 
 function parseHead(value: Uint8Array): Head {
@@ -67,23 +71,39 @@ function malformed(): DamagedCollection {
   return new DamagedCollection("its row is malformed");
 }
 
-/** The value of the key's row. A collection without pages gives up its ID. */
-export function encodeHead(head: Head): Uint8Array {
-  const { id, nextNumber, header, roots } = head;
-  const next = hasChildren(roots) ? pageName(id, nextNumber) : "";
-  const secondBytes = roots[1].length === 0 ? 0 : entryBytes(1, roots[1].size);
-  const bytes = newBytes(entryBytes(next.length, header.length) + entryBytes(1, roots[0].size) + secondBytes);
-  const headerAt = writeEntryHead(next, header.length, bytes, 0);
-  writeBinary(header, bytes, headerAt);
-  const secondAt = writeRoot(roots[0], bytes, headerAt + header.length);
-  if (secondBytes > 0) writeRoot(roots[1], bytes, secondAt);
-  remember(bytes, next === "" && id !== "" ? { ...head, id: "", nextNumber: 1 } : head);
-  return bytes;
+/** The value of the key's row. */
+export function encodeHead({ id, nextNumber, header, roots }: Head): Uint8Array {
+  return new HeadDraft(id, nextNumber, header, roots).bytes;
+}
+
+/** A key's row that is not encoded yet. A collection without pages gives up its ID. */
+export class HeadDraft implements Head, Draft {
+  readonly id: string;
+  readonly nextNumber: number;
+  readonly byteLength: number;
+  #bytes: Uint8Array | undefined;
+
+  constructor(id: string, nextNumber: number, readonly header: string, readonly roots: Head["roots"]) {
+    const hasPages = hasChildren(roots);
+    this.id = hasPages ? id : "";
+    this.nextNumber = hasPages ? nextNumber : 1;
+    this.byteLength = entryBytes(hasPages ? ID_BYTES + NUMBER_BYTES : 0, header.length) +
+      entryBytes(1, roots[0].byteLength) + (roots[1].length === 0 ? 0 : entryBytes(1, roots[1].byteLength));
+  }
+
+  get bytes(): Uint8Array {
+    if (this.#bytes !== undefined) return this.#bytes;
+    const { id, nextNumber, header, roots } = this, bytes = newBytes(this.byteLength);
+    const firstAt = writeEntry({ key: id && pageName(id, nextNumber), value: header }, bytes, 0);
+    const secondAt = writeRoot(roots[0], bytes, firstAt);
+    if (roots[1].length > 0) writeRoot(roots[1], bytes, secondAt);
+    return this.#bytes = bytes;
+  }
 }
 
 /** Returns where its entry ends. */
-function writeRoot(root: Page, into: Uint8Array, at: number): number {
-  return root.writeTo(into, writeEntryHead(String.fromCharCode(root.height), root.size, into, at));
+function writeRoot(root: AnyPage, into: Uint8Array, at: number): number {
+  return root.writeTo(into, writeEntryHead(String.fromCharCode(root.height), root.byteLength, into, at));
 }
 
 function hasChildren(roots: Head["roots"]): boolean {
@@ -101,7 +121,7 @@ export class Collection {
   protected readonly pages: Pages;
 
   /** @param value of the key's row; undefined for a new collection */
-  constructor(source: PageSource, value: Uint8Array | undefined) {
+  constructor(source: PageSource, value: Value | undefined) {
     const { id, nextNumber, header, roots } = value === undefined ? EMPTY_HEAD : decodeHead(value);
     this.header = header;
     this.pages = new Pages(source, id, nextNumber);

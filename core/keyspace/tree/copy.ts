@@ -17,7 +17,7 @@ export function copyCollection(
   for (let level = head.roots.flatMap((root) => root.children()); level.length > 0;) {
     level = level.flatMap((child, i, all) => {
       const page = pages.peek(child, () => all.slice(i + 1));
-      write(pageName(id, child.number), pages.rowOf(page.whole(), write), true);
+      write(pageName(id, child.number), pages.rowOf(page.encoded().whole(), write), true);
       return page.children();
     });
   }

@@ -1,5 +1,6 @@
 /** When the fields of a hash expire: its second tree, and a summary in its header. Times go by the slot's clock. */
 
+import { isDraft, type Value } from "../drafts.ts";
 import { type Row, RowType } from "../rows.ts";
 import { type Collection, decodeHead, encodeHead } from "./collection.ts";
 import { HASHED } from "./member_map.ts";
@@ -19,7 +20,7 @@ const LISTED = "l";
 /** In a key's row, the lengths of the ID and of the header come first, in one byte each. */
 const HEADER_LENGTH_AT = 1;
 
-type KeyRow = Pick<Row, "type" | "value">;
+type KeyRow = Pick<Row<Value>, "type" | "value">;
 
 export interface Summary {
   /** The times in the tree count from this one, so that they can all be moved at once. */
@@ -44,13 +45,16 @@ function withSummary(header: string, { baseMs, firstMs, lastMs }: Summary, later
 
 /** Whether it is a hash with a TTL on some field. */
 export function hasDeadlines({ type, value }: KeyRow): boolean {
-  return type === RowType.Hash && value[HEADER_LENGTH_AT]! > HASHED.length;
+  if (type !== RowType.Hash) return false;
+  return (isDraft(value) ? decodeHead(value).header.length : value[HEADER_LENGTH_AT]!) > HASHED.length;
 }
 
 /** Undefined unless the row {@link hasDeadlines}. It decodes no tree, so a damaged hash can still be deleted. */
 export function summaryOf(row: KeyRow): Summary | undefined {
   if (!hasDeadlines(row)) return undefined;
-  const { value } = row, at = HEADER_LENGTH_AT + 1 + value[0]!;
+  const { value } = row;
+  if (isDraft(value)) return decodeSummary(decodeHead(value).header);
+  const at = HEADER_LENGTH_AT + 1 + value[0]!;
   return decodeSummary(readBinary(value.subarray(at, at + value[HEADER_LENGTH_AT]!)));
 }
 

@@ -77,6 +77,13 @@ export function writeEntryHead(key: string, valueBytes: number, into: Uint8Array
   return at + key.length;
 }
 
+/** Returns where it ends. */
+export function writeEntry({ key, value }: Entry, into: Uint8Array, at: number): number {
+  at = writeEntryHead(key, value.length, into, at);
+  writeBinary(value, into, at);
+  return at + value.length;
+}
+
 /** Where the varint at `at` ends, which must be by `end`. */
 function skipVarint(bytes: Uint8Array, at: number, end: number): number {
   for (const limit = Math.min(end, at + VARINT_BYTES_MAX); at < limit;) if (bytes[at++]! < 128) return at;
@@ -96,6 +103,27 @@ function readUint32(bytes: Uint8Array, at: number): number {
 /** An entry of an inner page. No key below it is less than `separator`. */
 export function childEntry(separator: string, count: number, number: number): Entry {
   return { key: separator, value: encodeUint(count, COUNT_BYTES) + encodeUint(number, NUMBER_BYTES) };
+}
+
+/** Reads what {@link childEntry} made. */
+export function childIn({ value }: Entry): Omit<Child, "height"> {
+  return { number: decodeUint(value, COUNT_BYTES, NUMBER_BYTES), count: decodeUint(value, 0, COUNT_BYTES) };
+}
+
+/** Overwrites the count in the entry of an inner page that ends at `end`. */
+export function writeCount(count: number, into: Uint8Array, end: number): void {
+  for (let i = 1; i <= COUNT_BYTES; i++, count >>>= 8) into[end - NUMBER_BYTES - i] = count;
+}
+
+/** The child that holds this rank, or else the nearest one. */
+export function indexInRanks(ranks: readonly number[], rank: number): number {
+  let low = 1;
+  for (let high = ranks.length - 1; low < high;) {
+    const middle = (low + high) >>> 1;
+    if (ranks[middle]! > rank) high = middle;
+    else low = middle + 1;
+  }
+  return low - 1;
 }
 
 /** Where the entries of a page are. */
@@ -136,7 +164,7 @@ function layoutOf(bytes: Uint8Array, at: number, end: number, isInner: boolean):
   return { starts: starts.slice(0, length), ranks: isInner ? ranks.slice(0, length) : NO_RANKS };
 }
 
-/** An encoded page, which is searched in place. Immutable: a change makes a copy, so a rollback has nothing to undo. */
+/** An encoded page, which is searched in place. Immutable: a change makes a `PageDraft` or a copy. */
 export class Page {
   /** The page is the range from `#start` to `#end`. Nobody modifies it. */
   readonly #bytes: Uint8Array;
@@ -153,7 +181,7 @@ export class Page {
    * @param length the number of its own entries
    * @param count the entries in the leaves at or below it
    */
-  private constructor(
+  constructor(
     readonly height: number,
     readonly length: number,
     readonly count: number,
@@ -196,14 +224,24 @@ export class Page {
     return this.#loadWhole?.() ?? this;
   }
 
-  /** In bytes. */
-  get size(): number {
+  encoded(): Page {
+    return this;
+  }
+
+  get byteLength(): number {
     return this.#end - this.#start;
   }
 
   /** The value of its row. */
   get bytes(): Uint8Array {
-    return this.size === this.#bytes.length ? this.#bytes : this.#bytes.subarray(this.#start, this.#end);
+    return this.byteLength === this.#bytes.length
+      ? this.#bytes
+      : this.#bytes.subarray(this.#start, this.#end);
+  }
+
+  /** See {@link Layout.ranks}. */
+  get ranks(): readonly number[] {
+    return this.#layout.ranks;
   }
 
   get #layout(): Layout {
@@ -212,8 +250,8 @@ export class Page {
 
   equals(other: Page): boolean {
     if (this === other || this.isOutline || other.isOutline) return this === other;
-    if (this.size !== other.size || this.length !== other.length) return false;
-    for (let i = 0; i < this.size; i++) {
+    if (this.byteLength !== other.byteLength || this.length !== other.length) return false;
+    for (let i = 0; i < this.byteLength; i++) {
       if (this.#bytes[this.#start + i] !== other.#bytes[other.#start + i]) return false;
     }
     return true;
@@ -282,22 +320,26 @@ export class Page {
 
   /** None for a leaf. */
   children(): Child[] {
-    return Array.from({ length: this.height === 0 ? 0 : this.length }, (_, index) => this.childAt(index));
+    return this.height === 0 ? [] : Array.from({ length: this.length }, (_, index) => this.childAt(index));
   }
 
   /** In a leaf, the first entry whose key is not less. In an inner page, the child where the key belongs. */
   indexOfKey(key: string): number {
     if (this.isOutline && this.#mayContinueAs(key)) return this.whole().indexOfKey(key);
-    if (this.height === 0) return firstWhere(0, this.length, (index) => this.#compare(index, key) >= 0);
-    // The separator of the first child does not count.
-    return firstWhere(1, this.length, (index) => this.#compare(index, key) > 0) - 1;
+    // The separator of an inner page's first child does not count, and an equal key lies behind a separator.
+    const first = this.height === 0 ? 0 : 1;
+    let low = first;
+    for (let high = this.length; low < high;) {
+      const middle = (low + high) >>> 1;
+      if (this.compareAt(middle, key) >= first) high = middle;
+      else low = middle + 1;
+    }
+    return low - first;
   }
 
   /** The entry that holds this rank. For `count`, the end of a leaf, or the last child. */
   indexOfRank(rank: number): number {
-    if (this.height === 0) return rank;
-    const { ranks } = this.#layout;
-    return firstWhere(1, this.length, (index) => ranks[index]! > rank) - 1;
+    return this.height === 0 ? rank : indexInRanks(this.ranks, rank);
   }
 
   /** Whether the entry's key, without its first `skipped` bytes, is this one. */
@@ -325,7 +367,7 @@ export class Page {
     assert(from < to || !this.isOutline, "the entry of an outline is never copied");
     const head = this.#startOf(from);
     const tail = this.#startOf(to);
-    let size = this.size - (tail - head);
+    let size = this.byteLength - (tail - head);
     let count = this.count - (this.rankAt(to) - this.rankAt(from));
     for (const { key, value } of entries) {
       size += entryBytes(key.length, value.length);
@@ -333,23 +375,14 @@ export class Page {
     }
     const bytes = newBytes(size);
     let at = this.#copy(this.#start, head, bytes, 0);
-    for (const { key, value } of entries) {
-      at = writeEntryHead(key, value.length, bytes, at);
-      writeBinary(value, bytes, at);
-      at += value.length;
-    }
+    for (const entry of entries) at = writeEntry(entry, bytes, at);
     this.#copy(tail, this.#end, bytes, at);
     return new Page(this.height, this.length - (to - from) + entries.length, count, bytes);
   }
 
-  /** An inner page with another count for one child. */
-  recounted(index: number, count: number): Page {
-    const bytes = newBytes(this.size);
-    this.writeTo(bytes, 0);
-    const at = this.offsetAt(index + 1) - CHILD_BYTES;
-    const growth = count - readUint32(bytes, at);
-    for (let i = 0; i < COUNT_BYTES; i++) bytes[at + i] = count >>> 8 * (COUNT_BYTES - 1 - i);
-    return new Page(this.height, this.length, this.count + growth, bytes);
+  /** Copies the entries from `from` to before `to`, and returns where they end there. */
+  copyEntries(from: number, to: number, into: Uint8Array, at: number): number {
+    return this.#copy(this.#startOf(from), this.#startOf(to), into, at);
   }
 
   /** Returns where it ends there. */
@@ -385,7 +418,7 @@ export class Page {
   }
 
   /** Negative if the entry's key is less than `key`, and positive if it is greater. */
-  #compare(index: number, key: string): number {
+  compareAt(index: number, key: string): number {
     const bytes = this.#bytes;
     const start = this.#startOf(index);
     const length = readVarint(bytes, start);

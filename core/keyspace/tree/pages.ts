@@ -1,9 +1,12 @@
 /** The pages of one collection as one command sees them: those it has read, and its changes until they are saved. */
 
 import { assert } from "../../platform/assert.ts";
+import { encodedValue, type Value } from "../drafts.ts";
 import { wholePageBytesMax } from "../thresholds.ts";
 import { newId, pageName } from "./names.ts";
 import { type Child, DamagedCollection, Page, PAGE_BYTES } from "./page.ts";
+import { type AnyPage, PageDraft } from "./page_draft.ts";
+import { recentPage } from "./recent_pages.ts";
 import {
   joinPieces,
   type PageReader,
@@ -31,7 +34,7 @@ export interface PageSource {
 interface Held {
   readonly name: string;
   /** Undefined: it is deleted. */
-  page: Page | undefined;
+  page: AnyPage | undefined;
   isChanged: boolean;
 }
 
@@ -55,26 +58,29 @@ export class Pages {
   }
 
   /** A page that the command may need again. */
-  get(child: Child, upcoming?: () => readonly Child[]): Page {
+  get(child: Child, upcoming?: () => readonly Child[]): AnyPage {
     return this.#load(child, true, upcoming);
   }
 
   /** A page of a scan, which is not kept unless the scan is short. */
-  peek(child: Child, upcoming?: () => readonly Child[]): Page {
+  peek(child: Child, upcoming?: () => readonly Child[]): AnyPage {
     return this.#load(child, false, upcoming);
   }
 
-  #load({ number, height, count }: Child, keeps: boolean, upcoming?: () => readonly Child[]): Page {
+  #load({ number, height, count }: Child, keeps: boolean, upcoming?: () => readonly Child[]): AnyPage {
     let page = this.#held?.get(number)?.page;
     if (page === undefined) {
-      const name = pageName(this.id, number);
+      const recent = recentPage(this.id, number), { name } = recent;
       const names = upcoming && (() => upcoming().map((next) => pageName(this.id, next.number)));
-      const bytes = this.#held?.has(number) ? undefined : this.source.read(name, names);
-      if (bytes === undefined) throw new DamagedCollection(`page ${number} is missing`);
-      const stub = stubIn(bytes);
+      const value = this.#held?.has(number) ? undefined : this.source.read(name, names);
+      if (value === undefined) throw new DamagedCollection(`page ${number} is missing`);
+      const stub = stubIn(value);
       if (stub !== undefined || count === 1) (this.#stubs ??= new Map()).set(number, stub);
-      page = stub === undefined ? Page.decode(bytes, height) : this.#pageOf(stub, height);
-      if (keeps || (this.#held?.size ?? 0) < SCANNED_KEPT_MAX && page.size <= PAGE_BYTES) {
+      if (value instanceof PageDraft) page = value;
+      else {page = stub === undefined
+          ? recent.decode(encodedValue(value), height)
+          : this.#pageOf(stub, height);}
+      if (keeps || (this.#held?.size ?? 0) < SCANNED_KEPT_MAX && page.byteLength <= PAGE_BYTES) {
         (this.#held ??= new Map()).set(number, { name, page, isChanged: false });
       }
     }
@@ -92,29 +98,34 @@ export class Pages {
   }
 
   /** Whether the page is stored in pieces, or will be. */
-  isLong(page: Page): boolean {
+  isLong(page: AnyPage): boolean {
     return (page.height > 0 || page.length === 1) &&
-      (page.isOutline || page.size > wholePageBytesMax(this.source.pieceBytes ?? Infinity));
+      (page.isOutline || page.byteLength > wholePageBytesMax(this.source.pieceBytes ?? Infinity));
   }
 
   /** The value of a page's row. The pieces of a long one go to `write`. */
-  rowOf(page: Page, write: PageWriter): Uint8Array {
+  rowOf(page: AnyPage, write: PageWriter): Value {
     assert(!page.isOutline, "a page is written whole");
     const { source } = this;
-    return this.isLong(page) ? writePieces(page, newId(source), source.pieceBytes!, write) : page.bytes;
+    if (this.isLong(page)) return writePieces(page.encoded(), newId(source), source.pieceBytes!, write);
+    return page instanceof PageDraft && page.byteLength <= PAGE_BYTES ? page : page.bytes;
   }
 
   /** Returns the new page's number. */
-  add(page: Page): number {
+  add(page: AnyPage): number {
     this.id ||= newId(this.source);
     this.set(this.nextNumber, page);
     return this.nextNumber++;
   }
 
-  set(number: number, page: Page | undefined): void {
+  set(number: number, page: AnyPage | undefined): void {
     const held = this.#held?.get(number);
     if (held === undefined) {
-      (this.#held ??= new Map()).set(number, { name: pageName(this.id, number), page, isChanged: true });
+      (this.#held ??= new Map()).set(number, {
+        name: recentPage(this.id, number).name,
+        page,
+        isChanged: true,
+      });
     } else {
       held.page = page;
       held.isChanged = true;

@@ -1,6 +1,7 @@
 /** Where a page that has grown too long is cut. */
 
 import { firstWhere, Page, PAGE_BYTES } from "./page.ts";
+import type { AnyPage } from "./page_draft.ts";
 
 /** Where a tree has grown. Growth at an end leaves full pages behind, as suits queues; any other halves them. */
 export type Growth = "front" | "middle" | "back";
@@ -8,12 +9,13 @@ export type Growth = "front" | "middle" | "back";
 export interface Part {
   /** Above all keys of the part before, and not above any of this one. Empty for the first part. */
   readonly separator: string;
-  readonly page: Page;
+  readonly page: AnyPage;
 }
 
 /** The page itself, unless it is too long and has 2 entries, or 4 if it is an inner page. */
-export function split(page: Page, growth: Growth): Part[] {
-  if (page.size <= PAGE_BYTES) return [{ separator: "", page }];
+export function split(grown: AnyPage, growth: Growth): Part[] {
+  if (grown.byteLength <= PAGE_BYTES) return [{ separator: "", page: grown }];
+  const page = grown.encoded();
   const cuts = growth === "middle" ? halve(page, 0, page.length) : fill(page, growth);
   if (cuts.length === 0) return [{ separator: "", page }];
   return [0, ...cuts].map((from, i) => partOf(page, from, cuts[i] ?? page.length));
@@ -52,9 +54,10 @@ function partOf(page: Page, from: number, to: number): Part {
 }
 
 /** The parts of a long leaf and of new entries before or behind it. The leaf is neither read nor copied. */
-export function beside(long: Page, added: Page, isBefore: boolean, growth: Growth): Part[] {
+export function beside(long: AnyPage, added: AnyPage, isBefore: boolean, growth: Growth): Part[] {
   const others = split(added, growth).map(({ page }) => page);
-  return (isBefore ? [...others, long] : [long, ...others]).map((page, i, all) => {
+  const pages = (isBefore ? [...others, long] : [long, ...others]).map((page) => page.encoded());
+  return pages.map((page, i, all) => {
     const before = all[i - 1];
     if (before === undefined) return { separator: "", page };
     const [last, first] = [before.keyStartAt(before.length - 1), page.keyStartAt(0)];

@@ -2,13 +2,14 @@
 
 import { assert } from "../../platform/assert.ts";
 import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
+import { encodedValue, isDraft, type Value } from "../drafts.ts";
 import { ID_BYTES, pageName } from "./names.ts";
 import { DamagedCollection, decodeUint, encodeUint, KEY_START_BYTES, type Page } from "./page.ts";
 
 /** Reads a row of the space `Pages` in the collection's slot. Its bytes must never change. `upcoming` is as for `Rows.readPage`. */
-export type PageReader = (name: string, upcoming?: () => Iterable<string>) => Uint8Array | undefined;
+export type PageReader = (name: string, upcoming?: () => Iterable<string>) => Value | undefined;
 /** Writes or deletes such a row. `hasNewId` is as for `Rows.writePage`. */
-export type PageWriter = (name: string, bytes: Uint8Array | undefined, hasNewId: boolean) => void;
+export type PageWriter = (name: string, value: Value | undefined, hasNewId: boolean) => void;
 
 /** No page begins so: it is too long for a varint. */
 const MARK = "\xff\xff\xff\xff";
@@ -32,8 +33,8 @@ export interface Stub {
 }
 
 /** Undefined if the row is a page itself. */
-export function stubIn(row: Uint8Array): Stub | undefined {
-  if (row.length !== STUB_BYTES || readBinary(row, 0, MARK.length) !== MARK) return undefined;
+export function stubIn(row: Value): Stub | undefined {
+  if (isDraft(row) || row.length !== STUB_BYTES || readBinary(row, 0, MARK.length) !== MARK) return undefined;
   const text = readBinary(row), keyLength = row[KEY_LENGTH_AT]!;
   return {
     id: text.slice(MARK.length, SIZE_AT),
@@ -53,7 +54,7 @@ export function writePieces(page: Page, id: string, pieceBytes: number, write: P
   assert(page.height > 0 || page.length === 1, "a leaf in pieces has one entry");
   // The tiny pieces of a test must not make thousands of rows of an ordinary element.
   const piecesMax = Math.min(PIECES_MAX, 1 + pieceBytes);
-  const { bytes, size } = page, step = Math.max(pieceBytes, Math.ceil(size / piecesMax));
+  const { bytes, byteLength: size } = page, step = Math.max(pieceBytes, Math.ceil(size / piecesMax));
   let pieces = 0;
   for (let at = 0; at < size; at += step) write(pageName(id, pieces++), bytes.subarray(at, at + step), true);
   const key = page.height === 0 ? page.keyStartAt(0) : "";
@@ -66,7 +67,7 @@ export function joinPieces(stub: Stub, read: PageReader): Uint8Array {
   const pieces = pieceNames(stub).map((name, i, all) => {
     const piece = read(name, () => all.slice(i + 1));
     if (piece === undefined) throw new DamagedCollection(`piece ${i} of a long element is missing`);
-    return piece;
+    return encodedValue(piece);
   });
   if (pieces.reduce((sum, { length }) => sum + length, 0) !== stub.size) {
     throw new DamagedCollection(`the pieces of a long element do not have its ${stub.size} bytes`);
@@ -79,5 +80,5 @@ export function joinPieces(stub: Stub, read: PageReader): Uint8Array {
 /** The bytes of a page, whether it is in pieces or not. Undefined if its row is missing. */
 export function readWholePage(name: string, read: PageReader): Uint8Array | undefined {
   const row = read(name), stub = row && stubIn(row);
-  return stub === undefined ? row : joinPieces(stub, read);
+  return stub === undefined ? row && encodedValue(row) : joinPieces(stub, read);
 }

@@ -7,6 +7,7 @@
 import { assert } from "../../platform/assert.ts";
 import { Refusal } from "../context.ts";
 import { type Child, childEntry, EMPTY_PAGE, ENTRIES_MAX, type Entry, Page, PAGE_BYTES } from "./page.ts";
+import { type AnyPage, PageDraft } from "./page_draft.ts";
 import type { Pages } from "./pages.ts";
 import { beside, type Growth, type Part, split } from "./split.ts";
 
@@ -19,7 +20,7 @@ const ROOT_BYTES_MAX = 64 << 10;
 
 /** A place in a leaf, or the entry of an inner page that leads to it. */
 interface Place {
-  readonly page: Page;
+  readonly page: AnyPage;
   readonly index: number;
   /** Of the first entry at or below `index`, in the whole tree. */
   readonly rank: number;
@@ -35,14 +36,14 @@ interface Span extends Child {
 /** Unless it says otherwise, a method costs O(log n). Each accounts for its own work, and may throw `DamagedCollection`. */
 export class Tree {
   /** No page below it is empty. If it is empty itself, it is a leaf. */
-  #root: Page;
+  #root: AnyPage;
 
-  constructor(private readonly pages: Pages, root: Page) {
+  constructor(private readonly pages: Pages, root: AnyPage) {
     this.#root = root;
   }
 
   /** It is stored in the key's row. With a `height` of 0 it is the whole tree. */
-  get root(): Page {
+  get root(): AnyPage {
     return this.#root;
   }
 
@@ -101,14 +102,14 @@ export class Tree {
   /** Undefined if there is no such rank. */
   at(rank: number): Entry | undefined {
     if (rank < 0 || rank >= this.count) return undefined;
-    const { page, index } = this.#placeOfRank(rank);
+    const { page, index } = this.#descend(rank);
     return page.entryAt(index);
   }
 
   /** Replaces the value of an existing entry. */
   setAt(rank: number, value: string): void {
     assert(rank >= 0 && rank < this.count, "the entry to replace exists");
-    const place = this.#placeOfRank(rank);
+    const place = this.#descend(rank);
     this.#splice(place, 1, [{ key: place.page.keyAt(place.index), value }]);
   }
 
@@ -117,7 +118,7 @@ export class Tree {
     assert(rank >= 0 && rank <= this.count, "entries are inserted within the tree or at an end");
     if (entries.length === 0) return;
     this.pages.source.spend(entries.length >> 2);
-    this.#splice(this.#placeOfRank(rank), 0, entries);
+    this.#splice(this.#descend(rank), 0, entries);
   }
 
   /** Deletes the ranks from `from` to before `to`, as far as they exist. Whole subtrees become garbage, unread. */
@@ -143,7 +144,7 @@ export class Tree {
     for (const [i, span] of spans.entries()) {
       const page = this.#root.height === 0 ? this.#root : this.pages.peek(span, () => spans.slice(i + 1));
       for (let at = Math.max(from - span.rank, 0); at < Math.min(to - span.rank, span.count); at++) {
-        yield { key: page.keyAt(at), value: page.valueBytesAt(at) };
+        yield { key: page.keyAt(at), value: page.encoded().valueBytesAt(at) };
       }
     }
   }
@@ -161,7 +162,7 @@ export class Tree {
         const high = Math.min(to - span.rank, span.count);
         if (high - low >= SCAN_MIN) page.expectScan();
         // The bytes count, so that the budget also bounds the memory of a reply.
-        this.pages.source.spend(1 + ((high - low) >> 3) + (page.size >> 7));
+        this.pages.source.spend(1 + ((high - low) >> 3) + (page.byteLength >> 7));
         for (let n = 0; n < high - low; n++) {
           yield page.entryAt(isReverse ? high - 1 - n : low + n);
           assert(this.#root === root, "a tree does not change during a scan");
@@ -193,19 +194,16 @@ export class Tree {
 
   #placeOfKey(key: string): Place {
     this.pages.source.spend(key.length >> 10);
-    return this.#descend((page) => page.indexOfKey(key));
+    return this.#descend(key);
   }
 
-  #placeOfRank(rank: number): Place {
-    return this.#descend((page, before) => page.indexOfRank(rank - before));
-  }
-
-  #descend(choose: (page: Page, before: number) => number): Place {
+  /** @param to a key or a rank */
+  #descend(to: string | number): Place {
     this.pages.source.spend(1 + (this.#root.height >> 1));
     let place: Place | undefined;
     for (let page = this.#root;; page = this.pages.get(page.childAt(place.index))) {
       const before: number = place?.rank ?? 0;
-      const index = choose(page, before);
+      const index: number = typeof to === "string" ? page.indexOfKey(to) : page.indexOfRank(to - before);
       place = { page, index, rank: before + page.rankAt(index), parent: place };
       if (page.height === 0) return place;
     }
@@ -215,11 +213,13 @@ export class Tree {
   #splice(leaf: Place, deletes: number, entries: readonly Entry[]): void {
     const growth = leaf.rank + deletes === this.count ? "back" : leaf.rank === 0 ? "front" : "middle";
     const isBeside = deletes === 0 && leaf.parent !== undefined && this.pages.isLong(leaf.page);
-    let page = isBeside ? Page.of(0, entries) : leaf.page.spliced(leaf.index, leaf.index + deletes, entries);
+    let page = isBeside
+      ? Page.of(0, entries)
+      : PageDraft.spliced(leaf.page, leaf.index, leaf.index + deletes, entries);
     if (this.count + entries.length - deletes > ENTRIES_MAX) {
       throw new Refusal("too-large", `the collection would be over the limit of ${ENTRIES_MAX} entries`);
     }
-    this.pages.source.spend(2 + 2 * this.#root.height + (page.size >> 10));
+    this.pages.source.spend(2 + 2 * this.#root.height + (page.byteLength >> 10));
     for (let place = leaf; place.parent !== undefined; place = place.parent) {
       const { page: above, index } = place.parent;
       const parts = isBeside && place === leaf
@@ -231,18 +231,20 @@ export class Tree {
         this.pages.set(above.childAt(index).number, page);
         // The pages above stay as they are.
         if (page.count === place.page.count) return;
-        page = above.recounted(index, page.count);
-      } else page = above.spliced(index, index + 1, this.#store(above, index, parts, place.page));
+        page = PageDraft.recounted(above, index, page.count);
+      } else page = PageDraft.spliced(above, index, index + 1, this.#store(above, index, parts, place.page));
     }
     this.#setRoot(page, growth);
   }
 
   /** Stores several parts, or none, in place of a child, which was `former`. Returns their entries for the page above. */
-  #store(above: Page, index: number, parts: readonly Part[], former: Page): Entry[] {
+  #store(above: AnyPage, index: number, parts: readonly Part[], former: AnyPage): Entry[] {
     const { number } = above.childAt(index);
     if (parts.length === 0) this.pages.delete(number);
     // A part that equals the former page keeps its row, unwritten: it may be one long entry.
-    const same = parts.findIndex(({ page }) => page.equals(former));
+    const same = parts.findIndex(({ page }) =>
+      page.byteLength === former.byteLength && page.encoded().equals(former.encoded())
+    );
     return parts.map(({ separator, page }, i) => {
       const inherits = i === Math.max(same, 0);
       if (inherits && same < 0) this.pages.set(number, page);
@@ -252,9 +254,9 @@ export class Tree {
   }
 
   /** The page without a range of its own ranks, which is not empty. */
-  #without(page: Page, from: number, to: number): Page {
+  #without(page: AnyPage, from: number, to: number): AnyPage {
     this.pages.source.spend(3);
-    if (page.height === 0) return page.spliced(from, to, []);
+    if (page.height === 0) return PageDraft.spliced(page, from, to, []);
     const last = page.indexOfRank(to - 1);
     let result = page;
     // The children that go are adjacent: only the first and the last can stay in part.
@@ -272,9 +274,9 @@ export class Tree {
       }
       const rest = this.#without(this.pages.get(child), low, high);
       this.pages.set(child.number, rest);
-      result = result.recounted(index, rest.count);
+      result = PageDraft.recounted(result, index, rest.count);
     }
-    return dropped === 0 ? result : result.spliced(droppedEnd - dropped, droppedEnd, []);
+    return dropped === 0 ? result : PageDraft.spliced(result, droppedEnd - dropped, droppedEnd, []);
   }
 
   /** A subtree of one entry is deleted here, so that a queue that is popped one by one makes no garbage rows. */
@@ -284,7 +286,7 @@ export class Tree {
     this.pages.delete(child.number);
   }
 
-  #setRoot(page: Page, growth: Growth): void {
+  #setRoot(page: AnyPage, growth: Growth): void {
     for (let parts = split(page, growth); parts.length > 1; parts = split(page, growth)) {
       const children = parts.map((part) =>
         childEntry(part.separator, part.page.count, this.pages.add(part.page))
@@ -292,7 +294,7 @@ export class Tree {
       page = Page.of(page.height + 1, children);
     }
     // A long entry stays out of the key's row, which every write logs.
-    if (page.height === 0 ? !this.#isShort(page) : page.size > ROOT_BYTES_MAX) {
+    if (page.height === 0 ? !this.#isShort(page) : page.byteLength > ROOT_BYTES_MAX) {
       page = Page.of(page.height + 1, [childEntry("", page.count, this.pages.add(page))]);
     }
     while (page.height > 0 && page.length === 1) {
@@ -305,8 +307,8 @@ export class Tree {
     this.#root = page.length === 0 ? EMPTY_PAGE : page;
   }
 
-  #isShort(page: Page): boolean {
-    return page.size <= PAGE_BYTES && (page.height > 0 || !this.pages.isLong(page));
+  #isShort(page: AnyPage): boolean {
+    return page.byteLength <= PAGE_BYTES && (page.height > 0 || !this.pages.isLong(page));
   }
 }
 
@@ -315,7 +317,7 @@ function holds({ page, index }: Place, key: string): boolean {
 }
 
 /** @param rank of the leaf's first entry */
-function searchLeaf(page: Page, rank: number, key: string, skipped: number): ReturnType<Tree["search"]> {
+function searchLeaf(page: AnyPage, rank: number, key: string, skipped: number): ReturnType<Tree["search"]> {
   for (let index = 0; index < page.length; index++) {
     if (!page.hasKeyAt(index, key, skipped)) continue;
     return { key: skipped === 0 ? key : page.keyAt(index), value: page.valueAt(index), rank: rank + index };

@@ -2,6 +2,7 @@
 
 import { permissionsOf } from "../../acl/rights.ts";
 import { type Context, type Rows, rowsWith } from "../../keyspace/context.ts";
+import { encodedRow } from "../../keyspace/drafts.ts";
 import type { Args } from "../../keyspace/redis/command.ts";
 import { FootprintRecorder } from "../../keyspace/redis/footprint.ts";
 import { asReplica, runReplay } from "../../keyspace/redis/replica.ts";
@@ -138,9 +139,9 @@ function withoutOtherTypes(rows: Rows, [name = ""]: Args, { keys }: BlockedOn): 
   const type = commandNamed(name)?.blocking?.awaits;
   if (type === undefined) return undefined;
   const awaited = new Set(keys.map(({ db, key }) => rowName(db, readBinary(key))));
-  const read: Rows["read"] = (space, key) => {
-    const row = rows.read(space, key);
+  const readDraft: Rows["readDraft"] = (space, key) => {
+    const row = rows.readDraft(space, key);
     return row?.type !== type && awaited.has(rowName(space, key)) ? undefined : row;
   };
-  return rowsWith(rows, { read });
+  return rowsWith(rows, { readDraft, read: (space, key) => encodedRow(readDraft(space, key)) });
 }

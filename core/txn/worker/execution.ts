@@ -2,6 +2,7 @@
 
 import { UserRights } from "../../acl/rights.ts";
 import { Abort, type Context, Refusal } from "../../keyspace/context.ts";
+import { encodedEffect } from "../../keyspace/drafts.ts";
 import { ScriptMissing } from "../../keyspace/redis/command.ts";
 import { isCleanupSpace, isKeySpace, Space } from "../../keyspace/rows.ts";
 import { finished } from "../../keyspace/steps.ts";
@@ -108,9 +109,10 @@ export class Execution {
   /** The result of a run that is done. */
   *outputs(): Generator<Output, undefined> {
     for (const isDue of PART_ORDER) {
-      for (const [slot, { effects }] of this.#written) {
-        for (const part of this.#inParts(effects.values().filter(({ space }) => isDue(space)), bytesOf)) {
-          const rows = part.map((effect) => toForeignRow(effect, slot));
+      for (const [slot, { effects, pages }] of this.#written) {
+        const all = [effects, pages].values().flatMap((each) => each.values());
+        for (const part of this.#inParts(all.filter(({ space }) => isDue(space)), bytesOf)) {
+          const rows = part.map((effect) => toForeignRow(encodedEffect(effect), slot));
           yield { kind: "part", slot, bytes: Outbox.encode({ position: undefined, rows }).finish() };
         }
       }

@@ -1,6 +1,7 @@
 /** The rows as a large run sees them: its own writes, over the stored rows. A missing row blocks it, so it has no trials. */
 
 import type { ClockReading, Context, Databases, Rows } from "../../keyspace/context.ts";
+import { encodedEffect, encodedRow, isDraft, type Value } from "../../keyspace/drafts.ts";
 import { Lookups } from "../../keyspace/lookups.ts";
 import {
   type Effect,
@@ -24,10 +25,15 @@ import { ROW_OVERHEAD_BYTES, type StoredRows } from "./stored_rows.ts";
 import { discard, expireWholeHash, timerEffect } from "../../keyspace/timers.ts";
 
 const UNREAD = new Uint8Array(0);
+/** A draft takes more memory than the bytes that the run accounts for, so it keeps only this many. */
+const DRAFTS_MAX = 256;
 
 /** The net effects on one slot. */
 export interface SlotEffects {
-  readonly effects: Map<RowName, Effect>;
+  /** All but the pages. */
+  readonly effects: Map<RowName, Effect<Value>>;
+  /** By their bare names, which V8 has hashed already. */
+  readonly pages: Map<string, Effect<Value>>;
   bytes: number;
   growth: number;
 }
@@ -49,6 +55,8 @@ export class LargeRows implements Rows {
   readonly #databases: LargeDatabases;
   #last = { space: -1, key: "", name: "" };
   #isExpiring = false;
+  /** All written rows that are drafts. */
+  readonly #drafts: { effects: SlotEffects["effects"]; name: string }[] = [];
 
   constructor(
     private readonly config: Task["config"],
@@ -71,6 +79,10 @@ export class LargeRows implements Rows {
   }
 
   read(space: number, key: string): Row | undefined {
+    return encodedRow(this.readDraft(space, key));
+  }
+
+  readDraft(space: number, key: string): Row<Value> | undefined {
     return this.#lookups.count(space, key, this.#keyRow(space, key, "value"));
   }
 
@@ -78,7 +90,7 @@ export class LargeRows implements Rows {
     return this.#lookups.count(space, key, this.#keyRow(space, key, "head"));
   }
 
-  write(space: number, key: string, row: Row | undefined): void {
+  write(space: number, key: string, row: Row<Value> | undefined): void {
     if (row === undefined && !isValid(key)) return;
     if (row !== undefined && !this.#isExpiring) checkLimits(this.config, space, key, row);
     checkRight(this.run, space, key, !this.#isExpiring);
@@ -89,13 +101,13 @@ export class LargeRows implements Rows {
     this.#setKey(slot, { space, key, row, expired: false });
   }
 
-  readPage(_: number, key: string, page: string, upcoming?: () => Iterable<string>): Uint8Array | undefined {
-    const slot = this.#slotOf(key), written = this.#effect(slot, rowName(Space.Pages, page));
+  readPage(_: number, key: string, page: string, upcoming?: () => Iterable<string>): Value | undefined {
+    const slot = this.#slotOf(key), written = this.written.get(slot)?.pages.get(page);
     this.run.spend(2);
     return written === undefined ? this.stored.page(slot, page, upcoming) : written.row?.value;
   }
 
-  writePage(space: number, key: string, page: string, value: Uint8Array | undefined): void {
+  writePage(space: number, key: string, page: string, value: Value | undefined): void {
     checkRight(this.run, space, key, !this.#isExpiring);
     this.#setInner(this.#slotOf(key), Space.Pages, page, value);
   }
@@ -159,7 +171,7 @@ export class LargeRows implements Rows {
   }
 
   /** A key that has expired is deleted first. */
-  #keyRow(space: number, key: string, need: "head" | "value"): Row | undefined {
+  #keyRow(space: number, key: string, need: "head" | "value"): Row<Value> | undefined {
     if (!isValid(key)) return undefined;
     checkRight(this.run, space, key, false);
     const slot = this.#slotOf(key), name = this.#nameOf(space, key), row = this.#row(slot, name, need);
@@ -175,7 +187,7 @@ export class LargeRows implements Rows {
     return undefined;
   }
 
-  #row(slot: number, name: RowName, need: "head" | "value"): Row | undefined {
+  #row(slot: number, name: RowName, need: "head" | "value"): Row<Value> | undefined {
     const written = this.#effect(slot, name);
     if (written !== undefined) return written.row;
     const { type, expiresAtMs, value = UNREAD } = this.stored.key(slot, name, need);
@@ -184,11 +196,11 @@ export class LargeRows implements Rows {
     return type === undefined ? undefined : { type, value, expiresAtMs };
   }
 
-  #effect(slot: number, name: RowName): Effect | undefined {
+  #effect(slot: number, name: RowName): Effect<Value> | undefined {
     return this.written.get(slot)?.effects.get(name);
   }
 
-  #setKey(slot: number, effect: Effect): void {
+  #setKey(slot: number, effect: Effect<Value>): void {
     const name = this.#nameOf(effect.space, effect.key), stored = this.stored.key(slot, name, "head");
     const before = this.#set(slot, name, effect, stored);
     // No record will tell of that expiry.
@@ -198,23 +210,30 @@ export class LargeRows implements Rows {
     this.#databases.changeCount(effect.space, Number(effect.row !== undefined) - Number(existed));
   }
 
-  #setInner(slot: number, space: number, key: string, value: Uint8Array | undefined): void {
+  #setInner(slot: number, space: number, key: string, value: Value | undefined): void {
     const row = value && { type: RowType.String, value, expiresAtMs: 0 };
-    this.#set(
-      slot,
-      rowName(space, key),
-      { space, key, row, expired: false },
-      this.stored.cachedPage(slot, key),
-    );
+    const isPage = space === Space.Pages, isWritten = isPage && this.written.get(slot)?.pages.has(key);
+    const stored = isWritten ? undefined : this.stored.cachedPage(slot, key);
+    this.#set(slot, isPage ? key : rowName(space, key), { space, key, row, expired: false }, stored);
   }
 
   /** Returns the effect that it replaces. */
-  #set(slot: number, name: RowName, effect: Effect, stored: StoredRow | undefined): Effect | undefined {
-    if (!this.written.has(slot)) this.written.set(slot, { effects: new Map(), bytes: 0, growth: 0 });
-    const written = this.written.get(slot)!, before = written.effects.get(name);
+  #set(
+    slot: number,
+    name: RowName,
+    effect: Effect<Value>,
+    stored: StoredRow | undefined,
+  ): Effect<Value> | undefined {
+    if (!this.written.has(slot)) {
+      this.written.set(slot, { effects: new Map(), pages: new Map(), bytes: 0, growth: 0 });
+    }
+    const written = this.written.get(slot)!;
+    const effects = effect.space === Space.Pages ? written.pages : written.effects,
+      before = effects.get(name);
     const bytes = bytesOf(effect) - (before === undefined ? 0 : bytesOf(before));
     const storedSize = stored?.type === undefined ? 0 : 1 + stored.valueBytes;
-    written.effects.set(name, effect);
+    effects.set(name, effect);
+    if (isDraft(effect.row?.value) && !isDraft(before?.row?.value)) this.#noteDraft(effects, name);
     written.bytes += bytes;
     if (!isCleanupSpace(effect.space)) {
       written.growth += sizeOf(effect) - (before ? sizeOf(before) : storedSize);
@@ -222,6 +241,13 @@ export class LargeRows implements Rows {
     this.run.spend(2 + (sizeOf(effect) >> 11));
     this.run.hold(bytes + (before === undefined ? ROW_OVERHEAD_BYTES : 0));
     return before;
+  }
+
+  #noteDraft(effects: SlotEffects["effects"], name: string): void {
+    if (this.#drafts.push({ effects, name }) < DRAFTS_MAX) return;
+    for (const { effects, name } of this.#drafts.splice(0)) {
+      effects.set(name, encodedEffect(effects.get(name)!));
+    }
   }
 
   /** Most accesses repeat the last key, and V8 would flatten and hash each new string. */
@@ -237,6 +263,6 @@ export class LargeRows implements Rows {
   }
 }
 
-function sizeOf({ row }: Effect): number {
-  return row === undefined ? 0 : 1 + row.value.length;
+function sizeOf({ row }: Effect<Value>): number {
+  return row === undefined ? 0 : 1 + row.value.byteLength;
 }

@@ -49,6 +49,29 @@ const BY_SEEDS = mutantsOf("core", { profile: "collections" }, [
 
 export const COLLECTION_MUTANTS: readonly Mutant[] = [
   ...BY_SEEDS,
+  ...mutantsOf("core/keyspace/tree", { test: "tests/unit/txn/drafts_test.ts" }, [
+    [
+      "a draft changes its entries in place",
+      "page_draft.ts",
+      "cells.toSpliced(from, to - from, ...entries)",
+      "((cells as Cell[]).splice(from, to - from, ...entries), cells)",
+      "a rollback leaves members behind",
+    ],
+    [
+      "a draft changes its counts in place",
+      "page_draft.ts",
+      "page.ranks.slice(),",
+      "page.ranks as number[],",
+      "a rollback leaves wrong counts",
+    ],
+    [
+      "a decoded page is found by its name",
+      "recent_pages.ts",
+      "this.#page?.bytes === bytes",
+      "this.#page !== undefined",
+      "a command reads a stale page",
+    ],
+  ]),
   {
     name: "two garbage rows have one name",
     file: "core/keyspace/garbage.ts",

@@ -11,8 +11,8 @@ const LONG = "0123456789\xff".repeat(200_000);
 /** The reply, and the bytes of the pages that the command has read and written. */
 function measured(keyspace: MemoryKeyspace, ...words: (string | number)[]) {
   const { rows } = keyspace.context, { readPage, writePage } = rows, bytes = { read: 0, written: 0 };
-  rows.readPage = (...args) => (bytes.read += readPage(...args)?.length ?? 0, readPage(...args));
-  rows.writePage = (...args) => (bytes.written += args[3]?.length ?? 0, writePage(...args));
+  rows.readPage = (...args) => (bytes.read += readPage(...args)?.byteLength ?? 0, readPage(...args));
+  rows.writePage = (...args) => (bytes.written += args[3]?.byteLength ?? 0, writePage(...args));
   const reply = keyspace.call(...words);
   Object.assign(rows, { readPage, writePage });
   return { reply, ...bytes };

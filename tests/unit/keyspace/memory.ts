@@ -1,6 +1,7 @@
 /** A keyspace in memory with a settable clock, on which unit tests run Redis commands without a cluster. */
 
 import { Abort, type Context, Refusal, type Rows } from "../../../core/keyspace/context.ts";
+import { encodedValue, type Value } from "../../../core/keyspace/drafts.ts";
 import { sweep } from "../../../core/keyspace/garbage.ts";
 import { type Args, Blocked, type Session } from "../../../core/keyspace/redis/command.ts";
 import { encodeReply, type Protocol, type Reply } from "../../../core/keyspace/redis/reply.ts";
@@ -15,6 +16,7 @@ import { discard, expireWholeHash, timerEffect } from "../../../core/keyspace/ti
 export type Plain = string | number | bigint | boolean | null | Plain[];
 
 const SLOTS = 13;
+const DRAFTS_MAX = 100;
 
 /** Pages and garbage rows are kept by slot, so a page that is sought under a key of another slot is missing. */
 export class MemoryKeyspace {
@@ -50,6 +52,8 @@ export class MemoryKeyspace {
   #position = 0;
   #undo: (() => void)[] = [];
   #seed = 1;
+  /** By their bytes. Commands get them back for a while, as within a record. */
+  readonly #drafts = new Map<Uint8Array | undefined, Value>();
 
   constructor(protocol: Protocol = 2) {
     this.context = {
@@ -168,18 +172,23 @@ export class MemoryKeyspace {
         return undefined;
       },
       head: (space, key) => rows.read(space, key),
-      write: (space, key, row) => {
+      readDraft: (space, key) => {
+        const row = rows.read(space, key);
+        return row && { ...row, value: this.#draftOf(row.value)! };
+      },
+      write: (space, key, draft) => {
+        const row = draft && { ...draft, value: this.#encode(draft.value) };
         if (row !== undefined) this.#checkLimits(key, row);
         this.#set(this.keys, rowName(space, key), row);
         this.#set(this.#writtenAt, rowName(space, key), ++this.#position);
       },
-      readPage: (_, key, page) => (this.context.spend(2), this.pages.get(inSlot(key, page))),
+      readPage: (_, key, page) => (this.context.spend(2), this.#draftOf(this.pages.get(inSlot(key, page)))),
       writePage: (
         _,
         key,
         page,
         value,
-      ) => (this.context.spend(2), this.#set(this.pages, inSlot(key, page), value)),
+      ) => (this.context.spend(2), this.#set(this.pages, inSlot(key, page), value && this.#encode(value))),
       writeGarbage: (_, key, { name, value }) => this.#set(this.garbage, inSlot(key, name), value),
       writeTimer: (db, key, atMs) => this.#set(this.timers, rowName(db, key), timerEffect(db, key, atMs).row),
       asExpiry: (_db, _key, work) => work(),
@@ -194,6 +203,17 @@ export class MemoryKeyspace {
       isUnchangedSince: (space, key, position) => writtenAt(space, key) <= position,
     };
     return rows;
+  }
+
+  #encode(value: Value): Uint8Array {
+    const bytes = encodedValue(value);
+    if (this.#drafts.size >= DRAFTS_MAX) this.#drafts.clear();
+    this.#drafts.set(bytes, value);
+    return bytes;
+  }
+
+  #draftOf(bytes: Uint8Array | undefined): Value | undefined {
+    return this.#drafts.get(bytes) ?? bytes;
   }
 
   #checkLimits(key: string, { type, value, expiresAtMs }: Row): void {

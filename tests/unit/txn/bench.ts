@@ -99,7 +99,7 @@ export class Node {
         engine,
         clock,
         turns: new Turns(clock),
-        random: seeded(1),
+        random: seeded(epoch),
         log: (_level, message) => void this.logged.push(message),
         ownership: { ring: undefined, clocks, owners: new Map() },
         config: {

@@ -26,6 +26,6 @@ Deno.test("overlay: of a row's former values it keeps only the one to roll back 
     for (let i = 0; i < versions; i++) write(1 << 20);
     assert(Deno.memoryUsage().external - before < 900 << 20);
     overlay.rollBack();
-    assertEquals(overlay.get(1, 0, "k")?.row?.value.length, 7);
+    assertEquals(overlay.get(1, 0, "k")?.row?.value.byteLength, 7);
   }
 });

@@ -1,5 +1,6 @@
 /** Each story stages the interleaving that one rule of core/txn/README.md exists for. Each is also the test of a mutant. */
 
+import { encodedValue } from "../../../core/keyspace/drafts.ts";
 import { assert, assertEquals } from "@std/assert";
 import { UserRights } from "../../../core/acl/rights.ts";
 import { groupOf } from "../../../core/keyspace/groups.ts";
@@ -447,7 +448,8 @@ story("cached rows go with their group", async (bench, a, b) => {
 story("a cached page goes with the name that RENAME has moved it to", async (bench, a, b) => {
   const write = (key: string, text: string) =>
     command([key], ({ rows }) => rows.writePage(0, key, "page", bytesOf(text)));
-  const read = (key: string) => command([key], ({ rows }) => textOf(rows.readPage(0, key, "page")!));
+  const read = (key: string) =>
+    command([key], ({ rows }) => textOf(encodedValue(rows.readPage(0, key, "page")!)));
   b.send(write(b1, "old"));
   await hold(bench, a, b1, b2);
   a.send(read(b1), { kind: "read" });

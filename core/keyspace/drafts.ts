@@ -1,0 +1,35 @@
+/** Values that are not encoded yet. The commands of a record pass them on, and only the last of each row is encoded. */
+
+import type { Effect, Row } from "./rows.ts";
+
+/** A collection's row or page, decoded. Like bytes it never changes, so a rollback only has to drop it. */
+export interface Draft {
+  /** Known without encoding it. */
+  readonly byteLength: number;
+  /** Encodes it, at most once. */
+  readonly bytes: Uint8Array;
+}
+
+export type Value = Uint8Array | Draft;
+
+/** Tells a draft from bytes. */
+export function isDraft(value: Value | undefined): value is Draft {
+  return value !== undefined && !ArrayBuffer.isView(value);
+}
+
+/** The bytes of a value. */
+export function encodedValue(value: Value): Uint8Array {
+  return isDraft(value) ? value.bytes : value;
+}
+
+/** The row as it is stored. */
+export function encodedRow(row: Row<Value> | undefined): Row | undefined {
+  if (row === undefined || !isDraft(row.value)) return row as Row | undefined;
+  return { type: row.type, value: row.value.bytes, expiresAtMs: row.expiresAtMs };
+}
+
+/** The effect as it is logged. */
+export function encodedEffect(effect: Effect<Value>): Effect {
+  const { space, key, row, expired } = effect;
+  return isDraft(row?.value) ? { space, key, row: encodedRow(row), expired } : effect as Effect;
+}

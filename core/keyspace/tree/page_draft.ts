@@ -1,0 +1,202 @@
+/** A page that has changed, and is not encoded yet. */
+
+import { newBytes } from "../../platform/bytes.ts";
+import type { Draft } from "../drafts.ts";
+import {
+  type Child,
+  childIn,
+  type Entry,
+  entryBytes,
+  indexInRanks,
+  Page,
+  PAGE_BYTES,
+  writeCount,
+  writeEntry,
+} from "./page.ts";
+
+export type AnyPage = Page | PageDraft;
+
+/** A new entry, or the index of one in the encoded page. */
+type Cell = Entry | number;
+
+/** The cells of an unchanged page are a prefix of these. An entry has at least 2 bytes. */
+const INDEXES: readonly Cell[] = Array.from({ length: PAGE_BYTES / 2 }, (_, index) => index);
+/** More entries than this are encoded at once. */
+const ADDED_MAX = 64;
+
+/**
+ * It reads like a {@link Page}. The entries that stay are left in their bytes, so the first change of a page decodes none. A
+ * change copies only the list of cells or ranks, and leaves the former draft as it was.
+ */
+export class PageDraft implements Draft {
+  readonly height: number;
+  readonly length: number;
+  readonly count: number;
+  readonly isOutline = false;
+  readonly #base: Page;
+  /** Undefined: those of `#base`. */
+  readonly #cells: readonly Cell[] | undefined;
+  #encoded: Page | undefined;
+
+  /** @param ranks as in a {@link Page}. They override the counts in the entries */
+  private constructor(
+    base: Page,
+    cells: readonly Cell[] | undefined,
+    readonly ranks: readonly number[],
+    readonly byteLength: number,
+  ) {
+    this.#base = base;
+    this.#cells = cells;
+    this.height = base.height;
+    this.length = cells === undefined ? base.length : cells.length;
+    this.count = this.rankAt(this.length);
+  }
+
+  /** The page with these entries in place of those from `from` to before `to`. */
+  static spliced(page: AnyPage, from: number, to: number, entries: readonly Entry[]): AnyPage {
+    if (page.byteLength > PAGE_BYTES || page.isOutline || entries.length > ADDED_MAX) {
+      return page.encoded().spliced(from, to, entries);
+    }
+    const base = #base in page ? page.#base : page;
+    const cells = (#cells in page ? page.#cells : undefined) ?? INDEXES.slice(0, page.length);
+    let { byteLength } = page;
+    for (let index = from; index < to; index++) byteLength -= bytesOfCell(base, cells[index]!);
+    for (const entry of entries) byteLength += bytesOfCell(base, entry);
+    const ranks = page.height === 0 ? page.ranks : splicedRanks(page.ranks, from, to, entries);
+    return new PageDraft(base, cells.toSpliced(from, to - from, ...entries), ranks, byteLength);
+  }
+
+  /** An inner page with another count for one child. */
+  static recounted(page: AnyPage, index: number, count: number): PageDraft {
+    const ranks = page.ranks.slice(), growth = count - countAt(ranks, index);
+    for (let i = index + 1; i < ranks.length; i++) ranks[i]! += growth;
+    return #base in page
+      ? new PageDraft(page.#base, page.#cells, ranks, page.byteLength)
+      : new PageDraft(page, undefined, ranks, page.byteLength);
+  }
+
+  get bytes(): Uint8Array {
+    return this.encoded().bytes;
+  }
+
+  encoded(): Page {
+    if (this.#encoded !== undefined) return this.#encoded;
+    const bytes = newBytes(this.byteLength);
+    this.writeTo(bytes, 0);
+    return this.#encoded = new Page(this.height, this.length, this.count, bytes);
+  }
+
+  /** Returns where it ends there. */
+  writeTo(into: Uint8Array, start: number): number {
+    const base = this.#base, cells = this.#cells;
+    if (cells === undefined) base.writeTo(into, start);
+    for (let index = 0, at = start; cells !== undefined && index < cells.length;) {
+      const first = cells[index++]!;
+      if (typeof first === "number") {
+        let to = first + 1;
+        for (; index < cells.length && cells[index] === to; index++) to++;
+        at = base.copyEntries(first, to, into, at);
+      } else at = writeEntry(first, into, at);
+    }
+    if (this.height > 0) this.#writeCounts(into, start);
+    return start + this.byteLength;
+  }
+
+  #writeCounts(into: Uint8Array, start: number): void {
+    const base = this.#base, cells = this.#cells, { ranks, length } = this, former = base.ranks;
+    for (let index = 0, end = start; index < length; index++) {
+      const count = countAt(ranks, index);
+      if (cells !== undefined) writeCount(count, into, end += bytesOfCell(base, cells[index]!));
+      else if (count !== countAt(former, index)) writeCount(count, into, start + base.offsetAt(index + 1));
+    }
+  }
+
+  rankAt(index: number): number {
+    return this.height === 0 ? index : this.ranks[index]!;
+  }
+
+  keyAt(index: number): string {
+    const cell = this.#cellAt(index);
+    return typeof cell === "number" ? this.#base.keyAt(cell) : cell.key;
+  }
+
+  /** Only in a leaf, like {@link entryAt}. */
+  valueAt(index: number): string {
+    const cell = this.#cellAt(index);
+    return typeof cell === "number" ? this.#base.valueAt(cell) : cell.value;
+  }
+
+  entryAt(index: number): Entry {
+    const cell = this.#cellAt(index);
+    return typeof cell === "number" ? this.#base.entryAt(cell) : cell;
+  }
+
+  expectScan(): void {
+    this.#base.expectScan();
+  }
+
+  childAt(index: number): Child {
+    const cell = this.#cellAt(index);
+    const { number } = typeof cell === "number" ? this.#base.childAt(cell) : childIn(cell);
+    return { number, height: this.height - 1, count: countAt(this.ranks, index) };
+  }
+
+  children(): Child[] {
+    return this.height === 0 ? [] : this.encoded().children();
+  }
+
+  indexOfKey(key: string): number {
+    const base = this.#base, cells = this.#cells, first = this.height === 0 ? 0 : 1;
+    if (cells === undefined) return base.indexOfKey(key);
+    let low = first;
+    for (let high = cells.length; low < high;) {
+      const middle = (low + high) >>> 1, cell = cells[middle]!;
+      const order = typeof cell === "number" ? base.compareAt(cell, key) : compare(cell.key, key);
+      if (order >= first) high = middle;
+      else low = middle + 1;
+    }
+    return low - first;
+  }
+
+  indexOfRank(rank: number): number {
+    return this.height === 0 ? rank : indexInRanks(this.ranks, rank);
+  }
+
+  hasKeyAt(index: number, key: string, skipped = 0): boolean {
+    const cell = this.#cellAt(index);
+    if (typeof cell === "number") return this.#base.hasKeyAt(cell, key, skipped);
+    return skipped === 0
+      ? cell.key === key
+      : cell.key.length === skipped + key.length && cell.key.endsWith(key);
+  }
+
+  #cellAt(index: number): Cell {
+    return this.#cells === undefined ? index : this.#cells[index]!;
+  }
+}
+
+function compare(a: string, b: string): number {
+  return a < b ? -1 : a === b ? 0 : 1;
+}
+
+function bytesOfCell(base: Page, cell: Cell): number {
+  if (typeof cell === "number") return base.offsetAt(cell + 1) - base.offsetAt(cell);
+  return entryBytes(cell.key.length, cell.value.length);
+}
+
+function countAt(ranks: readonly number[], index: number): number {
+  return ranks[index + 1]! - ranks[index]!;
+}
+
+function splicedRanks(
+  former: readonly number[],
+  from: number,
+  to: number,
+  entries: readonly Entry[],
+): number[] {
+  const ranks = former.slice(0, from + 1);
+  let rank = former[from]!;
+  for (const entry of entries) ranks.push(rank += childIn(entry).count);
+  for (let index = to; index < former.length - 1; index++) ranks.push(rank += countAt(former, index));
+  return ranks;
+}

@@ -1,0 +1,36 @@
+/** The pages that were used last stay decoded, also between records. */
+
+import { byteAt } from "../../platform/bytes.ts";
+import { pageName } from "./names.ts";
+import { Page, PAGE_BYTES } from "./page.ts";
+
+/** With the buffers that they keep alive, they take under 6 MiB of what the memory budget sets aside for the runtime. */
+export const RECENT_PAGES = 256;
+const BUFFER_BYTES_MAX = 16 << 10;
+
+/** A decoded page is found only by the identity of its bytes, which never change. So it cannot be stale. */
+class RecentPage {
+  /** V8 hashes a string once, so maps find the same one faster than an equal one. */
+  readonly name: string;
+  #page: Page | undefined;
+
+  constructor(readonly id: string, readonly number: number) {
+    this.name = pageName(id, number);
+  }
+
+  /** As `Page.decode`. */
+  decode(bytes: Uint8Array, height: number): Page {
+    if (this.#page?.bytes === bytes && this.#page.height === height) return this.#page;
+    const page = Page.decode(bytes, height);
+    if (bytes.length <= PAGE_BYTES && bytes.buffer.byteLength <= BUFFER_BYTES_MAX) this.#page = page;
+    return page;
+  }
+}
+
+const recent = new Array<RecentPage | undefined>(RECENT_PAGES).fill(undefined);
+
+/** The page's entry in a direct-mapped cache. IDs are random. */
+export function recentPage(id: string, number: number): RecentPage {
+  const place = (byteAt(id, 0) + number) % RECENT_PAGES, known = recent[place];
+  return known?.number === number && known.id === id ? known : recent[place] = new RecentPage(id, number);
+}
