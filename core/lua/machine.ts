@@ -83,6 +83,7 @@ export class Machine {
   bytes!: Buffer;
   words!: Int32Array;
   doubles!: Float64Array;
+  scratchBytes!: Uint8Array;
   /** The address of a buffer for arguments and results of C functions, above the C stack. */
   readonly scratch: number;
   /** The state in which no Lua state exists yet. */
@@ -241,6 +242,11 @@ export class Machine {
     this.bytes = Buffer.from(memory.buffer);
     this.words = new Int32Array(memory.buffer);
     this.doubles = new Float64Array(memory.buffer);
+    this.scratchBytes = new Uint8Array(
+      memory.buffer,
+      this.c.emscripten_stack_get_base() - SCRATCH_BYTES,
+      SCRATCH_BYTES,
+    );
     this.#functions.clear();
     for (const fn of this.#hostFunctions) this.#install(fn);
   }

@@ -49,11 +49,17 @@ const STRING_BYTES_PER_FUEL = 256;
 const State = { TopWord: 2, BaseWord: 3 } as const;
 /** A `TValue` is a double, a boolean or a pointer, and then its type. */
 const Value = { Bytes: 16, TypeWord: 2 } as const;
-/** The scratch buffer: a `lua_Debug`, a C string, and the bytes of a string that is pushed. */
-const Scratch = { Debug: 0, CString: 256, String: 1024 } as const;
+/** A `Table` has the binary logarithm of the size of its hash part, and pointers to its two parts. */
+const Table = { LogSizeByte: 7, ArrayWord: 3, NodesWord: 4 } as const;
+/** The scratch buffer: the bytes of a string that is pushed, a `lua_Debug`, and a C string. */
+const Scratch = { String: 0, Debug: SCRATCH_BYTES - 1024, CString: SCRATCH_BYTES - 768 } as const;
 /** Offsets in a `lua_Debug`. */
 const Debug = { Source: 16, Line: 20 } as const;
 const BINARY_CHUNK_MARK = "\x1b";
+/** From this length on, the runtime copies a string faster than a loop does. */
+const ENCODED_BYTES_MIN = 24;
+
+const encoder = new TextEncoder();
 
 export class Lua {
   /** The running coroutine. */
@@ -203,8 +209,9 @@ export class Lua {
   }
 
   pushString(value: string | Uint8Array): void {
-    const pointer = this.#copyIn(value);
-    this.machine.c.lua_pushlstring(this.L, pointer, value.length);
+    const length = typeof value === "string" ? value.length : value.byteLength,
+      pointer = this.#copyIn(value, length);
+    this.machine.c.lua_pushlstring(this.L, pointer, length);
     this.#release(pointer);
   }
 
@@ -220,6 +227,24 @@ export class Lua {
 
   pushTable(items = 0, fields = 0): void {
     this.machine.c.lua_createtable(this.L, items, fields);
+  }
+
+  /** Replaces so many values on the top by an array of them. It needs one free slot. */
+  gather(count: number): void {
+    this.pushTable(count);
+    // The collector has not seen the table yet, so it needs no write barrier.
+    const { words } = this.machine, end = this.#wordOf(-1), table = words[end]!;
+    let to = words[(table >> 2) + Table.ArrayWord]! >> 2;
+    for (let from = this.#wordOf(-1 - count); from < end;) words[to++] = words[from++]!;
+    this.pop(count + 1);
+    words[this.#push(Type.Table)] = table;
+  }
+
+  /** False if the table on the stack certainly has only items. */
+  mayHaveFields(index: number): boolean {
+    const { bytes, words } = this.machine, table = words[this.#wordOf(index)]!;
+    const node = words[(table >> 2) + Table.NodesWord]!;
+    return bytes[table + Table.LogSizeByte] !== 0 || words[(node >> 2) + Value.TypeWord] !== Type.Nil;
   }
 
   /** Pops the upvalues. Each distinct `fn` is kept for good, so it must not be created during a script. */
@@ -312,7 +337,7 @@ export class Lua {
   load(source: string, chunkName: string): boolean {
     // Lua does not verify bytecode. Behind a space it is source text, with a syntax error.
     const text = source.startsWith(BINARY_CHUNK_MARK) ? ` ${source}` : source;
-    const pointer = this.#copyIn(text);
+    const pointer = this.#copyIn(text, text.length);
     const status = this.machine.c.luaL_loadbuffer(this.L, pointer, text.length, this.#cString(chunkName));
     this.#release(pointer);
     return status === 0;
@@ -364,20 +389,28 @@ export class Lua {
   }
 
   #textAt(pointer: number): string {
-    const { bytes, words } = this.machine, header = pointer - TString.Bytes >> 2;
+    const { words } = this.machine, header = pointer - TString.Bytes >> 2;
     const length = words[header + TString.LengthWord]!;
     this.charge(STRING_FUEL + length / STRING_BYTES_PER_FUEL);
-    return this.#texts.read(bytes, pointer, length, words[header + TString.HashWord]!);
+    return this.#texts.read(this.machine, pointer, length, words[header + TString.HashWord]!);
   }
 
-  #copyIn(value: string | Uint8Array): number {
+  #copyIn(value: string | Uint8Array, length: number): number {
     const { c, bytes, scratch } = this.machine;
-    this.charge(STRING_FUEL + value.length / STRING_BYTES_PER_FUEL);
-    const fits = value.length <= SCRATCH_BYTES - Scratch.String;
-    const pointer = fits ? scratch + Scratch.String : c.malloc(value.length) || this.machine.outOfMemory();
-    if (typeof value === "string") writeBinary(value, bytes, pointer);
-    else bytes.set(value, pointer);
+    this.charge(STRING_FUEL + length / STRING_BYTES_PER_FUEL);
+    const fits = length <= Scratch.Debug;
+    const pointer = fits ? scratch + Scratch.String : c.malloc(length) || this.machine.outOfMemory();
+    if (typeof value !== "string") bytes.set(value, pointer);
+    else if (!fits || length < ENCODED_BYTES_MIN || !this.#encodeAscii(value, length)) {
+      writeBinary(value, bytes, pointer);
+    }
     return pointer;
+  }
+
+  /** Into the scratch buffer. False for any other text. */
+  #encodeAscii(text: string, length: number): boolean {
+    const { read, written } = encoder.encodeInto(text, this.machine.scratchBytes);
+    return read === length && written === length;
   }
 
   #release(pointer: number): void {
@@ -387,7 +420,7 @@ export class Lua {
   /** A long text is cut. */
   #cString(text: string): number {
     const pointer = this.machine.scratch + Scratch.CString;
-    writeBinary(`${text.slice(0, Scratch.String - Scratch.CString - 1)}\0`, this.machine.bytes, pointer);
+    writeBinary(`${text.slice(0, SCRATCH_BYTES - Scratch.CString - 1)}\0`, this.machine.bytes, pointer);
     return pointer;
   }
 }

@@ -119,12 +119,11 @@ function unpack(lua: Lua, limit: number, offset: number): number {
   return count + 1;
 }
 
-class Unpacker {
-  readonly #view: DataView;
+/** Shared, since making a view costs more than unpacking a short array. */
+const numberView = new DataView(new ArrayBuffer(8));
 
-  constructor(private readonly lua: Lua, private readonly data: Uint8Array, public at: number) {
-    this.#view = new DataView(data.buffer, data.byteOffset, data.length);
-  }
+class Unpacker {
+  constructor(private readonly lua: Lua, private readonly data: Uint8Array, public at: number) {}
 
   pushValue(depth: number): void {
     const { lua } = this;
@@ -137,8 +136,8 @@ class Unpacker {
     else if (tag < Tag.Nil) this.#pushString(tag - Tag.FixString);
     else if (tag === Tag.Nil) lua.pushNil();
     else if (tag === Tag.False || tag === Tag.True) lua.pushBoolean(tag === Tag.True);
-    else if (tag === Tag.Float32) lua.pushNumber(this.#view.getFloat32(this.#take(4)));
-    else if (tag === Tag.Float64) lua.pushNumber(this.#view.getFloat64(this.#take(8)));
+    else if (tag === Tag.Float32) lua.pushNumber(this.#view(4).getFloat32(0));
+    else if (tag === Tag.Float64) lua.pushNumber(this.#view(8).getFloat64(0));
     else if (tag >= Tag.NegativeFixInt) lua.pushNumber(tag - 0x100);
     else if (tag >= Tag.Map16) this.#pushTable(this.#unsigned(2 << tag - Tag.Map16), true, depth);
     else if (tag >= Tag.Array16) this.#pushTable(this.#unsigned(2 << tag - Tag.Array16), false, depth);
@@ -146,7 +145,7 @@ class Unpacker {
     else if (tag >= Tag.Uint8 && tag < Tag.Int8 + 4) {
       const size = 1 << tag % 4;
       // Redis reads an unsigned number of 64 bits as signed too.
-      if (size === 8) lua.pushNumber(Number(this.#view.getBigInt64(this.#take(8))));
+      if (size === 8) lua.pushNumber(Number(this.#view(8).getBigInt64(0)));
       else if (tag < Tag.Int8) lua.pushNumber(this.#unsigned(size));
       else lua.pushNumber(this.#unsigned(size) << 32 - 8 * size >> 32 - 8 * size);
     } else lua.fail("Bad data format in input.");
@@ -172,6 +171,11 @@ class Unpacker {
     let value = 0;
     for (let at = this.#take(size); at < this.at; at++) value = value * 256 + this.data[at]!;
     return value;
+  }
+
+  #view(size: number): DataView {
+    for (let i = 0, at = this.#take(size); i < size; i++) numberView.setUint8(i, this.data[at + i]!);
+    return numberView;
   }
 
   #take(count: number): number {

@@ -247,3 +247,22 @@ Deno.test("lua: a library's top level is bounded too, and cannot run commands", 
   );
   assertEquals(redis.keys.size, 0);
 });
+
+Deno.test("lua: strings and arrays of any size pass both ways, also while the collector runs", async () => {
+  const redis = await keyspace(Infinity);
+  // Lua's hash skips some bytes of a long string, so these share places among the recent texts.
+  for (const length of [0, 1, 3, 4, 23, 24, 32, 33, 58, 59, 60, 64_512, 64_513]) {
+    for (const odd of ["b", "\0", "\xff"]) {
+      const texts = Array.from(
+        { length: Math.min(length, 60) },
+        (_, at) => odd.padEnd(at + 1, "a").padStart(length, "a"),
+      );
+      const script = "collectgarbage('setpause', 0); collectgarbage(); redis.call('del', 'l'); " +
+        "redis.call('rpush', 'l', '', unpack(ARGV)); local all = redis.call('lrange', 'l', 1, -1); " +
+        "collectgarbage(); return all";
+      assertEquals(redis.call("eval", script, 0, ...texts), texts);
+    }
+  }
+  assertEquals(redis.call("eval", "return {1, ok = 'field'}", 0), "+field");
+  assertEquals(redis.call("eval", "local t = {1, ok = 'field'}; t.ok = nil; return t", 0), [1]);
+});

@@ -6,6 +6,8 @@ import { doubleReply } from "../numbers.ts";
 import type { Protocol, Reply, Tagged } from "../reply.ts";
 
 const VALUE_FUEL = 0.1;
+/** So many items wait on the stack for their table, which spares a call into WebAssembly for each. */
+const GATHERED_MAX = 32;
 
 /** Pushes a reply as a script sees it in this protocol. */
 export function pushReply(lua: Lua, reply: Reply, protocol: Protocol): void {
@@ -20,6 +22,11 @@ export function pushReply(lua: Lua, reply: Reply, protocol: Protocol): void {
 
 /** Pushes the items as a Lua array. */
 export function pushArray(lua: Lua, items: readonly Reply[], protocol: Protocol): void {
+  if (items.length <= GATHERED_MAX) {
+    lua.reserve(items.length + 4);
+    for (let i = 0; i < items.length; i++) pushReply(lua, items[i]!, protocol);
+    return lua.gather(items.length);
+  }
   lua.reserve(4);
   lua.pushTable(items.length);
   for (let i = 0; i < items.length; i++) {
@@ -90,6 +97,7 @@ export function popReply(lua: Lua, protocol: Protocol, depth = 0): Reply {
 /** Leaves values on the stack. */
 function tableReply(lua: Lua, table: number, protocol: Protocol, depth: number): Reply {
   lua.reserve(8);
+  if (!lua.mayHaveFields(table)) return itemsOf(lua, table, protocol, depth);
   const has = (name: string, type: number) => {
     lua.top = table;
     return lua.getField(table, name) === type;
@@ -116,6 +124,11 @@ function tableReply(lua: Lua, table: number, protocol: Protocol, depth: number):
     return { type, items };
   }
   lua.top = table;
+  return itemsOf(lua, table, protocol, depth);
+}
+
+function itemsOf(lua: Lua, table: number, protocol: Protocol, depth: number): Reply[] {
+  const items: Reply[] = [];
   while (lua.getItem(table, items.length + 1) !== Type.Nil) items.push(popReply(lua, protocol, depth));
   return items;
 }
