@@ -49,7 +49,7 @@ export function bytesFromBinary(text: string): Uint8Array {
 }
 
 /** Writing this much pays for a view. */
-const VIEWED_BYTES_MIN = 1024;
+const VIEWED_BYTES_MIN = 80;
 
 /** ASCII is the same in UTF-8, which the runtime encodes several times as fast. False for any other text. */
 function writeAscii(text: string, ofItsLength: Uint8Array): boolean {

@@ -96,7 +96,8 @@ export class Overlay {
   }
 
   savepoint(): void {
-    if (this.#undo.length > 0) this.#undo.length = 0;
+    // Setting the length to 0 would free the array's memory.
+    while (this.#undo.length > 0) this.#undo.pop();
     this.#savepoint++;
     this.#savedSize = this.size;
     this.#savedBytes = this.bytes;

@@ -25,6 +25,11 @@ export function readAll(session: Session, keys: readonly string[]): (Row | undef
   return keys.map((key) => session.rows.read(session.db, key));
 }
 
+/** Like {@link readAll}, for a command that opens them as collections. */
+export function readAllDrafts(session: Session, keys: readonly string[]): (Row<Value> | undefined)[] {
+  return keys.map((key) => session.rows.readDraft(session.db, key));
+}
+
 /** Passes the row on, or throws WRONGTYPE. */
 export function ofType<V>(row: Row<V> | undefined, type: RowType): Row<V> | undefined {
   if (row !== undefined && row.type !== type) throw wrongType();

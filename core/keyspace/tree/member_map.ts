@@ -31,6 +31,8 @@ const SCAN_BYTES_MAX = 8 << 20;
 
 /** A tree is built in steps of about this many members. */
 const BUCKET_MEMBERS = 1024;
+/** So few members are set in one step: a yield passes through all the generators above it. */
+const STEP_MEMBERS = 8;
 
 /** The member's hash (Jenkins' one-at-a-time), then its name. It is stored, so it must never change. */
 export function keyOf(name: string): string {
@@ -73,11 +75,12 @@ export class HashedMembers {
 
   /** As {@link fill}. Hashes are uniform, so it can sort and append one range of them at a time. */
   *fillInSteps(members: readonly Member[]): Steps<void> {
-    const buckets = Array.from({ length: Math.ceil(members.length / BUCKET_MEMBERS) }, (): Entry[] => []);
+    const buckets: Entry[][] = [];
+    while (buckets.length * BUCKET_MEMBERS < members.length) buckets.push([]);
     for (const { name, value } of members) {
       const key = keyOf(name);
       buckets[Math.floor(decodeUint(key, 0, 2) * buckets.length / 2 ** 16)]!.push({ key, value });
-      yield;
+      if (members.length > STEP_MEMBERS) yield;
     }
     this.tree.deleteRange(0, this.tree.count);
     for (const entries of buckets) {
@@ -132,27 +135,34 @@ export class Members implements Iterable<Member> {
 
   /** Returns whether the member is new. */
   set(name: string, value: string): boolean {
-    return finished(this.setAll([{ name, value }])) === 1;
+    const member = { name, value }, before = this.size;
+    this.admit(member);
+    if (!this.isListed) this.#hashed.set(name, value);
+    else if (!isShort(member) || !this.#setListed([member])) finished(this.#hashWith([member]));
+    return this.size > before;
   }
 
   /** Of members with the same name, the last one counts. Returns the number of new members. */
   *setAll(members: readonly Member[]): Steps<number> {
-    const before = this.size;
-    if (this.isListed) {
-      const values = new Map<string, string>();
-      for (const { name, value } of members) {
-        values.set(name, value);
-        yield;
-      }
-      if (!members.every(isShort) || !this.#setListed(values)) yield* this.#hashWith(values);
-    } else {
+    const before = this.size, pauses = members.length > STEP_MEMBERS;
+    for (const member of members) {
+      this.admit(member);
+      if (pauses) yield;
+    }
+    if (!this.isListed) {
       for (const { name, value } of members) {
         this.#hashed.set(name, value);
-        yield;
+        if (pauses) yield;
       }
+    } else {
+      const distinct = members.length === 1 ? members : yield* distinctOf(members);
+      if (!members.every(isShort) || !this.#setListed(distinct)) yield* this.#hashWith(distinct);
     }
     return this.size - before;
   }
+
+  /** Sees each member before it is set, and may throw. */
+  protected admit(_member: Member): void {}
 
   /** Returns whether the member was there. */
   delete(name: string): boolean {
@@ -200,11 +210,11 @@ export class Members implements Iterable<Member> {
     return this.isListed ? { name: entry.key, value: entry.value } : memberOf(entry);
   }
 
-  /** Returns false if the map cannot stay listed. It may have set some members by then. */
-  #setListed(values: ReadonlyMap<string, string>): boolean {
-    if (values.size > LISTED_MAX) return false;
+  /** The names must differ. Returns false if the map cannot stay listed. It may have set some members by then. */
+  #setListed(members: readonly Member[]): boolean {
+    if (members.length > LISTED_MAX) return false;
     const added: Entry[] = [];
-    for (const [key, value] of values) {
+    for (const { name: key, value } of members) {
       const former = this.size === 0 ? undefined : this.#tree.search(key);
       if (former === undefined) added.push({ key, value });
       else if (former.value !== value) this.#tree.setAt(former.rank, value);
@@ -214,12 +224,22 @@ export class Members implements Iterable<Member> {
     return true;
   }
 
-  /** Sorts the tree by hash, with these members besides its own. */
-  #hashWith(values: Map<string, string>): Steps<void> {
-    for (const { key, value } of this.#tree.ascending()) if (!values.has(key)) values.set(key, value);
+  /** Sorts the tree by hash, with these members besides its own. Their names must differ. */
+  *#hashWith(members: readonly Member[]): Steps<void> {
+    const all = this.size === 0 ? members : yield* distinctOf([...this, ...members]);
     this.content.header = HASHED;
-    return this.#hashed.fillInSteps(Array.from(values, ([name, value]) => ({ name, value })));
+    yield* this.#hashed.fillInSteps(all);
   }
+}
+
+/** The last member of each name, in the place of the first. */
+function* distinctOf(members: readonly Member[]): Steps<readonly Member[]> {
+  const byName = new Map<string, Member>();
+  for (const member of members) {
+    byName.set(member.name, member);
+    if (members.length > STEP_MEMBERS) yield;
+  }
+  return byName.size === members.length ? members : [...byName.values()];
 }
 
 function isShort({ name, value }: Member): boolean {

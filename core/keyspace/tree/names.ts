@@ -6,11 +6,14 @@ import { encodeUint, NUMBER_BYTES } from "./page.ts";
 export const ID_BYTES = 12;
 
 const nameCodes = new Array<number>(ID_BYTES + NUMBER_BYTES).fill(0);
+/** The one in `nameCodes`. */
+let lastId: string | undefined;
 
 /** The key of a page's row. It is made in one piece, since V8 would have to flatten a concatenation before it is hashed. */
 export function pageName(id: string, number: number): string {
   const high = Math.floor(number / 2 ** 32);
-  for (let i = 0; i < ID_BYTES; i++) nameCodes[i] = byteAt(id, i);
+  if (id !== lastId) { for (let i = 0; i < ID_BYTES; i++) nameCodes[i] = byteAt(id, i); }
+  lastId = id;
   nameCodes[ID_BYTES] = high >>> 8;
   nameCodes[ID_BYTES + 1] = high & 255;
   for (let i = 0; i < 4; i++) nameCodes[ID_BYTES + 2 + i] = number >>> 24 - 8 * i & 255;

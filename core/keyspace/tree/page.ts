@@ -314,7 +314,9 @@ export class Page {
   childAt(index: number): Child {
     const bytes = this.#bytes;
     const at = this.#startOf(index + 1) - NUMBER_BYTES;
-    const number = (bytes[at]! << 8 | bytes[at + 1]!) * 2 ** 32 + readUint32(bytes, at + 2);
+    const high = bytes[at]! << 8 | bytes[at + 1]!, low = readUint32(bytes, at + 2);
+    // The product would make every number a float, which V8 boxes.
+    const number = high === 0 ? low : high * 2 ** 32 + low;
     return { number, height: this.height - 1, count: readUint32(bytes, at - COUNT_BYTES) };
   }
 

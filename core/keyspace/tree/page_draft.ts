@@ -19,8 +19,6 @@ export type AnyPage = Page | PageDraft;
 /** A new entry, or the index of one in the encoded page. */
 type Cell = Entry | number;
 
-/** The cells of an unchanged page are a prefix of these. An entry has at least 2 bytes. */
-const INDEXES: readonly Cell[] = Array.from({ length: PAGE_BYTES / 2 }, (_, index) => index);
 /** More entries than this are encoded at once. */
 const ADDED_MAX = 64;
 
@@ -58,12 +56,17 @@ export class PageDraft implements Draft {
       return page.encoded().spliced(from, to, entries);
     }
     const base = #base in page ? page.#base : page;
-    const cells = (#cells in page ? page.#cells : undefined) ?? INDEXES.slice(0, page.length);
+    const cells = #cells in page ? page.#cells : undefined;
     let { byteLength } = page;
-    for (let index = from; index < to; index++) byteLength -= bytesOfCell(base, cells[index]!);
+    for (let index = from; index < to; index++) byteLength -= bytesOfCell(base, cells?.[index] ?? index);
     for (const entry of entries) byteLength += bytesOfCell(base, entry);
     const ranks = page.height === 0 ? page.ranks : splicedRanks(page.ranks, from, to, entries);
-    return new PageDraft(base, cells.toSpliced(from, to - from, ...entries), ranks, byteLength);
+    const { length } = page, spliced = new Array<Cell>(length - (to - from) + entries.length);
+    let at = 0;
+    for (; at < from; at++) spliced[at] = cells?.[at] ?? at;
+    for (const entry of entries) spliced[at++] = entry;
+    for (let index = to; index < length; index++) spliced[at++] = cells?.[index] ?? index;
+    return new PageDraft(base, spliced, ranks, byteLength);
   }
 
   /** An inner page with another count for one child. */

@@ -4,7 +4,7 @@ import { byteAt } from "../../platform/bytes.ts";
 import { pageName } from "./names.ts";
 import { Page, PAGE_BYTES } from "./page.ts";
 
-/** With the buffers that they keep alive, they take under 6 MiB of what the memory budget sets aside for the runtime. */
+/** A power of two. With their buffers they take under 6 MiB of what the memory budget sets aside for the runtime. */
 export const RECENT_PAGES = 256;
 const BUFFER_BYTES_MAX = 16 << 10;
 
@@ -31,6 +31,6 @@ const recent = new Array<RecentPage | undefined>(RECENT_PAGES).fill(undefined);
 
 /** The page's entry in a direct-mapped cache. IDs are random. */
 export function recentPage(id: string, number: number): RecentPage {
-  const place = (byteAt(id, 0) + number) % RECENT_PAGES, known = recent[place];
+  const place = (byteAt(id, 0) + number) & RECENT_PAGES - 1, known = recent[place];
   return known?.number === number && known.id === id ? known : recent[place] = new RecentPage(id, number);
 }

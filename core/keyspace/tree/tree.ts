@@ -106,6 +106,15 @@ export class Tree {
     return page.entryAt(index);
   }
 
+  /** Deletes an existing entry, and returns its value. */
+  takeAt(rank: number): string {
+    assert(rank >= 0 && rank < this.count, "the entry to take exists");
+    const place = this.#descend(rank), value = place.page.valueAt(place.index);
+    this.pages.source.spend(place.page.byteLength >> 7);
+    this.#splice(place, 1, []);
+    return value;
+  }
+
   /** Replaces the value of an existing entry. */
   setAt(rank: number, value: string): void {
     assert(rank >= 0 && rank < this.count, "the entry to replace exists");

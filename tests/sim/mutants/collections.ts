@@ -53,9 +53,9 @@ export const COLLECTION_MUTANTS: readonly Mutant[] = [
     [
       "a draft changes its entries in place",
       "page_draft.ts",
-      "cells.toSpliced(from, to - from, ...entries)",
-      "((cells as Cell[]).splice(from, to - from, ...entries), cells)",
-      "a rollback leaves members behind",
+      "spliced = new Array<Cell>(",
+      "spliced = cells && to - from === entries.length ? cells as Cell[] : new Array<Cell>(",
+      "a rollback leaves a new value behind",
     ],
     [
       "a draft changes its counts in place",

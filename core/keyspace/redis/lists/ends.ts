@@ -1,7 +1,7 @@
 /** Commands that push to, pop from and move between the ends of lists, blocking or not. */
 
 import { RowType } from "../../rows.ts";
-import { readAll } from "../access.ts";
+import { readAllDrafts } from "../access.ts";
 import { type Args, Blocked, type RedisCommand, type Session } from "../command.ts";
 import { wrongArity } from "../errors.ts";
 import { countedKeys, parseMultiPop } from "../multi_pop.ts";
@@ -37,7 +37,7 @@ function popOneKey(session: Session, args: Args, end: End): Reply {
 
 /** Pops from the first of the keys that exists. */
 function popFirst(session: Session, keys: Args, end: End, count: number): [string, string[]] | undefined {
-  const key = keys[readAll(session, keys).findIndex((row) => row !== undefined)];
+  const key = keys[readAllDrafts(session, keys).findIndex((row) => row !== undefined)];
   return key === undefined ? undefined : [key, popFrom(session, key, end, count)!];
 }
 
@@ -71,7 +71,7 @@ function undoPop(end: End, [key, ...elements]: Args): Args {
 /** Moves one element from the first key to the second, and returns it. */
 function move(session: Session, args: Args, fromEnd: End, toEnd: End): string | null {
   const [from, to] = [args[1]!, args[2]!];
-  readAll(session, [from, to]);
+  readAllDrafts(session, [from, to]);
   const source = openList(session, from);
   if (!source.exists) return null;
   const target = from === to ? source : openList(session, to);

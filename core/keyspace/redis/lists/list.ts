@@ -49,6 +49,7 @@ export function push(list: StoredCollection, end: End, elements: readonly string
 
 /** Removes up to `count` elements from an end, and returns them, the outermost first. */
 export function pop({ tree }: StoredCollection, end: End, count: number): string[] {
+  if (count === 1 && tree.count > 0) return [tree.takeAt(end === "l" ? 0 : tree.count - 1)];
   const [from, to] = end === "l" ? [0, count] : [tree.count - count, tree.count];
   const entries = end === "l" ? tree.ascending(from, to) : tree.descending(from, to);
   const elements = finished(elementsOf(entries));

@@ -1,7 +1,6 @@
 /** The hash or set at a key. */
 
 import { type Row, RowType } from "../../rows.ts";
-import type { Steps } from "../../steps.ts";
 import { type Member, Members } from "../../tree/member_map.ts";
 import { checkElementBytes, newCollection, openCollection, StoredCollection } from "../collection.ts";
 import type { Session } from "../command.ts";
@@ -40,14 +39,10 @@ export class MemberMap extends Members {
     return super.get(name);
   }
 
-  override *setAll(members: readonly Member[]): Steps<number> {
+  protected override admit({ name, value }: Member): void {
     const { session } = this.stored;
-    for (const { name, value } of members) {
-      checkElementBytes(session, name.length + value.length);
-      session.spend(2 + (name.length >> 8));
-      yield;
-    }
-    return yield* super.setAll(members);
+    checkElementBytes(session, name.length + value.length);
+    session.spend(2 + (name.length >> 8));
   }
 
   /** Writes the changes and sends the notifications. A map without members deletes its key. */
