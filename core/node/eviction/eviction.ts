@@ -8,7 +8,7 @@ import { databases } from "../../rpc/messages.ts";
 import { ROW_COST_BYTES } from "../../storage/entries/key_index.ts";
 import { GarbageMeter } from "./garbage_meter.ts";
 import { OtherOwners } from "./other_owners.ts";
-import { Reaper, type ReaperParts } from "./reaper.ts";
+import { Evictor, type EvictorParts } from "./evictor.ts";
 import type { UsageReply } from "../../../proto/gen/kv/v1/databases.ts";
 
 /** Eviction keeps the data at this share of `maxmemory`. The rest is for writes that come before the next round. */
@@ -24,7 +24,7 @@ const RETRY_MS = 20;
 export class Eviction {
   readonly #others: OtherOwners;
   readonly #meter: GarbageMeter;
-  readonly #reaper: Reaper;
+  readonly #evictor: Evictor;
   #setting = NO_MAXMEMORY;
   /** By slot, as far as it has been measured. */
   #garbageBytes: ReadonlyMap<number, number> = new Map();
@@ -35,14 +35,14 @@ export class Eviction {
   #isRunning = false;
   #cancelPoll: Cancel | undefined;
 
-  constructor(private readonly parts: ReaperParts & { readonly transport: Transport }) {
+  constructor(private readonly parts: EvictorParts & { readonly transport: Transport }) {
     this.#others = new OtherOwners(parts, parts.ownership, () => this.#wake());
     this.#meter = new GarbageMeter(parts.engine);
-    this.#reaper = new Reaper(parts, this.#meter);
+    this.#evictor = new Evictor(parts, this.#meter);
   }
 
   get evictedKeys(): number {
-    return this.#reaper.evictedKeys;
+    return this.#evictor.evictedKeys;
   }
 
   /** Of the slots that this node owns. */
@@ -122,7 +122,7 @@ export class Eviction {
     if (excess <= 0 || policy === undefined || this.#eligibleKeys === 0) return this.#fallsShort = false;
     const keys = Math.ceil(this.#sum((slot) => engine.slot(slot).keys) * excess / storedBytes);
     const { evictedKeys } = this, startMs = clock.monotonicMs();
-    this.#fallsShort = await this.#reaper.round(policy, excess, keys);
+    this.#fallsShort = await this.#evictor.round(policy, excess, keys);
     if (this.evictedKeys === evictedKeys) {
       await clock.sleep(Math.max(RETRY_MS, clock.monotonicMs() - startMs));
     }

@@ -5,11 +5,12 @@ import type { Message, Subscribers } from "../batch.ts";
 import type { KeyEvent, Output } from "../worker/port.ts";
 import type { MessagePlace } from "../../../proto/gen/kv/v1/redis.ts";
 import type { CommandResult } from "../../../proto/gen/kv/v1/txn.ts";
+import { fieldBytes, fieldHead, Writer } from "../../../proto/wire.ts";
 
 /** So many keyspace events are sent in one turn. */
 const EVENTS_PER_TURN = 4096;
-/** Protobuf's tag of field 1 with a length: `BatchResults.results`, and `CommandResult.done`. */
-const FIRST_FIELD = 0x0a;
+/** The field number of `BatchResults.results`, and of `CommandResult.done`. */
+const FIRST_FIELD = 1;
 
 /** The reply is copied once, chunk by chunk, since a copy of all of it would outlast a lease. */
 export class LargeResult {
@@ -21,7 +22,8 @@ export class LargeResult {
   #filled: number;
 
   constructor(replyBytes: number) {
-    const inner = fieldHead(replyBytes), head = [...fieldHead(inner.length + replyBytes), ...inner];
+    const outer = fieldHead(new Writer(), FIRST_FIELD, fieldBytes(replyBytes));
+    const head = fieldHead(outer, FIRST_FIELD, replyBytes).finish();
     this.encoded = new Uint8Array(head.length + replyBytes);
     this.encoded.set(head);
     this.#filled = head.length;
@@ -60,10 +62,4 @@ export class LargeResult {
       later.slice(from, from + EVENTS_PER_TURN).forEach(notify);
     }
   }
-}
-
-function fieldHead(length: number): number[] {
-  const bytes = [FIRST_FIELD];
-  for (; length >= 0x80; length >>>= 7) bytes.push(length & 0x7f | 0x80);
-  return [...bytes, length];
 }

@@ -7,14 +7,14 @@ export const EVICTION_MUTANTS: readonly Mutant[] = mutantsOf("core", {
 }, [
   [
     "a delegated key is evicted at its grantor",
-    "node/eviction/reaper.ts",
+    "node/eviction/evictor.ts",
     "keys.admits(rowName(space, key), true, Infinity)",
     "true",
     "its holder still uses it",
   ],
   [
     "a key is evicted although it has changed",
-    "node/eviction/reaper.ts",
+    "node/eviction/evictor.ts",
     ".changedLsn === version",
     ".changedLsn > 0",
     "it may have lost its TTL",

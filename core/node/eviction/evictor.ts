@@ -25,17 +25,17 @@ const TURN_VISITS = 65_536;
 /** A victim that is delegated or pinned for longer than this is spared. */
 const WAIT_MS = 250;
 
-export interface ReaperParts {
+export interface EvictorParts {
   readonly engine: Engine;
   readonly ownership: Pick<Ownership, "owners" | "ring">;
   readonly transactions: Pick<Transactions, "of">;
   readonly clock: Clock;
 }
 
-export class Reaper {
+export class Evictor {
   evictedKeys = 0;
 
-  constructor(private readonly parts: ReaperParts, private readonly garbage: GarbageMeter) {}
+  constructor(private readonly parts: EvictorParts, private readonly garbage: GarbageMeter) {}
 
   /**
    * Evicts about so many bytes, which are expected in so many keys. Resolves when that has committed or failed, with
