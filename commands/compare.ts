@@ -39,7 +39,7 @@ Stop the writers first: the two sides are read at different moments.`,
   flags: [
     ...clientFlags,
     flag("db NUMBER", "for a URL with /NUMBER: the database of this cluster (default: 0)"),
-    ...endpointFlags,
+    ...endpointFlags("source"),
     verboseFlag,
   ],
   async run(context) {

@@ -21,7 +21,7 @@ import { keysIn } from "../core/bulk/listing.ts";
 const URL_FLAGS = [
   flag("follow", "for a URL: keep copying the keys that change"),
   flag("replace", "for a URL: overwrite its keys, and delete those that only it has"),
-  ...endpointFlags,
+  ...endpointFlags("target"),
 ];
 
 export const exportCommand: Command = {
@@ -39,10 +39,10 @@ An export that fails after its first line prints a count and exits with 5.
 Redis 7.0 and later load; with TTLs on hash fields, Redis 7.4. It needs the right to read all keys,
 and room for them in $TMPDIR.
 
-With a URL, as for kv import, it copies such a snapshot into an empty Redis, Valkey or other kv; the
---source-* flags then apply to that server. --follow goes on with the keys that change, and prints
-"equal" when none is left. Ctrl-C or SIGTERM ends it after a last round: with 0 if the two are equal,
-and with 4 if clients still write. Versions, users and settings are not copied.`,
+With a URL, as for kv import, it copies such a snapshot into an empty Redis, Valkey or other kv.
+--follow goes on with the keys that change, and prints "equal" when none is left. Ctrl-C or SIGTERM
+ends it after a last round: with 0 if the two are equal, and with 4 if clients still write.
+Versions, users and settings are not copied.`,
   examples: [
     "kv export > all.jsonl",
     "kv export user: --db 0 > users.jsonl",

@@ -24,6 +24,8 @@ import { databaseOf } from "./keyspace/stored.ts";
 import { KvError } from "../core/platform/errors.ts";
 import { type KeyList, keyName } from "../core/bulk/key_list.ts";
 
+const LOGIN_FLAGS = endpointFlags("source");
+
 export const importCommand: Command = {
   summary: "put the keys of a JSON lines, RDB or AOF file, of Redis or of etcd",
   usage: "import [FILE | URL] [flags]",
@@ -67,7 +69,7 @@ An import that fails after its first write for any other reason prints a count a
     flag("follow", "keep applying the writes of the Redis, as its replica"),
     flag("unfollow", "end that, and take writes again"),
     flag("users", "also copy the ACL users of the Redis"),
-    ...endpointFlags,
+    ...LOGIN_FLAGS,
     verboseFlag,
   ],
   async run(context) {
@@ -81,7 +83,7 @@ An import that fails after its first write for any other reason prints a count a
 };
 
 async function importFile(context: Context, path: string): Promise<void> {
-  refuseTyped(context.typed, endpointFlags.map(({ name }) => name), (flag) => `${flag} is only for a URL`);
+  refuseTyped(context.typed, LOGIN_FLAGS.map(({ name }) => name), (flag) => `${flag} is only for a URL`);
   refuseRedisFlags(context);
   const log = path === "-" ? undefined : aofFiles(path);
   if (log !== undefined) return await (await import("./import/aof.ts")).importAof(context, log);

@@ -26,7 +26,7 @@ const SKEW_MS_MAX = 1000;
 
 export async function exportToRedis(context: Context, client: Client): Promise<number> {
   const { io, flags, args: [url] } = context,
-    endpoint = endpointOf(url!, flags),
+    endpoint = endpointOf(url!, flags, "target"),
     address = addressOf(endpoint);
   if (endpoint.kind !== "redis") throw new UsageError("kv export cannot copy to etcd: name a redis:// URL");
   if (flags.text("format") !== undefined) throw new UsageError("--format is for a file, not for a URL");

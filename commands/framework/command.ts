@@ -135,6 +135,8 @@ export class FlagValues {
 export interface Flag {
   /** Kebab-case, without the dashes. */
   readonly name: string;
+  /** Another name that works, and that the help leaves out. */
+  readonly alias?: string;
   /** A line for the help. */
   readonly description: string;
   /** The placeholder in the help, such as ADDR; `a|b` allows only these two values. Undefined for a switch. */
@@ -152,7 +154,7 @@ export interface Flag {
 export function flag(
   form: string,
   description: string,
-  more: Pick<Flag, "default" | "min" | "max" | "unitMs"> = {},
+  more: Pick<Flag, "alias" | "default" | "min" | "max" | "unitMs"> = {},
 ): Flag {
   const [name, value] = form.split(" ");
   return { name: name!, value, description, ...more };

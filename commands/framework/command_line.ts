@@ -50,7 +50,8 @@ export function splitCommandLine(
       args.push(word);
       continue;
     }
-    const [, name = "", attached] = /^--([^=]+)(?:=(.*))?$/s.exec(word === "-h" ? "--help" : word) ?? [];
+    const [, spelled = "", attached] = /^--([^=]+)(?:=(.*))?$/s.exec(word === "-h" ? "--help" : word) ?? [];
+    const name = flags.find(({ alias }) => alias === spelled)?.name ?? spelled;
     if (takesDirectives && name !== "" && !known.includes(name)) {
       const length = directiveLength(words, i);
       args.push(...words.slice(i, i + length));

@@ -1,4 +1,4 @@
-/** Where a source database is, and how to log in: from its URL and the `--source-*` flags. No error quotes a password. */
+/** Where another database is, and how to log in: from its URL and flags. No error quotes a password. */
 
 import { type Flag, flag, type FlagValues, UsageError } from "../framework/command.ts";
 import { readTextFile } from "../../core/platform/text_input.ts";
@@ -14,24 +14,33 @@ export interface Endpoint extends HostPort {
   readonly user: string | undefined;
   readonly password: string | undefined;
   /** Undefined: no TLS. */
-  readonly tls: SourceTls | undefined;
+  readonly tls: EndpointTls | undefined;
   /** Redis only. Undefined: all databases. */
   readonly database: number | undefined;
+  /** For errors: how the user supplies each. */
+  readonly advice: Readonly<Record<"password" | "tls" | "ca" | "certificate", string>>;
 }
 
 /** PEM texts. Without `ca`, the CAs of the runtime are trusted. */
-export interface SourceTls {
+export interface EndpointTls {
   readonly ca?: string;
   readonly cert?: string;
   readonly key?: string;
 }
 
-export const endpointFlags: readonly Flag[] = [
-  flag("source-password-file FILE", "the password of the source; unlike one in the URL, ps does not show it"),
-  flag("source-ca FILE", "the CA certificate of the source, in PEM; implies TLS"),
-  flag("source-cert FILE", "a client certificate for the source, in PEM; implies TLS"),
-  flag("source-key FILE", "the private key of --source-cert, in PEM"),
-];
+/** The prefix of its flags. */
+type Side = "source" | "target";
+
+/** A command names one other database, so the flags of either side work. */
+export function endpointFlags(side: Side): Flag[] {
+  const other = side === "source" ? "target" : "source";
+  return Object.entries({
+    "password-file": `the password of the ${side}; unlike one in the URL, ps does not show it`,
+    ca: `the CA certificate of the ${side}, in PEM; implies TLS`,
+    cert: `a client certificate for the ${side}, in PEM; implies TLS`,
+    key: `the private key of --${side}-cert, in PEM`,
+  }).map(([name, text]) => flag(`${side}-${name} FILE`, text, { alias: `${other}-${name}` }));
+}
 
 const DEFAULT_PORTS = { redis: 6379, etcd: 2379 } as const;
 const FORM = "write redis[s]://, valkey[s]:// or etcd[s]://, then [USER:PASSWORD@]HOST[:PORT]";
@@ -49,20 +58,20 @@ export function isDatabaseUrl(word: string): boolean {
 }
 
 /** @throws UsageError, or KvError if a file cannot be read */
-export function endpointOf(url: string, flags: FlagValues): Endpoint {
+export function endpointOf(url: string, flags: FlagValues, side: Side = "source"): Endpoint {
   const parts = URL_PARTS.exec(url.trim());
-  if (parts === null) throw new UsageError(`the URL of the source is not understood: ${FORM}`);
+  if (parts === null) throw new UsageError(`the URL of the ${side} is not understood: ${FORM}`);
   const [, scheme, secure, user = "", inUrl = "", host = "", portText, rest = ""] = parts;
   const kind = scheme!.toLowerCase() === "etcd" ? "etcd" : "redis";
   const port = Number(portText ?? DEFAULT_PORTS[kind]);
-  if (port < 1 || port > 65_535) throw new UsageError("the port of the source is not from 1 to 65535");
-  const passwordFile = flags.text("source-password-file");
+  if (port < 1 || port > 65_535) throw new UsageError(`the port of the ${side} is not from 1 to 65535`);
+  const passwordFile = flags.text(`${side}-password-file`);
   const password = passwordFile === undefined
     ? decoded(inUrl)
     : readTextFile(passwordFile).replace(/\n+$/, "");
   if (user !== "" && password === "" && parts[4] === undefined) {
     throw new UsageError(
-      "the URL has a user but no password: write USER:PASSWORD@ or :PASSWORD@, or add --source-password-file",
+      `the URL has a user but no password: write USER:PASSWORD@ or :PASSWORD@, or add --${side}-password-file`,
     );
   }
   if (kind === "etcd" && user === "" && password !== "") {
@@ -74,8 +83,14 @@ export function endpointOf(url: string, flags: FlagValues): Endpoint {
     port,
     user: decoded(user) || undefined,
     password: user === "" && password === "" ? undefined : password,
-    tls: tlsOf(flags, secure !== ""),
-    database: databaseOf(kind, rest),
+    tls: tlsOf(flags, side, secure !== ""),
+    database: databaseOf(kind, side, rest),
+    advice: {
+      password: `Write ${kind}://USER:PASSWORD@HOST, or add --${side}-password-file`,
+      tls: `write ${kind}s://`,
+      ca: `--${side}-ca`,
+      certificate: `--${side}-cert and --${side}-key`,
+    },
   };
 }
 
@@ -91,19 +106,19 @@ export function withoutPassword(message: string, { password = "" }: Endpoint): s
 }
 
 /** The way out of a failed connection, if its message suggests one. */
-export function connectionHint(message: string, { tls, kind }: Endpoint): string {
+export function connectionHint(message: string, { tls, advice }: Endpoint): string {
   if (tls === undefined) {
     return /ECONNREFUSED|refused|ENOTFOUND|resolution/i.test(message)
       ? ""
-      : `. If it uses TLS, write ${kind}s://`;
+      : `. If it uses TLS, ${advice.tls}`;
   }
   if (/issuer|self.signed|unable to verify|BadSignature/i.test(message)) {
-    return ". Name its CA with --source-ca";
+    return `. Name its CA with ${advice.ca}`;
   }
   const mayNeedCertificate = tls.cert === undefined &&
     !/ECONNREFUSED|ENOTFOUND|resolution|name/i.test(message);
   return mayNeedCertificate
-    ? ". Check that this port uses TLS. If it requires a client certificate, add --source-cert and --source-key"
+    ? `. Check that this port uses TLS. If it requires a client certificate, add ${advice.certificate}`
     : "";
 }
 
@@ -115,27 +130,27 @@ function decoded(text: string): string {
   }
 }
 
-function tlsOf(flags: FlagValues, isSecure: boolean): SourceTls | undefined {
-  const tls: { -readonly [Name in keyof SourceTls]: string } = {};
+function tlsOf(flags: FlagValues, side: Side, isSecure: boolean): EndpointTls | undefined {
+  const tls: { -readonly [Name in keyof EndpointTls]: string } = {};
   for (const name of ["ca", "cert", "key"] as const) {
-    const path = flags.text(`source-${name}`);
+    const path = flags.text(`${side}-${name}`);
     if (path === undefined) continue;
     const text = readTextFile(path);
-    if (!text.includes("-----BEGIN ")) throw new UsageError(`--source-${name}: ${path} is not in PEM`);
+    if (!text.includes("-----BEGIN ")) throw new UsageError(`--${side}-${name}: ${path} is not in PEM`);
     tls[name] = `${text.replaceAll(/^[ \t]+|(?<![ \t])[ \t]+$/gm, "").trim()}\n`;
   }
   if ((tls.cert === undefined) !== (tls.key === undefined)) {
-    throw new UsageError("--source-cert and --source-key go together");
+    throw new UsageError(`--${side}-cert and --${side}-key go together`);
   }
   return isSecure || Object.keys(tls).length > 0 ? tls : undefined;
 }
 
-function databaseOf(kind: Endpoint["kind"], rest: string): number | undefined {
+function databaseOf(kind: Endpoint["kind"], side: Side, rest: string): number | undefined {
   if (rest === "" || rest === "/") return undefined;
   const number = kind === "redis" ? /^(?:\/|\/?\?db=)(\d{1,9})\/?$/.exec(rest)?.[1] : undefined;
   if (number !== undefined) return Number(number);
   throw new UsageError(
-    `the URL of the source has a path or a query${
+    `the URL of the ${side} has a path or a query${
       kind === "redis" ? " other than /NUMBER or ?db=NUMBER" : ""
     }`,
   );

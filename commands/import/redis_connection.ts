@@ -16,11 +16,11 @@ export class RedisError extends KvError {
   /** The first word of the reply, such as WRONGTYPE. */
   readonly kind: string;
 
-  constructor(address: string, command: string, reply: string) {
-    const kind = reply.split(" ")[0]!;
+  constructor(endpoint: Endpoint, address: string, command: string, text: string) {
+    const reply = withoutPassword(text, endpoint).replace(/\.$/, ""), kind = reply.split(" ")[0]!;
     const isLogin = command === "AUTH" || kind === "NOAUTH";
     const code = isLogin || kind === "NOPERM" ? "forbidden" : kind === "ERR" ? "refused" : "unavailable";
-    const hint = kind === "NOAUTH" ? " Write redis://USER:PASSWORD@HOST, or add --source-password-file" : "";
+    const hint = kind === "NOAUTH" ? `. ${endpoint.advice.password}` : "";
     super(code, `Redis at ${address} refused ${isLogin ? "the login" : command}: ${reply}${hint}`);
     this.kind = kind;
   }
@@ -77,7 +77,7 @@ export class RedisConnection implements Disposable {
     } catch (error) {
       if (!(error instanceof ErrorReply)) throw this.#unreachable(error);
       this.#hasReplied = true;
-      throw new RedisError(this.address, command, withoutPassword(error.message, this.endpoint));
+      throw new RedisError(this.endpoint, this.address, command, error.message);
     } finally {
       this.#inFlight--;
       this.#silentTicks = 0;

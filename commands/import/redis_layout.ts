@@ -78,7 +78,7 @@ async function clusterNodes(redis: RedisConnection): Promise<ClusterNode[]> {
     if (!(cause instanceof RedisError)) throw cause;
     throw new KvError(
       cause.code,
-      `the source is a Redis Cluster whose shards cannot be listed: ${cause.message}`,
+      `${redis.address} is in a Redis Cluster whose shards cannot be listed: ${cause.message}`,
     );
   });
   return reply.toString().trim().split(/\r?\n/).map((line) => {

@@ -15,6 +15,12 @@ import { isOutage, Replayer } from "../../core/router/replay.ts";
 import type { Following } from "../../proto/gen/kv/v1/ring.ts";
 
 const POLL_MS = 500;
+const ADVICE = {
+  password: "Set masterauth",
+  tls: "set tls-replication yes",
+  ca: "tls-ca-cert-file",
+  certificate: "tls-client-cert-file and tls-client-key-file",
+};
 
 export class Replica {
   /** See `ProcessFacts.sourceLogin`. */
@@ -112,6 +118,14 @@ export class Replica {
     const tls = plan.conf["tls-replication"] === "no"
       ? undefined
       : Object.fromEntries(files.flatMap(([name, path]) => path ? [[name, readTextFile(path)]] : []));
-    return { kind: "redis", ...splitAddress(source), user, password, tls, database: undefined };
+    return {
+      kind: "redis",
+      ...splitAddress(source),
+      user,
+      password,
+      tls,
+      database: undefined,
+      advice: ADVICE,
+    };
   }
 }

@@ -3,7 +3,7 @@
 import { connect, isIP, type Socket } from "node:net";
 import { connect as connectTls } from "node:tls";
 import { Backlog } from "./backlog.ts";
-import { addressOf, type Endpoint, withoutPassword } from "../endpoint.ts";
+import { addressOf, type Endpoint } from "../endpoint.ts";
 import { type RedisConnection, RedisError } from "../redis_connection.ts";
 import { modeOf, serverFacts } from "../redis_layout.ts";
 import type { RdbFile } from "../../../core/bulk/rdb/reader.ts";
@@ -170,7 +170,7 @@ export class Link implements Disposable {
   }
 
   #errorOf(command: string, reply: string): KvError {
-    const error = new RedisError(this.#address, command, withoutPassword(reply.slice(1), this.endpoint));
+    const error = new RedisError(this.endpoint, this.#address, command, reply.slice(1));
     if (command === "AUTH" || !error.isRefusal) return error;
     const why = "Following needs the rights +psync +replconf, and hosted services often forbid it";
     return new KvError(error.code, `${error.message}. ${why}. ${OTHER_ROUTES}`);
