@@ -12,7 +12,7 @@ import { type Context, refuseTyped, UsageError } from "../framework/command.ts";
 import { stopSignal } from "../framework/io.ts";
 import { KvError, messageOf } from "../../core/platform/errors.ts";
 import { systemClock } from "../../core/platform/system.ts";
-import { Fenced, type Replayer, unfollow } from "../../core/router/replay.ts";
+import { awaitBacklog, Fenced, type Replayer, unfollow } from "../../core/router/replay.ts";
 
 const POLL_MS = 50;
 const STILL_READ_ONLY =
@@ -45,7 +45,13 @@ export async function followRedis(context: Context, endpoint: Endpoint): Promise
     await replayer.end();
     throw cause;
   }
-  if (stop.signal.aborted) throw new KvError("outcome-unknown", `interrupted. ${STILL_READ_ONLY}`);
+  if (stop.signal.aborted) {
+    // Otherwise the link counts as up for some seconds more.
+    if (replayer.isSettled) {
+      await replayer.commit({ state: "connect", error: "the import was interrupted" }).catch(() => {});
+    }
+    throw new KvError("outcome-unknown", `interrupted. ${STILL_READ_ONLY}`);
+  }
   if (!await wasEnded(replayer)) throw new Fenced();
   status.say(`kv no longer follows ${source}`);
 }
@@ -59,9 +65,15 @@ async function wasEnded({ parts, writer }: Replayer): Promise<boolean> {
 }
 
 export async function endFollowing(context: Context): Promise<void> {
-  const { io } = context, last = await unfollow(replayParts(await context.connect()));
+  const { io } = context, parts = replayParts(await context.connect());
+  if ((await parts.client.ring()).following !== undefined) await awaitBacklog(parts);
+  const last = await unfollow(parts);
   if (last === undefined) return io.err("kv follows nothing");
   if (last.isPartial) io.err("warning: the load was unfinished, so keys are missing or incomplete");
+  else if (last.error) io.err(`warning: kv may lack the last writes of the source: ${last.error}`);
+  else if (last.lagBytes) {
+    io.err(`warning: ${last.lagBytes} bytes of the source were received, and not applied`);
+  }
   io.err(
     `kv takes writes again${last.position ? `, after offset ${last.position.offset} of the source` : ""}`,
   );

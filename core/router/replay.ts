@@ -16,6 +16,8 @@ import type { Following } from "../../proto/gen/kv/v1/ring.ts";
 /** How long the master and the owners may take for a change of the ring. */
 const CHANGE_MS = 60_000;
 const POLL_MS = 10, RETRY_MS = 250;
+/** A writer renews the checkpoint every second. After this long it counts as dead. */
+export const SILENT_MS = 10_000;
 
 export interface ReplayParts extends Pick<World, "clock" | "random"> {
   readonly client: Client;
@@ -34,6 +36,8 @@ export interface Position {
 export interface Checkpoint {
   /** Defined => the keys are those that the source had there. */
   readonly position?: Position | undefined;
+  /** The address that the position is from. */
+  readonly source?: string;
   /** The old keys are being replaced by a snapshot. */
   readonly isPartial?: boolean;
   /** As ROLE names them; or `stopped`, by a fault that a retry would meet again. */
@@ -129,6 +133,21 @@ export class Replayer {
       if (error instanceof Fenced || isOutage(error)) this.isSettled = false;
       throw error;
     }
+  }
+}
+
+/**
+ * Gives a live writer some seconds to apply what it has received so far: the source may be lost, and these writes with it.
+ * Resolves with the bytes of them that it still works on.
+ */
+export async function awaitBacklog({ backend, clock }: ReplayParts): Promise<number> {
+  let goal: number | undefined;
+  for (const untilMs = clock.monotonicMs() + SILENT_MS;; await clock.sleep(POLL_MS)) {
+    const { position, state, lagBytes = 0, atMs = 0 } = await readCheckpoint(backend);
+    if (position === undefined || state !== "connected" || clock.wallMs() - atMs >= SILENT_MS) return 0;
+    goal ??= position.offset + lagBytes;
+    if (position.offset >= goal) return 0;
+    if (clock.monotonicMs() > untilMs) return goal - position.offset;
   }
 }
 

@@ -16,6 +16,8 @@ import { Fenced, isOutage, type Position, type Replayer } from "../../../core/ro
 const RETRY_MS = 1000;
 /** The checkpoint is renewed this often. That shows the writer to be alive, and tells it when it is fenced off. */
 const RENEW_MS = 900;
+/** A source that restarts with a smaller share of its keys has lost its data. Clients begin to refill it at once. */
+const REBORN_SHARE_MIN = 0.1;
 
 export interface FollowerOptions {
   readonly replayer: Replayer;
@@ -60,20 +62,27 @@ export class Follower {
       await checkSource(redis);
     }
     using link = new Link(endpoint, this.#pulse);
-    const start = await link.handshake(replayer.checkpoint.position);
-    const position = start.isFull ? await this.#synchronize(link, start.position) : start.position;
-    await replayer.commit({ position, isPartial: false, state: "connected", error: undefined });
+    const start = await link.handshake(replayer.checkpoint.position), source = addressOf(endpoint);
+    const position = start.isFull ? await this.#synchronize(link, source, start.position) : start.position;
+    await replayer.commit({
+      source,
+      position,
+      lagBytes: 0,
+      isPartial: false,
+      state: "connected",
+      error: undefined,
+    });
     link.acknowledge(position.offset);
     onConnected();
-    status.say(`following ${addressOf(endpoint)} from offset ${position.offset}`);
+    status.say(`following ${source} from offset ${position.offset}`);
     return await this.#stream(
       link,
-      new CommandLog(`the stream of ${addressOf(endpoint)}`, position),
+      new CommandLog(`the stream of ${source}`, position),
       position,
     );
   }
 
-  async #synchronize(link: Link, position: Position): Promise<Position> {
+  async #synchronize(link: Link, source: string, position: Position): Promise<Position> {
     const { replayer, status } = this.options,
       { client } = replayer.parts,
       before = replayer.checkpoint.position;
@@ -94,12 +103,14 @@ export class Follower {
       return this.#pulse();
     };
     const snapshot = await checkSnapshot(client, file, status.warn, pulseOf("checking", Infinity));
-    const isReborn = snapshot.keys === 0 && before !== undefined &&
-      before.replicationId !== position.replicationId;
-    if (isReborn && await keyCount(client) > 0) {
+    const isReborn = before !== undefined && before.replicationId !== position.replicationId &&
+      (replayer.checkpoint.source ?? source) === source;
+    const held = isReborn ? await keyCount(client) : 0;
+    if (snapshot.keys < held * REBORN_SHARE_MIN) {
       throw new KvError(
         "refused",
-        "the source has come back empty, so kv keeps its keys. To drop them, end the following, and begin anew",
+        `the source has come back ${snapshot.keys === 0 ? "empty" : `with only ${snapshot.keys} keys`}, ` +
+          `so kv keeps its ${held} keys. To drop them, end the following, and begin anew`,
       );
     }
     await loadSnapshot(replayer, snapshot, pulseOf("loading", snapshot.keys));

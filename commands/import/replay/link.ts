@@ -20,6 +20,8 @@ const SILENT_TICKS_MAX = 60;
 const LINE_BYTES_MAX = 4096;
 /** Valkey sends the TTLs of fields only to a replica that is new enough. */
 const VALKEY_VERSION = "9.0.0";
+/** Errors of a source that is short of memory, disk or connections. */
+const PASSING = /BGSAVE failed|max number of clients/;
 const OTHER_ROUTES =
   "Stop the writers, and run kv import without --follow; or import an RDB file of a backup";
 
@@ -171,7 +173,7 @@ export class Link implements Disposable {
 
   #errorOf(command: string, reply: string): KvError {
     const error = new RedisError(this.endpoint, this.#address, command, reply.slice(1));
-    if (command === "AUTH" || !error.isRefusal) return error;
+    if (command === "AUTH" || !error.isRefusal || PASSING.test(reply)) return error;
     const why = "Following needs the rights +psync +replconf, and hosted services often forbid it";
     return new KvError(error.code, `${error.message}. ${why}. ${OTHER_ROUTES}`);
   }

@@ -7,17 +7,17 @@ import { joinAddress } from "../../platform/address.ts";
 import { binaryFromText } from "../../platform/bytes.ts";
 import { KvError } from "../../platform/errors.ts";
 import {
+  awaitBacklog,
   type Checkpoint,
   readCheckpoint,
   Replayer,
   type ReplayParts,
+  SILENT_MS,
   unfollow,
 } from "../../router/replay.ts";
 
 /** Client libraries send INFO when they connect, so it must not wait for a failover. */
 const BRIEF_MS = 250;
-/** A writer renews the checkpoint every second. */
-const SILENT_MS = 10_000;
 
 /** Undefined unless the words are a host and a port. */
 export function sourceAddress(host: string, port: string): string | undefined {
@@ -94,6 +94,12 @@ async function replicaOf(session: ClientSession, [, host = "", port = ""]: Args)
     if (isPartial || state === "sync") {
       throw new CommandError(
         "LOADING kv has only a part of the snapshot. Wait for master_link_status:up, or run kv import --unfollow",
+      );
+    }
+    const left = following === undefined ? 0 : await awaitBacklog(parts);
+    if (left > 0) {
+      throw new CommandError(
+        `LOADING kv has yet to apply ${left} bytes of the source. Try again, or drop them with kv import --unfollow`,
       );
     }
     await unfollow(parts);

@@ -30,6 +30,7 @@ import { ROUTER_MUTANTS } from "./router.ts";
 import { TRANSACTION_MUTANTS } from "./transactions.ts";
 import { EVICTION_MUTANTS } from "./eviction.ts";
 import { DIRECT_MUTANTS } from "./direct.ts";
+import { FOLLOWING_MUTANTS } from "./following.ts";
 
 export const MUTANTS: readonly Mutant[] = [
   ...TRANSACTION_MUTANTS,
@@ -44,6 +45,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...LARGE_MUTANTS,
   ...EVICTION_MUTANTS,
   ...ROW_MUTANTS,
+  ...FOLLOWING_MUTANTS,
   ...CLOCK_MUTANTS,
   ...CLUSTER_MUTANTS,
 ];

@@ -28,7 +28,7 @@ export type Row = readonly [name: string, file: string, find: string, replace: s
 /** The mutants of a table whose files lie below one directory, and which one test or profile finds. */
 export function mutantsOf(
   directory: string,
-  by: Pick<Mutant, "test" | "profile">,
+  by: Pick<Mutant, "test" | "filter" | "profile">,
   rows: readonly Row[],
 ): Mutant[] {
   return rows.map(([name, file, find, replace, why]) => ({

@@ -1,12 +1,25 @@
 /** A simulated cluster that follows a Redis. */
 
 import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
+import { applyChunk, type Applying } from "../../../commands/import/replay/apply.ts";
+import { CommandLog } from "../../../commands/import/replay/command_log.ts";
+import { Follower } from "../../../commands/import/replay/follower.ts";
+import { UNIT_WEIGHT } from "../../../commands/import/replay/snapshot.ts";
+import { Status } from "../../../commands/import/replay/status.ts";
+import { endpointOf } from "../../../commands/import/endpoint.ts";
+import { FlagValues } from "../../../commands/framework/command.ts";
+import { encodeReply } from "../../../core/keyspace/redis/reply.ts";
+import { systemClock } from "../../../core/platform/system.ts";
+import { eventually } from "../../e2e/harness/process.ts";
+import { startSource } from "../../e2e/redis/following.ts";
+import { needs } from "../../runner/tools.ts";
 import { resetScripting } from "../../../core/keyspace/redis/scripting/runtime.ts";
-import { Fenced, readCheckpoint, Replayer, unfollow } from "../../../core/router/replay.ts";
+import { awaitBacklog, Fenced, readCheckpoint, Replayer, unfollow } from "../../../core/router/replay.ts";
 import { world } from "./world.ts";
 
 const at = (offset: number) => ({ position: { replicationId: "r", offset, db: 0 } });
 const callsOf = (text: string) => text.split("; ").map((call) => call.split(" "));
+const streamOf = (text: string) => Buffer.concat(callsOf(text).map((call) => encodeReply(call, 2)));
 
 async function replica(config: Parameters<typeof world>[0]) {
   await resetScripting();
@@ -20,7 +33,17 @@ async function replica(config: Parameters<typeof world>[0]) {
   };
   const writer = await newWriter();
   const commit = (offset: number, text: string) => run(writer.commit(at(offset), 0, callsOf(text)));
-  return { ...base, parts, newWriter, writer, commit };
+  /** Applies a stream from the stored offset on. */
+  const apply = (replayer: Replayer, stream: Uint8Array, committed: Applying["committed"] = () => {}) => {
+    const start = replayer.checkpoint.position ?? at(0).position, log = new CommandLog("the stream", start);
+    return applyChunk({
+      replayer,
+      log,
+      committed,
+      checkpointAt: (place) => ({ position: { ...start, ...place } }),
+    }, stream.subarray(start.offset));
+  };
+  return { ...base, apply, parts, newWriter, writer, commit };
 }
 
 for (const config of [{ msn: 1 }, { msn: 13 }, { msn: 13, largeRows: 0 }]) {
@@ -60,3 +83,86 @@ for (const config of [{ msn: 1 }, { msn: 13 }, { msn: 13, largeRows: 0 }]) {
     assertEquals([await call("MGET a b c"), stage.cluster.violations], ["6 6 6", []]);
   });
 }
+
+for (const msn of [1, 13]) {
+  Deno.test(`stream: a writer that dies at any unit loses, doubles and tears nothing: ${msn} slots`, async () => {
+    const { apply, call, run, parts, newWriter } = await replica({ msn });
+    // Each fills a unit before it is complete.
+    const transfer = `MULTI; INCR a; DEL a0${" a0".repeat(UNIT_WEIGHT)}; INCR b; EXEC`;
+    const stream = streamOf(
+      `SET old 1; FLUSHALL; ${transfer}; SELECT 1; ${transfer}; ${transfer}; SELECT 0; ${transfer}`,
+    );
+    for (let [units, isDone] = [0, false]; !isDone; units++) {
+      await run(unfollow(parts));
+      const dying = await newWriter(), { backend } = parts, { open } = backend;
+      let [left, acknowledged] = [units, 0];
+      backend.open = (...args) => {
+        if (left-- <= 0) throw new Fenced();
+        return open.apply(backend, args);
+      };
+      isDone = await run(
+        apply(dying, stream, ({ offset }) => acknowledged = offset).then(() => true, (error) => {
+          assert(error instanceof Fenced);
+          return false;
+        }),
+      );
+      backend.open = open;
+      const next = await newWriter(), offset = next.checkpoint.position?.offset ?? 0;
+      assert(acknowledged <= offset, `${acknowledged} is acknowledged, and ${offset} stored`);
+      // A flush goes slot by slot.
+      if (offset > streamOf("SET old 1").length) assertMatch(await call("MGET a b"), /^(\w+) \1$/);
+      await run(apply(next, stream));
+      assertEquals(await call("MGET a b old; SELECT 1; MGET a b"), "2 2 nil; OK; 2 2");
+    }
+  });
+}
+
+Deno.test("stream: the end waits for what a live writer has received", async () => {
+  const { run, writer, parts, stage } = await replica({ msn: 1 });
+  const reach = (offset: number) => run(writer.commit({ ...at(offset), state: "connected", lagBytes: 50 }));
+  await reach(0);
+  for (const [offset, left] of [[20, 30], [70, 0]] as const) {
+    const waiting = awaitBacklog(parts);
+    await stage.pass(1000);
+    await reach(offset);
+    assertEquals(await run(waiting), left);
+  }
+  assertEquals(await run(awaitBacklog(parts)), 0, "a dead writer holds nothing up");
+});
+
+Deno.test(
+  "link: WAIT counts only what has committed, and a source that has lost its keys takes none",
+  needs("redis"),
+  async () => {
+    await using stack = new AsyncDisposableStack();
+    const { writer: replayer, stage, call } = await replica({ msn: 1 }),
+      source = await startSource(stack, "redis-server");
+    /** Otherwise the cluster stands still. */
+    const running = async <T>(work: Promise<T>) => {
+      const settled = work.then(() => true, () => true);
+      while (!await Promise.race([settled, systemClock.sleep(5)])) await stage.pass(5);
+      return await work;
+    };
+    const [stop, lines] = [new AbortController(), [] as string[]];
+    const following = new Follower({
+      replayer,
+      status: new Status({ err: (line) => lines.push(line) }),
+      endpoint: () => endpointOf(source.url, new FlagValues([], {})),
+      timeoutMs: 60_000,
+      signal: stop.signal,
+    }).run().catch((error) => lines.push(error.message));
+    stack.defer(async () => void (stop.abort(), await running(following)));
+    const nextLine = (text: RegExp) =>
+      running(eventually(`${text}`, () => lines.splice(0).find((line) => text.test(line)), 5));
+    await nextLine(/^following/);
+    for (let round = 0; round < 3; round++) {
+      await source.send(Array.from({ length: 20 }, (_, i) => ["INCR", `k${i}`]));
+      assertMatch(await source.ask("INCR n", "WAIT 1 200"), / :0$/);
+      await running(source.caughtUp(source.process));
+    }
+    await source.process.kill();
+    await (await startSource(stack, "redis-server", "", source.port)).ask("INCR n");
+    assertMatch(await nextLine(/^following|come back/), /with only 1 keys, so kv keeps its 21/);
+    assertEquals(await call("MGET n k0"), "3 3");
+  },
+);

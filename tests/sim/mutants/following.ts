@@ -1,0 +1,101 @@
+/** Bugs in following a Redis. */
+
+import { type Mutant, mutantsOf } from "./mutant.ts";
+
+const test = "tests/unit/router/replay_test.ts";
+
+export const FOLLOWING_MUTANTS: readonly Mutant[] = [
+  ...mutantsOf("core", { test, filter: "replay:" }, [[
+    "following: a Redis client may write",
+    "keyspace/redis/replica.ts",
+    'commandNamed(args[0])?.flags.includes("write")',
+    "false",
+    "kv differs from its source",
+  ], [
+    "following: a native client may write",
+    "node/native/executor.ts",
+    "this.ownership.ring?.following",
+    "undefined",
+    "kv differs from its source",
+  ], [
+    "following: a replaced writer may write",
+    "keyspace/redis/replica.ts",
+    " || writer !== context.following?.writer",
+    "",
+    "a late unit is applied twice",
+  ], [
+    "following: a failed command is passed over",
+    "keyspace/redis/replica.ts",
+    "failed < 0 ||",
+    "true ||",
+    "half of a transaction commits",
+  ], [
+    "following: owners expire keys",
+    "replication/slot_clocks.ts",
+    " && !this.isExpirySuspended",
+    "",
+    "a key that the source renews is lost",
+  ], [
+    "following: a large unit expires keys",
+    "txn/worker/stored_rows.ts",
+    "this.task.following ? 0 : earliestMs",
+    "earliestMs",
+    "a key that the source renews is lost",
+  ], [
+    "following: a small unit expires keys",
+    "txn/run_rows.ts",
+    "{ ...reading, earliestMs: 0 }",
+    "reading",
+    "a key that the source renews is lost",
+  ], [
+    "following: owners evict",
+    "node/eviction/eviction.ts",
+    "if (following !== undefined) maxmemory = NO_MAXMEMORY;",
+    "",
+    "later commands miss their keys",
+  ]]),
+  ...mutantsOf("commands/import/replay", { test, filter: "stream:" }, [[
+    "following: the offset commits after the keys",
+    "apply.ts",
+    "await applying.replayer.commit(applying.checkpointAt(to), from.db, calls);",
+    "await applying.replayer.write(from.db, calls); await applying.replayer.commit(applying.checkpointAt(to));",
+    "a crash doubles writes",
+  ], [
+    "following: the offset commits before the keys",
+    "apply.ts",
+    "checkpointAt(to), from.db, calls);",
+    "checkpointAt(to)); await applying.replayer.write(from.db, calls);",
+    "a crash loses writes",
+  ], [
+    "following: a unit is acknowledged when it is sent",
+    "apply.ts",
+    "await applying.replayer.commit(",
+    "applying.committed(to, 0); await applying.replayer.commit(",
+    "WAIT counts a write that a crash loses",
+  ], [
+    "following: a transaction is split",
+    "command_log.ts",
+    "if (!this.#isInMulti) {",
+    "{",
+    "a reader sees half of it",
+  ], [
+    "following: a resumed stream forgets its database",
+    "command_log.ts",
+    "[place.offset, place.db]",
+    "[place.offset, 0]",
+    "writes go to database 0",
+  ]]),
+  ...mutantsOf("commands/import/replay", { test, filter: "link:" }, [[
+    "following: bytes are acknowledged when they are read",
+    "follower.ts",
+    "readOffset += chunk.length;",
+    "link.acknowledge(readOffset += chunk.length);",
+    "WAIT counts a write that a crash loses",
+  ], [
+    "following: one new key hides the loss of the source's data",
+    "follower.ts",
+    "snapshot.keys < held * REBORN_SHARE_MIN",
+    "snapshot.keys === 0 && held > 0",
+    "the last copy is deleted",
+  ]]),
+];
