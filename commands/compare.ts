@@ -21,6 +21,8 @@ import { keysExpected } from "./bulk/progress.ts";
 const SAME_EXPIRY_MS = 2000;
 /** A row's name has one byte for it. */
 const DATABASE_MAX = 255;
+const OTHER_READS =
+  "a group has another entries-read, which Redis may not send to replicas. Only the lag in XINFO depends on it";
 
 export const compareCommand: Command = {
   summary: "name the keys that differ from those of Redis",
@@ -53,13 +55,17 @@ Stop the writers first: the two sides are read at different moments.`,
       systemClock.wallMs(),
     ];
     const ofFields = fieldDifferences(here, there, nowMs);
+    const miscounted = new KeyList((line) => io.err(`warning: ${line}`), flags.boolean("verbose"));
     let keys = 0;
     for (const [name, own, other] of here.beside(there)) {
       const how = difference(own, other, nowMs, ofFields.get(name));
-      if (how !== undefined) differing.add(keyName(bytesFromBinary(name.slice(1)), name.charCodeAt(0)), how);
+      const shown = () => keyName(bytesFromBinary(name.slice(1)), name.charCodeAt(0));
+      if (how !== undefined) differing.add(shown(), how);
+      else if (own?.reads && other?.reads && own.reads !== other.reads) miscounted.add(shown(), OTHER_READS);
       keys++;
     }
     differing.print();
+    miscounted.print();
     for (const text of doubts) io.err(`warning: ${text}`);
     io.out(
       differing.count === 0 ? `all ${keys} keys are equal\n` : `${differing.count} of ${keys} keys differ\n`,
@@ -156,6 +162,9 @@ function difference(
     return `the ${here.type} has the length ${here.size} here, and ${there.size} there`;
   }
   if (here.digest !== there.digest) return `the content of the ${here.type} differs`;
+  if (there.counters !== undefined && here.counters !== there.counters) {
+    return `its entries-added and max-deleted-entry-id are ${here.counters} here, and ${there.counters} there`;
+  }
   if (Math.abs((here.expiresMs ?? 0) - (there.expiresMs ?? 0)) <= SAME_EXPIRY_MS) return undefined;
   const ttl = ({ expiresMs }: Fingerprint) =>
     expiresMs === undefined ? "none" : `${Math.round((expiresMs - nowMs) / 1000)} s`;

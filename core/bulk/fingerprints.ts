@@ -18,6 +18,7 @@ const DIGEST_CHARS = 64;
 const SHORT_BYTES = 63;
 /** In the words of a pending entry. A server reports only the time since. */
 const DELIVERY_TIME = 3;
+const NO_ITEMS = { size: 0, sum: 0n, emptyMs: 0, counters: "", reads: 0n };
 
 export interface Fingerprint {
   readonly type: string;
@@ -27,6 +28,10 @@ export interface Fingerprint {
   readonly expiresMs: number | undefined;
   /** Of a hash whose fields all have TTLs: when the last one expires. */
   readonly emptyMs?: number | undefined;
+  /** Of a stream: `entries-added` and `max-deleted-entry-id`. Redis before 7 has no counters. */
+  readonly counters?: string | undefined;
+  /** Of a stream: a digest of its groups' `entries-read`. */
+  readonly reads?: string | undefined;
   /** Why its content is unknown. */
   readonly obstacle?: string | undefined;
 }
@@ -37,7 +42,7 @@ export class Fingerprints {
   #unwritten = new Map<RowName, string>();
   #bytes = 0;
   /** Of the collection that is being added. The sum of the items' hashes does not depend on their order. */
-  #open = { size: 0, sum: 0n, emptyMs: 0 };
+  #open = { ...NO_ITEMS };
   #fields: Fingerprints | undefined;
 
   constructor(private readonly file: ScratchFile) {}
@@ -62,6 +67,8 @@ export class Fingerprints {
       : { type: part.type, size: this.#open.size, digest: this.#open.sum.toString(16) };
     const print: Fingerprint = {
       ...content,
+      ...part !== undefined && this.#open.counters !== "" &&
+        { counters: this.#open.counters, reads: this.#open.reads.toString(16) },
       expiresMs,
       emptyMs: part !== undefined && this.#open.emptyMs < Infinity ? this.#open.emptyMs : undefined,
       obstacle: obstacle && encodeURIComponent(obstacle.toWellFormed()),
@@ -89,16 +96,16 @@ export class Fingerprints {
   }
 
   #addItems(name: RowName, { type, items, isFirst }: Part): void {
-    const open = this.#open = isFirst ? { size: 0, sum: 0n, emptyMs: 0 } : this.#open;
+    const open = this.#open = isFirst ? { ...NO_ITEMS } : this.#open;
     for (const item of items) {
       const { words, expiresMs } = item;
       open.emptyMs = Math.max(open.emptyMs, expiresMs ?? Infinity);
       if (expiresMs !== undefined) {
         const print = { type: "field", size: words[1]!.length, digest: sha256(words[1]!), expiresMs };
         this.fields.#keep(name + sha256(words[0]!), print);
-      } else {open.sum += BigInt(
-          `0x${sha256(JSON.stringify([item.section, comparable(type, item, open.size)]))}`,
-        );}
+      } else open.sum += hashOf([item.section, ...comparable(type, item, open.size)]);
+      if (item.section === "groups") open.reads += hashOf(words);
+      if (item.section === "state" && words[2]) open.counters = words.slice(1).join(" and ");
       if (item.section === "members" || item.section === "entries") open.size++;
     }
   }
@@ -125,11 +132,12 @@ export function keyOfField(name: string): RowName {
   return name.slice(0, -DIGEST_CHARS);
 }
 
-/** Servers print equal scores differently, and those before Redis 7 report no deleted ID. */
+/** Servers print equal scores differently. A stream's counters are compared apart. */
 function comparable(type: Part["type"], { section, words }: Item, rank: number): readonly string[] {
   if (type === "list") return [`${rank}`, ...words];
   if (type === "zset") return [words[0]!, `${parseDouble(words[1]!)}`];
-  if (section === "state") return words.map((word) => word || "0-0");
+  if (section === "state") return words.slice(0, 1);
+  if (section === "groups") return words.slice(0, 2);
   return section === "pending" ? words.with(DELIVERY_TIME, "") : words;
 }
 
@@ -137,6 +145,10 @@ function comparable(type: Part["type"], { section, words }: Item, rank: number):
 function plainSketch(sketch: Uint8Array): Uint8Array {
   const registers = new Uint8Array(REGISTERS);
   return mergeSketch(registers, sketch) ? encodeSketch(registers) : sketch;
+}
+
+function hashOf(words: readonly string[]): bigint {
+  return BigInt(`0x${sha256(JSON.stringify(words))}`);
 }
 
 function sha256(data: string | Uint8Array): string {

@@ -16,7 +16,8 @@ export function* readStream(input: Input, type: number, differences: Set<string>
   const entriesAt = input.position;
   for (let strings = 2 * input.length(); strings > 0; strings--) input.string();
   const [length, lastId] = [input.length(), readId(input)];
-  const [_firstId, maxDeletedId, added] = type >= ValueType.StreamWithCounters
+  const hasCounters = type >= ValueType.StreamWithCounters;
+  const [_firstId, maxDeletedId, added] = hasCounters
     ? [readId(input), readId(input), input.length()]
     : [0n, 0n, length];
   const groups: Item[][] = [];
@@ -40,7 +41,10 @@ export function* readStream(input: Input, type: number, differences: Set<string>
     damaged("the entries of a stream contradict its counters");
   }
   input.position = end;
-  yield { section: "state", words: [textOf(lastId), wordOf(added), textOf(maxDeletedId)] };
+  yield {
+    section: "state",
+    words: [textOf(lastId), wordOf(added), hasCounters ? textOf(maxDeletedId) : ""],
+  };
 }
 
 /** A node begins with two counts and the fields that its entries may share. Their IDs are offsets from `base`. */

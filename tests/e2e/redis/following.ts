@@ -63,7 +63,7 @@ export async function startTarget(stack: AsyncDisposableStack, ...flags: string[
       stack.use(new KvProcess(["import", url, "--follow", "--timeout-ms", "60000", ...more, ...addr])),
     async assertEqualTo(url: string, what = "") {
       const { code, out, err } = await kv("compare", url);
-      assertEquals(code, 0, `${what}\n${out}${err}`);
+      assertEquals([code, err.includes("entries-read")], [0, false], `${what}\n${out}${err}`);
     },
   };
 }

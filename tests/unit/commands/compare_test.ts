@@ -1,7 +1,7 @@
 /** `kv compare`, between an in-memory cluster and the installed Redis. */
 
-import { assertEquals } from "@std/assert";
-import { MemoryCluster } from "./bulk_world.ts";
+import { assertEquals, assertMatch } from "@std/assert";
+import { MemoryCluster, tempDirectory } from "./bulk_world.ts";
 import { drawKeys } from "./typed_keys.ts";
 import { startReferenceRedis } from "../../differential/redis.ts";
 import { needs } from "../../runner/tools.ts";
@@ -24,6 +24,11 @@ const PLANTED = [
   ["SETRANGE i 999 x", "SETBIT i 7 1", "the content of the string differs"],
   ["SET j 1", "EXPIRE j 1000", "its TTL is none here, and N s there"],
   ["SET k 1 EX 9000", "EXPIRE k 1000", "its TTL is N s here, and N s there"],
+  [
+    "XADD l 1 f v",
+    "XSETID l 1-0 ENTRIESADDED 2",
+    "its entries-added and max-deleted-entry-id are 1 and 0-0 here, and 2 and 0-0 there",
+  ],
 ] as const;
 
 Deno.test(
@@ -50,14 +55,28 @@ Deno.test(
       );
       await redis.send([planted.split(" ")]);
     }
-    const { code, out } = await cluster.kv(["compare", url]);
+    await both(2, [["XADD", "m", "1", "f", "v"], ["XGROUP", "CREATE", "m", "g", "1"]]);
+    await redis.send([["XGROUP", "SETID", "m", "g", "1", "ENTRIESREAD", "1"]]);
+    const { code, out, err } = await cluster.kv(["compare", url]);
+    assertMatch(err, /^warning: m .* another entries-read/);
     const lines = PLANTED.map(([, planted, how]) => `${planted.split(" ")[1]} (database 2): ${how}`);
     assertEquals([code, out.replaceAll(/\d+ s\b/g, "N s").split("\n")], [1, [
       ...lines,
-      "11 of 41 keys differ",
+      "12 of 43 keys differ",
       "",
     ]]);
     assertEquals((await cluster.kv(["compare", `${url}/1`, "--db", "1"])).code, 0);
     assertEquals((await cluster.kv(["compare", `${url}/1`])).code, 1);
   },
 );
+
+Deno.test("compare: a stream of Redis 6 has no counters that could differ", async () => {
+  await using directory = await tempDirectory();
+  const [cluster, path] = [new MemoryCluster(), `${directory.path}/dump.rdb`];
+  // The stream s: no nodes, no entries, the last ID 5-5, and no groups. Then no checksum.
+  Deno.writeFileSync(path, Buffer.from(`REDIS0009\x0f\x01s\0\0\x05\x05\0\xff${"\0".repeat(8)}`, "latin1"));
+  for (const [id, code] of [["5-5", 0], ["5-6", 1]] as const) {
+    cluster.redis(0, "XADD", "s", "MAXLEN", "0", id, "f", "v");
+    assertEquals((await cluster.kv(["compare", path])).code, code);
+  }
+});

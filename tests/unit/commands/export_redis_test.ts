@@ -151,7 +151,11 @@ for (
           await round(i % 6 === 0);
           await assertSame(LARGE);
         }
-        assertEquals((await cluster.kv(["compare", url])).out, "all 14 keys are equal\n");
+        assertEquals(await cluster.kv(["compare", url]), {
+          code: 0,
+          out: "all 14 keys are equal\n",
+          err: "",
+        });
       }),
   );
 }
