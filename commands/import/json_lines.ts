@@ -25,6 +25,8 @@ const KNOWN_FIELDS = new Set(["db", "key", "keyBase64", "value", "valueBase64", 
 const LOOKS_LIKE_TTL =
   /^p?ttl|ttl$|expir|^exp$|^[ep]x(at)?$|^lease|^maxage|^timetolive|^timeout|^lifetime|^validuntil/;
 const BLANK_OR_COMMENT = /^\s*(#|\/\/|$)/;
+/** In any encoding. */
+const MAY_BE_LINES = /^[\s\0\xbb-\xff]{0,4}[\s{#/]/;
 const IGNORED_FIELDS_NAMED_MAX = 10;
 
 /** The lines of a file; of standard input for "-". */
@@ -39,7 +41,14 @@ export async function linesAt(path: string, io: Io): Promise<AsyncIterable<Line[
     const name = /[@:]/.test(path) ? "the argument is not a file" : `there is no file ${excerpt(path)}`;
     throw new UsageError(`${name}. Give a file of kv export, redis://HOST:PORT or etcd://HOST:PORT`);
   }
-  if (found.isDirectory) throw new UsageError(`${path} is a directory. Give a file of kv export`);
+  if (found.isDirectory) {
+    throw new UsageError(
+      `${path} is a directory without a manifest. Give a file of kv export, or Redis' dump.rdb, appendonly.aof or appendonlydir`,
+    );
+  }
+  if (found.isFile && found.size === 0 && /\.rdb$/i.test(path)) {
+    throw new UsageError(`${path} is empty, which no RDB file is. Save or copy it again`);
+  }
   async function* chunks(): AsyncGenerator<Uint8Array> {
     yield* (await Deno.open(path)).readable;
   }
@@ -51,12 +60,20 @@ function linesOf(chunks: AsyncIterable<Uint8Array>, name: string): AsyncIterable
     let start = "";
     for await (const chunk of chunks) {
       start += readBinary(chunk.subarray(0, REDIS_SIGNATURE_BYTES - start.length));
-      const advice = redisFileAdvice(start);
+      const advice = redisFileAdvice(start) ?? unreadableAdvice(name, start);
       if (advice !== undefined) throw new Error(`${name} is ${advice}`);
       yield chunk;
     }
   }
   return lineBatches(checked(), name);
+}
+
+/** For a file that is named as one of Redis, and begins neither as that nor as JSON lines. */
+function unreadableAdvice(name: string, start: string): string | undefined {
+  if (!/\.(rdb|aof)(\.\w+)?$/i.test(name) || MAY_BE_LINES.test(start)) return undefined;
+  return start.startsWith("\x1f\x8b")
+    ? "compressed: unpack it with gunzip first"
+    : "damaged at its start, or compressed: it has no header of Redis";
 }
 
 /**

@@ -57,7 +57,12 @@ export function isAbsence(error: unknown): boolean {
 
 /** The text of anything that was thrown. */
 export function messageOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
+  if (!(error instanceof Error)) return String(error);
+  // Deno's own message advises a flag that kv does not have.
+  const path = error.name === "NotCapable" && /^Requires all access to "(.*)"/.exec(error.message)?.[1];
+  return path
+    ? `${path} cannot be used: Deno keeps kv out of /dev, /proc and /sys. Choose a path elsewhere; a tmpfs can be mounted anywhere`
+    : error.message;
 }
 
 /** A refusal whose message begins so reaches Redis clients as `-OOM`. */

@@ -190,3 +190,19 @@ Deno.test("export to a Redis Cluster: a key goes by its hash tag", () => {
   );
   assertEquals(["foo", "a{foo}{b}", "{}{foo}", "{{foo}", "bar"].map(shardOf), [1, 1, 0, 0, 0]);
 });
+
+Deno.test(
+  "export: the target's login flags have two names, and errors advise the target's",
+  needs("redis"),
+  async () => {
+    await using stack = new AsyncDisposableStack();
+    const { redis, url, cluster } = await startCopy(stack, "redis-server"),
+      path = `${stack.use(await tempDirectory()).path}/password`;
+    await redis.send("CONFIG", "SET", "requirepass", "hush");
+    Deno.writeTextFileSync(path, "wrong");
+    assertMatch((await cluster.kv(["export", url])).err, /NOAUTH.*--target-password-file/);
+    for (const side of ["target", "source"]) {
+      assertMatch((await cluster.kv(["export", url, `--${side}-password-file`, path])).err, /WRONGPASS/);
+    }
+  },
+);
