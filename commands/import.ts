@@ -99,7 +99,7 @@ function refuseRedisFlags({ typed }: Context): void {
 
 async function importLines(context: Context, path: string): Promise<void> {
   const { io, flags } = context;
-  const lines = await linesAt(path, io);
+  const lines = linesAt(path, io);
   using target = await Target.connect(context, databaseOf(flags));
   const [skipped, sieve] = [keyList(context), new Sieve()];
   const accept = (entry: Entry, place: () => string): Entry | undefined => {

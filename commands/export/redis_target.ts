@@ -203,6 +203,8 @@ function named(what: string, cause: Error): Error {
   if (!(cause instanceof RedisError)) return cause;
   const hint = /unknown command.*HPEXPIREAT/i.test(cause.message)
     ? ". TTLs on hash fields need Redis 7.4 or Valkey 9"
+    : /unknown command.*FUNCTION/i.test(cause.message)
+    ? ". Functions need Redis 7.0: upgrade the target, or delete the library here"
     : "";
   return new KvError(
     OUTAGES.test(cause.kind) ? "unavailable" : "refused",

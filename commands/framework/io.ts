@@ -3,7 +3,7 @@
  * Imports no library: main.ts needs it.
  */
 
-import { KvError } from "../../core/platform/errors.ts";
+import { KvError, messageOf } from "../../core/platform/errors.ts";
 import { VALUE_BYTES_MAX } from "../../core/platform/limits.ts";
 import { printable } from "../../core/platform/text.ts";
 export { bytesOf, jsonLine, oneLine, oneWord, quoted, wordOf } from "../../core/platform/escapes.ts";
@@ -53,6 +53,16 @@ export function quietly<T>(attempt: () => T): T | undefined {
     return attempt();
   } catch {
     return undefined;
+  }
+}
+
+/** Undefined if there is no such path. One that cannot be read must not pass for missing. */
+export function ifExists<T>(path: string, read: (path: string) => T): T | undefined {
+  try {
+    return read(path);
+  } catch (cause) {
+    if (cause instanceof Deno.errors.NotFound || cause instanceof Deno.errors.NotADirectory) return undefined;
+    throw new KvError("invalid", `${path} cannot be read: ${messageOf(cause)}`, {}, { cause });
   }
 }
 

@@ -2,7 +2,7 @@
 
 import { dirname, join } from "node:path";
 import { rdbFile } from "./rdb.ts";
-import { quietly } from "../framework/io.ts";
+import { ifExists, quietly } from "../framework/io.ts";
 import { AOF_SIGNATURE, RDB_SIGNATURE } from "../../core/bulk/redis_files.ts";
 import { splitInline } from "../../core/frontend/parser.ts";
 import { binaryFromText, bytesFromBinary, readBinary } from "../../core/platform/bytes.ts";
@@ -22,7 +22,7 @@ const PREAMBLE_MARK = "aof-preamble\xc0\x01";
 export function aofFiles(path: string): string[] | undefined {
   const info = quietly(() => Deno.statSync(path));
   if (info?.isDirectory) {
-    const names = quietly(() => [...Deno.readDirSync(path)].map(({ name }) => name)) ?? [];
+    const names = ifExists(path, () => [...Deno.readDirSync(path)].map(({ name }) => name)) ?? [];
     const manifests = names.filter((name) => /^(?!temp-).*\.manifest$/.test(name)).sort();
     if (manifests.length < 2) {
       return manifests[0] === undefined ? undefined : listedIn(join(path, manifests[0]));

@@ -5,7 +5,7 @@ import { ContentParser } from "../../core/bulk/content.ts";
 import { type Entry, expiryOf } from "../../core/bulk/entry.ts";
 import { bytesField, FieldError, type Fields, fromLine, integerField } from "../../core/bulk/json.ts";
 import { UsageError } from "../framework/command.ts";
-import type { Io } from "../framework/io.ts";
+import { ifExists, type Io, quietly } from "../framework/io.ts";
 import { DATABASES, rowName } from "../../core/keyspace/rows.ts";
 import { readBinary } from "../../core/platform/bytes.ts";
 import { messageOf } from "../../core/platform/errors.ts";
@@ -30,15 +30,16 @@ const MAY_BE_LINES = /^[\s\0\xbb-\xff]{0,4}[\s{#/]/;
 const IGNORED_FIELDS_NAMED_MAX = 10;
 
 /** The lines of a file; of standard input for "-". */
-export async function linesAt(path: string, io: Io): Promise<AsyncIterable<Line[]>> {
+export function linesAt(path: string, io: Io): AsyncIterable<Line[]> {
   if (path === "-") {
     if (io.stdinIsTerminal) io.err("reading JSON lines from the terminal; Ctrl-D ends the input");
     return linesOf(io.stdin(), "standard input");
   }
-  const found = await Deno.stat(path).catch(() => undefined);
+  // It may be a URL without its scheme, and hold a password.
+  const mayBeUrl = /[@:]/.test(path);
+  const found = mayBeUrl ? quietly(() => Deno.statSync(path)) : ifExists(path, Deno.statSync);
   if (found === undefined) {
-    // It may be a URL without its scheme, and hold a password.
-    const name = /[@:]/.test(path) ? "the argument is not a file" : `there is no file ${excerpt(path)}`;
+    const name = mayBeUrl ? "the argument is not a file" : `there is no file ${excerpt(path)}`;
     throw new UsageError(`${name}. Give a file of kv export, redis://HOST:PORT or etcd://HOST:PORT`);
   }
   if (found.isDirectory) {

@@ -2,7 +2,7 @@
 
 import { existsSync } from "node:fs";
 import { pathOf, type Plan } from "./plan.ts";
-import { quietly } from "../framework/io.ts";
+import { ifExists } from "../framework/io.ts";
 import { systemDisk } from "../../core/platform/disk.ts";
 import { KvError, messageOf } from "../../core/platform/errors.ts";
 import type { Address } from "../../core/platform/ports.ts";
@@ -48,16 +48,14 @@ export function pendingRedisData(plan: Plan, isAlone: boolean): RedisData | unde
 /** As in Redis, `appendonly` decides between the log and the RDB file. */
 function redisData(plan: Plan): RedisData | undefined {
   const { conf, places } = plan, logs = pathOf(plan, "appenddirname");
-  const hasContent = (path: string | undefined) =>
-    path !== undefined && quietly(() => Deno.statSync(path).size);
-  const hasLogs = logs !== undefined && quietly(() => [...Deno.readDirSync(logs)].length);
+  const hasContent = (path: string | undefined) => path !== undefined && ifExists(path, Deno.statSync)?.size;
+  const findLog = () =>
+    logs !== undefined && ifExists(logs, (path) => [...Deno.readDirSync(path)].length)
+      ? `${logs}/${conf.appendfilename}.manifest`
+      : [pathOf(plan, "appendfilename")].find(hasContent);
   const rdb = [pathOf(plan, "dbfilename")].find(hasContent);
-  const log = hasLogs
-    ? `${logs}/${conf.appendfilename}.manifest`
-    : [pathOf(plan, "appendfilename")].find(hasContent);
-  if (log === undefined || conf.appendonly === "no" && places.has("appendonly")) {
-    return rdb === undefined ? undefined : { path: rdb, isLog: false };
-  }
+  const log = conf.appendonly === "no" && places.has("appendonly") ? undefined : findLog();
+  if (log === undefined) return rdb === undefined ? undefined : { path: rdb, isLog: false };
   if (rdb === undefined || conf.appendonly === "yes") return { path: log, isLog: true };
   throw new KvError(
     "refused",

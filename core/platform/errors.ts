@@ -61,7 +61,7 @@ export function messageOf(error: unknown): string {
   // Deno's own message advises a flag that kv does not have.
   const path = error.name === "NotCapable" && /^Requires all access to "(.*)"/.exec(error.message)?.[1];
   return path
-    ? `${path} cannot be used: Deno keeps kv out of /dev, /proc and /sys. Choose a path elsewhere; a tmpfs can be mounted anywhere`
+    ? `Deno keeps kv out of /dev, /proc and /sys, and so of ${path}. Choose a path elsewhere`
     : error.message;
 }
 

@@ -1,7 +1,8 @@
 /** kv as the replica of real servers, and as the reader of their append-only logs. */
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
-import { type RunResult, settles } from "./harness/process.ts";
+import { runKv, type RunResult, settles, TempDirectory } from "./harness/process.ts";
+import { freePort } from "./harness/ports.ts";
 import { followRandomCommands, sendRandomCommands, startSource, startTarget } from "./redis/following.ts";
 import { needs, REFERENCE_REDIS, VALKEY } from "../runner/tools.ts";
 
@@ -141,3 +142,17 @@ Deno.test(
     await assertEqualTo(source.url);
   },
 );
+
+Deno.test("a new server does not start empty beside files of Redis that it cannot read", async () => {
+  for (const name of ["appendonlydir", "dump.rdb"]) {
+    await using directory = await TempDirectory.make();
+    // Permissions would not stop root.
+    Deno.symlinkSync(name, `${directory.path}/${name}`);
+    const ports = ["--bind", "127.0.0.1", "--port", `${freePort()}`, "--addr", `127.0.0.1:${freePort()}`];
+    assertResult(
+      await runKv(["server", "--dir", directory.path, ...ports]),
+      2,
+      RegExp(`${name} cannot be read`),
+    );
+  }
+});
