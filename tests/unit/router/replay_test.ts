@@ -90,7 +90,7 @@ for (const msn of [1, 13]) {
     // Each fills a unit before it is complete.
     const transfer = `MULTI; INCR a; DEL a0${" a0".repeat(UNIT_WEIGHT)}; INCR b; EXEC`;
     const stream = streamOf(
-      `SET old 1; FLUSHALL; ${transfer}; SELECT 1; ${transfer}; ${transfer}; SELECT 0; ${transfer}`,
+      `SET old 1; FLUSHALL; ${transfer}; SELECT 1; ${transfer}; ${transfer}; ${transfer}`,
     );
     for (let [units, isDone] = [0, false]; !isDone; units++) {
       await run(unfollow(parts));
@@ -112,7 +112,7 @@ for (const msn of [1, 13]) {
       // A flush goes slot by slot.
       if (offset > streamOf("SET old 1").length) assertMatch(await call("MGET a b"), /^(\w+) \1$/);
       await run(apply(next, stream));
-      assertEquals(await call("MGET a b old; SELECT 1; MGET a b"), "2 2 nil; OK; 2 2");
+      assertEquals(await call("MGET a b old; SELECT 1; MGET a b"), "1 1 nil; OK; 3 3");
     }
   });
 }
@@ -156,8 +156,8 @@ Deno.test(
       running(eventually(`${text}`, () => lines.splice(0).find((line) => text.test(line)), 5));
     await nextLine(/^following/);
     for (let round = 0; round < 3; round++) {
-      await source.send(Array.from({ length: 20 }, (_, i) => ["INCR", `k${i}`]));
-      assertMatch(await source.ask("INCR n", "WAIT 1 200"), / :0$/);
+      const writes = Array.from({ length: 20 }, (_, i) => ["INCR", `k${i}`]);
+      assertEquals((await source.send([...writes, ["INCR", "n"], ["WAIT", 1, 200]])).at(-1)!.text, "0");
       await running(source.caughtUp(source.process));
     }
     await source.process.kill();
