@@ -1,16 +1,20 @@
 /**
- * Compares kv with Redis, Kvrocks and etcd on this machine, which should be idle. It prints the tables of
+ * Compares kv with Redis, Valkey, Kvrocks and etcd on this machine, which should be idle. It prints the tables of
  * commands/manual/benchmarks.md, where the method is.
  *
- *     deno task bench:peers [--quick] [--workloads set,get16,bullmq] [--only kv2,redis] [--against PROGRAM]
- *                           [--rounds 3] [--seconds 1] [--warm 2] [--tls] [--json]
+ *     deno task bench:peers [--layouts] [--quick] [--workloads set,get16,bullmq] [--only kv2,redis]
+ *                           [--against PROGRAM] [--rounds 3] [--seconds 1] [--warm 2] [--tls] [--json]
  *
- * --quick      one short round without kv-redis and kv-keys, in under three minutes rather than 15
+ * --layouts    only the first table: both layouts beside the fastest durable Redis or Valkey
+ * --quick      one short round without kv-redis and kv-keys
  * --workloads  workloads or their groups, as peers/workloads.ts names them, and `failover`
- * --only       stores: kv2, kv-redis, kv-keys, kv-nodes, kv3, etcd, redis, redis-alone, redis-nosync, kvrocks
+ * --only       stores: kv-single, kv2 (sharded), kv-server, kv-up, kv-redis, kv-keys, kv-nodes, kv3, etcd, kvrocks,
+ *              redis, redis8, valkey, each of these three with -alone, and redis-nosync
  * --against    also runs the servers of another version of kv, such as scripts/kv of another checkout
  * --warm       seconds of warm-up for code that V8 compiles; a busy machine needs more
  * --tls        uses mutual TLS everywhere, and omits Redis and its protocol
+ *
+ * After a failed workload or a signal it still prints what it has measured, and exits with 1.
  *
  *     deno task bench:peers --failover [--rounds 3] [--seconds 10] [--json]
  *
@@ -23,44 +27,52 @@ import { messageOf } from "../../core/platform/errors.ts";
 import { runKv, TempDirectory } from "../e2e/harness/process.ts";
 import { Comparison, type Plan } from "./peers/comparison.ts";
 import { etcd } from "./peers/etcd.ts";
-import { kv } from "./peers/kv.ts";
+import { kv, kvInOneProcess } from "./peers/kv.ts";
 import { kvrocks } from "./peers/kvrocks.ts";
 import type { Peer, PreparedPeer } from "./peers/peer.ts";
-import { redis, redisAlone, redisWithoutSync } from "./peers/redis.ts";
-import { type Group, GROUPS, OWN_CLIENTS } from "./peers/workloads.ts";
+import { REDIS_PEERS } from "./peers/redis.ts";
+import { type Group, GROUPS, NO_SYNC, otherOf, OWN_CLIENTS, subjectsOf } from "./peers/workloads.ts";
 import { compareFailovers, ROUNDS_MAX } from "./queues/failover.ts";
 import { countFlag, hardware, listFlag, secondsFlag } from "./report.ts";
 import { interruption } from "./signals.ts";
 
 const ONE_NODE = { data: 1, standbys: 1, frontEnd: "node" } as const;
 const TWO_NODES = { data: 2, standbys: 0, frontEnd: "node" } as const;
-const WITH_TLS: readonly Peer[] = [
-  kv("kv2", "kv, 2 replicas", ONE_NODE),
-  kv("kv-nodes", "kv, 2 data nodes", TWO_NODES),
-  kv("kv3", "kv, 3 replicas", { data: 1, standbys: 2 }),
-  etcd,
-];
+
+/** The stores that --against doubles. */
+function versioned(version: { readonly program?: string }): Peer[] {
+  return [
+    kv("kv-single", "kv, single slot", { ...ONE_NODE, msn: 1, ...version }),
+    kv("kv2", "kv, sharded", { ...ONE_NODE, ...version }),
+    kv("kv-nodes", "kv, 2 data nodes", { ...TWO_NODES, ...version }),
+    kvInOneProcess("server", version),
+    kvInOneProcess("up", version),
+  ];
+}
+
 const PEERS: readonly Peer[] = [
-  ...WITH_TLS,
+  ...versioned({}),
+  kv("kv3", "kv, 3 replicas", { data: 1, standbys: 2 }),
   kv("kv-redis", "kv behind `kv redis`", { ...ONE_NODE, frontEnd: "apart" }),
   kv("kv-keys", "kv, order `keys`", { ...ONE_NODE, order: "keys" }),
-  redis,
-  redisAlone,
-  redisWithoutSync,
+  ...REDIS_PEERS,
   kvrocks,
+  etcd,
 ];
+const WITH_TLS = ["kv-single", "kv2", "kv-nodes", "kv3", "etcd"];
 
 const FULL = { rounds: 3, seconds: 1, warmSeconds: 2 };
 const QUICK = { rounds: 1, seconds: 0.4, warmSeconds: 0.6 };
 
-/** The counterparts of kv2 and kv-nodes, where those are chosen. */
+/** The counterparts of the chosen stores in another version. */
 function othersOf(chosen: readonly string[], program: string): Peer[] {
-  return [
-    ...chosen.includes("kv2") ? [kv("other", "other kv, 2 replicas", { ...ONE_NODE, program })] : [],
-    ...chosen.includes("kv-nodes")
-      ? [kv("other-nodes", "other kv, 2 data nodes", { ...TWO_NODES, program })]
-      : [],
-  ];
+  return versioned({ program }).filter(({ name }) => chosen.includes(name)).map((peer) => ({
+    name: otherOf(peer.name),
+    async prepare(directory, tls) {
+      const prepared = await peer.prepare(directory, tls);
+      return typeof prepared === "string" ? prepared : { ...prepared, title: `other ${prepared.title}` };
+    },
+  }));
 }
 
 /** Prepares all stores and clients first, to report every missing prerequisite at once. */
@@ -71,9 +83,11 @@ async function prepare(
   tls?: string,
 ): Promise<Pick<Plan, "peers" | "groups"> & { skipped: string[] }> {
   const stores = peers.map(async (peer) => [peer.name, await peer.prepare(directory, tls)] as const);
+  const steps = new Set(groups.map(({ prepare }) => prepare));
+  const results = new Map([...steps].map((step) => [step, step?.(directory)]));
   const clients = groups.map(async (group) => ({
     ...group,
-    prepared: await group.prepare?.(directory) ?? "",
+    prepared: await results.get(group.prepare) ?? "",
   }));
   const missing = (await Promise.allSettled([...stores, ...clients]))
     .flatMap((each) => each.status === "rejected" ? [messageOf(each.reason)] : []);
@@ -83,7 +97,7 @@ async function prepare(
     if (typeof peer === "string") skipped.push(peer);
     else prepared.set(name, peer);
   }
-  return { peers: prepared, groups: await Promise.all(clients), skipped };
+  return { peers: prepared, groups: await Promise.all(clients), skipped: [...new Set(skipped)] };
 }
 
 /** Returns the directory of the servers' certificate. */
@@ -93,12 +107,19 @@ async function certificates(directory: string): Promise<string> {
 }
 
 /** The groups with the workloads that the flag chooses, and whether it chooses the failover. */
-function chooseWorkloads(flag: unknown, tls: boolean): { groups: Group[]; hasFailover: boolean } {
-  const possible = GROUPS.filter(({ hasTls }) => hasTls || !tls);
+function chooseWorkloads(
+  flag: unknown,
+  tls: boolean,
+  onlyLayouts: boolean,
+): { groups: Group[]; hasFailover: boolean } {
+  const possible = GROUPS.filter(({ hasTls, layouts }) => (hasTls || !tls) && (layouts || !onlyLayouts));
   const names = possible.flatMap((group) => [group, ...group.workloads].map(({ name }) => name));
-  const chosen = listFlag("workloads", flag, [...names, "failover"]);
+  const chosen = listFlag("workloads", flag, onlyLayouts ? names : [...names, "failover"]);
   const groups = possible.map((group) => ({
     ...group,
+    peers: group.peers
+      .filter((name) => !onlyLayouts || [...subjectsOf(group), ...group.baselines, NO_SYNC].includes(name))
+      .flatMap((name) => [name, otherOf(name)]),
     workloads: group.workloads.filter(({ name }) => chosen.includes(name) || chosen.includes(group.name)),
   }));
   const hasFailover = chosen.includes("failover");
@@ -110,7 +131,7 @@ function chooseWorkloads(flag: unknown, tls: boolean): { groups: Group[]; hasFai
 async function main(): Promise<void> {
   const flags = parseArgs(Deno.args, {
     string: ["rounds", "seconds", "warm", "only", "workloads", "against"],
-    boolean: ["json", "tls", "failover", "quick"],
+    boolean: ["json", "tls", "failover", "quick", "layouts"],
     unknown: (arg: string) => {
       throw new Error(`${arg} is unknown. The top of tests/bench/peers.ts lists the flags`);
     },
@@ -118,7 +139,8 @@ async function main(): Promise<void> {
   const ended = interruption();
   if (flags.failover) {
     if (
-      flags.tls || flags.quick || (flags.only ?? flags.workloads ?? flags.warm ?? flags.against) !== undefined
+      flags.tls || flags.quick || flags.layouts ||
+      (flags.only ?? flags.workloads ?? flags.warm ?? flags.against) !== undefined
     ) {
       throw new Error("--failover takes only --rounds, --seconds and --json");
     }
@@ -131,8 +153,12 @@ async function main(): Promise<void> {
   const pace = flags.quick ? QUICK : FULL;
   const rounds = countFlag("rounds", flags.rounds, pace.rounds);
   const seconds = secondsFlag("seconds", flags.seconds, pace.seconds);
-  const { groups, hasFailover } = chooseWorkloads(flags.workloads, Boolean(flags.tls));
-  const only = listFlag("only", flags.only, (flags.tls ? WITH_TLS : PEERS).map(({ name }) => name))
+  const { groups, hasFailover } = chooseWorkloads(
+    flags.workloads,
+    Boolean(flags.tls),
+    Boolean(flags.layouts),
+  );
+  const only = listFlag("only", flags.only, flags.tls ? WITH_TLS : PEERS.map(({ name }) => name))
     .filter((name) => !["kv-redis", "kv-keys"].includes(name) || !flags.quick || flags.only !== undefined);
   const peers = [
     ...PEERS.filter(({ name }) => only.includes(name)),
@@ -150,6 +176,7 @@ async function main(): Promise<void> {
   const results = await comparison.run();
   const footer = [`Rounds: ${rounds} of ${seconds} s. All on one machine: ${hardware()}.`, ...skipped];
   console.log(flags.json ? results.json() : `${results.markdown(groups)}\n\n${footer.join("\n")}`);
+  if (comparison.failures.length > 0) throw new Error(["Failed:", ...comparison.failures].join("\n- "));
 }
 
 await main().then(() => Deno.exit(0), (error) => {

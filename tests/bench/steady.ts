@@ -3,6 +3,9 @@
  * catch-up. Prints a Markdown table.
  *
  *     deno task bench:steady [--minutes 30] [--keys 1000000] [--only steady,busy,clients]
+ *
+ * `--only soak --minutes 60` runs a queue and a cache on both layouts at a fixed rate, and exits with 1 unless the
+ * audit is clean and memory and disk level off.
  */
 
 import { parseArgs } from "@std/cli";
@@ -13,6 +16,7 @@ import { measureConnections, measureIdle } from "./steady/connections.ts";
 import { measureCopies } from "./steady/copies.ts";
 import { measureMixed } from "./steady/mixed.ts";
 import { measureOverload } from "./steady/overload.ts";
+import { soak } from "./steady/soak.ts";
 
 /** A line of the table. */
 type Row = readonly [what: string, measured: string, goal: string];
@@ -120,6 +124,14 @@ async function backup(): Promise<Row[]> {
   ]);
 }
 
+async function queueAndCache(): Promise<Row[]> {
+  const findings = await soak(minutes);
+  if (findings.some(({ goal }) => goal?.isMet === false)) Deno.exitCode = 1;
+  return findings.map((
+    { what, measured, goal },
+  ) => [what, measured, goal ? `${goal.text}: ${goal.isMet ? "yes" : "NO"}` : ""]);
+}
+
 const PARTS: Readonly<Record<string, () => Promise<Row[]>>> = {
   steady,
   overload,
@@ -127,6 +139,7 @@ const PARTS: Readonly<Record<string, () => Promise<Row[]>>> = {
   clients,
   copies,
   backup,
+  soak: queueAndCache,
 };
 
 const wanted = listFlag("only", args.only, Object.keys(PARTS));

@@ -3,12 +3,13 @@
 import { messageOf } from "../../../core/platform/errors.ts";
 import { pause, TempDirectory } from "../../e2e/harness/process.ts";
 import { usedUs } from "../cpu_time.ts";
+import { within } from "../signals.ts";
 import { KEYS, type Load, type OwnClient, type PreparedPeer, type RunningPeer } from "./peer.ts";
 import { FAILOVER, Results, type Sample } from "./results.ts";
 import { type Group, OWN_CLIENTS, type Workload } from "./workloads.ts";
 
 /** The timeout of one step, beside its planned duration. */
-const STEP_MS_MAX = 120_000;
+const STEP_MS_MAX = 40_000;
 /** A warm-up is made of runs of this length. */
 const WARM_RUN_SECONDS = 0.2;
 /** The first workload of a group, and of a server that V8 compiles, warm up this many times as long. */
@@ -40,28 +41,39 @@ interface Started {
 }
 
 export class Comparison implements AsyncDisposable {
+  /** Each names a workload, a store and what went wrong. */
+  readonly failures: string[] = [];
   readonly #results: Results;
   /** A store runs from its first workload to its last. */
   readonly #running = new Map<string, Started>();
+  /** The running stores that have had their first, long warm-up. */
+  readonly #warm = new WeakSet<RunningPeer>();
+  #hasEnded = false;
 
   constructor(private readonly plan: Plan) {
     this.#results = new Results(new Map([...plan.peers].map(([name, { title }]) => [name, title])));
+    plan.ended.catch((error) => {
+      this.#hasEnded = true;
+      this.failures.push(messageOf(error));
+    });
   }
 
   async run(): Promise<Results> {
     const { groups, failovers } = this.plan;
+    const failingOver = failovers > 0 ? groups.filter(({ name }) => name === OWN_CLIENTS.name) : [];
     for (const [i, group] of groups.entries()) {
       for (const workload of group.workloads) await this.#compare(group, workload);
-      const needed = [...groups.slice(i + 1), ...failovers > 0 ? [OWN_CLIENTS] : []];
+      const needed = [...groups.slice(i + 1), ...failingOver];
       for (const name of this.#running.keys()) {
         if (!needed.some(({ peers }) => peers.includes(name))) await this.#stop(name);
       }
     }
     for (let round = 0; round < failovers; round++) {
       console.error("failover");
-      for (const name of this.#namesOf(OWN_CLIENTS)) {
-        const { own } = await this.#peer(name);
-        this.#results.set(name, round, FAILOVER, await this.#step(name, measurePause(own!)) / 1000);
+      for (const name of failingOver.flatMap((group) => this.#namesOf(group))) {
+        await this.#attempt(name, FAILOVER, async ({ own }) => {
+          this.#results.set(name, round, FAILOVER, await this.#step(measurePause(own!)) / 1000);
+        });
         await this.#stop(name);
       }
     }
@@ -72,28 +84,64 @@ export class Comparison implements AsyncDisposable {
     await Promise.all([...this.#running.keys()].map((name) => this.#stop(name)));
   }
 
+  /** A store that fails leaves this workload, and starts anew for the next. */
   async #compare(group: Plan["groups"][number], workload: Workload): Promise<void> {
-    const { peers, rounds, seconds, warmSeconds } = this.plan;
-    console.error(workload.title);
+    const { rounds, seconds } = this.plan;
+    if (this.#hasEnded) return;
+    console.error(`${Math.round(performance.now() / 1000)} s: ${workload.title}`);
+    const names = this.#namesOf(group);
+    await Promise.all(names.map((name) => this.#attempt(name, workload.title, () => {})));
+    const inTurn = async (work: (peer: RunningPeer, name: string) => Promise<void>) => {
+      for (const name of names.filter((name) => this.#running.has(name))) {
+        await this.#attempt(name, workload.title, (peer) => work(peer, name));
+      }
+    };
     await using parts = new AsyncDisposableStack();
     const loads = new Map<string, Load>();
-    for (const name of this.#namesOf(group)) {
-      const { isCompiledLate = false } = peers.get(name)!;
-      const factor = Math.max(
-        isCompiledLate && !this.#running.has(name) ? NEW_SERVER_FACTOR : 1,
-        (workload === group.workloads[0] ? NEW_GROUP_FACTOR : 1) * (group.warmFactor ?? 1),
-      );
-      const peer = await this.#peer(name);
-      const load = parts.use(await this.#step(name, workload.open(peer, group.prepared)));
-      const warm = isCompiledLate || group.isCompiledLate ? warmSeconds * factor : 0;
-      await this.#step(name, warmUp(load, warm), warm);
+    await inTurn(async (peer, name) => {
+      const load = parts.use(await this.#step(workload.open(peer, group.prepared)));
+      const warm = this.#warmSeconds(name, group, workload);
+      await this.#step(warmUp(load, warm), warm);
+      this.#warm.add(peer);
       loads.set(name, load);
-    }
+    });
     for (let round = 0; round < rounds; round++) {
-      for (const [name, load] of loads) {
-        const sample = await this.#step(name, measure(await this.#peer(name), load, seconds), seconds);
-        this.#results.add(name, round, workload, sample);
-      }
+      await inTurn(async (peer, name) => {
+        this.#results.add(
+          name,
+          round,
+          workload,
+          await this.#step(measure(peer, loads.get(name)!, seconds), seconds),
+        );
+      });
+    }
+    await inTurn((peer) => this.#step(peer.checkReplicas?.()));
+  }
+
+  #warmSeconds(name: string, group: Group, workload: Workload): number {
+    const { peers, warmSeconds } = this.plan;
+    const { isCompiledLate, warmFactor = 1, workloads } = group;
+    if (!peers.get(name)!.isCompiledLate) return isCompiledLate ? warmSeconds * warmFactor : 0;
+    return warmSeconds * Math.max(
+      this.#warm.has(this.#running.get(name)!.peer) ? 1 : NEW_SERVER_FACTOR * Math.min(1, warmFactor),
+      (workload === workloads[0] ? NEW_GROUP_FACTOR : 1) * warmFactor,
+    );
+  }
+
+  /** Starts the store unless it runs. At an error, records that and stops the store. */
+  async #attempt(
+    name: string,
+    what: string,
+    work: (peer: RunningPeer) => Promise<void> | void,
+  ): Promise<void> {
+    if (this.#hasEnded) return;
+    try {
+      await work(await this.#peer(name));
+    } catch (error) {
+      if (this.#hasEnded) return;
+      this.failures.push(`${what} on ${this.plan.peers.get(name)!.title}: ${messageOf(error)}`);
+      console.error(this.failures.at(-1));
+      await this.#stop(name);
     }
   }
 
@@ -117,34 +165,29 @@ export class Comparison implements AsyncDisposable {
   }
 
   async #stop(name: string): Promise<void> {
-    const { parts } = this.#running.get(name)!;
+    const started = this.#running.get(name);
     this.#running.delete(name);
-    await parts.disposeAsync();
+    await started?.parts.disposeAsync().catch((error) =>
+      this.failures.push(`stopping ${name}: ${messageOf(error)}`)
+    );
   }
 
-  /** Bounds the work in time, and names the store in its error. */
-  async #step<T>(name: string, work: Promise<T> | T, plannedSeconds = 0): Promise<T> {
-    const { peers, ended } = this.plan;
-    const limitMs = STEP_MS_MAX + plannedSeconds * 1000;
-    const { promise: late, reject } = Promise.withResolvers<never>();
-    const alarm = setTimeout(() => reject(new Error(`not done within ${limitMs / 1000} s`)), limitMs);
-    try {
-      return await Promise.race([work, late, ended]);
-    } catch (error) {
-      throw new Error(`${peers.get(name)!.title}: ${messageOf(error)}`);
-    } finally {
-      clearTimeout(alarm);
-    }
+  /** Bounds the work in time. */
+  #step<T>(work: Promise<T> | T, plannedSeconds = 0): Promise<T> {
+    return within(STEP_MS_MAX + plannedSeconds * 1000, Promise.race([work, this.plan.ended]));
   }
 }
 
 /** Makes at least one run. */
 async function warmUp(load: Load, seconds: number): Promise<void> {
-  const runs = Math.max(1, Math.round(seconds / WARM_RUN_SECONDS));
-  for (let i = 0; i < runs; i++) {
+  const run = async () => {
     await load.prepare?.(WARM_RUN_SECONDS);
     await load.run(WARM_RUN_SECONDS);
-  }
+  };
+  // The first run also waits for the client to start.
+  await run();
+  const untilMs = performance.now() + (seconds - WARM_RUN_SECONDS) * 1000;
+  while (performance.now() < untilMs) await run();
 }
 
 /** One run, with what it costs each process. The CPU time of a role is the mean of its processes. */
@@ -169,12 +212,14 @@ export async function measure(
 
 /** Kills the owner; returns the longest time in which one of the keys could not be written. */
 async function measurePause(peer: OwnClient): Promise<number> {
+  const untilMs = performance.now() + STEP_MS_MAX;
   let killedMs = Infinity;
   const probes = KEYS.slice(0, PROBES).map(async (key) => {
     let longestMs = 0;
     for (let lastMs = performance.now();; await pause(PROBE_EVERY_MS)) {
       const startMs = performance.now();
       const written = await peer.put(key).then(() => true, () => false);
+      if (startMs > untilMs) return Infinity;
       if (!written) continue;
       const endMs = performance.now();
       if (endMs > killedMs) longestMs = Math.max(longestMs, endMs - lastMs);

@@ -8,6 +8,7 @@ import { Cluster } from "../../e2e/harness/cluster.ts";
 import { inSync } from "../../e2e/harness/health.ts";
 import { openObserver } from "../../e2e/harness/load.ts";
 import type { Network } from "../../e2e/harness/network.ts";
+import { freePort } from "../../e2e/harness/ports.ts";
 import { KvProcess } from "../../e2e/harness/process.ts";
 import { Ensemble, ZooKeepers } from "../../e2e/harness/zookeepers.ts";
 import { portOf } from "../../e2e/redis/programs.ts";
@@ -17,6 +18,8 @@ import { KEYS, loadOf, type Peer, type RunningPeer, VALUE } from "./peer.ts";
 export interface Shape {
   readonly data: number;
   readonly standbys: number;
+  /** 1 for a single slot. Default: sharded. */
+  readonly msn?: number;
   /** Where the Redis front end runs: in the first data node, or as `kv redis`. */
   readonly frontEnd?: "node" | "apart";
   /** The `--redis-order` of a front end in a node. */
@@ -24,6 +27,9 @@ export interface Shape {
   /** Another version of kv, for the servers. */
   readonly program?: string;
 }
+
+export const LAYOUTS = { "single slot": { msn: 1 }, "sharded": {} } as const;
+export type Layout = keyof typeof LAYOUTS;
 
 /** The servers of a cluster. */
 export interface KvServers extends Pick<RunningPeer, "processes" | "redisPort"> {
@@ -42,6 +48,23 @@ export function kv(name: string, title: string, shape: Shape): Peer {
         start: (parts, directory) => start(parts, directory, shape, tls),
       };
     },
+  };
+}
+
+/** `kv server` or `kv up`, with their defaults. */
+export function kvInOneProcess(command: "server" | "up", version: Pick<Shape, "program">): Peer {
+  async function start(parts: AsyncDisposableStack, directory: string): Promise<RunningPeer> {
+    const redisPort = freePort();
+    const flags = command === "up"
+      ? ["--auto-port", "--redis", `127.0.0.1:${redisPort}`]
+      : ["--port", `${redisPort}`];
+    const process = parts.use(new KvProcess([command, ...flags, "--dir", directory], version));
+    await process.ready("redis");
+    return { processes: { owner: [process.pid] }, redisPort };
+  }
+  return {
+    name: `kv-${command}`,
+    prepare: () => Promise.resolve({ title: `\`kv ${command}\``, isCompiledLate: true, start }),
   };
 }
 
@@ -103,7 +126,18 @@ async function start(
     add: () => client.add("number"),
     swap: await swapper(client),
   });
-  return { ...servers, own: { load, put, killOwner: () => cluster.dataNodes[0]!.process.kill() } };
+  const inSyncSets = async () => (await client.ring()).slots.map(({ isrSeq }) => isrSeq).join();
+  const atStart = await inSyncSets();
+  const checkReplicas = async () => {
+    if (await inSyncSets() !== atStart) {
+      throw new Error("an owner or an in-sync set changed, so distrust the figure");
+    }
+  };
+  return {
+    ...servers,
+    checkReplicas,
+    own: { load, put, killOwner: () => cluster.dataNodes[0]!.process.kill() },
+  };
 }
 
 /** Swaps the values of a key and of a random key of another node. */

@@ -41,6 +41,8 @@ export interface RunningPeer {
   readonly redisPort?: number;
   /** Whether only `WAIT 1` tells that the replica has a write. */
   readonly needsWait?: boolean;
+  /** Rejects if its owner or its replicas in sync have changed since the start. */
+  readonly checkReplicas?: () => Promise<void>;
   readonly own?: OwnClient;
   /** The bytes that one replica has logged so far; NaN if it does not tell. */
   readonly loggedBytes?: () => Promise<number>;

@@ -1,13 +1,13 @@
-/** Redis: durable with a replica and three sentinels, durable alone, and without any sync. */
+/** Redis and Valkey: durable with a replica and three sentinels, durable alone, and without any sync. */
 
 import type { Host, Network } from "../../e2e/harness/network.ts";
 import { eventually } from "../../e2e/harness/process.ts";
+import { isAvailable, lackOf, REFERENCE_REDIS, type ToolName, VALKEY } from "../../runner/tools.ts";
 import {
   freePorts,
   killServer,
   loadOf,
   type Peer,
-  type PreparedPeer,
   type RunningPeer,
   startServer,
   versionOf,
@@ -23,17 +23,39 @@ export const MASTER_NAME = "peers";
 
 const DURABLE = ["appendonly yes", "appendfsync always", 'save ""', "repl-diskless-sync-delay 0"];
 
-export const redis = peer("redis", "2 replicas", start);
-export const redisAlone = peer("redis-alone", "fsync, no replica", alone(DURABLE));
-export const redisWithoutSync = peer("redis-nosync", "no sync", alone(["appendonly no", 'save ""']));
+interface Product {
+  readonly name: string;
+  readonly title: string;
+  readonly program: string;
+  /** If it is optional. */
+  readonly tool?: ToolName;
+}
 
-function peer(name: string, kind: string, start: PreparedPeer["start"]): Peer {
+const SYSTEM_REDIS: Product = { name: "redis", title: "Redis", program: "redis-server" };
+const PRODUCTS: readonly Product[] = [
+  SYSTEM_REDIS,
+  { name: "redis8", title: "Redis", program: REFERENCE_REDIS, tool: "redis-8" },
+  { name: "valkey", title: "Valkey", program: VALKEY, tool: "valkey" },
+];
+
+export const REDIS_PEERS: readonly Peer[] = [
+  ...PRODUCTS.map((product) => peer(product, "", "2 replicas", start)),
+  ...PRODUCTS.map((product) => peer(product, "-alone", "fsync, no replica", alone(DURABLE))),
+  peer(SYSTEM_REDIS, "-nosync", "no sync", alone(["appendonly no", 'save ""'])),
+];
+
+type Start = (parts: AsyncDisposableStack, directory: string, program: string) => Promise<RunningPeer>;
+
+function peer({ name, title, program, tool }: Product, suffix: string, kind: string, start: Start): Peer {
   return {
-    name,
-    prepare: async () => ({
-      title: `Redis ${await versionOf("redis-server", "redis-server")}, ${kind}`,
-      start,
-    }),
+    name: name + suffix,
+    async prepare() {
+      if (tool !== undefined && !isAvailable(tool)) return `A store is skipped; ${lackOf(tool)}`;
+      return {
+        title: `${title} ${await versionOf(program, "redis-server")}, ${kind}`,
+        start: (parts, directory) => start(parts, directory, program),
+      };
+    },
   };
 }
 
@@ -51,7 +73,8 @@ export function runServer(
   directory: string,
   port: number,
   settings: readonly string[],
-  host?: Host,
+  { host, program = SYSTEM_REDIS.program }: { readonly host?: Host | undefined; readonly program?: string } =
+    {},
 ): RedisServer {
   const address = { host: host?.address ?? "127.0.0.1", port };
   const dir = `${directory}/${address.port}`;
@@ -60,19 +83,19 @@ export function runServer(
   if (host !== undefined) lines.push("protected-mode no");
   Deno.writeTextFileSync(`${dir}/conf`, lines.join("\n"));
   const mode = settings[0]!.startsWith("sentinel") ? ["--sentinel"] : [];
-  const [program, ...args] = [...host?.enter ?? [], "redis-server", `${dir}/conf`, ...mode];
-  return { process: parts.use(startServer(program!, args)), address, host };
+  const [first, ...args] = [...host?.enter ?? [], program, `${dir}/conf`, ...mode];
+  return { process: parts.use(startServer(first!, args)), address, host };
 }
 
 /** Resolves when the replica is in sync, and the sentinels know all. In a network the sentinels share a third host. */
 export async function startRedis(
   parts: AsyncDisposableStack,
   directory: string,
-  network?: Network,
+  { network, ...product }: { readonly network?: Network | undefined; readonly program?: string },
 ): Promise<{ primary: RedisServer; replica: RedisServer; sentinels: RedisServer[] }> {
   const ports = freePorts(2 + SENTINELS);
   const run = (host: Host | undefined, settings: readonly string[]) =>
-    runServer(parts, directory, ports.pop()!, settings, host);
+    runServer(parts, directory, ports.pop()!, settings, { host, ...product });
   const primary = run(network?.addHost("primary"), DURABLE);
   const where = `${primary.address.host} ${primary.address.port}`;
   const replica = run(network?.addHost("replica"), [...DURABLE, `replicaof ${where}`]);
@@ -104,16 +127,16 @@ export async function reports(server: Pick<RedisServer, "address">, text: string
   );
 }
 
-function alone(settings: readonly string[]): PreparedPeer["start"] {
-  return async (parts, directory) => {
-    const server = runServer(parts, directory, freePorts(1)[0]!, settings);
+function alone(settings: readonly string[]): Start {
+  return async (parts, directory, program) => {
+    const server = runServer(parts, directory, freePorts(1)[0]!, settings, { program });
     await reports(server, "loading:0");
     return { processes: { owner: [server.process.pid] }, redisPort: server.address.port };
   };
 }
 
-async function start(parts: AsyncDisposableStack, directory: string): Promise<RunningPeer> {
-  const { primary, replica } = await startRedis(parts, directory);
+async function start(parts: AsyncDisposableStack, directory: string, program: string): Promise<RunningPeer> {
+  const { primary, replica } = await startRedis(parts, directory, { program });
   let client = parts.use(new RedisClient(primary.address.port, 1));
   const put = (key: string) => client.put(key);
   await writable(put);

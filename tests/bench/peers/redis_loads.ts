@@ -1,4 +1,4 @@
-/** Loads that speak Redis: by redis-benchmark, by resp.go, and by BullMQ. */
+/** Loads that speak Redis: by redis-benchmark, by resp.go, by BullMQ and by Sidekiq. */
 
 import { Connection } from "../../differential/resp.ts";
 import { childrenUsedUs } from "../cpu_time.ts";
@@ -40,6 +40,23 @@ export async function prepareWith({ redisPort }: Server, commands: readonly stri
   return texts;
 }
 
+/** Writes the keys and reads them back. It uses many connections, since one commits in one slot at a time. */
+export async function fillStrings(server: Server, keys: readonly string[], value: string): Promise<void> {
+  await Promise.all([...Map.groupBy(keys, (_, i) => i % CONNECTIONS).values()].map(async (some) => {
+    await prepareWith(server, some.map((key) => ["SET", key, value]));
+    const found = await prepareWith(server, some.map((key) => ["GET", key]));
+    if (found.some((each) => each !== value)) throw new Error("GET does not return what SET wrote");
+  }));
+}
+
+const filled = new WeakSet<Server>();
+
+/** Gives the server all KEYS, once. */
+export async function fillKeys(server: Server): Promise<void> {
+  if (!filled.has(server)) await fillStrings(server, KEYS, VALUE);
+  filled.add(server);
+}
+
 function startClient(
   client: string,
   { redisPort: port, needsWait: wait }: Server,
@@ -75,9 +92,7 @@ export function popLoad(client: string, server: Server): Load {
 
 /** GET by redis-benchmark. It exits at an error, but accepts a missing key, so the keys are written and read first. */
 export async function getLoad(server: Server, pipeline: number): Promise<Load> {
-  await prepareWith(server, KEYS.map((key) => ["SET", key, VALUE]));
-  const values = await prepareWith(server, KEYS.map((key) => ["GET", key]));
-  if (values.some((value) => value !== VALUE)) throw new Error("GET does not return what SET wrote");
+  await fillKeys(server);
   let perSecond = FIRST_COUNT;
   return {
     async run(seconds) {
@@ -98,8 +113,14 @@ export async function getLoad(server: Server, pipeline: number): Promise<Load> {
   };
 }
 
-/** As many producers as jobs that the worker runs at once. BullMQ sends no WAIT. */
-export function queueLoad({ redisPort: port }: Server, concurrency: number): Load {
-  const options = { connection: { host: "127.0.0.1", port }, concurrency };
-  return loadBy(new Program(Deno.execPath(), denoArgsOf("throughput.mjs", options)));
+/** A program of tests/bench/queues. BullMQ sends no WAIT. */
+export function bullMqLoad({ redisPort: port }: Server, file: string, options: object): Load {
+  const connection = { host: "127.0.0.1", port };
+  return loadBy(new Program(Deno.execPath(), denoArgsOf(file, { connection, ...options })));
+}
+
+/** Nor does Sidekiq. */
+export function sidekiqLoad({ redisPort }: Server, threads: number): Load {
+  const args = ["--require", `${import.meta.dirname}/../queues/throughput.rb`, "--concurrency", `${threads}`];
+  return loadBy(new Program("env", [`REDIS_URL=redis://127.0.0.1:${redisPort}`, "sidekiq", ...args]));
 }

@@ -3,7 +3,15 @@
 import { type Figures, percentile } from "../failover/figures.ts";
 import { markdownTable, rounded } from "../report.ts";
 import { ROLES } from "./peer.ts";
-import { BUSIEST_WRITES, type Group, OWN_CLIENTS, type Workload } from "./workloads.ts";
+import {
+  BUSIEST_WRITES,
+  type Group,
+  NO_SYNC,
+  otherOf,
+  OWN_CLIENTS,
+  subjectsOf,
+  type Workload,
+} from "./workloads.ts";
 
 export const FAILOVER = "failover after `kill -9` of the owner (s)";
 
@@ -52,29 +60,54 @@ export class Results {
     return JSON.stringify(Object.fromEntries(entries));
   }
 
-  /** The rates of each group and the details, each with the medians of all rounds. */
+  /** Both layouts, the rates of each group, and the details, each with the medians of all rounds. */
   markdown(groups: readonly Group[]): string {
-    return [...groups.map((group) => this.#rates(group)), this.#details(groups)]
+    return [this.#layouts(groups), ...groups.map((group) => this.#rates(group)), this.#details(groups)]
       .filter((table) => table !== "").join("\n\n");
   }
 
-  #values(peer: string, row: string): number[] {
-    return (this.#rounds.get(peer) ?? []).flatMap((figures) => figures[row] ?? []);
+  #values(peer: string | undefined, row: string): number[] {
+    return (this.#rounds.get(peer ?? "") ?? []).flatMap((figures) => figures[row] ?? []);
   }
 
-  #cell(peer: string, row: string): string {
+  #cell(peer: string | undefined, row: string): string {
     const values = this.#values(peer, row);
     return values.length === 0 ? "" : rounded(percentile(values, 50));
   }
 
   /** A share is the median of the rounds' ratios, because the two runs of a round are close in time. */
-  #share(peer: string, baseline: string, row: string): string {
+  #share(peer: string | undefined, baseline: string | undefined, row: string): string {
     const [ours, theirs] = [this.#values(peer, row), this.#values(baseline, row)];
-    if (ours.length === 0 || theirs.length === 0) return "";
-    const shares = ours.map((rate, round) => rate / theirs[round]!);
+    const shares = ours.slice(0, theirs.length).map((rate, round) => rate / theirs[round]!);
+    if (shares.length === 0) return "";
     const [median, least, most] = [percentile(shares, 50), Math.min(...shares), Math.max(...shares)]
       .map((share) => share.toFixed(2));
     return `${median} (${least} to ${most})`;
+  }
+
+  #fastest(peers: readonly string[], row: string): string | undefined {
+    const rate = (peer: string) => percentile(this.#values(peer, row), 50);
+    return peers.filter((peer) => this.#values(peer, row).length > 0).sort((a, b) => rate(b) - rate(a))[0];
+  }
+
+  #layouts(groups: readonly Group[]): string {
+    const rows = groups.flatMap(({ layouts, baselines, workloads }) =>
+      workloads.flatMap(({ title }) => {
+        const fastest = this.#fastest(baselines, title);
+        if (layouts === undefined || fastest === undefined) return [];
+        const ours = [layouts.single, layouts.sharded]
+          .flatMap((peer) => [this.#cell(peer, title), this.#share(peer, fastest, title)]);
+        return [[
+          title,
+          ...ours,
+          this.#cell(fastest, title),
+          this.titles.get(fastest)!,
+          this.#cell(NO_SYNC, title),
+        ]];
+      })
+    );
+    const head = ["single slot", "share", "sharded", "share", "baseline", "which is", "Redis, no sync"];
+    return table(["per second", ...head], rows, 1);
   }
 
   #rates(group: Group): string {
@@ -83,16 +116,23 @@ export class Results {
     const has = (peer: string, row: string) => this.#values(peer, row).length > 0;
     const peers = group.peers.filter((peer) => names.some((row) => has(peer, row)));
     // With --against, the other version takes the baseline's place.
-    const baseline = peers.find((peer) => peer.startsWith("other")) ?? group.baseline;
-    const shared = peers.indexOf(baseline) > 0 ? [peers[0]!] : [];
+    const baselinesOf = (peer: string) => peers.includes(otherOf(peer)) ? [otherOf(peer)] : group.baselines;
+    const shared = peers.filter((peer) =>
+      peers.includes(otherOf(peer)) ||
+      subjectsOf(group).includes(peer) && group.baselines.some((each) => peers.includes(each))
+    );
     const rows = names.filter((row) => peers.some((peer) => has(peer, row))).map((row) => [
       row,
       ...peers.map((peer) => this.#cell(peer, row)),
-      ...shared.map((peer) => more.includes(row) ? "" : this.#share(peer, baseline, row)),
+      ...shared.map((peer) =>
+        more.includes(row) ? "" : this.#share(peer, this.#fastest(baselinesOf(peer), row), row)
+      ),
     ]);
     const head = [
       ...peers.map((peer) => this.titles.get(peer)!),
-      ...shared.map(() => `share of ${this.titles.get(baseline)}`),
+      ...shared.map((peer) =>
+        `${this.titles.get(peer)}: share of ${peers.includes(otherOf(peer)) ? "other" : "baseline"}`
+      ),
     ];
     return table([group.title, ...head], rows, 1);
   }

@@ -1,18 +1,22 @@
 /** What is measured, and on which stores. */
 
+import { isAvailable, lackOf } from "../../runner/tools.ts";
 import { buildGo } from "../program.ts";
 import { fetchBullMq } from "../queues/programs.ts";
 import { KEYS, type Load, type Operation, type RunningPeer, VALUE, versionOf } from "./peer.ts";
 import {
+  bullMqLoad,
   commandLoad,
   type Commands,
   CONNECTIONS,
+  fillKeys,
+  fillStrings,
   getLoad,
   popLoad,
   prepareWith,
-  queueLoad,
   RANDOM,
   RANDOM_KEY,
+  sidekiqLoad,
 } from "./redis_loads.ts";
 
 /** Workloads that share a client and a table. */
@@ -22,8 +26,10 @@ export interface Group {
   readonly title: string;
   /** The stores, by name. */
   readonly peers: readonly string[];
-  /** The store whose rate kv's shares refer to. */
-  readonly baseline: string;
+  /** Stores as durable as kv's. Shares refer to the fastest of them in each workload. */
+  readonly baselines: readonly string[];
+  /** Its stores in the table of both layouts, if it has rows there. */
+  readonly layouts?: { readonly single?: string; readonly sharded?: string };
   /** Whether it runs with --tls. */
   readonly hasTls?: boolean;
   /** Whether V8 must compile its client, whatever the store. */
@@ -42,6 +48,22 @@ export interface Workload {
   open(peer: RunningPeer, prepared: string): Promise<Load> | Load;
 }
 
+const LAYOUTS = { single: "kv-single", sharded: "kv2" };
+const BOTH = Object.values(LAYOUTS);
+const REPLICATED = ["redis", "redis8", "valkey"];
+const ALONE = REPLICATED.map((name) => `${name}-alone`);
+export const NO_SYNC = "redis-nosync";
+
+/** The name of a store's counterpart under --against. */
+export function otherOf(name: string): string {
+  return `other-${name}`;
+}
+
+/** The stores whose shares a group's table shows. */
+export function subjectsOf({ layouts, peers }: Group): string[] {
+  return layouts ? Object.values(layouts) : peers.filter((name) => [...BOTH, "kv-nodes"].includes(name));
+}
+
 /** Members are drawn from so many that nearly each is new. */
 const MEMBERS = 1e12;
 const MEMBER = `mem-${RANDOM}`;
@@ -57,9 +79,60 @@ return {count, left}`;
 
 export const SET: Commands = { command: ["SET", RANDOM_KEY, VALUE], reply: "+OK" };
 const INCR: Commands = { command: ["INCR", `num-${RANDOM}`], reply: ":" };
+const MSET: Commands = { command: ["MSET", RANDOM_KEY, VALUE, RANDOM_KEY, VALUE], reply: "+OK" };
+const GET: Commands = { command: ["GET", RANDOM_KEY], reply: `$${VALUE.length}\r\n` };
+const MGET: Commands = { command: ["MGET", ...Array(10).fill(RANDOM_KEY)], reply: `*10\r\n${GET.reply}` };
+
+const LARGE_VALUE = "v".repeat(100_000);
+const LARGE_KEYS = KEYS.slice(0, 200).map((key) => `large-${key}`);
+const LARGE_SET: Commands = {
+  command: ["SET", `large-${RANDOM_KEY}`, LARGE_VALUE],
+  reply: "+OK",
+  range: LARGE_KEYS.length,
+};
+const LARGE_GET: Commands = {
+  command: ["GET", `large-${RANDOM_KEY}`],
+  reply: `$${LARGE_VALUE.length}\r\n`,
+  range: LARGE_KEYS.length,
+};
+
+async function prepareCommands(directory: string): Promise<string> {
+  await versionOf("redis-benchmark", "redis-tools");
+  return await buildGo("peers/resp.go", directory);
+}
 
 function command(name: string, title: string, commands: Commands): Workload {
   return { name, title, open: (peer, client) => commandLoad(client, peer, commands) };
+}
+
+function reading(name: string, title: string, commands: Commands, fill = fillKeys): Workload {
+  return {
+    name,
+    title,
+    async open(peer, client) {
+      await fill(peer);
+      return commandLoad(client, { ...peer, needsWait: false }, commands);
+    },
+  };
+}
+
+/** What a newcomer measures first: one command at a time. */
+function oneClient(name: "server" | "up", layout: keyof typeof LAYOUTS, baselines: readonly string[]): Group {
+  const title = `one client on \`kv ${name}\``;
+  return {
+    name,
+    title,
+    peers: [`kv-${name}`, ...baselines, NO_SYNC],
+    baselines,
+    layouts: { [layout]: `kv-${name}` },
+    warmFactor: 0.5,
+    prepare: prepareCommands,
+    // The fill for GET also warms SET up, faster than one client can.
+    workloads: [
+      reading(`${name}-get`, `GET, ${title}`, { ...GET, connections: 1 }),
+      command(`${name}-set`, `SET, ${title}`, { ...SET, connections: 1 }),
+    ],
+  };
 }
 
 function insertion(name: string, ...args: string[]): Workload {
@@ -104,8 +177,8 @@ export const BUSIEST_WRITES = own("writes256", "writes/s", "put", 256);
 export const OWN_CLIENTS: Group = {
   name: "clients",
   title: "each store's own client",
-  peers: ["kv2", "other", "kv3", "etcd", "redis"],
-  baseline: "redis",
+  peers: [...BOTH, "kv3", "etcd", ...REPLICATED],
+  baselines: REPLICATED,
   hasTls: true,
   isCompiledLate: true,
   workloads: [
@@ -119,15 +192,13 @@ export const OWN_CLIENTS: Group = {
   ],
 };
 
-export const GROUPS: readonly Group[] = [{
+const COMMANDS: Group = {
   name: "commands",
   title: `commands/s, ${CONNECTIONS} connections`,
-  peers: ["kv2", "other", "kv-redis", "kv-keys", "redis", "redis-nosync", "kvrocks"],
-  baseline: "redis",
-  async prepare(directory) {
-    await versionOf("redis-benchmark", "redis-tools");
-    return await buildGo("peers/resp.go", directory);
-  },
+  peers: [...BOTH, "kv-redis", "kv-keys", ...REPLICATED, NO_SYNC, "kvrocks"],
+  baselines: REPLICATED,
+  layouts: LAYOUTS,
+  prepare: prepareCommands,
   workloads: [
     command("set", "SET", SET),
     command("set16", "SET, pipelines of 16", { ...SET, pipeline: 16 }),
@@ -135,6 +206,8 @@ export const GROUPS: readonly Group[] = [{
     command("incr16", "INCR, pipelines of 16", { ...INCR, pipeline: 16 }),
     { name: "get", title: "GET", open: (peer) => getLoad(peer, 1) },
     { name: "get16", title: "GET, pipelines of 16", open: (peer) => getLoad(peer, 16) },
+    reading("mget", "MGET of 10", MGET),
+    command("mset", "MSET of 2", MSET),
     insertion("lpush", VALUE),
     { name: "lpop", title: "LPOP", open: (peer, client) => popLoad(client, peer) },
     insertion("hset", MEMBER, VALUE),
@@ -142,25 +215,75 @@ export const GROUPS: readonly Group[] = [{
     insertion("zadd", RANDOM, MEMBER),
     { name: "limiter", title: "a rate limiter's script", open: openLimiter },
   ],
-}, {
+};
+
+const SIDEKIQ: Group = {
+  name: "sidekiq",
+  title: "Sidekiq",
+  peers: [...BOTH, ...ALONE, NO_SYNC],
+  baselines: ALONE,
+  layouts: LAYOUTS,
+  prepare: () => isAvailable("sidekiq") ? Promise.resolve("") : Promise.reject(new Error(lackOf("sidekiq"))),
+  workloads: [{
+    name: "sidekiq10",
+    title: "Sidekiq jobs, 10 threads",
+    open: (peer) => sidekiqLoad(peer, 10),
+  }],
+};
+
+const BULLMQ: Group = {
   name: "bullmq",
   title: "BullMQ",
-  peers: ["kv2", "other", "kv-redis", "kv-nodes", "redis-alone", "redis-nosync"],
-  baseline: "redis-alone",
+  peers: [...BOTH, "kv-redis", "kv-nodes", ...ALONE, NO_SYNC],
+  baselines: ALONE,
+  layouts: LAYOUTS,
   isCompiledLate: true,
   warmFactor: 2,
   prepare: fetchBullMq,
-  workloads: [1, 50].map((concurrency) => ({
-    name: `bullmq${concurrency}`,
-    title: `jobs/s, concurrency ${concurrency}`,
-    open: (peer) => queueLoad(peer, concurrency),
-  })),
-}, {
+  workloads: [
+    // The faster one first, since it warms the servers up sooner.
+    ...[50, 1].map((concurrency): Workload => ({
+      name: `bullmq${concurrency}`,
+      title: `BullMQ jobs, concurrency ${concurrency}`,
+      open: (peer) => bullMqLoad(peer, "throughput.mjs", { concurrency }),
+    })),
+    {
+      name: "burst",
+      title: "BullMQ jobs, 500 onto an idle queue",
+      open: (peer) => bullMqLoad(peer, "burst.mjs", { jobs: 500 }),
+    },
+  ],
+};
+
+/** Runs last, since compaction and AOF rewrites outlast its turns. */
+const LARGE_VALUES: Group = {
+  ...COMMANDS,
+  name: "large",
+  title: `large values/s, ${CONNECTIONS} connections`,
+  warmFactor: 0.5,
+  workloads: [
+    reading("get100k", "GET of 100 kB", LARGE_GET, (peer) => fillStrings(peer, LARGE_KEYS, LARGE_VALUE)),
+    command("set100k", "SET of 100 kB", LARGE_SET),
+  ],
+};
+
+const TRANSACTIONS: Group = {
   name: "transactions",
   title: "two keys, on two nodes in kv",
-  peers: ["kv-nodes", "other-nodes", "etcd"],
-  baseline: "etcd",
+  peers: ["kv-nodes", "etcd"],
+  baselines: ["etcd"],
   hasTls: true,
   warmFactor: 4,
   workloads: [own("swaps", "transactions/s", "swap", 64)],
-}, OWN_CLIENTS];
+};
+
+export const GROUPS: readonly Group[] = [
+  COMMANDS,
+  SIDEKIQ,
+  BULLMQ,
+  oneClient("server", "single", ALONE),
+  oneClient("up", "sharded", REPLICATED),
+  TRANSACTIONS,
+  OWN_CLIENTS,
+  LARGE_VALUES,
+];

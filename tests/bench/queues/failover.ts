@@ -16,8 +16,8 @@ const CLIENTS = 5;
 const BACKLOG_MS = 1000;
 /** Shorter than either store takes to detect a failure. */
 const CUT_MS = 250;
-/** A network has about 250 addresses, and a round takes 14. */
-export const ROUNDS_MAX = 15;
+/** A network has about 250 addresses, and a round takes 22. */
+export const ROUNDS_MAX = 11;
 
 /** What audit.mjs counts for one kind of call. */
 interface Tally {
@@ -150,7 +150,7 @@ export async function compareFailovers(
   ended: Promise<never>,
 ): Promise<void> {
   const bullMq = await fetchBullMq();
-  const stores = [await kvStore(), await redisStore()];
+  const stores = [await kvStore("single slot"), await kvStore("sharded"), await redisStore()];
   const noNetwork = isAvailable("network") ? undefined : lackOf("network");
   const network = noNetwork === undefined ? await enterNetwork() : undefined;
   const failures = network === undefined ? [KILL] : [KILL, CUT_AND_KILL];

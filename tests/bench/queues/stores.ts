@@ -3,7 +3,7 @@
 import { javaCommand } from "../../../commands/zookeeper/java.ts";
 import type { Host, Network } from "../../e2e/harness/network.ts";
 import { TempDirectory } from "../../e2e/harness/process.ts";
-import { startKv } from "../peers/kv.ts";
+import { type Layout, LAYOUTS, startKv } from "../peers/kv.ts";
 import { killServer, versionOf } from "../peers/peer.ts";
 import { MASTER_NAME, startRedis } from "../peers/redis.ts";
 
@@ -26,13 +26,13 @@ export interface RunningStore {
 }
 
 /** A data node and a standby. `kv redis` runs beside the client. Rejects if ZooKeeper is missing. */
-export async function kvStore(): Promise<Store> {
+export async function kvStore(layout: Layout): Promise<Store> {
   await using scratch = await TempDirectory.make();
   await javaCommand(scratch.path);
   return {
-    title: "kv",
+    title: `kv, ${layout}`,
     async start(parts, directory, network) {
-      const shape = { data: 1, standbys: 1, frontEnd: "apart" } as const;
+      const shape = { data: 1, standbys: 1, frontEnd: "apart", ...LAYOUTS[layout] } as const;
       const { cluster: { nodes }, redisPort } = await startKv(parts, directory, shape, { network });
       return {
         connection: { host: "127.0.0.1", port: redisPort! },
@@ -48,7 +48,7 @@ export async function redisStore(): Promise<Store> {
   return {
     title: `Redis ${await versionOf("redis-server", "redis-server")}`,
     async start(parts, directory, network) {
-      const { primary, replica, sentinels } = await startRedis(parts, directory, network);
+      const { primary, replica, sentinels } = await startRedis(parts, directory, { network });
       return {
         connection: { name: MASTER_NAME, sentinels: sentinels.map(({ address }) => address) },
         hosts: [primary.host, replica.host],

@@ -158,7 +158,7 @@ async function watch(
 }
 
 /** The disk usage of the files. A file that is deleted meanwhile counts as 0. */
-function bytesBelow(directory: string): number {
+export function bytesBelow(directory: string): number {
   let sum = 0;
   for (const { name, isDirectory } of Deno.readDirSync(directory)) {
     const path = `${directory}/${name}`;

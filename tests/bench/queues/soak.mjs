@@ -1,0 +1,112 @@
+/**
+ * Runs a BullMQ queue and a cache at fixed rates, and keeps its own account of both. It speaks the protocol of
+ * program.ts: its one request ends the load, and gets the `Audit` of steady/soak.ts once the queue has drained.
+ */
+
+import process from "node:process";
+import { createInterface } from "node:readline";
+import { setTimeout as sleep } from "node:timers/promises";
+import { Queue, Worker } from "bullmq";
+import { Redis } from "ioredis";
+
+const { connection, jobsPerSecond, callsPerSecond, stallMs, drainMs } = JSON.parse(process.argv[2]);
+/** Calls come in bunches, which costs far less CPU time than waking every process for each. */
+const TICK_MS = 500;
+/** Reads and overwrites go to this many of the newest keys. Names never return, so whatever a key leaves behind adds up. */
+const RECENT = 3000;
+const RETENTION = { removeOnComplete: 500, removeOnFail: 100 };
+
+const audit = { calls: 0, hits: 0, wrongValues: 0, stalls: 0, longestMs: 0, errors: {} };
+const below = (bound) => Math.floor(Math.random() * bound);
+let isEnding = false;
+
+function countError({ message }) {
+  const kind = message.replaceAll(/\d+/g, "N").slice(0, 100);
+  audit.errors[kind] = (audit.errors[kind] ?? 0) + 1;
+}
+
+/** It does not make up for ticks that a stall has cost. */
+async function pace(perSecond, call) {
+  while (!isEnding) {
+    const [startMs, tick] = [performance.now(), sleep(TICK_MS)];
+    await Promise.all(Array.from({ length: perSecond * TICK_MS / 1000 }, () => call().catch(countError)));
+    const takenMs = performance.now() - startMs;
+    if (takenMs > stallMs) audit.stalls++;
+    audit.longestMs = Math.max(audit.longestMs, takenMs);
+    await tick;
+  }
+}
+
+const redis = new Redis(connection).on("error", countError);
+let newest = 0;
+const recent = () => Math.max(0, newest - below(RECENT));
+const ttlSeconds = () => 5 + below(600);
+/** From 100 bytes to 22 kB. */
+const pageOf = (number) => `${number};`.padEnd(100 + number * 7919 % 22_000, `${number}`);
+
+function check(found, expected) {
+  if (found !== null) audit[found === expected ? "hits" : "wrongValues"]++;
+}
+
+const writePage = (number) => redis.set(`page:${number}`, pageOf(number), "EX", ttlSeconds());
+
+async function readPages(length) {
+  const numbers = Array.from({ length }, recent), keys = numbers.map((number) => `page:${number}`);
+  const pages = length === 1 ? [await redis.get(keys[0])] : await redis.mget(keys);
+  pages.forEach((page, i) => check(page, pageOf(numbers[i])));
+}
+
+async function writeSession(key, field) {
+  const replies = await redis.multi().hset(key, field, key + field).expire(key, ttlSeconds()).exec();
+  for (const [error] of replies) if (error) throw error;
+}
+
+async function readSession(key) {
+  for (const [field, value] of Object.entries(await redis.hgetall(key))) check(value, key + field);
+}
+
+async function useCache() {
+  const [draw, session] = [below(100), `session:${recent() >> 4}`];
+  if (draw < 30) await writePage(++newest);
+  else if (draw < 40) await writePage(recent());
+  else if (draw < 65) await readPages(1);
+  else if (draw < 75) await readPages(10);
+  else if (draw < 90) await writeSession(session, `field${below(20)}`);
+  else await readSession(session);
+  audit.calls++;
+}
+
+const [added, runs, stalled] = [[], new Map(), new Map()];
+const countIn = (counts, id) => void counts.set(id, (counts.get(id) ?? 0) + 1);
+const queue = new Queue("soak", { connection, defaultJobOptions: RETENTION }).on("error", countError);
+new Worker(queue.name, ({ id }) => Promise.resolve(countIn(runs, id)), { connection, concurrency: 5 })
+  .on("error", countError).on("stalled", (id) => countIn(stalled, id));
+let next = 0;
+
+async function addJob() {
+  const options = { jobId: `job-${next++}`, ...[{ delay: 2000 }, { priority: 1 }][below(10)] };
+  await queue.add("job", { text: "x".repeat(500) }, options);
+  added.push(options.jobId);
+}
+
+async function drain() {
+  const untilMs = performance.now() + drainMs;
+  const left = () =>
+    queue.getJobCountByTypes("waiting", "active", "delayed", "prioritized").catch(countError);
+  while (await left() !== 0 && performance.now() < untilMs) await sleep(TICK_MS);
+  return {
+    jobs: added.length,
+    lost: added.filter((id) => !runs.has(id)).length,
+    doubled: [...runs].filter(([id, count]) => count > 1 + (stalled.get(id) ?? 0)).length,
+    stalledJobs: stalled.size,
+    left: await left(),
+  };
+}
+
+const loads = [pace(jobsPerSecond, addJob), pace(callsPerSecond, useCache)];
+for await (const line of createInterface({ input: process.stdin })) {
+  isEnding = true;
+  await Promise.all(loads);
+  console.log(JSON.stringify({ id: JSON.parse(line).id, result: { ...await drain(), ...audit } }));
+}
+process.exit(0);

@@ -1,0 +1,161 @@
+/** A queue and a cache on both layouts at once, at a fixed, low rate. Stalls and failovers are counted, and end nothing. */
+
+import { messageOf } from "../../../core/platform/errors.ts";
+import type { Ring } from "../../../core/ring/ring.ts";
+import { openObserver } from "../../e2e/harness/load.ts";
+import { eventually, pause, type Server, TempDirectory } from "../../e2e/harness/process.ts";
+import { memoryOf } from "../cluster.ts";
+import { usedUs } from "../cpu_time.ts";
+import { type KvServers, type Layout, LAYOUTS, startKv } from "../peers/kv.ts";
+import { prepareWith } from "../peers/redis_loads.ts";
+import { Program } from "../program.ts";
+import { denoArgsOf, fetchBullMq } from "../queues/programs.ts";
+import { rounded } from "../report.ts";
+import { interruption, within } from "../signals.ts";
+import { bytesBelow } from "./mixed.ts";
+import { trendOf } from "./trend.ts";
+
+/** For each layout. The drain allows for BullMQ's check for stalled jobs. */
+const LOAD = { jobsPerSecond: 6, callsPerSecond: 50, stallMs: 1000, drainMs: 90_000 };
+/** The load fills it in two minutes. */
+const CACHE = ["maxmemory", "16mb", "maxmemory-policy", "volatile-lru"];
+const NODES = { "single slot": { data: 1, standbys: 1 }, "sharded": { data: 2, standbys: 0 } };
+const SAMPLE_MS = 5000;
+const SAMPLES_PER_LINE = 12;
+const MIB = 2 ** 20;
+
+export interface Finding {
+  readonly what: string;
+  readonly measured: string;
+  readonly goal?: { readonly text: string; readonly isMet: boolean };
+}
+
+/** What soak.mjs counts. */
+interface Audit {
+  /** Acknowledged ones. */
+  readonly jobs: number;
+  readonly calls: number;
+  readonly lost: number;
+  /** Jobs that ran again although BullMQ had not found them stalled. */
+  readonly doubled: number;
+  readonly stalledJobs: number;
+  readonly left: number;
+  readonly hits: number;
+  readonly wrongValues: number;
+  readonly stalls: number;
+  readonly longestMs: number;
+  readonly errors: Readonly<Record<string, number>>;
+}
+
+/** Prints a sample a minute on standard error. A signal ends the load early. */
+export async function soak(minutes: number): Promise<Finding[]> {
+  await fetchBullMq();
+  const stop = new AbortController();
+  interruption().catch(() => stop.abort());
+  const run = async (layout: Layout) => {
+    const findings: Finding[] = [];
+    try {
+      for await (const finding of soakLayout(layout, minutes, stop.signal)) findings.push(finding);
+    } catch (error) {
+      findings.push({
+        what: "the run",
+        measured: messageOf(error),
+        goal: { text: "completes", isMet: false },
+      });
+    }
+    return findings.map((finding) => ({ ...finding, what: `${layout}: ${finding.what}` }));
+  };
+  return (await Promise.all([run("single slot"), run("sharded")])).flat();
+}
+
+async function* soakLayout(layout: Layout, minutes: number, stop: AbortSignal): AsyncGenerator<Finding> {
+  await using parts = new AsyncDisposableStack();
+  const { path } = parts.use(await TempDirectory.make());
+  const kv = await startKv(parts, path, { ...LAYOUTS[layout], ...NODES[layout], frontEnd: "node" });
+  await eventually("the cache has its limit", () => prepareWith(kv, [["CONFIG", "SET", ...CACHE]]));
+  const { client } = parts.use(openObserver(kv.cluster.masterAddresses));
+  const connection = { host: "127.0.0.1", port: kv.redisPort };
+  const program = parts.use(new Program(Deno.execPath(), denoArgsOf("soak.mjs", { connection, ...LOAD })));
+  const servers = [...kv.cluster.masters, ...kv.cluster.nodes];
+  const cpuMs = () =>
+    usedUs([program, ...servers.map(({ process }) => process)]).reduce((a, b) => a + b) / 1000;
+  const ring = () => eventually("a master replies", () => client.ring());
+  const [firstRing, startCpuMs, startMs] = [await ring(), cpuMs(), performance.now()];
+  const elapsedMs = () => performance.now() - startMs;
+  const hasEnded = ({ process }: Server) => process.hasEnded;
+  const samples: Record<string, number>[] = [];
+  while (elapsedMs() < minutes * 60_000 && !stop.aborted && !servers.some(hasEnded)) {
+    const log = (text: string) => console.error(`${Math.round(elapsedMs() / 1000)} s, ${layout}: ${text}`);
+    try {
+      const sample = await within(LOAD.drainMs, sampleOf(kv, servers));
+      if (samples.push(sample) % SAMPLES_PER_LINE === 1) {
+        log(Object.entries(sample).map(([name, mib]) => `${name} ${rounded(mib)}`).join(", "));
+      }
+    } catch (error) {
+      log(`no sample: ${messageOf(error)}`);
+    }
+    await pause(SAMPLE_MS);
+  }
+  yield { what: "minutes; samples", measured: `${rounded(elapsedMs() / 60_000)}; ${samples.length}` };
+  yield* trends(samples);
+  const dead = servers.find(hasEnded);
+  if (dead !== undefined) throw new Error(`${dead.name} has ended: ${dead.process.err.slice(-2000)}`);
+  yield* audited(await within(2 * LOAD.drainMs, program.ask<Audit>({})));
+  yield changes(firstRing, await ring());
+  yield {
+    what: "keys evicted; expired",
+    measured: (await infoOf(kv, "evicted_keys", "expired_keys")).join("; "),
+  };
+  yield { what: "cores used by kv and the client", measured: rounded((cpuMs() - startCpuMs) / elapsedMs()) };
+}
+
+async function infoOf(kv: KvServers, ...fields: string[]): Promise<number[]> {
+  const [info] = await prepareWith(kv, [["INFO", "memory", "stats"]]);
+  return fields.map((field) => Number(new RegExp(`^${field}:(\\d+)`, "m").exec(info!)![1]));
+}
+
+/** In MiB. */
+async function sampleOf(kv: KvServers, servers: readonly Server[]): Promise<Record<string, number>> {
+  return Object.fromEntries([
+    ...servers.map(({ name, process }) => [`memory of ${name}`, memoryOf(process.pid).nowMiB]),
+    ...kv.cluster.nodes.map(({ name, directory }) => [`disk of ${name}`, bytesBelow(directory!) / MIB]),
+    ["used_memory", (await infoOf(kv, "used_memory"))[0]! / MIB],
+  ]);
+}
+
+function trends(samples: readonly Record<string, number>[]): Finding[] {
+  if (samples.length === 0) throw new Error("no sample succeeded");
+  return Object.keys(samples[0]!).map((name) => {
+    const { peaks, isLevel } = trendOf(samples.map((sample) => sample[name]!));
+    const measured = `${peaks.map(rounded).join("; ")} MiB`;
+    return { what: `${name}, peak of each third`, measured, goal: { text: "levels off", isMet: isLevel } };
+  });
+}
+
+function changes(first: Ring, last: Ring): Finding {
+  const most = (field: "epoch" | "isrSeq") =>
+    Math.max(...last.slots.map((slot, i) => slot[field] - first.slots[i]![field]));
+  return {
+    what: "most changes of a slot's owner; of its in-sync set",
+    measured: `${most("epoch")}; ${most("isrSeq")}`,
+  };
+}
+
+function audited(audit: Audit): Finding[] {
+  const counted = (what: string, text: "none" | "some", ...counts: number[]): Finding => {
+    const isMet = counts.every((count) => text === "none" ? count === 0 : count > 0);
+    return { what, measured: counts.join("; "), goal: { text, isMet } };
+  };
+  const errors = Object.entries(audit.errors).map(([kind, times]) => `${times} x ${kind}`);
+  return [
+    counted("jobs; cache calls; values read", "some", audit.jobs, audit.calls, audit.hits),
+    counted("jobs lost; doubled; left in the queue", "none", audit.lost, audit.doubled, audit.left),
+    counted("wrong values", "none", audit.wrongValues),
+    { what: "jobs that BullMQ found stalled", measured: `${audit.stalledJobs}` },
+    {
+      what: `stalls over ${LOAD.stallMs} ms; longest wait`,
+      measured: `${audit.stalls}; ${rounded(audit.longestMs)} ms`,
+    },
+    { what: "errors", measured: errors.join("; ") || "0" },
+  ];
+}
