@@ -93,9 +93,8 @@ export async function startRedis(
   directory: string,
   { network, ...product }: { readonly network?: Network | undefined; readonly program?: string },
 ): Promise<{ primary: RedisServer; replica: RedisServer; sentinels: RedisServer[] }> {
-  const ports = freePorts(2 + SENTINELS);
   const run = (host: Host | undefined, settings: readonly string[]) =>
-    runServer(parts, directory, ports.pop()!, settings, { host, ...product });
+    runServer(parts, directory, freePorts(1)[0]!, settings, { host, ...product });
   const primary = run(network?.addHost("primary"), DURABLE);
   const where = `${primary.address.host} ${primary.address.port}`;
   const replica = run(network?.addHost("replica"), [...DURABLE, `replicaof ${where}`]);

@@ -16,8 +16,8 @@ import { bytesBelow } from "./mixed.ts";
 import { trendOf } from "./trend.ts";
 
 /** For each layout. The drain allows for BullMQ's check for stalled jobs. */
-const LOAD = { jobsPerSecond: 6, callsPerSecond: 50, stallMs: 1000, drainMs: 90_000 };
-/** The load fills it in two minutes. */
+const LOAD = { jobsPerSecond: 4, callsPerSecond: 36, stallMs: 1000, drainMs: 90_000 };
+/** The load fills it in three minutes. */
 const CACHE = ["maxmemory", "16mb", "maxmemory-policy", "volatile-lru"];
 const NODES = { "single slot": { data: 1, standbys: 1 }, "sharded": { data: 2, standbys: 0 } };
 const SAMPLE_MS = 5000;
