@@ -63,6 +63,8 @@ interface DataNodeOptions extends ServerOptions {
   readonly role: NodeRole;
   /** The address of the Redis port in the same process, for the status. */
   readonly redisAddress?: () => Address | undefined;
+  /** Other nodes run in this process. Blocking syncs would then run one after the other. */
+  readonly sharesProcess?: boolean;
 }
 
 /** A new data node reports ready when it has its share of the slots, or after this time. */
@@ -210,7 +212,7 @@ export class DataNode {
     const settings = clusterSettingsOf(config);
     const memoryBytesMax = config.memoryBytesMax ||
       Math.floor(MEMORY_SHARE * (world.threads?.memoryBytes() ?? 0));
-    const limits = { ...config, memoryBytesMax };
+    const limits = { ...config, memoryBytesMax, ...this.options.sharesProcess && { syncNowBytesMax: 0 } };
     const engine = await Engine.open({ ...world, directory, clusterId: undefined, settings, limits });
     const self = { id: engine.nodeId, incarnation: engine.incarnation };
     const knowsMaster = (address: Address) => this.#membership?.knowsMaster(address) ?? false;
