@@ -33,7 +33,14 @@ export async function startInProcess(plan: Plan, started: Started, checked: Chec
   const { config } = plan, sharesProcess = plan.present.length + plan.fresh.length > 1;
   await startNodes(plan, async (node) => {
     const world = await realWorld(plan.config, node.name);
-    const server = new DataNode({ world, coordinator, config, sharesProcess, address: "127.0.0.1:0", ...node });
+    const server = new DataNode({
+      world,
+      coordinator,
+      config,
+      sharesProcess,
+      address: "127.0.0.1:0",
+      ...node,
+    });
     announceNode(server, plan.io);
     await started.start(server);
     started.nodes.set(server.address, world.transport);

@@ -10,6 +10,7 @@ import type { Histogram } from "../platform/metrics.ts";
 import { fnv1a32Binary, slotOf } from "../ring/keys.ts";
 import type { ClusterSettings } from "../ring/ring.ts";
 import { Checkpoints } from "./checkpoint.ts";
+import { ColdRows } from "./cold_rows.ts";
 import { DiskReserve } from "./disk_reserve.ts";
 import { Compaction } from "./entries/compaction.ts";
 import type { FileLock } from "./entries/data_files.ts";
@@ -62,6 +63,7 @@ export class Engine {
   readonly spool: Spool;
   readonly memory: MemoryBudget;
   readonly victims: Victims;
+  readonly cold: ColdRows;
   readonly #writes = new Listeners<[slots: ReadonlySet<number>]>();
   /**
    * Fires before each sync with the slots that have new records in the log file. A full disk can no longer revert them.
@@ -103,6 +105,7 @@ export class Engine {
     this.#slots = slots;
     this.memory = new MemoryBudget(entries.places, limits, log);
     this.victims = new Victims(entries, slots, clock);
+    this.cold = new ColdRows(entries, slots, options);
     this.onDurable(() => this.victims.tick());
     for (const slot of slots) slot.writtenLsn = slot.lastLsn;
     this.#reserve = new DiskReserve(
@@ -478,7 +481,7 @@ export class Engine {
     if (!this.options.disk.isCold()) return undefined;
     const { entries } = this.recovered;
     const row = entries.rowOf(this.#slot(slotOf(hash, this.#slots.length)), 0, key, hash);
-    return row < 0 || entries.isCached(row) ? undefined : entries.prefetch(row);
+    return row < 0 || entries.isInMemory(row) ? undefined : entries.prefetch(row);
   }
 
   /**

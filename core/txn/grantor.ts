@@ -10,6 +10,7 @@ import {
   committedRow,
   compareMarks,
   isFileFree,
+  isLeftUnread,
   NO_MARK,
   type NodeParts,
   type SlotParts,
@@ -210,6 +211,7 @@ export class Grantor {
   /** Sends committed rows, and the slot's clock. The holder decides whether they are recent enough. */
   fetch(holder: number, { key, rows: names, epoch, sentMs, isBrief = false, reader }: Fetch): void {
     const { engine, owner: { slot, committedLsn: lsn, canServe }, send } = this.parts;
+    if (engine.cold.mayExist) engine.cold.require(slot, this.#toBeRead(names, isBrief));
     const rows: ForeignRow[] = [];
     let bytes = 0;
     for (const name of names) {
@@ -228,6 +230,18 @@ export class Grantor {
         changedLsn: engine.changedLsn(slot, key[0]!, readBinary(key, 1)),
       };
     send(slot, holder, { $case: "fetchReply", fetchReply: { key, rows, lsn, clock, peek } });
+  }
+
+  /** The rows whose values a fetch reads. */
+  *#toBeRead(names: readonly Uint8Array[], isBrief: boolean): Generator<RowName> {
+    const { engine, owner } = this.parts;
+    let bytes = 0;
+    for (const name of names) {
+      const info = engine.rowInfo(owner.slot, name[0]!, readBinary(name, 1));
+      if (info === undefined || isBrief && isLeftUnread(info)) continue;
+      yield readBinary(name);
+      if ((bytes += info.valueBytes) >= FETCHED_BYTES) return;
+    }
   }
 
   /** The log has lost its records from `fromLsn` on. */

@@ -177,6 +177,10 @@ export class Run implements RunHooks {
     return this.#fuel <= BATCH_FUEL;
   }
 
+  get age(): number | undefined {
+    return this.ages[this.#index];
+  }
+
   get caller(): Batch["caller"] {
     return this.batch.caller;
   }
@@ -516,9 +520,10 @@ export class Run implements RunHooks {
     for (const { slot, name } of names.values()) bytes.set(slot, (bytes.get(slot) ?? 0) + name.length);
     bytes.delete(this.parts.owner.slot);
     const hasLongNames = bytes.values().some((sum) => sum > NAME_BYTES_MAX);
-    const isOverLimit = names.size > RECORD_ROWS_MAX || hasLongNames;
+    const isOnlyCold = this.rows.misses.length === this.rows.cold?.misses;
+    const isOverLimit = !isOnlyCold && (names.size > RECORD_ROWS_MAX || hasLongNames);
     // The keys of later units change as those before them are done.
-    const trials = this.misses.length > 0
+    const trials = this.misses.length > 0 || isOnlyCold
       ? 0
       : this.parts.reruns.count(this.ages[this.#index]!, this.rows.claims.all);
     this.keepsTime ||= trials >= TRIALS.keepsTime;

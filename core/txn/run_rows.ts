@@ -29,6 +29,7 @@ import type { AppendedRow } from "../replication/appender.ts";
 import { fnv1a32Binary, slotOf } from "../ring/keys.ts";
 import type { Claim, KeyAccess } from "./access.ts";
 import { Claims, type KeyClaim, type Peek } from "./claims.ts";
+import { ColdReads } from "./cold_reads.ts";
 import { Fetches, type Wanted } from "./fetches.ts";
 import type { ForeignRows, Need } from "./foreign_rows.ts";
 import { readingOf } from "./grantor_clock.ts";
@@ -57,6 +58,8 @@ const EXPIRED: AppendedRow = { ...ABSENT, changedLsn: Infinity };
 export interface RunHooks {
   readonly caller: Caller;
   readonly priority: number;
+  /** Of the current unit; undefined outside a batch. */
+  readonly age: number | undefined;
   /** By the monotonic clock; undefined unless the run may pause. */
   readonly beganMs: number | undefined;
   /** The run has no effects but expiries. */
@@ -85,6 +88,8 @@ export class RunRows implements Rows {
   peeker: Peeker | undefined;
   /** Its misses send no ask, recall or fetch, since nobody will wait for them. */
   isQuiet = false;
+  /** Of the current unit, while the page cache is cold. */
+  cold: ColdReads | undefined;
   /** The latest of `claims`, and the stored row of its key once that has been read. Most accesses repeat the last key. */
   #last: KeyClaim | undefined;
   #lastStored: AppendedRow | undefined;
@@ -134,7 +139,11 @@ export class RunRows implements Rows {
   /** Starts the next unit. With `sharesFetches` it counts towards the limits of the one before. */
   next(sharesFetches: boolean): void {
     if (!sharesFetches) this.#fetches = undefined;
-    this.#databases = this.#pagesRead = this.#pagesMissed = undefined;
+    this.cold =
+      this.#databases =
+      this.#pagesRead =
+      this.#pagesMissed =
+        undefined;
     if (this.misses.length > 0) this.misses = [];
     this.claims.clear();
     this.#last = this.#lastStored = undefined;
@@ -191,6 +200,7 @@ export class RunRows implements Rows {
     const claim = this.#newClaim(space, key, false, undefined);
     if (this.access.isStuck(claim, this.parts.clock.monotonicMs())) return undefined;
     this.#guess(claim, space, [key]);
+    if (this.cold?.misses) this.#missCold({ claim, space, key, need: "value" });
     return claim;
   }
 
@@ -419,6 +429,9 @@ export class RunRows implements Rows {
     need: Need,
     upcoming?: () => Iterable<string>,
   ): AppendedRow | undefined {
+    if (this.parts.engine.cold.mayExist && this.#missCold({ claim, space, key, need, upcoming })) {
+      return undefined;
+    }
     const found = this.#tryRead(claim, space, key, need);
     if (found === undefined) return void this.#miss({ claim, space, key, need, upcoming });
     const bytes = found.row?.value.length ?? 0;
@@ -426,6 +439,13 @@ export class RunRows implements Rows {
     this.pendingLsn = Math.max(this.pendingLsn, found.pendingLsn);
     if (!this.run.isReadOnly || this.#isExpiring) this.overlay.noteStored(claim.slot, space, key, found);
     return found;
+  }
+
+  /** Returns whether the row is a miss for being cold. */
+  #missCold(wanted: Wanted): boolean {
+    const miss = (this.cold ??= new ColdReads(this.parts, this.run)).missOf(wanted);
+    if (miss !== undefined) this.misses.push(miss);
+    return miss !== undefined;
   }
 
   /** Notes the miss, and makes its first request. */

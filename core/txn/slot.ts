@@ -11,6 +11,7 @@ import type { Ownership } from "../replication/ownership.ts";
 import type { SlotOwner } from "../replication/slot_owner.ts";
 import { fnv1a32Binary } from "../ring/keys.ts";
 import type { Engine } from "../storage/engine.ts";
+import type { RowInfo } from "../storage/entries/entries.ts";
 import type { Subscribers } from "./batch.ts";
 import type { LargeQueue } from "./large/queue.ts";
 import type { Reruns } from "./large/reruns.ts";
@@ -94,6 +95,11 @@ export function isWhole(engine: Engine, slot: number, lsn: number): boolean {
   return committedLsn >= lsn && committedLsn >= fuzzyThroughLsn && damage === undefined && busy === undefined;
 }
 
+/** Whether a brief read goes without the row's value. */
+export function isLeftUnread({ type, valueBytes }: RowInfo): boolean {
+  return type === RowType.String && valueBytes > BRIEF_BYTES_MAX;
+}
+
 /** A row of this node's replica. If `isBrief`, a large string or page comes from the index alone, without its value. */
 export function committedRow(
   engine: Engine,
@@ -104,7 +110,7 @@ export function committedRow(
   hash: number = fnv1a32Binary(key),
 ): AppendedRow {
   const info = isBrief ? engine.rowInfo(slot, space, key, hash) : undefined;
-  if (info?.type === RowType.String && info.valueBytes > BRIEF_BYTES_MAX) {
+  if (info !== undefined && isLeftUnread(info)) {
     const row = { type: info.type, value: new Uint8Array(0), expiresAtMs: info.expiresAtMs };
     return { row, changedLsn: info.version, pendingLsn: 0, unreadBytes: info.valueBytes };
   }

@@ -9,6 +9,7 @@ import type { SlotOwner } from "../replication/slot_owner.ts";
 import { type NodeRef, TRANSACTIONS_LEVEL, upgradeFirst } from "../ring/ring.ts";
 import { asKvError } from "../rpc/errors.ts";
 import { databases } from "../rpc/messages.ts";
+import { StillLoading } from "../storage/cold_rows.ts";
 import type { Batch, BatchWaiter, RunnableUnit, Subscribers } from "./batch.ts";
 import type { Delegation } from "./grantor.ts";
 import { HOLDERS_PER_SLOT } from "./large/holders.ts";
@@ -228,6 +229,8 @@ export class Transactions {
     try {
       this.of(owner)?.receive(message);
     } catch (error) {
+      // As if the network had delayed it.
+      if (error instanceof StillLoading) return void error.loaded.then(() => this.#receiveAtSlot(message));
       if (!(error instanceof KvError)) throw error;
       log("debug", "a message of another slot was dropped", { slot: message.to, error: error.message });
     }

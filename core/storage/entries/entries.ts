@@ -229,8 +229,9 @@ export class Entries {
     return this.recordAt(slot, row).subarray(DATA_HEAD_BYTES + this.places.keyBytes(row));
   }
 
-  isCached(row: number): boolean {
-    return this.#cache.has(row);
+  isInMemory(row: number): boolean {
+    const file = this.files.byId(this.places.file(row));
+    return this.#cache.has(row) || this.places.offset(row) >= file.size - file.tailBytes;
   }
 
   /** See {@link DataFile.prefetch}. */

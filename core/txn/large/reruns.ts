@@ -11,6 +11,21 @@ const UNITS_MAX = 4096;
 /** For one slot. A unit is known by its age, which it keeps through all its attempts. */
 export class Reruns {
   readonly #byAge = new Map<number, { readonly digest: number; readonly trials: number }>();
+  readonly #coldByAge = new Map<number, number>();
+
+  /** How many of the unit's trials have loaded cold rows. */
+  coldTrials(age: number): number {
+    return this.#coldByAge.get(age) ?? 0;
+  }
+
+  countCold(age: number): void {
+    const trials = this.coldTrials(age) + 1;
+    if (this.#coldByAge.size >= UNITS_MAX) {
+      for (const idle of this.#coldByAge.keys().take(UNITS_MAX / 2)) this.#coldByAge.delete(idle);
+    }
+    this.#coldByAge.delete(age);
+    this.#coldByAge.set(age, trials);
+  }
 
   /** Notes a trial that has touched keys with these hashes. Returns how many have differed from the one before. */
   count(age: number, keys: readonly { readonly hash: number }[]): number {

@@ -13,7 +13,7 @@ const GUESSED_BYTES_MAX = 16 << 10;
 const SCANNED_BYTES = 256 << 10;
 const STEP_KEYS = 64;
 
-/** The query's names must be locked. Undefined: a file is busy, so try again soon. Throws KvError. */
+/** The query's names must be locked. Undefined: a file is busy, so try again soon. Throws KvError or `StillLoading`. */
 export function answerQuery(parts: SlotParts, body: Uint8Array): Uint8Array | undefined {
   const { engine, owner: { slot, committedLsn } } = parts;
   const { rows: names, needsValue, scan } = decodeQuestion(body);
@@ -21,15 +21,20 @@ export function answerQuery(parts: SlotParts, body: Uint8Array): Uint8Array | un
   const { found, ...scanned } = scanOf(parts, scan);
   const rows = names.concat(found).map((name) => headOf(parts, name));
   let room = VALUES_BYTES_MAX;
-  for (const [i, row] of (scan?.values ? rows : rows.slice(0, names.length)).entries()) {
-    const isNeeded = needsValue && i === 0, key = row.name.slice(1);
+  const wanted = (scan?.values ? rows : rows.slice(0, names.length)).filter((row, i) => {
+    const isNeeded = needsValue && i === 0;
     const bytesMax = needsValue && i < names.length ? room : Math.min(room, GUESSED_BYTES_MAX);
-    if (row.type === undefined || !isNeeded && row.valueBytes > bytesMax) continue;
+    if (row.type === undefined || !isNeeded && row.valueBytes > bytesMax) return false;
+    room -= row.valueBytes;
+    return true;
+  });
+  engine.cold.require(slot, wanted.map(({ name }) => name));
+  for (const row of wanted) {
+    const isNeeded = needsValue && row === rows[0], key = row.name.slice(1);
     try {
       if (isFileFree(engine, key, "read")) {
         row.value = engine.readRow(slot, row.name.charCodeAt(0), key)!.value;
       }
-      room -= row.valueBytes;
     } catch (error) {
       if (isNeeded || !(error instanceof LostValue)) throw error;
     }

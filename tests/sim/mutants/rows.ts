@@ -19,4 +19,13 @@ export const ROW_MUTANTS: readonly Mutant[] = [
       "a read is stale",
     ],
   ]),
+  ...mutantsOf("core/txn", { test: "tests/unit/router/cold_test.ts" }, [
+    [
+      "cold trials are not counted",
+      "cold_reads.ts",
+      "reruns.countCold(this.run.age!)",
+      "void reruns",
+      "a script runs once per row",
+    ],
+  ]),
 ];

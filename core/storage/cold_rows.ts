@@ -1,0 +1,103 @@
+/** Tells which rows a read would have to wait for, and loads them into the page cache. */
+
+import type { RowName } from "../keyspace/rows.ts";
+import type { World } from "../platform/ports.ts";
+import type { Entries } from "./entries/entries.ts";
+import { RowSet } from "./entries/row_set.ts";
+import type { SlotState } from "./entries/slot_state.ts";
+
+/** A row that was loaded counts as warm for at least this long. */
+const WARM_MS = 15_000;
+/** A reader has so many rows at the disk at a time, so that it holds up no other. */
+const STEP_ROWS = 32;
+/** While so many rows wait, further ones are read on the event loop. That is backpressure on the clients. */
+const LOADING_MAX = 1 << 17;
+
+/** Rows that are loaded together. */
+export interface Load {
+  readonly rows: number[];
+  state: "waiting" | "running" | "done";
+  /** Never rejects. */
+  readonly done: Promise<void>;
+}
+
+/** The work is to be repeated when `loaded` resolves. */
+export class StillLoading extends Error {
+  constructor(readonly loaded: Promise<unknown>) {
+    super("rows are being loaded from the disk");
+  }
+}
+
+/** All of it is advice: a read is correct whatever this says, also after a row has changed. */
+export class ColdRows {
+  readonly #loading = new Map<number, Load>();
+  /** The rows that were loaded in this period, and in the one before. */
+  #warm: RowSet[] = [];
+  #periodEndMs = -Infinity;
+
+  constructor(
+    private readonly entries: Entries,
+    private readonly slots: readonly SlotState[],
+    private readonly world: Pick<World, "clock" | "disk">,
+  ) {}
+
+  /** False while the page cache is warm. */
+  get mayExist(): boolean {
+    return this.world.disk.isCold() && this.#loading.size < LOADING_MAX;
+  }
+
+  /** The row's number if it is cold; otherwise -1. */
+  find(slot: number, space: number, key: string): number {
+    const row = this.mayExist ? this.entries.rowOf(this.slots[slot]!, space, key) : -1;
+    if (row < 0 || this.entries.isInMemory(row)) return -1;
+    return this.#warmSets().some((rows) => rows.has(row)) ? -1 : row;
+  }
+
+  loadOf(row: number): Load | undefined {
+    return this.#loading.get(row);
+  }
+
+  /** Loads a row that has no load yet, with or after its reader's last one. */
+  load(row: number, last: Load | undefined): Load {
+    const load: Load = last?.state === "waiting" && last.rows.length < STEP_ROWS
+      ? last
+      : { rows: [], state: "waiting", done: Promise.resolve(last?.done).then(() => this.#run(load)) };
+    load.rows.push(row);
+    this.#loading.set(row, load);
+    return load;
+  }
+
+  /** If any of these rows is cold, it loads those, and throws {@link StillLoading}. */
+  require(slot: number, names: Iterable<RowName>): void {
+    if (!this.mayExist) return;
+    const loads = new Set<Promise<void>>();
+    let last: Load | undefined;
+    for (const name of names) {
+      const row = this.find(slot, name.charCodeAt(0), name.slice(1));
+      if (row >= 0) loads.add((this.loadOf(row) ?? (last = this.load(row, last))).done);
+    }
+    if (loads.size > 0) throw new StillLoading(Promise.all(loads));
+  }
+
+  async #run(load: Load): Promise<void> {
+    const { entries } = this, { files, places } = entries;
+    load.state = "running";
+    // A row may have been deleted, and its file compacted away.
+    const stored = load.rows.filter((row) => files.isInUse(places.file(row)));
+    await Promise.allSettled(stored.map((row) => entries.prefetch(row)));
+    const [warm] = this.#warmSets();
+    for (const row of load.rows) {
+      warm!.add(row);
+      this.#loading.delete(row);
+    }
+    load.state = "done";
+  }
+
+  #warmSets(): RowSet[] {
+    const nowMs = this.world.clock.monotonicMs();
+    if (nowMs < this.#periodEndMs) return this.#warm;
+    this.#warm = nowMs < this.#periodEndMs + WARM_MS ? [new RowSet(), this.#warm[0]!] : [new RowSet()];
+    this.#periodEndMs = nowMs + WARM_MS;
+    return this.#warm;
+  }
+}
