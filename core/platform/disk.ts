@@ -194,7 +194,7 @@ class SystemFile implements DiskFile {
     return attempt(this.path, "cannot stat the file", () => this.file.statSync().size);
   }
 
-  read(into: Uint8Array, offset: number): number {
+  read(into: Uint8Array, offset: number, isScan = false): number {
     return attempt(this.path, "cannot read", () => {
       this.#seek(offset);
       const startMs = systemClock.monotonicMs();
@@ -205,7 +205,7 @@ class SystemFile implements DiskFile {
         done += count;
         this.#at += count;
       }
-      pageCache.wasRead(done, startMs);
+      if (!isScan) pageCache.wasRead(done, startMs);
       return done;
     });
   }

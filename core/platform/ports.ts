@@ -85,8 +85,12 @@ export function isRefusal(error: unknown): error is DiskError & { fault: "full" 
 export interface DiskFile {
   readonly path: string;
   sizeBytes(): number;
-  /** Fills `into` from `offset` on; returns the number of bytes read. */
-  read(into: Uint8Array, offset: number): number;
+  /**
+   * Fills `into` from `offset` on; returns the number of bytes read.
+   *
+   * @param isScan it is background work, whose time says nothing about `Disk.isCold`
+   */
+  read(into: Uint8Array, offset: number, isScan?: boolean): number;
   /** Writes `bytes` at `offset` into the page cache. If it fails with `full`, a part may have been written. */
   write(bytes: Uint8Array, offset: number): void;
   truncate(sizeBytes: number): void;

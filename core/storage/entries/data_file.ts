@@ -144,10 +144,10 @@ export class DataFile {
   }
 
   /** Fills `bytes` from `offset` on. Bytes beyond the end of the file are zeros. */
-  fill(bytes: Uint8Array, offset: number): void {
+  fill(bytes: Uint8Array, offset: number, isScan = false): void {
     const storedBytes = Math.max(0, this.#tailOffset - offset);
     const stored = storedBytes < bytes.length ? bytes.subarray(0, storedBytes) : bytes;
-    const readBytes = storedBytes === 0 ? 0 : this.#file?.read(stored, offset) ?? 0;
+    const readBytes = storedBytes === 0 ? 0 : this.#file?.read(stored, offset, isScan) ?? 0;
     if (readBytes === bytes.length) return;
     bytes.fill(0, readBytes);
     const from = offset + storedBytes - this.#tailOffset;
@@ -155,9 +155,9 @@ export class DataFile {
     if (from < to) bytes.set(this.#tail.bytes.subarray(from, to), storedBytes);
   }
 
-  /** Like {@link fill}, but unreadable blocks become zeros too. Returns their numbers. */
+  /** Like {@link fill}, for a scan: unreadable blocks become zeros too. Returns their numbers. */
   fillReadable(bytes: Uint8Array, offset: number): number[] {
-    if (tryTo(() => this.fill(bytes, offset))) return [];
+    if (tryTo(() => this.fill(bytes, offset, true))) return [];
     const unreadable: number[] = [];
     for (let at = offset; at < offset + bytes.length;) {
       const number = Math.floor(at / BLOCK_BYTES);
