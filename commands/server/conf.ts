@@ -10,7 +10,7 @@ import { joinAddress, splitAddress } from "../../core/platform/address.ts";
 import { ConfigError } from "../../core/platform/config.ts";
 import { messageOf } from "../../core/platform/errors.ts";
 import { closest } from "../../core/platform/text.ts";
-import { isEventClasses } from "../../core/router/keyspace_events.ts";
+import { isEventClasses } from "../../core/ring/keyspace_events.ts";
 import { NO_MAXMEMORY, parseMemory, POLICIES } from "../../core/ring/maxmemory.ts";
 import { sourceAddress } from "../../core/frontend/commands/replication.ts";
 

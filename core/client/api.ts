@@ -302,6 +302,8 @@ export interface Admin {
   /** Resolves with the new ring. */
   setMaxmemory(request: SetMaxmemoryRequest): Promise<Ring>;
   /** Resolves with the new ring. */
+  setKeyspaceEvents(classes: string): Promise<Ring>;
+  /** Resolves with the new ring. */
   setFollowing(request: SetFollowingRequest): Promise<Ring>;
   /**
    * For a coordinator that was restored from a backup: replaces its ring by that of `from`, or by the newest that any

@@ -104,6 +104,11 @@ export class Servers implements Admin {
     return ringFromMessage(await this.#change(master, admin.setMaxmemory, request));
   }
 
+  async setKeyspaceEvents(classes: string): Promise<Ring> {
+    const master = await this.#activeMaster();
+    return ringFromMessage(await this.#change(master, admin.setKeyspaceEvents, { classes }));
+  }
+
   async setFollowing(request: SetFollowingRequest): Promise<Ring> {
     const master = await this.#activeMaster();
     return ringFromMessage(await this.#change(master, admin.setFollowing, request));

@@ -28,6 +28,7 @@ import { bytesFromBinary } from "../platform/bytes.ts";
 import type { Address, Cancel } from "../platform/ports.ts";
 import type { ByteReceiver, ByteStream } from "../platform/sockets.ts";
 import type { Completion } from "../../proto/gen/kv/v1/redis.ts";
+import { replyToScript } from "./script_calls.ts";
 
 /** A connection starts no command while it has this many in flight, or this many bytes of them. */
 const IN_FLIGHT_MAX = 1000;
@@ -189,6 +190,10 @@ export class Connection implements ByteReceiver, ClientConnection {
   gap(reason: string): void {
     this.server.world.log("debug", "closing a Redis subscriber", { client: this.remote, reason });
     this.quit();
+  }
+
+  replyToScript(args: Args): Promise<Reply> {
+    return replyToScript(this.session, args);
   }
 
   failing(): void {

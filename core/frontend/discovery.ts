@@ -20,6 +20,8 @@ export interface Topology {
   readonly primary: Address | "self" | undefined;
   /** The other front ends that have answered. */
   readonly others: readonly Address[];
+  /** The same, by the addresses of their nodes. */
+  readonly byNode?: ReadonlyMap<Address, Address | undefined>;
   /** The cluster has other nodes, but none answers, and its own node serves nothing. */
   readonly isCutOff: boolean;
 }
@@ -75,6 +77,7 @@ class Lookup {
         ? undefined
         : preferred.find(({ frontEnd }) => frontEnd)?.frontEnd ?? "self",
       others: others.flatMap(({ frontEnd }) => frontEnd ?? []),
+      byNode: new Map(others.map(({ node, frontEnd }) => [node, frontEnd])),
       isCutOff: serving.length === 0 && others.length === 0 && this.#members.length > 1,
     };
   }

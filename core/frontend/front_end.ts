@@ -9,7 +9,7 @@ import { Observer } from "./diagnosis/observer.ts";
 import { Respondents } from "./diagnosis/respondents.ts";
 import { discoverSelf } from "./discovery.ts";
 import { encodeError } from "./errors.ts";
-import { type Limits, limitsFor } from "./limits.ts";
+import { CLIENT_IDS, type Limits, limitsFor } from "./limits.ts";
 import { Sentinel, type SentinelOptions } from "./sentinel.ts";
 import type { ClientSession, EventSetting, ProcessFacts, Server } from "./session.ts";
 import { Refusals } from "./refusals.ts";
@@ -76,6 +76,7 @@ export class FrontEnd implements Server {
   private constructor(readonly world: FrontEndOptions) {
     this.limits = { ...limitsFor(world.threads?.memoryBytes()), ...world.limits };
     this.trackingBudget = new TrackingBudget(this.limits.trackedKeys, this.limits.trackedBytes);
+    if (this.hasPeers) this.#lastId = CLIENT_IDS.each * Math.floor(world.random.number() * CLIENT_IDS.ranges);
     this.accounts = world.accounts;
     this.keyspaceEvents = world.keyspaceEvents;
     this.process = world.process ??
@@ -115,8 +116,12 @@ export class FrontEnd implements Server {
     return this.#id ??= this.world.random.uuid();
   }
 
+  get hasPeers(): boolean {
+    return this.world.answersSurveys === true;
+  }
+
   admitted(account: Account): void {
-    if (this.world.answersSurveys) this.#respondents.add(account);
+    if (this.hasPeers) this.#respondents.add(account);
   }
 
   limit({ connections, idleMs }: Pick<Limits, "connections" | "idleMs">): void {

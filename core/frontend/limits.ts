@@ -71,3 +71,6 @@ export const SMALL_BYTES = 16 * KIB;
 export function sizeText(bytes: number): string {
   return bytes % MIB === 0 ? `${bytes / MIB} MiB` : `${bytes} bytes`;
 }
+
+/** A front end draws one range for its connections' IDs, so that an ID means the same at all of them. */
+export const CLIENT_IDS = { ranges: 1e6, each: 1e9 };

@@ -13,6 +13,7 @@ import { CommandError, type Protocol, type Reply } from "../keyspace/redis/reply
 import { known } from "../platform/assert.ts";
 import type { Address, DiskFile } from "../platform/ports.ts";
 import type { Completion, KeyPosition } from "../../proto/gen/kv/v1/redis.ts";
+import type { Ring } from "../ring/ring.ts";
 
 /** What a command has had an owner run. */
 export interface Executed {
@@ -57,7 +58,7 @@ export interface SessionCommand extends CommandSpec, ConnectionRules {
   readonly prepareInMulti?: (session: ClientSession, args: Args) => Prepared | undefined;
   /** Within a transaction it runs while the calls are prepared, since those behind it depend on it. */
   readonly runsBeforeCommit?: true;
-  /** Replaces `run` within a transaction, where nothing waits. */
+  /** Replaces `run` within a transaction or a script, where nothing waits. */
   readonly runInMulti?: (session: ClientSession, args: Args) => Outcome;
   readonly run: (session: ClientSession, args: Args) => Outcome;
   /** If it says so, the command neither waits for earlier ones nor holds later ones back. */
@@ -67,7 +68,7 @@ export interface SessionCommand extends CommandSpec, ConnectionRules {
 /** A row of either command table. */
 export type CommandRow =
   | { readonly where: "owner"; readonly command: RedisCommand & ConnectionRules }
-  | { readonly where: "prepared"; readonly command: RunsAtOwner & ConnectionRules }
+  | { readonly where: "prepared"; readonly command: RunsAtOwner<ClientSession> & ConnectionRules }
   | { readonly where: "here"; readonly command: SessionCommand };
 
 /** What all connections of a front end share. */
@@ -75,6 +76,8 @@ export interface Server {
   /** Tells this front end from all others. */
   readonly id: string;
   readonly world: CommandContext["world"];
+  /** It asks other front ends, and answers them. */
+  readonly hasPeers: boolean;
   readonly limits: Limits;
   readonly accounts: Accounts;
   /** By name, in lower case. */
@@ -105,6 +108,7 @@ export interface EventSetting {
   readonly text: string;
   /** Rejects with a `CommandError` if the text is invalid. */
   set(text: string): Promise<void>;
+  adopt(ring: Ring): void;
 }
 
 /** The process, for INFO, CONFIG and SHUTDOWN. */

@@ -73,6 +73,8 @@ export interface Rows {
   isUnchangedSince(space: number, key: string, position: number): boolean;
   /** Undefined if this node does not know: the key is new, or lies elsewhere. */
   useOf?(space: number, key: string): KeyUse | undefined;
+  /** For a key that the unit writes: it counts as used so. Uses are not logged, so only its owner learns that. */
+  setUse?(space: number, key: string, use: Partial<KeyUse>): void;
   databases(): Databases;
 }
 

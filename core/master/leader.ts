@@ -59,6 +59,7 @@ import type {
 import type { ProposeRequest, RefusedProposal, SuspectRequest } from "../../proto/gen/kv/v1/cluster.ts";
 import { withFollowing } from "../ring/following.ts";
 import { withMaxmemory } from "../ring/maxmemory.ts";
+import { withKeyspaceEvents } from "../ring/keyspace_events.ts";
 
 interface LeaderOptions {
   readonly world: World;
@@ -84,6 +85,7 @@ export type RingRequest =
   | { readonly kind: "rebalance"; readonly undo: boolean }
   | { readonly kind: "user"; readonly request: ChangeUserRequest }
   | { readonly kind: "following"; readonly request: SetFollowingRequest }
+  | { readonly kind: "events"; readonly classes: string }
   | { readonly kind: "maxmemory"; readonly request: SetMaxmemoryRequest }
   | { readonly kind: "raise"; readonly above: number }
   | { readonly kind: "force"; readonly request: ForceOwnerRequest }
@@ -487,6 +489,8 @@ function changedBy(
       return rebalanced(ring, request.undo);
     case "following":
       return withFollowing(ring, request.request);
+    case "events":
+      return withKeyspaceEvents(ring, request.classes);
     case "maxmemory":
       return withMaxmemory(ring, request.request);
     case "raise":

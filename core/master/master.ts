@@ -221,6 +221,10 @@ export class Master implements SessionUser {
       admin.setMaxmemory,
       (request, caller) => this.#request({ kind: "maxmemory", request }, caller),
     );
+    services.unary(
+      admin.setKeyspaceEvents,
+      ({ classes }, caller) => this.#request({ kind: "events", classes }, caller),
+    );
     services.unary(admin.setFollowing, (request) => this.#request({ kind: "following", request }));
     services.unary(admin.acceptRing, ({ from }) => this.#request({ kind: "accept", from }));
     services.unary(cluster.suspect, (request) => {

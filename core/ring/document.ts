@@ -123,7 +123,17 @@ function sameEntry(a: SlotEntry, b: SlotEntry): boolean {
 
 /** @throws KvError `invalid` if the message breaks an invariant of {@link Ring} */
 export function ringFromMessage(message: RingMessage): Ring {
-  const { settings, forced, users, versionsAbove, maxmemory, following, replicas: _, ...others } = message;
+  const {
+    settings,
+    forced,
+    users,
+    versionsAbove,
+    maxmemory,
+    following,
+    keyspaceEvents,
+    replicas: _,
+    ...others
+  } = message;
   if (settings === undefined) return refuse("settings are missing");
   checkSettings(settings as ClusterSettings);
   const nodes = message.nodes.map(({ ref, address, label, leaving, standIn, zone }, i) => {
@@ -147,6 +157,7 @@ export function ringFromMessage(message: RingMessage): Ring {
     ...(versionsAbove === 0 ? {} : { versionsAbove }),
     ...maxmemory && { maxmemory },
     ...following && { following },
+    ...keyspaceEvents !== undefined && { keyspaceEvents },
   };
   checkRing(ring);
   return ring;

@@ -58,6 +58,8 @@ export interface Ring {
   readonly versionsAbove?: number;
   /** Absent until it is first set. */
   readonly maxmemory?: Maxmemory;
+  /** Likewise. */
+  readonly keyspaceEvents?: string;
   /** Present while the cluster is a replica of a Redis. */
   readonly following?: Following | undefined;
   /** Sorted by name. Clients do not receive this field. */

@@ -2,7 +2,7 @@
 
 import type { Args } from "../keyspace/redis/command.ts";
 import type { Moment } from "../keyspace/redis/direct_path.ts";
-import { CommandError, type Protocol } from "../keyspace/redis/reply.ts";
+import { CommandError, type Protocol, type Reply } from "../keyspace/redis/reply.ts";
 import type { TrackingBudget } from "./tracking/budget.ts";
 import type {
   Attendance,
@@ -60,6 +60,8 @@ export interface LaneListener {
    * been received but not handed over must fail too.
    */
   failing?(): void;
+  /** A script has called a command that its owner does not know. Never rejects. */
+  replyToScript?(args: Args): Promise<Reply>;
 }
 
 /** How a connection tracks keys. The fields may change, and are read for each unit. */

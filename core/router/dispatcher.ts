@@ -343,7 +343,7 @@ export class Dispatcher implements BatchesListener {
   #notDone(
     lane: LaneQueue,
     unit: PendingUnit,
-    { age, slot, needsScript, isLong, isBehindLong }: NotDone,
+    { age, slot, needsScript, needsReply, isLong, isBehindLong }: NotDone,
     isHeldBack: boolean,
     nowMs: number,
   ): void {
@@ -354,7 +354,10 @@ export class Dispatcher implements BatchesListener {
     if (wasCarried && slot === unit.home) unit.slot = slot;
     else if (slot !== undefined) this.routes.redirect(unit, slot);
     else if (isLong) this.routes.lengthen(unit);
-    else if (needsScript) {
+    else if (needsReply !== undefined && unit.relay !== undefined) {
+      unit.notBeforeMs = nowMs + this.upstreams.timeoutMs;
+      void unit.relay.ask(needsReply).then(() => (unit.notBeforeMs = 0, this.#wake(lane)));
+    } else if (needsScript) {
       if (unit.sendsScripts) {
         return unit.finish(refusal(new KvError("invalid", "the script's text is not known")));
       }

@@ -2,37 +2,40 @@
 
 import { CommandError } from "../keyspace/redis/reply.ts";
 import type { Cancel } from "../platform/ports.ts";
-
-/** The classes that `A` stands for. */
-const ALL = "g$lshzxetd";
-/** In the order in which Redis prints them. */
-const LETTERS = `${ALL}nKEm`;
-
-export function isEventClasses(text: string): boolean {
-  return [...text].every((letter) => `A${LETTERS}`.includes(letter));
-}
+import { ALL_CLASSES, isEventClasses, lettersOf } from "../ring/keyspace_events.ts";
+import type { Ring } from "../ring/ring.ts";
 
 /** Shared by the routers of all users. */
 export class KeyspaceEvents {
   /** Each letter once, with `A` spelled out. */
   letters = "";
   readonly #listeners = new Set<() => Promise<void>>();
+  /** The newest that any router has seen. */
+  #ring: Ring | undefined;
+
+  /** Takes over a change in the ring. A value that the front end was started with outranks the first ring. */
+  adopt(ring: Ring): void {
+    const before = this.#ring, { version, keyspaceEvents } = ring;
+    if (before !== undefined && version <= before.version) return;
+    this.#ring = ring;
+    const isNew = before === undefined ? this.letters === "" : keyspaceEvents !== before.keyspaceEvents;
+    if (isNew && keyspaceEvents !== undefined) void this.set(lettersOf(keyspaceEvents));
+  }
 
   /** As CONFIG GET reports it. */
   get text(): string {
-    return this.letters.replace(ALL, "A");
+    return this.letters.replace(ALL_CLASSES, "A");
   }
 
   /** Resolves when the owners know. Throws `CommandError` at once for an unknown letter. */
   set(text: string): Promise<void> {
-    const given = text.replaceAll("A", () => ALL);
     if (!isEventClasses(text)) {
       throw new CommandError(
         "ERR CONFIG SET failed (possibly related to argument 'notify-keyspace-events') - " +
           "Invalid event class character. Use 'Ag$lshzxeKEtmdn'.",
       );
     }
-    this.letters = [...LETTERS].filter((letter) => given.includes(letter)).join("");
+    this.letters = lettersOf(text);
     return Promise.all([...this.#listeners].map((listener) => listener())).then(() => {});
   }
 

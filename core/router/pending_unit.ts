@@ -8,6 +8,7 @@ import { type RowName, rowName } from "../keyspace/rows.ts";
 import { bytesFromBinary } from "../platform/bytes.ts";
 import type { Unit } from "./backend.ts";
 import type { BlockedOn, RedisUnit } from "../../proto/gen/kv/v1/redis.ts";
+import type { Relay } from "./relay.ts";
 
 /** What a field adds to a message beside its content, at most. */
 const FIELD_BYTES = 6;
@@ -70,6 +71,7 @@ export class PendingUnit {
   failures = 0;
   lastReason: string | undefined;
   sendsScripts = false;
+  relay: Relay | undefined;
   /** Its batch was refused as a whole, perhaps because of another unit. */
   goesAlone = false;
   /** It runs in slices, and in a batch that no other unit waits for. */
@@ -123,7 +125,7 @@ export class PendingUnit {
 
   /** At least the size of its next attempt. */
   get bytes(): number {
-    let bytes = this.#bytes;
+    let bytes = this.#bytes + (this.relay?.bytes ?? 0);
     if (this.sendsScripts) {
       for (const text of this.content.scripts ?? []) {
         bytes += text.length + FIELD_BYTES;
@@ -159,6 +161,7 @@ export class PendingUnit {
     message.age = this.age;
     message.stay = this.stay || this.gatheredAt !== undefined;
     message.awaited = this.awaited;
+    message.relayed = this.relay?.message;
     message.isLong = this.isLong || undefined;
     return message;
   }
@@ -200,6 +203,7 @@ export function messageOf(content: Unit, connection: number): RedisUnit {
     age: 0,
     stay: false,
     awaited: undefined,
+    relayed: undefined,
     isNoTouch: content.isNoTouch || undefined,
     isFlush: content.isFlush,
     replay: content.replay,

@@ -47,6 +47,7 @@ import {
   type UnitTracking,
 } from "../../proto/gen/kv/v1/redis.ts";
 import { inTurns } from "../keyspace/steps.ts";
+import { Relay } from "./relay.ts";
 
 /** The log names so many of the writes that a closing router leaves in flight. */
 const LOGGED_WRITES_MAX = 20;
@@ -176,7 +177,7 @@ class RouterLane implements Lane {
   #announced: NamedClient | undefined;
   #isClosed = false;
 
-  constructor(private readonly router: Router, listener: LaneListener) {
+  constructor(private readonly router: Router, private readonly listener: LaneListener) {
     this.#queue = router.dispatcher.newLaneQueue(router.order, () => listener.failing?.());
     this.#subscriber = new Subscriber(listener);
   }
@@ -230,6 +231,8 @@ class RouterLane implements Lane {
   #readDirectly(command: RedisCommand, content: Unit, arrival: Arrival): Completion | undefined {
     const { upstreams, blocking } = this.router, args = content.calls[0]!;
     if (this.#queue.units.length > 0 || mayWrite(command) || args.length > DIRECT_WORDS_MAX) return undefined;
+    // It may need a relay.
+    if (command.isScripted) return undefined;
     const keys = keysOf(command, args), slot = upstreams.slotOf(keys[0] ?? "");
     if (slot === undefined || blocking.isTrying(content.db, keys)) return undefined;
     return upstreams.ownerOf(slot)?.direct?.read(slot, messageOf(content, this.#queue.id), arrival);
@@ -247,6 +250,7 @@ class RouterLane implements Lane {
         this.#isClosed || done(completion)
       );
     });
+    if (unit.isScripted && this.listener.replyToScript) unit.relay = new Relay(this.listener);
     blocking.add(this.#queue, unit, arrival);
   }
 

@@ -82,6 +82,7 @@ export class Subscriptions {
     upstreams.onOpened((upstream) => this.#send(upstream, [...this.#byName.keys()]));
     upstreams.onPublished((upstream, message) => this.#deliver(upstream, message));
     upstreams.onRing(() => this.#ringChanged());
+    upstreams.onRing((ring) => events.adopt(ring));
     upstreams.onBroke((upstream, error) => {
       this.#confirmed.delete(upstream);
       this.#feeds.broke(upstream);

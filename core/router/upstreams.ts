@@ -28,7 +28,7 @@ export class Upstreams implements RingListener, UpstreamListener {
   readonly onPublished = this.#published.add;
   readonly #invalidations = new Listeners<[Upstream, Invalidation]>();
   readonly onInvalidation = this.#invalidations.add;
-  readonly #rings = new Listeners<[]>();
+  readonly #rings = new Listeners<[Ring]>();
   readonly onRing = this.#rings.add;
   readonly #source: RingSource;
   #byNode = new Map<string, Upstream>();
@@ -171,7 +171,7 @@ export class Upstreams implements RingListener, UpstreamListener {
       if (this.#byNode.get(key) === upstream) upstream.abandon((slot) => this.#owners[slot] !== upstream);
       else upstream.close(new UnreachableError(`${upstream.node.address} is no longer in the cluster`));
     }
-    this.#rings.emit();
+    this.#rings.emit(ring);
     this.changed();
   }
 

@@ -1,6 +1,6 @@
 /** Notes the use of keys, and samples the index for those that eviction should take first. */
 
-import { DATABASES, type KeyUse, RowType } from "../keyspace/rows.ts";
+import { DATABASES, type KeyUse, type RowName, rowName, RowType } from "../keyspace/rows.ts";
 import type { Clock } from "../platform/ports.ts";
 import type { EvictionPolicy } from "../ring/maxmemory.ts";
 import { TICKET_EXTRA_BYTES, TICKET_MARKER } from "../ring/tickets.ts";
@@ -37,7 +37,19 @@ export interface Eligible extends EvictionPolicy {
   readonly slots: Pick<ReadonlySet<number>, "has">;
 }
 
+/** A use that RESTORE has given, until the key's record is applied. */
+interface Preset {
+  readonly slot: number;
+  readonly lsn: number;
+  readonly use: KeyUse;
+  readonly atMs: number;
+}
+
+/** A record that takes longer has been lost in a failover. */
+const PRESET_MS = 10_000;
+
 export class Victims {
+  readonly #presets = new Map<RowName, Preset>();
   readonly #startMs: number;
   /** Where the next sample continues. */
   #row = 0;
@@ -58,18 +70,36 @@ export class Victims {
   /** Sets the time for the uses and writes that follow. */
   tick(nowMs: number = this.clock.monotonicMs()): void {
     this.entries.places.uses.advance(nowMs - this.#startMs);
+    if (this.#presets.size > 0) this.#settlePresets(nowMs);
+  }
+
+  /** The key gets this use with its write at `lsn`. */
+  preset(slot: number, name: RowName, lsn: number, use: KeyUse): void {
+    this.#presets.set(name, { slot, lsn, use, atMs: this.clock.monotonicMs() });
+  }
+
+  #settlePresets(nowMs: number): void {
+    const { places } = this.entries;
+    for (const [name, { slot, lsn, use, atMs }] of this.#presets) {
+      const row = this.entries.rowOf(this.slots[slot]!, name.charCodeAt(0), name.slice(1));
+      const isWritten = row >= 0 && places.version(row) >= lsn;
+      if (isWritten) places.uses.assign(row, { ...use, idleMs: use.idleMs + Math.max(0, nowMs - atMs) });
+      if (isWritten || nowMs - atMs > PRESET_MS) this.#presets.delete(name);
+    }
   }
 
   /** At the time of the last {@link tick}. */
   touch(slot: number, space: number, key: string, hash?: number): void {
     const row = this.entries.rowOf(this.slots[slot]!, space, key, hash);
     if (row >= 0) this.entries.places.uses.touch(row);
+    if (this.#presets.size > 0) this.#presets.delete(rowName(space, key));
   }
 
   useOf(slot: number, space: number, key: string): KeyUse | undefined {
     const row = this.entries.rowOf(this.slots[slot]!, space, key);
     this.tick();
-    return row < 0 ? undefined : this.entries.places.uses.of(row);
+    return this.#presets.get(rowName(space, key))?.use ??
+      (row < 0 ? undefined : this.entries.places.uses.of(row));
   }
 
   /** Visits rows until `found` has `count` candidates, and returns the number of visits. */

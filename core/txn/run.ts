@@ -417,7 +417,7 @@ export class Run implements RunHooks {
     }
     this.#rollBack();
     if (outcome instanceof Redirect) return { slot: outcome.slot };
-    if (outcome instanceof ScriptMissing) return { needsScript: true };
+    if (outcome instanceof ScriptMissing) return { needsScript: true, needsReply: outcome.call };
     if (outcome === TOO_LONG) return { isLong: true };
     if (rows.misses.length > 0) return this.#missed(outcome);
     // A refusal may stem from rows that never existed together.

@@ -41,6 +41,7 @@ import { RunDatabases } from "./run_databases.ts";
 import { isFileFree, type SlotParts } from "./slot.ts";
 import { expireWholeHash, timerEffect } from "../keyspace/timers.ts";
 import { hasDeadlines } from "../keyspace/tree/deadlines.ts";
+import { FIRST_USE } from "../storage/entries/key_uses.ts";
 
 /** Pages are guessed for a unit that declares so many keys for each collection in which its trial has missed one. */
 const KEYS_PER_PAGE_MISS = 16;
@@ -99,6 +100,8 @@ export class RunRows implements Rows {
   /** Of the current unit: the keys of which it has read a fetched page, and those of which it has missed a page. */
   #pagesRead: Set<RowName> | undefined;
   #pagesMissed: Set<RowName> | undefined;
+  /** Those that the current unit has set. */
+  #uses: Map<RowName, KeyUse> | undefined;
   #clocks: Map<number, ClockReading> | undefined;
   /** Of this slot's clock. It stands still during a run, as the readings do. */
   #ownOffsetMs: number | undefined;
@@ -139,8 +142,8 @@ export class RunRows implements Rows {
   /** Starts the next unit. With `sharesFetches` it counts towards the limits of the one before. */
   next(sharesFetches: boolean): void {
     if (!sharesFetches) this.#fetches = undefined;
-    this.cold =
-      this.#databases =
+    this.cold = this.#uses = undefined;
+    this.#databases =
       this.#pagesRead =
       this.#pagesMissed =
         undefined;
@@ -361,7 +364,13 @@ export class RunRows implements Rows {
     if (this.#peekAt(space, key) !== undefined && !this.parts.ownership.owners.has(this.#slotOf(key))) {
       this.#borrow(this.#claim(space, key, false));
     }
-    return this.parts.engine.victims.useOf(this.#slotOf(key), space, key);
+    return this.#uses?.get(rowName(space, key)) ??
+      this.parts.engine.victims.useOf(this.#slotOf(key), space, key);
+  }
+
+  setUse(space: number, key: string, use: Partial<KeyUse>): void {
+    if (this.#slotOf(key) !== this.parts.owner.slot) return;
+    (this.#uses ??= new Map()).set(rowName(space, key), { ...FIRST_USE, ...use });
   }
 
   /** Notes that the current unit has used its keys. */
@@ -370,6 +379,9 @@ export class RunRows implements Rows {
       if (peek?.isCurrent === false) peek.isUse = true;
       else this.parts.engine.victims.touch(slot, space, bareKey, hash);
     }
+    if (this.#uses === undefined) return;
+    const { engine, owner } = this.parts;
+    for (const [name, use] of this.#uses) engine.victims.preset(owner.slot, name, owner.nextWriteLsn, use);
   }
 
   /** Keeps the readings of other slots' clocks that this run has used fresh for the next run. */

@@ -71,7 +71,7 @@ function scripted(words: Words): Words {
   return ["eval", "return redis.pcall(unpack(ARGV))", 0, ...words];
 }
 
-/** Redis drops the sign of a score of -0 while its sorted set is small, and now and then prints a needless 17th digit. */
+/** Redis keeps a score of -0 in a sorted set that was once large, and now and then prints a needless 17th digit. */
 function withPlainDoubles(reply: Resp): Resp {
   if (reply.items !== undefined) return { ...reply, items: reply.items.map(withPlainDoubles) };
   return /^-0$|^-?[\d.]{17,}(e[+-]\d+)?$/.test(reply.text ?? "")

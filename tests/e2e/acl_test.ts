@@ -8,7 +8,6 @@ import { Connection, show } from "../differential/resp.ts";
 import { samples, withPrefixes } from "../differential/samples.ts";
 import { readTranscript, replay } from "../differential/transcript.ts";
 import { type Args, keysOf } from "../../core/keyspace/redis/command.ts";
-import { commandNamed } from "../../core/keyspace/redis/table.ts";
 
 const OK = '+"OK"';
 const inScript = (args: Args) => ["eval", "return redis.call(unpack(ARGV))", "0", ...args];
@@ -57,7 +56,7 @@ async function walk({ connect, set }: Cluster): Promise<void> {
     const { title, command, args } = sample, keys = new Set(keysOf(command, args));
     // Sentinel clients need no login either.
     if (command.flags.includes("no_auth") || command.name === "sentinel") continue;
-    const isForScripts = commandNamed(command.name)?.flags.includes("noscript") === false;
+    const isForScripts = !command.flags.includes("noscript");
     const denied = `has no permissions to run the '${title.replace("|", "\\|")}' command`;
     assertMatch(await nothing(args), new RegExp(`NOPERM User nothing ${denied}`));
     assertMatch(await scripts(inScript(args)), isForScripts ? new RegExp(denied) : /^-.* from script/, title);

@@ -105,6 +105,8 @@ Deno.test(
         for (const command of ["get other", "mset ann/a 2 other 2", script, "flushall", "publish other hi"]) {
           assertMatch(await asAnn(`${command}\nget ann/a`), /^OK\nNOPERM .*\s+1$/, command);
         }
+        const caught = `eval "redis.call('set', 'ann/b', 2) return redis.pcall('get', 'other').err" 0`;
+        assertMatch(await asAnn(`${caught}\nget ann/b`), /^OK\nERR ACL failure in script: .*\s+2$/);
       },
     );
 

@@ -1,16 +1,18 @@
-/** CLIENT. It concerns the connections of this front end; LIST adds the named ones of the others. Only an admin sees those of other users. */
+/** CLIENT. LIST, KILL and UNBLOCK reach all front ends. Only an admin sees the connections of other users. */
 
 import { choice, verbatim, withSubcommands } from "./subcommands.ts";
 import { afterQueuedCall, TRACKING_SUBCOMMANDS } from "./tracking.ts";
 import { quotable } from "../errors.ts";
 import { NO_BYTES } from "../output.ts";
-import { type ClientSession, Encoded, type SessionCommand } from "../session.ts";
+import { type ClientSession, Encoded, type Server, type SessionCommand } from "../session.ts";
 import type { Args } from "../../keyspace/redis/command.ts";
 import { syntaxError } from "../../keyspace/redis/errors.ts";
 import { parseInteger } from "../../keyspace/redis/numbers.ts";
 import { CommandError, OK, type Reply } from "../../keyspace/redis/reply.ts";
 import { DEFAULT_USER } from "../../platform/password.ts";
 import type { NamedClient } from "../../../proto/gen/kv/v1/redis.ts";
+import { CLIENT_IDS } from "../limits.ts";
+import { askPeers, type PeerPart } from "../peers.ts";
 
 type Filter = (other: ClientSession) => boolean;
 
@@ -43,7 +45,9 @@ export function lineOf(session: ClientSession): string {
   const { link, subscriptions, transaction, watches, tracking, library } = session;
   const command = [session.lastCommand, session.lastSubcommand].filter(Boolean).join("|");
   const secondsSince = (ms: number) => Math.floor((session.world.clock.monotonicMs() - ms) / 1000);
-  return `id=${session.id} addr=${link.remote} laddr=${link.local} fd=${session.id} name=${session.name} ` +
+  return `id=${session.id} addr=${link.remote} laddr=${link.local} fd=${
+    session.id % CLIENT_IDS.each
+  } name=${session.name} ` +
     `age=${secondsSince(session.openedMs)} idle=${secondsSince(session.activeMs)} flags=${
       flagsOf(session)
     } ` +
@@ -71,27 +75,33 @@ function ofType(word: string): Filter {
   return (other) => type === (other.isSubscribed ? "pubsub" : "normal");
 }
 
-/** ID 0 says that CLIENT KILL and UNBLOCK cannot reach it. What changes with each command is not known here. */
+/** For a front end that does not answer, as those of 0.3. ID 0 says that CLIENT KILL and UNBLOCK cannot reach it. */
 function remoteLineOf({ addr, laddr, name, user }: NamedClient): string {
   return `id=0 addr=${addr} laddr=${laddr} fd=-1 name=${name} age=0 idle=0 flags=N db=0 sub=0 psub=0 ssub=0 multi=-1 ` +
     `watch=0 qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=0 tot-mem=0 events=r cmd=NULL ` +
     `user=${user || DEFAULT_USER} redir=-1 resp=2 lib-name= lib-ver=\n`;
 }
 
+function linesOf(sessions: readonly ClientSession[], [type]: Args): string[] {
+  return (type === undefined ? sessions : sessions.filter(ofType(type))).map(lineOf);
+}
+
 async function list(session: ClientSession, args: Args): Promise<Reply> {
-  const option = args[2]?.toLowerCase();
-  let filter: Filter = () => true;
-  if (option === "type" && args.length === 4) {
-    filter = ofType(args[3]!);
-  } else if (option === "id" && args.length > 3) {
-    const ids = new Set(args.slice(3).map((word) => parseInteger(word, "ERR Invalid client ID")));
-    filter = ({ id }) => ids.has(id);
-  } else if (option !== undefined) {
-    throw syntaxError();
-  }
-  const own = visibleTo(session).filter(filter).map(lineOf);
-  const others = option === undefined ? await session.account.backend.namedClients(session.server.id) : [];
-  return verbatim([...own, ...others.map(remoteLineOf)].join(""));
+  const option = args[2]?.toLowerCase(), type = option === "type" && args.length === 4 ? args.slice(3) : [];
+  const ids = new Set(
+    option === "id" ? args.slice(3).map((word) => parseInteger(word, "ERR Invalid client ID")) : [],
+  );
+  if (option !== undefined && type.length + ids.size === 0) throw syntaxError();
+  const own = linesOf(visibleTo(session), type), peers = await askPeers(session, "client|list", type);
+  const others = peers.flatMap(({ items }) => items).filter((line) => /^id=\d+ [^\r\n]*\n$/.test(line));
+  const named = option === undefined ? await session.account.backend.namedClients(session.server.id) : [];
+  const unheard = named.filter(({ frontEnd, user }) =>
+    !peers.some((peer) => peer.frontEnd === frontEnd && peer.user === (user || DEFAULT_USER))
+  );
+  const lines = [...own, ...others, ...unheard.map(remoteLineOf)];
+  return verbatim(
+    lines.filter((line) => ids.size === 0 || ids.has(parseInt(line.slice("id=".length)))).join(""),
+  );
 }
 
 function olderThan(word: string): Filter {
@@ -119,34 +129,63 @@ async function checkUser({ server, account }: ClientSession, user: string): Prom
   throw new CommandError(`ERR No such user '${quotable(user)}'`);
 }
 
-async function kill(session: ClientSession, args: Args): Promise<Reply> {
-  const isOldForm = args.length === 3;
-  const words = isOldForm ? ["addr", args[2]!, "skipme", "no"] : args.slice(2);
+/** Returns the IDs of those that the words select. */
+function killAmong(victims: readonly ClientSession[], words: Args, killer?: ClientSession): string[] {
   if (words.length % 2 !== 0) throw syntaxError();
-  let victims = visibleTo(session), skipsItself = true;
+  let skipsItself = true;
   for (let i = 0; i < words.length; i += 2) {
     const option = words[i]!.toLowerCase();
-    if (option === "user") await checkUser(session, words[i + 1]!);
     if (option === "skipme") skipsItself = choice(words[i + 1]!, ["yes", "no"]) === "yes";
     else victims = victims.filter(killFilter(option, words[i + 1]!));
   }
-  victims = victims.filter((other) => other !== session || !skipsItself);
-  if (isOldForm && victims.length === 0) throw new CommandError("ERR No such client");
+  victims = victims.filter((other) => other !== killer || !skipsItself);
   for (const other of victims) {
-    if (other === session) other.link.quit();
+    if (other === killer) other.link.quit();
     else other.link.dismiss();
   }
-  return isOldForm ? OK : victims.length;
+  return victims.map(({ id }) => `${id}`);
 }
 
-function unblock(session: ClientSession, args: Args): Reply {
-  if (args.length > 4) throw syntaxError();
-  const problem = "ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR";
-  const isError = choice(args[3] ?? "timeout", ["timeout", "error"], problem) === "error";
-  const id = parseInteger(args[2]!), other = visibleTo(session).find((each) => each.id === id);
-  const error = isError ? new CommandError("UNBLOCKED client unblocked via CLIENT UNBLOCK") : undefined;
-  return Number(other?.unblock(error) === true);
+async function countAtPeers(session: ClientSession, title: string, words: Args): Promise<number> {
+  return (await askPeers(session, title, words)).flatMap(({ items }) => items).length;
 }
+
+async function kill(session: ClientSession, args: Args): Promise<Reply> {
+  const isOldForm = args.length === 3;
+  const words = isOldForm ? ["addr", args[2]!, "skipme", "no"] : args.slice(2);
+  for (let i = 0; i + 1 < words.length; i += 2) {
+    if (words[i]!.toLowerCase() === "user") await checkUser(session, words[i + 1]!);
+  }
+  const own = killAmong(visibleTo(session), words, session).length;
+  // An address such as 127.0.0.1:50000 may also be in use on another machine.
+  const isDone = own > 0 && words.some((word, i) => i % 2 === 0 && /^(id|addr)$/i.test(word));
+  const count = isDone ? own : own + await countAtPeers(session, "client|kill", words);
+  if (isOldForm && count === 0) throw new CommandError("ERR No such client");
+  return isOldForm ? OK : count;
+}
+
+/** Returns the ID if that connection was blocked. */
+function unblockAmong(sessions: readonly ClientSession[], [word = "", reason = "timeout"]: Args): string[] {
+  const problem = "ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR";
+  const isError = choice(reason, ["timeout", "error"], problem) === "error", id = parseInteger(word);
+  const error = isError ? new CommandError("UNBLOCKED client unblocked via CLIENT UNBLOCK") : undefined;
+  return sessions.find((each) => each.id === id)?.unblock(error) ? [word] : [];
+}
+
+function unblock(session: ClientSession, [, , ...words]: Args): Reply | Promise<Reply> {
+  if (words.length > 2) throw syntaxError();
+  return unblockAmong(visibleTo(session), words).length || countAtPeers(session, "client|unblock", words);
+}
+
+function sessionsOf({ sessions }: Server, user: string): ClientSession[] {
+  return [...sessions.values()].filter((each) => userOf(each) === user);
+}
+
+export const CLIENT_PARTS: Readonly<Record<string, PeerPart>> = {
+  "client|list": (server, user, words) => linesOf(sessionsOf(server, user), words),
+  "client|kill": (server, user, words) => killAmong(sessionsOf(server, user), words),
+  "client|unblock": (server, user, words) => unblockAmong(sessionsOf(server, user), words),
+};
 
 function reply(session: ClientSession, args: Args): Reply | Encoded {
   const mode = choice(args[2]!, ["on", "off", "skip"]);

@@ -16,6 +16,8 @@ import { CommandError, OK, type Reply } from "../../keyspace/redis/reply.ts";
 import { splitAddress } from "../../platform/address.ts";
 import { MAXMEMORY_FAULTS, maxmemoryOf, setMaxmemory, usageOf } from "./maxmemory.ts";
 import { sourceOf } from "./replication.ts";
+import { isEventClasses, lettersOf } from "../../ring/keyspace_events.ts";
+import { LARGE_LEVEL } from "../../ring/ring.ts";
 
 const EVENTS = "notify-keyspace-events";
 const TRACKED_KEYS = "tracking-table-max-keys";
@@ -76,12 +78,22 @@ function unchecked(names: readonly string[]): Family["faults"] {
   return new Map(names.map((name) => [name, () => undefined]));
 }
 
+/** Libraries send it at each start, so the present value needs no master. During an upgrade it stays at this front end. */
+async function setEvents({ server, account: { client } }: ClientSession, classes: string): Promise<void> {
+  const { level, keyspaceEvents } = await client.ring(), letters = lettersOf(classes);
+  const isKnown = letters === keyspaceEvents && letters === lettersOf(server.keyspaceEvents.text);
+  if (level >= LARGE_LEVEL && isEventClasses(classes) && !isKnown) {
+    server.keyspaceEvents.adopt(await client.admin.setKeyspaceEvents(classes));
+  }
+  await server.keyspaceEvents.set(classes);
+}
+
 /** Those whose change can fail come first. */
 const FAMILIES: readonly Family[] = [
   {
     values: ({ server }) => ({ [EVENTS]: server.keyspaceEvents.text }),
     faults: unchecked([EVENTS]),
-    apply: ({ server }, changes) => server.keyspaceEvents.set(changes.get(EVENTS)!),
+    apply: (session, changes) => setEvents(session, changes.get(EVENTS)!),
   },
   { values: aclParameters, faults: ACL_FAULTS, apply: configureAcl },
   {

@@ -9,6 +9,7 @@ import { type Args, type CommandSpec, hasArity, keysOf } from "../../keyspace/re
 import { matchesGlob } from "../../keyspace/redis/glob.ts";
 import { syntaxError } from "../../keyspace/redis/errors.ts";
 import { CommandError, type Reply } from "../../keyspace/redis/reply.ts";
+import { flaggedKeys, type KeySpec, keySpecsOf } from "../../acl/key_specs.ts";
 
 function specsOf({ server }: ClientSession): CommandSpec[] {
   return [...server.commands.values()].map(({ command }) => command);
@@ -22,19 +23,53 @@ function words(texts: readonly string[]): Reply {
   return { type: "set", items: texts.map((text) => ({ type: "status", text })) };
 }
 
-function keyFlagsOf({ flags }: CommandSpec): Reply {
-  return words(flags.includes("readonly") ? ["RO", "access"] : ["RW", "access", "update"]);
+type Positions = NonNullable<CommandSpec["keys"]>;
+
+const search = (type: string, ...spec: Reply[]) => map("type", type, "spec", map(...spec));
+const range = (last: number, step = 1, limit = 0) =>
+  search("range", "lastkey", last, "keystep", step, "limit", limit);
+const counted = (step: number) => search("keynum", "keynumidx", 0, "firstkey", 1, "keystep", step);
+const FINDS: Readonly<Record<string, Reply>> = {
+  rest: range(-1),
+  half: range(-1, 1, 2),
+  count: counted(1),
+  pairs: counted(2),
+};
+
+function searchesOf(
+  { begin, find = "" }: KeySpec,
+  [first, last, step]: Positions,
+): [begin: Reply, find: Reply] {
+  if (begin === undefined) {
+    return [search("index", "index", first), range(last < 0 ? last : last - first, step)];
+  }
+  if (begin === "?") return [search("unknown"), search("unknown")];
+  const [word = "", from] = begin.split("/");
+  return [
+    from === undefined
+      ? search("index", "index", Number(word))
+      : search("keyword", "keyword", word, "startfrom", Number(from)),
+    FINDS[find] ?? range(0),
+  ];
 }
 
-function keySpecsOf(command: CommandSpec): Reply[] {
-  const search = (type: string, ...spec: Reply[]) => map("type", type, "spec", map(...spec));
-  const spec = (begin: Reply, find: Reply) =>
-    map("flags", keyFlagsOf(command), "begin_search", begin, "find_keys", find);
-  if (command.findKeys !== undefined) return [spec(search("unknown"), search("unknown"))];
-  if (command.keys === undefined) return [];
-  const [first, last, step] = command.keys;
-  const range = search("range", "lastkey", last < 0 ? last : last - first, "keystep", step, "limit", 0);
-  return [spec(search("index", "index", first), range)];
+function describeKeys(
+  command: CommandSpec,
+  subcommand: string | undefined,
+  flags: readonly string[],
+): [Positions, Reply[]] {
+  const specs = keySpecsOf(command, subcommand), { begin, find, flags: [kind] } = specs[0]!;
+  // Of subcommands, only those that read or write have the keys of their row.
+  const hasKeys = command.subcommands === undefined || flags.includes("readonly") || flags.includes("write");
+  if (!hasKeys || (command.keys ?? begin) === undefined) return [[0, 0, 0], []];
+  const keys: Positions = kind === "not_key" ? [1, find ? -1 : 1, 1] : command.keys ?? [0, 0, 0];
+  return [
+    keys,
+    specs.map((spec) => {
+      const [begin, find] = searchesOf(spec, keys);
+      return map("flags", words(spec.flags), "begin_search", begin, "find_keys", find);
+    }),
+  ];
 }
 
 function subcommandsOf({ subcommands }: CommandSpec): string[] {
@@ -46,18 +81,19 @@ function titleOf({ name }: CommandSpec, subcommand: string | undefined): string 
 }
 
 function infoOf(command: CommandSpec, subcommand?: string): Reply {
-  const { keys = [0, 0, 0] } = command;
+  const flags = reportedFlags(command, subcommand),
+    [keys, keySpecs] = describeKeys(command, subcommand, flags);
   const arity = subcommand === undefined ? command.arity : command.subcommands?.get(subcommand)?.arity;
   if (arity === undefined || subcommand === "") return null;
   const below = subcommand === undefined ? subcommandsOf(command).map((name) => infoOf(command, name)) : [];
   return [
     titleOf(command, subcommand),
     arity,
-    words(reportedFlags(command)),
+    words(flags),
     ...keys,
     words(categoriesOf(command, subcommand).map((category) => `@${category}`)),
     { type: "set", items: tipsOf(titleOf(command, subcommand)) },
-    { type: "set", items: keySpecsOf(command) },
+    { type: "set", items: keySpecs },
     below.length > 0 ? below : words([]),
   ];
 }
@@ -115,8 +151,9 @@ function keysIn(session: ClientSession, args: Args): { command: CommandSpec; key
 }
 
 function keysWithFlags(session: ClientSession, args: Args): Reply {
-  const { command, keys } = keysIn(session, args);
-  return keys.map((key) => [key, keyFlagsOf(command)]);
+  return flaggedKeys(keysIn(session, args).command, args.slice(2)).map((
+    { key, flags },
+  ) => [key, words(flags)]);
 }
 
 /** The row. */

@@ -1,5 +1,6 @@
 /** REPLICAOF, ROLE and INFO's section `replication`. They change and read the ring; `kv server` acts on it. */
 
+import { replicasOf } from "./replicas.ts";
 import type { ClientSession, SessionCommand } from "../session.ts";
 import type { Args } from "../../keyspace/redis/command.ts";
 import { CommandError, OK, type Reply } from "../../keyspace/redis/reply.ts";
@@ -83,7 +84,8 @@ export async function roleInfo(session: ClientSession): Promise<Record<string, s
 
 async function role(session: ClientSession): Promise<Reply> {
   const link = await linkOf(session);
-  return link === undefined ? ["master", 0, []] : ["slave", link.host, link.port, link.state, link.offset];
+  if (link !== undefined) return ["slave", link.host, link.port, link.state, link.offset];
+  return ["master", 0, (await replicasOf(session)).listed.map((address) => [...address, "0"])];
 }
 
 async function replicaOf(session: ClientSession, [, host = "", port = ""]: Args): Promise<Reply> {

@@ -3,6 +3,8 @@
  * see `keyspace/redis/scripting/commands.ts` for what they are sent.
  */
 
+import { fetchScript, scriptsExist, Texts } from "./script_cache.ts";
+import { askPeers } from "../peers.ts";
 import { map, withSubcommands } from "./subcommands.ts";
 import type { CommandContext, Prepared, RunsAtOwner } from "../command.ts";
 import { decodePayload, encodePayload } from "../function_payload.ts";
@@ -14,27 +16,12 @@ import { CommandError, encodeReply, OK, type Reply } from "../../keyspace/redis/
 import { INVOKING_COMMANDS, splitArguments } from "../../keyspace/redis/scripting/commands.ts";
 import { CATALOG_KEY, functionKey, type LibraryInfo } from "../../keyspace/redis/scripting/libraries.ts";
 import { readBinary } from "../../platform/bytes.ts";
-import { LruCache } from "../../platform/lru_cache.ts";
 import { sha1Hex } from "../../platform/sha1.ts";
 
-/** Of each of the three caches. */
-export const TEXT_BYTES_MAX = 16 * 1024 * 1024;
 /** The time of a match is the product of the lengths. */
 const PATTERN_BYTES_MAX = 256;
 const ERROR_MARK = "-".charCodeAt(0);
 const NOT_COMPILED = /^-ERR (Error compiling script|[\w ]+ shebang)/;
-
-/** The texts that this front end knows, by SHA-1. */
-class Texts {
-  /** From SCRIPT LOAD. They have their own cache, so that a flood of generated EVALs does not evict them. */
-  readonly loaded = new LruCache<string>(TEXT_BYTES_MAX, (text) => text.length);
-  readonly evaluated = new LruCache<string>(TEXT_BYTES_MAX, (text) => text.length);
-  readonly libraries = new LruCache<string>(TEXT_BYTES_MAX, (text) => text.length);
-
-  script(sha: string): string | undefined {
-    return this.loaded.get(sha) ?? this.evaluated.get(sha);
-  }
-}
 
 /** Runs one call at an owner, and returns its bulk string. */
 async function ask(context: CommandContext, ...args: Args): Promise<string> {
@@ -50,7 +37,7 @@ function bulkIn(reply: string): string {
 
 /** `suffix` is "" or "_ro". */
 type Prepare = (
-  context: CommandContext,
+  context: ClientSession,
   args: Args,
   suffix: string,
   followsChange: boolean,
@@ -74,12 +61,21 @@ function prepareEval(context: CommandContext, args: Args, suffix: string): Prepa
   return { args, conclude };
 }
 
-function prepareEvalsha(context: CommandContext, args: Args): Prepared {
-  const sha = args[1]!.toLowerCase();
-  const text = context.shared(Texts).script(sha);
-  if (text !== undefined) return { args: args.with(1, sha), scripts: [text] };
-  if (sha.length === 40) splitArguments(args);
-  throw new CommandError("NOSCRIPT No matching script. Please use EVAL.");
+function prepareEvalsha(session: ClientSession, args: Args, suffix: string): Prepared | Promise<Prepared> {
+  const sha = args[1]!.toLowerCase(), text = session.shared(Texts).script(sha);
+  if (text !== undefined || sha.length !== 40) return withText(args, sha, text);
+  splitArguments(args);
+  const lookups = session.lookups ??= new Map<string, string>();
+  if (lookups.has(sha)) return withText(args, sha, undefined);
+  return fetchScript(session, `evalsha${suffix}`, sha).then((fetched) => {
+    if (fetched === undefined) lookups.set(sha, "");
+    return withText(args, sha, fetched);
+  });
+}
+
+function withText(args: Args, sha: string, text: string | undefined): Prepared {
+  if (text === undefined) throw new CommandError("NOSCRIPT No matching script. Please use EVAL.");
+  return { args: args.with(1, sha), scripts: [text] };
 }
 
 /** It sees every FUNCTION LOAD that had completed when it arrived, through any front end. */
@@ -110,14 +106,16 @@ const PREPARE: Readonly<Record<string, Prepare>> = {
   fcall: prepareFcall,
 };
 
-export const INVOKING_ROWS: readonly RunsAtOwner[] = INVOKING_COMMANDS.map(({ run: _, ...spec }) => {
-  const [base = "", readOnly] = spec.name.split("_");
-  return {
-    ...spec,
-    prepare: (context, args, followsChange = false) =>
-      PREPARE[base]!(context, args, readOnly ? "_ro" : "", followsChange),
-  };
-});
+export const INVOKING_ROWS: readonly RunsAtOwner<ClientSession>[] = INVOKING_COMMANDS.map(
+  ({ run: _, ...spec }) => {
+    const [base = "", readOnly] = spec.name.split("_");
+    return {
+      ...spec,
+      prepare: (context, args, followsChange = false) =>
+        PREPARE[base]!(context, args, readOnly ? "_ro" : "", followsChange),
+    };
+  },
+);
 
 async function loadScript(context: CommandContext, [, , text = ""]: Args): Promise<Reply> {
   const sha = sha1Hex(text);
@@ -130,11 +128,10 @@ function hasFlushMode(args: Args): boolean {
   return args.length === 2 || args.length === 3 && /^a?sync$/i.test(args[2]!);
 }
 
-function flushScripts(session: ClientSession, args: Args): Reply {
+async function flushScripts(session: ClientSession, args: Args): Promise<Reply> {
   if (!hasFlushMode(args)) throw new CommandError("ERR SCRIPT FLUSH only support SYNC|ASYNC option");
-  const { loaded, evaluated } = session.shared(Texts);
-  loaded.clear();
-  evaluated.clear();
+  await askPeers(session, "script|flush", []);
+  session.shared(Texts).flush();
   return OK;
 }
 
@@ -159,8 +156,7 @@ const SCRIPT_ROW = withSubcommands({
   exists: {
     arity: -3,
     usage: "<sha1> [<sha1> ...]",
-    run: (context, args) =>
-      args.slice(2).map((sha) => Number(context.shared(Texts).script(sha.toLowerCase()) !== undefined)),
+    run: (context, args) => scriptsExist(context, args.slice(2).map((sha) => sha.toLowerCase())),
   },
   flush: { arity: -2, usage: "[ASYNC|SYNC]", run: flushScripts },
   kill: { arity: 2, run: kill },

@@ -1,6 +1,7 @@
 /** WAIT, WAITAOF and TIME; the commands that tools probe a server with; and those that kv refuses, each with the way out. */
 
 import { timeoutOf } from "./client.ts";
+import { replicaCount } from "./replicas.ts";
 import { save } from "./save.ts";
 import { NO_REPLICAS } from "./sync.ts";
 import { always, verbatim, withSubcommands } from "./subcommands.ts";
@@ -16,16 +17,15 @@ import { REDIS_VERSION } from "../../keyspace/redis/version.ts";
 const WAIT_POLL_MS = 50;
 const group = "server";
 
-/** The replicas beside the owner that have every acknowledged write, in the slot that has the fewest. */
 async function replicasInSync({ account }: ClientSession): Promise<number> {
-  const { slots } = await account.client.ring();
-  return Math.max(0, Math.min(...slots.map(({ isr }) => isr.length)) - 1);
+  return replicaCount(await account.client.ring());
 }
 
 /** An acknowledged write is on all in-sync replicas already. So this waits only if there are too few of them. */
 async function awaitReplicas(session: ClientSession, wanted: number, timeout: string): Promise<number> {
   const { clock } = session.world, untilMs = clock.monotonicMs() + (timeoutOf(timeout) || Infinity);
   let count = await replicasInSync(session), unblocked: { error: CommandError | undefined } | undefined;
+  if (count >= wanted) return count;
   session.endWait = (error) => unblocked = { error };
   try {
     while (
@@ -41,21 +41,29 @@ async function awaitReplicas(session: ClientSession, wanted: number, timeout: st
   return count;
 }
 
-async function wait(session: ClientSession, args: Args): Promise<Reply> {
-  return await awaitReplicas(session, parseInteger(args[1]!), args[2]!);
+type Count = typeof awaitReplicas;
+
+async function wait(session: ClientSession, args: Args, count: Count): Promise<Reply> {
+  return await count(session, parseInteger(args[1]!), args[2]!);
 }
 
 /** The owner and those replicas have also fsynced it. */
-async function waitaof(session: ClientSession, args: Args): Promise<Reply> {
+async function waitaof(session: ClientSession, args: Args, count: Count): Promise<Reply> {
   parseIntegerIn(args[1]!, 0, 1);
-  return [1, await awaitReplicas(session, parseCount(args[2]!), args[3]!)];
+  return [1, await count(session, parseCount(args[2]!), args[3]!)];
 }
 
-/** A command whose last word is its timeout. In a MULTI that elapses at once. */
+/** In a MULTI or a script it does not wait. */
 function waiting(name: string, arity: number, run: typeof wait): SessionCommand {
-  const runInMulti: typeof wait = (session, args) =>
-    run(session, /^\d+$/.test(args.at(-1)!) ? args.with(-1, "1") : args);
-  return { name, arity, flags: ["noscript"], group: "generic", run, runInMulti };
+  const atOnce: Count = (session, _, timeout) => awaitReplicas(session, 0, timeout);
+  return {
+    name,
+    arity,
+    flags: [],
+    group: "generic",
+    run: (session, args) => run(session, args, awaitReplicas),
+    runInMulti: (session, args) => run(session, args, atOnce),
+  };
 }
 
 /** As in Redis, the connection closes without a reply. */

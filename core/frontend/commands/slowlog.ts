@@ -35,7 +35,7 @@ function reset(session: ClientSession): Reply {
 
 /** The row. */
 export const SLOWLOG_COMMAND: SessionCommand = withSubcommands(
-  { name: "slowlog", arity: -2, flags: ["admin", "noscript"], group: "server" },
+  { name: "slowlog", arity: -2, flags: ["admin"], group: "server" },
   {
     get: { arity: -2, usage: "[<count>]", run: get },
     len: { arity: 2, run: (session) => visibleTo(session).length },

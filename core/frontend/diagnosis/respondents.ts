@@ -1,4 +1,4 @@
-/** Answers the console, and the monitors at other front ends. Each user's router carries only that user's part. */
+/** Answers the console, and other front ends. Each user's router carries only that user's part. */
 
 import { accountOf } from "./call.ts";
 import type { Feed, FeedListener } from "./feed.ts";
@@ -7,7 +7,16 @@ import { decoded } from "./survey.ts";
 import type { Account } from "../command.ts";
 import type { ClientSession, Server } from "../session.ts";
 import type { Cancel } from "../../platform/ports.ts";
-import { Answer, type BusyClient, type FrontEndReport, Question } from "../../../proto/gen/kv/v1/survey.ts";
+import {
+  Answer,
+  type BusyClient,
+  type FrontEndReport,
+  type PeerCall,
+  Question,
+} from "../../../proto/gen/kv/v1/survey.ts";
+import { CLIENT_PARTS } from "../commands/client.ts";
+import { SCRIPT_PARTS } from "../commands/script_cache.ts";
+import { CommandError } from "../../keyspace/redis/reply.ts";
 
 /** Of each list in a report. */
 const ROWS_MAX = 50;
@@ -16,6 +25,20 @@ const TAP_MS = 10_000;
 const TAP_BYTES_MAX = 2 << 20;
 const TAPS_MAX = 32;
 const NO_LINES = { lines: [], lineCount: 0, tap: "" };
+const PARTS = new Map(Object.entries({ ...CLIENT_PARTS, ...SCRIPT_PARTS }));
+/** An answer must fit into one message. */
+const RESULT_BYTES_MAX = 3 << 20;
+
+function answerTo(server: Server, user: string, { frontEnd, title, words }: PeerCall): Answer {
+  try {
+    const items = frontEnd === server.id ? undefined : PARTS.get(title)?.(server, user, words);
+    const answer = { ...NO_LINES, result: items && { items } };
+    return Answer.encode(answer).finish().length > RESULT_BYTES_MAX ? NO_LINES : answer;
+  } catch (error) {
+    if (error instanceof CommandError) return NO_LINES;
+    throw error;
+  }
+}
 
 /** For sorting. */
 export function busiestFirst(a: BusyClient, b: BusyClient): number {
@@ -114,6 +137,7 @@ export class Respondents {
     const { server } = this, { clock, random } = server.world;
     // A monitor's ID begins with that of its front end, whose lines it has already.
     if (question === undefined || question.monitor.startsWith(server.id)) return NO_LINES;
+    if (question.call !== undefined) return answerTo(server, user, question.call);
     if (question.monitor === "") return { ...NO_LINES, report: reportOf(server, user) };
     const name = `${user} ${question.monitor}`, known = this.#taps.get(name);
     if (!known && [...this.#taps.values()].filter((tap) => tap.user === user).length === TAPS_MAX) {

@@ -1,6 +1,6 @@
 /** The flags and tips of COMMAND INFO that only clients and proxies go by. */
 
-import { words } from "../../acl/categories.ts";
+import { byCommand, categoriesOf, words } from "../../acl/categories.ts";
 import type { CommandSpec } from "../../keyspace/redis/command.ts";
 
 const SCRIPTS = "eval eval_ro evalsha evalsha_ro fcall fcall_ro";
@@ -35,8 +35,34 @@ const furtherFlags = lookup({
   allow_busy: EVEN_IF_BUSY,
 });
 
+/** Without `admin`, which goes with the category. A command stands for its other subcommands. */
+const OF_SUBCOMMANDS = byCommand({
+  "": "memory",
+  "readonly": "memory|usage object xinfo",
+  "write": "xgroup",
+  "write denyoom": "xgroup|create xgroup|createconsumer",
+  "write noscript": "function|delete function|flush",
+  "write denyoom noscript": "function|load function|restore",
+  "noscript": "function module script",
+  "noscript stale": "script|load",
+  "noscript allow_busy": "function|kill function|stats script|kill",
+  "noscript loading stale": "acl client config latency",
+  "pubsub loading stale": "pubsub",
+  "loading stale": "command help slowlog",
+});
+
+function flagsOfSubcommand(command: CommandSpec, subcommand: string): string[] {
+  const own = OF_SUBCOMMANDS.get(`${command.name}|${subcommand}`) ??
+    OF_SUBCOMMANDS.get(subcommand === "help" ? subcommand : command.name) ?? command.flags;
+  return [...new Set([...categoriesOf(command, subcommand).filter((name) => name === "admin"), ...own])];
+}
+
 /** Redis keeps `may_replicate` to itself. */
-export function reportedFlags({ name, flags, findKeys }: CommandSpec): string[] {
+export function reportedFlags(command: CommandSpec, subcommand = ""): string[] {
+  const { name, flags, findKeys, subcommands } = command;
+  if (subcommands !== undefined) {
+    return subcommands.has(subcommand) ? flagsOfSubcommand(command, subcommand) : [];
+  }
   const own = flags.filter((flag) => flag !== "may_replicate");
   return [...own, ...furtherFlags(name), ...findKeys === undefined ? [] : ["movablekeys"]];
 }

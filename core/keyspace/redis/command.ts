@@ -6,6 +6,7 @@ import type { RowType } from "../rows.ts";
 import type { Steps } from "../steps.ts";
 import type { Protocol, Reply } from "./reply.ts";
 import type { Trace } from "./trace.ts";
+import type { Relayed } from "../../../proto/gen/kv/v1/redis.ts";
 
 /** A command's name and arguments, as binary strings. */
 export type Args = readonly string[];
@@ -29,6 +30,8 @@ export interface Session extends Context {
   commandNamed(name: string): RedisCommand | undefined;
   /** The texts of scripts that came with the command. */
   readonly scripts: readonly string[];
+  /** See `RedisUnit.relayed`. */
+  relayed: Relayed | undefined;
 }
 
 /** `core/acl` implements it. Each call has a valid arity. */
@@ -141,9 +144,13 @@ export class Blocked {
   ) {}
 }
 
-/** The node lacks a script that was named by its SHA-1. Nothing is done, and the front end sends the text. */
+/** The node lacks a script's text, or the reply to one of its calls. Nothing is done, and the front end sends that. */
 export class ScriptMissing extends Abort {
   override name = "ScriptMissing";
+  /** @param call see `NotDone.needsReply` */
+  constructor(message: string, readonly call?: string) {
+    super(message);
+  }
 }
 
 /** The keys that a command declares. */
@@ -159,7 +166,7 @@ export function keysOf({ keys, findKeys }: CommandSpec, args: Args): readonly st
 }
 
 /** Whether the command has an acceptable number of words. */
-export function hasArity({ arity }: CommandSpec, args: Args): boolean {
+export function hasArity({ arity }: Pick<CommandSpec, "arity">, args: Args): boolean {
   return arity < 0 ? args.length >= -arity : args.length === arity;
 }
 

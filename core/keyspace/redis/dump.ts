@@ -34,7 +34,9 @@ function* hashItems(session: Session, key: string): Generator<Item> {
 export function* groupItems(stream: Stream): Generator<Item> {
   for (const group of Group.all(stream)) {
     yield { section: "groups", words: [group.name, formatId(group.lastId), `${group.entriesRead ?? ""}`] };
-    for (const { name } of group.consumers()) yield { section: "consumers", words: [group.name, name] };
+    for (const { name, seenMs } of group.consumers()) {
+      yield { section: "consumers", words: [group.name, name], seenMs };
+    }
     for (const { consumer, id, deliveredMs, deliveries } of group.pendingRange()) {
       yield {
         section: "pending",

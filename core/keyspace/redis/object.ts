@@ -24,7 +24,6 @@ const EMBEDDED_BYTES_MAX = 44;
 
 /** Redis' defaults: the most members of a listpack, and the longest name or value in it. */
 const PACKED_FIELDS_MAX = 512;
-const PACKED_MEMBERS_MAX = 128;
 const PACKED_BYTES_MAX = 64;
 const PACKED_LIST_BYTES_MAX = 8 << 10;
 /** The entries of a tree that MEMORY USAGE looks at: by default, and at most. */
@@ -52,12 +51,8 @@ function encodingOf(row: Row, session: Session, key: string): string {
       if (isIntegerSet(set.size, Iterator.from(set).map(({ name }) => name))) return "intset";
       return set.isListed ? "listpack" : "hashtable";
     }
-    case RowType.SortedSet: {
-      const set = SortedSet.open(session, key);
-      const isPacked = set.size <= PACKED_MEMBERS_MAX &&
-        Iterator.from(set).every(({ name }) => isShort(name));
-      return isPacked ? "listpack" : "skiplist";
-    }
+    case RowType.SortedSet:
+      return SortedSet.open(session, key).isPackedWith([]) ? "listpack" : "skiplist";
     case RowType.List: {
       let bytes = 0;
       const { tree } = new StoredCollection(session, key, row.type, row);

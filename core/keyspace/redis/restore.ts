@@ -14,34 +14,45 @@ import { parseExpiry, TIME_FORMS } from "./expiry.ts";
 import { parseInteger } from "./numbers.ts";
 import { OptionCursor } from "./options.ts";
 import { CommandError, OK, type Reply } from "./reply.ts";
+import type { KeyUse } from "../rows.ts";
+import type { ConsumerTimes } from "../serial/read_stream.ts";
+import { requireGroup } from "./streams/group.ts";
+import { Stream } from "./streams/stream.ts";
 
-/** IDLETIME and FREQ are only checked: accesses are not logged. */
-function parseOptions(args: Args): { mayReplace: boolean; isAbsolute: boolean } {
-  let [mayReplace, isAbsolute, hint] = [false, false, ""];
+function parseOptions(
+  args: Args,
+): { mayReplace: boolean; isAbsolute: boolean; use: Partial<KeyUse> | undefined } {
+  let mayReplace = false, isAbsolute = false, use: Partial<KeyUse> | undefined;
   for (const cursor = new OptionCursor(args, 4); cursor.hasMore;) {
     if (cursor.accept("replace")) mayReplace = true;
     else if (cursor.accept("absttl")) isAbsolute = true;
-    else if (hint !== "freq" && cursor.accept("idletime", 1)) {
-      hint = "idletime";
-      if (parseInteger(cursor.next()) < 0) throw new CommandError("ERR Invalid IDLETIME value, must be >= 0");
-    } else if (hint !== "idletime" && cursor.accept("freq", 1)) {
-      hint = "freq";
+    else if (use?.frequency === undefined && cursor.accept("idletime", 1)) {
+      const seconds = parseInteger(cursor.next());
+      use = { idleMs: 1000 * seconds };
+      if (seconds < 0) throw new CommandError("ERR Invalid IDLETIME value, must be >= 0");
+    } else if (use?.idleMs === undefined && cursor.accept("freq", 1)) {
       const frequency = parseInteger(cursor.next());
+      use = { frequency };
       if (frequency < 0 || frequency > 255) {
         throw new CommandError("ERR Invalid FREQ value, must be >= 0 and <= 255");
       }
     } else throw syntaxError();
   }
-  return { mayReplace, isAbsolute };
+  return { mayReplace, isAbsolute, use };
 }
 
 /** The commands that store the payload's value under an absent key. */
-function* callsFor(session: Session, key: string, payload: string): Steps<Args[]> {
+function* callsFor(
+  session: Session,
+  key: string,
+  payload: string,
+  consumers: ConsumerTimes[],
+): Steps<Args[]> {
   // It may be compressed to a small share of its content.
   session.spend(payload.length >> 3);
   const { input, version = 0 } = openPayload(payload) ?? {};
   if (input === undefined) throw new CommandError(BAD_PAYLOAD);
-  const findings: Findings = { obstacle: undefined, differences: new Set() }, calls: Args[] = [];
+  const findings: Findings = { obstacle: undefined, differences: new Set(), consumers }, calls: Args[] = [];
   try {
     const code = input.byte();
     if (code === ValueType.String) return [["SET", key, input.word()]];
@@ -75,21 +86,31 @@ function* runQuietly(session: Session, calls: readonly Args[]): Steps<void> {
   }
 }
 
+/** No command sets these times. */
+function* backdate(stream: Stream, consumers: readonly ConsumerTimes[]): Steps<void> {
+  for (const { group, name, seenMs, activeMs } of consumers) {
+    yield requireGroup(stream, group).setTimes(name, seenMs, activeMs);
+  }
+  stream.save();
+}
+
 function* restore(session: Session, args: Args): Steps<Reply> {
-  const [{ rows, db }, key, { mayReplace, isAbsolute }] = [session, args[1]!, parseOptions(args)];
+  const [{ rows, db }, key, { mayReplace, isAbsolute, use }] = [session, args[1]!, parseOptions(args)];
   const existed = rows.head(db, key) !== undefined;
   if (existed && !mayReplace) throw new CommandError("BUSYKEY Target key name already exists.");
   if (parseInteger(args[2]!) < 0) throw new CommandError("ERR Invalid TTL value, must be >= 0");
   const expiry = args[2] === "0"
     ? undefined
     : parseExpiry(session, args, args[2]!, isAbsolute ? TIME_FORMS.pxat : TIME_FORMS.px, true);
-  const calls = yield* callsFor(session, key, args[3]!);
+  const consumers: ConsumerTimes[] = [], calls = yield* callsFor(session, key, args[3]!, consumers);
   if (expiry?.isPast) return deleteKey(session, key), OK;
   yield* runQuietly(session, [
     ["DEL", key],
     ...calls,
     ...expiry ? [["PEXPIREAT", key, `${expiry.atMs}`]] : [],
   ]);
+  if (consumers.length > 0) yield* backdate(new Stream(session, key), consumers);
+  if (use !== undefined) rows.setUse?.(db, key, use);
   if (!existed) session.notify("n", "new", db, key);
   session.notify("g", "restore", db, key);
   return OK;

@@ -46,6 +46,7 @@ export function openSession(
     rights: undefined,
     isInScript: false,
     scripts,
+    relayed: undefined,
     isWoken: false,
     trace: undefined,
     commandNamed,
@@ -133,6 +134,7 @@ export function runUnit(
   const protocol = unit.protocol === 3 ? 3 : 2;
   const session = openSession(context, unit.db, protocol, scripts);
   session.rights = rights;
+  session.relayed = unit.relayed;
   session.isWoken = unit.awaited !== undefined;
   if (unit.isMonitored) session.trace = new Trace(true);
   context.rows.lookups?.().reset();

@@ -23,6 +23,8 @@ export interface Item {
   readonly words: readonly string[];
   /** Of a hash's field with a TTL: Unix time, in whole milliseconds. */
   readonly expiresMs?: number | undefined;
+  /** Of a consumer, if it is known: when it was last seen, likewise. */
+  readonly seenMs?: number;
 }
 
 /** The parts of a collection follow each other directly. */

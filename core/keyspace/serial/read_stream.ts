@@ -11,8 +11,22 @@ type Id = bigint;
 
 const ID_BYTES = 16;
 
+/** In Unix time. */
+export interface ConsumerTimes {
+  readonly group: string;
+  readonly name: string;
+  readonly seenMs: number;
+  /** -1: never. */
+  readonly activeMs: number;
+}
+
 /** In memory are one node of entries, and the groups with their pending entries. */
-export function* readStream(input: Input, type: number, differences: Set<string>): Generator<Item> {
+export function* readStream(
+  input: Input,
+  type: number,
+  differences: Set<string>,
+  times?: ConsumerTimes[],
+): Generator<Item> {
   const entriesAt = input.position;
   for (let strings = 2 * input.length(); strings > 0; strings--) input.string();
   const [length, lastId] = [input.length(), readId(input)];
@@ -21,7 +35,7 @@ export function* readStream(input: Input, type: number, differences: Set<string>
     ? [readId(input), readId(input), input.length()]
     : [0n, 0n, length];
   const groups: Item[][] = [];
-  for (let left = input.length(); left > 0; left--) groups.push(readGroup(input, type, differences));
+  for (let left = input.length(); left > 0; left--) groups.push(readGroup(input, type, differences, times));
   if (new Set(groups.map(([group]) => group!.words[0])).size < groups.length) damaged("a group occurs twice");
   if (type >= ValueType.StreamWithProducers) skipProducers(input, differences);
   for (const section of ["groups", "consumers", "pending"]) {
@@ -73,7 +87,7 @@ function* readNode(base: Id, bytes: Uint8Array): Generator<{ id: Id; words: stri
 }
 
 /** The group's own item comes first. */
-function readGroup(input: Input, type: number, differences: Set<string>): Item[] {
+function readGroup(input: Input, type: number, differences: Set<string>, times?: ConsumerTimes[]): Item[] {
   const [name, lastId] = [input.word(), textOf(readId(input))];
   const read = type >= ValueType.StreamWithCounters ? input.uint64() : UNKNOWN_COUNT;
   const items: Item[] = [{
@@ -89,7 +103,9 @@ function readGroup(input: Input, type: number, differences: Set<string>): Item[]
     for (let left = input.length(); left > 0; left--) consumers.set(textOf(rawId(input)), consumer);
   };
   for (let left = input.length(); left > 0; left--) {
-    const [consumer, _times] = [input.word(), input.bytes(type >= ValueType.StreamWithActiveTimes ? 16 : 8)];
+    const [consumer, seenMs] = [input.word(), readTime(input)];
+    const activeMs = type >= ValueType.StreamWithActiveTimes ? readTime(input) : seenMs;
+    times?.push({ group: name, name: consumer, seenMs, activeMs });
     items.push({ section: "consumers", words: [name, consumer] });
     assignTo(consumer);
   }
@@ -114,6 +130,10 @@ function skipProducers(input: Input, differences: Set<string>): void {
     }
   }
   const [_added, _duplicates] = [input.length(), input.length()];
+}
+
+function readTime(input: Input): number {
+  return Math.min(Number(input.view(8).getBigInt64(0, true)), Number.MAX_SAFE_INTEGER);
 }
 
 function readId(input: Input): Id {

@@ -1,6 +1,6 @@
 /** Reads the value of a key in an RDB file, in any encoding. */
 
-import { readStream } from "./read_stream.ts";
+import { type ConsumerTimes, readStream } from "./read_stream.ts";
 import type { CollectionType, Item } from "./parts.ts";
 import { doubleOf, formatDouble } from "../redis/numbers.ts";
 import { damaged, RdbError, ValueType } from "../../rdb/format.ts";
@@ -11,6 +11,8 @@ import { intset, listpack, type Words, ziplist, zipmap } from "../../rdb/packed.
 export interface Findings {
   /** Why kv cannot store the key. */
   obstacle: string | undefined;
+  /** If present, it gets those of a stream. */
+  readonly consumers?: ConsumerTimes[];
   readonly differences: Set<string>;
 }
 
@@ -140,7 +142,10 @@ function skipArray(input: Input): string {
 }
 
 function stream(code: number): [number, Encoding] {
-  return [code, { type: "stream", read: (input, { differences }) => readStream(input, code, differences) }];
+  return [code, {
+    type: "stream",
+    read: (input, { differences, consumers }) => readStream(input, code, differences, consumers),
+  }];
 }
 
 const COMMON: readonly [number, Encoding][] = [

@@ -22,8 +22,8 @@ const NODE_ENTRIES_MAX = 100;
 interface Group {
   readonly head: string;
   readonly pending: string[];
-  /** The pending IDs, by consumer. */
-  readonly consumers: Map<string, string[]>;
+  /** By name, with their pending IDs. */
+  readonly consumers: Map<string, { readonly seen: string; readonly ids: string[] }>;
 }
 
 /** It keeps the groups until the stream's last item. */
@@ -34,7 +34,7 @@ export class StreamEncoder implements Encoder {
   #firstId: string | undefined;
   readonly #groups = new Map<string, Group>();
 
-  /** @param nowMs when the consumers count as last seen */
+  /** @param nowMs when the consumers count as last seen, unless their items say */
   constructor(private readonly nowMs: number) {}
 
   get head(): string {
@@ -49,9 +49,9 @@ export class StreamEncoder implements Encoder {
     for (let at = 0; at < entries.length; at += NODE_ENTRIES_MAX, this.#nodes++) {
       text += encodeNode(entries.slice(at, at + NODE_ENTRIES_MAX));
     }
-    for (const { section, words } of items) {
+    for (const { section, words, seenMs = this.nowMs } of items) {
       if (section === "groups") this.#addGroup(words);
-      else if (section === "consumers" || section === "pending") this.#addToGroup(words);
+      else if (section === "consumers" || section === "pending") this.#addToGroup(words, seenMs);
       else if (section === "state") text += this.#end(words);
     }
     return text;
@@ -62,20 +62,19 @@ export class StreamEncoder implements Encoder {
     this.#groups.set(name!, { head, pending: [], consumers: new Map() });
   }
 
-  #addToGroup([group, consumer, id, atMs, deliveries]: readonly string[]): void {
+  #addToGroup([group, consumer, id, atMs, deliveries]: readonly string[], seenMs: number): void {
     const { pending, consumers } = known(this.#groups.get(group!), "the group of a consumer");
-    const own = consumers.get(consumer!) ?? [];
+    const own = consumers.get(consumer!) ?? { seen: littleEndian(Math.floor(seenMs), 8), ids: [] };
     consumers.set(consumer!, own);
     if (id === undefined) return;
-    own.push(rawId(id));
+    own.ids.push(rawId(id));
     pending.push(rawId(id) + littleEndian(BigInt(atMs!), 8) + encodeLength(BigInt(deliveries!)));
   }
 
   #end([lastId, added, maxDeletedId]: readonly string[]): string {
-    const seen = littleEndian(Math.floor(this.nowMs), 8);
     const groups = [...this.#groups.values()].map(({ head, pending, consumers }) =>
       head + counted(pending) +
-      counted([...consumers].map(([name, ids]) => encodeString(name) + seen + counted(ids)))
+      counted([...consumers].map(([name, { seen, ids }]) => encodeString(name) + seen + counted(ids)))
     );
     const ids = [lastId, this.#firstId, maxDeletedId].map((id) => encodeId(id || "0-0")).join("");
     return encodeLength(this.#length) + ids + encodeLength(BigInt(added || this.#length)) + counted(groups);

@@ -5,6 +5,7 @@ import { copyOf } from "../../platform/bytes.ts";
 import { KvError } from "../../platform/errors.ts";
 import type { Caller, Clock } from "../../platform/ports.ts";
 import type { Attendance } from "../../../proto/gen/kv/v1/redis.ts";
+import { Question as QuestionMessage } from "../../../proto/gen/kv/v1/survey.ts";
 
 const ANSWER_MS = 1000;
 const QUESTION_BYTES_MAX = 1024;
@@ -39,7 +40,31 @@ class Attendee {
   }
 }
 
-/** The node reads neither questions nor answers. It decides whose routers a question reaches. */
+function titleOf(question: Uint8Array): string | undefined {
+  try {
+    return QuestionMessage.decode(question).call?.title;
+  } catch {
+    // No front end can read it either.
+    return undefined;
+  }
+}
+
+/** The one user whose routers the question may reach; undefined: all. Throws KvError if it is refused. */
+function onlyUserFor(caller: Caller, question: Uint8Array): string | undefined {
+  const rights = permissionsOf(caller), title = titleOf(question);
+  if (rights === undefined) return undefined;
+  if (title === undefined) {
+    if (rights.mayDiagnose) return rights.seesAllCommands ? undefined : rights.name;
+    throw new KvError("forbidden", `the user ${rights.name} may run neither SLOWLOG GET nor MONITOR`);
+  }
+  if (!rights.mayRunAny([title])) {
+    throw new KvError("forbidden", `the user ${rights.name} may not run this command`);
+  }
+  // All users share the script cache.
+  return rights.isAdmin || !title.startsWith("client|") ? undefined : rights.name;
+}
+
+/** The node reads no answers. It decides whose routers a question reaches. */
 export class Surveys {
   /** Both by stream. */
   readonly #attendees = new Map<object, Attendee>();
@@ -68,10 +93,7 @@ export class Surveys {
 
   /** Resolves within a second, with the answers and their size. Throws KvError if it is refused. */
   ask(stream: object, caller: Caller, question: Uint8Array): Promise<[Attendance[], number]> {
-    const rights = permissionsOf(caller);
-    if (rights?.mayDiagnose === false) {
-      throw new KvError("forbidden", `the user ${rights.name} may run neither SLOWLOG GET nor MONITOR`);
-    }
+    const only = onlyUserFor(caller, question);
     const running = this.#running.get(stream) ?? 0;
     if (question.length > QUESTION_BYTES_MAX || running === SURVEYS_MAX) {
       throw new KvError(
@@ -82,7 +104,7 @@ export class Surveys {
     this.#running.set(stream, running + 1);
     let bytes = 0;
     const answers = this.#attendees.values()
-      .filter(({ names }) => rights === undefined || rights.seesAllCommands || names.user === rights.name)
+      .filter(({ names }) => only === undefined || names.user === only)
       .map(async (attendee) => {
         const given = attendee.isLate ? undefined : await this.#askOne(attendee, copyOf(question));
         const answer = bytes < ANSWER_BYTES_MAX ? given : undefined;

@@ -10,6 +10,9 @@ const TICK_MASK = 2 ** 31 - 1;
 /** Redis' logarithmic counter, with its default settings. */
 const FREQUENCY = { initial: 5, max: 255, factor: 10, decayMs: 60_000 };
 
+/** That of a new key. */
+export const FIRST_USE: KeyUse = { idleMs: 0, frequency: FREQUENCY.initial };
+
 export class KeyUses {
   /** By row: twice the tick of the last use, plus 1 if a transaction wrote it. */
   readonly #times: Uint32Array[] = [];
@@ -59,8 +62,14 @@ export class KeyUses {
     return { idleMs: this.idleMs(row), frequency: this.frequency(row) };
   }
 
-  #set(row: number, count: number, byTransaction: boolean): void {
+  /** A longer idle time than half the range is cut, so that it does not wrap soon. */
+  assign(row: number, { idleMs, frequency }: KeyUse): void {
+    const tick = this.#tick - Math.min(Math.ceil(idleMs / TICK_MS), TICK_MASK >> 1) & TICK_MASK;
+    this.#set(row, frequency, this.isByTransaction(row), tick);
+  }
+
+  #set(row: number, count: number, byTransaction: boolean, tick = this.#tick): void {
     this.#counts[row >> CHUNK_BITS]![row & ROW_MASK] = count;
-    this.#times[row >> CHUNK_BITS]![row & ROW_MASK] = 2 * this.#tick + Number(byTransaction);
+    this.#times[row >> CHUNK_BITS]![row & ROW_MASK] = 2 * tick + Number(byTransaction);
   }
 }

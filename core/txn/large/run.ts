@@ -126,9 +126,10 @@ export class LargeRun {
     const ending = yield* this.#settled(this.#worker!.run(unit, source));
     if (ending.kind === "done") return yield* this.#finish(holder, ending);
     yield* this.#replyUnlogged([{
-      result: ending.kind === "refused"
-        ? { $case: "refused", refused: ending.error }
-        : { $case: "notDone", notDone: { age: ageOf(pending.priority), needsScript: true } },
+      result: ending.kind === "refused" ? { $case: "refused", refused: ending.error } : {
+        $case: "notDone",
+        notDone: { age: ageOf(pending.priority), needsScript: true, needsReply: ending.call },
+      },
     }]);
   }
 

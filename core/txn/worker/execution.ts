@@ -95,7 +95,7 @@ export class Execution {
       this.hold(this.#reply.length);
     } catch (error) {
       if (error instanceof Interrupted) return error;
-      if (error instanceof ScriptMissing) return { kind: "needs-script" };
+      if (error instanceof ScriptMissing) return { kind: "needs-script", call: error.call };
       if (error instanceof Refusal) return { kind: "refused", code: error.code, message: error.message };
       const stack = (error as Error).stack ?? "";
       return { kind: "refused", code: "internal", message: `internal error: ${messageOf(error)}`, stack };

@@ -66,7 +66,7 @@ export interface Done {
 
 export type Ending =
   | Done
-  | { readonly kind: "needs-script" }
+  | { readonly kind: "needs-script"; readonly call?: string | undefined }
   /** For `CommandResult.refused`. */
   | { readonly kind: "refused"; readonly error: ErrorDetail };
 

@@ -9,10 +9,11 @@ import { LARGE } from "./large.ts";
 import { LUA } from "./lua.ts";
 import { SCRIPTING } from "./scripting.ts";
 import { PAYLOADS } from "./payloads.ts";
+import { INTROSPECTION } from "./introspection.ts";
 
 /** These need only a keyspace. */
 export const OF_KEYSPACE = [...await drawnDialogues(), CONDITIONS, LARGE, LUA, PAYLOADS];
 /** These need a front end and its cluster. */
-export const OF_CLUSTER = [FRONT_END, SCRIPTING, DATABASES];
+export const OF_CLUSTER = [FRONT_END, SCRIPTING, DATABASES, INTROSPECTION];
 /** ACL needs real servers: those of the simulation admit everybody. */
 export const DIALOGUES = [...OF_KEYSPACE, ...OF_CLUSTER, ACL];

@@ -2,7 +2,7 @@
 
 import { sameShape, unordered } from "../family.ts";
 import { FAR_SECONDS as T } from "../times.ts";
-import { type Dialogue, say } from "../transcript.ts";
+import { type Ask, type Dialogue, say } from "../transcript.ts";
 
 const LONG = "v".repeat(70);
 
@@ -34,6 +34,17 @@ const OPTIONS = [
   "0 idletime 5",
 ];
 
+async function consumerTimes(ask: Ask): Promise<void> {
+  await say(ask, "xgroup createconsumer k g idle");
+  await ask(["restore", "to", 0, (await ask(sameShape(["dump", "k"]))).reply.text!, "replace"]);
+  const times = (index: number) =>
+    `local all = redis.call('xinfo', 'stream', 'to', 'full') local group = all[#all][1]
+    return {group[#group][1][${index}], group[#group][2][${index}]}`;
+  const [seen, active] = [times(4), times(6)];
+  const again = "redis.call('restore', 'to', 0, redis.call('dump', 'to'), 'replace')";
+  for (const script of [seen, active, `${again} ${seen}`]) await ask(["eval", script, 0]);
+}
+
 export const PAYLOADS: Dialogue = {
   name: "payloads",
   async play(ask) {
@@ -43,6 +54,7 @@ export const PAYLOADS: Dialogue = {
       await ask(["restore", "to", 0, await dump(), "replace"]);
       await say(ask, show!, unordered);
     }
+    await consumerTimes(ask);
     await say(ask, "dump absent; set k v; restore to 0 x replace; type to");
     const payload = await dump();
     for (const [ttl, ...options] of OPTIONS.map((text) => text.split(" "))) {

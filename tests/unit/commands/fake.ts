@@ -102,6 +102,7 @@ export class FakeClient implements Client {
       return await this.ring();
     },
     setFollowing: () => this.ring(),
+    setKeyspaceEvents: () => this.ring(),
     setMaxmemory: () => this.ring(),
     acceptRing: async (from) => {
       await this.#ask(`accept ${from?.id ?? "the newest"}`);

@@ -147,6 +147,7 @@ export class FrontWorld {
     };
     const keyspaceEvents = {
       text: "",
+      adopt() {},
       set: (text: string) => Promise.resolve(void (keyspaceEvents.text = text)),
     };
     world.frontEnd = await FrontEnd.start({

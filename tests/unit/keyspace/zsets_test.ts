@@ -76,12 +76,13 @@ Deno.test("a sorted set that grows and shrinks equals a sorted array, in both tr
   }
 });
 
-Deno.test("scores sort as numbers, and -0 sorts as 0 but keeps its sign", () => {
+Deno.test("scores sort as numbers, and -0 sorts as 0, and keeps its sign where Redis has no listpack", () => {
   const scores = [-Infinity, -1e308, -1, -5e-324, 0, -0, 0, 5e-324, 1 - 2 ** -53, 1, 2 ** 53, Infinity];
   for (const padding of [0, 300]) {
     const keyspace = new MemoryKeyspace();
     const pairs = scores.map((score, i): Pair => [String.fromCharCode(97 + i).padEnd(padding), score]);
     for (const [name, score] of pairs.toReversed()) keyspace.call("zadd", "z", formatDouble(score), name);
+    if (padding === 0) pairs[5] = ["f", 0];
     assertEquals(keyspace.call("zrange z 0 -1 withscores"), flat(pairs));
     for (const [name, score] of pairs) {
       const text = formatDouble(score);

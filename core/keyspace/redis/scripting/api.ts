@@ -1,6 +1,6 @@
 /** The table `redis` that scripts see, `os.clock`, and Redis' variant of `pcall`. */
 
-import { denialText } from "../denial.ts";
+import { arityIn, denialInScript, refusalInScript, relayedReply } from "./calls.ts";
 import { GLOBALS, type Lua, REGISTRY, Type } from "../../../lua/state.ts";
 import { sha1Hex } from "../../../platform/sha1.ts";
 import { type Args, hasArity, mayWrite, type Session } from "../command.ts";
@@ -87,11 +87,13 @@ export class RedisApi {
   #call(lua: Lua, raisesErrors: boolean): number {
     const { session, isReadOnly, trial } = this.#invocation(lua, "call/pcall");
     const args = argumentsOf(lua);
-    const refusal = typeof args === "string" ? args : refusalOf(session, args, isReadOnly);
     const fuelBefore = session.spent(), missesBefore = session.rows.missCount();
-    let reply: Reply = refusal === undefined ? session.call(args as Args) : { type: "error", text: refusal };
+    const early = typeof args === "string"
+      ? errorOf(args)
+      : replyAhead(session, args, isReadOnly, raisesErrors);
+    let reply = early === undefined ? session.call(args as Args) : early;
     const fuel = session.spent() - fuelBefore, hasMissed = session.rows.missCount() > missesBefore;
-    if (refusal === undefined) reply = trial.replyTo(args as Args, reply, hasMissed, fuel);
+    if (early === undefined) reply = trial.replyTo(args as Args, reply, hasMissed, fuel);
     lua.machine.worked(fuel);
     lua.top = 0;
     pushReply(lua, reply, session.protocol);
@@ -159,18 +161,29 @@ function argumentsOf(lua: Lua): Args | string {
   return args;
 }
 
-function refusalOf(session: Session, args: Args, isReadOnly: boolean): string | undefined {
-  const command = session.commandNamed(args[0]!);
-  if (command === undefined) return "ERR Unknown Redis command called from script";
-  if (!hasArity(command, args)) return "ERR Wrong number of args calling Redis command from script";
-  if (command.flags.includes("noscript")) return "ERR This Redis command is not allowed from script";
-  const denial = session.rights?.denialAhead(command, args);
+function errorOf(text: string): Reply {
+  return { type: "error", text };
+}
+
+/** The reply to a call that does not run here; undefined if it does. */
+function replyAhead(
+  session: Session,
+  args: Args,
+  isReadOnly: boolean,
+  raisesErrors: boolean,
+): Reply | undefined {
+  const command = session.commandNamed(args[0]!), { rights } = session;
+  if (command === undefined || arityIn(command, args) === undefined) return relayedReply(session, args);
+  const refusal = refusalInScript(command, args);
+  if (refusal !== undefined) return errorOf(refusal);
+  // In `redis.call` a missing grant undoes the whole script.
+  const denial = raisesErrors ? rights?.denialAhead(command, args) : rights?.denial(command, args);
   if (denial !== undefined) {
     (session.trace ??= new Trace(false)).denied(denial);
-    return `ERR ACL failure in script: ${denialText(session.rights!.name, denial)}`;
+    return errorOf(denialInScript(rights!.name, denial));
   }
-  if (isReadOnly && mayWrite(command)) return "ERR Write commands are not allowed from read-only scripts.";
-  return undefined;
+  if (!isReadOnly || !mayWrite(command)) return undefined;
+  return errorOf("ERR Write commands are not allowed from read-only scripts.");
 }
 
 /** An error of `redis.call` is a table. For scripts that predate Redis 7, `pcall` returns its text. */

@@ -127,6 +127,12 @@ export class Group {
     return { number, name };
   }
 
+  /** The consumer must exist. */
+  setTimes(name: string, seenMs: number, activeMs: number): void {
+    const words = [this.consumer(name)!.number, Math.max(0, seenMs), Math.max(NEVER, activeMs), ""];
+    this.stream.index.set(`${this.#prefix}c${name}`, encodeWords(words));
+  }
+
   /** The consumer has asked for entries in vain. Returns whether that has changed the stream. */
   meetIdle(name: string): boolean {
     const { nowMs, session } = this.stream, seenMs = this.consumer(name)?.seenMs ?? -Infinity;

@@ -26,6 +26,10 @@ const REBUILD_BYTES = { perChange: 256, max: 512 << 10 };
 /** Redis scans a set of this many members in one call, in order, whatever the count. */
 const WHOLE_SCAN_MAX = 128;
 const WHOLE_SCAN_BYTES_MAX = 16 << 10;
+/** Redis' defaults. */
+const PACKED = { members: 128, bytes: 64 };
+
+const isNegativeZero = ({ score }: Scored) => Object.is(score, -0);
 
 /** Unless it says otherwise, a method costs O(log n) for each member. Changes are written by {@link save}. */
 export class SortedSet implements Iterable<Scored> {
@@ -117,6 +121,14 @@ export class SortedSet implements Iterable<Scored> {
     return members;
   }
 
+  /** Whether Redis would keep it in a listpack, which has no -0. */
+  isPackedWith(added: readonly Scored[]): boolean {
+    if (Math.max(this.size, added.length) > PACKED.members) return false;
+    const isShort = ({ name }: Scored) => name.length <= PACKED.bytes;
+    return added.every(isShort) && Iterator.from(this).every(isShort) &&
+      new Set([...this, ...added].map(({ name }) => name)).size <= PACKED.members;
+  }
+
   /** Adds members, or changes their scores. */
   setAll(scores: ReadonlyMap<string, number>): void {
     const members: Scored[] = [];
@@ -124,6 +136,9 @@ export class SortedSet implements Iterable<Scored> {
       checkElementBytes(this.stored.session, name.length);
       members.push({ name, score });
     });
+    if (members.some(isNegativeZero) && this.isPackedWith(members)) {
+      members.forEach(({ name, score }, i) => members[i] = { name, score: score + 0 });
+    }
     if (this.size === 0) return this.#rebuild(members);
     const kept = this.#keptForRebuild(scores.size, this.size, [this], (name) => !scores.has(name));
     if (kept !== undefined) return this.#rebuild(members.concat(kept));

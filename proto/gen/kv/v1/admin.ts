@@ -137,6 +137,10 @@ export interface SetMaxmemoryRequest {
   isConfigured?: boolean | undefined;
 }
 
+export interface SetKeyspaceEventsRequest {
+  classes: string;
+}
+
 export interface SetFollowingRequest {
   /** Absent: the cluster takes writes again. */
   following?:
@@ -1073,6 +1077,40 @@ export const SetMaxmemoryRequest = {
   },
 };
 
+function createBaseSetKeyspaceEventsRequest(): SetKeyspaceEventsRequest {
+  return { classes: "" };
+}
+
+export const SetKeyspaceEventsRequest = {
+  encode(message: SetKeyspaceEventsRequest, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.classes !== "") {
+      writer.uint32(10).string(message.classes);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: SetKeyspaceEventsRequest): SetKeyspaceEventsRequest {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseSetKeyspaceEventsRequest();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          message.classes = reader.string();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
 function createBaseSetFollowingRequest(): SetFollowingRequest {
   return { following: undefined, replaces: "" };
 }
@@ -1196,6 +1234,15 @@ export const AdminDefinition = {
     setMaxmemory: {
       name: "SetMaxmemory",
       requestType: SetMaxmemoryRequest,
+      requestStream: false,
+      responseType: Ring,
+      responseStream: false,
+      options: {},
+    },
+    /** To the active master: choose the keyspace notifications of all front ends. */
+    setKeyspaceEvents: {
+      name: "SetKeyspaceEvents",
+      requestType: SetKeyspaceEventsRequest,
       requestStream: false,
       responseType: Ring,
       responseStream: false,

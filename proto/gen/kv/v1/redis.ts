@@ -231,7 +231,18 @@ export interface RedisUnit {
     | boolean
     | undefined;
   /** From level 4 on. */
-  replay?: Replay | undefined;
+  replay?:
+    | Replay
+    | undefined;
+  /** Absent: the front end answers no calls of scripts. */
+  relayed?: Relayed | undefined;
+}
+
+/** The calls of a unit's scripts that the front end has answered, such as INFO. See NotDone.needs_reply. */
+export interface Relayed {
+  calls: string[];
+  /** One for each call: a Reply of core/keyspace/redis/reply.ts, as JSON. */
+  replies: string[];
 }
 
 /**
@@ -1581,6 +1592,7 @@ function createBaseRedisUnit(): RedisUnit {
     isFlush: undefined,
     isLong: undefined,
     replay: undefined,
+    relayed: undefined,
   };
 }
 
@@ -1633,6 +1645,9 @@ export const RedisUnit = {
     }
     if (message.replay !== undefined) {
       Replay.encode(message.replay, writer.uint32(178).fork()).ldelim();
+    }
+    if (message.relayed !== undefined) {
+      Relayed.encode(message.relayed, writer.uint32(258).fork()).ldelim();
     }
     return writer;
   },
@@ -1758,6 +1773,59 @@ export const RedisUnit = {
           }
 
           message.replay = Replay.decode(reader, reader.uint32(), message.replay);
+          continue;
+        case 32:
+          if (tag !== 258) {
+            break;
+          }
+
+          message.relayed = Relayed.decode(reader, reader.uint32(), message.relayed);
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseRelayed(): Relayed {
+  return { calls: [], replies: [] };
+}
+
+export const Relayed = {
+  encode(message: Relayed, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    for (const v of message.calls) {
+      writer.uint32(10).string(v!);
+    }
+    for (const v of message.replies) {
+      writer.uint32(18).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: Relayed): Relayed {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseRelayed();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          reader.countElement();
+          message.calls.push(reader.string());
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+
+          reader.countElement();
+          message.replies.push(reader.string());
           continue;
       }
       reader.skip(tag);

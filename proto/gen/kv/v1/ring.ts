@@ -211,7 +211,11 @@ export interface Ring {
     | Maxmemory
     | undefined;
   /** From level 4 on. */
-  following?: Following | undefined;
+  following?:
+    | Following
+    | undefined;
+  /** From level 4 on: Redis' notify-keyspace-events, once CONFIG SET has changed it. */
+  keyspaceEvents?: string | undefined;
 }
 
 /** Redis' bound on the data of the whole cluster. */
@@ -1248,6 +1252,7 @@ function createBaseRing(): Ring {
     versionsAbove: 0,
     maxmemory: undefined,
     following: undefined,
+    keyspaceEvents: undefined,
   };
 }
 
@@ -1309,6 +1314,9 @@ export const Ring = {
     }
     if (message.following !== undefined) {
       Following.encode(message.following, writer.uint32(202).fork()).ldelim();
+    }
+    if (message.keyspaceEvents !== undefined) {
+      writer.uint32(210).string(message.keyspaceEvents);
     }
     return writer;
   },
@@ -1459,6 +1467,13 @@ export const Ring = {
 
           message.following = Following.decode(reader, reader.uint32(), message.following);
           continue;
+        case 26:
+          if (tag !== 210) {
+            break;
+          }
+
+          message.keyspaceEvents = reader.string();
+          continue;
       }
       reader.skip(tag);
     }
@@ -1491,6 +1506,7 @@ export const Ring = {
       versionsAbove: isSet(object.versionsAbove) ? globalThis.Number(object.versionsAbove) : 0,
       maxmemory: isSet(object.maxmemory) ? Maxmemory.fromJSON(object.maxmemory) : undefined,
       following: isSet(object.following) ? Following.fromJSON(object.following) : undefined,
+      keyspaceEvents: isSet(object.keyspaceEvents) ? globalThis.String(object.keyspaceEvents) : undefined,
     };
   },
 
@@ -1552,6 +1568,9 @@ export const Ring = {
     }
     if (message.following !== undefined) {
       obj.following = Following.toJSON(message.following);
+    }
+    if (message.keyspaceEvents !== undefined) {
+      obj.keyspaceEvents = message.keyspaceEvents;
     }
     return obj;
   },

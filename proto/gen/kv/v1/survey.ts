@@ -14,6 +14,21 @@ import * as _m0 from "../../../wire.ts";
 export interface Question {
   /** The ID of a monitor, which asks for the commands since its last question. Empty: asks for a report. */
   monitor: string;
+  /** Instead of either. */
+  call?: PeerCall | undefined;
+}
+
+/** A command that concerns all front ends. The node checks the user's right to it. */
+export interface PeerCall {
+  /** The front end that asks, and has done its own part. */
+  frontEnd: string;
+  /** Such as "client|kill". */
+  title: string;
+  words: string[];
+}
+
+export interface PeerResult {
+  items: string[];
 }
 
 /** A front end answers once for each user, with only what that user has done. */
@@ -26,6 +41,7 @@ export interface Answer {
   lineCount: number;
   /** Changes when that count starts again. */
   tap: string;
+  result?: PeerResult | undefined;
 }
 
 export interface FrontEndReport {
@@ -73,13 +89,16 @@ export interface BusyClient {
 }
 
 function createBaseQuestion(): Question {
-  return { monitor: "" };
+  return { monitor: "", call: undefined };
 }
 
 export const Question = {
   encode(message: Question, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
     if (message.monitor !== "") {
       writer.uint32(10).string(message.monitor);
+    }
+    if (message.call !== undefined) {
+      PeerCall.encode(message.call, writer.uint32(18).fork()).ldelim();
     }
     return writer;
   },
@@ -98,6 +117,103 @@ export const Question = {
 
           message.monitor = reader.string();
           continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+
+          message.call = PeerCall.decode(reader, reader.uint32(), message.call);
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBasePeerCall(): PeerCall {
+  return { frontEnd: "", title: "", words: [] };
+}
+
+export const PeerCall = {
+  encode(message: PeerCall, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.frontEnd !== "") {
+      writer.uint32(10).string(message.frontEnd);
+    }
+    if (message.title !== "") {
+      writer.uint32(18).string(message.title);
+    }
+    for (const v of message.words) {
+      writer.uint32(26).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: PeerCall): PeerCall {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBasePeerCall();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          message.frontEnd = reader.string();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+
+          message.title = reader.string();
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+
+          reader.countElement();
+          message.words.push(reader.string());
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBasePeerResult(): PeerResult {
+  return { items: [] };
+}
+
+export const PeerResult = {
+  encode(message: PeerResult, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    for (const v of message.items) {
+      writer.uint32(10).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: PeerResult): PeerResult {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBasePeerResult();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          reader.countElement();
+          message.items.push(reader.string());
+          continue;
       }
       reader.skip(tag);
     }
@@ -107,7 +223,7 @@ export const Question = {
 };
 
 function createBaseAnswer(): Answer {
-  return { report: undefined, lines: [], lineCount: 0, tap: "" };
+  return { report: undefined, lines: [], lineCount: 0, tap: "", result: undefined };
 }
 
 export const Answer = {
@@ -123,6 +239,9 @@ export const Answer = {
     }
     if (message.tap !== "") {
       writer.uint32(34).string(message.tap);
+    }
+    if (message.result !== undefined) {
+      PeerResult.encode(message.result, writer.uint32(42).fork()).ldelim();
     }
     return writer;
   },
@@ -162,6 +281,13 @@ export const Answer = {
           }
 
           message.tap = reader.string();
+          continue;
+        case 5:
+          if (tag !== 42) {
+            break;
+          }
+
+          message.result = PeerResult.decode(reader, reader.uint32(), message.result);
           continue;
       }
       reader.skip(tag);

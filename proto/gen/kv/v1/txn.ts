@@ -260,7 +260,11 @@ export interface NotDone {
     | boolean
     | undefined;
   /** A long command has one of its keys, so it may have to wait as long. */
-  isBehindLong?: boolean | undefined;
+  isBehindLong?:
+    | boolean
+    | undefined;
+  /** A script has made this call, a JSON array of words. Send the front end's reply, in RedisUnit.relayed. */
+  needsReply?: string | undefined;
 }
 
 /** The messages that one record has published. */
@@ -1811,7 +1815,14 @@ export const CommandResult = {
 };
 
 function createBaseNotDone(): NotDone {
-  return { age: 0, slot: undefined, needsScript: false, isLong: undefined, isBehindLong: undefined };
+  return {
+    age: 0,
+    slot: undefined,
+    needsScript: false,
+    isLong: undefined,
+    isBehindLong: undefined,
+    needsReply: undefined,
+  };
 }
 
 export const NotDone = {
@@ -1830,6 +1841,9 @@ export const NotDone = {
     }
     if (message.isBehindLong !== undefined) {
       writer.uint32(40).bool(message.isBehindLong);
+    }
+    if (message.needsReply !== undefined) {
+      writer.uint32(122).string(message.needsReply);
     }
     return writer;
   },
@@ -1875,6 +1889,13 @@ export const NotDone = {
           }
 
           message.isBehindLong = reader.bool();
+          continue;
+        case 15:
+          if (tag !== 122) {
+            break;
+          }
+
+          message.needsReply = reader.string();
           continue;
       }
       reader.skip(tag);

@@ -1,0 +1,47 @@
+/** Has the other front ends do their part of a command, such as CLIENT KILL. */
+
+import type { Account } from "./command.ts";
+import { decoded } from "./diagnosis/survey.ts";
+import type { ClientSession, Server } from "./session.ts";
+import type { Args } from "../keyspace/redis/command.ts";
+import { CommandError } from "../keyspace/redis/reply.ts";
+import { Answer, Question } from "../../proto/gen/kv/v1/survey.ts";
+
+/** A front end's part of a command, for one of its users. `node/redis/surveys.ts` says who may ask for it. */
+export type PeerPart = (server: Server, user: string, words: Args) => string[];
+
+/** Any user's process can give one, so check the items. */
+export interface PeerAnswer {
+  readonly frontEnd: string;
+  readonly user: string;
+  readonly items: readonly string[];
+}
+
+/** A node waits a second for the answers. */
+const WAIT_MS = 2000;
+
+/** A node takes few surveys of a router at once, so an account's calls go one by one. */
+class LastCalls extends WeakMap<Account, Promise<unknown>> {}
+
+/** Lacks the front ends that do not answer in time: all of them while slot 0 is unavailable. */
+export function askPeers(
+  { server, account }: ClientSession,
+  title: string,
+  words: Args,
+): Promise<PeerAnswer[]> {
+  if (!server.hasPeers) return Promise.resolve([]);
+  const { promise, resolve, reject } = Promise.withResolvers<PeerAnswer[]>(),
+    lastCalls = server.shared(LastCalls);
+  const call = { frontEnd: server.id, title, words: [...words] };
+  let isOver = false;
+  const ask = async () => {
+    const all = isOver ? [] : await account.backend.survey(Question.encode({ monitor: "", call }).finish());
+    resolve(all.flatMap(({ frontEnd, user, answer }) => {
+      const result = decoded(Answer, answer)?.result;
+      return result === undefined ? [] : { frontEnd, user, items: result.items };
+    }));
+  };
+  const failed = (error: unknown) => error instanceof CommandError ? resolve([]) : reject(error);
+  lastCalls.set(account, Promise.resolve(lastCalls.get(account)).then(ask).catch(failed));
+  return promise.finally(server.world.clock.after(WAIT_MS, () => (isOver = true, resolve([]))));
+}

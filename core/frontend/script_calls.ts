@@ -1,0 +1,27 @@
+/** Runs the commands that a script calls at an owner, and that only a front end has, such as INFO. */
+
+import { logDenial } from "./acl/log.ts";
+import { errorText } from "./errors.ts";
+import { type ClientSession, Encoded } from "./session.ts";
+import type { Args } from "../keyspace/redis/command.ts";
+import { CommandError, type Reply } from "../keyspace/redis/reply.ts";
+import { denialInScript, refusalInScript } from "../keyspace/redis/scripting/calls.ts";
+
+/** An error becomes the reply. */
+export function replyToScript(session: ClientSession, args: Args): Promise<Reply> {
+  return run(session, args).catch((error) => ({ type: "error", text: errorText(error, session.world.log) }));
+}
+
+async function run(session: ClientSession, args: Args): Promise<Reply> {
+  const row = session.server.commands.get(args[0]!.toLowerCase()), { rights } = session.account;
+  const command = row?.where === "here" ? row.command : undefined, refusal = refusalInScript(command, args);
+  if (command === undefined || refusal !== undefined) throw new CommandError(refusal!);
+  const denial = rights.denial(command, args);
+  if (denial !== undefined) {
+    logDenial(session, denial, "lua");
+    throw new CommandError(denialInScript(rights.name, denial));
+  }
+  const reply = await (command.runInMulti ?? command.run)(session, args);
+  if (reply instanceof Encoded) throw new Error(`${command.name} lacks the flag noscript`);
+  return reply;
+}

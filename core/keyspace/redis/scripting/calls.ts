@@ -1,0 +1,54 @@
+/** Which commands a script may call, and how it gets the replies of those that only a front end has. */
+
+import { Refusal } from "../../context.ts";
+import { type Args, type CommandSpec, hasArity, ScriptMissing, type Session } from "../command.ts";
+import { type Denial, denialText } from "../denial.ts";
+import type { Reply } from "../reply.ts";
+
+/** Each distinct call takes a further run of the unit. */
+const RELAYED_CALLS_MAX = 256;
+const RELAYED_CALL_BYTES_MAX = 64 << 10;
+const UNKNOWN = "ERR Unknown Redis command called from script";
+
+/** Of the command, or of its subcommand. Undefined: there is no such. */
+export function arityIn(command: CommandSpec | undefined, args: Args): number | undefined {
+  return command?.subcommands === undefined || args.length === 1
+    ? command?.arity
+    : command.subcommands.get(args[1]!.toLowerCase())?.arity;
+}
+
+/** The error for a call that no script may make. */
+export function refusalInScript(command: CommandSpec | undefined, args: Args): string | undefined {
+  const arity = arityIn(command, args);
+  if (command === undefined || arity === undefined) return UNKNOWN;
+  if (!hasArity({ arity }, args)) return "ERR Wrong number of args calling Redis command from script";
+  return command.flags.includes("noscript") ? "ERR This Redis command is not allowed from script" : undefined;
+}
+
+export function denialInScript(user: string, denial: Denial): string {
+  return `ERR ACL failure in script: ${denialText(user, denial)}`;
+}
+
+/** The front end's reply to a call that owners do not know. The run ends if that has not come with the unit. */
+export function relayedReply(session: Session, args: Args): Reply {
+  const { relayed } = session;
+  if (relayed === undefined) return { type: "error", text: UNKNOWN };
+  if (args.reduce((bytes, { length }) => bytes + length + 1, 0) > RELAYED_CALL_BYTES_MAX) {
+    return { type: "error", text: `${UNKNOWN}, or a server command over ${RELAYED_CALL_BYTES_MAX} bytes` };
+  }
+  const call = JSON.stringify(args), reply = relayed.replies[relayed.calls.indexOf(call)];
+  session.spend(2 + (call.length + (reply?.length ?? 0) >> 5));
+  if (reply !== undefined) {
+    const parsed = JSON.parse(reply);
+    // A refused call, such as AUTH, may have a secret.
+    if (parsed?.type !== "error") session.trace?.called(session.db, args);
+    return parsed;
+  }
+  // A trial has read wrong values, so the real run may never make this call.
+  if (session.rows.missCount() > 0) return null;
+  if (relayed.calls.length < RELAYED_CALLS_MAX) throw new ScriptMissing("a reply is missing", call);
+  throw new Refusal(
+    "invalid",
+    `the script makes more than ${RELAYED_CALLS_MAX} different calls of server commands`,
+  );
+}

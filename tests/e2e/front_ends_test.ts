@@ -1,0 +1,73 @@
+/** Several front ends act as one Redis. */
+
+import { assertEquals, assertMatch, assertRejects } from "@std/assert";
+import { sha1Hex } from "../../core/platform/sha1.ts";
+import { Connection } from "../differential/resp.ts";
+import { KvProcess, settles, TempDirectory } from "./harness/process.ts";
+import { redisReplies as ask } from "./redis/inline.ts";
+import { portOf } from "./redis/programs.ts";
+
+const connect = (address: string) => Connection.open(Number(portOf(address)));
+
+/** A front end that is slow to answer is left out, so each question may need repeating. */
+function replies(address: string, commands: string, pattern: RegExp) {
+  return settles(commands, async () => assertMatch(await ask(address, ...commands.split("; ")), pattern));
+}
+
+async function clients(here: string, there: string): Promise<void> {
+  using client = await connect(there);
+  const id = (await client.send([["CLIENT", "ID"], ["SELECT", "3"], ["CLIENT", "SETNAME", "far"]]))[0]!.text;
+  const popped = client.send([["BLPOP", "nothing", "0"]]);
+  await replies(here, `CLIENT LIST ID ${id}`, /name=far .* flags=b db=3 .* cmd=blpop/);
+  assertEquals((await ask(here, "CLIENT LIST")).match(/name=far/g)!.length, 1);
+  await ask(here, "ACL SETUSER ann on >pw ~ann:* +@all -info");
+  assertEquals(await ask(here, "AUTH ann pw", `CLIENT KILL ID ${id}`, `CLIENT UNBLOCK ${id}`), "+OK :0 :0");
+  assertEquals((await ask(here, "AUTH ann pw", "CLIENT LIST")).includes("name=far"), false);
+  await ask(here, `CLIENT UNBLOCK ${id} ERROR`);
+  assertMatch((await popped)[0]!.text!, /^UNBLOCKED/);
+  await replies(here, `CLIENT KILL ID ${id}; CLIENT LIST ID ${id}`, /^:\d \$0/);
+  await assertRejects(() => client.next());
+}
+
+async function scripts(here: string, there: string): Promise<void> {
+  const sha = sha1Hex("return 7");
+  await ask(there, 'SCRIPT LOAD "return 7"');
+  await replies(here, `SCRIPT EXISTS ${sha} ${sha1Hex("")}`, /^\*2 :1 :0$/);
+  await replies(here, `AUTH ann pw; EVALSHA ${sha} 0`, /^\+OK :7$/);
+  await replies(there, `SCRIPT FLUSH; EVALSHA ${sha} 0`, /^\+OK -NOSCRIPT/);
+  assertMatch(await ask(here, `EVALSHA ${sha} 0`), /^-NOSCRIPT/);
+}
+
+async function serverCalls(address: string): Promise<void> {
+  const script = (work = "") =>
+    `EVAL "local n = redis.call('incr', 'n') ${work} return {n, 0 + redis.call('info'):match('tcp_port:(%d+)')}" 0`;
+  const large = script("for i = 1, 17000 do redis.call('set', i, i) end"), port = portOf(address);
+  assertEquals(
+    await ask(address, script(), "INCR n", script(), large, "GET n"),
+    `*2 :1 :${port} :2 *2 :3 :${port} *2 :4 :${port} $1 4`,
+  );
+  await replies(address, `AUTH ann pw; EVAL "return redis.call('info')" 0`, /ACL failure in script.*'info'/);
+}
+
+Deno.test("front ends act as one Redis", async (t) => {
+  await using directory = await TempDirectory.make();
+  const free = ["--addr", "--http", "--redis"].flatMap((flag) => [flag, "127.0.0.1:"]);
+  await using up = new KvProcess(["up", ...free, "--msn", "13", "--dir", `${directory.path}/cluster`]);
+  const first = await up.ready("redis");
+  assertEquals(await ask(first, "CONFIG SET notify-keyspace-events El"), "+OK");
+  await using other = new KvProcess(["redis", "--addr", await up.ready("master"), "--listen", "127.0.0.1:"]);
+  const second = await other.ready("redis");
+
+  await t.step("CLIENT LIST, UNBLOCK and KILL", () => clients(first, second));
+  await t.step("the script cache", () => scripts(first, second));
+  await t.step("a script that asks its front end writes once, and in order", () => serverCalls(second));
+  await t.step("notify-keyspace-events, also if it was set before the start", async () => {
+    await replies(second, "CONFIG GET notify-keyspace-events", / lE$/);
+    using subscriber = await connect(second);
+    await subscriber.send([["SUBSCRIBE", "__keyevent@0__:set"]]);
+    await ask(first, "CONFIG SET notify-keyspace-events E$");
+    let key: unknown;
+    void subscriber.next().then(({ items }) => key = items![2]!.text);
+    await settles("it is notified", async () => (await ask(first, "SET k v"), assertEquals(key, "k")));
+  });
+});
