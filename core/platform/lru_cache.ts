@@ -3,23 +3,30 @@
 /** Counted for each entry, so that tiny values are bounded too. */
 const ENTRY_BYTES = 256;
 
+interface Entry<V> {
+  readonly key: string;
+  readonly value: V;
+  older: Entry<V> | undefined;
+  newer: Entry<V> | undefined;
+}
+
+/** The order is a linked list. Moving a key within a large Map leaves a chain of deleted entries, which each access walks. */
 export class LruCache<V> {
-  /** Least recently used first. */
-  readonly #entries = new Map<string, V>();
+  readonly #entries = new Map<string, Entry<V>>();
   /** The sum of the entries' sizes; at most `bytesMax`. */
   #bytes = 0;
-  /** If it has an entry, that is the last one. */
-  #newest: string | undefined;
+  #oldest: Entry<V> | undefined;
+  #newest: Entry<V> | undefined;
 
   /** @param bytesOf must always return the same size for a value */
   constructor(private readonly bytesMax: number, private readonly bytesOf: (value: V) => number) {}
 
   get(key: string): V | undefined {
-    const value = this.#entries.get(key);
-    if (value === undefined || key === this.#newest) return value;
-    this.#entries.delete(key);
-    this.#entries.set(this.#newest = key, value);
-    return value;
+    const entry = this.#entries.get(key);
+    if (entry === undefined) return undefined;
+    this.#unlink(entry);
+    this.#append(entry);
+    return entry.value;
   }
 
   /** A value that exceeds the whole bound is not stored. */
@@ -27,23 +34,39 @@ export class LruCache<V> {
     this.delete(key);
     const bytes = ENTRY_BYTES + this.bytesOf(value);
     if (bytes > this.bytesMax) return;
-    for (const oldest of this.#entries.keys()) {
-      if (this.#bytes + bytes <= this.bytesMax) break;
-      this.delete(oldest);
-    }
-    this.#entries.set(this.#newest = key, value);
+    while (this.#bytes + bytes > this.bytesMax) this.delete(this.#oldest!.key);
+    const entry = { key, value, older: undefined, newer: undefined };
+    this.#entries.set(key, entry);
+    this.#append(entry);
     this.#bytes += bytes;
   }
 
   clear(): void {
     this.#entries.clear();
+    this.#oldest = this.#newest = undefined;
     this.#bytes = 0;
   }
 
   delete(key: string): void {
-    const value = this.#entries.get(key);
-    if (value === undefined) return;
+    const entry = this.#entries.get(key);
+    if (entry === undefined) return;
     this.#entries.delete(key);
-    this.#bytes -= ENTRY_BYTES + this.bytesOf(value);
+    this.#unlink(entry);
+    this.#bytes -= ENTRY_BYTES + this.bytesOf(entry.value);
+  }
+
+  #unlink({ older, newer }: Entry<V>): void {
+    if (older === undefined) this.#oldest = newer;
+    else older.newer = newer;
+    if (newer === undefined) this.#newest = older;
+    else newer.older = older;
+  }
+
+  #append(entry: Entry<V>): void {
+    entry.older = this.#newest;
+    entry.newer = undefined;
+    if (this.#newest === undefined) this.#oldest = entry;
+    else this.#newest.newer = entry;
+    this.#newest = entry;
   }
 }
