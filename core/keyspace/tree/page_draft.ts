@@ -154,8 +154,12 @@ export class PageDraft implements Draft {
     let low = first;
     for (let high = cells.length; low < high;) {
       const middle = (low + high) >>> 1, cell = cells[middle]!;
-      const order = typeof cell === "number" ? base.compareAt(cell, key) : compare(cell.key, key);
-      if (order >= first) high = middle;
+      const isAbove = typeof cell === "number"
+        ? base.compareAt(cell, key) >= first
+        : first === 0
+        ? cell.key >= key
+        : cell.key > key;
+      if (isAbove) high = middle;
       else low = middle + 1;
     }
     return low - first;
@@ -176,10 +180,6 @@ export class PageDraft implements Draft {
   #cellAt(index: number): Cell {
     return this.#cells === undefined ? index : this.#cells[index]!;
   }
-}
-
-function compare(a: string, b: string): number {
-  return a < b ? -1 : a === b ? 0 : 1;
 }
 
 function bytesOfCell(base: Page, cell: Cell): number {

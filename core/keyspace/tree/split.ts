@@ -53,10 +53,10 @@ function partOf(page: Page, from: number, to: number): Part {
   return { separator: separatorOf(page.keyAt(from - 1), first), page: page.slice(from, to) };
 }
 
-/** The parts of a long leaf and of new entries before or behind it. The leaf is neither read nor copied. */
-export function beside(long: AnyPage, added: AnyPage, isBefore: boolean, growth: Growth): Part[] {
+/** The parts of a long or full leaf and of new entries before or behind it. The leaf is neither read nor copied. */
+export function beside(leaf: AnyPage, added: AnyPage, isBefore: boolean, growth: Growth): Part[] {
   const others = split(added, growth).map(({ page }) => page);
-  const pages = (isBefore ? [...others, long] : [long, ...others]).map((page) => page.encoded());
+  const pages = (isBefore ? [...others, leaf] : [leaf, ...others]).map((page) => page.encoded());
   return pages.map((page, i, all) => {
     const before = all[i - 1];
     if (before === undefined) return { separator: "", page };

@@ -6,7 +6,16 @@
 
 import { assert } from "../../platform/assert.ts";
 import { Refusal } from "../context.ts";
-import { type Child, childEntry, EMPTY_PAGE, ENTRIES_MAX, type Entry, Page, PAGE_BYTES } from "./page.ts";
+import {
+  type Child,
+  childEntry,
+  EMPTY_PAGE,
+  ENTRIES_MAX,
+  type Entry,
+  entryBytes,
+  Page,
+  PAGE_BYTES,
+} from "./page.ts";
 import { type AnyPage, PageDraft } from "./page_draft.ts";
 import type { Pages } from "./pages.ts";
 import { beside, type Growth, type Part, split } from "./split.ts";
@@ -221,7 +230,8 @@ export class Tree {
   /** Replaces `deletes` entries at a place in a leaf, and carries counts and splits up to the root. */
   #splice(leaf: Place, deletes: number, entries: readonly Entry[]): void {
     const growth = leaf.rank + deletes === this.count ? "back" : leaf.rank === 0 ? "front" : "middle";
-    const isBeside = deletes === 0 && leaf.parent !== undefined && this.pages.isLong(leaf.page);
+    const isBeside = deletes === 0 && leaf.parent !== undefined &&
+      (this.pages.isLong(leaf.page) || growth !== "middle" && isFullFor(leaf.page, entries));
     let page = isBeside
       ? Page.of(0, entries)
       : PageDraft.spliced(leaf.page, leaf.index, leaf.index + deletes, entries);
@@ -319,6 +329,12 @@ export class Tree {
   #isShort(page: AnyPage): boolean {
     return page.byteLength <= PAGE_BYTES && (page.height > 0 || !this.pages.isLong(page));
   }
+}
+
+/** Whether a split would only cut the new entry off again. */
+function isFullFor(leaf: AnyPage, entries: readonly Entry[]): boolean {
+  const { key, value } = entries[0]!;
+  return entries.length === 1 && leaf.byteLength + entryBytes(key.length, value.length) > PAGE_BYTES;
 }
 
 function holds({ page, index }: Place, key: string): boolean {
