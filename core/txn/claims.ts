@@ -28,6 +28,8 @@ export interface Peek {
   readonly isLost: boolean;
   /** Defined if its rows come from another node. */
   readonly fetched: ForeignRows | undefined;
+  /** Some of those take a fetch of their own. */
+  readonly isFetching: boolean;
   /** The slot's clock less Unix time. */
   readonly offsetMs: number;
   /** The key's owner is yet to count it, for eviction. */

@@ -148,6 +148,17 @@ export class ForeignRows {
     }
   }
 
+  /** Takes the row of a peek's key, which has come without a fetch. */
+  preloaded(name: RowName, { row, changedLsn, unreadBytes }: AppendedRow): void {
+    this.#keep(
+      { space: name.charCodeAt(0), key: name.slice(1), row, expired: false },
+      changedLsn,
+      name,
+      0,
+      unreadBytes,
+    );
+  }
+
   /** Drops the cached rows that no unit has used for a while. */
   sweep(): void {
     for (const [name, row] of this.#cache) if (++row.idleSweeps > IDLE_SWEEPS) this.#drop(name);

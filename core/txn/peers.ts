@@ -150,10 +150,14 @@ function sizeOf({ body }: SlotMessage): number {
     case "queryReply":
       return FIELDS_BYTES + (body.queryReply.answer?.length ?? 0) +
         3 * (body.queryReply.error?.message.length ?? 0);
-    case "validation":
-      return body.validation.keys.reduce((sum, { name }) => sum + name.length + ELEMENT_BYTES, FIELDS_BYTES);
-    case "validationReply":
-      return FIELDS_BYTES + body.validationReply.invalid.length * ELEMENT_BYTES;
+    case "peekRequest":
+      return body.peekRequest.keys.reduce((sum, { name }) => sum + name.length + ELEMENT_BYTES, FIELDS_BYTES);
+    case "peekReply":
+      return body.peekReply.invalid.length * ELEMENT_BYTES +
+        body.peekReply.rows.reduce(
+          (sum, { value }) => sum + (value?.length ?? 0) + 2 * ELEMENT_BYTES,
+          FIELDS_BYTES,
+        );
     case "keepAlive":
     case "offer":
     case undefined:

@@ -140,7 +140,9 @@ export class PendingBatch implements Waiting {
       return this.#dropSliced(), true;
     }
     if (batch.kind === "inquiry") return this.#note(Outcome.NotDone, []);
-    if (isLong(batch)) return this.#isKnownLarge ? this.#enlarge(nowMs) : this.#runSlice(nowMs);
+    if (isLong(batch) && this.#isKnownLarge) return this.#enlarge(nowMs);
+    if (this.#peeker?.preload(this.parts.access) === false) return false;
+    if (isLong(batch)) return this.#runSlice(nowMs);
     const run = (begun ?? this.newRun()).execute();
     // The other units of the batch need not wait for a long one.
     return this.#ran(run, isLast && nowMs >= this.#lastRunMs || run.isBehindLong && !isTransaction, nowMs);
@@ -345,10 +347,12 @@ export class PendingBatch implements Waiting {
 
   /**
    * What to call in place of `reply` once the records have committed that the run depends on. It takes effect then, or in
-   * its own turn if there are none. Each peek must be known to hold at or after that moment.
+   * its own turn if there are none. Each peek must be known to hold at or after that moment. A run with
+   * nothing but peeks may also take effect earlier, at its preload.
    */
-  #validating({ peeked, hasEffects, rows }: Run, reply: () => void): () => void {
+  #validating({ peeked, claims, hasEffects, rows }: Run, reply: () => void): () => void {
     if (peeked.length === 0) return reply;
+    if (claims.length === 0 && this.#peeker!.heldAtPreload(peeked)) return reply;
     const isDelayed = hasEffects || rows.pendingLsn > this.parts.owner.committedLsn;
     const unproven = isDelayed ? peeked : peeked.filter(({ peek }) => !peek!.isCurrent);
     if (unproven.length === 0) return reply;

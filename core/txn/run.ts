@@ -22,7 +22,7 @@ import { TRIALS } from "./large/reruns.ts";
 import { isLargeClaim, isLargeWork } from "./large/thresholds.ts";
 import { bytesOfMessage } from "./messages.ts";
 import { type Name, partOf, slotOfName } from "./names.ts";
-import { CurrentPeeker } from "./peeks/peeker.ts";
+import { CurrentPeeker, type Moment } from "./peeks/peeker.ts";
 import { type Miss, type RunHooks, RunRows } from "./run_rows.ts";
 import type { SlotParts } from "./slot.ts";
 import type { MessagePlace } from "../../proto/gen/kv/v1/redis.ts";
@@ -114,6 +114,8 @@ export class Run implements RunHooks {
   /** A unit that is not done holds back the later ones of its connection. */
   #heldBack: Set<number> | undefined;
   readonly #ring: Ring | undefined;
+  /** Of a reader: when its current unit had arrived. */
+  #readAt: Moment | undefined;
   #stepFuelMax = STEP_FUEL_MAX;
   #replyBytes = 0;
   #publishedBytes = 0;
@@ -163,7 +165,7 @@ export class Run implements RunHooks {
   static reader(parts: SlotParts, access: KeyAccess, caller: Batch["caller"]): Run {
     const run = new Run(parts, access, { kind: "read", caller, units: [] }, [], [], Infinity, 0);
     run.#stepFuelMax = READER_FUEL_MAX;
-    run.rows.peeker = new CurrentPeeker(parts);
+    run.rows.peeker = new CurrentPeeker(parts, run.#readAt = { nowMs: Infinity, wallMs: Infinity });
     run.rows.isQuiet = true;
     return run;
   }
@@ -233,6 +235,8 @@ export class Run implements RunHooks {
   read(unit: RunnableUnit, nowMs: number, wallMs: number): boolean {
     const { rows } = this;
     this.#fuel = 0;
+    this.#readAt!.nowMs = nowMs;
+    this.#readAt!.wallMs = wallMs;
     this.drawn.pop();
     this.renew(wallMs);
     try {
@@ -631,7 +635,7 @@ export class Run implements RunHooks {
 
 /** False for a peek at rows that this node has. */
 function needsMessages({ peek }: KeyClaim): boolean {
-  return peek === undefined || peek.fetched !== undefined;
+  return peek === undefined || peek.isFetching;
 }
 
 function refused(code: KvError["code"], message: string): Required<CommandResult> {

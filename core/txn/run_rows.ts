@@ -314,10 +314,9 @@ export class RunRows implements Rows {
     return { earliestMs: clock.wallMs(), latestMs: clock.wallMs(), skew: NO_SKEW };
   }
 
-  /** The clock of a peek comes with any row. Until then nothing expires, which would take a grant. */
+  /** Until the clock of a peek is here nothing expires, which would take a grant. */
   #missClock(claim: KeyClaim): ClockReading {
-    const wanted: Wanted = { claim, space: claim.space, key: claim.bareKey, need: "head" };
-    this.#missRemote(claim, (rows) => (this.#fetches ??= new Fetches()).poll(rows, wanted));
+    this.#missRemote(claim);
     return { earliestMs: 0, latestMs: this.parts.clock.wallMs(), skew: NO_SKEW };
   }
 
@@ -476,7 +475,7 @@ export class RunRows implements Rows {
     if (claim.holds && !this.isQuiet) isResolved();
   }
 
-  #missRemote(claim: KeyClaim, pollRows: (rows: ForeignRows) => boolean): void {
+  #missRemote(claim: KeyClaim, pollRows?: (rows: ForeignRows) => boolean): void {
     const isResolved = () => this.peeker!.poll(claim, pollRows);
     this.misses.push(isResolved);
     isResolved();

@@ -17,13 +17,14 @@ import { DEFERRED_MS, LargeQueue } from "./large/queue.ts";
 import { Turns } from "./long_runs.ts";
 import type { KeyRange } from "./names.ts";
 import { Pace } from "./pace.ts";
+import { preloadedRows } from "./peeks/preload.ts";
 import { Readers } from "./peeks/readers.ts";
 import { Validator } from "./peeks/validator.ts";
 import { delegation, Peers } from "./peers.ts";
 import { Ages } from "./pins.ts";
 import type { NodeParts } from "./slot.ts";
 import { SlotTransactions } from "./slot_transactions.ts";
-import type { InvalidPeek, SlotMessage } from "../../proto/gen/kv/v1/txn.ts";
+import type { InvalidPeek, PreloadedRow, SlotMessage } from "../../proto/gen/kv/v1/txn.ts";
 
 /** While any slot has work in progress. It is also how long hot rows gather before they are written back. */
 const TICK_MS = 10;
@@ -210,12 +211,13 @@ export class Transactions {
   #receive(message: SlotMessage): void {
     const { from, to, body } = message, { readers, send } = this.#node;
     if (this.#isStopped) return;
-    if (body?.$case === "validation") {
-      const { id, keys } = body.validation;
-      const reply = (invalid: InvalidPeek[]) =>
-        send(to, from, { $case: "validationReply", validationReply: { id, invalid } });
-      new Validator(this.#node, (owner) => this.of(owner), keys, reply).run();
-    } else if (body?.$case === "validationReply") readers.validated(to, body.validationReply);
+    if (body?.$case === "peekRequest") {
+      const { id, keys, isPreload } = body.peekRequest;
+      const reply = (invalid: InvalidPeek[], rows: PreloadedRow[] = []) =>
+        send(to, from, { $case: "peekReply", peekReply: { id, invalid, rows } });
+      if (isPreload) reply([], preloadedRows(this.#node, keys));
+      else new Validator(this.#node, (owner) => this.of(owner), keys, reply).run();
+    } else if (body?.$case === "peekReply") readers.replied(to, body.peekReply);
     else if (body?.$case === "fetchReply" && body.fetchReply.peek?.reader !== undefined) {
       readers.fetchers.get(body.fetchReply.peek.reader.number)?.(message, body.fetchReply);
     } else this.#receiveAtSlot(message);

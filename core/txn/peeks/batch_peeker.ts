@@ -3,14 +3,16 @@
 import type { RowName } from "../../keyspace/rows.ts";
 import { bytesFromBinary } from "../../platform/bytes.ts";
 import { PEEKS_LEVEL } from "../../ring/ring.ts";
+import type { KeyAccess } from "../access.ts";
 import type { Batch } from "../batch.ts";
 import type { KeyClaim, Peek } from "../claims.ts";
 import type { ForeignRows } from "../foreign_rows.ts";
+import { isValid, mayRead } from "../key_checks.ts";
 import { slotOfName } from "../names.ts";
 import { isWhole, type SlotParts } from "../slot.ts";
 import { FetchedKeys } from "./fetched_keys.ts";
-import { LocalPeek, ReplicaPeek } from "./peek.ts";
-import { isCurrent, type Peeker } from "./peeker.ts";
+import { FetchedPeek, LocalPeek, ReplicaPeek } from "./peek.ts";
+import { isCurrent, type Moment, type Peeker } from "./peeker.ts";
 import { PATIENCE_MS } from "./readers.ts";
 import type { Mark, PeekedKey } from "../../../proto/gen/kv/v1/txn.ts";
 
@@ -20,15 +22,25 @@ const ATTEMPTS = { short: 4, long: 2 };
 const CARRIED_BYTES_MAX = 64 << 10;
 /** With so much fetched by all batches of the node, keys are borrowed, whose rows those batches share. */
 const FETCHED_BYTES_MAX = 64 << 20;
-/** The size of a validation, in which a key takes its name and {@link KEY_BYTES}. */
-const VALIDATION_BYTES = 256 << 10;
+/** The size of a request, in which a key takes its name and {@link KEY_BYTES}. */
+const REQUEST_BYTES = 256 << 10;
 const KEY_BYTES = 48;
+/** A unit with more keys is large. */
+const PRELOADED_MAX = 16_384;
+
+/** A key to preload. */
+interface Wanted {
+  readonly key: RowName;
+  readonly slot: number;
+  readonly isUse: boolean;
+}
 
 /** It must be closed. */
 export class BatchPeeker implements Peeker {
   /** When it last had a reason for a further run, or waited for one. */
   activeMs = -Infinity;
   #attemptsLeft: number;
+  readonly #runAt: Moment = { nowMs: Infinity, wallMs: Infinity };
   /** Whether the keys of the batch's own slot are peeked at too, so that it need not wait for their commits. */
   readonly #includesOwn: boolean;
   #borrowed: Set<RowName> | undefined;
@@ -39,12 +51,20 @@ export class BatchPeeker implements Peeker {
   /** By slot: its owner has committed through here, so a replica that has not is of no use. */
   #committed: Map<number, number> | undefined;
   #fetched: FetchedKeys | undefined;
+  /** The requests of this attempt's preload that have no reply yet; undefined before it has begun. */
+  #preloading: number | undefined;
+  /** If the preload was one request: by slot of this node, what had committed when it was sent. */
+  #beforePreload: Map<number, Mark> | undefined;
   /** The misses of the last run no longer matter. */
   #isRunOutdated = false;
   #isClosed = false;
 
-  constructor(private readonly parts: SlotParts, { units }: Batch, private readonly isLong: boolean) {
-    const hasLost = units.some(({ age }) => age > 0 && parts.readers.isContended(age));
+  constructor(
+    private readonly parts: SlotParts,
+    private readonly batch: Batch,
+    private readonly isLong: boolean,
+  ) {
+    const { units } = batch, hasLost = units.some(({ age }) => age > 0 && parts.readers.isContended(age));
     this.#attemptsLeft = hasLost ? 0 : isLong ? ATTEMPTS.long : ATTEMPTS.short;
     this.#includesOwn = !isLong &&
       units.some(({ keys, connection }, i) =>
@@ -52,8 +72,69 @@ export class BatchPeeker implements Peeker {
       );
   }
 
+  /** Asks each node once for the declared keys that would be fetched, which saves a trial. Returns whether it is over. */
+  preload(access: KeyAccess): boolean {
+    if (this.#preloading !== undefined) return this.#preloading === 0;
+    this.#preloading = 0;
+    const { ownership: { owners }, config: { msn } } = this.parts;
+    if (this.#attemptsLeft === 0 || !this.#includesOwn && !this.isLong || owners.size === msn) return true;
+    const wanted = new Map<RowName, Wanted>(), before = new Map<number, Mark>();
+    for (const unit of this.batch.units) {
+      if (wanted.size + unit.keys.length > PRELOADED_MAX) break;
+      const isUse = unit.onlyInspects?.() !== true;
+      for (const key of unit.keys) {
+        const slot = slotOfName(key, msn), local = owners.get(slot);
+        if (local !== undefined) before.set(slot, { epoch: local.epoch, number: local.committedLsn });
+        else if (
+          this.#mayPreload(key, slot) && !access.holder.find(slot)?.has(key) && !wanted.get(key)?.isUse
+        ) {
+          wanted.set(key, { key, slot, isUse });
+        }
+      }
+    }
+    for (const part of this.#requestsOf(wanted.values())) this.#preloadPart(part);
+    if (this.#preloading === 1) this.#beforePreload = before;
+    return this.#preloading === 0;
+  }
+
+  #mayPreload(key: RowName, slot: number): boolean {
+    const bareKey = key.slice(1);
+    return !this.#hasReplica(slot) && !this.#borrowed?.has(key) && this.#mayValidate(key, slot) &&
+      isValid(bareKey) && mayRead(this.batch.caller, bareKey) &&
+      this.parts.readers.fetchedBytes <= FETCHED_BYTES_MAX;
+  }
+
+  #preloadPart(part: readonly Wanted[]): void {
+    const { clock, owner, readers, wake } = this.parts,
+      fetched = this.#fetchedKeys,
+      sentMs = clock.monotonicMs();
+    const keys = part.map(({ key, isUse }) => ({ name: bytesFromBinary(key), epoch: 0, lsn: 0, isUse }));
+    this.#preloading!++;
+    readers.preload(owner, part[0]!.slot, keys, (reply) => {
+      if (fetched !== this.#fetched) return;
+      for (const row of reply?.rows ?? []) {
+        fetched.preloaded(part[row.index]!.key, part[row.index]!.slot, row, sentMs);
+      }
+      this.activeMs = clock.monotonicMs();
+      if (--this.#preloading! === 0) wake();
+    });
+  }
+
+  /** Whether all these peeks held at the one moment at which another node read the preloaded rows. */
+  heldAtPreload(claims: readonly KeyClaim[]): boolean {
+    const { engine } = this.parts, positions = this.#beforePreload;
+    return positions !== undefined && claims.every(({ peek, slot, space, bareKey, hash }) => {
+      if (peek instanceof FetchedPeek) return peek.wasCurrent && !peek.isFetching;
+      const before = positions.get(slot);
+      return peek!.isCurrent && before?.epoch === peek!.epoch &&
+        (before.number === peek!.lsn || engine.changedLsn(slot, space, bareKey, hash) <= before.number);
+    });
+  }
+
   /** For the next run; undefined if that must not peek. */
   next(): this | undefined {
+    this.#runAt.nowMs = this.parts.clock.monotonicMs();
+    this.#runAt.wallMs = this.parts.clock.wallMs();
     this.#isRunOutdated = this.#isClosed = false;
     if (this.#fetched !== undefined) this.#fetched.awaitedMs = undefined;
     return this.#attemptsLeft > 0 ? this : undefined;
@@ -62,7 +143,7 @@ export class BatchPeeker implements Peeker {
   peek(key: RowName, slot: number): Peek | undefined {
     const { parts } = this, isOwn = slot === parts.owner.slot;
     if (isOwn && !this.#includesOwn || this.#borrowed?.has(key)) return undefined;
-    if (!this.isLong && isCurrent(parts, key, slot)) return new LocalPeek(parts, slot, true);
+    if (!this.isLong && isCurrent(parts, key, slot, this.#runAt)) return new LocalPeek(parts, slot, true);
     if (isOwn || !this.#mayValidate(key, slot)) return undefined;
     if (parts.ownership.owners.has(slot)) return new LocalPeek(parts, slot, false);
     if (this.#hasReplica(slot)) return new ReplicaPeek(parts, slot, this.#fetched?.clocks.get(slot));
@@ -79,7 +160,10 @@ export class BatchPeeker implements Peeker {
   carries(keys: readonly RowName[]): boolean {
     for (const key of keys) {
       const slot = slotOfName(key, this.parts.config.msn);
-      if (this.#borrowed?.has(key) || !this.#mayValidate(key, slot) && !isCurrent(this.parts, key, slot)) {
+      if (
+        this.#borrowed?.has(key) ||
+        !this.#mayValidate(key, slot) && !isCurrent(this.parts, key, slot, this.#runAt)
+      ) {
         return false;
       }
       if (!this.#hasReplica(slot)) (this.#carried ??= new Set()).add(key);
@@ -87,11 +171,11 @@ export class BatchPeeker implements Peeker {
     return true;
   }
 
-  poll({ key, slot, peek }: KeyClaim, pollRows: (rows: ForeignRows) => boolean): boolean {
+  poll({ key, slot, peek }: KeyClaim, pollRows?: (rows: ForeignRows) => boolean): boolean {
     if (this.#isClosed || this.#borrowed?.has(key)) return true;
     const { clock, pace, readers } = this.parts, rows = peek!.fetched, fetched = this.#fetchedKeys;
     if (rows !== undefined && this.#isTooMuch(key, rows)) return this.borrow(key), true;
-    if (rows === undefined ? fetched.pollClock(key, slot) : pollRows(rows)) return true;
+    if (pollRows === undefined ? fetched.pollClock(key, slot) : pollRows(rows!)) return true;
     const nowMs = this.activeMs = clock.monotonicMs();
     if (nowMs - (fetched.awaitedMs ??= nowMs) > pace.scale(PATIENCE_MS)) {
       readers.noteSilent(readers.nodeOf(slot));
@@ -103,13 +187,13 @@ export class BatchPeeker implements Peeker {
   /** Asks the keys' owners whether these peeks still hold. Calls back in a later microtask. */
   validate(claims: readonly KeyClaim[], done: (isValid: boolean) => void): void {
     const { readers, owner } = this.parts;
-    const requests = [...Map.groupBy(claims, ({ slot }) => readers.nodeOf(slot)).values()].flatMap(inParts);
+    const requests = this.#requestsOf(claims);
     const changed = new Map<RowName, Mark | undefined>();
     let open = requests.length;
     for (const part of requests) {
-      readers.validate(owner, part[0]!.slot, part.map(toPeekedKey), (invalid) => {
-        if (invalid === undefined) { for (const { key } of part) changed.set(key, undefined); }
-        else for (const { index, position } of invalid) changed.set(part[index]!.key, position);
+      readers.validate(owner, part[0]!.slot, part.map(toPeekedKey), (reply) => {
+        if (reply === undefined) { for (const { key } of part) changed.set(key, undefined); }
+        else for (const { index, position } of reply.invalid) changed.set(part[index]!.key, position);
         if (--open > 0) return;
         if (changed.size > 0) this.#failed(changed);
         done(changed.size === 0);
@@ -126,7 +210,7 @@ export class BatchPeeker implements Peeker {
   close(): void {
     this.#isClosed = true;
     this.#fetched?.close();
-    this.#fetched = undefined;
+    this.#fetched = this.#preloading = this.#beforePreload = undefined;
   }
 
   /** A key may fail once: it was written just before the read, and a replica learns late of commits. */
@@ -145,6 +229,22 @@ export class BatchPeeker implements Peeker {
     }
   }
 
+  /** One for each node, unless that would be too large. */
+  #requestsOf<T extends Omit<Wanted, "isUse">>(keys: Iterable<T>): T[][] {
+    const requests: T[][] = [], open = new Map<string, { readonly keys: T[]; bytes: number }>();
+    for (const each of keys) {
+      const node = this.parts.readers.nodeOf(each.slot);
+      let request = open.get(node);
+      if (request === undefined || request.bytes > REQUEST_BYTES) {
+        open.set(node, request = { keys: [], bytes: 0 });
+        requests.push(request.keys);
+      }
+      request.keys.push(each);
+      request.bytes += each.key.length + KEY_BYTES;
+    }
+    return requests;
+  }
+
   get #fetchedKeys(): FetchedKeys {
     return this.#fetched ??= new FetchedKeys(this.parts, (key) => this.borrow(key));
   }
@@ -157,8 +257,10 @@ export class BatchPeeker implements Peeker {
   }
 
   #hasReplica(slot: number): boolean {
-    const { engine, ownership: { ring } } = this.parts;
-    return engine.slot(slot).committedEpoch === ring?.slots[slot]?.epoch &&
+    const { engine, ownership: { ring } } = this.parts, entry = ring?.slots[slot];
+    // A former follower keeps its replica for a while.
+    return engine.slot(slot).committedEpoch === entry?.epoch &&
+      entry.isr.some(({ id }) => id === engine.nodeId) &&
       isWhole(engine, slot, this.#committed?.get(slot) ?? 0);
   }
 
@@ -171,19 +273,6 @@ export class BatchPeeker implements Peeker {
 }
 
 function toPeekedKey({ key, peek }: KeyClaim): PeekedKey {
-  return { name: bytesFromBinary(key), epoch: peek!.epoch, lsn: peek!.lsn, isUse: peek!.isUse };
-}
-
-function inParts(claims: readonly KeyClaim[]): KeyClaim[][] {
-  const parts: KeyClaim[][] = [];
-  let bytes = Infinity;
-  for (const claim of claims) {
-    if (bytes > VALIDATION_BYTES) {
-      parts.push([]);
-      bytes = 0;
-    }
-    parts.at(-1)!.push(claim);
-    bytes += claim.key.length + KEY_BYTES;
-  }
-  return parts;
+  const isCounted = peek instanceof FetchedPeek && peek.preloaded !== undefined;
+  return { name: bytesFromBinary(key), epoch: peek!.epoch, lsn: peek!.lsn, isUse: peek!.isUse && !isCounted };
 }

@@ -1,12 +1,11 @@
 /** What one attempt of a batch has fetched without grants: rows, and the clocks of their slots. */
 
-import type { RowName } from "../../keyspace/rows.ts";
+import type { RowName, RowType } from "../../keyspace/rows.ts";
 import { readBinary } from "../../platform/bytes.ts";
-import { ForeignRows } from "../foreign_rows.ts";
 import { GrantorClock } from "../grantor_clock.ts";
 import type { SlotParts } from "../slot.ts";
 import { FetchedPeek } from "./peek.ts";
-import type { FetchReply, Mark } from "../../../proto/gen/kv/v1/txn.ts";
+import type { FetchReply, Mark, PreloadedRow } from "../../../proto/gen/kv/v1/txn.ts";
 
 /** It must be closed. Each key has rows of its own, since `RENAME` moves pages from one key to another. */
 export class FetchedKeys {
@@ -32,10 +31,26 @@ export class FetchedKeys {
   peek(key: RowName, slot: number): FetchedPeek {
     let peek = this.#peeks.get(key);
     if (peek === undefined) {
-      this.#peeks.set(key, peek = new FetchedPeek(this.parts, new ForeignRows(this.parts, slot, this.#id)));
+      this.#peeks.set(key, peek = new FetchedPeek(this.parts, key, slot, this.#id));
     }
     peek.reading = undefined;
+    peek.ownerClock ??= this.clocks.get(slot);
     return peek;
+  }
+
+  /** Takes a row that was asked for at `sentMs`. */
+  preloaded(key: RowName, slot: number, sent: PreloadedRow, sentMs: number): void {
+    const { value, expiresAtMs, changedLsn, unreadBytes, clock } = sent, peek = this.peek(key, slot);
+    // The value is copied, so that the message can be freed.
+    const row = value && { type: sent.type as RowType, value: new Uint8Array(value), expiresAtMs };
+    const found = { row, changedLsn, pendingLsn: 0 };
+    peek.preloaded = unreadBytes === undefined ? found : { ...found, unreadBytes };
+    peek.epoch = sent.epoch;
+    peek.lsn = sent.lsn;
+    peek.changedLsn = changedLsn;
+    peek.wasCurrent = sent.isCurrent;
+    if (clock !== undefined) peek.ownerClock = GrantorClock.of(this.parts, slot, { ...clock, sentMs });
+    this.#count(value?.length ?? 0);
   }
 
   /** Fetches the clock of the key's slot. Returns whether it is here. */
@@ -57,14 +72,17 @@ export class FetchedKeys {
     this.awaitedMs = undefined;
     this.parts.wake();
     if (reply.clock === undefined) return this.lost(key);
-    if (peek.ownerClock === undefined) {
-      [peek.epoch, peek.lsn, peek.changedLsn] = [epoch, reply.lsn, changedLsn];
-      this.clocks.set(slot, peek.ownerClock = GrantorClock.of(this.parts, slot, reply.clock));
-    } else if (epoch !== peek.epoch || changedLsn !== peek.changedLsn) return this.lost(key);
+    this.clocks.set(slot, GrantorClock.of(this.parts, slot, reply.clock));
+    if (peek.epoch === 0) [peek.epoch, peek.lsn, peek.changedLsn] = [epoch, reply.lsn, changedLsn];
+    else if (epoch !== peek.epoch || changedLsn !== peek.changedLsn) return this.lost(key);
     peek.lsn = Math.min(peek.lsn, reply.lsn);
     const { fetched } = peek, before = fetched.cachedBytes;
     fetched.fetched(reply);
-    this.#bytes += fetched.cachedBytes - before;
-    this.parts.readers.fetchedBytes += fetched.cachedBytes - before;
+    this.#count(fetched.cachedBytes - before);
+  }
+
+  #count(bytes: number): void {
+    this.#bytes += bytes;
+    this.parts.readers.fetchedBytes += bytes;
   }
 }

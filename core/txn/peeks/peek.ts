@@ -1,19 +1,22 @@
 /** Where a peek gets its rows: from a slot of this node, from its replica of another, or from that one's owner. */
 
 import type { ClockReading } from "../../keyspace/context.ts";
+import type { RowName } from "../../keyspace/rows.ts";
 import { KvError } from "../../platform/errors.ts";
 import type { AppendedRow } from "../../replication/appender.ts";
 import { fnv1a32Binary } from "../../ring/keys.ts";
 import type { KeyClaim, Peek } from "../claims.ts";
-import type { ForeignRows, Need } from "../foreign_rows.ts";
+import { ForeignRows, type Need } from "../foreign_rows.ts";
 import { type GrantorClock, readingOf } from "../grantor_clock.ts";
-import { committedRow, isFileFree, isWhole, type NodeParts } from "../slot.ts";
+import { committedRow, isFileFree, isWhole, type NodeParts, type SlotParts } from "../slot.ts";
+import type { Mark } from "../../../proto/gen/kv/v1/txn.ts";
 
 /** Reads this node's storage. */
 abstract class StoredPeek {
   readonly epoch: number;
   readonly lsn: number;
   readonly fetched = undefined;
+  readonly isFetching = false;
   isUse = false;
   isLost = false;
 
@@ -90,14 +93,37 @@ export class FetchedPeek implements Peek {
   ownerClock: GrantorClock | undefined;
   /** Of the current run. */
   reading: ClockReading | undefined;
+  /** The key's own row, if it has come before the first run. Most keys need no other. */
+  preloaded: AppendedRow | undefined;
+  /** That row was the latest when its owner sent it. */
+  wasCurrent = false;
+  #fetched: ForeignRows | undefined;
 
-  constructor(private readonly parts: NodeParts, readonly fetched: ForeignRows) {}
+  constructor(
+    private readonly parts: SlotParts,
+    private readonly key: RowName,
+    private readonly slot: number,
+    private readonly reader: Mark,
+  ) {}
+
+  get isFetching(): boolean {
+    return this.#fetched !== undefined;
+  }
+
+  get fetched(): ForeignRows {
+    if (this.#fetched !== undefined) return this.#fetched;
+    this.#fetched = new ForeignRows(this.parts, this.slot, this.reader);
+    if (this.preloaded !== undefined) this.#fetched.preloaded(this.key, this.preloaded);
+    return this.#fetched;
+  }
 
   get offsetMs(): number {
     return this.ownerClock?.offsetMs ?? 0;
   }
 
   read(claim: KeyClaim, space: number, key: string, need: Need): AppendedRow | undefined {
+    const row = space === claim.space ? this.preloaded : undefined;
+    if (row !== undefined && (need === "head" || row.unreadBytes === undefined)) return row;
     return this.fetched.read(space, key, claim.key, need);
   }
 

@@ -4,14 +4,7 @@ import type { RowName } from "../../keyspace/rows.ts";
 import type { Cancel, Clock } from "../../platform/ports.ts";
 import type { Ownership } from "../../replication/ownership.ts";
 import type { Pace } from "../pace.ts";
-import type {
-  FetchReply,
-  InvalidPeek,
-  Mark,
-  PeekedKey,
-  SlotMessage,
-  ValidationReply,
-} from "../../../proto/gen/kv/v1/txn.ts";
+import type { FetchReply, Mark, PeekedKey, PeekReply, SlotMessage } from "../../../proto/gen/kv/v1/txn.ts";
 
 /** A node that leaves a request unanswered for this long is *silent*, until it answers a probe. */
 export const PATIENCE_MS = 300;
@@ -30,7 +23,7 @@ interface Asker {
 interface Request {
   readonly asker: Asker;
   readonly node: string;
-  readonly done: (invalid: readonly InvalidPeek[] | undefined) => void;
+  readonly done: (reply: PeekReply | undefined) => void;
   /** Counted in sweeps, so that a pause of this node is not held against another. */
   waitedMs: number;
 }
@@ -69,18 +62,31 @@ export class Readers {
 
   /** Asks the owner of the slot `to`. Calls back once; with undefined if there is no reply. */
   validate(asker: Asker, to: number, keys: PeekedKey[], done: Request["done"]): void {
+    this.#ask(asker, to, keys, false, done);
+  }
+
+  /** Likewise, for the keys' rows. */
+  preload(asker: Asker, to: number, keys: PeekedKey[], done: Request["done"]): void {
+    this.#ask(asker, to, keys, true, done);
+  }
+
+  #ask(asker: Asker, to: number, keys: PeekedKey[], isPreload: boolean, done: Request["done"]): void {
     const id = this.newId(asker);
     this.#requests.set(id.number, { asker, node: this.nodeOf(to), done, waitedMs: 0 });
-    this.parts.send({ from: asker.slot, to, body: { $case: "validation", validation: { id, keys } } });
+    this.parts.send({
+      from: asker.slot,
+      to,
+      body: { $case: "peekRequest", peekRequest: { id, keys, isPreload } },
+    });
     this.#cancelSweep ??= this.parts.clock.after(SWEEP_MS, () => this.#sweep());
   }
 
-  validated(slot: number, { id, invalid }: ValidationReply): void {
-    const request = id && this.#requests.get(id.number);
+  replied(slot: number, reply: PeekReply): void {
+    const { id } = reply, request = id && this.#requests.get(id.number);
     if (request === undefined || request.asker.slot !== slot || request.asker.epoch !== id!.epoch) return;
     this.#requests.delete(id!.number);
     this.#silent.delete(request.node);
-    request.done(invalid);
+    request.done(reply);
   }
 
   /** Whether the slot's owner is silent. If so, it is probed now and then. */

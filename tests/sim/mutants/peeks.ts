@@ -14,9 +14,15 @@ const ROWS: Record<string, Row[]> = {
     "a read is stale or torn",
   ]],
   "without a lease": [[
+    "a peek is preloaded without a lease",
+    "peeks/preload.ts",
+    "!owner?.canServe",
+    "!owner",
+    "a deposed owner is read",
+  ], [
     "a local peek needs no lease",
     "peeks/peeker.ts",
-    "owner.canServe &&",
+    "owner.canServeAt(nowMs, wallMs) &&",
     "",
     "a deposed owner is read",
   ], [
@@ -27,6 +33,12 @@ const ROWS: Record<string, Row[]> = {
     "a deposed owner is read",
   ]],
   "confirmed reads": [[
+    "a preloaded peek is not confirmed",
+    "peeks/preload.ts",
+    "!owner.mustConfirm &&",
+    "",
+    "it relies on clocks",
+  ], [
     "a local peek is not confirmed",
     "peeks/peeker.ts",
     "!owner.mustConfirm &&",
@@ -40,6 +52,12 @@ const ROWS: Record<string, Row[]> = {
     "it relies on clocks",
   ]],
   "a delegated key": [[
+    "a preloaded peek reads a delegated key",
+    "peeks/preload.ts",
+    "parts.isHome(owner, name)",
+    "true",
+    "it misses the holder's write",
+  ], [
     "a local peek reads a delegated key",
     "peeks/peeker.ts",
     "parts.isHome(owner, key)",
@@ -98,6 +116,26 @@ const ROWS: Record<string, Row[]> = {
     "isDelayed ? peeked :",
     "false ? peeked :",
     "two writes are seen in both orders",
+  ]],
+  "after the preload": [[
+    "local peeks are taken to be as old as the preload",
+    "peeks/batch_peeker.ts",
+    "before.number === peek!.lsn",
+    "true",
+    "a read is torn",
+  ]],
+  "one round is not enough": [[
+    "the peeks of two preloads are taken to be of one moment",
+    "peeks/batch_peeker.ts",
+    "this.#preloading === 1",
+    "true",
+    "a read is torn",
+  ], [
+    "a held key goes with preloaded peeks",
+    "pending_batch.ts",
+    "claims.length === 0 && this.#peeker",
+    "this.#peeker",
+    "a read is torn",
   ]],
   "a refusal": [[
     "the peeks of a refused unit are not validated",

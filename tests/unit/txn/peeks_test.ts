@@ -1,9 +1,11 @@
 /** Reads without grants: what they cost in records and rounds, and each check that keeps them serializable. */
 
-import { assert, assertEquals, assertMatch } from "@std/assert";
+import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
 import { resetScripting } from "../../../core/keyspace/redis/scripting/runtime.ts";
 import { DamagedCollection } from "../../../core/keyspace/tree/page.ts";
 import type { DataNode } from "../../../core/node/data_node.ts";
+import { KvError } from "../../../core/platform/errors.ts";
+import { MEMBER } from "../../../core/platform/ports.ts";
 import { SlotOwner } from "../../../core/replication/slot_owner.ts";
 import { Grantor } from "../../../core/txn/grantor.ts";
 import { Holding } from "../../../core/txn/holding.ts";
@@ -13,8 +15,9 @@ import { Run } from "../../../core/txn/run.ts";
 import { RunRows } from "../../../core/txn/run_rows.ts";
 import type { Machine } from "../../sim/machine.ts";
 import { world } from "../router/world.ts";
-import { keyIn } from "./bench.ts";
+import { keyIn, slotOf } from "./bench.ts";
 import { intercept, observe } from "./spies.ts";
+import { command, numberAt, world as slotWorld } from "./world.ts";
 
 const named = (prefix: string, length: number) => Array.from({ length }, (_, i) => prefix + i);
 const KEYS = named("k", 16);
@@ -65,8 +68,9 @@ function beforeValidations(times: number, act: () => Promise<unknown>): Disposab
   );
 }
 
-for (const copies of [3, 1]) {
-  const source = copies === 1 ? "fetched" : "from a replica";
+for (const copies of [3, 2]) {
+  // The second copy is at the standby.
+  const source = copies === 2 ? "fetched" : "from a replica";
 
   Deno.test(`peeks, ${source}: reads of many keys take no record, and at most two rounds`, async () => {
     await resetScripting();
@@ -103,16 +107,26 @@ for (const copies of [3, 1]) {
     ];
     for (const [texts, expected] of cases) {
       const { replies, records, batches, validations, runs } = await costOf(...texts);
-      assertEquals([replies.join(" "), records, batches, validations], [expected, 0, 1, 1], texts[0]);
-      assert(runs <= 2, `${texts[0]}: ${runs} runs`);
+      assertEquals(
+        [replies.join(" "), records, batches, validations],
+        [expected, 0, 1, copies === 2 ? 0 : 1],
+        texts[0],
+      );
+      assert(runs <= (copies === 2 ? 1 : 2), `${texts[0]}: ${runs} runs`);
     }
-    const long = await costOf(`EXISTS ${named("k", copies === 1 ? 2000 : 8000).join(" ")}`);
+    const long = await costOf(`EXISTS ${named("k", 8000).join(" ")}`);
     assertEquals([long.replies, long.records], [["16"], 0]);
   });
 
   Deno.test(`peeks, ${source}: a changed key is read again, and a hot one alone is borrowed`, async () => {
     const { own, far, send, costOf } = await peekWorld({ copies }),
       read = `MGET ${far} ${own} ${KEYS.join(" ")}`;
+    // A local key that changes during the preload makes a validation necessary.
+    using _preloads = intercept(
+      Readers.prototype,
+      "preload",
+      (proceed) => void send(`INCR ${own}`).then(proceed),
+    );
     for (const [times, value, borrowed] of [[1, 1, []], [Infinity, 3, [far]]] as const) {
       using _ = beforeValidations(times, () => send(`INCR ${far}`));
       const { replies, asked } = await costOf(read);
@@ -135,7 +149,7 @@ for (const copies of [3, 1]) {
     const { own, far, load, costOf, stage } = await peekWorld({ copies }), read = `MGET ${own} ${far}`;
     await load(`SET ${far} 1`);
     {
-      using _validations = intercept(Readers.prototype, "validated", () => {});
+      using _validations = intercept(Readers.prototype, "replied", () => {});
       using _fetches = intercept(
         Grantor.prototype,
         "fetch",
@@ -149,6 +163,42 @@ for (const copies of [3, 1]) {
     await stage.pass(500);
     await load(read);
     assertEquals((await costOf(read)).records, 0);
+  });
+
+  Deno.test(`peeks, ${source}: a delegated key is recalled, not borrowed`, async () => {
+    const { own, near, far, call, costOf, stage } = await peekWorld({ copies });
+    for (const key of [near, far]) {
+      let isRecalled = false;
+      using _recalls = observe(Grantor.prototype, "recall", () => isRecalled = true);
+      using _writeBacks = intercept(Grantor.prototype, "exchange", (proceed, _, [, { records }]) => {
+        if (isRecalled || records.length === 0) proceed();
+      });
+      await call(`MSET ${keyIn(1, "other")} 1 ${key} 1`);
+      const { replies, asked } = await costOf(`MGET ${own} ${key}`);
+      assertEquals([replies, asked], [["nil 1"], []]);
+      await stage.pass(1200);
+    }
+  });
+
+  Deno.test(`peeks, ${source}: a slot without a lease is not read`, async () => {
+    const { own, near, far, nearSlot, farSlot, send, stage } = await peekWorld({ copies }),
+      replies: string[] = [];
+    using _ = observe(SlotOwner.prototype, "leaseRenewed", (owner) => {
+      if ([nearSlot, farSlot].includes(owner.slot)) Object.assign(owner.inSync, { leaseUntilMs: 0 });
+    });
+    await stage.pass(300);
+    for (const key of [near, far]) {
+      void send(`MGET ${own} ${key}`).then((reply) => replies.push(reply)), await stage.pass(100);
+    }
+    assertEquals(replies, []);
+  });
+
+  Deno.test(`peeks, ${source}: confirmed reads are confirmed for each slot`, async () => {
+    const { own, near, far, nearSlot, farSlot, costOf } = await peekWorld({ copies, reads: "confirmed" }),
+      slots = new Set();
+    using _ = observe(SlotOwner.prototype, "confirm", ({ slot }) => slots.add(slot));
+    assertEquals((await costOf(`MGET ${own} ${near} ${far}`)).records, 0);
+    assertEquals(slots, new Set([0, nearSlot, farSlot]));
   });
 }
 
@@ -182,41 +232,6 @@ Deno.test("peeks: after waiting for a commit, a run validates the keys of its ow
   assertEquals(await run(read), "1 1");
 });
 
-Deno.test("peeks: a delegated key is recalled, not borrowed", async () => {
-  const { own, near, far, call, costOf, stage } = await peekWorld();
-  for (const key of [near, far]) {
-    let isRecalled = false;
-    using _recalls = observe(Grantor.prototype, "recall", () => isRecalled = true);
-    using _writeBacks = intercept(Grantor.prototype, "exchange", (proceed, _, [, { records }]) => {
-      if (isRecalled || records.length === 0) proceed();
-    });
-    await call(`MSET ${keyIn(1, "other")} 1 ${key} 1`);
-    const { replies, asked } = await costOf(`MGET ${own} ${key}`);
-    assertEquals([replies, asked], [["nil 1"], []]);
-    await stage.pass(1200);
-  }
-});
-
-Deno.test("peeks: a slot without a lease is not read", async () => {
-  const { own, near, far, nearSlot, farSlot, send, stage } = await peekWorld(), replies: string[] = [];
-  using _ = observe(SlotOwner.prototype, "leaseRenewed", (owner) => {
-    if ([nearSlot, farSlot].includes(owner.slot)) Object.assign(owner.inSync, { leaseUntilMs: 0 });
-  });
-  await stage.pass(300);
-  for (const key of [near, far]) {
-    void send(`MGET ${own} ${key}`).then((reply) => replies.push(reply)), await stage.pass(100);
-  }
-  assertEquals(replies, []);
-});
-
-Deno.test("peeks: confirmed reads are confirmed for each slot", async () => {
-  const { own, near, far, nearSlot, farSlot, costOf } = await peekWorld({ reads: "confirmed" }),
-    slots = new Set();
-  using _ = observe(SlotOwner.prototype, "confirm", ({ slot }) => slots.add(slot));
-  assertEquals((await costOf(`MGET ${own} ${near} ${far}`)).records, 0);
-  assertEquals(slots, new Set([0, nearSlot, farSlot]));
-});
-
 Deno.test("peeks: positions and replies of another epoch count for nothing", async () => {
   const { own, far, costOf } = await peekWorld();
   using _positions = observe(
@@ -224,8 +239,10 @@ Deno.test("peeks: positions and replies of another epoch count for nothing", asy
     "validate",
     (_, [, , keys]) => keys.forEach((key) => key.epoch++),
   );
-  using _replies = intercept(Readers.prototype, "validated", (proceed, readers, [slot, { id, invalid }]) => {
-    if (invalid.length > 0) readers.validated(slot, { id: { ...id!, epoch: id!.epoch - 1 }, invalid: [] });
+  using _replies = intercept(Readers.prototype, "replied", (proceed, readers, [slot, { id, invalid }]) => {
+    if (invalid.length > 0) {
+      readers.replied(slot, { id: { ...id!, epoch: id!.epoch - 1 }, invalid: [], rows: [] });
+    }
     proceed();
   });
   assertEquals((await costOf(`MGET ${own} ${far}`)).asked, [far]);
@@ -260,7 +277,7 @@ Deno.test("peeks: a collection that changes between two fetches is borrowed", as
   using _ = intercept(
     Grantor.prototype,
     "fetch",
-    (proceed) => ++fetches === 2 ? void send(`SADD ${far} a`).then(proceed) : proceed(),
+    (proceed) => ++fetches === 1 ? void send(`SADD ${far} a`).then(proceed) : proceed(),
   );
   const { replies, asked } = await costOf(`SUNION ${own} ${far}`);
   assertEquals([replies[0]!.split(" ").length, asked], [101, [far]]);
@@ -298,4 +315,41 @@ Deno.test("peeks: a pipeline that cannot be carried is not sent over and over", 
   await pipeline(named("GET k", 500));
   const sent = batches.reduce((sum, { units }) => sum + units.length, 0);
   assert(sent < 2500, `${sent} units`);
+});
+
+Deno.test("peeks: local keys that are written after the preload do not go with its rows", async () => {
+  const { own, near, far, send, call } = await peekWorld({ copies: 2 });
+  for (const key of [own, near]) {
+    let replies = 0;
+    const write = async () => (await send(`SET ${far} ${key}`), await send(`SET ${key} ${key}`));
+    using _ = intercept(
+      Readers.prototype,
+      "replied",
+      (proceed) => replies++ > 0 ? proceed() : void write().then(proceed),
+    );
+    assertEquals(await call(`MGET ${own} ${key} ${far}`), `${own} ${key} ${key}`);
+  }
+});
+
+Deno.test("peeks: one round is not enough for two requests, or beside a key that is held", async () => {
+  const { own, near, far, keysBeside, call, costOf } = await peekWorld({ copies: 2 });
+  assertEquals(
+    (await costOf(`EXISTS ${own} ${keysBeside(far, "k".repeat(900), 300).join(" ")}`)).validations,
+    2,
+  );
+  await call(`BLPOP ${own} ${near} 0.01`);
+  assertEquals((await costOf(`MGET ${own} ${near} ${far}`)).validations, 1);
+});
+
+Deno.test("peeks: a key that the user may not read is refused, and not asked for", async () => {
+  const { complete, run, nodeOf } = await slotWorld({ copies: 2 });
+  const refusal = () => new KvError("forbidden", "no right"), caller = { ...MEMBER, isAdmin: false, refusal };
+  let preloads = 0;
+  using _ = observe(Readers.prototype, "preload", () => preloads++);
+  for (const isNear of [true, false]) {
+    const key = KEYS.find((key) => slotOf(key) > 0 && (nodeOf(slotOf(key)) === nodeOf(0)) === isNear)!;
+    const read = complete(0, command(KEYS, (context) => numberAt(context, key)), { kind: "read", caller });
+    await assertRejects(() => run(read), Error, "no right");
+  }
+  assertEquals(preloads, 0);
 });

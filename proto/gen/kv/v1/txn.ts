@@ -31,8 +31,8 @@ export interface SlotMessage {
     | { $case: "keepAlive"; keepAlive: KeepAlive }
     | { $case: "query"; query: HolderQuery }
     | { $case: "queryReply"; queryReply: QueryReply }
-    | { $case: "validation"; validation: Validation }
-    | { $case: "validationReply"; validationReply: ValidationReply }
+    | { $case: "peekRequest"; peekRequest: PeekRequest }
+    | { $case: "peekReply"; peekReply: PeekReply }
     | undefined;
 }
 
@@ -198,9 +198,11 @@ export interface FetchedPeek {
 }
 
 /** To the node that owns `to`: are these keys of its slots still as they were read? From ring level 4 on. */
-export interface Validation {
+export interface PeekRequest {
   id: Mark | undefined;
   keys: PeekedKey[];
+  /** They have not been read yet: send their rows instead. */
+  isPreload: boolean;
 }
 
 export interface PeekedKey {
@@ -212,13 +214,35 @@ export interface PeekedKey {
   isUse: boolean;
 }
 
-export interface ValidationReply {
+export interface PeekReply {
   id: Mark | undefined;
   invalid: InvalidPeek[];
+  /** Of a preload, all read at one moment. Some keys may be left out. */
+  rows: PreloadedRow[];
+}
+
+export interface PreloadedRow {
+  /** In `PeekRequest.keys`. */
+  index: number;
+  /** The committed position of the key's slot. */
+  epoch: number;
+  lsn: number;
+  /** It would have passed a validation at that moment. */
+  isCurrent: boolean;
+  /** As in a ForeignRow. */
+  value?: Uint8Array | undefined;
+  type: number;
+  expiresAtMs: number;
+  changedLsn: number;
+  unreadBytes?:
+    | number
+    | undefined;
+  /** For a collection, or a row with a TTL. */
+  clock: FetchedClock | undefined;
 }
 
 export interface InvalidPeek {
-  /** In `Validation.keys`. */
+  /** In `PeekRequest.keys`. */
   index: number;
   /** The key has changed by this committed position of its slot. Absent: the node cannot tell. */
   position: Mark | undefined;
@@ -389,11 +413,11 @@ export const SlotMessage = {
       case "queryReply":
         QueryReply.encode(message.body.queryReply, writer.uint32(90).fork()).ldelim();
         break;
-      case "validation":
-        Validation.encode(message.body.validation, writer.uint32(98).fork()).ldelim();
+      case "peekRequest":
+        PeekRequest.encode(message.body.peekRequest, writer.uint32(98).fork()).ldelim();
         break;
-      case "validationReply":
-        ValidationReply.encode(message.body.validationReply, writer.uint32(106).fork()).ldelim();
+      case "peekReply":
+        PeekReply.encode(message.body.peekReply, writer.uint32(106).fork()).ldelim();
         break;
     }
     return writer;
@@ -488,14 +512,14 @@ export const SlotMessage = {
             break;
           }
 
-          message.body = { $case: "validation", validation: Validation.decode(reader, reader.uint32(), message.body?.$case === "validation" ? message.body.validation : undefined) };
+          message.body = { $case: "peekRequest", peekRequest: PeekRequest.decode(reader, reader.uint32(), message.body?.$case === "peekRequest" ? message.body.peekRequest : undefined) };
           continue;
         case 13:
           if (tag !== 106) {
             break;
           }
 
-          message.body = { $case: "validationReply", validationReply: ValidationReply.decode(reader, reader.uint32(), message.body?.$case === "validationReply" ? message.body.validationReply : undefined) };
+          message.body = { $case: "peekReply", peekReply: PeekReply.decode(reader, reader.uint32(), message.body?.$case === "peekReply" ? message.body.peekReply : undefined) };
           continue;
       }
       reader.skip(tag);
@@ -1451,25 +1475,28 @@ export const FetchedPeek = {
   },
 };
 
-function createBaseValidation(): Validation {
-  return { id: undefined, keys: [] };
+function createBasePeekRequest(): PeekRequest {
+  return { id: undefined, keys: [], isPreload: false };
 }
 
-export const Validation = {
-  encode(message: Validation, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+export const PeekRequest = {
+  encode(message: PeekRequest, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
     if (message.id !== undefined) {
       Mark.encode(message.id, writer.uint32(10).fork()).ldelim();
     }
     for (const v of message.keys) {
       PeekedKey.encode(v!, writer.uint32(18).fork()).ldelim();
     }
+    if (message.isPreload !== false) {
+      writer.uint32(24).bool(message.isPreload);
+    }
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number, into?: Validation): Validation {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: PeekRequest): PeekRequest {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = into ?? createBaseValidation();
+    const message = into ?? createBasePeekRequest();
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag >>> 3) {
@@ -1487,6 +1514,13 @@ export const Validation = {
 
           reader.countElement();
           message.keys.push(PeekedKey.decode(reader, reader.uint32()));
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+
+          message.isPreload = reader.bool();
           continue;
       }
       reader.skip(tag);
@@ -1560,25 +1594,28 @@ export const PeekedKey = {
   },
 };
 
-function createBaseValidationReply(): ValidationReply {
-  return { id: undefined, invalid: [] };
+function createBasePeekReply(): PeekReply {
+  return { id: undefined, invalid: [], rows: [] };
 }
 
-export const ValidationReply = {
-  encode(message: ValidationReply, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+export const PeekReply = {
+  encode(message: PeekReply, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
     if (message.id !== undefined) {
       Mark.encode(message.id, writer.uint32(10).fork()).ldelim();
     }
     for (const v of message.invalid) {
       InvalidPeek.encode(v!, writer.uint32(18).fork()).ldelim();
     }
+    for (const v of message.rows) {
+      PreloadedRow.encode(v!, writer.uint32(26).fork()).ldelim();
+    }
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number, into?: ValidationReply): ValidationReply {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: PeekReply): PeekReply {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = into ?? createBaseValidationReply();
+    const message = into ?? createBasePeekReply();
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag >>> 3) {
@@ -1596,6 +1633,149 @@ export const ValidationReply = {
 
           reader.countElement();
           message.invalid.push(InvalidPeek.decode(reader, reader.uint32()));
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+
+          reader.countElement();
+          message.rows.push(PreloadedRow.decode(reader, reader.uint32()));
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBasePreloadedRow(): PreloadedRow {
+  return {
+    index: 0,
+    epoch: 0,
+    lsn: 0,
+    isCurrent: false,
+    value: undefined,
+    type: 0,
+    expiresAtMs: 0,
+    changedLsn: 0,
+    unreadBytes: undefined,
+    clock: undefined,
+  };
+}
+
+export const PreloadedRow = {
+  encode(message: PreloadedRow, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.index !== 0) {
+      writer.uint32(8).uint32(message.index);
+    }
+    if (message.epoch !== 0) {
+      writer.uint32(16).uint64(message.epoch);
+    }
+    if (message.lsn !== 0) {
+      writer.uint32(24).uint64(message.lsn);
+    }
+    if (message.isCurrent !== false) {
+      writer.uint32(32).bool(message.isCurrent);
+    }
+    if (message.value !== undefined) {
+      writer.uint32(42).bytes(message.value);
+    }
+    if (message.type !== 0) {
+      writer.uint32(48).uint32(message.type);
+    }
+    if (message.expiresAtMs !== 0) {
+      writer.uint32(57).double(message.expiresAtMs);
+    }
+    if (message.changedLsn !== 0) {
+      writer.uint32(64).uint64(message.changedLsn);
+    }
+    if (message.unreadBytes !== undefined) {
+      writer.uint32(72).uint32(message.unreadBytes);
+    }
+    if (message.clock !== undefined) {
+      FetchedClock.encode(message.clock, writer.uint32(82).fork()).ldelim();
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: PreloadedRow): PreloadedRow {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBasePreloadedRow();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+
+          message.index = reader.uint32();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+
+          message.epoch = reader.uint64();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+
+          message.lsn = reader.uint64();
+          continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+
+          message.isCurrent = reader.bool();
+          continue;
+        case 5:
+          if (tag !== 42) {
+            break;
+          }
+
+          message.value = reader.bytes();
+          continue;
+        case 6:
+          if (tag !== 48) {
+            break;
+          }
+
+          message.type = reader.uint32();
+          continue;
+        case 7:
+          if (tag !== 57) {
+            break;
+          }
+
+          message.expiresAtMs = reader.double();
+          continue;
+        case 8:
+          if (tag !== 64) {
+            break;
+          }
+
+          message.changedLsn = reader.uint64();
+          continue;
+        case 9:
+          if (tag !== 72) {
+            break;
+          }
+
+          message.unreadBytes = reader.uint32();
+          continue;
+        case 10:
+          if (tag !== 82) {
+            break;
+          }
+
+          message.clock = FetchedClock.decode(reader, reader.uint32(), message.clock);
           continue;
       }
       reader.skip(tag);

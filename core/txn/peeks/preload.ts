@@ -1,0 +1,63 @@
+/** An owner's side of a preload: it reads the rows of many keys in one turn. */
+
+import { RowType } from "../../keyspace/rows.ts";
+import { readBinary } from "../../platform/bytes.ts";
+import { KvError } from "../../platform/errors.ts";
+import { fnv1a32Binary, slotOf } from "../../ring/keys.ts";
+import { timesOf } from "../grantor_clock.ts";
+import { committedRow, isFileFree, type NodeParts } from "../slot.ts";
+import type { PeekedKey, PreloadedRow } from "../../../proto/gen/kv/v1/txn.ts";
+
+/** A reply has the values of large strings up to the first size, and ends at the second. The reader fetches the rest. */
+const [LARGE_BYTES_MAX, REPLY_BYTES_MAX] = [256 << 10, 1 << 20];
+
+/** Leaves out the keys that cannot be read now. */
+export function preloadedRows(parts: NodeParts, keys: readonly PeekedKey[]): PreloadedRow[] {
+  const rows: PreloadedRow[] = [];
+  parts.engine.victims.tick();
+  for (let index = 0, bytes = 0; index < keys.length && bytes < REPLY_BYTES_MAX; index++) {
+    try {
+      const row = rowOf(parts, keys[index]!, index, LARGE_BYTES_MAX - bytes);
+      if (row !== undefined) rows.push(row);
+      bytes += row?.value?.length ?? 0;
+    } catch (error) {
+      if (!(error instanceof KvError)) throw error;
+    }
+  }
+  return rows;
+}
+
+function rowOf(
+  parts: NodeParts,
+  asked: PeekedKey,
+  index: number,
+  roomBytes: number,
+): PreloadedRow | undefined {
+  const { config, engine, ownership } = parts, name = readBinary(asked.name);
+  const space = name.charCodeAt(0),
+    key = name.slice(1),
+    hash = fnv1a32Binary(key),
+    slot = slotOf(hash, config.msn);
+  const owner = ownership.owners.get(slot);
+  if (!owner?.canServe || !isFileFree(engine, key, "read", hash)) return undefined;
+  const brief = committedRow(engine, slot, space, key, true, hash);
+  // A command that is no use of its key needs no value.
+  const fits = asked.isUse && (brief.unreadBytes ?? Infinity) <= roomBytes;
+  const { row, changedLsn, unreadBytes } = fits ? committedRow(engine, slot, space, key, false, hash) : brief;
+  const type = row?.type ?? RowType.String, expiresAtMs = row?.expiresAtMs ?? 0;
+  if (asked.isUse) engine.victims.touch(slot, space, key, hash);
+  return {
+    index,
+    epoch: owner.epoch,
+    lsn: owner.committedLsn,
+    isCurrent: !owner.mustConfirm && parts.isHome(owner, name) && owner.ttlMs(expiresAtMs) > 0,
+    value: row?.value,
+    type,
+    expiresAtMs,
+    changedLsn,
+    unreadBytes,
+    clock: expiresAtMs > 0 || type !== RowType.String
+      ? { epoch: 0, sentMs: 0, ...timesOf(parts, slot) }
+      : undefined,
+  };
+}
