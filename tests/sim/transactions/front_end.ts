@@ -52,7 +52,7 @@ function withShortcut(transport: Transport): Transport {
   if (!(transport instanceof SimTransport)) return transport;
   return {
     call: (...what) => transport.call(...what),
-    listen: (...what) => transport.listen(...what),
+    listen: (address, bind) => transport.listen(address, bind),
     close: () => transport.close(),
     stream(to, method, replies) {
       const local = method.path === redis.run.path ? transport.localStream(to, method, replies) : undefined;
