@@ -16,7 +16,7 @@ export function crc32(bytes: Uint8Array, seed = 0): number {
 export function crc32Within(bytes: Uint8Array, from: number, to: number, seed = 0): number {
   return to - from <= LOOP_BYTES_MAX
     ? sliced(bytes, from, to, seed)
-    : zlibCrc32(bytes.subarray(from, to), seed);
+    : zlibCrc32(to - from === bytes.length ? bytes : bytes.subarray(from, to), seed);
 }
 
 /**

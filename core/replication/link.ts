@@ -40,6 +40,8 @@ export const NOTHING: ReplicateBatch = {
 
 /** A batch is sent when it reaches this size. */
 const BATCH_BYTES = 256 << 10;
+/** For the records of a batch. A stream to another node encodes a message before `send` returns. */
+const scratch = new Uint8Array(4 * BATCH_BYTES);
 /** The limit on unacknowledged bytes, so that a slow follower does not fill the memory. */
 const WINDOW_BYTES = 4 << 20;
 /**
@@ -418,7 +420,7 @@ export class Link implements Incoming<ReplicateReply> {
     ) {
       const { records, marks } = this.#collect();
       if (records.length === 0) break;
-      this.#sendRecords(joined(records), marks);
+      this.#sendRecords(joined(records, scratch), marks);
     }
   }
 

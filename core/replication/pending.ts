@@ -10,8 +10,8 @@ import { fnv1a32Binary } from "../ring/keys.ts";
 import { EncodedRecord, type LogRecord, RecordKind } from "../storage/log/record.ts";
 import type { Waiter, WriteRequest } from "./write.ts";
 
-/** Above this many clients, the tables of those with nothing in flight are dropped. */
-const IDLE_CLIENTS_MAX = 64;
+/** Above this many clients, the tables of those with nothing in flight are dropped. A front end is one for each slot. */
+const IDLE_CLIENTS_MAX = 512;
 /** A table that has held more rows is dropped when it is empty. */
 const IDLE_ROWS_MAX = 4096;
 

@@ -22,6 +22,8 @@ import type { SlotState } from "./slot_state.ts";
 const THROTTLE_FACTOR = 8;
 /** At most this much is copied between two syncs, so that no sync takes long. */
 const SYNC_EVERY_BYTES = 1 << 20;
+/** Searching an index of so many rows takes a few milliseconds. */
+const SEARCHED_ROWS_MAX = 1 << 18;
 
 interface CompactionParts extends Pick<World, "clock" | "disk" | "log"> {
   readonly directory: string;
@@ -141,13 +143,14 @@ export class Compaction {
     const { files, clock, entries, slots } = this.parts;
     const older = shard.older ?? files.renew(shard);
     const current = files.currentOf(shard);
-    const scan = new DataScan(older);
+    const scan = new DataScan(older), live = this.#liveOffsets(older);
     while (older.liveBytes > 0) {
+      skipGarbage(scan, live);
       await scan.prefetch(this.parts.compactStepBytes);
       // Check at every step, because clients keep writing.
       if (this.#stopped || !this.#hasSpace(shard)) return false;
       const startMs = clock.monotonicMs();
-      const more = await shard.lock.writing(() => this.#step(shard, scan));
+      const more = await shard.lock.writing(() => this.#step(shard, scan, live));
       if (current.unsyncedBytes >= SYNC_EVERY_BYTES) await current.sync();
       if (!more) break;
       await throttleAfter(clock, startMs, THROTTLE_FACTOR * (2 - this.#pressure()));
@@ -166,13 +169,23 @@ export class Compaction {
     return true;
   }
 
+  /** In descending order; none if the index is too large. Where few keys are written often, nearly all is garbage. */
+  #liveOffsets({ id, liveBytes, garbageBytes }: DataFile): number[] {
+    const { places } = this.parts.entries;
+    if (places.end > SEARCHED_ROWS_MAX || liveBytes === 0 || garbageBytes < liveBytes) return [];
+    return places.rowsWhere((row) => places.file(row) === id).map((row) => places.offset(row)).sort((a, b) =>
+      b - a
+    );
+  }
+
   /** Moves the live records among the next few. Returns false at the end of the file. */
-  #step(shard: Shard, scan: DataScan): boolean {
+  #step(shard: Shard, scan: DataScan, live: number[]): boolean {
     const until = scan.offset + this.parts.compactStepBytes;
     while (scan.offset < until) {
       const record = scan.next();
       if (record === undefined) return false;
       if (record.kind === PUT) this.#move(shard, scan.file, record);
+      skipGarbage(scan, live);
     }
     return true;
   }
@@ -196,4 +209,10 @@ export class Compaction {
     older.addLive(-length);
     current.addLive(length);
   }
+}
+
+/** Advances the scan to the next live record, if that is known. No record of an older generation becomes live. */
+function skipGarbage(scan: DataScan, live: number[]): void {
+  while (live.length > 0 && live.at(-1)! < scan.offset) live.pop();
+  scan.offset = live.at(-1) ?? scan.offset;
 }

@@ -9,7 +9,7 @@ import { type Buffer, bufferOf } from "../log/record.ts";
 export const BLOCK_BYTES = 4 << 10;
 
 /** Complete blocks are written in batches of at least this size, because a system call costs more than copying them. */
-export const BATCH_BYTES = 4 * BLOCK_BYTES;
+const BATCH_BYTES = 4 * BLOCK_BYTES;
 
 const NO_TAIL = bufferOf(new Uint8Array(0));
 

@@ -69,22 +69,43 @@ export class DataRecordEncoder {
   ) {
     const length = dataRecordBytes(key.length, value.length);
     if (this.#buffer.bytes.length < length) this.#buffer = bufferOf(new Uint8Array(length));
-    const { bytes, view } = this.#buffer;
-    const keyEnd = DATA_HEAD_BYTES + key.length;
-    view.setUint8(KIND_AT, kind);
-    view.setUint8(9, tag);
-    view.setUint16(10, slot, true);
-    view.setUint16(12, key.length, true);
-    view.setUint16(14, 0, true);
-    view.setUint32(16, value.length, true);
-    view.setFloat64(20, version, true);
-    view.setFloat64(28, expiresAtMs, true);
-    writeBinary(key, bytes, DATA_HEAD_BYTES);
-    bytes.set(value, keyEnd);
-    this.checksum = crc32Within(bytes, 8, length);
-    view.setUint32(4, this.checksum, true);
-    return settled(bytes.subarray(0, length), keyEnd, seed, offset);
+    const { bytes } = this.#buffer, record = { kind, tag, slot, version, expiresAtMs, key, value };
+    this.checksum = writeHead(this.#buffer, 0, record, placeSeed(seed, offset));
+    bytes.set(value, DATA_HEAD_BYTES + key.length);
+    return bytes.subarray(0, length);
   }
+}
+
+interface DataRecord extends Pick<DataHead, "kind" | "tag" | "slot" | "version" | "expiresAtMs"> {
+  readonly key: string;
+  readonly value: Uint8Array;
+}
+
+/** Encodes the record at the end of the file, and returns its checksum. Throws like `DataFile.append`. */
+export function appendRecord(file: DataFile, record: DataRecord): number {
+  const length = DATA_HEAD_BYTES + record.key.length;
+  const checksum = writeHead(file.reserve(length), file.tailBytes, record, placeSeed(file.seed, file.size));
+  file.extend(length);
+  file.append(record.value);
+  return checksum;
+}
+
+/** Writes all but the value, and returns the content's checksum. */
+function writeHead({ bytes, view }: Buffer, at: number, record: DataRecord, headSeed: number): number {
+  const { key, value } = record, keyEnd = at + DATA_HEAD_BYTES + key.length;
+  view.setUint8(at + KIND_AT, record.kind);
+  view.setUint8(at + 9, record.tag);
+  view.setUint16(at + 10, record.slot, true);
+  view.setUint16(at + 12, key.length, true);
+  view.setUint16(at + 14, 0, true);
+  view.setUint32(at + 16, value.length, true);
+  view.setFloat64(at + 20, record.version, true);
+  view.setFloat64(at + 28, record.expiresAtMs, true);
+  writeBinary(key, bytes, at + DATA_HEAD_BYTES);
+  const checksum = crc32Within(value, 0, value.length, crc32Within(bytes, at + 8, keyEnd));
+  view.setUint32(at + 4, checksum, true);
+  view.setUint32(at, crc32Within(bytes, at + 4, keyEnd, headSeed), true);
+  return checksum;
 }
 
 /** Sets the header checksum, which binds the record to its file and offset. Returns the record. */

@@ -9,12 +9,12 @@ import { errorOf, nameOf } from "./corrupt_row.ts";
 import type { DataFile } from "./data_file.ts";
 import type { DataFiles } from "./data_files.ts";
 import {
+  appendRecord,
   CLEAR,
   DATA_HEAD_BYTES,
   dataChecksum,
   type DataHead,
   dataRecordBytes,
-  DataRecordEncoder,
   PUT,
   settled,
   TOMBSTONE,
@@ -36,7 +36,6 @@ export const STEP_ROWS = 4096;
  * state.
  */
 export class Entries {
-  readonly #encoder = new DataRecordEncoder();
   /** It has only current values: a row leaves it before it is overwritten or deleted. */
   readonly #cache: RowCache;
   /** The last row that has left it so; -1 if that was not cached. */
@@ -190,10 +189,18 @@ export class Entries {
       if (isLarge) yield;
     }
     slot.damage = undefined;
+    const clear = {
+      kind: CLEAR,
+      tag: 0,
+      slot: slot.slot,
+      version: 0,
+      expiresAtMs: 0,
+      key: "",
+      value: NOTHING,
+    };
     for (const shard of this.files.shards) {
       if ((shard.older?.size ?? 0) + (shard.current?.size ?? 0) === 0) continue;
-      const file = this.files.currentOf(shard);
-      file.append(this.#encoder.encode(CLEAR, slot.slot, 0, 0, "", NOTHING, file.seed, file.size));
+      appendRecord(this.files.currentOf(shard), clear);
     }
     for (const row of last.sort((a, b) => a - b)) {
       this.#discount(slot, this.places.keyBytes(row), row);
@@ -337,28 +344,9 @@ export class Entries {
     const { key, lsn: version, expiresAtMs, value } = record;
     const hash = hashOf(key, record.hash);
     const file = this.files.currentOf(this.files.shardOf(hash));
-    const bytes = this.#encoder.encode(
-      kind,
-      slot.slot,
-      version,
-      expiresAtMs,
-      key,
-      value,
-      file.seed,
-      file.size,
-      tag,
-    );
-    const offset = file.append(bytes);
-    return {
-      key,
-      tag,
-      version,
-      expiresAtMs,
-      file,
-      offset,
-      valueBytes: value.length,
-      checksum: this.#encoder.checksum,
-    };
+    const offset = file.size;
+    const checksum = appendRecord(file, { kind, tag, slot: slot.slot, version, expiresAtMs, key, value });
+    return { key, tag, version, expiresAtMs, file, offset, valueBytes: value.length, checksum };
   }
 
   /**

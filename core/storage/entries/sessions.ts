@@ -73,11 +73,11 @@ export class ClientSessions {
     const sum = outcome === Outcome.Added ? Number(readBinary(record.value)) : 0;
     const lsn = record.kind === RecordKind.Note ? noteVersion(record.value) : record.lsn;
     session.lastLsn = record.lsn;
+    if (record.lowestUnfinished > session.lowestUnfinished) {
+      session.results.dropBelow(session.lowestUnfinished = record.lowestUnfinished);
+    }
     const isNeeded = record.sequence > 0 && record.sequence >= session.lowestUnfinished;
     if (isNeeded) session.results.set(record.sequence, lsn, epoch, outcome, requestHash, sum);
-    if (record.lowestUnfinished <= session.lowestUnfinished) return;
-    session.lowestUnfinished = record.lowestUnfinished;
-    session.results.dropBelow(record.lowestUnfinished);
   }
 
   /** Replaces all sessions with those of a checkpoint or snapshot. */
@@ -207,9 +207,9 @@ export class Results {
   dropBelow(lowest: number): void {
     const count = this.#firstFrom(lowest);
     if (count === 0) return;
-    this.#values.copyWithin(0, count, this.#used);
+    if (count < this.#used) this.#values.copyWithin(0, count, this.#used);
     this.#used -= count;
-    if (8 * this.#used < this.#values.length) this.#resize(Math.max(CAPACITY_MIN, 2 * this.#used));
+    if (8 * (this.#used + WIDTH) < this.#values.length) this.#resize(Math.max(CAPACITY_MIN, 2 * this.#used));
   }
 
   entries(): [sequence: number, result: WriteResult][] {

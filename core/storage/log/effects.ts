@@ -6,11 +6,12 @@ import { readBinary, writeBinary } from "../../platform/bytes.ts";
 import { KEY_BYTES_MAX } from "../../platform/limits.ts";
 import {
   type Buffer,
-  bufferOf,
+  encoded,
   type EncodedRecord,
   encodedWith,
   type LogRecord,
   Outcome,
+  rangeIn,
   RecordKind,
 } from "./record.ts";
 
@@ -95,28 +96,28 @@ export function effectsOf(record: LogRecord): readonly Effect[] {
     case RecordKind.Delete:
       return [{ space: 0, key: record.key, row: undefined, expired: record.outcome === Outcome.Expired }];
     case RecordKind.Many:
-      return record.effects ?? decodeEffects(record.value);
+      return record.effects ?? encoded(record).decodeValue(decodeEffects);
     default:
       return [];
   }
 }
 
-function decodeEffects(value: Uint8Array): Effect[] {
-  const { bytes, view } = bufferOf(value);
+function decodeEffects(buffer: Buffer, from: number, to: number): Effect[] {
+  const { bytes, view } = buffer;
   const effects: Effect[] = [];
-  for (let at = 1; at < bytes.length;) {
+  for (let at = from + 1; at < to;) {
     const flags = bytes[at]!;
     const tag = bytes[at + 1]!;
     const hasTtl = (flags & HAS_TTL) !== 0;
     const keyAt = at + EFFECT_HEAD_BYTES + (hasTtl ? TTL_BYTES : 0);
     const valueAt = keyAt + view.getUint16(at + 2, true);
     const end = valueAt + view.getUint32(at + 4, true);
-    assert(end <= bytes.length, "an effect ends within its record");
+    assert(end <= to, "an effect ends within its record");
     const expiresAtMs = hasTtl ? view.getFloat64(at + EFFECT_HEAD_BYTES, true) : 0;
     effects.push({
       space: spaceIn(tag),
       key: readBinary(bytes, keyAt, valueAt),
-      row: flags & PUT ? { type: typeIn(tag), value: bytes.subarray(valueAt, end), expiresAtMs } : undefined,
+      row: flags & PUT ? { type: typeIn(tag), value: rangeIn(buffer, valueAt, end), expiresAtMs } : undefined,
       expired: (flags & EXPIRED) !== 0,
     });
     at = end;

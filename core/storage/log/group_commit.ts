@@ -301,7 +301,7 @@ class Group {
   readonly waiting: (() => void)[] = [];
 }
 
-const KEPT_BUFFER_BYTES = 1 << 20;
+const KEPT_BUFFER_BYTES = 8 << 20;
 
 /**
  * A segment is preallocated in steps of this size, or at once if it is smaller. A sync is faster if the file's length

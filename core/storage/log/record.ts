@@ -142,11 +142,20 @@ export const COMMIT_MARK = 15;
 export interface Buffer {
   readonly bytes: Uint8Array;
   readonly view: DataView;
+  /** Those of `bytes`, whose getters are slow. */
+  readonly memory: ArrayBufferLike;
+  readonly byteOffset: number;
 }
 
 /** Wraps the bytes without copying them. */
 export function bufferOf(bytes: Uint8Array): Buffer {
-  return { bytes, view: new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength) };
+  const { buffer: memory, byteOffset } = bytes;
+  return { bytes, view: new DataView(memory, byteOffset, bytes.length), memory, byteOffset };
+}
+
+/** As `subarray` for a range within the bytes, at less than half its cost. */
+export function rangeIn({ memory, byteOffset }: Buffer, from: number, to: number): Uint8Array {
+  return new Uint8Array(memory, byteOffset + from, to - from);
 }
 
 /**
@@ -224,6 +233,11 @@ export class EncodedRecord implements LogRecord {
     return this.buffer.view.getUint32(this.at + 16, true);
   }
 
+  /** Lets `decode` read the value where it is. */
+  decodeValue<T>(decode: (buffer: Buffer, from: number, to: number) => T): T {
+    return decode(this.buffer, this.#valueAt, this.end);
+  }
+
   /** `value[0]`, without the cost of a view. */
   get firstValueByte(): number | undefined {
     return this.buffer.bytes[this.#valueAt];
@@ -244,7 +258,7 @@ export class EncodedRecord implements LogRecord {
 
   /** Copies this record, and the adjacent records through `last`, to offset `at`. */
   copyTo(into: Uint8Array, at: number, last: EncodedRecord = this): void {
-    into.set(this.buffer.bytes.subarray(this.at, last.end), at);
+    into.set(rangeIn(this.buffer, this.at, last.end), at);
   }
 }
 
@@ -369,9 +383,10 @@ export function isBodyIntact({ bytes, view }: Buffer, at: number, end: number): 
     crc32Within(bytes, at + RECORD_HEAD_BYTES, end) === view.getUint32(at + 4, true);
 }
 
-/** Concatenates records into a message for another node. */
-export function joined(records: readonly EncodedRecord[]): Uint8Array {
-  const message = new Uint8Array(records.reduce((sum, { byteLength }) => sum + byteLength, 0));
+/** Concatenates records into a message for another node; in `scratch` if they fit. */
+export function joined(records: readonly EncodedRecord[], scratch: Uint8Array = NO_VALUE): Uint8Array {
+  const length = records.reduce((sum, { byteLength }) => sum + byteLength, 0);
+  const message = length <= scratch.length ? scratch.subarray(0, length) : new Uint8Array(length);
   copyRecords(records, message, 0);
   return message;
 }
