@@ -1,11 +1,12 @@
 /** The keys that the running unit has touched. */
 
 import type { ClockReading } from "../keyspace/context.ts";
+import { fnv1a32Binary } from "../ring/keys.ts";
 import type { Claim } from "./access.ts";
 import type { ForeignRows, HeldRow, Need } from "./foreign_rows.ts";
 
 /** Up to so many claims are searched one by one, which is faster than building a Map. */
-const UNINDEXED_MAX = 4;
+const UNINDEXED_MAX = 32;
 
 /** A claim of the running unit. */
 export interface KeyClaim extends Claim {
@@ -51,8 +52,8 @@ export class Claims {
     this.#places = undefined;
   }
 
-  find(space: number, key: string): KeyClaim | undefined {
-    const place = this.#placeOf(space, key);
+  find(space: number, key: string, hash: number = fnv1a32Binary(key)): KeyClaim | undefined {
+    const place = this.#placeOf(space, key, hash);
     return place < 0 ? undefined : this.all[place];
   }
 
@@ -70,12 +71,14 @@ export class Claims {
 
   /** Replaces the claim on its key. */
   replace(claim: KeyClaim): void {
-    this.all[this.#placeOf(claim.space, claim.bareKey)] = claim;
+    this.all[this.#placeOf(claim.space, claim.bareKey, claim.hash)] = claim;
   }
 
   /** -1: there is none. */
-  #placeOf(space: number, key: string): number {
+  #placeOf(space: number, key: string, hash: number): number {
     if (this.#places !== undefined) return this.#places[space]?.get(key) ?? -1;
-    return this.all.findIndex((claim) => claim.bareKey === key && claim.space === space);
+    return this.all.findIndex((claim) =>
+      claim.hash === hash && claim.bareKey === key && claim.space === space
+    );
   }
 }

@@ -4,19 +4,21 @@ import { encodedEffect, type Value } from "../keyspace/drafts.ts";
 import { type Effect, isCleanupSpace, Space } from "../keyspace/rows.ts";
 import { ID_BYTES } from "../keyspace/tree/names.ts";
 import type { AppendedRow } from "../replication/appender.ts";
+import { fnv1a32Binary } from "../ring/keys.ts";
 import { bytesOf } from "./slot.ts";
 
 /** A row that the run has written, or has read and may write. */
 interface Cell {
   readonly slot: number;
   readonly space: number;
+  readonly key: string;
   /** Undefined: it is unchanged. */
   effect: Effect<Value> | undefined;
   /** The size of the row below the overlay, if that has been read. */
   storedBytes: number;
   /** The savepoint under which it was last written. */
   savepoint: number;
-  /** The next cell with the same key. */
+  /** The next cell with the same hash. */
   readonly other: Cell | undefined;
 }
 
@@ -25,8 +27,11 @@ export class Overlay {
   /** The number of written rows, and about what they take in a record. */
   size = 0;
   bytes = 0;
-  /** By the key alone, which spares building and hashing a name at each access. */
-  #cells: Map<string, Cell> | undefined;
+  /** By the key's hash. To hash a new string itself, V8 takes several times as long. */
+  #cells: Map<number, Cell> | undefined;
+  /** The key that was looked up last, and its hash as a small integer. */
+  #key = "";
+  #hash = fnv1a32Binary("") >>> 2;
   /** The cells with an effect, in the order of their first writes. */
   readonly #written: Cell[] = [];
   /** Each cell at most once, so that a row which is written many times takes the memory of two. */
@@ -124,17 +129,28 @@ export class Overlay {
   }
 
   #find(slot: number, space: number, key: string): Cell | undefined {
-    let cell = this.#cells?.get(key);
-    while (cell !== undefined && (cell.slot !== slot || cell.space !== space)) cell = cell.other;
+    if (key !== this.#key) this.#hash = fnv1a32Binary(this.#key = key) >>> 2;
+    let cell = this.#cells?.get(this.#hash);
+    while (cell !== undefined && (cell.slot !== slot || cell.space !== space || cell.key !== key)) {
+      cell = cell.other;
+    }
     return cell;
   }
 
   #cellOf(slot: number, space: number, key: string): Cell {
     const known = this.#find(slot, space, key);
     if (known !== undefined) return known;
-    const cells = this.#cells ??= new Map<string, Cell>();
-    const cell = { slot, space, effect: undefined, storedBytes: 0, savepoint: -1, other: cells.get(key) };
-    cells.set(key, cell);
+    const cells = this.#cells ??= new Map<number, Cell>();
+    const cell = {
+      slot,
+      space,
+      key,
+      effect: undefined,
+      storedBytes: 0,
+      savepoint: -1,
+      other: cells.get(this.#hash),
+    };
+    cells.set(this.#hash, cell);
     return cell;
   }
 }

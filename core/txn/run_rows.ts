@@ -200,7 +200,7 @@ export class RunRows implements Rows {
     const space = name.charCodeAt(0), key = name.slice(1);
     if (!isValid(key) || this.claims.find(space, key) !== undefined) return undefined;
     if (this.run.caller.refusal("read", bytesFromBinary(key)) !== undefined) return undefined;
-    const claim = this.#newClaim(space, key, false, undefined);
+    const claim = this.#newClaim(space, key, fnv1a32Binary(key), false, undefined);
     if (this.access.isStuck(claim, this.parts.clock.monotonicMs())) return undefined;
     this.#guess(claim, space, [key]);
     if (this.cold?.misses) this.#missCold({ claim, space, key, need: "value" });
@@ -519,7 +519,8 @@ export class RunRows implements Rows {
   #claim(space: number, key: string, writes: boolean, need: Need = "head"): KeyClaim {
     writes &&= !this.#isExpiring;
     const last = this.#last, isLast = last?.bareKey === key && last.space === space;
-    const known = isLast ? last : this.claims.find(space, key);
+    const hash = isLast ? last.hash : fnv1a32Binary(key);
+    const known = isLast ? last : this.claims.find(space, key, hash);
     if (!isLast) {
       this.#last = known;
       this.#lastStored = undefined;
@@ -528,7 +529,7 @@ export class RunRows implements Rows {
     checkRight(this.run, space, key, writes);
     if (known === undefined) this.run.spend(2);
     writes ||= this.run.reserves && this.run.caller.refusal("write", bytesFromBinary(key)) === undefined;
-    const claim = this.#newClaim(space, key, writes, known);
+    const claim = this.#newClaim(space, key, hash, writes, known);
     claim.holds = claim.peek !== undefined || this.#acquire(claim);
     if (known === undefined) this.claims.add(claim);
     else this.claims.replace(claim);
@@ -539,9 +540,15 @@ export class RunRows implements Rows {
     return claim;
   }
 
-  #newClaim(space: number, bareKey: string, writes: boolean, known: KeyClaim | undefined): KeyClaim {
+  #newClaim(
+    space: number,
+    bareKey: string,
+    hash: number,
+    writes: boolean,
+    known: KeyClaim | undefined,
+  ): KeyClaim {
     const key = known?.key ?? rowName(space, bareKey);
-    const hash = known?.hash ?? fnv1a32Binary(bareKey), slot = slotOf(hash, this.parts.config.msn);
+    const slot = slotOf(hash, this.parts.config.msn);
     const mayPeek = this.peeker !== undefined && this.access.holder.find(slot)?.has(key) !== true;
     const peek = mayPeek ? this.peeker!.peek(key, slot) : undefined;
     const name = peek === undefined ? this.run.nameFor(key) : key;
