@@ -40,6 +40,8 @@ function rowOf(
     slot = slotOf(hash, config.msn);
   const owner = ownership.owners.get(slot);
   if (!owner?.canServe || !isFileFree(engine, key, "read", hash)) return undefined;
+  // A fetch waits for the disk without blocking.
+  if (engine.cold.find(slot, space, key) >= 0) return undefined;
   const brief = committedRow(engine, slot, space, key, true, hash);
   // A command that is no use of its key needs no value.
   const fits = asked.isUse && (brief.unreadBytes ?? Infinity) <= roomBytes;
