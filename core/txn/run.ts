@@ -22,7 +22,7 @@ import { TRIALS } from "./large/reruns.ts";
 import { isLargeClaim, isLargeWork } from "./large/thresholds.ts";
 import { bytesOfMessage } from "./messages.ts";
 import { type Name, partOf, slotOfName } from "./names.ts";
-import { CurrentPeeker, type Moment } from "./peeks/peeker.ts";
+import { CurrentPeeker, type Moment, SHORT_KEYS_MAX } from "./peeks/peeker.ts";
 import { type Miss, type RunHooks, RunRows } from "./run_rows.ts";
 import type { SlotParts } from "./slot.ts";
 import type { MessagePlace } from "../../proto/gen/kv/v1/redis.ts";
@@ -358,6 +358,9 @@ export class Run implements RunHooks {
   #attempt(unit: RunnableUnit, index: number): Attempted | Steps<Attempted> {
     const slot = this.#betterSlot(unit, index);
     if (slot !== undefined) return { slot };
+    if (this.rows.peeker && unit.isLong === false && unit.keys.length > SHORT_KEYS_MAX) {
+      return { isLong: true };
+    }
     this.#savepoint();
     this.rows.next(false);
     let result: Uint8Array | Abort | Steps<Uint8Array>;

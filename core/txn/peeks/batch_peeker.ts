@@ -12,7 +12,7 @@ import { slotOfName } from "../names.ts";
 import { isWhole, type SlotParts } from "../slot.ts";
 import { FetchedKeys } from "./fetched_keys.ts";
 import { FetchedPeek, LocalPeek, ReplicaPeek } from "./peek.ts";
-import { isCurrent, type Moment, type Peeker } from "./peeker.ts";
+import { isCurrent, type Moment, type Peeker, SHORT_KEYS_MAX } from "./peeker.ts";
 import { PATIENCE_MS } from "./readers.ts";
 import type { Mark, PeekedKey } from "../../../proto/gen/kv/v1/txn.ts";
 
@@ -25,8 +25,6 @@ const FETCHED_BYTES_MAX = 64 << 20;
 /** The size of a request, in which a key takes its name and {@link KEY_BYTES}. */
 const REQUEST_BYTES = 256 << 10;
 const KEY_BYTES = 48;
-/** A unit with more keys is large. */
-const PRELOADED_MAX = 16_384;
 
 /** A key to preload. */
 interface Wanted {
@@ -80,7 +78,7 @@ export class BatchPeeker implements Peeker {
     if (this.#attemptsLeft === 0 || !this.#includesOwn && !this.isLong || owners.size === msn) return true;
     const wanted = new Map<RowName, Wanted>(), before = new Map<number, Mark>();
     for (const unit of this.batch.units) {
-      if (wanted.size + unit.keys.length > PRELOADED_MAX) break;
+      if (!this.isLong && wanted.size + unit.keys.length > SHORT_KEYS_MAX) break;
       const isUse = unit.onlyInspects?.() !== true;
       for (const key of unit.keys) {
         const slot = slotOfName(key, msn), local = owners.get(slot);

@@ -19,6 +19,9 @@ export interface Peeker {
   poll(claim: KeyClaim, pollRows?: (rows: ForeignRows) => boolean): boolean;
 }
 
+/** A read of more keys is long. It is not tried first, which would load them twice. */
+export const SHORT_KEYS_MAX = 4096;
+
 /** One instance: it is thrown often, and never shown. */
 const NOT_AT_HAND = new Abort("a key is not at hand");
 
