@@ -5,9 +5,15 @@
 
 import { UNITS_MAX } from "../keyspace/redis/unit.ts";
 import type { PendingUnit } from "./pending_unit.ts";
+import type { Upstream } from "./upstream.ts";
 
 /** Where carrying is in vain, one batch in so many tries it again. */
 const BATCHES_PER_TRY = 8;
+
+/** Whether these are two nodes of this process. The front end reaches each without a socket, but they need one between them. */
+export function areBothLocal(a: Upstream, b: Upstream | undefined): boolean {
+  return a !== b && a.direct !== undefined && b?.direct !== undefined;
+}
 
 /** For one connection. An owner runs nothing behind a unit that it turns away, so the number adapts to what gets done. */
 export class CarriedReads {

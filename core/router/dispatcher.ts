@@ -6,6 +6,7 @@ import { backoffMs } from "../platform/system.ts";
 import { errorFromDetail } from "../rpc/errors.ts";
 import type { Arrival } from "./backend.ts";
 import { Batch, BATCH_BYTES, type BatchesListener } from "./batch.ts";
+import { areBothLocal } from "./carried_reads.ts";
 import { isTransient, refusal, tryAgain, unknown } from "./errors.ts";
 import { type Gathering, gatheringOf } from "./gathering.ts";
 import type { PendingUnit } from "./pending_unit.ts";
@@ -231,7 +232,7 @@ export class Dispatcher implements BatchesListener {
       if (unit.writes && !earlier.writes || !earlier.hasSpaceFor(unit)) return undefined;
       if (earlier.slot === slot) return earlier;
       const mayCarry = !earlier.writes && lane.order === "strict" && this.upstreams.mayPeek &&
-        slot === this.routes.homeOf(unit);
+        slot === this.routes.homeOf(unit) && !areBothLocal(earlier.upstream, this.upstreams.ownerOf(slot!));
       return mayCarry && lane.carried.add(unit) ? earlier : undefined;
     }
     lane.carried.begin(unit);

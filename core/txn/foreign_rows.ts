@@ -148,7 +148,11 @@ export class ForeignRows {
     }
   }
 
-  /** Takes the row of a peek's key, which has come without a fetch. */
+  get cached(): ReadonlyMap<RowName, AppendedRow> {
+    return this.#cache;
+  }
+
+  /** Takes a row of a peek that has come without a fetch. */
   preloaded(name: RowName, { row, changedLsn, unreadBytes }: AppendedRow): void {
     this.#keep(
       { space: name.charCodeAt(0), key: name.slice(1), row, expired: false },

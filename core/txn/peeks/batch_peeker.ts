@@ -221,6 +221,7 @@ export class BatchPeeker implements Peeker {
       if (position === undefined) continue;
       if (changed.has(key)) readers.noteContended(key);
       changed.add(key);
+      readers.kept.drop(key);
       const slot = slotOfName(key, config.msn);
       (this.#committed ??= new Map()).set(slot, position.number);
       commitThrough(slot, position);

@@ -62,6 +62,11 @@ export class FetchedKeys {
   }
 
   close(): void {
+    for (const [key, peek] of this.#peeks) {
+      if (!peek.isFetching || peek.preloaded === undefined) continue;
+      const { epoch, lsn, changedLsn, fetched: { cached: rows, cachedBytes: bytes } } = peek;
+      this.parts.readers.kept.keep(key, { epoch, lsn, changedLsn, rows, bytes });
+    }
     this.parts.readers.fetchers.delete(this.#id.number);
     this.parts.readers.fetchedBytes -= this.#bytes;
   }

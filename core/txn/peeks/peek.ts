@@ -113,7 +113,11 @@ export class FetchedPeek implements Peek {
   get fetched(): ForeignRows {
     if (this.#fetched !== undefined) return this.#fetched;
     this.#fetched = new ForeignRows(this.parts, this.slot, this.reader);
-    if (this.preloaded !== undefined) this.#fetched.preloaded(this.key, this.preloaded);
+    if (this.preloaded === undefined) return this.#fetched;
+    this.#fetched.preloaded(this.key, this.preloaded);
+    const kept = this.parts.readers.kept.find(this.key, this.epoch, this.changedLsn);
+    for (const [name, row] of kept?.rows ?? []) this.#fetched.preloaded(name, row);
+    this.lsn = Math.min(this.lsn, kept?.lsn ?? Infinity);
     return this.#fetched;
   }
 

@@ -4,6 +4,7 @@ import type { RowName } from "../../keyspace/rows.ts";
 import type { Cancel, Clock } from "../../platform/ports.ts";
 import type { Ownership } from "../../replication/ownership.ts";
 import type { Pace } from "../pace.ts";
+import { KeptRows } from "./kept_rows.ts";
 import type { FetchReply, Mark, PeekedKey, PeekReply, SlotMessage } from "../../../proto/gen/kv/v1/txn.ts";
 
 /** A node that leaves a request unanswered for this long is *silent*, until it answers a probe. */
@@ -39,6 +40,7 @@ interface ReadersParts {
 export class Readers {
   /** What all batches keep of fetched rows. */
   fetchedBytes = 0;
+  readonly kept = new KeptRows();
   /** Takes the replies to fetches, by the number of the attempt. */
   readonly fetchers = new Map<number, (message: SlotMessage, reply: FetchReply) => void>();
   readonly #requests = new Map<number, Request>();

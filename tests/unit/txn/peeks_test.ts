@@ -353,3 +353,13 @@ Deno.test("peeks: a key that the user may not read is refused, and not asked for
   }
   assertEquals(preloads, 0);
 });
+
+Deno.test("peeks: fetched pages serve again until their key changes", async () => {
+  const { own, far, call, costOf } = await peekWorld({ copies: 2 });
+  for (const count of [100, 101]) {
+    await call(`SADD ${far} ${named("m".repeat(300), count).join(" ")}`);
+    const first = await costOf(`SUNION ${own} ${far}`), second = await costOf(`SUNION ${own} ${far}`);
+    assertEquals([first.replies[0]!.split(" ").length, first.validations], [count, 1]);
+    assertEquals([second.replies, second.runs, second.records], [first.replies, 1, 0]);
+  }
+});
