@@ -363,3 +363,12 @@ Deno.test("peeks: fetched pages serve again until their key changes", async () =
     assertEquals([second.replies, second.runs, second.records], [first.replies, 1, 0]);
   }
 });
+
+Deno.test("peeks: confirmed reads are confirmed at the other node, even if this one need not", async () => {
+  const { own, far, costOf, stage } = await peekWorld({ copies: 2, reads: "confirmed" });
+  using _ = observe(SlotOwner.prototype, "leaseRenewed", (owner) => {
+    if (owner.slot === 0) Object.defineProperty(owner, "mustConfirm", { value: false });
+  });
+  await stage.pass(500);
+  assertEquals((await costOf(`MGET ${own} ${far}`)).validations, 1);
+});
