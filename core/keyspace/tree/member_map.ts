@@ -52,20 +52,28 @@ export function memberOf({ key, value }: Entry): Member {
 
 /** A tree that is sorted by the hashes of its members. A hash is a cursor that stays valid whatever changes. */
 export class HashedMembers {
+  /** A command often reads a member, and then sets it. */
+  #last: { readonly name: string; readonly key: string } | undefined;
+
   constructor(private readonly tree: Tree) {}
 
+  #keyOf(name: string): string {
+    if (this.#last?.name !== name) this.#last = { name, key: keyOf(name) };
+    return this.#last.key;
+  }
+
   get(name: string): string | undefined {
-    return this.tree.get(keyOf(name));
+    return this.tree.get(this.#keyOf(name));
   }
 
   /** Returns the former value. */
   set(name: string, value: string): string | undefined {
-    return this.tree.set(keyOf(name), value);
+    return this.tree.set(this.#keyOf(name), value);
   }
 
   /** Returns the former value. */
   delete(name: string): string | undefined {
-    return this.tree.delete(keyOf(name));
+    return this.tree.delete(this.#keyOf(name));
   }
 
   /** Replaces all members, much faster than one by one. The names must differ. */

@@ -166,6 +166,8 @@ function layoutOf(bytes: Uint8Array, at: number, end: number, isInner: boolean):
 
 /** An encoded page, which is searched in place. Immutable: a change makes a `PageDraft` or a copy. */
 export class Page {
+  /** It was not used lately, so its first change is probably its only one in the record. A draft would not pay. */
+  isCold = false;
   /** The page is the range from `#start` to `#end`. Nobody modifies it. */
   readonly #bytes: Uint8Array;
   readonly #start: number;

@@ -30,7 +30,6 @@ export class PageDraft implements Draft {
   readonly height: number;
   readonly length: number;
   readonly count: number;
-  readonly isOutline = false;
   readonly #base: Page;
   /** Undefined: those of `#base`. */
   readonly #cells: readonly Cell[] | undefined;
@@ -52,7 +51,7 @@ export class PageDraft implements Draft {
 
   /** The page with these entries in place of those from `from` to before `to`. */
   static spliced(page: AnyPage, from: number, to: number, entries: readonly Entry[]): AnyPage {
-    if (page.byteLength > PAGE_BYTES || page.isOutline || entries.length > ADDED_MAX) {
+    if (page.byteLength > PAGE_BYTES || page.isOutline || page.isCold || entries.length > ADDED_MAX) {
       return page.encoded().spliced(from, to, entries);
     }
     const base = #base in page ? page.#base : page;
@@ -76,6 +75,14 @@ export class PageDraft implements Draft {
     return #base in page
       ? new PageDraft(page.#base, page.#cells, ranks, page.byteLength)
       : new PageDraft(page, undefined, ranks, page.byteLength);
+  }
+
+  get isOutline(): boolean {
+    return false;
+  }
+
+  get isCold(): boolean {
+    return false;
   }
 
   get bytes(): Uint8Array {
@@ -107,10 +114,16 @@ export class PageDraft implements Draft {
 
   #writeCounts(into: Uint8Array, start: number): void {
     const base = this.#base, cells = this.#cells, { ranks, length } = this, former = base.ranks;
-    for (let index = 0, end = start; index < length; index++) {
-      const count = countAt(ranks, index);
-      if (cells !== undefined) writeCount(count, into, end += bytesOfCell(base, cells[index]!));
-      else if (count !== countAt(former, index)) writeCount(count, into, start + base.offsetAt(index + 1));
+    if (cells !== undefined) {
+      for (let index = 0, end = start; index < length; index++) {
+        writeCount(countAt(ranks, index), into, end += bytesOfCell(base, cells[index]!));
+      }
+      return;
+    }
+    for (let next = 1, growth = 0; next <= length; next++) {
+      if (ranks[next]! - former[next]! === growth) continue;
+      growth = ranks[next]! - former[next]!;
+      writeCount(countAt(ranks, next - 1), into, start + base.offsetAt(next));
     }
   }
 

@@ -13,6 +13,8 @@ class RecentPage {
   /** V8 hashes a string once, so maps find the same one faster than an equal one. */
   readonly name: string;
   #page: Page | undefined;
+  /** A page is kept from its second use on: most leaves of a large tree are not used again soon. */
+  #uses = 0;
 
   constructor(readonly id: string, readonly number: number) {
     this.name = pageName(id, number);
@@ -22,6 +24,8 @@ class RecentPage {
   decode(bytes: Uint8Array, height: number): Page {
     if (this.#page?.bytes === bytes && this.#page.height === height) return this.#page;
     const page = Page.decode(bytes, height);
+    page.isCold = this.#uses++ === 0;
+    if (page.isCold) return page;
     if (bytes.length <= PAGE_BYTES && bytes.buffer.byteLength <= BUFFER_BYTES_MAX) this.#page = page;
     return page;
   }

@@ -46,6 +46,8 @@ interface Span extends Child {
 export class Tree {
   /** No page below it is empty. If it is empty itself, it is a leaf. */
   #root: AnyPage;
+  /** The last search by key, unless the tree has changed since: a command often reads an entry, and then sets it. */
+  #sought: { readonly key: string; readonly place: Place } | undefined;
 
   constructor(private readonly pages: Pages, root: AnyPage) {
     this.#root = root;
@@ -141,6 +143,7 @@ export class Tree {
 
   /** Deletes the ranks from `from` to before `to`, as far as they exist. Whole subtrees become garbage, unread. */
   deleteRange(from: number, to: number): void {
+    this.#sought = undefined;
     from = Math.max(from, 0);
     to = Math.min(to, this.count);
     if (from < to) this.#setRoot(this.#without(this.#root, from, to), "middle");
@@ -212,7 +215,9 @@ export class Tree {
 
   #placeOfKey(key: string): Place {
     this.pages.source.spend(key.length >> 10);
-    return this.#descend(key);
+    if (this.#sought?.key === key) this.pages.source.spend(1);
+    else this.#sought = { key, place: this.#descend(key) };
+    return this.#sought.place;
   }
 
   /** @param to a key or a rank */
@@ -229,6 +234,7 @@ export class Tree {
 
   /** Replaces `deletes` entries at a place in a leaf, and carries counts and splits up to the root. */
   #splice(leaf: Place, deletes: number, entries: readonly Entry[]): void {
+    this.#sought = undefined;
     const growth = leaf.rank + deletes === this.count ? "back" : leaf.rank === 0 ? "front" : "middle";
     const isBeside = deletes === 0 && leaf.parent !== undefined &&
       (this.pages.isLong(leaf.page) || growth !== "middle" && isFullFor(leaf.page, entries));

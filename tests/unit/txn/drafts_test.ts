@@ -154,7 +154,7 @@ Deno.test("drafts: a record decodes and encodes as many pages for 100 commands a
     () => ["zincrby", ZSET, "1", "leader"],
   ];
   for (const call of loads) {
-    await costOf(2, call);
+    for (let warmUp = 0; warmUp < 2; warmUp++) await costOf(2, call);
     const few = await costOf(2, call);
     assert(few.encoded > 0 && few.encoded <= 4, `${few.encoded} pages encoded`);
     assertEquals(await costOf(100, call), few);
@@ -164,6 +164,7 @@ Deno.test("drafts: a record decodes and encodes as many pages for 100 commands a
 Deno.test("drafts: a page stays decoded only for the same bytes, and within the bounds", () => {
   const id = "i".repeat(12), { bytes } = Page.of(0, [{ key: "k", value: "v" }]);
   const decode = (from: Uint8Array) => recentPage(id, 1).decode(from, 0);
+  decode(bytes);
   assertStrictEquals(decode(bytes), decode(bytes));
   assert(decode(bytes) !== decode(bytes.slice()));
   const kept = decode(bytes);
