@@ -16,7 +16,7 @@ const SPECS = byCommand({
   "RM,delete": "del unlink",
   "OW,insert": "msetnx setnx",
   "OW,update": "mset psetex restore setex",
-  "RW,access": "pfcount",
+  "RW,access": "pfcount pfdebug",
   "RW,insert":
     "append hsetnx linsert lpush lpushx pfadd rpush rpushx sadd xgroup|create xgroup|createconsumer",
   "RW,update": `expire expireat geoadd hexpire hexpireat hmset hpersist hpexpire hpexpireat hset hsetex lset

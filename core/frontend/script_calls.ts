@@ -5,7 +5,12 @@ import { errorText } from "./errors.ts";
 import { type ClientSession, Encoded } from "./session.ts";
 import type { Args } from "../keyspace/redis/command.ts";
 import { CommandError, type Reply } from "../keyspace/redis/reply.ts";
-import { denialInScript, refusalInScript } from "../keyspace/redis/scripting/calls.ts";
+import {
+  CHECK_ONLY,
+  checkedCall,
+  denialInScript,
+  refusalInScript,
+} from "../keyspace/redis/scripting/calls.ts";
 
 /** An error becomes the reply. */
 export function replyToScript(session: ClientSession, args: Args): Promise<Reply> {
@@ -13,7 +18,9 @@ export function replyToScript(session: ClientSession, args: Args): Promise<Reply
 }
 
 async function run(session: ClientSession, args: Args): Promise<Reply> {
-  const row = session.server.commands.get(args[0]!.toLowerCase()), { rights } = session.account;
+  const isCheck = args[0] === CHECK_ONLY, { rights } = session.account;
+  const row = session.server.commands.get(args[isCheck ? 1 : 0]!.toLowerCase());
+  if (isCheck) return checkedCall(rights, row?.command, args.slice(1));
   const command = row?.where === "here" ? row.command : undefined, refusal = refusalInScript(command, args);
   if (command === undefined || refusal !== undefined) throw new CommandError(refusal!);
   const denial = rights.denial(command, args);

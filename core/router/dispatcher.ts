@@ -18,6 +18,7 @@ import type { Settled, SlotWriter } from "./writer.ts";
 import { type Traffic, Writers } from "./writers.ts";
 import { BatchKind } from "../../proto/gen/kv/v1/redis.ts";
 import type { CommandResult, NotDone } from "../../proto/gen/kv/v1/txn.ts";
+import { repeatsOf } from "./relay.ts";
 
 /** A pass over a connection looks at this many units, so that a long pipeline costs linear time. */
 const WINDOW = 512;
@@ -356,8 +357,10 @@ export class Dispatcher implements BatchesListener {
     else if (slot !== undefined) this.routes.redirect(unit, slot);
     else if (isLong) this.routes.lengthen(unit);
     else if (needsReply !== undefined && unit.relay !== undefined) {
+      lane.progressMs = nowMs;
       unit.notBeforeMs = nowMs + this.upstreams.timeoutMs;
-      void unit.relay.ask(needsReply).then(() => (unit.notBeforeMs = 0, this.#wake(lane)));
+      const repeats = unit.content.multi ? [] : repeatsOf(unit, lane.units);
+      void unit.relay.ask(needsReply, repeats).then(() => (unit.notBeforeMs = 0, this.#wake(lane)));
     } else if (needsScript) {
       if (unit.sendsScripts) {
         return unit.finish(refusal(new KvError("invalid", "the script's text is not known")));

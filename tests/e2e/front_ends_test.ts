@@ -46,6 +46,9 @@ async function serverCalls(address: string): Promise<void> {
     await ask(address, script(), "INCR n", script(), large, "GET n"),
     `*2 :1 :${port} :2 *2 :3 :${port} *2 :4 :${port} $1 4`,
   );
+  const timed = `EVAL "redis.call('incr', 'n') return redis.call('info', 'server'):match('usec:%d+')" 0`;
+  const times = (await ask(address, ...Array(50).fill(timed))).match(/usec:\d+/g)!;
+  assertEquals([times.length, new Set(times).size < 10, await ask(address, "GET n")], [50, true, "$2 54"]);
   await replies(address, `AUTH ann pw; EVAL "return redis.call('info')" 0`, /ACL failure in script.*'info'/);
 }
 

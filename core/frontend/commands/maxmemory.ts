@@ -5,6 +5,7 @@ import { KvError } from "../../platform/errors.ts";
 import { NO_MAXMEMORY, parseMemory, POLICIES, withMaxmemory } from "../../ring/maxmemory.ts";
 import { LARGE_LEVEL } from "../../ring/ring.ts";
 import type { Maxmemory } from "../../../proto/gen/kv/v1/ring.ts";
+import type { UsageReply } from "../../../proto/gen/kv/v1/databases.ts";
 
 /** Client libraries send INFO when they connect, so it must not wait for a failover. */
 export const BRIEFLY = { timeoutMs: 250 };
@@ -32,13 +33,22 @@ export async function maxmemoryOf({ account }: ClientSession): Promise<Maxmemory
   return (await account.client.ring(BRIEFLY).catch(unlessUnavailable))?.maxmemory ?? NO_MAXMEMORY;
 }
 
-/** Without the owners that do not reply. */
+/** By slot: its bytes, and the reply that had them. */
+class LastUsage extends Map<number, { readonly bytes: number; readonly reply: UsageReply }> {}
+
+/** An owner that is late counts with its last reply, so that monitors see no false drop. */
 export async function usageOf(
-  { account }: ClientSession,
+  { account, server }: ClientSession,
 ): Promise<{ usedBytes: number; evictedKeys: number; expiredKeys: number; isDiskFull: boolean }> {
-  const replies = await account.client.databases.usage(BRIEFLY).catch(unlessUnavailable) ?? [];
+  const last = server.shared(LastUsage);
+  for (const reply of await account.client.databases.usage(BRIEFLY).catch(unlessUnavailable) ?? []) {
+    reply.slots.forEach((slot, i) => last.set(slot, { bytes: reply.bytes[i] ?? 0, reply }));
+  }
+  // A reply that is outdated for some of its slots may be of a node that has replied since.
+  const replies = [...new Set(last.values().map(({ reply }) => reply))]
+    .filter((reply) => reply.slots.every((slot) => last.get(slot)!.reply === reply));
   return {
-    usedBytes: replies.flatMap(({ bytes }) => bytes).reduce((sum, bytes) => sum + bytes, 0),
+    usedBytes: last.values().reduce((sum, { bytes }) => sum + bytes, 0),
     evictedKeys: replies.reduce((sum, { evictedKeys }) => sum + evictedKeys, 0),
     expiredKeys: replies.reduce((sum, { expiredKeys }) => sum + expiredKeys, 0),
     isDiskFull: replies.some(({ isDiskFull }) => isDiskFull),

@@ -40,7 +40,7 @@ async function doctor(session: ClientSession): Promise<Reply> {
   ]);
   const { totals, limits } = session.server;
   const lines = [
-    `The data takes ${usedBytes} bytes, at the nodes that have replied.`,
+    `The data takes ${usedBytes} bytes, by the last reply of each node.`,
     bytes > 0 && usedBytes >= NEARLY_FULL * bytes &&
     `That is ${Math.round(100 * usedBytes / bytes)} % of maxmemory, and the policy is ${policy}.`,
     isDiskFull && "A node's disk is full: free some space.",

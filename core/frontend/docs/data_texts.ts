@@ -55,6 +55,7 @@ bitpos 2.8.7 <key> <bit> [<first> [<last> [BYTE|BIT]]] -- Locate the first 0 or 
 getbit 2.2.0 <key> <offset> -- Read one bit
 setbit 2.2.0 <key> <offset> <bit> -- Write one bit, and get the one before
 pfadd 2.8.9 <key> [<element> ...] -- Count elements into a HyperLogLog
+pfdebug 2.8.9 <subcommand> <key> -- Show how a HyperLogLog is encoded, or make it dense
 pfselftest 2.8.9 -- Check the encodings and the estimates of HyperLogLogs
 pfcount 2.8.9 <key> ... -- Estimate how many distinct elements HyperLogLogs have seen together
 pfmerge 2.8.9 <destination> [<source> ...] -- Fold HyperLogLogs into another

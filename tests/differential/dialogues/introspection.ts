@@ -29,6 +29,12 @@ async function scripts(ask: Ask): Promise<void> {
   );
   await ask(["eval", "return redis.call('lolwut'):match('Redis ver')", 0]);
   await ask(["eval_ro", "redis.setresp(3) return redis.call('info', 'cpu').verbatim_string.format", 0]);
+  await say(
+    ask,
+    "info; config get port; nothing; lastsave 1",
+    (words) => caseOf(["eval", "return redis.acl_check_cmd(unpack(ARGV))", 0, ...words]),
+  );
+  await ask(["eval", "for i = 1, 256 do redis.call('pubsub', 'numsub', i) end", 0]);
   await say(ask, "set channel news");
   for (const next of ["multi; incr n", "incr n", "exec; lrange log 0 -1"]) {
     await ask(["eval", ASKING, 1, "n"]);

@@ -1,4 +1,4 @@
-/** RESTORE of what Redis has dumped. */
+/** RESTORE of what Redis has dumped, and the encodings of HyperLogLogs. */
 
 import { sameShape, unordered } from "../family.ts";
 import { FAR_SECONDS as T } from "../times.ts";
@@ -22,6 +22,10 @@ const VALUES = [
     "xrange to - +; xpending to g; xinfo groups to",
   ],
 ];
+
+const SKETCHES = `
+  pfadd h a b c; pfdebug encoding h; pfdebug decode h; pfdebug odd h; pfdebug decode absent; pfdebug decode k
+  pfdebug todense h; pfdebug todense h; pfdebug decode h; pfadd h d; pfmerge m h; pfdebug encoding m; pfcount m`;
 
 const OPTIONS = [
   "0",
@@ -56,6 +60,8 @@ export const PAYLOADS: Dialogue = {
     }
     await consumerTimes(ask);
     await say(ask, "dump absent; set k v; restore to 0 x replace; type to");
+    await say(ask, SKETCHES);
+    await ask(["eval", "return redis.sha1hex(table.concat(redis.call('pfdebug', 'getreg', 'h')))", 0]);
     const payload = await dump();
     for (const [ttl, ...options] of OPTIONS.map((text) => text.split(" "))) {
       await ask(["restore", "to", ttl!, payload, ...options]);

@@ -184,3 +184,19 @@ Deno.test("CONFIG SET maxclients holds at once, and COMMAND knows subcommands", 
   assertMatch(await bare(client.ask("COMMAND INFO config|GET get|x")), /^\*2 \*10 config\|get :-3 .* \$-1$/);
   assertEquals(await bare(client.ask("COMMAND LIST FILTERBY PATTERN slowlog|l*")), "*1 slowlog|len");
 });
+
+Deno.test("INFO counts a late owner with its last reply, and no slot or node twice", async () => {
+  const world = await FrontWorld.start(), client = world.connect();
+  const owner = (slots: number[], expiredKeys: number) => ({
+    slots,
+    bytes: slots.map(() => 100),
+    expiredKeys,
+  });
+  const rounds = [[owner([0, 1], 5), owner([2], 2)], [owner([2], 2)], [], [owner([0], 5)], [
+    owner([1, 2], 2),
+  ]];
+  for (const usage of rounds) {
+    world.usage = usage;
+    assertMatch(await client.ask("info memory stats"), /used_memory:300 .* expired_keys:7 /);
+  }
+});

@@ -21,6 +21,7 @@ import type { Account } from "../../../core/frontend/command.ts";
 import { FrontEnd } from "../../../core/frontend/front_end.ts";
 import type { Limits } from "../../../core/frontend/limits.ts";
 import { type Completion, RedisUnit } from "../../../proto/gen/kv/v1/redis.ts";
+import type { UsageReply } from "../../../proto/gen/kv/v1/databases.ts";
 
 /** A command as an array of bulk strings. */
 export function wire(...words: string[]): string {
@@ -120,6 +121,8 @@ export class FrontWorld {
   readonly lanes: TestLane[] = [];
   /** If defined, units wait here, and each function runs one. */
   held: (() => void)[] | undefined;
+  /** The replies of the owners. */
+  usage: Partial<UsageReply>[] = [];
   isDown = false;
   frontEnd!: FrontEnd;
   #accept!: Parameters<Sockets["listen"]>[1];
@@ -176,7 +179,7 @@ export class FrontWorld {
     const open = (listener: LaneListener) =>
       this.lanes[this.lanes.push(new TestLane(this, name, listener)) - 1]!;
     const client = {
-      databases: { usage: () => Promise.resolve([]), killScripts: () => Promise.resolve(0) },
+      databases: { usage: () => Promise.resolve(this.usage), killScripts: () => Promise.resolve(0) },
       ring: () => Promise.resolve({ slots: [{ isr: [1, 2, 3] }, { isr: [1, 2] }] }),
     };
     return {

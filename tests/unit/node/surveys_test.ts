@@ -6,6 +6,7 @@ import { UserRights } from "../../../core/acl/rights.ts";
 import { userWith } from "../../../core/acl/rules.ts";
 import { Surveys } from "../../../core/node/redis/surveys.ts";
 import { type Caller, MEMBER } from "../../../core/platform/ports.ts";
+import { Question } from "../../../proto/gen/kv/v1/survey.ts";
 
 function world() {
   const clock = new TestClock(), surveys = new Surveys(clock);
@@ -46,4 +47,20 @@ Deno.test("surveys: a silent front end holds up one survey, and its late answer 
   stream();
   surveys.remove(stream);
   assertEquals([await third, await fourth, await ask(MEMBER, 5)], [["root 3"], ["root -"], []]);
+});
+
+Deno.test("surveys: a command needs its right, and only the script cache is shared with other users", async () => {
+  const { clock, surveys, attendee } = world();
+  const ops = new UserRights(userWith("ops", ["~*", "+monitor", "+client|kill", "+evalsha"]));
+  for (const caller of [MEMBER, ops]) attendee(caller);
+  const reached = async (title: string) => {
+    const question = Question.encode({ monitor: "", call: { frontEnd: "", title, words: [] } }).finish();
+    const asked = surveys.ask({}, ops, question);
+    clock.advance(1000);
+    return (await asked)[0].map(({ user }) => user);
+  };
+  assertEquals([await reached("client|kill"), await reached("evalsha")], [["ops"], ["root", "ops"]]);
+  for (const title of ["script|flush", "client|list"]) {
+    await assertRejects(() => reached(title), Error, "may not run");
+  }
 });

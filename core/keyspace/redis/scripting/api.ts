@@ -1,9 +1,9 @@
 /** The table `redis` that scripts see, `os.clock`, and Redis' variant of `pcall`. */
 
-import { arityIn, denialInScript, refusalInScript, relayedReply } from "./calls.ts";
+import { arityIn, CHECK_ONLY, checkedCall, denialInScript, refusalInScript, relayedReply } from "./calls.ts";
 import { GLOBALS, type Lua, REGISTRY, Type } from "../../../lua/state.ts";
 import { sha1Hex } from "../../../platform/sha1.ts";
-import { type Args, hasArity, mayWrite, type Session } from "../command.ts";
+import { type Args, mayWrite, type Session } from "../command.ts";
 import { formatDouble } from "../numbers.ts";
 import type { Reply } from "../reply.ts";
 import { LOG_BYTES_MAX, Trace } from "../trace.ts";
@@ -104,11 +104,13 @@ export class RedisApi {
   #checkRights(lua: Lua): number {
     const { session } = this.#invocation(lua, "acl_check_cmd"), args = argumentsOf(lua);
     if (typeof args === "string") raise(lua, args);
-    const command = session.commandNamed(args[0]!) ??
-      raise(lua, "ERR Invalid command passed to redis.acl_check_cmd()");
-    if (!hasArity(command, args)) raise(lua, "ERR Wrong number of args for redis.acl_check_cmd()");
+    const command = session.commandNamed(args[0]!);
+    const reply = arityIn(command, args) === undefined && session.relayed !== undefined
+      ? relayedReply(session, [CHECK_ONLY, ...args])
+      : checkedCall(session.rights, command, args);
+    if (typeof reply === "object" && reply !== null && "text" in reply) raise(lua, reply.text);
     lua.charge(args.length);
-    lua.pushBoolean(session.rights?.denial(command, args) === undefined);
+    lua.pushBoolean(reply === true);
     return 1;
   }
 

@@ -1,7 +1,14 @@
 /** Which commands a script may call, and how it gets the replies of those that only a front end has. */
 
 import { Refusal } from "../../context.ts";
-import { type Args, type CommandSpec, hasArity, ScriptMissing, type Session } from "../command.ts";
+import {
+  type Args,
+  type CallRights,
+  type CommandSpec,
+  hasArity,
+  ScriptMissing,
+  type Session,
+} from "../command.ts";
 import { type Denial, denialText } from "../denial.ts";
 import type { Reply } from "../reply.ts";
 
@@ -9,6 +16,8 @@ import type { Reply } from "../reply.ts";
 const RELAYED_CALLS_MAX = 256;
 const RELAYED_CALL_BYTES_MAX = 64 << 10;
 const UNKNOWN = "ERR Unknown Redis command called from script";
+/** Put before a relayed call, it makes that one of `redis.acl_check_cmd`. It is no binary string, so no script has it. */
+export const CHECK_ONLY = "\u0100";
 
 /** Of the command, or of its subcommand. Undefined: there is no such. */
 export function arityIn(command: CommandSpec | undefined, args: Args): number | undefined {
@@ -23,6 +32,20 @@ export function refusalInScript(command: CommandSpec | undefined, args: Args): s
   if (command === undefined || arity === undefined) return UNKNOWN;
   if (!hasArity({ arity }, args)) return "ERR Wrong number of args calling Redis command from script";
   return command.flags.includes("noscript") ? "ERR This Redis command is not allowed from script" : undefined;
+}
+
+/** The result of `redis.acl_check_cmd`. */
+export function checkedCall(
+  rights: CallRights | undefined,
+  command: CommandSpec | undefined,
+  args: Args,
+): Reply {
+  const arity = arityIn(command, args);
+  if (command === undefined || arity === undefined) {
+    return { type: "error", text: "ERR Invalid command passed to redis.acl_check_cmd()" };
+  }
+  if (hasArity({ arity }, args)) return rights?.denial(command, args) === undefined;
+  return { type: "error", text: "ERR Wrong number of args for redis.acl_check_cmd()" };
 }
 
 export function denialInScript(user: string, denial: Denial): string {
@@ -41,7 +64,7 @@ export function relayedReply(session: Session, args: Args): Reply {
   if (reply !== undefined) {
     const parsed = JSON.parse(reply);
     // A refused call, such as AUTH, may have a secret.
-    if (parsed?.type !== "error") session.trace?.called(session.db, args);
+    if (parsed?.type !== "error" && args[0] !== CHECK_ONLY) session.trace?.called(session.db, args);
     return parsed;
   }
   // A trial has read wrong values, so the real run may never make this call.

@@ -31,6 +31,21 @@ export function isSketch(value: Uint8Array): boolean {
   return value[4] === SPARSE || value[4] === DENSE && value.length === DENSE_BYTES;
 }
 
+export function isDense(sketch: Uint8Array): boolean {
+  return sketch[4] === DENSE;
+}
+
+/** The runs of a sound sparse sketch, as PFDEBUG DECODE shows them. */
+export function describeRuns(sketch: Uint8Array): string {
+  const runs: string[] = [];
+  for (let at = HEADER_BYTES; at < sketch.length;) {
+    const byte = sketch[at++]!;
+    if (byte >= 0x80) runs.push(`v:${(byte >> 2 & 31) + 1},${(byte & 3) + 1}`);
+    else runs.push(byte < 0x40 ? `z:${byte + 1}` : `Z:${((byte & 63) << 8 | sketch[at++]!) + 1}`);
+  }
+  return runs.join(" ");
+}
+
 /** Raises each register to that of the sketch. Returns false if the sketch's runs do not cover exactly all registers. */
 export function mergeSketch(registers: Uint8Array, sketch: Uint8Array): boolean {
   const raise = (index: number, rank: number) => registers[index] = Math.max(registers[index]!, rank);
@@ -50,12 +65,12 @@ export function mergeSketch(registers: Uint8Array, sketch: Uint8Array): boolean 
   return index === REGISTERS;
 }
 
-/** Sparse if that is possible and short enough. */
-export function encodeSketch(registers: Uint8Array): Uint8Array {
+/** Sparse if that is allowed, possible and short enough. */
+export function encodeSketch(registers: Uint8Array, mustBeDense = false): Uint8Array {
   const sketch = new Uint8Array(DENSE_BYTES);
   writeBinary(MAGIC, sketch, 0);
   sketch[HEADER_BYTES - 1] = 0x80;
-  const sparseBytes = writeRuns(registers, sketch);
+  const sparseBytes = mustBeDense ? undefined : writeRuns(registers, sketch);
   sketch[4] = sparseBytes === undefined ? DENSE : SPARSE;
   if (sparseBytes !== undefined) return sketch.slice(0, sparseBytes);
   for (let index = 0, at = HEADER_BYTES; index < REGISTERS;) {
