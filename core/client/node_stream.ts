@@ -166,7 +166,8 @@ export class NodeStream<Request, Reply extends { readonly nodeId: string }> {
   async #checkSilence(): Promise<void> {
     const generation = this.#generation;
     this.#isSilent = !this.#hasHeard && this.listener.awaitsReply();
-    if (this.#isSilent) {
+    // A node of this process is alive. If the process stalled, the ping would time out, and end its long commands.
+    if (this.#isSilent && this.#outgoing?.localReceiver === undefined) {
       const fault = await this.#ping();
       if (generation !== this.#generation) return;
       if (fault !== undefined && !this.#hasHeard) return this.#failed(fault);

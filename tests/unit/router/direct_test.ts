@@ -152,3 +152,16 @@ Deno.test("each read goes by the present time", async () => {
   await stage.pass(500);
   assert(Number(send("pttl k").atOnce) < before - 450);
 });
+
+Deno.test("a node of the same process is not pinged, however long it is silent", async () => {
+  const { send, stage, isolate, node } = await atOwner();
+  let pings = 0;
+  stage.cluster.network.onMessage = ({ from, to, path }) => {
+    if (from === node.name && to === node.name && path.endsWith("/Ping")) pings++;
+  };
+  stage.cluster.masters[0]!.pause();
+  isolate();
+  void send("set k 2");
+  await stage.pass(2000);
+  assertEquals(pings, 0);
+});
