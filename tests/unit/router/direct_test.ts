@@ -7,6 +7,7 @@ import { CommandError } from "../../../core/keyspace/redis/reply.ts";
 import { RowType } from "../../../core/keyspace/rows.ts";
 import type { DataNode } from "../../../core/node/data_node.ts";
 import { bytesFromBinary } from "../../../core/platform/bytes.ts";
+import { UnreachableError } from "../../../core/platform/errors.ts";
 import { type Caller, MEMBER, type Transport } from "../../../core/platform/ports.ts";
 import { redis } from "../../../core/rpc/server_messages.ts";
 import type { Machine } from "../../sim/machine.ts";
@@ -153,15 +154,12 @@ Deno.test("each read goes by the present time", async () => {
   assert(Number(send("pttl k").atOnce) < before - 450);
 });
 
-Deno.test("a node of the same process is not pinged, however long it is silent", async () => {
-  const { send, stage, isolate, node } = await atOwner();
-  let pings = 0;
-  stage.cluster.network.onMessage = ({ from, to, path }) => {
-    if (from === node.name && to === node.name && path.endsWith("/Ping")) pings++;
-  };
+Deno.test("a local stream outlasts silence and failed pings", async () => {
+  const { send, stage, isolate, node, user } = await atOwner(), { endStream } = user;
+  node.world!.transport.call = () => Promise.reject(new UnreachableError("no answer"));
   stage.cluster.masters[0]!.pause();
   isolate();
   void send("set k 2");
   await stage.pass(2000);
-  assertEquals(pings, 0);
+  assert(user.endStream === endStream, "the stream was opened again");
 });
