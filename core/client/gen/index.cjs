@@ -64,7 +64,9 @@ var UnreachableError = class extends KvError {
   }
 };
 function messageOf(error) {
-  return error instanceof Error ? error.message : String(error);
+  if (!(error instanceof Error)) return String(error);
+  const path = error.name === "NotCapable" && /^Requires all access to "(.*)"/.exec(error.message)?.[1];
+  return path ? `Deno keeps kv out of /dev, /proc and /sys, and so of ${path}. Choose a path elsewhere` : error.message;
 }
 
 // core/client/abort.ts
@@ -155,13 +157,16 @@ function end(message) {
 var BYTE_BY_BYTE_MAX = 64;
 var ASCII_MAX = 127;
 var encoder = new TextEncoder();
+var codeArrays = new Array(BYTE_BY_BYTE_MAX + 1);
 function readBinary(bytes, from = 0, to = bytes.length) {
   if (from === to) return "";
   if (to - from > BYTE_BY_BYTE_MAX) {
     if (bytes instanceof Buffer) return bytes.toString("latin1", from, to);
     return Buffer.from(bytes.buffer, bytes.byteOffset + from, to - from).toString("latin1");
   }
-  const codes = new Array(to - from);
+  const codes = codeArrays[to - from] ??= Array.from({
+    length: to - from
+  }, () => 0);
   for (let i = 0; i < codes.length; i++) codes[i] = bytes[from + i];
   return String.fromCharCode.apply(null, codes);
 }
@@ -179,7 +184,7 @@ function bytesFromBinary(text) {
   if (length <= BYTE_BY_BYTE_MAX || !writeAscii(text, bytes)) writeEach(text, bytes, 0);
   return bytes;
 }
-var VIEWED_BYTES_MIN = 1024;
+var VIEWED_BYTES_MIN = 80;
 function writeAscii(text, ofItsLength) {
   return encoder.encodeInto(text, ofItsLength).read === text.length;
 }
@@ -1589,7 +1594,8 @@ function createBaseRing() {
     level: 0,
     versionsAbove: 0,
     maxmemory: void 0,
-    following: void 0
+    following: void 0,
+    keyspaceEvents: void 0
   };
 }
 var Ring = {
@@ -1650,6 +1656,9 @@ var Ring = {
     }
     if (message.following !== void 0) {
       Following.encode(message.following, writer.uint32(202).fork()).ldelim();
+    }
+    if (message.keyspaceEvents !== void 0) {
+      writer.uint32(210).string(message.keyspaceEvents);
     }
     return writer;
   },
@@ -1780,6 +1789,12 @@ var Ring = {
           }
           message.following = Following.decode(reader, reader.uint32(), message.following);
           continue;
+        case 26:
+          if (tag !== 210) {
+            break;
+          }
+          message.keyspaceEvents = reader.string();
+          continue;
       }
       reader.skip(tag);
     }
@@ -1806,7 +1821,8 @@ var Ring = {
       level: isSet(object.level) ? globalThis.Number(object.level) : 0,
       versionsAbove: isSet(object.versionsAbove) ? globalThis.Number(object.versionsAbove) : 0,
       maxmemory: isSet(object.maxmemory) ? Maxmemory.fromJSON(object.maxmemory) : void 0,
-      following: isSet(object.following) ? Following.fromJSON(object.following) : void 0
+      following: isSet(object.following) ? Following.fromJSON(object.following) : void 0,
+      keyspaceEvents: isSet(object.keyspaceEvents) ? globalThis.String(object.keyspaceEvents) : void 0
     };
   },
   toJSON(message) {
@@ -1867,6 +1883,9 @@ var Ring = {
     }
     if (message.following !== void 0) {
       obj.following = Following.toJSON(message.following);
+    }
+    if (message.keyspaceEvents !== void 0) {
+      obj.keyspaceEvents = message.keyspaceEvents;
     }
     return obj;
   }
@@ -2939,6 +2958,38 @@ var SetMaxmemoryRequest = {
     return message;
   }
 };
+function createBaseSetKeyspaceEventsRequest() {
+  return {
+    classes: ""
+  };
+}
+var SetKeyspaceEventsRequest = {
+  encode(message, writer = Writer.create()) {
+    if (message.classes !== "") {
+      writer.uint32(10).string(message.classes);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseSetKeyspaceEventsRequest();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          message.classes = reader.string();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
 function createBaseSetFollowingRequest() {
   return {
     following: void 0,
@@ -3058,6 +3109,15 @@ var AdminDefinition = {
     setMaxmemory: {
       name: "SetMaxmemory",
       requestType: SetMaxmemoryRequest,
+      requestStream: false,
+      responseType: Ring,
+      responseStream: false,
+      options: {}
+    },
+    /** To the active master: choose the keyspace notifications of all front ends. */
+    setKeyspaceEvents: {
+      name: "SetKeyspaceEvents",
+      requestType: SetKeyspaceEventsRequest,
       requestStream: false,
       responseType: Ring,
       responseStream: false,
@@ -9280,6 +9340,10 @@ var NodeStream = class {
   get lastError() {
     return this.#lastError;
   }
+  /** See `Outgoing.localReceiver`. */
+  get localReceiver() {
+    return this.isOpen ? this.#outgoing.localReceiver?.() : void 0;
+  }
   /** Does nothing during a backoff. */
   open() {
     if (this.#phase === "idle") this.#open();
@@ -9359,7 +9423,7 @@ var NodeStream = class {
   async #checkSilence() {
     const generation = this.#generation;
     this.#isSilent = !this.#hasHeard && this.listener.awaitsReply();
-    if (this.#isSilent) {
+    if (this.#isSilent && this.#outgoing?.localReceiver === void 0) {
       const fault = await this.#ping();
       if (generation !== this.#generation) return;
       if (fault !== void 0 && !this.#hasHeard) return this.#failed(fault);
@@ -10307,7 +10371,7 @@ function refuse(what) {
   throw new KvError("invalid", `ring: ${what}`);
 }
 function ringFromMessage(message) {
-  const { settings, forced, users, versionsAbove, maxmemory, following, replicas: _, ...others } = message;
+  const { settings, forced, users, versionsAbove, maxmemory, following, keyspaceEvents, replicas: _, ...others } = message;
   if (settings === void 0) return refuse("settings are missing");
   checkSettings(settings);
   const nodes = message.nodes.map(({ ref, address, label, leaving, standIn, zone }, i) => {
@@ -10356,6 +10420,9 @@ function ringFromMessage(message) {
     },
     ...following && {
       following
+    },
+    ...keyspaceEvents !== void 0 && {
+      keyspaceEvents
     }
   };
   checkRing(ring);
@@ -10882,6 +10949,12 @@ var Servers = class {
   async setMaxmemory(request) {
     const master = await this.#activeMaster();
     return ringFromMessage(await this.#change(master, admin.setMaxmemory, request));
+  }
+  async setKeyspaceEvents(classes) {
+    const master = await this.#activeMaster();
+    return ringFromMessage(await this.#change(master, admin.setKeyspaceEvents, {
+      classes
+    }));
   }
   async setFollowing(request) {
     const master = await this.#activeMaster();
