@@ -48,7 +48,7 @@ interface ServerPort extends Pick<StartOptions, "limits" | "events"> {
   readonly password: string | undefined;
   readonly process: Pick<
     ProcessFacts,
-    "acl" | "dumpFile" | "snapshot" | "parameters" | "shutdown" | "sourceLogin"
+    "acl" | "checkpoint" | "dumpFile" | "snapshot" | "parameters" | "shutdown" | "sourceLogin"
   >;
   /** In place of the one listener at `address`. */
   socketsOf(options: SocketOptions, needsLogin: () => boolean): Sockets;

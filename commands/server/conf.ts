@@ -133,8 +133,8 @@ const KINDS = {
   ...DIAGNOSIS,
   "logfile": text(),
   "loglevel": choice("notice", "debug", "verbose", "warning", "nothing"),
-  "notify-keyspace-events": single(
-    "",
+  "notify-keyspace-events": single<string | undefined>(
+    undefined,
     "letters of Ag$lshzxeKEtmdn",
     (word) => isEventClasses(word) ? word : undefined,
   ),

@@ -156,9 +156,11 @@ function redisPortOf(
         idleMs: 1000 * conf.timeout,
         trackedKeys: conf["tracking-table-max-keys"],
       },
-      events: conf["notify-keyspace-events"],
+      // Without the directive, a peer goes by the others.
+      events: conf["notify-keyspace-events"] ?? (isAlone ? "" : undefined),
       process: {
         ...rdbFilesOf(plan, started),
+        checkpoint: () => started.servers.find((each) => each instanceof DataNode)!.storage.checkpoint(),
         parameters,
         shutdown,
         acl: users.settings,

@@ -13,6 +13,7 @@ import { CommandError, type Protocol, type Reply } from "../keyspace/redis/reply
 import { known } from "../platform/assert.ts";
 import type { Address, DiskFile } from "../platform/ports.ts";
 import type { Completion, KeyPosition } from "../../proto/gen/kv/v1/redis.ts";
+import type { Texts } from "./script_texts.ts";
 import type { Ring } from "../ring/ring.ts";
 
 /** What a command has had an owner run. */
@@ -56,8 +57,8 @@ export interface ConnectionRules {
 export interface SessionCommand extends CommandSpec, ConnectionRules {
   /** What an owner runs for it within a transaction. Undefined: it runs here all the same. */
   readonly prepareInMulti?: (session: ClientSession, args: Args) => Prepared | undefined;
-  /** Within a transaction it runs while the calls are prepared, since those behind it depend on it. */
-  readonly runsBeforeCommit?: true;
+  /** Within a transaction such a call runs ahead on a draft of the cache, since those behind it depend on it. */
+  readonly usesScriptCache?: (args: Args) => boolean;
   /** Replaces `run` within a transaction or a script, where nothing waits. */
   readonly runInMulti?: (session: ClientSession, args: Args) => Outcome;
   readonly run: (session: ClientSession, args: Args) => Outcome;
@@ -123,6 +124,8 @@ export interface ProcessFacts {
   readonly dumpFile?: DumpFile | undefined;
   /** Writes an RDB file that has no name. The caller closes it. */
   readonly snapshot?: (request: SnapshotRequest) => Promise<DiskFile>;
+  /** Has the node of `kv server` take a checkpoint. */
+  readonly checkpoint?: () => Promise<void>;
   /** Begins to stop the process. Undefined: no client may. */
   readonly shutdown?: () => void;
   /** Further fields for INFO's section `server`. */
@@ -226,6 +229,8 @@ export class ClientSession implements CommandContext {
   lastCommand = "NULL";
   lastSubcommand: string | undefined = undefined;
   lookups: Map<string, string> | undefined = undefined;
+  /** Defined while an EXEC prepares calls of SCRIPT. No other command of the session runs meanwhile. */
+  draftTexts: Texts | undefined = undefined;
   readonly openedMs: number;
   activeMs: number;
   /** When its last command had its reply. */

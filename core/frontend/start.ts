@@ -15,7 +15,7 @@ export interface StartOptions
   readonly hasUsers?: boolean;
   /** Otherwise: the password of the default user, and of the servers if they have one. */
   readonly password?: string | undefined;
-  /** The first value of `notify-keyspace-events`. */
+  /** The first value of `notify-keyspace-events`. Undefined: that of the ring. */
   readonly events?: string | undefined;
   /** The setting `redisOrder`. */
   readonly order?: Order | undefined;
@@ -24,7 +24,7 @@ export interface StartOptions
 /** Resolves when the front end listens. Rejects with `refused` if its address cannot be bound. */
 export function startFrontEnd(options: StartOptions): Promise<FrontEnd> {
   const keyspaceEvents = new KeyspaceEvents(), { order } = options;
-  void keyspaceEvents.set(options.events ?? "");
+  if (options.events !== undefined) void keyspaceEvents.set(options.events);
   const access: AccountOptions = {
     ...options,
     backendOf: (client) => createRouter({ ...client, order, keyspaceEvents }),

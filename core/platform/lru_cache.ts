@@ -41,6 +41,13 @@ export class LruCache<V> {
     this.#bytes += bytes;
   }
 
+  /** Sets the entries of another cache, oldest first. */
+  setAll(other: LruCache<V>): void {
+    for (let entry = other.#oldest; entry !== undefined; entry = entry.newer) {
+      this.set(entry.key, entry.value);
+    }
+  }
+
   clear(): void {
     this.#entries.clear();
     this.#oldest = this.#newest = undefined;

@@ -12,13 +12,14 @@ export class KeyspaceEvents {
   readonly #listeners = new Set<() => Promise<void>>();
   /** The newest that any router has seen. */
   #ring: Ring | undefined;
+  #wasSet = false;
 
   /** Takes over a change in the ring. A value that the front end was started with outranks the first ring. */
   adopt(ring: Ring): void {
     const before = this.#ring, { version, keyspaceEvents } = ring;
     if (before !== undefined && version <= before.version) return;
     this.#ring = ring;
-    const isNew = before === undefined ? this.letters === "" : keyspaceEvents !== before.keyspaceEvents;
+    const isNew = before === undefined ? !this.#wasSet : keyspaceEvents !== before.keyspaceEvents;
     if (isNew && keyspaceEvents !== undefined) void this.set(lettersOf(keyspaceEvents));
   }
 
@@ -36,6 +37,7 @@ export class KeyspaceEvents {
       );
     }
     this.letters = lettersOf(text);
+    this.#wasSet = true;
     return Promise.all([...this.#listeners].map((listener) => listener())).then(() => {});
   }
 

@@ -34,8 +34,31 @@ async function scripts(here: string, there: string): Promise<void> {
   await ask(there, 'SCRIPT LOAD "return 7"');
   await replies(here, `SCRIPT EXISTS ${sha} ${sha1Hex("")}`, /^\*2 :1 :0$/);
   await replies(here, `AUTH ann pw; EVALSHA ${sha} 0`, /^\+OK :7$/);
+  await replies(there, `WATCH w; INCR w; MULTI; SCRIPT FLUSH; EXEC; EVALSHA ${sha} 0`, /\*-1 :7$/);
   await replies(there, `SCRIPT FLUSH; EVALSHA ${sha} 0`, /^\+OK -NOSCRIPT/);
   assertMatch(await ask(here, `EVALSHA ${sha} 0`), /^-NOSCRIPT/);
+}
+
+async function pauses(here: string, there: string): Promise<void> {
+  using writer = await connect(there);
+  await settles("the other holds a write back", async () => {
+    await ask(here, "DEL paused", "AUTH ann pw", "CLIENT PAUSE 600000 WRITE");
+    const written = writer.send([["SET", "paused", "1"]]);
+    let seen = "";
+    for (let i = 0; i < 10; i++) seen = await ask(there, "EXISTS paused");
+    await replies(here, "CLIENT UNPAUSE; EXISTS paused", /:1$/);
+    await written;
+    assertEquals(seen, ":0");
+  });
+}
+
+async function settings(here: string, there: string): Promise<void> {
+  await settles("the other has the changes", async () => {
+    await ask(there, "ECHO counted");
+    await ask(here, "CONFIG SET slowlog-max-len 7 timeout 900", "CONFIG RESETSTAT");
+    assertMatch(await ask(there, "CONFIG GET slowlog-max-len", "CONFIG GET timeout"), / 7 .* 900$/);
+    assertEquals((await ask(there, "INFO commandstats")).includes("cmdstat_echo"), false);
+  });
 }
 
 async function serverCalls(address: string): Promise<void> {
@@ -62,13 +85,15 @@ Deno.test("front ends act as one Redis", async (t) => {
   const second = await other.ready("redis");
 
   await t.step("CLIENT LIST, UNBLOCK and KILL", () => clients(first, second));
+  await t.step("CLIENT PAUSE and UNPAUSE", () => pauses(first, second));
+  await t.step("CONFIG SET and RESETSTAT", () => settings(first, second));
   await t.step("the script cache", () => scripts(first, second));
   await t.step("a script that asks its front end writes once, and in order", () => serverCalls(second));
   await t.step("notify-keyspace-events, also if it was set before the start", async () => {
     await replies(second, "CONFIG GET notify-keyspace-events", / lE$/);
     using subscriber = await connect(second);
     await subscriber.send([["SUBSCRIBE", "__keyevent@0__:set"]]);
-    await ask(first, "CONFIG SET notify-keyspace-events E$");
+    assertEquals(await ask(first, "AUTH ann pw", "CONFIG SET notify-keyspace-events E$"), "+OK +OK");
     let key: unknown;
     void subscriber.next().then(({ items }) => key = items![2]!.text);
     await settles("it is notified", async () => (await ask(first, "SET k v"), assertEquals(key, "k")));

@@ -107,6 +107,16 @@ Deno.test(
         }
         const caught = `eval "redis.call('set', 'ann/b', 2) return redis.pcall('get', 'other').err" 0`;
         assertMatch(await asAnn(`${caught}\nget ann/b`), /^OK\nERR ACL failure in script: .*\s+2$/);
+        for (
+          const call of [
+            "pcall(redis.call, 'get', 'other')",
+            "xpcall(function() redis.call('get', 'other') end, function(e) return e.err end)",
+          ]
+        ) {
+          const text =
+            `del ann/b\neval "redis.call('set', 'ann/b', 3) return (select(2, ${call}))" 0\nget ann/b`;
+          assertMatch(await asAnn(text), /ACL failure in script: .*\s+3$/);
+        }
       },
     );
 

@@ -202,3 +202,32 @@ serverTest("SAVE, BGSAVE, redis-cli --rdb and an export give a Redis its keys", 
   assertEquals(await copy.ended(), 0, copy.err);
   assertEquals(await there("LLEN jobs", "DBSIZE", "FCALL f 0"), ":1 :1 :7");
 });
+
+serverTest("after a restart the directives decide on notifications", async (_, __, flags) => {
+  const name = "notify-keyspace-events";
+  for (
+    const [more, wanted] of [[[], /\$0\s+\+OK$/], [[`--${name}`, "Ex"], / xE \+OK$/], [
+      [],
+      /\$0\s+\+OK$/,
+    ]] as const
+  ) {
+    await using server = new ServerMachine([...flags, ...more]);
+    await server.process.ready("redis");
+    assertMatch(await server.ask("SET a 1", `CONFIG GET ${name}`, `CONFIG SET ${name} Kl`), wanted);
+    await server.stop();
+  }
+});
+
+serverTest("BGREWRITEAOF takes a checkpoint", async (dir, _, flags) => {
+  await using server = new ServerMachine(flags);
+  await server.process.ready("redis");
+  const manifest = () => Deno.readFileSync(`${dir}/kv-server/node/checkpoint`).join();
+  await server.ask("SET a 1");
+  const before = manifest();
+  await server.ask("SET a 2", "BGREWRITEAOF");
+  await server.replies(
+    "INFO persistence",
+    /aof_rewrite_in_progress:0\s+aof_rewrites:1.*bgrewrite_status:ok/s,
+  );
+  assert(manifest() !== before);
+});

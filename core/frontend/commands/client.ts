@@ -1,4 +1,4 @@
-/** CLIENT. LIST, KILL and UNBLOCK reach all front ends. Only an admin sees the connections of other users. */
+/** CLIENT. LIST, KILL, UNBLOCK and pauses reach all front ends. Only an admin sees the connections of other users. */
 
 import { choice, verbatim, withSubcommands } from "./subcommands.ts";
 import { afterQueuedCall, TRACKING_SUBCOMMANDS } from "./tracking.ts";
@@ -185,6 +185,8 @@ export const CLIENT_PARTS: Readonly<Record<string, PeerPart>> = {
   "client|list": (server, user, words) => linesOf(sessionsOf(server, user), words),
   "client|kill": (server, user, words) => killAmong(sessionsOf(server, user), words),
   "client|unblock": (server, user, words) => unblockAmong(sessionsOf(server, user), words),
+  "client|pause": (server, _, words) => (pauseAt(server, words), []),
+  "client|unpause": (server) => (server.unpause(), []),
 };
 
 function reply(session: ClientSession, args: Args): Reply | Encoded {
@@ -194,16 +196,22 @@ function reply(session: ClientSession, args: Args): Reply | Encoded {
   return mode === "on" ? OK : new Encoded(NO_BYTES);
 }
 
-function pause(session: ClientSession, args: Args): Reply {
-  if (args.length > 4) throw syntaxError();
-  const which = choice(args[3] ?? "all", ["write", "all"], "ERR CLIENT PAUSE mode must be WRITE or ALL");
-  const durationMs = timeoutOf(args[2]!);
-  if (durationMs > 0) session.server.pause(which, durationMs);
+function pauseAt(server: Server, [timeout = "", mode = "all"]: Args): void {
+  const which = choice(mode, ["write", "all"], "ERR CLIENT PAUSE mode must be WRITE or ALL");
+  const durationMs = timeoutOf(timeout);
+  if (durationMs > 0) server.pause(which, durationMs);
+}
+
+async function pause(session: ClientSession, [, , ...words]: Args): Promise<Reply> {
+  if (words.length > 2) throw syntaxError();
+  pauseAt(session.server, words);
+  await askPeers(session, "client|pause", words);
   return OK;
 }
 
-function unpause(session: ClientSession): Reply {
+async function unpause(session: ClientSession): Promise<Reply> {
   session.server.unpause();
+  await askPeers(session, "client|unpause", []);
   return OK;
 }
 

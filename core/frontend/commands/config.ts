@@ -7,13 +7,16 @@ import { Observer } from "../diagnosis/observer.ts";
 import { integer, type Parameter, PARAMETERS } from "../diagnosis/settings.ts";
 import { quotable } from "../errors.ts";
 import { LIMITS } from "../limits.ts";
-import type { ClientSession, SessionCommand } from "../session.ts";
+import { askPeers, type PeerPart } from "../peers.ts";
+import type { ClientSession, Server, SessionCommand } from "../session.ts";
 import { Stats } from "../stats.ts";
 import type { Args } from "../../keyspace/redis/command.ts";
 import { wrongArity } from "../../keyspace/redis/errors.ts";
 import { matchesGlob } from "../../keyspace/redis/glob.ts";
+import { parseInteger } from "../../keyspace/redis/numbers.ts";
 import { CommandError, OK, type Reply } from "../../keyspace/redis/reply.ts";
 import { splitAddress } from "../../platform/address.ts";
+import { KvError } from "../../platform/errors.ts";
 import { MAXMEMORY_FAULTS, maxmemoryOf, setMaxmemory, usageOf } from "./maxmemory.ts";
 import { sourceOf } from "./replication.ts";
 import { isEventClasses, lettersOf } from "../../ring/keyspace_events.ts";
@@ -22,16 +25,17 @@ import { LARGE_LEVEL } from "../../ring/ring.ts";
 const EVENTS = "notify-keyspace-events";
 const TRACKED_KEYS = "tracking-table-max-keys";
 const VALUE_BYTES_MAX = 1024;
+const MASTER_WAIT_MS = 1000;
 
 type Values = Readonly<Record<string, string>>;
 
 /** Parameters that can be changed, and are kept in one place. */
-interface Family {
-  values(session: ClientSession): Values | Promise<Values>;
+interface Family<Context = ClientSession> {
+  values(context: Context): Values | Promise<Values>;
   /** For each of its parameters: why a value is invalid. */
   readonly faults: ReadonlyMap<string, (value: string) => string | undefined>;
   /** Gets valid changes of its own parameters. */
-  apply(session: ClientSession, changes: ReadonlyMap<string, string>): unknown;
+  apply(context: Context, changes: ReadonlyMap<string, string>): unknown;
 }
 
 /** These tune Redis' encodings and snapshots. A change is accepted and read back, and has no effect. */
@@ -78,33 +82,33 @@ function unchecked(names: readonly string[]): Family["faults"] {
   return new Map(names.map((name) => [name, () => undefined]));
 }
 
-/** Libraries send it at each start, so the present value needs no master. During an upgrade it stays at this front end. */
-async function setEvents({ server, account: { client } }: ClientSession, classes: string): Promise<void> {
+/** Libraries send it at each start, so the present value needs no master. An older master does not know the call. */
+async function storeEvents({ server, account: { client } }: ClientSession, classes: string): Promise<void> {
   const { level, keyspaceEvents } = await client.ring(), letters = lettersOf(classes);
   const isKnown = letters === keyspaceEvents && letters === lettersOf(server.keyspaceEvents.text);
-  if (level >= LARGE_LEVEL && isEventClasses(classes) && !isKnown) {
+  if (level >= LARGE_LEVEL && !isKnown) {
     server.keyspaceEvents.adopt(await client.admin.setKeyspaceEvents(classes));
+  }
+}
+
+/** It holds at this front end even if no master stores it. */
+async function setEvents(session: ClientSession, classes: string): Promise<void> {
+  const { server, world: { clock, log } } = session;
+  if (isEventClasses(classes)) {
+    const stored = storeEvents(session, classes).catch((error) => {
+      if (!(error instanceof KvError) || error.code === "forbidden") throw error;
+      log("warn", `${EVENTS} may have changed only at this front end; set it again`, {
+        error: error.message,
+      });
+    });
+    const late = Promise.withResolvers<void>();
+    await Promise.race([stored, late.promise]).finally(clock.after(MASTER_WAIT_MS, late.resolve));
   }
   await server.keyspaceEvents.set(classes);
 }
 
-/** Those whose change can fail come first. */
-const FAMILIES: readonly Family[] = [
-  {
-    values: ({ server }) => ({ [EVENTS]: server.keyspaceEvents.text }),
-    faults: unchecked([EVENTS]),
-    apply: (session, changes) => setEvents(session, changes.get(EVENTS)!),
-  },
-  { values: aclParameters, faults: ACL_FAULTS, apply: configureAcl },
-  {
-    values: (session) =>
-      maxmemoryOf(session).then(({ bytes, policy }) => ({
-        "maxmemory": `${bytes}`,
-        "maxmemory-policy": policy,
-      })),
-    faults: MAXMEMORY_FAULTS,
-    apply: setMaxmemory,
-  },
+/** Each front end has these in its memory, and passes a change on to the others. */
+const OF_EACH_FRONT_END: readonly Family<{ readonly server: Server }>[] = [
   {
     values: ({ server: { limits } }) => ({
       maxclients: `${limits.connections}`,
@@ -126,15 +130,53 @@ const FAMILIES: readonly Family[] = [
     },
   },
   {
-    values: (session) => session.shared(Observer).settings.texts,
+    values: ({ server }) => server.shared(Observer).settings.texts,
     faults: faultsOf(PARAMETERS),
-    apply: (session, changes) => session.shared(Observer).configure(Object.fromEntries(changes)),
+    apply: ({ server }, changes) => server.shared(Observer).configure(Object.fromEntries(changes)),
   },
   {
-    values: (session) => session.shared(Accepted).values,
+    values: ({ server }) => server.shared(Accepted).values,
     faults: unchecked(Object.keys(WITHOUT_EFFECT)),
-    apply: (session, changes) => Object.assign(session.shared(Accepted).values, Object.fromEntries(changes)),
+    apply: ({ server }, changes) =>
+      Object.assign(server.shared(Accepted).values, Object.fromEntries(changes)),
   },
+];
+
+function sharedFamilyOf(name: string) {
+  return OF_EACH_FRONT_END.find(({ faults }) => faults.has(name));
+}
+
+export const CONFIG_PARTS: Readonly<Record<string, PeerPart>> = {
+  "config|set"(server, _, [name = "", value = ""]) {
+    if (FAULTS.get(name)?.(value) === undefined) {
+      sharedFamilyOf(name)?.apply({ server }, new Map([[name, value]]));
+    }
+    return [];
+  },
+  "config|resetstat"(server, _, [expired = "", evicted = ""]) {
+    server.stats = new Stats({ expiredKeys: parseInteger(expired), evictedKeys: parseInteger(evicted) });
+    return [];
+  },
+};
+
+/** Those whose change can fail come first. */
+const FAMILIES: readonly Family[] = [
+  {
+    values: ({ server }) => ({ [EVENTS]: server.keyspaceEvents.text }),
+    faults: unchecked([EVENTS]),
+    apply: (session, changes) => setEvents(session, changes.get(EVENTS)!),
+  },
+  { values: aclParameters, faults: ACL_FAULTS, apply: configureAcl },
+  {
+    values: (session) =>
+      maxmemoryOf(session).then(({ bytes, policy }) => ({
+        "maxmemory": `${bytes}`,
+        "maxmemory-policy": policy,
+      })),
+    faults: MAXMEMORY_FAULTS,
+    apply: setMaxmemory,
+  },
+  ...OF_EACH_FRONT_END,
   {
     // The login at a followed Redis is never shown.
     faults: unchecked(["masteruser", "masterauth"]),
@@ -211,11 +253,15 @@ async function set(session: ClientSession, args: Args): Promise<Reply> {
     const own = new Map([...changes].filter(([name]) => family.faults.has(name)));
     if (own.size > 0) await family.apply(session, own);
   }
+  const shared = [...changes].filter(([name]) => sharedFamilyOf(name) !== undefined);
+  await Promise.all(shared.map((change) => askPeers(session, "config|set", change)));
   return OK;
 }
 
 async function resetStats(session: ClientSession): Promise<Reply> {
-  session.server.stats = new Stats(await usageOf(session));
+  const usage = await usageOf(session);
+  session.server.stats = new Stats(usage);
+  await askPeers(session, "config|resetstat", [`${usage.expiredKeys}`, `${usage.evictedKeys}`]);
   return OK;
 }
 

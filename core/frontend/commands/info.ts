@@ -12,6 +12,7 @@ import { splitAddress } from "../../platform/address.ts";
 import { BRIEFLY, maxmemoryOf, unlessUnavailable, usageOf } from "./maxmemory.ts";
 import { replicasOf } from "./replicas.ts";
 import { roleInfo } from "./replication.ts";
+import { rewriteFields } from "./rewrite.ts";
 import { saveFields } from "./save.ts";
 
 type Fields = Readonly<Record<string, string | number>>;
@@ -105,10 +106,8 @@ async function persistenceFields(session: ClientSession, usage: Usage): Promise<
     ...zeros("loading async_loading rdb_changes_since_last_save"),
     ...saveFields(session),
     aof_enabled: 1,
-    ...zeros("aof_rewrite_in_progress aof_rewrite_scheduled aof_rewrites aof_delayed_fsync"),
-    aof_last_rewrite_time_sec: -1,
-    aof_current_rewrite_time_sec: -1,
-    aof_last_bgrewrite_status: "ok",
+    ...rewriteFields(session),
+    ...zeros("aof_rewrite_scheduled aof_delayed_fsync"),
     aof_last_write_status: (await usage()).isDiskFull ? "err" : "ok",
   };
 }

@@ -53,7 +53,8 @@ function saveInBackground({ server }: ClientSession, args: Args): Reply {
   return { type: "status", text: "Background saving started" };
 }
 
-const seconds = (ms: number | undefined) => ms === undefined ? -1 : Math.floor(ms / 1000);
+/** As INFO gives a time. */
+export const seconds = (ms: number | undefined): number => ms === undefined ? -1 : Math.floor(ms / 1000);
 
 function lastSave({ server }: ClientSession): number {
   return seconds(server.shared(Saves).savedMs ??= server.process.dumpFile?.savedMs ?? 0);

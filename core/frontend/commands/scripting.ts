@@ -3,11 +3,11 @@
  * see `keyspace/redis/scripting/commands.ts` for what they are sent.
  */
 
-import { fetchScript, scriptsExist, Texts } from "./script_cache.ts";
-import { askPeers } from "../peers.ts";
+import { fetchScript, flushTexts, scriptsExist, textsOf } from "./script_cache.ts";
 import { map, withSubcommands } from "./subcommands.ts";
 import type { CommandContext, Prepared, RunsAtOwner } from "../command.ts";
 import { decodePayload, encodePayload } from "../function_payload.ts";
+import { Texts } from "../script_texts.ts";
 import type { ClientSession, SessionCommand } from "../session.ts";
 import type { Args } from "../../keyspace/redis/command.ts";
 import { unknownSubcommand } from "../../keyspace/redis/errors.ts";
@@ -44,8 +44,8 @@ type Prepare = (
 ) => Prepared | Promise<Prepared>;
 
 /** A new script travels with its command, since no owner can have it. */
-function prepareEval(context: CommandContext, args: Args, suffix: string): Prepared {
-  const texts = context.shared(Texts);
+function prepareEval(session: ClientSession, args: Args, suffix: string): Prepared {
+  const texts = textsOf(session);
   const text = args[1]!;
   const sha = sha1Hex(text);
   if (texts.script(sha) !== undefined) {
@@ -62,7 +62,7 @@ function prepareEval(context: CommandContext, args: Args, suffix: string): Prepa
 }
 
 function prepareEvalsha(session: ClientSession, args: Args, suffix: string): Prepared | Promise<Prepared> {
-  const sha = args[1]!.toLowerCase(), text = session.shared(Texts).script(sha);
+  const sha = args[1]!.toLowerCase(), text = textsOf(session).script(sha);
   if (text !== undefined || sha.length !== 40) return withText(args, sha, text);
   splitArguments(args);
   const lookups = session.lookups ??= new Map<string, string>();
@@ -117,10 +117,10 @@ export const INVOKING_ROWS: readonly RunsAtOwner<ClientSession>[] = INVOKING_COM
   },
 );
 
-async function loadScript(context: CommandContext, [, , text = ""]: Args): Promise<Reply> {
+async function loadScript(session: ClientSession, [, , text = ""]: Args): Promise<Reply> {
   const sha = sha1Hex(text);
-  await ask(context, "script", sha, "compile", text);
-  context.shared(Texts).loaded.set(sha, text);
+  await ask(session, "script", sha, "compile", text);
+  textsOf(session).loaded.set(sha, text);
   return sha;
 }
 
@@ -130,8 +130,7 @@ function hasFlushMode(args: Args): boolean {
 
 async function flushScripts(session: ClientSession, args: Args): Promise<Reply> {
   if (!hasFlushMode(args)) throw new CommandError("ERR SCRIPT FLUSH only support SYNC|ASYNC option");
-  await askPeers(session, "script|flush", []);
-  session.shared(Texts).flush();
+  await flushTexts(session);
   return OK;
 }
 
@@ -163,7 +162,10 @@ const SCRIPT_ROW = withSubcommands({
   debug: { arity: 3, usage: "NO", run: debug },
 });
 
-export const SCRIPT_COMMAND: SessionCommand = { ...SCRIPT_ROW, runsBeforeCommit: true };
+export const SCRIPT_COMMAND: SessionCommand = {
+  ...SCRIPT_ROW,
+  usesScriptCache: (args) => /^(load|exists|flush)$/i.test(args[1]!),
+};
 
 /** A subcommand of FUNCTION: one call at an owner, whose bulk string gives the reply. */
 interface Question {

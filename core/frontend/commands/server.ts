@@ -2,6 +2,7 @@
 
 import { timeoutOf } from "./client.ts";
 import { replicaCount } from "./replicas.ts";
+import { REWRITE_COMMAND } from "./rewrite.ts";
 import { save } from "./save.ts";
 import { NO_REPLICAS } from "./sync.ts";
 import { always, verbatim, withSubcommands } from "./subcommands.ts";
@@ -107,14 +108,7 @@ export const SERVER_COMMANDS: readonly SessionCommand[] = [
   waiting("waitaof", 4, waitaof),
   { name: "time", arity: 1, flags: ["fast"], group, run: ({ world }) => timeReply(world.clock.wallMs()) },
   { name: "lolwut", arity: -1, flags: ["readonly", "fast"], group, run: versions },
-  // Compaction always runs in the background.
-  {
-    name: "bgrewriteaof",
-    arity: 1,
-    flags: ["admin", "noscript"],
-    group,
-    run: () => ({ type: "status", text: "Background append only file rewriting started" }),
-  },
+  REWRITE_COMMAND,
   withSubcommands(container("module"), { list: { arity: 2, run: nothing } }),
   refused("cluster", -2, NO_CLUSTER),
   refused("readonly", 1, NO_CLUSTER),

@@ -1,5 +1,6 @@
 /** MULTI, EXEC, DISCARD, WATCH and UNWATCH. The front end collects a transaction, and an owner runs it as one unit. */
 
+import { commitTexts } from "./script_cache.ts";
 import { always } from "./subcommands.ts";
 import { lateRefusal } from "../acl/checks.ts";
 import type { Unit } from "../../router/backend.ts";
@@ -9,6 +10,7 @@ import { encodeError, errorText } from "../errors.ts";
 import { sizeText } from "../limits.ts";
 import { joined } from "../output.ts";
 import { countError } from "../refusals.ts";
+import { Texts } from "../script_texts.ts";
 import {
   type ClientSession,
   completed,
@@ -85,7 +87,10 @@ async function exec(session: ClientSession): Promise<Reply | Encoded> {
   }
   if (watches?.hasFailed) return NULL_ARRAY;
   const watched = [...watches?.positions.values() ?? []];
-  const submitted = prepareAll(session, transaction.queued).then(async (steps) => {
+  const { queued } = transaction;
+  const draft = queued.some(usesScriptCache) ? new Texts(session.shared(Texts)) : undefined;
+  const ready = draft === undefined ? prepareAll(session, queued) : prepareOn(draft, session, queued);
+  const submitted = ready.then(async (steps) => {
     const prepared = steps.map(({ call }) => call).filter((call) => call !== undefined);
     const scripts = [
       ...new Set(prepared.filter(({ scripts }) => scripts).flatMap(({ scripts = [] }) => scripts)),
@@ -120,11 +125,21 @@ async function exec(session: ClientSession): Promise<Reply | Encoded> {
     if (countError(session, row.command.name, reply)) counts.failed++;
     if (parts.push(reply) % TURN_COMMANDS === 0) await nextTurn(session);
   }
+  if (draft !== undefined) await commitTexts(session, draft);
   return new Encoded(joined(parts), { completion: await completion, steps });
 }
 
 function nextTurn({ world }: ClientSession): Promise<void> {
   return new Promise((resolve) => world.clock.after(1, resolve));
+}
+
+function usesScriptCache({ row, args }: Queued): boolean {
+  return row.where === "here" && row.command.usesScriptCache?.(args) === true;
+}
+
+function prepareOn(draft: Texts, session: ClientSession, queued: readonly Queued[]): Promise<Step[]> {
+  session.draftTexts = draft;
+  return prepareAll(session, queued).finally(() => session.draftTexts = undefined);
 }
 
 async function prepareAll(session: ClientSession, queued: readonly Queued[]): Promise<Step[]> {
@@ -160,7 +175,7 @@ async function prepareHere(
   command: SessionCommand,
   args: Args,
 ): Promise<Pick<Step, "call" | "early">> {
-  if (command.runsBeforeCommit) return { early: await replyOf(session, command, args) };
+  if (command.usesScriptCache?.(args)) return { early: await replyOf(session, command, args) };
   // SELECT runs in both places: at the owner for the calls behind it, and here for later commands.
   if (command.selectsDatabase || command.isOnWholeDatabase) return { call: { args } };
   const call = command.prepareInMulti?.(session, args);

@@ -15,6 +15,7 @@ import {
   Question,
 } from "../../../proto/gen/kv/v1/survey.ts";
 import { CLIENT_PARTS } from "../commands/client.ts";
+import { CONFIG_PARTS } from "../commands/config.ts";
 import { SCRIPT_PARTS } from "../commands/script_cache.ts";
 import { CommandError } from "../../keyspace/redis/reply.ts";
 
@@ -25,7 +26,7 @@ const TAP_MS = 10_000;
 const TAP_BYTES_MAX = 2 << 20;
 const TAPS_MAX = 32;
 const NO_LINES = { lines: [], lineCount: 0, tap: "" };
-const PARTS = new Map(Object.entries({ ...CLIENT_PARTS, ...SCRIPT_PARTS }));
+const PARTS = new Map(Object.entries({ ...CLIENT_PARTS, ...CONFIG_PARTS, ...SCRIPT_PARTS }));
 /** An answer must fit into one message. */
 const RESULT_BYTES_MAX = 3 << 20;
 

@@ -87,7 +87,7 @@ acl|save 6.0.0 -- Write the users to the aclfile
 acl|setuser 6.0.0 -- Add a user, or apply rules to one
 acl|users 6.0.0 -- Name all users
 acl|whoami 6.0.0 -- Name this connection's user
-bgrewriteaof 1.0.0 -- Does nothing: compaction always runs
+bgrewriteaof 1.0.0 -- Has kv server take a checkpoint
 command 2.8.13 -- Describe the commands that kv knows
 command|count 2.8.13 -- Tell how many commands there are
 command|docs 7.0.0 -- Show syntax and summaries

@@ -60,8 +60,8 @@ function onlyUserFor(caller: Caller, question: Uint8Array): string | undefined {
   if (!rights.mayRunAny([title])) {
     throw new KvError("forbidden", `the user ${rights.name} may not run this command`);
   }
-  // All users share the script cache.
-  return rights.isAdmin || !title.startsWith("client|") ? undefined : rights.name;
+  // All users share the script cache, the settings and a pause.
+  return rights.isAdmin || !/^client\|(?!(un)?pause$)/.test(title) ? undefined : rights.name;
 }
 
 /** The node reads no answers. It decides whose routers a question reaches. */

@@ -169,7 +169,7 @@ export class LargeRun {
     }
     assert(result.isComplete, "a worker gives all of the reply");
     this.#giveWorkerBack();
-    if (slots.size + messageCount === 0) return yield* this.#replyUnlogged(result.results);
+    if (slots.size + messageCount === 0) return yield* this.#replyUnlogged(result.results, result);
     const isLogged = this.pending.batch.kind === "write" && replyBytes > 0;
     const replyRows = isLogged ? yield* this.#stageReply(holder, result, mayUseReserve) : [];
     while (holder.staged.pendingRecords > 0) yield;
@@ -223,11 +223,14 @@ export class LargeRun {
   }
 
   /** The lease shows that no successor has ended the names before the last query was answered. */
-  *#replyUnlogged(results: readonly CommandResult[]): Steps<void> {
-    const { parts: { owner }, pending } = this;
+  *#replyUnlogged(results: readonly CommandResult[], keyMisses?: LargeResult): Steps<void> {
+    const { parts: { owner, subscribers, clock }, pending } = this;
     while ((this.#obstacle = owner.readRefusal()) !== undefined) yield;
     owner.whenReadable(0, {
-      done: () => pending.reply(results),
+      done: () => {
+        void keyMisses?.sendMessages(subscribers(), { slot: owner.slot, epoch: 0, lsn: 0 }, clock);
+        pending.reply(results);
+      },
       failed: (error) => pending.fail(notDone(error)),
     });
   }

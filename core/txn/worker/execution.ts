@@ -3,6 +3,7 @@
 import { UserRights } from "../../acl/rights.ts";
 import { Abort, type Context, Refusal } from "../../keyspace/context.ts";
 import { encodedEffect } from "../../keyspace/drafts.ts";
+import { KEY_MISS } from "../../keyspace/lookups.ts";
 import { ScriptMissing } from "../../keyspace/redis/command.ts";
 import { isCleanupSpace, isKeySpace, Space } from "../../keyspace/rows.ts";
 import { finished } from "../../keyspace/steps.ts";
@@ -103,7 +104,8 @@ export class Execution {
     const slots = new Map(
       this.#written.entries().map(([slot, { bytes, growth }]) => [slot, { bytes, growth }]),
     );
-    return { kind: "done", slots, replyBytes: this.#reply.length, messageCount: this.#messages.length };
+    const messageCount = this.#messages.filter((each) => "channel" in each || each.kind !== KEY_MISS).length;
+    return { kind: "done", slots, replyBytes: this.#reply.length, messageCount };
   }
 
   /** The result of a run that is done. */

@@ -60,7 +60,7 @@ export interface Done {
   /** For each slot with parts: about their size, and by how much they grow its data, which may be negative. */
   readonly slots: ReadonlyMap<number, { readonly bytes: number; readonly growth: number }>;
   readonly replyBytes: number;
-  /** Published messages and keyspace events. */
+  /** Published messages and keyspace events, without `keymiss`, which needs no record. */
   readonly messageCount: number;
 }
 

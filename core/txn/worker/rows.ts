@@ -2,7 +2,7 @@
 
 import type { ClockReading, Context, Databases, Rows } from "../../keyspace/context.ts";
 import { encodedEffect, encodedRow, isDraft, type Value } from "../../keyspace/drafts.ts";
-import { Lookups } from "../../keyspace/lookups.ts";
+import { KEY_MISS, Lookups } from "../../keyspace/lookups.ts";
 import {
   type Effect,
   type Garbage,
@@ -49,7 +49,7 @@ interface Hooks {
 
 /** Rows are stored with expiry times by their slot's clock, and shown in Unix time. */
 export class LargeRows implements Rows {
-  readonly #lookups = new Lookups();
+  readonly #lookups = new Lookups((space, key) => this.run.notify(KEY_MISS, "keymiss", space, key));
   /** By slot. */
   readonly written = new Map<number, SlotEffects>();
   readonly #databases: LargeDatabases;

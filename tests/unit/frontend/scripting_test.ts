@@ -68,3 +68,15 @@ Deno.test("scripts and libraries may call the table redis `server`, as in Valkey
   await client.send(wire("function", "load", WRITER.replaceAll("redis.", "server.")));
   assertEquals(await client.ask("fcall put 1 k v"), "+OK");
 });
+
+Deno.test("SCRIPT in a transaction takes effect only if that commits", async () => {
+  await resetScripting();
+  const client = (await FrontWorld.start()).connect();
+  const [old, loaded, evaluated] = [1, 2, 3].map((n) => sha1Hex(`return(${n})`));
+  const exists = `script exists ${old} ${loaded} ${evaluated}`;
+  const calls = ["script flush", "script load return(2)", "eval return(3) 0", exists, `evalsha ${loaded} 0`];
+  await client.ask("script load return(1)", "watch k", "set k 1", "multi", ...calls);
+  assertEquals(await client.ask("exec", exists), "*-1 *3 :1 :0 :0");
+  await client.ask("multi", `evalsha ${old} 0`, ...calls);
+  assertEquals(await client.ask("exec", exists), `*6 :1 +OK $40 ${loaded} :3 *3 :0 :1 :1 :2 *3 :0 :1 :1`);
+});

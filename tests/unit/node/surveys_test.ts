@@ -64,3 +64,22 @@ Deno.test("surveys: a command needs its right, and only the script cache is shar
     await assertRejects(() => reached(title), Error, "may not run");
   }
 });
+
+Deno.test("surveys: a pause or a setting needs the right to its command", async () => {
+  const users = [userWith("app", ["~*", "+@all", "-@admin"]), {
+    name: "ann",
+    admin: false,
+    tokenHash: "",
+    rules: [],
+  }];
+  for (const title of ["client|pause", "client|unpause", "config|set", "config|resetstat"]) {
+    const question = Question.encode({ monitor: "", call: { frontEnd: "", title, words: [] } }).finish();
+    for (const user of users) {
+      await assertRejects(
+        async () => await world().surveys.ask({}, new UserRights(user, true), question),
+        Error,
+        "may not run",
+      );
+    }
+  }
+});

@@ -86,6 +86,9 @@ for (const msn of [1, 13]) {
     const before = await position();
     await call("get x");
     assertEquals([await events(), await position()], [["keymiss x"], before], "it needs no record");
+    // A count of all keys makes a transaction large.
+    await call("get x; dbsize");
+    assertEquals(await events(), ["keymiss x"]);
     await call("mget a x b y c");
     assertEquals(await events(), ["keymiss x", "keymiss y"]);
     await call("get a; del a; hget a f; incr new");

@@ -37,10 +37,13 @@ export function registryField(name: string): string {
 export class RedisApi {
   /** Defined during a run. */
   activity: Activity | undefined;
+  /** The calls of `pcall` and `xpcall` that are running. No script pauses within one. */
+  #protectedCalls = 0;
 
   open(lua: Lua): void {
     lua.pushCopy(GLOBALS);
-    lua.wrap("pcall", pcall);
+    lua.wrap("pcall", (lua, original) => withErrorText(lua, this.#protect(original)));
+    lua.wrap("xpcall", (_, original) => this.#protect(original));
     lua.pushTable();
     lua.setFields({
       call: (lua) => this.#call(lua, true),
@@ -71,6 +74,15 @@ export class RedisApi {
     lua.pop();
   }
 
+  #protect(call: () => number): number {
+    this.#protectedCalls++;
+    try {
+      return call();
+    } finally {
+      this.#protectedCalls--;
+    }
+  }
+
   /** Seconds of CPU time, estimated from the fuel, so that runs stay deterministic. */
   #clock(lua: Lua): number {
     const { activity } = this;
@@ -90,7 +102,7 @@ export class RedisApi {
     const fuelBefore = session.spent(), missesBefore = session.rows.missCount();
     const early = typeof args === "string"
       ? errorOf(args)
-      : replyAhead(session, args, isReadOnly, raisesErrors);
+      : replyAhead(session, args, isReadOnly, !raisesErrors || this.#protectedCalls > 0);
     let reply = early === undefined ? session.call(args as Args) : early;
     const fuel = session.spent() - fuelBefore, hasMissed = session.rows.missCount() > missesBefore;
     if (early === undefined) reply = trial.replyTo(args as Args, reply, hasMissed, fuel);
@@ -172,14 +184,14 @@ function replyAhead(
   session: Session,
   args: Args,
   isReadOnly: boolean,
-  raisesErrors: boolean,
+  isCaught: boolean,
 ): Reply | undefined {
   const command = session.commandNamed(args[0]!), { rights } = session;
   if (command === undefined || arityIn(command, args) === undefined) return relayedReply(session, args);
   const refusal = refusalInScript(command, args);
   if (refusal !== undefined) return errorOf(refusal);
-  // In `redis.call` a missing grant undoes the whole script.
-  const denial = raisesErrors ? rights?.denialAhead(command, args) : rights?.denial(command, args);
+  // A missing grant that nothing catches undoes the whole script.
+  const denial = isCaught ? rights?.denial(command, args) : rights?.denialAhead(command, args);
   if (denial !== undefined) {
     (session.trace ??= new Trace(false)).denied(denial);
     return errorOf(denialInScript(rights!.name, denial));
@@ -189,8 +201,7 @@ function replyAhead(
 }
 
 /** An error of `redis.call` is a table. For scripts that predate Redis 7, `pcall` returns its text. */
-function pcall(lua: Lua, original: () => number): number {
-  const count = original();
+function withErrorText(lua: Lua, count: number): number {
   if (lua.toBoolean(-count) || lua.type(-1) !== Type.Table) return count;
   const type = lua.getField(-1, "err");
   if (type === Type.String || type === Type.Number) lua.replace(-2);
