@@ -8,6 +8,8 @@ import type { SlotState } from "./entries/slot_state.ts";
 
 /** A row that was loaded counts as warm for at least this long. */
 const WARM_MS = 15_000;
+/** So much of a file's unsynced end is taken to be in the page cache. A queue reads each job soon after writing it. */
+const FRESH_BYTES = 256 << 10;
 /** A reader has so many rows at the disk at a time, so that it holds up no other. */
 const STEP_ROWS = 32;
 /** While so many rows wait, further ones are read on the event loop. That is backpressure on the clients. */
@@ -49,7 +51,7 @@ export class ColdRows {
   /** The row's number if it is cold; otherwise -1. */
   find(slot: number, space: number, key: string): number {
     const row = this.mayExist ? this.entries.rowOf(this.slots[slot]!, space, key) : -1;
-    if (row < 0 || this.entries.isInMemory(row)) return -1;
+    if (row < 0 || this.entries.isInMemory(row) || this.#isFresh(row)) return -1;
     return this.#warmSets().some((rows) => rows.has(row)) ? -1 : row;
   }
 
@@ -91,6 +93,11 @@ export class ColdRows {
       this.#loading.delete(row);
     }
     load.state = "done";
+  }
+
+  #isFresh(row: number): boolean {
+    const { files, places } = this.entries, { size, unsyncedBytes } = files.byId(places.file(row));
+    return places.offset(row) >= size - Math.min(unsyncedBytes, FRESH_BYTES);
   }
 
   #warmSets(): RowSet[] {

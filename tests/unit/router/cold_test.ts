@@ -16,6 +16,7 @@ async function cooled(config: Parameters<typeof world>[0], commands: string[], d
   await base.stage.pass(1000);
   const seen = { prefetches: 0, blocking: 0, inOneTurn: 0 };
   for (const node of base.stage.cluster.nodes) {
+    await base.run(node.program!.storage.checkpoint());
     const { options: { disk, clock }, recovered: { entries } } = node.program!.storage;
     const loaded = new Set<number>(), recordAt = entries.recordAt.bind(entries);
     let inTurn = 0;
@@ -62,4 +63,9 @@ Deno.test("cold reads: a script that follows a chain of keys has few trials, and
   assertEquals(await run(connect().send("", { calls: [["eval", script, "1", "k0"]] })), "k900");
   assertEquals(seen.prefetches, COLD_TRIALS_MAX);
   assert(seen.inOneTurn <= 300, `${seen.inOneTurn} reads in one turn`);
+});
+
+Deno.test("cold reads: a row that was just written is not loaded", async () => {
+  const { call, seen } = await cooled({ msn: 1 }, []);
+  assertEquals([await call("set job 1"), await call("get job"), seen.prefetches], ["OK", "1", 0]);
 });
