@@ -22,7 +22,10 @@ kv_old=--initial-old-space-size=64,--heap-growing-percent=100,--external-memory-
 kv_marking=--no-incremental-marking-task,--concurrent-marking-max-worker-num=1
 # One thread per compiler: more would occupy all cores of a small machine.
 kv_helpers=--concurrent-maglev-max-threads=1,--concurrent-turbofan-max-threads=1
-kv_runtime=("--v8-flags=$kv_young,$kv_old,$kv_marking,$kv_helpers")
+# When idle, V8 returns memory, and drops most of its optimized code with it. By default it does so within half a minute, and
+# a server with bursts of load would never reach its rate.
+kv_idle=--gc-memory-reducer-start-delay-ms=300000,--memory-reducer-delay-ms=300000
+kv_runtime=("--v8-flags=$kv_young,$kv_old,$kv_marking,$kv_helpers,$kv_idle")
 
 # True for `up ... --zookeeper`, which starts kv itself, by the path in KV_SELF, and scripts/zk.
 kv_starts_processes() {
