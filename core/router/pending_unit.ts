@@ -156,7 +156,7 @@ export class PendingUnit {
   }
 
   attempt(connection: number): RedisUnit {
-    const message = messageOf(this.content, connection);
+    const message = toRedisUnit(this.content, connection);
     if (this.sendsScripts) message.scripts = (this.content.scripts ?? []).map(bytesFromBinary);
     message.age = this.age;
     message.stay = this.stay || this.gatheredAt !== undefined;
@@ -189,7 +189,7 @@ export class PendingUnit {
 }
 
 /** The message of a unit's first attempt. */
-export function messageOf(content: Unit, connection: number): RedisUnit {
+export function toRedisUnit(content: Unit, connection: number): RedisUnit {
   const { calls, multi, db, protocol, watched } = content;
   return {
     calls: calls.length === 1 ? [{ args: calls[0]! }] : calls.map((args) => ({ args })),

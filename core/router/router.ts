@@ -27,7 +27,7 @@ import type { Blocker } from "./blocker.ts";
 import { Blocking } from "./blocking.ts";
 import { Dispatcher } from "./dispatcher.ts";
 import { refusal, tryAgain } from "./errors.ts";
-import { messageOf, PendingUnit } from "./pending_unit.ts";
+import { PendingUnit, toRedisUnit } from "./pending_unit.ts";
 import { KeyspaceEvents } from "./keyspace_events.ts";
 import type { LaneQueue } from "./lane_queue.ts";
 import type { Request, Response } from "./upstream.ts";
@@ -235,7 +235,7 @@ class RouterLane implements Lane {
     if (command.isScripted) return undefined;
     const keys = keysOf(command, args), slot = upstreams.slotOf(keys[0] ?? "");
     if (slot === undefined || blocking.isTrying(content.db, keys)) return undefined;
-    return upstreams.ownerOf(slot)?.direct?.read(slot, messageOf(content, this.#queue.id), arrival);
+    return upstreams.ownerOf(slot)?.direct?.read(slot, toRedisUnit(content, this.#queue.id), arrival);
   }
 
   #enqueue(content: Unit, done: Done<Completion>, arrival: Arrival | undefined): void {
