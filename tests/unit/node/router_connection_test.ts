@@ -68,7 +68,11 @@ function open(caller: Caller = MEMBER) {
     msn: 13,
     surveys: new Surveys(clock),
     clock,
-    transactions: { run: (_batch, waiter) => void running.push(waiter) },
+    transactions: {
+      run: (_batch, waiter) => void running.push(waiter),
+      open: () => undefined,
+      read: () => false,
+    },
     validator: new WriteIdValidator(clock),
     metrics: { addRedis: () => {} },
     channels,
