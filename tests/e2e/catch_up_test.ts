@@ -110,11 +110,12 @@ Deno.test(
 
     await t.step("killed halfway, it resumes with the slots that it lacks", async () => {
       await standby.process.kill();
-      const second = await cluster.addStandby();
-      await eventually(
-        "half of it has come",
-        () => told(second, "catching up", "slotsLeft").some((n) => n < 69),
-      );
+      const second = await cluster.addStandby(); // Its log counts the slots that were sent, of which the last ones may not be on its disk yet.
+      await eventually("half of the slots are in sync", async () => {
+        const { slots, standbys } = await observer.client.ring();
+        const id = standbys.find(({ address }) => address === second.address)?.ref.id;
+        return slots.filter(({ isr }) => isr.some((ref) => ref.id === id)).length > slots.length / 2;
+      });
       await second.process.kill();
       second.startAgain();
       await second.serving();
