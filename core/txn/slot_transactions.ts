@@ -285,10 +285,12 @@ export class SlotTransactions {
       if (this.#parts.waiters.size === 0) rows.clearCache();
       else rows.sweep();
     }
-  }
-
-  close(error: KvError): void {
-    this.#parts.waiters.failAll(error);
+  } /** The owner has closed, or the node stops. */
+  failWaiters(): void {
+    const { slot } = this.owner;
+    this.#parts.waiters.failAll(
+      new KvError("unavailable", `slot ${slot} is no longer served here; nothing was done`, { slot }),
+    );
   }
 
   /** Repeats requests, writes rows back and returns idle names. Returns whether further ticks are needed. */

@@ -2,6 +2,7 @@
 
 import type { OpenBatch } from "../keyspace/redis/direct_path.ts";
 import { Space } from "../keyspace/rows.ts";
+import { assert } from "../platform/assert.ts";
 import { KvError } from "../platform/errors.ts";
 import type { Caller, Cancel, Services, World } from "../platform/ports.ts";
 import type { Ownership } from "../replication/ownership.ts";
@@ -54,8 +55,11 @@ interface TransactionsParts
 export class Transactions {
   subscribers = NO_SUBSCRIBERS;
   readonly #node: NodeParts;
-  readonly #peers: Peers;
-  /** By slot; made at the first use after its owner has begun to serve. */
+  readonly #peers: Peers; /**
+   * By slot; made at the first use after its owner has begun to serve, and kept until that has closed. Each starts from the
+   * committed rows, so a second one would miss the records that the first has in flight.
+   */
+
   readonly #slots: (SlotTransactions | undefined)[] = [];
   readonly #active = new Set<SlotTransactions>();
   #cancelTick: Cancel | undefined;
@@ -197,8 +201,8 @@ export class Transactions {
     this.parts.workers.close();
     this.#cancelTick?.();
     this.#node.readers.stop();
-    this.#peers.close();
-    for (const slot of this.#slots.keys()) this.#close(slot);
+    this.#peers.close(); // The owners go on until the storage closes.
+    for (const slot of this.#slots) slot?.failWaiters();
   }
 
   /** For a batch that has waited for its slot to be served. */
@@ -241,11 +245,10 @@ export class Transactions {
   #close(slot: number): void {
     const closed = this.#slots[slot];
     if (closed === undefined) return;
+    assert(closed.owner.state === "closed", "an owner has one SlotTransactions");
     this.#slots[slot] = undefined;
     this.#active.delete(closed);
-    closed.close(
-      new KvError("unavailable", `slot ${slot} is no longer served here; nothing was done`, { slot }),
-    );
+    closed.failWaiters();
   }
 
   #activate(slot: SlotTransactions): void {

@@ -13,6 +13,13 @@ export const LARGE_MUTANTS: readonly Mutant[] = mutantsOf("core/txn", {
     "a successor applies half a unit",
   ],
   [
+    "a node that stops forgets its records in flight",
+    "transactions.ts",
+    "for (const slot of this.#slots) slot?.failWaiters();",
+    "for (const slot of this.#slots.splice(0)) slot?.failWaiters();",
+    "a late request has the parts deleted whose commit row is in flight",
+  ],
+  [
     "a large unit commits before its parts have",
     "large/run.ts",
     "while (holder.staged.pendingRecords > 0) yield;",

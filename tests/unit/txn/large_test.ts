@@ -7,6 +7,7 @@ import type { DataNode } from "../../../core/node/data_node.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 import { databases } from "../../../core/rpc/messages.ts";
 import { redis } from "../../../core/rpc/server_messages.ts";
+import { effectsOf } from "../../../core/storage/log/effects.ts";
 import { commonPrefixes, NameMap, overlapping, prefixName } from "../../../core/txn/names.ts";
 import { BatchKind } from "../../../proto/gen/kv/v1/redis.ts";
 import { Delegations } from "../../sim/invariants/delegations.ts";
@@ -16,6 +17,8 @@ import { world } from "../router/world.ts";
 const KEYS = Array.from({ length: 150 }, (_, i) => `key${i}`);
 const INCREMENT = KEYS.map((key) => `INCR ${key}`).join("; "), READ = `MGET ${KEYS.join(" ")}`;
 const all = (value: number | string, separator = " ") => KEYS.map(() => value).join(separator);
+
+const STEPS = ["locking", "staging", "committing", "committed", "delivering", "clearing"] as const;
 
 async function largeWorld(config: Parameters<typeof world>[0] = {}) {
   const base = await world({ largeRows: 8, ...config }), { stage } = base, { cluster } = stage;
@@ -34,6 +37,12 @@ async function largeWorld(config: Parameters<typeof world>[0] = {}) {
   const steps = {
     locking: () => rows(Space.Grants).some((holder) => Number(holder) >= slots.length),
     staging: () => rows(Space.Staged).length > 0,
+    committing: () =>
+      slots.some((slot) =>
+        ownerOf(slot).program!.storage.slot(slot).tail.flatMap(effectsOf).some(({ space, key }) =>
+          space === Space.Staged && !key.includes(" ")
+        )
+      ),
     committed: () => rows(Space.Staged).some((key) => !key.includes(" ")),
     delivering: () => rows(0).length > KEYS.length / 2,
     clearing: () => rows(0).length === KEYS.length,
@@ -57,11 +66,39 @@ async function largeWorld(config: Parameters<typeof world>[0] = {}) {
 
 for (const [msn, victim] of [[1, "host"], [13, "host"], [13, "grantor"]] as const) {
   Deno.test(`a large unit takes effect once, at whichever step its ${victim} dies: ${msn} slots`, async () => {
-    for (const step of ["locking", "staging", "committed", "delivering", "clearing"] as const) {
+    for (const step of STEPS) {
       const { begin, run, call, assertClean } = await largeWorld({ msn });
       const begun = await begin(step);
       begun[victim].kill("power");
       assertEquals(await run(begun.reply), all(1, "; "), step);
+      assertEquals(await call(READ), all(1), step);
+      await assertClean();
+    }
+  });
+}
+
+for (const msn of [1, 13]) {
+  Deno.test(`a large unit takes effect once, at whichever step its only replica is stopped: ${msn} slots`, async () => {
+    for (const step of STEPS) {
+      const { begin, run, call, connect, stage, keysBeside, assertClean } = await largeWorld({
+        msn,
+        copies: 1,
+        syncNowBytesMax: 0,
+      });
+      // Slow disks keep the step's record in flight until the node has begun to shut down.
+      for (const { clock } of stage.cluster.nodes) {
+        const sleep = clock!.sleep.bind(clock);
+        clock!.sleep = (ms) => sleep(ms + 20);
+      }
+      const { reply, host, slot } = await begin(step);
+      const [other] = keysBeside(KEYS.find((key) => stage.cluster.slotOf(key) === slot)!, "other", 1);
+      void host.program!.stop();
+      // Its port stays open for a moment.
+      for (let i = 0; i < 100; i++) {
+        void connect().send(`GET ${other}`);
+        await stage.pass(0.1);
+      }
+      assertEquals(await run(reply), all(1, "; "), step);
       assertEquals(await call(READ), all(1), step);
       await assertClean();
     }
