@@ -69,7 +69,7 @@ export class Node {
     const { slot, clock, clocks } = this;
     const epoch = (this.owner?.epoch ?? 0) + 1;
     this.owner?.close("failover");
-    this.txn?.close(new KvError("unavailable", "failover"));
+    this.txn?.failWaiters();
     const engine = this.engine ??= await openOn(new SimDisk(new TestClock(), seeded(slot)), {
       segmentBytes: 1 << 24,
     });
