@@ -5,8 +5,8 @@ import type { RowName } from "../keyspace/rows.ts";
 import { MSN_MAX } from "../platform/limits.ts";
 import { isGroup, isPrefix, type Name, partOf, startOf } from "./names.ts";
 
-/** Above this an age would lose its last digits in a priority. */
-const AGE_MAX = Math.floor(Number.MAX_SAFE_INTEGER / MSN_MAX) - 1;
+/** Clients cannot move the clock beyond this: at twice as much, an age would lose its last digits in a priority. */
+const CLAIMED_MAX = Math.floor(Number.MAX_SAFE_INTEGER / MSN_MAX / 2);
 
 /** A node's Lamport clock. A unit that has to wait gets an age from it, and keeps that through all its attempts. */
 export class Ages {
@@ -14,11 +14,14 @@ export class Ages {
 
   stamp(): number {
     return ++this.now;
-  }
+  } /**
+   * The age that a client has sent back, or a new one. It is never ahead of the clock, even if it comes from a former
+   * owner: all later units would count as older, and could starve this one.
+   */
 
-  /** The age that a client has sent back, or a new one. Clients cannot move the clock. */
   of(claimed: number): number {
-    return claimed > 0 && claimed <= AGE_MAX ? claimed : this.stamp();
+    if (claimed <= CLAIMED_MAX) this.heard(claimed);
+    return claimed > 0 && claimed <= this.now ? claimed : this.stamp();
   }
 
   /** Another node's clock. */

@@ -20,6 +20,13 @@ export const LARGE_MUTANTS: readonly Mutant[] = mutantsOf("core/txn", {
     "a late request has the parts deleted whose commit row is in flight",
   ],
   [
+    "an age may be ahead of the clock",
+    "pins.ts",
+    "if (claimed <= CLAIMED_MAX) this.heard(claimed);",
+    "if (claimed > 0) return claimed;",
+    "after a failover, each new read makes a large unit begin again",
+  ],
+  [
     "a large unit commits before its parts have",
     "large/run.ts",
     "while (holder.staged.pendingRecords > 0) yield;",

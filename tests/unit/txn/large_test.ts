@@ -115,6 +115,22 @@ Deno.test("the successor of a large unit's host has its reply", async () => {
   assert(count(BatchKind.INQUIRY) > 0);
 });
 
+Deno.test("after a failover, a large unit is still older than the reads that come later", async () => {
+  await resetScripting();
+  const { connect, run, call, stage, rows } = await largeWorld({ msn: 1 });
+  // They advance the first owner's Lamport clock, of which its followers know nothing.
+  const busy = connect();
+  await run(Promise.all(Array.from({ length: 5000 }, () => busy.send("GET other"))));
+  const script = "redis.call('incr', 'job:count') for i = 1, 100 do redis.call('incr', 'job:' .. i) end";
+  const host = stage.ownerOf("job:count");
+  void connect().send("", { calls: [["eval", script, "0"]] });
+  await stage.until("it locks its keys", () => rows(Space.Grants).length > 0);
+  host.kill("power");
+  for (let reads = 0; await call("GET job:count") !== "1"; reads++) {
+    assert(reads < 200, "each read makes the script begin again");
+  }
+});
+
 Deno.test("a large unit does nothing after an inquiry has found it not done", async () => {
   const { begin, run, call, batches, transport, rows, assertClean } = await largeWorld({ msn: 1 });
   const { reply, host } = await begin("locking");
