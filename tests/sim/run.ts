@@ -48,14 +48,17 @@ export async function runSeed(seed: number, options: RunOptions = {}): Promise<R
   const random = new SeededRandom(seed);
   const plan = drawPlan(random, options.operations ?? drawOperations(random), FAULTS);
   if (plan.transactions?.ways.includes("script") || plan.collections !== undefined) await resetScripting();
-  const cluster = new Cluster(plan, random, options.onTrace);  // PowerFailed unwinds the stack of a process that is dead by then: its promises and microtasks outlive it.
+  const cluster = new Cluster(plan, random, options.onTrace);
+  // PowerFailed unwinds the stack of a process that is dead by then: its promises and microtasks outlive it.
   const rejected = (event: PromiseRejectionEvent) => {
     event.preventDefault();
-    const { reason } = event;    if (reason instanceof PowerFailed) return;
+    const { reason } = event;
+    if (reason instanceof PowerFailed) return;
     cluster.violated(`unhandled rejection: ${reason instanceof Error ? reason.stack : reason}`);
   };
   const bug = (event: ErrorEvent) => {
-    event.preventDefault();    if (event.error instanceof PowerFailed) return;
+    event.preventDefault();
+    if (event.error instanceof PowerFailed) return;
     cluster.violated(event.error instanceof Error ? `${event.error.stack}` : event.message);
   };
   globalThis.addEventListener("unhandledrejection", rejected);
