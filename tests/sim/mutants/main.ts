@@ -115,7 +115,9 @@ async function failureOf(root: string, tests: readonly string[]): Promise<string
     cwd: root,
     env: { NO_COLOR: "1" },
   }).output();
-  const output = new TextDecoder().decode(stdout) + new TextDecoder().decode(stderr);
+  // Deno prints its notices about a slow test between the test's name and its verdict.
+  const output = (new TextDecoder().decode(stdout) + new TextDecoder().decode(stderr))
+    .replaceAll(/(?<= \.\.\.)('.*' has been running for over .*\n)+/g, "");
   return /^(.*) \.\.\. FAILED/m.exec(output)?.[1] ?? /this must be (?:true|known).*/.exec(output)?.[0];
 }
 
