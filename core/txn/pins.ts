@@ -14,11 +14,12 @@ export class Ages {
 
   stamp(): number {
     return ++this.now;
-  } /**
+  }
+
+  /**
    * The age that a client has sent back, or a new one. It is never ahead of the clock, even if it comes from a former
    * owner: all later units would count as older, and could starve this one.
    */
-
   of(claimed: number): number {
     if (claimed <= CLAIMED_MAX) this.heard(claimed);
     return claimed > 0 && claimed <= this.now ? claimed : this.stamp();

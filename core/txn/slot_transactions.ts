@@ -285,7 +285,9 @@ export class SlotTransactions {
       if (this.#parts.waiters.size === 0) rows.clearCache();
       else rows.sweep();
     }
-  } /** The owner has closed, or the node stops. */
+  }
+
+  /** The owner has closed, or the node stops. */
   failWaiters(): void {
     const { slot } = this.owner;
     this.#parts.waiters.failAll(

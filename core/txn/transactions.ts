@@ -55,11 +55,11 @@ interface TransactionsParts
 export class Transactions {
   subscribers = NO_SUBSCRIBERS;
   readonly #node: NodeParts;
-  readonly #peers: Peers; /**
+  readonly #peers: Peers;
+  /**
    * By slot; made at the first use after its owner has begun to serve, and kept until that has closed. Each starts from the
    * committed rows, so a second one would miss the records that the first has in flight.
    */
-
   readonly #slots: (SlotTransactions | undefined)[] = [];
   readonly #active = new Set<SlotTransactions>();
   #cancelTick: Cancel | undefined;
@@ -201,7 +201,8 @@ export class Transactions {
     this.parts.workers.close();
     this.#cancelTick?.();
     this.#node.readers.stop();
-    this.#peers.close(); // The owners go on until the storage closes.
+    this.#peers.close();
+    // The owners go on until the storage closes.
     for (const slot of this.#slots) slot?.failWaiters();
   }
 

@@ -110,7 +110,8 @@ Deno.test(
 
     await t.step("killed halfway, it resumes with the slots that it lacks", async () => {
       await standby.process.kill();
-      const second = await cluster.addStandby(); // Its log counts the slots that were sent, of which the last ones may not be on its disk yet.
+      const second = await cluster.addStandby();
+      // Its log counts the slots that were sent, of which the last ones may not be on its disk yet.
       await eventually("half of the slots are in sync", async () => {
         const { slots, standbys } = await observer.client.ring();
         const id = standbys.find(({ address }) => address === second.address)?.ref.id;
