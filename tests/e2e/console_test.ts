@@ -204,7 +204,9 @@ Deno.test("console", needs("chromium", "zookeeper"), async (t) => {
 
   await t.step("finds what is slow, hot and large, as far as the user may see", async () => {
     await send(["set", "payroll:all", "x".repeat(99_000)], ["auth", token], ["client", "setname", "till"]);
-    await send(["eval_ro", "for i = 1, 2e7 do end", "0", MARKUP], ["get", "shop:logo"]);
+    await send(["eval_ro", "for i = 1, 2e7 do end", "0", MARKUP]);
+    // Hot keys come from a sample, which may miss a single command.
+    for (let i = 0; i < 50; i++) await send(["get", "shop:logo"]);
     await browser.click("header a", "Diagnosis");
     await browser.sees("#slow", /EVAL_RO for i = 1, 2e7 do end 0 <img.* till ann/);
     await browser.sees("#hot", /^Key \S+ \S+ shop:logo db.3 [<\d. ]+ –$/);
