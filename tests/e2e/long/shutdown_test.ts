@@ -40,7 +40,7 @@ class Counters {
 function allAdvance(clients: readonly Counters[]): Promise<true> {
   const before = clients.map(({ acknowledged }) => acknowledged);
   const haveAdvanced = () => clients.every(({ acknowledged }, i) => acknowledged >= before[i]! + 3);
-  return eventually("each client has replies", () => Promise.resolve(haveAdvanced() || undefined));
+  return eventually("each client has replies", () => haveAdvanced() || undefined);
 }
 
 for (const layout of LAYOUTS) {
