@@ -11,9 +11,9 @@ import type { Following, Maxmemory } from "../../proto/gen/kv/v1/ring.ts";
  * versions cannot understand gets a new level, and is used only once the ring has reached it. That makes rolling
  * upgrades possible.
  */
-export const LEVEL = 4;
+export const LEVEL = 5;
 /** The level that a cluster reaches by itself, once all its nodes support it. */
-export const AUTOMATIC_LEVEL = 4;
+export const AUTOMATIC_LEVEL = 5;
 /** From this level on, a ring may have `versionsAbove`, and a log may skip LSNs. */
 export const SKIPPING_LEVEL = 2;
 /** From this level on, a log skips multiples of {@link SKIP_STEP}, not only of {@link SKIPPED_LSNS}. */
@@ -29,6 +29,8 @@ export const LARGE_LEVEL = 4;
 export const PEEKS_LEVEL = 4;
 /** From this level on, users may have ACL rules, and nodes enforce rights without TLS too. */
 export const ACL_LEVEL = 4;
+/** From this level on, each epoch has a random ID, and a slot keeps the history of its epochs. */
+export const HISTORY_LEVEL = 5;
 
 export interface Ring {
   /** Increases with every write. */
