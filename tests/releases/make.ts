@@ -7,10 +7,12 @@
  */
 
 import { eventually, KvProcess, runKv, TempDirectory } from "../e2e/harness/process.ts";
+import { ownHost, ServerMachine, settledOwner } from "../e2e/harness/servers.ts";
 import { binary, bytesOf, filesIn, type Fixture, packed, type Recorded, saveFixture } from "./fixtures.ts";
 import { Connection } from "./connection.ts";
 import { QueueLoad } from "./queue.ts";
 import { describe, writeAllTypes } from "./redis_data.ts";
+import { describeServer, logIn, PASSWORD, PEER_HOSTS, peerFlags, writeServerData } from "./server_data.ts";
 import { checkOut } from "./sources.ts";
 
 /** Ten years: the tests must find these keys alive. */
@@ -202,6 +204,52 @@ function busyQueue(tree: string, cwd: string): Promise<Fixture> {
   });
 }
 
+/** A lone `kv server` with a password, and a backup of it. Its first run ends with SIGTERM, the second with kill -9. */
+async function loneServer(tree: string, cwd: string): Promise<Fixture> {
+  const options = { program: `${tree}/scripts/kv`, cwd, via: ["env", `KV_REDIS_PASSWORD=${PASSWORD}`] };
+  const notes = { backup: "", description: "" };
+  for (const round of [0, 1]) {
+    await using server = new ServerMachine(["--bind", ownHost(1), "--addr", "127.0.0.1:"], options);
+    using redis = await logIn(await server.process.ready("redis"));
+    await writeServerData(redis, round);
+    if (round === 0) {
+      await server.stop();
+      continue;
+    }
+    notes.description = JSON.stringify(await describeServer(redis));
+    const [, address] = await server.process.errorLine(/KV_ADDR=([^;]+)/);
+    const { code, err } = await runKv(["backup", "backup.kv", "--addr", address!], options);
+    if (code !== 0) throw new Error(err);
+    notes.backup = binary(Deno.readFileSync(`${cwd}/backup.kv`));
+  }
+  return { files: filesIn(`${cwd}/kv-server`, "kv-server/"), flags: [], entries: [], deleted: [], notes };
+}
+
+/**
+ * Three `kv server --peers` with a password, and their ZooKeepers. The first run ends with an orderly shutdown, and the
+ * second with kill -9 of all three.
+ */
+async function threeMachines(tree: string, cwd: string): Promise<Fixture> {
+  Deno.env.set("KV_REDIS_PASSWORD", PASSWORD);
+  const options = { program: `${tree}/scripts/kv` };
+  const notes = { description: "" };
+  for (const round of [0, 1]) {
+    await using running = new AsyncDisposableStack();
+    const machines = PEER_HOSTS.map((host) => new ServerMachine(peerFlags(`${cwd}/machines`, host), options));
+    for (const machine of machines) running.use(machine);
+    await Promise.all(machines.map(({ process }) => process.ready("redis")));
+    using redis = await logIn(`${await settledOwner(PEER_HOSTS)}:6379`);
+    await writeServerData(redis, round);
+    if (round === 0) {
+      for (const machine of machines) await machine.stop();
+      continue;
+    }
+    notes.description = JSON.stringify(await describeServer(redis));
+    await Promise.all(machines.map(({ process }) => process.kill()));
+  }
+  return { files: filesIn(`${cwd}/machines`), flags: [], entries: [], deleted: [], notes };
+}
+
 const MAKERS: Readonly<Record<string, (tree: string, cwd: string) => Promise<Fixture>>> = {
   "0fc5017-up": oldUp,
   "0fc5017-servers": oldServers,
@@ -209,6 +257,8 @@ const MAKERS: Readonly<Record<string, (tree: string, cwd: string) => Promise<Fix
   "5211838-up": upWithBackup,
   "a188a6f-up": upWithAllTypes,
   "a188a6f-queue": busyQueue,
+  "218f556b-server": loneServer,
+  "218f556b-peers": threeMachines,
 };
 
 /** Runs this script again with the release's deno.json, so that the release's modules find their libraries. */

@@ -3,7 +3,7 @@
 import { type Connection, range } from "./connection.ts";
 
 /** 2100-01-01 */
-const FAR_MS = 4_102_444_800_000;
+export const FAR_MS = 4_102_444_800_000;
 
 /** Writes keys of all types, small and paged, in several databases. A later round also changes keys of the one before. */
 export async function writeAllTypes(redis: Connection, round: number): Promise<void> {

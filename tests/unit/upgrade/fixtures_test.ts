@@ -12,15 +12,25 @@ import { commitAll, seeded, TestClock } from "../storage/world.ts";
 /** Where a manifest names its format. */
 const FORMAT_AT = 16;
 
+/** For each release: a fixture, a node's directory in it, and its formats of directory, ring and backup. */
+const RELEASED = [
+  ["0fc5017-up", "data1", [2, undefined, undefined]],
+  ["5211838-up", "data1", [6, 2, 1]],
+  ["a188a6f-up", "data1", [7, 3, 2]],
+  ["218f556b-server", "kv-server/node", [8, 4, 3]],
+  ["218f556b-peers", "127.254.0.1/kv-server/node", [8, 4, undefined]],
+] as const;
+
 Deno.test("fixtures: each released format of directory, ring and backup has one", () => {
-  const formats = ["0fc5017-up", "5211838-up", "a188a6f-up"].map(loadFixture).map((
-    { files, notes: { backup } },
-  ) => [
-    Buffer.from(files["data1/checkpoint"]![1], "latin1").readUint32LE(FORMAT_AT),
-    JSON.parse(files["data1/ring.json"]![1]).level,
-    backup && JSON.parse(gunzipSync(bytesOf(backup)).toString().split("\n")[0]!).kvBackup,
-  ]);
-  assertEquals(formats, [[2, undefined, undefined], [6, 2, 1], [7, 3, 2]]);
+  for (const [name, node, formats] of RELEASED) {
+    const { files, notes: { backup } } = loadFixture(name);
+    const found = [
+      Buffer.from(files[`${node}/checkpoint`]![1], "latin1").readUint32LE(FORMAT_AT),
+      JSON.parse(files[`${node}/ring.json`]![1]).level,
+      backup && JSON.parse(gunzipSync(bytesOf(backup)).toString().split("\n")[0]!).kvBackup,
+    ];
+    assertEquals(found, [...formats], name);
+  }
 });
 
 for (

@@ -1,0 +1,102 @@
+/** Today's `kv server` on what that of 218f556b has left: a lone server's directory, its backup, and three machines. */
+
+import { assertAlmostEquals, assertEquals } from "@std/assert";
+import { systemDisk } from "../../core/platform/disk.ts";
+import { bytesOf, type Fixture, loadFixture, unpack } from "../releases/fixtures.ts";
+import {
+  assertUser,
+  describeServer,
+  logIn,
+  PASSWORD,
+  PEER_HOSTS,
+  peerFlags,
+  type ServerDescription,
+} from "../releases/server_data.ts";
+import { eventually, runKv, TempDirectory } from "./harness/process.ts";
+import { ownHost, ServerMachine, settledOwner } from "./harness/servers.ts";
+import { needs } from "../runner/tools.ts";
+
+// kv's commands read it there.
+Deno.env.set("KV_REDIS_PASSWORD", PASSWORD);
+
+/** A restore sends what remains of each TTL, so its latency moves the expiry times. */
+const RESTORE_SLACK_MS = 60_000;
+
+/** The server has every key, value, expiry time, function and user that the release had. */
+async function assertWhole(server: ServerMachine, { notes }: Fixture, slackMs = 0): Promise<void> {
+  const address = await server.process.ready("redis");
+  const found = await eventually("the keys are served", async () => {
+    using redis = await logIn(address);
+    return await describeServer(redis);
+  });
+  const expected: ServerDescription = JSON.parse(notes["description"]!);
+  assertEquals(Object.keys(found.values).sort(), Object.keys(expected.values).sort());
+  for (const [key, value] of Object.entries(expected.values)) {
+    assertEquals(found.values[key], value, key);
+    assertAlmostEquals(found.expiryTimes[key]!, expected.expiryTimes[key]!, slackMs, key);
+  }
+  for (const [key, [stays, expires]] of Object.entries(expected.fieldExpiryTimes)) {
+    assertEquals(found.fieldExpiryTimes[key]![0], stays, key);
+    assertAlmostEquals(found.fieldExpiryTimes[key]![1], expires, slackMs, key);
+  }
+  assertEquals(found.functions, expected.functions);
+  await assertUser(address, 0);
+  await assertUser(address, 1);
+}
+
+function startAlone(directory: string): ServerMachine {
+  return new ServerMachine(["--bind", ownHost(1), "--addr", "127.0.0.1:", "--dir", directory]);
+}
+
+Deno.test("a lone server of 218f556b has all its data after kill -9", async () => {
+  const fixture = loadFixture("218f556b-server");
+  await using directory = await TempDirectory.make();
+  unpack(fixture, systemDisk, directory.path);
+  await using server = startAlone(directory.path);
+  await assertWhole(server, fixture);
+});
+
+Deno.test("a backup of 218f556b is verified, and restored whole", async () => {
+  const fixture = loadFixture("218f556b-server");
+  await using directory = await TempDirectory.make();
+  const path = `${directory.path}/backup.kv`;
+  Deno.writeFileSync(path, bytesOf(fixture.notes["backup"]!));
+  await using server = startAlone(directory.path);
+  const [, address] = await server.process.errorLine(/KV_ADDR=([^;]+)/);
+  for (const args of [["backup", path, "--verify"], ["restore", path, "--addr", address!]]) {
+    const { code, err } = await runKv(args);
+    assertEquals(code, 0, err);
+  }
+  await assertWhole(server, fixture, RESTORE_SLACK_MS);
+});
+
+/** The machines must run at the fixture's addresses, so two runs of this file take turns. */
+function reservePeerHosts(): Promise<Disposable> {
+  const reserve = () => Deno.listen({ hostname: PEER_HOSTS[0]!, port: 6378 });
+  return eventually("no other test uses the fixture's addresses", reserve);
+}
+
+Deno.test(
+  "three machines of 218f556b have all their data after a power loss",
+  needs("zookeeper"),
+  async () => {
+    const fixture = loadFixture("218f556b-peers");
+    await using stack = new AsyncDisposableStack();
+    stack.use(await reservePeerHosts());
+    const { path } = stack.use(await TempDirectory.make());
+    unpack(fixture, systemDisk, path);
+    const machines = PEER_HOSTS.map((host) => stack.use(new ServerMachine(peerFlags(path, host))));
+    await Promise.all(machines.map(({ process }) => process.ready("redis")));
+    const owner = machines[PEER_HOSTS.indexOf(await settledOwner(PEER_HOSTS))]!;
+    await assertWhole(owner, fixture);
+
+    // The failover needs the ZooKeepers of the other two, and shows what another replica has.
+    await owner.process.kill();
+    const survivor = machines.find((machine) => machine !== owner)!;
+    await assertWhole(survivor, fixture);
+    await eventually("two machines take a write", async () => {
+      using redis = await logIn(await survivor.process.ready("redis"));
+      return await redis.send("SET", "later", "1");
+    });
+  },
+);

@@ -1,0 +1,73 @@
+/** What the fixtures of `kv server` hold beyond the types of redis_data.ts, and the flags of their servers. */
+
+import { assertEquals, assertRejects } from "@std/assert";
+import { Connection, range } from "./connection.ts";
+import { describe, type Description, FAR_MS, writeAllTypes } from "./redis_data.ts";
+
+export const PASSWORD = "password-of-the-fixtures";
+
+/** The ring and ZooKeeper's files name these addresses. They lie beyond those of `ownHost`. */
+export const PEER_HOSTS: readonly string[] = ["127.254.0.1", "127.254.0.2", "127.254.0.3"];
+
+/** The flags of one of three machines, whose directories lie below `parent`. */
+export function peerFlags(parent: string, host: string): string[] {
+  const machine = ["--bind", host, "--dir", `${parent}/${host}`];
+  return [...machine, "--peers", PEER_HOSTS.join(), "--requirepass", PASSWORD];
+}
+
+/** A connection of the user `default`. */
+export async function logIn(address: string): Promise<Connection> {
+  const redis = new Connection(address);
+  try {
+    await redis.send("AUTH", PASSWORD);
+    return redis;
+  } catch (error) {
+    redis.close();
+    throw error;
+  }
+}
+
+/** Over 2 MiB, so that a backup has it in pieces. It compresses well, but no two of its blocks are equal. */
+const LONG_VALUE = range(35).map((block) => `block ${block} \xff`.padEnd(65_536, "-")).join("");
+
+/** Writes all types, and what needs ring level 4: a long value, TTLs on fields, the empty key and a user's rules. */
+export async function writeServerData(redis: Connection, round: number): Promise<void> {
+  await writeAllTypes(redis, round);
+  const commands = [
+    ["SET", "", `the empty key in round ${round}`],
+    ["HSET", `fields:${round}`, "stays", "1", "expires", "2"],
+    ["HPEXPIREAT", `fields:${round}`, `${FAR_MS + round}`, "FIELDS", "1", "expires"],
+    ["PFADD", "visitors", ...range(50).map((i) => `visitor ${round} ${i}`)],
+    ["GEOADD", "places", `${13 + round}.361389`, "38.115556", `place ${round}`],
+    ["ACL", "SETUSER", `app${round}`, "on", `>secret${round}`, "~small:*", "+@all", "-@dangerous"],
+  ];
+  if (round === 0) commands.push(["SET", "long", LONG_VALUE]);
+  for (const words of commands) await redis.send(...words);
+}
+
+/** The expiry times of a hash's two fields. */
+type FieldTimes = readonly [stays: number, expires: number];
+
+export interface ServerDescription extends Description {
+  readonly fieldExpiryTimes: Record<string, FieldTimes>;
+}
+
+export async function describeServer(redis: Connection): Promise<ServerDescription> {
+  const description = await describe(redis);
+  const fieldExpiryTimes: Record<string, FieldTimes> = {};
+  for (const key of await redis.send("KEYS", "fields:*") as string[]) {
+    const times = await redis.send("HPEXPIRETIME", key, "FIELDS", "2", "stays", "expires");
+    fieldExpiryTimes[key] = times as FieldTimes;
+  }
+  return { ...description, fieldExpiryTimes };
+}
+
+/** The user that this round has written has its password and its rules. */
+export async function assertUser(address: string, round: number): Promise<void> {
+  using redis = new Connection(address);
+  await assertRejects(() => redis.send("AUTH", `app${round}`, "wrong"), Error, "WRONGPASS");
+  await redis.send("AUTH", `app${round}`, `secret${round}`);
+  assertEquals(await redis.send("LLEN", `small:${round}:list`), 4);
+  await assertRejects(() => redis.send("GET", "long"), Error, "NOPERM");
+  await assertRejects(() => redis.send("FLUSHALL"), Error, "NOPERM");
+}
