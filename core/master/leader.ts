@@ -25,11 +25,13 @@ import {
   rivalsOf,
   withLevel,
 } from "./members.ts";
+import { Fitness } from "./fitness.ts";
 import { NodeWatch } from "./node_watch.ts";
 import { force, ringToAccept, withHigherVersions } from "./operator.ts";
 import { promote, toAskForPromotion } from "./promote.ts";
 import { applyProposals, type Judged, toAskForProposals } from "./proposals.ts";
 import { RingWriter } from "./ring_writer.ts";
+import { stepAside, toAskForSteppingAside } from "./step_aside.ts";
 import { type Inspections, newestById, type RingChange, slotStates, type View } from "./view.ts";
 import { known } from "../platform/assert.ts";
 import { type Config, replicationFactor } from "../platform/config.ts";
@@ -104,6 +106,7 @@ interface Waiting {
 export class Leader {
   readonly #writer: RingWriter;
   readonly #watch: NodeWatch;
+  readonly #fitness = new Fitness([]);
   /** The requests since the last decision. They are batched into one write of the ring. */
   #waiting: Waiting[] = [];
   /** The ring as last read or written; undefined after a failed write. */
@@ -304,15 +307,16 @@ export class Leader {
   }
 
   #view(): View {
+    const evidence = { ring: this.#current.ring, known: this.#watch.known() };
     return {
-      ring: this.#current.ring,
+      ...evidence,
       copies: replicationFactor(this.options.config, this.#current.ring.standbys.length),
       registered: this.#registered.all,
       lost: this.#watch.lost(),
       ended: this.#watch.ended(),
       silentMs: this.#watch.silentMs(),
       healAfterMs: this.options.config.healAfterMs,
-      known: this.#watch.known(),
+      unfit: this.#fitness.judge(evidence, this.options.time.nowMs()),
     };
   }
 
@@ -442,7 +446,7 @@ export function toAsk(view: View): NodeRef[] {
   const { data, standbys } = candidates(view);
   const back = returned(view);
   const asked = [...back, ...rivalsOf(view, back), ...data, ...standbys].map(({ ref }) => ref);
-  return [...asked, ...toAskForPromotion(view)];
+  return [...asked, ...toAskForPromotion(view), ...toAskForSteppingAside(view)];
 }
 
 /** Makes the most urgent decision; undefined if none is left. Restarted nodes come first, and joining nodes last. */
@@ -450,6 +454,7 @@ export function reconcile(view: View, answers: Inspections): Decision | Refusal 
   const steps: readonly [what: string, decide: () => RingChange | Refusal | undefined][] = [
     ["relisted restarted nodes", () => relist(view, answers)],
     ["replaced lost owners", () => promote(view, answers)],
+    ["changed which nodes are unfit, or moved their slots", () => stepAside(view, answers)],
     ["retired departed nodes", () => removeGone(view, answers)],
     ["added standbys", () => listStandbys(view, answers)],
     ["raised the feature level", () => withLevel(view)],

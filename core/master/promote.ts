@@ -24,6 +24,7 @@ import {
   type RingMember,
   type RingNode,
   type SlotEntry,
+  unfitnessOf,
 } from "../ring/ring.ts";
 
 /** A slot whose owner is lost, and the members of its in-sync set that have reported an intact replica. */
@@ -61,7 +62,8 @@ export function promote(view: View, answers: Inspections): RingChange | undefine
   for (const { slot, entry, owner: lost, survivors } of open) {
     const confirmed = survivors.filter((ref) => !answerOf(answers, ref)?.unconfirmed.has(slot));
     const isConfirmed = confirmed.length > 0;
-    const owner = chooseOwner(ring, slot, isConfirmed ? confirmed : survivors, successors.get(lost.id));
+    const able = fitIfAny(ring, isConfirmed ? confirmed : survivors);
+    const owner = chooseOwner(ring, slot, able, successors.get(lost.id));
     // A silent member may only be busy, so the new owner decides on it. If no survivor is confirmed, even a lost one
     // stays: it may hold writes that the others lack.
     const isAwaited = (ref: NodeRef) =>
@@ -70,6 +72,12 @@ export function promote(view: View, answers: Inspections): RingChange | undefine
     slots[slot] = { ...entry, owner, epoch: entry.epoch + 1, isr, isrSeq: entry.isrSeq + 1 };
   }
   return { ...ring, ...swapRoles(view, takeovers), slots };
+}
+
+/** An unfit owner is better than none. */
+function fitIfAny(ring: Ring, refs: readonly NodeRef[]): readonly NodeRef[] {
+  const fit = refs.filter((ref) => unfitnessOf(ring, ref) === undefined);
+  return fit.length > 0 ? fit : refs;
 }
 
 function ownerlessSlots(view: View, answers: Inspections): OwnerlessSlot[] {
@@ -107,7 +115,7 @@ function chooseSuccessors(view: View, answers: Inspections, open: readonly Owner
     const owned = ring.slots.filter(({ owner }) => owner?.id === node.ref.id);
     // A node that stops in order hands its slots over first.
     const serving = free.find(({ ref }) => ring.slots.every(({ owner }) => owner?.id === ref.id));
-    const successor = inSyncForMost(free, slots) ??
+    const successor = inSyncForMost(ring, free, slots) ??
       (slots.length === owned.length ? serving ?? free[0] : undefined);
     if (successor !== undefined) takeovers.push({ node, successor });
   }
@@ -115,13 +123,14 @@ function chooseSuccessors(view: View, answers: Inspections, open: readonly Owner
 }
 
 function inSyncForMost(
+  ring: Ring,
   standbys: readonly RingMember[],
   slots: readonly OwnerlessSlot[],
 ): RingMember | undefined {
   let best: RingMember | undefined;
   let most = 0;
   for (const standby of standbys) {
-    const count = slots.filter(({ survivors }) => isIn(survivors, standby.ref.id)).length;
+    const count = slots.filter(({ survivors }) => isIn(fitIfAny(ring, survivors), standby.ref.id)).length;
     if (count > most) [best, most] = [standby, count];
   }
   return best;
@@ -145,23 +154,27 @@ function chooseOwner(
  * Swaps the lost nodes with their successors. A lost node thus stays listed, as a standby: if it returns soon, it
  * only has to catch up.
  */
-function swapRoles(
-  { ring: { nodes, standbys, slots }, registered }: View,
-  takeovers: readonly Takeover[],
-): Pick<Ring, "nodes" | "standbys"> {
+export function swapRoles(view: View, takeovers: readonly Takeover[]): Pick<Ring, "nodes" | "standbys"> {
+  const { nodes, standbys } = view.ring;
   const successorOf = new Map(takeovers.map(({ node, successor }) => [node.ref.id, successor]));
   const predecessorOf = new Map(takeovers.map(({ node, successor }) => [successor.ref.id, node]));
-  // Otherwise the next data node among the standbys would claim the label, and clients would move twice.
-  const keepsLabel = ({ ref: { id } }: RingMember) =>
-    slots.length === SINGLE_SLOT && registered.some(({ ref, standby }) => ref.id === id && !standby);
   const listed = standbys.map((each) => asMember(predecessorOf.get(each.ref.id) ?? each));
   return {
     nodes: nodes.map((node) => {
       const successor = successorOf.get(node.ref.id);
       return successor === undefined
         ? node
-        : { ...successor, label: node.label, ...!keepsLabel(successor) && { standIn: true } };
+        : { ...successor, label: node.label, ...!keepsLabel(view, successor) && { standIn: true } };
     }),
     standbys: listed.toSorted((a, b) => a.ref.id < b.ref.id ? -1 : 1),
   };
+}
+
+/**
+ * Whether a standby that inherits a label keeps it for good. Otherwise the next data node among the standbys would claim
+ * the label, and clients would move twice.
+ */
+export function keepsLabel({ ring, registered }: View, { ref: { id } }: RingMember): boolean {
+  return ring.slots.length === SINGLE_SLOT &&
+    registered.some(({ ref, standby }) => ref.id === id && !standby);
 }

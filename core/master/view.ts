@@ -6,7 +6,15 @@
 import type { Registered } from "../cluster/registry.ts";
 import type { RingMark } from "../ring/document.ts";
 import { placementOf } from "../ring/placement.ts";
-import { addressOf, keyOf, membersOf, type NodeRef, type Ring, sameRef } from "../ring/ring.ts";
+import {
+  addressOf,
+  keyOf,
+  membersOf,
+  type NodeRef,
+  type Ring,
+  sameRef,
+  type Unfitness,
+} from "../ring/ring.ts";
 
 /** The cluster as the master knows it before it inspects any node. */
 export interface View {
@@ -25,6 +33,8 @@ export interface View {
   readonly healAfterMs: number;
   /** The most recent reply of each process. */
   readonly known: Inspections;
+  /** The live members that should own no slots, by node ID. The ring has the verdicts that were written last. */
+  readonly unfit: ReadonlyMap<string, Unfitness>;
 }
 
 /** A process is lost if it does not reply ("dead"), or replies that it cannot write ("stuck"). */

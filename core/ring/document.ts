@@ -15,6 +15,9 @@ import {
   sameRef,
   type SlotEntry,
   UNCLEAN_ELECTIONS_MAX,
+  UNFIT_MAX,
+  type Unfitness,
+  UNFITNESSES,
 } from "./ring.ts";
 import {
   type AssignedRun,
@@ -136,13 +139,14 @@ export function ringFromMessage(message: RingMessage): Ring {
   } = message;
   if (settings === undefined) return refuse("settings are missing");
   checkSettings(settings as ClusterSettings);
-  const nodes = message.nodes.map(({ ref, address, label, leaving, standIn, zone }, i) => {
+  const nodes = message.nodes.map(({ ref, address, label, leaving, standIn, zone, unfit }, i) => {
     if (ref === undefined) return refuse(`nodes[${i}] has no id`);
-    return { ...asMember({ ref, address, zone, leaving }), label, ...(standIn ? { standIn } : {}) };
+    const member = asMember({ ref, address, zone, leaving, unfit: unfitnessFrom(unfit) });
+    return { ...member, label, ...(standIn ? { standIn } : {}) };
   });
-  const standbys = message.standbys.map(({ ref, address, leaving, zone }, i) => {
+  const standbys = message.standbys.map(({ ref, address, leaving, zone, unfit }, i) => {
     if (ref === undefined) return refuse(`standbys[${i}] has no id`);
-    return asMember({ ref, address, zone, leaving });
+    return asMember({ ref, address, zone, leaving, unfit: unfitnessFrom(unfit) });
   });
   const ring = {
     ...others,
@@ -161,6 +165,11 @@ export function ringFromMessage(message: RingMessage): Ring {
   };
   checkRing(ring);
   return ring;
+}
+
+/** A client ignores a reason that only a later release knows. Servers never see one, because it needs a higher level. */
+function unfitnessFrom(text: string | undefined): Unfitness | undefined {
+  return UNFITNESSES.find((each) => each === text);
 }
 
 function forcedFromMessage({ from, to, ...others }: ForcedMessage, i: number): ForcedOwner {
@@ -325,6 +334,8 @@ const COUNT = 10 ** 11;
 const INCARNATION = Number.MAX_SAFE_INTEGER;
 /** In-sync members beyond the replication factor: the wanted owner, and two that are being replaced. */
 const EXTRA_REPLICAS = 3;
+/** What the longest mark of an unfit member adds to the document. */
+const UNFIT_BYTES = Math.max(...UNFITNESSES.map((cause) => `,"unfit":"${cause}"`.length));
 
 /**
  * The worst-case size of the document with these members: all slots differ, all are moving, and all replicas are in
@@ -341,14 +352,15 @@ export function documentBytesAtWorst(ring: Ring): number {
   );
   const assigned = slots.map((_, slot) => msn - 1 - slot);
   const moving = <T extends RingMember>(each: T): T => (
-    { ...each, ref: { ...each.ref, incarnation: INCARNATION }, leaving: true }
+    { ...each, ref: { ...each.ref, incarnation: INCARNATION }, leaving: true, unfit: undefined }
   );
   const members = {
     nodes: nodes.map((node) => ({ ...moving(node), standIn: true })),
     standbys: standbys.map(moving),
   };
   const grown = { version: COUNT, versionsAbove: INCARNATION, assigned, slots, previousNonce: ring.nonce };
-  return new TextEncoder().encode(ringToJson({ ...ring, ...members, ...grown })).length;
+  const marksBytes = Math.min(all.length, UNFIT_MAX) * UNFIT_BYTES;
+  return new TextEncoder().encode(ringToJson({ ...ring, ...members, ...grown })).length + marksBytes;
 }
 
 /** Why the ring document could outgrow the coordinator's limit; undefined if it cannot. */

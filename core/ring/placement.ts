@@ -20,7 +20,10 @@ import {
 
 /** The target state of the ring. */
 export interface Placement {
-  /** For each slot, the node that should own it; undefined while no node is eligible. */
+  /**
+   * For each slot, the node that should own it; undefined while no node is eligible. It is a standby only in place of
+   * an unfit node.
+   */
   readonly wanted: readonly (RingNode | undefined)[];
   /**
    * For each slot, the nodes that should follow that owner. Nodes in zones without a replica come first, then all
@@ -39,8 +42,31 @@ export function placementOf(ring: Ring): Placement {
   placement = cacheKey === last?.cacheKey ? last.placement : computePlacement(ring);
   // Where no owner is wanted, the followers depend on the current owner, which the cache key omits.
   if (!placement.wanted.includes(undefined)) last = { cacheKey, placement };
+  placement = aroundUnfit(ring, placement);
   placements.set(ring, placement);
   return placement;
+}
+
+/**
+ * Lets each unfit owner change places with a fit follower, so that the slot's replicas stay where they are. The
+ * follower must be in sync. If it has taken the slot already, it keeps it.
+ */
+function aroundUnfit(ring: Ring, placement: Placement): Placement {
+  if (ring.nodes.every(({ unfit }) => unfit === undefined)) return placement;
+  const fit = new Map(membersOf(ring).flatMap((each) => each.unfit ? [] : [[each.ref.id, each]]));
+  const wanted = [...placement.wanted];
+  const copies = [...placement.copies];
+  for (const [slot, node] of placement.wanted.entries()) {
+    if (node?.unfit === undefined) continue;
+    const { owner, isr } = ring.slots[slot]!;
+    const able = copies[slot]!.filter(({ id }) => fit.has(id));
+    const inSync = able.filter((ref) => isr.some((member) => sameRef(member, ref)));
+    const substitute = inSync.find((ref) => sameRef(ref, owner)) ?? inSync[0];
+    if (substitute === undefined) continue;
+    wanted[slot] = fit.get(substitute.id);
+    copies[slot] = copies[slot]!.map((ref) => ref === substitute ? node.ref : ref);
+  }
+  return { wanted, copies };
 }
 
 /** Rings are immutable, and each one is queried many times. */

@@ -31,6 +31,8 @@ export const PEEKS_LEVEL = 4;
 export const ACL_LEVEL = 4;
 /** From this level on, each epoch has a random ID, and a slot keeps the history of its epochs. */
 export const HISTORY_LEVEL = 5;
+/** From this level on, the ring may mark members as unfit. */
+export const UNFIT_LEVEL = 5;
 
 export interface Ring {
   /** Increases with every write. */
@@ -100,7 +102,16 @@ export interface RingMember {
   readonly leaving: boolean;
   /** See {@link zoneOf}. */
   readonly zone?: string | undefined;
+  /** The member is alive, but owns only slots that no fit replica can take. It keeps its label and its replicas. */
+  readonly unfit?: Unfitness | undefined;
 }
+
+/** The reasons for which the master marks a member as unfit. */
+export const UNFITNESSES = ["full-disk", "slow-disk"] as const;
+/** One of {@link UNFITNESSES}. */
+export type Unfitness = typeof UNFITNESSES[number];
+/** The ring marks no more members than this as unfit, which bounds its size. */
+export const UNFIT_MAX = 100;
 
 /** A data node: a member with a label. */
 export interface RingNode extends RingMember {
@@ -315,11 +326,19 @@ export function addressOf(ring: Ring, ref: NodeRef): string | undefined {
   return (ring.nodes.find(isIt) ?? ring.standbys.find(isIt))?.address;
 }
 
+/** Why the ring marks the process as unfit; undefined if it does not. */
+export function unfitnessOf(ring: Ring, ref: NodeRef): Unfitness | undefined {
+  const isIt = (member: RingMember) => sameRef(member.ref, ref);
+  return (ring.nodes.find(isIt) ?? ring.standbys.find(isIt))?.unfit;
+}
+
 /** Picks the fields that all members have. An empty zone is omitted, as it is in a parsed ring. */
 export function asMember(
-  { ref, address, zone, leaving = false }: Omit<RingMember, "leaving"> & { readonly leaving?: boolean },
+  { ref, address, zone, unfit, leaving = false }: Omit<RingMember, "leaving"> & {
+    readonly leaving?: boolean;
+  },
 ): RingMember {
-  return { ref, address, leaving, ...(zone ? { zone } : {}) };
+  return { ref, address, leaving, ...(zone ? { zone } : {}), ...(unfit ? { unfit } : {}) };
 }
 
 /** The member's failure domain: its host, unless the operator has named a zone, such as a rack. */

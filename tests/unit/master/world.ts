@@ -26,6 +26,7 @@ import {
   type Ring,
   sameRef,
   type SlotEntry,
+  type Unfitness,
 } from "../../../core/ring/ring.ts";
 import { routing } from "../../../core/rpc/messages.ts";
 import { cluster as clusterPackage } from "../../../core/rpc/server_messages.ts";
@@ -249,6 +250,8 @@ export class World {
   readonly departed: Living[] = [];
   /** By process, see `keyOf`: given to {@link reconcile} as refused. */
   readonly refused = new Map<string, string>();
+  /** The master's verdicts, by node ID. */
+  readonly unfit = new Map<string, Unfitness>();
 
   constructor(msn: number = SETTINGS.msn) {
     this.ring = createRing({ ...SETTINGS, msn }, "cluster", "m", "n");
@@ -314,6 +317,7 @@ export class World {
       silentMs: new Map([...this.#lost()].map(([id]) => [id, this.silentMs])),
       healAfterMs: 60_000,
       known: this.answers,
+      unfit: this.unfit,
     };
   }
 

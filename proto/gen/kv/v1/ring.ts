@@ -65,6 +65,8 @@ export interface RingNode {
   standIn: boolean;
   /** Nodes of one zone may fail together, such as those in one rack. Empty: the host of the address. */
   zone: string;
+  /** From level 5 on: why the node should own no slots although it is alive, such as "full-disk" or "slow-disk". */
+  unfit?: string | undefined;
 }
 
 /** A node without a label. It replicates the slots of data nodes, and takes over when one fails. */
@@ -75,6 +77,8 @@ export interface RingStandby {
   leaving: boolean;
   /** As for a data node. */
   zone: string;
+  /** As for a data node. */
+  unfit?: string | undefined;
 }
 
 /** A run of consecutive slots in the same state. */
@@ -301,7 +305,7 @@ export const NodeRef = {
 };
 
 function createBaseRingNode(): RingNode {
-  return { ref: undefined, address: "", label: 0, leaving: false, standIn: false, zone: "" };
+  return { ref: undefined, address: "", label: 0, leaving: false, standIn: false, zone: "", unfit: undefined };
 }
 
 export const RingNode = {
@@ -323,6 +327,9 @@ export const RingNode = {
     }
     if (message.zone !== "") {
       writer.uint32(50).string(message.zone);
+    }
+    if (message.unfit !== undefined) {
+      writer.uint32(58).string(message.unfit);
     }
     return writer;
   },
@@ -376,6 +383,13 @@ export const RingNode = {
 
           message.zone = reader.string();
           continue;
+        case 7:
+          if (tag !== 58) {
+            break;
+          }
+
+          message.unfit = reader.string();
+          continue;
       }
       reader.skip(tag);
     }
@@ -391,6 +405,7 @@ export const RingNode = {
       leaving: isSet(object.leaving) ? globalThis.Boolean(object.leaving) : false,
       standIn: isSet(object.standIn) ? globalThis.Boolean(object.standIn) : false,
       zone: isSet(object.zone) ? globalThis.String(object.zone) : "",
+      unfit: isSet(object.unfit) ? globalThis.String(object.unfit) : undefined,
     };
   },
 
@@ -414,12 +429,15 @@ export const RingNode = {
     if (message.zone !== "") {
       obj.zone = message.zone;
     }
+    if (message.unfit !== undefined) {
+      obj.unfit = message.unfit;
+    }
     return obj;
   },
 };
 
 function createBaseRingStandby(): RingStandby {
-  return { ref: undefined, address: "", leaving: false, zone: "" };
+  return { ref: undefined, address: "", leaving: false, zone: "", unfit: undefined };
 }
 
 export const RingStandby = {
@@ -435,6 +453,9 @@ export const RingStandby = {
     }
     if (message.zone !== "") {
       writer.uint32(34).string(message.zone);
+    }
+    if (message.unfit !== undefined) {
+      writer.uint32(42).string(message.unfit);
     }
     return writer;
   },
@@ -474,6 +495,13 @@ export const RingStandby = {
 
           message.zone = reader.string();
           continue;
+        case 5:
+          if (tag !== 42) {
+            break;
+          }
+
+          message.unfit = reader.string();
+          continue;
       }
       reader.skip(tag);
     }
@@ -487,6 +515,7 @@ export const RingStandby = {
       address: isSet(object.address) ? globalThis.String(object.address) : "",
       leaving: isSet(object.leaving) ? globalThis.Boolean(object.leaving) : false,
       zone: isSet(object.zone) ? globalThis.String(object.zone) : "",
+      unfit: isSet(object.unfit) ? globalThis.String(object.unfit) : undefined,
     };
   },
 
@@ -503,6 +532,9 @@ export const RingStandby = {
     }
     if (message.zone !== "") {
       obj.zone = message.zone;
+    }
+    if (message.unfit !== undefined) {
+      obj.unfit = message.unfit;
     }
     return obj;
   },

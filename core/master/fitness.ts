@@ -1,0 +1,106 @@
+/** Decides which live members are unfit to own slots, and keeps that verdict from flapping. */
+
+import type { View } from "./view.ts";
+import { keyOf, membersOf, type NodeRef, type Ring, UNFIT_MAX, type Unfitness } from "../ring/ring.ts";
+
+/** A member is fit again when it has passed its check for this long. */
+const RECOVERY_MS = 10_000;
+/** Each relapse doubles that time, up to this limit. A member that stays fit for twice as long starts afresh. */
+const RECOVERY_MS_MAX = 320_000;
+
+/** What a check finds at one moment. `unclear` changes nothing: a fit member stays fit, and an unfit one unfit. */
+export type Finding = "fit" | "unfit" | "unclear";
+
+/** The evidence that a check may use. */
+export type Evidence = Pick<View, "ring" | "known">;
+
+/** Looks for one cause of unfitness. */
+export interface Check {
+  readonly cause: Unfitness;
+  /** How long a member must fail the check before it is unfit. */
+  readonly afterMs: number;
+  find(ref: NodeRef, evidence: Evidence): Finding;
+}
+
+/** A finding, and since when the check has had no other. */
+interface Streak {
+  readonly finding: Finding;
+  readonly sinceMs: number;
+}
+
+/** The time for which a member has to pass its check, and when the ring last had it as unfit. */
+interface Probation {
+  readonly recoveryMs: number;
+  readonly unfitAtMs: number;
+  readonly isUnfit: boolean;
+}
+
+/**
+ * Runs the checks on every member. The verdicts so far are those in the ring, so a new master keeps them until it has
+ * watched the members for long enough itself.
+ */
+export class Fitness {
+  /** By process and cause. */
+  #streaks = new Map<string, Streak>();
+  /** By node ID. */
+  readonly #probations = new Map<string, Probation>();
+
+  /** If a member fails several checks, the first one names the cause. */
+  constructor(private readonly checks: readonly Check[]) {}
+
+  /** The members that the next ring should mark as unfit, by node ID. Call it at least once a second. */
+  judge(evidence: Evidence, nowMs: number): Map<string, Unfitness> {
+    this.#observe(evidence, nowMs);
+    this.#noteRelapses(evidence.ring, nowMs);
+    const verdicts = new Map<string, Unfitness>();
+    for (const { ref, unfit } of membersOf(evidence.ring)) {
+      const failed = this.checks.find(({ cause, afterMs }) =>
+        this.#heldMs(ref, cause, "unfit", nowMs) >= afterMs
+      );
+      const recoveryMs = this.#probations.get(ref.id)?.recoveryMs ?? RECOVERY_MS;
+      const isStillUnfit = unfit !== undefined && this.#heldMs(ref, unfit, "fit", nowMs) < recoveryMs;
+      const cause = failed?.cause ?? (isStillUnfit ? unfit : undefined);
+      if (cause !== undefined && verdicts.size < UNFIT_MAX) verdicts.set(ref.id, cause);
+    }
+    return verdicts;
+  }
+
+  #observe(evidence: Evidence, nowMs: number): void {
+    const before = this.#streaks;
+    this.#streaks = new Map();
+    for (const { ref } of membersOf(evidence.ring)) {
+      for (const check of this.checks) {
+        const key = streakKey(ref, check.cause);
+        const finding = check.find(ref, evidence);
+        const streak = before.get(key);
+        this.#streaks.set(key, streak?.finding === finding ? streak : { finding, sinceMs: nowMs });
+      }
+    }
+  }
+
+  #noteRelapses(ring: Ring, nowMs: number): void {
+    for (const [id, { unfitAtMs }] of this.#probations) {
+      if (nowMs - unfitAtMs > 2 * RECOVERY_MS_MAX) this.#probations.delete(id);
+    }
+    for (const { ref, unfit } of membersOf(ring)) {
+      const before = this.#probations.get(ref.id);
+      if (unfit === undefined) {
+        if (before !== undefined) this.#probations.set(ref.id, { ...before, isUnfit: false });
+        continue;
+      }
+      const isRelapse = before !== undefined && !before.isUnfit;
+      const recoveryMs = Math.min((before?.recoveryMs ?? RECOVERY_MS) * (isRelapse ? 2 : 1), RECOVERY_MS_MAX);
+      this.#probations.set(ref.id, { recoveryMs, unfitAtMs: nowMs, isUnfit: true });
+    }
+  }
+
+  /** For how long the check has had this finding; -1 if it has another now. */
+  #heldMs(ref: NodeRef, cause: Unfitness, finding: Finding, nowMs: number): number {
+    const streak = this.#streaks.get(streakKey(ref, cause));
+    return streak?.finding === finding ? nowMs - streak.sinceMs : -1;
+  }
+}
+
+function streakKey(ref: NodeRef, cause: Unfitness): string {
+  return `${keyOf(ref)} ${cause}`;
+}

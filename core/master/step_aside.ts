@@ -1,0 +1,75 @@
+/**
+ * Moves slots off members that are alive but unfit. The ring marks such a member, so that placement wants its slots at
+ * their other replicas. It keeps its replicas, so no data moves.
+ */
+
+import { keepsLabel, swapRoles } from "./promote.ts";
+import { answerOf, canHave, type Inspections, type RingChange, type View } from "./view.ts";
+import { placementOf } from "../ring/placement.ts";
+import {
+  membersOf,
+  type NodeRef,
+  type Ring,
+  type RingMember,
+  sameRef,
+  UNFIT_LEVEL,
+  unfitnessOf,
+} from "../ring/ring.ts";
+
+/** A slot of an unfit owner, and the fit member of its in-sync set that should own it. */
+interface Move {
+  readonly slot: number;
+  readonly successor: NodeRef;
+}
+
+/** The processes to inspect before slots move: the successors. */
+export function toAskForSteppingAside(view: View): NodeRef[] {
+  return movesOf(withMarks(view)).map(({ successor }) => successor);
+}
+
+/**
+ * Writes the verdicts into the ring, and gives the slots of unfit owners to their successors. It does not wait for the
+ * owners to propose that: an unfit owner may never have all its records on disk at once. They stay in sync, as after
+ * any hand-over, so that they can give up their leases.
+ */
+export function stepAside(view: View, answers: Inspections): RingChange | undefined {
+  const ring = withMarks(view);
+  const moves = movesOf(ring).filter(({ slot, successor }) =>
+    canHave(answers, successor, slot) && !answerOf(answers, successor)?.unconfirmed.has(slot)
+  );
+  if (moves.length === 0) return ring === view.ring ? undefined : ring;
+  const slots = [...ring.slots];
+  for (const { slot, successor } of moves) {
+    const entry = slots[slot]!;
+    slots[slot] = { ...entry, owner: successor, epoch: entry.epoch + 1, isrSeq: entry.isrSeq + 1 };
+  }
+  return withLabelAtOwner({ ...view, ring: { ...ring, slots } });
+}
+
+/** The view's ring with the view's verdicts; the same ring if it has them already, or cannot hold them yet. */
+function withMarks({ ring, unfit }: View): Ring {
+  const isCurrent = membersOf(ring).every((member) => member.unfit === unfit.get(member.ref.id));
+  if (isCurrent || ring.level < UNFIT_LEVEL) return ring;
+  const marked = <T extends RingMember>(member: T): T => ({ ...member, unfit: unfit.get(member.ref.id) });
+  return { ...ring, nodes: ring.nodes.map(marked), standbys: ring.standbys.map(marked) };
+}
+
+function movesOf(ring: Ring): Move[] {
+  if (!membersOf(ring).some(({ unfit }) => unfit !== undefined)) return [];
+  const { wanted } = placementOf(ring);
+  return ring.slots.flatMap(({ owner, isr }, slot) => {
+    const successor = wanted[slot];
+    if (owner === undefined || unfitnessOf(ring, owner) === undefined) return [];
+    if (successor === undefined || successor.unfit !== undefined) return [];
+    return isr.some((ref) => sameRef(ref, successor.ref)) ? [{ slot, successor: successor.ref }] : [];
+  });
+}
+
+/** The new owner of a single slot gets the label too, so that clients need not move back when the old one recovers. */
+function withLabelAtOwner(view: View): RingChange {
+  const { ring } = view;
+  const [node] = ring.nodes;
+  const successor = ring.standbys.find(({ ref }) => sameRef(ref, ring.slots[0]!.owner));
+  if (node?.unfit === undefined || successor === undefined || !keepsLabel(view, successor)) return ring;
+  return { ...ring, ...swapRoles(view, [{ node, successor }]) };
+}
