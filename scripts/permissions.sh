@@ -8,7 +8,7 @@ kv_permissions=(
   --allow-read
   --allow-write
   --allow-sys=statfs,setPriority,systemMemoryInfo
-  --allow-env=KV_ADDR,KV_TLS,KV_TOKEN,KV_REDIS_PASSWORD,KV_SELF,HOME,XDG_STATE_HOME,JAVA_HOME,ZOOKEEPER_HOME
+  --allow-env=KV_ADDR,KV_TLS,KV_TOKEN,KV_REDIS_PASSWORD,KV_SELF,KV_MEMORY_LIMITS,HOME,XDG_STATE_HOME,JAVA_HOME,ZOOKEEPER_HOME
   --ignore-env
 )
 

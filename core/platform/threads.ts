@@ -1,6 +1,7 @@
 /** Real threads. Node's module is loaded at the first use, which keeps it out of a server's start. */
 
 import type { MessagePort } from "node:worker_threads";
+import { containerBytes } from "./memory/container.ts";
 import type { Threads } from "./ports.ts";
 
 interface Shared {
@@ -26,8 +27,7 @@ const unseal = <T>(sealed: Map<number, T>) => sealed.get(0)!;
 
 /** The threads of the machine. */
 export const systemThreads: Threads = {
-  memoryBytes: () =>
-    Math.min(globalThis.process.constrainedMemory() || Infinity, Deno.systemMemoryInfo().total),
+  memoryBytes: containerBytes,
   start(entry, heapBytesMax, listener) {
     const { MessageChannel, Worker } = nodeThreads();
     const { port1, port2: inbox } = new MessageChannel(), sent = new Int32Array(new SharedArrayBuffer(4));
