@@ -34,6 +34,8 @@ import { MEMORY_FULL } from "../storage/memory_budget.ts";
 const UNIT_FUEL_MAX = 2_000_000;
 /** The work between two points at which a unit can pause. It must end well within a lease. */
 const STEP_FUEL_MAX = 300_000;
+/** A unit that a worker can take over goes there after a step of this much work, since all clients wait for the step. */
+const MOVABLE_STEP_FUEL_MAX = 50_000;
 /** A unit that needs more is long: it is not done, and comes again alone. */
 const SHORT_FUEL_MAX = 20_000;
 /** So is a front end's unit that needs this many names and misses any: their grants take longer than a batch waits. */
@@ -71,6 +73,7 @@ type Attempted = Required<CommandResult> | Partial<NotDone>;
 const MISSED = new Abort("a row is missing");
 const TOO_LARGE = new Abort("the run does not fit into a record");
 const TOO_MANY = new Refusal("too-large", "the command touches too many keys");
+const STEP_TOO_LONG = new Refusal("too-large", "the command cannot pause");
 const TOO_LONG = new Abort("the command is long");
 
 /** Whether the batch is one long unit, whose runs pause. */
@@ -319,8 +322,10 @@ export class Run implements RunHooks {
 
   spend(fuel: number): void {
     this.#fuel += fuel;
+    const stepFuel = this.#fuel - this.#stepStart;
+    if (stepFuel > MOVABLE_STEP_FUEL_MAX && mayBeLarge(this.parts, this.#unit!)) throw STEP_TOO_LONG;
     const isOverall = this.#fuel - this.#unitStart > UNIT_FUEL_MAX;
-    if (!isOverall && this.#fuel - this.#stepStart <= this.#stepFuelMax) return;
+    if (!isOverall && stepFuel <= this.#stepFuelMax) return;
     const max = isOverall ? UNIT_FUEL_MAX : STEP_FUEL_MAX;
     const limit = `the limit of ${max} units of work (about ${max / 1000} ms)`;
     const where = isOverall ? "" : " in one step, such as one pcall or one command within a script";

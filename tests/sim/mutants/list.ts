@@ -23,6 +23,7 @@ import { COLLECTION_MUTANTS } from "./collections.ts";
 import { DATABASE_MUTANTS } from "./databases.ts";
 import { FIELD_TTL_MUTANTS } from "./field_ttls.ts";
 import { LONG_VALUE_MUTANTS } from "./long_values.ts";
+import { MEMORY_MUTANTS } from "./memory.ts";
 import type { Mutant } from "./mutant.ts";
 import { ROW_MUTANTS } from "./rows.ts";
 import { PEEK_MUTANTS } from "./peeks.ts";
@@ -44,6 +45,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...CATCH_UP_MUTANTS,
   ...LARGE_MUTANTS,
   ...EVICTION_MUTANTS,
+  ...MEMORY_MUTANTS,
   ...ROW_MUTANTS,
   ...FOLLOWING_MUTANTS,
   ...CLOCK_MUTANTS,

@@ -7,7 +7,7 @@ import { type Args, mayWrite, type Session } from "../command.ts";
 import { formatDouble } from "../numbers.ts";
 import type { Reply } from "../reply.ts";
 import { LOG_BYTES_MAX, Trace } from "../trace.ts";
-import { pushReply, pushSingleField, trimLineEnds } from "./convert.ts";
+import { lineAt, pushReply, pushSingleField, trimLineEnds } from "./convert.ts";
 import { INVALID_NAME, isValidName, SCRIPT_FLAGS } from "./shebang.ts";
 import type { TrialReplies } from "./trial_replies.ts";
 import { REDIS_VERSION, REDIS_VERSION_NUM } from "../version.ts";
@@ -28,6 +28,8 @@ export type Activity =
 const LOG_LEVELS = { LOG_DEBUG: 0, LOG_VERBOSE: 1, LOG_NOTICE: 2, LOG_WARNING: 3 };
 const REPLICATION_MODES = { REPL_NONE: 0, REPL_AOF: 1, REPL_SLAVE: 2, REPL_REPLICA: 2, REPL_ALL: 3 };
 const NAMED_ARGUMENTS = ["function_name", "description", "callback", "flags"];
+/** A command fails by an exception, which captures a stack trace. */
+const ERROR_FUEL = 15;
 
 /** The field of Lua's registry that holds a registered function. */
 export function registryField(name: string): string {
@@ -110,6 +112,7 @@ export class RedisApi {
     lua.top = 0;
     pushReply(lua, reply, session.protocol);
     const isError = typeof reply === "object" && reply !== null && "type" in reply && reply.type === "error";
+    if (isError) lua.charge(ERROR_FUEL);
     return isError && raisesErrors ? lua.raise() : 1;
   }
 
@@ -212,7 +215,7 @@ function withErrorText(lua: Lua, count: number): number {
 function singleFieldReply(lua: Lua, field: "err" | "ok"): number {
   if (lua.top !== 1 || lua.type(1) !== Type.String) {
     pushSingleField(lua, "err", "ERR wrong number or type of arguments");
-  } else pushSingleField(lua, field, field === "ok" ? lua.checkText(1) : withErrorCode(lua.checkText(1)));
+  } else pushSingleField(lua, field, field === "ok" ? lua.checkText(1) : withErrorCode(lineAt(lua, 1)));
   return 1;
 }
 

@@ -6,6 +6,10 @@ import { doubleReply } from "../numbers.ts";
 import type { Protocol, Reply, Tagged } from "../reply.ts";
 
 const VALUE_FUEL = 0.1;
+/** A table becomes an array that lives until the reply is encoded, so the garbage collector copies it too. */
+const TABLE_FUEL = 0.6;
+/** The text of an error or a status is searched for line ends, here and again when it is encoded. */
+const LINE_BYTES_PER_FUEL = 16;
 /** So many items wait on the stack for their table, which spares a call into WebAssembly for each. */
 const GATHERED_MAX = 32;
 
@@ -96,17 +100,18 @@ export function popReply(lua: Lua, protocol: Protocol, depth = 0): Reply {
 
 /** Leaves values on the stack. */
 function tableReply(lua: Lua, table: number, protocol: Protocol, depth: number): Reply {
+  lua.charge(TABLE_FUEL);
   lua.reserve(8);
   if (!lua.mayHaveFields(table)) return itemsOf(lua, table, protocol, depth);
   const has = (name: string, type: number) => {
     lua.top = table;
     return lua.getField(table, name) === type;
   };
-  if (has("err", Type.String)) return { type: "error", text: trimLineEnds(lua.checkText(-1)) };
-  if (has("ok", Type.String)) return { type: "status", text: lua.checkText(-1) };
+  if (has("err", Type.String)) return { type: "error", text: trimLineEnds(lineAt(lua, -1)) };
+  if (has("ok", Type.String)) return { type: "status", text: lineAt(lua, -1) };
   if (has("double", Type.Number)) return doubleReply(lua.toNumber(-1));
   if (has("big_number", Type.String)) {
-    return { type: "big-number", text: lua.checkText(-1).replaceAll(/[\r\n]/g, " ") };
+    return { type: "big-number", text: lineAt(lua, -1).replaceAll(/[\r\n]/g, " ") };
   }
   if (
     has("verbatim_string", Type.Table) && lua.getField(table + 1, "format") === Type.String &&
@@ -131,6 +136,13 @@ function itemsOf(lua: Lua, table: number, protocol: Protocol, depth: number): Re
   const items: Reply[] = [];
   while (lua.getItem(table, items.length + 1) !== Type.Nil) items.push(popReply(lua, protocol, depth));
   return items;
+}
+
+/** The string at this index, for a reply of one line. */
+export function lineAt(lua: Lua, index: number): string {
+  const text = lua.checkText(index);
+  lua.charge(text.length / LINE_BYTES_PER_FUEL);
+  return text;
 }
 
 /** The text without CR and LF at either end. */

@@ -28,6 +28,8 @@ export const LIBRARY_BYTES_MAX = 1024 * 1024;
 /** These two keep a FLUSH, a LIST and a DUMP within the limits of one command. */
 export const ALL_LIBRARIES_BYTES_MAX = 8 * 1024 * 1024;
 export const FUNCTIONS_MAX = 4096;
+/** The work of a new library's top level. Redis allows it half a second. */
+const LOAD_FUEL_MAX = 1_000_000;
 
 /** The key of the row that says which code has this function. */
 export function functionKey(name: string): string {
@@ -75,7 +77,7 @@ export function loadLibraries(session: Session, policy: string, codes: readonly 
   const names = codes.map((code) => {
     checkLimit(code.length, LIBRARY_BYTES_MAX, "bytes in a library");
     const sha = hashOf(session, code);
-    const { name, functions } = runtimeFor(session).library(session, sha, code);
+    const { name, functions } = runtimeFor(session).library(withLoadLimit(session), sha, code);
     const others = after.filter((library) => library.name !== name);
     if (others.length < after.length && policy !== "replace") {
       throw new CommandError(`ERR Library ${policy === "load" ? `'${name}'` : name} already exists`);
@@ -91,6 +93,19 @@ export function loadLibraries(session: Session, policy: string, codes: readonly 
   });
   store(session, before, after, codeOf);
   return names;
+}
+
+/** Without it, an endless loop in a library would occupy a worker for as long as a script may. */
+function withLoadLimit(session: Session): Session {
+  const fuelMax = session.spent() + LOAD_FUEL_MAX;
+  const spend = (fuel: number) => {
+    session.spend(fuel);
+    if (session.spent() <= fuelMax) return;
+    throw new CommandError(
+      "ERR FUNCTION LOAD timeout: the library works for over a second outside its functions",
+    );
+  };
+  return { ...session, spend };
 }
 
 /** Deletes the library of this name. */

@@ -12,7 +12,7 @@ import type { Steps } from "../../steps.ts";
 import { type Args, ScriptMissing, type Session } from "../command.ts";
 import { CommandError, type Reply } from "../reply.ts";
 import { type FunctionInfo, RedisApi, registryField } from "./api.ts";
-import { popReply, pushArray, trimLineEnds } from "./convert.ts";
+import { lineAt, popReply, pushArray, trimLineEnds } from "./convert.ts";
 import { parseLibrary, parseScript } from "./shebang.ts";
 import { TrialReplies } from "./trial_replies.ts";
 
@@ -215,7 +215,10 @@ function attachedText(session: Session, sha: string): string {
 function errorText(lua: Lua): string {
   const type = lua.type(-1);
   if (type === Type.Boolean) return `ERR ${lua.toBoolean(-1)}`;
-  if (type !== Type.Table) return `ERR ${lua.toText(-1) ?? lua.typeName(-1)}`;
-  lua.getField(-1, "err");
-  return lua.toText(-1) ?? "ERR unknown error";
+  if (type !== Type.Table) return `ERR ${hasText(type) ? lineAt(lua, -1) : lua.typeName(-1)}`;
+  return hasText(lua.getField(-1, "err")) ? lineAt(lua, -1) : "ERR unknown error";
+}
+
+function hasText(type: number): boolean {
+  return type === Type.String || type === Type.Number;
 }

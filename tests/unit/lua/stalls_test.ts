@@ -1,0 +1,38 @@
+/** Work of a script that cannot pause must leave the event loop long before a lease ends. */
+
+import { assertEquals, assertMatch } from "@std/assert";
+import { resetScripting } from "../../../core/keyspace/redis/scripting/runtime.ts";
+import { WorkerPool } from "../../../core/txn/worker/pool.ts";
+import { world } from "../router/world.ts";
+import { observe } from "../txn/spies.ts";
+
+/** About a tenth of a second. */
+const LOOP = "for i = 1, 2e7 do end";
+
+Deno.test("stalls: a tenth of a second without a pause moves to a worker, and with pauses it does not", async () => {
+  await resetScripting();
+  const { run, connect } = await world({ msn: 1 });
+  let workers = 0;
+  using _ = observe(WorkerPool.prototype, "take", () => workers++);
+  const expectedWorkers = {
+    [LOOP]: 0,
+    [`pcall(function() ${LOOP} end)`]: 1,
+    [`return setmetatable({}, { __index = function() ${LOOP} end }).field`]: 1,
+    [`coroutine.wrap(function() ${LOOP} end)()`]: 1,
+    "local t = {} for i = 1, 16 do t = { t, t } end return t": 1,
+    "return redis.status_reply(string.rep('\\n', 2e6))": 1,
+    "pcall(function() for i = 1, 5000 do redis.pcall('incrby', 'n', 'x') end end)": 1,
+  };
+  for (const [script, expected] of Object.entries(expectedWorkers)) {
+    workers = 0;
+    await run(connect().send("", { calls: [["eval", script, "0"]] }));
+    assertEquals(workers, expected, script);
+  }
+});
+
+Deno.test("stalls: a library with an endless loop is refused after about a second", async () => {
+  await resetScripting();
+  const { run, connect } = await world({ msn: 1 });
+  const load = ["function", "libraries", "load", "#!lua name=endless\nwhile true do end"];
+  assertMatch(await run(connect().send("", { calls: [load] })), /^ERR FUNCTION LOAD timeout/);
+});
