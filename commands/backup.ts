@@ -1,10 +1,10 @@
 /** `kv backup`: saves all keys and users of a running cluster in a file, or verifies such a file. */
 
-import { dirname } from "node:path";
 import { needsAcl } from "../core/acl/users.ts";
 import { FORMAT, slotOrder } from "../core/bulk/backup/format.ts";
 import { lowerPriority } from "./backup/priority.ts";
-import { BackupFile, targetOf } from "./backup/file.ts";
+import { BackupFile, STANDARD_STREAM } from "./backup/file.ts";
+import { openOutput } from "./backup/output.ts";
 import { checkWhole, storedOf } from "../core/bulk/backup/saved_keys.ts";
 import { Spool } from "../core/bulk/backup/spool.ts";
 import { usersOf } from "../core/bulk/backup/users.ts";
@@ -16,17 +16,14 @@ import { Bar } from "./framework/bar.ts";
 import { clientFlags, type Command, type Context, ExitCode, flag } from "./framework/command.ts";
 import { countOf } from "../core/console/cluster_view.ts";
 import { throttleAfter } from "../core/platform/own_time.ts";
-import { systemClock, systemRandom } from "../core/platform/system.ts";
+import { systemClock } from "../core/platform/system.ts";
 import { ScratchFile } from "../core/bulk/scratch_file.ts";
-import { openNameless, systemDisk } from "../core/platform/disk.ts";
+import { openNameless } from "../core/platform/disk.ts";
 import { finished } from "../core/keyspace/steps.ts";
 import { keysExpected } from "./bulk/progress.ts";
 
 /** Servers on a small machine notice a busy core, even at a low priority. So a verify sleeps 3 times as long as it works. */
 const VERIFY_THROTTLE = 3;
-
-/** The signals after which the temporary file is removed, with the usual exit codes. */
-const SIGNALS = [["SIGINT", 130], ["SIGTERM", 143]] as const;
 
 const NOT_OF_ONE_MOMENT =
   "warning: the backup is not of one moment, because the cluster has older servers. " +
@@ -41,8 +38,13 @@ users with their rights and token hashes. Only an admin can save the users. Clie
 write meanwhile. A damaged collection is named and left out; the exit code is then 4.
 The backup is of one moment, so transactions and queues are whole in it. To find that moment, the
 nodes hold all writes, usually once for some milliseconds, and never for over a second at a time.
-FILE is replaced only when the backup is complete. kv restore reads it; so does zcat FILE | head.`,
-  examples: ["kv backup monday.kv", "kv backup monday.kv --verify"],
+FILE is replaced only when the backup is complete. kv restore reads it; so does zcat FILE | head.
+If FILE is -, the backup goes to standard output, and --verify reads standard input.`,
+  examples: [
+    "kv backup monday.kv",
+    "kv backup monday.kv --verify",
+    "kv backup - | ssh vault 'cat > monday.kv'",
+  ],
   arity: [1, 1],
   flags: [
     ...clientFlags,
@@ -57,7 +59,7 @@ FILE is replaced only when the backup is complete. kv restore reads it; so does 
 };
 
 async function verify({ io }: Context, path: string): Promise<number> {
-  using file = await BackupFile.open(path);
+  using file = await BackupFile.named(path, io);
   let startMs = systemClock.monotonicMs();
   const { keys, atMs, isOfOneMoment, users = [] } = await file.verify(async () => {
     await throttleAfter(systemClock, startMs, VERIFY_THROTTLE);
@@ -70,19 +72,16 @@ async function verify({ io }: Context, path: string): Promise<number> {
 }
 
 async function save(context: Context, path: string): Promise<number> {
-  const { io, flags, connect } = context;
-  const target = await targetOf(path, flags.boolean("force"));
-  await using writer = new BackupWriter(
-    { clock: systemClock, disk: systemDisk, random: systemRandom },
-    target,
-  );
-  using _ = beforeSignalExit(() => writer.removeTemporary());
+  const { io, connect } = context;
+  using cleanup = new DisposableStack();
+  const output = await openOutput(context, path, cleanup);
+  await using writer = new BackupWriter(systemClock, output);
   const client = await connect();
   const ring = await client.ring();
   const [slots, users] = [ring.slots.length, await usersOf(client, ring)];
   // Reading the keys is the first half of the bar, and writing them the second.
   const total = await keysExpected(io, client), bar = new Bar(io, 2 * total);
-  using scratch = new ScratchFile(() => openNameless(dirname(target)));
+  using scratch = new ScratchFile(() => openNameless(output.directory));
   const spool = new Spool(scratch, (read) => bar.show(Math.min(read, total), read));
   const damaged = keyList(context);
   let isOfOneMoment: boolean;
@@ -104,7 +103,8 @@ async function save(context: Context, path: string): Promise<number> {
   } finally {
     bar.end();
   }
-  io.err(`${writer.keys} keys were saved in ${path}`);
+  const place = path === STANDARD_STREAM ? "on standard output" : `in ${path}`;
+  io.err(`${writer.keys} keys were saved ${place}`);
   if (users === undefined) io.err("warning: the users were not saved, because only an admin may read them");
   else if (users.length > 0) io.err(`it also has ${countOf(users.length, "user")}`);
   if (!isOfOneMoment) io.err(NOT_OF_ONE_MOMENT);
@@ -116,17 +116,4 @@ async function save(context: Context, path: string): Promise<number> {
     }. Delete such a key, then restore it from an older backup`,
   );
   return ExitCode.unfinished;
-}
-
-function beforeSignalExit(cleanUp: () => void): Disposable {
-  const listeners = new DisposableStack();
-  for (const [signal, exitCode] of SIGNALS) {
-    const stop = () => {
-      cleanUp();
-      Deno.exit(exitCode);
-    };
-    Deno.addSignalListener(signal, stop);
-    listeners.defer(() => Deno.removeSignalListener(signal, stop));
-  }
-  return listeners;
 }

@@ -38,11 +38,13 @@ With --replace the keys and function libraries become those of the backup: all o
 A collection appears whole or not at all. Keys expire when they would have expired.
 Existing users stay as they are.
 All new versions are higher than those of the lost cluster, so no old --if-version matches.
-A restore that fails after its first write prints a count and exits with 5.`,
+A restore that fails after its first write prints a count and exits with 5.
+If FILE is -, the backup comes from standard input. kv copies a pipe into $TMPDIR while it verifies it.`,
   examples: [
     "kv restore monday.kv",
     "kv restore monday.kv --into-existing",
     "kv restore monday.kv --replace",
+    "ssh vault cat monday.kv | kv restore -",
   ],
   arity: [1, 1],
   flags: [
@@ -60,10 +62,8 @@ A restore that fails after its first write prints a count and exits with 5.`,
       throw new UsageError("--into-existing keeps the keys that --replace overwrites: choose one");
     }
     lowerPriority();
-    using file = await BackupFile.open(path!);
-    if (!file.isSeekable) {
-      throw new UsageError(`${path} is a pipe or a device, but a restore reads its file twice`);
-    }
+    using file = await BackupFile.named(path!, io);
+    file.keepCopy();
     const backup = await file.verify();
     const client = await connect();
     if ((await client.ring()).level < TRANSACTIONS_LEVEL && backup.otherKeys > 0) {

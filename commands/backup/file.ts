@@ -1,37 +1,81 @@
 /** The file that the user names as a backup. It may turn out to be a pipe, a link, or something else. */
 
+import type { Io } from "../framework/io.ts";
 import { hasSignature, parseBackup, type SavedKey, type Summary } from "../../core/bulk/backup/reader.ts";
+import { ScratchFile } from "../../core/bulk/scratch_file.ts";
+import { openNameless } from "../../core/platform/disk.ts";
 import { KvError, messageOf } from "../../core/platform/errors.ts";
+
+/** In the place of a file's name, it means standard input or standard output. */
+export const STANDARD_STREAM = "-";
 
 const READ_BYTES = 2 ** 16;
 
-/** An open backup. It can be read several times, and stays the same if a newer backup replaces the file. */
+type Chunks = AsyncIterable<Uint8Array<ArrayBuffer>>;
+
+/** An open backup. A regular file can be read several times, and stays the same if a newer backup replaces it. */
 export class BackupFile implements Disposable {
-  private constructor(private readonly path: string, private readonly file: Deno.FsFile) {}
+  readonly #cleanup = new DisposableStack();
+
+  private constructor(
+    private readonly name: string,
+    private chunks: () => Chunks,
+    private readonly isPipe: boolean,
+  ) {}
+
+  /**
+   * Opens what the user has typed: a path, or {@link STANDARD_STREAM}.
+   *
+   * @throws KvError `invalid`
+   */
+  static async named(word: string, io: Io): Promise<BackupFile> {
+    if (word !== STANDARD_STREAM) return await BackupFile.open(word);
+    if (io.stdinIsTerminal || io.isLineByLine) {
+      throw new KvError("invalid", "- reads a backup from standard input: pipe one in, or name a file");
+    }
+    return new BackupFile("standard input", () => io.stdin() as Chunks, true);
+  }
 
   /** @throws KvError `invalid` */
   static async open(path: string): Promise<BackupFile> {
     try {
-      if ((await Deno.stat(path)).isDirectory) throw new Error("it is a directory");
-      return new BackupFile(path, await Deno.open(path));
+      const { isDirectory, isFile } = await Deno.stat(path);
+      if (isDirectory) throw new Error("it is a directory");
+      const file = await Deno.open(path);
+      const backup = new BackupFile(path, () => chunksOf(file, isFile), !isFile);
+      backup.#cleanup.use(file);
+      return backup;
     } catch (cause) {
       const why = cause instanceof Deno.errors.NotFound ? "there is no such file" : messageOf(cause);
       throw new KvError("invalid", `${path} cannot be read: ${why}`, {}, { cause });
     }
   }
 
-  /** False for a pipe, which can be read only once. */
-  get isSeekable(): boolean {
-    return this.file.statSync().isFile;
+  /** Lets a pipe be read several times, too. Its first pass, which must reach the end, leaves a copy in $TMPDIR. */
+  keepCopy(): void {
+    if (!this.isPipe) return;
+    const pipe = this.chunks();
+    const copy = this.#cleanup.use(new ScratchFile(openNameless));
+    let size = 0;
+    this.chunks = async function* () {
+      for (let position = 0; position < size; position += READ_BYTES) {
+        yield copy.read({ position, length: Math.min(READ_BYTES, size - position) });
+      }
+      if (size > 0) return;
+      for await (const chunk of pipe) {
+        size += copy.append(chunk).length;
+        yield chunk;
+      }
+    };
   }
 
   hasSignature(): Promise<boolean> {
-    return hasSignature(this.#chunks());
+    return hasSignature(this.chunks());
   }
 
   /** Reads all of the file. See {@link parseBackup}. */
   async verify(afterSlot?: () => Promise<void>): Promise<Summary> {
-    const keys = parseBackup(this.#chunks(), this.path, afterSlot);
+    const keys = parseBackup(this.chunks(), this.name, afterSlot);
     for (;;) {
       const next = await keys.next();
       if (next.done) return next.value;
@@ -40,21 +84,21 @@ export class BackupFile implements Disposable {
 
   /** Yields keys before their checksum is known: call {@link verify} first. */
   keys(): AsyncIterable<readonly SavedKey[]> {
-    return parseBackup(this.#chunks(), this.path);
+    return parseBackup(this.chunks(), this.name);
   }
 
   [Symbol.dispose](): void {
-    this.file.close();
+    this.#cleanup.dispose();
   }
+}
 
-  async *#chunks(): AsyncGenerator<Uint8Array<ArrayBuffer>> {
-    if (this.isSeekable) await this.file.seek(0, Deno.SeekMode.Start);
-    for (;;) {
-      const chunk = new Uint8Array(READ_BYTES);
-      const count = this.file.readSync(chunk);
-      if (count === null) return;
-      yield chunk.subarray(0, count);
-    }
+async function* chunksOf(file: Deno.FsFile, rewinds: boolean): Chunks {
+  if (rewinds) await file.seek(0, Deno.SeekMode.Start);
+  for (;;) {
+    const chunk = new Uint8Array(READ_BYTES);
+    const count = file.readSync(chunk);
+    if (count === null) return;
+    yield chunk.subarray(0, count);
   }
 }
 
@@ -69,7 +113,7 @@ export async function targetOf(path: string, force: boolean): Promise<string> {
   if (found?.isDirectory || path.endsWith("/")) throw refuse("is a directory: name a file in it");
   if (path === "") throw new KvError("invalid", "the name of the file is empty");
   if (found === undefined) return path;
-  if (!found.isFile) throw refuse("is a device or a pipe: a backup needs a regular file");
+  if (!found.isFile) throw refuse("is a device or a pipe: name a regular file, or - for standard output");
   if (found.size > 0 && !force) {
     using file = await BackupFile.open(path);
     if (!await file.hasSignature()) {

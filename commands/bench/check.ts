@@ -52,6 +52,7 @@ async function load(context: Context): Promise<CheckedRun> {
   const { flags, io } = context;
   const options = runOptions(context);
   const path = flags.text("history");
+  if (path === "-") throw new UsageError("--history needs a file, since standard output has the report");
   const writer = path === undefined ? undefined : new HistoryWriter(path);
   try {
     const run = await runCheck(options, {

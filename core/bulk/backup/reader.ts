@@ -11,6 +11,7 @@ import { DATABASES, isKeySpace, rowName, Space } from "../../keyspace/rows.ts";
 import { readBinary } from "../../platform/bytes.ts";
 import { KvError, messageOf } from "../../platform/errors.ts";
 import { MSN_MAX } from "../../platform/limits.ts";
+import { DiskError } from "../../platform/ports.ts";
 import { type Line, lineBatches } from "../../platform/text_input.ts";
 import { RAISED_VERSION_MAX } from "../../ring/ring.ts";
 import { newSha256 } from "../../platform/sha256.ts";
@@ -93,6 +94,8 @@ async function* decompressed(chunks: Chunks): AsyncGenerator<Uint8Array> {
   try {
     yield* ReadableStream.from(pieces()).pipeThrough(new DecompressionStream("gzip"));
   } catch (cause) {
+    // The copy of a pipe could not be written, which says nothing about the backup.
+    if (cause instanceof DiskError) throw cause;
     throw new KvError("invalid", whyNotGzip(start, cause), {}, { cause });
   }
 }

@@ -10,11 +10,13 @@ import { UserRights } from "../../../core/acl/rights.ts";
 import { parseBackup, type SavedKey } from "../../../core/bulk/backup/reader.ts";
 import { versionFloor } from "../../../core/bulk/backup/versions.ts";
 import { HIGHEST_LIMITS, limitViolation } from "../../../core/bulk/limits.ts";
+import { bytesFromBinary, readBinary } from "../../../core/platform/bytes.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 import { TTL_MS_MAX, VALUE_BYTES_MAX } from "../../../core/platform/limits.ts";
 import { KeyAccess, type User } from "../../../proto/gen/kv/v1/ring.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
 import { SimDisk } from "../../sim/world/disk.ts";
+import { PartialFile } from "../../../core/bulk/backup/partial_file.ts";
 import { BackupWriter } from "../../../core/bulk/backup/writer.ts";
 import { systemClock } from "../../../core/platform/system.ts";
 
@@ -59,6 +61,22 @@ Deno.test("backup then restore gives back any keys, values and TTLs", () =>
       assert(lostMs >= 0 && lostMs <= Date.now() - startMs, `the TTL lost ${lostMs} ms`);
     }
   }));
+
+Deno.test("backup - and restore - stream, and nothing of a stream that is cut off is written", async () => {
+  const source = new MemoryCluster().store("a", "1").store("noise", new SeededRandom(1).bytes(200_000));
+  const saved = await hasty(() => source.kv(["backup", "-"], "", readBinary));
+  const stream = bytesFromBinary(saved.out);
+  assertEquals([saved.code, saved.err], [0, "2 keys were saved on standard output\n"]);
+  assertMatch((await source.kv(["backup", "-", "--verify"], stream)).out, /^complete: 2 keys/);
+  const target = newCluster();
+  for (const length of [0, stream.length - 9]) {
+    const { code, err } = await target.kv(["restore", "-"], stream.subarray(0, length));
+    assertEquals([code, target.stored.size], [2, 0]);
+    assertStringIncludes(err, "standard input is no complete backup");
+  }
+  assertEquals((await hasty(() => target.kv(["restore", "-"], stream))).code, 0);
+  assertEquals(Buffer.compare(target.stored.get("noise")!.value, source.stored.get("noise")!.value), 0);
+});
 
 Deno.test("restore: 2 MiB of control bytes come back, a TTL beyond the limit is cut, an ended one is counted", async () => {
   const mask = new Uint8Array(VALUE_BYTES_MAX).fill(1);
@@ -239,7 +257,8 @@ Deno.test("backup reader: it refuses what a restore could not write, and names t
 Deno.test("backup: a power loss leaves the old file or the new one, and after success the new one", async () => {
   const [clock, random, path] = [systemClock, new SeededRandom(1), "backups/all.kv"];
   const save = async (disk: SimDisk, keys: number) => {
-    await using writer = new BackupWriter({ clock, disk, random }, path);
+    using file = new PartialFile({ disk, random }, path);
+    await using writer = new BackupWriter(clock, file);
     await writer.header(1, { ...HEADER, isOfOneMoment: true, users: [] });
     const row = { space: 0, version: 1, type: undefined, expiresMs: undefined };
     const rows = Array.from(
