@@ -1,10 +1,10 @@
 /** The RDB files of a Redis port, on the real disk. The code that writes them is loaded at first use. */
 
 import { basename, dirname } from "node:path";
-import { quietly } from "../framework/io.ts";
+import { ifExists, quietly } from "../framework/io.ts";
 import { KeyList } from "../../core/bulk/key_list.ts";
 import { Pacer } from "../../core/bulk/pacer.ts";
-import { isWrittenByKv, OWN_START_BYTES } from "../../core/bulk/redis_files.ts";
+import { isWrittenByKv, OWN_START_BYTES, RDB_SIGNATURE } from "../../core/bulk/redis_files.ts";
 import { ScratchFile } from "../../core/bulk/scratch_file.ts";
 import type { Client } from "../../core/client/api.ts";
 import type { DumpFile, SnapshotRequest } from "../../core/frontend/snapshots.ts";
@@ -16,6 +16,8 @@ import { systemClock } from "../../core/platform/system.ts";
 
 /** Commands wait this long for a snapshot's work. */
 const SLICE_MS = 2;
+/** It does not end in `.rdb`, so that a job that copies `*.rdb` takes no stale data. */
+const KEPT_SUFFIX = ".before-kv";
 
 /** Temporary files go into `directory`, by default $TMPDIR. */
 async function writeInto(
@@ -55,24 +57,31 @@ export async function temporarySnapshot(request: SnapshotRequest, directory?: st
   }
 }
 
-/** `dbfilename`. It replaces only what kv has written. */
+/** `dbfilename`. A file that a Redis has written is kept beside the new one, as the way back. */
 export class OwnDumpFile implements DumpFile {
-  /** @param connect opens a client with the server's own rights */
-  constructor(private readonly path: string, private readonly connect: () => Promise<Client>) {}
+  /**
+   * @param connect opens a client with the server's own rights
+   * @param saved is called after each save
+   */
+  constructor(
+    private readonly path: string,
+    private readonly connect: () => Promise<Client>,
+    private readonly saved: () => void,
+  ) {}
 
   get savedMs(): number {
     return quietly(() => isWrittenByKv(this.#start()) && Deno.statSync(this.path).mtime?.getTime()) || 0;
   }
 
   check(): void {
-    if (!systemDisk.exists(this.path) || isWrittenByKv(this.#start())) return;
+    if (this.#isAbsent || RDB_SIGNATURE.test(this.#start())) return;
     throw new KvError(
       "refused",
-      `kv has not written ${this.path}, and never changes it: move it away, or set another dbfilename`,
+      `${this.path} cannot be read, or is no RDB file, so kv does not replace it: move it away, or set another dbfilename`,
     );
   }
 
-  async save(): Promise<void> {
+  async save(): Promise<string | undefined> {
     const directory = dirname(this.path), temporary = `${directory}/temp-kv-${basename(this.path)}`;
     using stack = new DisposableStack();
     const client = stack.adopt(await this.connect(), (client) => client.close());
@@ -82,8 +91,27 @@ export class OwnDumpFile implements DumpFile {
     await writeInto(file, { client, hasKeys: true }, directory);
     await file.sync();
     this.check();
+    const keptAt = this.#isAbsent || isWrittenByKv(this.#start()) ? undefined : await this.#keep();
     await systemDisk.rename(temporary, this.path);
     await systemDisk.syncDirectory(directory);
+    // At worst, the next start warns of a file that it need not warn of.
+    quietly(this.saved);
+    return keptAt;
+  }
+
+  /** Gives the file a second name, so that its own name never stands empty. Returns that name. */
+  async #keep(): Promise<string> {
+    let keptAt = this.path + KEPT_SUFFIX;
+    for (let number = 2; systemDisk.exists(keptAt); number++) keptAt = `${this.path}${KEPT_SUFFIX}.${number}`;
+    // Some file systems have no hard links, and Linux refuses one to another user's file.
+    await Deno.link(this.path, keptAt).catch(() => systemDisk.rename(this.path, keptAt));
+    await systemDisk.syncDirectory(dirname(this.path));
+    return keptAt;
+  }
+
+  /** An empty file has nothing to keep. */
+  get #isAbsent(): boolean {
+    return !ifExists(this.path, Deno.statSync)?.size;
   }
 
   /** Empty if it cannot be read. */

@@ -1,6 +1,7 @@
-/** A new server whose `dir` has the files of a Redis. It never starts empty beside them, and never changes them. */
+/** A new server whose `dir` has the files of a Redis. It never starts empty beside them, and the load leaves them as they are. */
 
 import { existsSync } from "node:fs";
+import { nameUnloadedFiles, noteKnown } from "./data_files.ts";
 import { pathOf, type Plan } from "./plan.ts";
 import { ifExists } from "../framework/io.ts";
 import { systemDisk } from "../../core/platform/disk.ts";
@@ -15,14 +16,23 @@ interface RedisData {
   readonly path: string;
   /** An append-only log, or else an RDB file. */
   readonly isLog: boolean;
+  /** The file itself, or the directory of a log that has several. */
+  readonly whole: string;
 }
 
 /**
- * What must be loaded before any client is served. To be called before the node starts.
+ * Returns what must be loaded before any client is served, and names all other data files. To be called before the
+ * node starts.
  *
  * @throws KvError `refused`
  */
 export function pendingRedisData(plan: Plan, isAlone: boolean): RedisData | undefined {
+  const data = dataToLoad(plan, isAlone);
+  nameUnloadedFiles(plan, data?.whole);
+  return data;
+}
+
+function dataToLoad(plan: Plan, isAlone: boolean): RedisData | undefined {
   const { directory, conf } = plan, isResumed = existsSync(`${directory}/${MARKER}`);
   if (existsSync(`${directory}/node`) && !isResumed) return undefined;
   // A replica gets its keys from its source.
@@ -55,8 +65,9 @@ function redisData(plan: Plan): RedisData | undefined {
       : [pathOf(plan, "appendfilename")].find(hasContent);
   const rdb = [pathOf(plan, "dbfilename")].find(hasContent);
   const log = conf.appendonly === "no" && places.has("appendonly") ? undefined : findLog();
-  if (log === undefined) return rdb === undefined ? undefined : { path: rdb, isLog: false };
-  if (rdb === undefined || conf.appendonly === "yes") return { path: log, isLog: true };
+  if (log === undefined) return rdb === undefined ? undefined : { path: rdb, isLog: false, whole: rdb };
+  const whole = log.startsWith(`${logs}/`) ? logs! : log;
+  if (rdb === undefined || conf.appendonly === "yes") return { path: log, isLog: true, whole };
   throw new KvError(
     "refused",
     `either of ${log} and ${rdb} may be stale. Add --appendonly yes to load the first, or --appendonly no`,
@@ -65,10 +76,11 @@ function redisData(plan: Plan): RedisData | undefined {
 
 /** It replaces what an interrupted load has left. */
 export async function loadRedisData(
-  { io, conf, config, commands, directory, password }: Plan,
-  { path, isLog }: RedisData,
+  plan: Plan,
+  { path, isLog, whole }: RedisData,
   node: Address,
 ): Promise<void> {
+  const { io, conf, config, commands, directory, password } = plan;
   const { connect } = await import("../../core/client/connect.ts");
   const client = connect(node, { ...config, password });
   io.err(`loading ${path}`);
@@ -96,6 +108,7 @@ export async function loadRedisData(
   } finally {
     client.close();
   }
+  noteKnown(plan, whole);
   systemDisk.remove(`${directory}/${MARKER}`);
   systemDisk.syncDirectoryNow(directory);
 }

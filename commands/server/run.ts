@@ -2,6 +2,7 @@
 
 import { resolve } from "node:path";
 import { loneMachine } from "./alone.ts";
+import { noteKnown } from "./data_files.ts";
 import { firstAddress, serverSockets } from "./listeners.ts";
 import { hasPeers, type Machine } from "./machine.ts";
 import { pathOf, type Plan, planOf } from "./plan.ts";
@@ -176,7 +177,7 @@ function rdbFilesOf(plan: Plan, { nodes }: Started): Pick<ProcessFacts, "dumpFil
   const connect = async () =>
     (await import("../../core/client/connect.ts")).connect([...nodes.keys()].join(), { ...config, password });
   return {
-    dumpFile: path === undefined ? undefined : new OwnDumpFile(path, connect),
+    dumpFile: path === undefined ? undefined : new OwnDumpFile(path, connect, () => noteKnown(plan, path)),
     snapshot: (request) => temporarySnapshot(request, directory),
   };
 }

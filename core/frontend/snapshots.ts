@@ -15,6 +15,9 @@ export interface DumpFile {
   readonly savedMs: number;
   /** Throws if it must not be replaced. */
   check(): void;
-  /** Replaces it atomically and durably. One call at a time. */
-  save(): Promise<void>;
+  /**
+   * Replaces it atomically and durably. One call at a time. If another server had written it, the result is the path at
+   * which that file is kept.
+   */
+  save(): Promise<string | undefined>;
 }

@@ -1,6 +1,6 @@
 /** A lone `kv server`, started as redis-server is. */
 
-import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
+import { assert, assertEquals, assertMatch, assertNotMatch, assertStringIncludes } from "@std/assert";
 import { existsSync } from "@std/fs";
 import { freePort } from "./harness/ports.ts";
 import { eventually, KvProcess, pause, runKv, TempDirectory } from "./harness/process.ts";
@@ -155,19 +155,37 @@ serverTest("it goes into the background, and SHUTDOWN ends it", async (dir, port
   await eventually("it ends", () => !existsSync(`${dir}/kv.pid`));
 });
 
-serverTest("it loads Redis' dump.rdb once, and leaves the file alone", async (dir, port, flags) => {
-  {
-    await using redis = new KvProcess(flags, { program: "redis-server" });
-    await redis.line(/Ready to accept/);
-    assertEquals(await redisReplies(`127.0.0.1:${port}`, "RPUSH jobs a b", "SAVE"), ":2 +OK");
-  }
-  const dump = Deno.readFileSync(`${dir}/dump.rdb`);
-  for (const job of ["a", "b"]) {
-    await using server = new ServerMachine(flags);
-    assertEquals(await server.ask("LPOP jobs"), `$1 ${job}`);
-  }
-  assertEquals(Deno.readFileSync(`${dir}/dump.rdb`), dump);
-});
+serverTest(
+  "it loads Redis' dump.rdb once, keeps it at SAVE, and names a later one",
+  async (dir, port, flags) => {
+    const path = `${dir}/dump.rdb`;
+    const runRedis = async (command: string, reply: string) => {
+      await using redis = new KvProcess([...flags, "--save", ""], { program: "redis-server" });
+      await redis.line(/Ready to accept/);
+      assertEquals(await redisReplies(`127.0.0.1:${port}`, command, "SAVE"), `${reply} +OK`);
+      return Deno.readFileSync(path);
+    };
+    /** Returns what the server has printed. */
+    const runServer = async (commands: string[], replies: string) => {
+      await using server = new ServerMachine(flags);
+      assertEquals(await server.ask(...commands), replies);
+      await server.stop();
+      return server.process.err;
+    };
+    const isKnown = /dump.rdb is not loaded: the data in .* are at least as new/;
+    const first = await runRedis("RPUSH jobs a b c", ":3");
+    assertNotMatch(await runServer(["LPOP jobs"], "$1 a"), /is not loaded/);
+    assertEquals(Deno.readFileSync(path), first);
+    assertMatch(await runServer(["LPOP jobs", "SAVE", "SAVE"], "$1 b +OK +OK"), isKnown);
+    assertMatch(await runServer(["LLEN jobs"], ":1"), isKnown);
+
+    const second = await runRedis("RPUSH jobs d", ":2");
+    const said = await runServer(["LLEN jobs", "SAVE"], ":1 +OK");
+    assertMatch(said, /warning: .*dump.rdb is not loaded, and may have data that kv lacks/);
+    assertEquals(Deno.readFileSync(`${path}.before-kv`), first);
+    assertEquals(Deno.readFileSync(`${path}.before-kv.2`), second);
+  },
+);
 
 serverTest("SAVE, BGSAVE, redis-cli --rdb and an export give a Redis its keys", async (dir, port, flags) => {
   const [node, other] = [`127.0.0.1:${freePort()}`, `${freePort()}`], url = `redis://127.0.0.1:${other}`;
@@ -187,7 +205,8 @@ serverTest("SAVE, BGSAVE, redis-cli --rdb and an export give a Redis its keys", 
   await redis.line(/Ready to accept/);
   const there = (...commands: string[]) => redisReplies(`127.0.0.1:${other}`, ...commands);
   assertEquals(await there("LLEN jobs", "STRLEN long", "SAVE", "SET extra 1"), ":2 :3000001 +OK +OK");
-  assertMatch(await server.ask("BGSAVE", "INFO persistence"), /^-ERR kv has not written .*bgsave_status:err/);
+  Deno.writeTextFileSync(`${dir}/dump.rdb`, "notes");
+  assertMatch(await server.ask("BGSAVE", "INFO persistence"), /^-ERR .* is no RDB file.*bgsave_status:err/);
 
   const follow = ["--addr", node, "--follow", "--replace"];
   assertMatch((await runKv(["export", `redis://127.0.0.1:${port}`, ...follow])).err, /is this cluster/);

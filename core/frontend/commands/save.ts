@@ -27,13 +27,15 @@ export function save(server: Server): Promise<void> {
     if (dumpFile === undefined) throw new CommandError(NO_FILE);
     dumpFile.check();
   } catch (error) {
-    // redis-cli exits with 0 after an error reply, so a job may look only at INFO.
+    // redis-cli exits with 0 after an error reply, so only INFO and the log may tell.
     saves.hasFailed = true;
+    log("error", "the RDB file was not saved", { error: messageOf(error) });
     throw error;
   }
   saves.savedMs ??= dumpFile.savedMs;
   const sinceMs = saves.sinceMs = clock.monotonicMs();
-  return dumpFile.save().then(() => {
+  return dumpFile.save().then((keptAt) => {
+    if (keptAt !== undefined) log("info", "the RDB file that Redis wrote is kept", { path: keptAt });
     [saves.hasFailed, saves.savedMs] = [false, clock.wallMs()];
     saves.count++;
     log("info", "DB saved on disk");
