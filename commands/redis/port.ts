@@ -1,6 +1,7 @@
 /** The Redis port of a process, on the real network. Only a command that opens one loads this file. */
 
 import process from "node:process";
+import { followLogLevel } from "./log_level.ts";
 import { temporarySnapshot } from "./snapshots.ts";
 import type { Source } from "../monitor/sources.ts";
 import { VERSION } from "../../core/platform/version.ts";
@@ -14,6 +15,7 @@ import { DEFAULT_USER, passwordOfEnvironment } from "../../core/platform/passwor
 import type { Sockets } from "../../core/platform/sockets.ts";
 import { stderrLog, systemClock, systemRandom } from "../../core/platform/system.ts";
 import { systemThreads } from "../../core/platform/threads.ts";
+import { ParameterStore } from "../../core/frontend/config/store.ts";
 import { type Discover, discoverNodes, discoverSelf } from "../../core/frontend/discovery.ts";
 import type { FrontEnd } from "../../core/frontend/front_end.ts";
 import { Readiness } from "../../core/frontend/readiness.ts";
@@ -43,12 +45,13 @@ export interface PortOptions {
 }
 
 /** What `kv server` adds. */
-interface ServerPort extends Pick<StartOptions, "limits" | "events"> {
+interface ServerPort extends Pick<StartOptions, "events"> {
+  readonly parameters: ParameterStore;
   /** The nodes take it too, so it works with TLS. */
   readonly password: string | undefined;
   readonly process: Pick<
     ProcessFacts,
-    "acl" | "checkpoint" | "dumpFile" | "snapshot" | "parameters" | "shutdown" | "sourceLogin"
+    "aclFile" | "checkpoint" | "confFile" | "dumpFile" | "snapshot" | "shutdown"
   >;
   /** In place of the one listener at `address`. */
   socketsOf(options: SocketOptions, needsLogin: () => boolean): Sockets;
@@ -59,6 +62,7 @@ export class RedisPort {
   readonly certificates: Certificates | undefined;
   readonly #world;
   readonly #sockets;
+  readonly #parameters: ParameterStore;
   readonly #password: string | undefined;
   #frontEnd: Promise<FrontEnd> | undefined;
   #listening: FrontEnd | undefined;
@@ -80,6 +84,8 @@ export class RedisPort {
       threads: systemThreads,
     };
     this.certificates = certificatesIn(tls, this.#world);
+    this.#parameters = server?.parameters ?? new ParameterStore();
+    followLogLevel(this.#parameters, logLevel);
     const socketsOf: ServerPort["socketsOf"] = server?.socketsOf ?? tcpSockets;
     this.#sockets = socketsOf({
       ...this.#world,
@@ -181,7 +187,7 @@ export class RedisPort {
       order: redisOrder,
       answersSurveys: true,
       sentinel: { name: sentinelName, discover: this.#discovery(local), ...sentinel },
-      limits: server?.limits ?? {},
+      parameters: this.#parameters,
       events: server?.events,
       hasUsers: certificates !== undefined && this.#password === undefined,
       password: this.#password,
@@ -189,6 +195,7 @@ export class RedisPort {
       process: {
         snapshot: temporarySnapshot,
         ...server?.process,
+        isServer: server !== undefined,
         id: process.pid,
         version: VERSION,
         about: { os: `${Deno.build.os.replace(/^./, (first) => first.toUpperCase())} ${Deno.build.arch}` },

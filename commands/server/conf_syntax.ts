@@ -20,6 +20,30 @@ export interface Directive {
   readonly values: readonly string[];
   /** A file and a line, or {@link COMMAND_LINE}. */
   readonly place: string;
+  /** The number of its line, unless it comes from the command line or from an included file. */
+  readonly line?: number | undefined;
+}
+
+/** The file that the arguments of `kv server` name. */
+export function confFileIn([first]: readonly string[]): string | undefined {
+  return first === "-" || first?.startsWith("--") ? undefined : first;
+}
+
+/** The directives of a file and of the files that it includes. */
+export function directivesInFile(path: string): Directive[] {
+  const reader = new Reader();
+  reader.lines(fileLines(path));
+  return reader.directives;
+}
+
+/** The line that is read as these words. */
+export function lineOfWords(words: readonly string[]): string {
+  const escaped = (character: string) =>
+    /["\\]/.test(character)
+      ? `\\${character}`
+      : `\\x${character.charCodeAt(0).toString(16).padStart(2, "0")}`;
+  const quoted = (word: string) => `"${word.replaceAll(/["\\]|[^ -~\x80-\uffff]/g, escaped)}"`;
+  return words.map((word) => /^[!-~]+$/.test(word) && !/["']/.test(word) ? word : quoted(word)).join(" ");
 }
 
 /** In the order in which they apply. No error quotes a value, which may be a password. */
@@ -27,7 +51,7 @@ export async function readDirectives(args: readonly string[], io: Pick<Io, "stdi
   const reader = new Reader();
   const hasStdin = args[0] === "-" || args.at(-1) === "-" && !args.at(-2)?.startsWith("--");
   const words = !hasStdin ? [...args] : args[0] === "-" ? args.slice(1) : args.slice(0, -1);
-  if (words[0]?.startsWith("--") === false) reader.lines(fileLines(words.shift()!));
+  if (confFileIn(words) !== undefined) reader.lines(fileLines(words.shift()!));
   if (hasStdin) reader.lines(await Array.fromAsync(readLines(io.stdin(), "standard input")));
   while (words.length > 0) {
     const [first, ...values] = words.splice(0, directiveLength(words, 0));
@@ -47,11 +71,16 @@ class Reader {
 
   lines(lines: Iterable<Line>): void {
     for (const line of lines) {
-      if (!line.startsWith(/^\s*(#|$)/)) this.add(wordsOf(line.text().trim(), line.place), line.place);
+      if (line.startsWith(/^\s*(#|$)/)) continue;
+      this.add(
+        wordsOf(line.text().trim(), line.place),
+        line.place,
+        this.#depth === 0 ? line.number : undefined,
+      );
     }
   }
 
-  add([word = "", ...values]: readonly string[], place: string): void {
+  add([word = "", ...values]: readonly string[], place: string, line?: number): void {
     const name = word.toLowerCase();
     if (name === "include" && values.length === 1) {
       return this.#include(resolve(this.#directory, values[0]!), place);
@@ -60,7 +89,7 @@ class Reader {
       // On the command line, a path means what it means in the shell.
       values[0] = this.#directory = resolve(place === COMMAND_LINE ? "." : this.#directory, values[0]!);
     }
-    this.directives.push({ name, values, place });
+    this.directives.push({ name, values, place, line });
   }
 
   #include(pattern: string, place: string): void {

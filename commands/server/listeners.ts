@@ -1,9 +1,9 @@
 /** The sockets on which `kv server` takes Redis clients: each port at each bound address, and a Unix socket. */
 
 import { createPrivateKey, X509Certificate } from "node:crypto";
-import { boundHost } from "./conf.ts";
 import { pathOf, type Plan, wrongDirective } from "./plan.ts";
 import { quietly } from "../framework/io.ts";
+import { boundHost } from "../../core/frontend/config/values.ts";
 import { encodeError } from "../../core/frontend/errors.ts";
 import { isLoopback, joinAddress, splitAddress } from "../../core/platform/address.ts";
 import { certificatesToPem, readCertificates, readPrivateKey } from "../../core/platform/certificates/pem.ts";

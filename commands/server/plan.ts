@@ -1,26 +1,23 @@
 /** All that `kv server` has been told, from directives, flags and settings. */
 
 import { resolve } from "node:path";
-import { confOf, type Name, type ReadConf } from "./conf.ts";
+import { confOf, type ReadConf } from "./conf.ts";
 import { readDirectives } from "./conf_syntax.ts";
 import type { Context } from "../framework/command.ts";
 import { ignoringOutputErrors } from "../framework/io.ts";
+import { LOG_LEVELS } from "../redis/log_level.ts";
+import { ParameterStore } from "../../core/frontend/config/store.ts";
+import type { ParameterName } from "../../core/frontend/parameters.ts";
 import { settingFlags } from "../../core/platform/config.ts";
 import { KvError } from "../../core/platform/errors.ts";
 import { passwordOfEnvironment } from "../../core/platform/password.ts";
-
-const LOG_LEVELS = {
-  debug: "debug",
-  verbose: "info",
-  notice: "info",
-  warning: "warn",
-  nothing: "error",
-} as const;
 
 export interface Plan extends Context, ReadConf {
   /** kv's own, within `dir`. That may have Redis' files, or be a project's directory. */
   readonly directory: string;
   readonly password: string | undefined;
+  /** It begins with the values of `conf`, and CONFIG SET changes it. */
+  readonly parameters: ParameterStore;
 }
 
 /** @throws KvError `invalid` */
@@ -32,6 +29,8 @@ export async function planOf(context: Context): Promise<Plan> {
   const logLevel = places.has("loglevel") && !("log-level" in typed)
     ? LOG_LEVELS[conf.loglevel]
     : config.logLevel;
+  const parameters = new ParameterStore(read.given);
+  parameters.assume({ dir: resolve(".") });
   return {
     ...context,
     ...read,
@@ -39,15 +38,16 @@ export async function planOf(context: Context): Promise<Plan> {
     config: { ...config, logLevel, minInSync, copies: Math.max(config.copies, minInSync) },
     directory: resolve(conf.dir, "kv-server"),
     password: conf.requirepass || passwordOfEnvironment(),
+    parameters,
   };
 }
 
 /** As in Redis, a relative path starts at `dir`. Undefined if the directive is empty. */
-export function pathOf({ conf }: ReadConf, name: Name): string | undefined {
+export function pathOf({ conf }: ReadConf, name: ParameterName): string | undefined {
   return conf[name] === "" ? undefined : resolve(conf.dir, `${conf[name]}`);
 }
 
 /** An error that names the directive and its place. */
-export function wrongDirective({ places }: ReadConf, name: Name, problem: string): KvError {
+export function wrongDirective({ places }: ReadConf, name: ParameterName, problem: string): KvError {
   return new KvError("invalid", `${places.has(name) ? `${places.get(name)}: ` : ""}${name}: ${problem}`);
 }

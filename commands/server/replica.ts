@@ -3,10 +3,9 @@
 import { pathOf, type Plan } from "./plan.ts";
 import type { Endpoint } from "../import/endpoint.ts";
 import type { Client } from "../../core/client/api.ts";
-import { sourceAddress } from "../../core/frontend/commands/replication.ts";
+import { sourceAddress } from "../../core/frontend/config/values.ts";
 import type { DataNode } from "../../core/node/data_node.ts";
 import { splitAddress } from "../../core/platform/address.ts";
-import { binaryFromText, bytesFromBinary } from "../../core/platform/bytes.ts";
 import { messageOf } from "../../core/platform/errors.ts";
 import type { World } from "../../core/platform/ports.ts";
 import { readTextFile } from "../../core/platform/text_input.ts";
@@ -23,17 +22,12 @@ const ADVICE = {
 };
 
 export class Replica {
-  /** See `ProcessFacts.sourceLogin`. */
-  readonly login: Map<string, string>;
   /** Defined while it follows. */
   #running: AbortController | undefined;
   /** The writer that has met a fault. REPLICAOF or a restart tries again. */
   #stopped: string | undefined;
 
-  constructor(private readonly plan: Plan) {
-    const names = ["masteruser", "masterauth"] as const;
-    this.login = new Map(names.map((name) => [name, binaryFromText(plan.conf[name])]));
-  }
+  constructor(private readonly plan: Plan) {}
 
   /** Resolves when the directive is in force, with what stops the following in this process. */
   async start(node: DataNode, { clock, log }: World): Promise<() => Promise<void>> {
@@ -107,9 +101,8 @@ export class Replica {
 
   #endpointOf(source: string): Endpoint {
     const { plan } = this;
-    const [user, password] = ["masteruser", "masterauth"].map((name) =>
-      new TextDecoder().decode(bytesFromBinary(this.login.get(name)!)) || undefined
-    );
+    const user = plan.parameters.get("masteruser") || undefined;
+    const password = plan.parameters.get("masterauth") || undefined;
     const files = Object.entries({
       ca: pathOf(plan, "tls-ca-cert-file"),
       cert: pathOf(plan, "tls-client-cert-file") ?? pathOf(plan, "tls-cert-file"),

@@ -3,6 +3,8 @@
 import { resolve } from "node:path";
 import { loneMachine } from "./alone.ts";
 import { noteKnown } from "./data_files.ts";
+import { RedisConfFile } from "./conf_file.ts";
+import { confFileIn } from "./conf_syntax.ts";
 import { firstAddress, serverSockets } from "./listeners.ts";
 import { hasPeers, type Machine } from "./machine.ts";
 import { pathOf, type Plan, planOf } from "./plan.ts";
@@ -20,21 +22,8 @@ import type { ProcessFacts } from "../../core/frontend/session.ts";
 import { Master } from "../../core/master/master.ts";
 import { DataNode } from "../../core/node/data_node.ts";
 import { joinAddress, splitAddress } from "../../core/platform/address.ts";
-import { bytesFromText, readBinary } from "../../core/platform/bytes.ts";
 import type { Address } from "../../core/platform/ports.ts";
 import { applyMaxmemory } from "./maxmemory.ts";
-
-/** CONFIG GET gives no secret, and has its own values for the rest of these. */
-const UNLISTED = [
-  "requirepass",
-  "masterauth",
-  "masteruser",
-  "appendonly",
-  "databases",
-  "maxmemory",
-  "maxmemory-policy",
-  "notify-keyspace-events",
-];
 
 export async function runServer(context: Context): Promise<number> {
   const plan = await planOf(context);
@@ -44,7 +33,7 @@ export async function runServer(context: Context): Promise<number> {
     ? (await import("./peers/machine.ts")).peerMachine(plan)
     : loneMachine(plan);
   const [started, shutdown] = [new Started(), Promise.withResolvers<void>()];
-  const port = redisPortOf(plan, machine, users, replica, started, shutdown.resolve);
+  const port = redisPortOf(plan, machine, users, started, shutdown.resolve);
   await using cleanup = new AsyncDisposableStack();
   cleanup.defer(holdDirectory(plan));
   await port.checkAddress();
@@ -135,37 +124,26 @@ function redisPortOf(
   plan: Plan,
   { isAlone }: Machine,
   users: DeclaredUsers,
-  replica: Replica,
   started: Started,
   shutdown: () => void,
 ): RedisPort {
-  const { conf, config, password } = plan;
-  const listed = Object.entries({ ...conf, dir: resolve(conf.dir) }).filter(([name]) =>
-    !UNLISTED.includes(name)
-  );
-  const parameters = Object.fromEntries(
-    listed.map(([name, value]) => [name, readBinary(bytesFromText([value].flat().join(" ")))]),
-  );
+  const { conf, config, password, parameters } = plan;
+  const file = confFileIn(plan.args);
   return new RedisPort({
     address: firstAddress(plan),
     config,
     sentinel: { greetsAnybody: !isAlone, shedsClients: !isAlone },
     server: {
       password,
-      limits: {
-        connections: conf.maxclients,
-        idleMs: 1000 * conf.timeout,
-        trackedKeys: conf["tracking-table-max-keys"],
-      },
+      parameters,
       // Without the directive, a peer goes by the others.
       events: conf["notify-keyspace-events"] ?? (isAlone ? "" : undefined),
       process: {
         ...rdbFilesOf(plan, started),
         checkpoint: () => started.servers.find((each) => each instanceof DataNode)!.storage.checkpoint(),
-        parameters,
         shutdown,
-        acl: users.settings,
-        sourceLogin: replica.login,
+        aclFile: users.aclFile,
+        confFile: file === undefined ? undefined : new RedisConfFile(resolve(file), conf, users, isAlone),
       },
       socketsOf: (options, needsLogin) => serverSockets(plan, options, needsLogin),
     },

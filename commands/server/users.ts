@@ -2,11 +2,11 @@
 
 import { dirname } from "node:path";
 import { pathOf, type Plan, wrongDirective } from "./plan.ts";
-import { type Declaration, declarationsOf, userLinesIn } from "../user/declarations.ts";
+import { type Declaration, declarationsOf, type UserLine, userLinesIn } from "../user/declarations.ts";
 import { Acl, lineOf, userWith } from "../../core/acl/rules.ts";
 import { editing } from "../../core/acl/users.ts";
 import type { Client } from "../../core/client/api.ts";
-import type { AclFile, AclSettings } from "../../core/frontend/accounts.ts";
+import type { AclFile } from "../../core/frontend/accounts.ts";
 import { bytesFromBinary, bytesFromText } from "../../core/platform/bytes.ts";
 import { hashOfToken } from "../../core/platform/certificates.ts";
 import { systemDisk } from "../../core/platform/disk.ts";
@@ -28,13 +28,15 @@ const RETRY_MS = 200;
 const lineFor = ({ name, rules }: Declaration) => lineOf(userWith(name, rules));
 
 export class DeclaredUsers implements AclFile {
-  readonly settings: AclSettings;
   readonly #path: string | undefined;
   readonly #atStart: readonly Declaration[];
+  /** The password that the next start will have. */
+  #password: string | undefined;
 
   /** @throws KvError `invalid` */
   constructor(private readonly plan: Plan) {
     this.#path = pathOf(plan, "aclfile");
+    this.#password = plan.password;
     if (this.#path !== undefined && plan.users.length > 0) {
       throw wrongDirective(
         plan,
@@ -42,12 +44,11 @@ export class DeclaredUsers implements AclFile {
         `it cannot be combined with user lines, as at ${plan.users[0]!.place}`,
       );
     }
-    this.settings = {
-      opensChannels: plan.conf["acl-pubsub-default"] === "allchannels",
-      logLength: plan.conf["acllog-max-len"],
-      file: this.#path === undefined ? undefined : this,
-    };
     this.#atStart = this.#read();
+  }
+
+  get aclFile(): AclFile | undefined {
+    return this.#path === undefined ? undefined : this;
   }
 
   /** The default user is guarded, while kv's own port admits anybody. */
@@ -116,14 +117,38 @@ export class DeclaredUsers implements AclFile {
     this.#record(declared);
   }
 
+  /** For CONFIG REWRITE: the words of the lines that replace this one. Undefined if its user has not changed. */
+  replacementOf(line: UserLine, users: readonly User[]): string[][] | undefined {
+    const declaration = this.#declared([line])[0]!;
+    const user = users.find(({ name }) => name === declaration.name);
+    if (user === undefined) return [];
+    if (lineOf(user) === lineFor(declaration)) return undefined;
+    const words = ["user", user.name, ...Acl.shown(user).rules].map((word) => utf8(bytesFromBinary(word)));
+    if (words.every((word) => word !== undefined)) return [words];
+    throw new KvError("refused", `${line.place}: a pattern of this user is not UTF-8`);
+  }
+
+  /** CONFIG REWRITE has written what is in force, so the next start must not take it for a change. */
+  rewritten(lines: readonly UserLine[], requirepass: string | undefined): void {
+    this.#password = requirepass || this.plan.password;
+    if (this.#path === undefined) return this.#record(this.#declared(lines));
+    const digests = this.#recorded();
+    for (const [name, digest] of this.#digests([])) digests.set(name, digest);
+    this.#recordDigests(digests);
+  }
+
   #read(path = this.#path): Declaration[] {
     const lines = path === undefined ? this.plan.users : userLinesIn(fileLines(path));
-    return declarationsOf(lines, this.settings.opensChannels);
+    return this.#declared(lines);
+  }
+
+  #declared(lines: readonly UserLine[]): Declaration[] {
+    return declarationsOf(lines, this.plan.parameters.get("acl-pubsub-default") === "allchannels");
   }
 
   #digests(declared: readonly Declaration[]): Map<string, string> {
-    const digests = new Map(declared.map((each) => [each.name, hashOfToken(lineFor(each))])),
-      { password } = this.plan;
+    const digests = new Map(declared.map((each) => [each.name, hashOfToken(lineFor(each))]));
+    const password = this.#password;
     return password === undefined ? digests : digests.set(PASSWORD, hashOfToken(`requirepass ${password}`));
   }
 
@@ -133,7 +158,11 @@ export class DeclaredUsers implements AclFile {
   }
 
   #record(declared: readonly Declaration[]): void {
-    const text = [...this.#digests(declared)].map(([name, digest]) => `${digest} ${name}\n`).join("");
+    this.#recordDigests(this.#digests(declared));
+  }
+
+  #recordDigests(digests: ReadonlyMap<string, string>): void {
+    const text = [...digests].map(([name, digest]) => `${digest} ${name}\n`).join("");
     replaceFileNow(systemDisk, this.plan.directory, RECORD, bytesFromText(text));
   }
 }

@@ -44,14 +44,6 @@ export interface AccountOptions extends Omit<ClientOptions, "transport" | "close
   backendOf(options: ClientOptions): Backend;
 }
 
-/** CONFIG SET changes them. */
-export interface AclSettings {
-  /** `acl-pubsub-default allchannels`. */
-  opensChannels: boolean;
-  logLength: number;
-  readonly file?: AclFile | undefined;
-}
-
 /** The `aclfile`. Both methods get all present users, and throw a `KvError`. */
 export interface AclFile {
   load(users: readonly User[], account: Pick<Account, "changeUsers">): Promise<void>;

@@ -4,6 +4,8 @@ import type { Accounts } from "./accounts.ts";
 import { followUsers } from "./acl/checks.ts";
 import { ALL_COMMANDS } from "./catalog.ts";
 import type { Account } from "./command.ts";
+import { withParameters } from "./config/limits.ts";
+import { ParameterStore } from "./config/store.ts";
 import { Connection } from "./connection.ts";
 import { Observer } from "./diagnosis/observer.ts";
 import { Respondents } from "./diagnosis/respondents.ts";
@@ -14,6 +16,7 @@ import { Sentinel, type SentinelOptions } from "./sentinel.ts";
 import type { ClientSession, EventSetting, ProcessFacts, Server } from "./session.ts";
 import { Refusals } from "./refusals.ts";
 import { Stats } from "./stats.ts";
+import { splitAddress } from "../platform/address.ts";
 import { known } from "../platform/assert.ts";
 import { defaultConfig } from "../platform/config.ts";
 import { counter, type Metric } from "../platform/metrics.ts";
@@ -42,6 +45,8 @@ export interface FrontEndOptions extends Pick<World, "clock" | "random" | "log" 
   /** The front end closes them when it stops, or fails to start. */
   readonly accounts: Accounts;
   readonly keyspaceEvents: EventSetting;
+  readonly parameters?: ParameterStore;
+  /** For tests. The parameters that are set override them. */
   readonly limits?: Partial<Limits>;
   readonly process?: ProcessFacts;
   /** The console, and monitors at other front ends, can ask it. */
@@ -55,7 +60,10 @@ export class FrontEnd implements Server {
   readonly commands = ALL_COMMANDS;
   readonly sessions = new Map<number, ClientSession>();
   readonly totals = { requestBytes: 0, unreadBytes: 0 };
+  readonly parameters: ParameterStore;
   limits: Limits;
+  /** The limits of this process, apart from the parameters. */
+  readonly #ownLimits: Limits;
   readonly trackingBudget: TrackingBudget;
   readonly accounts: Accounts;
   readonly process: ProcessFacts;
@@ -74,7 +82,9 @@ export class FrontEnd implements Server {
   #stopping: Promise<void> | undefined = undefined;
 
   private constructor(readonly world: FrontEndOptions) {
-    this.limits = { ...limitsFor(world.threads?.memoryBytes()), ...world.limits };
+    this.parameters = world.parameters ?? new ParameterStore();
+    this.#ownLimits = { ...limitsFor(world.threads?.memoryBytes()), ...world.limits };
+    this.limits = withParameters(this.#ownLimits, this.parameters);
     this.trackingBudget = new TrackingBudget(this.limits.trackedKeys, this.limits.trackedBytes);
     if (this.hasPeers) this.#lastId = CLIENT_IDS.each * Math.floor(world.random.number() * CLIENT_IDS.ranges);
     this.accounts = world.accounts;
@@ -82,7 +92,7 @@ export class FrontEnd implements Server {
     this.process = world.process ??
       { id: 0, version: "", memoryBytes: () => 0, cpuMicroseconds: () => ({ user: 0, system: 0 }) };
     this.startedMs = world.clock.monotonicMs();
-    this.shared(Observer).configure(this.process.parameters ?? {});
+    this.shared(Observer).configure(this.parameters);
     const alone = { name: defaultConfig().sentinelName, discover: discoverSelf(() => Promise.resolve(true)) };
     this.sentinel = new Sentinel(world.sentinel ?? alone, world, this.sessions);
     followUsers(this);
@@ -104,7 +114,12 @@ export class FrontEnd implements Server {
     admitAnonymous();
     options.accounts.onChange(admitAnonymous);
     if (options.sentinel?.shedsClients) frontEnd.sentinel.follow();
-    frontEnd.limit(frontEnd.limits);
+    if (!frontEnd.process.isServer) {
+      const { host, port } = splitAddress(frontEnd.address);
+      frontEnd.parameters.assume({ bind: [host], port });
+    }
+    frontEnd.parameters.onChange(() => frontEnd.#configure());
+    frontEnd.#configure();
     return frontEnd;
   }
 
@@ -124,10 +139,14 @@ export class FrontEnd implements Server {
     if (this.hasPeers) this.#respondents.add(account);
   }
 
-  limit({ connections, idleMs }: Pick<Limits, "connections" | "idleMs">): void {
-    this.limits = { ...this.limits, connections, idleMs };
+  /** Puts the present values of the parameters into force. */
+  #configure(): void {
+    this.limits = withParameters(this.#ownLimits, this.parameters);
+    this.shared(Observer).configure(this.parameters);
+    this.trackingBudget.keysMax = this.limits.trackedKeys;
+    this.trackingBudget.enforce();
     this.#stopIdleChecks?.();
-    const isDue = idleMs > 0 && this.#stopping === undefined;
+    const isDue = this.limits.idleMs > 0 && this.#stopping === undefined;
     this.#stopIdleChecks = isDue
       ? this.world.clock.every(IDLE_PERIOD_MS, () => this.#closeIdle())
       : undefined;

@@ -64,6 +64,9 @@ export const QUEUED_MAX = 2_000_000;
 /** The longest string of V8: 24 bytes below Redis' limit. */
 export const WORD_BYTES_MAX = 512 * MIB - 24;
 
+/** The slow log keeps no more, whatever `slowlog-max-len` says. An entry usually takes up to 6 KiB. */
+export const SLOW_ENTRIES_MAX = 10_000;
+
 /** A connection that holds less than this is not held back by the limits for all connections together. */
 export const SMALL_BYTES = 16 * KIB;
 

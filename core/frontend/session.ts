@@ -1,10 +1,12 @@
 /** The state of one client connection, and of its front end, as the connection and server commands see it. */
 
-import type { Accounts, AclSettings } from "./accounts.ts";
+import type { Accounts, AclFile } from "./accounts.ts";
 import type { Done, Lane, LaneListener, Topic, Tracker, Unit } from "../router/backend.ts";
 import type { TrackingBudget } from "../router/tracking/budget.ts";
 import type { Account, CommandContext, Prepared, RunsAtOwner } from "./command.ts";
+import type { ParameterStore } from "./config/store.ts";
 import type { Limits } from "./limits.ts";
+import type { Conf } from "./parameters.ts";
 import type { Sentinel } from "./sentinel.ts";
 import type { DumpFile, SnapshotRequest } from "./snapshots.ts";
 import type { Stats } from "./stats.ts";
@@ -13,6 +15,7 @@ import { CommandError, type Protocol, type Reply } from "../keyspace/redis/reply
 import { known } from "../platform/assert.ts";
 import type { Address, DiskFile } from "../platform/ports.ts";
 import type { Completion, KeyPosition } from "../../proto/gen/kv/v1/redis.ts";
+import type { User } from "../../proto/gen/kv/v1/ring.ts";
 import type { Texts } from "./script_texts.ts";
 import type { Ring } from "../ring/ring.ts";
 
@@ -79,6 +82,8 @@ export interface Server {
   readonly world: CommandContext["world"];
   /** It asks other front ends, and answers them. */
   readonly hasPeers: boolean;
+  readonly parameters: ParameterStore;
+  /** They follow the parameters. */
   readonly limits: Limits;
   readonly accounts: Accounts;
   /** By name, in lower case. */
@@ -98,7 +103,6 @@ export interface Server {
   readonly paused: "none" | "write" | "all";
   pause(which: "write" | "all", durationMs: number): void;
   unpause(): void;
-  limit(changes: Pick<Limits, "connections" | "idleMs">): void;
   /** A connection has logged in. */
   admitted(account: Account): void;
   shared<T>(kind: new () => T): T;
@@ -107,20 +111,25 @@ export interface Server {
 /** The parameter `notify-keyspace-events`. */
 export interface EventSetting {
   readonly text: string;
-  /** Rejects with a `CommandError` if the text is invalid. */
+  /** Takes a valid text. */
   set(text: string): Promise<void>;
   adopt(ring: Ring): void;
+}
+
+/** The redis.conf that `kv server` was started with. */
+export interface ConfFile {
+  /** Makes the file give these values, and the defaults of all other parameters. Throws a `KvError`. */
+  rewrite(values: Partial<Conf>, users: readonly User[]): void;
 }
 
 /** The process, for INFO, CONFIG and SHUTDOWN. */
 export interface ProcessFacts {
   readonly id: number;
   readonly version: string;
-  /** What `kv server` was configured with, as binary strings. */
-  readonly parameters?: Readonly<Record<string, string>>;
-  readonly acl?: AclSettings;
-  /** `masteruser` and `masterauth`, as binary strings. CONFIG SET changes them. Undefined: it cannot follow a Redis. */
-  readonly sourceLogin?: Map<string, string>;
+  /** It is `kv server`, which takes directives and can follow a Redis. */
+  readonly isServer?: boolean;
+  readonly confFile?: ConfFile | undefined;
+  readonly aclFile?: AclFile | undefined;
   readonly dumpFile?: DumpFile | undefined;
   /** Writes an RDB file that has no name. The caller closes it. */
   readonly snapshot?: (request: SnapshotRequest) => Promise<DiskFile>;

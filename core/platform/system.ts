@@ -127,10 +127,17 @@ export function redirectLogs(write: (line: string) => void): void {
   writeLine = write;
 }
 
+let overridingLevel: LogLevel | undefined;
+
+/** From now on, all logs of the process have this level in place of their own. */
+export function overrideLogLevel(least: LogLevel): void {
+  overridingLevel = least;
+}
+
 /** Writes lines of `least` level and above to standard error: `2026-01-31T12:00:00.000Z warn data: message a=1`. */
 export function stderrLog(least: LogLevel, name: string): Log {
   return (level, message, fields = {}) => {
-    if (ORDER.indexOf(level) < ORDER.indexOf(least)) return;
+    if (ORDER.indexOf(level) < ORDER.indexOf(overridingLevel ?? least)) return;
     const pairs = Object.entries(fields).map(([key, value]) => ` ${key}=${formatValue(value)}`).join("");
     try {
       writeLine(printable(`${new Date().toISOString()} ${level} ${name}: ${message}${pairs}`));

@@ -1,8 +1,7 @@
 /** The setting `notify-keyspace-events` of one front end. It applies to that front end's subscribers, for all keys. */
 
-import { CommandError } from "../keyspace/redis/reply.ts";
 import type { Cancel } from "../platform/ports.ts";
-import { ALL_CLASSES, isEventClasses, lettersOf } from "../ring/keyspace_events.ts";
+import { ALL_CLASSES, lettersOf } from "../ring/keyspace_events.ts";
 import type { Ring } from "../ring/ring.ts";
 
 /** Shared by the routers of all users. */
@@ -28,14 +27,8 @@ export class KeyspaceEvents {
     return this.letters.replace(ALL_CLASSES, "A");
   }
 
-  /** Resolves when the owners know. Throws `CommandError` at once for an unknown letter. */
+  /** Resolves when the owners know. */
   set(text: string): Promise<void> {
-    if (!isEventClasses(text)) {
-      throw new CommandError(
-        "ERR CONFIG SET failed (possibly related to argument 'notify-keyspace-events') - " +
-          "Invalid event class character. Use 'Ag$lshzxeKEtmdn'.",
-      );
-    }
     this.letters = lettersOf(text);
     this.#wasSet = true;
     return Promise.all([...this.#listeners].map((listener) => listener())).then(() => {});

@@ -2,7 +2,6 @@
 
 import { existsSync } from "node:fs";
 import { type Peers, startZooKeeper } from "./ensemble.ts";
-import { boundHost } from "../conf.ts";
 import { type Machine, MEMBER_MARKER, portBeside } from "../machine.ts";
 import type { Plan } from "../plan.ts";
 import { Directories } from "../../directories.ts";
@@ -13,6 +12,7 @@ import { found } from "../../../core/cluster/founding.ts";
 import { pathsBelow } from "../../../core/cluster/registry.ts";
 import type { Coordinator } from "../../../core/coordination/coordinator.ts";
 import { readSavedNode } from "../../../core/coordination/embedded.ts";
+import { boundHost } from "../../../core/frontend/config/values.ts";
 import {
   addressEntries,
   isLoopback,

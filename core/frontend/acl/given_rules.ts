@@ -17,7 +17,7 @@ const OPEN_ENDED = ["cluster", "sentinel"];
 
 export interface Vocabulary {
   readonly commands: ReadonlyMap<string, CommandRow>;
-  /** See `AclSettings`. */
+  /** `acl-pubsub-default` is `allchannels`. */
   readonly opensChannels: boolean;
 }
 

@@ -1,6 +1,5 @@
 /** ACL LOG: the denials at this front end. */
 
-import { aclSettingsOf } from "./settings.ts";
 import { lineOf } from "../commands/client.ts";
 import type { ClientSession } from "../session.ts";
 import type { Denial } from "../../keyspace/redis/denial.ts";
@@ -58,7 +57,7 @@ export function logDenial(
     createdMs,
     updatedMs: nowMs,
   });
-  entries.splice(aclSettingsOf(session).logLength);
+  entries.splice(session.server.parameters.get("acllog-max-len"));
 }
 
 /** A copy, since a slice would keep its whole request in memory. */

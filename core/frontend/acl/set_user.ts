@@ -1,7 +1,6 @@
 /** Changes a user for a client. */
 
 import { checkedRules } from "./given_rules.ts";
-import { aclSettingsOf } from "./settings.ts";
 import { quotable } from "../errors.ts";
 import type { ClientSession } from "../session.ts";
 import { Acl, RuleError, UNMATCHED, userWith } from "../../acl/rules.ts";
@@ -14,8 +13,8 @@ import type { User } from "../../../proto/gen/kv/v1/ring.ts";
 export async function setUser(session: ClientSession, name: string, given: readonly string[]): Promise<void> {
   const { account, server: { accounts, commands } } = session, fault = nameFault(name);
   if (fault !== undefined) throw new CommandError(`ERR ${fault}`);
-  const { opensChannels } = aclSettingsOf(session),
-    blank = userWith(name, opensChannels ? ["&*"] : []);
+  const opensChannels = session.server.parameters.get("acl-pubsub-default") === "allchannels";
+  const blank = userWith(name, opensChannels ? ["&*"] : []);
   const user = (await accounts.users(account)).find((each) => each.name === name) ?? blank;
   try {
     const rules = checkedRules(user, given, { commands, opensChannels });
@@ -33,19 +32,9 @@ export async function setUser(session: ClientSession, name: string, given: reado
   await accounts.refresh();
 }
 
-/** Takes the valid values of a CONFIG SET. Other parameters than those of ACL are ignored. */
-export async function configureAcl(
-  session: ClientSession,
-  changes: ReadonlyMap<string, string>,
-): Promise<void> {
-  const settings = aclSettingsOf(session),
-    password = changes.get("requirepass"),
-    channels = changes.get("acl-pubsub-default");
-  if (password !== undefined) {
-    await setUser(session, DEFAULT_USER, password === "" ? ["nopass"] : ["resetpass", `>${password}`]);
-  }
-  if (channels !== undefined) settings.opensChannels = channels.toLowerCase() === "allchannels";
-  settings.logLength = Number(changes.get("acllog-max-len") ?? settings.logLength);
+/** CONFIG SET requirepass. An empty password admits everybody. */
+export function setPassword(session: ClientSession, password: string): Promise<void> {
+  return setUser(session, DEFAULT_USER, password === "" ? ["nopass"] : ["resetpass", `>${password}`]);
 }
 
 /** The password of a front end enters the ring only with a change of the passwords. Until then a restart can change it. */

@@ -113,7 +113,7 @@ function log(session: ClientSession, args: Args): Reply {
 }
 
 function fileOf({ server }: ClientSession): AclFile {
-  const file = server.process.acl?.file;
+  const file = server.process.aclFile;
   if (file !== undefined) return file;
   throw new CommandError(
     "ERR This Redis instance is not configured to use an ACL file. kv has stored every change of its users already",

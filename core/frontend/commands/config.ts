@@ -1,12 +1,10 @@
-/** CONFIG. kv has its own settings, so most of Redis' parameters describe kv's behaviour and do not control it. */
+/** CONFIG. What it does with each parameter follows from that parameter's row in `parameters.ts`. */
 
+import { usageOf } from "./maxmemory.ts";
 import { map, withSubcommands } from "./subcommands.ts";
-import { configureAcl } from "../acl/set_user.ts";
-import { ACL_FAULTS, aclParameters } from "../acl/settings.ts";
-import { Observer } from "../diagnosis/observer.ts";
-import { integer, type Parameter, PARAMETERS } from "../diagnosis/settings.ts";
+import { changeInRing, SHOWN_FROM_RING, valuesInRing } from "../config/cluster.ts";
 import { quotable } from "../errors.ts";
-import { LIMITS } from "../limits.ts";
+import { type Conf, isUnmet, type ParameterName, parameterOf, type Scope, SPELLINGS } from "../parameters.ts";
 import { askPeers, type PeerPart } from "../peers.ts";
 import type { ClientSession, Server, SessionCommand } from "../session.ts";
 import { Stats } from "../stats.ts";
@@ -15,246 +13,118 @@ import { wrongArity } from "../../keyspace/redis/errors.ts";
 import { matchesGlob } from "../../keyspace/redis/glob.ts";
 import { parseInteger } from "../../keyspace/redis/numbers.ts";
 import { CommandError, OK, type Reply } from "../../keyspace/redis/reply.ts";
-import { splitAddress } from "../../platform/address.ts";
-import { KvError } from "../../platform/errors.ts";
-import { MAXMEMORY_FAULTS, maxmemoryOf, setMaxmemory, usageOf } from "./maxmemory.ts";
-import { sourceOf } from "./replication.ts";
-import { isEventClasses, lettersOf } from "../../ring/keyspace_events.ts";
-import { LARGE_LEVEL } from "../../ring/ring.ts";
+import { binaryFromText, bytesFromBinary } from "../../platform/bytes.ts";
+import { utf8 } from "../../platform/text.ts";
 
-const EVENTS = "notify-keyspace-events";
-const TRACKED_KEYS = "tracking-table-max-keys";
 const VALUE_BYTES_MAX = 1024;
-const MASTER_WAIT_MS = 1000;
+/** A change of these is passed on to the other front ends. */
+const SHARED_SCOPES: readonly Scope[] = ["front-end", "no-effect"];
+const CHANGEABLE_SCOPES: readonly Scope[] = [...SHARED_SCOPES, "process", "cluster"];
+/** Of the parameters that `kv server` reads at its start, these also describe every other front end. */
+const OF_EVERY_START: readonly ParameterName[] = ["port", "bind", "aclfile", "replicaof"];
 
-type Values = Readonly<Record<string, string>>;
-
-/** Parameters that can be changed, and are kept in one place. */
-interface Family<Context = ClientSession> {
-  values(context: Context): Values | Promise<Values>;
-  /** For each of its parameters: why a value is invalid. */
-  readonly faults: ReadonlyMap<string, (value: string) => string | undefined>;
-  /** Gets valid changes of its own parameters. */
-  apply(context: Context, changes: ReadonlyMap<string, string>): unknown;
-}
-
-/** These tune Redis' encodings and snapshots. A change is accepted and read back, and has no effect. */
-const WITHOUT_EFFECT: Readonly<Record<string, string>> = {
-  "save": "",
-  "stop-writes-on-bgsave-error": "no",
-  "lazyfree-lazy-user-del": "no",
-  "lazyfree-lazy-eviction": "no",
-  "maxmemory-samples": "16",
-  "lfu-log-factor": "10",
-  "lfu-decay-time": "1",
-  "list-max-ziplist-size": "-2",
-  "list-max-listpack-size": "-2",
-  "list-compress-depth": "0",
-  "set-max-intset-entries": "512",
-  "hash-max-ziplist-entries": "128",
-  "hash-max-ziplist-value": "64",
-  "hash-max-listpack-entries": "128",
-  "hash-max-listpack-value": "64",
-  "zset-max-ziplist-entries": "128",
-  "zset-max-ziplist-value": "64",
-  "zset-max-listpack-entries": "128",
-  "zset-max-listpack-value": "64",
-  "stream-node-max-entries": "100",
-  "stream-node-max-bytes": "4096",
-  "hll-sparse-max-bytes": "3000",
-};
-
-/** The present values of {@link WITHOUT_EFFECT}. */
-class Accepted {
-  readonly values = { ...WITHOUT_EFFECT };
-}
-
-function faultsOf(parameters: Readonly<Record<string, Parameter>>): Family["faults"] {
-  return new Map(
-    Object.entries(parameters).map(([name, { read, form }]) => [
-      name,
-      (value) => read(value) === undefined ? `argument must be ${form}` : undefined,
-    ]),
-  );
-}
-
-function unchecked(names: readonly string[]): Family["faults"] {
-  return new Map(names.map((name) => [name, () => undefined]));
-}
-
-/** Libraries send it at each start, so the present value needs no master. An older master does not know the call. */
-async function storeEvents({ server, account: { client } }: ClientSession, classes: string): Promise<void> {
-  const { level, keyspaceEvents } = await client.ring(), letters = lettersOf(classes);
-  const isKnown = letters === keyspaceEvents && letters === lettersOf(server.keyspaceEvents.text);
-  if (level >= LARGE_LEVEL && !isKnown) {
-    server.keyspaceEvents.adopt(await client.admin.setKeyspaceEvents(classes));
-  }
-}
-
-/** It holds at this front end even if no master stores it. */
-async function setEvents(session: ClientSession, classes: string): Promise<void> {
-  const { server, world: { clock, log } } = session;
-  if (isEventClasses(classes)) {
-    const stored = storeEvents(session, classes).catch((error) => {
-      if (!(error instanceof KvError) || error.code === "forbidden") throw error;
-      log("warn", `${EVENTS} may have changed only at this front end; set it again`, {
-        error: error.message,
-      });
-    });
-    const late = Promise.withResolvers<void>();
-    await Promise.race([stored, late.promise]).finally(clock.after(MASTER_WAIT_MS, late.resolve));
-  }
-  await server.keyspaceEvents.set(classes);
-}
-
-/** Each front end has these in its memory, and passes a change on to the others. */
-const OF_EACH_FRONT_END: readonly Family<{ readonly server: Server }>[] = [
-  {
-    values: ({ server: { limits } }) => ({
-      maxclients: `${limits.connections}`,
-      timeout: `${limits.idleMs / 1000}`,
-    }),
-    faults: faultsOf({ maxclients: integer(LIMITS.connections, 1), timeout: integer(0, 0) }),
-    apply: ({ server }, changes) =>
-      server.limit({
-        connections: Number(changes.get("maxclients") ?? server.limits.connections),
-        idleMs: 1000 * Number(changes.get("timeout") ?? server.limits.idleMs / 1000),
-      }),
-  },
-  {
-    values: ({ server }) => ({ [TRACKED_KEYS]: `${server.trackingBudget.keysMax}` }),
-    faults: faultsOf({ [TRACKED_KEYS]: integer(LIMITS.trackedKeys, 0) }),
-    apply({ server: { trackingBudget } }, changes) {
-      trackingBudget.keysMax = Number(changes.get(TRACKED_KEYS));
-      trackingBudget.enforce();
-    },
-  },
-  {
-    values: ({ server }) => server.shared(Observer).settings.texts,
-    faults: faultsOf(PARAMETERS),
-    apply: ({ server }, changes) => server.shared(Observer).configure(Object.fromEntries(changes)),
-  },
-  {
-    values: ({ server }) => server.shared(Accepted).values,
-    faults: unchecked(Object.keys(WITHOUT_EFFECT)),
-    apply: ({ server }, changes) =>
-      Object.assign(server.shared(Accepted).values, Object.fromEntries(changes)),
-  },
-];
-
-function sharedFamilyOf(name: string) {
-  return OF_EACH_FRONT_END.find(({ faults }) => faults.has(name));
-}
-
-export const CONFIG_PARTS: Readonly<Record<string, PeerPart>> = {
-  "config|set"(server, _, [name = "", value = ""]) {
-    if (FAULTS.get(name)?.(value) === undefined) {
-      sharedFamilyOf(name)?.apply({ server }, new Map([[name, value]]));
-    }
-    return [];
-  },
-  "config|resetstat"(server, _, [expired = "", evicted = ""]) {
-    server.stats = new Stats({ expiredKeys: parseInteger(expired), evictedKeys: parseInteger(evicted) });
-    return [];
-  },
-};
-
-/** Those whose change can fail come first. */
-const FAMILIES: readonly Family[] = [
-  {
-    values: ({ server }) => ({ [EVENTS]: server.keyspaceEvents.text }),
-    faults: unchecked([EVENTS]),
-    apply: (session, changes) => setEvents(session, changes.get(EVENTS)!),
-  },
-  { values: aclParameters, faults: ACL_FAULTS, apply: configureAcl },
-  {
-    values: (session) =>
-      maxmemoryOf(session).then(({ bytes, policy }) => ({
-        "maxmemory": `${bytes}`,
-        "maxmemory-policy": policy,
-      })),
-    faults: MAXMEMORY_FAULTS,
-    apply: setMaxmemory,
-  },
-  ...OF_EACH_FRONT_END,
-  {
-    // The login at a followed Redis is never shown.
-    faults: unchecked(["masteruser", "masterauth"]),
-    values: () => ({}),
-    apply: ({ server }, changes) =>
-      changes.forEach((value, name) => server.process.sourceLogin?.set(name, value)),
-  },
-];
-const FAULTS = new Map(FAMILIES.flatMap(({ faults }) => [...faults]));
-
-/** These state facts, and cannot be changed. */
-function factsOf(
-  { server: { limits, address, process: { parameters } } }: ClientSession,
-): Map<string, string> {
-  const unread = `0 ${limits.unreadBytes} ${limits.unreadMs / 1000}`;
-  return new Map(
-    Object.entries({
-      "appendonly": "yes",
-      "appendfsync": "always",
-      "cluster-enabled": "no",
-      "aclfile": "",
-      "activedefrag": "no",
-      "bind": splitAddress(address).host,
-      "client-output-buffer-limit": `normal ${unread} slave 0 0 0 pubsub ${limits.unreadBytes} 0 0`,
-      "client-query-buffer-limit": String(limits.requestBytes),
-      "databases": "16",
-      "io-threads": "1",
-      "port": String(splitAddress(address).port),
-      "proto-max-bulk-len": String(Math.min(limits.requestBytes, 2 ** 29)),
-      "replicaof": "",
-      "slaveof": "",
-      "replica-read-only": "yes",
-      "slave-read-only": "yes",
-      ...parameters,
-    }).filter(([name]) => !FAULTS.has(name)),
-  );
+/** The present value as a binary string. Undefined if it is not shown. */
+async function shown(session: ClientSession, name: ParameterName): Promise<string | undefined> {
+  const { parameters, process: { isServer } } = session.server;
+  const { value, scope, fact, isUnlisted } = parameterOf(name);
+  if (isUnlisted) return undefined;
+  if (scope === "start" && !isServer && !OF_EVERY_START.includes(name)) return undefined;
+  const fromRing = SHOWN_FROM_RING[name];
+  if (fromRing !== undefined) return await fromRing(session);
+  // A value that kv ignores is not in force.
+  const present = scope === "ignored" ? value.default : parameters.get(name);
+  return fact ?? binaryFromText(value.text(present));
 }
 
 async function get(session: ClientSession, args: Args): Promise<Reply> {
-  const changeable = await Promise.all(FAMILIES.map((family) => family.values(session)));
-  const source = (await sourceOf(session))?.join(" ") ?? "";
-  const facts = factsOf(session).set("replicaof", source).set("slaveof", source);
-  const all = [...facts, ...changeable.flatMap((values) => Object.entries(values))];
   const patterns = args.slice(2).map((pattern) => pattern.toLowerCase());
-  return map(...all.filter(([name]) => patterns.some((pattern) => matchesGlob(pattern, name))).flat());
+  const matches = [...SPELLINGS].filter(([spelling]) => patterns.some((each) => matchesGlob(each, spelling)));
+  const pairs = await Promise.all(matches.map(async ([spelling, name]) => {
+    const text = await shown(session, name);
+    return text === undefined ? [] : [spelling, text];
+  }));
+  return map(...pairs.flat());
 }
 
-/** Sets all parameters or none. */
+function failure(spelling: string, why: string): CommandError {
+  return new CommandError(`ERR CONFIG SET failed (possibly related to argument '${spelling}') - ${why}`);
+}
+
+/** Returns undefined if the word is not valid. */
+function valueOf({ parameters }: Server, name: ParameterName, word: string): unknown {
+  const text = utf8(bytesFromBinary(word));
+  return text === undefined ? undefined : parameterOf(name).value.read([text], parameters.get(name));
+}
+
+/** Tools set all that they manage, so a parameter that cannot change still takes the value that it has. */
+async function isPresentValue(session: ClientSession, name: ParameterName, given: unknown): Promise<boolean> {
+  const { value, scope } = parameterOf(name);
+  if (scope === "ignored" || scope === "refused") return !isUnmet(name, given);
+  const present = await shown(session, name);
+  return binaryFromText(value.text(given)).toLowerCase() === present?.toLowerCase();
+}
+
+function whyImmutable(name: ParameterName): string {
+  const { scope, fact, advice } = parameterOf(name);
+  if (name === "replicaof") return "use the command REPLICAOF";
+  if (scope === "start") return "kv server takes it as a directive, when it starts";
+  if (scope === "fixed") return `in kv it is always ${fact}`;
+  return advice ?? "kv lacks this feature";
+}
+
+/** One pair of arguments of CONFIG SET. */
+interface Change {
+  readonly name: ParameterName;
+  readonly word: string;
+  /** Undefined only for a password that is not text. */
+  readonly value: unknown;
+}
+
+/** @throws CommandError */
+async function checkedChange(session: ClientSession, typed: string, word: string): Promise<Change> {
+  const spelling = typed.toLowerCase();
+  const name = SPELLINGS.get(spelling);
+  if (name === undefined) {
+    throw new CommandError(`ERR Unknown option or number of arguments for CONFIG SET - '${quotable(typed)}'`);
+  }
+  if (word.length > VALUE_BYTES_MAX) {
+    throw failure(spelling, `the value is too long (limit: ${VALUE_BYTES_MAX} bytes)`);
+  }
+  const { value: kind, scope } = parameterOf(name);
+  const value = valueOf(session.server, name, word);
+  if (!CHANGEABLE_SCOPES.includes(scope)) {
+    if (value === undefined || !await isPresentValue(session, name, value)) {
+      throw failure(spelling, `can't set immutable config: ${whyImmutable(name)}`);
+    }
+  } else if (value === undefined && name !== "requirepass") {
+    const isText = utf8(bytesFromBinary(word)) !== undefined;
+    throw failure(spelling, kind.complaint?.(word) ?? `argument must be ${isText ? kind.form : "UTF-8"}`);
+  }
+  return { name, word, value };
+}
+
+/** It checks all values before it changes any. The ring comes first, since a change of it can fail. */
 async function set(session: ClientSession, args: Args): Promise<Reply> {
   if (args.length % 2 !== 0) throw wrongArity("config|set");
-  const facts = factsOf(session);
-  const changes = new Map<string, string>();
+  const { server, world: { log } } = session;
+  const all: Change[] = [];
   for (let i = 2; i < args.length; i += 2) {
-    const name = args[i]!.toLowerCase(), value = args[i + 1]!;
-    const failed = (why: string) =>
-      new CommandError(`ERR CONFIG SET failed (possibly related to argument '${name}') - ${why}`);
-    if (!facts.has(name) && !FAULTS.has(name)) {
-      throw new CommandError(
-        `ERR Unknown option or number of arguments for CONFIG SET - '${quotable(args[i]!)}'`,
-      );
+    const change = await checkedChange(session, args[i]!, args[i + 1]!);
+    if (all.some(({ name }) => name === change.name)) {
+      throw failure(args[i]!.toLowerCase(), "duplicate parameter");
     }
-    if (changes.has(name)) throw failed("duplicate parameter");
-    if (value.length > VALUE_BYTES_MAX) {
-      throw failed(`the value is too long (limit: ${VALUE_BYTES_MAX} bytes)`);
-    }
-    if (facts.has(name) && facts.get(name) !== value.toLowerCase()) {
-      throw failed("can't set immutable config");
-    }
-    const fault = FAULTS.get(name)?.(value);
-    if (fault !== undefined) throw failed(fault);
-    changes.set(name, value);
+    all.push(change);
   }
-  for (const family of FAMILIES) {
-    const own = new Map([...changes].filter(([name]) => family.faults.has(name)));
-    if (own.size > 0) await family.apply(session, own);
+  const changes = all.filter(({ name }) => CHANGEABLE_SCOPES.includes(parameterOf(name).scope));
+  const values: Partial<Conf> = Object.fromEntries(changes.map(({ name, value }) => [name, value]));
+  await changeInRing(session, values, changes.find(({ name }) => name === "requirepass")?.word);
+  server.parameters.set(values);
+  for (const { name, value } of changes) {
+    const caveat = parameterOf(name).caveat?.(value);
+    if (caveat !== undefined) log("warn", `CONFIG SET ${name}: ${caveat}`, {});
   }
-  const shared = [...changes].filter(([name]) => sharedFamilyOf(name) !== undefined);
-  await Promise.all(shared.map((change) => askPeers(session, "config|set", change)));
+  const shared = changes.filter(({ name }) => SHARED_SCOPES.includes(parameterOf(name).scope));
+  await Promise.all(shared.map(({ name, word }) => askPeers(session, "config|set", [name, word])));
   return OK;
 }
 
@@ -265,9 +135,29 @@ async function resetStats(session: ClientSession): Promise<Reply> {
   return OK;
 }
 
-function rewrite(): Reply {
-  throw new CommandError("ERR The server is running without a config file");
+async function rewrite(session: ClientSession): Promise<Reply> {
+  const { process: { confFile }, parameters, accounts } = session.server;
+  if (confFile === undefined) throw new CommandError("ERR The server is running without a config file");
+  const inRing = await valuesInRing(session);
+  const users = await accounts.users(session.account);
+  confFile.rewrite({ ...parameters.given, ...inRing }, users);
+  return OK;
 }
+
+/** What a front end does when another one has got the command. */
+export const CONFIG_PARTS: Readonly<Record<string, PeerPart>> = {
+  "config|set"(server, _, [spelling = "", word = ""]) {
+    const name = SPELLINGS.get(spelling);
+    if (name === undefined || !SHARED_SCOPES.includes(parameterOf(name).scope)) return [];
+    const value = valueOf(server, name, word);
+    if (value !== undefined) server.parameters.set({ [name]: value });
+    return [];
+  },
+  "config|resetstat"(server, _, [expired = "", evicted = ""]) {
+    server.stats = new Stats({ expiredKeys: parseInteger(expired), evictedKeys: parseInteger(evicted) });
+    return [];
+  },
+};
 
 /** The row. */
 export const CONFIG_COMMAND: SessionCommand = {

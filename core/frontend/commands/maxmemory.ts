@@ -2,7 +2,7 @@
 
 import type { ClientSession } from "../session.ts";
 import { KvError } from "../../platform/errors.ts";
-import { NO_MAXMEMORY, parseMemory, POLICIES, withMaxmemory } from "../../ring/maxmemory.ts";
+import { NO_MAXMEMORY, withMaxmemory } from "../../ring/maxmemory.ts";
 import { LARGE_LEVEL } from "../../ring/ring.ts";
 import type { Maxmemory } from "../../../proto/gen/kv/v1/ring.ts";
 import type { UsageReply } from "../../../proto/gen/kv/v1/databases.ts";
@@ -12,21 +12,6 @@ export const BRIEFLY = { timeoutMs: 250 };
 /** CONFIG SET waits this long for the owners to have the change. Others get it with their next ring. */
 const SPREAD_MS = 2000;
 const POLL_MS = 5;
-
-/** For each parameter: why a value is invalid. */
-export const MAXMEMORY_FAULTS: ReadonlyMap<string, (value: string) => string | undefined> = new Map([
-  [
-    "maxmemory",
-    (value: string) => parseMemory(value) === undefined ? "argument must be a memory value" : undefined,
-  ],
-  [
-    "maxmemory-policy",
-    (value: string) =>
-      POLICIES.has(value.toLowerCase())
-        ? undefined
-        : `argument(s) must be one of the following: ${[...POLICIES.keys()].join(", ")}`,
-  ],
-]);
 
 /** Off, as long as the front end has no ring. */
 export async function maxmemoryOf({ account }: ClientSession): Promise<Maxmemory> {
@@ -55,13 +40,12 @@ export async function usageOf(
   };
 }
 
-/** Applies those of the validated changes that concern it. */
+/** Takes valid values. One that is undefined stays as it is. */
 export async function setMaxmemory(
   session: ClientSession,
-  changes: ReadonlyMap<string, string>,
+  bytes: number | undefined,
+  policy: string | undefined,
 ): Promise<void> {
-  const bytes = parseMemory(changes.get("maxmemory") ?? ""),
-    policy = changes.get("maxmemory-policy")?.toLowerCase();
   if (bytes === undefined && policy === undefined) return;
   const { account: { client }, world: { clock } } = session, ring = await client.ring();
   // An older master does not know the call.

@@ -1,10 +1,10 @@
 /** REPLICAOF, ROLE and INFO's section `replication`. They change and read the ring; `kv server` acts on it. */
 
 import { replicasOf } from "./replicas.ts";
+import { sourceAddress } from "../config/values.ts";
 import type { ClientSession, SessionCommand } from "../session.ts";
 import type { Args } from "../../keyspace/redis/command.ts";
 import { CommandError, OK, type Reply } from "../../keyspace/redis/reply.ts";
-import { joinAddress } from "../../platform/address.ts";
 import { binaryFromText } from "../../platform/bytes.ts";
 import { KvError } from "../../platform/errors.ts";
 import {
@@ -16,16 +16,10 @@ import {
   SILENT_MS,
   unfollow,
 } from "../../router/replay.ts";
+import type { Following } from "../../../proto/gen/kv/v1/ring.ts";
 
 /** Client libraries send INFO when they connect, so it must not wait for a failover. */
 const BRIEF_MS = 250;
-
-/** Undefined unless the words are a host and a port. */
-export function sourceAddress(host: string, port: string): string | undefined {
-  const isValid = /^([\w.-]{1,253}|[\da-f:.]{2,45})$/i.test(host) && /^[1-9]\d*$/.test(port) &&
-    +port <= 65_535;
-  return isValid ? joinAddress({ host, port: +port }) : undefined;
-}
 
 function partsOf({ account: { client, backend }, world: { clock, random } }: ClientSession): ReplayParts {
   return { client, backend, clock, random };
@@ -36,7 +30,11 @@ export async function sourceOf(
   { account }: ClientSession,
 ): Promise<[host: string, port: number] | undefined> {
   const following = (await account.client.ring({ timeoutMs: BRIEF_MS }).catch(ignoreKvError))?.following;
-  if (following === undefined) return undefined;
+  return following && sourceIn(following);
+}
+
+/** The Redis that the cluster follows. */
+export function sourceIn(following: Following): [host: string, port: number] {
   const [, host = following.source, port = 0] = /^\[?(.*?)\]?:(\d+)$/.exec(following.source) ?? [];
   return [binaryFromText(host), Number(port)];
 }
@@ -109,7 +107,7 @@ async function replicaOf(session: ClientSession, [, host = "", port = ""]: Args)
   }
   const source = sourceAddress(host, port);
   if (source === undefined) throw new CommandError("ERR Invalid master host or port");
-  if (session.server.process.sourceLogin === undefined) {
+  if (!session.server.process.isServer) {
     throw new CommandError(`ERR only kv server follows by itself: run kv import redis://${source} --follow`);
   }
   if (following?.source === source && following.runner === "server" && state !== "stopped") {

@@ -8,12 +8,13 @@ import { Settings } from "./settings.ts";
 import { SlowLog } from "./slow_log.ts";
 import { Spikes } from "./spikes.ts";
 import { logDenial } from "../acl/log.ts";
+import { ParameterStore } from "../config/store.ts";
 import { countError } from "../refusals.ts";
 import type { Executed } from "../session.ts";
 
 /** One for a front end. */
 export class Observer {
-  settings = new Settings();
+  settings = new Settings(new ParameterStore());
   readonly slowLog = new SlowLog();
   /** By event. */
   readonly spikes = new Map<string, Spikes>();
@@ -21,9 +22,8 @@ export class Observer {
   readonly feed = new Feed();
   readonly #scriptLog = new ScriptLog();
 
-  /** Takes valid values. Other parameters than its own are ignored. */
-  configure(changes: Readonly<Record<string, string>>): void {
-    this.settings = new Settings({ ...this.settings.texts, ...changes });
+  configure(parameters: ParameterStore): void {
+    this.settings = new Settings(parameters);
     this.slowLog.trim(this.settings.slowEntries);
   }
 
@@ -58,7 +58,7 @@ export class Observer {
     // Otherwise the pipeline behind a slow command would push that out of the log.
     const ownMs = mayBlock ? 0 : Math.max(0, Math.min(tookMs, nowMs - session.finishedMs));
     session.finishedMs = nowMs;
-    if (ownMs >= settings.slowMs) this.slowLog.add(call, ownMs, settings.slowEntries);
+    if (ownMs >= settings.slowMs) this.slowLog.add(call, ownMs, settings);
     if (ownMs >= settings.spikeMs) this.#spike(call, ownMs);
   }
 

@@ -1,14 +1,12 @@
 /** The latest slow commands of a front end. */
 
 import { accountOf, type Call, shownWords } from "./call.ts";
+import type { Settings } from "./settings.ts";
+import { SLOW_ENTRIES_MAX } from "../limits.ts";
 import { type Extent, shortened } from "../../keyspace/redis/trace.ts";
 import type { Address } from "../../platform/ports.ts";
 
-/** As in Redis. */
-const EXTENT: Extent = { words: 32, wordBytes: 128, bytes: Infinity };
 const IN_TRANSACTION: Extent = { words: 4, wordBytes: 64, bytes: 32 };
-/** Whatever `slowlog-max-len` says. An entry takes up to 6 KiB. */
-const ENTRIES_MAX = 10_000;
 const WORST_MS = 3_600_000;
 
 export interface SlowEntry {
@@ -23,16 +21,16 @@ export interface SlowEntry {
 }
 
 /** A transaction runs as a whole, so its commands are the arguments of its EXEC. */
-function wordsOf(call: Call): readonly string[] {
+function wordsOf(call: Call, extent: Extent): readonly string[] {
   const { args, row, queued } = call;
   // Under overload every command is slow, and copying each would add to that.
-  const isShort = args.length <= EXTENT.words && args.every(({ length }) => length <= EXTENT.wordBytes);
+  const isShort = args.length <= extent.words && args.every(({ length }) => length <= extent.wordBytes);
   if (isShort && queued === undefined && row.command.isSecret === undefined) return args;
-  if (queued === undefined) return shownWords(call, EXTENT);
+  if (queued === undefined) return shownWords(call, extent);
   const commands = queued.map((each, i) =>
-    i < EXTENT.words ? shownWords(each, IN_TRANSACTION).join(" ") : ""
+    i < extent.words ? shownWords(each, IN_TRANSACTION).join(" ") : ""
   );
-  return shortened([args[0]!, ...commands], EXTENT);
+  return shortened([args[0]!, ...commands], extent);
 }
 
 /** IDs go on after a reset, since monitors tell new entries by them. */
@@ -44,13 +42,13 @@ export class SlowLog {
   /** By user and command. Under load, ordinary commands push the one that has held them up out of `entries`. */
   readonly #worst = new Map<string | undefined, Map<string, SlowEntry>>();
 
-  add(call: Call, tookMs: number, length: number): void {
+  add(call: Call, tookMs: number, { slowEntries: length, slowExtent }: Settings): void {
     const { session, row: { command } } = call;
     const entry = {
       id: this.count++,
       atMs: session.world.clock.wallMs(),
       tookMs,
-      words: wordsOf(call),
+      words: wordsOf(call, slowExtent),
       address: session.link.remote,
       name: session.name,
       user: accountOf(session)?.name,
@@ -78,6 +76,6 @@ export class SlowLog {
   }
 
   trim(length: number): void {
-    while (this.entries.length > Math.min(length, ENTRIES_MAX)) this.entries.shift();
+    while (this.entries.length > Math.min(length, SLOW_ENTRIES_MAX)) this.entries.shift();
   }
 }

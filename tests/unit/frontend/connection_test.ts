@@ -249,8 +249,8 @@ Deno.test("CLIENT REPLY, CLIENT PAUSE, WAIT and CONFIG", async () => {
   assertEquals([await client.ask("wait 1 0"), world.clock.monotonicMs()], [":4 :1", 100]);
   assertEquals([await client.ask("wait 2 500"), world.clock.monotonicMs()], [":1", 600]);
   assertMatch(
-    await client.ask("config set save 9 databases 5", "config get save"),
-    /immutable config \*2 \$4 save \$0$/,
+    await client.ask('config set save "9 1" databases 5', "config get save"),
+    /immutable config: in kv it is always 16 \*2 \$4 save \$0$/,
   );
   assertEquals(
     await client.ask("config set notify-keyspace-events Ex", "config get notify*"),

@@ -8,6 +8,7 @@ import { CommandError } from "../../../core/keyspace/redis/reply.ts";
 import { runUnit } from "../../../core/keyspace/redis/session.ts";
 import { finished } from "../../../core/keyspace/steps.ts";
 import { bytesFromBinary, readBinary } from "../../../core/platform/bytes.ts";
+import type { Cancel } from "../../../core/platform/ports.ts";
 import type { ByteReceiver, ByteStream, Sockets } from "../../../core/platform/sockets.ts";
 import type { Accounts } from "../../../core/frontend/accounts.ts";
 import {
@@ -18,8 +19,10 @@ import {
   type Unit,
 } from "../../../core/router/backend.ts";
 import type { Account } from "../../../core/frontend/command.ts";
+import { ParameterStore } from "../../../core/frontend/config/store.ts";
 import { FrontEnd } from "../../../core/frontend/front_end.ts";
 import type { Limits } from "../../../core/frontend/limits.ts";
+import type { ProcessFacts } from "../../../core/frontend/session.ts";
 import { type Completion, RedisUnit } from "../../../proto/gen/kv/v1/redis.ts";
 import type { UsageReply } from "../../../proto/gen/kv/v1/databases.ts";
 
@@ -112,9 +115,26 @@ export class TestLane implements Lane {
   close = () => void (this.isClosed = true);
 }
 
+class PeriodicClock extends TestClock {
+  override every(periodMs: number, fire: () => void): Cancel {
+    const tick = () => {
+      cancel = this.after(periodMs, tick);
+      fire();
+    };
+    let cancel = this.after(periodMs, tick);
+    return () => cancel();
+  }
+}
+
+/** What `kv server` adds to a front end. */
+interface ServerParts {
+  readonly parameters?: ParameterStore;
+  readonly process?: Partial<ProcessFacts>;
+}
+
 /** With `hasUsers`, the users `ann` and `root` (an admin) have their names as passwords. */
 export class FrontWorld {
-  readonly clock = new TestClock();
+  readonly clock = new PeriodicClock();
   readonly keyspace = new MemoryKeyspace();
   readonly units: Unit[] = [];
   readonly logged: string[] = [];
@@ -128,7 +148,11 @@ export class FrontWorld {
   #accept!: Parameters<Sockets["listen"]>[1];
   #ports = 1000;
 
-  static async start(limits: Partial<Limits> = {}, hasUsers = false): Promise<FrontWorld> {
+  static async start(
+    limits: Partial<Limits> = {},
+    hasUsers = false,
+    { parameters = new ParameterStore(), process }: ServerParts = {},
+  ): Promise<FrontWorld> {
     const world = new FrontWorld();
     const users = [world.#account("ann", false), world.#account("root", true)];
     const accounts: Accounts = {
@@ -165,6 +189,14 @@ export class FrontWorld {
       accounts,
       keyspaceEvents,
       limits,
+      parameters,
+      process: {
+        id: 0,
+        version: "",
+        memoryBytes: () => 0,
+        cpuMicroseconds: () => ({ user: 0, system: 0 }),
+        ...process,
+      },
     });
     return world;
   }

@@ -1,12 +1,11 @@
-/** The manual's page for Redis users lists the commands that kv has. */
+/** The manual lists the commands and parameters that kv has. */
 
 import { assert } from "@std/assert";
-import { PAGE, withCommandTable } from "../../../scripts/redis_commands.ts";
+import { TABLES, urlOf, withTable } from "../../../scripts/redis_commands.ts";
 
-Deno.test("the table of Redis commands is current", () => {
-  const page = Deno.readTextFileSync(PAGE);
-  assert(
-    withCommandTable(page) === page,
-    "commands/manual/redis.md is out of date: run deno task redis:commands",
-  );
-});
+for (const table of TABLES) {
+  Deno.test(`the table of Redis ${table.head[1]} is current`, () => {
+    const text = Deno.readTextFileSync(urlOf(table));
+    assert(withTable(text, table) === text, `${table.page} is out of date: run deno task redis:commands`);
+  });
+}

@@ -1,0 +1,23 @@
+/** Redis' parameter `loglevel`, which stands for kv's setting `logLevel`. */
+
+import type { ParameterStore } from "../../core/frontend/config/store.ts";
+import type { LogLevel } from "../../core/platform/ports.ts";
+import { overrideLogLevel } from "../../core/platform/system.ts";
+
+export const LOG_LEVELS = {
+  debug: "debug",
+  verbose: "info",
+  notice: "info",
+  warning: "warn",
+  nothing: "error",
+} as const;
+
+const REDIS_NAMES = { debug: "debug", info: "notice", warn: "warning", error: "nothing" } as const;
+
+/** CONFIG GET shows the level that the process began with, and CONFIG SET changes it for all its logs. */
+export function followLogLevel(parameters: ParameterStore, initial: LogLevel): void {
+  parameters.assume({ loglevel: REDIS_NAMES[initial] });
+  parameters.onChange(({ loglevel }) => {
+    if (loglevel !== undefined) overrideLogLevel(LOG_LEVELS[loglevel]);
+  });
+}

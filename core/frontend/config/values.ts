@@ -1,0 +1,192 @@
+/** The kinds of values that Redis' parameters have. One reader serves redis.conf, flags and CONFIG SET. */
+
+import { joinAddress, splitAddress } from "../../platform/address.ts";
+import { isEventClasses, lettersOf } from "../../ring/keyspace_events.ts";
+import { parseMemory } from "../../ring/maxmemory.ts";
+
+/** How the values of a parameter are read and written. */
+export interface Value<T> {
+  readonly default: T;
+  /** Completes the sentence "The parameter takes ...". */
+  readonly form: string;
+  /** Returns undefined if the words do not have the form. `before` is the value that they replace. */
+  read(words: readonly string[], before: T): T | undefined;
+  /** The value as CONFIG GET shows it. Equal values have equal texts. */
+  text(value: T): string;
+  /** The words of each line that gives this value in a file. By default there is one line, with `text` as one word. */
+  lines?(value: T): string[][];
+  /** Why CONFIG SET refuses a word, where Redis has a wording of its own. */
+  complaint?(word: string): string;
+  /** In a file, each line adds to the earlier ones, and an empty value starts anew. */
+  readonly accumulates?: true;
+}
+
+/** A value that is one word. */
+export function single<T>(initial: T, form: string, read: (word: string) => T | undefined): Value<T> {
+  return {
+    default: initial,
+    form,
+    read: (words) => words.length === 1 ? read(words[0]!) : undefined,
+    text: String,
+  };
+}
+
+/** Any one word, such as a path. */
+export function text(initial = ""): Value<string> {
+  return single(
+    initial,
+    "one value; quote it if it has spaces, and put no comment behind it",
+    (word) => word,
+  );
+}
+
+/** Any words. It is for parameters whose value kv does not interpret. */
+export function anything(initial = ""): Value<string> {
+  return { ...text(initial), read: (words) => words.length > 0 ? words.join(" ") : undefined };
+}
+
+const INTEGER = /^-?\d{1,20}$/;
+
+/** Without a `max`, it takes Redis' 64-bit values, and rounds them down to the largest exact number. */
+export function integer(initial: number, min = 0, max = Infinity): Value<number> {
+  const form = max === Infinity ? `an integer of at least ${min}` : `an integer from ${min} to ${max}`;
+  const read = (word: string) => {
+    const isValid = INTEGER.test(word) && Number(word) >= min && Number(word) <= max;
+    return isValid ? Math.min(Number(word), Number.MAX_SAFE_INTEGER) : undefined;
+  };
+  const complaint = (word: string) =>
+    INTEGER.test(word)
+      ? `argument must be between ${min} and ${max === Infinity ? "9223372036854775807" : max} inclusive`
+      : "argument couldn't be parsed into an integer";
+  return { ...single(initial, form, read), complaint };
+}
+
+/** A TCP port, or 0. */
+export function port(initial = 0): Value<number> {
+  return integer(initial, 0, 65_535);
+}
+
+/** A number of bytes, with an optional unit. */
+export function size(initial: number, min = 0): Value<number> {
+  const read = (word: string) => {
+    const bytes = parseMemory(word);
+    return bytes !== undefined && bytes >= min ? bytes : undefined;
+  };
+  const form = min === 0 ? "a size, such as 512mb" : `a size of at least ${min} bytes, such as 512mb`;
+  const complaint = (word: string) =>
+    parseMemory(word) === undefined
+      ? "argument must be a memory value"
+      : `argument must be between ${min} and 9223372036854775807 inclusive`;
+  return { ...single(initial, form, read), complaint };
+}
+
+/** One of some words, in upper or lower case. */
+export function choice<const C extends string>(initial: NoInfer<C>, choices: readonly C[]): Value<C> {
+  const read = (word: string) => choices.find((each) => each === word.toLowerCase());
+  return {
+    ...single(initial, choices.join(" or "), read),
+    complaint: () => `argument(s) must be one of the following: ${choices.join(", ")}`,
+  };
+}
+
+/** A switch. */
+export function yesOrNo(initial: "yes" | "no"): Value<"yes" | "no"> {
+  return { ...choice(initial, ["yes", "no"]), complaint: () => "argument must be 'yes' or 'no'" };
+}
+
+/** CONFIG SET gives several words as one, and a file may do so too. */
+export function splitWords(words: readonly string[]): string[] {
+  return words.flatMap((word) => word.match(/\S+/g) ?? []);
+}
+
+/** Several words, or none if the only word is empty. `parse` returns undefined if they are not valid. */
+export function list<T>(
+  initial: readonly T[],
+  form: string,
+  parse: (words: string[]) => readonly T[] | undefined,
+): Value<readonly T[]> {
+  return {
+    default: initial,
+    form,
+    read: (words) => words.length > 0 ? parse(splitWords(words)) : undefined,
+    text: (items) => items.join(" "),
+    lines: (items) => [items.length > 0 ? items.map(String) : [""]],
+  };
+}
+
+/** With such a value, a directive asks for nothing. */
+export const OFF = /^(|no|off|0|no one)$/i;
+
+/** The host that a word of `bind` names. A leading `-` makes it optional. */
+export function boundHost(word: string): string {
+  return word.replace(/^-/, "").replace(/^::\*$/, "::").replace(/^\*$/, "0.0.0.0");
+}
+
+function isHost(host: string): boolean {
+  try {
+    return splitAddress(joinAddress({ host, port: 0 })).host === host.toLowerCase() || !host.includes(":");
+  } catch {
+    return false;
+  }
+}
+
+/** The address of a Redis to follow. Undefined unless the words are a host and a port. */
+export function sourceAddress(host: string, port: string): string | undefined {
+  const isValid = /^([\w.-]{1,253}|[\da-f:.]{2,45})$/i.test(host) && /^[1-9]\d*$/.test(port) &&
+    +port <= 65_535;
+  return isValid ? joinAddress({ host, port: +port }) : undefined;
+}
+
+export const HOST = single(
+  "",
+  "a host name or an IP address",
+  (word) => word === "" || isHost(word) ? word : undefined,
+);
+
+export const BOUND_HOSTS = list(
+  ["*", "-::*"],
+  "host names or IP addresses, without ports",
+  (words) => words.every((word) => isHost(boundHost(word))) ? words : undefined,
+);
+
+/** A host and a port, or nothing. */
+export const SOURCE = list<string>([], "a host and a port, or no one", (words) => {
+  if (OFF.test(words.join(" "))) return [];
+  return words.length === 2 && sourceAddress(words[0]!, words[1]!) !== undefined ? words : undefined;
+});
+
+export const FILE_MODE = single(
+  "0",
+  "an octal mode, such as 770",
+  (word) => /^0?[0-7]{1,3}$/.exec(word)?.[0],
+);
+
+export const DIRECTORY = single(".", "one directory", (word) => word || undefined);
+
+export const TLS_VERSIONS = list<string>(
+  [],
+  "TLSv1.2, TLSv1.3, or both",
+  (words) => words.every((word) => /^TLSv1(\.[123])?$/i.test(word)) ? words : undefined,
+);
+
+export const PERCENTILES = list([50, 99, 99.9], "numbers from 0 to 100", (words) => {
+  const numbers = words.map(Number);
+  return numbers.every((number) => number >= 0 && number <= 100) ? numbers : undefined;
+});
+
+/** Undefined if it is not given. That differs from an empty value, since the ring may then have one. */
+export const EVENT_CLASSES: Value<string | undefined> = {
+  ...single(undefined, "letters of Ag$lshzxeKEtmdn", (word) => isEventClasses(word) ? word : undefined),
+  text: (classes) => lettersOf(classes ?? ""),
+  lines: (classes) => [[classes ?? ""]],
+  complaint: () => "Invalid event class character. Use 'Ag$lshzxeKEtmdn'.",
+};
+
+/** Pairs of seconds and changes. */
+export const SAVE_POINTS: Value<readonly string[]> = {
+  ...list<string>([], "pairs of seconds and changes", (words) => {
+    return words.length % 2 === 0 && words.every((word) => /^\d+$/.test(word)) ? words : undefined;
+  }),
+  complaint: () => "Invalid save parameters",
+  accumulates: true,
+};

@@ -1,0 +1,186 @@
+/** Redis' parameters on all their routes: redis.conf, flags, CONFIG GET, CONFIG SET and CONFIG REWRITE. */
+
+import { assert, assertEquals, assertMatch, assertThrows } from "@std/assert";
+import { TempDirectory } from "../../e2e/harness/process.ts";
+import { FrontWorld, wire } from "../frontend/front_world.ts";
+import { confOf } from "../../../commands/server/conf.ts";
+import { RedisConfFile } from "../../../commands/server/conf_file.ts";
+import { lineOfWords, readDirectives } from "../../../commands/server/conf_syntax.ts";
+import { ParameterStore } from "../../../core/frontend/config/store.ts";
+import {
+  PARAMETER_NAMES,
+  type ParameterName,
+  parameterOf,
+  SPELLINGS,
+} from "../../../core/frontend/parameters.ts";
+import { binaryFromText, bytesFromBinary, readBinary } from "../../../core/platform/bytes.ts";
+
+const NO_USERS = { replacementOf: () => undefined, rewritten() {} };
+
+async function read(...args: string[]) {
+  return confOf(await readDirectives(args, { stdin: () => ReadableStream.from([]) }));
+}
+
+/** A front end as `kv server` makes it from these arguments. */
+async function started(path: string, ...flags: string[]) {
+  const { given, conf } = await read(path, ...flags);
+  const world = await FrontWorld.start({}, false, {
+    parameters: new ParameterStore(given),
+    process: { isServer: true, confFile: new RedisConfFile(path, conf, NO_USERS, true) },
+  });
+  const client = world.connect();
+  const config = (...words: string[]) => client.send(wire("config", ...words.map(binaryFromText)));
+  const get = async (name: string) => (await config("get", name)).replace(/^\*2 \$\d+ \S+ \$\d+ ?/, "");
+  return { world, config, get };
+}
+
+/** Between them, these are a valid value of every parameter, other than its default. */
+const CANDIDATES = [
+  ..."7 300 3145728 yes no optional allchannels warning allkeys-lru relaxed swapdb panic hostname best-effort"
+    .split(" "),
+  "TLSv1.3",
+  "Ex",
+  "10 20",
+  "normal 1048576 0 0 slave 0 0 0 pubsub 0 0 0",
+];
+
+function sampleOf(name: ParameterName): string {
+  const { value } = parameterOf(name);
+  const sample = CANDIDATES.find((word) => {
+    const read = value.read([word], value.default);
+    return read !== undefined && value.text(read) !== value.text(value.default);
+  });
+  assert(sample !== undefined, `no candidate suits ${name}`);
+  return sample;
+}
+
+const CHANGEABLE = ["front-end", "process", "no-effect"];
+
+Deno.test("parameters: each one, under each name, goes through file, GET, SET and REWRITE", async () => {
+  await using directory = await TempDirectory.make();
+  const path = `${directory.path}/redis.conf`;
+  for (const [spelling, name] of SPELLINGS) {
+    const { scope, fact, isUnlisted, value } = parameterOf(name);
+    const sample = name === "dir" ? directory.path : sampleOf(name);
+    Deno.writeTextFileSync(path, `${spelling} ${sample}\n`);
+    if (scope === "refused") {
+      const directives = await readDirectives([path], { stdin: () => ReadableStream.from([]) });
+      assertThrows(() => confOf(directives), Error, `cannot honour ${spelling}`);
+    } else {
+      const { conf, remarks } = await read(path);
+      assertEquals(conf, (await read(`--${spelling}`, ...sample.split(" "))).conf, spelling);
+      assertEquals(conf[name], value.read([sample], value.default), spelling);
+      if (scope === "ignored") assertMatch(remarks.join(), new RegExp(`^warning: kv ignores ${name}`));
+      // The tests of a real server have those that are in the ring.
+      if (scope === "cluster" || name === "replicaof") continue;
+      const wanted = isUnlisted ? "*0" : fact ?? (scope === "ignored" ? value.text(value.default) : sample);
+      assertEquals(await (await started(path)).get(spelling), wanted, spelling);
+    }
+
+    Deno.writeTextFileSync(path, "");
+    const { config, get } = await started(path);
+    const before = await get(spelling);
+    if (!isUnlisted) assertEquals(await config("set", spelling, before), "+OK", spelling);
+    if (!CHANGEABLE.includes(scope)) {
+      if (sample !== fact) {
+        assertMatch(await config("set", spelling, sample), /immutable config: \S/, spelling);
+      }
+      assertEquals([await config("rewrite"), Deno.readTextFileSync(path)], ["+OK", ""], spelling);
+      continue;
+    }
+    assertEquals(await config("set", spelling, sample), "+OK", spelling);
+    assertEquals(await get(name), isUnlisted ? "*0" : sample, spelling);
+    assertEquals(await config("rewrite"), "+OK", spelling);
+    assertEquals((await read(path)).given, { [name]: value.read([sample], value.default) }, spelling);
+  }
+});
+
+Deno.test("parameters: the file and CONFIG SET find the same values wrong", async () => {
+  await using directory = await TempDirectory.make();
+  const path = `${directory.path}/redis.conf`;
+  Deno.writeTextFileSync(path, "");
+  const { config } = await started(path);
+  for (const name of PARAMETER_NAMES.filter((name) => CHANGEABLE.includes(parameterOf(name).scope))) {
+    for (const word of ["banana", "-2", "1.5", ""]) {
+      const said = await read(`--${name}`, word).then(({ remarks }) => remarks.join(), String);
+      const reply = await config("set", name, word);
+      assertEquals(reply !== "+OK", said.includes(`${name} takes`), `${name} ${word}: ${reply}; ${said}`);
+    }
+  }
+  assertMatch(
+    await config("set", "hash-max-listpack-entries", "banana"),
+    /couldn't be parsed into an integer$/,
+  );
+  assertMatch(
+    await config("set", "lua-time-limit", "1", "busy-reply-threshold", "2"),
+    /duplicate parameter$/,
+  );
+});
+
+Deno.test("parameters: a parameter of another version starts with a warning, and a misspelt one does not", async () => {
+  const { remarks } = await read("--list-max-ziplist-entries", "512", "--hz", "fast", "--save");
+  assertEquals(remarks, [
+    "needless in kv, which logs and syncs every write: save",
+    "warning: the command line: kv does not know list-max-ziplist-entries, and ignores it",
+    "warning: the command line: hz takes an integer of at least 0",
+  ]);
+  assertMatch(await read("--maxmemory-client", "1").then(String, String), /did you mean maxmemory-clients/);
+});
+
+Deno.test("CONFIG REWRITE changes only the lines that it must, and adds the flags", async () => {
+  await using directory = await TempDirectory.make();
+  const path = `${directory.path}/redis.conf`;
+  const included = `${directory.path}/more.conf`;
+  const kept = ["# caf\xe9", "", "  MaxClients   '50'", `include ${included}`];
+  const old = ["hz 11", "slave-priority 5", "hz 12", "timeout 1", ...kept, "slaveof 127.0.0.1 1", "save 1 2"];
+  Deno.writeFileSync(`${path}.real`, bytesFromBinary(old.join("\r\n")), { mode: 0o640 });
+  Deno.symlinkSync(`${path}.real`, path);
+  Deno.writeTextFileSync(included, "timeout 2\nsave 3 4\n");
+  const { config, get } = await started(path, "--port", "7000");
+  assertEquals(await get("save"), "3 4 1 2");
+  const password = "pä \"ss'\n\\";
+  await config(
+    "set",
+    "hz",
+    "20",
+    "replica-priority",
+    "6",
+    "timeout",
+    "3",
+    "masterauth",
+    password,
+    "save",
+    "5 6",
+  );
+  assertEquals([await config("rewrite"), await config("rewrite")], ["+OK", "+OK"]);
+  assertEquals(readBinary(Deno.readFileSync(path)).split("\r\n"), [
+    "slave-priority 6",
+    "hz 20",
+    ...kept,
+    'save ""',
+    "save 5 6",
+    "# Generated by CONFIG REWRITE",
+    "port 7000",
+    "timeout 3",
+    binaryFromText(lineOfWords(["masterauth", password])),
+    "",
+  ]);
+  assertEquals((await read(path)).conf.masterauth, password);
+  assertEquals([Deno.lstatSync(path).isSymlink, Deno.statSync(path).mode! & 0o777], [true, 0o640]);
+  assertEquals([...Deno.readDirSync(directory.path)].length, 3);
+});
+
+Deno.test("CONFIG REWRITE takes a file in UTF-16, makes a deleted one anew, and leaves a broken one alone", async () => {
+  await using directory = await TempDirectory.make();
+  const path = `${directory.path}/redis.conf`;
+  Deno.writeFileSync(path, bytesFromBinary(`\xff\xfe${[..."# é\nhz 11\n"].join("\0")}\0`));
+  const { config } = await started(path);
+  await config("set", "hz", "12");
+  assertEquals([await config("rewrite"), Deno.readTextFileSync(path)], ["+OK", "# é\nhz 12\n"]);
+  Deno.removeSync(path);
+  assertEquals(await config("rewrite"), "+OK");
+  assertEquals((await read(path)).given, { hz: 12 });
+  Deno.writeTextFileSync(path, 'hz "13\n');
+  assertMatch(await config("rewrite"), /^-ERR Rewriting config file: .*line 1: its quotes are unbalanced/);
+  assertEquals(Deno.readTextFileSync(path), 'hz "13\n');
+});
