@@ -16,7 +16,7 @@ export type LockWorld = Pick<World, "clock" | "random" | "log">;
 type LockState = "waiting" | "held" | "lost" | "released";
 
 /** The request at the head of a lock's queue. */
-interface LockHolder {
+export interface LockHolder {
   readonly path: string;
   /** The text that its {@link LockRequest} was given. */
   readonly data: string;
@@ -168,14 +168,15 @@ export class LockRequest {
     }
   }
 
-  /** Retries after lost connections. Other errors are thrown. */
-  async #retrying(action: () => Promise<void>): Promise<void> {
+  /** Retries after lost connections, at once when the session has a new one. Other errors are thrown. */
+  async #retrying(action: () => Promise<unknown>): Promise<void> {
     for (;;) {
       try {
-        return await action();
+        await action();
+        return;
       } catch (error) {
         if (!hasFault(error, "connection-loss")) throw error;
-        await this.#backOff();
+        await this.#nextWake(RETRY_MS);
       }
     }
   }
@@ -219,16 +220,18 @@ export async function lockHolder(session: Session, lockPath: string): Promise<Lo
   return undefined;
 }
 
-/** Removes a holder that has kept the lock too long. Its request becomes `lost`. */
-export async function breakLock(session: Session, holder: LockHolder): Promise<void> {
-  await removeIfThere(session, holder.path);
+/** Takes the lock from a holder that hangs or has failed: its request becomes `lost`. False if it was gone already. */
+export function breakLock(session: Session, holder: LockHolder): Promise<boolean> {
+  return removeIfThere(session, holder.path);
 }
 
-async function removeIfThere(session: Session, path: string): Promise<void> {
+async function removeIfThere(session: Session, path: string): Promise<boolean> {
   try {
     await session.remove(path);
+    return true;
   } catch (error) {
     if (!hasFault(error, "no-node")) throw error;
+    return false;
   }
 }
 

@@ -20,6 +20,8 @@ import type { Cancel, Random, World } from "../platform/ports.ts";
 
 /** The backoff between two rounds over the servers while none responds. Half of it is jitter. */
 const BACKOFF_MS = 200;
+/** The first rounds follow each other sooner. ZooKeeper is probably electing a leader, and a failover may wait for it. */
+const ELECTION = { rounds: 20, backoffMs: 50 };
 
 export interface ZooKeeperOptions extends Pick<World, "clock" | "random" | "log"> {
   /** host:port of each server. With three, one may fail. */
@@ -39,7 +41,7 @@ const FIRST_CONNECTION_MS = 5000;
 
 const REFUSAL_LOG_PERIOD_MS = 60_000;
 /** A session logs why it cannot reconnect after this many rounds over the servers: longer than an election takes. */
-const QUIET_ROUNDS = 50;
+const QUIET_ROUNDS = ELECTION.rounds + 45;
 
 type SessionOptions = ZooKeeperOptions & { readonly onRefusal: (reason: string) => void };
 
@@ -260,7 +262,8 @@ class ZooKeeperSession extends SessionBase {
           options.log("warn", "cannot reconnect to ZooKeeper; retrying", { error: messageOf(error) });
         }
       }
-      await options.clock.sleep(BACKOFF_MS / 2 + options.random.below(BACKOFF_MS / 2));
+      const backoffMs = round <= ELECTION.rounds ? ELECTION.backoffMs : BACKOFF_MS;
+      await options.clock.sleep(backoffMs / 2 + options.random.below(backoffMs / 2));
     }
   }
 

@@ -26,7 +26,7 @@ import {
   withLevel,
 } from "./members.ts";
 import { Fitness } from "./fitness.ts";
-import { NodeWatch } from "./node_watch.ts";
+import type { NodeWatch } from "./node_watch.ts";
 import { force, ringToAccept, withHigherVersions } from "./operator.ts";
 import { promote, toAskForPromotion } from "./promote.ts";
 import { applyProposals, type Judged, toAskForProposals } from "./proposals.ts";
@@ -47,6 +47,7 @@ import {
   clusterSettingsOf,
   createRing,
   isBlank,
+  membersOf,
   type NodeRef,
   type Ring,
   sameRef,
@@ -72,6 +73,8 @@ interface LeaderOptions {
   readonly address: Address;
   readonly session: Session;
   readonly time: OwnTime;
+  /** The failure detector, which may be running already. The leader stops it. */
+  readonly watch: NodeWatch;
   /** The path of the master's node in the lock `master`. */
   readonly lockNode: string;
   /** Schedules another pass. */
@@ -118,9 +121,9 @@ export class Leader {
   #registerHolder: { readonly path: string; readonly sinceMs: number } | undefined;
 
   constructor(private readonly options: LeaderOptions) {
-    const { world, session, paths, lockNode, address, time, wake } = options;
+    const { world, session, paths, lockNode, address, watch } = options;
     this.#writer = new RingWriter(session, paths.ring, lockNode, address, world.random, world.clock);
-    this.#watch = new NodeWatch({ ...world, time, changed: wake });
+    this.#watch = watch;
   }
 
   /** Whether this master has written the ring and is not halted. */
@@ -320,10 +323,13 @@ export class Leader {
     };
   }
 
-  /** Inspects all nodes before the first write, because they may know that the coordinator was rolled back. */
+  /**
+   * Inspects all nodes before the first write, because they may know that the coordinator was rolled back. It does not
+   * wait again for a node that has just missed its deadline.
+   */
   async #takeCharge(): Promise<void> {
-    await this.#watch.askAll();
     const { ring } = this.#current;
+    await this.#watch.ask([...membersOf(ring), ...this.#registered.all].map(({ ref }) => ref));
     // This write also fences any write of the previous master that is still in flight.
     await this.#write(ring);
     this.#inCharge = true;

@@ -16,8 +16,10 @@ import { bindRouting, messageFor, RingKeeper } from "../cluster/rings.ts";
 import { VERSION } from "../platform/version.ts";
 import { type ServerOptions, SessionLoop, type SessionUser } from "../cluster/session.ts";
 import type { Session } from "../coordination/coordinator.ts";
-import { LockRequest } from "../coordination/lock.ts";
+import { breakLock, lockHolder, LockRequest } from "../coordination/lock.ts";
+import { HolderWatch } from "./holder_watch.ts";
 import { Leader, notInCharge, type RingRequest } from "./leader.ts";
+import { NodeWatch } from "./node_watch.ts";
 import { advertisedFor } from "../platform/address.ts";
 import { KvError } from "../platform/errors.ts";
 import { Listeners } from "../platform/listeners.ts";
@@ -41,11 +43,13 @@ const RESIGN_PERIOD_MS = 600_000;
 
 /** A master beside the owner resigns at most this often. */
 const MOVE_PERIOD_MS = 3000;
+/** It first stays for this long, because owners may be waiting for a master to remove its predecessor's node. */
+const FIRST_DUTIES_MS = 1000;
 
 interface MasterOptions extends ServerOptions {
   /**
    * Whether a node on this machine serves all slots. If it died with the active master, the failover would wait for
-   * that master's session to expire. So the master then makes way for another.
+   * the next master. So the master then makes way for another.
    */
   readonly isBesideOwner?: () => boolean;
 }
@@ -69,6 +73,9 @@ export class Master implements SessionUser {
   readonly #id: string;
   readonly #startedMs: number;
   readonly #time: OwnTime;
+  readonly #holderWatch: HolderWatch;
+  /** Runs from the failure of the lock's holder until this master succeeds it, or another does. */
+  #earlyWatch: NodeWatch | undefined;
   #listener: Listener | undefined;
   #lock: LockRequest | undefined;
   readonly #resignedMs = { cutOff: -Infinity, besideOwner: -Infinity };
@@ -76,6 +83,7 @@ export class Master implements SessionUser {
   #masters: readonly Address[] = [];
   /** Defined while the lock is held. */
   #leader: Leader | undefined;
+  #inChargeSinceMs = 0;
   #stopping: Promise<void> | undefined;
 
   constructor(private readonly options: MasterOptions) {
@@ -85,6 +93,7 @@ export class Master implements SessionUser {
     this.#startedMs = world.clock.monotonicMs();
     this.#time = new OwnTime(world.clock, world.isAlone);
     this.#loop = new SessionLoop(options, POLL_PERIOD_MS, this);
+    this.#holderWatch = new HolderWatch({ ...world, time: this.#time, changed: () => this.#holderChanged() });
     // Without a ring it can route no call, so a load balancer must not send it any.
     this.#rings.onRing(() => this.#health.set(this.#stopping === undefined));
   }
@@ -147,12 +156,13 @@ export class Master implements SessionUser {
     const leader = this.#leader;
     const own = { ref: { id: this.#id, incarnation: 1 } };
     try {
-      await leader?.serve();
+      await (leader === undefined ? this.#deposeFailedHolder(session) : leader.serve());
       const [stored, registered, masters] = await Promise.all([
         this.#readRing(session),
         leader?.look(),
         session.children(this.#paths.masters),
         ensurePresence(session, this.#paths.masters, this.address, own, this.#loop.wake),
+        leader === undefined && this.#watchHolder(session),
       ]);
       this.#masters = [...new Set([...masters, this.address])].sort();
       this.#lock ??= this.#enterLock(session);
@@ -160,11 +170,12 @@ export class Master implements SessionUser {
       if (stored instanceof UnreadableRing) return await leader.halt(stored, registered);
       const wasActive = leader.inCharge;
       await leader.pass(stored, registered);
-      if (leader.inCharge && !wasActive) this.#activeListeners.emit();
-      if (leader.cutOff) await this.#resign(session, "cutOff");
-      else if (this.#masters.length > 1 && this.options.isBesideOwner?.()) {
-        await this.#resign(session, "besideOwner");
+      if (leader.inCharge && !wasActive) {
+        this.#inChargeSinceMs = this.#time.nowMs();
+        this.#activeListeners.emit();
       }
+      if (leader.cutOff) await this.#resign(session, "cutOff");
+      else if (this.#shouldMakeWay()) await this.#resign(session, "besideOwner");
     } catch (error) {
       leader?.passFailed(error);
       throw error;
@@ -185,6 +196,8 @@ export class Master implements SessionUser {
     this.#health.set(false);
     this.#deposed();
     await this.#loop.stop();
+    this.#holderWatch.follow(undefined);
+    this.#earlyWatch?.stop();
     await this.#listener?.close();
     this.#time.stop();
   }
@@ -237,6 +250,44 @@ export class Master implements SessionUser {
   async #request(request: RingRequest, caller = MEMBER): Promise<RingMessage> {
     if (this.#leader === undefined) throw notInCharge();
     return messageFor(caller, await this.#leader.request(request));
+  }
+
+  async #watchHolder(session: Session): Promise<void> {
+    const holder = await lockHolder(session, this.#paths.masterLock);
+    // If it is this master's turn, the early watch must last until it leads.
+    if (holder?.data !== this.address && this.#leader === undefined) this.#holderWatch.follow(holder);
+  }
+
+  /**
+   * A master inspects all nodes before its first write, and a node on the failed holder's machine would delay that. So
+   * the inspections begin now, while the coordinator may still be electing a leader of its own.
+   */
+  #holderChanged(): void {
+    this.#earlyWatch?.stop();
+    this.#earlyWatch = undefined;
+    const { ring } = this.#rings;
+    if (this.#holderWatch.failed === undefined || ring === undefined) return;
+    this.#earlyWatch = this.#newNodeWatch();
+    this.#earlyWatch.follow(ring, []);
+    void this.#earlyWatch.askAll();
+    this.#loop.wake();
+  }
+
+  /**
+   * Breaks the lock of a holder that has failed. A mistake is harmless: each write of the ring checks that the writer's
+   * node in the lock still exists.
+   */
+  async #deposeFailedHolder(session: Session): Promise<void> {
+    const holder = this.#holderWatch.failed;
+    if (holder === undefined || !await breakLock(session, holder)) return;
+    this.options.world.log("warn", "deposed the active master, which does not answer", {
+      master: holder.data,
+    });
+  }
+
+  #shouldMakeWay(): boolean {
+    if (this.#masters.length < 2 || !this.options.isBesideOwner?.()) return false;
+    return this.#time.nowMs() - this.#inChargeSinceMs >= FIRST_DUTIES_MS;
   }
 
   /** Releases the lock if another master is waiting, which may do better. */
@@ -293,7 +344,11 @@ export class Master implements SessionUser {
   #lead(session: Session, lock: LockRequest): void {
     if (lock !== this.#lock || lock.path === undefined) return;
     const { world, config } = this.options;
+    const watch = this.#earlyWatch ?? this.#newNodeWatch();
+    this.#earlyWatch = undefined;
+    this.#holderWatch.follow(undefined);
     this.#leader = new Leader({
+      watch,
       world,
       config,
       session,
@@ -305,6 +360,10 @@ export class Master implements SessionUser {
       wake: this.#loop.wake,
     });
     this.#loop.wake();
+  }
+
+  #newNodeWatch(): NodeWatch {
+    return new NodeWatch({ ...this.options.world, time: this.#time, changed: this.#loop.wake });
   }
 
   #ping() {

@@ -268,11 +268,19 @@ export class MasterCalls {
 
   /**
    * Resolves with the refused proposals once the resulting ring is known here. Rejects if the master does not
-   * reply.
+   * reply, or as soon as another has taken over: writes wait for the proposals to reach that one.
    */
   async propose(proposals: Proposal[]): Promise<readonly RefusedProposal[]> {
     const request = { owner: this.self, proposals };
-    const reply = await this.transport.call(this.#master, cluster.propose, request, RPC_TIMEOUT_MS);
+    const master = this.#master;
+    const replaced = Promise.withResolvers<never>();
+    const stopWatching = this.rings.onRing(({ writer }) => {
+      if (writer !== master) {
+        replaced.reject(new KvError("unavailable", `${writer} is the active master now`));
+      }
+    });
+    const call = this.transport.call(master, cluster.propose, request, RPC_TIMEOUT_MS);
+    const reply = await Promise.race([call, replaced.promise]).finally(stopWatching);
     if (reply.ring !== undefined) this.offer(reply.ring);
     return reply.refused;
   }

@@ -1,0 +1,106 @@
+/** A waiting master's failure detector for the master that holds the lock. */
+
+import type { LockHolder } from "../coordination/lock.ts";
+import { isAbsence } from "../platform/errors.ts";
+import { AdaptiveTimeout, type OwnTime } from "../platform/own_time.ts";
+import type { Address, Cancel, World } from "../platform/ports.ts";
+import { routing } from "../rpc/messages.ts";
+
+const PING_PERIOD_MS = 250;
+/** A holder that used to reply quickly has failed after this much silence. */
+const SILENCE_MS = 400;
+/** A timer may fire a little early. */
+const TIMER_SLACK_MS = 5;
+/** A reply that comes too late still shows how busy the holder is. */
+const LATE_REPLY_MS = 5000;
+
+interface HolderWatchOptions extends Pick<World, "clock" | "transport"> {
+  readonly time: OwnTime;
+  /** Called when {@link HolderWatch.failed} has changed. */
+  readonly changed: () => void;
+}
+
+/** What is known of one holder. Times are {@link OwnTime}. */
+interface Watched {
+  readonly holder: LockHolder;
+  hasReplied: boolean;
+  isAsking: boolean;
+  /** When the first ping since its last reply was sent. */
+  silentSinceMs: number | undefined;
+  /** The last ping found no listener at its address. */
+  isGone: boolean;
+}
+
+/**
+ * Pings the holder of the lock `master`, so that a waiting master need not wait for a dead holder's session to expire.
+ *
+ * Only a holder that has replied before can fail. So two masters that cannot reach each other do not take the lock from
+ * each other in turns: the first takes it once, and the second never hears from the first.
+ */
+export class HolderWatch {
+  /** By address, because a master that was busy in its last term is likely to be so again. */
+  readonly #patience = new Map<Address, AdaptiveTimeout>();
+  #watched: Watched | undefined;
+  #stopTicking: Cancel | undefined;
+  #notified: LockHolder | undefined;
+
+  constructor(private readonly options: HolderWatchOptions) {}
+
+  /** The holder, if it has ended or has been silent for too long. */
+  get failed(): LockHolder | undefined {
+    const watched = this.#watched;
+    if (!watched?.hasReplied || watched.silentSinceMs === undefined) return undefined;
+    const nowMs = this.options.time.nowMs();
+    const allowedMs = this.#patienceWith(watched.holder).ms(SILENCE_MS, nowMs);
+    return watched.isGone || nowMs - watched.silentSinceMs >= allowedMs ? watched.holder : undefined;
+  }
+
+  /** Watches this holder from now on; undefined stops the watch. */
+  follow(holder: LockHolder | undefined): void {
+    if (holder?.path === this.#watched?.holder.path) return;
+    this.#stopTicking?.();
+    this.#stopTicking = undefined;
+    this.#watched = holder &&
+      { holder, hasReplied: false, isAsking: false, silentSinceMs: undefined, isGone: false };
+    if (holder === undefined) return;
+    this.#stopTicking = this.options.clock.every(PING_PERIOD_MS, () => this.#tick());
+    this.#tick();
+  }
+
+  #tick(): void {
+    if (this.#watched?.isAsking === false) void this.#ping(this.#watched);
+    this.#notify();
+  }
+
+  async #ping(watched: Watched): Promise<void> {
+    const { clock, transport, time } = this.options;
+    const sinceMs = watched.silentSinceMs ??= time.nowMs();
+    const cancelLook = clock.after(SILENCE_MS + TIMER_SLACK_MS, () => this.#notify());
+    watched.isAsking = true;
+    try {
+      await transport.call(watched.holder.data, routing.ping, {}, LATE_REPLY_MS);
+      this.#patienceWith(watched.holder).answered(time.nowMs() - sinceMs, time.nowMs());
+      watched.hasReplied = true;
+      watched.silentSinceMs = undefined;
+      watched.isGone = false;
+    } catch (error) {
+      watched.isGone = isAbsence(error);
+    }
+    cancelLook();
+    watched.isAsking = false;
+    this.#notify();
+  }
+
+  #patienceWith({ data: address }: LockHolder): AdaptiveTimeout {
+    const patience = this.#patience.get(address) ?? new AdaptiveTimeout();
+    this.#patience.set(address, patience);
+    return patience;
+  }
+
+  #notify(): void {
+    const { failed } = this;
+    if (failed === this.#notified) return;
+    this.#notified = failed;
+    this.options.changed();
+  }
+}

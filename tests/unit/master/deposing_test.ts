@@ -1,0 +1,101 @@
+/** A waiting master takes the lock from one that has failed, long before that one's session expires. */
+
+import { assert, assertEquals, assertRejects } from "@std/assert";
+import { MasterCalls } from "../../../core/node/membership.ts";
+import { KvError } from "../../../core/platform/errors.ts";
+import { MasterWorld } from "./world.ts";
+
+/** An active master, two that wait, a data node and a standby. */
+async function threeMasters(seed: number): Promise<MasterWorld> {
+  const world = new MasterWorld(seed);
+  world.addMaster();
+  world.addNode("a", "data");
+  world.addNode("s", "standby");
+  await world.until(
+    "all are listed",
+    () => world.ring?.nodes.length === 1 && world.ring.standbys.length === 1,
+  );
+  world.addMaster();
+  world.addMaster();
+  await world.runMs(2000);
+  return world;
+}
+
+function isSucceeded({ masters }: MasterWorld): boolean {
+  return masters.slice(1).some(({ program }) => program?.active);
+}
+
+function depositions({ said }: MasterWorld): number {
+  return said.filter((line) => line.includes("deposed the active master")).length;
+}
+
+Deno.test("deposing: a master that is killed, loses power or is paused has a successor within a second", async () => {
+  for (const how of ["process", "power", "pause"] as const) {
+    const world = await threeMasters(1);
+    if (how === "pause") world.masters[0]!.pause();
+    else world.masters[0]!.kill(how);
+    const tookMs = await world.until("another is active", () => isSucceeded(world));
+    assert(tookMs < 1000, `${how}: ${tookMs} ms`);
+    await world.runMs(5000);
+    assertEquals(depositions(world), 1);
+  }
+});
+
+Deno.test("deposing: a deposed master that goes on writes nothing, and waits for the lock again", async () => {
+  const world = await threeMasters(2);
+  const [first, ...others] = world.masters;
+  first!.pause();
+  await world.until("another is active", () => isSucceeded(world));
+  first!.resume();
+  world.addNode("t", "standby");
+  await world.until("t is listed", () => world.ring!.standbys.length === 2);
+  await world.runMs(2000);
+  assert(world.ring!.writer !== first!.program!.address);
+  assertEquals(first!.program!.active, false);
+  for (const other of others) other.kill("process");
+  await world.until("it is active again", () => first!.program!.active);
+});
+
+Deno.test("deposing: the successor has given up on a silent node by the time the coordinator is back", async () => {
+  const world = await threeMasters(3);
+  world.ensemble.outage(true);
+  world.masters[0]!.pause();
+  world.nodes.get("s")!.pause();
+  await world.runMs(1200);
+  world.ensemble.outage(false);
+  await world.until("the lock is broken", () => depositions(world) === 1);
+  const tookMs = await world.until("another is active", () => isSucceeded(world));
+  assert(tookMs < 300, `${tookMs} ms`);
+});
+
+Deno.test("deposing: masters that cannot reach each other do not take the lock in turns", async () => {
+  const world = await threeMasters(4);
+  for (const from of world.masters) {
+    for (const to of world.masters) if (from !== to) world.network.cut(from.name, to.name);
+  }
+  await world.runMs(30_000);
+  assertEquals(depositions(world), 1);
+  assert(isSucceeded(world));
+});
+
+Deno.test("deposing: neither a master that has been replying slowly, nor a pause of the waiting ones, causes it", async () => {
+  const world = await threeMasters(5);
+  const [first, ...others] = world.masters;
+  for (const other of others) other.pause();
+  await world.runMs(1500);
+  for (const other of others) other.resume();
+  for (const delayMs of [200, 700]) {
+    for (const other of others) world.network.slow(first!.name, other.name, delayMs);
+    await world.runMs(5000);
+  }
+  assertEquals(depositions(world), 0);
+});
+
+Deno.test("deposing: an owner stops waiting for the reply of a master that has been replaced", async () => {
+  const world = await threeMasters(6);
+  const a = world.program("a");
+  const calls = new MasterCalls(a.world.transport, a.rings, a.ref, () => true);
+  world.masters[0]!.pause();
+  const error = await assertRejects(() => world.wait(calls.propose([])), KvError);
+  assert(error.message.endsWith("is the active master now"), error.message);
+});
