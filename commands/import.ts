@@ -4,6 +4,7 @@ import { type Entry, Sieve } from "../core/bulk/entry.ts";
 import { BulkPut } from "../core/bulk/put.ts";
 import { loadLibraries } from "./backup/libraries.ts";
 import { keyList, verboseFlag } from "./bulk/options.ts";
+import { withRoom } from "./bulk/room.ts";
 import { Bar } from "./framework/bar.ts";
 import {
   clientFlags,
@@ -113,7 +114,12 @@ async function importLines(context: Context, path: string): Promise<void> {
   };
   const puts = new BulkPut(target.to, new Bar(io, 0));
   try {
-    await puts.run(entriesOf(lines, accept, io));
+    await withRoom(
+      context,
+      target.to.client,
+      { isWhole: false },
+      () => puts.run(entriesOf(lines, accept, io)),
+    );
     if (flags.boolean("replace") && puts.written + skipped.count === 0) {
       throw new UsageError(
         "the input has no keys, as after a failed export, so --replace deletes nothing. " +
@@ -170,7 +176,7 @@ async function importSource(context: Context, source: Source, db: number | undef
   }
   const puts = new BulkPut(target.to, new Bar(io, total));
   await loadLibraries(context, target.to, source.libraries?.() ?? []);
-  try {
+  const write = async () => {
     await puts.run(entries());
     differing.print();
     if (differing.count > 0) io.err(`warning: ${differing.count} keys differ from the source in these ways`);
@@ -182,6 +188,10 @@ async function importSource(context: Context, source: Source, db: number | undef
       );
     }
     await target.extraKeys.settle(puts);
+  };
+  const isWhole = db === undefined && flags.text("prefix") === undefined;
+  try {
+    await withRoom(context, target.to.client, { isWhole, redisBytes: source.redisBytes?.() }, write);
   } catch (error) {
     throw puts.interruptedBy(error, "To finish, run the import again");
   }

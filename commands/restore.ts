@@ -11,6 +11,7 @@ import { clusterLimits, type Limits, limitViolation } from "../core/bulk/limits.
 import { BulkPut } from "../core/bulk/put.ts";
 import { ExtraKeys } from "./bulk/extra_keys.ts";
 import { destinationFor, keyList, verboseFlag } from "./bulk/options.ts";
+import { withRoom } from "./bulk/room.ts";
 import { Bar } from "./framework/bar.ts";
 import { clientFlags, type Command, type Context, ExitCode, flag, UsageError } from "./framework/command.ts";
 import type { Client } from "../core/client/api.ts";
@@ -88,9 +89,11 @@ If FILE is -, the backup comes from standard input. kv copies a pipe into $TMPDI
     using extraKeys = await ExtraKeys.begin(context, to, { prefix: new Uint8Array(), db: undefined });
     const puts = new BulkPut(to, new Bar(io, backup.keys), replaces ? undefined : kept);
     try {
-      const rows = await restoreKeys(context, file, limits, { puts, kept, extraKeys });
-      await extraKeys.settle(puts);
-      if (hasLibraries || rows.length > 0) await restoreLibraries(context, to, rows);
+      await withRoom(context, client, { isWhole: true }, async () => {
+        const rows = await restoreKeys(context, file, limits, { puts, kept, extraKeys });
+        await extraKeys.settle(puts);
+        if (hasLibraries || rows.length > 0) await restoreLibraries(context, to, rows);
+      });
       await restoreUsers(context, client, backup);
     } catch (error) {
       const again = replaces ? "--replace" : "--into-existing";

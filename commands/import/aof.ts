@@ -13,6 +13,7 @@ import { RDB_SIGNATURE, REDIS_SIGNATURE_BYTES } from "../../core/bulk/redis_file
 import { readBinary } from "../../core/platform/bytes.ts";
 import { KvError, messageOf } from "../../core/platform/errors.ts";
 import { systemClock } from "../../core/platform/system.ts";
+import { raiseText } from "../../core/ring/maxmemory.ts";
 
 const CHUNK_BYTES = 256 << 10;
 
@@ -56,6 +57,8 @@ export async function importAof(context: Context, paths: readonly string[]): Pro
     throw new KvError("outcome-unknown", `stopped partway: ${messageOf(cause)}. ${way}`, {}, { cause });
   }
   status.say(`${snapshot?.keys ?? 0} keys were loaded, and ${total} commands replayed`);
+  const raised = raiseText((await client.ring()).maxmemory);
+  if (raised !== undefined) status.warn(raised);
 }
 
 function open(path: string): Deno.FsFile {

@@ -12,6 +12,7 @@ import { type Context, refuseTyped, UsageError } from "../framework/command.ts";
 import { stopSignal } from "../framework/io.ts";
 import { KvError, messageOf } from "../../core/platform/errors.ts";
 import { systemClock } from "../../core/platform/system.ts";
+import { raiseText } from "../../core/ring/maxmemory.ts";
 import { awaitBacklog, Fenced, type Replayer, unfollow } from "../../core/router/replay.ts";
 
 const POLL_MS = 50;
@@ -69,6 +70,8 @@ export async function endFollowing(context: Context): Promise<void> {
   if ((await parts.client.ring()).following !== undefined) await awaitBacklog(parts);
   const last = await unfollow(parts);
   if (last === undefined) return io.err("kv follows nothing");
+  const raised = raiseText((await parts.client.ring()).maxmemory);
+  if (raised !== undefined) io.err(`warning: ${raised}`);
   if (last.isPartial) io.err("warning: the load was unfinished, so keys are missing or incomplete");
   else if (last.error) io.err(`warning: kv may lack the last writes of the source: ${last.error}`);
   else if (last.lagBytes) {

@@ -21,7 +21,7 @@ export function openRdb(path: string, options: SourceOptions): Source | undefine
     return void opened.close();
   }
   const startMs = systemClock.wallMs();
-  let libraries: readonly string[] = [];
+  let finished: RdbReader | undefined;
   async function* read(): AsyncGenerator<SourceKey[]> {
     const reader = new RdbReader(file, options);
     let [expired, stepMs] = [0, systemClock.monotonicMs()];
@@ -37,9 +37,15 @@ export function openRdb(path: string, options: SourceOptions): Source | undefine
       stepMs = systemClock.monotonicMs();
     }
     if (expired > 0) options.warn(`${expired} keys have expired, and are left out`);
-    libraries = reader.libraries;
+    finished = reader;
   }
-  return { inspect: read, read, libraries: () => libraries, [Symbol.dispose]: () => opened.close() };
+  return {
+    inspect: read,
+    read,
+    libraries: () => finished?.libraries ?? [],
+    redisBytes: () => finished?.redisBytes,
+    [Symbol.dispose]: () => opened.close(),
+  };
 }
 
 export function rdbFile(name: string, file: Deno.FsFile): RdbFile {

@@ -9,6 +9,8 @@ export interface Source extends Disposable {
   read(fits: (key: SourceKey) => boolean): AsyncIterable<readonly SourceKey[]>;
   /** The code of its function libraries, once the keys have been inspected. */
   libraries?(): readonly string[];
+  /** The memory that its keys took in Redis, once they have been inspected. Undefined: it is not known. */
+  redisBytes?(): number | undefined;
 }
 
 export interface SourceKey {

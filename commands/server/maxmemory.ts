@@ -1,36 +1,165 @@
-/** Puts the directives `maxmemory` and `maxmemory-policy` into the ring. */
+/** Puts the directives `maxmemory` and `maxmemory-policy` into the ring, where they hold for the whole cluster. */
 
 import type { Plan } from "./plan.ts";
 import type { DataNode } from "../../core/node/data_node.ts";
 import { known } from "../../core/platform/assert.ts";
-import { KvError } from "../../core/platform/errors.ts";
-import type { Clock } from "../../core/platform/ports.ts";
-import { withMaxmemory } from "../../core/ring/maxmemory.ts";
+import { bytesFromText } from "../../core/platform/bytes.ts";
+import { KvError, messageOf } from "../../core/platform/errors.ts";
+import type { World } from "../../core/platform/ports.ts";
+import { readWhole, replaceFileNow } from "../../core/platform/replace_file.ts";
+import { NO_MAXMEMORY, withMaxmemory } from "../../core/ring/maxmemory.ts";
+import { ownerAddress, type Ring } from "../../core/ring/ring.ts";
+import type { SetMaxmemoryRequest } from "../../proto/gen/kv/v1/admin.ts";
+import type { Maxmemory } from "../../proto/gen/kv/v1/ring.ts";
 
+/** Has this machine's directives, as they were when the cluster last took them or passed them over. */
+const RECORD = "declared-maxmemory";
 /** While a cluster starts, the active master may change. */
 const ATTEMPTS = 60;
-const RETRY_MS = 500;
+const POLL_MS = 500;
 
-/** A limit that CONFIG SET alone has made stays. One from directives ends with them, so that nothing is evicted unasked. */
-export async function applyMaxmemory(
-  { conf, places, config, password }: Plan,
+/** A directive that is not given is undefined. */
+export type Declared = Pick<SetMaxmemoryRequest, "bytes" | "policy">;
+
+export interface DirectiveParts extends Pick<World, "clock" | "disk" | "log"> {
+  readonly node: Pick<DataNode, "ring" | "address">;
+  readonly directory: string;
+  readonly isAlone: boolean;
+  readonly set: (change: SetMaxmemoryRequest) => Promise<unknown>;
+}
+
+/** Resolves when the server may serve, with what stops the rest. */
+export function applyMaxmemory(
+  plan: Plan,
   node: DataNode,
-  clock: Clock,
-): Promise<void> {
-  const ring = known(node.ring, "the ring of a node that is ready");
-  const isConfigured = places.has("maxmemory") || places.has("maxmemory-policy");
-  const change = { bytes: conf.maxmemory, policy: conf["maxmemory-policy"], isConfigured };
-  if (!isConfigured && !ring.maxmemory?.isConfigured || withMaxmemory(ring, change) === ring) return;
-  const { connect } = await import("../../core/client/connect.ts");
-  const client = connect(node.address, { ...config, password });
-  using cleanup = new DisposableStack();
-  cleanup.defer(() => client.close());
-  for (let attempt = 1;; attempt++) {
-    try {
-      return void await client.admin.setMaxmemory(change);
-    } catch (error) {
-      if (!(error instanceof KvError) || attempt === ATTEMPTS) throw error;
+  world: World,
+  isAlone: boolean,
+): Promise<() => Promise<void>> {
+  const { conf, places, config, password, directory } = plan;
+  const declared = {
+    bytes: places.has("maxmemory") ? conf.maxmemory : undefined,
+    policy: places.has("maxmemory-policy") ? conf["maxmemory-policy"] : undefined,
+  };
+  const set = async (change: SetMaxmemoryRequest) => {
+    const { connect } = await import("../../core/client/connect.ts");
+    const client = connect(node.address, { ...config, password });
+    await client.admin.setMaxmemory(change).finally(() => client.close());
+  };
+  return new MaxmemoryDirectives(declared, { ...world, node, directory, isAlone, set }).start();
+}
+
+/**
+ * A lone server applies its directives at each start, as Redis does. One of several applies only those that have been
+ * edited, and only once it is the primary. So the restart of a follower changes nothing, and a rolling restart does.
+ */
+export class MaxmemoryDirectives {
+  #isStopped = false;
+
+  constructor(private readonly declared: Declared, private readonly parts: DirectiveParts) {}
+
+  async start(): Promise<() => Promise<void>> {
+    const { isAlone, log } = this.parts;
+    const ring = this.#ring;
+    const change = sparingRaise(isAlone ? this.#all(ring) : this.#edited(ring), ring.maxmemory);
+    if (withMaxmemory(ring, change) === ring) {
+      this.#record();
+      if (!isAlone) this.#warnIfPassedOver(ring);
+    } else if (isAlone || this.#isPrimary) await this.#apply(change);
+    else {
+      log(
+        "info",
+        "the maxmemory directives take effect when this machine becomes the primary; CONFIG SET acts at once",
+      );
+      this.#applyAsPrimary(change, ring.maxmemory).catch((error) =>
+        log("error", "the maxmemory directives were not applied", { error: messageOf(error) })
+      );
     }
-    await clock.sleep(RETRY_MS);
+    return () => {
+      this.#isStopped = true;
+      return Promise.resolve();
+    };
   }
+
+  get #ring(): Ring {
+    return known(this.parts.node.ring, "the ring of a node that is ready");
+  }
+
+  get #isPrimary(): boolean {
+    return ownerAddress(this.#ring, 0) === this.parts.node.address;
+  }
+
+  get #isConfigured(): boolean {
+    return this.declared.bytes !== undefined || this.declared.policy !== undefined;
+  }
+
+  /** A limit that CONFIG SET alone has made stays. One from directives ends with them, so that nothing is evicted unasked. */
+  #all({ maxmemory }: Ring): SetMaxmemoryRequest {
+    if (!this.#isConfigured && !maxmemory?.isConfigured) return {};
+    const { bytes = NO_MAXMEMORY.bytes, policy = NO_MAXMEMORY.policy } = this.declared;
+    return { bytes, policy, isConfigured: this.#isConfigured };
+  }
+
+  #edited(ring: Ring): SetMaxmemoryRequest {
+    const before = this.#recorded();
+    // A machine that joins, or replaces another, may have an old file.
+    if (before === undefined) return ring.maxmemory === undefined ? this.#all(ring) : {};
+    const all = this.#all(ring);
+    const bytes = before.bytes === this.declared.bytes ? undefined : all.bytes;
+    const policy = before.policy === this.declared.policy ? undefined : all.policy;
+    return bytes === undefined && policy === undefined ? {} : { ...all, bytes, policy };
+  }
+
+  /** A change that the cluster gets meanwhile is the newer one, and voids this one. */
+  async #applyAsPrimary(change: SetMaxmemoryRequest, atStart: Maxmemory | undefined): Promise<void> {
+    for (; !this.#isStopped; await this.parts.clock.sleep(POLL_MS)) {
+      if (JSON.stringify(this.#ring.maxmemory) !== JSON.stringify(atStart)) return this.#record();
+      if (this.#isPrimary) return await this.#apply(change);
+    }
+  }
+
+  async #apply(change: SetMaxmemoryRequest): Promise<void> {
+    for (let attempt = 1;; attempt++) {
+      try {
+        await this.parts.set(change);
+        return this.#record();
+      } catch (error) {
+        if (!(error instanceof KvError) || attempt === ATTEMPTS || this.#isStopped) throw error;
+      }
+      await this.parts.clock.sleep(POLL_MS);
+    }
+  }
+
+  #warnIfPassedOver(ring: Ring): void {
+    if (withMaxmemory(ring, sparingRaise(this.declared, ring.maxmemory)) === ring) return;
+    const { bytes, policy } = ring.maxmemory ?? NO_MAXMEMORY;
+    const text =
+      "the cluster keeps its own maxmemory and policy, unlike this machine's directives. CONFIG SET changes them";
+    this.parts.log("warn", text, { bytes, policy });
+  }
+
+  /** Undefined also if the file is damaged. */
+  #recorded(): Declared | undefined {
+    const { disk, directory } = this.parts;
+    const text = new TextDecoder().decode(readWhole(disk, `${directory}/${RECORD}`));
+    const [, bytes, policy] = /^bytes=(\d*) policy=(\S*)\n$/.exec(text) ?? [];
+    if (bytes === undefined) return undefined;
+    return { bytes: bytes === "" ? undefined : Number(bytes), policy: policy || undefined };
+  }
+
+  #record(): void {
+    const { bytes, policy } = this.declared;
+    const before = this.#recorded();
+    if (before !== undefined && before.bytes === bytes && before.policy === policy) return;
+    const text = `bytes=${bytes ?? ""} policy=${policy ?? ""}\n`;
+    replaceFileNow(this.parts.disk, this.parts.directory, RECORD, bytesFromText(text));
+  }
+}
+
+/** A limit that kv has raised for loaded data stays, unless the directive asks for more, or for less than before. */
+function sparingRaise(
+  change: SetMaxmemoryRequest,
+  { bytes, raisedFrom }: Maxmemory = NO_MAXMEMORY,
+): SetMaxmemoryRequest {
+  if (change.bytes === undefined || raisedFrom === undefined) return change;
+  return raisedFrom <= change.bytes && change.bytes <= bytes ? { ...change, bytes: undefined } : change;
 }

@@ -99,8 +99,9 @@ async function start(
   // Otherwise the master would see its only node fail.
   if (machine.isAlone) started.add(() => master.stop());
   started.nodes.set(node.address, world.transport);
+  // The load must know the limit, to raise it if the data need that.
+  started.add(await applyMaxmemory(plan, node, world, machine.isAlone));
   if (redisData !== undefined) await loadRedisData(plan, redisData, node.address);
-  await applyMaxmemory(plan, node, world.clock);
   await users.apply(node.address, machine.isAlone);
   if (users.leavesOwnPortOpen) {
     io.err(`warning: kv's own port, ${node.address}, asks for no user. Guard it with requirepass or --tls`);

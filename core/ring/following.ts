@@ -1,12 +1,16 @@
 /** Whether the cluster is a replica of a Redis. It is in the ring, since every owner acts on it. */
 
+import { limitThatFits, raisedTo, withMaxmemory } from "./maxmemory.ts";
 import { LARGE_LEVEL, type Ring } from "./ring.ts";
 import type { SetFollowingRequest } from "../../proto/gen/kv/v1/admin.ts";
 
 export const OTHER_WRITER = "another process has changed what the cluster follows";
 
 /** Returns a string if the change is refused. A repeated request changes nothing. */
-export function withFollowing(ring: Ring, { following, replaces }: SetFollowingRequest): Ring | string {
+export function withFollowing(
+  ring: Ring,
+  { following, replaces, usedBytes }: SetFollowingRequest,
+): Ring | string {
   const before = ring.following;
   if (ring.level < LARGE_LEVEL) {
     return "following a Redis needs every server to run this version: finish the upgrade (see kv status)";
@@ -14,5 +18,8 @@ export function withFollowing(ring: Ring, { following, replaces }: SetFollowingR
   if (following?.writer === "") return "the writer has no ID";
   if (following?.writer === before?.writer) return ring;
   if (replaces !== (before?.writer ?? "")) return OTHER_WRITER;
-  return { ...ring, following };
+  if (usedBytes === undefined || ring.maxmemory === undefined) return { ...ring, following };
+  // The source has evicted what it had to, and eviction resumes with this ring.
+  const maxmemory = raisedTo(ring.maxmemory, limitThatFits(ring.maxmemory, usedBytes));
+  return withMaxmemory({ ...ring, following }, maxmemory);
 }

@@ -1,6 +1,7 @@
 /** Redis' `maxmemory` and its policy. They are in the ring, since they hold for the whole cluster. */
 
-import { LARGE_LEVEL, type Ring } from "./ring.ts";
+import { LARGE_LEVEL, RAISED_MAXMEMORY_LEVEL, type Ring } from "./ring.ts";
+import { size } from "../platform/quantities.ts";
 import type { SetMaxmemoryRequest } from "../../proto/gen/kv/v1/admin.ts";
 import type { Maxmemory } from "../../proto/gen/kv/v1/ring.ts";
 
@@ -36,9 +37,45 @@ export function withMaxmemory(ring: Ring, change: SetMaxmemoryRequest): Ring | s
   const before = ring.maxmemory ?? NO_MAXMEMORY;
   const { bytes = before.bytes, policy = before.policy, isConfigured = before.isConfigured } = change;
   if (!POLICIES.has(policy)) return `the policy must be one of ${[...POLICIES.keys()].join(", ")}`;
-  if (bytes === before.bytes && policy === before.policy && !isConfigured === !before.isConfigured) {
-    return ring;
-  }
-  if (ring.level >= LARGE_LEVEL) return { ...ring, maxmemory: { bytes, policy, isConfigured } };
+  const raised = change.bytes === undefined ? before.raisedFrom : change.raisedFrom;
+  const raisedFrom = ring.level >= RAISED_MAXMEMORY_LEVEL ? raised : undefined;
+  const isSameLimit = bytes === before.bytes && raisedFrom === before.raisedFrom;
+  if (isSameLimit && policy === before.policy && !isConfigured === !before.isConfigured) return ring;
+  if (ring.level >= LARGE_LEVEL) return { ...ring, maxmemory: { bytes, policy, isConfigured, raisedFrom } };
   return "maxmemory needs every server to run this version: finish the upgrade (see kv status)";
+}
+
+/** Loaded data take at most this share of a limit that was raised for them. */
+const LOADED_SHARE = 0.9;
+/** The memory that Redis reports has buffers that it does not count against its limit. Up to this share, its data fitted. */
+const FITTED_SHARE_MAX = 1.1;
+
+/**
+ * The limit that loaded data need; 0 if the present one will do. If they took `redisBytes` in Redis, they get the same
+ * share of the new limit as they had there. So data that were far above the user's limit stay above it.
+ */
+export function limitThatFits(
+  { bytes, raisedFrom = bytes }: Maxmemory,
+  usedBytes: number,
+  redisBytes?: number,
+): number {
+  if (bytes === 0) return 0;
+  if (redisBytes === undefined) return usedBytes < bytes ? 0 : Math.ceil(usedBytes / LOADED_SHARE);
+  if (usedBytes < bytes && (usedBytes < LOADED_SHARE * bytes || usedBytes <= redisBytes)) return 0;
+  const inRedis = redisBytes / raisedFrom;
+  const share = inRedis > FITTED_SHARE_MAX ? inRedis : Math.min(inRedis, LOADED_SHARE);
+  return Math.min(Math.ceil(usedBytes / share), Number.MAX_SAFE_INTEGER);
+}
+
+/** It never lowers the limit. */
+export function raisedTo(setting: Maxmemory, bytes: number): Maxmemory {
+  if (bytes <= setting.bytes) return setting;
+  return { ...setting, bytes, raisedFrom: setting.raisedFrom ?? setting.bytes };
+}
+
+/** Tells the user of a raised limit. Undefined if it is the user's own. */
+export function raiseText({ bytes, raisedFrom }: Maxmemory = NO_MAXMEMORY): string | undefined {
+  if (raisedFrom === undefined || bytes === 0) return undefined;
+  return `maxmemory is raised from ${size(raisedFrom)} to ${size(bytes)}, so that the loaded keys fit: ` +
+    "kv counts their bytes differently from Redis. That outlasts restarts, until CONFIG SET changes it";
 }

@@ -2,6 +2,7 @@
 
 import type { Backend } from "./backend.ts";
 import { ReplyError } from "./calls.ts";
+import { usedBytesOf } from "./maxmemory.ts";
 import type { Client } from "../client/api.ts";
 import type { Args } from "../keyspace/redis/command.ts";
 import { CommandError } from "../keyspace/redis/reply.ts";
@@ -117,8 +118,10 @@ export class Replayer {
 
   /** Resolves when all owners take the writes of clients. */
   async end(): Promise<void> {
+    const { maxmemory } = await this.parts.client.ring();
+    const usedBytes = maxmemory?.bytes ? await usedBytesOf(this.parts) : undefined;
     await this.#swap("", 0, []);
-    await changeRing(this.parts, { replaces: this.#writer });
+    await changeRing(this.parts, { replaces: this.#writer, usedBytes });
   }
 
   async #swap(checkpoint: string, db: number, calls: readonly Args[]): Promise<void> {

@@ -127,7 +127,7 @@ Deno.test("maxmemory: directives and CONFIG SET bound a cache, which a small bud
   };
   await write();
   assertMatch((await subscriber.next()).items![2]!.text!, /^\d+k+$/);
-  await server.replies("INFO", /used_memory:4\d{5} .*maxmemory_policy:allkeys-lru .*evicted_keys:44\d\d /s);
+  await server.replies("INFO", /used_memory:51\d{4} .*maxmemory_policy:allkeys-lru .*evicted_keys:44\d\d /s);
   assertEquals(await server.ask("CONFIG SET maxmemory 1gb"), "+OK");
   await write();
 

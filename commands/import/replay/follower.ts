@@ -11,6 +11,7 @@ import { ScratchFile } from "../../../core/bulk/scratch_file.ts";
 import { openNameless } from "../../../core/platform/disk.ts";
 import { KvError, messageOf } from "../../../core/platform/errors.ts";
 import { systemClock } from "../../../core/platform/system.ts";
+import { fitMaxmemory } from "../../../core/router/maxmemory.ts";
 import { Fenced, isOutage, type Position, type Replayer } from "../../../core/router/replay.ts";
 
 const RETRY_MS = 1000;
@@ -115,7 +116,22 @@ export class Follower {
     }
     await loadSnapshot(replayer, snapshot, pulseOf("loading", snapshot.keys));
     status.say(`${snapshot.keys} keys were loaded`);
+    await this.#fitMaxmemory(snapshot.reader.redisBytes);
     return { ...position, db: snapshot.reader.streamDb };
+  }
+
+  /** Only now is it known what the data took in Redis. Whatever comes later gets its room when the following ends. */
+  async #fitMaxmemory(redisBytes: number | undefined): Promise<void> {
+    const { replayer: { parts }, status } = this.options;
+    const { maxmemory } = await parts.client.ring();
+    if (!maxmemory?.bytes) return;
+    try {
+      const said = await fitMaxmemory(parts, maxmemory, redisBytes);
+      if (said !== undefined) status.warn(said);
+    } catch (error) {
+      if (!(error instanceof KvError)) throw error;
+      status.warn(`maxmemory is not checked until the following ends: ${error.message}`);
+    }
   }
 
   async #stream(link: Link, log: CommandLog, start: Position): Promise<never> {

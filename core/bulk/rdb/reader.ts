@@ -47,6 +47,8 @@ export class RdbReader {
   readonly libraries: string[] = [];
   /** The database in which the replication stream behind this snapshot begins. */
   streamDb = 0;
+  /** The memory that the server used when it wrote the file, if the file says so. */
+  redisBytes: number | undefined;
   readonly #input: Input;
   #libraryBytes = 0;
   #space = 0;
@@ -149,6 +151,7 @@ export class RdbReader {
   #note(property: string, value: string): void {
     const { file: { name }, warnings } = this;
     if (property === "repl-stream-db") this.streamDb = Math.max(0, Number(value) || 0);
+    if (property === "used-mem" && /^[1-9]\d*$/.test(value)) this.redisBytes = Number(value);
     if (property === "slot-info") {
       warnings.warnOfMissedKeys(`${name} has the keys of only one shard of a cluster`);
     }

@@ -1,24 +1,28 @@
 /** Keeps the cluster's data within `maxmemory`: decides how much this node evicts, and when it refuses. See README.md. */
 
 import { KvError } from "../../platform/errors.ts";
-import type { Cancel, Services, Transport } from "../../platform/ports.ts";
-import { type EvictionPolicy, NO_MAXMEMORY, POLICIES } from "../../ring/maxmemory.ts";
+import type { Cancel, Log, Services, Transport } from "../../platform/ports.ts";
+import { type EvictionPolicy, NO_MAXMEMORY, POLICIES, raiseText } from "../../ring/maxmemory.ts";
 import type { Ring } from "../../ring/ring.ts";
 import { databases } from "../../rpc/messages.ts";
 import { ROW_COST_BYTES } from "../../storage/entries/key_index.ts";
 import { GarbageMeter } from "./garbage_meter.ts";
 import { OtherOwners } from "./other_owners.ts";
+import { quotaOf } from "./quota.ts";
 import { Evictor, type EvictorParts } from "./evictor.ts";
 import type { UsageReply } from "../../../proto/gen/kv/v1/databases.ts";
 
-/** Eviction keeps the data at this share of `maxmemory`. The rest is for writes that come before the next round. */
-const TARGET_SHARE = 0.97;
-/** And a node at this share of its own budget, which is below its warning. */
+/** Eviction also keeps a node at this share of its own memory budget, which is below its warning. */
 const BUDGET_SHARE = 0.88;
 /** Without writes, the other owners are asked this often. */
 const IDLE_POLL_MS = 500;
 /** The pause after a round that has evicted nothing, if that has not taken long. */
 const RETRY_MS = 20;
+
+const AT_MAXMEMORY = "keys are being evicted, because the data have reached maxmemory";
+const AT_BUDGET =
+  "keys are being evicted below maxmemory, because this node's memory budget is nearly used up; " +
+  "add memory (memoryBytesMax) to keep more";
 
 /** Without `maxmemory` it runs no timer, and costs a commit one comparison. */
 export class Eviction {
@@ -32,10 +36,12 @@ export class Eviction {
   #fallsShort = false;
   /** Undefined when it is outdated. */
   #share: number | undefined;
+  /** The reasons for evictions that have been logged since the setting changed. */
+  readonly #logged = new Set<string>();
   #isRunning = false;
   #cancelPoll: Cancel | undefined;
 
-  constructor(private readonly parts: EvictorParts & { readonly transport: Transport }) {
+  constructor(private readonly parts: EvictorParts & { readonly transport: Transport; readonly log: Log }) {
     this.#others = new OtherOwners(parts, parts.ownership, () => this.#wake());
     this.#meter = new GarbageMeter(parts.engine);
     this.#evictor = new Evictor(parts, this.#meter);
@@ -53,9 +59,7 @@ export class Eviction {
   /** The share of `maxmemory` that cannot be evicted, with one more row. Writes are refused by it. */
   get share(): number {
     if (this.#setting.bytes === 0) return 0;
-    this.#share ??=
-      (ROW_COST_BYTES + this.#others.usage.exhaustedBytes + (this.#isExhausted ? this.usedBytes : 0)) /
-      this.#setting.bytes;
+    this.#share ??= (ROW_COST_BYTES + this.#exhaustedBytes) / this.#setting.bytes;
     if (this.#share >= 1) this.#others.poll(this.parts.ownership.ring!);
     return this.#share;
   }
@@ -72,6 +76,7 @@ export class Eviction {
       this.#fallsShort = false;
       this.#garbageBytes = new Map();
       this.#others.forget();
+      this.#logSetting();
       this.#cancelPoll?.();
       this.#cancelPoll = maxmemory.bytes > 0
         ? this.parts.clock.every(IDLE_POLL_MS, () => this.consider())
@@ -113,30 +118,85 @@ export class Eviction {
 
   /** Returns whether another step is due. */
   async #step(): Promise<boolean> {
-    const { engine, ownership: { owners }, clock } = this.parts, policy = this.#policy;
-    const storedBytes = this.#sum((slot) => engine.slot(slot).usedBytes), quota = this.#quota(storedBytes);
-    const garbage = this.#meter.survey(owners.keys(), storedBytes - quota);
-    if (garbage === undefined) return await clock.sleep(0), true;
-    this.#garbageBytes = garbage;
-    const excess = this.usedBytes - quota;
-    if (excess <= 0 || policy === undefined || this.#eligibleKeys === 0) return this.#fallsShort = false;
-    const keys = Math.ceil(this.#sum((slot) => engine.slot(slot).keys) * excess / storedBytes);
-    const { evictedKeys } = this, startMs = clock.monotonicMs();
-    this.#fallsShort = await this.#evictor.round(policy, excess, keys);
-    if (this.evictedKeys === evictedKeys) {
-      await clock.sleep(Math.max(RETRY_MS, clock.monotonicMs() - startMs));
+    const { engine, clock } = this.parts;
+    if (!this.#measureGarbage()) {
+      await clock.sleep(0);
+      return true;
     }
+    const excess = await this.#confirmedExcess();
+    const policy = this.#policy;
+    if (excess <= 0 || policy === undefined) return this.#fallsShort = false;
+    const keys = Math.ceil(
+      this.#sum((slot) => engine.slot(slot).keys) * excess / Math.max(excess, this.#storedBytes),
+    );
+    const reason = this.#budgetQuota < this.#maxmemoryQuota ? AT_BUDGET : AT_MAXMEMORY;
+    const { evictedKeys } = this;
+    const startMs = clock.monotonicMs();
+    this.#fallsShort = await this.#evictor.round(policy, excess, keys);
+    if (this.evictedKeys > evictedKeys) this.#logEviction(reason);
+    else await clock.sleep(Math.max(RETRY_MS, clock.monotonicMs() - startMs));
     return true;
   }
 
-  /** What this node may keep: all that the others leave, and at least its slots' part of what eviction can reach. */
-  #quota(storedBytes: number): number {
-    const { engine: { memory, options }, ownership: { owners } } = this.parts;
-    const target = TARGET_SHARE * this.#setting.bytes,
-      { bytes, exhaustedBytes, exhaustedSlots } = this.#others.usage;
-    const fair = (target - exhaustedBytes) * owners.size / Math.max(1, options.settings.msn - exhaustedSlots);
-    const budgeted = storedBytes + BUDGET_SHARE * memory.bytesMax - memory.usedBytes;
-    return Math.max(0, Math.min(Math.max(fair, target - bytes), budgeted));
+  /** False: it needs another turn. */
+  #measureGarbage(): boolean {
+    const garbage = this.#meter.survey(this.parts.ownership.owners.keys(), this.#storedBytes - this.#quota);
+    if (garbage === undefined) return false;
+    this.#garbageBytes = garbage;
+    return true;
+  }
+
+  /** What to evict now. The other owners are asked first, since deletes there may have made room. */
+  async #confirmedExcess(): Promise<number> {
+    const { ownership } = this.parts;
+    const { usedBytes } = this;
+    if (usedBytes <= this.#quota || this.#eligibleKeys === 0) return 0;
+    if (ownership.owners.size < ownership.ring!.slots.length) {
+      await this.#others.refresh(ownership.ring!);
+      while (!this.#measureGarbage()) await this.parts.clock.sleep(0);
+    }
+    // Writes that have come since may have found room that the others have not reported yet.
+    return this.#setting.bytes === 0 ? 0 : Math.min(usedBytes, this.usedBytes) - this.#quota;
+  }
+
+  /** What this node may keep. */
+  get #quota(): number {
+    return Math.max(0, Math.min(this.#maxmemoryQuota, this.#budgetQuota));
+  }
+
+  get #maxmemoryQuota(): number {
+    return quotaOf(this.#setting.bytes, this.parts.ownership.owners.size, this.#others.usage);
+  }
+
+  get #budgetQuota(): number {
+    const { memory } = this.parts.engine;
+    return this.#storedBytes + BUDGET_SHARE * memory.bytesMax - memory.usedBytes;
+  }
+
+  /** With garbage. */
+  get #storedBytes(): number {
+    return this.#sum((slot) => this.parts.engine.slot(slot).usedBytes);
+  }
+
+  /** Of all owners that can free no more. */
+  get #exhaustedBytes(): number {
+    const others = this.#others.usage.filter(({ isExhausted }) => isExhausted);
+    return others.reduce((sum, { bytes }) => sum + bytes, this.#isExhausted ? this.usedBytes : 0);
+  }
+
+  #logSetting(): void {
+    const { bytes, policy } = this.#setting;
+    const raised = raiseText(this.#setting);
+    this.#logged.clear();
+    if (raised !== undefined) this.parts.log("warn", raised, { policy });
+    else if (bytes > 0) this.parts.log("info", "maxmemory is in force", { bytes, policy });
+  }
+
+  #logEviction(reason: string): void {
+    if (this.#logged.has(reason)) return;
+    this.#logged.add(reason);
+    const { bytes, policy } = this.#setting;
+    this.parts.log("warn", `${reason}. INFO counts further evictions`, { maxmemory: bytes, policy });
   }
 
   get #policy(): EvictionPolicy | undefined {

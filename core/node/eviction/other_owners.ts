@@ -5,21 +5,26 @@ import { RPC_TIMEOUT_MS } from "../../platform/timing.ts";
 import type { Ownership } from "../../replication/ownership.ts";
 import { ownerAddress, type Ring } from "../../ring/ring.ts";
 import { databases } from "../../rpc/messages.ts";
+import type { UsageReply } from "../../../proto/gen/kv/v1/databases.ts";
 
 /** An owner is asked at most this often. */
 const POLL_MS = 50;
+/** Eviction waits this long for an owner that does not reply. */
+const PATIENCE_MS = 250;
 
-export interface OthersUsage {
+/** What one owner has last reported, of the slots that this node does not own. */
+export interface OwnerUsage {
   bytes: number;
-  /** The part of owners that can free no more. */
-  exhaustedBytes: number;
-  exhaustedSlots: number;
+  slots: number;
+  /** It can free no more. */
+  readonly isExhausted: boolean;
 }
 
 /** A slot whose owner does not reply keeps its last figure. */
 export class OtherOwners {
-  readonly #slots = new Map<number, { readonly bytes: number; readonly isExhausted: boolean }>();
-  readonly #asking = new Set<string>();
+  readonly #slots = new Map<number, { readonly bytes: number; readonly reply: UsageReply }>();
+  /** The calls in flight, by address. */
+  readonly #asking = new Map<string, Promise<void>>();
   #polledMs = -Infinity;
 
   constructor(
@@ -28,16 +33,16 @@ export class OtherOwners {
     private readonly changed: () => void,
   ) {}
 
-  get usage(): OthersUsage {
-    const sum = { bytes: 0, exhaustedBytes: 0, exhaustedSlots: 0 };
-    for (const [slot, { bytes, isExhausted }] of this.#slots) {
+  get usage(): OwnerUsage[] {
+    const byReply = new Map<UsageReply, OwnerUsage>();
+    for (const [slot, { bytes, reply }] of this.#slots) {
       if (this.ownership.owners.has(slot)) continue;
+      const sum = byReply.get(reply) ?? { bytes: 0, slots: 0, isExhausted: reply.isExhausted };
       sum.bytes += bytes;
-      if (!isExhausted) continue;
-      sum.exhaustedBytes += bytes;
-      sum.exhaustedSlots++;
+      sum.slots++;
+      byReply.set(reply, sum);
     }
-    return sum;
+    return [...byReply.values()];
   }
 
   poll(ring: Ring): void {
@@ -46,8 +51,19 @@ export class OtherOwners {
     this.#polledMs = nowMs;
     for (const slot of ring.slots.keys()) {
       if (owners.has(slot)) this.#slots.delete(slot);
-      else void this.#ask(ownerAddress(ring, slot));
+      else this.#ask(ownerAddress(ring, slot));
     }
+  }
+
+  /** Resolves when the owners have been asked anew, and have replied or are late. */
+  async refresh(ring: Ring): Promise<void> {
+    const { clock } = this.world;
+    await clock.sleep(Math.max(0, Math.ceil(this.#polledMs + POLL_MS - clock.monotonicMs())));
+    this.poll(ring);
+    const late = Promise.withResolvers<void>();
+    const cancel = clock.after(PATIENCE_MS, late.resolve);
+    await Promise.race([Promise.all(this.#asking.values()), late.promise]);
+    cancel();
   }
 
   /** Figures from before a change of the setting may be of any age. */
@@ -56,16 +72,16 @@ export class OtherOwners {
     this.#polledMs = -Infinity;
   }
 
-  async #ask(address: string | undefined): Promise<void> {
-    if (address === undefined || this.#asking.has(address)) return;
-    this.#asking.add(address);
+  #ask(address: string | undefined): void {
+    if (address !== undefined && !this.#asking.has(address)) this.#asking.set(address, this.#fetch(address));
+  }
+
+  async #fetch(address: string): Promise<void> {
     const reply = await this.world.transport.call(address, databases.usage, {}, RPC_TIMEOUT_MS).catch(() =>
       undefined
     );
     this.#asking.delete(address);
-    reply?.slots.forEach((slot, i) =>
-      this.#slots.set(slot, { bytes: reply.bytes[i]!, isExhausted: reply.isExhausted })
-    );
+    reply?.slots.forEach((slot, i) => this.#slots.set(slot, { bytes: reply.bytes[i]!, reply }));
     this.changed();
   }
 }

@@ -2,7 +2,7 @@
 
 import { type Mutant, mutantsOf } from "./mutant.ts";
 
-export const EVICTION_MUTANTS: readonly Mutant[] = mutantsOf("core", {
+const EVICTING = mutantsOf("core", {
   test: "tests/unit/node/eviction_test.ts",
 }, [
   [
@@ -48,4 +48,68 @@ export const EVICTION_MUTANTS: readonly Mutant[] = mutantsOf("core", {
     "",
     "the follower runs out of memory",
   ],
+  [
+    "eviction begins below the limit",
+    "node/eviction/eviction.ts",
+    "quotaOf(this.#setting.bytes,",
+    "quotaOf(0.97 * this.#setting.bytes,",
+    "a lock vanishes while there is room",
+  ],
+  [
+    "a node evicts by outdated figures of the others",
+    "node/eviction/eviction.ts",
+    "await this.#others.refresh(ownership.ring!);",
+    "",
+    "a key vanishes while there is room",
+  ],
+  [
+    "the first eviction is not logged",
+    "node/eviction/eviction.ts",
+    "this.#logEviction(reason);",
+    "this.#logged.add(reason);",
+    "nobody knows where the keys went",
+  ],
 ]);
+
+const DIRECTIVES = mutantsOf("commands/server", { test: "tests/unit/commands/maxmemory_test.ts" }, [
+  [
+    "a peer applies unchanged directives",
+    "maxmemory.ts",
+    "isAlone ? this.#all(ring) : this.#edited(ring)",
+    "this.#all(ring)",
+    "a restart undoes CONFIG SET",
+  ],
+  [
+    "a follower applies its directives",
+    "maxmemory.ts",
+    "isAlone || this.#isPrimary",
+    "true",
+    "its restart evicts the cluster's keys",
+  ],
+  [
+    "a restart lowers a raised limit",
+    "maxmemory.ts",
+    "raisedFrom <= change.bytes &&",
+    "false &&",
+    "the loaded keys are evicted",
+  ],
+]);
+
+const LOADS = mutantsOf(".", { test: "tests/e2e/maxmemory_test.ts" }, [
+  [
+    "a load keeps the limit",
+    "core/router/maxmemory.ts",
+    "raisedTo(setting, needed)",
+    "raisedTo(setting, 0 * needed)",
+    "keys that fitted Redis are evicted",
+  ],
+  [
+    "the end of a following keeps the limit",
+    "core/router/replay.ts",
+    "this.#writer, usedBytes }",
+    "this.#writer }",
+    "keys that fitted Redis are evicted",
+  ],
+]);
+
+export const EVICTION_MUTANTS: readonly Mutant[] = [...EVICTING, ...DIRECTIVES, ...LOADS];

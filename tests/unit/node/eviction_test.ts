@@ -3,6 +3,7 @@
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { sha1Hex } from "../../../core/platform/sha1.ts";
 import { resetScripting } from "../../../core/keyspace/redis/scripting/runtime.ts";
+import { quotaOf } from "../../../core/node/eviction/quota.ts";
 import { parseMemory } from "../../../core/ring/maxmemory.ts";
 import { world } from "../router/world.ts";
 
@@ -17,8 +18,11 @@ async function cache(msn: number, policy: string, bytes = LIMIT) {
     await stage.pass(1000);
   };
   await limit(bytes);
+  const usedBytes = async () =>
+    (await run(client.databases.usage())).flatMap(({ bytes }) => bytes).reduce((a, b) => a + b);
   return {
     ...base,
+    usedBytes,
     limit,
     /** Returns the distinct replies. */
     async fill(prefix: string, count: number, options = "") {
@@ -30,9 +34,7 @@ async function cache(msn: number, policy: string, bytes = LIMIT) {
       Number(await call(`EXISTS ${keysOf(prefix, count).join(" ")}`)),
     async assertAtLimit(leastShare = 0.9) {
       await stage.pass(1500);
-      const used = (await run(client.databases.usage())).flatMap(({ bytes }) => bytes).reduce((a, b) =>
-        a + b
-      );
+      const used = await usedBytes();
       assert(used <= LIMIT && used >= leastShare * LIMIT, `${used} bytes are used`);
       assertEquals(stage.cluster.violations, []);
     },
@@ -68,6 +70,22 @@ for (const msn of [1, 13]) {
     assertEquals([await left("kept", 60), await left("soon", 300)], [60, 0]);
   });
 
+  Deno.test(`eviction: nothing goes below the limit, and the first eviction is logged: ${msn} slots`, async () => {
+    const { call, fill, limit, stage, usedBytes } = await cache(msn, "volatile-lru", 0);
+    const logged = () =>
+      [...stage.cluster.counts].filter(([text]) => text.includes("are being evicted")).map(([, n]) => n);
+    await fill("kept", 100);
+    await limit(await usedBytes() + 200);
+    assertEquals(await call("SET lock 1 EX 600"), "OK");
+    await stage.pass(2000);
+    assertEquals([await call("EXISTS lock"), logged()], ["1", []]);
+    for (let i = 0; i < 3; i++) {
+      await call(`SET lock ${VALUE} EX 600`);
+      await stage.pass(2000);
+    }
+    assertEquals([await call("EXISTS lock"), logged()], ["0", [1]]);
+  });
+
   Deno.test(`eviction: noeviction refuses, and one key may take all of the limit: ${msn} slots`, async () => {
     const { call, fill, stage } = await cache(msn, "noeviction");
     let length = 0;
@@ -80,6 +98,25 @@ for (const msn of [1, 13]) {
     assertEquals(await fill("key", 20), "OK");
   });
 }
+
+Deno.test("eviction: a delete at one owner makes room at another, at once", async () => {
+  const { call, limit, stage, usedBytes } = await cache(13, "allkeys-lru", 0);
+  const there = keysOf("key", 50).find((key) => stage.ownerOf(key) !== stage.ownerOf("here"))!;
+  await call(`SET ${there} ${VALUE}`);
+  await limit(await usedBytes() + 100);
+  await call(`DEL ${there}`);
+  await call(`SET here ${VALUE}`);
+  await stage.pass(2000);
+  assertEquals(await call("EXISTS here"), "1");
+});
+
+Deno.test("eviction: owners that evict at the same time free only the excess", () => {
+  const other = (bytes: number, isExhausted = false) => ({ bytes, slots: 1, isExhausted });
+  assertEquals(quotaOf(100, 1, [other(60), other(0)]), 50);
+  assertEquals(quotaOf(100, 1, [other(50), other(0)]), 50);
+  assertEquals(quotaOf(100, 1, [other(10), other(20)]), 70);
+  assertEquals(quotaOf(100, 3, [other(60, true), other(90)]), 30);
+});
 
 Deno.test("eviction: at the limit, only a script or function with allow-oom adds data", async () => {
   await resetScripting();

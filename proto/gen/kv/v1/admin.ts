@@ -134,7 +134,11 @@ export interface AcceptRingRequest {
 export interface SetMaxmemoryRequest {
   bytes?: number | undefined;
   policy?: string | undefined;
-  isConfigured?: boolean | undefined;
+  isConfigured?:
+    | boolean
+    | undefined;
+  /** It belongs to `bytes`: a new limit without it is the user's own. */
+  raisedFrom?: number | undefined;
 }
 
 export interface SetKeyspaceEventsRequest {
@@ -148,6 +152,8 @@ export interface SetFollowingRequest {
     | undefined;
   /** The request is refused unless this is the present writer. Empty: there is none. */
   replaces: string;
+  /** When the following ends: what the data count against maxmemory. A lower limit is raised in the same step. */
+  usedBytes?: number | undefined;
 }
 
 function createBaseDrainRequest(): DrainRequest {
@@ -1024,7 +1030,7 @@ export const AcceptRingRequest = {
 };
 
 function createBaseSetMaxmemoryRequest(): SetMaxmemoryRequest {
-  return { bytes: undefined, policy: undefined, isConfigured: undefined };
+  return { bytes: undefined, policy: undefined, isConfigured: undefined, raisedFrom: undefined };
 }
 
 export const SetMaxmemoryRequest = {
@@ -1037,6 +1043,9 @@ export const SetMaxmemoryRequest = {
     }
     if (message.isConfigured !== undefined) {
       writer.uint32(24).bool(message.isConfigured);
+    }
+    if (message.raisedFrom !== undefined) {
+      writer.uint32(32).uint64(message.raisedFrom);
     }
     return writer;
   },
@@ -1068,6 +1077,13 @@ export const SetMaxmemoryRequest = {
           }
 
           message.isConfigured = reader.bool();
+          continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+
+          message.raisedFrom = reader.uint64();
           continue;
       }
       reader.skip(tag);
@@ -1112,7 +1128,7 @@ export const SetKeyspaceEventsRequest = {
 };
 
 function createBaseSetFollowingRequest(): SetFollowingRequest {
-  return { following: undefined, replaces: "" };
+  return { following: undefined, replaces: "", usedBytes: undefined };
 }
 
 export const SetFollowingRequest = {
@@ -1122,6 +1138,9 @@ export const SetFollowingRequest = {
     }
     if (message.replaces !== "") {
       writer.uint32(18).string(message.replaces);
+    }
+    if (message.usedBytes !== undefined) {
+      writer.uint32(24).uint64(message.usedBytes);
     }
     return writer;
   },
@@ -1146,6 +1165,13 @@ export const SetFollowingRequest = {
           }
 
           message.replaces = reader.string();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+
+          message.usedBytes = reader.uint64();
           continue;
       }
       reader.skip(tag);

@@ -229,7 +229,14 @@ export interface Maxmemory {
   /** As Redis names it, such as allkeys-lru. */
   policy: string;
   /** Directives of `kv server` have set it, so it ends when they are removed. */
-  isConfigured?: boolean | undefined;
+  isConfigured?:
+    | boolean
+    | undefined;
+  /**
+   * From level 5 on: the limit that the user has set, if kv has raised it for loaded data. With `bytes` of 0, the load
+   * is unfinished.
+   */
+  raisedFrom?: number | undefined;
 }
 
 /** The cluster is a replica of a Redis: it refuses the writes of clients, and neither expires nor evicts keys. */
@@ -1609,7 +1616,7 @@ export const Ring = {
 };
 
 function createBaseMaxmemory(): Maxmemory {
-  return { bytes: 0, policy: "", isConfigured: undefined };
+  return { bytes: 0, policy: "", isConfigured: undefined, raisedFrom: undefined };
 }
 
 export const Maxmemory = {
@@ -1622,6 +1629,9 @@ export const Maxmemory = {
     }
     if (message.isConfigured !== undefined) {
       writer.uint32(24).bool(message.isConfigured);
+    }
+    if (message.raisedFrom !== undefined) {
+      writer.uint32(32).uint64(message.raisedFrom);
     }
     return writer;
   },
@@ -1654,6 +1664,13 @@ export const Maxmemory = {
 
           message.isConfigured = reader.bool();
           continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+
+          message.raisedFrom = reader.uint64();
+          continue;
       }
       reader.skip(tag);
     }
@@ -1666,6 +1683,7 @@ export const Maxmemory = {
       bytes: isSet(object.bytes) ? globalThis.Number(object.bytes) : 0,
       policy: isSet(object.policy) ? globalThis.String(object.policy) : "",
       isConfigured: isSet(object.isConfigured) ? globalThis.Boolean(object.isConfigured) : undefined,
+      raisedFrom: isSet(object.raisedFrom) ? globalThis.Number(object.raisedFrom) : undefined,
     };
   },
 
@@ -1679,6 +1697,9 @@ export const Maxmemory = {
     }
     if (message.isConfigured !== undefined) {
       obj.isConfigured = message.isConfigured;
+    }
+    if (message.raisedFrom !== undefined) {
+      obj.raisedFrom = Math.round(message.raisedFrom);
     }
     return obj;
   },

@@ -1,0 +1,69 @@
+/** What `maxmemory` does to an import or a restore. */
+
+import type { Context } from "../framework/command.ts";
+import type { Client } from "../../core/client/api.ts";
+import { KvError } from "../../core/platform/errors.ts";
+import { systemClock } from "../../core/platform/system.ts";
+import { NO_MAXMEMORY } from "../../core/ring/maxmemory.ts";
+import { fitMaxmemory, usedBytesOf } from "../../core/router/maxmemory.ts";
+
+export interface Load {
+  /** It brings all data of a Redis or of a backup, which have fitted the limit there. */
+  readonly isWhole: boolean;
+  /** The memory that they took in Redis, if that is known. */
+  readonly redisBytes?: number | undefined;
+}
+
+/**
+ * Runs `write`. If its keys will be all that the cluster has, the limit is lifted meanwhile, and afterwards raised as
+ * far as they need. Keys that join others are subject to the limit like any write, but evictions are reported.
+ */
+export async function withRoom(
+  { io, flags }: Context,
+  client: Client,
+  { isWhole, redisBytes }: Load,
+  write: () => Promise<void>,
+): Promise<void> {
+  const { maxmemory = NO_MAXMEMORY } = await client.ring();
+  // An interrupted load leaves the limit lifted.
+  const bytes = maxmemory.bytes || maxmemory.raisedFrom;
+  if (bytes === undefined) return await write();
+  const takesAll = isWhole && (maxmemory.bytes === 0 || flags.boolean("replace") || await isEmpty(client));
+  const liftedAt = takesAll ? await lift(client, maxmemory.raisedFrom ?? bytes) : undefined;
+  if (liftedAt !== undefined) {
+    io.err("maxmemory is lifted until all keys are loaded");
+    await write();
+    const ring = await client.ring();
+    const isSetAnew = ring.version > liftedAt && ring.maxmemory?.bytes !== 0;
+    if (isSetAnew) return;
+    const said = await fitMaxmemory({ client, clock: systemClock }, { ...maxmemory, bytes }, redisBytes);
+    return io.err(said === undefined ? "maxmemory holds again" : `warning: ${said}`);
+  }
+  const evictedBefore = await evictedKeys(client);
+  await write();
+  const evicted = await evictedKeys(client) - evictedBefore;
+  if (evicted > 0) {
+    io.err(`warning: maxmemory is reached, so at least ${evicted} keys were evicted meanwhile`);
+  }
+}
+
+/** Resolves with the version of the ring that has no limit; undefined if the user may not change it. */
+async function lift(client: Client, raisedFrom: number): Promise<number | undefined> {
+  try {
+    const { version } = await client.admin.setMaxmemory({ bytes: 0, raisedFrom });
+    await usedBytesOf({ client, clock: systemClock }, version);
+    return version;
+  } catch (error) {
+    if (error instanceof KvError && error.code === "forbidden") return undefined;
+    throw error;
+  }
+}
+
+async function isEmpty(client: Client): Promise<boolean> {
+  const sizes = await client.databases.sizes({ estimate: false, flush: false });
+  return sizes.every(({ keys }) => keys === 0);
+}
+
+async function evictedKeys(client: Client): Promise<number> {
+  return (await client.databases.usage()).reduce((sum, { evictedKeys }) => sum + evictedKeys, 0);
+}

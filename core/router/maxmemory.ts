@@ -1,0 +1,47 @@
+/** Keeps `maxmemory` from deleting data that have just been loaded: kv counts more bytes for them than Redis does. */
+
+import type { Client } from "../client/api.ts";
+import { KvError } from "../platform/errors.ts";
+import type { Clock } from "../platform/ports.ts";
+import { limitThatFits, raisedTo, raiseText } from "../ring/maxmemory.ts";
+import type { Maxmemory } from "../../proto/gen/kv/v1/ring.ts";
+
+/** It covers a failover. */
+const OWNERS_MS = 60_000;
+const POLL_MS = 10;
+
+interface Parts {
+  readonly client: Client;
+  readonly clock: Clock;
+}
+
+/** What all slots count against `maxmemory`. It waits until all owners have this version of the ring, or a later one. */
+export async function usedBytesOf({ client, clock }: Parts, ringVersion = 0): Promise<number> {
+  const { slots } = await client.ring();
+  const untilMs = clock.monotonicMs() + OWNERS_MS;
+  for (; clock.monotonicMs() < untilMs; await clock.sleep(POLL_MS)) {
+    const bySlot = new Map<number, number>();
+    for (const reply of await client.databases.usage()) {
+      if (reply.ringVersion < ringVersion) continue;
+      reply.slots.forEach((slot, i) => bySlot.set(slot, reply.bytes[i]!));
+    }
+    if (bySlot.size === slots.length) return bySlot.values().reduce((sum, bytes) => sum + bytes, 0);
+  }
+  throw new KvError("unavailable", "some owners do not say how much data they have: see kv status");
+}
+
+/**
+ * Sets the limit `setting`, or a higher one if the cluster's data need that. Resolves with what to tell the user.
+ *
+ * @param redisBytes the memory that these data took in Redis, if that is known
+ */
+export async function fitMaxmemory(
+  parts: Parts,
+  setting: Maxmemory,
+  redisBytes: number | undefined,
+): Promise<string | undefined> {
+  const needed = limitThatFits(setting, await usedBytesOf(parts), redisBytes);
+  const fitted = raisedTo(setting, needed);
+  await parts.client.admin.setMaxmemory({ bytes: fitted.bytes, raisedFrom: fitted.raisedFrom });
+  return raiseText(fitted);
+}
