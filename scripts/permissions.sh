@@ -1,13 +1,13 @@
 # Deno's permissions and flags for kv, shared by scripts/kv and scripts/build. The user chooses paths and addresses,
 # so file and network access cannot be narrowed. Only the listed environment variables are visible; the others read
-# as unset. statfs reports free disk space, and setPriority lowers the priority of a backup.
+# as unset. kv reads the runtime's CA certificates, which Deno allows only together with all other system information.
 # shellcheck shell=bash disable=SC2034
 kv_permissions=(
   --no-prompt
   --allow-net
   --allow-read
   --allow-write
-  --allow-sys=statfs,setPriority,systemMemoryInfo
+  --allow-sys
   --allow-env=KV_ADDR,KV_TLS,KV_TOKEN,KV_REDIS_PASSWORD,KV_SELF,KV_MEMORY_LIMITS,HOME,XDG_STATE_HOME,JAVA_HOME,ZOOKEEPER_HOME
   --ignore-env
 )

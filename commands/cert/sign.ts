@@ -109,7 +109,7 @@ function addressBytes(address: string): Buffer {
 }
 
 /** A DER element (X.690): a tag, a length and up to 64 KiB of content. */
-function element(tag: number, ...content: readonly Uint8Array[]): Buffer {
+export function element(tag: number, ...content: readonly Uint8Array[]): Buffer {
   const body = Buffer.concat(content);
   const { length } = body;
   const size = length < 0x80

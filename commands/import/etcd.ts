@@ -1,7 +1,6 @@
 /** Reads all keys of etcd through gRPC, at one revision for as long as etcd keeps it. */
 
 import { isIP } from "node:net";
-import { checkServerIdentity } from "node:tls";
 import {
   type ChannelCredentials,
   Client,
@@ -11,6 +10,7 @@ import {
   status,
 } from "@grpc/grpc-js";
 import { addressOf, connectionHint, type Endpoint, withoutPassword } from "./endpoint.ts";
+import { tlsOptionsOf } from "./endpoint_tls.ts";
 import {
   decodeAuthenticateResponse,
   decodeRangeResponse,
@@ -50,7 +50,7 @@ class EtcdSource implements Source {
   constructor(private readonly endpoint: Endpoint, private readonly options: SourceOptions) {
     this.#client = new Client(addressOf(endpoint), guarded(credentialsOf(endpoint)), {
       "grpc.max_receive_message_length": REPLY_BYTES_MAX,
-      // The library sends the host as the TLS server name, which must not be an IP address. See `credentialsOf`.
+      // The library sends the host as the TLS server name, which must not be an IP address.
       ...isIP(endpoint.host) === 0 ? {} : { "grpc.ssl_target_name_override": "etcd.invalid" },
     });
   }
@@ -162,13 +162,11 @@ class EtcdSource implements Source {
   }
 }
 
-/** The certificate must name the host of the URL, whatever server name was sent. */
 function credentialsOf({ tls, host }: Endpoint): ChannelCredentials {
   if (tls === undefined) return credentials.createInsecure();
   const [ca, key, cert] = [tls.ca, tls.key, tls.cert].map((pem) =>
     pem === undefined ? null : Buffer.from(pem)
   );
-  return credentials.createSsl(ca, key, cert, {
-    checkServerIdentity: (_, peer) => checkServerIdentity(host, peer),
-  });
+  const { rejectUnauthorized, checkServerIdentity } = tlsOptionsOf(tls, host);
+  return credentials.createSsl(ca, key, cert, { rejectUnauthorized, checkServerIdentity });
 }

@@ -1,8 +1,8 @@
 /** One connection to one Redis server: login, TLS, a timeout for silence, and errors that hold no password. */
 
-import { isIP } from "node:net";
 import { createClient, ErrorReply, RESP_TYPES } from "@redis/client";
 import { addressOf, connectionHint, type Endpoint, type HostPort, withoutPassword } from "./endpoint.ts";
+import { tlsOptionsOf } from "./endpoint_tls.ts";
 import { KvError, messageOf } from "../../core/platform/errors.ts";
 import { systemClock } from "../../core/platform/system.ts";
 
@@ -128,11 +128,10 @@ export class RedisConnection implements Disposable {
 /** RESP2 and no handshake commands, which every Redis understands. The library's own timeouts are off. */
 function newClient({ tls }: Endpoint, { host, port }: HostPort) {
   const plain = { host, port, reconnectStrategy: false as const, connectTimeout: 0 };
-  const secure = { ...plain, ...tls, tls: true as const, ...isIP(host) === 0 ? { servername: host } : {} };
   return createClient({
     RESP: 2,
     disableClientInfo: true,
     commandOptions: { timeout: 0 },
-    socket: tls === undefined ? plain : secure,
+    socket: tls === undefined ? plain : { ...plain, ...tlsOptionsOf(tls, host), tls: true },
   });
 }

@@ -5,7 +5,8 @@ import http from "node:http";
 import https from "node:https";
 import { text } from "node:stream/consumers";
 import type { RedisEndpoint } from "../../core/console/overview.ts";
-import { type Certificates, SERVER_NAME } from "../../core/platform/certificates.ts";
+import { type Certificates, checkServerName, SERVER_NAME } from "../../core/platform/certificates.ts";
+import { verifiedServer } from "../../core/platform/certificates/peers.ts";
 import { KvError } from "../../core/platform/errors.ts";
 import { type Metric, textOf } from "../../core/platform/metrics.ts";
 import type { Access, Address } from "../../core/platform/ports.ts";
@@ -74,9 +75,13 @@ function childSource({ address, url }: ChildServer, certificates: Certificates |
         agent: false,
         signal: AbortSignal.timeout(CHILD_TIMEOUT_MS),
       };
-      const request = certificates === undefined
-        ? http.request(url + path, options)
-        : https.request(url + path, { ...options, ca: certificates.pems.ca, servername: SERVER_NAME });
+      const ca = certificates?.pems.ca;
+      const request = ca === undefined ? http.request(url + path, options) : https.request(url + path, {
+        ...options,
+        ca,
+        servername: SERVER_NAME,
+        ...verifiedServer(ca, checkServerName),
+      });
       const [response] = await once(request.on("error", () => {}).end(), "response") as [
         http.IncomingMessage,
       ];

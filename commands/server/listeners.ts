@@ -135,12 +135,11 @@ function tlsOf(plan: Plan, { certificates }: SocketOptions): Pick<SocketOptions,
     named.length === 0 || named.includes(each.toLowerCase())
   );
   if (versions.length === 0) throw wrongDirective(plan, "tls-protocols", "kv needs TLSv1.2 or TLSv1.3");
-  const tls = {
-    requestCert: clients !== "no",
-    rejectUnauthorized: clients === "yes",
+  const tls = () => ({
+    clientCertificate: ({ yes: "required", no: "none", optional: "optional" } as const)[clients],
     minVersion: versions[0]!,
     maxVersion: versions.at(-1)!,
-  };
+  });
   if (conf["tls-cert-file"] === "" && conf["tls-ca-cert-file"] === "" && certificates !== undefined) {
     return { certificates, tls };
   }

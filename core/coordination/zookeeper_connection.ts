@@ -7,7 +7,9 @@ import net, { type Socket } from "node:net";
 import tls from "node:tls";
 import { CoordinatorError, type CoordinatorFault } from "./coordinator.ts";
 import { splitAddress } from "../platform/address.ts";
-import { altNamesOf, type Certificates, identityOf, SERVER_NAME } from "../platform/certificates.ts";
+import { type Certificates, identityOf, SERVER_NAME } from "../platform/certificates.ts";
+import { checkHostName } from "../platform/certificates/host_name.ts";
+import { verifiedServer } from "../platform/certificates/peers.ts";
 import { messageOf } from "../platform/errors.ts";
 import type { Clock } from "../platform/ports.ts";
 
@@ -186,7 +188,7 @@ export class ZooKeeperConnection {
       host,
       port,
       servername: SERVER_NAME,
-      checkServerIdentity: (_, certificate) => checkZooKeeperIdentity(host, certificate),
+      ...verifiedServer(certificates.pems.ca, (certificate) => checkZooKeeperIdentity(host, certificate)),
     });
   }
 
@@ -250,10 +252,7 @@ export class ZooKeeperConnection {
 
 /** ZooKeeper may have the certificate of kv's servers, or one for its own host. */
 function checkZooKeeperIdentity(host: string, certificate: tls.PeerCertificate): Error | undefined {
-  if (identityOf(certificate).isMember) return undefined;
-  // The runtime splits the text of the names at ", ". A URI could contain that, so only DNS names and addresses go in.
-  const subjectaltname = altNamesOf(certificate).join(", ");
-  return tls.checkServerIdentity(host, { ...certificate, subjectaltname });
+  return identityOf(certificate).isMember ? undefined : checkHostName(host, certificate);
 }
 
 /** `subject` is that of this process's certificate; undefined without TLS. */

@@ -4,7 +4,7 @@ import { createHash, createPrivateKey, X509Certificate } from "node:crypto";
 import { existsSync } from "node:fs";
 import { chainOf, firstToExpire, unsupportedIn } from "./certificates/chain.ts";
 import { certificatesToPem, readCertificates, readPrivateKey } from "./certificates/pem.ts";
-import { type Certificate, OID, parseCertificate } from "./certificates/x509.ts";
+import { allows, type Certificate, parseCertificate, type Usage } from "./certificates/x509.ts";
 import { KvError, messageOf } from "./errors.ts";
 import { Listeners } from "./listeners.ts";
 import type { Cancel, Peer, World } from "./ports.ts";
@@ -29,13 +29,8 @@ export function identityOf(certificate: PeerCertificate): Pick<Peer, "isMember" 
   return { isMember: names.includes(SERVER_NAME), user };
 }
 
-/** A certificate's DNS names and IP addresses in the runtime's notation, such as "DNS:db1" and "IP Address:10.0.0.1". */
-export function altNamesOf(certificate: PeerCertificate): string[] {
-  const { dnsNames, ipAddresses } = namesOf(certificate);
-  return [...dnsNames.map((name) => `DNS:${name}`), ...ipAddresses.map((address) => `IP Address:${address}`)];
-}
-
-function namesOf(certificate: PeerCertificate): Pick<Certificate, "dnsNames" | "ipAddresses"> {
+/** The names that a certificate states. A malformed one states none. */
+export function namesOf(certificate: PeerCertificate): Pick<Certificate, "dnsNames" | "ipAddresses"> {
   const none = { dnsNames: [], ipAddresses: [] };
   try {
     return certificate?.raw === undefined ? none : parseCertificate(certificate.raw);
@@ -44,8 +39,8 @@ function namesOf(certificate: PeerCertificate): Pick<Certificate, "dnsNames" | "
   }
 }
 
-/** The `checkServerIdentity` option of a connection to a kv server. The default one splits the names as text. */
-export function checkServerIdentity(_host: string, certificate: PeerCertificate): Error | undefined {
+/** Requires the name of kv's servers. The runtime's own check splits the names as text. */
+export function checkServerName(certificate: PeerCertificate): Error | undefined {
   if (identityOf(certificate).isMember) return undefined;
   const error = new Error(`${SERVER_NAME} is not among the altnames of the server's certificate`);
   return Object.assign(error, { code: "ERR_TLS_CERT_ALTNAME_INVALID" });
@@ -60,7 +55,7 @@ export function hashOfToken(token: string): string {
 export const CERTIFICATE_FILES = { ca: "ca.crt", cert: "tls.crt", key: "tls.key" } as const;
 
 /** In strict PEM. `cert` and `key` are empty for a client that authenticates with a token. */
-type Pems = Readonly<Record<keyof typeof CERTIFICATE_FILES, string>>;
+export type Pems = Readonly<Record<keyof typeof CERTIFICATE_FILES, string>>;
 
 /** What the calling side of a transport needs of {@link Certificates}. */
 export type ClientCertificates = Pick<Certificates, "pems" | "onChange" | "close">;
@@ -296,12 +291,6 @@ export class Certificates {
   #pathOf(certificate: Certificate, { own }: Files): string {
     return this.#path(own.includes(certificate) ? "cert" : "ca");
   }
-}
-
-type Usage = "serverAuth" | "clientAuth";
-
-function allows({ usages }: Certificate, usage: Usage): boolean {
-  return usages?.includes(OID[usage]) ?? true;
 }
 
 function subjectOf({ own: [leaf] }: Files): string {

@@ -12,7 +12,8 @@ import net, { isIP, type Socket } from "node:net";
 import tls from "node:tls";
 import { splitAddress } from "../platform/address.ts";
 import { known } from "../platform/assert.ts";
-import { checkServerIdentity, type ClientCertificates, SERVER_NAME } from "../platform/certificates.ts";
+import { checkServerName, type ClientCertificates, SERVER_NAME } from "../platform/certificates.ts";
+import { verifiedServer } from "../platform/certificates/peers.ts";
 import { type KvError, UnreachableError } from "../platform/errors.ts";
 import type { Address, Clock } from "../platform/ports.ts";
 import { guarded } from "./credentials.ts";
@@ -184,7 +185,7 @@ function connectTo(address: Address, certificates: ClientCertificates | undefine
     ...identity,
     ca,
     servername: SERVER_NAME,
-    checkServerIdentity,
+    ...verifiedServer(ca, checkServerName),
     ALPNProtocols: ["h2"],
     minVersion: "TLSv1.3",
   }).setNoDelay();
@@ -193,9 +194,10 @@ function connectTo(address: Address, certificates: ClientCertificates | undefine
 function credentialsOf(certificates: ClientCertificates | undefined): ChannelCredentials {
   if (certificates === undefined) return credentials.createInsecure();
   const { ca, cert, key } = certificates.pems;
+  const verification = verifiedServer(ca, checkServerName);
   return cert === ""
-    ? credentials.createSsl(Buffer.from(ca), null, null, { checkServerIdentity })
-    : credentials.createSsl(Buffer.from(ca), Buffer.from(key), Buffer.from(cert), { checkServerIdentity });
+    ? credentials.createSsl(Buffer.from(ca), null, null, verification)
+    : credentials.createSsl(Buffer.from(ca), Buffer.from(key), Buffer.from(cert), verification);
 }
 
 function grpcTarget(address: Address): string {

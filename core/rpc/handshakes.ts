@@ -2,7 +2,8 @@
 
 import type { Socket } from "node:net";
 import tls, { type TLSSocket } from "node:tls";
-import type { ServerCertificates } from "../platform/certificates.ts";
+import type { Pems, ServerCertificates } from "../platform/certificates.ts";
+import { problemOfClient, VERSION_1_ADVICE } from "../platform/certificates/peers.ts";
 import { messageOf } from "../platform/errors.ts";
 import type { Cancel, World } from "../platform/ports.ts";
 import { TLS_HANDSHAKE_TIMEOUT_MS } from "./messages.ts";
@@ -16,10 +17,20 @@ const PER_HOST_MAX = 2048;
 /** Limits the log: a rejected client reconnects ten times per second. */
 const LOG_PERIOD_MS = 60_000;
 
-/** The TLS options of the port for kv's own protocols. */
-const KV_PROTOCOL: tls.TlsOptions = {
-  requestCert: true,
-  rejectUnauthorized: false,
+/** What a port asks of its clients. */
+export interface TlsPolicy extends Pick<tls.TlsOptions, "minVersion" | "maxVersion" | "ALPNProtocols"> {
+  /**
+   * - `none`: no certificate is asked for.
+   * - `identifies`: a client with a bad certificate is treated as one without any. Neither is `authorized`.
+   * - `optional`: a client with a bad certificate is refused.
+   * - `required`: so is a client without any.
+   */
+  readonly clientCertificate: "none" | "identifies" | "optional" | "required";
+}
+
+/** The port for kv's own protocols. A client that is not known by a certificate needs a token, or gets an error message. */
+const KV_PROTOCOL: TlsPolicy = {
+  clientCertificate: "identifies",
   ALPNProtocols: ["h2"],
   minVersion: "TLSv1.3",
 };
@@ -34,11 +45,12 @@ interface Handshake {
 }
 
 /**
- * Hands each connection on after its handshake. Clients without a certificate pass too: they may have a token, and
- * otherwise get an error message. Hosts take turns, so one host cannot starve the others.
+ * Hands each connection on after its handshake, if the policy admits its client. Hosts take turns, so one host cannot starve
+ * the others.
  */
 export class Handshakes {
-  readonly #server: tls.Server;
+  /** For new connections. Its options can be set only once, so each change of the certificates makes a new one. */
+  #server: tls.Server;
   /** By host, then by port. */
   readonly #pending = new Map<string, Map<number, Handshake>>();
   /** The handshakes that have not begun, by host. The next host in turn comes first. */
@@ -50,23 +62,13 @@ export class Handshakes {
   constructor(
     certificates: ServerCertificates,
     private readonly world: Pick<World, "clock" | "log">,
-    done: (socket: TLSSocket) => void,
-    protocol: tls.TlsOptions = KV_PROTOCOL,
+    private readonly done: (socket: TLSSocket) => void,
+    policy = () => KV_PROTOCOL,
   ) {
-    const options = {
-      ...protocol,
-      // A connection that breaks during its handshake stays in memory for this long.
-      handshakeTimeout: TLS_HANDSHAKE_TIMEOUT_MS,
-    };
-    this.#server = tls.createServer({ ...certificates.pems, ...options }, (socket) => {
-      this.#ended(socket.remoteAddress, socket.remotePort);
-      done(socket);
-    });
-    this.#server.on("tlsClientError", (error, socket) => {
-      this.#logFailure(error);
-      socket.destroy();
-    });
-    this.#unsubscribe = certificates.onChange(() => this.#server.setSecureContext(certificates.pems));
+    this.#server = this.#serverOf(certificates.pems, policy());
+    this.#unsubscribe = certificates.onChange(() =>
+      this.#server = this.#serverOf(certificates.pems, policy())
+    );
   }
 
   add(socket: Socket): void {
@@ -85,6 +87,42 @@ export class Handshakes {
     this.#unsubscribe();
     const all = [...this.#pending.values()].flatMap((handshakes) => [...handshakes.values()]);
     for (const { socket } of all) socket.destroy();
+  }
+
+  #serverOf(pems: Pems, { clientCertificate, ...protocol }: TlsPolicy): tls.Server {
+    const options = {
+      ...pems,
+      ...protocol,
+      requestCert: clientCertificate !== "none",
+      rejectUnauthorized: clientCertificate === "required",
+      // A connection that breaks during its handshake stays in memory for this long.
+      handshakeTimeout: TLS_HANDSHAKE_TIMEOUT_MS,
+    };
+    return tls.createServer(options)
+      .on("secureConnection", (socket) => {
+        this.#ended(socket.remoteAddress, socket.remotePort);
+        if (this.#admits(socket, pems.ca, clientCertificate)) this.done(socket);
+        else socket.destroy();
+      })
+      .on("tlsClientError", (error, socket) => {
+        this.#logFailure(reasonOf(error, socket));
+        socket.destroy();
+      });
+  }
+
+  /** Also corrects `socket.authorized`, on which the rights of a connection depend. */
+  #admits(socket: TLSSocket, ca: string, need: TlsPolicy["clientCertificate"]): boolean {
+    if (need === "none") return true;
+    const hasCertificate = socket.getPeerCertificate()?.raw !== undefined;
+    // A session that is resumed may stem from a port that has asked for none.
+    if (!hasCertificate && need !== "required") {
+      socket.authorized = false;
+      return true;
+    }
+    const problem = hasCertificate ? problemOfClient(socket, ca) : "is missing";
+    socket.authorized = problem === undefined;
+    if (problem !== undefined) this.#logFailure(`the client's certificate ${problem}`);
+    return socket.authorized || need === "identifies";
   }
 
   #next(): void {
@@ -129,12 +167,19 @@ export class Handshakes {
     handshake.release?.();
   }
 
-  #logFailure(error: Error): void {
+  #logFailure(reason: string): void {
     const nowMs = this.world.clock.monotonicMs();
     if (nowMs - this.#loggedMs < LOG_PERIOD_MS) return;
     this.#loggedMs = nowMs;
-    this.world.log("warn", "TLS handshake failed; suppressing this message for 60 s", {
-      reason: messageOf(error),
-    });
+    this.world.log("warn", "TLS handshake failed; suppressing this message for 60 s", { reason });
   }
+}
+
+/** If the library refuses a certificate, its error is "socket hang up", and the certificate is gone. */
+function reasonOf(error: Error, { authorizationError }: TLSSocket): string {
+  if (!authorizationError) return messageOf(error);
+  const refused = `the client's certificate is refused (${authorizationError})`;
+  return String(authorizationError) === "UNABLE_TO_VERIFY_LEAF_SIGNATURE"
+    ? `${refused}: its CA is not trusted, or it is of X.509 version 1. ${VERSION_1_ADVICE}`
+    : refused;
 }

@@ -1,13 +1,14 @@
 /** Byte streams over TCP, with TLS if there are certificates. */
 
 import { connect as connectTcp, createServer, type Socket } from "node:net";
-import { connect as connectTls, type TlsOptions } from "node:tls";
+import { connect as connectTls } from "node:tls";
 import { joinAddress, splitAddress } from "../platform/address.ts";
-import { checkServerIdentity, SERVER_NAME, type ServerCertificates } from "../platform/certificates.ts";
+import { checkServerName, SERVER_NAME, type ServerCertificates } from "../platform/certificates.ts";
+import { verifiedServer } from "../platform/certificates/peers.ts";
 import type { Address, Clock, Listener } from "../platform/ports.ts";
 import type { ByteReceiver, ByteStream, Sockets } from "../platform/sockets.ts";
 import { DRAIN_TIMEOUT_MS, isSocketFile, listenAt } from "./connections.ts";
-import { Handshakes } from "./handshakes.ts";
+import { Handshakes, type TlsPolicy } from "./handshakes.ts";
 import type { TransportOptions } from "./options.ts";
 
 /** TCP keepalive finds peers whose machine has gone. */
@@ -20,10 +21,12 @@ const TURN_BYTES = 512 << 10;
 /** A shorter read has most likely emptied the socket. */
 const FULL_READ_BYTES = 1 << 10;
 
+const ANY_CLIENT: TlsPolicy = { clientCertificate: "none", minVersion: "TLSv1.2" };
+
 export interface SocketOptions extends Pick<TransportOptions, "clock" | "log"> {
   readonly certificates?: ServerCertificates | undefined;
-  /** For listening. By default clients need no certificate. */
-  readonly tls?: Pick<TlsOptions, "requestCert" | "rejectUnauthorized" | "minVersion" | "maxVersion">;
+  /** For listening. It is read again whenever the certificates change. By default clients need no certificate. */
+  readonly tls?: () => TlsPolicy;
   /** 0: none. */
   readonly keepaliveMs?: number;
 }
@@ -35,9 +38,10 @@ export function tcpSockets(options: SocketOptions): Sockets {
     listen: (address, accept) => listen(address, accept, options),
     connect(address, receiver) {
       const target = { ...splitAddress(address), allowHalfOpen: true };
-      const socket = certificates === undefined
+      const ca = certificates?.pems.ca;
+      const socket = ca === undefined
         ? connectTcp(target)
-        : connectTls({ ...target, ca: certificates.pems.ca, servername: SERVER_NAME, checkServerIdentity });
+        : connectTls({ ...target, ca, servername: SERVER_NAME, ...verifiedServer(ca, checkServerName) });
       return new TcpStream(socket.setNoDelay(), clock, address).start(receiver);
     },
   };
@@ -46,7 +50,7 @@ export function tcpSockets(options: SocketOptions): Sockets {
 async function listen(
   address: Address,
   accept: (stream: ByteStream) => ByteReceiver,
-  { clock, log, certificates, tls, keepaliveMs = KEEPALIVE_MS }: SocketOptions,
+  { clock, log, certificates, tls = () => ANY_CLIENT, keepaliveMs = KEEPALIVE_MS }: SocketOptions,
 ): Promise<Listener> {
   certificates?.checkServer();
   const open = new Map<Socket, TcpStream>();
@@ -59,12 +63,7 @@ async function listen(
     socket.once("close", () => open.delete(socket));
     stream.start(accept(stream));
   };
-  const handshakes = certificates &&
-    new Handshakes(certificates, { clock, log }, enter, {
-      requestCert: false,
-      minVersion: "TLSv1.2",
-      ...tls,
-    });
+  const handshakes = certificates && new Handshakes(certificates, { clock, log }, enter, tls);
   const server = createServer({ allowHalfOpen: true }, (socket) => {
     // An error without a listener ends the process.
     socket.on("error", () => {}).setNoDelay().setKeepAlive(keepaliveMs > 0, keepaliveMs);

@@ -1,9 +1,10 @@
 /** A replica's connection to Redis: the handshake of PSYNC, the snapshot's transfer, and acknowledgements. */
 
-import { connect, isIP, type Socket } from "node:net";
+import { connect, type Socket } from "node:net";
 import { connect as connectTls } from "node:tls";
 import { Backlog } from "./backlog.ts";
 import { addressOf, type Endpoint } from "../endpoint.ts";
+import { tlsOptionsOf } from "../endpoint_tls.ts";
 import { type RedisConnection, RedisError } from "../redis_connection.ts";
 import { modeOf, serverFacts } from "../redis_layout.ts";
 import type { RdbFile } from "../../../core/bulk/rdb/reader.ts";
@@ -57,7 +58,7 @@ export class Link implements Disposable {
     this.#address = addressOf(endpoint);
     this.#socket = tls === undefined
       ? connect({ host, port })
-      : connectTls({ host, port, ...tls, ...isIP(host) === 0 && { servername: host } });
+      : connectTls({ host, port, ...tlsOptionsOf(tls, host) });
     this.#socket.setNoDelay()
       .on("data", (chunk: Uint8Array) => this.#receive(chunk))
       .on("error", (error) => this.#fail(messageOf(error)))

@@ -691,7 +691,8 @@ function createBaseRingNode() {
     label: 0,
     leaving: false,
     standIn: false,
-    zone: ""
+    zone: "",
+    unfit: void 0
   };
 }
 var RingNode = {
@@ -713,6 +714,9 @@ var RingNode = {
     }
     if (message.zone !== "") {
       writer.uint32(50).string(message.zone);
+    }
+    if (message.unfit !== void 0) {
+      writer.uint32(58).string(message.unfit);
     }
     return writer;
   },
@@ -759,6 +763,12 @@ var RingNode = {
           }
           message.zone = reader.string();
           continue;
+        case 7:
+          if (tag !== 58) {
+            break;
+          }
+          message.unfit = reader.string();
+          continue;
       }
       reader.skip(tag);
     }
@@ -772,7 +782,8 @@ var RingNode = {
       label: isSet(object.label) ? globalThis.Number(object.label) : 0,
       leaving: isSet(object.leaving) ? globalThis.Boolean(object.leaving) : false,
       standIn: isSet(object.standIn) ? globalThis.Boolean(object.standIn) : false,
-      zone: isSet(object.zone) ? globalThis.String(object.zone) : ""
+      zone: isSet(object.zone) ? globalThis.String(object.zone) : "",
+      unfit: isSet(object.unfit) ? globalThis.String(object.unfit) : void 0
     };
   },
   toJSON(message) {
@@ -795,6 +806,9 @@ var RingNode = {
     if (message.zone !== "") {
       obj.zone = message.zone;
     }
+    if (message.unfit !== void 0) {
+      obj.unfit = message.unfit;
+    }
     return obj;
   }
 };
@@ -803,7 +817,8 @@ function createBaseRingStandby() {
     ref: void 0,
     address: "",
     leaving: false,
-    zone: ""
+    zone: "",
+    unfit: void 0
   };
 }
 var RingStandby = {
@@ -819,6 +834,9 @@ var RingStandby = {
     }
     if (message.zone !== "") {
       writer.uint32(34).string(message.zone);
+    }
+    if (message.unfit !== void 0) {
+      writer.uint32(42).string(message.unfit);
     }
     return writer;
   },
@@ -853,6 +871,12 @@ var RingStandby = {
           }
           message.zone = reader.string();
           continue;
+        case 5:
+          if (tag !== 42) {
+            break;
+          }
+          message.unfit = reader.string();
+          continue;
       }
       reader.skip(tag);
     }
@@ -864,7 +888,8 @@ var RingStandby = {
       ref: isSet(object.ref) ? NodeRef.fromJSON(object.ref) : void 0,
       address: isSet(object.address) ? globalThis.String(object.address) : "",
       leaving: isSet(object.leaving) ? globalThis.Boolean(object.leaving) : false,
-      zone: isSet(object.zone) ? globalThis.String(object.zone) : ""
+      zone: isSet(object.zone) ? globalThis.String(object.zone) : "",
+      unfit: isSet(object.unfit) ? globalThis.String(object.unfit) : void 0
     };
   },
   toJSON(message) {
@@ -880,6 +905,9 @@ var RingStandby = {
     }
     if (message.zone !== "") {
       obj.zone = message.zone;
+    }
+    if (message.unfit !== void 0) {
+      obj.unfit = message.unfit;
     }
     return obj;
   }
@@ -8929,9 +8957,10 @@ var ORDER = [
   "error"
 ];
 var writeLine = (line) => console.error(line);
+var overridingLevel;
 function stderrLog(least, name) {
   return (level, message, fields = {}) => {
-    if (ORDER.indexOf(level) < ORDER.indexOf(least)) return;
+    if (ORDER.indexOf(level) < ORDER.indexOf(overridingLevel ?? least)) return;
     const pairs = Object.entries(fields).map(([key, value]) => ` ${key}=${formatValue(value)}`).join("");
     try {
       writeLine(printable(`${(/* @__PURE__ */ new Date()).toISOString()} ${level} ${name}: ${message}${pairs}`));
@@ -8953,6 +8982,10 @@ function backoffMs(failures, random) {
 // core/ring/ring.ts
 var TRANSACTIONS_LEVEL = 3;
 var LARGE_LEVEL = 4;
+var UNFITNESSES = [
+  "full-disk",
+  "slow-disk"
+];
 var SKIPPED_LSNS = 10 ** 9;
 var SKIP_STEP = 10 ** 6;
 var RAISED_VERSION_MAX = 2 ** 52;
@@ -8983,13 +9016,16 @@ function addressOf(ring, ref) {
   const isIt = (member) => sameRef(member.ref, ref);
   return (ring.nodes.find(isIt) ?? ring.standbys.find(isIt))?.address;
 }
-function asMember({ ref, address, zone, leaving = false }) {
+function asMember({ ref, address, zone, unfit, leaving = false }) {
   return {
     ref,
     address,
     leaving,
     ...zone ? {
       zone
+    } : {},
+    ...unfit ? {
+      unfit
     } : {}
   };
 }
@@ -10374,28 +10410,31 @@ function ringFromMessage(message) {
   const { settings, forced, users, versionsAbove, maxmemory, following, keyspaceEvents, replicas: _, ...others } = message;
   if (settings === void 0) return refuse("settings are missing");
   checkSettings(settings);
-  const nodes = message.nodes.map(({ ref, address, label, leaving, standIn, zone }, i) => {
+  const nodes = message.nodes.map(({ ref, address, label, leaving, standIn, zone, unfit }, i) => {
     if (ref === void 0) return refuse(`nodes[${i}] has no id`);
+    const member = asMember({
+      ref,
+      address,
+      zone,
+      leaving,
+      unfit: unfitnessFrom(unfit)
+    });
     return {
-      ...asMember({
-        ref,
-        address,
-        zone,
-        leaving
-      }),
+      ...member,
       label,
       ...standIn ? {
         standIn
       } : {}
     };
   });
-  const standbys = message.standbys.map(({ ref, address, leaving, zone }, i) => {
+  const standbys = message.standbys.map(({ ref, address, leaving, zone, unfit }, i) => {
     if (ref === void 0) return refuse(`standbys[${i}] has no id`);
     return asMember({
       ref,
       address,
       zone,
-      leaving
+      leaving,
+      unfit: unfitnessFrom(unfit)
     });
   });
   const ring = {
@@ -10427,6 +10466,9 @@ function ringFromMessage(message) {
   };
   checkRing(ring);
   return ring;
+}
+function unfitnessFrom(text) {
+  return UNFITNESSES.find((each) => each === text);
 }
 function forcedFromMessage({ from, to, ...others }, i) {
   if (from === void 0 || to === void 0) refuse(`forced[${i}] lacks its old or new owner`);
@@ -10563,6 +10605,7 @@ function checkCount(value, least, path) {
 }
 var COUNT = 10 ** 11;
 var INCARNATION = Number.MAX_SAFE_INTEGER;
+var UNFIT_BYTES = Math.max(...UNFITNESSES.map((cause) => `,"unfit":"${cause}"`.length));
 
 // core/client/ring_source.ts
 var PING_PERIOD_MS = 300;
@@ -12585,11 +12628,81 @@ function parseToken(text) {
 }
 
 // core/platform/certificates.ts
-var import_node_crypto3 = require("node:crypto");
+var import_node_crypto4 = require("node:crypto");
 var import_node_fs2 = require("node:fs");
 
 // core/platform/certificates/chain.ts
+var import_node_crypto3 = require("node:crypto");
+
+// core/platform/certificates/signature.ts
+var import_node_buffer2 = require("node:buffer");
 var import_node_crypto2 = require("node:crypto");
+
+// core/platform/certificates/p521.ts
+var P = 2n ** 521n - 1n;
+var N = 0x1fffffffffffffffffffffffffffffffffffffffffffffffffffffffffffffffffa51868783bf2f966b7fcc0148f709a5d03bb5c9b8899c47aebb6fb71e91386409n;
+var INFINITY = {
+  x: 0n,
+  y: 1n,
+  z: 0n
+};
+var GENERATOR = {
+  x: 0xc6858e06b70404e9cd9e3ecb662395b4429c648139053fb521f828af606b4d3dbaa14b5e77efe75928fe1dc127a2ffa8de3348b3c1856a429bf97e7e31c2e5bd66n,
+  y: 0x11839296a789a3bc0045c8a5fb42c7d1bd998f54449579b446817afbd17273e662c97ee72995ef42640c550b9013fad0761353c7086a272c24088be94769fd16650n,
+  z: 1n
+};
+function isP521Signature(key, digest, r, s) {
+  if (r <= 0n || r >= N || s <= 0n || s >= N) return false;
+  const w = inverse(s, N);
+  const sum = add(multiply(GENERATOR, digest * w % N), multiply({
+    ...key,
+    z: 1n
+  }, r * w % N));
+  return sum.z !== 0n && sum.x * inverse(sum.z, P) % P % N === r;
+}
+function multiply(point, factor) {
+  let product = INFINITY;
+  for (const bit of factor.toString(2)) {
+    product = double(product);
+    if (bit === "1") product = add(product, point);
+  }
+  return product;
+}
+function add(a, b) {
+  if (a.z === 0n) return b;
+  if (b.z === 0n) return a;
+  const rise = reduce(b.y * a.z - a.y * b.z);
+  const run = reduce(b.x * a.z - a.x * b.z);
+  if (run === 0n) return rise === 0n ? double(a) : INFINITY;
+  return thirdPoint(a, b, rise, run);
+}
+function double(a) {
+  if (a.z === 0n) return a;
+  return thirdPoint(a, a, reduce(3n * (a.x * a.x - a.z * a.z)), reduce(2n * a.y * a.z));
+}
+function thirdPoint(a, b, rise, run) {
+  const z = reduce(a.z * b.z);
+  const runSquared = reduce(run * run);
+  const runCubed = reduce(runSquared * run);
+  const x = reduce(rise * rise * z - runSquared * (a.x * b.z + b.x * a.z));
+  return {
+    x: reduce(run * x),
+    y: reduce(rise * (runSquared * a.x * b.z - x) - runCubed * a.y * b.z),
+    z: reduce(runCubed * z)
+  };
+}
+function reduce(value) {
+  const rest = value % P;
+  return rest < 0n ? rest + P : rest;
+}
+function inverse(value, prime) {
+  let power = 1n;
+  for (const bit of (prime - 2n).toString(2)) {
+    power = power * power % prime;
+    if (bit === "1") power = power * value % prime;
+  }
+  return power;
+}
 
 // core/platform/certificates/x509.ts
 var import_node_buffer = require("node:buffer");
@@ -12621,6 +12734,8 @@ var Tag = {
   dnsName: 130,
   ipAddress: 135,
   version: 160,
+  permitted: 160,
+  excluded: 161,
   extensions: 163
 };
 var MalformedCertificate = class extends Error {
@@ -12629,9 +12744,9 @@ var MalformedCertificate = class extends Error {
 function parseCertificate(bytes) {
   const whole = elementAt(import_node_buffer.Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length), 0);
   const [body, algorithm, signature] = children(whole);
-  contentOf(signature, Tag.bitString);
   const fields = children(body);
-  const [, , issuer, validity, subject, , ...optional] = fields.slice(fields[0]?.tag === Tag.version ? 1 : 0);
+  const version = fields[0]?.tag === Tag.version ? fields.shift() : void 0;
+  const [, signedAlgorithm, issuer, validity, subject, , ...optional] = fields;
   const [notBefore, notAfter] = children(validity);
   const extensions = extensionsIn(optional.find(({ tag }) => tag === Tag.extensions));
   const extension = (oid) => {
@@ -12639,10 +12754,15 @@ function parseCertificate(bytes) {
     return value && elementAt(value, 0);
   };
   const list2 = (oid) => extensions.has(oid) ? children(extension(oid)) : void 0;
-  const [constraint] = list2(OID.basicConstraints) ?? [];
+  const [constraint, pathLength] = list2(OID.basicConstraints) ?? [];
+  const subtrees = (wanted) => list2(OID.nameConstraints)?.find(({ tag }) => tag === wanted);
   const altNames = list2(OID.subjectAltName) ?? [];
   return {
     der: whole.encoded,
+    isVersion3: version?.content.toString("hex") === "020102",
+    hasStrictEnvelope: isStrictEnvelope(whole, expect(signedAlgorithm, Tag.sequence)),
+    signedPart: expect(body, Tag.sequence).encoded,
+    signature: contentOf(signature, Tag.bitString).subarray(1),
     issuer: expect(issuer, Tag.sequence).encoded,
     subject: expect(subject, Tag.sequence).encoded,
     notBeforeMs: timeOf(notBefore),
@@ -12651,6 +12771,9 @@ function parseCertificate(bytes) {
     dnsNames: altNames.flatMap(dnsNameOf),
     ipAddresses: altNames.flatMap(ipAddressOf),
     isCa: isTrue(constraint),
+    pathLength: pathLength === void 0 ? Infinity : parseInt(`0${pathLength.content.toString("hex")}`, 16),
+    permitted: rangesIn(subtrees(Tag.permitted)),
+    excluded: rangesIn(subtrees(Tag.excluded)),
     usages: list2(OID.extendedKeyUsage)?.map(oidOf),
     criticalExtensions: [
       ...extensions
@@ -12659,6 +12782,31 @@ function parseCertificate(bytes) {
     ] : []),
     subjectKeyId: extension(OID.subjectKeyId)?.content,
     authorityKeyId: list2(OID.authorityKeyId)?.find(({ tag }) => tag === Tag.keyId)?.content
+  };
+}
+function allows({ usages }, usage2) {
+  return usages?.includes(OID[usage2]) ?? true;
+}
+function integersOf(sequence) {
+  return children(elementAt(sequence, 0)).map((each) => contentOf(each, Tag.integer));
+}
+function isStrictEnvelope(whole, signedAlgorithm) {
+  const [, algorithm, signature, ...further] = children(whole);
+  return further.length === 0 && algorithm?.encoded.equals(signedAlgorithm.encoded) === true && signature?.content[0] === 0 && hasShortestLength(whole) && hasShortestLength(signature);
+}
+function hasShortestLength({ encoded, content: { length } }) {
+  const lengthBytes = length < 128 ? 0 : length < 256 ? 1 : 2;
+  return encoded.length === 2 + lengthBytes + length;
+}
+function rangesIn(subtrees) {
+  const bases = subtrees === void 0 ? [] : children({
+    ...subtrees,
+    tag: Tag.sequence
+  }).flatMap((subtree) => children(subtree).slice(0, 1));
+  const contents = (wanted) => bases.filter(({ tag }) => tag === wanted).map(({ content }) => content);
+  return {
+    domains: contents(Tag.dnsName).map((name) => name.toString("latin1").toLowerCase()),
+    networks: contents(Tag.ipAddress)
   };
 }
 function extensionsIn(field) {
@@ -12737,20 +12885,111 @@ function expect(element, tag) {
   return element;
 }
 
+// core/platform/certificates/signature.ts
+var HASHES = /* @__PURE__ */ new Map([
+  [
+    "2a864886f70d010104",
+    "md5"
+  ],
+  [
+    "2a864886f70d010105",
+    "sha1"
+  ],
+  [
+    "2a864886f70d01010b",
+    "sha256"
+  ],
+  [
+    "2a864886f70d01010c",
+    "sha384"
+  ],
+  [
+    "2a864886f70d01010d",
+    "sha512"
+  ],
+  [
+    "2a8648ce3d0401",
+    "sha1"
+  ],
+  [
+    "2a8648ce3d040302",
+    "sha256"
+  ],
+  [
+    "2a8648ce3d040303",
+    "sha384"
+  ],
+  [
+    "2a8648ce3d040304",
+    "sha512"
+  ],
+  [
+    "2b6570",
+    null
+  ]
+]);
+var PSS_SALT_BYTES = {
+  sha256: 32,
+  sha384: 48,
+  sha512: 64
+};
+function isWeaklySigned({ signatureAlgorithm }) {
+  const hash = HASHES.get(signatureAlgorithm);
+  return hash === "md5" || hash === "sha1";
+}
+function isSignedBy(certificate, ca) {
+  try {
+    return isSignedWith(certificate, new import_node_crypto2.X509Certificate(ca.der).publicKey);
+  } catch {
+    return false;
+  }
+}
+function isSignedWith({ signatureAlgorithm, signedPart, signature }, key) {
+  if (signatureAlgorithm === OID.rsaPss) {
+    return Object.entries(PSS_SALT_BYTES).some(([hash2, saltLength]) => (0, import_node_crypto2.verify)(hash2, signedPart, {
+      key,
+      padding: import_node_crypto2.constants.RSA_PKCS1_PSS_PADDING,
+      saltLength
+    }, signature));
+  }
+  const hash = HASHES.get(signatureAlgorithm);
+  if (hash === void 0) return false;
+  if (hash !== "sha256" || key.asymmetricKeyDetails?.namedCurve !== "secp521r1") {
+    return (0, import_node_crypto2.verify)(hash, signedPart, key, signature);
+  }
+  const { x = "", y = "" } = key.export({
+    format: "jwk"
+  });
+  const point = {
+    x: numberOf2(import_node_buffer2.Buffer.from(x, "base64url")),
+    y: numberOf2(import_node_buffer2.Buffer.from(y, "base64url"))
+  };
+  const [r = 0n, s = 0n] = integersOf(signature).map(numberOf2);
+  return isP521Signature(point, numberOf2((0, import_node_crypto2.createHash)(hash).update(signedPart).digest()), r, s);
+}
+function numberOf2(bigEndian) {
+  return BigInt(`0x0${bigEndian.toString("hex")}`);
+}
+
 // core/platform/certificates/chain.ts
-var LENGTH_MAX = 10;
-var STEPS_MAX = 200;
+var CHAIN_LENGTH_MAX = 10;
+var SIGNATURES_MAX = 40;
 function chainOf(leaf, intermediates, trusted) {
   const candidates = [
     ...trusted,
     ...intermediates.filter(({ isCa }) => isCa)
   ];
   let best;
-  let steps = 0;
+  let signatures = 0;
+  const issuersOf = (chain, cas) => {
+    const last = chain.at(-1);
+    const named = cas.filter((ca) => ca.subject.equals(last.issuer) && !chain.some(({ der }) => der.equals(ca.der)));
+    return named.filter((ca) => ++signatures <= SIGNATURES_MAX && isIssuedBy(last, ca));
+  };
   const extend = (chain) => {
     const last = chain.at(-1);
     const isTrusted = trusted.some(({ der }) => der.equals(last.der));
-    const issuers = chain.length >= LENGTH_MAX || ++steps > STEPS_MAX || isTrusted && isRoot(last) ? [] : (isTrusted ? trusted : candidates).filter((each) => !chain.includes(each) && isIssuedBy(last, each));
+    const issuers = chain.length >= CHAIN_LENGTH_MAX || isTrusted && isRoot(last) ? [] : issuersOf(chain, isTrusted ? trusted : candidates);
     for (const issuer of issuers) extend([
       ...chain,
       issuer
@@ -12766,11 +13005,6 @@ function chainOf(leaf, intermediates, trusted) {
 function firstToExpire(chain) {
   return chain.reduce((first, each) => each.notAfterMs < first.notAfterMs ? each : first);
 }
-var WEAK_SIGNATURES = [
-  "2a864886f70d010104",
-  "2a864886f70d010105",
-  "2a8648ce3d0401"
-];
 var CURVES = [
   "prime256v1",
   "secp384r1",
@@ -12799,7 +13033,7 @@ function unsupportedIn(chain, trusted) {
 }
 function keyProblem({ der }) {
   try {
-    const { asymmetricKeyType: type, asymmetricKeyDetails: details } = new import_node_crypto2.X509Certificate(der).publicKey;
+    const { asymmetricKeyType: type, asymmetricKeyDetails: details } = new import_node_crypto3.X509Certificate(der).publicKey;
     if (type === "ed25519" || type === "ec" && CURVES.includes(details?.namedCurve ?? "")) return void 0;
     if (type === "rsa" && (details?.modulusLength ?? 0) >= RSA_BITS_MIN) return void 0;
   } catch {
@@ -12808,9 +13042,7 @@ function keyProblem({ der }) {
 }
 function contentProblem(certificate, isLeaf) {
   if (isLeaf && certificate.isCa) return "is marked as a CA: issue it with basicConstraints=CA:FALSE";
-  if (WEAK_SIGNATURES.includes(certificate.signatureAlgorithm)) {
-    return "is signed with SHA-1 or MD5: use SHA-256";
-  }
+  if (isWeaklySigned(certificate)) return "is signed with SHA-1 or MD5: use SHA-256";
   const isUnderstood = certificate.criticalExtensions.every((oid) => UNDERSTOOD_EXTENSIONS.includes(oid));
   return isUnderstood ? void 0 : "has a critical extension that kv does not support";
 }
@@ -12818,21 +13050,14 @@ function isRoot({ issuer, subject }) {
   return issuer.equals(subject);
 }
 function isIssuedBy(certificate, ca) {
-  if (!certificate.issuer.equals(ca.subject)) return false;
-  const { authorityKeyId } = certificate, { subjectKeyId } = ca;
-  return isSignedBy(certificate, ca) ?? (authorityKeyId === void 0 || subjectKeyId === void 0 || authorityKeyId.equals(subjectKeyId));
-}
-function isSignedBy(certificate, ca) {
-  try {
-    if (new import_node_crypto2.X509Certificate(certificate.der).verify(new import_node_crypto2.X509Certificate(ca.der).publicKey)) return true;
-    return certificate.signatureAlgorithm === OID.rsaPss ? void 0 : false;
-  } catch {
-    return void 0;
-  }
+  if (keyProblem(ca) === void 0) return isSignedBy(certificate, ca);
+  const { authorityKeyId } = certificate;
+  const { subjectKeyId } = ca;
+  return authorityKeyId === void 0 || subjectKeyId === void 0 || authorityKeyId.equals(subjectKeyId);
 }
 
 // core/platform/certificates/pem.ts
-var import_node_buffer2 = require("node:buffer");
+var import_node_buffer3 = require("node:buffer");
 
 // core/platform/text_input.ts
 var import_node_fs = require("node:fs");
@@ -13031,7 +13256,7 @@ function readCertificates(path) {
   const blocks = blocksOf(path, "x509", "certificate", /^(X509 |TRUSTED )?CERTIFICATE$/);
   return blocks.map(({ base64, place }) => {
     try {
-      return parseCertificate(import_node_buffer2.Buffer.from(base64, "base64"));
+      return parseCertificate(import_node_buffer3.Buffer.from(base64, "base64"));
     } catch (error) {
       throw new KvError("invalid", `${place}: the certificate is corrupt: ${messageOf(error)}`);
     }
@@ -13043,7 +13268,7 @@ function readPrivateKey(path) {
     const way = `Remove it with: openssl pkey -in ${path} -out NEW`;
     throw new KvError("invalid", `${path} is encrypted with a passphrase, which kv does not support. ${way}`);
   }
-  return toPem(label, import_node_buffer2.Buffer.from(base64, "base64"));
+  return toPem(label, import_node_buffer3.Buffer.from(base64, "base64"));
 }
 function certificatesToPem(certificates) {
   return certificates.map(({ der }) => toPem("CERTIFICATE", der)).join("");
@@ -13150,7 +13375,7 @@ function namesOf(certificate) {
     return none;
   }
 }
-function checkServerIdentity(_host, certificate) {
+function checkServerName(certificate) {
   if (identityOf(certificate).isMember) return void 0;
   const error = new Error(`${SERVER_NAME} is not among the altnames of the server's certificate`);
   return Object.assign(error, {
@@ -13312,8 +13537,8 @@ var Certificates = class {
   #verify(files) {
     const { pems, trusted, own: [leaf, ...intermediates] } = files;
     if (leaf !== void 0) {
-      const certificate = this.#decoded("cert", () => new import_node_crypto3.X509Certificate(leaf.der));
-      if (!this.#decoded("key", () => certificate.checkPrivateKey((0, import_node_crypto3.createPrivateKey)(pems.key)))) {
+      const certificate = this.#decoded("cert", () => new import_node_crypto4.X509Certificate(leaf.der));
+      if (!this.#decoded("key", () => certificate.checkPrivateKey((0, import_node_crypto4.createPrivateKey)(pems.key)))) {
         const { cert, key } = CERTIFICATE_FILES;
         throw invalid2(`${key} in ${this.directory} does not match the first certificate in ${cert}`);
       }
@@ -13379,11 +13604,8 @@ var Certificates = class {
     return this.#path(own.includes(certificate) ? "cert" : "ca");
   }
 };
-function allows({ usages }, usage2) {
-  return usages?.includes(OID[usage2]) ?? true;
-}
 function subjectOf({ own: [leaf] }) {
-  return (leaf && new import_node_crypto3.X509Certificate(leaf.der).subject)?.replaceAll("\n", ", ") ?? "";
+  return (leaf && new import_node_crypto4.X509Certificate(leaf.der).subject)?.replaceAll("\n", ", ") ?? "";
 }
 function dateOf(wallMs) {
   return new Date(wallMs).toISOString();
@@ -13399,6 +13621,189 @@ function certificatesIn(tls2, world) {
 var import_grpc_js2 = require("@grpc/grpc-js");
 var import_node_net = __toESM(require("node:net"));
 var import_node_tls = __toESM(require("node:tls"));
+
+// core/platform/certificates/peers.ts
+var import_node_buffer4 = require("node:buffer");
+var import_node_crypto5 = require("node:crypto");
+
+// core/platform/lru_cache.ts
+var ENTRY_BYTES = 256;
+var LruCache = class {
+  bytesMax;
+  bytesOf;
+  #entries;
+  /** The sum of the entries' sizes; at most `bytesMax`. */
+  #bytes;
+  #oldest;
+  #newest;
+  /** @param bytesOf must always return the same size for a value */
+  constructor(bytesMax, bytesOf2) {
+    this.bytesMax = bytesMax;
+    this.bytesOf = bytesOf2;
+    this.#entries = /* @__PURE__ */ new Map();
+    this.#bytes = 0;
+  }
+  get(key) {
+    const entry = this.#entries.get(key);
+    if (entry === void 0) return void 0;
+    this.#unlink(entry);
+    this.#append(entry);
+    return entry.value;
+  }
+  /** A value that exceeds the whole bound is not stored. */
+  set(key, value) {
+    this.delete(key);
+    const bytes = ENTRY_BYTES + this.bytesOf(value);
+    if (bytes > this.bytesMax) return;
+    while (this.#bytes + bytes > this.bytesMax) this.delete(this.#oldest.key);
+    const entry = {
+      key,
+      value,
+      older: void 0,
+      newer: void 0
+    };
+    this.#entries.set(key, entry);
+    this.#append(entry);
+    this.#bytes += bytes;
+  }
+  /** Sets the entries of another cache, oldest first. */
+  setAll(other) {
+    for (let entry = other.#oldest; entry !== void 0; entry = entry.newer) {
+      this.set(entry.key, entry.value);
+    }
+  }
+  clear() {
+    this.#entries.clear();
+    this.#oldest = this.#newest = void 0;
+    this.#bytes = 0;
+  }
+  delete(key) {
+    const entry = this.#entries.get(key);
+    if (entry === void 0) return;
+    this.#entries.delete(key);
+    this.#unlink(entry);
+    this.#bytes -= ENTRY_BYTES + this.bytesOf(entry.value);
+  }
+  #unlink({ older, newer }) {
+    if (older === void 0) this.#oldest = newer;
+    else older.newer = newer;
+    if (newer === void 0) this.#newest = older;
+    else newer.older = older;
+  }
+  #append(entry) {
+    entry.older = this.#newest;
+    entry.newer = void 0;
+    if (this.#newest === void 0) this.#oldest = entry;
+    else this.#newest.newer = entry;
+    this.#newest = entry;
+  }
+};
+
+// core/platform/certificates/peers.ts
+var VERSION_1_ADVICE = "Issue it again with any extension, such as: openssl x509 -req -extfile <(echo basicConstraints=CA:FALSE) ...";
+var IS_DENO = "Deno" in globalThis;
+var verifiedUntilMs = new LruCache(1 << 20, () => 0);
+function verifiedServer(ca, checkName) {
+  return {
+    rejectUnauthorized: true,
+    checkServerIdentity(_, certificate) {
+      const problem = IS_DENO ? problemOf(() => certificate, ca, "serverAuth") : void 0;
+      if (problem === void 0) return checkName(certificate);
+      return Object.assign(new Error(`the server's certificate ${problem}`), {
+        code: "CERT_REJECTED"
+      });
+    }
+  };
+}
+function problemOf(peer, ca, usage2) {
+  try {
+    const sent = encodingsOf(peer());
+    const key = (0, import_node_crypto5.createHash)("sha256").update(JSON.stringify([
+      usage2,
+      ca,
+      sent.map(base64Of)
+    ])).digest("base64");
+    const nowMs = systemClock.wallMs();
+    if (nowMs <= (verifiedUntilMs.get(key) ?? -Infinity)) return void 0;
+    const found = verifiedChain(sent, trustedIn(ca), usage2, nowMs);
+    if (typeof found === "string") return found;
+    verifiedUntilMs.set(key, firstToExpire(found).notAfterMs);
+    return void 0;
+  } catch (error) {
+    return `cannot be read: ${messageOf(error)}`;
+  }
+}
+function verifiedChain(sent, trusted, usage2, nowMs) {
+  const leaf = parseCertificate(sent[0] ?? import_node_buffer4.Buffer.alloc(0));
+  const intermediates = sent.slice(1).flatMap(parsedIfPossible);
+  const isCurrent = ({ notBeforeMs, notAfterMs }) => notBeforeMs <= nowMs && nowMs <= notAfterMs;
+  if (nowMs > leaf.notAfterMs) return `has expired on ${new Date(leaf.notAfterMs).toISOString()}`;
+  if (nowMs < leaf.notBeforeMs) return `is not valid before ${new Date(leaf.notBeforeMs).toISOString()}`;
+  const chain = chainOf(leaf, intermediates.filter(isCurrent), trusted.filter(isCurrent));
+  if (chain === void 0) return "has an issuer that is not trusted, or not valid at this time";
+  if (!leaf.isVersion3) {
+    return `is of X.509 version 1, for which kv cannot check that the peer has the key. ${VERSION_1_ADVICE}`;
+  }
+  if (!leaf.hasStrictEnvelope || !leaf.der.equals(sent[0])) return "is not encoded as its CA has issued it";
+  const issued = chain.filter((each) => each === leaf || !trusted.includes(each));
+  if (!issued.every((each) => allows(each, usage2))) return `lacks the extended key usage ${usage2}`;
+  const unsupported = unsupportedIn(chain, trusted);
+  if (unsupported !== void 0) {
+    return unsupported.certificate === leaf ? unsupported.problem : `has a CA that ${unsupported.problem}`;
+  }
+  return chain.every((_, at) => keepsToLimitsOf(chain, at)) ? chain : "is one that its CA may not issue";
+}
+function keepsToLimitsOf(chain, at) {
+  if (at === 0) return true;
+  const { pathLength, permitted, excluded } = chain[at];
+  const { dnsNames, ipAddresses } = chain[0];
+  const between = chain.slice(1, at).filter(({ issuer, subject }) => !issuer.equals(subject));
+  return between.length <= pathLength && dnsNames.every((name) => isAllowed(name, permitted.domains, excluded.domains, isInDomain)) && ipAddresses.every((address) => isAllowed(address, permitted.networks, excluded.networks, isInNetwork));
+}
+function isAllowed(name, permitted, excluded, isIn) {
+  if (excluded.some((range) => isIn(name, range))) return false;
+  return permitted.length === 0 || permitted.some((range) => isIn(name, range));
+}
+function isInDomain(name, domain) {
+  if (domain === "" || name === domain) return true;
+  return name.endsWith(domain.startsWith(".") ? domain : `.${domain}`);
+}
+function isInNetwork(address, network) {
+  const bytes = address.includes(":") ? import_node_buffer4.Buffer.from(address.replaceAll(":", ""), "hex") : import_node_buffer4.Buffer.from(address.split(".").map(Number));
+  const mask = network.subarray(bytes.length);
+  return mask.length === bytes.length && bytes.every((byte, i) => ((byte ^ network[i]) & mask[i]) === 0);
+}
+function encodingsOf(peer) {
+  const linked = [
+    peer
+  ];
+  while (linked.length < CHAIN_LENGTH_MAX) {
+    const next = linked.at(-1).issuerCertificate;
+    if (!next || linked.includes(next)) break;
+    linked.push(next);
+  }
+  return linked.flatMap(({ raw }) => raw === void 0 ? [] : [
+    import_node_buffer4.Buffer.from(raw)
+  ]);
+}
+function base64Of(bytes) {
+  return bytes.toString("base64");
+}
+function trustedIn(pem) {
+  const blocks = pem.matchAll(/-----BEGIN (?:X509 |TRUSTED )?CERTIFICATE-----([^-]*)/g);
+  return [
+    ...blocks
+  ].flatMap(([, base64]) => parsedIfPossible(import_node_buffer4.Buffer.from(base64, "base64")));
+}
+function parsedIfPossible(der) {
+  try {
+    return [
+      parseCertificate(der)
+    ];
+  } catch {
+    return [];
+  }
+}
 
 // core/rpc/credentials.ts
 var import_grpc_js = require("@grpc/grpc-js");
@@ -13949,7 +14354,7 @@ function connectTo(address, certificates) {
     ...identity,
     ca,
     servername: SERVER_NAME,
-    checkServerIdentity,
+    ...verifiedServer(ca, checkServerName),
     ALPNProtocols: [
       "h2"
     ],
@@ -13959,11 +14364,8 @@ function connectTo(address, certificates) {
 function credentialsOf(certificates) {
   if (certificates === void 0) return import_grpc_js2.credentials.createInsecure();
   const { ca, cert, key } = certificates.pems;
-  return cert === "" ? import_grpc_js2.credentials.createSsl(Buffer.from(ca), null, null, {
-    checkServerIdentity
-  }) : import_grpc_js2.credentials.createSsl(Buffer.from(ca), Buffer.from(key), Buffer.from(cert), {
-    checkServerIdentity
-  });
+  const verification = verifiedServer(ca, checkServerName);
+  return cert === "" ? import_grpc_js2.credentials.createSsl(Buffer.from(ca), null, null, verification) : import_grpc_js2.credentials.createSsl(Buffer.from(ca), Buffer.from(key), Buffer.from(cert), verification);
 }
 function grpcTarget(address) {
   const family = (0, import_node_net.isIP)(splitAddress(address).host);

@@ -1,18 +1,18 @@
-/**
- * Finds the chain from a certificate to a CA. This predicts what peers will accept, so that a process can refuse its own
- * files early. It authenticates nobody: the TLS library verifies peers.
- */
+/** Finds the chain from a certificate to a CA, for the certificates of peers and for a process's own files. */
 
 import { X509Certificate } from "node:crypto";
+import { isSignedBy, isWeaklySigned } from "./signature.ts";
 import { type Certificate, OID } from "./x509.ts";
 
-/** TLS libraries have similar limits. They also bound the search in a file of CAs that sign each other. */
-const LENGTH_MAX = 10;
-const STEPS_MAX = 200;
+/** TLS libraries have similar limits. */
+export const CHAIN_LENGTH_MAX = 10;
+/** Bounds the work for CAs that sign each other, which any peer can send. */
+const SIGNATURES_MAX = 40;
 
 /**
  * The chain from `leaf` through `intermediates` to one of the `trusted` CAs, leaf first; undefined if there is none. Of
  * several chains it returns the one that expires last: a CA file may hold the old and the renewed certificate of a CA.
+ * The chain proves something only if {@link unsupportedIn} finds nothing in it.
  */
 export function chainOf(
   leaf: Certificate,
@@ -21,13 +21,20 @@ export function chainOf(
 ): Certificate[] | undefined {
   const candidates = [...trusted, ...intermediates.filter(({ isCa }) => isCa)];
   let best: Certificate[] | undefined;
-  let steps = 0;
+  let signatures = 0;
+  const issuersOf = (chain: Certificate[], cas: readonly Certificate[]) => {
+    const last = chain.at(-1)!;
+    const named = cas.filter((ca) =>
+      ca.subject.equals(last.issuer) && !chain.some(({ der }) => der.equals(ca.der))
+    );
+    return named.filter((ca) => ++signatures <= SIGNATURES_MAX && isIssuedBy(last, ca));
+  };
   const extend = (chain: Certificate[]): void => {
     const last = chain.at(-1)!;
     const isTrusted = trusted.some(({ der }) => der.equals(last.der));
-    const issuers = chain.length >= LENGTH_MAX || ++steps > STEPS_MAX || isTrusted && isRoot(last)
+    const issuers = chain.length >= CHAIN_LENGTH_MAX || isTrusted && isRoot(last)
       ? []
-      : (isTrusted ? trusted : candidates).filter((each) => !chain.includes(each) && isIssuedBy(last, each));
+      : issuersOf(chain, isTrusted ? trusted : candidates);
     // OpenSSL goes on to the root if the CA file has it, so the root's expiry counts too.
     for (const issuer of issuers) extend([...chain, issuer]);
     if (!isTrusted || issuers.length > 0) return;
@@ -42,8 +49,6 @@ export function firstToExpire(chain: readonly Certificate[]): Certificate {
   return chain.reduce((first, each) => each.notAfterMs < first.notAfterMs ? each : first);
 }
 
-/** MD5 and SHA-1 with RSA, and SHA-1 with ECDSA. */
-const WEAK_SIGNATURES = ["2a864886f70d010104", "2a864886f70d010105", "2a8648ce3d0401"];
 const CURVES = ["prime256v1", "secp384r1", "secp521r1"];
 const RSA_BITS_MIN = 2048;
 const UNDERSTOOD_EXTENSIONS: readonly string[] = [
@@ -86,9 +91,7 @@ function keyProblem({ der }: Certificate): string | undefined {
 
 function contentProblem(certificate: Certificate, isLeaf: boolean): string | undefined {
   if (isLeaf && certificate.isCa) return "is marked as a CA: issue it with basicConstraints=CA:FALSE";
-  if (WEAK_SIGNATURES.includes(certificate.signatureAlgorithm)) {
-    return "is signed with SHA-1 or MD5: use SHA-256";
-  }
+  if (isWeaklySigned(certificate)) return "is signed with SHA-1 or MD5: use SHA-256";
   const isUnderstood = certificate.criticalExtensions.every((oid) => UNDERSTOOD_EXTENSIONS.includes(oid));
   return isUnderstood ? undefined : "has a critical extension that kv does not support";
 }
@@ -99,18 +102,9 @@ function isRoot({ issuer, subject }: Certificate): boolean {
 
 /** Names alone do not decide: two CAs may have the same one. */
 function isIssuedBy(certificate: Certificate, ca: Certificate): boolean {
-  if (!certificate.issuer.equals(ca.subject)) return false;
-  const { authorityKeyId } = certificate, { subjectKeyId } = ca;
-  return isSignedBy(certificate, ca) ??
-    (authorityKeyId === undefined || subjectKeyId === undefined || authorityKeyId.equals(subjectKeyId));
-}
-
-/** Undefined if the runtime cannot tell. Deno 2.9 throws for P-521, and rejects valid RSA-PSS signatures. */
-function isSignedBy(certificate: Certificate, ca: Certificate): boolean | undefined {
-  try {
-    if (new X509Certificate(certificate.der).verify(new X509Certificate(ca.der).publicKey)) return true;
-    return certificate.signatureAlgorithm === OID.rsaPss ? undefined : false;
-  } catch {
-    return undefined;
-  }
+  if (keyProblem(ca) === undefined) return isSignedBy(certificate, ca);
+  // The runtime may not know such a key. The chain is refused for it, with a better reason than a missing CA.
+  const { authorityKeyId } = certificate;
+  const { subjectKeyId } = ca;
+  return authorityKeyId === undefined || subjectKeyId === undefined || authorityKeyId.equals(subjectKeyId);
 }

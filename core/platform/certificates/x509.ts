@@ -10,6 +10,11 @@ import { Buffer } from "node:buffer";
 export interface Certificate {
   /** The whole certificate, without any bytes that followed it. */
   readonly der: Buffer;
+  readonly isVersion3: boolean;
+  /** Whether the bytes around `signedPart` are the only ones that DER allows. No signature protects them. */
+  readonly hasStrictEnvelope: boolean;
+  readonly signedPart: Buffer;
+  readonly signature: Buffer;
   /** Distinguished names, as encoded. A certificate's issuer has the same bytes as the subject of its CA. */
   readonly issuer: Buffer;
   readonly subject: Buffer;
@@ -21,6 +26,11 @@ export interface Certificate {
   readonly dnsNames: readonly string[];
   readonly ipAddresses: readonly string[];
   readonly isCa: boolean;
+  /** Of a CA: how many further CAs may stand below it. */
+  readonly pathLength: number;
+  /** Of a CA: its name constraints. An empty list permits all names of its kind. */
+  readonly permitted: NameRanges;
+  readonly excluded: NameRanges;
   /** The OIDs of the extended key usages, in hex. Undefined: the certificate does not restrict its usage. */
   readonly usages: readonly string[] | undefined;
   /** The OIDs of the extensions that a verifier must understand, in hex. */
@@ -28,6 +38,15 @@ export interface Certificate {
   readonly subjectKeyId: Buffer | undefined;
   readonly authorityKeyId: Buffer | undefined;
 }
+
+interface NameRanges {
+  readonly domains: readonly string[];
+  /** Each is an IP address followed by its mask. */
+  readonly networks: readonly Buffer[];
+}
+
+/** What a peer uses its certificate for. */
+export type Usage = "serverAuth" | "clientAuth";
 
 /** Object identifiers, as the hex of their encoding. */
 export const OID = {
@@ -44,7 +63,7 @@ export const OID = {
   rsaPss: "2a864886f70d01010a",
 } as const;
 
-/** DER tags. The last five are context-specific, and named for their use in a certificate. */
+/** DER tags. The last seven are context-specific, and named for their use in a certificate. */
 export const Tag = {
   boolean: 0x01,
   integer: 0x02,
@@ -60,6 +79,8 @@ export const Tag = {
   dnsName: 0x82,
   ipAddress: 0x87,
   version: 0xa0,
+  permitted: 0xa0,
+  excluded: 0xa1,
   extensions: 0xa3,
 } as const;
 
@@ -76,9 +97,9 @@ export class MalformedCertificate extends Error {
 export function parseCertificate(bytes: Uint8Array): Certificate {
   const whole = elementAt(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length), 0);
   const [body, algorithm, signature] = children(whole);
-  contentOf(signature, Tag.bitString);
   const fields = children(body);
-  const [, , issuer, validity, subject, , ...optional] = fields.slice(fields[0]?.tag === Tag.version ? 1 : 0);
+  const version = fields[0]?.tag === Tag.version ? fields.shift() : undefined;
+  const [, signedAlgorithm, issuer, validity, subject, , ...optional] = fields;
   const [notBefore, notAfter] = children(validity);
   const extensions = extensionsIn(optional.find(({ tag }) => tag === Tag.extensions));
   const extension = (oid: string) => {
@@ -86,10 +107,15 @@ export function parseCertificate(bytes: Uint8Array): Certificate {
     return value && elementAt(value, 0);
   };
   const list = (oid: string) => extensions.has(oid) ? children(extension(oid)) : undefined;
-  const [constraint] = list(OID.basicConstraints) ?? [];
+  const [constraint, pathLength] = list(OID.basicConstraints) ?? [];
+  const subtrees = (wanted: number) => list(OID.nameConstraints)?.find(({ tag }) => tag === wanted);
   const altNames = list(OID.subjectAltName) ?? [];
   return {
     der: whole.encoded,
+    isVersion3: version?.content.toString("hex") === "020102",
+    hasStrictEnvelope: isStrictEnvelope(whole, expect(signedAlgorithm, Tag.sequence)),
+    signedPart: expect(body, Tag.sequence).encoded,
+    signature: contentOf(signature, Tag.bitString).subarray(1),
     issuer: expect(issuer, Tag.sequence).encoded,
     subject: expect(subject, Tag.sequence).encoded,
     notBeforeMs: timeOf(notBefore),
@@ -98,10 +124,51 @@ export function parseCertificate(bytes: Uint8Array): Certificate {
     dnsNames: altNames.flatMap(dnsNameOf),
     ipAddresses: altNames.flatMap(ipAddressOf),
     isCa: isTrue(constraint),
+    pathLength: pathLength === undefined ? Infinity : parseInt(`0${pathLength.content.toString("hex")}`, 16),
+    permitted: rangesIn(subtrees(Tag.permitted)),
+    excluded: rangesIn(subtrees(Tag.excluded)),
     usages: list(OID.extendedKeyUsage)?.map(oidOf),
     criticalExtensions: [...extensions].flatMap(([oid, { isCritical }]) => isCritical ? [oid] : []),
     subjectKeyId: extension(OID.subjectKeyId)?.content,
     authorityKeyId: list(OID.authorityKeyId)?.find(({ tag }) => tag === Tag.keyId)?.content,
+  };
+}
+
+/** Whether a certificate's extended key usages, if it has any, include this one. */
+export function allows({ usages }: Certificate, usage: Usage): boolean {
+  return usages?.includes(OID[usage]) ?? true;
+}
+
+/**
+ * The big-endian bytes of each integer of a sequence, which is the form of an ECDSA signature.
+ *
+ * @throws MalformedCertificate
+ */
+export function integersOf(sequence: Buffer): Buffer[] {
+  return children(elementAt(sequence, 0)).map((each) => contentOf(each, Tag.integer));
+}
+
+/** The envelope has the signed part, the same algorithm as that names, and a signature of whole bytes. */
+function isStrictEnvelope(whole: Element, signedAlgorithm: Element): boolean {
+  const [, algorithm, signature, ...further] = children(whole);
+  return further.length === 0 && algorithm?.encoded.equals(signedAlgorithm.encoded) === true &&
+    signature?.content[0] === 0 && hasShortestLength(whole) && hasShortestLength(signature);
+}
+
+function hasShortestLength({ encoded, content: { length } }: Element): boolean {
+  const lengthBytes = length < 0x80 ? 0 : length < 0x100 ? 1 : 2;
+  return encoded.length === 2 + lengthBytes + length;
+}
+
+function rangesIn(subtrees: Element | undefined): NameRanges {
+  const bases = subtrees === undefined
+    ? []
+    : children({ ...subtrees, tag: Tag.sequence }).flatMap((subtree) => children(subtree).slice(0, 1));
+  const contents = (wanted: number) =>
+    bases.filter(({ tag }) => tag === wanted).map(({ content }) => content);
+  return {
+    domains: contents(Tag.dnsName).map((name) => name.toString("latin1").toLowerCase()),
+    networks: contents(Tag.ipAddress),
   };
 }
 

@@ -31,6 +31,7 @@ import { ROUTER_MUTANTS } from "./router.ts";
 import { TRANSACTION_MUTANTS } from "./transactions.ts";
 import { EVICTION_MUTANTS } from "./eviction.ts";
 import { DIRECT_MUTANTS } from "./direct.ts";
+import { TLS_MUTANTS } from "./tls.ts";
 import { FOLLOWING_MUTANTS } from "./following.ts";
 
 export const MUTANTS: readonly Mutant[] = [
@@ -48,6 +49,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...MEMORY_MUTANTS,
   ...ROW_MUTANTS,
   ...FOLLOWING_MUTANTS,
+  ...TLS_MUTANTS,
   ...CLOCK_MUTANTS,
   ...CLUSTER_MUTANTS,
 ];

@@ -5,7 +5,7 @@ import { Buffer } from "node:buffer";
 import { CA, OpenSsl, P256, type Request, SERVER } from "./openssl.ts";
 import { fuzz } from "../fuzz.ts";
 import { FakeClient, run } from "../commands/fake.ts";
-import { Certificates, checkServerIdentity, identityOf } from "../../../core/platform/certificates.ts";
+import { Certificates, checkServerName, identityOf } from "../../../core/platform/certificates.ts";
 import { chainOf, unsupportedIn } from "../../../core/platform/certificates/chain.ts";
 import { readCertificates } from "../../../core/platform/certificates/pem.ts";
 import { MalformedCertificate, parseCertificate } from "../../../core/platform/certificates/x509.ts";
@@ -45,10 +45,10 @@ Deno.test("certificates: an identity comes from whole DNS names, in any case", n
   };
   const disguised = peer("DNS.1=bob.user.kv\nURI.1=spiffe://x/a, DNS:node.kv");
   assertEquals(identityOf(disguised), { isMember: false, user: "bob" });
-  assert(checkServerIdentity("node.kv", disguised) instanceof Error);
+  assert(checkServerName(disguised) instanceof Error);
   assertEquals(identityOf(peer("DNS.1=x, DNS:node.kv\nemail.1=node.kv\nDNS.2=*.kv")).isMember, false);
   assertEquals(identityOf(peer("DNS.1=Alice.User.KV")), { isMember: false, user: "alice" });
-  assertEquals(checkServerIdentity("node.kv", peer("IP.1=10.0.0.1\nDNS.1=NODE.KV")), undefined);
+  assertEquals(checkServerName(peer("IP.1=10.0.0.1\nDNS.1=NODE.KV")), undefined);
   for (const none of [undefined, {}, { raw: new Uint8Array(3) }]) {
     assertEquals(identityOf(none), { isMember: false, user: undefined });
   }

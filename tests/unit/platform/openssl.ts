@@ -6,7 +6,7 @@ export const P256 = "-newkey ec -pkeyopt ec_paramgen_curve:P-256";
 
 export interface Request {
   /** The name of the certificate that signs; absent: it is self-signed. */
-  readonly by?: string;
+  readonly by?: string | undefined;
   readonly subject?: string;
   /** Lines of an OpenSSL extension section. */
   readonly extensions?: string;

@@ -1,0 +1,163 @@
+/**
+ * Verifies the certificates of TLS peers. Every connection of kv passes through here, because the verdict of Deno's
+ * `node:tls` (2.9) is wrong in three cases:
+ * - If it cannot parse a certificate of a server, it compares only the names of the issuers, and no signature or date.
+ * - If it cannot parse a peer's own certificate, it does not check that the peer has the key. kv cannot make up for that,
+ *   so it refuses those: X.509 version 1, and any other encoding than DER.
+ * - It takes every client that resumes a session for verified, whatever its certificate is.
+ */
+
+import { Buffer } from "node:buffer";
+import { createHash } from "node:crypto";
+import type { DetailedPeerCertificate, PeerCertificate, TLSSocket } from "node:tls";
+import { messageOf } from "../errors.ts";
+import { LruCache } from "../lru_cache.ts";
+import { systemClock } from "../system.ts";
+import { CHAIN_LENGTH_MAX, chainOf, firstToExpire, unsupportedIn } from "./chain.ts";
+import { allows, type Certificate, parseCertificate, type Usage } from "./x509.ts";
+
+/** The way out for the owner of a certificate without extensions. */
+export const VERSION_1_ADVICE =
+  "Issue it again with any extension, such as: openssl x509 -req -extfile <(echo basicConstraints=CA:FALSE) ...";
+
+/** Node and Bun, on which kv's client also runs, verify with OpenSSL or its fork, and need no second opinion. */
+const IS_DENO = "Deno" in globalThis;
+
+/** When each chain that has passed expires, by a hash of all that decided it. A pool's connections have the same one. */
+const verifiedUntilMs = new LruCache<number>(1 << 20, () => 0);
+
+/** Says why a certificate with a good chain is not that of the wanted server. */
+type NameCheck = (certificate: PeerCertificate) => Error | undefined;
+
+/** Options of `tls.connect`, and of the libraries that call it. */
+export interface Verification {
+  /** Stated, so that NODE_TLS_REJECT_UNAUTHORIZED has no effect. */
+  readonly rejectUnauthorized: true;
+  checkServerIdentity(host: string, certificate: PeerCertificate): Error | undefined;
+}
+
+/** The options with which a connection verifies its server. `ca` has the trusted certificates, in PEM. */
+export function verifiedServer(ca: string, checkName: NameCheck): Verification {
+  return {
+    rejectUnauthorized: true,
+    checkServerIdentity(_, certificate) {
+      const problem = IS_DENO ? problemOf(() => certificate, ca, "serverAuth") : undefined;
+      if (problem === undefined) return checkName(certificate);
+      return Object.assign(new Error(`the server's certificate ${problem}`), { code: "CERT_REJECTED" });
+    },
+  };
+}
+
+/** Why the certificate that a client has sent does not count, such as "has expired"; undefined if it counts. */
+export function problemOfClient(socket: TLSSocket, ca: string): string | undefined {
+  const problem = problemOf(() => socket.getPeerCertificate(true), ca, "clientAuth");
+  if (problem !== undefined || socket.authorized) return problem;
+  return `is refused by the TLS library: ${socket.authorizationError}`;
+}
+
+function problemOf(peer: () => PeerCertificate, ca: string, usage: Usage): string | undefined {
+  try {
+    const sent = encodingsOf(peer());
+    const key = createHash("sha256").update(JSON.stringify([usage, ca, sent.map(base64Of)])).digest("base64");
+    const nowMs = systemClock.wallMs();
+    if (nowMs <= (verifiedUntilMs.get(key) ?? -Infinity)) return undefined;
+    const found = verifiedChain(sent, trustedIn(ca), usage, nowMs);
+    if (typeof found === "string") return found;
+    verifiedUntilMs.set(key, firstToExpire(found).notAfterMs);
+    return undefined;
+  } catch (error) {
+    return `cannot be read: ${messageOf(error)}`;
+  }
+}
+
+/** The chain from the first certificate to a trusted one, or else what is wrong. */
+function verifiedChain(
+  sent: readonly Buffer[],
+  trusted: readonly Certificate[],
+  usage: Usage,
+  nowMs: number,
+): Certificate[] | string {
+  const leaf = parseCertificate(sent[0] ?? Buffer.alloc(0));
+  const intermediates = sent.slice(1).flatMap(parsedIfPossible);
+  const isCurrent = ({ notBeforeMs, notAfterMs }: Certificate) => notBeforeMs <= nowMs && nowMs <= notAfterMs;
+  if (nowMs > leaf.notAfterMs) return `has expired on ${new Date(leaf.notAfterMs).toISOString()}`;
+  if (nowMs < leaf.notBeforeMs) return `is not valid before ${new Date(leaf.notBeforeMs).toISOString()}`;
+  const chain = chainOf(leaf, intermediates.filter(isCurrent), trusted.filter(isCurrent));
+  if (chain === undefined) return "has an issuer that is not trusted, or not valid at this time";
+  if (!leaf.isVersion3) {
+    return `is of X.509 version 1, for which kv cannot check that the peer has the key. ${VERSION_1_ADVICE}`;
+  }
+  if (!leaf.hasStrictEnvelope || !leaf.der.equals(sent[0]!)) return "is not encoded as its CA has issued it";
+  const issued = chain.filter((each) => each === leaf || !trusted.includes(each));
+  if (!issued.every((each) => allows(each, usage))) return `lacks the extended key usage ${usage}`;
+  const unsupported = unsupportedIn(chain, trusted);
+  if (unsupported !== undefined) {
+    return unsupported.certificate === leaf ? unsupported.problem : `has a CA that ${unsupported.problem}`;
+  }
+  return chain.every((_, at) => keepsToLimitsOf(chain, at)) ? chain : "is one that its CA may not issue";
+}
+
+/** Whether the certificates below the one at this place keep to its path length and its name constraints. */
+function keepsToLimitsOf(chain: readonly Certificate[], at: number): boolean {
+  if (at === 0) return true;
+  const { pathLength, permitted, excluded } = chain[at]!;
+  const { dnsNames, ipAddresses } = chain[0]!;
+  // A certificate that links a CA's new key to its old one does not count (RFC 5280, 4.2.1.9).
+  const between = chain.slice(1, at).filter(({ issuer, subject }) => !issuer.equals(subject));
+  return between.length <= pathLength &&
+    dnsNames.every((name) => isAllowed(name, permitted.domains, excluded.domains, isInDomain)) &&
+    ipAddresses.every((address) => isAllowed(address, permitted.networks, excluded.networks, isInNetwork));
+}
+
+function isAllowed<Range>(
+  name: string,
+  permitted: readonly Range[],
+  excluded: readonly Range[],
+  isIn: (name: string, range: Range) => boolean,
+): boolean {
+  if (excluded.some((range) => isIn(name, range))) return false;
+  return permitted.length === 0 || permitted.some((range) => isIn(name, range));
+}
+
+function isInDomain(name: string, domain: string): boolean {
+  if (domain === "" || name === domain) return true;
+  return name.endsWith(domain.startsWith(".") ? domain : `.${domain}`);
+}
+
+/** `network` is an address followed by its mask. */
+function isInNetwork(address: string, network: Buffer): boolean {
+  const bytes = address.includes(":")
+    ? Buffer.from(address.replaceAll(":", ""), "hex")
+    : Buffer.from(address.split(".").map(Number));
+  const mask = network.subarray(bytes.length);
+  return mask.length === bytes.length && bytes.every((byte, i) => ((byte ^ network[i]!) & mask[i]!) === 0);
+}
+
+/** The runtime links each certificate that was sent to the next, and a root to itself. */
+function encodingsOf(peer: PeerCertificate): Buffer[] {
+  const linked: Partial<DetailedPeerCertificate>[] = [peer];
+  while (linked.length < CHAIN_LENGTH_MAX) {
+    const next = linked.at(-1)!.issuerCertificate;
+    if (!next || linked.includes(next)) break;
+    linked.push(next);
+  }
+  return linked.flatMap(({ raw }) => raw === undefined ? [] : [Buffer.from(raw)]);
+}
+
+function base64Of(bytes: Buffer): string {
+  return bytes.toString("base64");
+}
+
+function trustedIn(pem: string): Certificate[] {
+  const blocks = pem.matchAll(/-----BEGIN (?:X509 |TRUSTED )?CERTIFICATE-----([^-]*)/g);
+  return [...blocks].flatMap(([, base64]) => parsedIfPossible(Buffer.from(base64!, "base64")));
+}
+
+/** A certificate that cannot be read is in no chain, and does not spoil the others. */
+function parsedIfPossible(der: Buffer): Certificate[] {
+  try {
+    return [parseCertificate(der)];
+  } catch {
+    return [];
+  }
+}

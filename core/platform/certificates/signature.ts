@@ -1,0 +1,59 @@
+/** Checks the signature of a certificate. Deno's `X509Certificate.verify` cannot: it lacks P-521 and RSA-PSS. */
+
+import { Buffer } from "node:buffer";
+import { constants, createHash, type KeyObject, verify, X509Certificate } from "node:crypto";
+import { isP521Signature } from "./p521.ts";
+import { type Certificate, integersOf, OID } from "./x509.ts";
+
+/** The hash of each signature algorithm, by OID. Ed25519 has none. */
+const HASHES = new Map<string, string | null>([
+  ["2a864886f70d010104", "md5"], // RSA
+  ["2a864886f70d010105", "sha1"],
+  ["2a864886f70d01010b", "sha256"],
+  ["2a864886f70d01010c", "sha384"],
+  ["2a864886f70d01010d", "sha512"],
+  ["2a8648ce3d0401", "sha1"], // ECDSA
+  ["2a8648ce3d040302", "sha256"],
+  ["2a8648ce3d040303", "sha384"],
+  ["2a8648ce3d040304", "sha512"],
+  ["2b6570", null],
+]);
+
+/** The forms of RSA-PSS that TLS libraries take: the salt is as long as the hash. */
+const PSS_SALT_BYTES = { sha256: 32, sha384: 48, sha512: 64 };
+
+/** Whether the signature's hash is MD5 or SHA-1. */
+export function isWeaklySigned({ signatureAlgorithm }: Certificate): boolean {
+  const hash = HASHES.get(signatureAlgorithm);
+  return hash === "md5" || hash === "sha1";
+}
+
+/** False also if the signature is malformed, or of an unknown kind. */
+export function isSignedBy(certificate: Certificate, ca: Certificate): boolean {
+  try {
+    return isSignedWith(certificate, new X509Certificate(ca.der).publicKey);
+  } catch {
+    return false;
+  }
+}
+
+function isSignedWith({ signatureAlgorithm, signedPart, signature }: Certificate, key: KeyObject): boolean {
+  if (signatureAlgorithm === OID.rsaPss) {
+    return Object.entries(PSS_SALT_BYTES).some(([hash, saltLength]) =>
+      verify(hash, signedPart, { key, padding: constants.RSA_PKCS1_PSS_PADDING, saltLength }, signature)
+    );
+  }
+  const hash = HASHES.get(signatureAlgorithm);
+  if (hash === undefined) return false;
+  if (hash !== "sha256" || key.asymmetricKeyDetails?.namedCurve !== "secp521r1") {
+    return verify(hash, signedPart, key, signature);
+  }
+  const { x = "", y = "" } = key.export({ format: "jwk" });
+  const point = { x: numberOf(Buffer.from(x, "base64url")), y: numberOf(Buffer.from(y, "base64url")) };
+  const [r = 0n, s = 0n] = integersOf(signature).map(numberOf);
+  return isP521Signature(point, numberOf(createHash(hash).update(signedPart).digest()), r, s);
+}
+
+function numberOf(bigEndian: Buffer): bigint {
+  return BigInt(`0x0${bigEndian.toString("hex")}`);
+}

@@ -1,0 +1,40 @@
+/** Mutants of the verification of TLS peers. */
+
+import { type Mutant, mutantsOf } from "./mutant.ts";
+
+const PEERS = "core/platform/certificates/peers.ts";
+const HANDSHAKES = "core/rpc/handshakes.ts";
+const TRUSTED = "a bad certificate is trusted";
+
+export const TLS_MUTANTS: readonly Mutant[] = mutantsOf(".", { test: "tests/unit/tls/peers_test.ts" }, [
+  ["tls: Deno's verdict on a server is believed", PEERS, '"Deno" in globalThis', "false", TRUSTED],
+  [
+    "tls: Deno's verdict on a client is believed",
+    HANDSHAKES,
+    "socket.authorized = problem === undefined;",
+    "",
+    "any certificate counts in a resumed session",
+  ],
+  [
+    "tls: optional admits a bad certificate",
+    HANDSHAKES,
+    'need === "identifies"',
+    'need !== "required"',
+    TRUSTED,
+  ],
+  ["tls: version 1 is accepted", PEERS, "!leaf.isVersion3", "false", "a copy works without its key"],
+  [
+    "tls: any encoding is accepted",
+    PEERS,
+    "!leaf.hasStrictEnvelope",
+    "false",
+    "a copy works without its key",
+  ],
+  [
+    "tls: a P-521 signature is not checked",
+    "core/platform/certificates/p521.ts",
+    "% P % N === r",
+    "% P % N !== 0n",
+    TRUSTED,
+  ],
+]);
