@@ -1,6 +1,7 @@
 /**
  * Keeps the newest ring. The source follows one server: it subscribes to its rings, and pings it when the stream is
- * silent. If that server fails, it follows the next. While operations are stuck, it also polls other servers.
+ * silent. If that server fails, it follows the next. The server may also be cut off from its cluster, and so have no
+ * newer ring itself. Therefore `lookouts.ts` subscribes at other machines too, and the remaining servers are polled.
  *
  * It tries the given addresses first (masters, active or waiting), then the members of the last ring. While it follows a
  * data node, it keeps searching for a master. If no server answers, reads and writes continue with the last ring.
@@ -8,6 +9,7 @@
 
 import { closedError } from "./abort.ts";
 import type { ClientOptions } from "./api.ts";
+import { Lookouts, SILENT_MS } from "./lookouts.ts";
 import { known } from "../platform/assert.ts";
 import { KvError, messageOf, UnreachableError } from "../platform/errors.ts";
 import type { Address, Cancel, Outgoing } from "../platform/ports.ts";
@@ -19,12 +21,12 @@ import { routing } from "../rpc/messages.ts";
 import type { Ring as RingMessage } from "../../proto/gen/kv/v1/ring.ts";
 
 const PING_PERIOD_MS = 300;
-/** The stream has a keepalive every 10 s. A busy server may be late, and pings would delay it further. */
-const SILENT_MS = 25_000;
 /** While operations need a new ring, the server that should bring it is pinged after this silence. */
 const SILENT_MS_WHEN_STUCK = 1000;
 /** While a data node is followed, every fourth check also searches for a master. */
 const CHECKS_PER_SEARCH = 4;
+/** In a cluster with more machines than lookouts, one server is polled this often even if nothing is stuck. */
+const POLL_PERIOD_MS = 5000;
 
 export interface RingListener {
   /** An operation is waiting for a newer ring. */
@@ -51,6 +53,8 @@ class Followed {
 export class RingSource {
   #current: Ring | undefined = undefined;
   #followed: Followed | undefined = undefined;
+  readonly #lookouts: Lookouts;
+  #polledMs: number;
   /** Consecutive servers that failed before they sent a valid ring. */
   #failures = 0;
   /** How many of the latest of these failures were at addresses where nothing listened. */
@@ -69,6 +73,8 @@ export class RingSource {
   readonly #waiters = new Set<Pick<PromiseWithResolvers<Ring>, "resolve" | "reject">>();
 
   constructor(private readonly options: ClientOptions) {
+    this.#lookouts = new Lookouts(options, (message, from) => this.#offer(message, from));
+    this.#polledMs = options.clock.monotonicMs();
     if (options.masters.length > 0) return;
     throw new KvError("invalid", "no address was given: name at least one server, as in 127.0.0.1:9666");
   }
@@ -76,7 +82,10 @@ export class RingSource {
   start(listener: RingListener): void {
     this.#listener = listener;
     const { clock, pingPeriodMs = PING_PERIOD_MS } = this.options;
-    this.#checks = clock.every(pingPeriodMs, () => void this.#check());
+    this.#checks = clock.every(pingPeriodMs, () => {
+      this.#lookElsewhere();
+      void this.#check();
+    });
     this.#follow(this.options.masters[0]!);
   }
 
@@ -150,6 +159,7 @@ export class RingSource {
   close(): void {
     this.#closed = true;
     this.#checks?.();
+    this.#lookouts.close();
     this.#leave();
     this.#rejectAll(closedError());
   }
@@ -221,7 +231,6 @@ export class RingSource {
     followed.checking = true;
     try {
       if (followed.isMaster === undefined || this.#isTooSilent(followed)) await this.#ping(followed);
-      if (this.options.clock.monotonicMs() - this.#neededMs >= SILENT_MS_WHEN_STUCK) void this.#askAnother();
       const searches = !followed.isMaster && ++followed.checks % CHECKS_PER_SEARCH === 0;
       if (searches && this.#followed === followed) await this.#findMaster(followed);
     } catch (error) {
@@ -233,11 +242,28 @@ export class RingSource {
 
   #isTooSilent({ heardMs }: Followed): boolean {
     const nowMs = this.options.clock.monotonicMs();
-    this.#neededMs = this.#listener?.needsRing ? Math.min(this.#neededMs, nowMs) : Infinity;
     return nowMs - heardMs >= SILENT_MS || nowMs - Math.max(heardMs, this.#neededMs) >= SILENT_MS_WHEN_STUCK;
   }
 
-  /** The followed server may be alive but partitioned, and so have no newer ring itself. */
+  /** Gets rings from other servers than the followed one, without waiting for that to fail. */
+  #lookElsewhere(): void {
+    const { clock, masters } = this.options;
+    const nowMs = clock.monotonicMs();
+    const followed = this.#followed?.address;
+    this.#neededMs = this.#listener?.needsRing ? Math.min(this.#neededMs, nowMs) : Infinity;
+    if (followed === undefined) return;
+    if (this.#current === undefined) {
+      for (const address of masters) if (address !== followed) void this.ask(address);
+      return;
+    }
+    this.#lookouts.maintain(this.#current, followed);
+    const isStuck = nowMs - this.#neededMs >= SILENT_MS_WHEN_STUCK;
+    const isDue = this.#lookouts.isPartial && nowMs - this.#polledMs >= POLL_PERIOD_MS;
+    if (!isStuck && !isDue) return;
+    this.#polledMs = nowMs;
+    void this.#askAnother();
+  }
+
   async #askAnother(): Promise<void> {
     const { transport, random } = this.options;
     const servers = this.#servers();

@@ -12,6 +12,8 @@ import type { Invalidation, Published } from "../../proto/gen/kv/v1/redis.ts";
 
 /** A failover takes less. */
 const TIMEOUT_MS = 5000;
+/** A request that an owner refuses is retried within this time, so the refusals of a lasting outage are no further apart. */
+const REFUSALS_APART_MS = 1000;
 
 const UPGRADE_FIRST = new KvError(
   "refused",
@@ -37,6 +39,8 @@ export class Upstreams implements RingListener, UpstreamListener {
   readonly #waiting = new Set<() => void>();
   /** No server admits this user, and there is no ring. */
   #denial: KvError | undefined;
+  /** When an owner last replied that it cannot serve. It may have been replaced, and not know it. */
+  #unservedMs = -Infinity;
 
   constructor(private readonly options: ClientOptions) {
     this.#source = new RingSource(options);
@@ -49,8 +53,9 @@ export class Upstreams implements RingListener, UpstreamListener {
   }
 
   get needsRing(): boolean {
-    return this.#waiting.size > 0 && this.#owners.some((upstream) => upstream?.isOpen !== true) ||
-      this.#byNode.values().some((upstream) => upstream.isSilent);
+    const isClosed = this.#waiting.size > 0 && this.#owners.some((upstream) => upstream?.isOpen !== true);
+    const isRefused = this.options.clock.monotonicMs() - this.#unservedMs < REFUSALS_APART_MS;
+    return isClosed || isRefused || this.#byNode.values().some((upstream) => upstream.isSilent);
   }
 
   /** The data nodes and standbys: any of them may become an owner. */
@@ -150,6 +155,7 @@ export class Upstreams implements RingListener, UpstreamListener {
 
   /** A node has refused a request. If it knows of another owner, it has the ring that says so. */
   refused(upstream: Upstream, { code, fields }: KvError): void {
+    if (code === "unavailable" || code === "wrong-owner") this.#unservedMs = this.options.clock.monotonicMs();
     if (code !== "wrong-owner" || (fields.ringVersion ?? 0) <= (this.#source.current?.version ?? 0)) return;
     void this.#source.ask();
     void this.#source.ask(upstream.node.address);
