@@ -23,6 +23,9 @@ const SPREAD_POLL_MS = 10;
 /** A server before it was asked. */
 type Known = Omit<ServerStatus, "reply" | "error">;
 
+/** The calls of one status, so that no server is asked twice. */
+type Answers = Map<Address, Promise<StatusReply>>;
+
 /** The servers of a cluster. */
 export class Servers implements Admin {
   constructor(
@@ -36,14 +39,26 @@ export class Servers implements Admin {
    * order of their labels, then standbys.
    */
   async status(): Promise<ClusterStatus> {
-    const ring = await this.source.find(this.timeoutMs);
+    const answers: Answers = new Map();
+    const status = await this.#statusBy(await this.source.find(this.timeoutMs), answers);
+    // The ring may have come from a server that is cut off.
+    const versionOf = ({ reply }: ServerStatus) => reply?.ringVersion ?? 0;
+    const [newest] = status.servers.toSorted((a, b) => versionOf(b) - versionOf(a));
+    if (status.ring === undefined || newest === undefined || versionOf(newest) <= status.ring.version) {
+      return status;
+    }
+    await this.source.ask(newest.address);
+    return await this.#statusBy(this.source.current, answers);
+  }
+
+  async #statusBy(ring: Ring | undefined, answers: Answers): Promise<ClusterStatus> {
     const members = ring === undefined ? [] : membersWithSync(ring);
     const given = this.options.masters.filter((address) =>
       members.every((member) => member.address !== address)
     );
     const [masters, nodes] = await Promise.all([
-      this.#ask(given.map(unlisted)),
-      this.#ask(members),
+      this.#ask(given.map(unlisted), answers),
+      this.#ask(members, answers),
     ]);
     const reported = new Set([...masters, ...nodes].flatMap(({ reply }) => reply?.masters ?? []));
     const others = [...reported].filter((address) => !given.includes(address)).map(unlisted);
@@ -52,7 +67,7 @@ export class Servers implements Admin {
     const distinct = masters.filter(({ address, reply }) =>
       reply === undefined || reply.address === address || !listed.has(reply.address)
     );
-    return { ring, servers: [...distinct, ...await this.#ask(others), ...nodes] };
+    return { ring, servers: [...distinct, ...await this.#ask(others, answers), ...nodes] };
   }
 
   async drain(node: NodeRef): Promise<void> {
@@ -124,10 +139,12 @@ export class Servers implements Admin {
     return this.options.transport.call(to, method, request, this.timeoutMs);
   }
 
-  #ask(servers: readonly Known[]): Promise<ServerStatus[]> {
+  #ask(servers: readonly Known[], answers: Answers): Promise<ServerStatus[]> {
     return Promise.all(servers.map(async (server) => {
+      const answer = answers.get(server.address) ?? this.#call(server.address, routing.status, {});
+      answers.set(server.address, answer);
       try {
-        const reply = await this.#call(server.address, routing.status, {});
+        const reply = await answer;
         return { ...server, reply };
       } catch (cause) {
         const error = cause instanceof KvError ? cause : new UnreachableError(messageOf(cause), { cause });

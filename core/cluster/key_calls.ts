@@ -2,9 +2,10 @@
 
 import type { RingKeeper } from "./rings.ts";
 import { type ErrorCode, KvError, UnreachableError } from "../platform/errors.ts";
-import type { Call, Caller, Method, Services, World } from "../platform/ports.ts";
+import type { Call, Caller, Cancel, Method, Services, World } from "../platform/ports.ts";
+import { UNSERVED_WAIT_MS } from "../platform/timing.ts";
 import { fnv1a32, slotOf } from "../ring/keys.ts";
-import { ownerAddress, TRANSACTIONS_LEVEL, upgradeFirst } from "../ring/ring.ts";
+import { ownerAddress, type Ring, TRANSACTIONS_LEVEL, upgradeFirst } from "../ring/ring.ts";
 import { asKvError } from "../rpc/errors.ts";
 import { kv } from "../rpc/messages.ts";
 import type {
@@ -23,6 +24,8 @@ import type {
 /** A server tries to reach the owner for this long, or until the caller's deadline. */
 const FORWARD_MS_MAX = 5000;
 const BACKOFF_MS = 50;
+/** A former owner that has handed its slot over replies within this time, which keeps the outcome of a write known. */
+const FORMER_OWNER_MS = 2 * UNSERVED_WAIT_MS;
 /** After these errors the owner, or its successor, may still succeed. */
 const TRANSIENT: ReadonlySet<ErrorCode> = new Set(["wrong-owner", "unavailable", "unreachable"]);
 
@@ -135,7 +138,7 @@ class Router {
   /** Retries until the owner replies. No attempt starts after the caller has cancelled or its deadline has passed. */
   async #forward<Q extends KeyRequest, A>(method: Method<Q, A>, first: Q, route: Route): Promise<A> {
     const { key, isWrite, call } = route;
-    const { clock, transport } = this.ports;
+    const { clock } = this.ports;
     const untilMs = clock.monotonicMs() + FORWARD_MS_MAX;
     const timeLeftMs = () => Math.min(untilMs - clock.monotonicMs(), call.timeLeftMs());
     let request = first;
@@ -147,7 +150,7 @@ class Router {
     let mayBeApplied = false;
     for (; timeLeftMs() > 0; await clock.sleep(BACKOFF_MS)) {
       try {
-        return await transport.call(this.#ownerOf(key), method, request, Math.max(1, timeLeftMs()));
+        return await this.#callOwner(key, method, request, Math.max(1, timeLeftMs()));
       } catch (cause) {
         error = asKvError(cause);
       }
@@ -163,10 +166,34 @@ class Router {
     throw new KvError("outcome-unknown", `the write may have taken effect, or still may: ${error.message}`);
   }
 
+  /** Stops waiting when the ring names another owner. A silent one would otherwise use up all the time. */
+  async #callOwner<Q, A>(key: Uint8Array, method: Method<Q, A>, request: Q, timeoutMs: number): Promise<A> {
+    const owner = this.#ownerOf(key);
+    const replaced = Promise.withResolvers<never>();
+    let cancelWait: Cancel | undefined;
+    const giveUp = () => replaced.reject(new UnreachableError(`${owner} does not answer, and was replaced`));
+    const stopListening = this.rings.onRing((ring) => {
+      if (ownerOfKey(ring, key) !== owner) cancelWait ??= this.ports.clock.after(FORMER_OWNER_MS, giveUp);
+    });
+    try {
+      return await Promise.race([
+        this.ports.transport.call(owner, method, request, timeoutMs),
+        replaced.promise,
+      ]);
+    } finally {
+      stopListening();
+      cancelWait?.();
+    }
+  }
+
   #ownerOf(key: Uint8Array): string {
     const { ring } = this.rings;
-    const address = ring && ownerAddress(ring, slotOf(fnv1a32(key), ring.settings.msn));
+    const address = ring && ownerOfKey(ring, key);
     if (address === undefined) throw new KvError("unavailable", "no data node has joined the cluster yet");
     return address;
   }
+}
+
+function ownerOfKey(ring: Ring, key: Uint8Array): string | undefined {
+  return ownerAddress(ring, slotOf(fnv1a32(key), ring.settings.msn));
 }

@@ -1,6 +1,7 @@
 /** Evaluates a cluster's health: its problems by severity, and what an operator can do about each. */
 
 import type { ServerStatus } from "../client/api.ts";
+import { brokenLinks } from "./broken_links.ts";
 import { ClusterView, countOf, nameOf, slotsName } from "./cluster_view.ts";
 import { duration } from "../platform/quantities.ts";
 import { quoted } from "../platform/escapes.ts";
@@ -62,6 +63,7 @@ function problemsOf(view: ClusterView): Problem[] {
     ...refusedWrites(view),
     ...lowMemory(view),
     ...quarantinedReplicas(view),
+    ...brokenLinks(view).map((what) => degraded(what, REPAIR_LINK)),
     ...silentNodes(view),
     ...missingMasters(view),
     ...withoutCoordinator(view),
@@ -70,6 +72,9 @@ function problemsOf(view: ClusterView): Problem[] {
     ...overloadedOwners(view),
   ];
 }
+
+const REPAIR_LINK =
+  "repair the network or the firewall between these two. Until then other nodes serve their slots";
 
 function degraded(what: string, todo: string, slots: readonly number[] = []): Problem {
   return { state: "degraded", what, todo, slots };

@@ -22,9 +22,11 @@ export interface Topology {
   readonly others: readonly Address[];
   /** The same, by the addresses of their nodes. */
   readonly byNode?: ReadonlyMap<Address, Address | undefined>;
-  /** The cluster has other nodes, but none answers, and its own node serves nothing. */
+  /** Most other nodes are silent, and none of those that answer serves a slot. */
   readonly isCutOff: boolean;
 }
+
+const CUT_OFF: Topology = { primary: undefined, others: [], byNode: new Map(), isCutOff: true };
 
 export type Discover = () => Promise<Topology>;
 
@@ -37,6 +39,7 @@ interface Answer {
   readonly node: Address;
   readonly frontEnd: Address | undefined;
   readonly isServing: boolean;
+  readonly isCutOff: boolean;
 }
 
 /** For the front end of `node`, whose transport it uses. Concurrent lookups are one, because they need no login. */
@@ -64,6 +67,7 @@ class Lookup {
       const round = clock.sleep(ROUND_MS);
       await Promise.race([round, Promise.all(this.#members.map((member) => this.#ask(member)))]);
       if (this.#answers.get(this.#owner ?? "")?.isServing) break;
+      if (this.#isCutOff) return CUT_OFF;
       await round;
     } while (clock.monotonicMs() < untilMs);
     const answers = this.#members.flatMap((member) => this.#answers.get(member) ?? []);
@@ -78,8 +82,13 @@ class Lookup {
         : preferred.find(({ frontEnd }) => frontEnd)?.frontEnd ?? "self",
       others: others.flatMap(({ frontEnd }) => frontEnd ?? []),
       byNode: new Map(others.map(({ node, frontEnd }) => [node, frontEnd])),
-      isCutOff: serving.length === 0 && others.length === 0 && this.#members.length > 1,
+      isCutOff: false,
     };
+  }
+
+  get #isCutOff(): boolean {
+    const isServed = this.#answers.values().some(({ isServing }) => isServing);
+    return !isServed && this.#answers.get(this.node)?.isCutOff === true;
   }
 
   async #readRing(): Promise<void> {
@@ -98,12 +107,13 @@ class Lookup {
   #ask(node: Address): Promise<void> {
     const asking = this.#asking.get(node) ??
       this.transport.call(node, routing.status, {}, CALL_TIMEOUT_MS).then(
-        ({ redis, slots }) => {
+        ({ links, redis, slots }) => {
           const isServing = slots.some(({ serving }) => serving);
           this.#answers.set(node, {
             node,
             frontEnd: redis && withHost(redis, splitAddress(node).host),
             isServing,
+            isCutOff: links?.isCutOff ?? false,
           });
         },
         () => void this.#answers.delete(node),

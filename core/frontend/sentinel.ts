@@ -72,7 +72,7 @@ export class Sentinel {
 
   #adopt({ primary, isCutOff }: Topology): void {
     if (isCutOff && this.options.shedsClients && this.clients.size > 0) {
-      this.world.log("warn", "closing Redis connections: no other node answers", {
+      this.world.log("warn", "closing Redis connections: this node is cut off", {
         connections: this.clients.size,
       });
       for (const { link } of this.clients.values()) link.quit();

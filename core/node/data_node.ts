@@ -154,7 +154,7 @@ export class DataNode {
     return this.#rings.ring;
   }
 
-  /** Whether it has been ready, and does not stop. */
+  /** Whether it has been ready, is not cut off from the other nodes, and does not stop. */
   get isReady(): boolean {
     return this.#health.serving;
   }
@@ -329,6 +329,9 @@ export class DataNode {
     const { ring } = this.#rings;
     if (ring === undefined || this.#stopping !== undefined) return;
     this.#noteRole(ring);
+    // A load balancer must not send clients to a node that is cut off.
+    const { isCutOff } = this.#slots.peers;
+    if (this.#readyAs !== undefined) this.#health.set(!isCutOff);
     if (this.#listed === undefined || this.#listed.role === this.#readyAs) return;
     const { role, sinceMs } = this.#listed;
     if (role === "standby" && this.options.role !== "standby") {
@@ -339,7 +342,7 @@ export class DataNode {
     const waitedMs = this.options.world.clock.monotonicMs() - sinceMs;
     if (role === "data" && waitedMs < SHARE_WAIT_MS && !this.#servesShare(ring)) return;
     this.#readyAs = role;
-    this.#health.set(true);
+    this.#health.set(!isCutOff);
     this.#readyListeners.emit(role);
     this.#ready.resolve();
   }
@@ -381,6 +384,7 @@ export class DataNode {
       clusterId,
       ringVersion: version,
       ringNonce: nonce,
+      links: this.#slots.peers.links,
     };
   }
 
@@ -430,6 +434,7 @@ export class DataNode {
       redis: this.options.redisAddress?.(),
       masters: [...this.#membership?.masters ?? []],
       halted: "",
+      links: this.#slots.peers.links,
     };
   }
 

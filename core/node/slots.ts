@@ -4,6 +4,7 @@ import { Space } from "../keyspace/rows.ts";
 import { Collector } from "./collector.ts";
 import { MasterCalls } from "./membership.ts";
 import { Senders } from "./native/operate_stream.ts";
+import { PeerWatch } from "./peer_watch.ts";
 import { parseUnit } from "./redis/runnable_unit.ts";
 import { RedisService } from "./redis/service.ts";
 import type { Settle } from "./settle.ts";
@@ -37,6 +38,7 @@ export class NodeSlots {
   readonly ownership: Ownership;
   readonly replicator: Replicator;
   readonly replica: Replica;
+  readonly peers: PeerWatch;
   readonly orphans: Orphans;
   readonly watches: Watches;
   readonly transactions: Transactions;
@@ -50,14 +52,14 @@ export class NodeSlots {
   /** When the disk was last known to have everything, by the time in which this process ran. */
   #syncedMs = -Infinity;
 
-  /** @param began called when a slot has begun to be served */
+  /** @param changed called when a slot has begun to be served, or the node is cut off or no longer is */
   constructor(
     readonly engine: Engine,
     readonly self: NodeRef,
     master: MasterCalls,
     config: Config,
     world: World,
-    began: () => void,
+    changed: () => void,
   ) {
     const common = { ...config, ...world, self, engine };
     const recent = new RecentRecords(engine.limits.recentBytesMax);
@@ -71,7 +73,7 @@ export class NodeSlots {
     };
     const onBegan: OwnerParts["began"] = (owner) => {
       this.transactions.began(owner);
-      began();
+      changed();
     };
     const maxmemoryShare = () => this.eviction.share;
     const owners = { ...common, maxmemoryShare, recent, uncommitted, began: onBegan, committed, confirm };
@@ -83,6 +85,7 @@ export class NodeSlots {
     this.replicator = new Replicator({ ...common, ownership, propose });
     const suspect = (owner: NodeRef) => master.suspect(owner);
     const replica = this.replica = new Replica({ ...common, recent, ownership, suspect });
+    this.peers = new PeerWatch({ ...common, ownership, time: replica.watch.time }, changed);
     this.#mender = new Mender({ ...common, ownership });
     this.orphans = new Orphans({ ...common, ownership, replica });
     this.transactions = new Transactions({
@@ -169,6 +172,7 @@ export class NodeSlots {
     this.transactions.bind(services);
     this.redis.bind(services);
     this.eviction.bind(services);
+    this.peers.bind(services);
     services.unary(cluster.fetchRow, (request) => this.#mender.answer(request));
     services.unary(cluster.mayDelete, (request) => this.orphans.answer(request));
   }
@@ -192,6 +196,7 @@ export class NodeSlots {
     this.eviction.stop();
     this.orphans.stop();
     this.#mender.stop();
+    this.peers.stop();
     this.ownership.salvages.stop();
     this.replica.stop();
     this.replicator.stop();

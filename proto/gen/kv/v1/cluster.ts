@@ -6,7 +6,7 @@
 
 /* eslint-disable */
 import * as _m0 from "../../../wire.ts";
-import { TransferStatus } from "./kv.ts";
+import { Links, TransferStatus } from "./kv.ts";
 import { LoneStart, NodeRef, Ring } from "./ring.ts";
 
 export enum ProposalKind {
@@ -56,6 +56,7 @@ export interface InspectReply {
   clusterId: string;
   /** Slots that are usable, but have corrupt values that no other replica has sent. */
   withLostValues: number[];
+  links?: Links | undefined;
 }
 
 export interface GiveUpRequest {
@@ -104,6 +105,15 @@ export interface SuspectRequest {
 }
 
 export interface SuspectReply {
+}
+
+export interface ProbeRequest {
+  /** A member of the ring. */
+  node: NodeRef | undefined;
+}
+
+export interface ProbeReply {
+  isReached: boolean;
 }
 
 export interface LeaveRequest {
@@ -413,6 +423,7 @@ function createBaseInspectReply(): InspectReply {
     ringNonce: "",
     clusterId: "",
     withLostValues: [],
+    links: undefined,
   };
 }
 
@@ -445,6 +456,9 @@ export const InspectReply = {
       writer.uint32(v);
     }
     writer.ldelim();
+    if (message.links !== undefined) {
+      Links.encode(message.links, writer.uint32(162).fork()).ldelim();
+    }
     return writer;
   },
 
@@ -543,6 +557,13 @@ export const InspectReply = {
           }
 
           break;
+        case 20:
+          if (tag !== 162) {
+            break;
+          }
+
+          message.links = Links.decode(reader, reader.uint32(), message.links);
+          continue;
       }
       reader.skip(tag);
     }
@@ -927,6 +948,74 @@ export const SuspectReply = {
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag >>> 3) {
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseProbeRequest(): ProbeRequest {
+  return { node: undefined };
+}
+
+export const ProbeRequest = {
+  encode(message: ProbeRequest, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.node !== undefined) {
+      NodeRef.encode(message.node, writer.uint32(10).fork()).ldelim();
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: ProbeRequest): ProbeRequest {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseProbeRequest();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          message.node = NodeRef.decode(reader, reader.uint32(), message.node);
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseProbeReply(): ProbeReply {
+  return { isReached: false };
+}
+
+export const ProbeReply = {
+  encode(message: ProbeReply, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.isReached !== false) {
+      writer.uint32(8).bool(message.isReached);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: ProbeReply): ProbeReply {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseProbeReply();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+
+          message.isReached = reader.bool();
+          continue;
       }
       reader.skip(tag);
     }
@@ -2571,6 +2660,15 @@ export const ClusterDefinition = {
       requestType: SuspectRequest,
       requestStream: false,
       responseType: SuspectReply,
+      responseStream: false,
+      options: {},
+    },
+    /** Node to node: does a third node answer you? */
+    probe: {
+      name: "Probe",
+      requestType: ProbeRequest,
+      requestStream: false,
+      responseType: ProbeReply,
       responseStream: false,
       options: {},
     },

@@ -612,7 +612,11 @@ export interface StatusReply {
     | undefined;
   /** Data nodes and standbys: what counts against the memory budget, and that budget. */
   memoryBytes?: number | undefined;
-  memoryBytesMax?: number | undefined;
+  memoryBytesMax?:
+    | number
+    | undefined;
+  /** Data nodes and standbys. Absent: an older server. */
+  links?: Links | undefined;
 }
 
 /** Keys of this node that are in demand, and that a transaction at another slot has not returned for a second or more. */
@@ -632,6 +636,19 @@ export interface WaitingKey {
   /** As in Redis' SELECT. */
   database: number;
   waitedMs: number;
+}
+
+/** What a node knows of its connections to the other nodes. */
+export interface Links {
+  broken: BrokenLink[];
+  /** Most other nodes are silent, and this one serves no slot. */
+  isCutOff: boolean;
+}
+
+/** The node that reports this cannot reach `to`, but `reached_by` can. */
+export interface BrokenLink {
+  to: NodeRef | undefined;
+  reachedBy: NodeRef | undefined;
 }
 
 /** Operations served in the last minutes, in steps of `step_ms`, the newest last. */
@@ -3711,6 +3728,7 @@ function createBaseStatusReply(): StatusReply {
     redis: undefined,
     memoryBytes: undefined,
     memoryBytesMax: undefined,
+    links: undefined,
   };
 }
 
@@ -3804,6 +3822,9 @@ export const StatusReply = {
     }
     if (message.memoryBytesMax !== undefined) {
       writer.uint32(304).uint64(message.memoryBytesMax);
+    }
+    if (message.links !== undefined) {
+      Links.encode(message.links, writer.uint32(322).fork()).ldelim();
     }
     return writer;
   },
@@ -4035,6 +4056,13 @@ export const StatusReply = {
 
           message.memoryBytesMax = reader.uint64();
           continue;
+        case 40:
+          if (tag !== 322) {
+            break;
+          }
+
+          message.links = Links.decode(reader, reader.uint32(), message.links);
+          continue;
       }
       reader.skip(tag);
     }
@@ -4193,6 +4221,95 @@ export const WaitingKey = {
           }
 
           message.waitedMs = reader.double();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseLinks(): Links {
+  return { broken: [], isCutOff: false };
+}
+
+export const Links = {
+  encode(message: Links, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    for (const v of message.broken) {
+      BrokenLink.encode(v!, writer.uint32(10).fork()).ldelim();
+    }
+    if (message.isCutOff !== false) {
+      writer.uint32(16).bool(message.isCutOff);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: Links): Links {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseLinks();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          reader.countElement();
+          message.broken.push(BrokenLink.decode(reader, reader.uint32()));
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+
+          message.isCutOff = reader.bool();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseBrokenLink(): BrokenLink {
+  return { to: undefined, reachedBy: undefined };
+}
+
+export const BrokenLink = {
+  encode(message: BrokenLink, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.to !== undefined) {
+      NodeRef.encode(message.to, writer.uint32(10).fork()).ldelim();
+    }
+    if (message.reachedBy !== undefined) {
+      NodeRef.encode(message.reachedBy, writer.uint32(18).fork()).ldelim();
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: BrokenLink): BrokenLink {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseBrokenLink();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          message.to = NodeRef.decode(reader, reader.uint32(), message.to);
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+
+          message.reachedBy = NodeRef.decode(reader, reader.uint32(), message.reachedBy);
           continue;
       }
       reader.skip(tag);

@@ -1,0 +1,214 @@
+/**
+ * Finds out which other nodes this one cannot reach. If a third node reaches such a peer, the peer is alive and the link
+ * between the two is broken. The master cannot see that, since both answer it. This is the indirect probe of SWIM (Das,
+ * Gupta and Motivala 2002).
+ */
+
+import type { OwnTime } from "../platform/own_time.ts";
+import type { Cancel, Services, World } from "../platform/ports.ts";
+import { RPC_TIMEOUT_MS } from "../platform/timing.ts";
+import type { Ownership } from "../replication/ownership.ts";
+import { addressOf, keyOf, membersOf, type NodeRef, type RingMember, sameRef } from "../ring/ring.ts";
+import { routing } from "../rpc/messages.ts";
+import { cluster } from "../rpc/server_messages.ts";
+import type { Links } from "../../proto/gen/kv/v1/kv.ts";
+
+const TICK_MS = 250;
+/** A peer that follows no slot of this node is pinged at most this often. One such peer is pinged in each tick. */
+const PING_PERIOD_MS = 400;
+/** A follower that has owed the reply to a heartbeat for this long is pinged. */
+const OVERDUE_MS = 100;
+/** A link is broken when others have reached the silent peer over this time. A stalled peer would answer all at once. */
+const CONFIRMED_MS = 200;
+/** The same for a peer that was down, or cut off from all. Its connections come back one after the other. */
+const CONFIRMED_MS_AFTER_OUTAGE = 4000;
+/** If no other node has reached the peer for this long, the peer itself has failed. */
+const UNCONFIRMED_MS = 2500;
+/** A node is cut off when most peers have been silent for this long. */
+const CUT_OFF_MS = 1000;
+
+interface PeerWatchParts extends Pick<World, "clock" | "random" | "transport" | "log" | "isAlone"> {
+  readonly self: NodeRef;
+  readonly ownership: Pick<Ownership, "ring" | "owners">;
+  readonly time: OwnTime;
+}
+
+/** Another process of the ring. All times are {@link OwnTime}. */
+class Peer {
+  isPinged = false;
+  pingedMs = -Infinity;
+  /** The start of the first ping since its last reply; undefined if it owes none. */
+  silentSinceMs: number | undefined;
+  /** It has never replied, or a third node has failed to reach it since its last reply. */
+  hadOutage = true;
+  isProbed = false;
+  /** Since its last reply: when third nodes have reached it, without a pause of {@link UNCONFIRMED_MS}. */
+  confirmed: { readonly firstMs: number; readonly lastMs: number; readonly by: NodeRef } | undefined;
+  /** isBroken => confirmed is defined */
+  isBroken = false;
+
+  constructor(readonly member: RingMember) {}
+}
+
+/** Watches the other members of the ring. Followers need no pings, because they reply to heartbeats. */
+export class PeerWatch {
+  /** By `keyOf`. */
+  #peers = new Map<string, Peer>();
+  readonly #stopTicking: Cancel;
+  #isCutOff = false;
+
+  /** @param changed called when {@link isCutOff} has changed */
+  constructor(private readonly parts: PeerWatchParts, private readonly changed: () => void) {
+    this.#stopTicking = parts.isAlone ? () => {} : parts.clock.every(TICK_MS, () => this.#tick());
+  }
+
+  /** For the master and the status. */
+  get links(): Links {
+    const peers = [...this.#peers.values()].filter(({ isBroken }) => isBroken);
+    const broken = peers.map(({ member, confirmed }) => ({ to: member.ref, reachedBy: confirmed?.by }));
+    return { broken, isCutOff: this.isCutOff };
+  }
+
+  /** Whether most other nodes are silent, and this one serves no slot. */
+  get isCutOff(): boolean {
+    return this.#isCutOff;
+  }
+
+  bind(services: Services): void {
+    services.unary(cluster.probe, async ({ node }) => {
+      const { ring } = this.parts.ownership;
+      const address = ring && node && addressOf(ring, node);
+      if (node === undefined || address === undefined) return { isReached: false };
+      return { isReached: await this.#answers(node, address) };
+    });
+  }
+
+  stop(): void {
+    this.#stopTicking();
+    this.#peers.clear();
+  }
+
+  #tick(): void {
+    this.#followRing();
+    const nowMs = this.parts.time.nowMs();
+    const followers = this.#followers();
+    let next: Peer | undefined;
+    for (const [key, peer] of this.#peers) {
+      const isOverdue = followers.get(key);
+      if (isOverdue === false) this.#heard(peer);
+      else if (peer.silentSinceMs !== undefined) this.#investigate(peer, nowMs);
+      else if (isOverdue) void this.#ping(peer);
+      else if (next === undefined || peer.pingedMs < next.pingedMs) next = peer;
+    }
+    if (next !== undefined && nowMs - next.pingedMs >= PING_PERIOD_MS) void this.#ping(next);
+    this.#checkCutOff();
+  }
+
+  #checkCutOff(): void {
+    const { log, ownership, time } = this.parts;
+    const nowMs = time.nowMs();
+    const isSilent = ({ silentSinceMs = nowMs }: Peer) => nowMs - silentSinceMs >= CUT_OFF_MS;
+    const silent = [...this.#peers.values()].filter(isSilent).length;
+    const isCutOff = 2 * silent > this.#peers.size &&
+      ownership.owners.values().every(({ why }) => why !== "");
+    if (isCutOff === this.#isCutOff) return;
+    this.#isCutOff = isCutOff;
+    if (isCutOff) log("warn", "this node is cut off: most other nodes do not answer");
+    else log("info", "this node is no longer cut off");
+    this.changed();
+  }
+
+  #followRing(): void {
+    const { self, ownership: { ring } } = this.parts;
+    const others = ring === undefined ? [] : membersOf(ring).filter(({ ref }) => ref.id !== self.id);
+    const before = this.#peers;
+    this.#peers = new Map(others.map((member) => {
+      const key = keyOf(member.ref);
+      return [key, before.get(key) ?? new Peer(member)];
+    }));
+  }
+
+  /** The in-sync followers of this node's slots by `keyOf`, and whether they are late with a reply. */
+  #followers(): Map<string, boolean> {
+    const { clock, ownership } = this.parts;
+    const nowMs = clock.monotonicMs();
+    const isOverdue = new Map<NodeRef, boolean>();
+    for (const owner of ownership.owners.values()) {
+      for (const { ref, inRing, askedMs = nowMs, downSinceMs, leaseUntilMs } of owner.inSync.followers) {
+        if (!inRing) continue;
+        isOverdue.set(
+          ref,
+          downSinceMs !== undefined || leaseUntilMs < nowMs || nowMs - askedMs >= OVERDUE_MS,
+        );
+      }
+    }
+    return new Map(isOverdue.entries().map(([ref, isLate]) => [keyOf(ref), isLate]));
+  }
+
+  #heard(peer: Peer): void {
+    if (peer.isBroken) this.parts.log("info", "a link works again", { to: peer.member.address });
+    peer.silentSinceMs = undefined;
+    peer.hadOutage = false;
+    peer.confirmed = undefined;
+    peer.isBroken = false;
+    if (this.#isCutOff) this.#checkCutOff();
+  }
+
+  async #ping(peer: Peer): Promise<void> {
+    if (peer.isPinged) return;
+    peer.isPinged = true;
+    peer.pingedMs = this.parts.time.nowMs();
+    peer.silentSinceMs ??= peer.pingedMs;
+    const hasAnswered = await this.#answers(peer.member.ref, peer.member.address);
+    peer.isPinged = false;
+    if (hasAnswered) this.#heard(peer);
+  }
+
+  async #answers(ref: NodeRef, address: string): Promise<boolean> {
+    const reply = await this.parts.transport.call(address, routing.ping, {}, RPC_TIMEOUT_MS)
+      .catch(() => undefined);
+    return sameRef(reply?.node, ref);
+  }
+
+  /** The peer has been silent for a tick at least. */
+  #investigate(peer: Peer, nowMs: number): void {
+    if (nowMs - (peer.confirmed?.lastMs ?? nowMs) >= UNCONFIRMED_MS) {
+      peer.confirmed = undefined;
+      peer.isBroken = false;
+    }
+    void this.#ping(peer);
+    void this.#probe(peer);
+  }
+
+  /** Asks a third node to ping the peer. */
+  async #probe(peer: Peer): Promise<void> {
+    if (peer.isProbed) return;
+    const { random, time, transport } = this.parts;
+    const witnesses = [...this.#peers.values()].filter((other) =>
+      other !== peer && !other.hadOutage && other.confirmed === undefined
+    );
+    const witness = witnesses.length === 0 ? undefined : witnesses[random.below(witnesses.length)]!.member;
+    const { silentSinceMs } = peer;
+    const startMs = time.nowMs();
+    peer.isProbed = true;
+    const request = { node: peer.member.ref };
+    const reply = witness &&
+      await transport.call(witness.address, cluster.probe, request, RPC_TIMEOUT_MS).catch(() => undefined);
+    peer.isProbed = false;
+    if (peer.silentSinceMs !== silentSinceMs) return;
+    if (witness !== undefined && reply?.isReached) this.#confirm(peer, witness, startMs);
+    else peer.hadOutage = true;
+  }
+
+  /** The probe that began at `startMs` has reached the peer. */
+  #confirm(peer: Peer, witness: RingMember, startMs: number): void {
+    const nowMs = this.parts.time.nowMs();
+    const firstMs = peer.confirmed?.firstMs ?? nowMs;
+    peer.confirmed = { firstMs, lastMs: nowMs, by: witness.ref };
+    const neededMs = peer.hadOutage ? CONFIRMED_MS_AFTER_OUTAGE : CONFIRMED_MS;
+    if (peer.isBroken || startMs - firstMs < neededMs) return;
+    peer.isBroken = true;
+    const fields = { to: peer.member.address, reachedBy: witness.address };
+    this.parts.log("warn", "a link is broken: this node cannot reach another one, but a third can", fields);
+  }
+}
