@@ -108,7 +108,7 @@ class Lookup {
     const asking = this.#asking.get(node) ??
       this.transport.call(node, routing.status, {}, CALL_TIMEOUT_MS).then(
         ({ links, redis, slots }) => {
-          const isServing = slots.some(({ serving }) => serving);
+          const isServing = slots.some(({ serving, lacksLease }) => serving && !lacksLease);
           this.#answers.set(node, {
             node,
             frontEnd: redis && withHost(redis, splitAddress(node).host),

@@ -13,6 +13,8 @@ const EVENTS =
 
 const SUBSCRIBED_PERIOD_MS = 200;
 const IDLE_PERIOD_MS = 1000;
+/** A front end that is cut off gives the replies that it has this long to leave. */
+const LAST_REPLIES_MS = 100;
 
 /** Such a subscription stays in the front end: it must work without a login, and while the cluster is down. */
 export function isSentinelEvent(topic: Topic, name: string): boolean {
@@ -32,7 +34,7 @@ export interface SentinelOptions {
 /** A connection of the front end. */
 interface Client {
   readonly subscriptions: Readonly<Record<Topic, ReadonlySet<string>>>;
-  readonly link: Pick<LaneListener, "message"> & { quit(): void };
+  readonly link: Pick<LaneListener, "message"> & { quit(): void; kill(): void };
 }
 
 export class Sentinel {
@@ -70,13 +72,19 @@ export class Sentinel {
         void this.#look());}
   }
 
+  /** Closes all connections. Commands in flight get no reply, since their outcome stays unknown here. */
+  #shed(): void {
+    const { clock, log } = this.world;
+    const shed = [...this.clients];
+    log("warn", "closing Redis connections: this node is cut off", { connections: shed.length });
+    for (const [, { link }] of shed) link.quit();
+    clock.after(LAST_REPLIES_MS, () => {
+      for (const [id, { link }] of shed) if (this.clients.has(id)) link.kill();
+    });
+  }
+
   #adopt({ primary, isCutOff }: Topology): void {
-    if (isCutOff && this.options.shedsClients && this.clients.size > 0) {
-      this.world.log("warn", "closing Redis connections: this node is cut off", {
-        connections: this.clients.size,
-      });
-      for (const { link } of this.clients.values()) link.quit();
-    }
+    if (isCutOff && this.options.shedsClients && this.clients.size > 0) this.#shed();
     if (primary === undefined || primary === "self") return;
     const former = this.#primary ?? primary;
     this.#primary = primary;

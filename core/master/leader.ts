@@ -26,6 +26,7 @@ import {
   withLevel,
 } from "./members.ts";
 import { Fitness } from "./fitness.ts";
+import { isAtBrokenLink, LINK_CHECK } from "./links.ts";
 import type { NodeWatch } from "./node_watch.ts";
 import { force, ringToAccept, withHigherVersions } from "./operator.ts";
 import { promote, toAskForPromotion } from "./promote.ts";
@@ -109,7 +110,7 @@ interface Waiting {
 export class Leader {
   readonly #writer: RingWriter;
   readonly #watch: NodeWatch;
-  readonly #fitness = new Fitness([]);
+  readonly #fitness = new Fitness([LINK_CHECK]);
   /** The requests since the last decision. They are batched into one write of the ring. */
   #waiting: Waiting[] = [];
   /** The ring as last read or written; undefined after a failed write. */
@@ -139,6 +140,11 @@ export class Leader {
   /** Whether most nodes have been unreachable for a while, so that another master may do better. */
   get cutOff(): boolean {
     return this.#watch.cutOff;
+  }
+
+  /** Whether this master cannot reach a node that some nodes reach, so that another master may do better. */
+  get isAtBrokenLink(): boolean {
+    return isAtBrokenLink(this.#view());
   }
 
   /** Stops all work, because another master may be active by now. */

@@ -26,7 +26,7 @@ import { Listeners } from "../platform/listeners.ts";
 import { eventLoopDelay, type Metric } from "../platform/metrics.ts";
 import { OwnTime } from "../platform/own_time.ts";
 import { type Address, type Cancel, type Listener, MEMBER, type Services } from "../platform/ports.ts";
-import { checkSameSettings, clusterSettingsOf } from "../ring/ring.ts";
+import { checkSameSettings, clusterSettingsOf, membersOf } from "../ring/ring.ts";
 import { admin } from "../rpc/messages.ts";
 import { cluster } from "../rpc/server_messages.ts";
 import { Health } from "../rpc/health.ts";
@@ -35,15 +35,27 @@ import type { RefusedProposal } from "../../proto/gen/kv/v1/cluster.ts";
 import type { Ring as RingMessage } from "../../proto/gen/kv/v1/ring.ts";
 
 const POLL_PERIOD_MS = 1000;
-/**
- * A master resigns at most this often. If the other masters reach no more nodes, one must stay and give those nodes
- * up.
- */
-const RESIGN_PERIOD_MS = 600_000;
-
-/** A master beside the owner resigns at most this often. */
-const MOVE_PERIOD_MS = 3000;
-/** It first stays for this long, because owners may be waiting for a master to remove its predecessor's node. */
+/** The reasons for which a master makes way for another, and how often it does so at most. */
+const RESIGNATIONS = {
+  // If the other masters reach no more nodes, one must stay and give those nodes up.
+  cutOff: {
+    periodMs: 600_000,
+    level: "warn",
+    text: "most nodes are unreachable from this master; resigning",
+  },
+  brokenLink: {
+    periodMs: 30_000,
+    level: "warn",
+    text: "this master is at one end of a broken link; resigning",
+  },
+  besideOwner: {
+    periodMs: 3000,
+    level: "info",
+    text: "the owner is on this machine; making way for another master",
+  },
+} as const;
+type Resignation = keyof typeof RESIGNATIONS;
+/** A new master beside the owner stays this long, because owners may be waiting for it to remove its predecessor's node. */
 const FIRST_DUTIES_MS = 1000;
 
 interface MasterOptions extends ServerOptions {
@@ -78,7 +90,7 @@ export class Master implements SessionUser {
   #earlyWatch: NodeWatch | undefined;
   #listener: Listener | undefined;
   #lock: LockRequest | undefined;
-  readonly #resignedMs = { cutOff: -Infinity, besideOwner: -Infinity };
+  readonly #resignedMs = new Map<Resignation, number>();
   /** The addresses of all registered masters, as last read. */
   #masters: readonly Address[] = [];
   /** Defined while the lock is held. */
@@ -174,8 +186,8 @@ export class Master implements SessionUser {
         this.#inChargeSinceMs = this.#time.nowMs();
         this.#activeListeners.emit();
       }
-      if (leader.cutOff) await this.#resign(session, "cutOff");
-      else if (this.#shouldMakeWay()) await this.#resign(session, "besideOwner");
+      const reason = this.#reasonToResign(leader);
+      if (reason !== undefined) await this.#resign(session, reason);
     } catch (error) {
       leader?.passFailed(error);
       throw error;
@@ -285,22 +297,28 @@ export class Master implements SessionUser {
     });
   }
 
-  #shouldMakeWay(): boolean {
-    if (this.#masters.length < 2 || !this.options.isBesideOwner?.()) return false;
-    return this.#time.nowMs() - this.#inChargeSinceMs >= FIRST_DUTIES_MS;
+  #reasonToResign(leader: Leader): Resignation | undefined {
+    if (leader.cutOff) return "cutOff";
+    if (this.#masters.length < 2) return undefined;
+    if (leader.isAtBrokenLink) return "brokenLink";
+    if (!this.options.isBesideOwner?.()) return undefined;
+    if (this.#time.nowMs() - this.#inChargeSinceMs < FIRST_DUTIES_MS) return undefined;
+    // While a link is broken, the owner's machine may be the only one that reaches all nodes.
+    const { ring } = this.#rings;
+    const hasBrokenLink = ring !== undefined && membersOf(ring).some(({ unfit }) => unfit === "broken-link");
+    return hasBrokenLink ? undefined : "besideOwner";
   }
 
   /** Releases the lock if another master is waiting, which may do better. */
-  async #resign(session: Session, reason: "cutOff" | "besideOwner"): Promise<void> {
+  async #resign(session: Session, reason: Resignation): Promise<void> {
     const nowMs = this.#time.nowMs();
-    if (nowMs - this.#resignedMs[reason] < (reason === "cutOff" ? RESIGN_PERIOD_MS : MOVE_PERIOD_MS)) return;
+    const { periodMs, level, text } = RESIGNATIONS[reason];
+    if (nowMs - (this.#resignedMs.get(reason) ?? -Infinity) < periodMs) return;
     const others = await session.children(this.#paths.masterLock);
     const lock = this.#lock;
     if (others.length < 2 || lock === undefined) return;
-    this.#resignedMs[reason] = nowMs;
-    const { log } = this.options.world;
-    if (reason === "cutOff") log("warn", "most nodes are unreachable from this master; resigning");
-    else log("info", "the owner is on this machine; making way for another master");
+    this.#resignedMs.set(reason, nowMs);
+    this.options.world.log(level, text);
     this.#lock = undefined;
     this.#deposed();
     void lock.release();

@@ -244,6 +244,7 @@ export class NodeWatch {
         unusable,
         withLostValues,
         unconfirmed: new Set(reply.unconfirmed),
+        unreached: reply.links?.broken.flatMap(({ to }) => to ?? []) ?? [],
         ...ring,
       };
       if (!seen.metAlive) this.#arrived();
@@ -268,7 +269,7 @@ export class NodeWatch {
     const lost = [...this.lost()].map(([id, loss]) => `${id} ${loss}`);
     const answering = [...this.#watched.values()].map(({ ref, failingSinceMs, answer }) =>
       failingSinceMs === undefined && answer !== undefined
-        ? `${keyOf(ref)} ${[...answer.unusable].join()}`
+        ? `${keyOf(ref)} ${[...answer.unusable].join()} ${answer.unreached?.map(keyOf)}`
         : ""
     );
     const now = [...lost, ...answering, ...this.ended(), this.cutOff].join(";");

@@ -78,7 +78,8 @@ function decide(
   switch (kind) {
     case ProposalKind.ADD:
       if (former !== undefined && former.incarnation >= node.incarnation) return RefusalReason.STALE;
-      if (!sameRef(registered.get(node.id)?.ref, node)) return RefusalReason.COPY_NOT_REGISTERED;
+      // A node without any registration may merely have lost its link to the coordinator's leader.
+      if (!sameRef(registered.get(node.id)?.ref ?? node, node)) return RefusalReason.COPY_NOT_REGISTERED;
       if (addressOf(ring, node) === undefined) return RefusalReason.COPY_NOT_REGISTERED;
       if (!canHave(answers, node, slot)) return RefusalReason.COPY_NOT_USABLE;
       return { ...next, isr: [...others, node] };

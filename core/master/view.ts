@@ -56,6 +56,8 @@ export interface Inspection {
    * since.
    */
   readonly unconfirmed: ReadonlySet<number>;
+  /** The nodes that it cannot reach, although a third node can. */
+  readonly unreached?: readonly NodeRef[];
   /** The newest ring that the process knows. */
   readonly ring?: RingMark;
 }

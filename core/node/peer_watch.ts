@@ -110,7 +110,7 @@ export class PeerWatch {
     const isSilent = ({ silentSinceMs = nowMs }: Peer) => nowMs - silentSinceMs >= CUT_OFF_MS;
     const silent = [...this.#peers.values()].filter(isSilent).length;
     const isCutOff = 2 * silent > this.#peers.size &&
-      ownership.owners.values().every(({ why }) => why !== "");
+      ownership.owners.values().every(({ canServe }) => !canServe);
     if (isCutOff === this.#isCutOff) return;
     this.#isCutOff = isCutOff;
     if (isCutOff) log("warn", "this node is cut off: most other nodes do not answer");

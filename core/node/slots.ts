@@ -33,6 +33,8 @@ import { Eviction } from "./eviction/eviction.ts";
 /** A disk that has not fsynced an append for this long counts as stuck. A slow one may need four fsyncs for it. */
 const UNSYNCED_MS_MAX = 3000;
 
+const CUT_OFF = "it is cut off from most other nodes";
+
 /** The slots of a node: those that it owns, and those that it follows. */
 export class NodeSlots {
   readonly ownership: Ownership;
@@ -212,9 +214,12 @@ export class NodeSlots {
         keys - view.rowsIn(0) || undefined,
         view.rowsIn(Space.System) || undefined,
       ];
-      const reason = this.ownership.why(slot);
+      const canServe = this.ownership.owners.get(slot)?.canServe ?? false;
+      const reason = this.ownership.why(slot) || (!canServe && this.peers.isCutOff ? CUT_OFF : "");
       const lostValues = this.engine.mending.lostValues(slot) || undefined;
-      const state = { serving: reason === "", reason, damaged: damage !== undefined, lostValues };
+      const serving = reason === "";
+      const lacksLease = serving && !canServe || undefined;
+      const state = { serving, reason, damaged: damage !== undefined, lostValues, lacksLease };
       return [{ slot, epoch, lastLsn, committedLsn, keys, bytes, otherKeys, functionRows, ...state }];
     });
   }

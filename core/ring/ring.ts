@@ -109,7 +109,7 @@ export interface RingMember {
 }
 
 /** The reasons for which the master marks a member as unfit. */
-export const UNFITNESSES = ["full-disk", "slow-disk"] as const;
+export const UNFITNESSES = ["full-disk", "slow-disk", "broken-link"] as const;
 /** One of {@link UNFITNESSES}. */
 export type Unfitness = typeof UNFITNESSES[number];
 /** The ring marks no more members than this as unfit, which bounds its size. */

@@ -1922,7 +1922,8 @@ function createBaseMaxmemory() {
   return {
     bytes: 0,
     policy: "",
-    isConfigured: void 0
+    isConfigured: void 0,
+    raisedFrom: void 0
   };
 }
 var Maxmemory = {
@@ -1935,6 +1936,9 @@ var Maxmemory = {
     }
     if (message.isConfigured !== void 0) {
       writer.uint32(24).bool(message.isConfigured);
+    }
+    if (message.raisedFrom !== void 0) {
+      writer.uint32(32).uint64(message.raisedFrom);
     }
     return writer;
   },
@@ -1963,6 +1967,12 @@ var Maxmemory = {
           }
           message.isConfigured = reader.bool();
           continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+          message.raisedFrom = reader.uint64();
+          continue;
       }
       reader.skip(tag);
     }
@@ -1973,7 +1983,8 @@ var Maxmemory = {
     return {
       bytes: isSet(object.bytes) ? globalThis.Number(object.bytes) : 0,
       policy: isSet(object.policy) ? globalThis.String(object.policy) : "",
-      isConfigured: isSet(object.isConfigured) ? globalThis.Boolean(object.isConfigured) : void 0
+      isConfigured: isSet(object.isConfigured) ? globalThis.Boolean(object.isConfigured) : void 0,
+      raisedFrom: isSet(object.raisedFrom) ? globalThis.Number(object.raisedFrom) : void 0
     };
   },
   toJSON(message) {
@@ -1986,6 +1997,9 @@ var Maxmemory = {
     }
     if (message.isConfigured !== void 0) {
       obj.isConfigured = message.isConfigured;
+    }
+    if (message.raisedFrom !== void 0) {
+      obj.raisedFrom = Math.round(message.raisedFrom);
     }
     return obj;
   }
@@ -2938,7 +2952,8 @@ function createBaseSetMaxmemoryRequest() {
   return {
     bytes: void 0,
     policy: void 0,
-    isConfigured: void 0
+    isConfigured: void 0,
+    raisedFrom: void 0
   };
 }
 var SetMaxmemoryRequest = {
@@ -2951,6 +2966,9 @@ var SetMaxmemoryRequest = {
     }
     if (message.isConfigured !== void 0) {
       writer.uint32(24).bool(message.isConfigured);
+    }
+    if (message.raisedFrom !== void 0) {
+      writer.uint32(32).uint64(message.raisedFrom);
     }
     return writer;
   },
@@ -2978,6 +2996,12 @@ var SetMaxmemoryRequest = {
             break;
           }
           message.isConfigured = reader.bool();
+          continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+          message.raisedFrom = reader.uint64();
           continue;
       }
       reader.skip(tag);
@@ -3021,7 +3045,8 @@ var SetKeyspaceEventsRequest = {
 function createBaseSetFollowingRequest() {
   return {
     following: void 0,
-    replaces: ""
+    replaces: "",
+    usedBytes: void 0
   };
 }
 var SetFollowingRequest = {
@@ -3031,6 +3056,9 @@ var SetFollowingRequest = {
     }
     if (message.replaces !== "") {
       writer.uint32(18).string(message.replaces);
+    }
+    if (message.usedBytes !== void 0) {
+      writer.uint32(24).uint64(message.usedBytes);
     }
     return writer;
   },
@@ -3052,6 +3080,12 @@ var SetFollowingRequest = {
             break;
           }
           message.replaces = reader.string();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+          message.usedBytes = reader.uint64();
           continue;
       }
       reader.skip(tag);
@@ -5722,7 +5756,8 @@ function createBaseSlotStatus() {
     damaged: false,
     otherKeys: void 0,
     functionRows: void 0,
-    lostValues: void 0
+    lostValues: void 0,
+    lacksLease: void 0
   };
 }
 var SlotStatus = {
@@ -5762,6 +5797,9 @@ var SlotStatus = {
     }
     if (message.lostValues !== void 0) {
       writer.uint32(120).uint64(message.lostValues);
+    }
+    if (message.lacksLease !== void 0) {
+      writer.uint32(160).bool(message.lacksLease);
     }
     return writer;
   },
@@ -5843,6 +5881,12 @@ var SlotStatus = {
             break;
           }
           message.lostValues = reader.uint64();
+          continue;
+        case 20:
+          if (tag !== 160) {
+            break;
+          }
+          message.lacksLease = reader.bool();
           continue;
       }
       reader.skip(tag);
@@ -6088,7 +6132,8 @@ function createBaseStatusReply() {
     storedBytes: void 0,
     redis: void 0,
     memoryBytes: void 0,
-    memoryBytesMax: void 0
+    memoryBytesMax: void 0,
+    links: void 0
   };
 }
 var StatusReply = {
@@ -6181,6 +6226,9 @@ var StatusReply = {
     }
     if (message.memoryBytesMax !== void 0) {
       writer.uint32(304).uint64(message.memoryBytesMax);
+    }
+    if (message.links !== void 0) {
+      Links.encode(message.links, writer.uint32(322).fork()).ldelim();
     }
     return writer;
   },
@@ -6379,6 +6427,12 @@ var StatusReply = {
           }
           message.memoryBytesMax = reader.uint64();
           continue;
+        case 40:
+          if (tag !== 322) {
+            break;
+          }
+          message.links = Links.decode(reader, reader.uint32(), message.links);
+          continue;
       }
       reader.skip(tag);
     }
@@ -6527,6 +6581,91 @@ var WaitingKey = {
             break;
           }
           message.waitedMs = reader.double();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseLinks() {
+  return {
+    broken: [],
+    isCutOff: false
+  };
+}
+var Links = {
+  encode(message, writer = Writer.create()) {
+    for (const v of message.broken) {
+      BrokenLink.encode(v, writer.uint32(10).fork()).ldelim();
+    }
+    if (message.isCutOff !== false) {
+      writer.uint32(16).bool(message.isCutOff);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseLinks();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          reader.countElement();
+          message.broken.push(BrokenLink.decode(reader, reader.uint32()));
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+          message.isCutOff = reader.bool();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseBrokenLink() {
+  return {
+    to: void 0,
+    reachedBy: void 0
+  };
+}
+var BrokenLink = {
+  encode(message, writer = Writer.create()) {
+    if (message.to !== void 0) {
+      NodeRef.encode(message.to, writer.uint32(10).fork()).ldelim();
+    }
+    if (message.reachedBy !== void 0) {
+      NodeRef.encode(message.reachedBy, writer.uint32(18).fork()).ldelim();
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseBrokenLink();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          message.to = NodeRef.decode(reader, reader.uint32(), message.to);
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+          message.reachedBy = NodeRef.decode(reader, reader.uint32(), message.reachedBy);
           continue;
       }
       reader.skip(tag);
@@ -8984,7 +9123,8 @@ var TRANSACTIONS_LEVEL = 3;
 var LARGE_LEVEL = 4;
 var UNFITNESSES = [
   "full-disk",
-  "slow-disk"
+  "slow-disk",
+  "broken-link"
 ];
 var SKIPPED_LSNS = 10 ** 9;
 var SKIP_STEP = 10 ** 6;
@@ -9028,6 +9168,9 @@ function asMember({ ref, address, zone, unfit, leaving = false }) {
       unfit
     } : {}
   };
+}
+function zoneOf({ address, zone }) {
+  return zone ?? address.slice(0, address.lastIndexOf(":"));
 }
 function slotRuns(slots) {
   const runs = [];
@@ -10389,6 +10532,213 @@ var Waiter = class {
   }
 };
 
+// core/platform/address.ts
+var FORMS = 'write HOST:PORT, HOST, ":PORT" for 127.0.0.1, or "[IPv6]:PORT"';
+var DEFAULT_HOST = "127.0.0.1";
+var DEFAULT_PORT = 9666;
+var ADDRESS_CHARACTERS_MAX = 300;
+var PLAIN_SCHEMES = [
+  "http",
+  "grpc",
+  "tcp",
+  "dns",
+  "kv",
+  "zk",
+  "zookeeper"
+];
+var TLS_SCHEMES = [
+  "https",
+  "grpcs",
+  "tls"
+];
+function parseAddress(text, options = {}) {
+  if (text.length > ADDRESS_CHARACTERS_MAX) throw invalid(text, "is too long");
+  const bare = withoutScheme(text.trim(), options);
+  if (bare === "") throw invalid(text, "is empty");
+  if (/^\d+$/.test(bare)) return joinAddress({
+    host: DEFAULT_HOST,
+    port: parsePort(text, bare)
+  });
+  const hostOnly = bare === "::1" ? "[::1]" : bare;
+  const hasPort = hostOnly.includes(":") && !hostOnly.endsWith("]");
+  return joinAddress(split(hasPort ? bare : `${hostOnly}:${options.defaultPort ?? DEFAULT_PORT}`, text));
+}
+function withoutScheme(text, { isEncrypted }) {
+  const [prefix = "", scheme = "tcp"] = /^([a-z][a-z0-9+]*):\/\/\/?/.exec(text.toLowerCase()) ?? [];
+  const bare = text.slice(prefix.length).replace(/\/$/, "");
+  if (bare.includes("@")) {
+    throw new KvError("invalid", "an address cannot contain a user or password: log in with KV_TLS and KV_TOKEN");
+  }
+  const path = text.slice(prefix.length).search(/[/?#]/);
+  if (/[/?#]/.test(bare)) throw invalid(`${text.slice(0, prefix.length + path + 1)}...`, "has a path");
+  if (TLS_SCHEMES.includes(scheme) && !isEncrypted) {
+    const way = "name a directory of certificates (--tls or KV_TLS), or drop the scheme";
+    throw new KvError("invalid", `address "${excerpt(text)}" asks for TLS, but TLS is off: ${way}`);
+  }
+  if (TLS_SCHEMES.includes(scheme) || PLAIN_SCHEMES.includes(scheme)) return bare;
+  throw invalid(text, `has the scheme ${scheme}://, which is not kv's`);
+}
+function addressEntries(text) {
+  return text.split(/[\s,;]+/).filter((entry) => entry !== "");
+}
+function parseAddresses(text, options = {}) {
+  const entries = addressEntries(text);
+  if (entries.length === 0) throw invalid(text, "is empty");
+  return [
+    ...new Set(entries.map((entry) => parseAddress(entry, options)))
+  ];
+}
+function clusterAddresses(named, isEncrypted = false) {
+  return parseAddresses(named ?? environment("KV_ADDR") ?? `:${DEFAULT_PORT}`, {
+    isEncrypted
+  });
+}
+function splitAddress(address) {
+  return split(address, address);
+}
+function split(address, typed) {
+  const colon = address.lastIndexOf(":");
+  if (colon < 0) throw invalid(typed, "has no port");
+  return {
+    host: parseHost(typed, address.slice(0, colon)),
+    port: parsePort(typed, address.slice(colon + 1))
+  };
+}
+function joinAddress({ host, port }) {
+  return host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
+}
+function parseHost(text, host) {
+  if (host === "") return DEFAULT_HOST;
+  if (host.startsWith("[") && host.endsWith("]")) {
+    const inner = host.slice(1, -1);
+    if (!/^[0-9a-fA-F:.]*:[0-9a-fA-F:.]*$/.test(inner)) {
+      throw invalid(text, "has no IPv6 address in its brackets");
+    }
+    return inner.toLowerCase();
+  }
+  if (host.includes(":")) throw invalid(text, "has more than one colon (an IPv6 address needs brackets)");
+  if (/^[\d.]+$/.test(host)) {
+    const parts = host.split(".");
+    const good = parts.length === 4 && parts.every((part) => /^\d{1,3}$/.test(part) && Number(part) <= 255);
+    if (!good) throw invalid(text, "has an invalid IPv4 address");
+  } else if (!/^[A-Za-z0-9_]([A-Za-z0-9_.-]*[A-Za-z0-9_])?\.?$/.test(host)) {
+    throw invalid(text, "has an invalid host name");
+  }
+  return host;
+}
+function parsePort(text, port) {
+  if (port === "") return 0;
+  if (!/^\d{1,5}$/.test(port) || Number(port) > 65535) {
+    throw invalid(text, "has an invalid port (ports go from 0 to 65535)");
+  }
+  return Number(port);
+}
+function invalid(text, what) {
+  return new KvError("invalid", `address "${excerpt(text)}" ${what}: ${FORMS}`);
+}
+
+// core/client/lookouts.ts
+var LOOKOUTS_MAX = 2;
+var SILENT_MS = 25e3;
+var REPLACE_MS = 1e3;
+var Lookouts = class {
+  ports;
+  received;
+  #open;
+  #notBeforeMs;
+  #clusterId;
+  /** The inputs of the last choice. It is repeated when they change, or a lookout is lost. */
+  #chosenFor;
+  /** Whether the cluster has a machine from which the client gets no rings. */
+  isPartial;
+  constructor(ports, received) {
+    this.ports = ports;
+    this.received = received;
+    this.#open = /* @__PURE__ */ new Set();
+    this.#notBeforeMs = -Infinity;
+    this.isPartial = false;
+  }
+  /** Replaces the lookouts that are lost or useless. To be called periodically. */
+  maintain(ring, followed) {
+    const nowMs = this.ports.clock.monotonicMs();
+    for (const lookout of this.#open) {
+      if (nowMs - lookout.heardMs >= SILENT_MS) this.#drop(lookout);
+    }
+    const isChosen = this.#chosenFor?.ring === ring && this.#chosenFor.followed === followed;
+    if (isChosen || nowMs < this.#notBeforeMs) return;
+    this.#choose(ring, followed);
+    this.#chosenFor = {
+      ring,
+      followed
+    };
+  }
+  close() {
+    for (const lookout of this.#open) this.#drop(lookout);
+  }
+  #choose(ring, followed) {
+    const members = membersOf(ring);
+    this.#clusterId = ring.clusterId;
+    for (const lookout of this.#open) {
+      const { address } = lookout.member;
+      const isListed = members.some((member) => member.address === address);
+      if (!isListed || hostOf(address) === hostOf(followed)) this.#drop(lookout);
+    }
+    const isSpread = new Set(members.map(({ address }) => hostOf(address))).size > 1;
+    let candidates = isSpread ? this.#candidates(members, followed) : [];
+    while (candidates.length > 0 && this.#open.size < LOOKOUTS_MAX) {
+      this.#subscribe(candidates[this.ports.random.below(candidates.length)], ring.version);
+      candidates = this.#candidates(members, followed);
+    }
+    this.isPartial = candidates.length > 0;
+  }
+  /** The nodes on machines that send no rings yet. If some are also in such a zone, only those. */
+  #candidates(members, followed) {
+    const hosts = /* @__PURE__ */ new Set([
+      hostOf(followed),
+      ...this.#open.values().map(({ member }) => hostOf(member.address))
+    ]);
+    const isCovered = ({ address }) => hosts.has(hostOf(address));
+    const zones = new Set(members.filter(isCovered).map(zoneOf));
+    const others = members.filter((member) => !isCovered(member));
+    const distant = others.filter((member) => !zones.has(zoneOf(member)));
+    return distant.length > 0 ? distant : others;
+  }
+  #subscribe(member, aboveVersion) {
+    const { clock, transport } = this.ports;
+    const stream = transport.stream(member.address, routing.watchRing, {
+      message: (message) => this.#receive(lookout, message),
+      closed: () => this.#failed(lookout)
+    });
+    const lookout = {
+      member,
+      stream,
+      heardMs: clock.monotonicMs()
+    };
+    this.#open.add(lookout);
+    stream.send({
+      aboveVersion
+    });
+  }
+  #receive(lookout, message) {
+    if (!this.#open.has(lookout)) return;
+    lookout.heardMs = this.ports.clock.monotonicMs();
+    if (message.clusterId === this.#clusterId) this.received(message, lookout.member.address);
+  }
+  #failed(lookout) {
+    if (!this.#open.has(lookout)) return;
+    this.#notBeforeMs = this.ports.clock.monotonicMs() + REPLACE_MS;
+    this.#drop(lookout);
+  }
+  #drop(lookout) {
+    this.#open.delete(lookout);
+    this.#chosenFor = void 0;
+    lookout.stream.cancel();
+  }
+};
+function hostOf(address) {
+  return splitAddress(address).host;
+}
+
 // core/platform/timing.ts
 var RPC_TIMEOUT_MS = 1e3;
 var HEARTBEATS_PER_LEASE = 4;
@@ -10609,9 +10959,9 @@ var UNFIT_BYTES = Math.max(...UNFITNESSES.map((cause) => `,"unfit":"${cause}"`.l
 
 // core/client/ring_source.ts
 var PING_PERIOD_MS = 300;
-var SILENT_MS = 25e3;
 var SILENT_MS_WHEN_STUCK = 1e3;
 var CHECKS_PER_SEARCH = 4;
+var POLL_PERIOD_MS = 5e3;
 var Followed = class {
   address;
   stream;
@@ -10634,6 +10984,8 @@ var RingSource = class {
   options;
   #current;
   #followed;
+  #lookouts;
+  #polledMs;
   /** Consecutive servers that failed before they sent a valid ring. */
   #failures;
   /** How many of the latest of these failures were at addresses where nothing listened. */
@@ -10665,13 +11017,18 @@ var RingSource = class {
     this.#listener = void 0;
     this.#neededMs = Infinity;
     this.#waiters = /* @__PURE__ */ new Set();
+    this.#lookouts = new Lookouts(options, (message, from) => this.#offer(message, from));
+    this.#polledMs = options.clock.monotonicMs();
     if (options.masters.length > 0) return;
     throw new KvError("invalid", "no address was given: name at least one server, as in 127.0.0.1:9666");
   }
   start(listener) {
     this.#listener = listener;
     const { clock, pingPeriodMs = PING_PERIOD_MS } = this.options;
-    this.#checks = clock.every(pingPeriodMs, () => void this.#check());
+    this.#checks = clock.every(pingPeriodMs, () => {
+      this.#lookElsewhere();
+      void this.#check();
+    });
     this.#follow(this.options.masters[0]);
   }
   /** Its version never decreases. */
@@ -10747,6 +11104,7 @@ var RingSource = class {
   close() {
     this.#closed = true;
     this.#checks?.();
+    this.#lookouts.close();
     this.#leave();
     this.#rejectAll(closedError());
   }
@@ -10807,7 +11165,6 @@ var RingSource = class {
     followed.checking = true;
     try {
       if (followed.isMaster === void 0 || this.#isTooSilent(followed)) await this.#ping(followed);
-      if (this.options.clock.monotonicMs() - this.#neededMs >= SILENT_MS_WHEN_STUCK) void this.#askAnother();
       const searches = !followed.isMaster && ++followed.checks % CHECKS_PER_SEARCH === 0;
       if (searches && this.#followed === followed) await this.#findMaster(followed);
     } catch (error) {
@@ -10818,10 +11175,26 @@ var RingSource = class {
   }
   #isTooSilent({ heardMs }) {
     const nowMs = this.options.clock.monotonicMs();
-    this.#neededMs = this.#listener?.needsRing ? Math.min(this.#neededMs, nowMs) : Infinity;
     return nowMs - heardMs >= SILENT_MS || nowMs - Math.max(heardMs, this.#neededMs) >= SILENT_MS_WHEN_STUCK;
   }
-  /** The followed server may be alive but partitioned, and so have no newer ring itself. */
+  /** Gets rings from other servers than the followed one, without waiting for that to fail. */
+  #lookElsewhere() {
+    const { clock, masters } = this.options;
+    const nowMs = clock.monotonicMs();
+    const followed = this.#followed?.address;
+    this.#neededMs = this.#listener?.needsRing ? Math.min(this.#neededMs, nowMs) : Infinity;
+    if (followed === void 0) return;
+    if (this.#current === void 0) {
+      for (const address of masters) if (address !== followed) void this.ask(address);
+      return;
+    }
+    this.#lookouts.maintain(this.#current, followed);
+    const isStuck = nowMs - this.#neededMs >= SILENT_MS_WHEN_STUCK;
+    const isDue = this.#lookouts.isPartial && nowMs - this.#polledMs >= POLL_PERIOD_MS;
+    if (!isStuck && !isDue) return;
+    this.#polledMs = nowMs;
+    void this.#askAnother();
+  }
   async #askAnother() {
     const { transport, random } = this.options;
     const servers = this.#servers();
@@ -10913,12 +11286,22 @@ var Servers = class {
    * order of their labels, then standbys.
    */
   async status() {
-    const ring = await this.source.find(this.timeoutMs);
+    const answers = /* @__PURE__ */ new Map();
+    const status = await this.#statusBy(await this.source.find(this.timeoutMs), answers);
+    const versionOf = ({ reply }) => reply?.ringVersion ?? 0;
+    const [newest] = status.servers.toSorted((a, b) => versionOf(b) - versionOf(a));
+    if (status.ring === void 0 || newest === void 0 || versionOf(newest) <= status.ring.version) {
+      return status;
+    }
+    await this.source.ask(newest.address);
+    return await this.#statusBy(this.source.current, answers);
+  }
+  async #statusBy(ring, answers) {
     const members = ring === void 0 ? [] : membersWithSync(ring);
     const given = this.options.masters.filter((address) => members.every((member) => member.address !== address));
     const [masters, nodes] = await Promise.all([
-      this.#ask(given.map(unlisted)),
-      this.#ask(members)
+      this.#ask(given.map(unlisted), answers),
+      this.#ask(members, answers)
     ]);
     const reported = new Set([
       ...masters,
@@ -10936,7 +11319,7 @@ var Servers = class {
       ring,
       servers: [
         ...distinct,
-        ...await this.#ask(others),
+        ...await this.#ask(others, answers),
         ...nodes
       ]
     };
@@ -11012,10 +11395,12 @@ var Servers = class {
   #call(to, method, request) {
     return this.options.transport.call(to, method, request, this.timeoutMs);
   }
-  #ask(servers) {
+  #ask(servers, answers) {
     return Promise.all(servers.map(async (server) => {
+      const answer = answers.get(server.address) ?? this.#call(server.address, routing.status, {});
+      answers.set(server.address, answer);
       try {
-        const reply = await this.#call(server.address, routing.status, {});
+        const reply = await answer;
         return {
           ...server,
           reply
@@ -12477,111 +12862,6 @@ async function allSettled(promises) {
   return Promise.all(promises);
 }
 
-// core/platform/address.ts
-var FORMS = 'write HOST:PORT, HOST, ":PORT" for 127.0.0.1, or "[IPv6]:PORT"';
-var DEFAULT_HOST = "127.0.0.1";
-var DEFAULT_PORT = 9666;
-var ADDRESS_CHARACTERS_MAX = 300;
-var PLAIN_SCHEMES = [
-  "http",
-  "grpc",
-  "tcp",
-  "dns",
-  "kv",
-  "zk",
-  "zookeeper"
-];
-var TLS_SCHEMES = [
-  "https",
-  "grpcs",
-  "tls"
-];
-function parseAddress(text, options = {}) {
-  if (text.length > ADDRESS_CHARACTERS_MAX) throw invalid(text, "is too long");
-  const bare = withoutScheme(text.trim(), options);
-  if (bare === "") throw invalid(text, "is empty");
-  if (/^\d+$/.test(bare)) return joinAddress({
-    host: DEFAULT_HOST,
-    port: parsePort(text, bare)
-  });
-  const hostOnly = bare === "::1" ? "[::1]" : bare;
-  const hasPort = hostOnly.includes(":") && !hostOnly.endsWith("]");
-  return joinAddress(split(hasPort ? bare : `${hostOnly}:${options.defaultPort ?? DEFAULT_PORT}`, text));
-}
-function withoutScheme(text, { isEncrypted }) {
-  const [prefix = "", scheme = "tcp"] = /^([a-z][a-z0-9+]*):\/\/\/?/.exec(text.toLowerCase()) ?? [];
-  const bare = text.slice(prefix.length).replace(/\/$/, "");
-  if (bare.includes("@")) {
-    throw new KvError("invalid", "an address cannot contain a user or password: log in with KV_TLS and KV_TOKEN");
-  }
-  const path = text.slice(prefix.length).search(/[/?#]/);
-  if (/[/?#]/.test(bare)) throw invalid(`${text.slice(0, prefix.length + path + 1)}...`, "has a path");
-  if (TLS_SCHEMES.includes(scheme) && !isEncrypted) {
-    const way = "name a directory of certificates (--tls or KV_TLS), or drop the scheme";
-    throw new KvError("invalid", `address "${excerpt(text)}" asks for TLS, but TLS is off: ${way}`);
-  }
-  if (TLS_SCHEMES.includes(scheme) || PLAIN_SCHEMES.includes(scheme)) return bare;
-  throw invalid(text, `has the scheme ${scheme}://, which is not kv's`);
-}
-function addressEntries(text) {
-  return text.split(/[\s,;]+/).filter((entry) => entry !== "");
-}
-function parseAddresses(text, options = {}) {
-  const entries = addressEntries(text);
-  if (entries.length === 0) throw invalid(text, "is empty");
-  return [
-    ...new Set(entries.map((entry) => parseAddress(entry, options)))
-  ];
-}
-function clusterAddresses(named, isEncrypted = false) {
-  return parseAddresses(named ?? environment("KV_ADDR") ?? `:${DEFAULT_PORT}`, {
-    isEncrypted
-  });
-}
-function splitAddress(address) {
-  return split(address, address);
-}
-function split(address, typed) {
-  const colon = address.lastIndexOf(":");
-  if (colon < 0) throw invalid(typed, "has no port");
-  return {
-    host: parseHost(typed, address.slice(0, colon)),
-    port: parsePort(typed, address.slice(colon + 1))
-  };
-}
-function joinAddress({ host, port }) {
-  return host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
-}
-function parseHost(text, host) {
-  if (host === "") return DEFAULT_HOST;
-  if (host.startsWith("[") && host.endsWith("]")) {
-    const inner = host.slice(1, -1);
-    if (!/^[0-9a-fA-F:.]*:[0-9a-fA-F:.]*$/.test(inner)) {
-      throw invalid(text, "has no IPv6 address in its brackets");
-    }
-    return inner.toLowerCase();
-  }
-  if (host.includes(":")) throw invalid(text, "has more than one colon (an IPv6 address needs brackets)");
-  if (/^[\d.]+$/.test(host)) {
-    const parts = host.split(".");
-    const good = parts.length === 4 && parts.every((part) => /^\d{1,3}$/.test(part) && Number(part) <= 255);
-    if (!good) throw invalid(text, "has an invalid IPv4 address");
-  } else if (!/^[A-Za-z0-9_]([A-Za-z0-9_.-]*[A-Za-z0-9_])?\.?$/.test(host)) {
-    throw invalid(text, "has an invalid host name");
-  }
-  return host;
-}
-function parsePort(text, port) {
-  if (port === "") return 0;
-  if (!/^\d{1,5}$/.test(port) || Number(port) > 65535) {
-    throw invalid(text, "has an invalid port (ports go from 0 to 65535)");
-  }
-  return Number(port);
-}
-function invalid(text, what) {
-  return new KvError("invalid", `address "${excerpt(text)}" ${what}: ${FORMS}`);
-}
-
 // core/platform/sha256.ts
 var import_node_crypto = require("node:crypto");
 function newSha256() {
@@ -13387,7 +13667,7 @@ var CERTIFICATE_FILES = {
   cert: "tls.crt",
   key: "tls.key"
 };
-var POLL_PERIOD_MS = 5e3;
+var POLL_PERIOD_MS2 = 5e3;
 var WARN_PERIOD_MS = 864e5;
 var WARN_SHARE = 0.1;
 var CLOCK_SKEW_MS = 6e4;
@@ -13412,7 +13692,7 @@ var Certificates = class {
     this.#changed = new Listeners();
     this.#current = this.#verify(this.#read());
     this.#warnOfExpiry();
-    this.#stop = world.clock.every(POLL_PERIOD_MS, () => this.reload());
+    this.#stop = world.clock.every(POLL_PERIOD_MS2, () => this.reload());
   }
   /** The files for new connections. */
   get pems() {

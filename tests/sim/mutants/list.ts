@@ -26,6 +26,7 @@ import { LONG_VALUE_MUTANTS } from "./long_values.ts";
 import { MEMORY_MUTANTS } from "./memory.ts";
 import type { Mutant } from "./mutant.ts";
 import { ROW_MUTANTS } from "./rows.ts";
+import { PARTITION_MUTANTS } from "./partitions.ts";
 import { PEEK_MUTANTS } from "./peeks.ts";
 import { ROUTER_MUTANTS } from "./router.ts";
 import { TRANSACTION_MUTANTS } from "./transactions.ts";
@@ -52,4 +53,5 @@ export const MUTANTS: readonly Mutant[] = [
   ...TLS_MUTANTS,
   ...CLOCK_MUTANTS,
   ...CLUSTER_MUTANTS,
+  ...PARTITION_MUTANTS,
 ];

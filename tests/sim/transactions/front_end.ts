@@ -2,6 +2,7 @@
 
 import type { Address, Transport, World } from "../../../core/platform/ports.ts";
 import type { FrontEnd } from "../../../core/frontend/front_end.ts";
+import type { SentinelOptions } from "../../../core/frontend/sentinel.ts";
 import { startFrontEnd } from "../../../core/frontend/start.ts";
 import type { Order } from "../../../core/router/order.ts";
 import type { Program } from "../machine.ts";
@@ -19,10 +20,11 @@ export class SimFrontEnd implements Program {
     private readonly address: Address,
     private readonly masters: readonly Address[],
     private readonly order?: Order,
+    private readonly sentinel?: SentinelOptions,
   ) {}
 
   async start(): Promise<void> {
-    const { world, address, masters, order } = this;
+    const { world, address, masters, order, sentinel } = this;
     const { clock, random, log, transport } = world;
     const sockets = new SimSockets(world);
     this.#frontEnd = await startFrontEnd({
@@ -33,6 +35,7 @@ export class SimFrontEnd implements Program {
       address,
       masters,
       order,
+      ...sentinel && { sentinel },
       transportOf: () => withShortcut(transport),
     });
   }

@@ -73,21 +73,25 @@ Deno.test("proposals: only the owner may propose, and it must reply and be able 
   assertEquals(propose(world, "a", late), ["OWNER_STUCK"]);
 });
 
-Deno.test("proposals: a node is not added if it is dead, restarted, unregistered or unlisted, or its replica is corrupt", () => {
+Deno.test("proposals: a node is not added if it is dead, restarted or unlisted, or its replica is corrupt", () => {
   const world = withStandby();
   const add = proposal(world, 3, ADD, "s");
   const standby = world.living.get("s")!;
   standby.unusable.add(3);
   assertEquals(propose(world, "a", add), ["COPY_NOT_USABLE"]);
   standby.unusable.clear();
-  standby.registered = false;
-  assertEquals(propose(world, "a", add), ["COPY_NOT_REGISTERED"]);
   world.start("s", "standby", 2);
   assertEquals(propose(world, "a", add), ["COPY_NOT_REGISTERED"]);
   assertEquals(propose(world, "a", proposal(world, 3, ADD, "s")), ["COPY_NOT_REGISTERED"]);
   world.settle();
   assertEquals(propose(world, "a", proposal(world, 3, ADD, "s")), []);
   assertEquals(propose(world, "a", proposal(world, 4, ADD, "x")), ["COPY_NOT_REGISTERED"]);
+});
+
+Deno.test("proposals: a listed node that answers is added, although it has lost the coordinator", () => {
+  const world = withStandby();
+  world.living.get("s")!.registered = false;
+  assertEquals(propose(world, "a", proposal(world, 3, ADD, "s")), []);
 });
 
 Deno.test("proposals: a hand-over goes to an in-sync member, and the old owner stays in sync", () => {

@@ -25,7 +25,7 @@ export enum RefusalReason {
   STALE = 1,
   /** OWNER_STUCK - The owner does not answer the master, or cannot write. */
   OWNER_STUCK = 2,
-  /** COPY_NOT_REGISTERED - The replica's node is not registered in this incarnation, or the ring does not list it. */
+  /** COPY_NOT_REGISTERED - The replica's node is registered in another incarnation, or the ring does not list it. */
   COPY_NOT_REGISTERED = 3,
   /** COPY_NOT_USABLE - The replica's node does not answer the master, cannot write, or has no usable replica. */
   COPY_NOT_USABLE = 4,

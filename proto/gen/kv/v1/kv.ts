@@ -519,7 +519,11 @@ export interface SlotStatus {
     | number
     | undefined;
   /** Values that are corrupt here, and that no other replica has sent. The rest of the slot is served. */
-  lostValues?: number | undefined;
+  lostValues?:
+    | number
+    | undefined;
+  /** With `serving`: a lease has lapsed, so reads wait at this moment. */
+  lacksLease?: boolean | undefined;
 }
 
 /** Snapshots being sent to another node. */
@@ -3341,6 +3345,7 @@ function createBaseSlotStatus(): SlotStatus {
     otherKeys: undefined,
     functionRows: undefined,
     lostValues: undefined,
+    lacksLease: undefined,
   };
 }
 
@@ -3381,6 +3386,9 @@ export const SlotStatus = {
     }
     if (message.lostValues !== undefined) {
       writer.uint32(120).uint64(message.lostValues);
+    }
+    if (message.lacksLease !== undefined) {
+      writer.uint32(160).bool(message.lacksLease);
     }
     return writer;
   },
@@ -3475,6 +3483,13 @@ export const SlotStatus = {
           }
 
           message.lostValues = reader.uint64();
+          continue;
+        case 20:
+          if (tag !== 160) {
+            break;
+          }
+
+          message.lacksLease = reader.bool();
           continue;
       }
       reader.skip(tag);

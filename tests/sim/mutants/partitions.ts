@@ -1,0 +1,81 @@
+/** Mutants that leave users unserved for as long as a partition lasts. */
+
+import { type Mutant, mutantsOf } from "./mutant.ts";
+
+const test = "tests/unit/tests/partitions_test.ts";
+
+export const PARTITION_MUTANTS: readonly Mutant[] = [
+  ...mutantsOf("core", { test, filter: "cut off" }, [
+    [
+      "a client gets its rings from one server",
+      "client/lookouts.ts",
+      "const LOOKOUTS_MAX = 2;",
+      "const LOOKOUTS_MAX = 0;",
+      "watches, subscribers and blocked workers stay with an owner that is cut off",
+    ],
+    [
+      "an owner that is cut off does not notice it",
+      "node/peer_watch.ts",
+      "every(({ canServe }) => !canServe)",
+      'every(({ state }) => state !== "serving")',
+      "its front end keeps its clients",
+    ],
+    [
+      "a front end that is cut off waits for its commands in flight",
+      "frontend/sentinel.ts",
+      "if (this.clients.has(id)) link.kill();",
+      "if (this.clients.has(id)) link.quit();",
+      "a Sentinel client leaves it only at its own timeout",
+    ],
+  ]),
+  ...mutantsOf("core", { test, filter: "silent" }, [
+    [
+      "a client asks its second address only when the first has failed",
+      "client/ring_source.ts",
+      "if (address !== followed) void this.ask(address);",
+      "if (address === followed) void this.ask(address);",
+      "a command of the CLI waits for each silent address in turn",
+    ],
+  ]),
+  ...mutantsOf("core", { test, filter: "minority" }, [
+    [
+      "a node is cut off only if it reaches nobody",
+      "node/peer_watch.ts",
+      "2 * silent > this.#peers.size",
+      "silent > 0 && silent === this.#peers.size",
+      "the front ends of a minority keep their clients",
+    ],
+  ]),
+  ...mutantsOf("core", { test, filter: "one-way link" }, [
+    [
+      "the master ignores broken links",
+      "master/links.ts",
+      'if (endsToAvoid(evidence).has(ref.id)) return "unfit";',
+      "",
+      "commands on keys of both ends fail",
+    ],
+    [
+      "only one end of a broken link steps aside",
+      "master/links.ts",
+      "new Set(links.flatMap(worstOf))",
+      "new Set(links.map((link) => worstOf(link)[0]!))",
+      "its front end cannot use the slots of the other end",
+    ],
+    [
+      "a forwarded call waits for an owner that was replaced",
+      "cluster/key_calls.ts",
+      "if (ownerOfKey(ring, key) !== owner) cancelWait",
+      "if (ownerOfKey(ring, key) === undefined) cancelWait",
+      "a unary call uses up its whole timeout",
+    ],
+  ]),
+  ...mutantsOf("core", { test, filter: "to the leader" }, [
+    [
+      "a node that has lost the coordinator joins no in-sync set",
+      "master/proposals.ts",
+      "registered.get(node.id)?.ref ?? node, node)",
+      "registered.get(node.id)?.ref, node)",
+      "its owner proposes it in vain, and the ring changes every second",
+    ],
+  ]),
+];

@@ -1,0 +1,192 @@
+/** One lasting partition under all kinds of users. It checks liveness while the partition lasts. */
+
+import { createClient } from "../../../core/client/client.ts";
+import { healthOf } from "../../../core/console/health.ts";
+import { known } from "../../../core/platform/assert.ts";
+import { KvError } from "../../../core/platform/errors.ts";
+import type { World } from "../../../core/platform/ports.ts";
+import { membersOf } from "../../../core/ring/ring.ts";
+import type { Program } from "../machine.ts";
+import { SeededRandom } from "../world/random.ts";
+import { cut, isOfOneLink, machinesFor, type Partition, type Role } from "./partition.ts";
+import { addressOf, type Host, Site } from "./site.ts";
+import { type Round, sentinelUser, type Setting, SOCKET_TIMEOUT_MS, USERS } from "./users.ts";
+
+/** No round may take longer, in simulated time. */
+const PAUSE_MS_MAX = 2500;
+/**
+ * The same where the failover is slow: the master is lost too, or no follower suspects the owner. The simulated network
+ * keeps delivering the heartbeats of a deaf one, which TCP would not.
+ */
+const SLOW_PAUSE_MS_MAX = 6000;
+const THINK_MS = 300;
+const WARM_UP_MS = 2000;
+/** From then on no slot changes its owner, although the partition lasts. */
+const SETTLED_MS = 10_000;
+const LASTS_MS = 30_000;
+const RECOVERY_MS_MAX = 60_000;
+
+export interface Report {
+  readonly violations: readonly string[];
+  /** The longest round of each user. */
+  readonly pausesMs: ReadonlyMap<string, number>;
+}
+
+/** A user's process, which repeats its round. */
+class User implements Program {
+  readonly stopped = new Promise<undefined>(() => {});
+  #longestMs = 0;
+  /** When the present round was first tried; undefined between rounds. */
+  #sinceMs: number | undefined;
+  isStopped = false;
+
+  constructor(private readonly world: World, private readonly round: Round) {}
+
+  /** The present round counts too. */
+  get longestMs(): number {
+    const nowMs = this.world.clock.monotonicMs();
+    return Math.max(this.#longestMs, nowMs - (this.#sinceMs ?? nowMs));
+  }
+
+  async start(): Promise<void> {
+    const { clock, random } = this.world;
+    while (!this.isStopped) {
+      await clock.sleep(THINK_MS * (0.5 + random.number()));
+      this.#sinceMs = clock.monotonicMs();
+      while (!await this.#isServed()) await clock.sleep(50);
+      this.#longestMs = this.longestMs;
+      this.#sinceMs = undefined;
+    }
+  }
+
+  stop(): Promise<void> {
+    this.isStopped = true;
+    return Promise.resolve();
+  }
+
+  async #isServed(): Promise<boolean> {
+    try {
+      await this.round();
+      return true;
+    } catch (error) {
+      if (error instanceof KvError || error instanceof AggregateError) return false;
+      throw error;
+    }
+  }
+}
+
+/** The seed decides the timing, and which machine has which role. */
+export async function runPartition(
+  partition: Partition,
+  seed: number,
+  onTrace?: (line: string) => void,
+): Promise<Report> {
+  const { kind, msn } = partition;
+  const random = new SeededRandom(seed);
+  const site = new Site(machinesFor(kind), msn, random, onTrace);
+  const { cluster } = site;
+  await site.start();
+  await site.pass(WARM_UP_MS);
+  const roles = rolesOf(site);
+  const [first, second] = [roles[partition.first], roles[partition.second]];
+  const users = startUsers(site, first, second);
+  const operator = startOperator(site, first);
+  await site.pass(WARM_UP_MS + random.below(1000));
+
+  cluster.trace("the partition begins");
+  const heal = cut(site, kind, first, second);
+  await site.pass(SETTLED_MS);
+  const settled = known(cluster.rings.ring, "the ring");
+  await site.pass(LASTS_MS - SETTLED_MS);
+  const ring = known(cluster.rings.ring, "the ring");
+  if (ring.slots.some(({ epoch }, slot) => epoch !== settled.slots[slot]!.epoch)) {
+    cluster.violated(`slots still changed owners after ${SETTLED_MS} ms`);
+  }
+  if (isOfOneLink(kind)) {
+    if (ring.version !== settled.version) cluster.violated(`the ring still changed after ${SETTLED_MS} ms`);
+    await checkStatus(site, operator, first, second);
+  }
+
+  cluster.trace("the partition ends");
+  heal();
+  const isFit = () => membersOf(cluster.rings.ring!).every(({ unfit }) => unfit === undefined);
+  await site.until(isFit, RECOVERY_MS_MAX);
+  await site.pass(WARM_UP_MS);
+  for (const user of users.values()) void user.stop();
+  const isWhole = await site.until(() => isFit() && site.isWhole, RECOVERY_MS_MAX);
+  if (!isWhole && cluster.violations.length === 0) cluster.violated("the cluster did not become whole again");
+
+  const pausesMs = new Map(users.entries().map(([name, user]) => [name, user.longestMs]));
+  return { violations: [...longPauses(partition, pausesMs), ...cluster.violations], pausesMs };
+}
+
+function rolesOf(site: Site): Record<Role, Host> {
+  const master = site.masterHost;
+  const [owner, third] = new Set([site.ownerOf(0), ...site.hosts].filter((host) => host !== master));
+  return { master, owner: owner!, third: third! };
+}
+
+/** They all name `first` first. Each machine also has a Sentinel client. */
+function startUsers(site: Site, first: Host, second: Host): Map<string, User> {
+  const { cluster } = site;
+  const beginningWith = (host: Host) => [...new Set([host, second, ...site.hosts])];
+  const keyIn = (slots: readonly number[], prefix: string) => {
+    for (let i = 0;; i++) if (slots.includes(cluster.slotOf(`${prefix}${i}`))) return `${prefix}${i}`;
+  };
+  const owned = cluster.slots.filter((slot) => site.ownerOf(slot) === first);
+  const users = new Map<string, User>();
+  const start = (name: string, roundOf: (setting: Setting) => Round, host: Host) => {
+    const setting = {
+      site,
+      hosts: beginningWith(host),
+      sound: beginningWith(first).at(-1)!,
+      key: (prefix: string) => keyIn(owned.length > 0 ? owned : cluster.slots, prefix),
+      keys: cluster.slots.map((slot) => keyIn([slot], `${name} `)),
+    };
+    users.set(name, site.launch(name, (world) => new User(world, roundOf({ ...setting, world }))));
+  };
+  for (const [name, roundOf] of Object.entries(USERS)) start(name, roundOf, first);
+  for (const host of site.hosts) start(`a Sentinel client at ${host.node.name}`, sentinelUser, host);
+  return users;
+}
+
+/** Returns what `kv status` does, with `first` as its address. */
+function startOperator(site: Site, first: Host): () => Promise<string[]> {
+  const stopped = new Promise<undefined>(() => {});
+  const idle = () => Promise.resolve();
+  const { world } = site.launch("operator", (world) => ({ world, stopped, start: idle, stop: idle }));
+  return async () => {
+    const client = createClient({ ...world, masters: [addressOf(first)] });
+    const { ring, servers } = await client.status().finally(() => client.close());
+    return healthOf(ring, servers).problems.map(({ state, what }) => `${state}: ${what}`);
+  };
+}
+
+async function checkStatus(
+  site: Site,
+  status: () => Promise<string[]>,
+  first: Host,
+  second: Host,
+): Promise<void> {
+  let problems: string[] | undefined;
+  void status().then((found) => problems = found);
+  await site.until(() => problems !== undefined, RECOVERY_MS_MAX);
+  const link = [first, second].map(addressOf).sort().join(" and ");
+  const isNamed = problems?.some((problem) =>
+    problem.startsWith(`degraded: the link between ${link} is broken`)
+  );
+  if (isNamed && problems?.every((problem) => problem.startsWith("degraded"))) return;
+  if (site.cluster.violations.length === 0) {
+    site.cluster.violated(`the status is wrong: ${problems?.join("; ")}`);
+  }
+}
+
+function longPauses({ kind, first, second }: Partition, pausesMs: ReadonlyMap<string, number>): string[] {
+  const hitsMaster = first === "master" || second === "master" && kind === "minority";
+  const limitMs = hitsMaster || kind === "deaf" ? SLOW_PAUSE_MS_MAX : PAUSE_MS_MAX;
+  return [...pausesMs].flatMap(([name, pauseMs]) => {
+    // A machine that the application does not reach cannot close its connections.
+    const timeoutMs = kind === "silent" && name.includes("Sentinel") ? SOCKET_TIMEOUT_MS : 0;
+    return pauseMs > limitMs + timeoutMs ? [`${name} was not served for ${pauseMs.toFixed()} ms`] : [];
+  });
+}
