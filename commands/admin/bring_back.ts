@@ -145,11 +145,14 @@ async function presentOf(client: Client, { db, key }: OldKey): Promise<Present |
 }
 
 async function planOf(client: Client, limits: Limits, write: OldWrite, withAbsent: boolean): Promise<Plan> {
-  const { key, value, version, lastEpoch } = write;
+  const { key, value, version, lastEpoch, sharedLsn } = write;
   const { slots, settings } = await client.ring();
-  const shared = lastSharedVersion(slots[slotOf(fnv1a32(key), settings.msn)]!, lastEpoch);
+  const entry = slots[slotOf(fnv1a32(key), settings.msn)]!;
+  const shared = Math.min(sharedLsn, lastSharedVersion(entry, lastEpoch));
   const present = await presentOf(client, write);
-  if (isSame(write, present) || present?.version === version) return { ...write, why: "same" };
+  // Beyond the fork, the two histories give the same versions to different writes.
+  const isSameWrite = present?.version === version && version <= shared;
+  if (isSame(write, present) || isSameWrite) return { ...write, why: "same" };
   if (present === undefined && !withAbsent) return { ...write, why: "absent" };
   if (present !== undefined && present.version > Math.min(shared, version)) return { ...write, why: "newer" };
   const violation = effectNow(write) &&

@@ -23,6 +23,8 @@ export interface OldWrite extends OldKey {
   readonly version: number;
   /** The epoch in which the replica's log ended. */
   readonly lastEpoch: number;
+  /** Later versions of the replica are of another history than the cluster's. Infinity: only the ring knows. */
+  readonly sharedLsn: number;
 }
 
 export interface Quarantine {
@@ -68,6 +70,7 @@ class Reader {
   read(fileName: string, lines: Iterable<Line>): void {
     // If the file was renamed, more keys count as changed since.
     const lastEpoch = Number(/-epoch-(\d+)-/.exec(fileName)?.[1] ?? 0);
+    const sharedLsn = Number(/-shared-(\d+)/.exec(fileName)?.[1] ?? Infinity);
     const inner = new Map<RowName, Uint8Array | undefined>();
     const page = (name: string) => inner.get(rowName(Space.Pages, name));
     const take = (fields: Fields) => {
@@ -84,7 +87,8 @@ class Reader {
       if (space >= DATABASES) return void inner.set(name, value);
       if (fields["unreadable"] === true) return void this.unreadable.set(name, { db: space, key });
       const collection = isThere && value === undefined ? collectionOf(fields, page) : undefined;
-      const write = { db: space, key, value, collection, expiresMs: expiryField(fields), version, lastEpoch };
+      const expiresMs = expiryField(fields);
+      const write = { db: space, key, value, collection, expiresMs, version, lastEpoch, sharedLsn };
       if (version >= (this.writes.get(name)?.version ?? 0)) this.writes.set(name, write);
     };
     for (const line of lines) if (/\S/.test(line.text())) fromLine(line, take);

@@ -8,7 +8,7 @@ import { quoted } from "../platform/escapes.ts";
 import { OUT_OF_MEMORY, UnreachableError } from "../platform/errors.ts";
 import type { Address } from "../platform/ports.ts";
 import { placementOf } from "../ring/placement.ts";
-import { membersOf, type NodeRef, type Ring, sameRef, slotRuns } from "../ring/ring.ts";
+import { addressOf, membersOf, type NodeRef, type Ring, sameRef, slotRuns } from "../ring/ring.ts";
 import { MEMORY_SHARES } from "../platform/limits.ts";
 
 /** Unavailable: some keys cannot be read or written. Degraded: all can, but a further failure could change that. */
@@ -142,6 +142,7 @@ function whyOwnerDoesNotServe(
 ): Cause {
   const report = view.reportOn(slot);
   const what = `not served by ${name}: ${report?.reason || "it has not taken over yet"}`;
+  if (report?.forceable !== undefined) return whyOwnerWaits(view, slot, what, report.forceable);
   if (!report?.damaged) {
     return { what, todo: "wait a few seconds; if this lasts, check the log of that node" };
   }
@@ -150,10 +151,42 @@ function whyOwnerDoesNotServe(
   return { what, todo: `${better}kv admin salvage SLOTS saves everything that can still be read` };
 }
 
+/** A restarted owner cannot show that its replica is complete, or knows that it is not. */
+function whyOwnerWaits({ ring }: ClusterView, slot: number, what: string, forceable: NodeRef): Cause {
+  const { owner, isr } = ring.slots[slot]!;
+  const force = (ref: NodeRef) =>
+    `kv admin force-owner SLOTS ${addressOf(ring, ref) ?? ref.id} --accept-data-loss`;
+  if (sameRef(forceable, owner)) {
+    const others = isr.filter((ref) => !sameRef(ref, owner)).map((ref) => nameOf(ring, ref)).join(" or ");
+    return {
+      what,
+      todo: `start ${others} again, or wait for waitForCopiesMs. To go on without them now: ${
+        force(forceable)
+      }`,
+    };
+  }
+  return {
+    what: `${what}. That replica is on ${nameOf(ring, forceable)}`,
+    todo:
+      "start all servers that are down: an in-sync one may have more still. If the slots go on waiting, " +
+      `${force(forceable)} gives them to that replica`,
+  };
+}
+
 function whyReadOnly(view: ClusterView, slot: number): Cause | undefined {
   const { owner, isr } = view.ring.slots[slot]!;
   const least = owner === undefined ? 0 : view.replyOf(owner)?.minInSync ?? 0;
-  if (isr.length >= least || !view.isServed(slot)) return undefined;
+  if (!view.isServed(slot)) return undefined;
+  const stalled = view.reportOn(slot)?.stalled;
+  if (stalled !== undefined) {
+    return {
+      what: `no writes, only reads: ${
+        nameOf(view.ring, stalled)
+      } does not keep up, and minInSync is ${least}`,
+      todo: "check that server and its disk, or start another replica with kv standby --data DIR",
+    };
+  }
+  if (isr.length >= least) return undefined;
   return {
     what: `no writes, only reads: ${
       countOf(isr.length, "replica is", "replicas are")

@@ -21,6 +21,8 @@ export const Space = {
   Staged: 22,
   /** One for each hash with TTLs on fields, in its slot. It is due with the first of them. */
   Timers: 23,
+  /** The slot's latest terms, which tell its log from those of other histories. */
+  Terms: 24,
 } as const;
 
 /** The numbers are stored. Rows outside the databases are strings. */

@@ -28,6 +28,7 @@ import {
 import { Fitness } from "./fitness.ts";
 import { isAtBrokenLink, LINK_CHECK } from "./links.ts";
 import type { NodeWatch } from "./node_watch.ts";
+import { passLaterEpochs } from "./later_epochs.ts";
 import { force, ringToAccept, withHigherVersions } from "./operator.ts";
 import { promote, toAskForPromotion } from "./promote.ts";
 import { applyProposals, type Judged, toAskForProposals } from "./proposals.ts";
@@ -465,6 +466,7 @@ export function toAsk(view: View): NodeRef[] {
 export function reconcile(view: View, answers: Inspections): Decision | Refusal | undefined {
   const steps: readonly [what: string, decide: () => RingChange | Refusal | undefined][] = [
     ["relisted restarted nodes", () => relist(view, answers)],
+    ["passed epochs that the coordinator had forgotten", () => passLaterEpochs(view)],
     ["replaced lost owners", () => promote(view, answers)],
     ["changed which nodes are unfit, or moved their slots", () => stepAside(view, answers)],
     ["retired departed nodes", () => removeGone(view, answers)],

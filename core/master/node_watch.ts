@@ -240,6 +240,7 @@ export class NodeWatch {
       const { withLostValues } = reply;
       const answer = {
         ref,
+        succession: reply.succession,
         stuck,
         unusable,
         withLostValues,
@@ -272,7 +273,8 @@ export class NodeWatch {
         ? `${keyOf(ref)} ${[...answer.unusable].join()} ${answer.unreached?.map(keyOf)}`
         : ""
     );
-    const now = [...lost, ...answering, ...this.ended(), this.cutOff].join(";");
+    const later = [...this.#watched.values()].map(({ answer }) => answer?.succession?.later.length);
+    const now = [...lost, ...answering, ...later, ...this.ended(), this.cutOff].join(";");
     if (now === this.#notifiedState) return;
     this.#notifiedState = now;
     this.options.changed();

@@ -28,6 +28,7 @@ import {
 import { admin, routing } from "../rpc/messages.ts";
 import { cluster } from "../rpc/server_messages.ts";
 import type { ForceOwnerRequest } from "../../proto/gen/kv/v1/admin.ts";
+import type { Succession } from "../../proto/gen/kv/v1/cluster.ts";
 
 const NEW_OWNER = "the new owner";
 
@@ -98,6 +99,9 @@ function liveReplica(
   successor: NodeRef,
 ): string | undefined {
   const newest = newestById(view.registered);
+  const { outrun = [], waiting = [] }: Partial<Succession> = answerOf(answers, owner)?.succession ?? {};
+  // A replica outside the in-sync set has shown that those in it are not complete.
+  if (outrun.includes(slot)) return undefined;
   for (const ref of isr) {
     const name = nameIn(view, ref);
     const answer = answerOf(answers, ref) ?? answerOf(view.known, ref);
@@ -107,6 +111,8 @@ function liveReplica(
     if (isLost(view, answers, ref) || answer?.unusable.has(slot)) continue;
     // Lost values justify a salvage, which keeps all else, but not another owner.
     if (sameRef(successor, owner) && answer?.withLostValues?.includes(slot)) continue;
+    // The owner has restarted, and cannot know by itself whether its replica is complete.
+    if (sameRef(ref, owner) && sameRef(successor, owner) && waiting.includes(slot)) continue;
     if (answer === undefined) return `slot ${slot}: ${name} is not known to be lost yet: wait a few seconds`;
     return sameRef(ref, owner)
       ? `slot ${slot} has its owner, ${name}, which is alive and has an intact replica`

@@ -68,7 +68,12 @@ export function promote(view: View, answers: Inspections): RingChange | undefine
     // stays: it may hold writes that the others lack.
     const isAwaited = (ref: NodeRef) =>
       answerOf(answers, ref) === undefined && !(isConfirmed && cannotServe(view, answers, ref, slot));
-    const isr = entry.isr.filter((ref) => survivors.includes(ref) || isAwaited(ref));
+    const staying = entry.isr.filter((ref) => survivors.includes(ref) || isAwaited(ref));
+    // Below minInSync the new owner decides on lost members too: the whole cluster may be shutting down.
+    const isTooFew = staying.length < (answerOf(answers, owner)?.succession?.minInSync ?? 1);
+    const isr = entry.isr.filter((ref) =>
+      staying.includes(ref) || isTooFew && answerOf(answers, ref) === undefined
+    );
     slots[slot] = { ...entry, owner, epoch: entry.epoch + 1, isr, isrSeq: entry.isrSeq + 1 };
   }
   return { ...ring, ...swapRoles(view, takeovers), slots };

@@ -4,6 +4,7 @@ import type { Registered } from "../cluster/registry.ts";
 import { answerOf, canHave, type Inspections } from "./view.ts";
 import {
   addressOf,
+  membersOf,
   type NodeRef,
   type Ring,
   sameRef,
@@ -83,6 +84,12 @@ function decide(
       if (addressOf(ring, node) === undefined) return RefusalReason.COPY_NOT_REGISTERED;
       if (!canHave(answers, node, slot)) return RefusalReason.COPY_NOT_USABLE;
       return { ...next, isr: [...others, node] };
+    case ProposalKind.ADD_STOPPED: {
+      // A node changes its replicas only once the ring lists its next process, or while it leaves.
+      const isUntouched = membersOf(ring).some(({ ref, leaving }) => sameRef(ref, node) && !leaving);
+      if (former !== undefined || !isUntouched) return RefusalReason.COPY_NOT_REGISTERED;
+      return { ...next, isr: [...others, node] };
+    }
     case ProposalKind.REMOVE:
       // Raise isrSeq even if the replica is not listed: until then the owner counts a replica that it has proposed to
       // add.

@@ -15,6 +15,7 @@ import {
   sameRef,
   type Unfitness,
 } from "../ring/ring.ts";
+import type { Succession } from "../../proto/gen/kv/v1/cluster.ts";
 
 /** The cluster as the master knows it before it inspects any node. */
 export interface View {
@@ -51,6 +52,8 @@ export interface Inspection {
   readonly unusable: ReadonlySet<number>;
   /** Slots that it can serve, except for corrupt values that no other replica has sent. */
   readonly withLostValues?: readonly number[];
+  /** Undefined for a node of 0.4 or older. */
+  readonly succession?: Succession | undefined;
   /**
    * The slots whose replica may lack acknowledged writes: the node has restarted, and no owner has confirmed it
    * since.

@@ -377,6 +377,7 @@ export class DataNode {
     return {
       stuck: engine.failure !== undefined || this.#slots.isDiskStuck(),
       unusable: slots.filter((slot) => whyUnusable(engine.slot(slot)) !== ""),
+      succession: ownership.succession,
       withLostValues: slots.filter((slot) => engine.mending.lostValues(slot) > 0),
       unconfirmed: slots.filter((slot) =>
         !ownership.isConfirmed(slot) && entries[slot]!.isr.some(({ id }) => id === engine.nodeId)
@@ -472,7 +473,8 @@ export class DataNode {
     slots.retire();
     const { promise, resolve } = Promise.withResolvers<void>();
     const look = () => {
-      if (this.#rings.ring === undefined || !isNeeded(this.#rings.ring, this.self)) resolve();
+      const { ring } = this.#rings;
+      if (ring === undefined || !isNeeded(ring, this.self) && !slots.replicator.hasStoppedToAdd) resolve();
     };
     const cancelLook = this.#rings.onRing(look);
     const cancelWait = this.options.world.clock.after(RETIRE_MS_MAX, resolve);

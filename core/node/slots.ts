@@ -219,7 +219,11 @@ export class NodeSlots {
       const lostValues = this.engine.mending.lostValues(slot) || undefined;
       const serving = reason === "";
       const lacksLease = serving && !canServe || undefined;
-      const state = { serving, reason, damaged: damage !== undefined, lostValues, lacksLease };
+      const running = this.ownership.owners.get(slot);
+      const forceable = running?.election.outrunBy ??
+        (running?.election.waitsForCopies ? this.self : undefined);
+      const waits = { forceable, stalled: running?.inSync.stalled?.ref };
+      const state = { serving, reason, damaged: damage !== undefined, lostValues, lacksLease, ...waits };
       return [{ slot, epoch, lastLsn, committedLsn, keys, bytes, otherKeys, functionRows, ...state }];
     });
   }

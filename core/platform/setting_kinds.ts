@@ -106,6 +106,16 @@ export function orOff<T>(setting: Setting<T>): Setting<T | "off"> {
   };
 }
 
+/** As `setting`, which is a time limit, but it may be `never`: the limit is never reached. */
+export function orNever(setting: Setting<number>): Setting<number | "never"> {
+  const read = (raw: unknown): Read<number | "never"> => {
+    if (typeof raw === "string" && raw.trim().toLowerCase() === "never") return { value: "never" };
+    const found = setting.read(raw);
+    return "problem" in found ? { problem: `${found.problem}, or never` } : found;
+  };
+  return { ...setting, form: `${setting.form}, or never`, read };
+}
+
 /** At least one address, each only once: a YAML list, or a string with commas. */
 export function addresses(
   about: Described,

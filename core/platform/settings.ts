@@ -13,7 +13,7 @@ import {
   SINGLE_SLOT,
   VALUE_BYTES_MAX,
 } from "./limits.ts";
-import { addresses, choice, integer, orOff, type Setting, text } from "./setting_kinds.ts";
+import { addresses, choice, integer, orNever, orOff, type Setting, text } from "./setting_kinds.ts";
 
 const SERVERS = ["master", "data", "standby", "up", "server"];
 const MASTERS = ["master", "up", "server"];
@@ -164,12 +164,12 @@ export const SETTINGS = {
     about: "A follower that lacks a write of this age leaves the in-sync set, and writes stop waiting for " +
       "it. A follower that acknowledges nothing at all leaves after a second.",
   }, { default: 5000, min: 1000, max: 60_000, unit: "ms" }),
-  waitForCopiesMs: integer({
+  waitForCopiesMs: orNever(integer({
     ...replication,
     about: "After a restart, a data node compares its slots with the other replicas, and the most complete " +
       "one leads. If no other replica answers, it waits this long, and then serves alone (an unclean " +
-      "election). 0: it does not wait.",
-  }, { default: 30_000, min: 0, max: HOUR_MS, unit: "ms" }),
+      "election). 0: it does not wait. never: it never serves alone, unless kv admin force-owner says so.",
+  }, { default: 30_000, min: 0, max: HOUR_MS, unit: "ms" })),
   reads: choice({
     ...replication,
     about: "With `leased`, an owner serves reads locally under its lease, which relies on its clocks. With " +

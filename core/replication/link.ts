@@ -466,10 +466,17 @@ export class Link implements Incoming<ReplicateReply> {
 
   /** Sends a part of a snapshot. Once it is installed, the follower reports where its log ends. */
   #sendPart(progress: Progress, records: Uint8Array, first: Beginning | undefined, end?: SnapshotEnd): void {
-    const { slot, owner: { epoch } } = progress;
+    const { slot, owner } = progress;
+    const { epoch } = owner;
     const { version: ringVersion } = known(this.parts.ownership.ring, "the ring in which the slot is owned");
     const begin = first &&
-      { since: first.since, id: first.id, ringVersion, alone: [...progress.owner.alone ?? []] };
+      {
+        since: first.since,
+        id: first.id,
+        ringVersion,
+        alone: [...owner.alone ?? []],
+        history: owner.history,
+      };
     if (end !== undefined) progress.phase = "asked";
     this.#send({ number: this.#sending(records, [], true), part: { slot, epoch, begin, records, end } });
   }

@@ -4,7 +4,9 @@ import { KvError, messageOf } from "../platform/errors.ts";
 import type { Cancel, World } from "../platform/ports.ts";
 import { RPC_TIMEOUT_MS } from "../platform/timing.ts";
 import type { Ownership } from "./ownership.ts";
-import { needsQuarantine, type Replica } from "./replica.ts";
+import { sharedLsn } from "./history.ts";
+import { surplusOf } from "./quarantine.ts";
+import type { Replica } from "./replica.ts";
 import type { SlotOwner } from "./slot_owner.ts";
 import { hasUseFor, placementOf } from "../ring/placement.ts";
 import {
@@ -19,12 +21,20 @@ import {
 } from "../ring/ring.ts";
 import { cluster } from "../rpc/server_messages.ts";
 import type { Engine, SlotView } from "../storage/engine.ts";
-import type { MayDeleteReply, MayDeleteRequest, OldCopy } from "../../proto/gen/kv/v1/cluster.ts";
+import { historyOf } from "../storage/log/terms.ts";
+import type {
+  MayDeleteReply,
+  MayDeleteRequest,
+  OldCopy,
+  SlotHistory,
+} from "../../proto/gen/kv/v1/cluster.ts";
 
 const SCAN_PERIOD_MS = 3000;
 const ASK_AGAIN_MS = 200;
 /** Each costs an fsync, and the time to remove its keys from memory. */
 const DELETED_PER_SCAN_MAX = 32;
+/** So many full histories fit into a message. The other replicas are answered at the next scan. */
+const HISTORIES_MAX = 32;
 /** The ring does not always show that: an owner without followers records no unclean election. */
 const AHEAD = "it may have writes that the owner lacks";
 
@@ -87,15 +97,20 @@ export class Orphans {
     const { self, log, ownership: { owners } } = this.parts;
     checkMeant(to, self);
     if (from === undefined) throw new KvError("invalid", "the request does not say who asks");
-    const slots: number[] = [], ahead: number[] = [];
+    const slots: number[] = [];
+    const ahead: number[] = [];
+    const histories: SlotHistory[] = [];
     for (const copy of copies) {
       const slot = copy.position?.slot ?? -1;
       const reason = whyKept(owners.get(slot), from, copy);
+      const isByHistory = reason === AHEAD && hasTerms(copy);
+      if (isByHistory && histories.length === HISTORIES_MAX) continue;
+      if (isByHistory) histories.push({ slot, history: owners.get(slot)!.history });
       if (reason === AHEAD) ahead.push(slot);
       if (reason === undefined) slots.push(slot);
       else log("debug", "an orphaned replica must be kept", { slot, node: from.id, reason });
     }
-    return { slots, ahead };
+    return { slots, ahead, histories };
   }
 
   async #deleteAll(): Promise<void> {
@@ -134,7 +149,6 @@ export class Orphans {
     if (this.#busy) return;
     this.#busy = true;
     try {
-      for (const { slot, entry } of orphans) this.parts.replica.quarantineIfAhead(slot, entry);
       const byOwner = Map.groupBy(orphans, ({ owner }) => keyOf(owner));
       const agreed = await Promise.all([...byOwner.values()].map((each) => this.#ask(ring, each)));
       await this.#delete(ring, agreed.flat().slice(0, DELETED_PER_SCAN_MAX));
@@ -153,13 +167,14 @@ export class Orphans {
     const copies = orphans.map(({ slot, entry }): OldCopy => (
       { position: replica.offer(slot, entry.epoch), isrSeq: entry.isrSeq, aside: this.#isSaved(slot, entry) }
     ));
+    for (const orphan of orphans) this.#quarantineByRing(orphan);
     const request = { from: self, to, copies };
     try {
-      const { slots, ahead } = await transport.call(address, cluster.mayDelete, request, RPC_TIMEOUT_MS);
-      if (!this.#stopped && ownership.ring === ring) {
-        for (const slot of ahead) replica.quarantineOffered(slot);
-      }
-      return orphans.filter(({ slot }) => slots.includes(slot));
+      const reply = await transport.call(address, cluster.mayDelete, request, RPC_TIMEOUT_MS);
+      if (this.#stopped || ownership.ring !== ring) return [];
+      return orphans.filter((orphan) =>
+        reply.slots.includes(orphan.slot) || this.#settleAhead(orphan, reply)
+      );
     } catch (error) {
       const fields = { node: to.id, error: messageOf(error) };
       log("debug", "an owner did not reply whether replicas may be deleted", fields);
@@ -167,11 +182,33 @@ export class Orphans {
     }
   }
 
-  /** Whether aside/ has all that an operator could want of the replica. One of an earlier lineage may have nothing. */
+  /** A replica without terms cannot be compared with the owner's history, so the ring decides. */
+  #quarantineByRing({ slot, entry }: Orphan): void {
+    const { engine, replica } = this.parts;
+    const log = engine.slot(slot);
+    const surplus = historyOf(log).terms.length === 0 ? surplusOf(log, entry) : undefined;
+    if (surplus !== undefined) replica.quarantineOffered(slot, surplus);
+  }
+
+  /** Quarantines a replica that the owner found ahead. Returns true instead if its history shows that nothing is lost. */
+  #settleAhead({ slot, entry }: Orphan, { ahead, histories }: MayDeleteReply): boolean {
+    if (!ahead.includes(slot)) return false;
+    const { engine, replica } = this.parts;
+    const history = histories.find((each) => each.slot === slot)?.history;
+    const surplus = history === undefined ? {} : surplusOf(engine.slot(slot), entry, history);
+    if (surplus !== undefined) replica.quarantineOffered(slot, surplus);
+    return surplus === undefined;
+  }
+
+  /**
+   * Whether aside/ has all that an operator could want of the replica. One of an earlier lineage that has no terms may
+   * have nothing.
+   */
   #isSaved(slot: number, entry: SlotEntry): boolean {
     const { engine } = this.parts;
     const log = engine.slot(slot);
-    const isEmpty = log.committedEpoch < (entry.lineage ?? 0) && !needsQuarantine(log, entry);
+    const isEmpty = log.committedEpoch < (entry.lineage ?? 0) && historyOf(log).terms.length === 0 &&
+      surplusOf(log, entry) === undefined;
     return isEmpty || engine.rescue.isQuarantined(slot);
   }
 
@@ -202,6 +239,10 @@ function isHeld({ lastLsn, keys, damage, busy }: SlotView): boolean {
   return damage === undefined && busy === undefined && (lastLsn > 0 || keys > 0);
 }
 
+function hasTerms({ position }: Pick<OldCopy, "position">): boolean {
+  return (position?.history?.terms.length ?? 0) > 0;
+}
+
 function isSame(a: SlotEntry | undefined, b: SlotEntry): boolean {
   return a?.epoch === b.epoch && a.isrSeq === b.isrSeq;
 }
@@ -213,8 +254,9 @@ function isSame(a: SlotEntry | undefined, b: SlotEntry): boolean {
  *   what it has.
  * - Until all intended followers are in sync, this may be the only replica besides the owner's.
  * - A replica that may have acknowledged writes which the slot's history lacks must be quarantined in aside/ first.
- * - Otherwise an uncommitted record of an earlier epoch is in the history, or was never acknowledged. The owner need
- *   not know which, and often cannot: it keeps only recent records.
+ *   If it has terms, its node decides that by the owner's history.
+ * - Without terms, an uncommitted record of an earlier epoch is in the history, or was never acknowledged. The owner
+ *   need not know which, and often cannot: it keeps only recent records.
  */
 export function whyKept(
   owner: SlotOwner | undefined,
@@ -231,6 +273,12 @@ export function whyKept(
   if (lastLsn === 0) return undefined;
   if (inSync.followers.some(({ inRing }) => !inRing)) return "others are to have it first";
   if (aside) return undefined;
+  const unlessUncommitted = lastLsn > owner.committedLsn
+    ? "its last records are not known to be in the slot's history"
+    : undefined;
+  if (hasTerms({ position })) {
+    return sharedLsn(owner.history, position.history!) === lastLsn ? unlessUncommitted : AHEAD;
+  }
   if (position.runEpochs[0]! < owner.lineage) return "it is of an earlier lineage";
   if (isAheadOf(owner.alone, position.runEpochs.at(-1)!, position.runLsns.at(-1)!)) {
     return AHEAD;
@@ -238,7 +286,5 @@ export function whyKept(
   if (position.runEpochs.at(-1)! < owner.epoch) {
     return position.committedLsn >= owner.startLsn ? AHEAD : undefined;
   }
-  return lastLsn > owner.committedLsn
-    ? "its last records are not known to be in the slot's history"
-    : undefined;
+  return unlessUncommitted;
 }

@@ -8,9 +8,10 @@ import type { Cancel, Clock, Log, World } from "../platform/ports.ts";
 import { type GrantedLeases, type OwnerParts, SlotOwner } from "./slot_owner.ts";
 import { SlotClocks } from "./slot_clocks.ts";
 import { slotOf } from "../ring/keys.ts";
-import { type Ring, sameRef, type SlotEntry } from "../ring/ring.ts";
+import { HISTORY_LEVEL, type NodeRef, type Ring, sameRef, type SlotEntry } from "../ring/ring.ts";
 import type { Engine, SlotView } from "../storage/engine.ts";
 import type { SalvageReport } from "../../proto/gen/kv/v1/admin.ts";
+import type { Succession } from "../../proto/gen/kv/v1/cluster.ts";
 
 interface OwnershipParts extends Omit<OwnerParts, "leases" | "clocks">, Pick<World, "isAlone"> {
   readonly msn: number;
@@ -171,6 +172,23 @@ export class Ownership implements GrantedLeases {
     return true;
   }
 
+  /** Whether the ring gives this epoch to another process. A coordinator that was rolled back hands out epochs twice. */
+  isRival(sender: NodeRef, slot: number, epoch: number): boolean {
+    const entry = this.#ring?.slots[slot];
+    return entry?.epoch === epoch && !sameRef(entry.owner, sender);
+  }
+
+  /** For the master. */
+  get succession(): Succession {
+    const owners = [...this.#owners.values()];
+    const waiting = owners.filter(({ election }) => election.waitsForCopies).map(({ slot }) => slot);
+    const outrun = owners.filter(({ election }) => election.outrunBy !== undefined).map(({ slot }) => slot);
+    const later = (this.#ring?.slots ?? []).flatMap(({ epoch }, slot) =>
+      this.highest(slot) > epoch ? [{ slot, epoch: this.highest(slot) }] : []
+    );
+    return { minInSync: this.parts.minInSync, waiting, outrun, later };
+  }
+
   highest(slot: number): number {
     return this.#highest[slot]!;
   }
@@ -227,7 +245,8 @@ export class Ownership implements GrantedLeases {
     }
     // A forced owner: whatever this replica has becomes the start of the lineage.
     if (committedEpoch < lineage || this.salvages.isRunning(slot)) {
-      return void this.salvages.begin(slot, lineage);
+      const { level } = known(this.#ring, "the ring that gives the slot to this process");
+      return void this.salvages.begin(slot, lineage, level >= HISTORY_LEVEL);
     }
     if (damage !== undefined) return;
     assert(busy === undefined, "an in-sync replica is never replaced");
@@ -295,14 +314,14 @@ class Salvages {
   }
 
   /** Makes this node's replica the slot's state at the start of the lineage. */
-  async begin(slot: number, lineage: number): Promise<void> {
+  async begin(slot: number, lineage: number, startsTerm: boolean): Promise<void> {
     if (this.#running.has(slot)) return;
     this.#running.add(slot);
     try {
       const before = this.engine.slot(slot);
       const { lastEpoch, lastLsn } = before;
       const unusable = whyUnusable(before);
-      const { kept, lost, damaged } = await this.engine.rescue.salvage(slot, lineage);
+      const { kept, lost, damaged } = await this.engine.rescue.salvage(slot, lineage, startsTerm);
       const keysOf = (names: readonly string[]) =>
         names.slice(0, REPORTED_MAX).map((name) => bytesFromBinary(name.slice(1)));
       const dbsOf = (names: readonly string[]) =>

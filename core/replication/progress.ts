@@ -6,6 +6,8 @@ import { RESUME_MS } from "../platform/timing.ts";
 import { isAheadOf, type NodeRef, sameRef, type SlotEntry, type UncleanElection } from "../ring/ring.ts";
 import type { SlotView } from "../storage/engine.ts";
 import type { EncodedRecord } from "../storage/log/record.ts";
+import { type History, historyOf } from "../storage/log/terms.ts";
+import { asTermMembers, beforeTermsLsn, historyFrom, mayHaveCommitted, sharedLsn } from "./history.ts";
 import type { SlotPosition } from "../../proto/gen/kv/v1/cluster.ts";
 
 /**
@@ -18,6 +20,7 @@ export type OwnerState = "starting" | "serving" | "closed";
 interface KnownLog {
   readonly lastLsn: number;
   readonly committedLsn: number;
+  readonly history: History;
   /** Undefined: the record is too old to be known, or does not exist. */
   epochAt(lsn: number): number | undefined;
 }
@@ -31,6 +34,8 @@ export interface Owner extends KnownLog {
   /** See `SlotEntry.alone`; that of this epoch too, which the ring may not have yet. */
   readonly alone?: readonly UncleanElection[];
   readonly state: OwnerState;
+  /** The effective in-sync set, the owner included. */
+  readonly members: readonly NodeRef[];
   /** The owner may lack writes: it has restarted, and no follower has confirmed its log yet. */
   readonly isUnconfirmed: boolean;
   /** Replies wait until all in-sync followers' leases reach beyond this; -1: none has waited yet. */
@@ -41,6 +46,8 @@ export interface Owner extends KnownLog {
   recordAt(lsn: number): EncodedRecord | undefined;
   /** The follower has replied to a heartbeat that was sent at this time. */
   leaseRenewed(progress: Progress, sentMs: number, sentWallMs: number): void;
+  /** A follower outside the in-sync set has committed more than this log has. Returns whether the slot now waits. */
+  outrun(follower: NodeRef, epoch: number, lsn: number): boolean;
   /** The owner of the previous epoch has given up its lease. */
   released(): void;
   /** Replies to the writes that `advance` is about to commit. */
@@ -55,7 +62,7 @@ export interface Owner extends KnownLog {
  * - `snapshot`: it waits for a snapshot, or receives one.
  * - `streaming`: it receives the records of this epoch without gaps.
  * - `unusable`: it needs a snapshot, and gets one once it has left the in-sync set.
- * - `ahead`: its replica is more complete than the owner's, and takes over.
+ * - `ahead`: its replica is more complete than the owner's. A member takes over; for another, an operator decides.
  */
 type Phase = "unknown" | "asked" | "snapshot" | "streaming" | "unusable" | "ahead";
 
@@ -79,6 +86,11 @@ export interface Limits {
 const STALLED_MS = 1000;
 /** A follower whose process is absent may be without a stream for this long. */
 const DOWN_MS = 200;
+/**
+ * A member that `minInSync` needs may be silent for this long. When the machines of a cluster stop one after the other,
+ * ZooKeeper has lost its majority by then, so the member stays in sync and can lead the next start.
+ */
+const NEEDED_MEMBER_MS = 3000;
 /** After this many refusals in a row the log will not help a follower. That is logged once. */
 export const STUCK_REFUSALS = 8;
 /** After a refusal, a follower is not proposed again for this long. */
@@ -100,6 +112,8 @@ export class Progress {
   ackedMs: number;
   /** The follower is not asked for its position before this time. */
   #askAtMs = 0;
+  /** Whether it has reported its position in this epoch, even if it must be asked again. */
+  hasReported = false;
 
   /** The newest ring known lists it in the slot's in-sync set. */
   inRing = false;
@@ -212,6 +226,7 @@ export class Progress {
   catchUp(position: SlotPosition, nowMs: number): CatchUp {
     assert(this.phase === "asked", "a follower says where its log ends when it was asked");
     const way = this.#wayFrom(position);
+    this.hasReported = true;
     this.#isGivenUp = false;
     this.trailsSinceMs = nowMs;
     if (way.kind !== "log") this.isSnapshotting = false;
@@ -315,6 +330,16 @@ export class Progress {
     return ackedLsn < due.through(nowMs, lagMs) ? "it is too slow" : undefined;
   }
 
+  /**
+   * Whether the follower has kept the owner from serving reads for a while. Only that is a reason to remove a member
+   * that `minInSync` needs: no write would commit without it, so it would stay complete, but could not take over.
+   */
+  blocksReads(nowMs: number): boolean {
+    if (this.phase === "unusable") return true;
+    const sinceMs = this.owner.state === "serving" ? this.downSinceMs ?? this.askedMs : this.ackedMs;
+    return sinceMs !== undefined && nowMs - sinceMs >= NEEDED_MEMBER_MS;
+  }
+
   /** How long the follower may be silent. Load excuses little if the slot would be fast, and safe, without it. */
   #allowedMs(leastMs: number, followers: readonly Progress[], nowMs: number): number {
     if (this.#isLastOf(followers)) return this.patience.extendedMs(leastMs, nowMs);
@@ -340,7 +365,7 @@ export class Progress {
 
   #wayFrom(position: SlotPosition): CatchUp {
     const { counts, owner } = this;
-    if (counts && owner.isUnconfirmed && endsLater(position, owner)) return { kind: "ahead" };
+    if (owner.isUnconfirmed && this.#isMoreComplete(position)) return { kind: "ahead" };
     // In a log of another history the same position may hold another record, so nothing of it may stay.
     const { damaged, runEpochs, runLsns } = position;
     const isAhead = isAheadOf(owner.alone, runEpochs.at(-1)!, runLsns.at(-1)!);
@@ -350,32 +375,63 @@ export class Progress {
     // Without disk space for a put, the deletes after it would never arrive. A snapshot replaces the slot.
     const isStuck = !counts && !this.isSnapshotting && this.refusals >= STUCK_REFUSALS;
     const fork = isStuck ? undefined : forkOf(owner, position);
-    if (fork === undefined) return counts ? { kind: "unusable" } : { kind: "snapshot", since: 0 };
+    // Before a snapshot replaces a replica, its node quarantines what the owner lacks. A truncation would not.
+    if (fork === undefined || !mayTruncate(owner, position, fork)) {
+      return counts ? { kind: "unusable" } : { kind: "snapshot", since: 0 };
+    }
     const epoch = owner.epochAt(fork);
     if (epoch !== undefined && (fork === owner.lastLsn || owner.recordAt(fork + 1) !== undefined)) {
       return { kind: "log", afterLsn: fork, afterEpoch: epoch };
     }
     return counts ? { kind: "unusable" } : { kind: "snapshot", since: position.committedLsn };
   }
+
+  /** Whether the owner may lack acknowledged writes that this follower has. Outside the in-sync set, only commits count. */
+  #isMoreComplete({ damaged, committedLsn, runEpochs, runLsns }: SlotPosition): boolean {
+    const { owner } = this;
+    if (damaged) return false;
+    if (this.counts) return isBeyond(owner, runEpochs.at(-1)!, runLsns.at(-1)!);
+    return isBeyond(owner, runEpochs[0]!, committedLsn) &&
+      owner.outrun(this.ref, runEpochs[0]!, committedLsn);
+  }
 }
 
-/** Whether the follower's log continues past ours, so that we may lack acknowledged writes. */
-function endsLater({ damaged, runEpochs, runLsns }: SlotPosition, ours: KnownLog): boolean {
-  const [epoch, lsn] = [runEpochs.at(-1)!, runLsns.at(-1)!];
-  const ownEpoch = ours.epochAt(ours.lastLsn) ?? 0;
-  return !damaged && (epoch > ownEpoch || (epoch === ownEpoch && lsn > ours.lastLsn));
+/** Whether the position lies after the end of the log. */
+function isBeyond(log: KnownLog, epoch: number, lsn: number): boolean {
+  const lastEpoch = log.epochAt(log.lastLsn) ?? 0;
+  return epoch > lastEpoch || (epoch === lastEpoch && lsn > log.lastLsn);
+}
+
+/** Whether the follower's records after the fork are known not to have been committed. */
+function mayTruncate(owner: Owner, { history }: SlotPosition, forkLsn: number): boolean {
+  if (history === undefined || history.lastLsn <= forkLsn) return true;
+  // The owner may not have started its term yet.
+  const next = { epoch: owner.epoch, members: asTermMembers(owner.members) };
+  return !mayHaveCommitted(history, forkLsn, [...owner.history.terms, next]);
 }
 
 /**
- * Finds the last LSN through which the follower's log is the same as ours. If two logs have the same epoch at
- * the same LSN, they are the same up to there. See Ongaro and Ousterhout, Raft, section 5.3, and Kafka's
- * KIP-101. Undefined if the follower has committed more than that: then the logs are not of one history.
+ * Finds the last LSN through which the follower's log is the same as ours. Undefined if the follower has committed
+ * more than that: then the logs are not of one history.
  */
 export function forkOf(ours: KnownLog, theirs: SlotPosition): number | undefined {
+  const { history } = ours;
+  const theirHistory = theirs.history ?? { terms: [], lastLsn: theirs.runLsns.at(-1)! };
+  const shared = sharedLsn(history, theirHistory);
+  const atMostLsn = shared ?? beforeTermsLsn(history, theirHistory);
+  if (atMostLsn < theirs.committedLsn) return undefined;
+  return shared ?? forkByEpochs(ours, theirs, atMostLsn);
+}
+
+/**
+ * For records from before ring level 5. If two logs have the same epoch at the same LSN, they are the same up to
+ * there, unless the coordinator was rolled back. See Ongaro and Ousterhout, Raft, section 5.3, and Kafka's KIP-101.
+ */
+function forkByEpochs(ours: KnownLog, theirs: SlotPosition, atMostLsn: number): number | undefined {
   for (let run = theirs.runEpochs.length - 1; run >= 0; run--) {
     const epoch = theirs.runEpochs[run]!;
     const runStart = run === 0 ? theirs.committedLsn : theirs.runLsns[run - 1]! + 1;
-    const lsn = endOfEpoch(ours, epoch, runStart, Math.min(theirs.runLsns[run]!, ours.lastLsn));
+    const lsn = endOfEpoch(ours, epoch, runStart, Math.min(theirs.runLsns[run]!, atMostLsn));
     if (lsn >= runStart && ours.epochAt(lsn) === epoch) return lsn;
   }
   // What both have committed is the same on both.
@@ -406,7 +462,8 @@ export function positionOf(log: SlotView, epoch: number): SlotPosition {
       runLsns.push(record.lsn);
     } else runLsns[runLsns.length - 1] = record.lsn;
   }
-  return { slot, epoch, committedLsn, damaged: damage !== undefined, runEpochs, runLsns };
+  const history = historyFrom(historyOf(log), committedLsn);
+  return { slot, epoch, committedLsn, damaged: damage !== undefined, runEpochs, runLsns, history };
 }
 
 /**
@@ -425,6 +482,8 @@ export class InSyncSet {
   isrSeq = 0;
   /** Members of the ring's in-sync set, the owner included. */
   ringMembers = 0;
+  /** A member that does not keep up, and stays only because `minInSync` needs it. Writes are refused meanwhile. */
+  stalled: Progress | undefined;
   /** The earliest end of their leases; Infinity if there are none. */
   leaseUntilMs = 0;
   leaseUntilWallMs = 0;
@@ -439,6 +498,7 @@ export class InSyncSet {
   adopt({ isr, isrSeq }: SlotEntry, wanted: readonly NodeRef[], nowMs: number): void {
     this.isrSeq = isrSeq;
     this.ringMembers = isr.length;
+    this.stalled = undefined;
     const isKnown = (ref: NodeRef) => this.followers.some((follower) => sameRef(follower.ref, ref));
     const added = wanted.filter((ref) => !isKnown(ref)).map((ref) => new Progress(this.owner, ref, nowMs));
     const all = [...this.followers, ...added];

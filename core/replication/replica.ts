@@ -8,9 +8,10 @@ import { RESUME_MS } from "../platform/timing.ts";
 import { digestOf } from "./comparison.ts";
 import type { Ownership } from "./ownership.ts";
 import { positionOf } from "./progress.ts";
-import { checkMeant, isAheadOf, type NodeRef, type Ring, sameRef, type SlotEntry } from "../ring/ring.ts";
+import { Quarantine, type Surplus, surplusOf } from "./quarantine.ts";
+import { checkMeant, type NodeRef, type Ring, sameRef } from "../ring/ring.ts";
 import type { IncomingSnapshot } from "../storage/snapshot.ts";
-import type { Engine, SlotView } from "../storage/engine.ts";
+import type { Engine } from "../storage/engine.ts";
 import type { RecentRecords } from "../storage/log/recent.ts";
 import { bareRecord, type LogRecord, RecordKind, recordsOf } from "../storage/log/record.ts";
 import type {
@@ -68,8 +69,7 @@ export class Replica {
   readonly #offered = new Set<number>();
   /** By slot: the snapshots that are being installed. Each resolves to the reason of its failure, if any. */
   readonly #installs = new Map<number, Promise<string | undefined>>();
-  readonly #toQuarantine = new Set<number>();
-  #quarantining = Promise.resolve();
+  readonly #quarantine: Quarantine;
   /** If set, owners are told to remove this node from their in-sync sets. */
   isStopping = false;
 
@@ -77,6 +77,7 @@ export class Replica {
     const { self, engine, clock, log, ownership, suspect } = parts;
     this.watch = new OwnerWatch(clock, self, ownership, suspect, parts.isAlone);
     this.transfers = new CatchingUp(clock, log);
+    this.#quarantine = new Quarantine(engine, ownership.clocks, log);
     engine.onRejected((slot, _, error) => this.#refuse(slot, error.message));
     engine.onDamage((slot, { reason }) => this.#refuse(slot, `the replica is corrupt: ${reason}`));
     ownership.onRing((ring) => this.#endFormer(ring));
@@ -288,48 +289,19 @@ export class Replica {
    * An in-sync replica is never replaced. So this node must know a ring as new as the owner's, and that ring must
    * not list this process as in sync.
    */
-  #whyNoSnapshot(slot: number, { ringVersion, alone }: SnapshotBegin): string | undefined {
-    const { self, ownership: { ring } } = this.parts;
+  #whyNoSnapshot(slot: number, { ringVersion, alone, history }: SnapshotBegin): string | undefined {
+    const { self, engine, ownership: { ring } } = this.parts;
     if (ring === undefined || ring.version < ringVersion) return `it does not know ring ${ringVersion} yet`;
     const { isr, lineage = 0 } = ring.slots[slot]!;
     if (isr.some((ref) => sameRef(ref, self))) return "the ring lists its replica as in sync";
-    if (!this.quarantineIfAhead(slot, { lineage, alone })) return undefined;
+    const surplus = surplusOf(engine.slot(slot), { lineage, alone }, history);
+    if (surplus === undefined || !this.#quarantine.keep(slot, surplus)) return undefined;
     return "its replica may have writes that the owner lacks, and is quarantined first";
   }
 
-  /**
-   * Quarantines the replica, once, if it may have acknowledged writes that the owner lacks. Replicas go one at a
-   * time, because together they could fill the disk.
-   */
-  quarantineIfAhead(slot: number, entry: Pick<SlotEntry, "lineage" | "alone">): boolean {
-    const { engine } = this.parts;
-    if (!needsQuarantine(engine.slot(slot), entry) || engine.rescue.isQuarantined(slot)) return false;
-    this.#quarantineInTurn(slot);
-    return true;
-  }
-
   /** Quarantines the replica that was offered for deletion, unless an owner has asked for it since. */
-  quarantineOffered(slot: number): void {
-    if (this.#offered.has(slot)) this.#quarantineInTurn(slot);
-  }
-
-  #quarantineInTurn(slot: number): void {
-    if (this.#toQuarantine.has(slot)) return;
-    this.#toQuarantine.add(slot);
-    this.#quarantining = this.#quarantining.then(() => this.#quarantine(slot));
-  }
-
-  async #quarantine(slot: number): Promise<void> {
-    const { engine, log } = this.parts;
-    const { lastEpoch, lastLsn, keys } = engine.slot(slot);
-    try {
-      await engine.rescue.quarantine(slot, (slotMs) => this.parts.ownership.clocks.toWallMs(slot, slotMs));
-      const why = "it may have acknowledged writes that the owner of the slot lacks";
-      log("error", "a replica was quarantined in aside/", { slot, lastEpoch, lastLsn, keys, why });
-    } catch (error) {
-      log("debug", "a replica is not quarantined yet", { slot, error: messageOf(error) });
-    }
-    this.#toQuarantine.delete(slot);
+  quarantineOffered(slot: number, surplus: Surplus): void {
+    if (this.#offered.has(slot)) this.#quarantine.keep(slot, surplus);
   }
 
   #tryAppend(record: LogRecord): string | undefined {
@@ -346,16 +318,6 @@ export class Replica {
 function discardSnapshot(session: OwnerSession): void {
   session.receiving?.snapshot.discard();
   session.receiving = undefined;
-}
-
-/** Whether the replica may have acknowledged writes that the slot's owner lacks. */
-export function needsQuarantine(
-  { committedEpoch, committedLsn, keys, tail, lastEpoch, lastLsn }: SlotView,
-  { lineage = 0, alone }: Pick<SlotEntry, "lineage" | "alone">,
-): boolean {
-  // Even without keys: its last writes may be deletes.
-  if (isAheadOf(alone, lastEpoch, lastLsn)) return true;
-  return committedEpoch < lineage && ((committedLsn > 0 && keys > 0) || tail.length > 0);
 }
 
 /** The follower's end of a stream from one process that owns slots. */
@@ -389,7 +351,7 @@ class OwnerStream implements Incoming<ReplicateBatch> {
     if (ownership.ring === undefined) throw new KvError("unavailable", "this node has not seen a ring yet");
     replica.watch.heard(this.#from);
     if (batch.heartbeat !== undefined) this.#heartbeat(this.#from, batch.heartbeat);
-    for (const { slot, epoch } of batch.queries) this.#query(slot, epoch);
+    for (const { slot, epoch } of batch.queries) this.#query(this.#from, slot, epoch);
     for (const begin of batch.begins) replica.begin(this, begin);
     if (batch.part !== undefined) replica.receive(this, batch.part, (position) => this.#report(position));
     if (batch.mismatch !== undefined) replica.mismatched(this, batch.mismatch);
@@ -434,7 +396,7 @@ class OwnerStream implements Incoming<ReplicateBatch> {
     const nowMs = this.parts.clock.monotonicMs();
     for (const [i, slot] of slots.entries()) {
       const epoch = epochs[i]!;
-      if (ownership.heard(slot, epoch)) {
+      if (!ownership.isRival(from, slot, epoch) && ownership.heard(slot, epoch)) {
         ownership.grantLease(slot, nowMs);
         ownership.clocks.heard(heartbeat, i);
         if (ownership.wasEntitledBefore(slot, epoch)) reply.releasedSlots.push(slot);
@@ -448,8 +410,10 @@ class OwnerStream implements Incoming<ReplicateBatch> {
     this.#flush(reply);
   }
 
-  #query(slot: number, epoch: number): void {
-    if (!this.parts.ownership.heard(slot, epoch)) return this.refuse(slot, "a later owner is known");
+  #query(from: NodeRef, slot: number, epoch: number): void {
+    const { ownership } = this.parts;
+    if (ownership.isRival(from, slot, epoch)) return this.refuse(slot, "another node owns it in that epoch");
+    if (!ownership.heard(slot, epoch)) return this.refuse(slot, "a later owner is known");
     this.replica.query(this, slot, epoch, (position) => this.#report(position));
   }
 

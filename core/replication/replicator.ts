@@ -7,6 +7,7 @@ import { EXTENDED_MS_MAX } from "../platform/own_time.ts";
 import type { Cancel, Clock } from "../platform/ports.ts";
 import { HEARTBEATS_PER_LEASE, HOLD_MS, SUCCESSOR_WAIT_MS } from "../platform/timing.ts";
 import { Comparison } from "./comparison.ts";
+import type { Election } from "./election.ts";
 import { Link, type LinkParts } from "./link.ts";
 import type { Limits, Progress } from "./progress.ts";
 import { CLOCKS_APART_MS, type SlotOwner } from "./slot_owner.ts";
@@ -14,6 +15,7 @@ import { TransferBudget } from "./snapshot_sender.ts";
 import { followersOf, type Placement, placementOf, superfluousOf, withoutMember } from "../ring/placement.ts";
 import {
   addressOf,
+  HISTORY_LEVEL,
   keyOf,
   membersOf,
   type NodeRef,
@@ -107,6 +109,23 @@ export class Replicator {
   retire(): void {
     this.#retiring = true;
     this.#wake();
+  }
+
+  /** Whether a follower that has stopped should return to an in-sync set before this node stops too. */
+  get hasStoppedToAdd(): boolean {
+    return this.#owners.values().some((owner) => this.#stoppedToAdd(owner) !== undefined);
+  }
+
+  /**
+   * Below `minInSync` nothing commits, so a follower that had to leave after its stop is still complete. It left only so
+   * that this node could serve reads. If it is in sync again, it can lead the next start without this node.
+   */
+  #stoppedToAdd({ inSync: { followers, ringMembers }, neededLsn }: SlotOwner): Progress | undefined {
+    const { minInSync, ownership: { ring } } = this.parts;
+    if (!this.#retiring || ringMembers >= minInSync || (ring?.level ?? 0) < HISTORY_LEVEL) return undefined;
+    return followers.find(({ inRing, isStopping, ackedLsn }) =>
+      !inRing && isStopping && ackedLsn >= neededLsn
+    );
   }
 
   /** Replies wait for a heartbeat that is sent from now on. All of this turn share one. */
@@ -281,9 +300,15 @@ export class Replicator {
       const successor = successors === undefined
         ? placement.wanted[slot]?.ref
         : successorOf(owner, successors[slot]);
-      const late = owner.inSync.ringMembers < minInSync ? [] : fetching;
-      const wanted = { owner: successor, superfluous, leaving, fetching: late, retiring: this.#retiring };
-      const change = nextChange(owner, wanted, limits, nowMs);
+      owner.inSync.stalled = isSpare ? undefined : stalledMember(owner, limits, nowMs);
+      const takesWrites = owner.inSync.ringMembers >= minInSync && owner.inSync.stalled === undefined;
+      const late = takesWrites ? fetching : [];
+      const retiring = this.#retiring;
+      const wanted = { owner: successor, superfluous, leaving, fetching: late, retiring, minInSync };
+      const stopped = this.#stoppedToAdd(owner);
+      const change = stopped === undefined || stopped.isRefused(nowMs)
+        ? nextChange(owner, wanted, limits, nowMs)
+        : { kind: ProposalKind.ADD_STOPPED, follower: stopped, reason: "it can lead the next start" };
       if (change !== undefined) changes.push({ owner, ...change });
       else this.#waitForTrailing(owner, wanted, nowMs);
     }
@@ -317,8 +342,8 @@ export class Replicator {
       const fields = { slot, node: node.id, kind: ProposalKind[kind], reason };
       if (reason !== undefined) log("debug", "a change is proposed at once", fields);
       // It counts as in sync before the proposal is sent.
-      if (kind === ProposalKind.ADD) inSync.propose(follower);
-      const alone = kind === ProposalKind.REMOVE ? owner.uncleanElection : undefined;
+      if (kind === ProposalKind.ADD || kind === ProposalKind.ADD_STOPPED) inSync.propose(follower);
+      const alone = kind === ProposalKind.REMOVE ? owner.election.unclean : undefined;
       return { slot, epoch, isrSeq: inSync.isrSeq, kind, node, alone };
     });
     try {
@@ -373,6 +398,12 @@ interface Wanted {
   readonly fetching?: readonly NodeRef[];
   /** The owner itself is about to stop. */
   readonly retiring?: boolean;
+  /** The in-sync set shrinks below this only if reads would otherwise stay blocked. */
+  readonly minInSync?: number;
+}
+
+function stalledMember({ inSync: { followers }, due }: SlotOwner, limits: Limits, nowMs: number) {
+  return followers.find((each) => each.inRing && each.fault(due, limits, followers, nowMs) !== undefined);
 }
 
 /** The successor of an owner that stops: the intended one, or else any in-sync follower. */
@@ -383,32 +414,36 @@ function successorOf({ inSync: { followers } }: SlotOwner, wanted: NodeRef | und
   return (able.find(({ ref }) => sameRef(ref, wanted)) ?? able[0])?.ref;
 }
 
+/** What {@link nextChange} reads of an owner. */
+interface SlotFacts extends Pick<SlotOwner, "inSync" | "due" | "neededLsn" | "state"> {
+  readonly election: Pick<Election, "waitsForCopies" | "isUnrecorded" | "outrunBy">;
+}
+
 /** The next change that a slot needs. One at a time, because each makes earlier proposals stale. */
 export function nextChange(
-  { inSync: { followers, ringMembers }, due, neededLsn, state, waitsForCopies, isUnrecorded }: Pick<
-    SlotOwner,
-    "inSync" | "due" | "neededLsn" | "state" | "waitsForCopies" | "isUnrecorded"
-  >,
-  { owner, superfluous, leaving = [], fetching = [], retiring = false }: Wanted,
+  { inSync: { followers, ringMembers }, due, neededLsn, state, election }: SlotFacts,
+  { owner, superfluous, leaving = [], fetching = [], retiring = false, minInSync = 1 }: Wanted,
   limits: Limits,
   nowMs: number,
 ): Change | undefined {
-  if (waitsForCopies) return undefined;
-  if (isUnrecorded) {
+  const leader = followers.find(({ counts, phase }) => counts && phase === "ahead");
+  if (leader !== undefined) {
+    return { kind: ProposalKind.HAND_OVER, follower: leader, reason: "its replica is more complete" };
+  }
+  if (election.waitsForCopies || election.outrunBy !== undefined) return undefined;
+  if (election.isUnrecorded) {
     return {
       kind: ProposalKind.REMOVE,
       follower: followers[0]!,
       reason: "the owner starts an unclean election",
     };
   }
-  const leader = followers.find(({ counts, phase }) => counts && phase === "ahead");
-  if (leader !== undefined) {
-    return { kind: ProposalKind.HAND_OVER, follower: leader, reason: "its replica is more complete" };
-  }
   const isSuperfluous = ({ ref }: Progress) => superfluous.some((other) => sameRef(other, ref));
   const faultOf = (follower: Progress) => follower.fault(due, limits, followers, nowMs);
+  const isSpare = ringMembers > minInSync;
   for (const follower of followers) {
     if (!follower.counts) continue;
+    if (follower.inRing && !isSpare && (retiring || !follower.blocksReads(nowMs))) continue;
     // Only a ring with a higher isrSeq voids a proposal, and a removal brings one.
     const isInVain = !follower.inRing && (follower.isRefused(nowMs) || isSuperfluous(follower));
     const reason = isInVain ? "it was proposed in vain" : faultOf(follower);
@@ -427,7 +462,7 @@ export function nextChange(
   const members = followers.filter(({ inRing }) => inRing);
   const stopping = members.find(({ isStopping }) => isStopping);
   // Otherwise writes would wait for it. If all nodes stop at once, they stay in sync with each other.
-  if (stopping !== undefined && !retiring) {
+  if (stopping !== undefined && isSpare && !retiring) {
     return { kind: ProposalKind.REMOVE, follower: stopping, reason: "its node stops" };
   }
   const missing = followers.filter(({ inRing }) => !inRing);

@@ -7,19 +7,22 @@ import { Appender, type AppenderParts, type CommitWaiter } from "./appender.ts";
 import { WaitQueue } from "./wait_queue.ts";
 import type { Waiter, WriteRequest } from "./write.ts";
 import { DueMarks, InSyncSet, type Owner, type OwnerState, type Progress } from "./progress.ts";
+import { Election } from "./election.ts";
+import { asTermMembers } from "./history.ts";
 import {
+  HISTORY_LEVEL,
   lsnOfWrite,
   type NodeRef,
   type Ring,
   type SlotEntry,
   type UncleanElection,
-  withUncleanElection,
 } from "../ring/ring.ts";
 import type { Engine, SlotView } from "../storage/engine.ts";
 import type { Entry } from "../storage/entries/entries.ts";
 import { Backlog } from "../storage/log/backlog.ts";
 import type { RecentRecords } from "../storage/log/recent.ts";
 import { bareRecord, type EncodedRecord, RecordKind } from "../storage/log/record.ts";
+import { type History, historyOf, termStart } from "../storage/log/terms.ts";
 import { slotScaleOf } from "../platform/limits.ts";
 
 /** A larger jump between the monotonic and the wall clock means a suspend, or a step of the wall clock. */
@@ -56,7 +59,7 @@ export interface OwnerParts extends AppenderParts {
   readonly leases: GrantedLeases;
   readonly recent: RecentRecords;
   readonly minInSync: number;
-  readonly waitForCopiesMs: number;
+  readonly waitForCopiesMs: number | "never";
   /** How much of `maxmemory` is in use and cannot be evicted. */
   readonly maxmemoryShare?: () => number;
   /** Called when an owner has begun to serve. */
@@ -79,10 +82,7 @@ export class SlotOwner implements Owner {
   readonly inSync: InSyncSet;
   /** To be used only while {@link writeRefusal} has none. */
   readonly appender: Appender;
-  /** See `SlotEntry.alone`. */
-  #alone: readonly UncleanElection[] = [];
-  /** Set if this epoch began with an unclean election. */
-  #uncleanElection: UncleanElection | undefined;
+  readonly election: Election;
   /** See `Ring.versionsAbove`. */
   #versionsAbove = 0;
   #level = 0;
@@ -94,8 +94,12 @@ export class SlotOwner implements Owner {
   #why = "the slot has just been given to this node";
   /** LSN of the record that starts the epoch; 0: it could not be appended yet. */
   #startLsn = 0;
-  /** See {@link waitsForCopies}. */
-  readonly #waitUntilMs: number;
+  /** LSN of the record that starts the latest term of this epoch; 0: there is none. */
+  #termLsn = 0;
+  /** Whether the ring calls for a new term: see {@link #startTerm}. */
+  #needsTerm = false;
+  /** The node IDs of the ring's in-sync set. */
+  #inRing: readonly string[] = [];
   /** Writes are held off until then, so that the slot can be handed over. */
   #heldUntilMs = 0;
   /** See {@link holdForBackup}. */
@@ -118,7 +122,7 @@ export class SlotOwner implements Owner {
     this.appender = new Appender(parts, this);
     this.#waiting = new WaitQueue(parts.clock);
     this.inSync = new InSyncSet(this, parts.self);
-    this.#waitUntilMs = parts.clock.monotonicMs() + parts.waitForCopiesMs;
+    this.election = new Election(this, this.#log, parts.clock, parts.waitForCopiesMs);
   }
 
   get state(): OwnerState {
@@ -134,11 +138,17 @@ export class SlotOwner implements Owner {
     return this.#startLsn;
   }
 
+  get members(): readonly NodeRef[] {
+    return this.inSync.members;
+  }
+
   /**
    * No acknowledged record lies above. A commit mark may be older than an acknowledgement, so the log at the
-   * epoch's start counts, too. Infinity while the epoch has not begun.
+   * epoch's start counts, too. Infinity while no follower may join.
    */
   get neededLsn(): number {
+    // A member that lacks the term could take over together with a node that the term leaves out.
+    if (this.inSync.ackedLsn() < this.#termLsn && this.inSync.stalled === undefined) return Infinity;
     return this.#startLsn === 0 ? Infinity : Math.max(this.committedLsn, this.#startLsn);
   }
 
@@ -146,39 +156,12 @@ export class SlotOwner implements Owner {
     return this.#startLsn === 0 && !this.#parts.leases.isConfirmed(this.slot);
   }
 
-  /**
-   * A data directory may come back with less than it had: it may be an old copy, or its log may have lost its end.
-   * So a restarted owner first asks its followers, and the most complete log leads. If none replies, it waits for
-   * `waitForCopiesMs`.
-   */
-  get waitsForCopies(): boolean {
-    const { effective } = this.inSync;
-    return this.isUnconfirmed && effective.length > 0 && !effective.some(({ isKnown }) => isKnown) &&
-      this.#parts.clock.monotonicMs() < this.#waitUntilMs;
-  }
-
-  /** Where the log ended, if the owner may lack writes and no usable follower has reported its own end. */
-  get uncleanElection(): UncleanElection | undefined {
-    if (this.#startLsn > 0) return this.#uncleanElection;
-    const isOfUse = ({ isKnown, phase }: Progress) => isKnown && phase !== "unusable";
-    if (!this.isUnconfirmed || this.inSync.effective.some(isOfUse)) return undefined;
-    const { lastEpoch, lastLsn } = this.#log;
-    // Otherwise this process has already started the epoch, and continues it.
-    return this.epoch > 1 && lastEpoch < this.epoch ? { epoch: this.epoch, lastEpoch, lastLsn } : undefined;
-  }
-
-  /** An unclean election is about to happen, and the ring does not record it yet: a restart would forget it. */
-  get isUnrecorded(): boolean {
-    const { effective, followers } = this.inSync;
-    return this.#startLsn === 0 && this.uncleanElection !== undefined && effective.length === 0 &&
-      followers.length > 0 &&
-      !this.#alone.some(({ epoch }) => epoch === this.epoch);
-  }
-
   get alone(): readonly UncleanElection[] {
-    return this.#uncleanElection === undefined
-      ? this.#alone
-      : withUncleanElection(this.#alone, this.#uncleanElection);
+    return this.election.alone;
+  }
+
+  outrun(follower: NodeRef, epoch: number, lsn: number): boolean {
+    return this.election.outrun(follower, epoch, lsn);
   }
 
   /** Whether a read would be served now. */
@@ -200,7 +183,11 @@ export class SlotOwner implements Owner {
   adopt(entry: SlotEntry, followers: readonly NodeRef[], ring?: Pick<Ring, "versionsAbove" | "level">): void {
     this.#versionsAbove = ring?.versionsAbove ?? 0;
     this.#level = ring?.level ?? 0;
-    this.#alone = entry.alone ?? [];
+    this.election.recorded = entry.alone ?? [];
+    const inRing = entry.isr.map(({ id }) => id);
+    const hasShrunk = this.#inRing.some((id) => !inRing.includes(id));
+    this.#inRing = inRing;
+    this.#needsTerm ||= this.#level >= HISTORY_LEVEL && (hasShrunk || this.#termLsn === 0);
     this.inSync.adopt(entry, followers, this.#parts.clock.monotonicMs());
     this.advance();
     this.#tryDeferred();
@@ -389,6 +376,7 @@ export class SlotOwner implements Owner {
   /** Commits what is in sync, and replies. Called after each fsync, acknowledgement, heartbeat and ring. */
   advance(): void {
     if (this.#state === "closed" || (this.#state === "starting" && !this.#begin())) return;
+    if (this.#needsTerm) this.#startTerm();
     const throughLsn = this.#mayCommitLsn();
     if (throughLsn <= this.committedLsn) return;
     this.#commit(throughLsn);
@@ -405,6 +393,10 @@ export class SlotOwner implements Owner {
   /** The log has lost its records from `fromLsn` on: they are as if never appended. */
   rejected(fromLsn: number, error: KvError): void {
     if (fromLsn <= this.#startLsn) this.#startLsn = 0;
+    if (fromLsn <= this.#termLsn) {
+      this.#termLsn = 0;
+      this.#needsTerm = true;
+    }
     for (const follower of this.inSync.followers) follower.rejected(fromLsn);
     this.appender.fail(fromLsn, error);
   }
@@ -417,6 +409,10 @@ export class SlotOwner implements Owner {
 
   get lastLsn(): number {
     return this.#log.lastLsn;
+  }
+
+  get history(): History {
+    return historyOf(this.#log);
   }
 
   /** After a restore it skips ahead. */
@@ -475,7 +471,11 @@ export class SlotOwner implements Owner {
 
   /** Begins to serve once all members have the epoch's first record, and no former owner has a lease. */
   #begin(): boolean {
-    if (this.isUnconfirmed && !this.#mayLead()) return false;
+    const { obstacle } = this.election;
+    if (obstacle !== undefined) {
+      this.#why = obstacle;
+      return false;
+    }
     if (this.#startLsn === 0 && !this.#startEpoch()) return false;
     const { clock, leases } = this.#parts;
     if (this.#inSyncLsn() < this.#startLsn || !this.#leaseHolds()) return false;
@@ -490,30 +490,15 @@ export class SlotOwner implements Owner {
     return true;
   }
 
-  /** Whether no reachable follower has a more complete log. */
-  #mayLead(): boolean {
-    const { effective } = this.inSync;
-    const unknown = effective.find(({ isKnown, downSinceMs }) => !isKnown && downSinceMs === undefined);
-    const ahead = effective.find(({ phase }) => phase === "ahead");
-    if (ahead !== undefined) this.#why = "another replica is more complete, and takes over";
-    // Without any reply it starts only once the ring records that: a restart would forget it.
-    else if (
-      unknown !== undefined || effective.length > 0 && !effective.some(({ isKnown }) => isKnown) ||
-      this.isUnrecorded
-    ) {
-      this.#why = "it waits for the other replicas of the slot, to see which is the most complete";
-    } else return true;
-    return false;
-  }
-
   /** Appends the first record of the epoch. The logs of two owners always fork at such a record. */
   #startEpoch(): boolean {
     const lsn = this.lastLsn + 1;
-    const { uncleanElection } = this;
+    const { unclean } = this.election;
     try {
-      this.#engine.append(bareRecord(RecordKind.EpochStart, this.slot, this.epoch, lsn));
+      if (this.#level >= HISTORY_LEVEL) this.#appendTermStart();
+      else this.#engine.append(bareRecord(RecordKind.EpochStart, this.slot, this.epoch, lsn));
       this.#startLsn = lsn;
-      this.#uncleanElection = uncleanElection;
+      this.election.won(unclean);
       return true;
     } catch (error) {
       if (!(error instanceof KvError)) throw error;
@@ -522,8 +507,33 @@ export class SlotOwner implements Owner {
     }
   }
 
+  /**
+   * Starts another term within the epoch: when a member has left the in-sync set, or the ring has reached the level.
+   * Nothing commits before it. So the logs of the remaining members show that they went on alone, even if the
+   * coordinator forgets it, and before they have heard of any commit. See `mayHaveCommitted`.
+   */
+  #startTerm(): void {
+    // It could not commit, and the slot would never be idle.
+    if (this.inSync.ringMembers < this.#parts.minInSync) return;
+    try {
+      const record = this.#appendTermStart();
+      this.appender.pending.add(record, record.lsn, undefined, undefined);
+    } catch (error) {
+      if (!(error instanceof KvError)) throw error;
+    }
+  }
+
+  #appendTermStart(): EncodedRecord {
+    const record = termStart(this.#log, this.epoch, asTermMembers(this.members), this.#engine.options.random);
+    this.#engine.append(record);
+    this.#termLsn = record.lsn;
+    this.#needsTerm = false;
+    return record;
+  }
+
   #mayCommitLsn(): number {
-    const lsn = this.inSync.ringMembers < this.#parts.minInSync ? 0 : this.#inSyncLsn();
+    const lsn = this.#inSyncLsn();
+    if (lsn < this.#termLsn || this.inSync.ringMembers < this.#parts.minInSync) return 0;
     return this.#joining?.phase === "streaming" ? Math.min(lsn, this.#joining.ackedLsn) : lsn;
   }
 
@@ -565,8 +575,13 @@ export class SlotOwner implements Owner {
   #appendRefusal(nowMs?: number): KvError | undefined {
     if (this.#state !== "serving" || !this.#leaseHolds(nowMs)) return this.#unavailable();
     if (this.held) return this.#notNow("it is being handed over");
-    const { ringMembers } = this.inSync;
+    const { ringMembers, stalled } = this.inSync;
     const { minInSync } = this.#parts;
+    if (stalled !== undefined) {
+      return this.#notNow(
+        `node ${stalled.ref.id} does not keep up, and minInSync requires ${minInSync} replicas`,
+      );
+    }
     if (ringMembers >= minInSync) return undefined;
     return this.#notNow(`${ringMembers} of its replicas are in sync, and minInSync requires ${minInSync}`);
   }

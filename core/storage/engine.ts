@@ -151,7 +151,12 @@ export class Engine {
       replace: (slot, why, change) => this.#replace(slot, why, change),
     };
     this.mending = new Mending(this.#replacing, (slot) => this.#slot(slot));
-    this.rescue = new Rescue(this.#replacing, `${directory}/aside`, (slot) => this.#slot(slot));
+    this.rescue = new Rescue(
+      this.#replacing,
+      `${directory}/aside`,
+      (slot) => this.#slot(slot),
+      options.random,
+    );
   }
 
   /**

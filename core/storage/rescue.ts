@@ -1,4 +1,4 @@
-/** Salvages corrupt replicas, and quarantines replicas that another lineage replaces. */
+/** Salvages corrupt replicas, and quarantines replicas that another history replaces. */
 
 import {
   isKeySpace,
@@ -12,7 +12,7 @@ import {
 import { DamagedCollection } from "../keyspace/tree/page.ts";
 import { walkPages } from "../keyspace/tree/walk.ts";
 import { bytesFromBinary } from "../platform/bytes.ts";
-import { isRefusal } from "../platform/ports.ts";
+import { isRefusal, type Random } from "../platform/ports.ts";
 import { replaceFile } from "../platform/replace_file.ts";
 import { jsonField } from "../platform/text.ts";
 import { SKIPPED_LSNS } from "../ring/ring.ts";
@@ -20,6 +20,7 @@ import type { ReplacingParts } from "./snapshot.ts";
 import { type Entries, STEP_ROWS } from "./entries/entries.ts";
 import type { SlotState } from "./entries/slot_state.ts";
 import { effectsOf, spaceIn, typeIn } from "./log/effects.ts";
+import { historyOf, termStart } from "./log/terms.ts";
 import { shiftDeadlines } from "../keyspace/tree/deadlines.ts";
 
 /** Yield to the event loop after reading or writing this much. */
@@ -46,21 +47,24 @@ export class Rescue {
     private readonly parts: ReplacingParts,
     private readonly directory: string,
     private readonly slot: (slot: number) => SlotState,
+    private readonly random: Random,
   ) {}
 
   /**
    * Makes this node's replica the slot's state at the start of `epoch`, even if it is corrupt or stale. Commits all
    * durable records and drops unreadable entries. New LSNs start far above any that may have been lost.
    *
+   * @param startsTerm whether the ring's level allows terms. The term shows other replicas where this log ended.
    * @throws KvError `disk-full` or `unavailable`
    */
-  async salvage(number: number, epoch: number): Promise<Salvaged> {
+  async salvage(number: number, epoch: number, startsTerm = false): Promise<Salvaged> {
     const slot = this.slot(number);
     const lost: RowName[] = [];
     let damaged: RowName[] = [];
     await this.parts.replace(slot, "it is being salvaged", async () => {
       const { entries } = this.parts;
       for (const record of slot.take(slot.durableLsn)) entries.apply(slot, record);
+      const { rows } = slot;
       await this.#forEachRow(slot, function* (row) {
         yield entries.places.valueBytes(row);
         if (entries.isIntact(row)) return;
@@ -73,11 +77,20 @@ export class Rescue {
       slot.corruptRows.clear();
       damaged = await this.#damagedCollections(slot);
       const { committedLsn, committedEpoch } = slot;
+      const isWhole = slot.damage === undefined && slot.rows === rows && committedLsn >= slot.fuzzyThroughLsn;
+      if (!isWhole) this.#forgetTerms(slot);
+      if (startsTerm) entries.apply(slot, termStart(slot, Math.max(epoch, committedEpoch), [], this.random));
       slot.damage = undefined;
       const lsn = Math.max(committedLsn + SKIPPED_LSNS, epoch * SKIPPED_LSNS);
       slot.resetTo(lsn, Math.max(epoch, committedEpoch));
     });
     return { kept: slot.keys, lost, damaged };
+  }
+
+  /** A replica that is not exactly the result of its log must not claim to contain the logs of others. */
+  #forgetTerms(slot: SlotState): void {
+    const { entries } = this.parts;
+    for (const key of slot.keysIn(Space.Terms)) entries.drop(slot, entries.rowOf(slot, Space.Terms, key));
   }
 
   /** Pages may also have been lost with corrupt log records, so every collection is checked. */
@@ -123,22 +136,33 @@ export class Rescue {
 
   /** Whether {@link quarantine} has quarantined the replica in its current state. */
   isQuarantined(slot: number): boolean {
-    return this.parts.disk.exists(`${this.directory}/${quarantineName(this.slot(slot))}`);
+    const state = stateName(this.slot(slot));
+    return this.#files().some((name) => name.replace(/(-shared-\d+)?\.jsonl$/, "") === state);
   }
 
   /** The slots that have files in the quarantine directory, in ascending order. */
   aside(): number[] {
-    const { disk } = this.parts;
-    if (!disk.exists(this.directory)) return [];
-    const slots = disk.list(this.directory).flatMap((name) => /^slot-(\d+)-.*\.jsonl$/.exec(name)?.[1] ?? []);
+    const slots = this.#files().flatMap((name) => /^slot-(\d+)-/.exec(name)?.[1] ?? []);
     return [...new Set(slots.map(Number))].sort((a, b) => a - b);
+  }
+
+  #files(): string[] {
+    const { disk } = this.parts;
+    return disk.exists(this.directory)
+      ? disk.list(this.directory).filter((name) => name.endsWith(".jsonl"))
+      : [];
   }
 
   /**
    * Atomically writes the readable part of the replica to a quarantine file for the operator. Throws KvError
    * `disk-full` or a DiskError. `toWallMs` converts a time of the slot's clock, because the file outlives that clock.
+   * `sharedLsn` is where the log forks from its owner's, if that is known. It becomes part of the file's name.
    */
-  async quarantine(number: number, toWallMs: ToWallMs = (slotMs) => slotMs): Promise<void> {
+  async quarantine(
+    number: number,
+    toWallMs: ToWallMs = (slotMs) => slotMs,
+    sharedLsn?: number,
+  ): Promise<void> {
     const slot = this.slot(number);
     const { disk, clock, entries, admit } = this.parts;
     slot.checkIdle();
@@ -148,7 +172,8 @@ export class Rescue {
     try {
       disk.makeDirectory(this.directory);
       const text = joined(lines(slot, entries, toWallMs));
-      await replaceFile(disk, this.directory, quarantineName(slot), text, () => clock.sleep(PAUSE_MS));
+      const name = `${stateName(slot)}${sharedLsn === undefined ? "" : `-shared-${sharedLsn}`}.jsonl`;
+      await replaceFile(disk, this.directory, name, text, () => clock.sleep(PAUSE_MS));
     } finally {
       slot.busy = undefined;
     }
@@ -160,9 +185,11 @@ function* rowsOf(slot: SlotState): Generator<number> {
   for (const rows of slot.walkRows(STEP_ROWS)) yield* Uint32Array.from(rows).sort();
 }
 
-/** The name of the quarantine file for the replica's current state. */
-function quarantineName({ slot, lastEpoch, lastLsn }: SlotState): string {
-  return `slot-${slot}-epoch-${lastEpoch}-lsn-${lastLsn}.jsonl`;
+/** Identifies the replica's current state. Logs of two histories can end at the same epoch and LSN. */
+function stateName(slot: SlotState): string {
+  const term = historyOf(slot).terms.at(-1);
+  const end = `slot-${slot.slot}-epoch-${slot.lastEpoch}-lsn-${slot.lastLsn}`;
+  return term === undefined ? end : `${end}-term-${term.id}`;
 }
 
 /** Encodes the lines in large chunks. */
@@ -191,6 +218,7 @@ function* lines(slot: SlotState, entries: Entries, toWallMs: ToWallMs): Generato
   });
   for (const row of rowsOf(slot)) {
     const space = spaceIn(places.tag(row));
+    if (space === Space.Terms) continue;
     const key = places.key(row);
     const found = entries.isIntact(row) ? entries.read(slot, space, key) : undefined;
     const fields = found === undefined
@@ -200,6 +228,7 @@ function* lines(slot: SlotState, entries: Entries, toWallMs: ToWallMs): Generato
   }
   for (const record of slot.tail) {
     for (const { space, key, row } of effectsOf(record)) {
+      if (space === Space.Terms) continue;
       const fields = row === undefined ? { deleted: true } : content(row);
       yield line(space, key, { ...fields, version: record.lsn, committed: false });
     }

@@ -29,7 +29,7 @@ import { Delegations } from "./invariants/delegations.ts";
 import type { LiveNode } from "./invariants/owners.ts";
 import { RingTruth } from "./invariants/ring.ts";
 import { Machine, MachineDisk, type Program, type Surroundings } from "./machine.ts";
-import type { Plan } from "./plan.ts";
+import { copiesWaitMs, type Plan } from "./plan.ts";
 import { Programs } from "./programs.ts";
 import { Calls } from "./transactions/calls.ts";
 import { SimFrontEnd } from "./transactions/front_end.ts";
@@ -461,13 +461,13 @@ export class Cluster {
   }
 
   #invariants(): Invariants {
-    const { msn, minInSync, waitForCopiesMs } = this.plan.config;
+    const { msn, minInSync } = this.plan.config;
     const violated = (what: string) => this.violated(what);
     const invariants = new Invariants(this.rings, {
       tell: (...words) => this.listeners.owner?.(...words),
       msn,
       minInSync,
-      waitForCopiesMs,
+      waitForCopiesMs: copiesWaitMs(this.plan),
       violated,
       count: (what) => this.count(what),
       aside: (name) => this.#nodeMachines.get(name)?.disk?.aside() ?? [],

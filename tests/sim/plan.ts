@@ -376,6 +376,11 @@ export function keyIn(slots: readonly number[], msn: number, key: string): strin
   }
 }
 
+/** How long a restarted owner waits for the other replicas. */
+export function copiesWaitMs({ config: { waitForCopiesMs } }: Plan): number {
+  return waitForCopiesMs === "never" ? Infinity : waitForCopiesMs;
+}
+
 /** The slot of a key. */
 export function slotOfKey(key: string, msn: number): number {
   return slotOf(fnv1a32Binary(key), msn);

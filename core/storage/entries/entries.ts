@@ -116,12 +116,12 @@ export class Entries {
     if (record.kind === RecordKind.Put) {
       this.places.uses.written(this.#store(slot, 0, record, false), false);
     } else if (record.kind === RecordKind.Delete) this.#delete(slot, 0, record.key, record.hash, record.lsn);
-    else if (record.kind === RecordKind.Many) this.#applyMany(slot, record);
+    else this.#applyEffects(slot, record);
     if (record.kind === RecordKind.Delete && record.outcome === Outcome.Expired) slot.expired++;
     slot.sessions.apply(record);
   }
 
-  #applyMany(slot: SlotState, record: LogRecord): void {
+  #applyEffects(slot: SlotState, record: LogRecord): void {
     const { lsn } = record, isOwn = record.effects !== undefined;
     for (const { space, key, row, expired } of effectsOf(record)) {
       if (expired && space < DATABASES && record.outcome !== Outcome.Evicted) slot.expired++;
@@ -302,7 +302,7 @@ export class Entries {
     if (expiresAtMs > 0 && space < DATABASES) slot.expiring[space]!++;
     this.places.set(row, version, expiresAtMs, file.id, offset, valueBytes, checksum);
     file.addLive(dataRecordBytes(key.length, valueBytes));
-    slot.bytes += key.length + valueBytes;
+    if (space !== Space.Terms) slot.bytes += key.length + valueBytes;
     if (space <= Space.Pages) slot.usedBytes += ROW_COST_BYTES + key.length + valueBytes;
     slot.digest = (slot.digest + checksum) >>> 0;
     return row;
@@ -335,7 +335,7 @@ export class Entries {
     const tag = this.places.tag(row);
     if (isNativeCollection(tag)) slot.collections--;
     if (spaceIn(tag) < DATABASES && this.places.expiresAtMs(row) > 0) slot.expiring[spaceIn(tag)]!--;
-    slot.bytes -= keyBytes + valueBytes;
+    if (spaceIn(tag) !== Space.Terms) slot.bytes -= keyBytes + valueBytes;
     if (spaceIn(tag) <= Space.Pages) slot.usedBytes -= ROW_COST_BYTES + keyBytes + valueBytes;
     slot.digest = (slot.digest - this.places.checksum(row)) >>> 0;
   }

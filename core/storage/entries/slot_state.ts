@@ -67,6 +67,11 @@ export class SlotState extends SlotLog implements SlotView {
     return this.#indexes[space]?.size ?? 0;
   }
 
+  keysIn(space: number): string[] {
+    const index = this.#indexes[space];
+    return index === undefined ? [] : Array.from(index.rows(), (row) => index.places.key(row));
+  }
+
   /** Counts a row that was added (1) or removed (-1). */
   count(space: number, change: 1 | -1): void {
     this.rows += change;
@@ -168,13 +173,15 @@ export interface SlotView {
   readonly rows: number;
   /** The number of committed rows in one space. */
   rowsIn(space: number): number;
+  /** The keys of the committed rows of a small space. It works for a corrupt replica too. */
+  keysIn(space: number): string[];
   /** The number of rows in space 0 that are not strings. */
   readonly collections: number;
   /** By database: the number of rows with a TTL. */
   readonly expiring: readonly number[];
   /** The expiries of keys that this process has applied. */
   readonly expired: number;
-  /** The bytes of the keys and values of all rows. */
+  /** The bytes of the keys and values of all rows, except those of terms. */
   readonly bytes: number;
   /** What counts against `maxmemory`: the rows of the databases and their pages, with their places in the index. */
   readonly usedBytes: number;

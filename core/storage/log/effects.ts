@@ -49,7 +49,7 @@ export function effectBytes({ key, row }: Effect): number {
   return EFFECT_HEAD_BYTES + (row.expiresAtMs === 0 ? 0 : TTL_BYTES) + key.length + row.value.length;
 }
 
-/** Encodes a `Many` record. No two effects may name the same row. The record keeps them, so they must not change. */
+/** Encodes a `Many` record, or the start of a term. No two effects may name the same row. The record keeps them, so they must not change. */
 export function encodedMany(
   head: LogRecord,
   effects: readonly Effect[],
@@ -95,6 +95,7 @@ export function effectsOf(record: LogRecord): readonly Effect[] {
     }
     case RecordKind.Delete:
       return [{ space: 0, key: record.key, row: undefined, expired: record.outcome === Outcome.Expired }];
+    case RecordKind.EpochStart:
     case RecordKind.Many:
       return record.effects ?? encoded(record).decodeValue(decodeEffects);
     default:

@@ -21,7 +21,7 @@ export interface LogRecord {
   readonly key: string;
   /** fnv1a32 of the key, which selects its data file; 0 for kinds without a key. */
   readonly hash: number;
-  /** Empty unless Put, Forget, Note or Many. */
+  /** Empty unless Put, EpochStart, Forget, Note or Many. */
   readonly value: Uint8Array;
   /** A binary string of 16 characters; "" if the write is not deduplicated. */
   readonly clientId: string;
@@ -43,7 +43,7 @@ export interface LogRecord {
 export const RecordKind = {
   Put: 1,
   Delete: 2,
-  /** The first record of an epoch. It changes no key. */
+  /** The first record of an epoch or a term. It changes no key. From ring level 5 on, `value` is as in a Many: see terms.ts. */
   EpochStart: 3,
   /**
    * Drops the deduplication state of idle clients. `value` lists their IDs (16 bytes each); `clientId` is the largest.

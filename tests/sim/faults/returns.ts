@@ -4,6 +4,7 @@ import type { DataNode } from "../../../core/node/data_node.ts";
 import { membersOf, type RingNode, sameRef } from "../../../core/ring/ring.ts";
 import type { Cluster } from "../cluster.ts";
 import type { Machine } from "../machine.ts";
+import { copiesWaitMs } from "../plan.ts";
 import type { SeededRandom } from "../world/random.ts";
 import type { End, Fault } from "./fault.ts";
 
@@ -114,7 +115,8 @@ export const LATE_FAULTS: readonly Fault[] = [
  * return after it has continued without them, or just before.
  */
 function returnBeforeOthers(cluster: Cluster, random: SeededRandom): true | undefined {
-  const { invariants, scheduler, masters, nodes, plan: { config } } = cluster;
+  const { invariants, scheduler, masters, nodes } = cluster;
+  const waitMs = copiesWaitMs(cluster.plan);
   const owner = nodes.find((machine) => machine === cluster.busiestOwner());
   if (invariants.mayPart || owner === undefined || !cluster.mayReduce(owner)) return undefined;
   const disk = owner.disk!;
@@ -127,7 +129,7 @@ function returnBeforeOthers(cluster: Cluster, random: SeededRandom): true | unde
     for (const machine of nodes) {
       machine.kill("process");
       // Sometimes one of them returns in time.
-      machine.startIn((random.chance(0.9) ? config.waitForCopiesMs : 100) * (1 + 3 * random.number()));
+      machine.startIn((random.chance(0.9) ? waitMs : 100) * (1 + 3 * random.number()));
     }
     invariants.mayPart = true;
     disk.putBack(older);
@@ -141,12 +143,12 @@ function returnBeforeOthers(cluster: Cluster, random: SeededRandom): true | unde
       scheduler.after(1000 * random.number(), () => {
         for (const machine of masters) {
           machine.kill("process");
-          machine.startIn(config.waitForCopiesMs * (1 + 3 * random.number()));
+          machine.startIn(waitMs * (1 + 3 * random.number()));
         }
       });
     });
     if (random.chance(0.5)) return;
-    scheduler.after(config.waitForCopiesMs * 3 * random.number(), () => {
+    scheduler.after(waitMs * 3 * random.number(), () => {
       owner.kill("process");
       owner.startIn(50);
     });

@@ -51,9 +51,9 @@ export const CLUSTER_MUTANTS: readonly Mutant[] = [
   {
     name: "an orphaned replica is deleted without asking the owner",
     file: "core/replication/orphans.ts",
-    find:
-      "const { slots, ahead } = await transport.call(address, cluster.mayDelete, request, RPC_TIMEOUT_MS);",
-    replace: "const slots = request.copies.map(({ position }) => position!.slot), ahead: number[] = [];",
+    find: "const reply = await transport.call(address, cluster.mayDelete, request, RPC_TIMEOUT_MS);",
+    replace:
+      "const reply = { slots: copies.map(({ position }) => position!.slot), ahead: [], histories: [] };",
     why: "it may hold the only copy of a record, or be in sync in a newer ring",
     test: "tests/unit/replication/orphans_test.ts",
     filter: "nothing is deleted while",

@@ -4,6 +4,7 @@ import { assert, assertEquals } from "@std/assert";
 import type { DataNode } from "../../../core/node/data_node.ts";
 import { routing } from "../../../core/rpc/messages.ts";
 import type { Machine } from "../../sim/machine.ts";
+import { copiesWaitMs } from "../../sim/plan.ts";
 import { differences } from "../../sim/run.ts";
 import { Stage } from "../../sim/stories/stage.ts";
 
@@ -37,6 +38,7 @@ class LateCopy {
     if (deleted) {
       // Its checkpoint then covers everything, and no log is left.
       await late.stage.pass(5000);
+      late.standby.restartAfterMs = 3_600_000;
       void late.standby.program!.stop();
       await late.stage.until("the standby has stopped", () => !late.standby.alive);
     }
@@ -103,7 +105,7 @@ class LateCopy {
 Deno.test("returns: writes that only a late replica has are not overwritten: it quarantines and reports them", async () => {
   const late = await LateCopy.happened();
   const { cluster } = late.stage;
-  const waitsUntilMs = cluster.scheduler.nowMs + cluster.plan.config.waitForCopiesMs;
+  const waitsUntilMs = cluster.scheduler.nowMs + copiesWaitMs(cluster.plan);
   await late.serves();
   assert(cluster.scheduler.nowMs >= waitsUntilMs, "it has waited for the other copy");
   const found = await late.stage.get(KEYS[0]!);
@@ -134,7 +136,7 @@ Deno.test("returns: the same if the ring still has the late replica in sync, bec
   const isListed = () => cluster.rings.ring!.nodes[0]!.ref.incarnation > incarnation;
   await stage.until("the data node is listed again", isListed, 20_000);
   stage.machine("master1").kill("process");
-  await stage.pass(cluster.plan.config.waitForCopiesMs + 5000);
+  await stage.pass(copiesWaitMs(cluster.plan) + 5000);
   stage.machine("master1").start();
   const isAlone = () => cluster.rings.ring!.slots.some(({ alone }) => alone !== undefined);
   await stage.until("the ring says that the data node begins alone", isAlone);

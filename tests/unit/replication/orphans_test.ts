@@ -312,7 +312,7 @@ Deno.test("orphans: an owner names the replicas that may be deleted; a request f
     aside: false,
   });
   const request = { from: A.ref, to: B.ref, copies: [copy(1), copy(2, true), copy(3)] };
-  assertEquals(b.copies.orphans.answer(request), { slots: [1, 3], ahead: [] });
+  assertEquals(b.copies.orphans.answer(request), { slots: [1, 3], ahead: [], histories: [] });
   const to = { ...B.ref, incarnation: 9 };
   assertThrows(() => b.copies.orphans.answer({ ...request, to }), KvError, "meant for");
   for (const { copies } of [a, b]) copies.stop();

@@ -25,9 +25,17 @@ const B: NodeRef = { id: "b", incarnation: 1 };
 const C: NodeRef = { id: "c", incarnation: 1 };
 const LIMITS = { promiseMs: 600, lagMsMax: 5000 };
 
+/** The history of a log from before ring level 5. */
+function withoutTerms(lastLsn: number) {
+  return { terms: [], lastLsn };
+}
+
 const OWNER: Owner = {
   isUnconfirmed: false,
   awaitedMs: -1,
+  members: [SELF],
+  history: withoutTerms(0),
+  outrun: () => false,
   ...{ slot: 0, epoch: 3, lineage: 0, state: "serving", lastLsn: 0, committedLsn: 0, writtenLsn: 0 },
   ...{ epochAt: () => undefined, recordAt: () => undefined },
   ...{ leaseRenewed: () => {}, released: () => {}, answer: () => {}, advance: () => {} },
@@ -73,6 +81,7 @@ Deno.test("fork: logs diverge after the last record with the same epoch, as comp
     const known = {
       lastLsn: ours.length,
       committedLsn: ourCommitted,
+      history: withoutTerms(ours.length),
       epochAt: (lsn: number) => lsn >= ourCommitted ? (lsn === 0 ? 0 : ours[lsn - 1]) : undefined,
     };
     const fork = forkOf(known, position(theirs, theirCommitted));
@@ -90,11 +99,15 @@ Deno.test("fork: is found where both logs have skipped billions of LSNs after it
     return lsn > 5 ? 2 : 1;
   };
   const theirs = { ...position([], 0), committedLsn: 3, runEpochs: [1], runLsns: [4e9 + 9] };
-  assertEquals(forkOf({ lastLsn: 4e9 + 7, committedLsn: 2, epochAt }, theirs), 5);
+  assertEquals(
+    forkOf({ lastLsn: 4e9 + 7, committedLsn: 2, history: withoutTerms(4e9 + 7), epochAt }, theirs),
+    5,
+  );
 });
 
 Deno.test("fork: a follower that has committed records that the owner lacks has another history", () => {
-  const known = { lastLsn: 5, committedLsn: 5, epochAt: (lsn: number) => lsn === 5 ? 2 : undefined };
+  const epochAt = (lsn: number) => lsn === 5 ? 2 : undefined;
+  const known = { lastLsn: 5, committedLsn: 5, history: withoutTerms(5), epochAt };
   assertEquals(forkOf(known, position([1, 1, 1, 1, 3, 3, 3], 7)), undefined);
 });
 
@@ -176,7 +189,8 @@ Deno.test("due: the marks give the log position of a given time ago; pauses of t
 function slotOf(inSync: InSyncSet, soonLsn: number, lateLsn: number, state: Owner["state"] = "serving") {
   const due = new DueMarks();
   due.through = (_, agoMs) => agoMs === LIMITS.lagMsMax ? lateLsn : soonLsn;
-  return { inSync, due, neededLsn: 4, state, waitsForCopies: false, isUnrecorded: false };
+  const election = { waitsForCopies: false, isUnrecorded: false, outrunBy: undefined };
+  return { inSync, due, neededLsn: 4, state, election };
 }
 
 Deno.test("changes: broken members leave first, followers that caught up enter, the successor takes over last", () => {
@@ -206,6 +220,28 @@ Deno.test("changes: broken members leave first, followers that caught up enter, 
   a!.askedMs = 400;
   const silent = { kind: ProposalKind.REMOVE, follower: a!, reason: "it replies to no heartbeat" };
   assertEquals(change(0, 1000), silent);
+});
+
+Deno.test("changes: a member that minInSync needs leaves only after it has blocked reads for 3 s", () => {
+  const set = new InSyncSet(OWNER, SELF);
+  const change = (minInSync: number, nowMs: number) =>
+    nextChange(slotOf(set, 1, 1), { owner: SELF, superfluous: [], minInSync }, LIMITS, nowMs)?.reason;
+  set.adopt(entry(5, A), [A], 0);
+  const a = set.followers[0]!;
+  Object.assign(a, {
+    downSinceMs: undefined,
+    isAbsent: false,
+    phase: "streaming",
+    ackedLsn: 1,
+    isStopping: true,
+  });
+  assertEquals([change(1, 100), change(2, 100)], ["its node stops", undefined]);
+  Object.assign(a, { ackedLsn: 0, isStopping: false });
+  assertEquals([change(1, 60_000), change(2, 60_000)], ["it acknowledges nothing", undefined]);
+  Object.assign(a, { downSinceMs: 60_000, isAbsent: true });
+  assertEquals([change(2, 62_999), change(2, 63_000)], [undefined, "it cannot be reached"]);
+  Object.assign(a, { downSinceMs: undefined, phase: "unusable" });
+  assertEquals(change(2, 63_000), "its replica is unusable");
 });
 
 Deno.test("changes: a node that receives snapshots enters when it has all, or if the owner is the only member", () => {

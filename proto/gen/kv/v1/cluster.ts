@@ -17,6 +17,8 @@ export enum ProposalKind {
   REMOVE = 2,
   /** HAND_OVER - The follower is in sync and is to own the slot; the present owner stays in the in-sync set. */
   HAND_OVER = 3,
+  /** ADD_STOPPED - From level 5 on. As ADD, by an owner that is stopping, for a follower that has stopped with all that is committed. */
+  ADD_STOPPED = 4,
 }
 
 export enum RefusalReason {
@@ -56,7 +58,23 @@ export interface InspectReply {
   clusterId: string;
   /** Slots that are usable, but have corrupt values that no other replica has sent. */
   withLostValues: number[];
-  links?: Links | undefined;
+  links?:
+    | Links
+    | undefined;
+  /** Absent: an older node. */
+  succession?: Succession | undefined;
+}
+
+/** What the master must know of a node to choose the next owners and epochs. */
+export interface Succession {
+  /** The node's setting. A failover does not shrink an in-sync set below it. */
+  minInSync: number;
+  /** Slots that the node owns and does not serve, because no other in-sync replica has answered since its restart. */
+  waiting: number[];
+  /** Slots that the node owns and does not serve, because a replica outside the in-sync set has committed more. */
+  outrun: number[];
+  /** Slots of which the node knows a later epoch than its ring does, each with that epoch. */
+  later: SlotQuery[];
 }
 
 export interface GiveUpRequest {
@@ -144,6 +162,28 @@ export interface MayDeleteReply {
   slots: number[];
   /** Slots whose replica may have writes that the owner lacks. It may be deleted once it is quarantined. */
   ahead: number[];
+  /** The owner's histories of those slots of `ahead` whose replica has terms. The asking node decides by them. */
+  histories: SlotHistory[];
+}
+
+export interface SlotHistory {
+  slot: number;
+  history: TermHistory | undefined;
+}
+
+/** The terms of a log, oldest first: see core/storage/log/terms.ts. Logs have terms from ring level 5 on. */
+export interface TermHistory {
+  terms: Term[];
+  lastLsn: number;
+}
+
+export interface Term {
+  /** Random, so it does not repeat when the epoch does. */
+  id: string;
+  epoch: number;
+  startLsn: number;
+  /** Hashes of the IDs of the nodes that were in sync at its start. */
+  members: number[];
 }
 
 export interface FetchRowRequest {
@@ -263,6 +303,8 @@ export interface SnapshotBegin {
   alone: LoneStart[];
   /** Unique within the slot's epoch. 0: the owner cannot resume a snapshot, as in release a188a6f. */
   id: number;
+  /** The owner's. A replica that has committed writes outside it is quarantined too. Absent: an older owner. */
+  history?: TermHistory | undefined;
 }
 
 /** The first parts of a snapshot whose stream broke. The owner may send the next part, or begin anew. */
@@ -335,7 +377,11 @@ export interface SlotPosition {
   /** The last LSN of each epoch from committed_lsn on, ascending. The first is at least committed_lsn. */
   runEpochs: number[];
   runLsns: number[];
-  partial?: PartialSnapshot | undefined;
+  partial?:
+    | PartialSnapshot
+    | undefined;
+  /** From the term of committed_lsn on. Absent: an older follower. */
+  history?: TermHistory | undefined;
 }
 
 /** The follower has not accepted the slot's records since its SlotBegin. */
@@ -424,6 +470,7 @@ function createBaseInspectReply(): InspectReply {
     clusterId: "",
     withLostValues: [],
     links: undefined,
+    succession: undefined,
   };
 }
 
@@ -458,6 +505,9 @@ export const InspectReply = {
     writer.ldelim();
     if (message.links !== undefined) {
       Links.encode(message.links, writer.uint32(162).fork()).ldelim();
+    }
+    if (message.succession !== undefined) {
+      Succession.encode(message.succession, writer.uint32(106).fork()).ldelim();
     }
     return writer;
   },
@@ -563,6 +613,108 @@ export const InspectReply = {
           }
 
           message.links = Links.decode(reader, reader.uint32(), message.links);
+          continue;
+        case 13:
+          if (tag !== 106) {
+            break;
+          }
+
+          message.succession = Succession.decode(reader, reader.uint32(), message.succession);
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseSuccession(): Succession {
+  return { minInSync: 0, waiting: [], outrun: [], later: [] };
+}
+
+export const Succession = {
+  encode(message: Succession, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.minInSync !== 0) {
+      writer.uint32(8).uint32(message.minInSync);
+    }
+    writer.uint32(18).fork();
+    for (const v of message.waiting) {
+      writer.uint32(v);
+    }
+    writer.ldelim();
+    writer.uint32(26).fork();
+    for (const v of message.outrun) {
+      writer.uint32(v);
+    }
+    writer.ldelim();
+    for (const v of message.later) {
+      SlotQuery.encode(v!, writer.uint32(34).fork()).ldelim();
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: Succession): Succession {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseSuccession();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+
+          message.minInSync = reader.uint32();
+          continue;
+        case 2:
+          if (tag === 16) {
+            reader.countElement();
+            message.waiting.push(reader.uint32());
+
+            continue;
+          }
+
+          if (tag === 18) {
+            const end2 = reader.uint32() + reader.pos;
+            while (reader.pos < end2) {
+              reader.countElement();
+              message.waiting.push(reader.uint32());
+            }
+            reader.expectEnd(end2);
+
+            continue;
+          }
+
+          break;
+        case 3:
+          if (tag === 24) {
+            reader.countElement();
+            message.outrun.push(reader.uint32());
+
+            continue;
+          }
+
+          if (tag === 26) {
+            const end2 = reader.uint32() + reader.pos;
+            while (reader.pos < end2) {
+              reader.countElement();
+              message.outrun.push(reader.uint32());
+            }
+            reader.expectEnd(end2);
+
+            continue;
+          }
+
+          break;
+        case 4:
+          if (tag !== 34) {
+            break;
+          }
+
+          reader.countElement();
+          message.later.push(SlotQuery.decode(reader, reader.uint32()));
           continue;
       }
       reader.skip(tag);
@@ -1168,7 +1320,7 @@ export const OldCopy = {
 };
 
 function createBaseMayDeleteReply(): MayDeleteReply {
-  return { slots: [], ahead: [] };
+  return { slots: [], ahead: [], histories: [] };
 }
 
 export const MayDeleteReply = {
@@ -1183,6 +1335,9 @@ export const MayDeleteReply = {
       writer.uint32(v);
     }
     writer.ldelim();
+    for (const v of message.histories) {
+      SlotHistory.encode(v!, writer.uint32(26).fork()).ldelim();
+    }
     return writer;
   },
 
@@ -1226,6 +1381,182 @@ export const MayDeleteReply = {
             while (reader.pos < end2) {
               reader.countElement();
               message.ahead.push(reader.uint32());
+            }
+            reader.expectEnd(end2);
+
+            continue;
+          }
+
+          break;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+
+          reader.countElement();
+          message.histories.push(SlotHistory.decode(reader, reader.uint32()));
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseSlotHistory(): SlotHistory {
+  return { slot: 0, history: undefined };
+}
+
+export const SlotHistory = {
+  encode(message: SlotHistory, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.slot !== 0) {
+      writer.uint32(8).uint32(message.slot);
+    }
+    if (message.history !== undefined) {
+      TermHistory.encode(message.history, writer.uint32(18).fork()).ldelim();
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: SlotHistory): SlotHistory {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseSlotHistory();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+
+          message.slot = reader.uint32();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+
+          message.history = TermHistory.decode(reader, reader.uint32(), message.history);
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseTermHistory(): TermHistory {
+  return { terms: [], lastLsn: 0 };
+}
+
+export const TermHistory = {
+  encode(message: TermHistory, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    for (const v of message.terms) {
+      Term.encode(v!, writer.uint32(10).fork()).ldelim();
+    }
+    if (message.lastLsn !== 0) {
+      writer.uint32(16).uint64(message.lastLsn);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: TermHistory): TermHistory {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseTermHistory();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          reader.countElement();
+          message.terms.push(Term.decode(reader, reader.uint32()));
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+
+          message.lastLsn = reader.uint64();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseTerm(): Term {
+  return { id: "", epoch: 0, startLsn: 0, members: [] };
+}
+
+export const Term = {
+  encode(message: Term, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.id !== "") {
+      writer.uint32(10).string(message.id);
+    }
+    if (message.epoch !== 0) {
+      writer.uint32(16).uint64(message.epoch);
+    }
+    if (message.startLsn !== 0) {
+      writer.uint32(24).uint64(message.startLsn);
+    }
+    writer.uint32(34).fork();
+    for (const v of message.members) {
+      writer.fixed32(v);
+    }
+    writer.ldelim();
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: Term): Term {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseTerm();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          message.id = reader.string();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+
+          message.epoch = reader.uint64();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+
+          message.startLsn = reader.uint64();
+          continue;
+        case 4:
+          if (tag === 37) {
+            reader.countElement();
+            message.members.push(reader.fixed32());
+
+            continue;
+          }
+
+          if (tag === 34) {
+            const end2 = reader.uint32() + reader.pos;
+            while (reader.pos < end2) {
+              reader.countElement();
+              message.members.push(reader.fixed32());
             }
             reader.expectEnd(end2);
 
@@ -1920,7 +2251,7 @@ export const SnapshotPart = {
 };
 
 function createBaseSnapshotBegin(): SnapshotBegin {
-  return { since: 0, ringVersion: 0, alone: [], id: 0 };
+  return { since: 0, ringVersion: 0, alone: [], id: 0, history: undefined };
 }
 
 export const SnapshotBegin = {
@@ -1936,6 +2267,9 @@ export const SnapshotBegin = {
     }
     if (message.id !== 0) {
       writer.uint32(40).uint64(message.id);
+    }
+    if (message.history !== undefined) {
+      TermHistory.encode(message.history, writer.uint32(50).fork()).ldelim();
     }
     return writer;
   },
@@ -1975,6 +2309,13 @@ export const SnapshotBegin = {
           }
 
           message.id = reader.uint64();
+          continue;
+        case 6:
+          if (tag !== 50) {
+            break;
+          }
+
+          message.history = TermHistory.decode(reader, reader.uint32(), message.history);
           continue;
       }
       reader.skip(tag);
@@ -2435,7 +2776,16 @@ export const SlotMismatch = {
 };
 
 function createBaseSlotPosition(): SlotPosition {
-  return { slot: 0, epoch: 0, committedLsn: 0, damaged: false, runEpochs: [], runLsns: [], partial: undefined };
+  return {
+    slot: 0,
+    epoch: 0,
+    committedLsn: 0,
+    damaged: false,
+    runEpochs: [],
+    runLsns: [],
+    partial: undefined,
+    history: undefined,
+  };
 }
 
 export const SlotPosition = {
@@ -2464,6 +2814,9 @@ export const SlotPosition = {
     writer.ldelim();
     if (message.partial !== undefined) {
       PartialSnapshot.encode(message.partial, writer.uint32(66).fork()).ldelim();
+    }
+    if (message.history !== undefined) {
+      TermHistory.encode(message.history, writer.uint32(74).fork()).ldelim();
     }
     return writer;
   },
@@ -2549,6 +2902,13 @@ export const SlotPosition = {
           }
 
           message.partial = PartialSnapshot.decode(reader, reader.uint32(), message.partial);
+          continue;
+        case 9:
+          if (tag !== 74) {
+            break;
+          }
+
+          message.history = TermHistory.decode(reader, reader.uint32(), message.history);
           continue;
       }
       reader.skip(tag);

@@ -523,7 +523,18 @@ export interface SlotStatus {
     | number
     | undefined;
   /** With `serving`: a lease has lapsed, so reads wait at this moment. */
-  lacksLease?: boolean | undefined;
+  lacksLease?:
+    | boolean
+    | undefined;
+  /**
+   * The slot waits, and kv admin force-owner accepts this node. It is the owner, if that waits for the other in-sync
+   * replicas, or else a replica outside the in-sync set that has committed more than the owner.
+   */
+  forceable?:
+    | NodeRef
+    | undefined;
+  /** A member of the in-sync set that does not keep up, and that minInSync needs. Writes are refused meanwhile. */
+  stalled?: NodeRef | undefined;
 }
 
 /** Snapshots being sent to another node. */
@@ -3346,6 +3357,8 @@ function createBaseSlotStatus(): SlotStatus {
     functionRows: undefined,
     lostValues: undefined,
     lacksLease: undefined,
+    forceable: undefined,
+    stalled: undefined,
   };
 }
 
@@ -3389,6 +3402,12 @@ export const SlotStatus = {
     }
     if (message.lacksLease !== undefined) {
       writer.uint32(160).bool(message.lacksLease);
+    }
+    if (message.forceable !== undefined) {
+      NodeRef.encode(message.forceable, writer.uint32(130).fork()).ldelim();
+    }
+    if (message.stalled !== undefined) {
+      NodeRef.encode(message.stalled, writer.uint32(138).fork()).ldelim();
     }
     return writer;
   },
@@ -3490,6 +3509,20 @@ export const SlotStatus = {
           }
 
           message.lacksLease = reader.bool();
+          continue;
+        case 16:
+          if (tag !== 130) {
+            break;
+          }
+
+          message.forceable = NodeRef.decode(reader, reader.uint32(), message.forceable);
+          continue;
+        case 17:
+          if (tag !== 138) {
+            break;
+          }
+
+          message.stalled = NodeRef.decode(reader, reader.uint32(), message.stalled);
           continue;
       }
       reader.skip(tag);
