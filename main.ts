@@ -2,6 +2,7 @@
 
 import { ExitCode, loadFailure } from "./commands/framework/command.ts";
 import { type Io, systemIo } from "./commands/framework/io.ts";
+import { hideSecrets } from "./commands/framework/process_list.ts";
 import { messageOf } from "./core/platform/errors.ts";
 
 /**
@@ -34,6 +35,7 @@ ${error instanceof Error ? error.stack : "(no stack)"}`);
 if (import.meta.main) {
   const io = systemIo();
   endAtBugs(io);
+  hideSecrets(Deno.args, io);
   const { program } = await load();
   // Exiting also ends the connections that are still closing.
   Deno.exit(await program(Deno.args, io));

@@ -144,6 +144,15 @@ serverTest("tls-port asks clients for a certificate of its CA", async (dir, port
   ]);
 });
 
+serverTest("passwords leave the process list, and still work", async (_, port, flags) => {
+  const secrets = ["--requirepass", "secret1", "--masterauth=secret2", "--user", "app", "on", ">secret3"];
+  await using server = new ServerMachine([...secrets, ...flags]);
+  assertEquals(await server.ask("AUTH app secret3", "AUTH secret1"), "+OK +OK");
+  const { out } = await runKv([`/proc/${server.process.pid}/cmdline`], { program: "cat" });
+  assertMatch(out, new RegExp(`^kv server --requirepass \\* .* --port ${port} `));
+  assertNotMatch(out, /secret/);
+});
+
 serverTest("it goes into the background, and SHUTDOWN ends it", async (dir, port, flags) => {
   const { code, err } = await runKv(["server", ...flags, "--daemonize", "yes", "--pidfile", "kv.pid"]);
   try {
