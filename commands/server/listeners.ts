@@ -1,13 +1,11 @@
 /** The sockets on which `kv server` takes Redis clients: each port at each bound address, and a Unix socket. */
 
-import { createPrivateKey, X509Certificate } from "node:crypto";
 import { pathOf, type Plan, wrongDirective } from "./plan.ts";
+import { TlsFiles } from "./tls_files.ts";
 import { quietly } from "../framework/io.ts";
 import { boundHost } from "../../core/frontend/config/values.ts";
 import { encodeError } from "../../core/frontend/errors.ts";
 import { isLoopback, joinAddress, splitAddress } from "../../core/platform/address.ts";
-import { certificatesToPem, readCertificates, readPrivateKey } from "../../core/platform/certificates/pem.ts";
-import { messageOf } from "../../core/platform/errors.ts";
 import type { Address, Listener } from "../../core/platform/ports.ts";
 import type { Sockets } from "../../core/platform/sockets.ts";
 import { type SocketOptions, tcpSockets } from "../../core/rpc/sockets.ts";
@@ -43,7 +41,7 @@ export function serverSockets(plan: Plan, given: SocketOptions, needsLogin: () =
   const plain = tcpSockets({ ...options, certificates: undefined });
   const ports: [number, Sockets][] = conf["tls-port"] === 0
     ? [[conf.port, tcpSockets(options)]]
-    : [[conf.port, plain], [conf["tls-port"], tcpSockets({ ...options, ...tlsOf(plan, given) })]];
+    : [[conf.port, plain], [conf["tls-port"], tlsSockets(plan, options)]];
   const isProtected = conf["protected-mode"] === "yes" && !flags.boolean("insecure") &&
     password === undefined && given.certificates === undefined;
   const listen = async (address: Address, accept: Accept): Promise<Listener> => {
@@ -71,6 +69,11 @@ export function serverSockets(plan: Plan, given: SocketOptions, needsLogin: () =
     return { address, close: () => kept.disposeAsync() };
   };
   return { ...plain, listen };
+}
+
+function tlsSockets(plan: Plan, options: SocketOptions): Sockets {
+  const files = new TlsFiles(plan, options.certificates, options);
+  return tcpSockets({ ...options, certificates: files, tls: () => files.policy });
 }
 
 /** Deno's socket at `::` also takes IPv4. So it stands in for the other hosts, and turns away what they would not get. */
@@ -126,45 +129,4 @@ async function listenAtFile(sockets: Sockets, path: string, mode: number, accept
   const listener = await sockets.listen(path, accept);
   if (mode > 0) Deno.chmodSync(path, mode);
   return { address: path, close: () => listener.close().then(() => quietly(() => Deno.removeSync(path))) };
-}
-
-function tlsOf(plan: Plan, { certificates }: SocketOptions): Pick<SocketOptions, "certificates" | "tls"> {
-  const { conf } = plan, clients = conf["tls-auth-clients"];
-  const named = conf["tls-protocols"].map((word) => word.toLowerCase());
-  const versions = (["TLSv1.2", "TLSv1.3"] as const).filter((each) =>
-    named.length === 0 || named.includes(each.toLowerCase())
-  );
-  if (versions.length === 0) throw wrongDirective(plan, "tls-protocols", "kv needs TLSv1.2 or TLSv1.3");
-  const tls = () => ({
-    clientCertificate: ({ yes: "required", no: "none", optional: "optional" } as const)[clients],
-    minVersion: versions[0]!,
-    maxVersion: versions.at(-1)!,
-  });
-  if (conf["tls-cert-file"] === "" && conf["tls-ca-cert-file"] === "" && certificates !== undefined) {
-    return { certificates, tls };
-  }
-  const read = (
-    name: `tls-${"cert" | "key" | "ca-cert"}-file`,
-    readFile = (path: string) => certificatesToPem(readCertificates(path)),
-  ) => {
-    const path = pathOf(plan, name);
-    if (path === undefined) {
-      throw wrongDirective(
-        plan,
-        "tls-port",
-        `it needs ${name}${name === "tls-ca-cert-file" ? ", or tls-auth-clients no" : ""}`,
-      );
-    }
-    try {
-      return readFile(path);
-    } catch (error) {
-      throw wrongDirective(plan, name, messageOf(error));
-    }
-  };
-  const [cert, key] = [read("tls-cert-file"), read("tls-key-file", readPrivateKey)];
-  if (!quietly(() => new X509Certificate(cert).checkPrivateKey(createPrivateKey(key)))) {
-    throw wrongDirective(plan, "tls-key-file", "it does not match the first certificate of tls-cert-file");
-  }
-  const pems = { cert, key, ca: clients === "no" ? cert : read("tls-ca-cert-file") };
-  return { certificates: { pems, onChange: () => () => {}, checkServer() {} }, tls };
 }

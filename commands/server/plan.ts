@@ -7,7 +7,7 @@ import type { Context } from "../framework/command.ts";
 import { ignoringOutputErrors } from "../framework/io.ts";
 import { LOG_LEVELS } from "../redis/log_level.ts";
 import { ParameterStore } from "../../core/frontend/config/store.ts";
-import type { ParameterName } from "../../core/frontend/parameters.ts";
+import type { Conf, ParameterName } from "../../core/frontend/parameters.ts";
 import { settingFlags } from "../../core/platform/config.ts";
 import { KvError } from "../../core/platform/errors.ts";
 import { passwordOfEnvironment } from "../../core/platform/password.ts";
@@ -42,8 +42,13 @@ export async function planOf(context: Context): Promise<Plan> {
   };
 }
 
+/** The directives, with what CONFIG SET has changed since. */
+export function presentConf({ conf, parameters }: Plan): Conf {
+  return { ...conf, ...parameters.given };
+}
+
 /** As in Redis, a relative path starts at `dir`. Undefined if the directive is empty. */
-export function pathOf({ conf }: ReadConf, name: ParameterName): string | undefined {
+export function pathOf({ conf }: Pick<ReadConf, "conf">, name: ParameterName): string | undefined {
   return conf[name] === "" ? undefined : resolve(conf.dir, `${conf[name]}`);
 }
 

@@ -1,12 +1,13 @@
 /** `kv server` as the replica of a Redis. The ring names the source, and the machine that owns slot 0 follows it. */
 
-import { pathOf, type Plan } from "./plan.ts";
-import type { Endpoint } from "../import/endpoint.ts";
+import { pathOf, type Plan, presentConf } from "./plan.ts";
+import type { Endpoint, EndpointTls } from "../import/endpoint.ts";
 import type { Client } from "../../core/client/api.ts";
 import { sourceAddress } from "../../core/frontend/config/values.ts";
+import type { Conf } from "../../core/frontend/parameters.ts";
 import type { DataNode } from "../../core/node/data_node.ts";
 import { splitAddress } from "../../core/platform/address.ts";
-import { messageOf } from "../../core/platform/errors.ts";
+import { KvError, messageOf } from "../../core/platform/errors.ts";
 import type { World } from "../../core/platform/ports.ts";
 import { readTextFile } from "../../core/platform/text_input.ts";
 import { ownerAddress } from "../../core/ring/ring.ts";
@@ -103,22 +104,33 @@ export class Replica {
     const { plan } = this;
     const user = plan.parameters.get("masteruser") || undefined;
     const password = plan.parameters.get("masterauth") || undefined;
-    const files = Object.entries({
-      ca: pathOf(plan, "tls-ca-cert-file"),
-      cert: pathOf(plan, "tls-client-cert-file") ?? pathOf(plan, "tls-cert-file"),
-      key: pathOf(plan, "tls-client-key-file") ?? pathOf(plan, "tls-key-file"),
-    });
-    const tls = plan.conf["tls-replication"] === "no"
-      ? undefined
-      : Object.fromEntries(files.flatMap(([name, path]) => path ? [[name, readTextFile(path)]] : []));
     return {
       kind: "redis",
       ...splitAddress(source),
       user,
       password,
-      tls,
+      tls: replicationTls(presentConf(plan)),
       database: undefined,
       advice: ADVICE,
     };
+  }
+}
+
+/**
+ * The files are read for each connection.
+ *
+ * @throws KvError `unavailable`, so that it is tried again: a renewal may just be replacing them
+ */
+function replicationTls(conf: Conf): EndpointTls | undefined {
+  if (conf["tls-replication"] === "no") return undefined;
+  const paths = Object.entries({
+    ca: pathOf({ conf }, "tls-ca-cert-file"),
+    cert: pathOf({ conf }, "tls-client-cert-file") ?? pathOf({ conf }, "tls-cert-file"),
+    key: pathOf({ conf }, "tls-client-key-file") ?? pathOf({ conf }, "tls-key-file"),
+  });
+  try {
+    return Object.fromEntries(paths.flatMap(([name, path]) => path ? [[name, readTextFile(path)]] : []));
+  } catch (cause) {
+    throw new KvError("unavailable", messageOf(cause), {}, { cause });
   }
 }

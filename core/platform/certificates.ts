@@ -78,7 +78,8 @@ interface VerifiedFiles extends Files {
   readonly limiting: Certificate;
 }
 
-const POLL_PERIOD_MS = 5000;
+/** How often a process looks for new files. */
+export const RELOAD_PERIOD_MS = 5000;
 const WARN_PERIOD_MS = 86_400_000;
 /** Warnings begin when this share of a certificate's life is left. Renewal tools act well before that. */
 const WARN_SHARE = 0.1;
@@ -103,7 +104,7 @@ export class Certificates {
   constructor(private readonly directory: string, private readonly world: Pick<World, "clock" | "log">) {
     this.#current = this.#verify(this.#read());
     this.#warnOfExpiry();
-    this.#stop = world.clock.every(POLL_PERIOD_MS, () => this.reload());
+    this.#stop = world.clock.every(RELOAD_PERIOD_MS, () => this.reload());
   }
 
   /** The files for new connections. */

@@ -5757,7 +5757,9 @@ function createBaseSlotStatus() {
     otherKeys: void 0,
     functionRows: void 0,
     lostValues: void 0,
-    lacksLease: void 0
+    lacksLease: void 0,
+    forceable: void 0,
+    stalled: void 0
   };
 }
 var SlotStatus = {
@@ -5800,6 +5802,12 @@ var SlotStatus = {
     }
     if (message.lacksLease !== void 0) {
       writer.uint32(160).bool(message.lacksLease);
+    }
+    if (message.forceable !== void 0) {
+      NodeRef.encode(message.forceable, writer.uint32(130).fork()).ldelim();
+    }
+    if (message.stalled !== void 0) {
+      NodeRef.encode(message.stalled, writer.uint32(138).fork()).ldelim();
     }
     return writer;
   },
@@ -5887,6 +5895,18 @@ var SlotStatus = {
             break;
           }
           message.lacksLease = reader.bool();
+          continue;
+        case 16:
+          if (tag !== 130) {
+            break;
+          }
+          message.forceable = NodeRef.decode(reader, reader.uint32(), message.forceable);
+          continue;
+        case 17:
+          if (tag !== 138) {
+            break;
+          }
+          message.stalled = NodeRef.decode(reader, reader.uint32(), message.stalled);
           continue;
       }
       reader.skip(tag);
@@ -13667,7 +13687,7 @@ var CERTIFICATE_FILES = {
   cert: "tls.crt",
   key: "tls.key"
 };
-var POLL_PERIOD_MS2 = 5e3;
+var RELOAD_PERIOD_MS = 5e3;
 var WARN_PERIOD_MS = 864e5;
 var WARN_SHARE = 0.1;
 var CLOCK_SKEW_MS = 6e4;
@@ -13692,7 +13712,7 @@ var Certificates = class {
     this.#changed = new Listeners();
     this.#current = this.#verify(this.#read());
     this.#warnOfExpiry();
-    this.#stop = world.clock.every(POLL_PERIOD_MS2, () => this.reload());
+    this.#stop = world.clock.every(RELOAD_PERIOD_MS, () => this.reload());
   }
   /** The files for new connections. */
   get pems() {

@@ -23,12 +23,20 @@ const CHANGEABLE_SCOPES: readonly Scope[] = [...SHARED_SCOPES, "process", "clust
 /** Of the parameters that `kv server` reads at its start, these also describe every other front end. */
 const OF_EVERY_START: readonly ParameterName[] = ["port", "bind", "aclfile", "replicaof"];
 
+/** Only `kv server` has a `tls-port`. Elsewhere a renewal job must not be told that it has succeeded. */
+function scopeAt({ process: { isServer } }: Server, name: ParameterName): Scope {
+  const { scope } = parameterOf(name);
+  return scope === "process" && name.startsWith("tls-") && !isServer ? "start" : scope;
+}
+
 /** The present value as a binary string. Undefined if it is not shown. */
 async function shown(session: ClientSession, name: ParameterName): Promise<string | undefined> {
   const { parameters, process: { isServer } } = session.server;
   const { value, scope, fact, isUnlisted } = parameterOf(name);
   if (isUnlisted) return undefined;
-  if (scope === "start" && !isServer && !OF_EVERY_START.includes(name)) return undefined;
+  if (scopeAt(session.server, name) === "start" && !isServer && !OF_EVERY_START.includes(name)) {
+    return undefined;
+  }
   const fromRing = SHOWN_FROM_RING[name];
   if (fromRing !== undefined) return await fromRing(session);
   // A value that kv ignores is not in force.
@@ -64,8 +72,8 @@ async function isPresentValue(session: ClientSession, name: ParameterName, given
   return binaryFromText(value.text(given)).toLowerCase() === present?.toLowerCase();
 }
 
-function whyImmutable(name: ParameterName): string {
-  const { scope, fact, advice } = parameterOf(name);
+function whyImmutable(name: ParameterName, scope: Scope): string {
+  const { fact, advice } = parameterOf(name);
   if (name === "replicaof") return "use the command REPLICAOF";
   if (scope === "start") return "kv server takes it as a directive, when it starts";
   if (scope === "fixed") return `in kv it is always ${fact}`;
@@ -90,11 +98,12 @@ async function checkedChange(session: ClientSession, typed: string, word: string
   if (word.length > VALUE_BYTES_MAX) {
     throw failure(spelling, `the value is too long (limit: ${VALUE_BYTES_MAX} bytes)`);
   }
-  const { value: kind, scope } = parameterOf(name);
+  const kind = parameterOf(name).value;
+  const scope = scopeAt(session.server, name);
   const value = valueOf(session.server, name, word);
   if (!CHANGEABLE_SCOPES.includes(scope)) {
     if (value === undefined || !await isPresentValue(session, name, value)) {
-      throw failure(spelling, `can't set immutable config: ${whyImmutable(name)}`);
+      throw failure(spelling, `can't set immutable config: ${whyImmutable(name, scope)}`);
     }
   } else if (value === undefined && name !== "requirepass") {
     const isText = utf8(bytesFromBinary(word)) !== undefined;
@@ -117,6 +126,8 @@ async function set(session: ClientSession, args: Args): Promise<Reply> {
   }
   const changes = all.filter(({ name }) => CHANGEABLE_SCOPES.includes(parameterOf(name).scope));
   const values: Partial<Conf> = Object.fromEntries(changes.map(({ name, value }) => [name, value]));
+  const objection = server.parameters.objectionTo(values);
+  if (objection !== undefined) throw failure(objection.parameter, binaryFromText(objection.problem));
   await changeInRing(session, values, changes.find(({ name }) => name === "requirepass")?.word);
   server.parameters.set(values);
   for (const { name, value } of changes) {
@@ -150,7 +161,10 @@ export const CONFIG_PARTS: Readonly<Record<string, PeerPart>> = {
     const name = SPELLINGS.get(spelling);
     if (name === undefined || !SHARED_SCOPES.includes(parameterOf(name).scope)) return [];
     const value = valueOf(server, name, word);
-    if (value !== undefined) server.parameters.set({ [name]: value });
+    const changes = { [name]: value };
+    if (value !== undefined && server.parameters.objectionTo(changes) === undefined) {
+      server.parameters.set(changes);
+    }
     return [];
   },
   "config|resetstat"(server, _, [expired = "", evicted = ""]) {

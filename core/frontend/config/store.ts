@@ -2,12 +2,21 @@
 
 import { type Conf, DEFAULTS, type ParameterName } from "../parameters.ts";
 
+/** Why a parameter cannot have a value in this process. */
+export interface Objection {
+  readonly parameter: ParameterName;
+  readonly problem: string;
+}
+
+type Check = (changes: Partial<Conf>) => Objection | undefined;
+
 /** The ring has the present values of the parameters whose scope is the cluster. This has only their first ones. */
 export class ParameterStore {
   /** What the user has set, by a directive or with CONFIG SET. */
   #given: Partial<Conf>;
   #defaults = DEFAULTS;
   readonly #listeners: ((changes: Partial<Conf>) => void)[] = [];
+  readonly #checks: Check[] = [];
 
   constructor(given: Partial<Conf> = {}) {
     this.#given = given;
@@ -24,6 +33,16 @@ export class ParameterStore {
   /** Replaces the table's defaults by values that describe this process. */
   assume(defaults: Partial<Conf>): void {
     this.#defaults = { ...this.#defaults, ...defaults };
+  }
+
+  /** For values that are well-formed, but depend on the machine: a file that must exist, or a limit of the system. */
+  addCheck(check: Check): void {
+    this.#checks.push(check);
+  }
+
+  /** Undefined if these values may be set together. */
+  objectionTo(changes: Partial<Conf>): Objection | undefined {
+    return this.#checks.values().map((check) => check(changes)).find((objection) => objection !== undefined);
   }
 
   set(changes: Partial<Conf>): void {

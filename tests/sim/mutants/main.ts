@@ -21,7 +21,17 @@ const USAGE = `Usage: deno task sim:mutants [--only TEXT,TEXT...] [--seeds 1500]
 
 const ROOT = `${import.meta.dirname}/../../..`;
 const HINTS = `${import.meta.dirname}/seeds.json`;
-const COPIED = ["core", "commands", "proto", "scripts", "tests", "package.json", "deno.json", "deno.lock"];
+const COPIED = [
+  "core",
+  "commands",
+  "proto",
+  "scripts",
+  "tests",
+  "main.ts",
+  "package.json",
+  "deno.json",
+  "deno.lock",
+];
 
 interface Result {
   readonly mutant: Mutant;

@@ -1,12 +1,13 @@
-/** Mutants of the verification of TLS peers. */
+/** Mutants of TLS and of passwords. */
 
 import { type Mutant, mutantsOf } from "./mutant.ts";
 
 const PEERS = "core/platform/certificates/peers.ts";
 const HANDSHAKES = "core/rpc/handshakes.ts";
+const FILES = "commands/server/tls_files.ts";
 const TRUSTED = "a bad certificate is trusted";
 
-export const TLS_MUTANTS: readonly Mutant[] = mutantsOf(".", { test: "tests/unit/tls/peers_test.ts" }, [
+const OF_PEERS = mutantsOf(".", { test: "tests/unit/tls/peers_test.ts" }, [
   ["tls: Deno's verdict on a server is believed", PEERS, '"Deno" in globalThis', "false", TRUSTED],
   [
     "tls: Deno's verdict on a client is believed",
@@ -38,3 +39,13 @@ export const TLS_MUTANTS: readonly Mutant[] = mutantsOf(".", { test: "tests/unit
     TRUSTED,
   ],
 ]);
+
+const OF_RENEWAL = mutantsOf(".", { test: "tests/e2e/tls_port_test.ts" }, [
+  ["tls: tls-port keeps its first certificate", FILES, "this.#changed.emit();", "", "it expires in use"],
+]);
+
+const OF_PASSWORDS = mutantsOf(".", { test: "tests/e2e/server_test.ts", filter: "process list" }, [
+  ["passwords: they stay in the process list", "main.ts", "hideSecrets(Deno.args, io);", "", "ps shows them"],
+]);
+
+export const TLS_MUTANTS: readonly Mutant[] = [...OF_PEERS, ...OF_RENEWAL, ...OF_PASSWORDS];
