@@ -169,13 +169,15 @@
 # or 64MB. Default 67108864. For data, standby, up, server.
 #checkpointBytes: 67108864
 
-# A node's memory budget, for its index and buffers. At it, writes that add data are refused. 0: 75
-# % of the memory of its container or machine.
+# The memory budget of the process. When the index of keys fills it, writes that add data are
+# refused. A command for which it has no room waits, or is refused. 0: 75 % of the memory of the
+# container or machine.
 # Number of bytes from 0 to 17592186044416 (16 TiB), or a size with a unit, such as 64MiB or 64MB.
-# Default 0. For data, standby, up, server.
+# Default 0. For redis, data, standby, up, server.
 #memoryBytesMax: 0
 
-# Memory for the read cache of the data files.
+# Memory for the read cache of the data files. Unless it is raised, it shrinks with a memory budget
+# below 1.5 GiB.
 # Number of bytes from 0 to 1099511627776 (1 TiB), or a size with a unit, such as 64MiB or 64MB.
 # Default 33554432. For data, standby, up, server.
 #cacheBytesMax: 33554432

@@ -166,7 +166,7 @@ export interface ServerWorld extends World {
 
 /** The real ports of a server. `name`, such as "data", appears in each log line. */
 export async function realWorld(
-  { logLevel, tls }: Pick<Config, "logLevel" | "tls">,
+  { logLevel, tls, memoryBytesMax }: Pick<Config, "logLevel" | "tls" | "memoryBytesMax">,
   name: string,
   password?: string,
 ): Promise<ServerWorld> {
@@ -183,6 +183,7 @@ export async function realWorld(
   ]);
   const log = stderrLog(logLevel, name);
   const { systemThreads } = await import("../core/platform/threads.ts");
+  const { systemMemoryGuard } = await import("../core/platform/memory/system.ts");
   const certificates = certificatesIn(tls, { clock: systemClock, log });
   certificates?.checkServer();
   const token = tokenOfPassword(password);
@@ -198,6 +199,7 @@ export async function realWorld(
     random: systemRandom,
     disk: systemDisk,
     threads: systemThreads,
+    memoryGuard: systemMemoryGuard(memoryBytesMax, { clock: systemClock, log }),
     log,
     transport,
     certificates,

@@ -25,7 +25,8 @@ kv_helpers=--concurrent-maglev-max-threads=1,--concurrent-turbofan-max-threads=1
 # When idle, V8 returns memory, and drops most of its optimized code with it. By default it does so within half a minute, and
 # a server with bursts of load would never reach its rate.
 kv_idle=--gc-memory-reducer-start-delay-ms=300000,--memory-reducer-delay-ms=300000
-kv_runtime=("--v8-flags=$kv_young,$kv_old,$kv_marking,$kv_helpers,$kv_idle")
+# These sizes suit a large memory budget. Under a small one, kv starts collections itself: see core/platform/memory.
+kv_runtime=("--v8-flags=$kv_young,$kv_old,$kv_marking,$kv_helpers,$kv_idle,--expose-gc")
 
 # True for `up ... --zookeeper`, which starts kv itself, by the path in KV_SELF, and scripts/zk.
 kv_starts_processes() {

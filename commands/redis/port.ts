@@ -14,7 +14,8 @@ import type { Address, Transport } from "../../core/platform/ports.ts";
 import { DEFAULT_USER, passwordOfEnvironment } from "../../core/platform/password.ts";
 import type { Sockets } from "../../core/platform/sockets.ts";
 import { stderrLog, systemClock, systemRandom } from "../../core/platform/system.ts";
-import { systemThreads } from "../../core/platform/threads.ts";
+import { containerBytes } from "../../core/platform/memory/container.ts";
+import { systemMemoryGuard } from "../../core/platform/memory/system.ts";
 import { ParameterStore } from "../../core/frontend/config/store.ts";
 import { type Discover, discoverNodes, discoverSelf } from "../../core/frontend/discovery.ts";
 import type { FrontEnd } from "../../core/frontend/front_end.ts";
@@ -71,17 +72,18 @@ export class RedisPort {
 
   /** @throws KvError `invalid` */
   constructor(private readonly options: PortOptions) {
-    const { config: { logLevel, tls }, server } = options;
+    const { config: { logLevel, tls, memoryBytesMax }, server } = options;
     this.#password = server === undefined ? passwordOfEnvironment() : server.password;
     if (server === undefined && tls !== "off" && this.#password !== undefined) {
       const way = "With TLS, clients send the token of a user: unset it, and see kv user add --token";
       throw new KvError("invalid", `KV_REDIS_PASSWORD is for clusters without TLS. ${way}`);
     }
+    const log = stderrLog(logLevel, "redis");
     this.#world = {
       clock: systemClock,
       random: systemRandom,
-      log: stderrLog(logLevel, "redis"),
-      threads: systemThreads,
+      log,
+      memoryGuard: systemMemoryGuard(memoryBytesMax, { clock: systemClock, log }),
     };
     this.certificates = certificatesIn(tls, this.#world);
     this.#parameters = server?.parameters ?? new ParameterStore();
@@ -199,7 +201,7 @@ export class RedisPort {
         id: process.pid,
         version: VERSION,
         about: { os: `${Deno.build.os.replace(/^./, (first) => first.toUpperCase())} ${Deno.build.arch}` },
-        totalMemoryBytes: systemThreads.memoryBytes(),
+        totalMemoryBytes: containerBytes(),
         memoryBytes: () => process.memoryUsage().rss,
         cpuMicroseconds: () => process.cpuUsage(),
       },

@@ -222,7 +222,7 @@ export async function openEnsemble({ config, directory, io }: Plan): Promise<() 
 
 /** Why no session can be opened; undefined when one can. */
 async function unreachable(config: Config): Promise<string | undefined> {
-  const world = await realWorld({ logLevel: "error", tls: config.tls }, "zookeeper");
+  const world = await realWorld({ ...config, logLevel: "error" }, "zookeeper");
   try {
     const session = await (await zookeeper(config, world)).open();
     await session.close();

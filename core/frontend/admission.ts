@@ -2,7 +2,7 @@
 
 import { rightsRefusal } from "./acl/checks.ts";
 import { unknownCommand } from "./errors.ts";
-import { QUEUED_MAX, REQUEST_WORDS_MAX, sizeText, WORD_BYTES_MAX } from "./limits.ts";
+import { sizeText, WORD_BYTES_MAX } from "./limits.ts";
 import type { Request } from "./parser.ts";
 import type { ClientSession, CommandRow } from "./session.ts";
 import { type Args, hasArity } from "../keyspace/redis/command.ts";
@@ -31,11 +31,12 @@ export function refusalOf(
   request: Request,
   row: CommandRow | undefined,
 ): string | undefined {
-  const { args, bytes } = request, { requestBytes } = session.server.limits;
+  const { args, bytes } = request;
+  const { requestBytes, requestWords, queuedCommands } = session.server.limits;
   if (args === undefined) {
     const limit = bytes > requestBytes
       ? sizeText(requestBytes)
-      : `${REQUEST_WORDS_MAX} words, of ${WORD_BYTES_MAX} bytes at most`;
+      : `${requestWords} words, of ${WORD_BYTES_MAX} bytes at most`;
     return `ERR the request has ${bytes} bytes (limit: ${limit}); nothing was done`;
   }
   if (row === undefined) return unknownCommand(args);
@@ -58,8 +59,8 @@ export function refusalOf(
     return `ERR Command not allowed inside a transaction: '${name}' cannot be made atomic with other commands`;
   }
   const { queued, words } = session.transaction!;
-  if (queued.length === QUEUED_MAX || words + args.length > REQUEST_WORDS_MAX) {
-    return `ERR the transaction is too large (limit: ${QUEUED_MAX} commands, ${REQUEST_WORDS_MAX} words)`;
+  if (queued.length === queuedCommands || words + args.length > requestWords) {
+    return `ERR the transaction is too large (limit: ${queuedCommands} commands, ${requestWords} words)`;
   }
   if (session.transaction!.bytes + (session.watches?.bytes ?? 0) + bytes <= requestBytes) return undefined;
   return `ERR the transaction is too large (limit: ${sizeText(requestBytes)})`;

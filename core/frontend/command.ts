@@ -27,7 +27,7 @@ export interface CommandContext {
   readonly db: number;
   readonly protocol: Protocol;
   readonly account: Account;
-  readonly world: Pick<World, "clock" | "random" | "log">;
+  readonly world: Pick<World, "clock" | "random" | "log" | "memoryGuard">;
   /**
    * What the preceding calls of the same command have looked up, so that a pipeline asks once. New input and
    * any other command drop it, so each lookup has begun after the present call arrived.

@@ -11,6 +11,7 @@ import { sizeText, SMALL_BYTES } from "./limits.ts";
 import { NO_BYTES, Output, type ReplySlot } from "./output.ts";
 import { Overdraft } from "./overdraft.ts";
 import { countError } from "./refusals.ts";
+import { withinBudget } from "./reply_room.ts";
 import { ProtocolError, type Request, RequestParser } from "./parser.ts";
 import {
   type Behind,
@@ -102,7 +103,7 @@ export class Connection implements ByteReceiver, ClientConnection {
     this.session = new ClientSession(id, server, this);
     this.#overdraft = server.shared(Overdraft);
     this.#observer = server.shared(Observer);
-    this.#parser = new RequestParser(server.limits.requestBytes);
+    this.#parser = new RequestParser(server.limits.requestBytes, server.limits.requestWords);
     this.#output = new Output(stream, server.totals, (bytes) => {
       server.stats.outputBytes += bytes;
       this.#repliedMs = undefined;
@@ -179,6 +180,7 @@ export class Connection implements ByteReceiver, ClientConnection {
   send(bytes: Uint8Array, behind: Behind = "begun"): void {
     const { session, server: { limits } } = this;
     if (this.#state !== "open") return;
+    if (bytes.length > SMALL_BYTES) this.server.world.memoryGuard?.tidy();
     // A message must not overtake the reply to its SUBSCRIBE, nor an invalidation that to its read.
     if (behind === "completed") this.#output.pushBehindCompleted(bytes);
     else if (this.#mayBlock || session.endWait !== undefined) this.#output.pushBeforeLast(bytes);
@@ -374,6 +376,7 @@ export class Connection implements ByteReceiver, ClientConnection {
 
   #finish(flight: Flight, reply: Uint8Array, executed?: Executed): void {
     const { row: { command }, slot, mayBlock, replies } = flight;
+    if (reply.length > SMALL_BYTES) reply = withinBudget(flight, reply);
     if (this.#newest === slot) this.#newest = undefined;
     this.#inFlight--;
     this.#inFlightBytes -= flight.bytes;

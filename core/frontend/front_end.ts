@@ -12,6 +12,7 @@ import { Respondents } from "./diagnosis/respondents.ts";
 import { discoverSelf } from "./discovery.ts";
 import { encodeError } from "./errors.ts";
 import { CLIENT_IDS, type Limits, limitsFor } from "./limits.ts";
+import { Texts } from "./script_texts.ts";
 import { Sentinel, type SentinelOptions } from "./sentinel.ts";
 import type { ClientSession, EventSetting, ProcessFacts, Server } from "./session.ts";
 import { Refusals } from "./refusals.ts";
@@ -39,7 +40,7 @@ const IDLE_PERIOD_MS = 250;
 const DELAY_MS_MAX = 2 ** 31 - 1;
 
 /** What a front end needs. */
-export interface FrontEndOptions extends Pick<World, "clock" | "random" | "log" | "threads"> {
+export interface FrontEndOptions extends Pick<World, "clock" | "random" | "log" | "memoryGuard"> {
   readonly sockets: Sockets;
   readonly address: Address;
   /** The front end closes them when it stops, or fails to start. */
@@ -83,10 +84,11 @@ export class FrontEnd implements Server {
 
   private constructor(readonly world: FrontEndOptions) {
     this.parameters = world.parameters ?? new ParameterStore();
-    this.#ownLimits = { ...limitsFor(world.threads?.memoryBytes()), ...world.limits };
+    this.#ownLimits = { ...limitsFor(world.memoryGuard), ...world.limits };
     this.limits = withParameters(this.#ownLimits, this.parameters);
     this.trackingBudget = new TrackingBudget(this.limits.trackedKeys, this.limits.trackedBytes);
     if (this.hasPeers) this.#lastId = CLIENT_IDS.each * Math.floor(world.random.number() * CLIENT_IDS.ranges);
+    this.#shared.set(Texts, new Texts(undefined, world.memoryGuard));
     this.accounts = world.accounts;
     this.keyspaceEvents = world.keyspaceEvents;
     this.process = world.process ??

@@ -1,15 +1,22 @@
 /** The limits of a front end. The manual's page for Redis users states each of them. */
 
 import { TRACKED_BYTES_MAX } from "../keyspace/redis/footprint.ts";
+import { type Budgeted, requestBytesMax, scaled } from "../platform/memory/sizes.ts";
 
 const KIB = 1024;
 const MIB = 1024 * KIB;
+/** A word, and a command of a MULTI, take as much memory as so many bytes of a long value. */
+const BYTES_PER_WORD = 24;
+const BYTES_PER_QUEUED = 120;
 
 /** Tests pass smaller ones. */
 export interface Limits {
   readonly connections: number;
   /** One command on the wire; or all commands of a MULTI, with the keys that it watches. */
   readonly requestBytes: number;
+  /** The words of a request or a MULTI, and the commands of a MULTI. Each takes far more memory than its bytes. */
+  readonly requestWords: number;
+  readonly queuedCommands: number;
   /** The requests that all connections together hold in memory, apart from the holder of the overdraft. */
   readonly allRequestBytes: number;
   /** A connection that has waited this long for room within that limit is closed. */
@@ -35,6 +42,8 @@ export interface Limits {
 export const LIMITS: Limits = {
   connections: 10_000,
   requestBytes: 1024 * MIB,
+  requestWords: 10_000_000,
+  queuedCommands: 2_000_000,
   allRequestBytes: 256 * MIB,
   roomMs: 60_000,
   unreadBytes: 32 * MIB,
@@ -47,20 +56,21 @@ export const LIMITS: Limits = {
   trackedBytes: TRACKED_BYTES_MAX,
 };
 
-/** The limits of a process with so much memory. A request exists several times on its way to the log. */
-export function limitsFor(memoryBytes = Infinity): Limits {
-  const share = Math.ceil(memoryBytes / 8 / MIB) * MIB;
+/** The limits of a process with this memory budget. */
+export function limitsFor(budgeted: Budgeted): Limits {
+  const requestBytes = Math.min(LIMITS.requestBytes, requestBytesMax(budgeted));
   return {
     ...LIMITS,
-    trackedBytes: Math.min(LIMITS.trackedBytes, share / 2),
-    requestBytes: Math.min(LIMITS.requestBytes, share),
-    allRequestBytes: Math.min(LIMITS.allRequestBytes, share),
+    requestBytes,
+    requestWords: Math.min(LIMITS.requestWords, Math.floor(requestBytes / BYTES_PER_WORD)),
+    queuedCommands: Math.min(LIMITS.queuedCommands, Math.floor(requestBytes / BYTES_PER_QUEUED)),
+    allRequestBytes: Math.min(LIMITS.allRequestBytes, requestBytes),
+    unreadBytes: Math.min(LIMITS.unreadBytes, 2 * requestBytes),
+    allUnreadBytes: Math.min(LIMITS.allUnreadBytes, 2 * requestBytes),
+    trackedBytes: scaled(LIMITS.trackedBytes, budgeted),
   };
 }
 
-/** The words of a request or a MULTI, and the commands of a MULTI. Each takes far more memory than its bytes. */
-export const REQUEST_WORDS_MAX = 10_000_000;
-export const QUEUED_MAX = 2_000_000;
 /** The longest string of V8: 24 bytes below Redis' limit. */
 export const WORD_BYTES_MAX = 512 * MIB - 24;
 

@@ -11,15 +11,16 @@ export class Overdraft {
   #holder: ClientConnection | undefined;
 
   /** Whether the connection may read more. It becomes the holder if it needs to, and may. */
-  admits(connection: ClientConnection, { limits, totals }: Server, mayHold: boolean): boolean {
+  admits(connection: ClientConnection, { limits, totals, world }: Server, mayHold: boolean): boolean {
     if (connection.requestBytes <= SMALL_BYTES) return true;
-    if (totals.requestBytes <= limits.allRequestBytes) {
+    const hasMemory = world.memoryGuard?.hasRoom(0) ?? true;
+    if (hasMemory && totals.requestBytes <= limits.allRequestBytes) {
       this.#holder = undefined;
       return true;
     }
     if (mayHold) this.#holder ??= connection;
     return this.#holder === connection ||
-      totals.requestBytes - (this.#holder?.requestBytes ?? 0) <= limits.allRequestBytes;
+      hasMemory && totals.requestBytes - (this.#holder?.requestBytes ?? 0) <= limits.allRequestBytes;
   }
 
   shrunk(connection: ClientConnection, { limits }: Server): void {

@@ -1,6 +1,6 @@
 /** Parses the requests of a Redis client, incrementally: arrays of bulk strings, and inline commands. */
 
-import { REQUEST_WORDS_MAX, WORD_BYTES_MAX } from "./limits.ts";
+import { LIMITS, WORD_BYTES_MAX } from "./limits.ts";
 import type { Args } from "../keyspace/redis/command.ts";
 import { readBinary } from "../platform/bytes.ts";
 import { pushLongWord } from "../router/long_words.ts";
@@ -55,7 +55,7 @@ export class RequestParser {
   /** Its size so far, with the whole of that bulk string. */
   #requestBytes = 0;
 
-  constructor(private readonly requestBytesMax: number) {}
+  constructor(private readonly requestBytesMax: number, private readonly wordsMax = LIMITS.requestWords) {}
 
   /** The bytes that have been fed, and not yet returned or skipped. */
   get heldBytes(): number {
@@ -128,7 +128,7 @@ export class RequestParser {
     }
     if (count > 0) {
       this.#missing = count;
-      if (count <= REQUEST_WORDS_MAX) this.#words = new Array<string>(Math.min(count, PRESIZED_WORDS_MAX));
+      if (count <= this.wordsMax) this.#words = new Array<string>(Math.min(count, PRESIZED_WORDS_MAX));
       this.#requestBytes = lineEnd + 2 - this.#at;
     }
     this.#at = lineEnd + 2;

@@ -1,6 +1,7 @@
 /** The texts of scripts and libraries at one front end. */
 
 import { LruCache } from "../platform/lru_cache.ts";
+import { type Budgeted, scaled } from "../platform/memory/sizes.ts";
 
 /** Of each of the three caches. */
 export const TEXT_BYTES_MAX = 16 * 1024 * 1024;
@@ -9,12 +10,14 @@ export const TEXT_BYTES_MAX = 16 * 1024 * 1024;
 export class Texts {
   /** From SCRIPT LOAD. They have their own cache, so that a flood of generated EVALs does not evict them. */
   readonly loaded = new LruCache<string>(TEXT_BYTES_MAX, (text) => text.length);
-  readonly evaluated = new LruCache<string>(TEXT_BYTES_MAX, (text) => text.length);
+  readonly evaluated: LruCache<string>;
   readonly libraries = new LruCache<string>(TEXT_BYTES_MAX, (text) => text.length);
   flushes = 0;
 
   /** @param base if given, this is a draft: it holds a transaction's changes to those texts */
-  constructor(private readonly base?: Texts) {}
+  constructor(private readonly base?: Texts, budgeted?: Budgeted) {
+    this.evaluated = new LruCache(scaled(TEXT_BYTES_MAX, budgeted), (text) => text.length);
+  }
 
   flush(): void {
     this.loaded.clear();

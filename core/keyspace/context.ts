@@ -13,6 +13,8 @@ import type { Following } from "../../proto/gen/kv/v1/ring.ts";
 
 /** The replies of a command, or of a batch, that logs none. */
 export const REPLY_BYTES_MAX = 32 << 20;
+/** The Lua heap of a script that runs on the event loop. */
+export const SCRIPT_BYTES_MAX = 64 << 20;
 
 /**
  * The rows of all slots, as if they were in one place. Here `expiresAtMs` is Unix time by the clock of the key's slot.
@@ -123,6 +125,8 @@ export interface Context {
     readonly pieceBytes?: number | undefined;
     /** Undefined: {@link REPLY_BYTES_MAX}. */
     readonly replyBytesMax?: number;
+    /** Undefined: {@link SCRIPT_BYTES_MAX}. The first script of a process fixes it. */
+    readonly scriptBytesMax?: number;
   };
   /** The ring's, at the start of the run. While it is defined, every `earliestMs` is 0, so nothing expires. */
   readonly following?: Following | undefined;
@@ -133,8 +137,10 @@ export interface Context {
   /**
    * Accounts for work, in fuel: 1 is about a microsecond of CPU time. Call it before anything that is not O(1); rows and pages
    * are accounted for already. Throws an {@link Abort} when the command has used up its budget.
+   *
+   * @param bytes what the caller is about to allocate at once, if that can be far more than the command holds already
    */
-  spend(fuel: number): void;
+  spend(fuel: number, bytes?: number): void;
   /** The fuel that the run has spent so far. */
   spent(): number;
   /** Sends the message when the command commits. Returns the number of subscribers. Shard channels are a namespace of their own. */

@@ -57,6 +57,11 @@ export class Engine {
     });
   }
 
+  /** See {@link Machine.touchedBytes}. */
+  get touchedBytes(): number {
+    return this.#lua.machine.touchedBytes;
+  }
+
   /**
    * Calls `body` on a copy of the image. Nothing of the run remains. Throws what the host or a host function throws, or a
    * `LuaLimitError`.

@@ -108,6 +108,8 @@ export class Machine {
   #fuelOwed = 0;
   /** What remains of the slice. */
   #sliceFuel = 0;
+  /** The largest heap of any finished run. */
+  #largestHeapBytes = 0;
 
   constructor(module: WebAssembly.Module, readonly limits: MachineLimits = SHARED_LIMITS) {
     this.#module = module;
@@ -153,15 +155,27 @@ export class Machine {
       throw new LuaLimitError(`the script crashed the Lua engine (${error.message})`);
     } finally {
       this.#spend = undefined;
+      this.#largestHeapBytes = this.touchedBytes;
       // Even a bug in Lua's C code must not show the next script what this one had on the heap.
       this.words.fill(0, this.#heapStart / 4, this.words[this.#heapEndWord]! / 4);
     }
   }
 
+  /** The part of the heap that any run has used, and that therefore takes real memory. */
+  get touchedBytes(): number {
+    return Math.max(this.#largestHeapBytes, this.#heapBytes);
+  }
+
+  get #heapBytes(): number {
+    return this.words[this.#heapEndWord]! - this.#heapStart;
+  }
+
   /** Ends a run that needs more memory than it may have. */
   outOfMemory(): never {
     throw new LuaLimitError(
-      `the script needs more than the limit of ${this.limits.heapBytesMax / 2 ** 20} MiB of memory`,
+      `the script needs more than the limit of ${
+        Math.floor(this.limits.heapBytesMax / 2 ** 20)
+      } MiB of memory`,
     );
   }
 
@@ -178,6 +192,8 @@ export class Machine {
   charge(fuel: number): void {
     this.#fuelOwed += fuel;
     if (this.#fuelOwed < FUEL_PER_REFILL) return;
+    // The module's smallest memory has 16 MiB, so its size cannot enforce a lower limit.
+    if (this.#heapBytes > this.limits.heapBytesMax) this.outOfMemory();
     const whole = Math.floor(this.#fuelOwed);
     this.#fuelOwed -= whole;
     known(this.#spend, "the budget of the run")(whole);
@@ -238,7 +254,7 @@ export class Machine {
     // The memory gets its final size at once: pages cost nothing until they are touched.
     const { memory } = this.c;
     const end = this.c.emscripten_stack_get_base() + this.limits.heapBytesMax;
-    memory.grow(Math.ceil((end - memory.buffer.byteLength) / PAGE_BYTES));
+    memory.grow(Math.max(0, Math.ceil((end - memory.buffer.byteLength) / PAGE_BYTES)));
     this.bytes = Buffer.from(memory.buffer);
     this.words = new Int32Array(memory.buffer);
     this.doubles = new Float64Array(memory.buffer);

@@ -43,6 +43,7 @@ import { Health } from "../rpc/health.ts";
 import { admin, kv } from "../rpc/messages.ts";
 import { cluster } from "../rpc/server_messages.ts";
 import { Engine } from "../storage/engine.ts";
+import { buffersUnder } from "../storage/memory_budget.ts";
 import { Transactions } from "../txn/transactions.ts";
 import type { DrainReply, DrainRequest } from "../../proto/gen/kv/v1/admin.ts";
 import type {
@@ -53,9 +54,6 @@ import type {
 } from "../../proto/gen/kv/v1/cluster.ts";
 import type { StatusReply } from "../../proto/gen/kv/v1/kv.ts";
 import { Reaper } from "./reaper.ts";
-
-/** The default memory budget. The rest is for large commands, clients' buffers and garbage. */
-const MEMORY_SHARE = 0.75;
 interface DataNodeOptions extends ServerOptions {
   /** The data directory. */
   readonly directory: string;
@@ -210,9 +208,12 @@ export class DataNode {
     this.#checkGoesOn();
     const { world, config, directory, address, coordinator, role } = this.options;
     const settings = clusterSettingsOf(config);
-    const memoryBytesMax = config.memoryBytesMax ||
-      Math.floor(MEMORY_SHARE * (world.threads?.memoryBytes() ?? 0));
-    const limits = { ...config, memoryBytesMax, ...this.options.sharesProcess && { syncNowBytesMax: 0 } };
+    const limits = {
+      ...config,
+      ...buffersUnder(world.memoryGuard, config.cacheBytesMax),
+      memoryBytesMax: config.memoryBytesMax || (world.memoryGuard?.budgetBytes ?? 0),
+      ...this.options.sharesProcess && { syncNowBytesMax: 0 },
+    };
     const engine = await Engine.open({ ...world, directory, clusterId: undefined, settings, limits });
     const self = { id: engine.nodeId, incarnation: engine.incarnation };
     const knowsMaster = (address: Address) => this.#membership?.knowsMaster(address) ?? false;

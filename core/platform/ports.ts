@@ -13,13 +13,13 @@ export interface World {
   readonly log: Log;
   /** A simulation has none. */
   readonly threads?: Threads | undefined;
+  /** One for the whole process. Without it, as in a simulation, memory has no bound. */
+  readonly memoryGuard?: MemoryGuard | undefined;
   /** The cluster is this process, and has never had another node. So there is no failure to detect, and no lease. */
   readonly isAlone?: boolean | undefined;
 }
 
 export interface Threads {
-  /** The memory that the process may use. */
-  memoryBytes(): number;
   /** Runs the module at this URL. A thread that has died must be closed too. */
   start<In, Out>(
     entry: Promise<string>,
@@ -31,7 +31,24 @@ export interface Threads {
 export interface Thread<In> {
   /** The message is copied. */
   post(message: In): void;
-  close(): void;
+  /** Resolves when the thread has ended, and its memory is free. */
+  close(): Promise<void>;
+}
+
+/** Keeps a process within its memory budget: see core/platform/memory/README.md. */
+export interface MemoryGuard {
+  readonly budgetBytes: number;
+  /** Counts a node's index, which has limits of its own. */
+  addIndex(bytes: () => number): Cancel;
+  /** Whether so many more bytes fit into the budget now. It collects garbage if that may help, and logs a shortage. */
+  hasRoom(bytes: number): boolean;
+  /** Collects garbage that is about to exceed the budget. Work that leaves much garbage in one turn must call it. */
+  tidy(): void;
+  /** Reserves memory for a thread: `wantedBytes` if they are free, and at least `neededBytes`. Returns how much, or 0. */
+  reserve(neededBytes: number, wantedBytes: number): number;
+  /** Reserves memory whether it is free or not. */
+  overdraw(bytes: number): void;
+  release(bytes: number): void;
 }
 
 /** Stops a timer, a watch or a lock. A second call does nothing. */

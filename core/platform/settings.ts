@@ -237,10 +237,17 @@ export const SETTINGS = {
   }, { default: 64 * MIB, min: 64 * KIB, max: 64 * GIB, unit: "bytes" }),
   memoryBytesMax: integer({
     ...storage,
-    about: "A node's memory budget, for its index and buffers. At it, writes that add data are refused. " +
-      "0: 75 % of the memory of its container or machine.",
+    commands: ["redis", ...NODES],
+    about:
+      "The memory budget of the process. When the index of keys fills it, writes that add data are refused. " +
+      "A command for which it has no room waits, or is refused. 0: 75 % of the memory of the container or machine.",
   }, { default: 0, min: 0, max: 16_384 * GIB, unit: "bytes" }),
-  cacheBytesMax: integer({ ...storage, about: "Memory for the read cache of the data files." }, {
+  cacheBytesMax: integer({
+    ...storage,
+    about:
+      "Memory for the read cache of the data files. Unless it is raised, it shrinks with a memory budget " +
+      "below 1.5 GiB.",
+  }, {
     default: 32 * MIB,
     min: 0,
     max: 1024 * GIB,

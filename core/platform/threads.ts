@@ -1,7 +1,7 @@
 /** Real threads. Node's module is loaded at the first use, which keeps it out of a server's start. */
 
 import type { MessagePort } from "node:worker_threads";
-import { containerBytes } from "./memory/container.ts";
+import { type Heap, systemHeap } from "./memory/heap.ts";
 import type { Threads } from "./ports.ts";
 
 interface Shared {
@@ -17,6 +17,8 @@ export interface Parent<In, Out> {
   receive(): In | undefined;
   /** Deno cannot terminate a busy thread, so long work must poll this. */
   hasMessage(): boolean;
+  /** The thread's own heap. */
+  heap(youngBytesMax: number): Heap;
 }
 
 const nodeThreads = () => globalThis.process.getBuiltinModule("node:worker_threads");
@@ -27,7 +29,6 @@ const unseal = <T>(sealed: Map<number, T>) => sealed.get(0)!;
 
 /** The threads of the machine. */
 export const systemThreads: Threads = {
-  memoryBytes: containerBytes,
   start(entry, heapBytesMax, listener) {
     const { MessageChannel, Worker } = nodeThreads();
     const { port1, port2: inbox } = new MessageChannel(), sent = new Int32Array(new SharedArrayBuffer(4));
@@ -49,10 +50,11 @@ export const systemThreads: Threads = {
       Atomics.add(sent, 0, 1);
       Atomics.notify(sent, 0);
     };
-    const close = () => {
+    const close = async () => {
       isClosed = true;
       post(undefined);
-      void started.then((worker) => worker?.terminate()).then(() => port1.close());
+      await (await started)?.terminate();
+      port1.close();
     };
     return { post, close };
   },
@@ -73,5 +75,5 @@ export function parentOfThread<In, Out>(): Parent<In, Out> | undefined {
     hasEnded = message === undefined;
     return message;
   };
-  return { post: (message) => parentPort.postMessage(seal(message)), receive, hasMessage };
+  return { post: (message) => parentPort.postMessage(seal(message)), receive, hasMessage, heap: systemHeap };
 }

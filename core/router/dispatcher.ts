@@ -31,6 +31,10 @@ const CONTENDED_MS = 500;
 const SWEEP_PERIOD_MS = 100;
 const NO_CLIENT_ID = new Uint8Array(0);
 
+/** Why a unit was not done. Its client learns that if it times out. */
+const KEY_IN_USE = "a key is in use by older commands, or is at a slot that does not reply";
+const CROWDED = "the node is busy with other commands";
+
 /** The batches of one turn. */
 class Round {
   readonly batches: Batch[] = [];
@@ -345,13 +349,13 @@ export class Dispatcher implements BatchesListener {
   #notDone(
     lane: LaneQueue,
     unit: PendingUnit,
-    { age, slot, needsScript, needsReply, isLong, isBehindLong }: NotDone,
+    { age, slot, needsScript, needsReply, isLong, isBehindLong, hasMovedUp }: NotDone,
     isHeldBack: boolean,
     nowMs: number,
   ): void {
     unit.age = age;
     unit.isBehindLong ||= isBehindLong === true;
-    if (isBehindLong) lane.progressMs = nowMs;
+    if (isBehindLong || hasMovedUp) lane.progressMs = nowMs;
     const wasCarried = lane.carried.notDone(unit, isHeldBack);
     if (wasCarried && slot === unit.home) unit.slot = slot;
     else if (slot !== undefined) this.routes.redirect(unit, slot);
@@ -369,7 +373,7 @@ export class Dispatcher implements BatchesListener {
     } else if (!isHeldBack && ++unit.failures > 1) {
       unit.notBeforeMs = nowMs + Math.min(2 ** (unit.failures - 2), NOT_DONE_BACKOFF_MS_MAX);
     }
-    lane.requeue(unit, "a key is in use by older commands, or is at a slot that does not reply");
+    lane.requeue(unit, hasMovedUp ? CROWDED : KEY_IN_USE);
   }
 
   #failed({ entries, writes, slot }: Batch, error: KvError, nowMs: number): void {

@@ -90,6 +90,8 @@ export class Engine {
   /** Of the records since a commit last had compaction look for garbage. */
   #appliedBytes = 0;
   readonly #sorter: Sorter;
+  /** Takes the index out of the memory guard's account. */
+  readonly #removeIndex: Cancel | undefined;
   #failure: Error | undefined;
   #closed = false;
 
@@ -104,6 +106,7 @@ export class Engine {
     const { slots, files, entries, writer } = recovered;
     this.#slots = slots;
     this.memory = new MemoryBudget(entries.places, limits, log);
+    this.#removeIndex = options.memoryGuard?.addIndex(() => this.memory.indexBytes);
     this.victims = new Victims(entries, slots, clock);
     this.cold = new ColdRows(entries, slots, options);
     this.onDurable(() => this.victims.tick());
@@ -578,6 +581,7 @@ export class Engine {
     await this.#checkpoints.released;
     this.#groups.close();
     this.recovered.files.close();
+    this.#removeIndex?.();
     this.release();
   }
 

@@ -2,10 +2,12 @@
 
 import { KvError, OUT_OF_MEMORY } from "../platform/errors.ts";
 import { MEMORY_SHARES } from "../platform/limits.ts";
+import { type Budgeted, scaled } from "../platform/memory/sizes.ts";
 import type { Log } from "../platform/ports.ts";
+import { SETTINGS } from "../platform/settings.ts";
 import { size } from "../platform/quantities.ts";
 import type { Places } from "./entries/key_index.ts";
-import type { EngineLimits } from "./options.ts";
+import { DEFAULT_LIMITS, type EngineLimits } from "./options.ts";
 
 /** The runtime, its heap, and the writes in flight, under load. */
 const RUNTIME_BYTES = 224 << 20;
@@ -15,6 +17,18 @@ const FIXED_SHARE_MAX = 0.75;
 const FRAGMENTED_SHARE = 0.1;
 /** Use must fall this far below a threshold before crossing it is logged again. */
 const HYSTERESIS = 0.02;
+
+/** The sizes of the engine's buffers under a budget. A row cache that the user has enlarged keeps its size. */
+export function buffersUnder(budgeted: Budgeted, cacheBytesMax: number): Partial<EngineLimits> {
+  if (budgeted === undefined) return {};
+  const isEnlarged = cacheBytesMax > SETTINGS.cacheBytesMax.default;
+  const defaultBytes = scaled(SETTINGS.cacheBytesMax.default, budgeted);
+  return {
+    cacheBytesMax: isEnlarged ? cacheBytesMax : Math.min(cacheBytesMax, defaultBytes),
+    recentBytesMax: scaled(DEFAULT_LIMITS.recentBytesMax, budgeted),
+    spoolMemoryBytesMax: scaled(DEFAULT_LIMITS.spoolMemoryBytesMax, budgeted),
+  };
+}
 
 /** It counts rather than reading the resident size: the index never returns memory, so deletes would not end a refusal. */
 export class MemoryBudget {
@@ -33,6 +47,11 @@ export class MemoryBudget {
     const { liveBytes, fragmentedBytes } = this.places;
     return this.#fixedBytes + liveBytes +
       Math.max(0, Math.floor(fragmentedBytes - FRAGMENTED_SHARE * this.bytesMax));
+  }
+
+  /** All that the index has allocated. */
+  get indexBytes(): number {
+    return this.places.liveBytes + this.places.fragmentedBytes;
   }
 
   /** To be compared with {@link MEMORY_SHARES}. */

@@ -49,7 +49,7 @@ export const DEFAULT_LIMITS: EngineLimits = {
   memoryBytesMax: 0,
 };
 
-export interface EngineOptions extends Pick<World, "clock" | "random" | "disk" | "log"> {
+export interface EngineOptions extends Pick<World, "clock" | "random" | "disk" | "log" | "memoryGuard"> {
   /** The node's data directory. It is created if it is missing. */
   readonly directory: string;
   /** Undefined if it is not known yet: see `adoptCluster`. */

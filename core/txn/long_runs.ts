@@ -2,11 +2,12 @@
 
 import { groupOf } from "../keyspace/groups.ts";
 import { type RowName, rowName } from "../keyspace/rows.ts";
+import { type Budgeted, scaled } from "../platform/memory/sizes.ts";
 import type { Clock } from "../platform/ports.ts";
 import type { PendingRecords } from "../replication/pending.ts";
 import { isGroup, isPrefix, type Name, partOf, startOf } from "./names.ts";
 
-/** Each may hold a Lua heap and a large reply. Further ones wait to begin. */
+/** Each may hold a Lua heap and a large reply. Further ones wait to begin. A small memory budget allows fewer. */
 const RUNNING_MAX = 4;
 
 /** A run between its slices. */
@@ -38,13 +39,16 @@ export class LongRun {
 
 /** Gives the long runs of a node their slices in rotation, so that together they take no more of a turn than one. */
 export class Turns {
-  /** In the order of their arrival. The first {@link RUNNING_MAX} get slices. */
+  /** In the order of their arrival. The first `#runningMax` get slices. */
   readonly #runs = new Set<LongRun>();
   /** Those that wait for a slice, in the order of their requests. */
   readonly #waiting = new Set<LongRun>();
   #isScheduled = false;
+  readonly #runningMax: number;
 
-  constructor(private readonly clock: Pick<Clock, "after">) {}
+  constructor(private readonly clock: Pick<Clock, "after">, budgeted?: Budgeted) {
+    this.#runningMax = Math.max(1, scaled(RUNNING_MAX, budgeted));
+  }
 
   request(run: LongRun): void {
     run.hasTurn = false;
@@ -64,7 +68,7 @@ export class Turns {
     this.#isScheduled = true;
     this.clock.after(0, () => {
       this.#isScheduled = false;
-      const running = new Set(this.#runs.values().take(RUNNING_MAX));
+      const running = new Set(this.#runs.values().take(this.#runningMax));
       const next = this.#waiting.values().find((run) => running.has(run));
       if (next === undefined) return;
       this.#waiting.delete(next);

@@ -20,6 +20,7 @@ import { messagesRow } from "./messages.ts";
 import { BatchPeeker } from "./peeks/batch_peeker.ts";
 import { ageOf, priorityOf } from "./pins.ts";
 import { isLong, MANY_NAMES, mayBeLarge, RECORD_ROWS_MAX, Run } from "./run.ts";
+import { MemoryWait, type Shortage } from "./run_memory.ts";
 import type { Miss } from "./run_rows.ts";
 import { SlicedRun } from "./sliced_run.ts";
 import { bytesOf, CONTENDED_MS_MAX, isFileFree, notDone, type SlotParts, STUCK_MS } from "./slot.ts";
@@ -71,6 +72,8 @@ export class PendingBatch implements Waiting {
   #sliced: SlicedRun | undefined;
   /** Defined once its one unit has turned out large. Then it has no sliced run, and no pins. */
   #large: LargeRun | undefined;
+  /** Defined once a run of its long unit has found no room in the memory budget. */
+  #memoryWait: MemoryWait | undefined;
   /** When it arrived, or last reported progress. */
   #progressMs: number;
   /** The Unix time of its last run, if that is to be kept. */
@@ -154,10 +157,14 @@ export class PendingBatch implements Waiting {
     if (!isLong(batch) || !batch.units[0]!.hasScript?.() || !isAdmin && name !== batch.caller.name) {
       return false;
     }
+    return this.#refuse(new KvError("refused", "Script killed by user with SCRIPT KILL; nothing was done"));
+  }
+
+  /** Ends the batch of a long unit. */
+  #refuse(error: KvError): true {
     this.#dropSliced();
     this.#large?.close();
     this.#peeker?.close();
-    const error = new KvError("refused", "Script killed by user with SCRIPT KILL; nothing was done");
     this.#reply(Outcome.Replied, [{ result: { $case: "refused", refused: errorToDetail(error) } }]);
     return true;
   }
@@ -217,15 +224,18 @@ export class PendingBatch implements Waiting {
 
   #runSlice(nowMs: number): boolean {
     if (this.#sliced?.isAbandoned) this.#dropSliced();
+    if (this.#memoryWait?.isBlocked) return this.#awaitMemory(this.#memoryWait, nowMs);
     if (this.#sliced === undefined) {
       [this.#misses, this.#missed] = [[], []];
       this.#sliced = new SlicedRun(this.parts, this, () => this.newRun());
       return false;
     }
+    this.#memoryWait?.end();
     const run = this.#sliced.advance();
     this.#activeMs = this.parts.clock.monotonicMs();
     if (run === undefined) return false;
     if (run.isLarge) return this.#enlarge(nowMs);
+    if (run.memory.shortage !== undefined) return this.#foundNoRoom(run.memory.shortage, nowMs);
     if (run.missedClaims.some((claim) => this.parts.access.isBehindLarge(claim, nowMs))) {
       this.#progress(nowMs);
     }
@@ -233,6 +243,24 @@ export class PendingBatch implements Waiting {
     // Otherwise it waits for a file lock, and need not run again.
     if (hasEnded || run.misses.length > 0) this.#dropSliced();
     return hasEnded;
+  }
+
+  #foundNoRoom(shortage: Shortage, nowMs: number): boolean {
+    const wait = this.#memoryWait ??= new MemoryWait(this.parts.memoryGuard);
+    const mayFit = wait.begin(shortage, nowMs);
+    if (!mayFit && mayBeLarge(this.parts, this.batch.units[0]!)) return this.#enlarge(nowMs);
+    return this.#awaitMemory(wait, nowMs);
+  }
+
+  /** Meanwhile it keeps nobody from its keys, and its front end does not time it out. */
+  #awaitMemory(wait: MemoryWait, nowMs: number): boolean {
+    const refusal = wait.refusal(nowMs);
+    if (refusal !== undefined) return this.#refuse(refusal);
+    this.#dropSliced();
+    this.parts.pins.release(this);
+    this.#activeMs = nowMs;
+    this.#progress(nowMs);
+    return false;
   }
 
   get #isKnownLarge(): boolean {

@@ -1,6 +1,6 @@
 /** One run of a batch: executes its units on an overlay, and says what became of each. */
 
-import { Abort, type Context, Refusal, REPLY_BYTES_MAX } from "../keyspace/context.ts";
+import { Abort, type Context, Refusal } from "../keyspace/context.ts";
 import { KEY_MISS } from "../keyspace/lookups.ts";
 import { groupOf } from "../keyspace/groups.ts";
 import { ScriptMissing } from "../keyspace/redis/command.ts";
@@ -23,6 +23,7 @@ import { isLargeClaim, isLargeWork } from "./large/thresholds.ts";
 import { bytesOfMessage } from "./messages.ts";
 import { type Name, partOf, slotOfName } from "./names.ts";
 import { CurrentPeeker, type Moment, SHORT_KEYS_MAX } from "./peeks/peeker.ts";
+import { limitsOf, RunMemory, SMALL_REPLY_BYTES } from "./run_memory.ts";
 import { type Miss, type RunHooks, RunRows } from "./run_rows.ts";
 import type { SlotParts } from "./slot.ts";
 import type { MessagePlace } from "../../proto/gen/kv/v1/redis.ts";
@@ -74,6 +75,7 @@ const MISSED = new Abort("a row is missing");
 const TOO_LARGE = new Abort("the run does not fit into a record");
 const TOO_MANY = new Refusal("too-large", "the command touches too many keys");
 const STEP_TOO_LONG = new Refusal("too-large", "the command cannot pause");
+const NO_ROOM = new Abort("the memory budget has no room");
 const TOO_LONG = new Abort("the command is long");
 
 /** Whether the batch is one long unit, whose runs pause. */
@@ -89,6 +91,7 @@ export function mayBeLarge(parts: SlotParts, unit: RunnableUnit): boolean {
 /** Runs are deterministic: budgets count work, not time. */
 export class Run implements RunHooks {
   readonly rows: RunRows;
+  readonly memory: RunMemory;
   readonly results: CommandResult[] = [];
   /** To be sent when the run's record has committed. */
   readonly messages: ((subscribers: Subscribers, record: Omit<MessagePlace, "index">) => void)[] = [];
@@ -126,6 +129,8 @@ export class Run implements RunHooks {
   /** The fuel that was spent when the current unit, and its current step, began. */
   #unitStart = 0;
   #stepStart = 0;
+  /** A large reply did not fit, so further units would only be run in vain. */
+  #isFull = false;
   #unit: RunnableUnit | undefined;
   /** Of the current unit: its keys as a set, its place in the batch, and how many random numbers this run has used. */
   #declared: ReadonlySet<RowName> | undefined;
@@ -140,6 +145,7 @@ export class Run implements RunHooks {
   /** What the run had before the current unit. */
   readonly #before = { messages: 0, keyMisses: 0, published: 0, publishedBytes: 0, rows: 0, isEmpty: true };
   readonly #context: Context & { nowMs: number };
+  readonly limits: ReturnType<typeof limitsOf>;
 
   /**
    * @param ages those of the units
@@ -160,6 +166,8 @@ export class Run implements RunHooks {
     this.reserves = batch.kind === "reserve";
     this.beganMs = isLong(batch) ? parts.clock.monotonicMs() : undefined;
     this.rows = new RunRows(parts, access, this);
+    this.limits = limitsOf(parts);
+    this.memory = new RunMemory(parts.memoryGuard, this.limits.replyBytesMax);
     this.#context = this.#newContext(nowMs);
     parts.engine.victims.tick();
   }
@@ -179,7 +187,7 @@ export class Run implements RunHooks {
 
   /** Whether a further unit would run. */
   get hasFuel(): boolean {
-    return this.#fuel <= BATCH_FUEL;
+    return this.#fuel <= BATCH_FUEL && !this.#isFull;
   }
 
   get age(): number | undefined {
@@ -188,10 +196,6 @@ export class Run implements RunHooks {
 
   get caller(): Batch["caller"] {
     return this.batch.caller;
-  }
-
-  get limits(): Context["limits"] {
-    return this.#context.limits;
   }
 
   get notify(): Context["notify"] {
@@ -218,8 +222,8 @@ export class Run implements RunHooks {
   proceed(): void {
     for (let i = this.results.length; i < this.batch.units.length; i++) {
       const unit = this.batch.units[i]!;
-      const mustWait = this.#heldBack?.has(unit.connection) || !this.hasFuel;
-      this.#addResult(unit, mustWait ? {} : finished(this.#attempt(unit, i)));
+      if (this.#heldBack?.has(unit.connection)) this.#addResult(unit, {});
+      else this.#addResult(unit, this.hasFuel ? finished(this.#attempt(unit, i)) : this.#crowdedOut());
     }
   }
 
@@ -244,7 +248,8 @@ export class Run implements RunHooks {
     this.renew(wallMs);
     try {
       const result = this.#begin(unit, 0);
-      if (isSteps(result)) finished(this.#inSlices(result));
+      const reply = isSteps(result) ? finished(this.#inSlices(result)) : result;
+      if (!this.memory.admitsReply(reply.length, 0)) return false;
     } catch {
       // In a batch it will get its refusal, or what it lacks.
       return false;
@@ -300,7 +305,7 @@ export class Run implements RunHooks {
       if (isSteps(result)) finished(this.#inSlices(result));
     } catch (error) {
       // It may have left a collection half written, which no further trial must see.
-      if (error instanceof Refusal || error === TOO_LARGE || error === TOO_LONG) {
+      if (error instanceof Refusal || error === TOO_LARGE || error === TOO_LONG || error === NO_ROOM) {
         return void this.#waiting?.clear();
       }
       if (error instanceof Redirect || error instanceof ScriptMissing) return undefined;
@@ -320,8 +325,9 @@ export class Run implements RunHooks {
     for (const claim of claims) if (claim.peek === undefined) this.missedClaims.push(claim);
   }
 
-  spend(fuel: number): void {
+  spend(fuel: number, bytes = 0): void {
     this.#fuel += fuel;
+    if (!this.memory.admitsWork(this.#fuel - this.#unitStart, bytes)) throw NO_ROOM;
     const stepFuel = this.#fuel - this.#stepStart;
     if (stepFuel > MOVABLE_STEP_FUEL_MAX && mayBeLarge(this.parts, this.#unit!)) throw STEP_TOO_LONG;
     const isOverall = this.#fuel - this.#unitStart > UNIT_FUEL_MAX;
@@ -383,6 +389,7 @@ export class Run implements RunHooks {
     this.#index = index;
     this.#draws = 0;
     this.#unitStart = this.#stepStart = this.#fuel;
+    this.memory.next(unit);
     return unit.run(this.#context, this.caller);
   }
 
@@ -422,11 +429,13 @@ export class Run implements RunHooks {
     }
     if (outcome instanceof Uint8Array && rows.misses.length === 0 && overflow === undefined) {
       if (this.#lacksMemory()) return this.#rollBack(), refused("disk-full", MEMORY_FULL);
+      if (!this.memory.admitsReply(outcome.length, this.#replyBytes)) return this.#withoutRoom();
       this.#replyBytes += outcome.length + 8;
       for (const claim of rows.claims.all) (claim.peek === undefined ? this.claims : this.peeked).push(claim);
       if (this.#unit!.onlyInspects?.() !== true) rows.touch();
       return { result: { $case: "done", done: outcome } };
     }
+    if (outcome === NO_ROOM) return this.#withoutRoom();
     this.#rollBack();
     if (outcome instanceof Redirect) return { slot: outcome.slot };
     if (outcome instanceof ScriptMissing) return { needsScript: true, needsReply: outcome.call };
@@ -436,7 +445,20 @@ export class Run implements RunHooks {
     for (const claim of rows.claims.all) if (claim.peek !== undefined) this.peeked.push(claim);
     if (outcome instanceof Refusal) return refused(outcome.code, outcome.message);
     // It may fit into a record of its own.
-    return overflow !== undefined && before.isEmpty ? refused("too-large", overflow) : {};
+    this.#isFull ||= this.#replyBytes > SMALL_REPLY_BYTES;
+    return overflow !== undefined && before.isEmpty ? refused("too-large", overflow) : this.#crowdedOut();
+  }
+
+  /** A unit waits for memory in a batch of its own, where it holds up no other. */
+  #withoutRoom(): Attempted {
+    this.#rollBack();
+    this.#isFull = this.#replyBytes > SMALL_REPLY_BYTES;
+    return this.#isFull ? this.#crowdedOut() : { isLong: true };
+  }
+
+  /** The units before it have filled the batch. If any of them is done, it has moved up, which its front end counts as progress. */
+  #crowdedOut(): Attempted {
+    return this.#replyBytes > 0 ? { hasMovedUp: true } : {};
   }
 
   /** Whether the current unit by itself is too much for an ordinary run. A limit that is final, its worker finds again. */
@@ -574,7 +596,8 @@ export class Run implements RunHooks {
   #overflow(replyBytes: number): string | undefined {
     const { overlay } = this.rows;
     const replies = this.#replyBytes + replyBytes;
-    if (replies > REPLY_BYTES_MAX) return `the reply exceeds the limit of ${REPLY_BYTES_MAX} bytes`;
+    const { replyBytesMax } = this.limits;
+    if (replies > replyBytesMax) return `the reply exceeds the limit of ${replyBytesMax} bytes`;
     if (overlay.size > RECORD_ROWS_MAX) {
       return `the command changes more than ${RECORD_ROWS_MAX} rows (keys and pages)`;
     }
@@ -606,16 +629,14 @@ export class Run implements RunHooks {
   }
 
   #newContext(nowMs: number): Context {
-    const { config, random, subscribers } = this.parts;
+    const { random, subscribers } = this.parts;
     return {
       rows: this.rows,
-      limits: allowsLongValues(this.parts)
-        ? config
-        : { keyBytesMax: config.keyBytesMax, valueBytesMax: config.valueBytesMax },
+      limits: this.limits,
       following: this.following,
       nowMs,
       random: () => (this.drawn[this.#index] ??= [])[this.#draws++] ??= random.number(),
-      spend: (fuel) => this.spend(fuel),
+      spend: (fuel, bytes) => this.spend(fuel, bytes),
       spent: () => this.#fuel,
       publish: (channel, message, isSharded) => {
         checkChannel(this, channel);

@@ -25,7 +25,7 @@ import type { ForeignRow, Mark, SlotMessage } from "../../proto/gen/kv/v1/txn.ts
 export type MessageBody = NonNullable<SlotMessage["body"]>;
 
 /** The same for all slots of a node. */
-export interface NodeParts extends Pick<World, "clock" | "random" | "log"> {
+export interface NodeParts extends Pick<World, "clock" | "random" | "log" | "memoryGuard"> {
   readonly engine: Engine;
   readonly ownership: Pick<Ownership, "ring" | "clocks" | "owners">;
   readonly config: Pick<

@@ -4,6 +4,7 @@ import type { OpenBatch } from "../keyspace/redis/direct_path.ts";
 import { Space } from "../keyspace/rows.ts";
 import { assert } from "../platform/assert.ts";
 import { KvError } from "../platform/errors.ts";
+import { scaled } from "../platform/memory/sizes.ts";
 import type { Caller, Cancel, Services, World } from "../platform/ports.ts";
 import type { Ownership } from "../replication/ownership.ts";
 import type { SlotOwner } from "../replication/slot_owner.ts";
@@ -46,7 +47,7 @@ const NO_SUBSCRIBERS: Subscribers = {
 interface TransactionsParts
   extends
     Pick<NodeParts, "engine" | "config" | "commitThrough" | "workers">,
-    Pick<World, "clock" | "random" | "log" | "transport"> {
+    Pick<World, "clock" | "random" | "log" | "transport" | "memoryGuard"> {
   readonly self: NodeRef;
   readonly ownership: Ownership;
 }
@@ -77,7 +78,7 @@ export class Transactions {
       ages,
       pace,
       readers: new Readers({ ...parts, pace, send: (message) => this.#peers.send(message) }),
-      turns: new Turns(parts.clock),
+      turns: new Turns(parts.clock, parts.memoryGuard),
       subscribers: () => this.subscribers,
       nextExchange: () => ++this.#exchanges,
       isHome: (owner, key) => this.of(owner)?.admits(key, false, Infinity) === true,
@@ -264,7 +265,9 @@ export class Transactions {
     for (const slot of this.#active) if (!slot.tick(clock.monotonicMs())) this.#active.delete(slot);
     if (++this.#ticks % TICKS_PER_MEASURE === 0) {
       const bytes = this.#active.values().reduce((sum, { cachedBytes }) => sum + cachedBytes, 0);
-      if (bytes > CACHE_BYTES_MAX) { for (const slot of this.#active) slot.shedCache(); }
+      if (bytes > scaled(CACHE_BYTES_MAX, this.parts.memoryGuard)) {
+        for (const slot of this.#active) slot.shedCache();
+      }
     }
     if (this.#active.size > 0) this.#cancelTick ??= clock.after(TICK_MS, () => this.#tick());
   }

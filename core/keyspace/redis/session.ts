@@ -201,6 +201,7 @@ function* completeCalls(
     const encoded = encodePlain(sent, protocol) ??
       (yield* encodeInSteps(sent, protocol, session, replyBytes));
     replies.push(encoded);
+    session.spend(encoded.length >> 11);
     checkReplyBytes(session, replyBytes += encoded.length);
   }
   return completionOf(session, replies, blocked);

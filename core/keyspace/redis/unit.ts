@@ -7,7 +7,7 @@ import { type Args, keysOf } from "./command.ts";
 import { OK_BYTES } from "./reply.ts";
 import { commandNamed } from "./table.ts";
 import { Completion, type KeyPosition } from "../../../proto/gen/kv/v1/redis.ts";
-import { Reader } from "../../../proto/wire.ts";
+import { fieldBytes, Reader, Writer } from "../../../proto/wire.ts";
 
 /** The largest unit that fits into one message, with its scripts: 3 MiB of arguments and their framing. */
 export const REQUEST_BYTES_MAX = (3 << 20) + (512 << 10);
@@ -24,6 +24,7 @@ export const TURN_COMMANDS = 20_000;
 
 /** Of `Completion.replies`, which is encoded first. */
 const REPLIES_TAG = 10;
+const LONG_REPLY_BYTES = 64 << 10;
 const NO_BYTES = new Uint8Array(0);
 /** Shared, and never changed. */
 const BARE_OK: Completion = { replies: [OK_BYTES], aborted: false, blocked: undefined };
@@ -42,7 +43,26 @@ export function wordsOf(calls: readonly Args[], watched: readonly KeyPosition[])
 export function encodeCompletion(completion: Completion, multi: boolean): Uint8Array {
   const { replies, hits, misses, script, footprint } = completion;
   const isBare = !multi && replies[0] === OK_BYTES && (hits ?? misses ?? script ?? footprint) === undefined;
-  return isBare ? NO_BYTES : Completion.encode(completion).finish();
+  if (isBare) return NO_BYTES;
+  const hasLongReplies = replies.length > 1 && replies.some(({ length }) => length > LONG_REPLY_BYTES);
+  return hasLongReplies ? encodeExactly(completion) : Completion.encode(completion).finish();
+}
+
+/** A `Writer` doubles its buffer as it goes, and so would need up to three times the size of the replies. */
+function encodeExactly(completion: Completion): Uint8Array {
+  const rest = Completion.encode({ ...completion, replies: [] }).finish();
+  const whole = new Uint8Array(
+    completion.replies.reduce((sum, { length }) => sum + fieldBytes(length), rest.length),
+  );
+  let at = 0;
+  for (const reply of completion.replies) {
+    const head = new Writer().uint32(REPLIES_TAG).uint32(reply.length).finish();
+    whole.set(head, at);
+    whole.set(reply, at + head.length);
+    at += head.length + reply.length;
+  }
+  whole.set(rest, at);
+  return whole;
 }
 
 /** The inverse of {@link encodeCompletion}. */

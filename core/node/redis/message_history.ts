@@ -3,6 +3,7 @@
 import { Space } from "../../keyspace/rows.ts";
 import { copyOf, readBinary } from "../../platform/bytes.ts";
 import { LruCache } from "../../platform/lru_cache.ts";
+import { type Budgeted, scaled } from "../../platform/memory/sizes.ts";
 import type { Ownership } from "../../replication/ownership.ts";
 import type { Engine } from "../../storage/engine.ts";
 import type { Message } from "../../txn/batch.ts";
@@ -24,12 +25,14 @@ export interface Missed {
 /** In memory only, but for each slot's last record with messages, which is a row. */
 export class MessageHistory {
   /** By slot and LSN. */
-  readonly #rows = new LruCache<Uint8Array>(BYTES_MAX, ({ length }) => length);
+  readonly #rows: LruCache<Uint8Array>;
 
   constructor(
     private readonly engine: Pick<Engine, "onReplyRow" | "readRow">,
     private readonly ownership: Pick<Ownership, "owners" | "ownerAt">,
+    budgeted?: Budgeted,
   ) {
+    this.#rows = new LruCache(scaled(BYTES_MAX, budgeted), ({ length }) => length);
     engine.onReplyRow((slot, key, lsn, value) => {
       if (key === MESSAGES_KEY) this.#rows.set(`${slot} ${lsn}`, copyOf(value));
     });

@@ -168,7 +168,7 @@ export class RouterConnection extends DirectPath implements Incoming<RedisReques
   #advance(): void {
     const { clock } = this.parts;
     const startMs = clock.monotonicMs() - this.#busyMs;
-    while (this.#queue.length > 0 && this.#mayStart) {
+    while (this.#queue.length > 0 && this.#mayStart && !this.#unsent.isBacklogged) {
       const { requests, cameAtMs } = this.#queue[0]!;
       const request = requests[this.#next++]!;
       if (this.#next === requests.length) [this.#next, this.#queue] = [0, this.#queue.slice(1)];

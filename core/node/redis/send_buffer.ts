@@ -41,6 +41,11 @@ export class SendBuffer {
     private readonly resumed: () => void,
   ) {}
 
+  /** Further batches should wait, or their results would soon be dropped. */
+  get isBacklogged(): boolean {
+    return this.#partBytes >= PART_BYTES_MAX / 2;
+  }
+
   /** Results and messages are then dropped. The front end asks again, or reports a gap. */
   isFullFor(contentBytes: number): boolean {
     return contentBytes > PART_BYTES

@@ -1,7 +1,7 @@
 /** The node's end of the service `Redis`: what the streams of all front ends share, and what committed records cause. */
 
 import { DATABASES, type Effect } from "../../keyspace/rows.ts";
-import type { Clock, Services } from "../../platform/ports.ts";
+import type { Clock, Services, World } from "../../platform/ports.ts";
 import type { Ownership } from "../../replication/ownership.ts";
 import { redis } from "../../rpc/server_messages.ts";
 import type { Engine } from "../../storage/engine.ts";
@@ -18,7 +18,7 @@ import { RouterConnection } from "./router_connection.ts";
 import type { TrackedKeys } from "./tracked_keys.ts";
 import { Surveys } from "./surveys.ts";
 
-interface ServiceParts {
+interface ServiceParts extends Pick<World, "memoryGuard"> {
   readonly nodeId: string;
   readonly msn: number;
   readonly clock: Clock;
@@ -37,7 +37,7 @@ export class RedisService {
 
   constructor(private readonly parts: ServiceParts) {
     this.#waits = new KeyWaits(parts.engine, parts.ownership);
-    this.#history = new MessageHistory(parts.engine, parts.ownership);
+    this.#history = new MessageHistory(parts.engine, parts.ownership, parts.memoryGuard);
     parts.ownership.onEnd((slot) => this.#tracking.forEach((tracked) => tracked.ended(slot)));
     parts.transactions.subscribers = this.#channels;
   }

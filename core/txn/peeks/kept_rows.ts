@@ -1,6 +1,7 @@
 /** Pages and large values that earlier peeks have fetched. They serve again while their key has the same version. */
 
 import type { RowName } from "../../keyspace/rows.ts";
+import { type Budgeted, scaled } from "../../platform/memory/sizes.ts";
 import type { AppendedRow } from "../../replication/appender.ts";
 
 /** For the whole node. Each key counts {@link KEY_BYTES} beside its rows. */
@@ -20,6 +21,11 @@ export interface Kept {
 export class KeptRows {
   readonly #byKey = new Map<RowName, Kept>();
   #bytes = 0;
+  readonly #bytesMax: number;
+
+  constructor(budgeted: Budgeted) {
+    this.#bytesMax = scaled(BYTES_MAX, budgeted);
+  }
 
   find(key: RowName, epoch: number, changedLsn: number): Kept | undefined {
     const kept = this.#byKey.get(key);
@@ -30,7 +36,7 @@ export class KeptRows {
     this.drop(key);
     this.#byKey.set(key, kept);
     this.#bytes += kept.bytes + KEY_BYTES;
-    while (this.#bytes > BYTES_MAX) this.drop(this.#byKey.keys().next().value!);
+    while (this.#bytes > this.#bytesMax) this.drop(this.#byKey.keys().next().value!);
   }
 
   drop(key: RowName): void {

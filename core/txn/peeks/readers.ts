@@ -1,7 +1,7 @@
 /** What the batches of a node share when they peek: their requests in flight, and what they have learned. */
 
 import type { RowName } from "../../keyspace/rows.ts";
-import type { Cancel, Clock } from "../../platform/ports.ts";
+import type { Cancel, Clock, World } from "../../platform/ports.ts";
 import type { Ownership } from "../../replication/ownership.ts";
 import type { Pace } from "../pace.ts";
 import { KeptRows } from "./kept_rows.ts";
@@ -29,7 +29,7 @@ interface Request {
   waitedMs: number;
 }
 
-interface ReadersParts {
+interface ReadersParts extends Pick<World, "memoryGuard"> {
   readonly clock: Clock;
   readonly pace: Pace;
   readonly ownership: Pick<Ownership, "ring">;
@@ -40,7 +40,7 @@ interface ReadersParts {
 export class Readers {
   /** What all batches keep of fetched rows. */
   fetchedBytes = 0;
-  readonly kept = new KeptRows();
+  readonly kept: KeptRows;
   /** Takes the replies to fetches, by the number of the attempt. */
   readonly fetchers = new Map<number, (message: SlotMessage, reply: FetchReply) => void>();
   readonly #requests = new Map<number, Request>();
@@ -51,7 +51,9 @@ export class Readers {
   #lastNumber = 0;
   #cancelSweep: Cancel | undefined;
 
-  constructor(private readonly parts: ReadersParts) {}
+  constructor(private readonly parts: ReadersParts) {
+    this.kept = new KeptRows(parts.memoryGuard);
+  }
 
   newId({ epoch }: Asker): Mark {
     return { epoch, number: ++this.#lastNumber };

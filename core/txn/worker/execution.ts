@@ -9,10 +9,11 @@ import { isCleanupSpace, isKeySpace, Space } from "../../keyspace/rows.ts";
 import { finished } from "../../keyspace/steps.ts";
 import { messageOf, OUT_OF_MEMORY } from "../../platform/errors.ts";
 import { type Caller, MEMBER } from "../../platform/ports.ts";
-import type { Message } from "../batch.ts";
+import type { Message, RunnableUnit } from "../batch.ts";
 import { checkChannel } from "../key_checks.ts";
 import { bytesOfMessage } from "../messages.ts";
 import { bytesOf, toForeignRow } from "../slot.ts";
+import type { Allowance } from "./allowance.ts";
 import type { KeyEvent, Output } from "./port.ts";
 import type { Ask, Conclusion, Parse, Task } from "./protocol.ts";
 import { LargeRows, type SlotEffects } from "./rows.ts";
@@ -21,6 +22,8 @@ import { Outbox } from "../../../proto/gen/kv/v1/txn.ts";
 
 const REPLY_BYTES_MAX = 1 << 30;
 const CHECK_FUEL = 1000;
+/** The node holds a reply, the front end receives it, and joins the replies of a MULTI. */
+const COPIES_OF_REPLY = 3;
 /** A round trip counts as work, so that an endless loop of them ends too. */
 const REQUEST_FUEL = 20;
 /** Garbage comes last: the collector takes no lock, and would follow a stale inner page to live ones. */
@@ -59,15 +62,18 @@ export class Execution {
     private readonly task: Task,
     private readonly ask: Ask,
     private readonly isDropped: () => boolean,
+    private readonly allowance?: Allowance,
   ) {
     this.caller = task.user === undefined ? MEMBER : new UserRights(task.user, true);
     this.isReadOnly = task.isReadOnly;
   }
 
-  readonly spend = (fuel: number): void => {
+  readonly spend = (fuel: number, bytes = 0): void => {
+    if (bytes > 0) this.allowance?.check(bytes);
     if ((this.#fuel += fuel) - this.#checkedFuel < CHECK_FUEL) return;
     this.#checkedFuel = this.#fuel;
     if (this.isDropped()) throw new Interrupted();
+    this.allowance?.check();
     const { fuelMax } = this.task;
     if (this.#fuel <= fuelMax) return;
     const limit = `the limit of ${fuelMax} units of work (about ${fuelMax / 1000} ms)`;
@@ -87,13 +93,10 @@ export class Execution {
 
   run(parse: Parse): Conclusion | Interrupted {
     try {
-      const unit = parse(this.#request());
-      const ask: Ask = (name, ...args) => (this.spend(REQUEST_FUEL), this.ask(name, ...args));
-      const stored = new StoredRows(this.task, ask, this.caller, unit.keys, this.hold);
-      const rows = new LargeRows(this.task.config, stored, this);
-      this.#reply = finished(unit.run(this.#contextOf(rows), this.caller));
-      this.#written = rows.written;
+      this.#execute(parse(this.#request()));
       this.hold(this.#reply.length);
+      const messageBytes = this.#messages.reduce((sum, each) => sum + ROW_OVERHEAD_BYTES + sizeOf(each), 0);
+      this.allowance?.checkResult(COPIES_OF_REPLY * this.#reply.length + messageBytes);
     } catch (error) {
       if (error instanceof Interrupted) return error;
       if (error instanceof ScriptMissing) return { kind: "needs-script", call: error.call };
@@ -106,6 +109,19 @@ export class Execution {
     );
     const messageCount = this.#messages.filter((each) => "channel" in each || each.kind !== KEY_MISS).length;
     return { kind: "done", slots, replyBytes: this.#reply.length, messageCount };
+  }
+
+  /** The rows that it has read are garbage afterwards. */
+  #execute(unit: RunnableUnit): void {
+    const ask: Ask = (name, ...args) => {
+      this.spend(REQUEST_FUEL);
+      this.allowance?.check();
+      return this.ask(name, ...args);
+    };
+    const stored = new StoredRows(this.task, ask, this.caller, unit.keys, this.hold);
+    const rows = new LargeRows(this.task.config, stored, this);
+    this.#reply = finished(unit.run(this.#contextOf(rows), this.caller));
+    this.#written = rows.written;
   }
 
   /** The result of a run that is done. */
@@ -143,6 +159,7 @@ export class Execution {
     this.hold(this.task.requestBytes);
     const request = new Uint8Array(this.task.requestBytes);
     for (let at = 0; at < request.length;) {
+      this.allowance?.check();
       const piece = this.ask("upload");
       request.set(piece, at);
       at += piece.length;

@@ -1,8 +1,10 @@
 /** The two places where a large unit runs: a thread, and the event loop of a world that has no threads. */
 
-import { loadForLargeUnits } from "../../keyspace/redis/scripting/runtime.ts";
+import { loadForLargeUnits, scriptMemoryBytes } from "../../keyspace/redis/scripting/runtime.ts";
+import { youngBytesMax } from "../../platform/memory/sizes.ts";
 import type { Clock, Thread } from "../../platform/ports.ts";
 import type { Parent } from "../../platform/threads.ts";
+import { Allowance } from "./allowance.ts";
 import { Execution, Interrupted } from "./execution.ts";
 import type { Output } from "./port.ts";
 import type { Ask, FromRun, Parse, ToRun } from "./protocol.ts";
@@ -10,8 +12,11 @@ import type { Ask, FromRun, Parse, ToRun } from "./protocol.ts";
 /** The life of a thread. A request blocks it until the response is here. */
 export async function serve(parent: Parent<ToRun, FromRun>, parse: Parse): Promise<void> {
   await loadForLargeUnits();
+  const resting = parent.heap(Infinity);
+  resting.collect("all");
+  const restingBytes = resting.usedBytes();
   for (let message; (message = parent.receive()) !== undefined;) {
-    if (message.kind === "run") runInThread(parent, parse, message);
+    if (message.kind === "run") runInThread(parent, parse, message, restingBytes);
   }
 }
 
@@ -20,6 +25,7 @@ function runInThread(
   parent: Parent<ToRun, FromRun>,
   parse: Parse,
   { id, task }: ToRun & { kind: "run" },
+  restingBytes: number,
 ): void {
   const ask: Ask = (name, ...args) => {
     parent.post({ id, kind: "request", name, args });
@@ -27,7 +33,11 @@ function runInThread(
     if (response?.kind !== "response") throw new Interrupted();
     return response.value as never;
   };
-  const execution = new Execution(task, ask, parent.hasMessage), conclusion = execution.run(parse);
+  const heap = parent.heap(youngBytesMax(task.memory));
+  const heldBytes = () => heap.usedBytes() + scriptMemoryBytes() - restingBytes;
+  const allowance = task.memory && new Allowance(heap, heldBytes, task.memory.grantedBytes, ask);
+  const execution = new Execution(task, ask, parent.hasMessage, allowance);
+  const conclusion = execution.run(parse);
   if (conclusion instanceof Interrupted) return;
   parent.post({ id, kind: "concluded", conclusion });
   const outputs = execution.outputs();
@@ -47,7 +57,7 @@ export class InlineThread implements Thread<ToRun> {
   ) {}
 
   post(message: ToRun): void {
-    if (message.kind === "drop") return this.close();
+    if (message.kind === "drop") return void this.close();
     if (message.kind === "run") this.#run = message;
     if (message.kind === "response") this.#responses.push(message.value);
     const run = this.#run!;
@@ -58,9 +68,10 @@ export class InlineThread implements Thread<ToRun> {
     });
   }
 
-  close(): void {
+  close(): Promise<void> {
     this.#run = this.#outputs = undefined;
     this.#responses = [];
+    return Promise.resolve();
   }
 
   #replay(run: ToRun & { kind: "run" }): void {

@@ -9,19 +9,20 @@ import { outOfMemory } from "./execution.ts";
 import { InlineThread } from "./hosts.ts";
 import type { Ending, LargeUnit, Output, RowSource, Worker, Workers } from "./port.ts";
 import type { FromRun, Parse, Requests, Task, ToRun } from "./protocol.ts";
+import { hasRoomForThread, Reservation } from "./reservation.ts";
 
 const WORKERS = 2;
 const IDLE_MS = 10_000;
 /** The work of one unit: in a thread, and where it blocks the event loop. */
 const FUEL_MAX = 120_000_000;
 const INLINE_FUEL_MAX = 2_000_000;
-/** What one unit may hold of its request, rows, messages and reply; at most this share of the process's memory. */
+/** What one unit may hold of its request, rows, messages and reply; at most this share of the memory budget. */
 const MEMORY_BYTES_MAX = 2 ** 31;
-const MEMORY_SHARE = 1 / 4;
+const MEMORY_SHARE = 1 / 3;
 /** The request is copied to the thread in pieces, one per turn. */
 const UPLOAD_BYTES = 4 << 20;
 
-interface PoolParts extends Pick<World, "clock" | "random" | "log" | "threads"> {
+interface PoolParts extends Pick<World, "clock" | "random" | "log" | "threads" | "memoryGuard"> {
   readonly parse: Parse;
   /** The URL of the module that calls `serve` in a thread. */
   readonly entry: () => Promise<string>;
@@ -30,11 +31,14 @@ interface PoolParts extends Pick<World, "clock" | "random" | "log" | "threads"> 
 export class WorkerPool implements Workers {
   readonly #all: PooledWorker[];
 
-  constructor(parts: PoolParts) {
+  constructor(private readonly parts: PoolParts) {
     this.#all = Array.from({ length: WORKERS }, () => new PooledWorker(parts));
   }
 
   take(): Worker | undefined {
+    const { memoryGuard } = this.parts;
+    const isAnyTaken = this.#all.some(({ isTaken }) => isTaken);
+    if (isAnyTaken && memoryGuard !== undefined && !hasRoomForThread(memoryGuard)) return undefined;
     return this.#all.find(({ isTaken }) => !isTaken)?.take();
   }
 
@@ -54,6 +58,8 @@ interface Running {
 class PooledWorker {
   isTaken = false;
   #thread: Thread<ToRun> | undefined;
+  /** Defined while there is a thread, if the process has a memory guard. */
+  #reservation: Reservation | undefined;
   #running: Running | undefined;
   /** What has ended the last run, if it is not running. */
   #failure: KvError | undefined;
@@ -72,6 +78,7 @@ class PooledWorker {
         if (!isOpen) return;
         isOpen = this.isTaken = false;
         this.#drop();
+        if (this.#reservation?.isWorthKeeping === false) this.endThread();
         if (this.#thread) this.#cancelIdle = this.parts.clock.after(IDLE_MS, () => this.endThread());
       },
     };
@@ -79,14 +86,16 @@ class PooledWorker {
 
   endThread(): void {
     this.#cancelIdle?.();
-    this.#thread?.close();
+    const reservation = this.#reservation;
+    void this.#thread?.close().then(() => reservation?.release());
     this.#thread = undefined;
+    this.#reservation = undefined;
   }
 
   get #memoryBytesMax(): number {
     return Math.min(
       MEMORY_BYTES_MAX,
-      Math.floor(MEMORY_SHARE * (this.parts.threads?.memoryBytes() ?? Infinity)),
+      Math.floor(MEMORY_SHARE * (this.parts.memoryGuard?.budgetBytes ?? Infinity)),
     );
   }
 
@@ -96,6 +105,8 @@ class PooledWorker {
   ): Promise<Ending> {
     const { clock, random, threads } = this.parts, { msn, keyBytesMax, valueBytesMax, pieceBytes } = config;
     assert(caller.isAdmin || caller instanceof UserRights, "a caller is an admin or a user");
+    this.#drop();
+    this.#thread ??= this.#start();
     const task: Task = {
       ...{ isReadOnly, partRows, partBytes, config: { msn, keyBytesMax, valueBytesMax, pieceBytes } },
       following,
@@ -105,11 +116,11 @@ class PooledWorker {
       seed: random.bytes(16),
       fuelMax: threads === undefined ? INLINE_FUEL_MAX : FUEL_MAX,
       memoryBytesMax: this.#memoryBytesMax,
+      memory: this.#reservation?.grant,
     };
-    this.#drop();
     const id = ++this.#runs, ending = Promise.withResolvers<Ending>();
     this.#running = { id, source, upload: piecesOf(request), ending };
-    (this.#thread ??= this.#start()).post({ kind: "run", id, task });
+    this.#thread.post({ kind: "run", id, task });
     return ending.promise;
   }
 
@@ -122,6 +133,7 @@ class PooledWorker {
   #start(): Thread<ToRun> {
     const { threads, clock, parse, entry, log } = this.parts, memoryBytesMax = this.#memoryBytesMax;
     const message = (message: FromRun) => this.#receive(message);
+    this.#reservation = this.parts.memoryGuard && new Reservation(this.parts.memoryGuard, clock);
     return threads?.start<ToRun, FromRun>(entry(), memoryBytesMax, {
       message,
       died: (error, isOutOfMemory) => {
@@ -136,6 +148,8 @@ class PooledWorker {
   #receive(message: FromRun): void {
     const running = this.#running;
     if (running?.id !== message.id) return;
+    // Each answer and each output leaves up to a few MiB of garbage here.
+    this.parts.memoryGuard?.tidy();
     if (message.kind === "request") return void this.#respond(running, message);
     if (message.kind === "output") return running.output?.resolve(message.output);
     const { conclusion } = message;
@@ -154,6 +168,7 @@ class PooledWorker {
       upload: () => running.upload.next().value,
       subscribers: (channel, isSharded) => source.subscribers.count(channel, isSharded),
       wants: (kind) => source.subscribers.wants(kind),
+      memory: (neededBytes, wantedBytes) => this.#reservation!.grow(neededBytes, wantedBytes),
       query: async (queries) => {
         const sentMs = clock.wallMs(),
           answers = await Promise.all(queries.map((query) => source.query(query)));

@@ -15,6 +15,8 @@ export interface Task extends Omit<LargeUnit, "request" | "caller"> {
   readonly seed: Uint8Array;
   readonly fuelMax: number;
   readonly memoryBytesMax: number;
+  /** Undefined without a memory guard. Otherwise the budget of the process, and what is reserved for the run at first. */
+  readonly memory?: { readonly budgetBytes: number; readonly grantedBytes: number } | undefined;
 }
 
 /** What a run can ask its node. Each call blocks it. */
@@ -25,6 +27,8 @@ export interface Requests {
   query(queries: readonly Query[]): { answers: Uint8Array[]; sentMs: number; atMs: number };
   subscribers(channel: string, isSharded: boolean): number;
   wants(kind: string): boolean;
+  /** Asks for a larger grant of memory, and returns the grant. It is unchanged if the budget has no room. */
+  memory(neededBytes: number, wantedBytes: number): number;
 }
 
 export type Ask = <K extends keyof Requests>(

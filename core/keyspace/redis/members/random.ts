@@ -19,6 +19,9 @@ export interface Values<M> {
   of(member: M): Reply;
 }
 
+/** A rank, and the member and the reply that follow from it. */
+const BYTES_PER_DRAW = 32;
+
 /** `count` different ranks below `size`, or all of them, in random order. */
 export function distinctRanks(session: Session, size: number, count: number): number[] {
   const length = Math.min(size, count);
@@ -35,7 +38,8 @@ export function distinctRanks(session: Session, size: number, count: number): nu
 
 /** A negative count allows repeats, so only the budget bounds it. That is spent before anything is allocated. */
 function drawRanks(session: Session, size: number, count: number): number[] {
-  session.spend(count < 0 ? -count : Math.min(count, size) >> 3);
+  const length = count < 0 ? -count : Math.min(count, size);
+  session.spend(count < 0 ? length : length >> 3, BYTES_PER_DRAW * length);
   if (count >= size) return Array.from({ length: size }, (_, rank) => rank);
   if (count >= 0) return distinctRanks(session, size, count);
   return Array.from({ length: -count }, () => Math.floor(session.random() * size));

@@ -2,12 +2,18 @@
 
 import { Engine } from "../../../lua/engine.ts";
 import { setGlobal } from "../../../lua/libraries/sandbox.ts";
-import { type Image, LuaLimitError, type MachineLimits, THREAD_LIMITS } from "../../../lua/machine.ts";
+import {
+  type Image,
+  LuaLimitError,
+  type MachineLimits,
+  SHARED_LIMITS,
+  THREAD_LIMITS,
+} from "../../../lua/machine.ts";
 import { type Lua, REGISTRY, Type } from "../../../lua/state.ts";
 import type { Ending } from "../../../lua/thread.ts";
 import { LruCache } from "../../../platform/lru_cache.ts";
 import { sha1Hex } from "../../../platform/sha1.ts";
-import { type Context, Refusal } from "../../context.ts";
+import { type Context, Refusal, SCRIPT_BYTES_MAX } from "../../context.ts";
 import type { Steps } from "../../steps.ts";
 import { type Args, ScriptMissing, type Session } from "../command.ts";
 import { CommandError, type Reply } from "../reply.ts";
@@ -16,7 +22,7 @@ import { lineAt, popReply, pushArray, trimLineEnds } from "./convert.ts";
 import { parseLibrary, parseScript } from "./shebang.ts";
 import { TrialReplies } from "./trial_replies.ts";
 
-/** Of compiled scripts, and again of compiled libraries. */
+/** Of compiled scripts, and again of compiled libraries. Each cache takes at most half as much as Lua's heap. */
 export const CACHE_BYTES_MAX = 32 * 1024 * 1024;
 
 /** A script, with its function on the top of the image's stack. */
@@ -52,13 +58,13 @@ let loaded: Runtime | Error | undefined;
 
 /** Loads the engine ahead, and forgets all compiled scripts. A simulation calls it first, so that every run starts alike. */
 export async function resetScripting(): Promise<void> {
-  await load();
+  await loadForEventLoop();
   if (loaded instanceof Runtime) loaded.forget();
 }
 
 /** The process's runtime. If it is not loaded yet, the command runs again when it is. */
 export function runtimeFor(context: Context): Runtime {
-  if (loaded === undefined) return context.retryAfter(load());
+  if (loaded === undefined) return context.retryAfter(loadForEventLoop(context.limits.scriptBytesMax));
   if (loaded instanceof Runtime) return loaded;
   throw new CommandError(`ERR the node cannot load its Lua engine; reinstall kv there: ${loaded.message}`);
 }
@@ -73,10 +79,19 @@ export function loadForLargeUnits(): Promise<void> {
   return load(THREAD_LIMITS);
 }
 
-function load(limits?: MachineLimits): Promise<void> {
+/** The memory that scripts have taken in this thread. V8 does not count it, and Lua never returns it. */
+export function scriptMemoryBytes(): number {
+  return loaded instanceof Runtime ? loaded.engine.touchedBytes : 0;
+}
+
+function loadForEventLoop(heapBytesMax = SCRIPT_BYTES_MAX): Promise<void> {
+  return load({ ...SHARED_LIMITS, heapBytesMax });
+}
+
+function load(limits: MachineLimits): Promise<void> {
   const api = new RedisApi();
   return loading ??= Engine.load((lua) => api.open(lua), limits).then(
-    (engine) => void (loaded = new Runtime(engine, api)),
+    (engine) => void (loaded = new Runtime(engine, api, Math.min(CACHE_BYTES_MAX, limits.heapBytesMax / 2))),
     (error) => void (loaded = new Error(String(error))),
   );
 }
@@ -89,10 +104,13 @@ export function hashOf(context: Context, text: string): string {
 
 export class Runtime {
   /** By SHA-1. */
-  readonly #scripts = new LruCache<Script>(CACHE_BYTES_MAX, bytesOf);
-  readonly #libraries = new LruCache<Library>(CACHE_BYTES_MAX, bytesOf);
+  readonly #scripts: LruCache<Script>;
+  readonly #libraries: LruCache<Library>;
 
-  constructor(private readonly engine: Engine, private readonly api: RedisApi) {}
+  constructor(readonly engine: Engine, private readonly api: RedisApi, cacheBytesMax: number) {
+    this.#scripts = new LruCache<Script>(cacheBytesMax, bytesOf);
+    this.#libraries = new LruCache<Library>(cacheBytesMax, bytesOf);
+  }
 
   forget(): void {
     this.#scripts.clear();

@@ -145,7 +145,7 @@ function* bitop(session: Session, args: Args): Steps<Reply> {
   );
   const length = sources.reduce((longest, source) => Math.max(longest, source.length), 0);
   if (length === 0) return (deleteKey(session, key), 0);
-  session.spend(length >> 8);
+  session.spend(length >> 8, length);
   const value = new Uint8Array(length).fill(name === "and" || name === "not" ? 0xff : 0);
   for (const source of sources) {
     let end = 0;

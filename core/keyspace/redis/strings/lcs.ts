@@ -73,7 +73,7 @@ function lcs(session: Session, args: Args): Reply {
   if (cells > CELLS_MAX) {
     throw new CommandError("ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len");
   }
-  session.spend(Math.ceil(cells / CELLS_PER_FUEL));
+  session.spend(Math.ceil(cells / CELLS_PER_FUEL), cells / 8);
   const matches = findMatches(a, b);
   const total = matches.reduce((sum, { length }) => sum + length, 0);
   if (flags.has("len")) return total;

@@ -89,7 +89,9 @@ export class StringValue {
     if (this.#paged === undefined) {
       return from === 0 && to >= this.length ? this.#flat : this.#flat.subarray(from, to);
     }
-    this.session.spend(Math.max(0, Math.min(to, this.length) - from) >> 7);
+    const length = Math.max(0, Math.min(to, this.length) - from);
+    // The bytes are copied once more, into a reply or a value.
+    this.session.spend(length >> 7, 2 * length);
     return this.#paged.string.read(from, to);
   }
 

@@ -287,6 +287,10 @@ export interface NotDone {
   isBehindLong?:
     | boolean
     | undefined;
+  /** The units before it, of which some are done, have filled its batch. So it has made progress. */
+  hasMovedUp?:
+    | boolean
+    | undefined;
   /** A script has made this call, a JSON array of words. Send the front end's reply, in RedisUnit.relayed. */
   needsReply?: string | undefined;
 }
@@ -2001,6 +2005,7 @@ function createBaseNotDone(): NotDone {
     needsScript: false,
     isLong: undefined,
     isBehindLong: undefined,
+    hasMovedUp: undefined,
     needsReply: undefined,
   };
 }
@@ -2021,6 +2026,9 @@ export const NotDone = {
     }
     if (message.isBehindLong !== undefined) {
       writer.uint32(40).bool(message.isBehindLong);
+    }
+    if (message.hasMovedUp !== undefined) {
+      writer.uint32(48).bool(message.hasMovedUp);
     }
     if (message.needsReply !== undefined) {
       writer.uint32(122).string(message.needsReply);
@@ -2069,6 +2077,13 @@ export const NotDone = {
           }
 
           message.isBehindLong = reader.bool();
+          continue;
+        case 6:
+          if (tag !== 48) {
+            break;
+          }
+
+          message.hasMovedUp = reader.bool();
           continue;
         case 15:
           if (tag !== 122) {

@@ -1,0 +1,119 @@
+/** Keeps a process within its memory budget. See README.md. */
+
+import { assert } from "../assert.ts";
+import type { Cancel, MemoryGuard, World } from "../ports.ts";
+import { size } from "../quantities.ts";
+import type { Heap } from "./heap.ts";
+
+const MIB = 2 ** 20;
+
+/** What no heap shows: compiled code, the stacks of threads, and the runtime's own data. */
+const NATIVE_BYTES = 48 * MIB;
+/** The share of the remaining memory that the heaps may fill. The allocators waste the rest. */
+const USABLE_SHARE = 0.8;
+/** Even beside a full index the process keeps this much, or the share of its budget. So a full node can be emptied. */
+const WORKING_BYTES_MIN = 272 * MIB;
+const WORKING_SHARES = { smallBudget: 0.9, largeBudget: 0.2 } as const;
+/** A full collection is due when the heap has grown by this share of its limit, or after this many times its duration. */
+const COLLECTED_GROWTH_SHARE = 1 / 16;
+const COLLECTION_PAUSES = 20;
+const LOG_PERIOD_MS = 60_000;
+
+/** It measures the main thread's heap, and counts what the threads of workers have reserved. */
+export class HeapGuard implements MemoryGuard {
+  /** For each node of the process, the size of its index. The index is part of the heap. */
+  readonly #indexes = new Set<() => number>();
+  /** 0 <= #reservedBytes */
+  #reservedBytes = 0;
+  /** The heap's size after the last full collection. */
+  #liveBytes = 0;
+  #nextCollectionMs = -Infinity;
+  #loggedMs = -Infinity;
+
+  constructor(
+    readonly budgetBytes: number,
+    private readonly heap: Heap,
+    private readonly world: Pick<World, "clock" | "log">,
+  ) {}
+
+  addIndex(bytes: () => number): Cancel {
+    this.#indexes.add(bytes);
+    return () => void this.#indexes.delete(bytes);
+  }
+
+  hasRoom(bytes: number): boolean {
+    if (this.#freeBytes() >= bytes) return true;
+    if (this.#isWorthCollecting()) this.#collect(bytes);
+    if (this.#freeBytes() >= bytes) return true;
+    this.#logShortage();
+    return false;
+  }
+
+  tidy(): void {
+    const marginBytes = COLLECTED_GROWTH_SHARE * this.#limitBytes;
+    if (this.#freeBytes() < marginBytes && this.#hasGrown) this.#collect(2 * marginBytes);
+  }
+
+  reserve(neededBytes: number, wantedBytes: number): number {
+    if (this.#freeBytes() < wantedBytes) this.#collect(wantedBytes);
+    const bytes = Math.min(wantedBytes, Math.floor(this.#freeBytes()));
+    if (bytes < neededBytes) return 0;
+    this.#reservedBytes += bytes;
+    return bytes;
+  }
+
+  overdraw(bytes: number): void {
+    this.#reservedBytes += bytes;
+  }
+
+  release(bytes: number): void {
+    this.#reservedBytes -= bytes;
+    assert(this.#reservedBytes >= 0, "only what was reserved is released");
+  }
+
+  /** For the heap and the reservations together. */
+  get #limitBytes(): number {
+    let indexBytes = 0;
+    for (const bytes of this.#indexes) indexBytes += bytes();
+    const workingBytes = Math.max(
+      this.budgetBytes - indexBytes,
+      Math.min(WORKING_BYTES_MIN, WORKING_SHARES.smallBudget * this.budgetBytes),
+      WORKING_SHARES.largeBudget * this.budgetBytes,
+    );
+    return indexBytes + USABLE_SHARE * (workingBytes - NATIVE_BYTES);
+  }
+
+  #freeBytes(): number {
+    return this.#limitBytes - this.#reservedBytes - this.heap.usedBytes();
+  }
+
+  get #hasGrown(): boolean {
+    return this.heap.usedBytes() - this.#liveBytes >= COLLECTED_GROWTH_SHARE * this.#limitBytes;
+  }
+
+  /** While memory is really short, collections must not take all the time. */
+  #isWorthCollecting(): boolean {
+    return this.#hasGrown || this.world.clock.monotonicMs() >= this.#nextCollectionMs;
+  }
+
+  #collect(wantedBytes: number): void {
+    this.heap.collect("young");
+    if (this.#freeBytes() >= wantedBytes) return;
+    const startMs = this.world.clock.monotonicMs();
+    this.heap.collect("all");
+    const endMs = this.world.clock.monotonicMs();
+    this.#nextCollectionMs = endMs + COLLECTION_PAUSES * (endMs - startMs);
+    this.#liveBytes = this.heap.usedBytes();
+  }
+
+  #logShortage(): void {
+    const nowMs = this.world.clock.monotonicMs();
+    if (nowMs - this.#loggedMs < LOG_PERIOD_MS) return;
+    this.#loggedMs = nowMs;
+    this.world.log(
+      "warn",
+      `commands and replies fill the memory budget of ${size(this.budgetBytes)}, so large ones wait; ` +
+        "if that lasts, add memory (memoryBytesMax)",
+    );
+  }
+}

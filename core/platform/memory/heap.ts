@@ -1,0 +1,38 @@
+/** The JavaScript heap of the calling thread: its size, and its garbage collector. */
+
+/** Each thread has its own. */
+export interface Heap {
+  /** The memory of all objects and array buffers, with the garbage among them. A call takes a microsecond. */
+  usedBytes(): number;
+  /** Collecting the young objects takes about a millisecond, and collecting all takes ten or more. */
+  collect(generation: "young" | "all"): void;
+}
+
+/** The flag `--expose-gc` in scripts/permissions.sh provides it. */
+const { gc } = globalThis as { gc?: (options: { type: "minor" | "major" }) => void };
+
+/**
+ * V8's heap. The size of its young generation is fixed before kv has read its settings. But only the part that is
+ * ever filled takes memory, so each measurement collects it once it holds `youngBytesMax`.
+ */
+export function systemHeap(youngBytesMax: number): Heap {
+  const v8 = globalThis.process.getBuiltinModule("node:v8");
+  /** The size of all objects after the last collection, as far as the measurements have shown it. */
+  let survivingBytes = Infinity;
+  const collect: Heap["collect"] = (generation) => {
+    if (generation === "all") gc?.({ type: "major" });
+    // V8 frees array buffers in the background, and the next collection waits for that.
+    gc?.({ type: "minor" });
+    survivingBytes = v8.getHeapStatistics().used_heap_size;
+  };
+  const usedBytes = () => {
+    let statistics = v8.getHeapStatistics();
+    survivingBytes = Math.min(survivingBytes, statistics.used_heap_size);
+    if (statistics.used_heap_size - survivingBytes > youngBytesMax) {
+      collect("young");
+      statistics = v8.getHeapStatistics();
+    }
+    return statistics.used_heap_size + statistics.external_memory;
+  };
+  return { usedBytes, collect };
+}

@@ -1,0 +1,37 @@
+/** The sizes that follow from the memory budget of a process. README.md explains how they keep the process within it. */
+
+const MIB = 2 ** 20;
+
+/** The default budget, as a share of the container's or the machine's memory. */
+export const DEFAULT_BUDGET_SHARE = 0.75;
+/** The runtime does not work in less. A smaller budget limits only the index. */
+export const BUDGET_BYTES_MIN = 144 * MIB;
+/** What a busy server with few keys takes, without any large request. */
+const RESTING_BYTES = 120 * MIB;
+/** From this budget on, caches and buffers have their full sizes. */
+const FULL_SIZE_BUDGET_BYTES = 1536 * MIB;
+/** A request exists about so many times on its way to the log. */
+const COPIES_OF_REQUEST = 6;
+/** The size of V8's young generation, as scripts/permissions.sh sets it. */
+const YOUNG_BYTES = 32 * MIB;
+
+/** Anything that has a budget. In a simulation nothing has, and all sizes are at their maximum. */
+export type Budgeted = { readonly budgetBytes: number } | undefined;
+
+/** The size of a cache or buffer under this budget. */
+export function scaled(fullBytes: number, budgeted: Budgeted): number {
+  const share = (budgeted?.budgetBytes ?? Infinity) / FULL_SIZE_BUDGET_BYTES;
+  return Math.floor(fullBytes * Math.min(1, share));
+}
+
+/** The size of the largest request that fits into the budget, in whole MiB. */
+export function requestBytesMax(budgeted: Budgeted): number {
+  const freeBytes = (budgeted?.budgetBytes ?? Infinity) - RESTING_BYTES;
+  return MIB * Math.ceil(freeBytes / COPIES_OF_REQUEST / MIB);
+}
+
+/** How much of a thread's young generation may fill. At the full size V8 needs no help. */
+export function youngBytesMax(budgeted: Budgeted): number {
+  const bytes = scaled(YOUNG_BYTES, budgeted);
+  return bytes < YOUNG_BYTES ? bytes : Infinity;
+}

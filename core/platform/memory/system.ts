@@ -1,0 +1,28 @@
+/** The memory guard of this process. */
+
+import type { MemoryGuard, World } from "../ports.ts";
+import { containerBytes } from "./container.ts";
+import { HeapGuard } from "./guard.ts";
+import { systemHeap } from "./heap.ts";
+import { BUDGET_BYTES_MIN, DEFAULT_BUDGET_SHARE, youngBytesMax } from "./sizes.ts";
+
+/** The guard looks at the heap once for each so many bytes of the budget: every 9 ms at the smallest. */
+const BUDGET_BYTES_PER_MS = 16 << 20;
+const PERIOD_MS_MAX = 1000;
+
+let guard: MemoryGuard | undefined;
+
+/**
+ * The first call makes the guard, which all servers of the process then share.
+ *
+ * @param memoryBytesMax the setting; 0 stands for a share of the container's memory
+ */
+export function systemMemoryGuard(memoryBytesMax: number, world: Pick<World, "clock" | "log">): MemoryGuard {
+  if (guard !== undefined) return guard;
+  const givenBytes = memoryBytesMax || Math.floor(DEFAULT_BUDGET_SHARE * containerBytes());
+  const budgetBytes = Math.max(BUDGET_BYTES_MIN, givenBytes);
+  const made = new HeapGuard(budgetBytes, systemHeap(youngBytesMax({ budgetBytes })), world);
+  const periodMs = Math.min(PERIOD_MS_MAX, budgetBytes / BUDGET_BYTES_PER_MS);
+  Deno.unrefTimer(setInterval(() => made.tidy(), periodMs));
+  return guard = made;
+}

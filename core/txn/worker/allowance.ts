@@ -1,0 +1,50 @@
+/** A worker's side of the memory budget: its run may hold only what the node has reserved for it. */
+
+import { Refusal } from "../../keyspace/context.ts";
+import { OUT_OF_MEMORY } from "../../platform/errors.ts";
+import type { Heap } from "../../platform/memory/heap.ts";
+import type { Ask } from "./protocol.ts";
+
+/** Between two checks a run may copy all that it holds, as it does when it encodes its reply. */
+const COPIES = 2;
+/** Each request asks for this much more than is needed, so that requests and collections are few. */
+const GROWTH = { least: 1.1, wanted: 1.5 } as const;
+
+/** The memory of one run in a thread. */
+export class Allowance {
+  /**
+   * @param heldBytes measures what the thread holds beyond its resting size, with its garbage
+   * @param grantedBytes what the node has reserved so far
+   */
+  constructor(
+    private readonly heap: Pick<Heap, "collect">,
+    private readonly heldBytes: () => number,
+    private grantedBytes: number,
+    private readonly ask: Ask,
+  ) {}
+
+  /** Makes sure that the run can go on, and allocate so many bytes. Throws a Refusal if the budget has no room for that. */
+  check(bytes = 0): void {
+    this.#require(() => COPIES * this.heldBytes() + bytes);
+  }
+
+  /** Likewise for a run that is done, and whose result will take so many bytes in the node. */
+  checkResult(bytes: number): void {
+    this.#require(() => this.heldBytes() + bytes);
+  }
+
+  #require(neededBytes: () => number): void {
+    if (neededBytes() <= this.grantedBytes) return;
+    for (const generation of ["young", "all"] as const) {
+      this.heap.collect(generation);
+      if (GROWTH.least * neededBytes() <= this.grantedBytes) return;
+    }
+    const bytes = neededBytes();
+    const leastBytes = Math.ceil(GROWTH.least * bytes);
+    this.grantedBytes = this.ask("memory", leastBytes, Math.ceil(GROWTH.wanted * bytes));
+    if (this.grantedBytes < leastBytes) throw new Refusal("too-large", NO_ROOM);
+  }
+}
+
+const NO_ROOM = `${OUT_OF_MEMORY}: the command needs more than is free of the node's memory budget; ` +
+  "split it into smaller ones, or add memory (memoryBytesMax)";

@@ -1,0 +1,71 @@
+/** The node's side of a worker's memory: what is reserved for one thread, from its start until it has ended. */
+
+import { scaled } from "../../platform/memory/sizes.ts";
+import type { Clock, MemoryGuard } from "../../platform/ports.ts";
+import type { Task } from "./protocol.ts";
+
+const MIB = 2 ** 20;
+
+/** What a thread takes at rest. */
+const THREAD_BYTES = 24 * MIB;
+/** A run starts with this much, scaled to the budget. */
+const FIRST_GRANT_BYTES = 256 * MIB;
+/** This much, scaled likewise, is never granted to a run that grows. So ordinary commands go on beside it. */
+const SPARED_BYTES = 64 * MIB;
+/** A run waits this long for memory that other commands hold. */
+const WAIT_MS = 1000;
+const POLL_MS = 250;
+
+/** Whether the budget has room for a further thread. */
+export function hasRoomForThread(guard: MemoryGuard): boolean {
+  return guard.hasRoom(THREAD_BYTES + scaled(FIRST_GRANT_BYTES + SPARED_BYTES, guard));
+}
+
+/** It must be released. */
+export class Reservation {
+  /** What a run in the thread may hold. */
+  #grantedBytes: number;
+  #isReleased = false;
+
+  /** The first grant is never refused: a node must always be able to run a large command that deletes. */
+  constructor(private readonly guard: MemoryGuard, private readonly clock: Clock) {
+    this.#grantedBytes = scaled(FIRST_GRANT_BYTES, guard);
+    guard.overdraw(THREAD_BYTES + this.#grantedBytes);
+    guard.tidy();
+  }
+
+  /** What a run must know at its start. */
+  get grant(): NonNullable<Task["memory"]> {
+    return { budgetBytes: this.guard.budgetBytes, grantedBytes: this.#grantedBytes };
+  }
+
+  /** A thread returns memory only by ending, so an idle one is kept only while it is small and memory is plentiful. */
+  get isWorthKeeping(): boolean {
+    return this.#grantedBytes === scaled(FIRST_GRANT_BYTES, this.guard) && hasRoomForThread(this.guard);
+  }
+
+  /** Raises the grant to `wantedBytes`, or at least to `neededBytes`, if there is room. Returns the grant. */
+  async grow(neededBytes: number, wantedBytes: number): Promise<number> {
+    const mayFit = neededBytes < this.guard.budgetBytes;
+    for (let waitedMs = 0; mayFit && !this.#isReleased; waitedMs += POLL_MS) {
+      if (this.#tryToGrow(neededBytes, wantedBytes) || waitedMs >= WAIT_MS) break;
+      await this.clock.sleep(POLL_MS);
+    }
+    return this.#grantedBytes;
+  }
+
+  release(): void {
+    this.#isReleased = true;
+    this.guard.release(THREAD_BYTES + this.#grantedBytes);
+  }
+
+  #tryToGrow(neededBytes: number, wantedBytes: number): boolean {
+    const sparedBytes = scaled(SPARED_BYTES, this.guard);
+    const extraBytes = sparedBytes - this.#grantedBytes;
+    const reservedBytes = this.guard.reserve(neededBytes + extraBytes, wantedBytes + extraBytes);
+    if (reservedBytes === 0) return false;
+    this.guard.release(sparedBytes);
+    this.#grantedBytes += reservedBytes - sparedBytes;
+    return true;
+  }
+}
