@@ -108,7 +108,7 @@ export interface SavedRow {
   readonly version: number;
   /** Only for the key of a collection: its type, as Redis names it. */
   readonly type: string | undefined;
-  /** By the client's wall clock. Undefined: no TTL. */
+  /** A sink gets it by the clock of the row's slot: see {@link SnapshotSink.setClocks}. Undefined: no TTL. */
   readonly expiresMs: number | undefined;
 }
 
@@ -118,6 +118,11 @@ export interface SnapshotSink {
   clear(slot: number): void;
   put(slot: number, row: SavedRow): void;
   delete(slot: number, space: number, key: Uint8Array, hasExpired?: boolean): void;
+  /**
+   * Is called at each cut, with how far each slot's clock is then ahead of the client's wall clock. That converts the
+   * expiry times of all rows so far, however long ago they came. Until the first call, the clocks are equal.
+   */
+  setClocks(aheadMs: readonly number[]): void;
   /**
    * With this, one snapshot follows another. It is called when the sink is at a cut, and later changes keep coming.
    * It resolves with true when it wants the next cut, and with false to end.

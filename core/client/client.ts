@@ -272,7 +272,7 @@ class KvClient implements Client {
   #lockStore(): LockStore {
     return {
       get: (key, options) => this.#run(OperationKind.GET, key, NO_VALUE, options),
-      put: (key, value, options) => this.#run(OperationKind.PUT, key, value, options),
+      put: (key, value, options) => this.#run(OperationKind.PUT, key, value, options, true),
       delete: (key, options) => this.#run(OperationKind.DELETE, key, NO_VALUE, options),
       watch: (what, options) => this.watch(what, options),
       ring: (options) => this.ring(options),
@@ -331,6 +331,7 @@ class KvClient implements Client {
     key: Key,
     value: Value,
     options: (WriteOptions & TtlOptions) | undefined,
+    isLock = false,
   ): Promise<T> {
     const signal = options?.signal;
     let operation: Operation | undefined;
@@ -358,6 +359,7 @@ class KvClient implements Client {
         resolve,
         reject,
       );
+      operation.isLock = isLock;
       this.#dispatcher.start(operation);
     }) as Promise<T>;
     // When the client is closed, the dispatcher ends its operations.

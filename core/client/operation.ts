@@ -104,6 +104,8 @@ export class Operation {
   readonly hash: number;
   /** 0 for gets. */
   sequence: number;
+  /** It is a write of a lock's holder. */
+  isLock = false;
 
   constructor(
     readonly kind: OperationKind,
@@ -151,7 +153,8 @@ export class Operation {
     if (this.ids !== undefined) this.unsettled++;
     const { kind, key, value, condition, sequence, ttlMs } = this;
     const timeLeftMs = Math.ceil(this.deadlineMs - nowMs);
-    return { id: attemptId, kind, key, value, condition, sequence, retry, timeLeftMs, ttlMs };
+    const isLock = condition === undefined || ttlMs === 0 ? undefined : this.isLock;
+    return { id: attemptId, kind, key, value, condition, sequence, retry, timeLeftMs, ttlMs, isLock };
   }
 
   /** Records an error reply to one attempt, and returns the next step. */

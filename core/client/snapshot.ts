@@ -4,7 +4,7 @@ import { abortable } from "./abort.ts";
 import type { SnapshotSink } from "./api.ts";
 import { type CallContext, pause } from "./owners.ts";
 import { isPermanent } from "./operation.ts";
-import { findCut } from "./snapshot/cut.ts";
+import { type Cut, findCut } from "./snapshot/cut.ts";
 import { Mirror } from "./snapshot/mirror.ts";
 import { KvError, messageOf } from "../platform/errors.ts";
 import { TRANSACTIONS_LEVEL } from "../ring/ring.ts";
@@ -23,8 +23,8 @@ export async function takeSnapshot(
   sink: SnapshotSink,
 ): Promise<{ readonly isOfOneMoment: boolean }> {
   const { signal, source, timeoutMs } = context;
-  const { slots } = await abortable(source.wait(timeoutMs), signal);
-  const mirror = new Mirror(context, sink, slots.length);
+  const ring = await abortable(source.wait(timeoutMs), signal);
+  const mirror = new Mirror(context, sink, ring);
   try {
     for (;;) {
       const isOfOneMoment = await reachCut(context, mirror);
@@ -75,14 +75,14 @@ async function reachCut(context: CallContext, mirror: Mirror): Promise<boolean> 
 /** Resolves with undefined when the sink is at a cut, and otherwise with the reason. */
 async function stopAtCut(context: CallContext, mirror: Mirror, holdMs: number): Promise<Error | undefined> {
   const { clock, signal, source } = context;
-  let cut: number[];
+  let cut: Cut;
   mirror.freeze();
   try {
     cut = await abortable(findCut(context, source.current!, holdMs), signal);
     const untilMs = clock.monotonicMs() + CATCH_UP_MS;
-    for (mirror.check(); mirror.behind(cut).length > 0; mirror.check()) {
+    for (mirror.check(); mirror.behind(cut.lsns).length > 0; mirror.check()) {
       if (clock.monotonicMs() >= untilMs) {
-        const late = mirror.behind(cut);
+        const late = mirror.behind(cut.lsns);
         for (const slot of late) mirror.reconnect(slot);
         throw new KvError("unavailable", `the changes of slot ${late[0]} have not come in time`);
       }
@@ -92,6 +92,6 @@ async function stopAtCut(context: CallContext, mirror: Mirror, holdMs: number): 
     mirror.thaw();
     return error as Error;
   }
-  mirror.thaw(cut);
+  mirror.stopAt(cut);
   return undefined;
 }

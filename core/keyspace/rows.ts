@@ -23,6 +23,8 @@ export const Space = {
   Timers: 23,
   /** The slot's latest terms, which tell its log from those of other histories. */
   Terms: 24,
+  /** Marks the key of the same name in database 0 as a lock, as long as both have the same version. */
+  Locks: 25,
 } as const;
 
 /** The numbers are stored. Rows outside the databases are strings. */

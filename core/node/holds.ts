@@ -32,7 +32,7 @@ export class Holds {
   #restUntilMs = -Infinity;
 
   constructor(
-    private readonly ownership: Pick<Ownership, "ownerAt">,
+    private readonly ownership: Pick<Ownership, "ownerAt" | "clocks">,
     private readonly transactions: Transactions,
     private readonly clock: Clock,
     private readonly msn: number,
@@ -91,7 +91,12 @@ export class Holds {
     const { owners } = hold;
     // An owner with a lease has no successor yet, which would take writes.
     for (const owner of owners) owner.checkLease();
-    const reply = { epochs: owners.map(({ epoch }) => epoch), lsns: owners.map((each) => each.committedLsn) };
+    const reply = {
+      epochs: owners.map(({ epoch }) => epoch),
+      lsns: owners.map((each) => each.committedLsn),
+      offsetsMs: owners.map(({ slot }) => this.ownership.clocks.offsetMs(slot)),
+      wallMs: this.clock.wallMs(),
+    };
     await Promise.all(
       owners.map((owner) => new Promise<void>((done, failed) => owner.confirm({ failed }, done))),
     );

@@ -420,13 +420,15 @@ class WatchStream implements Incoming<WatchRequest> {
         space: where,
       };
     }
-    const entry = listedEntry(
-      key,
-      row,
-      owner.wireTtlMs(row.expiresAtMs),
-      this.#pages,
-    );
+    const entry = this.#entryOf(key, row, owner);
     return Object.assign(entry, { deleted: false, expired: false, space: where });
+  }
+
+  /** A backup also gets the expiry time itself, since it may read the reply much later. */
+  #entryOf(key: string, row: Entry, owner: SlotOwner): ListedEntry {
+    const { expiresAtMs } = row;
+    const entry = listedEntry(key, row, owner.wireTtlMs(expiresAtMs), this.#pages);
+    return this.#pages && expiresAtMs !== 0 ? { ...entry, expiresAtMs } : entry;
   }
 
   /** The row as this client gets it. */
@@ -480,7 +482,7 @@ class WatchStream implements Incoming<WatchRequest> {
         "the entry of a listed key",
       );
       const entry = this.#shown(watch.slot, this.#spaces[0]!, key, stored);
-      if (this.#shows(entry.type)) entries.push(listedEntry(key, entry, owner.wireTtlMs(entry.expiresAtMs)));
+      if (this.#shows(entry.type)) entries.push(this.#entryOf(key, entry, owner));
       budget.spend(key.length + entry.value.length);
     }
     owner.checkLease();
@@ -511,7 +513,7 @@ class WatchStream implements Incoming<WatchRequest> {
       }
       const stored = this.#isInRange(key) ? engine.readUncached(watch.slot, key, space) : undefined;
       const entry = stored && this.#shown(watch.slot, space, key, stored);
-      const listed = entry && listedEntry(key, entry, owner.wireTtlMs(entry.expiresAtMs), this.#pages);
+      const listed = entry && this.#entryOf(key, entry, owner);
       if (listed !== undefined) entries.push(space === 0 ? listed : { ...listed, space });
       budget.spend(key.length + (entry?.value.length ?? 0));
     }

@@ -31,7 +31,7 @@ export interface AppendedRow {
   readonly unreadBytes?: number;
 }
 
-const UNREAD = new Uint8Array(0);
+const NO_BYTES = new Uint8Array(0);
 
 /** What a record stores for deduplication. */
 export interface Stamp {
@@ -178,7 +178,7 @@ export class Appender {
     const isCommitted = this.pending.lastOfRow(space, key, hash) === undefined;
     const info = isCommitted ? this.#engine.rowInfo(this.owner.slot, space, key, hash) : undefined;
     if (info?.type !== RowType.String) return this.row(space, key, hash);
-    const row = { type: info.type, value: UNREAD, expiresAtMs: info.expiresAtMs };
+    const row = { type: info.type, value: NO_BYTES, expiresAtMs: info.expiresAtMs };
     return { row, changedLsn: info.version, pendingLsn: 0, unreadBytes: info.valueBytes };
   }
 
@@ -263,9 +263,11 @@ export class Appender {
   #append(request: WriteRequest, hash: number, decision: Decision, version: number, waiter: Waiter): void {
     const { effect, value, expiresAtMs, outcome, reply } = decision;
     try {
-      if (effect !== "none" && this.#view.type !== RowType.String) {
+      const mark = this.#lockMark(request, decision);
+      if (effect !== "none" && (this.#view.type !== RowType.String || mark !== undefined)) {
         const row = effect === "store" ? { type: RowType.String, value, expiresAtMs } : undefined;
         const effects = this.#replacing({ space: 0, key: request.key, row, expired: false });
+        if (mark !== undefined) effects.push(mark);
         const lsn = this.appendEffects(() => effects, row === undefined, {
           identity: request,
           requestHash: hash,
@@ -284,6 +286,22 @@ export class Appender {
       if (!(error instanceof KvError)) throw error;
       waiter.failed(error);
     }
+  }
+
+  /** A lock gets its mark in the record that writes it. A mark that no release deletes expires when the lock would have. */
+  #lockMark({ key, hash, isLock }: WriteRequest, { effect, expiresAtMs }: Decision): Effect | undefined {
+    if (effect === "store" && isLock) {
+      return {
+        space: Space.Locks,
+        key,
+        row: { type: RowType.String, value: NO_BYTES, expiresAtMs },
+        expired: false,
+      };
+    }
+    if (effect !== "delete" || this.#engine.rowInfo(this.owner.slot, Space.Locks, key, hash) === undefined) {
+      return undefined;
+    }
+    return { space: Space.Locks, key, row: undefined, expired: false };
   }
 
   /** The record of a plain write. It is built in one step, because spreads would be a good part of a put's cost. */

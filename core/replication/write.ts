@@ -24,6 +24,8 @@ export interface WriteRequest extends WriteArguments, WriteIdentity {
   readonly hash: number;
   /** Bounds the value that the command makes, which may be longer than its argument. */
   readonly valueBytesMax?: number;
+  /** It takes or renews a lock. See `Space.Locks`. */
+  readonly isLock?: boolean;
 }
 
 /** Why the value cannot be stored; undefined if it can. */

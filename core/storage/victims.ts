@@ -1,6 +1,6 @@
 /** Notes the use of keys, and samples the index for those that eviction should take first. */
 
-import { DATABASES, type KeyUse, type RowName, rowName, RowType } from "../keyspace/rows.ts";
+import { DATABASES, type KeyUse, type RowName, rowName, RowType, Space } from "../keyspace/rows.ts";
 import type { Clock } from "../platform/ports.ts";
 import type { EvictionPolicy } from "../ring/maxmemory.ts";
 import { TICKET_EXTRA_BYTES, TICKET_MARKER } from "../ring/tickets.ts";
@@ -11,8 +11,6 @@ import { spaceIn, typeIn } from "./log/effects.ts";
 
 /** A prime above any number of rows, so a walk in such strides visits each row once before it repeats. */
 const STRIDE = 2_654_435_761;
-/** The value of a lock of kv's own clients is a UUID. */
-const LOCK_BYTES = 36;
 
 /** A committed key as it was when it was sampled. */
 export interface Candidate {
@@ -109,10 +107,24 @@ export class Victims {
     this.tick();
     for (; visits < visitsMax && found.length < count; visits++) {
       const row = this.#row = (this.#row + stride) % places.end;
-      if (!this.#isEligible(row, eligible)) continue;
-      found.push({ row, version: places.version(row), score: this.#score(row, eligible) });
+      if (this.#isEligible(row, eligible)) found.push(this.#candidateOf(row, eligible));
     }
     return visits;
+  }
+
+  /**
+   * Adds all candidates with a TTL among `count` rows from `from` on. A pass in order reads only the expiry times, so
+   * it costs far less for each row than a sample does.
+   */
+  scanExpiring(eligible: Eligible, found: Candidate[], from: number, count: number): void {
+    this.tick();
+    for (const row of this.entries.places.due(from, count, Infinity).rows) {
+      if (this.#isEligible(row, eligible)) found.push(this.#candidateOf(row, eligible));
+    }
+  }
+
+  #candidateOf(row: number, policy: EvictionPolicy): Candidate {
+    return { row, version: this.entries.places.version(row), score: this.#score(row, policy) };
   }
 
   /** Undefined if the row has changed since it was sampled. */
@@ -134,14 +146,18 @@ export class Victims {
   #isEligible(row: number, { slots, needsTtl }: Eligible): boolean {
     const { places } = this.entries, tag = places.tag(row);
     if (spaceIn(tag) >= DATABASES || !slots.has(places.slot(row))) return false;
-    return places.expiresAtMs(row) === 0 ? !needsTtl : tag !== 0 || !this.#mayBeLock(row);
+    return places.expiresAtMs(row) === 0 ? !needsTtl : tag !== 0 || !this.#isLock(row);
   }
 
   /** Or a ticket for one. Evicting a lock would give it two holders. */
-  #mayBeLock(row: number): boolean {
-    const { places } = this.entries, markerAt = places.keyBytes(row) - TICKET_EXTRA_BYTES;
-    return places.valueBytes(row) === LOCK_BYTES && !places.uses.isByTransaction(row) ||
-      markerAt > 0 && places.hasAt(row, markerAt, TICKET_MARKER);
+  #isLock(row: number): boolean {
+    const { places } = this.entries;
+    const markerAt = places.keyBytes(row) - TICKET_EXTRA_BYTES;
+    if (markerAt > 0 && places.hasAt(row, markerAt, TICKET_MARKER)) return true;
+    const slot = this.slots[places.slot(row)]!;
+    if (slot.rowsIn(Space.Locks) === 0) return false;
+    const mark = this.entries.rowOf(slot, Space.Locks, places.key(row));
+    return mark >= 0 && places.version(mark) === places.version(row);
   }
 
   #score(row: number, { order }: EvictionPolicy): number {

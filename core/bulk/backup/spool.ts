@@ -36,7 +36,7 @@ interface Table {
 
 /** The rows of one slot, read from the file. */
 export interface SlotRows {
-  /** All but pages, sorted by space and key. */
+  /** All but pages, sorted by space and key. Expiry times are by the wall clock. */
   keys(): IteratorObject<SavedRow>;
   page(name: string): Uint8Array | undefined;
 }
@@ -52,6 +52,7 @@ export class Spool implements SnapshotSink {
   readonly #slots = new Map<number, { readonly keys: Table; readonly pages: Table }>();
   /** At least what the tables' `contents` take. */
   #memoryBytes = 0;
+  #aheadMs: readonly number[] = [];
 
   constructor(
     private readonly file: ScratchFile,
@@ -78,6 +79,10 @@ export class Spool implements SnapshotSink {
     this.#add(slot, space, key, DELETED);
   }
 
+  setClocks(aheadMs: readonly number[]): void {
+    this.#aheadMs = aheadMs;
+  }
+
   *rowsOf(slot: number): Steps<SlotRows> {
     this.#flush();
     const { file } = this;
@@ -86,7 +91,10 @@ export class Spool implements SnapshotSink {
     const pages = new RunIndex(file);
     yield* pages.fill(live(Space.Pages));
     return {
-      keys: () => live(0).map((record) => decodeRow(record.name, record.content ?? file.read(record))),
+      keys: () =>
+        live(0).map((record) =>
+          decodeRow(record.name, record.content ?? file.read(record), this.#aheadMs[slot])
+        ),
       page: (name) => {
         const extent = pages.find(rowName(Space.Pages, name));
         return extent && file.read(extent).subarray(HEAD_BYTES);
@@ -131,7 +139,8 @@ export function encodeRow(row: SavedRow): string {
   return readBinary(head) + readBinary(row.value);
 }
 
-export function decodeRow(name: RowName, content: Uint8Array): SavedRow {
+/** Its expiry time is by the wall clock, if its slot's clock is `aheadMs` ahead of that. */
+export function decodeRow(name: RowName, content: Uint8Array, aheadMs = 0): SavedRow {
   head.set(content.subarray(0, HEAD_BYTES));
   const [type, expiresMs] = [head[TYPE]!, headView.getFloat64(EXPIRES)];
   return {
@@ -140,7 +149,7 @@ export function decodeRow(name: RowName, content: Uint8Array): SavedRow {
     value: content.subarray(HEAD_BYTES),
     version: headView.getFloat64(VERSION),
     type: type === 0 ? undefined : STORED_TYPE_NAMES[type],
-    expiresMs: Number.isNaN(expiresMs) ? undefined : expiresMs,
+    expiresMs: Number.isNaN(expiresMs) ? undefined : Math.max(1, expiresMs - aheadMs),
   };
 }
 

@@ -53,6 +53,7 @@ class Rounds implements AsyncDisposable {
       if (this.#working === undefined) this.job.listener.reading(this.#next.keys.size);
     },
     delete: (...deletion) => this.#next.delete(...deletion),
+    setClocks: (aheadMs) => this.#next.setClocks(aheadMs),
     atCut: () => this.#working = this.#work(this.#working === undefined),
   };
 

@@ -30,6 +30,7 @@ export class Round implements SnapshotSink {
   readonly listings = new Map<number, number>();
   /** The changes of keys in these databases, other than by expiry. */
   writes = 0;
+  #aheadMs: readonly number[] = [];
 
   constructor(spilling: Spilling, private readonly isWanted: (db: number) => boolean) {
     [this.keys, this.pages] = [new Layer(spilling), new Layer(spilling)];
@@ -57,12 +58,16 @@ export class Round implements SnapshotSink {
     this.#set(slot, space, key, TOMBSTONE, hasExpired);
   }
 
+  setClocks(aheadMs: readonly number[]): void {
+    this.#aheadMs = aheadMs;
+  }
+
   /** A key that the last listing of its slot has not repeated is deleted. */
   *changes(): Generator<KeyChange> {
     for (const [name, content] of this.keys.entries()) {
       const head = readBinary(content, 0, ROW_AT), slot = decodeUint(head, 0, 2);
       const exists = content.length > ROW_AT && decodeUint(head, LISTING_AT, 2) === this.#listingOf(slot);
-      const row = exists ? decodeRow(name, content.subarray(ROW_AT)) : undefined;
+      const row = exists ? decodeRow(name, content.subarray(ROW_AT), this.#aheadMs[slot]) : undefined;
       yield { name, slot, row, hasExpired: content[EXPIRED_AT] === 1 };
     }
   }

@@ -4200,7 +4200,8 @@ function createBaseOperation() {
     sequence: 0,
     retry: false,
     timeLeftMs: 0,
-    ttlMs: 0
+    ttlMs: 0,
+    isLock: void 0
   };
 }
 var Operation = {
@@ -4231,6 +4232,9 @@ var Operation = {
     }
     if (message.ttlMs !== 0) {
       writer.uint32(72).uint64(message.ttlMs);
+    }
+    if (message.isLock !== void 0) {
+      writer.uint32(80).bool(message.isLock);
     }
     return writer;
   },
@@ -4294,6 +4298,12 @@ var Operation = {
             break;
           }
           message.ttlMs = reader.uint64();
+          continue;
+        case 10:
+          if (tag !== 80) {
+            break;
+          }
+          message.isLock = reader.bool();
           continue;
       }
       reader.skip(tag);
@@ -4611,7 +4621,8 @@ function createBaseListedEntry() {
     version: 0,
     ttlMs: 0,
     type: void 0,
-    space: void 0
+    space: void 0,
+    expiresAtMs: void 0
   };
 }
 var ListedEntry = {
@@ -4633,6 +4644,9 @@ var ListedEntry = {
     }
     if (message.space !== void 0) {
       writer.uint32(48).uint32(message.space);
+    }
+    if (message.expiresAtMs !== void 0) {
+      writer.uint32(57).double(message.expiresAtMs);
     }
     return writer;
   },
@@ -4678,6 +4692,12 @@ var ListedEntry = {
             break;
           }
           message.space = reader.uint32();
+          continue;
+        case 7:
+          if (tag !== 57) {
+            break;
+          }
+          message.expiresAtMs = reader.double();
           continue;
       }
       reader.skip(tag);
@@ -5093,7 +5113,8 @@ function createBaseChange() {
     expired: false,
     ttlMs: 0,
     type: void 0,
-    space: void 0
+    space: void 0,
+    expiresAtMs: void 0
   };
 }
 var Change = {
@@ -5121,6 +5142,9 @@ var Change = {
     }
     if (message.space !== void 0) {
       writer.uint32(64).uint32(message.space);
+    }
+    if (message.expiresAtMs !== void 0) {
+      writer.uint32(73).double(message.expiresAtMs);
     }
     return writer;
   },
@@ -5178,6 +5202,12 @@ var Change = {
             break;
           }
           message.space = reader.uint32();
+          continue;
+        case 9:
+          if (tag !== 73) {
+            break;
+          }
+          message.expiresAtMs = reader.double();
           continue;
       }
       reader.skip(tag);
@@ -8095,7 +8125,9 @@ var ReleaseRequest = {
 function createBaseReleaseReply() {
   return {
     epochs: [],
-    lsns: []
+    lsns: [],
+    offsetsMs: [],
+    wallMs: void 0
   };
 }
 var ReleaseReply = {
@@ -8110,6 +8142,14 @@ var ReleaseReply = {
       writer.uint64(v);
     }
     writer.ldelim();
+    writer.uint32(26).fork();
+    for (const v of message.offsetsMs) {
+      writer.double(v);
+    }
+    writer.ldelim();
+    if (message.wallMs !== void 0) {
+      writer.uint32(33).double(message.wallMs);
+    }
     return writer;
   },
   decode(input, length, into) {
@@ -8151,6 +8191,28 @@ var ReleaseReply = {
             continue;
           }
           break;
+        case 3:
+          if (tag === 25) {
+            reader.countElement();
+            message.offsetsMs.push(reader.double());
+            continue;
+          }
+          if (tag === 26) {
+            const end22 = reader.uint32() + reader.pos;
+            while (reader.pos < end22) {
+              reader.countElement();
+              message.offsetsMs.push(reader.double());
+            }
+            reader.expectEnd(end22);
+            continue;
+          }
+          break;
+        case 4:
+          if (tag !== 33) {
+            break;
+          }
+          message.wallMs = reader.double();
+          continue;
       }
       reader.skip(tag);
     }
@@ -8809,6 +8871,8 @@ var Operation2 = class {
   hash;
   /** 0 for gets. */
   sequence;
+  /** It is a write of a lock's holder. */
+  isLock;
   constructor(kind, key, value, condition, ttlMs, timeoutMs, deadlineMs, ids, resolve, reject) {
     this.kind = kind;
     this.key = key;
@@ -8830,6 +8894,7 @@ var Operation2 = class {
     this.resendAtMs = Infinity;
     this.ringVersionMin = 0;
     this.lastError = void 0;
+    this.isLock = false;
     this.hash = fnv1a32(key);
     this.sequence = ids === void 0 ? 0 : ids.take();
   }
@@ -8858,6 +8923,7 @@ var Operation2 = class {
     if (this.ids !== void 0) this.unsettled++;
     const { kind, key, value, condition, sequence, ttlMs } = this;
     const timeLeftMs = Math.ceil(this.deadlineMs - nowMs);
+    const isLock = condition === void 0 || ttlMs === 0 ? void 0 : this.isLock;
     return {
       id: attemptId,
       kind,
@@ -8867,7 +8933,8 @@ var Operation2 = class {
       sequence,
       retry,
       timeLeftMs,
-      ttlMs
+      ttlMs,
+      isLock
     };
   }
   /** Records an error reply to one attempt, and returns the next step. */
@@ -9141,6 +9208,7 @@ function backoffMs(failures, random) {
 // core/ring/ring.ts
 var TRANSACTIONS_LEVEL = 3;
 var LARGE_LEVEL = 4;
+var STORED_TIMES_LEVEL = 5;
 var UNFITNESSES = [
   "full-disk",
   "slow-disk",
@@ -10763,6 +10831,7 @@ function hostOf(address) {
 var RPC_TIMEOUT_MS = 1e3;
 var HEARTBEATS_PER_LEASE = 4;
 var CLOCK_DRIFT = 0.1;
+var SKEW_MS = 50;
 var LEASE_SHARE = 0.8;
 var HOLD_MS = 100;
 var SUCCESSOR_WAIT_MS = 80;
@@ -11508,7 +11577,7 @@ function syncSummary({ slots }, self) {
 
 // core/client/snapshot/cut.ts
 var SLACK_MS = 1e3;
-async function findCut({ random, transport }, ring, holdMs) {
+async function findCut({ clock, random, transport }, ring, holdMs) {
   const nodes = /* @__PURE__ */ new Map();
   for (const slot of ring.slots.keys()) {
     const address = ownerAddress(ring, slot);
@@ -11527,10 +11596,13 @@ async function findCut({ random, transport }, ring, holdMs) {
     holdMs
   }, holdMs + SLACK_MS);
   const lsns = [];
+  const aheadMs = [];
   const release = async ([address, slots]) => {
+    const askedMs = clock.wallMs();
     const reply = await transport.call(address, databases.release, {
       id
     }, SLACK_MS);
+    const skewMs = skewOf(reply.wallMs ?? askedMs, askedMs, clock.wallMs());
     for (const [i, slot] of slots.entries()) {
       if (reply.epochs[i] !== ring.slots[slot].epoch) {
         throw new KvError("unavailable", `slot ${slot} has another owner now`, {
@@ -11538,6 +11610,7 @@ async function findCut({ random, transport }, ring, holdMs) {
         });
       }
       lsns[slot] = reply.lsns[i];
+      aheadMs[slot] = skewMs + (reply.offsetsMs[i] ?? 0);
     }
   };
   try {
@@ -11553,7 +11626,14 @@ async function findCut({ random, transport }, ring, holdMs) {
   await Promise.all([
     ...nodes
   ].map(release));
-  return lsns;
+  return {
+    lsns,
+    aheadMs
+  };
+}
+function skewOf(nodeMs, askedMs, repliedMs) {
+  const mayAgree = askedMs - SKEW_MS <= nodeMs && nodeMs <= repliedMs + SKEW_MS;
+  return mayAgree ? 0 : Math.ceil(nodeMs - askedMs);
 }
 
 // core/client/snapshot/mirror.ts
@@ -11574,13 +11654,14 @@ var Mirror = class {
   /** While the sink is frozen: what it has yet to get, and when that came. */
   #backlog;
   #failure;
-  constructor(context, sink, slots) {
+  /** Otherwise some owners send only TTLs. Those count from when they are read, and a stall lengthens them. */
+  #hasStoredTimes;
+  constructor(context, sink, ring) {
     this.context = context;
     this.sink = sink;
     this.#feeds = /* @__PURE__ */ new Map();
-    this.#slots = Array.from({
-      length: slots
-    }, (_, slot) => ({
+    this.#hasStoredTimes = ring.level >= STORED_TIMES_LEVEL;
+    this.#slots = ring.slots.map((_, slot) => ({
       ...{
         slot,
         feed: void 0,
@@ -11625,14 +11706,17 @@ var Mirror = class {
     if (listed !== void 0) throw new KvError("unavailable", `slot ${listed.slot} had to be read again`);
     return this.#slots.filter(({ slot, lsn }) => lsn < cut[slot]).map(({ slot }) => slot);
   }
-  /** Gives the sink what has come meanwhile. With a cut it stays frozen, and keeps the changes beyond that. */
-  thaw(cut) {
+  /** Gives the sink what has come meanwhile. */
+  thaw() {
     const backlog = this.#backlog ?? [];
     this.#backlog = void 0;
-    for (const { slot, news, atMs } of backlog) this.#apply(slot, news, atMs, cut?.[slot]);
-    if (cut === void 0) return;
-    this.#backlog = backlog.map(({ slot, news, atMs }) => {
-      const changes = news.changes.filter(({ version }) => version > cut[slot]);
+    for (const { slot, news, atMs } of backlog) this.#apply(slot, news, atMs);
+  }
+  /** Brings the frozen sink to the cut. It stays frozen, and the changes beyond the cut wait. */
+  stopAt({ lsns, aheadMs }) {
+    this.#backlog = this.#backlog.map(({ slot, news, atMs }) => {
+      this.#apply(slot, news, atMs, lsns[slot]);
+      const changes = news.changes.filter(({ version }) => version > lsns[slot]);
       return {
         slot,
         news: {
@@ -11643,6 +11727,7 @@ var Mirror = class {
       };
     });
     for (const each of this.#slots) each.listings = 0;
+    if (this.#hasStoredTimes) this.sink.setClocks(aheadMs);
   }
   /** Replaces the stream of this slot, which may have broken in silence. */
   reconnect(slot) {
@@ -11780,7 +11865,7 @@ var Mirror = class {
   #apply(slot, news, atMs, throughLsn = Infinity) {
     const { sink } = this;
     const put = (entry) => {
-      if (entry.space !== void 0 || !isTicket(entry.key)) sink.put(slot, rowOf(entry, atMs));
+      if (entry.space !== void 0 || !isTicket(entry.key)) sink.put(slot, this.#rowOf(entry, atMs));
     };
     for (const change of news.changes) {
       if (change.version > throughLsn) break;
@@ -11790,19 +11875,20 @@ var Mirror = class {
     if (isFirst(news)) sink.clear(slot);
     news.stretch?.entries.forEach(put);
   }
+  #rowOf({ space = 0, key, value, version, type, ttlMs, expiresAtMs }, atMs) {
+    const expiresMs = ttlMs === 0 ? void 0 : this.#hasStoredTimes ? known(expiresAtMs, "an expiry time") : atMs + ttlMs;
+    return {
+      space,
+      key,
+      value,
+      version,
+      type,
+      expiresMs
+    };
+  }
 };
 function isFirst({ stretch }) {
   return stretch !== void 0 && readBinary(stretch.from) === readBinary(ALL_ROWS.from);
-}
-function rowOf({ space = 0, key, value, version, type, ttlMs }, atMs) {
-  return {
-    space,
-    key,
-    value,
-    version,
-    type,
-    expiresMs: ttlMs === 0 ? void 0 : atMs + ttlMs
-  };
 }
 
 // core/client/snapshot.ts
@@ -11822,8 +11908,8 @@ var ATTEMPTS_MAX = 16;
 var CATCH_UP_MS = 3e3;
 async function takeSnapshot(context, sink) {
   const { signal, source, timeoutMs } = context;
-  const { slots } = await abortable(source.wait(timeoutMs), signal);
-  const mirror = new Mirror(context, sink, slots.length);
+  const ring = await abortable(source.wait(timeoutMs), signal);
+  const mirror = new Mirror(context, sink, ring);
   try {
     for (; ; ) {
       const isOfOneMoment = await reachCut(context, mirror);
@@ -11878,9 +11964,9 @@ async function stopAtCut(context, mirror, holdMs) {
   try {
     cut = await abortable(findCut(context, source.current, holdMs), signal);
     const untilMs = clock.monotonicMs() + CATCH_UP_MS;
-    for (mirror.check(); mirror.behind(cut).length > 0; mirror.check()) {
+    for (mirror.check(); mirror.behind(cut.lsns).length > 0; mirror.check()) {
       if (clock.monotonicMs() >= untilMs) {
-        const late = mirror.behind(cut);
+        const late = mirror.behind(cut.lsns);
         for (const slot of late) mirror.reconnect(slot);
         throw new KvError("unavailable", `the changes of slot ${late[0]} have not come in time`);
       }
@@ -11890,7 +11976,7 @@ async function stopAtCut(context, mirror, holdMs) {
     mirror.thaw();
     return error;
   }
-  mirror.thaw(cut);
+  mirror.stopAt(cut);
   return void 0;
 }
 
@@ -12751,7 +12837,7 @@ var KvClient = class {
   #lockStore() {
     return {
       get: (key, options) => this.#run(OperationKind.GET, key, NO_VALUE2, options),
-      put: (key, value, options) => this.#run(OperationKind.PUT, key, value, options),
+      put: (key, value, options) => this.#run(OperationKind.PUT, key, value, options, true),
       delete: (key, options) => this.#run(OperationKind.DELETE, key, NO_VALUE2, options),
       watch: (what, options) => this.watch(what, options),
       ring: (options) => this.ring(options),
@@ -12818,7 +12904,7 @@ var KvClient = class {
     return found ? versioned(value, version, ttlMs) : void 0;
   }
   /** `T` is the result of this kind of operation. */
-  #run(kind, key, value, options) {
+  #run(kind, key, value, options, isLock = false) {
     const signal = options?.signal;
     let operation;
     const result = new Promise((resolve, reject) => {
@@ -12834,6 +12920,7 @@ var KvClient = class {
       const isRead = kind === OperationKind.GET || kind === OperationKind.READ_TRANSACTION;
       const ids = isRead ? void 0 : this.#dispatcher.ids;
       operation = new Operation2(kind, keyBytes, bytes, condition, ttlMs, timeoutMs, deadlineMs, ids, resolve, reject);
+      operation.isLock = isLock;
       this.#dispatcher.start(operation);
     });
     if (signal === void 0 || signal === this.#closing.signal) return result;

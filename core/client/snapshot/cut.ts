@@ -12,18 +12,27 @@
 import type { CallContext } from "../owners.ts";
 import { KvError } from "../../platform/errors.ts";
 import type { Address } from "../../platform/ports.ts";
+import { SKEW_MS } from "../../platform/timing.ts";
 import { ownerAddress, type Ring } from "../../ring/ring.ts";
 import { databases } from "../../rpc/messages.ts";
 
 /** A call may take this much longer than the hold. */
 const SLACK_MS = 1000;
 
-/** One attempt. Resolves with the LSNs by slot, which belong to the epochs of this ring. */
+/** By slot. */
+export interface Cut {
+  /** They belong to the epochs of the ring with which the cut was found. */
+  readonly lsns: readonly number[];
+  /** How far the slot's clock is ahead of this machine's wall clock. Older owners do not say. */
+  readonly aheadMs: readonly number[];
+}
+
+/** One attempt. */
 export async function findCut(
-  { random, transport }: Pick<CallContext, "random" | "transport">,
+  { clock, random, transport }: Pick<CallContext, "clock" | "random" | "transport">,
   ring: Ring,
   holdMs: number,
-): Promise<number[]> {
+): Promise<Cut> {
   const nodes = new Map<Address, number[]>();
   for (const slot of ring.slots.keys()) {
     const address = ownerAddress(ring, slot);
@@ -34,13 +43,17 @@ export async function findCut(
   const hold = ([address, slots]: [Address, number[]]) =>
     transport.call(address, databases.hold, { id, slots, holdMs }, holdMs + SLACK_MS);
   const lsns: number[] = [];
+  const aheadMs: number[] = [];
   const release = async ([address, slots]: [Address, number[]]) => {
+    const askedMs = clock.wallMs();
     const reply = await transport.call(address, databases.release, { id }, SLACK_MS);
+    const skewMs = skewOf(reply.wallMs ?? askedMs, askedMs, clock.wallMs());
     for (const [i, slot] of slots.entries()) {
       if (reply.epochs[i] !== ring.slots[slot]!.epoch) {
         throw new KvError("unavailable", `slot ${slot} has another owner now`, { slot });
       }
       lsns[slot] = reply.lsns[i]!;
+      aheadMs[slot] = skewMs + (reply.offsetsMs[i] ?? 0);
     }
   };
   try {
@@ -50,5 +63,15 @@ export async function findCut(
     throw error;
   }
   await Promise.all([...nodes].map(release));
-  return lsns;
+  return { lsns, aheadMs };
+}
+
+/**
+ * How far a node's wall clock is ahead of this machine's, given that it showed `nodeMs` during a call. Clocks that may
+ * agree count as equal, so a key keeps its exact Unix time. Otherwise the call's start counts: the node replies within
+ * its hold, but this process may be stalled for long before it reads the reply.
+ */
+function skewOf(nodeMs: number, askedMs: number, repliedMs: number): number {
+  const mayAgree = askedMs - SKEW_MS <= nodeMs && nodeMs <= repliedMs + SKEW_MS;
+  return mayAgree ? 0 : Math.ceil(nodeMs - askedMs);
 }

@@ -1,14 +1,16 @@
 /** Keeps a sink up to date with all rows of a cluster, by one watch at each node. */
 
 import type { SavedRow, SnapshotSink } from "../api.ts";
+import type { Cut } from "./cut.ts";
 import type { CallContext } from "../owners.ts";
 import { isPermanent } from "../operation.ts";
+import { known } from "../../platform/assert.ts";
 import { readBinary } from "../../platform/bytes.ts";
 import { KvError, messageOf } from "../../platform/errors.ts";
 import { UNTAKEN_MAX } from "../../platform/limits.ts";
 import type { Address, Outgoing } from "../../platform/ports.ts";
 import { rangeOf } from "../../ring/keys.ts";
-import { ownerAddress, type Ring } from "../../ring/ring.ts";
+import { ownerAddress, type Ring, STORED_TIMES_LEVEL } from "../../ring/ring.ts";
 import { isTicket } from "../../ring/tickets.ts";
 import { errorFromDetail } from "../../rpc/errors.ts";
 import { kv } from "../../rpc/messages.ts";
@@ -50,9 +52,12 @@ export class Mirror {
   /** While the sink is frozen: what it has yet to get, and when that came. */
   #backlog: { readonly slot: number; readonly news: SlotNews; readonly atMs: number }[] | undefined;
   #failure: Error | undefined;
+  /** Otherwise some owners send only TTLs. Those count from when they are read, and a stall lengthens them. */
+  readonly #hasStoredTimes: boolean;
 
-  constructor(private readonly context: CallContext, private readonly sink: SnapshotSink, slots: number) {
-    this.#slots = Array.from({ length: slots }, (_, slot) => ({
+  constructor(private readonly context: CallContext, private readonly sink: SnapshotSink, ring: Ring) {
+    this.#hasStoredTimes = ring.level >= STORED_TIMES_LEVEL;
+    this.#slots = ring.slots.map((_, slot) => ({
       ...{ slot, feed: undefined, asking: 0, isListed: false, lsn: 0, listings: 0, history: "" },
       ...{ cursor: undefined, waitedSinceMs: undefined, trouble: "" },
     }));
@@ -91,17 +96,22 @@ export class Mirror {
     return this.#slots.filter(({ slot, lsn }) => lsn < cut[slot]!).map(({ slot }) => slot);
   }
 
-  /** Gives the sink what has come meanwhile. With a cut it stays frozen, and keeps the changes beyond that. */
-  thaw(cut?: readonly number[]): void {
+  /** Gives the sink what has come meanwhile. */
+  thaw(): void {
     const backlog = this.#backlog ?? [];
     this.#backlog = undefined;
-    for (const { slot, news, atMs } of backlog) this.#apply(slot, news, atMs, cut?.[slot]);
-    if (cut === undefined) return;
-    this.#backlog = backlog.map(({ slot, news, atMs }) => {
-      const changes = news.changes.filter(({ version }) => version > cut[slot]!);
+    for (const { slot, news, atMs } of backlog) this.#apply(slot, news, atMs);
+  }
+
+  /** Brings the frozen sink to the cut. It stays frozen, and the changes beyond the cut wait. */
+  stopAt({ lsns, aheadMs }: Cut): void {
+    this.#backlog = this.#backlog!.map(({ slot, news, atMs }) => {
+      this.#apply(slot, news, atMs, lsns[slot]);
+      const changes = news.changes.filter(({ version }) => version > lsns[slot]!);
       return { slot, news: { ...news, changes }, atMs };
     });
     for (const each of this.#slots) each.listings = 0;
+    if (this.#hasStoredTimes) this.sink.setClocks(aheadMs);
   }
 
   /** Replaces the stream of this slot, which may have broken in silence. */
@@ -221,7 +231,7 @@ export class Mirror {
   #apply(slot: number, news: SlotNews, atMs: number, throughLsn = Infinity): void {
     const { sink } = this;
     const put = (entry: ListedEntry) => {
-      if (entry.space !== undefined || !isTicket(entry.key)) sink.put(slot, rowOf(entry, atMs));
+      if (entry.space !== undefined || !isTicket(entry.key)) sink.put(slot, this.#rowOf(entry, atMs));
     };
     for (const change of news.changes) {
       if (change.version > throughLsn) break;
@@ -231,13 +241,18 @@ export class Mirror {
     if (isFirst(news)) sink.clear(slot);
     news.stretch?.entries.forEach(put);
   }
+
+  #rowOf({ space = 0, key, value, version, type, ttlMs, expiresAtMs }: ListedEntry, atMs: number): SavedRow {
+    const expiresMs = ttlMs === 0
+      ? undefined
+      : this.#hasStoredTimes
+      ? known(expiresAtMs, "an expiry time")
+      : atMs + ttlMs;
+    return { space, key, value, version, type, expiresMs };
+  }
 }
 
 /** Whether a listing begins here. */
 function isFirst({ stretch }: SlotNews): boolean {
   return stretch !== undefined && readBinary(stretch.from) === readBinary(ALL_ROWS.from);
-}
-
-function rowOf({ space = 0, key, value, version, type, ttlMs }: ListedEntry, atMs: number): SavedRow {
-  return { space, key, value, version, type, expiresMs: ttlMs === 0 ? undefined : atMs + ttlMs };
 }

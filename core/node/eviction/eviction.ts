@@ -132,7 +132,7 @@ export class Eviction {
     const reason = this.#budgetQuota < this.#maxmemoryQuota ? AT_BUDGET : AT_MAXMEMORY;
     const { evictedKeys } = this;
     const startMs = clock.monotonicMs();
-    this.#fallsShort = await this.#evictor.round(policy, excess, keys);
+    this.#fallsShort = await this.#evictor.round(policy, excess, keys, this.#eligibleKeys);
     if (this.evictedKeys > evictedKeys) this.#logEviction(reason);
     else await clock.sleep(Math.max(RETRY_MS, clock.monotonicMs() - startMs));
     return true;

@@ -22,8 +22,17 @@ const ROUND_PAGES = 8192;
 const RECORD_KEYS = 256;
 /** Rows of the index that are looked at in one turn. */
 const TURN_VISITS = 65_536;
+const TURN_SCANNED = 4 * TURN_VISITS;
+/** With fewer keys than this multiple of a sample, drawing it would visit so much of the index that a scan is cheaper. */
+const SPARSE_FACTOR = 16;
 /** A victim that is delegated or pinned for longer than this is spared. */
 const WAIT_MS = 250;
+
+interface Sample {
+  readonly found: readonly Candidate[];
+  /** It has all keys that the policy allows. */
+  readonly isAll: boolean;
+}
 
 export interface EvictorParts {
   readonly engine: Engine;
@@ -40,23 +49,42 @@ export class Evictor {
   /**
    * Evicts about so many bytes, which are expected in so many keys. Resolves when that has committed or failed, with
    * whether all keys that the policy allows were too few.
+   *
+   * @param eligibleKeys about how many keys the policy allows
    */
-  async round(policy: EvictionPolicy, bytes: number, keys: number): Promise<boolean> {
-    const { engine: { victims }, ownership, clock } = this.parts, setting = ownership.ring?.maxmemory;
-    const eligible = { ...policy, slots: ownership.owners }, found: Candidate[] = [];
+  async round(policy: EvictionPolicy, bytes: number, keys: number, eligibleKeys: number): Promise<boolean> {
+    const { ownership } = this.parts;
+    const setting = ownership.ring?.maxmemory;
+    const eligible = { ...policy, slots: ownership.owners };
     const wanted = SAMPLES_PER_VICTIM * Math.min(keys, ROUND_KEYS);
-    let unvisited = victims.rows;
-    for (;; await clock.sleep(0)) {
-      unvisited -= victims.sample(eligible, found, wanted, Math.min(unvisited, TURN_VISITS));
-      if (unvisited === 0 || found.length === wanted) break;
-    }
-    const best = highest(found, unvisited === 0 ? ROUND_KEYS : wanted / SAMPLES_PER_VICTIM);
+    const isSparse = policy.needsTtl && eligibleKeys <= Math.min(SPARSE_FACTOR * wanted, ROUND_KEYS);
+    const { found, isAll } = await (isSparse ? this.#allExpiring(eligible) : this.#sample(eligible, wanted));
+    const best = highest(found, isAll ? ROUND_KEYS : wanted / SAMPLES_PER_VICTIM);
     const { chosen, isEnough } = this.#choose(best, eligible, bytes);
     const isWanted = () => ownership.ring?.maxmemory === setting;
     await Promise.all(
       [...Map.groupBy(chosen, ({ slot }) => slot)].flatMap(([slot, all]) => this.#evict(slot, all, isWanted)),
     );
-    return unvisited === 0 && chosen.length === found.length && !isEnough;
+    return isAll && chosen.length === found.length && !isEnough;
+  }
+
+  async #sample(eligible: Eligible, wanted: number): Promise<Sample> {
+    const { engine: { victims }, clock } = this.parts;
+    const found: Candidate[] = [];
+    for (let unvisited = victims.rows;; await clock.sleep(0)) {
+      unvisited -= victims.sample(eligible, found, wanted, Math.min(unvisited, TURN_VISITS));
+      if (unvisited === 0 || found.length === wanted) return { found, isAll: unvisited === 0 };
+    }
+  }
+
+  async #allExpiring(eligible: Eligible): Promise<Sample> {
+    const { engine: { victims }, clock } = this.parts;
+    const found: Candidate[] = [];
+    for (let from = 0; from < victims.rows; from += TURN_SCANNED) {
+      if (from > 0) await clock.sleep(0);
+      victims.scanExpiring(eligible, found, from, TURN_SCANNED);
+    }
+    return { found, isAll: true };
   }
 
   #choose(

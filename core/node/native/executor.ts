@@ -23,6 +23,7 @@ import type { Entry } from "../../storage/entries/entries.ts";
 import type { SlotTransactions } from "../../txn/slot_transactions.ts";
 import type { Transactions } from "../../txn/transactions.ts";
 import { type IncomingTransaction, NativeTransactions } from "./transactions.ts";
+import { LARGE_LEVEL } from "../../ring/ring.ts";
 import { WriteIdValidator } from "../write_ids.ts";
 import type { TxnReply } from "../../../proto/gen/kv/v1/kv.ts";
 
@@ -99,6 +100,8 @@ export class Executor {
       lowestUnfinished,
       retry,
       ttlMs,
+      // Older clusters evict nothing.
+      isLock: write.isLock === true && (this.ownership.ring?.level ?? 0) >= LARGE_LEVEL,
       valueBytesMax: this.limits.valueBytesMax,
     };
     this.#lockAndWrite(request, writer, true);

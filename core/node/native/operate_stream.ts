@@ -1,7 +1,7 @@
 /** Serves `KV.Operate`, the stream that kv's own client uses: batching, flow control and fairness. */
 
 import type { Command, TransactionCommand, WriteCommand } from "../../keyspace/native/command.ts";
-import { commandOf, conditionFrom } from "../../keyspace/native/table.ts";
+import { commandOf, COMMANDS, conditionFrom } from "../../keyspace/native/table.ts";
 import { assert } from "../../platform/assert.ts";
 import { readBinary } from "../../platform/bytes.ts";
 import { KvError, messageOf } from "../../platform/errors.ts";
@@ -22,6 +22,7 @@ import {
 } from "../../../proto/gen/kv/v1/kv.ts";
 import { Reader as WireReader } from "../../../proto/wire.ts";
 
+const UUID_BYTES = 36;
 const EMPTY = new Uint8Array(0);
 
 /** A reply message is sent at this size, so that it stays below the transport's limit. */
@@ -274,6 +275,7 @@ export class OperateStream implements Incoming<OperationBatch> {
         lowestUnfinished,
         retry,
         ttlMs,
+        isLock: isLock(operation),
       }, reply);
     } catch (error) {
       reply.failed(asKvError(error));
@@ -399,4 +401,10 @@ class PendingReply implements Writer, Reader {
       this.arrivedMs,
     );
   }
+}
+
+/** Clients up to 0.4 do not say so. They take and renew a lock by a conditional put of a UUID with a TTL. */
+function isLock({ kind, condition, ttlMs, value, isLock }: Operation): boolean {
+  if (kind !== COMMANDS.put.code || condition === undefined || ttlMs === 0) return false;
+  return isLock ?? value.length === UUID_BYTES;
 }

@@ -114,7 +114,7 @@ export class Entries {
 
   apply(slot: SlotState, record: LogRecord): void {
     if (record.kind === RecordKind.Put) {
-      this.places.uses.written(this.#store(slot, 0, record, false), false);
+      this.places.uses.written(this.#store(slot, 0, record, false));
     } else if (record.kind === RecordKind.Delete) this.#delete(slot, 0, record.key, record.hash, record.lsn);
     else this.#applyEffects(slot, record);
     if (record.kind === RecordKind.Delete && record.outcome === Outcome.Expired) slot.expired++;
@@ -133,7 +133,7 @@ export class Entries {
       const entry = { key, hash, lsn, value: row.value, expiresAtMs: row.expiresAtMs };
       // The next command on a collection reads what the last one has written.
       const isHot = isOwn && (space === Space.Pages || row.type !== RowType.String);
-      this.places.uses.written(this.#store(slot, tagOf(space, row.type), entry, isHot), true);
+      this.places.uses.written(this.#store(slot, tagOf(space, row.type), entry, isHot));
       if (space === Space.Replies) this.replyRows.emit(slot.slot, key, lsn, row.value);
     }
   }

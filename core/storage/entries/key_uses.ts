@@ -14,7 +14,7 @@ const FREQUENCY = { initial: 5, max: 255, factor: 10, decayMs: 60_000 };
 export const FIRST_USE: KeyUse = { idleMs: 0, frequency: FREQUENCY.initial };
 
 export class KeyUses {
-  /** By row: twice the tick of the last use, plus 1 if a transaction wrote it. */
+  /** By row: the tick of the last use. */
   readonly #times: Uint32Array[] = [];
   readonly #counts: Uint8Array[] = [];
   #tick = 0;
@@ -28,29 +28,24 @@ export class KeyUses {
 
   /** The row belongs to a new key. Rows first appear in ascending order. */
   added(row: number): void {
-    (this.#times[row >> CHUNK_BITS] ??= new Uint32Array(ROW_MASK + 1))[row & ROW_MASK] = 2 * this.#tick;
+    (this.#times[row >> CHUNK_BITS] ??= new Uint32Array(ROW_MASK + 1))[row & ROW_MASK] = this.#tick;
     (this.#counts[row >> CHUNK_BITS] ??= new Uint8Array(ROW_MASK + 1))[row & ROW_MASK] = FREQUENCY.initial;
   }
 
   /** All replicas see writes, so a new owner knows that much of the keys' use. */
-  written(row: number, byTransaction: boolean): void {
-    this.#set(row, this.frequency(row), byTransaction);
+  written(row: number): void {
+    this.#set(row, this.frequency(row));
   }
 
   touch(row: number): void {
     const count = this.frequency(row);
     this.#dither = (this.#dither + 0.618_033_988_75) % 1;
     const rises = this.#dither * (1 + FREQUENCY.factor * Math.max(0, count - FREQUENCY.initial)) < 1;
-    this.#set(row, Math.min(FREQUENCY.max, count + Number(rises)), this.isByTransaction(row));
-  }
-
-  /** Whether a Redis command or a transaction has last written it. False if that was before the last checkpoint was loaded. */
-  isByTransaction(row: number): boolean {
-    return (this.#times[row >> CHUNK_BITS]![row & ROW_MASK]! & 1) === 1;
+    this.#set(row, Math.min(FREQUENCY.max, count + Number(rises)));
   }
 
   idleMs(row: number): number {
-    return TICK_MS * (this.#tick - (this.#times[row >> CHUNK_BITS]![row & ROW_MASK]! >>> 1) & TICK_MASK);
+    return TICK_MS * (this.#tick - this.#times[row >> CHUNK_BITS]![row & ROW_MASK]! & TICK_MASK);
   }
 
   frequency(row: number): number {
@@ -65,11 +60,11 @@ export class KeyUses {
   /** A longer idle time than half the range is cut, so that it does not wrap soon. */
   assign(row: number, { idleMs, frequency }: KeyUse): void {
     const tick = this.#tick - Math.min(Math.ceil(idleMs / TICK_MS), TICK_MASK >> 1) & TICK_MASK;
-    this.#set(row, frequency, this.isByTransaction(row), tick);
+    this.#set(row, frequency, tick);
   }
 
-  #set(row: number, count: number, byTransaction: boolean, tick = this.#tick): void {
+  #set(row: number, count: number, tick = this.#tick): void {
     this.#counts[row >> CHUNK_BITS]![row & ROW_MASK] = count;
-    this.#times[row >> CHUNK_BITS]![row & ROW_MASK] = 2 * tick + Number(byTransaction);
+    this.#times[row >> CHUNK_BITS]![row & ROW_MASK] = tick;
   }
 }

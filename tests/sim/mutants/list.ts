@@ -30,6 +30,7 @@ import { PARTITION_MUTANTS } from "./partitions.ts";
 import { PEEK_MUTANTS } from "./peeks.ts";
 import { ROUTER_MUTANTS } from "./router.ts";
 import { TRANSACTION_MUTANTS } from "./transactions.ts";
+import { BACKUP_MUTANTS } from "./backups.ts";
 import { EVICTION_MUTANTS } from "./eviction.ts";
 import { DIRECT_MUTANTS } from "./direct.ts";
 import { TLS_MUTANTS } from "./tls.ts";
@@ -47,6 +48,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...CATCH_UP_MUTANTS,
   ...LARGE_MUTANTS,
   ...EVICTION_MUTANTS,
+  ...BACKUP_MUTANTS,
   ...MEMORY_MUTANTS,
   ...ROW_MUTANTS,
   ...FOLLOWING_MUTANTS,

@@ -50,6 +50,7 @@ async function startCopy(stack: AsyncDisposableStack, program: string) {
     ];
     await cluster.snapshot({
       clear() {},
+      setClocks() {},
       delete() {},
       put: (_, row) => rows.set(`${row.space} ${readBinary(row.key)}`, row),
     });

@@ -2,6 +2,11 @@
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import type { SavedRow, SnapshotSink } from "../../../core/client/api.ts";
+import { Spool } from "../../../core/bulk/backup/spool.ts";
+import { ScratchFile } from "../../../core/bulk/scratch_file.ts";
+import { finished } from "../../../core/keyspace/steps.ts";
+import { SimDisk } from "../../sim/world/disk.ts";
+import { SeededRandom } from "../../sim/world/random.ts";
 import { takeSnapshot } from "../../../core/client/snapshot.ts";
 import type { DataNode } from "../../../core/node/data_node.ts";
 import type { Machine } from "../../sim/machine.ts";
@@ -26,6 +31,8 @@ class MemorySink implements SnapshotSink {
   get rows(): SavedRow[] {
     return [...this.#slots.values()].flatMap((rows) => [...rows.values()]);
   }
+
+  setClocks(): void {}
 
   clear(slot: number): void {
     this.#slots.set(slot, new Map());
@@ -112,6 +119,29 @@ Deno.test("one snapshot after another: each is of one moment, also after a failo
   transfers.isOver = true;
   assertEquals([cuts, each.stage.cluster.violations], [5, []]);
 });
+
+/** How far the wall clocks of the reader and of the owner are set forward, once the key is written. */
+for (const [readerMs, ownerMs] of [[0, 0], [60_000, 0], [60_000, 60_000]] as const) {
+  Deno.test(`a stalled reader lengthens no TTL in a snapshot: clocks set by ${readerMs} and ${ownerMs}`, async () => {
+    const { stage, client, run } = await cluster({ msn: 1 });
+    const reader = stage.cluster.clients[0]!;
+    const owner = stage.ownerOf("key");
+    await run(client.put("key", "value", { ttlMs: 600_000 }));
+    const wantedMs = reader.clock!.wallMs() + 600_000 + readerMs;
+    const disk = new SimDisk(reader.clock!, new SeededRandom(1));
+    const spool = new Spool(new ScratchFile(() => disk.open("scratch", "new")));
+    reader.clock!.wallJumps(readerMs);
+    owner.clock!.wallJumps(ownerMs);
+    const snapshot = client.snapshot(spool, { timeoutMs: 60_000 });
+    // The listing waits for the reader, in the network.
+    stage.cluster.network.slow(owner.name, reader.name, 4000);
+    await stage.pass(500);
+    stage.cluster.network.slow(owner.name, reader.name, 0);
+    await run(snapshot);
+    const [{ expiresMs }] = [...finished(spool.rowsOf(0)).keys()] as [SavedRow];
+    assert(Math.abs(expiresMs! - wantedMs) < 100, `the key expires ${expiresMs! - wantedMs} ms late`);
+  });
+}
 
 for (const [when, slots] of [["while it lists", 3], ["just before its cut", 13]] as const) {
   Deno.test(`a backup is of one moment although a node dies ${when}`, async () => {

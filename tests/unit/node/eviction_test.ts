@@ -5,6 +5,11 @@ import { sha1Hex } from "../../../core/platform/sha1.ts";
 import { resetScripting } from "../../../core/keyspace/redis/scripting/runtime.ts";
 import { quotaOf } from "../../../core/node/eviction/quota.ts";
 import { parseMemory } from "../../../core/ring/maxmemory.ts";
+import { Space } from "../../../core/keyspace/rows.ts";
+import { bytesFromText } from "../../../core/platform/bytes.ts";
+import { kv } from "../../../core/rpc/messages.ts";
+import { Operation, OperationBatch, OperationKind } from "../../../proto/gen/kv/v1/kv.ts";
+import { messageWith } from "../rpc/messages.ts";
 import { world } from "../router/world.ts";
 
 /** It holds about 180 keys with this value. */
@@ -145,13 +150,39 @@ Deno.test("eviction: nothing goes without a limit, and a large collection is eno
   assertEquals([await call("EXISTS list"), await left("key", 100)], ["0", 100]);
 });
 
-Deno.test("eviction: a lock stays, but a Redis string that looks like one does not", async () => {
-  const { call, client, run, limit } = await cache(1, "allkeys-random");
-  await run(client.lock("lock", { ttlMs: 60_000 }));
-  await call(`SET session ${crypto.randomUUID()} EX 60`);
+Deno.test("eviction: after a restart a lock stays, and values that look like one do not", async () => {
+  const { call, client, run, limit, stage, transport, ownerAddress } = await cache(1, "allkeys-random");
+  const uuid = crypto.randomUUID();
+  const ttlMs = 600_000;
+  for (const name of ["lock", "overwritten"]) await run(client.lock(name, { ttlMs }));
+  await run(client.put("token", uuid, { ttlMs, ifAbsent: true }));
+  await call(`SET session ${uuid} EX 600; SET overwritten ${uuid} EX 600`);
+  // A client of 0.4 takes a lock without saying so.
+  const put = { kind: OperationKind.PUT, key: bytesFromText("older"), value: bytesFromText(uuid), ttlMs };
+  const condition = { kind: { $case: "absent", absent: true } } as const;
+  const operations = [messageWith(Operation, { ...put, condition })];
+  transport.stream(ownerAddress("older"), kv.operate, { message() {}, closed() {} }).send(
+    messageWith(OperationBatch, { operations }),
+  );
+  await stage.pass(1000);
+  for (const node of stage.cluster.nodes) await run(node.program!.storage.checkpoint());
+  for (const node of stage.cluster.nodes) node.kill("power");
+  for (const node of stage.cluster.nodes) node.start();
+  await stage.pass(10_000);
   await limit(1);
-  assertEquals(await call("EXISTS lock; EXISTS session"), "1; 0");
+  assertEquals(await call("EXISTS lock older; EXISTS token session overwritten"), "2; 0");
   assertMatch(await call("SET a 1"), /^OOM/);
+});
+
+Deno.test("eviction: a lock that is released leaves no mark", async () => {
+  const { client, run, stage } = await cache(1, "allkeys-lru");
+  const marks = () => stage.cluster.nodes.map(({ program }) => program!.storage.slot(0).rowsIn(Space.Locks));
+  const lock = await run(client.lock("lock", { ttlMs: 600_000 }));
+  await stage.pass(1000);
+  assertEquals(marks(), [1, 1, 1]);
+  await run(lock.release());
+  await stage.pass(1000);
+  assertEquals(marks(), [0, 0, 0]);
 });
 
 Deno.test("eviction: a delegated key comes home first, and stays if its holder has removed the TTL", async () => {

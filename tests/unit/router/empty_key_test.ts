@@ -16,7 +16,9 @@ for (const msn of [1, 13]) {
       "OK",
     ]);
     const saved: SavedRow[] = [];
-    await run(client.snapshot({ put: (_, row) => void saved.push(row), delete() {}, clear() {} }));
+    await run(
+      client.snapshot({ put: (_, row) => void saved.push(row), delete() {}, clear() {}, setClocks() {} }),
+    );
     const exported = await run(
       Array.fromAsync(keysIn({ client, clock }, { prefix: new Uint8Array(0), db: undefined })),
     );

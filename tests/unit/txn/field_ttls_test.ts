@@ -110,7 +110,9 @@ Deno.test("a step of a node's clock changes no TTL of a field, also in a copy or
   stage.ownerOf("h").clock!.wallJumps(3_600_000);
   await stage.pass(2000);
   const saved: SavedRow[] = [];
-  await run(client.snapshot({ put: (_, row) => void saved.push(row), delete() {}, clear() {} }));
+  await run(
+    client.snapshot({ put: (_, row) => void saved.push(row), delete() {}, clear() {}, setClocks() {} }),
+  );
   assertEquals(
     `${summaryOf({ ...saved[0]!, type: RowType.Hash })!.firstMs}`,
     await call("HPEXPIRETIME h FIELDS 1 f"),

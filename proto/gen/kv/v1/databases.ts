@@ -161,6 +161,10 @@ export interface ReleaseReply {
   /** For each slot of the HoldRequest: its epoch, and its committed LSN at the end of the hold. */
   epochs: number[];
   lsns: number[];
+  /** Likewise: how far its clock is ahead of the node's wall clock. */
+  offsetsMs: number[];
+  /** That wall clock. */
+  wallMs?: number | undefined;
 }
 
 function createBaseKillScriptsRequest(): KillScriptsRequest {
@@ -1340,7 +1344,7 @@ export const ReleaseRequest = {
 };
 
 function createBaseReleaseReply(): ReleaseReply {
-  return { epochs: [], lsns: [] };
+  return { epochs: [], lsns: [], offsetsMs: [], wallMs: undefined };
 }
 
 export const ReleaseReply = {
@@ -1355,6 +1359,14 @@ export const ReleaseReply = {
       writer.uint64(v);
     }
     writer.ldelim();
+    writer.uint32(26).fork();
+    for (const v of message.offsetsMs) {
+      writer.double(v);
+    }
+    writer.ldelim();
+    if (message.wallMs !== undefined) {
+      writer.uint32(33).double(message.wallMs);
+    }
     return writer;
   },
 
@@ -1405,6 +1417,33 @@ export const ReleaseReply = {
           }
 
           break;
+        case 3:
+          if (tag === 25) {
+            reader.countElement();
+            message.offsetsMs.push(reader.double());
+
+            continue;
+          }
+
+          if (tag === 26) {
+            const end2 = reader.uint32() + reader.pos;
+            while (reader.pos < end2) {
+              reader.countElement();
+              message.offsetsMs.push(reader.double());
+            }
+            reader.expectEnd(end2);
+
+            continue;
+          }
+
+          break;
+        case 4:
+          if (tag !== 33) {
+            break;
+          }
+
+          message.wallMs = reader.double();
+          continue;
       }
       reader.skip(tag);
     }

@@ -250,6 +250,11 @@ export interface Operation {
   timeLeftMs: number;
   /** As in PutRequest and AddRequest. */
   ttlMs: number;
+  /**
+   * For a PUT with a condition and a TTL: whether it takes or renews a lock, which eviction spares. Clients up to 0.4
+   * leave it out, and their put counts as a lock if its value has the 36 bytes of theirs.
+   */
+  isLock?: boolean | undefined;
 }
 
 export interface OperationBatch {
@@ -314,7 +319,11 @@ export interface ListedEntry {
     | string
     | undefined;
   /** Only in a watch with `rows`: the database if it is not 0, or 21 for a row of the function libraries. */
-  space?: number | undefined;
+  space?:
+    | number
+    | undefined;
+  /** Only in a watch with `pages`, for a key with a TTL: when it expires, by its slot's clock. See ReleaseReply. */
+  expiresAtMs?: number | undefined;
 }
 
 export interface ListReply {
@@ -417,6 +426,7 @@ export interface Change {
   /** As in ListedEntry. */
   type?: string | undefined;
   space?: number | undefined;
+  expiresAtMs?: number | undefined;
 }
 
 export interface Stretch {
@@ -1692,6 +1702,7 @@ function createBaseOperation(): Operation {
     retry: false,
     timeLeftMs: 0,
     ttlMs: 0,
+    isLock: undefined,
   };
 }
 
@@ -1723,6 +1734,9 @@ export const Operation = {
     }
     if (message.ttlMs !== 0) {
       writer.uint32(72).uint64(message.ttlMs);
+    }
+    if (message.isLock !== undefined) {
+      writer.uint32(80).bool(message.isLock);
     }
     return writer;
   },
@@ -1796,6 +1810,13 @@ export const Operation = {
           }
 
           message.ttlMs = reader.uint64();
+          continue;
+        case 10:
+          if (tag !== 80) {
+            break;
+          }
+
+          message.isLock = reader.bool();
           continue;
       }
       reader.skip(tag);
@@ -2136,7 +2157,15 @@ export const ListRequest = {
 };
 
 function createBaseListedEntry(): ListedEntry {
-  return { key: _m0.EMPTY_BYTES, value: _m0.EMPTY_BYTES, version: 0, ttlMs: 0, type: undefined, space: undefined };
+  return {
+    key: _m0.EMPTY_BYTES,
+    value: _m0.EMPTY_BYTES,
+    version: 0,
+    ttlMs: 0,
+    type: undefined,
+    space: undefined,
+    expiresAtMs: undefined,
+  };
 }
 
 export const ListedEntry = {
@@ -2158,6 +2187,9 @@ export const ListedEntry = {
     }
     if (message.space !== undefined) {
       writer.uint32(48).uint32(message.space);
+    }
+    if (message.expiresAtMs !== undefined) {
+      writer.uint32(57).double(message.expiresAtMs);
     }
     return writer;
   },
@@ -2210,6 +2242,13 @@ export const ListedEntry = {
           }
 
           message.space = reader.uint32();
+          continue;
+        case 7:
+          if (tag !== 57) {
+            break;
+          }
+
+          message.expiresAtMs = reader.double();
           continue;
       }
       reader.skip(tag);
@@ -2650,6 +2689,7 @@ function createBaseChange(): Change {
     ttlMs: 0,
     type: undefined,
     space: undefined,
+    expiresAtMs: undefined,
   };
 }
 
@@ -2678,6 +2718,9 @@ export const Change = {
     }
     if (message.space !== undefined) {
       writer.uint32(64).uint32(message.space);
+    }
+    if (message.expiresAtMs !== undefined) {
+      writer.uint32(73).double(message.expiresAtMs);
     }
     return writer;
   },
@@ -2744,6 +2787,13 @@ export const Change = {
           }
 
           message.space = reader.uint32();
+          continue;
+        case 9:
+          if (tag !== 73) {
+            break;
+          }
+
+          message.expiresAtMs = reader.double();
           continue;
       }
       reader.skip(tag);

@@ -1,0 +1,67 @@
+/** Bugs by which somebody believes in a backup that is not one. */
+
+import { type Mutant, mutantsOf } from "./mutant.ts";
+
+const TTLS = mutantsOf("core/client/snapshot", {
+  test: "tests/unit/node/backup_test.ts",
+  filter: "stalled reader",
+}, [
+  [
+    "a snapshot's TTLs count from when they are read",
+    "mirror.ts",
+    "ring.level >= STORED_TIMES_LEVEL",
+    "false",
+    "a stall lengthens them",
+  ],
+  [
+    "a snapshot ignores the clock of a slot",
+    "cut.ts",
+    " + (reply.offsetsMs[i] ?? 0)",
+    "",
+    "a step of the clock moves all expiry times",
+  ],
+  [
+    "a snapshot ignores the reader's clock",
+    "cut.ts",
+    "mayAgree ? 0 :",
+    "true ? 0 :",
+    "a restore on that machine moves all expiry times",
+  ],
+]);
+
+const STREAMS = mutantsOf("commands", { test: "tests/unit/commands/backup_test.ts", filter: "stream" }, [
+  [
+    "kv backup - writes a file",
+    "backup/output.ts",
+    "path === STANDARD_STREAM",
+    "false",
+    "the pipe gets an empty backup",
+  ],
+  ["a restore reads a pipe twice", "restore.ts", "file.keepCopy();", "", "it finds no keys"],
+]);
+
+const DUMPS = mutantsOf("commands", { test: "tests/e2e/server_test.ts", filter: "keeps it at SAVE" }, [
+  [
+    "SAVE refuses Redis' file",
+    "redis/snapshots.ts",
+    "RDB_SIGNATURE.test(this.#start())",
+    "isWrittenByKv(this.#start())",
+    "a job copies stale data",
+  ],
+  [
+    "SAVE destroys Redis' file",
+    "redis/snapshots.ts",
+    "await this.#keep()",
+    "undefined",
+    "there is no way back",
+  ],
+  [
+    "a newer dump passes for a known one",
+    "server/data_files.ts",
+    "known.includes(lineOf(path))",
+    "true",
+    "its keys are missing without a word",
+  ],
+]);
+
+export const BACKUP_MUTANTS: readonly Mutant[] = [...TTLS, ...STREAMS, ...DUMPS];
