@@ -5,10 +5,17 @@
  *     deno task chaos [--minutes 3] [--every 5] [--seed S] [--rate 600] [--data 3] [--standbys 2] [--history FILE]
  *                     [--transactions 100] [--msn 137]
  *
+ * With `--peers` it runs three `kv server --peers` instead, under BullMQ. chaos/peers/episodes.ts has the episodes.
+ *
+ *     deno task chaos --peers [--minutes 3] [--seed S] [--msn 1] [--tls] [--only EPISODE,...] [--logs DIR]
+ *
  * A seed draws the same faults as long as the cluster recovers in the same time. Exit code 0: all guarantees held.
+ * Exit code 6: this process may not create network namespaces, and nothing was run.
  */
 
 import { parseArgs } from "@std/cli";
+import { EPISODES } from "./chaos/peers/episodes.ts";
+import { chaosOnPeers, type PeersChaosOptions } from "./chaos/peers/run.ts";
 import { Chaos } from "./chaos/run.ts";
 import { GROUPS, World } from "./harness/cluster.ts";
 import { NumberedKeys } from "./harness/load.ts";
@@ -123,36 +130,88 @@ async function startChecks(
   ];
 }
 
-/** Prints the problems and returns undefined if the arguments are invalid. */
-function optionsOf(args: readonly string[]): ChaosOptions | undefined {
-  const names = [...Object.keys(DEFAULTS), "history"];
-  const problems: string[] = [];
-  const unknown = (name: string) => {
-    problems.push(`unknown argument ${name}; there are --${names.join(", --")}`);
-    return false;
-  };
-  const given = parseArgs([...args], { string: names, unknown });
-  const number = (name: "minutes" | "every" | "rate" | "transactions" | "msn" | "data" | "standbys") => {
-    const value = Number(given[name] ?? DEFAULTS[name]);
-    if (!(value >= 0)) problems.push(`--${name} ${given[name]} is not a non-negative number`);
+/** The flags of a command line, and what is wrong with them. */
+class Flags {
+  readonly problems: string[] = [];
+  readonly #given: Record<string, unknown>;
+
+  constructor(args: readonly string[], withValue: string[], switches: string[] = []) {
+    const unknown = (name: string) => {
+      this.problems.push(`unknown argument ${name}; there are --${[...withValue, ...switches].join(", --")}`);
+      return false;
+    };
+    this.#given = parseArgs([...args], { string: withValue, boolean: switches, unknown });
+  }
+
+  get seed(): string {
+    return this.text("seed") ?? crypto.randomUUID().slice(0, 8);
+  }
+
+  has(name: string): boolean {
+    return this.#given[name] === true;
+  }
+
+  text(name: string): string | undefined {
+    return this.#given[name] as string | undefined;
+  }
+
+  number(name: string, otherwise: number): number {
+    const value = Number(this.text(name) ?? otherwise);
+    if (!(value >= 0)) this.problems.push(`--${name} ${this.text(name)} is not a non-negative number`);
     return value;
-  };
+  }
+
+  exitIfWrong(): void {
+    if (this.problems.length === 0) return;
+    console.error(this.problems.join("\n"));
+    Deno.exit(2);
+  }
+}
+
+function optionsOf(args: readonly string[]): ChaosOptions {
+  const flags = new Flags(args, [...Object.keys(DEFAULTS), "history"], ["peers"]);
+  const number = (name: Exclude<keyof ChaosOptions, "seed" | "history">) =>
+    flags.number(name, DEFAULTS[name]);
   const options = {
     minutes: number("minutes"),
     every: number("every"),
-    seed: String(given.seed ?? crypto.randomUUID().slice(0, 8)),
+    seed: flags.seed,
     rate: number("rate"),
     transactions: number("transactions"),
     msn: number("msn"),
     data: number("data"),
     standbys: number("standbys"),
-    history: given.history as string | undefined,
+    history: flags.text("history"),
   };
-  if (problems.length > 0) console.error(problems.join("\n"));
-  return problems.length > 0 ? undefined : options;
+  flags.exitIfWrong();
+  return options;
 }
 
-if (import.meta.main) {
-  const options = optionsOf(Deno.args);
-  Deno.exit(options === undefined ? 2 : await chaos(await enterNetwork(), options));
+function peersOptionsOf(args: readonly string[]): PeersChaosOptions {
+  const flags = new Flags(args, ["minutes", "seed", "msn", "only", "logs"], ["peers", "tls"]);
+  const options = {
+    minutes: flags.number("minutes", DEFAULTS.minutes),
+    seed: flags.seed,
+    msn: flags.number("msn", 1),
+    tls: flags.has("tls"),
+    only: flags.text("only")?.split(","),
+    logs: flags.text("logs"),
+  };
+  for (const name of options.only?.filter((each) => !Object.hasOwn(EPISODES, each)) ?? []) {
+    flags.problems.push(`--only ${name}: the episodes are ${Object.keys(EPISODES).join(", ")}`);
+  }
+  flags.exitIfWrong();
+  return options;
 }
+
+async function main(args: readonly string[]): Promise<number> {
+  if (!args.includes("--peers")) {
+    const options = optionsOf(args);
+    return await chaos(await enterNetwork(), options);
+  }
+  const options = peersOptionsOf(args);
+  await chaosOnPeers(await enterNetwork(), options);
+  return 0;
+}
+
+if (import.meta.main) Deno.exit(await main(Deno.args));

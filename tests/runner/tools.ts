@@ -131,6 +131,12 @@ const TABLE = {
     probe: `d=$(mktemp -d) && trap 'rmdir "$d"' EXIT && mount -t tmpfs tmpfs "$d" && umount "$d"`,
     advice: PRIVILEGED,
   },
+  volumes: {
+    title: "loop devices, mkfs.ext4 and xfs_io",
+    probe: 'command -v mkfs.ext4 && command -v xfs_io && test -w "$(losetup --find)"',
+    packages: ["e2fsprogs", "xfsprogs"],
+    advice: PRIVILEGED,
+  },
   network: {
     title: "network namespaces",
     probe: `n=kv-e2e-$$-probe && ip netns add $n && trap 'ip netns del $n' EXIT &&

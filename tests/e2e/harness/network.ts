@@ -8,6 +8,8 @@
 
 import { assertEquals } from "@std/assert";
 import { fileURLToPath } from "node:url";
+import { run } from "./system.ts";
+import { unmountBelow } from "./volume.ts";
 import { identify } from "../../../scripts/zk_server.ts";
 import { isAvailable, lackOf, needs } from "../../runner/tools.ts";
 
@@ -58,9 +60,7 @@ export class Network {
   /** Ends every process that is still in the network, and removes it. */
   remove(): void {
     for (const namespace of namespaces().filter((name) => `${name}-`.startsWith(`${this.name}-`))) {
-      for (const pid of ip("netns", "pids", namespace).split("\n").filter(Boolean)) {
-        kill(Number(pid));
-      }
+      signalAll(namespace, "SIGKILL");
       ip("netns", "del", namespace);
     }
   }
@@ -77,6 +77,11 @@ export class Host {
   /** The command prefix that runs a program on this host, under the same PID. */
   get enter(): readonly string[] {
     return enter(this.namespace);
+  }
+
+  /** Sends the signal to every process on this host. Returns how many there were. */
+  signal(signal: Deno.Signal): number {
+    return signalAll(this.namespace, signal);
   }
 
   /** Pulls the plug at the switch. */
@@ -132,21 +137,20 @@ function namespaces(): string[] {
 }
 
 function ip(...args: string[]): string {
-  return run(["ip", ...args]);
+  return run("ip", ...args);
 }
 
-function run([program, ...args]: readonly string[]): string {
-  const { success, stdout, stderr } = new Deno.Command(program!, { args }).outputSync();
-  if (success) return new TextDecoder().decode(stdout);
-  throw new Error(`${program} ${args.join(" ")}: ${new TextDecoder().decode(stderr).trim()}`);
-}
-
-function kill(pid: number): void {
-  try {
-    Deno.kill(pid, "SIGKILL");
-  } catch (error) {
-    if (!(error instanceof Deno.errors.NotFound)) throw error;
+/** Sends the signal to every process in the namespace. Returns how many there were. */
+function signalAll(namespace: string, signal: Deno.Signal): number {
+  const pids = ip("netns", "pids", namespace).split("\n").filter(Boolean);
+  for (const pid of pids) {
+    try {
+      Deno.kill(Number(pid), signal);
+    } catch (error) {
+      if (!(error instanceof Deno.errors.NotFound)) throw error;
+    }
   }
+  return pids.length;
 }
 
 /** Names the network that this process is inside of. */
@@ -158,7 +162,7 @@ export async function enterNetwork(): Promise<Network> {
   const network = present();
   if (network !== undefined) return network;
   if (!isAvailable("network")) {
-    console.error(lackOf("network"));
+    console.error(`Nothing was run, since each server needs a network namespace; ${lackOf("network")}`);
     Deno.exit(6);
   }
   Deno.exit(
@@ -216,6 +220,7 @@ async function runInside(args: readonly string[]): Promise<number> {
   } finally {
     signals.forEach((signal, i) => Deno.removeSignalListener(signal, listeners[i]!));
     network.remove();
+    unmountBelow(directory);
     await Deno.remove(directory, { recursive: true });
   }
 }
@@ -223,5 +228,7 @@ async function runInside(args: readonly string[]): Promise<number> {
 /** The registry is unreachable from inside the network. */
 async function fetchLibraries(): Promise<void> {
   const project = fileURLToPath(new URL("../../../", import.meta.url));
-  await new Deno.Command(Deno.execPath(), { args: ["install", "--quiet"], cwd: project }).output();
+  for (const cwd of [project, `${project}tests/e2e/redis`]) {
+    await new Deno.Command(Deno.execPath(), { args: ["install", "--quiet"], cwd }).output();
+  }
 }

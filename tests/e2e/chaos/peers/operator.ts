@@ -1,0 +1,47 @@
+/** An operator who knows only what `kv status` says, and runs the commands that it names. */
+
+import type { Peers, Status } from "../../harness/peers.ts";
+
+/** A cluster that recovers by itself may name a command meanwhile, for as long as `waitForCopiesMs` (30 s). */
+const HESITATION_MS = 40_000;
+
+/** A command, and the words after it that are addresses, slots or flags. */
+const COMMAND = /\bkv (admin (?:recover|force-owner|accept-ring)(?: (?:\d(?:[\d.:,]*\d)?|--[a-z-]+))*)/g;
+
+/** The first command of the status that can be run as it stands. One with a placeholder, such as NODE, cannot. */
+export function commandIn({ problems }: Status["verdict"]): string | undefined {
+  const commands = problems.flatMap(({ todo }) => [...todo.matchAll(COMMAND)].map((match) => match[1]!));
+  return commands.find((command) =>
+    command.startsWith("admin accept-ring") || /\d\.\d+\.\d+\.\d/.test(command)
+  );
+}
+
+export class Operator {
+  #named: { readonly command: string; readonly sinceMs: number } | undefined;
+
+  /** @param ran is told each command, and what came of it */
+  constructor(
+    private readonly peers: Peers,
+    private readonly ran: (command: string, result: string) => void,
+  ) {}
+
+  /** Reads the status, and runs a command that it has named for long enough. */
+  async look(): Promise<Status> {
+    const status = await this.peers.status();
+    const command = commandIn(status.verdict);
+    if (command !== this.#named?.command) {
+      this.#named = command === undefined ? undefined : { command, sinceMs: performance.now() };
+    }
+    if (this.#named !== undefined && performance.now() - this.#named.sinceMs >= HESITATION_MS) {
+      await this.run(...this.#named.command.split(" "));
+      this.#named = undefined;
+    }
+    return status;
+  }
+
+  /** Confirms the command. If it fails, the status will name it again. */
+  async run(...words: string[]): Promise<void> {
+    const { code, err } = await this.peers.kv(...words, "--yes");
+    this.ran(`kv ${words.join(" ")}`, code === 0 ? "done" : `exit code ${code}: ${err.trim()}`);
+  }
+}

@@ -1,0 +1,143 @@
+/** A chaos run on `kv server --peers`: episodes of faults, one after the other, each with BullMQ queues of its own. */
+
+import { EPISODES } from "./episodes.ts";
+import { Machine } from "./machine.ts";
+import { type Journal, lossOf, Stage } from "./stage.ts";
+import { Jobs } from "../../harness/jobs.ts";
+import type { Host, Network } from "../../harness/network.ts";
+import { Peers } from "../../harness/peers.ts";
+import { type KvProcess, TempDirectory } from "../../harness/process.ts";
+import { Volume } from "../../harness/volume.ts";
+import { isAvailable, lackOf } from "../../../runner/tools.ts";
+import { SeededRandom } from "../../../sim/world/random.ts";
+import { SETTINGS } from "../../../../core/platform/settings.ts";
+
+export interface PeersChaosOptions {
+  /** No episode begins after this time. */
+  readonly minutes: number;
+  readonly seed: string;
+  readonly msn: number;
+  readonly tls: boolean;
+  /** Names of {@link EPISODES}. Each of them comes once before any comes again. Default: all, by their weights. */
+  readonly only?: readonly string[] | undefined;
+  /** A directory that gets the logs of all processes. */
+  readonly logs?: string | undefined;
+}
+
+/** A failed run shows so many lines of each log. */
+const LINES_SHOWN = 25;
+
+/** Rejects when a job is lost, a client is not served, a server ends by itself, or the cluster does not recover. */
+export async function chaosOnPeers(network: Network, options: PeersChaosOptions): Promise<void> {
+  const { seed, msn, tls } = options;
+  console.log(`seed ${seed}`);
+  await using stack = new AsyncDisposableStack();
+  const directory = stack.use(await TempDirectory.make()).path;
+  const hosts = ["db1", "db2", "db3"].map((name) => network.addHost(name));
+  const peers = await Peers.prepare(hosts, { directory, msn, tls, timeoutMs: SETTINGS.timeoutMs.default });
+  const hasVolumes = isAvailable("volumes");
+  if (!hasVolumes) console.log(`A power loss will keep what was not fsynced; ${lackOf("volumes")}`);
+  const machines = peers.machines.map((peer) =>
+    new Machine(peer, hasVolumes ? stack.use(new Volume(peer.directory)) : undefined)
+  );
+  stack.use(peers);
+  await peers.start();
+  const run = new Run(peers, machines, stack.use(peers.startProxy()));
+  try {
+    await run.play(options);
+  } catch (error) {
+    await run.showState();
+    throw error;
+  } finally {
+    run.showCounts();
+    if (options.logs !== undefined) run.saveLogs(options.logs);
+  }
+}
+
+class Run implements Journal {
+  readonly #counts = new Map<string, number>();
+  readonly #allJobs: Jobs[] = [];
+  readonly #startMs = performance.now();
+
+  constructor(
+    private readonly peers: Peers<Host>,
+    private readonly machines: readonly Machine[],
+    private readonly proxy: KvProcess,
+  ) {}
+
+  async play({ minutes, seed, only }: PeersChaosOptions): Promise<void> {
+    const random = new SeededRandom(seed);
+    const firstTurn = random.below(1000);
+    for (const name of episodeNames(random, only)) {
+      const turn = firstTurn + (this.#counts.get(`episodes ${name}`) ?? 0);
+      // A fork: what one episode draws does not depend on what those before it drew.
+      await this.#playEpisode(name, turn, random.fork(`episode ${this.#allJobs.length}`));
+      const hasPlayedAll = this.#allJobs.length >= (only?.length ?? 1);
+      if (hasPlayedAll && performance.now() - this.#startMs >= minutes * 60_000) break;
+    }
+    const lost: string[] = [];
+    for (const jobs of this.#allJobs) lost.push(...await jobs.missing());
+    if (lost.length > 0) throw lossOf(lost, "of earlier episodes are lost");
+    console.log(`none of ${this.#allJobs.reduce((sum, jobs) => sum + jobs.acknowledged, 0)} jobs is lost`);
+  }
+
+  /** With the time of day, as in the servers' logs. */
+  say(line: string): void {
+    console.log(`${new Date().toISOString().slice(11, 21)}  ${line}`);
+  }
+
+  count(kind: string): void {
+    this.#counts.set(kind, (this.#counts.get(kind) ?? 0) + 1);
+  }
+
+  showCounts(): void {
+    for (const kind of [...this.#counts.keys()].sort()) {
+      console.log(`${String(this.#counts.get(kind)).padStart(5)}  ${kind}`);
+    }
+  }
+
+  async showState(): Promise<void> {
+    const { out, err } = await this.peers.kv("status", "--verbose", "--timeout-ms", "5000");
+    console.log(`--- kv status\n${out}${err}`);
+    for (const [name, log] of this.#logs) {
+      console.log(`--- ${name}\n${log.split("\n").slice(-LINES_SHOWN).join("\n")}`);
+    }
+  }
+
+  saveLogs(directory: string): void {
+    Deno.mkdirSync(directory, { recursive: true });
+    for (const [name, log] of this.#logs) Deno.writeTextFileSync(`${directory}/${name}.log`, log);
+  }
+
+  get #logs(): Map<string, string> {
+    const logs = new Map(this.machines.map(({ name, peer }) => [name, peer.log]));
+    logs.set("kv-redis", this.proxy.err);
+    logs.set("bullmq", this.#allJobs.map(({ log }) => log).join(""));
+    return logs;
+  }
+
+  async #playEpisode(name: string, turn: number, random: SeededRandom): Promise<void> {
+    const { play, mayQuarantine = false } = EPISODES[name]!;
+    const status = await this.peers.whole();
+    const owners = this.peers.owners(status).map(({ place }) => place.name).join(", ");
+    this.say(`${name} (owner: ${owners}; active master: ${this.peers.master(status)?.place.name})`);
+    await using jobs = new Jobs(
+      this.peers,
+      await this.proxy.ready("redis"),
+      `episode${this.#allJobs.length}`,
+    );
+    this.#allJobs.push(jobs);
+    await jobs.served();
+    const stage = new Stage(this.peers, this.machines, jobs, random, this);
+    await play(stage, turn);
+    await stage.finish(mayQuarantine);
+    this.count(`episodes ${name}`);
+  }
+}
+
+/** Endless rounds, each in a random order. */
+function* episodeNames(random: SeededRandom, only: readonly string[] | undefined): Generator<string> {
+  const round = only ??
+    Object.entries(EPISODES).flatMap(([name, { weight }]) => Array<string>(weight).fill(name));
+  while (true) yield* random.sample(round.length, round.length).map((i) => round[i]!);
+}

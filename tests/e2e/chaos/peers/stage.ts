@@ -1,0 +1,140 @@
+/** What an episode acts on: the machines, the application that runs meanwhile, and the checks of both. */
+
+import { existsSync } from "node:fs";
+import { type Machine, mustServe } from "./machine.ts";
+import { Operator } from "./operator.ts";
+import { seconds } from "../draw.ts";
+import type { Jobs } from "../../harness/jobs.ts";
+import type { Peers, Status } from "../../harness/peers.ts";
+import { PATIENCE_MS, pause } from "../../harness/process.ts";
+import type { SeededRandom } from "../../../sim/world/random.ts";
+
+/** Where a run tells what happens. */
+export interface Journal {
+  say(line: string): void;
+  /** Adds to the summary at the end. */
+  count(kind: string): void;
+}
+
+/** The operator first looks after this time, and then at this interval. */
+const LOOK_EVERY_MS = 3000;
+const POLL_MS = 100;
+
+export class Stage {
+  readonly #operator: Operator;
+
+  constructor(
+    private readonly peers: Peers,
+    readonly machines: readonly Machine[],
+    private readonly jobs: Jobs,
+    readonly random: SeededRandom,
+    private readonly journal: Journal,
+  ) {
+    this.#operator = new Operator(peers, (command, result) => {
+      journal.say(`  the status names ${command}: ${result}`);
+      journal.count(command.split(" ").slice(0, 3).join(" "));
+    });
+  }
+
+  /** The machines in a random order. */
+  shuffled(): [Machine, Machine, Machine] {
+    const [a, b, c] = this.random.sample(3, 3).map((i) => this.machines[i]!);
+    return [a!, b!, c!];
+  }
+
+  /** Names a fault or a repair, and carries it out. */
+  async step(description: string, act: () => unknown): Promise<void> {
+    this.#assertNoCrash();
+    this.journal.say(`  ${description}`);
+    await act();
+  }
+
+  /** Lets a random time pass. */
+  async linger(leastMs: number, mostMs: number): Promise<void> {
+    await pause(this.random.between(leastMs, mostMs));
+  }
+
+  /** Checks liveness, if the present faults leave two connected machines with their data. */
+  async checkService(): Promise<void> {
+    if (mustServe(this.machines)) await this.served();
+  }
+
+  /** Waits until the application is served, and runs the commands that the status names meanwhile. */
+  async served(): Promise<void> {
+    const startMs = performance.now();
+    const unserved = this.jobs.watchService();
+    for (let lookedMs = startMs; unserved().length > 0; await pause(POLL_MS)) {
+      this.#assertNoCrash();
+      if (performance.now() - startMs > PATIENCE_MS) {
+        throw new Error(
+          `liveness: BullMQ (${unserved().join(", ")}) was not served in ${seconds(PATIENCE_MS)}`,
+        );
+      }
+      if (performance.now() - lookedMs < LOOK_EVERY_MS) continue;
+      await this.#operator.look().catch(() => {});
+      lookedMs = performance.now();
+    }
+    this.journal.say(`    served after ${seconds(performance.now() - startMs)}`);
+    this.journal.count("checks of liveness");
+  }
+
+  /**
+   * Waits until the cluster is whole and serves, once all faults have ended. Then checks that it has every job.
+   *
+   * @param mayQuarantine jobs may be missing, if the status reports a quarantine from which they can be brought back
+   */
+  async finish(mayQuarantine: boolean): Promise<void> {
+    await this.served();
+    await this.#until("has three replicas in sync", (status) => this.#isWholeButForQuarantine(status));
+    await this.served();
+    await this.jobs.stopAdding();
+    const missing = await this.jobs.missing();
+    if (missing.length > 0 && !mayQuarantine) throw lossOf(missing, "are lost");
+    if (!mayQuarantine) await this.jobs.completed();
+    await this.jobs[Symbol.asyncDispose]();
+
+    await this.#until("is healthy", async (status) => {
+      await this.#bringBack(status);
+      return this.peers.isWhole(status);
+    });
+    const lost = await this.jobs.missing();
+    if (lost.length > 0) throw lossOf(lost, "are lost, and no reported quarantine had them");
+    if (missing.length > 0) this.journal.say(`  ${missing.length} jobs have come back from quarantine`);
+    for (const machine of this.machines) machine.hasItsData = true;
+  }
+
+  #isWholeButForQuarantine({ verdict, servers }: Status): boolean {
+    const isQuarantine = verdict.problems.every(({ todo }) => todo.includes("kv admin bring-back"));
+    return isQuarantine && this.peers.isWhole({ servers, verdict: { state: "healthy", problems: [] } });
+  }
+
+  /** Does what the status says of quarantined replicas. */
+  async #bringBack({ servers }: Status): Promise<void> {
+    for (const server of servers.filter(({ reply }) => reply !== undefined && reply.aside.length > 0)) {
+      const { aside } = this.machines.find(({ peer }) => peer === this.peers.machineOf(server))!;
+      if (!existsSync(aside)) continue;
+      await this.#operator.run("admin", "bring-back", aside, "--absent");
+      Deno.removeSync(aside, { recursive: true });
+    }
+  }
+
+  async #until(what: string, holds: (status: Status) => boolean | Promise<boolean>): Promise<void> {
+    for (const startMs = performance.now(); performance.now() - startMs < PATIENCE_MS; await pause(1000)) {
+      this.#assertNoCrash();
+      const status = await this.#operator.look().catch(() => undefined);
+      if (status !== undefined && await holds(status)) return;
+    }
+    throw new Error(`recovery: not within ${seconds(PATIENCE_MS)} after the faults: the cluster ${what}`);
+  }
+
+  #assertNoCrash(): void {
+    const crashed = this.machines.find((machine) => !machine.isDown && machine.peer.process.hasEnded);
+    if (crashed !== undefined) throw new Error(`${crashed.name} has ended by itself`);
+  }
+}
+
+export function lossOf(keys: readonly string[], what: string): Error {
+  return new Error(
+    `durability: ${keys.length} acknowledged jobs ${what}, such as ${keys.slice(0, 3).join(", ")}`,
+  );
+}
