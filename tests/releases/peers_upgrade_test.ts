@@ -1,0 +1,133 @@
+/** Three machines of 218f556b are upgraded under load, one at a time. It needs git's history and ZooKeeper. */
+
+import { assert, assertEquals } from "@std/assert";
+import { existsSync } from "node:fs";
+import { Connection } from "./connection.ts";
+import { describeServer, type ServerDescription, writeServerData } from "./server_data.ts";
+import { checkOut } from "./sources.ts";
+import { Jobs } from "../e2e/harness/jobs.ts";
+import { loopbackPlaces, type Peer, Peers } from "../e2e/harness/peers.ts";
+import { CLIENT_TIMEOUT_MS, eventually, pause, TempDirectory } from "../e2e/harness/process.ts";
+import { messageOf } from "../../core/platform/errors.ts";
+import { needs } from "../runner/tools.ts";
+
+const INCREMENT_PAUSE_MS = 20;
+
+/** Increments one key through `kv redis`. Every error, and every reply but the next number, is a failure. */
+class Counter implements AsyncDisposable {
+  readonly failures: string[] = [];
+  readonly #running: Promise<void>;
+  #isStopping = false;
+
+  constructor(redis: Connection) {
+    this.#running = this.#run(redis).catch((error) => void this.failures.push(messageOf(error)));
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#isStopping = true;
+    await this.#running;
+  }
+
+  async #run(redis: Connection): Promise<void> {
+    for (let count = 1; !this.#isStopping; count++) {
+      assertEquals(await redis.send("INCR", "counter"), count);
+      await pause(INCREMENT_PAUSE_MS);
+    }
+  }
+}
+
+async function connect(address: string, { password }: Peers): Promise<Connection> {
+  const redis = new Connection(address);
+  await redis.send("AUTH", password);
+  return redis;
+}
+
+/** The load has added further keys. */
+function assertKept(after: ServerDescription, before: ServerDescription): void {
+  for (const [key, value] of Object.entries(before.values)) {
+    assertEquals([after.values[key], after.expiryTimes[key]], [value, before.expiryTimes[key]], key);
+  }
+  assertEquals([after.functions, after.fieldExpiryTimes], [before.functions, before.fieldExpiryTimes]);
+}
+
+/** Its ZooKeeper has restarted with the certificate that the machines have made among themselves. */
+function hasSwitched({ directory }: Peer): boolean {
+  const configuration = Deno.readTextFileSync(`${directory}/kv-server/zookeeper/zoo.cfg`);
+  return existsSync(`${directory}/kv-server/member.json`) && /^reconfigEnabled=true$/m.test(configuration);
+}
+
+async function upgrade(
+  t: Deno.TestContext,
+  tree: string,
+  tls: boolean,
+  owner: "first" | "last",
+): Promise<void> {
+  await using stack = new AsyncDisposableStack();
+  const directory = stack.use(await TempDirectory.make()).path;
+  const program = `${tree}/scripts/kv`;
+  const peers = stack.use(
+    await Peers.prepare(loopbackPlaces(), { directory, tls, program, timeoutMs: CLIENT_TIMEOUT_MS }),
+  );
+  const [firstOwner] = peers.owners(await peers.start());
+  const proxy = await stack.use(peers.startProxy(program)).ready("redis");
+  const redis = stack.use(await connect(proxy, peers));
+  await writeServerData(redis, 0);
+  const before = await describeServer(redis);
+  const jobs = stack.use(new Jobs(peers, proxy, "upgrade"));
+  const counter = stack.use(new Counter(stack.use(await connect(proxy, peers))));
+  await jobs.served();
+
+  const restart = async (machine: Peer) => {
+    machine.start();
+    await peers.whole();
+    await jobs.served();
+  };
+  const step = async (name: string, act: () => Promise<void>) => {
+    const hasPassed = await t.step(name, act);
+    assert(hasPassed, peers.machines.map(({ place, log }) => `\n--- ${place.name}\n${log}`).join(""));
+  };
+
+  await step("no command through the released kv redis fails or counts twice", async () => {
+    const others = peers.machines.filter((machine) => machine !== firstOwner);
+    for (const machine of owner === "first" ? [firstOwner!, ...others] : [...others, firstOwner!]) {
+      await machine.stop();
+      await jobs.served();
+      machine.program = undefined;
+      await restart(machine);
+    }
+    await eventually("the ZooKeepers have their own certificate", () => peers.machines.every(hasSwitched));
+    await peers.whole();
+    await jobs.served();
+    assertEquals(counter.failures, []);
+  });
+
+  await step("the upgraded cluster fails over, and an empty machine replaces the owner", async () => {
+    const [victim] = peers.owners(await peers.whole());
+    await victim!.kill();
+    await jobs.served();
+    Deno.removeSync(victim!.directory, { recursive: true });
+    await restart(victim!);
+    await counter[Symbol.asyncDispose]();
+    assertEquals(counter.failures, []);
+  });
+
+  await step("after a restart of all, every job and every earlier key is there", async () => {
+    await jobs.stopAdding();
+    await jobs.completed();
+    for (const machine of peers.machines) await machine.stop();
+    await peers.start();
+    assertEquals(await jobs.missing(), []);
+    const currentProxy = await stack.use(peers.startProxy()).ready("redis");
+    assertKept(await describeServer(stack.use(await connect(currentProxy, peers))), before);
+  });
+}
+
+Deno.test("a rolling upgrade of three machines without TLS", needs("zookeeper", "history"), async (t) => {
+  await using directory = await TempDirectory.make();
+  await upgrade(t, await checkOut("218f556b", directory.path), false, "first");
+});
+
+Deno.test("a rolling upgrade of three machines with TLS", needs("zookeeper", "history"), async (t) => {
+  await using directory = await TempDirectory.make();
+  await upgrade(t, await checkOut("218f556b", directory.path), true, "last");
+});
