@@ -5,7 +5,7 @@ import { Bar } from "./framework/bar.ts";
 import { clientFlags, type Command, type Context, ExitCode, flag, UsageError } from "./framework/command.ts";
 import { endpointFlags, endpointOf, isUrl } from "./import/endpoint.ts";
 import { openRdb } from "./import/rdb.ts";
-import type { Source } from "./import/source.ts";
+import type { Source } from "../core/bulk/source.ts";
 import { databaseOf } from "./keyspace/stored.ts";
 import { NO_VALUE, Sieve } from "../core/bulk/entry.ts";
 import { type Fingerprint, Fingerprints, keyOfField } from "../core/bulk/fingerprints.ts";

@@ -15,7 +15,6 @@ import { noKeyMessage } from "./listing.ts";
 import type { Client } from "../core/client/api.ts";
 import { KvError } from "../core/platform/errors.ts";
 import { systemClock } from "../core/platform/system.ts";
-import { TTL_MS_MAX } from "../core/platform/limits.ts";
 import { keysIn } from "../core/bulk/listing.ts";
 
 const URL_FLAGS = [
@@ -76,14 +75,15 @@ Versions, users and settings are not copied.`,
     if (flags.text("format") === "rdb") return await exportRdb(context, { prefix, db });
     const client = await connect();
     const bar = new Bar(io, io.progress === undefined || (db ?? 0) > 0 ? 0 : await client.count(prefix));
-    let [lines, keys, expiring, capped] = [0, 0, 0, 0];
+    let lines = 0;
+    let keys = 0;
+    let expiring = 0;
     try {
       for await (
         const { space = 0, key, value, part, expiresMs } of entriesIn(client, systemClock, { prefix, db })
       ) {
         const ttlMs = ttlOf(expiresMs, systemClock);
         if (ttlMs !== undefined) expiring++;
-        if ((expiresMs ?? 0) - systemClock.wallMs() > TTL_MS_MAX) capped++;
         for (const line of linesOf(keyFields(space, key), { value, part }, { ttlMs }, systemClock.wallMs())) {
           io.out(line);
         }
@@ -97,7 +97,6 @@ Versions, users and settings are not copied.`,
     } finally {
       bar.end();
     }
-    if (capped > 0) io.err(`${capped} keys had their TTL cut to the limit of 100 years`);
     if (expiring > 0) {
       io.err(`${expiring} keys have a TTL, which will count from their import. kv backup keeps expiry times`);
     }

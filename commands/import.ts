@@ -1,10 +1,9 @@
 /** `kv import`: puts the keys of a JSON lines, RDB or AOF file, of Redis or of etcd. The sources are in `import/`. */
 
-import { type Entry, Sieve } from "../core/bulk/entry.ts";
 import { BulkPut } from "../core/bulk/put.ts";
-import { loadLibraries } from "./backup/libraries.ts";
-import { keyList, verboseFlag } from "./bulk/options.ts";
+import { keyList, loadOptionsOf, verboseFlag } from "./bulk/options.ts";
 import { withRoom } from "./bulk/room.ts";
+import { Target } from "./bulk/target.ts";
 import { Bar } from "./framework/bar.ts";
 import {
   clientFlags,
@@ -18,12 +17,14 @@ import {
 import { aofFiles } from "./import/aof_files.ts";
 import { type Endpoint, endpointFlags, endpointOf, isUrl } from "./import/endpoint.ts";
 import { entriesOf, InputError, linesAt } from "./import/json_lines.ts";
+import { loadSource, reportLoad, warningsFor } from "./import/load_source.ts";
 import { openRdb } from "./import/rdb.ts";
-import type { Source, SourceOptions } from "./import/source.ts";
-import { Target } from "./import/target.ts";
+import type { Source, SourceKey, SourceOptions } from "../core/bulk/source.ts";
 import { databaseOf } from "./keyspace/stored.ts";
 import { KvError } from "../core/platform/errors.ts";
-import { type KeyList, keyName } from "../core/bulk/key_list.ts";
+import { bytesOf } from "../core/platform/escapes.ts";
+import type { Scope } from "../core/bulk/listing.ts";
+import { placeOf } from "../core/bulk/load.ts";
 
 const LOGIN_FLAGS = endpointFlags("source");
 
@@ -87,7 +88,15 @@ async function importFile(context: Context, path: string): Promise<void> {
   refuseTyped(context.typed, LOGIN_FLAGS.map(({ name }) => name), (flag) => `${flag} is only for a URL`);
   refuseRedisFlags(context);
   const log = path === "-" ? undefined : aofFiles(path);
-  if (log !== undefined) return await (await import("./import/aof.ts")).importAof(context, log);
+  if (log !== undefined) {
+    refuseTyped(
+      context.typed,
+      ["prefix", "db"],
+      (flag) => `${flag} is not for an append-only log: import an RDB file`,
+    );
+    const { importAof } = await import("./import/aof.ts");
+    return await importAof(loadOptionsOf(context), await context.connect(), log);
+  }
   using rdb = path === "-" ? undefined : openRdb(path, sourceOptions(context));
   await (rdb === undefined
     ? importLines(context, path)
@@ -98,27 +107,30 @@ function refuseRedisFlags({ typed }: Context): void {
   refuseTyped(typed, ["follow", "users"], (flag) => `${flag} is only for the URL of a Redis`);
 }
 
+function scopeOf({ flags }: Context, db: number | undefined): Scope {
+  return { prefix: bytesOf(flags.text("prefix") ?? ""), db };
+}
+
+/** Standard input can be read only once, so each line is checked just before its key is put. */
 async function importLines(context: Context, path: string): Promise<void> {
   const { io, flags } = context;
+  const options = loadOptionsOf(context);
   const lines = linesAt(path, io);
-  using target = await Target.connect(context, databaseOf(flags));
-  const [skipped, sieve] = [keyList(context), new Sieve()];
-  const accept = (entry: Entry, place: () => string): Entry | undefined => {
-    if (!sieve.isOpenFor(entry)) return undefined;
-    const obstacle = target.obstacle({ ...entry, valueBytes: entry.value.length });
-    if (obstacle === undefined) return target.take(entry);
-    if (!flags.boolean("skip")) throw new KvError("invalid", `${place()}: ${obstacle}`);
-    sieve.drop();
-    target.skip(entry);
-    skipped.add(place(), obstacle);
+  const scope = scopeOf(context, databaseOf(flags));
+  const client = await context.connect();
+  using target = await Target.open(options, client, scope);
+  const skipped = keyList(context);
+  const reject = (key: SourceKey, obstacle: string) => {
+    if (!options.skips) throw new InputError(`${placeOf(key)}: ${obstacle}`);
+    skipped.add(placeOf(key), obstacle);
   };
   const puts = new BulkPut(target.to, new Bar(io, 0));
   try {
     await withRoom(
-      context,
-      target.to.client,
+      options,
+      client,
       { isWhole: false },
-      () => puts.run(entriesOf(lines, accept, io)),
+      () => puts.run(target.entries(entriesOf(lines, io), reject)),
     );
     if (flags.boolean("replace") && puts.written + skipped.count === 0) {
       throw new UsageError(
@@ -136,7 +148,7 @@ async function importLines(context: Context, path: string): Promise<void> {
   } finally {
     skipped.print();
   }
-  report(context, puts, skipped);
+  reportLoad(options, puts, skipped);
 }
 
 async function importDatabase(context: Context, url: string): Promise<void> {
@@ -153,62 +165,12 @@ async function importDatabase(context: Context, url: string): Promise<void> {
 }
 
 async function importSource(context: Context, source: Source, db: number | undefined): Promise<void> {
-  const { io, flags } = context;
-  using target = await Target.connect(context, db);
-  const { total, rejected } = await inspect(context, source, target);
-  const [skipped, differing, sieve] = [keyList(context), keyList(context), new Sieve()];
-  async function* entries(): AsyncGenerator<Entry[]> {
-    for await (const keys of source.read((key) => target.obstacle(key) === undefined)) {
-      yield keys.flatMap((found) => {
-        const { key, space, value, difference } = found;
-        if (!sieve.isOpenFor(found)) return [];
-        const obstacle = target.obstacle(found);
-        if (obstacle === undefined && value !== undefined) {
-          if (difference !== undefined) differing.add(keyName(key, space), difference);
-          return [target.take({ ...found, value })];
-        }
-        sieve.drop();
-        target.skip(found);
-        skipped.add(keyName(key, space), obstacle ?? "its value could not be read");
-        return [];
-      });
-    }
-  }
-  const puts = new BulkPut(target.to, new Bar(io, total));
-  await loadLibraries(context, target.to, source.libraries?.() ?? []);
-  const write = async () => {
-    await puts.run(entries());
-    differing.print();
-    if (differing.count > 0) io.err(`warning: ${differing.count} keys differ from the source in these ways`);
-    if (!skipped.readsAs(rejected)) skipped.print();
-    if (skipped.count > 0 && !flags.boolean("skip")) {
-      throw new KvError(
-        "invalid",
-        `${skipped.count} keys changed after the first pass, and cannot be stored`,
-      );
-    }
-    await target.extraKeys.settle(puts);
-  };
-  const isWhole = db === undefined && flags.text("prefix") === undefined;
-  try {
-    await withRoom(context, target.to.client, { isWhole, redisBytes: source.redisBytes?.() }, write);
-  } catch (error) {
-    throw puts.interruptedBy(error, "To finish, run the import again");
-  }
-  report(context, puts, skipped);
+  await loadSource(loadOptionsOf(context), await context.connect(), source, scopeOf(context, db));
 }
 
-function sourceOptions({ io, flags, config }: Context): SourceOptions {
-  const warned = new Set<string>();
-  const warn = (text: string) => {
-    if (!warned.has(text)) io.err(`warning: ${text}`);
-    warned.add(text);
-  };
-  const warnOfMissedKeys = (text: string) => {
-    if (flags.boolean("replace")) throw new KvError("refused", `${text}. So --replace deletes nothing`);
-    warn(text);
-  };
-  return { timeoutMs: config.timeoutMs, warn, warnOfMissedKeys, copiesUsers: flags.boolean("users") };
+function sourceOptions(context: Context): SourceOptions {
+  const { flags, config: { timeoutMs } } = context;
+  return { ...warningsFor(loadOptionsOf(context)), timeoutMs, copiesUsers: flags.boolean("users") };
 }
 
 /** Loads the library of a database only when it is needed. */
@@ -224,33 +186,4 @@ async function openSource(context: Context, endpoint: Endpoint): Promise<Source>
   return endpoint.kind === "redis"
     ? await (await import("./import/redis.ts")).openRedis(endpoint, options)
     : await (await import("./import/etcd.ts")).openEtcd(endpoint, options);
-}
-
-/** The first pass: lists the keys that cannot be stored, and throws if there are any, unless --skip was given. */
-async function inspect(context: Context, source: Source, target: Target) {
-  const [rejected, sieve] = [keyList(context), new Sieve()];
-  let total = 0;
-  using bar = new Bar(context.io, 0);
-  for await (const keys of source.inspect()) {
-    bar.show(total, total, " checked");
-    for (const found of keys) {
-      if (!sieve.isOpenFor(found)) continue;
-      if (found.part?.isFirst ?? true) total++;
-      const obstacle = target.obstacle(found);
-      if (obstacle === undefined) continue;
-      sieve.drop();
-      rejected.add(keyName(found.key, found.space), obstacle);
-    }
-  }
-  bar.end();
-  rejected.print();
-  if (rejected.count === 0 || context.flags.boolean("skip")) return { total, rejected };
-  throw new UsageError(
-    `this cluster cannot store ${rejected.count} of ${total} keys. Nothing was put; --skip leaves them out`,
-  );
-}
-
-function report({ io }: Context, puts: BulkPut, skipped: KeyList): void {
-  if (skipped.count > 0) io.err(`${skipped.count} keys were skipped`);
-  io.err(`${puts.written} keys were put`);
 }

@@ -6,23 +6,24 @@ import { BackupFile } from "./backup/file.ts";
 import type { SavedKey, Summary } from "../core/bulk/backup/reader.ts";
 import { addUser, isSameUser } from "../core/bulk/backup/users.ts";
 import { raiseVersions } from "../core/bulk/backup/versions.ts";
-import { type Entry, Sieve, sizesOf } from "../core/bulk/entry.ts";
-import { clusterLimits, type Limits, limitViolation } from "../core/bulk/limits.ts";
+import { Sieve } from "../core/bulk/entry.ts";
+import { limitViolation } from "../core/bulk/limits.ts";
+import { AS_THEY_ARE, sourceKeyOf } from "../core/bulk/load.ts";
+import type { SourceKey } from "../core/bulk/source.ts";
 import { BulkPut } from "../core/bulk/put.ts";
-import { ExtraKeys } from "./bulk/extra_keys.ts";
-import { destinationFor, keyList, verboseFlag } from "./bulk/options.ts";
+import { keyList, loadOptionsOf, verboseFlag } from "./bulk/options.ts";
 import { withRoom } from "./bulk/room.ts";
+import { Target } from "./bulk/target.ts";
 import { Bar } from "./framework/bar.ts";
 import { clientFlags, type Command, type Context, ExitCode, flag, UsageError } from "./framework/command.ts";
 import type { Client } from "../core/client/api.ts";
 import { countOf } from "../core/console/cluster_view.ts";
 import { Space } from "../core/keyspace/rows.ts";
 import { KvError } from "../core/platform/errors.ts";
-import { TTL_MS_MAX } from "../core/platform/limits.ts";
 import { systemClock } from "../core/platform/system.ts";
 import { FINE_SKIPPING_LEVEL, TRANSACTIONS_LEVEL } from "../core/ring/ring.ts";
 import type { SlotStatus } from "../proto/gen/kv/v1/kv.ts";
-import { type KeyList, keyName } from "../core/bulk/key_list.ts";
+import type { KeyList } from "../core/bulk/key_list.ts";
 
 const POLL_MS = 200;
 /** A cluster that has just started needs some time until it serves every slot. */
@@ -81,16 +82,17 @@ If FILE is -, the backup comes from standard input. kv copies a pipe into $TMPDI
           "or --replace to overwrite and delete them",
       );
     }
-    const limits = await clusterLimits(client);
-    await checkLimits(context, file, backup, limits);
+    const options = loadOptionsOf(context);
+    using target = await Target.open(options, client, AS_THEY_ARE);
+    await checkLimits(context, file, backup, target);
     const raised = await raiseVersions(client, systemClock, backup, present > 0 || hasLibraries);
     await servedSlots(client, raised.version);
-    const [to, kept] = [await destinationFor(context, client, limits), keyList(context)];
-    using extraKeys = await ExtraKeys.begin(context, to, { prefix: new Uint8Array(), db: undefined });
+    const { to, extraKeys } = target;
+    const kept = keyList(context);
     const puts = new BulkPut(to, new Bar(io, backup.keys), replaces ? undefined : kept);
     try {
-      await withRoom(context, client, { isWhole: true }, async () => {
-        const rows = await restoreKeys(context, file, limits, { puts, kept, extraKeys });
+      await withRoom(options, client, { isWhole: true }, async () => {
+        const rows = await restoreKeys(context, file, target, puts, kept);
         await extraKeys.settle(puts);
         if (hasLibraries || rows.length > 0) await restoreLibraries(context, to, rows);
       });
@@ -121,23 +123,19 @@ async function servedSlots(client: Client, ringVersion = 0): Promise<SlotStatus[
 }
 
 /** Lists the keys that this cluster would refuse, and throws if there are any, unless --skip was given. */
-async function checkLimits(context: Context, file: BackupFile, backup: Summary, limits: Limits) {
+async function checkLimits(
+  context: Context,
+  file: BackupFile,
+  backup: Summary,
+  { to: limits, admission }: Target,
+) {
   const longest = {
     keyBytes: backup.longestKeyBytes,
     valueBytes: backup.longestValueBytes,
   };
   if (limits.hasLongValues && limitViolation(limits, longest) === undefined) return;
-  const [rejected, sieve] = [keyList(context), new Sieve()];
-  for await (const keys of file.keys()) {
-    const nowMs = systemClock.wallMs();
-    for (const saved of keys) {
-      if (!sieve.isOpenFor(saved) || (saved.expiresMs ?? Infinity) <= nowMs) continue;
-      const violation = violationOf(saved, limits);
-      if (violation === undefined) continue;
-      sieve.drop();
-      rejected.add(keyName(saved.key, saved.space), violation);
-    }
-  }
+  const rejected = keyList(context);
+  await admission.inspect(new LiveKeys(file), rejected);
   rejected.print();
   if (rejected.count === 0 || context.flags.boolean("skip")) return;
   const ways = [
@@ -153,56 +151,55 @@ async function checkLimits(context: Context, file: BackupFile, backup: Summary, 
   );
 }
 
-function violationOf(saved: SavedKey, limits: Limits): string | undefined {
-  return saved.space === Space.System ? undefined : limitViolation(limits, sizesOf(saved));
+/** One pass over those keys of a backup that have not expired. */
+class LiveKeys implements AsyncIterable<SourceKey[]> {
+  /** The rows of the function libraries, which are no keys. */
+  readonly functions: SavedKey[] = [];
+  expired = 0;
+
+  constructor(private readonly file: BackupFile) {}
+
+  async *[Symbol.asyncIterator](): AsyncGenerator<SourceKey[]> {
+    const sieve = new Sieve();
+    for await (const keys of this.file.keys()) {
+      const nowMs = systemClock.wallMs();
+      const live: SourceKey[] = [];
+      for (const saved of keys) {
+        if (!sieve.isOpenFor(saved)) continue;
+        if (saved.space === Space.System) {
+          this.functions.push(saved);
+        } else if ((saved.expiresMs ?? Infinity) <= nowMs) {
+          sieve.drop();
+          this.expired++;
+        } else {
+          live.push(sourceKeyOf(saved));
+        }
+      }
+      yield live;
+    }
+  }
 }
 
 /** Returns the rows of the function libraries, which it does not write. */
 async function restoreKeys(
-  context: Context,
+  { io }: Context,
   file: BackupFile,
-  limits: Limits,
-  { puts, kept, extraKeys }: { puts: BulkPut; kept: KeyList; extraKeys: ExtraKeys },
+  target: Target,
+  puts: BulkPut,
+  kept: KeyList,
 ): Promise<SavedKey[]> {
-  const [functions, sieve] = [[] as SavedKey[], new Sieve()];
-  const capped = keyList(context);
-  let [expired, skipped] = [0, 0];
-  async function* entries(): AsyncGenerator<Entry[]> {
-    for await (const keys of file.keys()) {
-      const [nowMs, group] = [systemClock.wallMs(), [] as Entry[]];
-      for (const saved of keys) {
-        const { space, expiresMs } = saved;
-        if (!sieve.isOpenFor(saved)) continue;
-        if (space === Space.System) functions.push(saved);
-        else if (expiresMs !== undefined && expiresMs <= nowMs) {
-          sieve.drop();
-          expired++;
-        } else if (violationOf(saved, limits) !== undefined) {
-          sieve.drop();
-          extraKeys.exclude(saved);
-          skipped++;
-        } else {
-          group.push(saved);
-          if (saved.part?.isLast === false) continue;
-          extraKeys.exclude(saved);
-          if ((expiresMs ?? 0) - nowMs > TTL_MS_MAX) capped.add(keyName(saved.key, space), "its TTL is cut");
-        }
-      }
-      yield group;
-    }
-  }
-  await puts.run(entries());
+  const keys = new LiveKeys(file);
+  let skipped = 0;
+  await puts.run(target.entries(keys, () => skipped++));
   const others = [
     [kept.count, "had a value already"],
-    [expired, "have expired"],
+    [keys.expired, "have expired"],
     [skipped, "were skipped"],
-    [capped.count, "had their TTL cut to the limit of 100 years"],
   ] as const;
   const details = others.filter(([count]) => count > 0).map(([count, what]) => `; ${count} ${what}`);
-  context.io.err(`${puts.written} keys were restored${details.join("")}`);
+  io.err(`${puts.written} keys were restored${details.join("")}`);
   kept.print();
-  capped.print();
-  return functions;
+  return keys.functions;
 }
 
 /** Runs after the keys, so that a restored user does not see half of them. */

@@ -6,7 +6,8 @@ import { confirmed } from "./steps.ts";
 import { readStored } from "../../core/bulk/collections/stored.ts";
 import { CollectionWriter, type Condition, putString, runIf } from "../../core/bulk/collections/write.ts";
 import { keyFields } from "../../core/bulk/json.ts";
-import { cappedTtlMs, clusterLimits, type Limits, limitViolation } from "../../core/bulk/limits.ts";
+import { isDistant } from "../../core/bulk/entry.ts";
+import { clusterLimits, type Limits, limitViolation } from "../../core/bulk/limits.ts";
 import { inBatches } from "../../core/bulk/put.ts";
 import { type Context, ExitCode, exitCodeOf, printOutcome } from "../framework/command.ts";
 import { type Io, oneLine } from "../framework/io.ts";
@@ -21,7 +22,7 @@ import { fnv1a32, slotOf } from "../../core/ring/keys.ts";
 import { lastSharedVersion } from "../../core/ring/ring.ts";
 import { keyName } from "../../core/bulk/key_list.ts";
 import type { Destination } from "../../core/bulk/destination.ts";
-import { destinationFor } from "../bulk/options.ts";
+import { copyTimeoutMs, destinationFor } from "../bulk/options.ts";
 
 /** The command writes the key under a condition, or leaves it as it is for a reason. */
 type Plan = Planned | OldWrite & { readonly why: "same" | "absent" | "newer" };
@@ -61,7 +62,7 @@ export async function bringBack(context: Context): Promise<number> {
   ].join("\n");
   if (planned.length > 0 && !await confirmed(context, explanation)) return ExitCode.notFound;
   if (planned.length === 0) io.err(explanation);
-  const to = await destinationFor(context, client, limits);
+  const to = await destinationFor(copyTimeoutMs(context), client, limits);
   const done = await forEachKey(planned, (plan) => carryOut(client, to, plan));
   const left = [...kept("newer"), ...kept("newer", done), ...kept("absent")];
   const broughtBack = done.filter((plan) => "condition" in plan).length;
@@ -129,7 +130,7 @@ function report(io: Io, failed: readonly Failed[], hasWritten: boolean): number 
 function effectNow({ value, collection, expiresMs }: OldWrite): { readonly ttlMs?: number } | undefined {
   if (value === undefined && collection === undefined) return undefined;
   if (expiresMs === undefined) return {};
-  const ttlMs = cappedTtlMs(expiresMs - systemClock.wallMs());
+  const ttlMs = expiresMs - systemClock.wallMs();
   return ttlMs > 0 ? { ttlMs } : undefined;
 }
 
@@ -178,7 +179,7 @@ async function carryOut(client: Client, to: Destination, plan: Planned): Promise
   if (old === undefined && condition.ifAbsent) return { ...write, why: "same" };
   let isWritten: boolean;
   if (
-    db !== 0 || key.length === 0 ||
+    db !== 0 || key.length === 0 || isDistant(write.expiresMs, to.clock) ||
     old !== undefined && (collection !== undefined || value!.length > to.valueBytesMax)
   ) {
     const { ifVersion } = condition;

@@ -1,5 +1,6 @@
 /** Restores the function libraries of a backup or an RDB file. A cluster without keys may have some: FLUSHALL keeps them. */
 
+import type { LoadOptions } from "../bulk/options.ts";
 import type { Context } from "../framework/command.ts";
 import { savedLibraries } from "../../core/bulk/backup/saved_keys.ts";
 import type { Destination } from "../../core/bulk/destination.ts";
@@ -49,7 +50,7 @@ export async function restoreLibraries(
 
 /** Each replaces the library of its name. With --skip, one that kv refuses is left out. */
 export async function loadLibraries(
-  { io, flags }: Context,
+  { io, skips, skipAdvice }: LoadOptions,
   to: Destination,
   codes: readonly string[],
 ): Promise<void> {
@@ -61,8 +62,10 @@ export async function loadLibraries(
     } catch (cause) {
       if (!(cause instanceof ReplyError && ["ERR", "NOPERM"].includes(cause.kind))) throw cause;
       const problem = `the function library ${name} cannot be loaded: ${cause.message}`;
-      if (flags.boolean("skip")) io.err(`warning: ${problem}`);
-      else throw new KvError("invalid", `${problem}. No key was put; --skip leaves it out`, {}, { cause });
+      if (skips) io.err(`warning: ${problem}`);
+      else {throw new KvError("invalid", `${problem}. No key was put; ${skipAdvice} leaves it out`, {}, {
+          cause,
+        });}
     }
   }
 }

@@ -1,7 +1,6 @@
 /** Finds the keys that only the target of an import or restore has, and names or deletes them. */
 
-import { keyList } from "./options.ts";
-import type { Context } from "../framework/command.ts";
+import { keyListFor, type LoadOptions } from "./options.ts";
 import type { Destination } from "../../core/bulk/destination.ts";
 import type { Entry } from "../../core/bulk/entry.ts";
 import { keyName } from "../../core/bulk/key_list.ts";
@@ -26,16 +25,16 @@ export class ExtraKeys implements Disposable {
   readonly #replaces: boolean;
 
   private constructor(
-    private readonly context: Context,
+    private readonly options: LoadOptions,
     private readonly to: Destination,
     private readonly scope: Scope,
   ) {
-    this.#replaces = context.flags.boolean("replace");
+    this.#replaces = options.replaces;
   }
 
   /** To be called before the first write. With --replace, it rejects if the user may not list the scope. */
-  static async begin(context: Context, to: Destination, scope: Scope): Promise<ExtraKeys> {
-    const [extra, { client, timeoutMs }] = [new ExtraKeys(context, to, scope), to];
+  static async begin(options: LoadOptions, to: Destination, scope: Scope): Promise<ExtraKeys> {
+    const [extra, { client, timeoutMs }] = [new ExtraKeys(options, to, scope), to];
     if (extra.#replaces) {
       await Array.fromAsync(client.list(scope.prefix, { limit: 1, keysOnly: true, timeoutMs }));
     } else if (await isEmpty(client)) extra.#source = undefined;
@@ -63,9 +62,10 @@ export class ExtraKeys implements Disposable {
   }
 
   async #compare(source: NameSet, puts: BulkPut): Promise<void> {
-    const { context, context: { io, flags }, to } = this;
-    const listedMax = this.#replaces || flags.boolean("verbose") ? Infinity : source.added + SURPLUS_MAX;
-    const [target, found] = [new NameSet(this.#file), keyList(context)];
+    const { options, options: { io, isVerbose }, to } = this;
+    const listedMax = this.#replaces || isVerbose ? Infinity : source.added + SURPLUS_MAX;
+    const target = new NameSet(this.#file);
+    const found = keyListFor(options);
     for await (const { space, key } of keysIn(to, this.scope, { keysOnly: true, timeoutMs: to.timeoutMs })) {
       target.add(rowName(space, readBinary(key)));
       if (target.added === listedMax) break;
@@ -87,7 +87,7 @@ export class ExtraKeys implements Disposable {
   #fail(error: unknown): void {
     if (this.#replaces) throw error;
     this.#source = undefined;
-    this.context.io.err(
+    this.options.io.err(
       `warning: cannot tell whether some keys are only in this cluster: ${messageOf(error)}`,
     );
   }

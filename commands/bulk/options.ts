@@ -1,10 +1,12 @@
 /** What the flags mean for the commands that copy many keys. */
 
 import { type Context, flag } from "../framework/command.ts";
+import type { Io } from "../framework/io.ts";
 import { KeyList } from "../../core/bulk/key_list.ts";
 import { type Destination, destinationOf } from "../../core/bulk/destination.ts";
 import type { Limits } from "../../core/bulk/limits.ts";
 import type { Client } from "../../core/client/api.ts";
+import { openNameless } from "../../core/platform/disk.ts";
 import { systemClock, systemRandom } from "../../core/platform/system.ts";
 
 /** Of millions of writes, some meet a stall or a failover, and a copy that stops must start over. */
@@ -13,18 +15,53 @@ const WRITE_TIMEOUT_MS = 60_000;
 export const verboseFlag = flag("verbose", "name all keys that a message is about, not only the first few");
 
 export function keyList({ io, flags }: Context): KeyList {
-  return new KeyList((line) => io.err(line), flags.boolean("verbose"));
+  return keyListFor({ io, isVerbose: flags.boolean("verbose") });
+}
+
+export function keyListFor({ io, isVerbose }: Pick<LoadOptions, "io" | "isVerbose">): KeyList {
+  return new KeyList((line) => io.err(line), isVerbose);
 }
 
 export function copyTimeoutMs({ typed, config }: Context): number {
   return "timeout-ms" in typed ? config.timeoutMs : Math.max(config.timeoutMs, WRITE_TIMEOUT_MS);
 }
 
+/** How keys are loaded: by the flags of `kv import` and `kv restore`, or by `kv server`, which has no such flags. */
+export interface LoadOptions {
+  readonly io: Io;
+  /** Leave out what the cluster cannot store. */
+  readonly skips: boolean;
+  /** How the user can ask for that. */
+  readonly skipAdvice: string;
+  /** Delete the keys that the source does not have. */
+  readonly replaces: boolean;
+  readonly isVerbose: boolean;
+  /** Of each write. */
+  readonly timeoutMs: number;
+}
+
+export function loadOptionsOf(context: Context): LoadOptions {
+  const { io, flags } = context;
+  return {
+    io,
+    skips: flags.boolean("skip"),
+    skipAdvice: "--skip",
+    replaces: flags.boolean("replace"),
+    isVerbose: flags.boolean("verbose"),
+    timeoutMs: copyTimeoutMs(context),
+  };
+}
+
 export function destinationFor(
-  context: Context,
+  timeoutMs: number,
   client: Client,
   limits: Limits,
 ): Promise<Destination> {
-  const timeoutMs = copyTimeoutMs(context);
-  return destinationOf(client, { ...limits, timeoutMs, clock: systemClock, random: systemRandom });
+  return destinationOf(client, {
+    ...limits,
+    timeoutMs,
+    clock: systemClock,
+    random: systemRandom,
+    openScratch: openNameless,
+  });
 }

@@ -1,6 +1,6 @@
 /** What `maxmemory` does to an import or a restore. */
 
-import type { Context } from "../framework/command.ts";
+import type { LoadOptions } from "./options.ts";
 import type { Client } from "../../core/client/api.ts";
 import { KvError } from "../../core/platform/errors.ts";
 import { systemClock } from "../../core/platform/system.ts";
@@ -19,7 +19,7 @@ export interface Load {
  * far as they need. Keys that join others are subject to the limit like any write, but evictions are reported.
  */
 export async function withRoom(
-  { io, flags }: Context,
+  { io, replaces }: LoadOptions,
   client: Client,
   { isWhole, redisBytes }: Load,
   write: () => Promise<void>,
@@ -28,7 +28,7 @@ export async function withRoom(
   // An interrupted load leaves the limit lifted.
   const bytes = maxmemory.bytes || maxmemory.raisedFrom;
   if (bytes === undefined) return await write();
-  const takesAll = isWhole && (maxmemory.bytes === 0 || flags.boolean("replace") || await isEmpty(client));
+  const takesAll = isWhole && (maxmemory.bytes === 0 || replaces || await isEmpty(client));
   const liftedAt = takesAll ? await lift(client, maxmemory.raisedFrom ?? bytes) : undefined;
   if (liftedAt !== undefined) {
     io.err("maxmemory is lifted until all keys are loaded");

@@ -7,9 +7,10 @@ import { importReplayer } from "./replay/cluster.ts";
 import { CommandLog } from "./replay/command_log.ts";
 import { checkSnapshot, loadSnapshot } from "./replay/snapshot.ts";
 import { Status } from "./replay/status.ts";
-import { type Context, refuseTyped } from "../framework/command.ts";
+import type { LoadOptions } from "../bulk/options.ts";
 import type { RdbFile } from "../../core/bulk/rdb/reader.ts";
 import { RDB_SIGNATURE, REDIS_SIGNATURE_BYTES } from "../../core/bulk/redis_files.ts";
+import type { Client } from "../../core/client/api.ts";
 import { readBinary } from "../../core/platform/bytes.ts";
 import { KvError, messageOf } from "../../core/platform/errors.ts";
 import { systemClock } from "../../core/platform/system.ts";
@@ -24,12 +25,15 @@ interface Commands {
 }
 
 /** All files are read once before anything is written. */
-export async function importAof(context: Context, paths: readonly string[]): Promise<void> {
-  const { io, flags, typed } = context, status = new Status(io);
-  refuseTyped(typed, ["prefix", "db"], (flag) => `${flag} is not for an append-only log: import an RDB file`);
+export async function importAof(
+  options: LoadOptions,
+  client: Client,
+  paths: readonly string[],
+): Promise<void> {
+  const status = new Status(options.io);
   using opened = new DisposableStack();
   const files = paths.map((path) => ({ ...rdbFile(path, opened.use(open(path))), isPreamble: true }));
-  const client = await context.connect(), base = files[0]!;
+  const base = files[0]!;
   const snapshot = RDB_SIGNATURE.test(readBinary(base.readAt(0, Math.min(base.size, REDIS_SIGNATURE_BYTES))))
     ? await checkSnapshot(
       client,
@@ -40,9 +44,9 @@ export async function importAof(context: Context, paths: readonly string[]): Pro
     : undefined;
   const all = files.map((file) => ({ file, offset: file === base ? snapshot?.reader.position ?? 0 : 0 }));
   let [total, done] = [0, 0];
-  for (const each of all) total += await check(each, status, each === all.at(-1), flags.boolean("skip"));
+  for (const each of all) total += await check(each, status, each === all.at(-1), options);
   const source = resolve(paths.length > 1 ? dirname(base.name) : base.name);
-  const replayer = await importReplayer(client, source, flags.boolean("replace"));
+  const replayer = await importReplayer(client, source, options.replaces);
   await replayer.takeOver();
   const committed = (_: unknown, count: number) => status.show("replaying", done += count, total, "commands");
   try {
@@ -84,7 +88,7 @@ async function check(
   commands: Commands,
   status: Status,
   isLast: boolean,
-  skipsEnd: boolean,
+  { skips, skipAdvice }: LoadOptions,
 ): Promise<number> {
   const log = logOf(commands), { name, size } = commands.file;
   let count = 0;
@@ -97,8 +101,11 @@ async function check(
   const problem = `${name} is cut off or damaged: its last ${
     size - log.place.offset
   } bytes are no whole transaction`;
-  if (!isLast || !skipsEnd) {
-    throw new KvError("invalid", `${problem}. Nothing was put${isLast ? "; --skip leaves them out" : ""}`);
+  if (!isLast || !skips) {
+    throw new KvError(
+      "invalid",
+      `${problem}. Nothing was put${isLast ? `; ${skipAdvice} leaves them out` : ""}`,
+    );
   }
   status.warn(`${problem}, and are left out`);
   return count;

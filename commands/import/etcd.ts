@@ -19,7 +19,7 @@ import {
   type RangeResponse,
   ZERO_KEY,
 } from "./etcd_messages.ts";
-import type { Source, SourceKey, SourceOptions } from "./source.ts";
+import type { Source, SourceKey, SourceOptions } from "../../core/bulk/source.ts";
 import { KvError, messageOf } from "../../core/platform/errors.ts";
 import { guarded } from "../../core/rpc/credentials.ts";
 

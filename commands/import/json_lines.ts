@@ -4,6 +4,8 @@ import { PART_FIELDS } from "../../core/bulk/collections/json.ts";
 import { ContentParser } from "../../core/bulk/content.ts";
 import { type Entry, expiryOf } from "../../core/bulk/entry.ts";
 import { bytesField, FieldError, type Fields, fromLine, integerField } from "../../core/bulk/json.ts";
+import { sourceKeyOf } from "../../core/bulk/load.ts";
+import type { SourceKey } from "../../core/bulk/source.ts";
 import { UsageError } from "../framework/command.ts";
 import { ifExists, type Io, quietly } from "../framework/io.ts";
 import { DATABASES, rowName } from "../../core/keyspace/rows.ts";
@@ -78,18 +80,17 @@ function unreadableAdvice(name: string, start: string): string | undefined {
 }
 
 /**
- * Yields what `accept` makes of each line that is not blank or a comment. It may throw, or return undefined to skip the line.
+ * Yields the key of each line that is not blank or a comment.
  *
  * @throws InputError
  */
 export async function* entriesOf(
   batches: AsyncIterable<Line[]>,
-  accept: (entry: Entry, place: () => string) => Entry | undefined,
   io: Pick<Io, "err">,
-): AsyncGenerator<Entry[]> {
+): AsyncGenerator<SourceKey[]> {
   const ignored = new Set<string>();
   const contents = new ContentParser(systemClock);
-  let entries: Entry[] = [];
+  let entries: SourceKey[] = [];
   try {
     for await (const lines of batches) {
       for (const line of lines) {
@@ -100,8 +101,7 @@ export async function* entriesOf(
           io.err(`warning: ${line.place}: the field "${name}" is ignored, here and in later lines`);
         };
         const found = fromLine(line, (fields) => entryOf(fields, contents, ignore));
-        const entry = found && accept(found, () => line.place);
-        if (entry !== undefined) entries.push(entry);
+        if (found !== undefined) entries.push({ ...sourceKeyOf(found), place: () => line.place });
       }
       yield entries;
       entries = [];

@@ -1,9 +1,10 @@
 /** An RDB file as the source of an import. The first pass finds any damage, so nothing of a damaged file is put. */
 
-import type { Source, SourceKey, SourceOptions } from "./source.ts";
+import type { Source, SourceKey } from "../../core/bulk/source.ts";
 import { quietly } from "../framework/io.ts";
+import { sourceKeyOf } from "../../core/bulk/load.ts";
 import { inBatches, sizeOf } from "../../core/bulk/put.ts";
-import { type RdbFile, RdbReader } from "../../core/bulk/rdb/reader.ts";
+import { type RdbFile, RdbReader, type Warnings } from "../../core/bulk/rdb/reader.ts";
 import { RDB_SIGNATURE, REDIS_SIGNATURE_BYTES } from "../../core/bulk/redis_files.ts";
 import { readBinary } from "../../core/platform/bytes.ts";
 import { KvError } from "../../core/platform/errors.ts";
@@ -13,7 +14,7 @@ import { systemClock } from "../../core/platform/system.ts";
 const STEP_MS = 50;
 
 /** Undefined unless the path names a regular file that begins as an RDB file does. */
-export function openRdb(path: string, options: SourceOptions): Source | undefined {
+export function openRdb(path: string, options: Warnings): Source | undefined {
   const opened = quietly(() => Deno.statSync(path).isFile ? Deno.openSync(path) : undefined);
   if (opened === undefined) return undefined;
   const file = rdbFile(path, opened);
@@ -28,7 +29,7 @@ export function openRdb(path: string, options: SourceOptions): Source | undefine
     for (const keys of inBatches(reader.keys(), sizeOf)) {
       const live: SourceKey[] = [];
       for (const found of keys) {
-        if ((found.expiresMs ?? Infinity) > startMs) live.push({ ...found, valueBytes: found.value.length });
+        if ((found.expiresMs ?? Infinity) > startMs) live.push(sourceKeyOf(found));
         else if (found.part?.isFirst ?? true) expired++;
       }
       yield live;

@@ -14,7 +14,7 @@ import {
   shardsOf,
 } from "./redis_layout.ts";
 import { librariesOf, warnOfLeftovers } from "./redis_leftovers.ts";
-import type { Source, SourceKey, SourceOptions } from "./source.ts";
+import type { Source, SourceKey, SourceOptions } from "../../core/bulk/source.ts";
 import { readBinary } from "../../core/platform/bytes.ts";
 import { KvError } from "../../core/platform/errors.ts";
 

@@ -2,7 +2,7 @@
 
 import { type RedisConnection, RedisError } from "./redis_connection.ts";
 import { FieldTtlError, type FieldTtls } from "./redis_field_ttls.ts";
-import type { SourceKey } from "./source.ts";
+import type { SourceKey } from "../../core/bulk/source.ts";
 import { inTurn, readLive } from "../../core/bulk/collections/live.ts";
 import { type CollectionType, isCollectionType } from "../../core/keyspace/serial/parts.ts";
 import { ChangedError, GONE, NO_TTL, type Reading } from "../../core/bulk/collections/read.ts";

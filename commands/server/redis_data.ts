@@ -74,33 +74,17 @@ function redisData(plan: Plan): RedisData | undefined {
   );
 }
 
-/** It replaces what an interrupted load has left. */
 export async function loadRedisData(
   plan: Plan,
   { path, isLog, whole }: RedisData,
   node: Address,
 ): Promise<void> {
-  const { io, conf, config, commands, directory, password } = plan;
+  const { io, config, directory, password } = plan;
   const { connect } = await import("../../core/client/connect.ts");
   const client = connect(node, { ...config, password });
   io.err(`loading ${path}`);
   try {
-    const isEmpty = (await client.status()).servers.every(({ reply }) =>
-      reply?.slots.every(({ keys }) => keys === 0)
-    );
-    // The replay of a log may have been interrupted.
-    if ((await client.ring()).following) {
-      await commands.run("import", ["--unfollow"], io, { client, config, addresses: node });
-    }
-    const flags = [
-      ...isEmpty && !isLog ? [] : ["--replace"],
-      ...isLog && conf["aof-load-truncated"] === "yes" ? ["--skip"] : [],
-    ];
-    await commands.run("import", [path, ...flags], io, {
-      client,
-      config,
-      addresses: node,
-    });
+    await (await import("./load.ts")).loadFile(plan, client, path, isLog);
   } catch (cause) {
     const way =
       `Start again to retry. Or delete ${directory}, start with --dbfilename "" --appendonly no, and use kv import`;

@@ -2,7 +2,7 @@
 
 import type { Limits } from "./limits.ts";
 import type { Client } from "../client/api.ts";
-import type { World } from "../platform/ports.ts";
+import type { DiskFile, World } from "../platform/ports.ts";
 import { TRANSACTIONS_LEVEL } from "../ring/ring.ts";
 import { RedisCalls } from "../router/calls.ts";
 import { createRouter } from "../router/router.ts";
@@ -10,6 +10,8 @@ import { createRouter } from "../router/router.ts";
 interface Options extends Pick<World, "clock" | "random">, Limits {
   /** Of each call, in place of the client's. */
   readonly timeoutMs: number;
+  /** Opens a temporary file. */
+  readonly openScratch: () => DiskFile;
 }
 
 /** It ends with its client. */

@@ -1,7 +1,8 @@
 /** What import and restore write: strings, and the parts of collections. */
 
 import { largestElement, longestName, type Part } from "../keyspace/serial/parts.ts";
-import { cappedTtlMs, type Sizes } from "./limits.ts";
+import type { Sizes } from "./limits.ts";
+import { TTL_MS_MAX } from "../platform/limits.ts";
 import type { Clock } from "../platform/ports.ts";
 
 export interface Entry {
@@ -25,9 +26,20 @@ export function expiryOf(ttlMs: number | undefined, clock: Clock): number | unde
 
 /** The TTL to write now. A key that has expired on its way gets 1 ms: it must still replace an old value. */
 export function ttlOf(expiresMs: number | undefined, clock: Clock): number | undefined {
-  return expiresMs === undefined
-    ? undefined
-    : cappedTtlMs(Math.max(1, Math.ceil(expiresMs - clock.wallMs())));
+  return expiresMs === undefined ? undefined : Math.max(1, Math.ceil(expiresMs - clock.wallMs()));
+}
+
+/**
+ * Whether it is a date such as the year 9999, which programs use for "never". Native calls cannot give such a TTL, so it
+ * is written as a date, by a Redis command.
+ */
+export function isDistant(expiresMs: number | undefined, clock: Clock): expiresMs is number {
+  return expiresMs !== undefined && expiresMs - clock.wallMs() > TTL_MS_MAX;
+}
+
+/** A time of expiry as the argument of PXAT or PEXPIREAT. */
+export function dateWord(expiresMs: number): string {
+  return String(Math.min(Math.max(1, Math.ceil(expiresMs)), Number.MAX_SAFE_INTEGER));
 }
 
 export const NO_VALUE = new Uint8Array();

@@ -3,7 +3,7 @@
 import type { Client } from "../client/api.ts";
 import { ELEMENT_BYTES_MAX, WHOLE_ELEMENT_BYTES_MAX } from "../keyspace/redis/collection.ts";
 import { KvError } from "../platform/errors.ts";
-import { KEY_BYTES_MAX, STRING_BYTES_MAX, TTL_MS_MAX, VALUE_BYTES_MAX } from "../platform/limits.ts";
+import { KEY_BYTES_MAX, STRING_BYTES_MAX, VALUE_BYTES_MAX } from "../platform/limits.ts";
 import { LARGE_LEVEL } from "../ring/ring.ts";
 
 export interface Limits {
@@ -21,7 +21,6 @@ export interface Sizes {
   /** The longest name of a stream's group or consumer. */
   readonly nameBytes?: number;
   readonly hasFieldTtls?: boolean;
-  readonly ttlMs?: number | undefined;
 }
 
 /** No cluster can be configured to accept more. */
@@ -72,7 +71,7 @@ async function probeLimits(client: Client, prefix: Uint8Array): Promise<Settings
 /** Why a cluster with these limits refuses the put; undefined if it accepts it. */
 export function limitViolation(
   limits: Limits,
-  { keyBytes, valueBytes, isCollection, nameBytes = 0, ttlMs = 0, hasFieldTtls }: Sizes,
+  { keyBytes, valueBytes, isCollection, nameBytes = 0, hasFieldTtls }: Sizes,
 ): string | undefined {
   if (keyBytes === 0 && !limits.hasLongValues) return "the key is empty, which older servers refuse";
   if (hasFieldTtls && !limits.hasLongValues) return "a field has a TTL, which older servers cannot store";
@@ -93,10 +92,5 @@ export function limitViolation(
   if (!limits.hasLongValues && valueBytes > limits.valueBytesMax) {
     return `${over(limits.valueBytesMax)} (valueBytesMax)`;
   }
-  return ttlMs > TTL_MS_MAX ? "the TTL is over the limit of 100 years" : undefined;
-}
-
-/** Older servers stored TTLs beyond the limit. Such a key is written again with the longest TTL. */
-export function cappedTtlMs(ttlMs: number): number {
-  return Math.min(ttlMs, TTL_MS_MAX);
+  return undefined;
 }

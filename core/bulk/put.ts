@@ -1,9 +1,10 @@
 /** Puts a stream of keys with bounded memory, and counts what was written, for import and restore. */
 
 import { bytesOfItems } from "../keyspace/serial/parts.ts";
+import { PageOrder } from "./collections/page_order.ts";
 import { CollectionWriter, putString, runIf } from "./collections/write.ts";
 import type { Destination } from "./destination.ts";
-import { type Entry, ttlOf } from "./entry.ts";
+import { type Entry, isDistant, ttlOf } from "./entry.ts";
 import { type KeyList, keyName } from "./key_list.ts";
 import { rowName } from "../keyspace/rows.ts";
 import { readBinary } from "../platform/bytes.ts";
@@ -120,6 +121,7 @@ export class BulkPut {
   }
 
   async #feed(groups: AsyncIterable<readonly Entry[]>, inFlight: Batch[]): Promise<void> {
+    using order = new PageOrder(this.to.openScratch);
     for await (const group of groups) {
       let whole: Entry[] = [];
       for (const entry of group) {
@@ -129,7 +131,10 @@ export class BulkPut {
           await this.#start(whole, inFlight);
           whole = [];
           for (const { settled } of inFlight.splice(0)) await settled;
-          if (this.#failure === undefined) await this.#count(entry, this.#putPart(entry));
+          for (const sorted of order.take(entry)) {
+            if (this.#failure !== undefined) return;
+            await this.#count(sorted, this.#putPart(sorted));
+          }
         }
       }
       await this.#start(whole, inFlight);
@@ -169,7 +174,9 @@ export class BulkPut {
     if (part !== undefined) {
       return await new CollectionWriter(to, space, key, part.type).write(part.items, expiresMs, condition);
     }
-    if (space !== 0 || key.length === 0 || value.length > to.valueBytesMax) {
+    if (
+      space !== 0 || key.length === 0 || value.length > to.valueBytesMax || isDistant(expiresMs, to.clock)
+    ) {
       return await putString(to, entry, condition);
     }
     const [options, ttlMs] = [{ ...condition, timeoutMs: to.timeoutMs }, ttlOf(expiresMs, to.clock)];
@@ -183,7 +190,7 @@ export class BulkPut {
 
   /** As {@link #put}; undefined before the last part. */
   async #putPart({ space = 0, key, expiresMs, part }: Entry): Promise<boolean | undefined> {
-    const { type, items, isFirst, isLast } = part!;
+    const { type, items, isFirst, isLast, isAppended } = part!;
     if (isFirst) {
       await this.#unfinished?.discard();
       const stays = this.#condition.ifAbsent &&
@@ -191,7 +198,7 @@ export class BulkPut {
       this.#unfinished = stays ? undefined : new CollectionWriter(this.to, space, key, type);
     }
     const writer = this.#unfinished;
-    if (!isLast) return void await writer?.add(items);
+    if (!isLast) return void await writer?.add(items, isAppended);
     this.#unfinished = undefined;
     return writer !== undefined && await writer.write(items, expiresMs, this.#condition);
   }
@@ -227,7 +234,7 @@ async function correctTtl(
   { space = 0, key, expiresMs }: Entry,
   tookMs: number,
 ): Promise<void> {
-  if (expiresMs === undefined || !to.hasTypes) return;
+  if (expiresMs === undefined || !to.hasTypes || isDistant(expiresMs, to.clock)) return;
   const askedMs = to.clock.wallMs();
   const found = await to.client.databases.describe(space, key, { timeoutMs: to.timeoutMs });
   if (found?.ttlMs === undefined) return;

@@ -3,18 +3,20 @@
  * renew, and builds collections in place.
  */
 
-import { sizesOf } from "../../../core/bulk/entry.ts";
-import { KeyList, keyName } from "../../../core/bulk/key_list.ts";
-import { clusterLimits, limitViolation } from "../../../core/bulk/limits.ts";
-import { inBatches } from "../../../core/bulk/put.ts";
-import { type RdbFile, type RdbKey, RdbReader } from "../../../core/bulk/rdb/reader.ts";
+import { PageOrder } from "../../../core/bulk/collections/page_order.ts";
+import { dateWord, type Entry } from "../../../core/bulk/entry.ts";
+import { KeyList } from "../../../core/bulk/key_list.ts";
+import { clusterLimits } from "../../../core/bulk/limits.ts";
+import { Admission, placeOf, sourceKeyOf } from "../../../core/bulk/load.ts";
+import { inBatches, sizeOf } from "../../../core/bulk/put.ts";
+import { type RdbFile, RdbReader } from "../../../core/bulk/rdb/reader.ts";
 import type { Client } from "../../../core/client/api.ts";
 import { atEveryOwner } from "../../../core/client/owners.ts";
 import type { Args } from "../../../core/keyspace/redis/command.ts";
 import { CATALOG_KEY } from "../../../core/keyspace/redis/scripting/libraries.ts";
-import { DATABASES } from "../../../core/keyspace/rows.ts";
 import { addingCalls, fieldTtlCalls } from "../../../core/keyspace/serial/calls.ts";
 import { readBinary } from "../../../core/platform/bytes.ts";
+import { openNameless } from "../../../core/platform/disk.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 import { systemClock } from "../../../core/platform/system.ts";
 import { fnv1a32, slotOf } from "../../../core/ring/keys.ts";
@@ -26,6 +28,7 @@ export const UNIT_WEIGHT = 1500;
 const ROUND_WEIGHT = 8 * UNIT_WEIGHT;
 /** The file is read by blocking calls, perhaps beside a node. */
 const STEP_MS = 10;
+const STEP_BYTES = 256 << 10;
 const SCANNED_KEYS = 2000;
 
 /** An RDB file that is whole, and whose keys the cluster can store. */
@@ -53,24 +56,20 @@ export async function checkSnapshot(
   warn: (text: string) => void,
   pulse: Pulse,
 ): Promise<Snapshot> {
-  const reader = new RdbReader(file, { warn, warnOfMissedKeys: warn }), limits = await clusterLimits(client);
-  const [rejected, differing] = [new KeyList(warn, false), new KeyList(warn, false)];
-  let [keys, lastRejected, stepMs] = [0, 0, systemClock.monotonicMs()];
-  for (const found of reader.keys()) {
-    const { key, space = 0, part, difference } = found;
-    if (part?.isFirst ?? true) keys++;
-    const obstacle = space >= DATABASES
-      ? `kv has databases 0 to ${DATABASES - 1}`
-      : found.obstacle ?? limitViolation(limits, sizesOf(found));
-    if (obstacle !== undefined && lastRejected < keys) {
-      rejected.add(keyName(key, space), obstacle);
-      lastRejected = keys;
+  const reader = new RdbReader(file, { warn, warnOfMissedKeys: warn });
+  const admission = new Admission({ ...await clusterLimits(client), hasTypes: true, clock: systemClock });
+  const rejected = new KeyList(warn, false);
+  const differing = new KeyList(warn, false);
+  let stepMs = systemClock.monotonicMs();
+  const groups = inBatches(reader.keys().map(sourceKeyOf), sizeOf, STEP_BYTES);
+  const keys = await admission.inspect(groups, rejected, async (admitted, total) => {
+    for (const key of admitted) {
+      if (key.difference !== undefined) differing.add(placeOf(key), key.difference);
     }
-    if (difference !== undefined) differing.add(keyName(key, space), difference);
-    if (systemClock.monotonicMs() - stepMs < STEP_MS) continue;
-    await Promise.all([pulse(keys), systemClock.sleep(0)]);
+    if (systemClock.monotonicMs() - stepMs < STEP_MS) return;
+    await Promise.all([pulse(total), systemClock.sleep(0)]);
     stepMs = systemClock.monotonicMs();
-  }
+  });
   differing.print();
   rejected.print();
   if (rejected.count === 0) return { file, keys, reader };
@@ -95,7 +94,7 @@ export async function loadSnapshot(
   const reader = new RdbReader(snapshot.file, { warn: () => {}, warnOfMissedKeys: () => {} });
   let inFlight = Promise.resolve();
   try {
-    for (const { units, keys } of inRounds(reader.keys(), slots.length)) {
+    for (const { units, keys } of inRounds(inPageOrder(reader.keys()), slots.length)) {
       await inFlight;
       inFlight = writeAll(replayer, units);
       inFlight.catch(() => {});
@@ -145,11 +144,31 @@ async function writeAll(replayer: Replayer, units: readonly Unit[]): Promise<voi
   for (const result of results) if (result.status === "rejected") throw result.reason;
 }
 
+/** Yields undefined for each part that is held back, so that the caller can pause. */
+function* inPageOrder(found: Iterable<Entry>): Generator<Entry | undefined> {
+  using order = new PageOrder(openNameless);
+  for (const entry of found) {
+    let isHeld = true;
+    for (const sorted of order.take(entry)) {
+      isHeld = false;
+      yield sorted;
+    }
+    if (isHeld) yield undefined;
+  }
+}
+
 /** Each unit keeps to one slot. Those of a round share no key, so they may run in any order. */
-function* inRounds(found: Iterable<RdbKey>, slots: number): Generator<{ units: Unit[]; keys: number }> {
+function* inRounds(
+  found: Iterable<Entry | undefined>,
+  slots: number,
+): Generator<{ units: Unit[]; keys: number }> {
   const open = new Map<number, Unit & { weight: number }>(), units: Unit[] = [];
   let [keys, roundWeight] = [0, 0];
   for (const each of found) {
+    if (each === undefined) {
+      yield { units: [], keys };
+      continue;
+    }
     const db = each.space ?? 0, slot = slotOf(fnv1a32(each.key), slots), isLast = each.part?.isLast ?? true;
     const calls = callsOf(each), weight = weightOf(calls);
     let unit = open.get(slot);
@@ -169,8 +188,9 @@ function* inRounds(found: Iterable<RdbKey>, slots: number): Generator<{ units: U
   yield { units, keys };
 }
 
-function callsOf({ key: bytes, value, part, expiresMs }: RdbKey): Args[] {
-  const key = readBinary(bytes), atMs = expiresMs === undefined ? undefined : `${Math.max(1, expiresMs)}`;
+function callsOf({ key: bytes, value, part, expiresMs }: Entry): Args[] {
+  const key = readBinary(bytes);
+  const atMs = expiresMs === undefined ? undefined : dateWord(expiresMs);
   if (part === undefined) return [["SET", key, readBinary(value), ...atMs ? ["PXAT", atMs] : []]];
   return [
     ...addingCalls(key, part.type, part.items, part.isFirst),

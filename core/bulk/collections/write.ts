@@ -2,12 +2,13 @@
 
 import { type CollectionType, inRuns, type Item } from "../../keyspace/serial/parts.ts";
 import type { Destination } from "../destination.ts";
-import { type Entry, ttlOf } from "../entry.ts";
+import { dateWord, type Entry, isDistant, ttlOf } from "../entry.ts";
 import { type RedisCalls, ReplyError } from "../../router/calls.ts";
 import type { Args } from "../../keyspace/redis/command.ts";
 import { readBinary } from "../../platform/bytes.ts";
 import { KvError } from "../../platform/errors.ts";
 import { VALUE_BYTES_MAX } from "../../platform/limits.ts";
+import type { Clock } from "../../platform/ports.ts";
 import { fnv1a32Binary, slotOf } from "../../ring/keys.ts";
 import { addingCalls, fieldTtlCalls } from "../../keyspace/serial/calls.ts";
 
@@ -36,9 +37,10 @@ export async function putString(
   if (value.length > VALUE_BYTES_MAX) return await putLongString(to, entry, condition);
   const ttlMs = ttlOf(expiresMs, clock);
   const key = readBinary(entry.key);
+  const expiry = isDistant(expiresMs, clock) ? ["PXAT", dateWord(expiresMs)] : ["PX", `${ttlMs}`];
   const options = [
     ...condition.ifAbsent ? ["NX"] : [],
-    ...ttlMs === undefined ? [] : ["PX", `${ttlMs}`],
+    ...ttlMs === undefined ? [] : expiry,
   ];
   const replies = await runIf(redis, space, key, condition, [["SET", key, readBinary(value), ...options]]);
   return replies?.[0] === "OK";
@@ -85,9 +87,10 @@ export class CollectionWriter {
     this.#temporary = temporaryKey(this.#key, to);
   }
 
-  async add(items: Iterable<Item>): Promise<void> {
+  /** @param isAppended see `Part` */
+  async add(items: Iterable<Item>, isAppended = false): Promise<void> {
     const [key, { type }] = [this.#temporary, this];
-    for (const run of inRuns(items)) {
+    for (const run of inRuns(items, isAppended)) {
       const isFirst = !this.#hasBegun;
       this.#hasBegun = true;
       const adds = addingCalls(key, type, run, isFirst);
@@ -115,9 +118,8 @@ export class CollectionWriter {
     let isWritten = false;
     try {
       await this.add(items);
-      const ttlMs = ttlOf(expiresMs, this.to.clock);
       const replies = await runIf(this.to.redis, this.db, key, condition, [
-        ttlMs === undefined ? ["PERSIST", temporary] : ["PEXPIRE", temporary, `${ttlMs}`],
+        expiryCall(temporary, expiresMs, this.to.clock),
         [condition.ifAbsent ? "RENAMENX" : "RENAME", temporary, key],
         // If the key exists, the temporary one must not stay without its TTL.
         ["DEL", temporary],
@@ -137,6 +139,12 @@ export class CollectionWriter {
   async discard(): Promise<void> {
     if (this.#hasBegun) await this.to.redis.multi(this.db, [["DEL", this.#temporary]]).catch(() => {});
   }
+}
+
+function expiryCall(key: string, expiresMs: number | undefined, clock: Clock): Args {
+  if (isDistant(expiresMs, clock)) return ["PEXPIREAT", key, dateWord(expiresMs)];
+  const ttlMs = ttlOf(expiresMs, clock);
+  return ttlMs === undefined ? ["PERSIST", key] : ["PEXPIRE", key, `${ttlMs}`];
 }
 
 /** It lies in the key's slot, so that RENAME copies no page. It begins like the key, so that the same rights cover it. */

@@ -33,10 +33,13 @@ export interface Part {
   readonly items: readonly Item[];
   readonly isFirst: boolean;
   readonly isLast: boolean;
+  /** Its items go to the end of the collection's tree, so that they change few pages. Such a part has more items. */
+  readonly isAppended?: boolean;
 }
 
 /** One command can add a part to a collection of any size, although each item may change two pages. */
 const PART_ITEMS_MAX = 500;
+const APPENDED_ITEMS_MAX = 4000;
 const PART_BYTES_MAX = 256 << 10;
 /** What a word takes in a request beside its bytes. It also keeps the number of words in bounds. */
 const WORD_BYTES = 16;
@@ -75,11 +78,12 @@ export function longestName({ items }: Pick<Part, "items">): number {
 }
 
 /** Splits items into runs that fit into a part. A larger item is alone in its run. */
-export function* inRuns(items: Iterable<Item>): Generator<Item[]> {
+export function* inRuns(items: Iterable<Item>, isAppended = false): Generator<Item[]> {
+  const itemsMax = isAppended ? APPENDED_ITEMS_MAX : PART_ITEMS_MAX;
   let [run, bytes] = [[] as Item[], 0];
   for (const item of items) {
     const more = bytesOfItems([item]);
-    if (run.length === PART_ITEMS_MAX || run.length > 0 && bytes + more > PART_BYTES_MAX) {
+    if (run.length === itemsMax || run.length > 0 && bytes + more > PART_BYTES_MAX) {
       yield run;
       [run, bytes] = [[], 0];
     }

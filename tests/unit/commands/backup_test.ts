@@ -78,7 +78,7 @@ Deno.test("backup - and restore - stream, and nothing of a stream that is cut of
   assertEquals(Buffer.compare(target.stored.get("noise")!.value, source.stored.get("noise")!.value), 0);
 });
 
-Deno.test("restore: 2 MiB of control bytes come back, a TTL beyond the limit is cut, an ended one is counted", async () => {
+Deno.test("restore: 2 MiB of control bytes come back, a distant date is kept, an ended one is counted", async () => {
   const mask = new Uint8Array(VALUE_BYTES_MAX).fill(1);
   const source = new MemoryCluster().store("mask", mask).store("long", "", 10 * TTL_MS_MAX).store(
     "over",
@@ -89,9 +89,9 @@ Deno.test("restore: 2 MiB of control bytes come back, a TTL beyond the limit is 
   const target = newCluster();
   const { code, err } = await backup.restore(target);
   assertEquals(code, 0);
-  assertMatch(err, /^2 keys were restored; 1 have expired; 1 had their TTL cut/);
+  assertMatch(err, /^2 keys were restored; 1 have expired\n/);
   assertEquals(Buffer.compare(target.stored.get("mask")!.value, mask), 0);
-  assertEquals(target.stored.get("long")!.ttlMs, TTL_MS_MAX);
+  assert(Number(target.redis(0, "PTTL", "long")) > 9.999 * TTL_MS_MAX);
 });
 
 for (const reportsLimits of [true, false]) {

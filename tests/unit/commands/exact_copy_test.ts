@@ -141,11 +141,11 @@ Deno.test("import: a TTL grows neither behind a slow collection, nor by a slow w
   try {
     const [cluster, ttlMs] = [new MemoryCluster(), 600_000];
     cluster.onUnit = (calls) =>
-      calls.some(([name]) => name === "SADD" || name === "SET") && (nowMs += 10_000);
-    const set = { db: 1, key: "set", type: "set", members: ["m"] };
+      calls.some(([name]) => name === "RPUSH" || name === "SET") && (nowMs += 10_000);
+    const list = { db: 1, key: "list", type: "list", members: ["m"] };
     await cluster.kv(
       ["import"],
-      lines({ ...set, more: true }, { ...set, ttlMs }, { key: "behind", value: "", ttlMs }, {
+      lines({ ...list, more: true }, { ...list, ttlMs }, { key: "behind", value: "", ttlMs }, {
         db: 1,
         key: "slow",
         value: "",
@@ -153,7 +153,7 @@ Deno.test("import: a TTL grows neither behind a slow collection, nor by a slow w
       }),
     );
     assertEquals(cluster.stored.get("behind")!.ttlMs, ttlMs - 20_000);
-    for (const key of ["set", "slow"]) {
+    for (const key of ["list", "slow"]) {
       assertEquals(cluster.redis(1, "PEXPIRETIME", key), startMs + ttlMs, key);
     }
   } finally {

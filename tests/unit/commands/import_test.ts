@@ -9,6 +9,7 @@ import { Bar } from "../../../commands/framework/bar.ts";
 import { FlagValues } from "../../../commands/framework/command.ts";
 import type { Io } from "../../../commands/framework/io.ts";
 import { endpointOf } from "../../../commands/import/endpoint.ts";
+import { openNameless } from "../../../core/platform/disk.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 import { TTL_MS_MAX, VALUE_BYTES_MAX } from "../../../core/platform/limits.ts";
 import { systemClock, systemRandom } from "../../../core/platform/system.ts";
@@ -30,13 +31,13 @@ Deno.test("export then import gives back any keys, values and TTLs", () =>
     }
   }));
 
-Deno.test("export then import: 2 MiB of control bytes, and a stored TTL beyond the limit", async () => {
+Deno.test("export then import: 2 MiB of control bytes, and a TTL of a thousand years", async () => {
   const source = new MemoryCluster().store("a", new Uint8Array(VALUE_BYTES_MAX), 10 * TTL_MS_MAX);
-  const [{ out, err }, target] = [await source.kv(["export"]), new MemoryCluster()];
-  assertStringIncludes(err, "1 keys had their TTL cut");
+  const { out } = await source.kv(["export"]);
+  const target = new MemoryCluster();
   assertEquals((await target.kv(["import"], out)).code, 0);
-  const { value, ttlMs } = target.stored.get("a")!;
-  assertEquals([value.length, ttlMs! > 0.999 * TTL_MS_MAX], [VALUE_BYTES_MAX, true]);
+  assertEquals(target.redis(0, "STRLEN", "a"), VALUE_BYTES_MAX);
+  assert(Number(target.redis(0, "PTTL", "a")) > 9.999 * TTL_MS_MAX);
 });
 
 Deno.test("export: it says when a prefix matches nothing, and when its output is incomplete", async () => {
@@ -63,7 +64,7 @@ Deno.test("import: a wrong line is named with its cause; earlier lines are put, 
     ...["0", "-1", '"60"'].map((
       ttl,
     ): [string, RegExp] => [`{"key":"b","value":"","ttlMs":${ttl}}`, /"ttlMs"/]),
-    ['{"key":"b","value":"","ttlMs":1e400}', /100 years/],
+    ['{"key":"b","value":"","ttlMs":1e400}', /after the last date/],
     ['[{"key":"b","value":""}]', /JSON array/],
     ["null", /not a JSON object/],
     ['{"key":"b","val', /not valid JSON: the line is cut off/],
@@ -132,6 +133,7 @@ Deno.test("bulk put: large values never exceed what the client may have in fligh
     clock: systemClock,
     random: systemRandom,
     timeoutMs: 1000,
+    openScratch: openNameless,
   };
   const puts = new BulkPut(await destinationOf(cluster, options), new Bar({} as Io, 0));
   await puts.run(

@@ -1,6 +1,6 @@
-/** The interface of a database that `kv import` reads. A source never writes to its database. */
+/** What a load reads: a file, or another database. A source never writes to its database. */
 
-import type { Part } from "../../core/keyspace/serial/parts.ts";
+import type { Part } from "../keyspace/serial/parts.ts";
 
 export interface Source extends Disposable {
   /** Every key, in groups. Values may be left out. */
@@ -26,6 +26,8 @@ export interface SourceKey {
   readonly expiresMs?: number | undefined;
   /** How the copy will differ from the key. Only with its last part. */
   readonly difference?: string | undefined;
+  /** Where it stands in a file, for messages. Without that, they name the key. */
+  readonly place?: () => string;
   /** Why no kv cluster can store the key, whatever its limits. */
   readonly obstacle?: string | undefined;
 }

@@ -1,0 +1,142 @@
+/**
+ * Sorts the members of a large hash or set into the order in which kv stores them. A load then only appends to the tree,
+ * and writes each page once. In any other order, nearly every member would rewrite a page.
+ */
+
+import type { Entry } from "../entry.ts";
+import { mergeRuns, writeRun } from "../runs.ts";
+import { type Extent, ScratchFile } from "../scratch_file.ts";
+import { bytesOfItems, inRuns, type Item } from "../../keyspace/serial/parts.ts";
+import { keyOf } from "../../keyspace/tree/member_map.ts";
+import { decodeUint, encodeUint } from "../../keyspace/tree/page.ts";
+import { readBinary } from "../../platform/bytes.ts";
+import { DiskError, type DiskFile } from "../../platform/ports.ts";
+
+/** So much is sorted in memory. That takes a few tens of milliseconds, which a node in this process can spare. */
+const RUN_BYTES = 2 << 20;
+/** What an item takes in memory beside its words. */
+const ITEM_BYTES = 48;
+const HASH_BYTES = 4;
+const NUMBER_BYTES = 6;
+const LENGTH_BYTES = 4;
+
+/** An external merge sort between a source of entries and their writer. */
+export class PageOrder implements Disposable {
+  /** So far the members have come in order, as they do from a backup or an export of kv. */
+  #isInOrder = true;
+  #lastHash = "";
+  #hasFieldTtls = false;
+  /** No part of the present collection has been passed on. */
+  #isFirst = true;
+  /** By hash and then by number, so that the last of two equal members still wins. */
+  #held = new Map<string, Item>();
+  #heldBytes = 0;
+  #count = 0;
+  #runs: Extent[] = [];
+  #file: ScratchFile;
+
+  constructor(private readonly openScratch: () => DiskFile, private readonly runBytes = RUN_BYTES) {
+    this.#file = new ScratchFile(openScratch);
+  }
+
+  /**
+   * Yields the entries to write now. It holds the parts of a collection back, at most until the last one. If that
+   * part never comes, what it holds is dropped.
+   */
+  *take(entry: Entry): Generator<Entry> {
+    const { part } = entry;
+    const isHashed = part?.type === "hash" || part?.type === "set";
+    if (!isHashed || part.isFirst && part.isLast) return yield entry;
+    if (part.isFirst) this.#begin();
+    for (const item of part.items) this.#hold(item);
+    this.#heldBytes += bytesOfItems(part.items) + ITEM_BYTES * part.items.length;
+    const isFull = this.#heldBytes >= this.runBytes;
+    const goesOn = !part.isLast && (!isFull || !this.#isInOrder && this.#spill());
+    if (!goesOn) yield* this.#release(entry);
+  }
+
+  [Symbol.dispose](): void {
+    this.#file[Symbol.dispose]();
+  }
+
+  #begin(): void {
+    this.#clear();
+    this.#isInOrder = true;
+    this.#lastHash = "";
+    this.#hasFieldTtls = false;
+    this.#isFirst = true;
+  }
+
+  #hold(item: Item): void {
+    const hash = keyOf(item.words[0]!).slice(0, HASH_BYTES);
+    this.#held.set(hash + encodeUint(this.#count++, NUMBER_BYTES), item);
+    if (hash < this.#lastHash) this.#isInOrder = false;
+    if (item.expiresMs !== undefined) this.#hasFieldTtls = true;
+    this.#lastHash = hash;
+  }
+
+  /** False if the temporary directory takes no more. The load then goes on, and only writes some pages again. */
+  #spill(): boolean {
+    const records = new Map(this.#held.entries().map(([name, item]) => [name, encodeItem(item)]));
+    try {
+      this.#runs.push(writeRun(this.#file, records));
+    } catch (error) {
+      if (error instanceof DiskError) return false;
+      throw error;
+    }
+    this.#held.clear();
+    this.#heldBytes = 0;
+    return true;
+  }
+
+  *#release(last: Entry): Generator<Entry> {
+    // The TTLs of fields have a tree of their own, which is in another order.
+    const isAppended = (this.#isFirst || this.#isInOrder) && !this.#hasFieldTtls;
+    const runs = inRuns(this.#sorted(), isAppended);
+    for (let run = runs.next(); !run.done;) {
+      const items = run.value;
+      run = runs.next();
+      const isLast = run.done === true && last.part!.isLast;
+      yield { ...last, part: { type: last.part!.type, items, isFirst: this.#isFirst, isLast, isAppended } };
+      this.#isFirst = false;
+    }
+    this.#clear();
+  }
+
+  /** Merges the items in memory with those in the file, which are older. */
+  *#sorted(): Generator<Item> {
+    const names = [...this.#held.keys()].sort();
+    let next = 0;
+    for (const record of mergeRuns(this.#file, this.#runs)) {
+      while (next < names.length && names[next]! < record.name) yield this.#held.get(names[next++]!)!;
+      yield decodeItem(readBinary(record.content ?? this.#file.read(record)));
+    }
+    for (const name of names.slice(next)) yield this.#held.get(name)!;
+  }
+
+  #clear(): void {
+    this.#held.clear();
+    this.#heldBytes = 0;
+    this.#runs = [];
+    this.#file[Symbol.dispose]();
+    this.#file = new ScratchFile(this.openScratch);
+  }
+}
+
+/** The time of expiry and the words, each behind its length. */
+function encodeItem({ words, expiresMs }: Item): string {
+  return [`${expiresMs ?? ""}`, ...words].map((word) => encodeUint(word.length, LENGTH_BYTES) + word).join(
+    "",
+  );
+}
+
+function decodeItem(text: string): Item {
+  const words: string[] = [];
+  for (let at = 0; at < text.length;) {
+    const end = at + LENGTH_BYTES + decodeUint(text, at, LENGTH_BYTES);
+    words.push(text.slice(at + LENGTH_BYTES, end));
+    at = end;
+  }
+  const expiry = words.shift();
+  return { section: "members", words, expiresMs: expiry === "" ? undefined : Number(expiry) };
+}

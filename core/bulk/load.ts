@@ -1,0 +1,120 @@
+/**
+ * Decides which keys of a source enter a cluster. Every route into kv comes through here: an import of any kind, a
+ * restore, the first start beside Redis' files, and following a Redis. So a key that one route takes, all take.
+ */
+
+import { type Entry, NO_VALUE, Sieve, sizesOf } from "./entry.ts";
+import { type KeyList, keyName } from "./key_list.ts";
+import { type Limits, limitViolation } from "./limits.ts";
+import type { Scope } from "./listing.ts";
+import type { SourceKey } from "./source.ts";
+import { DATABASES } from "../keyspace/rows.ts";
+import { ITEM_WORDS_MAX } from "../keyspace/serial/parts.ts";
+import { TTL_MS_MAX } from "../platform/limits.ts";
+import type { Clock } from "../platform/ports.ts";
+
+/** Redis' commands refuse a later time of expiry, since it would not fit into 64 bits. */
+const EXPIRY_MS_MAX = 2 ** 63;
+
+/** What a cluster can store. A `Destination` is one. */
+export interface Capacity extends Limits {
+  /** False: it has older servers, which store only strings of database 0. */
+  readonly hasTypes: boolean;
+  readonly clock: Clock;
+}
+
+/** Every key keeps its name and its database. */
+export const AS_THEY_ARE: Scope = { prefix: new Uint8Array(), db: undefined };
+
+type Groups<K> = AsyncIterable<readonly K[]> | Iterable<readonly K[]>;
+
+/** An entry as the key of a source. */
+export function sourceKeyOf<E extends Entry>(entry: E): E & SourceKey {
+  return { ...entry, valueBytes: entry.value.length };
+}
+
+/** The name of a key in a message. */
+export function placeOf({ place, key, space }: SourceKey): string {
+  return place?.() ?? keyName(key, space);
+}
+
+/** The rules for the keys that go to one cluster, under a prefix and into a database. */
+export class Admission {
+  constructor(private readonly capacity: Capacity, private readonly scope: Scope = AS_THEY_ARE) {}
+
+  /** Why the key cannot be stored; undefined if it can. */
+  obstacle({ space = 0, key, valueBytes, part, expiresMs = 0, obstacle }: SourceKey): string | undefined {
+    if (obstacle !== undefined) return obstacle;
+    const { capacity, scope: { prefix, db = space } } = this;
+    if (db >= DATABASES) {
+      const advice = `Import this one by itself, with /${db} in the URL and --db`;
+      return `kv has databases 0 to ${DATABASES - 1}. ${advice}`;
+    }
+    if (expiresMs > EXPIRY_MS_MAX) return "the TTL ends after the last date that Redis can store";
+    if (!capacity.hasTypes && (db !== 0 || part !== undefined)) {
+      const what = part === undefined ? "lies outside database 0" : `is a ${part.type}`;
+      return `it ${what}, which older servers cannot store: upgrade all servers first`;
+    }
+    if (!capacity.hasTypes && expiresMs - capacity.clock.wallMs() > TTL_MS_MAX) {
+      return "the TTL is over 100 years, which older servers cannot store: upgrade all servers first";
+    }
+    if (part?.items.some(({ words }) => words.length > ITEM_WORDS_MAX)) {
+      return `an entry has over ${ITEM_WORDS_MAX / 2} fields`;
+    }
+    const sizes = part === undefined ? { valueBytes } : sizesOf({ key, value: NO_VALUE, part });
+    return limitViolation(capacity, { ...sizes, keyBytes: prefix.length + key.length });
+  }
+
+  /**
+   * Yields the keys that can be stored. `reject` hears of each other key once, and the rest of its parts is left out. If
+   * `reject` throws, all earlier keys have been yielded.
+   */
+  async *admit<K extends SourceKey>(
+    groups: Groups<K>,
+    reject: (key: K, obstacle: string) => void,
+  ): AsyncGenerator<K[]> {
+    const sieve = new Sieve();
+    for await (const keys of groups) {
+      let admitted: K[] = [];
+      for (const key of keys) {
+        if (!sieve.isOpenFor(key)) continue;
+        const obstacle = this.obstacle(key);
+        if (obstacle === undefined) {
+          admitted.push(key);
+          continue;
+        }
+        yield admitted;
+        admitted = [];
+        sieve.drop();
+        reject(key, obstacle);
+      }
+      yield admitted;
+    }
+  }
+
+  /**
+   * The pass before anything is written. It adds the keys that cannot be stored to `rejected`, and resolves with the
+   * number of all keys.
+   *
+   * @param pulse is awaited after each group, with the keys that it has admitted and the number so far
+   */
+  async inspect<K extends SourceKey>(
+    groups: Groups<K>,
+    rejected: KeyList,
+    pulse: (admitted: readonly K[], total: number) => Promise<void> | void = () => {},
+  ): Promise<number> {
+    let total = 0;
+    const count = ({ part }: K) => {
+      if (part?.isFirst ?? true) total++;
+    };
+    const reject = (key: K, obstacle: string) => {
+      count(key);
+      rejected.add(placeOf(key), obstacle);
+    };
+    for await (const admitted of this.admit(groups, reject)) {
+      admitted.forEach(count);
+      await pulse(admitted, total);
+    }
+    return total;
+  }
+}
