@@ -125,6 +125,7 @@ const TABLE = {
     probe: "grep -E '^0{31}1 ' /proc/net/if_inet6",
     advice: "sysctl net.ipv6.conf.lo.disable_ipv6=0",
   },
+  procfs: { title: "Linux's /proc", probe: "test -r /proc/self/status" },
   root: { title: "root", probe: 'test "$(id -u)" = 0', advice: "run the tests as root" },
   mount: {
     title: "the right to mount",

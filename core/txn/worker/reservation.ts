@@ -28,7 +28,7 @@ export class Reservation {
   #isReleased = false;
 
   /** The first grant is never refused: a node must always be able to run a large command that deletes. */
-  constructor(private readonly guard: MemoryGuard, private readonly clock: Clock) {
+  constructor(private readonly guard: MemoryGuard, private readonly clock: Pick<Clock, "sleep">) {
     this.#grantedBytes = scaled(FIRST_GRANT_BYTES, guard);
     guard.overdraw(THREAD_BYTES + this.#grantedBytes);
     guard.tidy();

@@ -26,6 +26,61 @@ export const MEMORY_MUTANTS: readonly Mutant[] = [
       "an endless one keeps a worker for minutes",
     ],
   ]),
+  ...mutantsOf("core", { test: "tests/unit/memory/waiting_test.ts" }, [
+    [
+      "a large reply needs no room",
+      "txn/run.ts",
+      "!this.memory.admitsReply(outcome.length, this.#replyBytes)",
+      "false",
+      "unread replies fill the memory",
+    ],
+    [
+      "a unit reads rows without looking for room",
+      "txn/run.ts",
+      "!this.memory.admitsWork(this.#fuel - this.#unitStart, bytes)",
+      "false",
+      "an MGET reads all its values first",
+    ],
+    [
+      "a unit that was crowded out has made no progress",
+      "router/dispatcher.ts",
+      "isBehindLong || hasMovedUp",
+      "isBehindLong",
+      "many large reads at once time out",
+    ],
+    [
+      "a front end keeps all replies",
+      "frontend/connection.ts",
+      "reply = withinBudget(flight, reply);",
+      ";",
+      "slow readers fill the memory of a proxy",
+    ],
+  ]),
+  ...mutantsOf("core", { test: "tests/e2e/small_budget_test.ts", filter: "cache" }, [
+    [
+      "nobody collects garbage for the budget",
+      "platform/memory/heap.ts",
+      "const { gc } = globalThis as",
+      "const { gc } = {} as",
+      "a cache outgrows its container",
+    ],
+  ]),
+  ...mutantsOf("core", { test: "tests/e2e/small_budget_test.ts", filter: "refused" }, [
+    [
+      "the heap of Lua is not counted in a worker",
+      "txn/worker/hosts.ts",
+      " + scriptMemoryBytes()",
+      "",
+      "a script takes 1 GiB",
+    ],
+    [
+      "a long string is read before its size is named",
+      "keyspace/redis/strings/value.ts",
+      "length >> 7, 2 * length",
+      "length >> 7",
+      "one GET takes 800 MiB",
+    ],
+  ]),
   ...mutantsOf("core", { test: "tests/e2e/container_test.ts" }, [
     [
       "only the limit of the process's own control group counts",

@@ -1,0 +1,72 @@
+/** The memory guard, and the reservations of workers. */
+
+import { assert, assertEquals, assertThrows } from "@std/assert";
+import { Refusal } from "../../../core/keyspace/context.ts";
+import { Allowance } from "../../../core/txn/worker/allowance.ts";
+import type { Ask } from "../../../core/txn/worker/protocol.ts";
+import { hasRoomForThread, Reservation } from "../../../core/txn/worker/reservation.ts";
+import { guardedHeap, MIB, TestHeap } from "./heap.ts";
+
+Deno.test("guard: garbage is collected before anything is refused, and only near the limit", () => {
+  const { heap, guard, logged } = guardedHeap(1024 * MIB);
+  heap.garbageBytes = 500 * MIB;
+  guard.tidy();
+  assertEquals([guard.hasRoom(100 * MIB), heap.fullCollections], [true, 0]);
+  assertEquals([guard.hasRoom(600 * MIB), heap.fullCollections], [true, 1]);
+  heap.garbageBytes = 1000 * MIB;
+  guard.tidy();
+  assertEquals([heap.garbageBytes, logged], [0, []]);
+});
+
+Deno.test("guard: a real shortage is logged once, costs few collections, and ends by itself", () => {
+  const { clock, heap, guard, logged } = guardedHeap();
+  heap.liveBytes = guard.budgetBytes;
+  for (let i = 0; i < 100; i++) assert(!guard.hasRoom(0));
+  assertEquals([heap.fullCollections, logged.length], [1, 1]);
+  heap.garbageBytes = heap.liveBytes;
+  heap.liveBytes = 0;
+  clock.advance(1000);
+  assert(guard.hasRoom(MIB));
+});
+
+Deno.test("guard: the index takes room from commands, but a full one leaves enough to empty it", () => {
+  const { heap, guard } = guardedHeap(1024 * MIB);
+  guard.addIndex(() => heap.liveBytes);
+  assert(guard.hasRoom(700 * MIB));
+  heap.liveBytes = 1024 * MIB;
+  assertEquals([guard.hasRoom(150 * MIB), guard.hasRoom(250 * MIB)], [true, false]);
+});
+
+Deno.test("workers: two runs share the budget, leave room for small commands, and return all", async () => {
+  const { guard } = guardedHeap(1536 * MIB);
+  const clock = { sleep: () => Promise.resolve() };
+  const first = new Reservation(guard, clock);
+  const second = new Reservation(guard, clock);
+  const startBytes = second.grant.grantedBytes;
+  assert(await first.grow(700 * MIB, 2000 * MIB) >= 700 * MIB);
+  assertEquals(await second.grow(700 * MIB, 700 * MIB), startBytes);
+  assertEquals([guard.hasRoom(32 * MIB), hasRoomForThread(guard)], [true, false]);
+  first.release();
+  assertEquals([await second.grow(700 * MIB, 700 * MIB), second.isWorthKeeping], [700 * MIB, false]);
+  second.release();
+  assert(guard.hasRoom(1100 * MIB));
+});
+
+Deno.test("workers: a run collects its garbage, then asks for more, and is refused if it gets none", () => {
+  const heap = new TestHeap();
+  let requests = 0;
+  const grant = (_: "memory", _needed: number, wanted: number) => {
+    requests++;
+    return Math.min(wanted, 100 * MIB);
+  };
+  const allowance = new Allowance(heap, () => heap.usedBytes(), 10 * MIB, grant as unknown as Ask);
+  heap.garbageBytes = 500 * MIB;
+  allowance.check();
+  assertEquals(requests, 0);
+  heap.liveBytes = 40 * MIB;
+  allowance.check();
+  assertThrows(() => allowance.check(30 * MIB), Refusal, "out of memory");
+  assertThrows(() => allowance.checkResult(70 * MIB), Refusal, "out of memory");
+  heap.liveBytes = 60 * MIB;
+  assertThrows(() => allowance.check(), Refusal, "out of memory");
+});
