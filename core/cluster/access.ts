@@ -53,7 +53,8 @@ export class RingAccess implements Access {
   #users: ReadonlyMap<string, Callers> | undefined;
   readonly #changed = new Listeners<[]>();
 
-  constructor(rings: RingKeeper) {
+  /** @param isCurrent false while the server may lack the newest ring, because it is starting or cut off */
+  constructor(rings: RingKeeper, private readonly isCurrent = () => true) {
     rings.onRing((ring) => this.#adopt(ring));
   }
 
@@ -106,7 +107,9 @@ export class RingAccess implements Access {
       );
     }
     const found = token === undefined ? this.#named(certified!) : this.#holderOf(token, knowsPassword);
-    if (found === undefined) throw new UnauthenticatedError(`no user has this token. ${ADD_USERS}`);
+    if (found === undefined) {
+      throw this.#unknown(new UnauthenticatedError(`no user has this token. ${ADD_USERS}`));
+    }
     if (found.native.permissions.acl.isOn) return found;
     throw new KvError(
       "forbidden",
@@ -117,7 +120,14 @@ export class RingAccess implements Access {
   #named(name: string): Callers {
     const found = this.#known.get(name);
     if (found !== undefined && name !== NAMELESS) return found;
-    throw new KvError("forbidden", `there is no user ${name}. ${ADD_USERS}`);
+    throw this.#unknown(new KvError("forbidden", `there is no user ${name}. ${ADD_USERS}`));
+  }
+
+  /** The user may be in a newer ring. The client then has to try another server, and must not give up. */
+  #unknown(refusal: KvError): KvError {
+    if (this.isCurrent()) return refusal;
+    const what = "this server does not know the user, but it is starting or cut off from its cluster";
+    return new KvError("unavailable", `${what}; try another one`);
   }
 
   #holderOf(token: string, knowsPassword = false): Callers | undefined {

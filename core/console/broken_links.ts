@@ -1,7 +1,18 @@
-/** The links between two nodes that do not work, although both nodes are alive. */
+/** Describes the faults of the network between the nodes, as the nodes report them. */
 
 import { type ClusterView, nameOf } from "./cluster_view.ts";
-import { addressOf } from "../ring/ring.ts";
+import { addressOf, membersOf } from "../ring/ring.ts";
+
+/** The nodes that answer the status, but reach few of the others, although those answer too. */
+export function cutOffNodes(view: ClusterView): string[] {
+  const members = membersOf(view.ring);
+  const answering = members.filter(({ ref }) => view.isAlive(ref));
+  // Otherwise the others are down, which is a problem of its own.
+  if (2 * (answering.length - 1) < members.length - 1) return [];
+  return view.servers.flatMap(({ address, reply }) =>
+    reply?.links?.isCutOff ? [`the node ${address} is cut off: it cannot reach most other nodes`] : []
+  );
+}
 
 /** Describes each link once, whether one end reports it or both. */
 export function brokenLinks({ ring, servers }: ClusterView): string[] {

@@ -1,7 +1,7 @@
 /** Evaluates a cluster's health: its problems by severity, and what an operator can do about each. */
 
 import type { ServerStatus } from "../client/api.ts";
-import { brokenLinks } from "./broken_links.ts";
+import { brokenLinks, cutOffNodes } from "./broken_links.ts";
 import { ClusterView, countOf, nameOf, slotsName } from "./cluster_view.ts";
 import { duration } from "../platform/quantities.ts";
 import { quoted } from "../platform/escapes.ts";
@@ -64,6 +64,7 @@ function problemsOf(view: ClusterView): Problem[] {
     ...lowMemory(view),
     ...quarantinedReplicas(view),
     ...brokenLinks(view).map((what) => degraded(what, REPAIR_LINK)),
+    ...cutOffNodes(view).map((what) => degraded(what, REPAIR_NETWORK)),
     ...silentNodes(view),
     ...missingMasters(view),
     ...withoutCoordinator(view),
@@ -73,6 +74,7 @@ function problemsOf(view: ClusterView): Problem[] {
   ];
 }
 
+const REPAIR_NETWORK = "repair the network or the firewall of that machine";
 const REPAIR_LINK =
   "repair the network or the firewall between these two. Until then other nodes serve their slots";
 

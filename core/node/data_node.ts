@@ -83,7 +83,7 @@ export class DataNode {
 
   readonly #startedMs: number;
   readonly #rings = new RingKeeper();
-  readonly access = new RingAccess(this.#rings);
+  readonly access = new RingAccess(this.#rings, () => this.isReady);
   readonly #saved: SavedRing;
   readonly #health = new Health();
   readonly #ready = Promise.withResolvers<void>();

@@ -24,6 +24,8 @@ const CONFIRMED_MS = 200;
 const CONFIRMED_MS_AFTER_OUTAGE = 4000;
 /** If no other node has reached the peer for this long, the peer itself has failed. */
 const UNCONFIRMED_MS = 2500;
+/** An owner is reported to the master while its silence has this length. A deaf one still sends heartbeats. */
+const SUSPECTED_MS = { min: 450, max: 3000 };
 /** A node is cut off when most peers have been silent for this long. */
 const CUT_OFF_MS = 1000;
 
@@ -31,6 +33,8 @@ interface PeerWatchParts extends Pick<World, "clock" | "random" | "transport" | 
   readonly self: NodeRef;
   readonly ownership: Pick<Ownership, "ring" | "owners">;
   readonly time: OwnTime;
+  /** Tells the master that an owner has gone silent. */
+  readonly suspect: (owner: NodeRef) => void;
 }
 
 /** Another process of the ring. All times are {@link OwnTime}. */
@@ -39,6 +43,7 @@ class Peer {
   pingedMs = -Infinity;
   /** The start of the first ping since its last reply; undefined if it owes none. */
   silentSinceMs: number | undefined;
+  hasReplied = false;
   /** It has never replied, or a third node has failed to reach it since its last reply. */
   hadOutage = true;
   isProbed = false;
@@ -148,6 +153,7 @@ export class PeerWatch {
   #heard(peer: Peer): void {
     if (peer.isBroken) this.parts.log("info", "a link works again", { to: peer.member.address });
     peer.silentSinceMs = undefined;
+    peer.hasReplied = true;
     peer.hadOutage = false;
     peer.confirmed = undefined;
     peer.isBroken = false;
@@ -178,6 +184,14 @@ export class PeerWatch {
     }
     void this.#ping(peer);
     void this.#probe(peer);
+    if (this.#isSuspect(peer, nowMs)) this.parts.suspect(peer.member.ref);
+  }
+
+  #isSuspect({ member, hasReplied, confirmed, silentSinceMs }: Peer, nowMs: number): boolean {
+    const silentMs = nowMs - (silentSinceMs ?? nowMs);
+    if (!hasReplied || confirmed !== undefined) return false;
+    if (silentMs < SUSPECTED_MS.min || silentMs > SUSPECTED_MS.max) return false;
+    return this.parts.ownership.ring?.slots.some(({ owner }) => sameRef(owner, member.ref)) ?? false;
   }
 
   /** Asks a third node to ping the peer. */

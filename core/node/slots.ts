@@ -87,7 +87,7 @@ export class NodeSlots {
     this.replicator = new Replicator({ ...common, ownership, propose });
     const suspect = (owner: NodeRef) => master.suspect(owner);
     const replica = this.replica = new Replica({ ...common, recent, ownership, suspect });
-    this.peers = new PeerWatch({ ...common, ownership, time: replica.watch.time }, changed);
+    this.peers = new PeerWatch({ ...common, ownership, suspect, time: replica.watch.time }, changed);
     this.#mender = new Mender({ ...common, ownership });
     this.orphans = new Orphans({ ...common, ownership, replica });
     this.transactions = new Transactions({

@@ -5,7 +5,21 @@ import { type Mutant, mutantsOf } from "./mutant.ts";
 const test = "tests/unit/tests/partitions_test.ts";
 
 export const PARTITION_MUTANTS: readonly Mutant[] = [
-  ...mutantsOf("core", { test, filter: "cut off" }, [
+  ...mutantsOf("core", { test, filter: "deaf" }, [
+    [
+      "only missing heartbeats make an owner suspect",
+      "node/peer_watch.ts",
+      "if (this.#isSuspect(peer, nowMs)) this.parts.suspect(peer.member.ref);",
+      "",
+      "an owner that sends but does not receive is replaced only after three seconds",
+    ],
+    [
+      "the status goes by the ring of the first address",
+      "client/servers.ts",
+      "await this.source.ask(newest.address);",
+      "",
+      "a server that is cut off makes it report served keys as unavailable",
+    ],
     [
       "a client gets its rings from one server",
       "client/lookouts.ts",

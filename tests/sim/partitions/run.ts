@@ -8,17 +8,12 @@ import type { World } from "../../../core/platform/ports.ts";
 import { membersOf } from "../../../core/ring/ring.ts";
 import type { Program } from "../machine.ts";
 import { SeededRandom } from "../world/random.ts";
-import { cut, isOfOneLink, machinesFor, type Partition, type Role } from "./partition.ts";
+import { cut, isOfOneLink, type Kind, machinesFor, type Partition, type Role } from "./partition.ts";
 import { addressOf, type Host, Site } from "./site.ts";
 import { type Round, sentinelUser, type Setting, SOCKET_TIMEOUT_MS, USERS } from "./users.ts";
 
 /** No round may take longer, in simulated time. */
 const PAUSE_MS_MAX = 2500;
-/**
- * The same where the failover is slow: the master is lost too, or no follower suspects the owner. The simulated network
- * keeps delivering the heartbeats of a deaf one, which TCP would not.
- */
-const SLOW_PAUSE_MS_MAX = 6000;
 const THINK_MS = 300;
 const WARM_UP_MS = 2000;
 /** From then on no slot changes its owner, although the partition lasts. */
@@ -90,21 +85,22 @@ export async function runPartition(
   const roles = rolesOf(site);
   const [first, second] = [roles[partition.first], roles[partition.second]];
   const users = startUsers(site, first, second);
-  const operator = startOperator(site, first);
+  const operator = startOperator(site, kind === "silent" ? second : first);
   await site.pass(WARM_UP_MS + random.below(1000));
 
   cluster.trace("the partition begins");
   const heal = cut(site, kind, first, second);
   await site.pass(SETTLED_MS);
   const settled = known(cluster.rings.ring, "the ring");
-  await site.pass(LASTS_MS - SETTLED_MS);
+  const settledMs = site.nowMs;
+  await checkStatus(site, operator, faultOf(kind, first, second));
+  await site.pass(settledMs + LASTS_MS - SETTLED_MS - site.nowMs);
   const ring = known(cluster.rings.ring, "the ring");
   if (ring.slots.some(({ epoch }, slot) => epoch !== settled.slots[slot]!.epoch)) {
     cluster.violated(`slots still changed owners after ${SETTLED_MS} ms`);
   }
-  if (isOfOneLink(kind)) {
-    if (ring.version !== settled.version) cluster.violated(`the ring still changed after ${SETTLED_MS} ms`);
-    await checkStatus(site, operator, first, second);
+  if (isOfOneLink(kind) && ring.version !== settled.version) {
+    cluster.violated(`the ring still changed after ${SETTLED_MS} ms`);
   }
 
   cluster.trace("the partition ends");
@@ -117,7 +113,7 @@ export async function runPartition(
   if (!isWhole && cluster.violations.length === 0) cluster.violated("the cluster did not become whole again");
 
   const pausesMs = new Map(users.entries().map(([name, user]) => [name, user.longestMs]));
-  return { violations: [...longPauses(partition, pausesMs), ...cluster.violations], pausesMs };
+  return { violations: [...longPauses(kind, pausesMs), ...cluster.violations], pausesMs };
 }
 
 function rolesOf(site: Site): Record<Role, Host> {
@@ -162,31 +158,27 @@ function startOperator(site: Site, first: Host): () => Promise<string[]> {
   };
 }
 
-async function checkStatus(
-  site: Site,
-  status: () => Promise<string[]>,
-  first: Host,
-  second: Host,
-): Promise<void> {
-  let problems: string[] | undefined;
+/** The status must name the fault, and report no key as unavailable. */
+async function checkStatus(site: Site, status: () => Promise<string[]>, fault: string): Promise<void> {
+  let problems: string[] = [];
   void status().then((found) => problems = found);
-  await site.until(() => problems !== undefined, RECOVERY_MS_MAX);
-  const link = [first, second].map(addressOf).sort().join(" and ");
-  const isNamed = problems?.some((problem) =>
-    problem.startsWith(`degraded: the link between ${link} is broken`)
-  );
-  if (isNamed && problems?.every((problem) => problem.startsWith("degraded"))) return;
-  if (site.cluster.violations.length === 0) {
-    site.cluster.violated(`the status is wrong: ${problems?.join("; ")}`);
-  }
+  await site.until(() => problems.length > 0, RECOVERY_MS_MAX);
+  const isNamed = problems.some((problem) => problem.includes(fault));
+  if (isNamed && problems.every((problem) => problem.startsWith("degraded"))) return;
+  site.cluster.violated(`the status is wrong: ${problems.join("; ")}`);
 }
 
-function longPauses({ kind, first, second }: Partition, pausesMs: ReadonlyMap<string, number>): string[] {
-  const hitsMaster = first === "master" || second === "master" && kind === "minority";
-  const limitMs = hitsMaster || kind === "deaf" ? SLOW_PAUSE_MS_MAX : PAUSE_MS_MAX;
+function faultOf(kind: Kind, first: Host, second: Host): string {
+  if (isOfOneLink(kind)) {
+    return `the link between ${[first, second].map(addressOf).sort().join(" and ")} is broken`;
+  }
+  return `${addressOf(first)} ${kind === "silent" ? "does not answer" : "is cut off"}`;
+}
+
+function longPauses(kind: Kind, pausesMs: ReadonlyMap<string, number>): string[] {
   return [...pausesMs].flatMap(([name, pauseMs]) => {
     // A machine that the application does not reach cannot close its connections.
     const timeoutMs = kind === "silent" && name.includes("Sentinel") ? SOCKET_TIMEOUT_MS : 0;
-    return pauseMs > limitMs + timeoutMs ? [`${name} was not served for ${pauseMs.toFixed()} ms`] : [];
+    return pauseMs > PAUSE_MS_MAX + timeoutMs ? [`${name} was not served for ${pauseMs.toFixed()} ms`] : [];
   });
 }

@@ -149,8 +149,8 @@ export function sentinelUser({ world, hosts, keys }: Setting): Round {
 
 /** Writes every slot, alone and in one transaction. */
 function useAllSlots(redis: RedisClient, keys: readonly string[]): Promise<unknown> {
-  const prefixed = keys.map((key) => ["SET", key, "1"]);
-  return Promise.all(redis.pipeline([...prefixed, ["MSET", ...keys.flatMap((key) => [key, "2"])]]));
+  const sets = keys.map((key) => ["SET", key, "1"]);
+  return Promise.all(redis.pipeline([...sets, ["MSET", ...keys.flatMap((key) => [key, "2"])]]));
 }
 
 function clientOf({ world, hosts }: Setting): Client {

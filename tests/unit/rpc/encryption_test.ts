@@ -1,6 +1,13 @@
 /** Real connections with certificates: authentication, and what unauthenticated clients can do. */
 
-import { assert, assertEquals, assertMatch, assertRejects, assertStringIncludes } from "@std/assert";
+import {
+  assert,
+  assertEquals,
+  assertMatch,
+  assertRejects,
+  assertStringIncludes,
+  assertThrows,
+} from "@std/assert";
 import { status as Status } from "@grpc/grpc-js";
 import { once } from "node:events";
 import http2 from "node:http2";
@@ -228,4 +235,19 @@ Deno.test("encryption: a server refuses to listen with a user's certificate", as
   const error = await assertRejects(() => transport.listen("127.0.0.1:0", () => {}), KvError);
   assertMatch(error.message, /not a server certificate.*kv cert node/);
   transport.close();
+});
+
+Deno.test("a server that may lack the newest ring sends an unknown user elsewhere, and admits the known ones", () => {
+  const rings = new RingKeeper();
+  let isCurrent = false;
+  const access = new RingAccess(rings, () => isCurrent);
+  rings.offer(ringWith(1, user("old")));
+  const admit = (name?: string, token?: string) =>
+    access.admit({ isMember: false, user: name, token }, kv.get.path);
+  const codes = () =>
+    [() => admit("new"), () => admit(undefined, "new")].map((each) => assertThrows(each, KvError).code);
+  assertEquals(admit("old").name, "old");
+  assertEquals(codes(), ["unavailable", "unavailable"]);
+  isCurrent = true;
+  assertEquals(codes(), ["forbidden", "forbidden"]);
 });

@@ -4,7 +4,7 @@ import { runPartition } from "../../sim/partitions/run.ts";
 
 /** `deno task sim:partitions` runs all the others too. */
 const PARTITIONS: readonly Partition[] = [
-  { kind: "cut off", first: "owner", second: "third", msn: 1 },
+  { kind: "deaf", first: "owner", second: "third", msn: 1 },
   { kind: "silent", first: "owner", second: "third", msn: 1 },
   { kind: "minority", first: "owner", second: "third", msn: 1 },
   { kind: "one-way link", first: "owner", second: "third", msn: 13 },
