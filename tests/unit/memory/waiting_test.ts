@@ -49,11 +49,12 @@ Deno.test("no room: a command that has waited for 20 s gets OOM, and has done no
 });
 
 Deno.test("no room: a command stops reading rows long before its reply is complete", async () => {
-  const { heap, guard, callPatiently } = await guardedWorld();
+  const { heap, guard, call, callPatiently } = await guardedWorld();
+  await call("copy big other");
   heap.liveBytes = guard.budgetBytes;
   let fuel = 0;
   using _ = observe(Run.prototype, "spend", (_, [spent]) => fuel += spent);
-  assertMatch(await callPatiently(`mget${" big".repeat(2000)}`), /^OOM /);
+  assertMatch(await callPatiently(`mget${" big other".repeat(200)}`), /^OOM /);
   assert(fuel < 5000, `${fuel} fuel`);
 });
 
