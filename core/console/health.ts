@@ -3,12 +3,22 @@
 import type { ServerStatus } from "../client/api.ts";
 import { brokenLinks, cutOffNodes } from "./broken_links.ts";
 import { ClusterView, countOf, nameOf, slotsName } from "./cluster_view.ts";
+import { sickDisks, slotsStoppedBy } from "./sick_disks.ts";
 import { duration } from "../platform/quantities.ts";
 import { quoted } from "../platform/escapes.ts";
 import { OUT_OF_MEMORY, UnreachableError } from "../platform/errors.ts";
 import type { Address } from "../platform/ports.ts";
 import { placementOf } from "../ring/placement.ts";
-import { addressOf, membersOf, type NodeRef, type Ring, sameRef, slotRuns } from "../ring/ring.ts";
+import {
+  addressOf,
+  hasSickDisk,
+  membersOf,
+  type NodeRef,
+  type Ring,
+  sameRef,
+  slotRuns,
+  unfitnessOf,
+} from "../ring/ring.ts";
 import { MEMORY_SHARES } from "../platform/limits.ts";
 
 /** Unavailable: some keys cannot be read or written. Degraded: all can, but a further failure could change that. */
@@ -61,6 +71,7 @@ function problemsOf(view: ClusterView): Problem[] {
     ...bySlots(view, whyUnreadable),
     ...waitingKeys(view),
     ...refusedWrites(view),
+    ...sickDisks(view).map(({ what, todo }) => degraded(what, todo)),
     ...lowMemory(view),
     ...quarantinedReplicas(view),
     ...brokenLinks(view).map((what) => degraded(what, REPAIR_LINK)),
@@ -254,17 +265,21 @@ function lowMemory({ ring, servers }: ClusterView): Problem[] {
   });
 }
 
-function refusedWrites({ ring, servers }: ClusterView): Problem[] {
+function refusedWrites(view: ClusterView): Problem[] {
+  const { ring, servers } = view;
   return servers.flatMap(({ reply }) => {
     if (reply?.node === undefined || reply.refusesWrites === "") return [];
-    const { node, refusesWrites, slots } = reply;
+    const { node, refusesWrites } = reply;
+    const stopped = slotsStoppedBy(view, node, reply);
+    // `sickDisks` reports a node that has stepped aside for this reason.
+    if (stopped.length === 0 && unfitnessOf(ring, node) === "full-disk") return [];
     return [{
-      state: slots.length > 0 ? "unavailable" : "degraded",
+      state: stopped.length > 0 ? "unavailable" : "degraded",
       what: `${nameOf(ring, node)} refuses writes: ${refusesWrites}`,
       todo: `${
         refusesWrites.startsWith(OUT_OF_MEMORY) ? MORE_MEMORY : "free space on that disk"
       }, or delete keys. Writes then resume`,
-      slots: slots.map(({ slot }) => slot),
+      slots: stopped,
     }];
   });
 }
@@ -347,15 +362,17 @@ function missingReplicas(view: ClusterView): Problem[] {
   const { ring } = view;
   const { copies } = placementOf(ring);
   const members = [...ring.nodes, ...ring.standbys];
-  const problems = members.filter(({ ref }) => view.isAlive(ref)).flatMap(({ ref }) => {
-    const slots = [...ring.slots.keys()].filter((slot) => {
-      const { owner, isr } = ring.slots[slot]!;
-      const has = (refs: readonly NodeRef[]) => refs.some((each) => sameRef(each, ref));
-      return owner !== undefined && has(copies[slot]!) && !has(isr);
-    });
-    if (slots.length === 0) return [];
-    return [degraded(`${nameOf(ring, ref)} has not caught up yet with ${slotsName(slots)}`, "wait", slots)];
-  });
+  const problems = members.filter((member) => view.isAlive(member.ref) && !hasSickDisk(member)).flatMap(
+    ({ ref }) => {
+      const slots = [...ring.slots.keys()].filter((slot) => {
+        const { owner, isr } = ring.slots[slot]!;
+        const has = (refs: readonly NodeRef[]) => refs.some((each) => sameRef(each, ref));
+        return owner !== undefined && has(copies[slot]!) && !has(isr);
+      });
+      if (slots.length === 0) return [];
+      return [degraded(`${nameOf(ring, ref)} has not caught up yet with ${slotsName(slots)}`, "wait", slots)];
+    },
+  );
   if (members.length >= ring.copies) return problems;
   const what = `there should be ${ring.copies} replicas of each key, but there ${
     members.length === 1 ? "is only 1 node" : `are only ${members.length} nodes`

@@ -113,6 +113,7 @@ function nodeRows(ring: Ring, servers: readonly ServerStatus[], past: Past): { i
       [reply === undefined, SILENT],
       [!sameRef(reply?.node, ref), { state: "restarting", tone: "warn" }],
       [reply?.refusesWrites !== "", { state: "refuses writes", tone: "bad" }],
+      [member.unfit !== undefined, { state: `unfit: ${member.unfit?.replace("-", " ")}`, tone: "warn" }],
       [reply?.slots.some(({ serving }) => !serving) ?? false, { state: "not serving all", tone: "warn" }],
       [leaving, { state: "draining", tone: "warn" }],
       [isBehind || transfer !== undefined, { state: "catching up", tone: "warn" }],

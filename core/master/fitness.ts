@@ -5,8 +5,10 @@ import { keyOf, membersOf, type NodeRef, type Ring, UNFIT_MAX, type Unfitness } 
 
 /** A member is fit again when it has passed its check for this long. */
 const RECOVERY_MS = 10_000;
-/** Each relapse doubles that time, up to this limit. A member that stays fit for twice as long starts afresh. */
-const RECOVERY_MS_MAX = 320_000;
+/** Each relapse doubles that time, up to this limit. */
+const RECOVERY_MS_MAX = 80_000;
+/** The relapses of a member that stays fit for this long are forgotten. */
+const FORGET_MS = 600_000;
 
 /** What a check finds at one moment. `unclear` changes nothing: a fit member stays fit, and an unfit one unfit. */
 export type Finding = "fit" | "unfit" | "unclear";
@@ -80,7 +82,7 @@ export class Fitness {
 
   #noteRelapses(ring: Ring, nowMs: number): void {
     for (const [id, { unfitAtMs }] of this.#probations) {
-      if (nowMs - unfitAtMs > 2 * RECOVERY_MS_MAX) this.#probations.delete(id);
+      if (nowMs - unfitAtMs > FORGET_MS) this.#probations.delete(id);
     }
     for (const { ref, unfit } of membersOf(ring)) {
       const before = this.#probations.get(ref.id);

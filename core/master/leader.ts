@@ -25,6 +25,7 @@ import {
   rivalsOf,
   withLevel,
 } from "./members.ts";
+import { FULL_DISK, SLOW_DISK, wantsProbes } from "./disks.ts";
 import { Fitness } from "./fitness.ts";
 import { isAtBrokenLink, LINK_CHECK } from "./links.ts";
 import type { NodeWatch } from "./node_watch.ts";
@@ -111,7 +112,7 @@ interface Waiting {
 export class Leader {
   readonly #writer: RingWriter;
   readonly #watch: NodeWatch;
-  readonly #fitness = new Fitness([LINK_CHECK]);
+  readonly #fitness = new Fitness([FULL_DISK, SLOW_DISK, LINK_CHECK]);
   /** The requests since the last decision. They are batched into one write of the ring. */
   #waiting: Waiting[] = [];
   /** The ring as last read or written; undefined after a failed write. */
@@ -214,6 +215,7 @@ export class Leader {
     await this.serve();
     if (this.halted !== undefined) return false;
     const view = this.#view();
+    this.#watch.probesDisks = wantsProbes(view);
     const answers = await this.#watch.ask(toAsk(view));
     const decision = reconcile(view, answers);
     if (decision !== undefined) await this.#execute(decision);

@@ -61,6 +61,8 @@ export class NodeWatch {
   /** The state of all processes at the last call of `changed`. */
   #notifiedState = "";
   #ticks = 0;
+  /** While this is set, inspections ask idle nodes to measure their disks. */
+  probesDisks = false;
 
   constructor(private readonly options: NodeWatchOptions) {
     this.#time = options.time;
@@ -232,8 +234,9 @@ export class NodeWatch {
 
   async #call(seen: Watched, startMs: number, isSecond = false): Promise<Inspection | undefined> {
     const { ref, address } = seen;
+    const request = { node: ref, probeDisk: this.probesDisks };
     try {
-      const reply = await this.options.transport.call(address, cluster.inspect, { node: ref }, LATE_REPLY_MS);
+      const reply = await this.options.transport.call(address, cluster.inspect, request, LATE_REPLY_MS);
       const { stuck, ringVersion: version, ringNonce: nonce, clusterId } = reply;
       const ring = clusterId === "" ? {} : { ring: { clusterId, version, nonce } };
       const unusable = new Set(reply.unusable);
@@ -243,6 +246,7 @@ export class NodeWatch {
         succession: reply.succession,
         stuck,
         unusable,
+        disk: reply.disk,
         withLostValues,
         unconfirmed: new Set(reply.unconfirmed),
         unreached: reply.links?.broken.flatMap(({ to }) => to ?? []) ?? [],
@@ -270,7 +274,9 @@ export class NodeWatch {
     const lost = [...this.lost()].map(([id, loss]) => `${id} ${loss}`);
     const answering = [...this.#watched.values()].map(({ ref, failingSinceMs, answer }) =>
       failingSinceMs === undefined && answer !== undefined
-        ? `${keyOf(ref)} ${[...answer.unusable].join()} ${answer.unreached?.map(keyOf)}`
+        ? `${keyOf(ref)} ${[...answer.unusable].join()} ${answer.disk?.isFull} ${
+          answer.unreached?.map(keyOf)
+        }`
         : ""
     );
     const later = [...this.#watched.values()].map(({ answer }) => answer?.succession?.later.length);

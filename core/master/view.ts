@@ -15,6 +15,7 @@ import {
   sameRef,
   type Unfitness,
 } from "../ring/ring.ts";
+import type { DiskReport } from "../../proto/gen/kv/v1/cluster.ts";
 import type { Succession } from "../../proto/gen/kv/v1/cluster.ts";
 
 /** The cluster as the master knows it before it inspects any node. */
@@ -61,6 +62,8 @@ export interface Inspection {
   readonly unconfirmed: ReadonlySet<number>;
   /** The nodes that it cannot reach, although a third node can. */
   readonly unreached?: readonly NodeRef[];
+  /** Undefined if the process is of an earlier release. */
+  readonly disk?: DiskReport | undefined;
   /** The newest ring that the process knows. */
   readonly ring?: RingMark;
 }

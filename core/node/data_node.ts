@@ -367,7 +367,7 @@ export class DataNode {
   }
 
   /** The master asks before it gives the node anything. */
-  #inspect({ node }: InspectRequest): InspectReply {
+  #inspect({ node, probeDisk = false }: InspectRequest): InspectReply {
     checkMeant(node, this.self);
     const { engine, ownership } = this.#slots;
     const { ring } = this.#rings;
@@ -376,7 +376,8 @@ export class DataNode {
     const entries = ring?.slots ?? [];
     const slots = [...entries.keys()];
     return {
-      stuck: engine.failure !== undefined || this.#slots.isDiskStuck(),
+      stuck: engine.failure !== undefined || this.#slots.disk.isStuck(),
+      disk: this.#slots.disk.report(probeDisk),
       unusable: slots.filter((slot) => whyUnusable(engine.slot(slot)) !== ""),
       succession: ownership.succession,
       withLostValues: slots.filter((slot) => engine.mending.lostValues(slot) > 0),
@@ -432,6 +433,7 @@ export class DataNode {
       traffic: this.#slots.senders.metrics.traffic.read(clock.monotonicMs(), STATUS_STEPS),
       name: this.options.directory.split("/").findLast((part) => part !== "" && part !== "."),
       freeBytes: this.#slots.engine.freeBytes,
+      syncMs: this.#slots.disk.syncMs,
       storedBytes: this.#slots.storedBytes(),
       redis: this.options.redisAddress?.(),
       masters: [...this.#membership?.masters ?? []],

@@ -2,6 +2,7 @@
 
 import { Space } from "../keyspace/rows.ts";
 import { Collector } from "./collector.ts";
+import { DiskWatch } from "./disk_watch.ts";
 import { MasterCalls } from "./membership.ts";
 import { Senders } from "./native/operate_stream.ts";
 import { PeerWatch } from "./peer_watch.ts";
@@ -30,9 +31,6 @@ import type { Proposal } from "../../proto/gen/kv/v1/cluster.ts";
 import type { FollowerStatus, SlotStatus } from "../../proto/gen/kv/v1/kv.ts";
 import { Eviction } from "./eviction/eviction.ts";
 
-/** A disk that has not fsynced an append for this long counts as stuck. A slow one may need four fsyncs for it. */
-const UNSYNCED_MS_MAX = 3000;
-
 const CUT_OFF = "it is cut off from most other nodes";
 
 /** The slots of a node: those that it owns, and those that it follows. */
@@ -42,6 +40,7 @@ export class NodeSlots {
   readonly replica: Replica;
   readonly peers: PeerWatch;
   readonly orphans: Orphans;
+  readonly disk: DiskWatch;
   readonly watches: Watches;
   readonly transactions: Transactions;
   readonly settle: Settle = (slot, range, isWanted) => this.transactions.settle(slot, range, isWanted);
@@ -51,8 +50,6 @@ export class NodeSlots {
   readonly senders = new Senders();
   readonly #collector: Collector;
   readonly #mender: Mender;
-  /** When the disk was last known to have everything, by the time in which this process ran. */
-  #syncedMs = -Infinity;
 
   /** @param changed called when a slot has begun to be served, or the node is cut off or no longer is */
   constructor(
@@ -88,6 +85,7 @@ export class NodeSlots {
     const suspect = (owner: NodeRef) => master.suspect(owner);
     const replica = this.replica = new Replica({ ...common, recent, ownership, suspect });
     this.peers = new PeerWatch({ ...common, ownership, suspect, time: replica.watch.time }, changed);
+    this.disk = new DiskWatch({ ...common, time: replica.watch.time });
     this.#mender = new Mender({ ...common, ownership });
     this.orphans = new Orphans({ ...common, ownership, replica });
     this.transactions = new Transactions({
@@ -183,13 +181,6 @@ export class NodeSlots {
   retire(): void {
     this.replica.isStopping = true;
     this.replicator.retire();
-  }
-
-  /** Whether the disk has stopped fsyncing. To be polled. A process that did not run could not see an fsync end. */
-  isDiskStuck(): boolean {
-    const [unsyncedMs, nowMs] = [this.engine.oldestUnsyncedMs(), this.replica.watch.time.nowMs()];
-    if (unsyncedMs <= UNSYNCED_MS_MAX) this.#syncedMs = nowMs - unsyncedMs;
-    return unsyncedMs > UNSYNCED_MS_MAX && nowMs - this.#syncedMs > UNSYNCED_MS_MAX;
   }
 
   stop(): void {

@@ -14,6 +14,9 @@ export const SKEW_MS = 50;
 /** The share of a lease that the owner relies on. */
 export const LEASE_SHARE = 0.8;
 
+/** A disk whose fsyncs take less than this never counts as slow. */
+export const SLOW_SYNC_MS = 100;
+
 /** How long writes to a slot are held off for its hand-over. */
 export const HOLD_MS = 100;
 /** How long a round of hand-overs waits for successors that lag. */

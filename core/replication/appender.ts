@@ -62,6 +62,7 @@ interface Owner {
   readonly epoch: number;
   readonly nextWriteLsn: number;
   readonly memoryShare: number;
+  readonly followerShortage: string | undefined;
   /** Runs `reply` when a result that was not logged may be returned. */
   confirm(waiter: Pick<Waiter, "failed">, reply: () => void): void;
 }
@@ -135,10 +136,17 @@ export class Appender {
   }
 
   #appendMany(head: Draft, effects: readonly Effect[], mayUseReserve: boolean): number {
+    if (!mayUseReserve) this.#checkFollowersDisks();
     const record = encodedMany(head, effects, mayUseReserve);
     this.#engine.append(record);
     this.pending.add(record, record.lsn, undefined, undefined);
     return record.lsn;
+  }
+
+  #checkFollowersDisks(): void {
+    const shortage = this.owner.followerShortage;
+    if (shortage === undefined) return;
+    throw new KvError("disk-full", `${shortage}; free some space, and writes resume automatically`);
   }
 
   /** Appends a result without effects, and returns its LSN. */
@@ -278,6 +286,7 @@ export class Appender {
           failed: (error) => waiter.failed(error),
         });
       }
+      if (effect === "store") this.#checkFollowersDisks();
       if (request.clientId !== "") this.#retries.forgetIdle(request.clientId, this.owner.epoch);
       const record = this.#recordOf(request, hash, decision, version);
       this.#engine.append(record);

@@ -305,6 +305,9 @@ export class Link implements Incoming<ReplicateReply> {
       progress.downSinceMs = undefined;
       progress.isStopping = stopping;
       progress.memoryShare = reply.memoryShare ?? 0;
+      progress.diskShortage = reply.diskShortage
+        ? `at the follower ${this.address}, ${reply.diskShortage}`
+        : undefined;
       const epoch = refused.get(slot);
       if (epoch !== undefined) {
         this.parts.ownership.heard(slot, epoch);

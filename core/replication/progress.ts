@@ -134,6 +134,8 @@ export class Progress {
   isStopping = false;
   /** The share of the node's memory budget that is in use; 0 unless it is full. */
   memoryShare = 0;
+  /** Why the node's disk counts as full; undefined if it does not. */
+  diskShortage: string | undefined;
   /** Since when there has been no stream to its node. */
   downSinceMs: number | undefined;
   /** Its process has no address, or was not found there. Otherwise a missing stream is only silence. */

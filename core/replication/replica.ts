@@ -306,7 +306,7 @@ export class Replica {
 
   #tryAppend(record: LogRecord): string | undefined {
     try {
-      this.parts.engine.append(record);
+      this.parts.engine.append(record, true);
       return undefined;
     } catch (error) {
       if (error instanceof KvError || error instanceof RangeError) return error.message;
@@ -380,7 +380,7 @@ class OwnerStream implements Incoming<ReplicateBatch> {
   }
 
   #heartbeat(from: NodeRef, heartbeat: Heartbeat): void {
-    const { replica, parts: { ownership } } = this;
+    const { replica, parts: { engine, ownership } } = this;
     const { number, slots, epochs, committedLsns, comparedSlot, transfer } = heartbeat;
     replica.transfers.heard(from.id, transfer);
     const reply: HeartbeatReply = {
@@ -390,7 +390,8 @@ class OwnerStream implements Incoming<ReplicateBatch> {
       releasedSlots: [],
       digest: undefined,
       stopping: replica.isStopping,
-      memoryShare: shareIfFull(this.parts.engine.memory.share),
+      diskShortage: engine.space.spareBytes < 0 ? engine.shortage : undefined,
+      memoryShare: shareIfFull(engine.memory.share),
       wallMs: this.parts.clock.wallMs(),
     };
     const nowMs = this.parts.clock.monotonicMs();

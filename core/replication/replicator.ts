@@ -10,6 +10,7 @@ import { Comparison } from "./comparison.ts";
 import type { Election } from "./election.ts";
 import { Link, type LinkParts } from "./link.ts";
 import type { Limits, Progress } from "./progress.ts";
+import { excusedOf, sickMembersOf } from "./sick_followers.ts";
 import { CLOCKS_APART_MS, type SlotOwner } from "./slot_owner.ts";
 import { TransferBudget } from "./snapshot_sender.ts";
 import { followersOf, type Placement, placementOf, superfluousOf, withoutMember } from "../ring/placement.ts";
@@ -292,6 +293,7 @@ export class Replicator {
     const fetching = [...this.#links.values()].filter(isFetching).map(({ to }) => to);
     const leaving = membersOf(ring).filter((member) => member.leaving).map(({ ref }) => ref);
     const successors = this.#retiring ? this.#successors(ring) : undefined;
+    const sick = sickMembersOf(ring);
     const changes: OwnedChange[] = [];
     for (const [slot, owner] of this.#owners) {
       // Below minInSync, writes would be refused.
@@ -303,8 +305,9 @@ export class Replicator {
       owner.inSync.stalled = isSpare ? undefined : stalledMember(owner, limits, nowMs);
       const takesWrites = owner.inSync.ringMembers >= minInSync && owner.inSync.stalled === undefined;
       const late = takesWrites ? fetching : [];
+      const excused = excusedOf(owner.inSync.followers, sick, superfluous, minInSync, nowMs);
       const retiring = this.#retiring;
-      const wanted = { owner: successor, superfluous, leaving, fetching: late, retiring, minInSync };
+      const wanted = { owner: successor, superfluous, excused, leaving, fetching: late, retiring, minInSync };
       const stopped = this.#stoppedToAdd(owner);
       const change = stopped === undefined || stopped.isRefused(nowMs)
         ? nextChange(owner, wanted, limits, nowMs)
@@ -316,10 +319,15 @@ export class Replicator {
   }
 
   /** Lets commits wait for a follower that only steady writes keep out of the in-sync set. */
-  #waitForTrailing(owner: SlotOwner, { superfluous, fetching = [] }: Wanted, nowMs: number): void {
+  #waitForTrailing(
+    owner: SlotOwner,
+    { superfluous, excused = [], fetching = [] }: Wanted,
+    nowMs: number,
+  ): void {
     if (owner.state !== "serving" || !this.#rounds.isAnswered) return;
     const { followers, ringMembers } = owner.inSync;
     for (const follower of followers) {
+      if (excused.includes(follower)) continue;
       const lagMs = follower.counts ? undefined : follower.joinLagMs(owner.due, nowMs);
       const isIt = (ref: NodeRef) => sameRef(ref, follower.ref);
       if (lagMs === undefined || superfluous.some(isIt) || ringMembers > 1 && fetching.some(isIt)) continue;
@@ -392,6 +400,8 @@ interface Wanted {
   readonly owner: NodeRef | undefined;
   /** Members that can be removed once all intended followers are in sync. */
   readonly superfluous: readonly NodeRef[];
+  /** Followers that stay out of the in-sync set because of their disks. */
+  readonly excused?: readonly Progress[];
   /** Nodes that are leaving the cluster. They do not wait for an unreachable replacement. */
   readonly leaving?: readonly NodeRef[];
   /** Nodes that are still busy receiving snapshots of other slots. */
@@ -422,7 +432,7 @@ interface SlotFacts extends Pick<SlotOwner, "inSync" | "due" | "neededLsn" | "st
 /** The next change that a slot needs. One at a time, because each makes earlier proposals stale. */
 export function nextChange(
   { inSync: { followers, ringMembers }, due, neededLsn, state, election }: SlotFacts,
-  { owner, superfluous, leaving = [], fetching = [], retiring = false, minInSync = 1 }: Wanted,
+  { owner, superfluous, excused = [], leaving = [], fetching = [], retiring = false, minInSync = 1 }: Wanted,
   limits: Limits,
   nowMs: number,
 ): Change | undefined {
@@ -454,11 +464,15 @@ export function nextChange(
     !counts && ringMembers > 1 && fetching.some((other) => sameRef(other, ref));
   const next = followers.find((follower) =>
     !follower.inRing && follower.isReady(neededLsn, nowMs) && !isSuperfluous(follower) &&
-    !mayWait(follower) && faultOf(follower) === undefined
+    !mayWait(follower) && !excused.includes(follower) && faultOf(follower) === undefined
   );
   if (next !== undefined) return { kind: ProposalKind.ADD, follower: next };
   // The former owner must stay a member until this one serves, so that it can give up its lease.
   if (state !== "serving") return undefined;
+  const sick = excused.find(({ counts }) => counts);
+  if (sick !== undefined) {
+    return { kind: ProposalKind.REMOVE, follower: sick, reason: "its disk is full or slow" };
+  }
   const members = followers.filter(({ inRing }) => inRing);
   const stopping = members.find(({ isStopping }) => isStopping);
   // Otherwise writes would wait for it. If all nodes stop at once, they stay in sync with each other.

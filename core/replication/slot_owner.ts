@@ -4,6 +4,7 @@ import { KvError } from "../platform/errors.ts";
 import type { Cancel, Clock } from "../platform/ports.ts";
 import { LEASE_SHARE } from "../platform/timing.ts";
 import { Appender, type AppenderParts, type CommitWaiter } from "./appender.ts";
+import { shortageAmong } from "./sick_followers.ts";
 import { WaitQueue } from "./wait_queue.ts";
 import type { Waiter, WriteRequest } from "./write.ts";
 import { DueMarks, InSyncSet, type Owner, type OwnerState, type Progress } from "./progress.ts";
@@ -316,6 +317,11 @@ export class SlotOwner implements Owner {
   /** The highest share in use: of `maxmemory`, or of the budget here or at a follower, which cannot refuse a record. */
   get memoryShare(): number {
     return Math.max(this.#engine.memory.share, this.inSync.memoryShare, this.#parts.maxmemoryShare?.() ?? 0);
+  }
+
+  /** See {@link shortageAmong}. */
+  get followerShortage(): string | undefined {
+    return shortageAmong(this.inSync.effective, this.#parts.minInSync);
   }
 
   /** Why nothing may be appended now; undefined: it may. */

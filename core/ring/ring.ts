@@ -116,6 +116,8 @@ export const UNFITNESSES = ["full-disk", "slow-disk", "broken-link"] as const;
 export type Unfitness = typeof UNFITNESSES[number];
 /** The ring marks no more members than this as unfit, which bounds its size. */
 export const UNFIT_MAX = 100;
+/** A follower with a sick disk stays in an in-sync set that would otherwise have fewer members than this. */
+export const IN_SYNC_MIN_WITHOUT_SICK = 2;
 
 /** A data node: a member with a label. */
 export interface RingNode extends RingMember {
@@ -334,6 +336,11 @@ export function addressOf(ring: Ring, ref: NodeRef): string | undefined {
 export function unfitnessOf(ring: Ring, ref: NodeRef): Unfitness | undefined {
   const isIt = (member: RingMember) => sameRef(member.ref, ref);
   return (ring.nodes.find(isIt) ?? ring.standbys.find(isIt))?.unfit;
+}
+
+/** Whether the member is unfit because of its disk, which makes it a poor follower too. */
+export function hasSickDisk({ unfit }: RingMember): boolean {
+  return unfit === "full-disk" || unfit === "slow-disk";
 }
 
 /** Picks the fields that all members have. An empty zone is omitted, as it is in a parsed ring. */

@@ -5,11 +5,26 @@ import type { Clock, Disk } from "../platform/ports.ts";
 
 const CHECK_EVERY_BYTES = 1 << 20;
 const RECHECK_MS = 100;
+/** A disk counts as full for this long after it has refused a write. */
+const FULL_MS = 3000;
+/** A disk has room if it has this much to spare: a share of the reserve, but no less than one check may overlook. */
+const ROOM = { share: 0.25, bytesMin: CHECK_EVERY_BYTES };
 
 /**
- * Refuses writes while the disk has less free space than a checkpoint may need. Deletes may use half of that reserve,
- * because otherwise a user could not free any space.
+ * The share of the reserve that each kind of write must leave free. Without deletes, a user could not free any space. A
+ * follower takes what its owner has accepted for a little longer, because it would drop out of sync by refusing.
  */
+const KEPT_SHARES = { put: 1, replicated: 0.75, delete: 0.5 } as const;
+
+/** How full a disk is. Between `isFull` and `hasRoom` lies a band in which it is neither. */
+export interface DiskSpace {
+  /** The free space beyond the reserve; negative if the reserve is in use. */
+  readonly spareBytes: number;
+  readonly isFull: boolean;
+  readonly hasRoom: boolean;
+}
+
+/** Refuses writes while the disk has less free space than a checkpoint may need. */
 export class DiskReserve {
   /** Bytes that were admitted and must be written once more: incoming snapshots are spooled, then copied. */
   #reservedBytes = 0;
@@ -20,6 +35,7 @@ export class DiskReserve {
   #refusedAtMs: number | undefined;
   /** The free space that the last refused put would have needed. */
   #neededBytes = 0;
+  #fullUntilMs = -Infinity;
 
   constructor(
     readonly clock: Clock,
@@ -41,9 +57,17 @@ export class DiskReserve {
     return free < Math.max(this.reserveBytes, this.#neededBytes) ? this.#shortageOf(free) : "";
   }
 
+  /** Checks the disk space now. */
+  get space(): DiskSpace {
+    const spareBytes = this.freeBytes - this.reserveBytes;
+    const isFull = spareBytes < 0 || this.clock.monotonicMs() < this.#fullUntilMs;
+    const hasRoom = !isFull && spareBytes >= Math.max(ROOM.share * this.reserveBytes, ROOM.bytesMin);
+    return { spareBytes, isFull, hasRoom };
+  }
+
   /** Throws KvError `disk-full` if `bytes` more may not be logged. */
-  admit(bytes: number, isDelete: boolean): void {
-    const reserve = isDelete ? this.reserveBytes / 2 : this.reserveBytes;
+  admit(bytes: number, kind: keyof typeof KEPT_SHARES): void {
+    const reserve = KEPT_SHARES[kind] * this.reserveBytes;
     if (this.#refusedAtMs !== undefined) this.#recheck(this.#refusedAtMs);
     else if (this.#untilCheck < bytes || this.#free - 2 * bytes < reserve && this.#isStale) this.#check();
     // Each byte is written twice: to the log and to a data file.
@@ -65,11 +89,13 @@ export class DiskReserve {
   full(): void {
     this.#free = 0;
     this.#refusedAtMs = this.clock.monotonicMs();
+    this.#fullUntilMs = this.#refusedAtMs + FULL_MS;
     this.refused();
   }
 
   #refuse(): never {
     this.#refusedAtMs ??= this.clock.monotonicMs();
+    this.#fullUntilMs = this.clock.monotonicMs() + FULL_MS;
     this.refused();
     const why = this.#shortageOf(this.#free);
     throw new KvError("disk-full", `${why}; free some space, and writes resume automatically`);

@@ -11,7 +11,7 @@ import { fnv1a32Binary, slotOf } from "../ring/keys.ts";
 import type { ClusterSettings } from "../ring/ring.ts";
 import { Checkpoints } from "./checkpoint.ts";
 import { ColdRows } from "./cold_rows.ts";
-import { DiskReserve } from "./disk_reserve.ts";
+import { DiskReserve, type DiskSpace } from "./disk_reserve.ts";
 import { Compaction } from "./entries/compaction.ts";
 import type { FileLock } from "./entries/data_files.ts";
 import type { Entry, RowInfo } from "./entries/entries.ts";
@@ -148,7 +148,7 @@ export class Engine {
       disk,
       entries,
       failed,
-      admit: (bytes) => this.#reserve.admit(bytes, false),
+      admit: (bytes) => this.#reserve.admit(bytes, "put"),
       memory: this.memory,
       owe: (bytes) => this.#reserve.owe(bytes),
       replace: (slot, why, change) => this.#replace(slot, why, change),
@@ -225,6 +225,10 @@ export class Engine {
     return this.#reserve.shortage;
   }
 
+  get space(): DiskSpace {
+    return this.#reserve.space;
+  }
+
   get freeBytes(): number {
     return this.#reserve.freeBytes;
   }
@@ -264,7 +268,7 @@ export class Engine {
    * @throws KvError `disk-full`, `damaged`, or `unavailable` if the storage has failed or the slot is busy
    * @throws RangeError if the record does not follow the slot's last one, or its key is too long
    */
-  append(record: LogRecord): void {
+  append(record: LogRecord, isReplicated = false): void {
     if (this.#failure !== undefined || this.#closed) throw this.#unavailable();
     const slot = this.#slot(record.slot);
     slot.checkUsable();
@@ -273,7 +277,10 @@ export class Engine {
       throw new RangeError(`a key of ${record.key.length} bytes exceeds ${KEY_BYTES_MAX}`);
     }
     const bytes = encoded(record);
-    this.#reserve.admit(bytes.byteLength, mayUseReserve(bytes));
+    this.#reserve.admit(
+      bytes.byteLength,
+      mayUseReserve(bytes) ? "delete" : isReplicated ? "replicated" : "put",
+    );
     this.#groups.add(bytes, slot.append(bytes));
   }
 

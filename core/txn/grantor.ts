@@ -180,7 +180,7 @@ export class Grantor {
         this.#rivals(readBinary(name), holder).some((each) => isOverdue(each, this.parts))
       );
       const room = {
-        shortage: engine.isShort && engine.shortage || undefined,
+        shortage: engine.isShort && engine.shortage || owner.followerShortage,
         memoryShare: shareIfFull(owner.memoryShare),
       };
       const large = this.#largeFields(holder, exchange);

@@ -4,7 +4,7 @@ import type { Cluster } from "./cluster.ts";
 import { AIMED_FAULTS } from "./faults/aimed.ts";
 import { BUSY_FAULTS } from "./faults/busy.ts";
 import { COORDINATOR_FAULTS } from "./faults/coordinator.ts";
-import { DISK_FAULTS, DISK_SPACE_FAULTS } from "./faults/disk.ts";
+import { DISK_FAULTS, DISK_SPACE_FAULTS, SICK_DISK_FAULTS } from "./faults/disk.ts";
 import type { Fault } from "./faults/fault.ts";
 import { MEMBERSHIP_FAULTS } from "./faults/membership.ts";
 import { NETWORK_FAULTS } from "./faults/network.ts";
@@ -32,6 +32,7 @@ export const FAULTS: readonly Fault[] = [
   ...DISK_SPACE_FAULTS,
   RESTORE,
   ...TRANSACTION_FAULTS,
+  ...SICK_DISK_FAULTS,
 ];
 
 /** Injects the faults of the plan until it is stopped. */
@@ -149,6 +150,8 @@ const PITFALLS: readonly Pitfall[] = [
   { line: "an unreadable sector", by: [["unreadable sector"]] },
   { line: "power loss", by: [["node without power"], ["power lost within a disk call"]] },
   { line: "a full disk", by: [["disk full"]] },
+  { line: "a sick machine", by: [['"changed which nodes are unfit, or moved their slots"']] },
+  { line: "a master that is deposed", by: [['"deposed the active master, which does not answer"']] },
   { line: "the directory of another cluster", by: [["started on the folder of another cluster"]] },
   {
     line: "a replica that returns with less data",

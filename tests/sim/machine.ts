@@ -220,6 +220,8 @@ export class MachineDisk implements DiskTrouble {
   /** The number of changes until the power fails in the middle of one. */
   #changesLeft = Infinity;
   #syncFailures = 0;
+  /** What each fsync takes beyond its usual time. */
+  #syncDelayMs = 0;
   /** The fsyncs of files and directories so far. */
   syncs = 0;
   /** Set by the machine: ends its process, and calls {@link lose}. */
@@ -312,6 +314,10 @@ export class MachineDisk implements DiskTrouble {
     this.#changesLeft = this.random.below(changes);
   }
 
+  get isLimited(): boolean {
+    return this.#disk.faults.capacityBytes < Infinity;
+  }
+
   /** Leaves this much free space; undefined: unlimited. */
   full(freeBytes: number | undefined): void {
     this.#disk.faults.capacityBytes = freeBytes === undefined ? Infinity : this.#disk.usedBytes() + freeBytes;
@@ -348,7 +354,22 @@ export class MachineDisk implements DiskTrouble {
   }
 
   syncNowMs(): number {
-    return this.slow ? this.random.exponential(3) : 0.15;
+    return this.#syncDelayMs + (this.slow ? this.random.exponential(3) : 0.15);
+  }
+
+  get delaysSyncs(): boolean {
+    return this.#syncDelayMs > 0;
+  }
+
+  /** Makes every fsync take this much longer; 0 ends that. */
+  delaySyncs(delayMs: number): void {
+    this.#syncDelayMs = delayMs;
+    this.#setSyncTimes(this.#disk);
+  }
+
+  #setSyncTimes({ faults }: SimDisk): void {
+    faults.syncMsMin = this.#syncDelayMs + 0.1;
+    faults.syncMsMax = this.#syncDelayMs + (this.slow ? 10 : 1);
   }
 
   powerFails(): boolean {
@@ -373,7 +394,7 @@ export class MachineDisk implements DiskTrouble {
   }
 
   #succeed(next: SimDisk): void {
-    next.faults.syncMsMax = this.slow ? 10 : 1;
+    this.#setSyncTimes(next);
     next.faults.isCold = this.slow;
     next.faults.syncFails = () => {
       const fails = this.#syncFailures > 0;

@@ -102,3 +102,41 @@ export const DISK_SPACE_FAULTS: readonly Fault[] = [
     },
   },
 ];
+
+/** Disks that stay full or slow for long enough that their nodes step aside. */
+export const SICK_DISK_FAULTS: readonly Fault[] = [
+  {
+    name: "disk slow",
+    group: "disk",
+    lastsMs: 6000,
+    inject: ({ nodes }, random) => {
+      // Overlapping faults would soon make all disks slow, and few operations would get through.
+      if (nodes.some(({ disk }) => disk?.delaysSyncs)) return undefined;
+      const { disk } = random.pick(nodes);
+      disk?.delaySyncs(random.pick([150, 400, 700]));
+      return () => disk?.delaySyncs(0);
+    },
+  },
+  {
+    name: "all disks slow",
+    group: "disk",
+    lastsMs: 2000,
+    inject: ({ nodes }) => {
+      const disks = nodes.map(({ disk }) => disk);
+      if (disks.some((disk) => disk?.delaysSyncs)) return undefined;
+      for (const disk of disks) disk?.delaySyncs(150);
+      return () => disks.forEach((disk) => disk?.delaySyncs(0));
+    },
+  },
+  {
+    name: "disk of the busiest owner filled by another program",
+    group: "disk",
+    lastsMs: 4000,
+    inject: (cluster, random) => {
+      const disk = cluster.busiestOwner()?.disk;
+      if (disk === undefined || cluster.nodes.some((machine) => machine.disk?.isLimited)) return undefined;
+      disk.full(random.below(cluster.plan.config.reserveBytes));
+      return () => disk.full(undefined);
+    },
+  },
+];

@@ -29,6 +29,7 @@ import { ROW_MUTANTS } from "./rows.ts";
 import { PARTITION_MUTANTS } from "./partitions.ts";
 import { PEEK_MUTANTS } from "./peeks.ts";
 import { ROUTER_MUTANTS } from "./router.ts";
+import { SICK_MUTANTS } from "./sick.ts";
 import { TRANSACTION_MUTANTS } from "./transactions.ts";
 import { BACKUP_MUTANTS } from "./backups.ts";
 import { EVICTION_MUTANTS } from "./eviction.ts";
@@ -54,6 +55,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...FOLLOWING_MUTANTS,
   ...TLS_MUTANTS,
   ...CLOCK_MUTANTS,
+  ...SICK_MUTANTS,
   ...CLUSTER_MUTANTS,
   ...PARTITION_MUTANTS,
 ];

@@ -41,7 +41,11 @@ export interface OfferRingReply {
 
 export interface InspectRequest {
   /** The intended process. Another process on the same port must refuse. */
-  node: NodeRef | undefined;
+  node:
+    | NodeRef
+    | undefined;
+  /** Some disk is slow, and the master needs recent figures of the others: the node fsyncs a probe if it is idle. */
+  probeDisk?: boolean | undefined;
 }
 
 export interface InspectReply {
@@ -58,6 +62,8 @@ export interface InspectReply {
   clusterId: string;
   /** Slots that are usable, but have corrupt values that no other replica has sent. */
   withLostValues: number[];
+  /** Absent before level 5. */
+  disk?: DiskReport | undefined;
   links?:
     | Links
     | undefined;
@@ -75,6 +81,20 @@ export interface Succession {
   outrun: number[];
   /** Slots of which the node knows a later epoch than its ring does, each with that epoch. */
   later: SlotQuery[];
+}
+
+/** The state of a node's disk, which the master compares with those of the other replicas. */
+export interface DiskReport {
+  /** The duration of its recent fsyncs. */
+  syncMs: number;
+  /** The free space beyond the reserve. It is negative while the reserve is in use. */
+  spareBytes: number;
+  /** It is down to its reserve, or has just refused a write. */
+  isFull: boolean;
+  /** It is far from that. */
+  hasRoom: boolean;
+  /** How many replicas the node's writes need. */
+  minInSync: number;
 }
 
 export interface GiveUpRequest {
@@ -346,7 +366,11 @@ export interface HeartbeatReply {
     | number
     | undefined;
   /** The share of the follower's memory budget that is in use, if it is 1 or more. */
-  memoryShare?: number | undefined;
+  memoryShare?:
+    | number
+    | undefined;
+  /** Why the follower's disk counts as full, if it does. */
+  diskShortage?: string | undefined;
 }
 
 /** A digest of a replica's committed state. Replicas committed through the same LSN have the same digest. */
@@ -427,13 +451,16 @@ export const OfferRingReply = {
 };
 
 function createBaseInspectRequest(): InspectRequest {
-  return { node: undefined };
+  return { node: undefined, probeDisk: undefined };
 }
 
 export const InspectRequest = {
   encode(message: InspectRequest, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
     if (message.node !== undefined) {
       NodeRef.encode(message.node, writer.uint32(10).fork()).ldelim();
+    }
+    if (message.probeDisk !== undefined) {
+      writer.uint32(16).bool(message.probeDisk);
     }
     return writer;
   },
@@ -452,6 +479,13 @@ export const InspectRequest = {
 
           message.node = NodeRef.decode(reader, reader.uint32(), message.node);
           continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+
+          message.probeDisk = reader.bool();
+          continue;
       }
       reader.skip(tag);
     }
@@ -469,6 +503,7 @@ function createBaseInspectReply(): InspectReply {
     ringNonce: "",
     clusterId: "",
     withLostValues: [],
+    disk: undefined,
     links: undefined,
     succession: undefined,
   };
@@ -503,6 +538,9 @@ export const InspectReply = {
       writer.uint32(v);
     }
     writer.ldelim();
+    if (message.disk !== undefined) {
+      DiskReport.encode(message.disk, writer.uint32(130).fork()).ldelim();
+    }
     if (message.links !== undefined) {
       Links.encode(message.links, writer.uint32(162).fork()).ldelim();
     }
@@ -607,6 +645,13 @@ export const InspectReply = {
           }
 
           break;
+        case 16:
+          if (tag !== 130) {
+            break;
+          }
+
+          message.disk = DiskReport.decode(reader, reader.uint32(), message.disk);
+          continue;
         case 20:
           if (tag !== 162) {
             break;
@@ -715,6 +760,80 @@ export const Succession = {
 
           reader.countElement();
           message.later.push(SlotQuery.decode(reader, reader.uint32()));
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseDiskReport(): DiskReport {
+  return { syncMs: 0, spareBytes: 0, isFull: false, hasRoom: false, minInSync: 0 };
+}
+
+export const DiskReport = {
+  encode(message: DiskReport, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.syncMs !== 0) {
+      writer.uint32(9).double(message.syncMs);
+    }
+    if (message.spareBytes !== 0) {
+      writer.uint32(17).double(message.spareBytes);
+    }
+    if (message.isFull !== false) {
+      writer.uint32(24).bool(message.isFull);
+    }
+    if (message.hasRoom !== false) {
+      writer.uint32(32).bool(message.hasRoom);
+    }
+    if (message.minInSync !== 0) {
+      writer.uint32(40).uint32(message.minInSync);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: DiskReport): DiskReport {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseDiskReport();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 9) {
+            break;
+          }
+
+          message.syncMs = reader.double();
+          continue;
+        case 2:
+          if (tag !== 17) {
+            break;
+          }
+
+          message.spareBytes = reader.double();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+
+          message.isFull = reader.bool();
+          continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+
+          message.hasRoom = reader.bool();
+          continue;
+        case 5:
+          if (tag !== 40) {
+            break;
+          }
+
+          message.minInSync = reader.uint32();
           continue;
       }
       reader.skip(tag);
@@ -2499,6 +2618,7 @@ function createBaseHeartbeatReply(): HeartbeatReply {
     stopping: false,
     wallMs: undefined,
     memoryShare: undefined,
+    diskShortage: undefined,
   };
 }
 
@@ -2533,6 +2653,9 @@ export const HeartbeatReply = {
     }
     if (message.memoryShare !== undefined) {
       writer.uint32(65).double(message.memoryShare);
+    }
+    if (message.diskShortage !== undefined) {
+      writer.uint32(122).string(message.diskShortage);
     }
     return writer;
   },
@@ -2638,6 +2761,13 @@ export const HeartbeatReply = {
           }
 
           message.memoryShare = reader.double();
+          continue;
+        case 15:
+          if (tag !== 122) {
+            break;
+          }
+
+          message.diskShortage = reader.string();
           continue;
       }
       reader.skip(tag);

@@ -641,7 +641,11 @@ export interface StatusReply {
     | number
     | undefined;
   /** Data nodes and standbys. Absent: an older server. */
-  links?: Links | undefined;
+  links?:
+    | Links
+    | undefined;
+  /** The duration of a node's recent fsyncs. */
+  syncMs?: number | undefined;
 }
 
 /** Keys of this node that are in demand, and that a transaction at another slot has not returned for a second or more. */
@@ -3827,6 +3831,7 @@ function createBaseStatusReply(): StatusReply {
     memoryBytes: undefined,
     memoryBytesMax: undefined,
     links: undefined,
+    syncMs: undefined,
   };
 }
 
@@ -3923,6 +3928,9 @@ export const StatusReply = {
     }
     if (message.links !== undefined) {
       Links.encode(message.links, writer.uint32(322).fork()).ldelim();
+    }
+    if (message.syncMs !== undefined) {
+      writer.uint32(361).double(message.syncMs);
     }
     return writer;
   },
@@ -4160,6 +4168,13 @@ export const StatusReply = {
           }
 
           message.links = Links.decode(reader, reader.uint32(), message.links);
+          continue;
+        case 45:
+          if (tag !== 361) {
+            break;
+          }
+
+          message.syncMs = reader.double();
           continue;
       }
       reader.skip(tag);

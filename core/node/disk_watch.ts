@@ -1,0 +1,128 @@
+/** Measures a node's disk, so that the master can compare it with those of the other replicas. */
+
+import type { OwnTime } from "../platform/own_time.ts";
+import { messageOf } from "../platform/errors.ts";
+import type { DiskFile, World } from "../platform/ports.ts";
+import { SLOW_SYNC_MS } from "../platform/timing.ts";
+import type { Engine } from "../storage/engine.ts";
+import type { DiskReport } from "../../proto/gen/kv/v1/cluster.ts";
+
+/** A disk that has not fsynced an append for this long counts as stuck. A slow one may need four fsyncs for it. */
+const UNSYNCED_MS_MAX = 3000;
+/** The reported latency covers the fsyncs of the last one or two periods that had any. */
+const PERIOD_MS = 500;
+/** After this long without an fsync, the earlier ones say nothing about the disk. */
+const IDLE_MS = 1000;
+/** If the process was paused for more than this share of a slow fsync, the event loop is to blame. */
+const PAUSED_SHARE_MAX = 0.25;
+const PROBE_NAME = "probe";
+
+interface DiskWatchParts extends Pick<World, "clock" | "disk" | "log"> {
+  readonly engine: Engine;
+  readonly time: OwnTime;
+  readonly minInSync: number;
+}
+
+/** When an fsync began, by the monotonic clock and by {@link OwnTime}. */
+interface Start {
+  readonly atMs: number;
+  readonly ownMs: number;
+}
+
+/** The fsyncs of one period. */
+class Period {
+  sumMs = 0;
+  sumOfSquares = 0;
+
+  constructor(readonly startMs: number) {}
+}
+
+/** Times the fsyncs of the log. While the log is idle, it times those of a small file, if the master asks for that. */
+export class DiskWatch {
+  #current = new Period(-Infinity);
+  #previous = new Period(-Infinity);
+  #logSync: Start | undefined;
+  #probe: Start | undefined;
+  #endedMs = -Infinity;
+  /** When the disk was last known to have everything, by the time in which this process ran. */
+  #syncedMs = -Infinity;
+
+  constructor(private readonly parts: DiskWatchParts) {
+    parts.engine.onWritten(() => this.#logSync = this.#start());
+    parts.engine.onDurable(() => {
+      this.#ended(this.#logSync);
+      this.#logSync = undefined;
+    });
+  }
+
+  /** Whether the disk has stopped fsyncing. To be polled. A process that did not run could not see an fsync end. */
+  isStuck(): boolean {
+    const unsyncedMs = this.parts.engine.oldestUnsyncedMs();
+    const nowMs = this.parts.time.nowMs();
+    if (unsyncedMs <= UNSYNCED_MS_MAX) this.#syncedMs = nowMs - unsyncedMs;
+    return unsyncedMs > UNSYNCED_MS_MAX && nowMs - this.#syncedMs > UNSYNCED_MS_MAX;
+  }
+
+  /**
+   * The duration of the fsync that a write has lately met. Each fsync is weighted by its duration, because a long one
+   * holds up more writes.
+   */
+  get syncMs(): number {
+    const sumMs = this.#current.sumMs + this.#previous.sumMs;
+    const recentMs = sumMs === 0 ? 0 : (this.#current.sumOfSquares + this.#previous.sumOfSquares) / sumMs;
+    return Math.max(recentMs, this.#tookMs(this.#logSync) ?? 0, this.#tookMs(this.#probe) ?? 0);
+  }
+
+  /** With `wantsProbe`, an idle disk is measured for the next report. */
+  report(wantsProbe: boolean): DiskReport {
+    const { clock, engine, minInSync } = this.parts;
+    const isIdle = (this.#logSync ?? this.#probe) === undefined &&
+      clock.monotonicMs() - this.#endedMs >= IDLE_MS;
+    const report = { ...engine.space, syncMs: this.syncMs, minInSync };
+    if (wantsProbe && isIdle) void this.#syncProbe();
+    return report;
+  }
+
+  /** The probe has a file of its own, so that no write waits behind it. */
+  async #syncProbe(): Promise<void> {
+    const { disk, engine, log } = this.parts;
+    let file: DiskFile | undefined;
+    try {
+      file = disk.open(`${engine.options.directory}/${PROBE_NAME}`, "if-missing");
+      file.write(new Uint8Array(1), 0);
+      this.#probe = this.#start();
+      await file.sync();
+      this.#ended(this.#probe);
+    } catch (error) {
+      log("debug", "the disk could not be probed", { error: messageOf(error) });
+    }
+    this.#probe = undefined;
+    file?.close();
+  }
+
+  #start(): Start {
+    return { atMs: this.parts.clock.monotonicMs(), ownMs: this.parts.time.nowMs() };
+  }
+
+  #ended(start: Start | undefined): void {
+    const tookMs = this.#tookMs(start);
+    if (tookMs === undefined) return;
+    const nowMs = this.parts.clock.monotonicMs();
+    if (nowMs - this.#current.startMs >= PERIOD_MS) {
+      this.#previous = nowMs - this.#endedMs < IDLE_MS ? this.#current : new Period(-Infinity);
+      this.#current = new Period(nowMs);
+    }
+    this.#endedMs = nowMs;
+    this.#current.sumMs += tookMs;
+    this.#current.sumOfSquares += tookMs * tookMs;
+  }
+
+  /** The time since `start`; undefined if it says more about this process than about the disk. */
+  #tookMs(start: Start | undefined): number | undefined {
+    if (start === undefined) return undefined;
+    const ownMs = Math.max(0, this.parts.time.nowMs() - start.ownMs);
+    if (ownMs < SLOW_SYNC_MS / 2) return ownMs;
+    const elapsedMs = this.parts.clock.monotonicMs() - start.atMs;
+    return elapsedMs - ownMs > PAUSED_SHARE_MAX * elapsedMs ? undefined : ownMs;
+  }
+}

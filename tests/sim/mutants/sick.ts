@@ -1,0 +1,104 @@
+/** Bugs in how a sick machine steps aside, and in how a failed master is deposed. */
+
+import { type Mutant, mutantsOf } from "./mutant.ts";
+
+const DISKS = "tests/unit/node/sick_disks_test.ts";
+
+export const SICK_MUTANTS: readonly Mutant[] = [
+  {
+    name: "sick: an unfit owner's slot goes to a replica that is not in sync",
+    file: "core/master/step_aside.ts",
+    find: "    const entry = slots[slot]!;\n",
+    replace: "    const entry = { ...slots[slot]!, isr: [successor, slots[slot]!.owner!] };\n",
+    also: [{
+      file: "core/master/step_aside.ts",
+      find: "isr.some((ref) => sameRef(ref, successor.ref)) ?",
+      replace: "isr.length > 0 ?",
+    }, {
+      file: "core/ring/placement.ts",
+      find: "?? inSync[0];",
+      replace: "?? able.find((ref) => !inSync.includes(ref)) ?? inSync[0];",
+    }],
+    why: "acknowledged writes are lost",
+    profile: "disks",
+  },
+  {
+    name: "sick: a node that has recovered stays unfit",
+    file: "core/master/disks.ts",
+    find: 'if (own?.hasRoom) return "fit";',
+    replace: "",
+    why: "its slots never regain their replicas",
+    profile: "disks",
+  },
+  ...mutantsOf("core", { test: DISKS, filter: "nothing moves" }, [[
+    "sick: a disk is slow whatever the others are",
+    "master/disks.ts",
+    " && isOutdone(ref, evidence, needed, isFaster)",
+    "",
+    "all nodes step aside when all disks are slow",
+  ], [
+    "sick: one replica with room is enough, whatever minInSync is",
+    "master/disks.ts",
+    "own.minInSync, isRoomier",
+    "1, isRoomier",
+    "slots move although they still cannot be written",
+  ], [
+    "sick: one stall makes a disk slow",
+    "master/disks.ts",
+    "afterMs: 4000",
+    "afterMs: 0",
+    "slots move needlessly",
+  ], [
+    "sick: an owner ignores the full disks of followers that it needs",
+    "replication/sick_followers.ts",
+    "withRoom < minInSync ? shortage",
+    "withRoom < 0 ? shortage",
+    "the followers drop out, and no key can be deleted",
+  ], [
+    "sick: a follower refuses as early as its owner",
+    "storage/disk_reserve.ts",
+    "replicated: 0.75",
+    "replicated: 1",
+    "a write in flight puts it out of sync",
+  ]]),
+  ...mutantsOf("core", { test: DISKS, filter: "follower" }, [[
+    "sick: the last follower is excused too",
+    "replication/sick_followers.ts",
+    "Math.max(IN_SYNC_MIN_WITHOUT_SICK, minInSync)",
+    "minInSync",
+    "acknowledged writes are on one disk",
+  ]]),
+  ...mutantsOf("core", { test: DISKS, filter: "without any write" }, [[
+    "sick: an idle disk is not probed",
+    "node/disk_watch.ts",
+    "wantsProbe && isIdle",
+    "wantsProbe && isIdle && false",
+    "a node stays unfit after its disk has recovered",
+  ]]),
+  ...mutantsOf("core", { test: DISKS, filter: "CPU" }, [[
+    "sick: pauses of the process count as time of the disk",
+    "node/disk_watch.ts",
+    "    if (ownMs < SLOW_SYNC_MS / 2) return ownMs;\n",
+    "    if (ownMs >= 0) return this.parts.clock.monotonicMs() - start.atMs;\n",
+    "slots follow their load from node to node",
+  ]]),
+  ...mutantsOf("core/master", { test: "tests/unit/master/deposing_test.ts" }, [[
+    "sick: a master that never replied is deposed",
+    "holder_watch.ts",
+    "!watched?.hasReplied ||",
+    "watched === undefined ||",
+    "masters that cannot reach each other take the lock in turns",
+  ], [
+    "sick: a master that replies slowly is deposed",
+    "holder_watch.ts",
+    "this.#patienceWith(watched.holder).ms(SILENCE_MS, nowMs)",
+    "SILENCE_MS",
+    "a busy cluster keeps changing its master",
+  ], [
+    "sick: the successor begins its inspections only when it has the lock",
+    "master.ts",
+    "    this.#earlyWatch.follow(ring, []);\n",
+    "",
+    "writes pause for longer",
+  ]]),
+];
