@@ -2,6 +2,7 @@
 
 import { bringBack } from "./admin/bring_back.ts";
 import { canStop, drain, rebalance } from "./admin/members.ts";
+import { recover } from "./admin/recover.ts";
 import { acceptRing, forceOwner, salvage } from "./admin/rescue.ts";
 import {
   clientFlags,
@@ -34,6 +35,7 @@ const ACTIONS: ReadonlyMap<string, Action> = new Map<string, Action>([
   ["salvage", { words: ["SLOTS"], flags: ["yes", "by"], run: salvage }],
   ["bring-back", { words: ["ASIDE"], flags: ["absent", "yes"], run: bringBack }],
   ["accept-ring", { words: ["[NODE]"], flags: ["yes"], run: acceptRing }],
+  ["recover", { words: ["[NODE]"], flags: ["accept-data-loss", "alone", "dir", "yes", "by"], run: recover }],
 ]);
 
 const actionFlags: readonly Flag[] = [
@@ -41,24 +43,26 @@ const actionFlags: readonly Flag[] = [
   flag("undo", "rebalance: return each slot to the nearest label"),
   flag(
     "accept-data-loss",
-    "force-owner: accept that acknowledged writes may be lost; required",
+    "force-owner, recover: accept that acknowledged writes may be lost; required",
   ),
   flag(
     "owner-is-dead",
     "force-owner: assert that the owner's process has exited, so that kv does not ask it",
   ),
   flag("accept-empty", "force-owner: if the node has no data of a slot, the slot starts empty"),
+  flag("alone", "recover: the survivor becomes a lone server"),
+  flag("dir DIR", "recover: the --dir of a stopped kv server, which becomes a lone server"),
   flag("absent", "bring-back: also write keys that do not exist now"),
-  flag("yes", "rebalance, force-owner, salvage, bring-back, accept-ring: do not ask"),
+  flag("yes", "rebalance, force-owner, salvage, bring-back, accept-ring, recover: do not ask"),
   flag(
     "by WHO",
-    "force-owner, salvage: your name, which kv records (default: the name of your home directory)",
+    "force-owner, salvage, recover: your name, which kv records (default: the name of your home directory)",
   ),
 ];
 
 export const adminCommand: Command = {
   summary: "remove a server, balance the load, or repair a cluster",
-  usage: "admin drain|can-stop|rebalance|force-owner|salvage|bring-back|accept-ring WORDS [flags]",
+  usage: "admin drain|can-stop|rebalance|force-owner|salvage|bring-back|accept-ring|recover WORDS [flags]",
   description: `Changes and repairs a cluster. NODE is the address of a data node or standby, as in kv status.
 
 Routine:
@@ -84,8 +88,12 @@ After data loss or corruption; kv status says which command helps:
                  if ZooKeeper has lost data or was restored from an old backup: restores the newest
                  state that the nodes know, or the state of NODE. Start all nodes first.
                  kv admin accept-ring zookeeper keeps the state that ZooKeeper has
+  recover NODE   if most machines of kv server --peers have lost their data for good: goes on with
+                 the data of NODE and of the others that answer. Writes that they lack are lost.
+                 With --dir DIR instead of NODE, it opens one machine's stopped directory, or a
+                 snapshot of its volume, for a lone server
 
-rebalance, force-owner, salvage, bring-back and accept-ring show what they will do, and ask first.
+All but drain and can-stop show what they will do, and ask first.
 Exit codes: 1 you did not confirm; 3 nothing was done; 4 started but unfinished (no progress for 30 s,
 or some keys of bring-back failed); 5 no reply, so the outcome is unknown; 6 refused, with the reason.`,
   examples: [
@@ -96,6 +104,7 @@ or some keys of bring-back failed); 5 no reply, so the outcome is unknown; 6 ref
     "kv admin salvage 7,12 --yes",
     "kv admin bring-back data/server1/aside",
     "kv admin accept-ring --addr :9666,:9667",
+    "kv admin recover 10.0.0.1:9666 --accept-data-loss",
   ],
   arity: [1, 3],
   flags: [...clientFlags, outputFlag, ...actionFlags],

@@ -27,7 +27,7 @@ import { type Ring, sameRef } from "../../core/ring/ring.ts";
 import type { CopyState, SalvageReport } from "../../proto/gen/kv/v1/admin.ts";
 
 /** A transaction is logged at one slot, and its writes reach the slots of its other keys later. */
-const TEARS_TRANSACTIONS =
+export const TEARS_TRANSACTIONS =
   "This can tear acknowledged transactions, MULTIs and scripts: some of their writes stay, and others are lost,\n" +
   "also to keys of other slots. It can also tear collections: a command that needs a lost part then fails.\n" +
   "Check the invariants of your data afterwards; kv backup names every damaged collection.";
@@ -182,7 +182,7 @@ async function forceAndWait(
       return { slot, epoch, isrSeq };
     }),
     node: to.ref,
-    by: flags.text("by") ?? environment("HOME")?.split("/").at(-1) ?? "",
+    by: operatorName(flags),
     ownerIsDead: flags.boolean("owner-is-dead"),
     acceptEmpty: flags.boolean("accept-empty"),
   });
@@ -196,6 +196,11 @@ async function forceAndWait(
   };
   const copies = await untilDone(() => client.admin.copies(to.ref, slots), leftToServe, io);
   return copies.map(({ salvaged }) => known(salvaged, "the report on a slot that was forced"));
+}
+
+/** The name that the ring records with a forced owner. */
+export function operatorName(flags: Context["flags"]): string {
+  return flags.text("by") ?? environment("HOME")?.split("/").at(-1) ?? "";
 }
 
 function printReports(

@@ -1,13 +1,13 @@
 /** A lone server: the embedded coordinator, and kv's own ports on loopback. */
 
-import { existsSync } from "node:fs";
-import { type Machine, MEMBER_MARKER, portBeside } from "./machine.ts";
+import { type Machine, portBeside } from "./machine.ts";
 import type { Plan } from "./plan.ts";
 import { refuseTyped } from "../framework/command.ts";
 import { REDIS_PORT } from "../redis/address.ts";
 import { serverAddress } from "../servers.ts";
-import { isFree } from "../up/cluster.ts";
+import { isFree, shellWord } from "../up/cluster.ts";
 import { EmbeddedCoordinator } from "../../core/coordination/embedded.ts";
+import { MemberFiles } from "../../core/membership/member_files.ts";
 import { joinAddress, splitAddress } from "../../core/platform/address.ts";
 import { systemDisk } from "../../core/platform/disk.ts";
 import { KvError } from "../../core/platform/errors.ts";
@@ -21,10 +21,13 @@ const USUAL_PORTS = 100;
 export function loneMachine(plan: Plan): Machine {
   const { config, flags, typed, directory } = plan;
   refuseTyped(typed, ["advertise"], (flag) => `${flag} needs --peers`);
-  if (existsSync(`${directory}/${MEMBER_MARKER}`)) {
+  const files = new MemberFiles(systemDisk, directory);
+  const recoveredBy = files.aloneBy();
+  if (files.isMember() && recoveredBy === undefined) {
     throw new KvError(
       "invalid",
-      `${directory} is one of several replicas, and may lack writes: start it with its --peers`,
+      `${directory} is one of several replicas, and may lack writes: start it with its --peers. If the other ` +
+        `machines are gone for good, see kv admin recover --dir ${shellWord(plan.conf.dir)}`,
     );
   }
   const named = flags.text("addr");
@@ -34,7 +37,10 @@ export function loneMachine(plan: Plan): Machine {
     node: { address },
     master: { address: joinAddress({ ...splitAddress(address), port: 0 }) },
     about: `this server has one replica, in ${directory}. With --peers, its data survives the machine`,
-    coordinate(started) {
+    async coordinate(started) {
+      if (recoveredBy !== undefined) {
+        await (await import("./peers/last_member.ts")).becomeLoneServer(plan, address, recoveredBy);
+      }
       const log = stderrLog(config.logLevel, "coordinator");
       const coordinator = new EmbeddedCoordinator({
         disk: systemDisk,
@@ -43,7 +49,7 @@ export function loneMachine(plan: Plan): Machine {
         failed: started.fail,
       });
       started.add(() => coordinator.close());
-      return Promise.resolve(coordinator);
+      return { coordinator };
     },
   };
 }

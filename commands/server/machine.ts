@@ -2,6 +2,7 @@
 
 import type { Started } from "../up/cluster.ts";
 import type { Coordinator } from "../../core/coordination/coordinator.ts";
+import type { Peer } from "../../core/membership/peer.ts";
 import type { Address } from "../../core/platform/ports.ts";
 
 export interface Machine {
@@ -11,7 +12,13 @@ export interface Machine {
   /** What the user is told of the replicas. */
   readonly about: string;
   /** Resolves when the master and the node may start. */
-  coordinate(started: Started): Promise<Coordinator>;
+  coordinate(started: Started): Promise<Coordination>;
+}
+
+/** The options of the node that depend on the machine. The master has the same coordinator. */
+export interface Coordination {
+  readonly coordinator: Coordinator;
+  readonly peer?: Peer;
 }
 
 export interface Listening {
@@ -36,8 +43,10 @@ export function portBeside(redisPort: number, kind: keyof typeof PORTS): number 
   return port > 65_535 ? port - WRAP : port;
 }
 
-/** In the server's directory: it has been one of several machines. */
-export const MEMBER_MARKER = "member";
+/** A Redis port beside which `kind` has this port. Of two that differ by the wrap, it is the lower one. */
+export function redisPortBeside(port: number, kind: keyof typeof PORTS): number {
+  return port - PORTS[kind] + PORTS.redis;
+}
 
 /** Whether these flags make the server one of several. */
 export function hasPeers(typed: Readonly<Record<string, unknown>>): boolean {

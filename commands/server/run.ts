@@ -22,7 +22,7 @@ import type { ProcessFacts } from "../../core/frontend/session.ts";
 import { Master } from "../../core/master/master.ts";
 import { DataNode } from "../../core/node/data_node.ts";
 import { joinAddress, splitAddress } from "../../core/platform/address.ts";
-import type { Address } from "../../core/platform/ports.ts";
+import type { Address, Log } from "../../core/platform/ports.ts";
 import { applyMaxmemory } from "./maxmemory.ts";
 
 export async function runServer(context: Context): Promise<number> {
@@ -75,7 +75,7 @@ async function start(
   );
   started.add(async () => await monitor?.close());
   announcePage(monitor, io);
-  const coordinator = await machine.coordinate(started);
+  const { coordinator, peer } = await machine.coordinate(started);
   await directories.join(coordinator);
   const redisAddress = () => port.isOpen ? announced(plan, machine) : undefined;
   const node = new DataNode({
@@ -86,6 +86,7 @@ async function start(
     directory,
     role: "data",
     redisAddress,
+    peer,
   });
   const master = new Master({
     world: await worldOf("master"),
@@ -111,13 +112,18 @@ async function start(
   await port.open([node.address], started.nodes);
   started.servers.push(port.source);
   io.err(machine.about);
+  announceReady(plan, port, node.address, world.log);
+}
+
+function announceReady(plan: Plan, port: RedisPort, nodeAddress: Address, log: Log): void {
+  const { io, config, password } = plan;
   io.err(
-    howToReach([node.address], config.tls) +
+    howToReach([nodeAddress], config.tls) +
       (password && config.tls === "off" ? "  # with KV_REDIS_PASSWORD" : ""),
   );
   const address = splitAddress(port.address).port > 0 ? port.address : pathOf(plan, "unixsocket");
   // Test containers and scripts wait for Redis' words.
-  world.log("info", "Ready to accept connections", { address });
+  log("info", "Ready to accept connections", { address });
   io.out(`ready redis ${address}\n`);
 }
 

@@ -16,9 +16,16 @@ interface LocalMember extends EnsembleMember {
   readonly directory: string;
   /** A certificate directory; absent: no TLS. */
   readonly tls?: string | undefined;
+  /** In PEM. The quorum and election ports then admit only this certificate, instead of all that the CA has signed. */
+  readonly quorum?: { readonly certificate: string; readonly key: string } | undefined;
 }
 
 export type Properties = Readonly<Record<string, string | number | boolean>>;
+
+/** The value of a member's line `server.ID`. */
+export function serverOf({ host, ports }: Omit<EnsembleMember, "id">): string {
+  return `${joinAddress({ host, port: ports[1]! })}:${ports[2]}`;
+}
 
 /** Returns the path of zoo.cfg. Clients connect at the host of `own`, and other servers at its host in `members`. */
 export function writeConfiguration(
@@ -26,7 +33,7 @@ export function writeConfiguration(
   members: readonly EnsembleMember[],
   more: Properties = {},
 ): string {
-  const { id, host, ports, directory, tls } = own;
+  const { id, host, ports, directory, tls, quorum } = own;
   const write = (name: string, text: string) => {
     Deno.writeTextFileSync(`${directory}/${name}`, text, { mode: 0o600 });
     return `${directory}/${name}`;
@@ -34,26 +41,32 @@ export function writeConfiguration(
   Deno.mkdirSync(`${directory}/data`, { recursive: true });
   write("data/myid", `${id}\n`);
   const pems = tls === undefined ? undefined : pemsIn(tls);
-  const servers = members.map((
-    { id, host, ports },
-  ) => [`server.${id}`, `${joinAddress({ host, port: ports[1]! })}:${ports[2]}`]);
+  const stores = pems &&
+    { own: write("server.pem", pems.key + pems.cert), trusted: write("ca.pem", pems.ca) };
+  const quorumStores = quorum === undefined ? stores : {
+    own: write("quorum.pem", quorum.key + quorum.certificate),
+    trusted: write("quorum-trusted.pem", quorum.certificate),
+  };
+  const servers = members.map((member) => [`server.${member.id}`, serverOf(member)]);
   const properties: Properties = {
     // Sessions of 2 to 20 ticks: 1 to 10 s. Limits are in ticks: 10 s to join, 2 s to fall behind.
     "tickTime": 500,
     "initLimit": 20,
     "syncLimit": 4,
     "dataDir": `${directory}/data`,
-    ...pems === undefined ? { clientPort: ports[0], clientPortAddress: host } : {
+    ...stores === undefined ? { clientPort: ports[0], clientPortAddress: host } : {
       secureClientPort: ports[0],
       secureClientPortAddress: host,
-      ...encryption(write("server.pem", pems.key + pems.cert), write("ca.pem", pems.ca)),
+      serverCnxnFactory: "org.apache.zookeeper.server.NettyServerCnxnFactory",
+      ...encryption("ssl", stores),
     },
+    ...quorumStores && { sslQuorum: true, ...encryption("ssl.quorum", quorumStores) },
     "admin.enableServer": false,
     "4lw.commands.whitelist": "srvr,ruok,mntr",
     "maxClientCnxns": 1000,
     "autopurge.snapRetainCount": 3,
     "autopurge.purgeInterval": 1,
-    ...members.length > 1 && Object.fromEntries(servers),
+    ...(members.length > 1 || quorum !== undefined) && Object.fromEntries(servers),
     ...more,
   };
   return write(
@@ -71,17 +84,15 @@ function escaped(text: string): string {
 }
 
 /** Clients and servers must present a certificate, whose subject is their identity. They may come from anywhere. */
-function encryption(keyStore: string, trustStore: string): Properties {
-  const below = (prefix: string) => ({
+function encryption(prefix: string, stores: { readonly own: string; readonly trusted: string }): Properties {
+  return {
     [`${prefix}.clientAuth`]: "need",
     [`${prefix}.hostnameVerification`]: false,
     [`${prefix}.keyStore.type`]: "PEM",
-    [`${prefix}.keyStore.location`]: keyStore,
+    [`${prefix}.keyStore.location`]: stores.own,
     [`${prefix}.trustStore.type`]: "PEM",
-    [`${prefix}.trustStore.location`]: trustStore,
-  });
-  const serverCnxnFactory = "org.apache.zookeeper.server.NettyServerCnxnFactory";
-  return { serverCnxnFactory, sslQuorum: true, ...below("ssl"), ...below("ssl.quorum") };
+    [`${prefix}.trustStore.location`]: stores.trusted,
+  };
 }
 
 /** The files of a certificate directory. ZooKeeper reads private keys only in PKCS#8. */

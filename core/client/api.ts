@@ -12,6 +12,8 @@ import type {
   ChangeUserRequest,
   CopyState,
   ForceOwnerRequest,
+  RecoverRequest,
+  RecoveryPlan,
   SetFollowingRequest,
   SetMaxmemoryRequest,
 } from "../../proto/gen/kv/v1/admin.ts";
@@ -315,6 +317,11 @@ export interface Admin {
    * node has. Resolves with the new ring.
    */
   acceptRing(from: NodeRef | undefined): Promise<Ring>;
+  /**
+   * Asks the machine at the client's first address to go on without its missing peers. It needs no ring and no master.
+   * Resolves when the recovery has begun.
+   */
+  recover(request: RecoverRequest): Promise<RecoveryPlan>;
 }
 
 /**

@@ -11,6 +11,8 @@ import type {
   ChangeUserRequest,
   CopyState,
   ForceOwnerRequest,
+  RecoverRequest,
+  RecoveryPlan,
   SetFollowingRequest,
   SetMaxmemoryRequest,
 } from "../../proto/gen/kv/v1/admin.ts";
@@ -19,6 +21,7 @@ import type { StatusReply } from "../../proto/gen/kv/v1/kv.ts";
 /** A change of users waits this long for each server to enforce it. */
 const SPREAD_MS = 2000;
 const SPREAD_POLL_MS = 10;
+const RECOVER_TIMEOUT_MS = 15_000;
 
 /** A server before it was asked. */
 type Known = Omit<ServerStatus, "reply" | "error">;
@@ -135,6 +138,15 @@ export class Servers implements Admin {
     return ringFromMessage(await this.#change(master, admin.acceptRing, { from }));
   }
 
+  recover(request: RecoverRequest): Promise<RecoveryPlan> {
+    const address = this.options.masters[0]!;
+    // The machine first greets its peers, which may be silent, and then stops its ZooKeeper.
+    const timeoutMs = Math.max(this.timeoutMs, RECOVER_TIMEOUT_MS);
+    return request.isConfirmed
+      ? this.#change(address, admin.recover, request, timeoutMs)
+      : this.options.transport.call(address, admin.recover, request, timeoutMs);
+  }
+
   #call<Request, Reply>(to: Address, method: Method<Request, Reply>, request: Request): Promise<Reply> {
     return this.options.transport.call(to, method, request, this.timeoutMs);
   }
@@ -161,9 +173,10 @@ export class Servers implements Admin {
     address: Address,
     method: Method<Request, Reply>,
     request: Request,
+    timeoutMs: number = this.timeoutMs,
   ): Promise<Reply> {
     try {
-      return await this.#call(address, method, request);
+      return await this.options.transport.call(address, method, request, timeoutMs);
     } catch (error) {
       if (!(error instanceof KvError) || (error.code !== "unreachable" && error.code !== "unavailable")) {
         throw error;
@@ -185,12 +198,14 @@ export class Servers implements Admin {
       );
   }
 
-  /** The first master that matches: the one that wrote the ring, or one at the given addresses. */
+  /** The first master that matches: the one that wrote the ring, one at the given addresses, or one that those know. */
   async #master(is: (reply: StatusReply) => boolean): Promise<Address | undefined> {
     const { writer } = await this.source.wait(this.timeoutMs);
-    for (const address of new Set([writer, ...this.options.masters])) {
+    const addresses = new Set([writer, ...this.options.masters]);
+    for (const address of addresses) {
       const reply = await this.#call(address, routing.status, {}).catch(() => undefined);
       if (reply?.role === "master" && is(reply)) return address;
+      for (const known of reply?.masters ?? []) addresses.add(known);
     }
     return undefined;
   }

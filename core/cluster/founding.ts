@@ -1,9 +1,9 @@
 /**
- * The first ring of a fixed set of machines. One of them may have run alone, and its ring must win. So empty machines
- * make none until all are present, and are empty too.
+ * The first ring of a fixed set of machines that use an ensemble of the operator's (`--zk`). One of them may have run
+ * alone, and its ring must win. So empty machines make none until all are present, and are empty too.
  */
 
-import { ensurePaths, pathsBelow } from "./registry.ts";
+import { createRingUnlessPresent, ensurePaths, pathsBelow } from "./registry.ts";
 import { type Coordinator, CoordinatorError, hasFault, type Session } from "../coordination/coordinator.ts";
 import { messageOf } from "../platform/errors.ts";
 import type { World } from "../platform/ports.ts";
@@ -47,15 +47,11 @@ export async function found(
 async function attempt(session: Session, { root, self, all, ring }: Founder): Promise<string[]> {
   const [paths, founders] = [pathsBelow(root), `${root}/founders`];
   if (await session.get(paths.ring) !== undefined) return [];
-  await ensurePaths(session, paths);
   if (ring !== undefined) {
-    // See `checkTransaction` for the second step.
-    await session.transaction([
-      { kind: "create", path: paths.ring, data: ring, mode: "persistent" },
-      { kind: "set", path: paths.ring, data: ring, version: 0 },
-    ]);
+    await createRingUnlessPresent(session, paths, ring);
     return [];
   }
+  await ensurePaths(session, paths);
   await session.ensurePath(founders);
   if (await session.get(`${founders}/${self}`) === undefined) {
     await session.create(`${founders}/${self}`, "", "ephemeral").catch((error) =>

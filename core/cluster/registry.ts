@@ -37,6 +37,21 @@ export async function ensurePaths(session: Session, paths: Paths): Promise<void>
   await Promise.all(all.map((path) => session.protect(path)));
 }
 
+/** Gives a coordinator its first ring, from data that exists already. A ring that is there stays. */
+export async function createRingUnlessPresent(
+  session: Session,
+  paths: Paths,
+  document: string,
+): Promise<void> {
+  if (await session.get(paths.ring) !== undefined) return;
+  await ensurePaths(session, paths);
+  // See `checkTransaction` for the second step.
+  await session.transaction([
+    { kind: "create", path: paths.ring, data: document, mode: "persistent" },
+    { kind: "set", path: paths.ring, data: document, version: 0 },
+  ]);
+}
+
 /** A ring as stored in the coordinator. */
 export interface StoredRing {
   readonly ring: Ring;

@@ -102,7 +102,8 @@ export class SavedRing {
 
   async #replace(ring: Ring): Promise<void> {
     this.#next = undefined;
-    this.#notBeforeMs = this.clock.monotonicMs() + SAVE_PERIOD_MS;
+    // A directory with data needs a ring to be recovered from, so the one after a blank ring does not wait.
+    if (!isBlank(ring)) this.#notBeforeMs = this.clock.monotonicMs() + SAVE_PERIOD_MS;
     const content = new TextEncoder().encode(ringToJson(ring) + "\n");
     try {
       await replaceFile(this.disk, this.directory, SAVED_NAME, [content]);

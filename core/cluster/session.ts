@@ -1,7 +1,13 @@
 /** A server's session at the coordinator, and the reconciliation loop that runs on it. */
 
 import { ensurePaths, pathsBelow } from "./registry.ts";
-import { type Coordinator, hasFault, type Session, type SessionState } from "../coordination/coordinator.ts";
+import {
+  type Coordinator,
+  hasFault,
+  NotAdmittedError,
+  type Session,
+  type SessionState,
+} from "../coordination/coordinator.ts";
 import type { Config } from "../platform/config.ts";
 import { messageOf } from "../platform/errors.ts";
 import type { Address, Cancel, World } from "../platform/ports.ts";
@@ -87,7 +93,8 @@ export class SessionLoop {
         await this.#pass();
         this.#failures = 0;
       } catch (error) {
-        const level = ++this.#failures === FAILURES_BEFORE_WARNING ? "warn" : "debug";
+        this.#failures = error instanceof NotAdmittedError ? 0 : this.#failures + 1;
+        const level = this.#failures === FAILURES_BEFORE_WARNING ? "warn" : "debug";
         log(level, "a coordinator call failed; retrying", {
           error: messageOf(error),
           failures: this.#failures,
@@ -115,7 +122,7 @@ export class SessionLoop {
   async #open(): Promise<Session> {
     const { coordinator, world: { log } } = this.options;
     const session = await coordinator.open().catch((error) => {
-      if (this.#failures === 0) {
+      if (this.#failures === 0 && !(error instanceof NotAdmittedError)) {
         log("warn", "the coordinator is unreachable; retrying", { error: messageOf(error) });
       }
       throw error;

@@ -4,6 +4,7 @@ import type { ServerStatus } from "../client/api.ts";
 import { brokenLinks, cutOffNodes } from "./broken_links.ts";
 import { ClusterView, countOf, nameOf, slotsName } from "./cluster_view.ts";
 import { sickDisks, slotsStoppedBy } from "./sick_disks.ts";
+import { machineProblems } from "./machine_problems.ts";
 import { duration } from "../platform/quantities.ts";
 import { quoted } from "../platform/escapes.ts";
 import { OUT_OF_MEMORY, UnreachableError } from "../platform/errors.ts";
@@ -39,7 +40,11 @@ interface Problem {
 
 /** `ring` is undefined if no server returned it. */
 export function healthOf(ring: Ring | undefined, servers: readonly ServerStatus[]): Health {
-  const problems = ring === undefined ? [withoutRing(servers)] : problemsOf(new ClusterView(ring, servers));
+  const ofMachines = machineProblems(servers);
+  const problems = ring === undefined ? [{ ...withoutRing(servers), ...ofMachines[0] }] : [
+    ...ofMachines.map(({ what, todo }) => degraded(what, todo)),
+    ...problemsOf(new ClusterView(ring, servers)),
+  ];
   const isUnavailable = problems.some(({ state }) => state === "unavailable");
   return { state: isUnavailable ? "unavailable" : problems.length > 0 ? "degraded" : "healthy", problems };
 }

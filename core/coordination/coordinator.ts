@@ -105,6 +105,14 @@ export class CoordinatorError extends Error {
   }
 }
 
+/** The server may not use its coordinator yet. Whoever holds it back logs why, so this needs no warning. */
+export class NotAdmittedError extends CoordinatorError {
+  override name = "NotAdmittedError";
+  constructor(message: string) {
+    super("connection-loss", "/", message);
+  }
+}
+
 /** Whether `error` is a {@link CoordinatorError} with this fault. */
 export function hasFault(error: unknown, fault: CoordinatorFault): boolean {
   return error instanceof CoordinatorError && error.fault === fault;

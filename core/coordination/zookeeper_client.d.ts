@@ -38,6 +38,8 @@ declare module "node-zookeeper-client" {
     onSocketData(bytes: Buffer): void;
     onSocketDrain(): void;
     onSocketClosed(): void;
+    /** Sends a request that the library has no method for. */
+    queue(request: { header: object; payload: null; toBuffer(): Buffer }, done: Done<[reply: unknown]>): void;
     socket: Socket | undefined;
     readonly connectTimeoutHandler: ReturnType<typeof setTimeout> | null;
   }

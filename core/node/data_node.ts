@@ -45,7 +45,7 @@ import { cluster } from "../rpc/server_messages.ts";
 import { Engine } from "../storage/engine.ts";
 import { buffersUnder } from "../storage/memory_budget.ts";
 import { Transactions } from "../txn/transactions.ts";
-import type { DrainReply, DrainRequest } from "../../proto/gen/kv/v1/admin.ts";
+import type { CopyState, DrainReply, DrainRequest } from "../../proto/gen/kv/v1/admin.ts";
 import type {
   GiveUpReply,
   GiveUpRequest,
@@ -63,6 +63,13 @@ interface DataNodeOptions extends ServerOptions {
   readonly redisAddress?: () => Address | undefined;
   /** Other nodes run in this process. Blocking syncs would then run one after the other. */
   readonly sharesProcess?: boolean;
+  readonly peer?: Peer | undefined;
+}
+
+/** With `kv server --peers`: the part that deals with the other machines, through the node's port. */
+interface Peer {
+  attach(services: Services, node: DataNode): void;
+  problem(): StatusReply["machineProblem"];
 }
 
 /** A new data node reports ready when it has its share of the slots, or after this time. */
@@ -88,6 +95,8 @@ export class DataNode {
   readonly #health = new Health();
   readonly #ready = Promise.withResolvers<void>();
   readonly #readyListeners = new Listeners<[NodeRole]>();
+  /** The saved ring, whether the node uses it or not. */
+  #loaded: Ring | undefined;
   /** The steps of {@link start}, in their order. */
   #opening: Promise<void> | undefined;
   #opened: NodeSlots | undefined;
@@ -152,6 +161,16 @@ export class DataNode {
     return this.#rings.ring;
   }
 
+  /** The same, or else a saved ring that it does not use. */
+  get lastRing(): Ring | undefined {
+    return this.#rings.ring ?? this.#loaded;
+  }
+
+  /** Only after {@link start}. Undefined until the node has joined a cluster. */
+  get clusterId(): string | undefined {
+    return this.#slots.engine.clusterId;
+  }
+
   /** Whether it has been ready, is not cut off from the other nodes, and does not stop. */
   get isReady(): boolean {
     return this.#health.serving;
@@ -203,6 +222,17 @@ export class DataNode {
     await this.stop();
   }
 
+  /** Ends all epochs that it knows of. Resolves with the ends of its logs, which can no longer grow in those. */
+  async fence(): Promise<{ replicas: CopyState[]; highestEpoch: number }> {
+    const { engine, ownership } = this.#slots;
+    const slots = [...Array(this.options.config.msn).keys()];
+    const epochOf = (slot: number) => Math.max(ownership.highest(slot), this.ring?.slots[slot]?.epoch ?? 0);
+    const highestEpoch = Math.max(...slots.map(epochOf)) + 1;
+    for (const slot of slots) ownership.heard(slot, highestEpoch);
+    await new Promise<void>((resolve) => engine.whenSynced(resolve));
+    return { replicas: this.#slots.states(slots), highestEpoch };
+  }
+
   /** Opens the storage, loads the saved ring, listens, and registers. */
   async #open(): Promise<void> {
     this.#checkGoesOn();
@@ -223,8 +253,8 @@ export class DataNode {
     engine.onFailure((error) => this.#fail(error));
 
     this.#rings.onRing((ring) => this.#adopt(ring));
-    const saved = this.#saved.load(engine.clusterId);
-    if (saved !== undefined) this.#rings.offer(saved);
+    const saved = this.#loaded = this.#saved.load(engine.clusterId);
+    if (saved !== undefined && !this.#hasMoved(saved)) this.#rings.offer(saved);
     this.#listener = await world.transport.listen(
       address,
       (services) => this.#bind(services),
@@ -244,6 +274,12 @@ export class DataNode {
       failed: (error) => this.#fail(error),
     });
     this.#membership.start();
+  }
+
+  /** A machine's directory at another address may be a copy, which must not call the servers of the original. */
+  #hasMoved(saved: Ring): boolean {
+    const listed = membersOf(saved).find(({ ref }) => ref.id === this.self.id);
+    return this.options.peer !== undefined && listed !== undefined && listed.address !== this.address;
   }
 
   #checkGoesOn(): void {
@@ -299,6 +335,7 @@ export class DataNode {
       return { copies: this.#slots.states(slots) };
     });
     services.unary(admin.drain, (request) => this.#drain(request));
+    this.options.peer?.attach(services, this);
   }
 
   /** Adopts a newer ring, from any source. */
@@ -436,6 +473,7 @@ export class DataNode {
       syncMs: this.#slots.disk.syncMs,
       storedBytes: this.#slots.storedBytes(),
       redis: this.options.redisAddress?.(),
+      machineProblem: this.options.peer?.problem(),
       masters: [...this.#membership?.masters ?? []],
       halted: "",
       links: this.#slots.peers.links,

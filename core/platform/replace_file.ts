@@ -35,10 +35,16 @@ export async function replaceFile(
   await disk.syncDirectory(directory);
 }
 
-/** As {@link replaceFile}, but blocking: for small files that are hardly ever written. */
-export function replaceFileNow(disk: Disk, directory: string, name: string, content: Uint8Array): void {
+/** As {@link replaceFile}, but blocking: for small files that are hardly ever written. `mode` has the permissions. */
+export function replaceFileNow(
+  disk: Disk,
+  directory: string,
+  name: string,
+  content: Uint8Array,
+  mode?: number,
+): void {
   const path = `${directory}/${name}`;
-  const file = disk.open(`${path}.new`, "if-missing");
+  const file = disk.open(`${path}.new`, "if-missing", mode);
   try {
     file.truncate(0);
     file.write(content, 0);

@@ -1,93 +1,231 @@
-/** The ZooKeeper ensemble that the machines of `--peers` make among themselves. */
+/** This machine's server of the ZooKeeper ensemble that the machines of `--peers` make among themselves. */
 
+import { lookup } from "node:dns/promises";
+import { existsSync, readdirSync, rmSync, statSync } from "node:fs";
 import { resolve } from "node:path";
-import { Supervisor } from "./supervisor.ts";
-import { portBeside } from "../machine.ts";
+import { addressBeside, ensembleMemberOf, lineOf, parseVoters, type Peers } from "./addresses.ts";
+import { JavaProcess } from "./java_process.ts";
 import type { Plan } from "../plan.ts";
-import type { ServerWorld } from "../../servers.ts";
-import { isFree, type Started } from "../../up/cluster.ts";
+import { newKeyPair, selfIssuer, signCertificate } from "../../cert/sign.ts";
+import { type ServerWorld, zookeeper } from "../../servers.ts";
+import { isFree } from "../../up/cluster.ts";
 import { type EnsembleMember, type Properties, writeConfiguration } from "../../zookeeper/configuration.ts";
-import { javaCommand } from "../../zookeeper/java.ts";
-import { joinAddress, splitAddress } from "../../../core/platform/address.ts";
+import { type JavaCommand, javaCommand } from "../../zookeeper/java.ts";
+import type { Coordinator } from "../../../core/coordination/coordinator.ts";
+import { reconfigure } from "../../../core/coordination/zookeeper_reconfig.ts";
+import type {
+  LocalZooKeeper,
+  QuorumCertificate,
+  Setup,
+  VoterList,
+} from "../../../core/membership/zookeeper.ts";
+import { isLoopback, joinAddress, splitAddress } from "../../../core/platform/address.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 import { tokenOfPassword } from "../../../core/platform/password.ts";
-import type { Address } from "../../../core/platform/ports.ts";
+import type { Address, Clock } from "../../../core/platform/ports.ts";
 import { sha1Hex } from "../../../core/platform/sha1.ts";
-import { fnv1a32Binary } from "../../../core/ring/keys.ts";
+import type { Voter } from "../../../proto/gen/kv/v1/peers.ts";
 
-const IDS = 254;
 /** The ZooKeeper of a killed server may hold its ports for a moment. */
-const PORT_WAIT_MS = 3000, PORT_POLL_MS = 100;
+const PORT_WAIT_MS = 3000;
+const PORT_POLL_MS = 100;
 
 /** A failover needs a leader, which may have been on the dead machine. It is missed after 600 ms, as an owner is. */
 const TIMING: Properties = { tickTime: 200, syncLimit: 3, initLimit: 50, maxSessionTimeout: 60_000 };
 
-/** Machines are named by their Redis addresses. */
-export interface Peers {
-  readonly all: readonly Address[];
-  readonly self: Address;
-  /** The host of `self`, or a wildcard. */
-  readonly listenHost: string;
+/** An ensemble with a generation. Closing a TLS socket can block while its peer is cut off, and so delay an election. */
+const RECONFIGURABLE: Properties = {
+  "standaloneEnabled": false,
+  "reconfigEnabled": true,
+  "leader.closeSocketAsync": true,
+  "learner.closeSocketAsync": true,
+};
+
+/** Below its directory: the snapshots and the log. */
+const DATA_PATH = "data/version-2";
+/** ZooKeeper saves each list of voters under this name and its version, in hexadecimal. */
+const LIST_PREFIX = "zoo.cfg.dynamic.";
+
+const QUORUM_NAME = "kv-quorum";
+/** The quorum's certificate is never renewed, and holds whatever the machines' clocks say. */
+const QUORUM_VALIDITY = { notBeforeMs: 0, notAfterMs: Date.UTC(2200, 0) };
+
+/** What is settled once, at the start of kv. */
+interface Prepared {
+  readonly command: JavaCommand;
+  readonly coordinator: Coordinator;
+  /** With the host at which kv connects to it. */
+  readonly own: EnsembleMember;
+  readonly login: string | undefined;
+  readonly listensEverywhere: boolean;
 }
 
-/** An ID depends neither on the order of the list nor, but for a collision, on the others. So machines can be replaced. */
-export function membersOf(all: readonly Address[]): Map<Address, EnsembleMember> {
-  const members = new Map<Address, EnsembleMember>();
-  for (const address of all.toSorted()) {
-    let id = fnv1a32Binary(address) % IDS + 1;
-    while (members.values().some((other) => other.id === id)) id = id % IDS + 1;
-    const { host, port } = splitAddress(address);
-    members.set(address, {
-      id,
-      host,
-      ports: (["zooKeeper", "quorum", "election"] as const).map((kind) => portBeside(port, kind)),
-    });
+export class JavaZooKeeper implements LocalZooKeeper {
+  readonly coordinator: Coordinator;
+  readonly #directory: string;
+  #process: JavaProcess | undefined;
+
+  private constructor(
+    private readonly plan: Plan,
+    private readonly peers: Peers,
+    private readonly world: ServerWorld,
+    private readonly prepared: Prepared,
+  ) {
+    this.coordinator = prepared.coordinator;
+    this.#directory = directoryOf(plan);
+    // It reads the renewed certificate when it is started again.
+    world.certificates?.onChange(() => void this.stop());
   }
-  return members;
-}
 
-/**
- * Starts this machine's server, and does not wait for a quorum. kv connects only to that one: it is up whenever kv is,
- * and serves whenever it reaches a majority.
- */
-export async function startZooKeeper(
-  plan: Plan,
-  { all, self, listenHost }: Peers,
-  world: ServerWorld,
-  started: Started,
-): Promise<{ readonly address: Address; readonly login: string | undefined }> {
-  const [{ config, password }, directory, members] = [plan, `${plan.directory}/zookeeper`, membersOf(all)];
-  const [command, member] = [await javaCommand(directory), members.get(self)!];
-  const untilMs = world.clock.monotonicMs() + PORT_WAIT_MS;
-  for (const port of member.ports) {
-    while (!isFree(joinAddress({ host: listenHost, port }))) {
-      if (world.clock.monotonicMs() < untilMs) await world.clock.sleep(PORT_POLL_MS);
-      else {throw new KvError(
-          "refused",
-          `ZooKeeper's port ${port} is taken. Stop what uses it, or move it with another --port`,
-        );}
+  /** Checks that a server can run, and starts none yet. */
+  static async prepare(plan: Plan, peers: Peers, world: ServerWorld): Promise<JavaZooKeeper> {
+    const { config, password } = plan;
+    const command = await javaCommand(directoryOf(plan));
+    const member = ensembleMemberOf({ id: 0, address: addressBeside(peers.self, "node") });
+    await awaitFreePorts(peers.listenHost, member.ports, world.clock);
+    const own = { ...member, host: peers.listenHost === member.host ? member.host : "127.0.0.1" };
+    const needsLogin = world.certificates === undefined && password !== undefined;
+    const login = needsLogin ? `kv:${tokenOfPassword(password)}` : undefined;
+    const coordinator = await zookeeper({ ...config, zk: [clientAddressOf(own)] }, world, login);
+    const listensEverywhere = await mustListenEverywhere(plan, peers);
+    return new JavaZooKeeper(plan, peers, world, { command, coordinator, own, login, listensEverywhere });
+  }
+
+  get isRunning(): boolean {
+    return this.#process?.isRunning ?? false;
+  }
+
+  get output(): string {
+    return this.#process?.lastLines.join("\n") ?? "";
+  }
+
+  hasData(): boolean {
+    const data = `${this.#directory}/${DATA_PATH}`;
+    const snapshots = namesIn(data).filter((name) => name.startsWith("snapshot."));
+    return snapshots.some((name) => (statSync(`${data}/${name}`, { throwIfNoEntry: false })?.size ?? 0) > 0);
+  }
+
+  savedVoters(): VoterList | undefined {
+    const suffixes = namesIn(this.#directory)
+      .filter((name) => name.startsWith(LIST_PREFIX))
+      .map((name) => name.slice(LIST_PREFIX.length));
+    const versions = suffixes.filter((suffix) => /^[\da-f]+$/.test(suffix)).map((hex) => parseInt(hex, 16));
+    const version = Math.max(0, ...versions);
+    if (version === 0) return undefined;
+    return { voters: parseVoters(Deno.readTextFileSync(this.#listPath(version)), this.peers), version };
+  }
+
+  start({ id, list, certificate, isFounder }: Setup): void {
+    const { plan, world: { certificates, log }, prepared: { command, own, login, listensEverywhere } } = this;
+    const directory = this.#directory;
+    // A server that has waited without data leaves files behind with which it cannot start again.
+    if (!this.hasData()) rmSync(directory, { recursive: true, force: true });
+    const isSaved = list.version > 0;
+    const local = {
+      ...own,
+      id,
+      directory,
+      tls: certificates && resolve(plan.config.tls),
+      quorum: certificate,
+    };
+    const path = writeConfiguration(local, isSaved ? [] : list.voters.map(ensembleMemberOf), {
+      ...TIMING,
+      ...superuser(certificates?.subject, login),
+      ...certificate && RECONFIGURABLE,
+      ...isSaved && { dynamicConfigFile: this.#listPath(list.version) },
+      "quorumListenOnAllIPs": listensEverywhere,
+      // A server without data then takes no part in elections, unless it finds the file `initialize`.
+      "db.autocreate": false,
+    });
+    if (isFounder) Deno.writeTextFileSync(`${directory}/data/initialize`, "");
+    this.#process = new JavaProcess(command, path, log);
+  }
+
+  async stop(): Promise<void> {
+    await this.#process?.kill();
+  }
+
+  async makeDurable(): Promise<void> {
+    const { disk } = this.world;
+    const data = `${this.#directory}/${DATA_PATH}`;
+    for (const name of namesIn(data).filter((name) => name.startsWith("snapshot."))) {
+      const file = disk.open(`${data}/${name}`, "never");
+      await file.sync().finally(() => file.close());
+    }
+    for (const path of [data, `${this.#directory}/data`, this.#directory, this.plan.directory]) {
+      await disk.syncDirectory(path);
     }
   }
-  const isWildcard = listenHost !== member.host, { certificates } = world;
-  const own = {
-    ...member,
-    host: isWildcard ? "127.0.0.1" : listenHost,
-    directory,
-    tls: certificates && resolve(config.tls),
-  };
-  const login = certificates === undefined && password !== undefined
-    ? `kv:${tokenOfPassword(password)}`
-    : undefined;
-  const more = { ...TIMING, ...superuser(certificates?.subject, login), quorumListenOnAllIPs: isWildcard };
-  const supervisor = new Supervisor(
-    world,
-    command,
-    () => writeConfiguration(own, [...members.values()], more),
+
+  /** The data that was set aside last stays, for whoever investigates. kv never reads it. */
+  setAside(): void {
+    const aside = `${this.#directory}.aside`;
+    if (this.hasData()) {
+      rmSync(aside, { recursive: true, force: true });
+      Deno.renameSync(this.#directory, aside);
+    }
+    rmSync(this.#directory, { recursive: true, force: true });
+    this.world.disk.syncDirectoryNow(this.plan.directory);
+  }
+
+  changeVoters(voters: readonly Voter[], version: number): Promise<void> {
+    const { own, login } = this.prepared;
+    const options = { ...this.world, sessionTimeoutMs: this.plan.config.sessionTimeoutMs, login };
+    return reconfigure(options, clientAddressOf(own), voters.map(lineOf), version);
+  }
+
+  newCertificate(): QuorumCertificate {
+    const keys = newKeyPair();
+    const request = { commonName: QUORUM_NAME, names: [QUORUM_NAME], publicKey: keys.publicKey };
+    return {
+      certificate: signCertificate({ ...request, ...QUORUM_VALIDITY }, selfIssuer(QUORUM_NAME, keys)),
+      key: keys.privateKey.export({ type: "pkcs8", format: "pem" }).toString(),
+    };
+  }
+
+  #listPath(version: number): string {
+    return `${this.#directory}/${LIST_PREFIX}${version.toString(16)}`;
+  }
+}
+
+function directoryOf(plan: Plan): string {
+  return `${plan.directory}/zookeeper`;
+}
+
+function clientAddressOf({ host, ports }: EnsembleMember): Address {
+  return joinAddress({ host, port: ports[0]! });
+}
+
+function namesIn(directory: string): string[] {
+  return existsSync(directory) ? readdirSync(directory) : [];
+}
+
+async function awaitFreePorts(host: string, ports: readonly number[], clock: Clock): Promise<void> {
+  const untilMs = clock.monotonicMs() + PORT_WAIT_MS;
+  for (const port of ports) {
+    while (!isFree(joinAddress({ host, port }))) {
+      if (clock.monotonicMs() >= untilMs) {
+        const what = `ZooKeeper's port ${port} is taken`;
+        throw new KvError("refused", `${what}. Stop what uses it, or move it with another --port`);
+      }
+      await clock.sleep(PORT_POLL_MS);
+    }
+  }
+}
+
+/** ZooKeeper's quorum and election ports can listen at the advertised host, or on all interfaces, and nowhere else. */
+async function mustListenEverywhere({ io }: Plan, { self, listenHost }: Peers): Promise<boolean> {
+  const { host, port } = splitAddress(self);
+  if (listenHost === host) return false;
+  if (/^[0:.]+$/.test(listenHost)) return true;
+  if (isLoopback(self) && isLoopback(joinAddress({ host: listenHost, port }))) return false;
+  const resolved = await lookup(host, { all: true }).catch(() => []);
+  if (resolved.some(({ address }) => address === listenHost)) return false;
+  io.err(
+    `warning: the advertised ${host} is not the bound ${listenHost}, so ZooKeeper's quorum and election ports ` +
+      "listen on all interfaces",
   );
-  supervisor.ended.catch(started.fail);
-  certificates?.onChange(() => supervisor.restart());
-  started.add(() => supervisor.stop());
-  return { address: joinAddress({ host: own.host, port: own.ports[0]! }), login };
+  return true;
 }
 
 /** kv is let in whatever the ACLs say, so that its password or certificate can change. */

@@ -1,18 +1,19 @@
 /** One of several machines: its addresses, and its way into the cluster. */
 
-import { existsSync } from "node:fs";
-import { type Peers, startZooKeeper } from "./ensemble.ts";
-import { type Machine, MEMBER_MARKER, portBeside } from "../machine.ts";
+import { addressBeside, listedVotersOf, type Peers } from "./addresses.ts";
+import { JavaZooKeeper } from "./ensemble.ts";
+import { type Coordination, type Machine, portBeside } from "../machine.ts";
 import type { Plan } from "../plan.ts";
-import { Directories } from "../../directories.ts";
+import { Directories, parseRing } from "../../directories.ts";
 import { refuseTyped, UsageError } from "../../framework/command.ts";
 import { realWorld, zookeeper } from "../../servers.ts";
 import type { Started } from "../../up/cluster.ts";
 import { found } from "../../../core/cluster/founding.ts";
 import { pathsBelow } from "../../../core/cluster/registry.ts";
-import type { Coordinator } from "../../../core/coordination/coordinator.ts";
 import { readSavedNode } from "../../../core/coordination/embedded.ts";
 import { boundHost } from "../../../core/frontend/config/values.ts";
+import { MemberFiles } from "../../../core/membership/member_files.ts";
+import { Peer } from "../../../core/membership/peer.ts";
 import {
   addressEntries,
   isLoopback,
@@ -21,7 +22,7 @@ import {
   splitAddress,
 } from "../../../core/platform/address.ts";
 import { KvError } from "../../../core/platform/errors.ts";
-import { replaceFileNow } from "../../../core/platform/replace_file.ts";
+import type { Disk } from "../../../core/platform/ports.ts";
 import { SETTINGS } from "../../../core/platform/settings.ts";
 
 const MACHINES_MIN = 3, MACHINES_MAX = 99;
@@ -55,7 +56,8 @@ export function peerMachine(plan: Plan): Machine {
     master: listening("master"),
     about:
       `a write needs ${config.minInSync} machines. Clients in Sentinel mode ask any of them for ${config.sentinelName}`,
-    coordinate: (started) => coordinate(plan, peers, started),
+    coordinate: (started) =>
+      hasOwnEnsemble(plan) ? joinPeers(plan, peers, started) : joinEnsemble(plan, peers),
   };
 }
 
@@ -91,21 +93,52 @@ function peersOf(plan: Plan): Peers {
   return { all, self, listenHost: hosts.includes(host) ? host : wildcard ?? hosts[0] ?? host };
 }
 
-async function coordinate(plan: Plan, peers: Peers, started: Started): Promise<Coordinator> {
-  const { config, config: { root }, directory } = plan, world = await realWorld(config, "zookeeper");
-  const own = hasOwnEnsemble(plan) ? await startZooKeeper(plan, peers, world, started) : undefined;
-  const coordinator = await zookeeper(
-    own === undefined ? config : { ...config, zk: [own.address] },
+/** The machines make an ensemble among themselves. */
+async function joinPeers(plan: Plan, peers: Peers, started: Started): Promise<Coordination> {
+  const { config, directory, password } = plan;
+  const world = await realWorld(config, "peers", password);
+  const files = new MemberFiles(world.disk, directory);
+  if (files.aloneBy() !== undefined) {
+    throw new KvError(
+      "refused",
+      `${directory} was recovered to run alone. Start it once without --peers; after that it can have peers again`,
+    );
+  }
+  const loneRing = loneRingOf(plan, world.disk);
+  const peer = new Peer({
     world,
-    own?.login,
-  );
-  if (existsSync(`${directory}/${MEMBER_MARKER}`)) return coordinator;
-  const saved = (root: string) =>
-    readSavedNode(world.disk, `${directory}/coordinator`, pathsBelow(root).ring)?.data;
-  await found(coordinator, { ...peers, root, ring: saved(root) ?? saved(SETTINGS.root.default) }, world);
+    config,
+    directory,
+    address: addressBeside(peers.self, "node"),
+    masterAddress: addressBeside(peers.self, "master"),
+    listedVoters: listedVotersOf(peers.all),
+    zooKeeper: await JavaZooKeeper.prepare(plan, peers, await realWorld(config, "zookeeper")),
+    loneRing: loneRing === undefined ? undefined : parseRing(loneRing),
+    failed: started.fail,
+  });
+  started.add(() => peer.stop().finally(() => world.transport.close()));
+  await peer.check();
+  return { coordinator: peer.coordinator, peer };
+}
+
+/** The machines use the operator's ensemble. */
+async function joinEnsemble(plan: Plan, peers: Peers): Promise<Coordination> {
+  const { config, directory } = plan;
+  const world = await realWorld(config, "zookeeper");
+  const coordinator = await zookeeper(config, world);
+  const files = new MemberFiles(world.disk, directory);
+  if (files.isMember()) return { coordinator };
+  await found(coordinator, { ...peers, root: config.root, ring: loneRingOf(plan, world.disk) }, world);
   // A lone server that the cluster refuses, for having other data, can still start alone.
   using directories = await Directories.check(world, config, [`${directory}/node`]);
   await directories.join(coordinator);
-  replaceFileNow(world.disk, directory, MEMBER_MARKER, new Uint8Array());
-  return coordinator;
+  files.save();
+  return { coordinator };
+}
+
+/** The ring document that the directory had when it ran alone. */
+function loneRingOf({ config, directory }: Plan, disk: Disk): string | undefined {
+  const saved = (root: string) =>
+    readSavedNode(disk, `${directory}/coordinator`, pathsBelow(root).ring)?.data;
+  return saved(config.root) ?? saved(SETTINGS.root.default);
 }

@@ -2948,6 +2948,113 @@ var AcceptRingRequest = {
     return message;
   }
 };
+function createBaseRecoverRequest() {
+  return {
+    isConfirmed: false,
+    missing: [],
+    isAlone: false,
+    by: ""
+  };
+}
+var RecoverRequest = {
+  encode(message, writer = Writer.create()) {
+    if (message.isConfirmed !== false) {
+      writer.uint32(8).bool(message.isConfirmed);
+    }
+    for (const v of message.missing) {
+      writer.uint32(18).string(v);
+    }
+    if (message.isAlone !== false) {
+      writer.uint32(24).bool(message.isAlone);
+    }
+    if (message.by !== "") {
+      writer.uint32(34).string(message.by);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseRecoverRequest();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+          message.isConfirmed = reader.bool();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+          reader.countElement();
+          message.missing.push(reader.string());
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+          message.isAlone = reader.bool();
+          continue;
+        case 4:
+          if (tag !== 34) {
+            break;
+          }
+          message.by = reader.string();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseRecoveryPlan() {
+  return {
+    survivors: [],
+    missing: []
+  };
+}
+var RecoveryPlan = {
+  encode(message, writer = Writer.create()) {
+    for (const v of message.survivors) {
+      writer.uint32(10).string(v);
+    }
+    for (const v of message.missing) {
+      writer.uint32(18).string(v);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseRecoveryPlan();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          reader.countElement();
+          message.survivors.push(reader.string());
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+          reader.countElement();
+          message.missing.push(reader.string());
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
 function createBaseSetMaxmemoryRequest() {
   return {
     bytes: void 0,
@@ -3143,6 +3250,15 @@ var AdminDefinition = {
       requestType: AcceptRingRequest,
       requestStream: false,
       responseType: Ring,
+      responseStream: false,
+      options: {}
+    },
+    /** To a node of `kv server --peers` whose ZooKeeper has no majority: go on without the machines that are missing. */
+    recover: {
+      name: "Recover",
+      requestType: RecoverRequest,
+      requestStream: false,
+      responseType: RecoveryPlan,
       responseStream: false,
       options: {}
     },
@@ -6176,6 +6292,7 @@ function createBaseStatusReply() {
     traffic: void 0,
     keyBytesMax: void 0,
     valueBytesMax: void 0,
+    machineProblem: void 0,
     waiting: void 0,
     name: void 0,
     freeBytes: void 0,
@@ -6183,7 +6300,8 @@ function createBaseStatusReply() {
     redis: void 0,
     memoryBytes: void 0,
     memoryBytesMax: void 0,
-    links: void 0
+    links: void 0,
+    syncMs: void 0
   };
 }
 var StatusReply = {
@@ -6256,6 +6374,9 @@ var StatusReply = {
     if (message.valueBytesMax !== void 0) {
       writer.uint32(248).uint32(message.valueBytesMax);
     }
+    if (message.machineProblem !== void 0) {
+      MachineProblem.encode(message.machineProblem, writer.uint32(482).fork()).ldelim();
+    }
     if (message.waiting !== void 0) {
       WaitingKeys.encode(message.waiting, writer.uint32(258).fork()).ldelim();
     }
@@ -6279,6 +6400,9 @@ var StatusReply = {
     }
     if (message.links !== void 0) {
       Links.encode(message.links, writer.uint32(322).fork()).ldelim();
+    }
+    if (message.syncMs !== void 0) {
+      writer.uint32(361).double(message.syncMs);
     }
     return writer;
   },
@@ -6435,6 +6559,12 @@ var StatusReply = {
           }
           message.valueBytesMax = reader.uint32();
           continue;
+        case 60:
+          if (tag !== 482) {
+            break;
+          }
+          message.machineProblem = MachineProblem.decode(reader, reader.uint32(), message.machineProblem);
+          continue;
         case 32:
           if (tag !== 258) {
             break;
@@ -6482,6 +6612,64 @@ var StatusReply = {
             break;
           }
           message.links = Links.decode(reader, reader.uint32(), message.links);
+          continue;
+        case 45:
+          if (tag !== 361) {
+            break;
+          }
+          message.syncMs = reader.double();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseMachineProblem() {
+  return {
+    what: "",
+    todo: "",
+    isWaiting: false
+  };
+}
+var MachineProblem = {
+  encode(message, writer = Writer.create()) {
+    if (message.what !== "") {
+      writer.uint32(10).string(message.what);
+    }
+    if (message.todo !== "") {
+      writer.uint32(18).string(message.todo);
+    }
+    if (message.isWaiting !== false) {
+      writer.uint32(24).bool(message.isWaiting);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseMachineProblem();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          message.what = reader.string();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+          message.todo = reader.string();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+          message.isWaiting = reader.bool();
           continue;
       }
       reader.skip(tag);
@@ -11361,6 +11549,7 @@ var RingSource = class {
 // core/client/servers.ts
 var SPREAD_MS = 2e3;
 var SPREAD_POLL_MS = 10;
+var RECOVER_TIMEOUT_MS = 15e3;
 var Servers = class {
   options;
   source;
@@ -11481,6 +11670,11 @@ var Servers = class {
       from
     }));
   }
+  recover(request) {
+    const address = this.options.masters[0];
+    const timeoutMs = Math.max(this.timeoutMs, RECOVER_TIMEOUT_MS);
+    return request.isConfirmed ? this.#change(address, admin.recover, request, timeoutMs) : this.options.transport.call(address, admin.recover, request, timeoutMs);
+  }
   #call(to, method, request) {
     return this.options.transport.call(to, method, request, this.timeoutMs);
   }
@@ -11509,9 +11703,9 @@ var Servers = class {
    * Requests a change. A server that does not answer may still have made it. So may a master that lost its coordinator
    * meanwhile, and replies "unavailable".
    */
-  async #change(address, method, request) {
+  async #change(address, method, request, timeoutMs = this.timeoutMs) {
     try {
-      return await this.#call(address, method, request);
+      return await this.options.transport.call(address, method, request, timeoutMs);
     } catch (error) {
       if (!(error instanceof KvError) || error.code !== "unreachable" && error.code !== "unavailable") {
         throw error;
@@ -11524,15 +11718,17 @@ var Servers = class {
   async #activeMaster() {
     return await this.#master(({ active }) => active) ?? raise("unavailable", "no active master answers. Start one with kv master, or name the others with --addr");
   }
-  /** The first master that matches: the one that wrote the ring, or one at the given addresses. */
+  /** The first master that matches: the one that wrote the ring, one at the given addresses, or one that those know. */
   async #master(is) {
     const { writer } = await this.source.wait(this.timeoutMs);
-    for (const address of /* @__PURE__ */ new Set([
+    const addresses = /* @__PURE__ */ new Set([
       writer,
       ...this.options.masters
-    ])) {
+    ]);
+    for (const address of addresses) {
       const reply = await this.#call(address, routing.status, {}).catch(() => void 0);
       if (reply?.role === "master" && is(reply)) return address;
+      for (const known2 of reply?.masters ?? []) addresses.add(known2);
     }
     return void 0;
   }

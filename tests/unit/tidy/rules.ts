@@ -23,6 +23,7 @@ export const ALLOWED: Readonly<Record<string, readonly string[]>> = {
     "core/upgrade",
     "core/node",
     "core/master",
+    "core/membership",
     "core/client",
     "core/check",
     "core/cluster",
@@ -46,6 +47,7 @@ export const ALLOWED: Readonly<Record<string, readonly string[]>> = {
     "core/platform",
     "proto",
   ],
+  "core/membership": ["core/cluster", "core/coordination", "core/rpc", "core/ring", "core/platform", "proto"],
   "core/master": [
     "core/acl",
     "core/cluster",

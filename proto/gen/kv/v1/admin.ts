@@ -130,6 +130,25 @@ export interface AcceptRingRequest {
   from: NodeRef | undefined;
 }
 
+export interface RecoverRequest {
+  /** Without it, nothing is changed, and the reply says what would be done. */
+  isConfirmed: boolean;
+  /** The machines that the operator has agreed to give up. The request is refused unless just these are missing. */
+  missing: string[];
+  /** The machine becomes a lone server at its next start. */
+  isAlone: boolean;
+  /** The operator's name, which the ring records. */
+  by: string;
+}
+
+/** Both lists have the addresses of nodes, sorted. */
+export interface RecoveryPlan {
+  /** The machines whose data the cluster goes on with. */
+  survivors: string[];
+  /** The machines that do not answer, or have lost their data. */
+  missing: string[];
+}
+
 /** See Maxmemory. What is absent stays as it is. */
 export interface SetMaxmemoryRequest {
   bytes?: number | undefined;
@@ -1029,6 +1048,117 @@ export const AcceptRingRequest = {
   },
 };
 
+function createBaseRecoverRequest(): RecoverRequest {
+  return { isConfirmed: false, missing: [], isAlone: false, by: "" };
+}
+
+export const RecoverRequest = {
+  encode(message: RecoverRequest, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.isConfirmed !== false) {
+      writer.uint32(8).bool(message.isConfirmed);
+    }
+    for (const v of message.missing) {
+      writer.uint32(18).string(v!);
+    }
+    if (message.isAlone !== false) {
+      writer.uint32(24).bool(message.isAlone);
+    }
+    if (message.by !== "") {
+      writer.uint32(34).string(message.by);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: RecoverRequest): RecoverRequest {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseRecoverRequest();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+
+          message.isConfirmed = reader.bool();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+
+          reader.countElement();
+          message.missing.push(reader.string());
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+
+          message.isAlone = reader.bool();
+          continue;
+        case 4:
+          if (tag !== 34) {
+            break;
+          }
+
+          message.by = reader.string();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseRecoveryPlan(): RecoveryPlan {
+  return { survivors: [], missing: [] };
+}
+
+export const RecoveryPlan = {
+  encode(message: RecoveryPlan, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    for (const v of message.survivors) {
+      writer.uint32(10).string(v!);
+    }
+    for (const v of message.missing) {
+      writer.uint32(18).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: RecoveryPlan): RecoveryPlan {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseRecoveryPlan();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          reader.countElement();
+          message.survivors.push(reader.string());
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+
+          reader.countElement();
+          message.missing.push(reader.string());
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
 function createBaseSetMaxmemoryRequest(): SetMaxmemoryRequest {
   return { bytes: undefined, policy: undefined, isConfigured: undefined, raisedFrom: undefined };
 }
@@ -1232,6 +1362,15 @@ export const AdminDefinition = {
       requestType: AcceptRingRequest,
       requestStream: false,
       responseType: Ring,
+      responseStream: false,
+      options: {},
+    },
+    /** To a node of `kv server --peers` whose ZooKeeper has no majority: go on without the machines that are missing. */
+    recover: {
+      name: "Recover",
+      requestType: RecoverRequest,
+      requestStream: false,
+      responseType: RecoveryPlan,
       responseStream: false,
       options: {},
     },

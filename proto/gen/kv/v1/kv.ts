@@ -618,6 +618,10 @@ export interface StatusReply {
   valueBytesMax?:
     | number
     | undefined;
+  /** Nodes of `kv server --peers`; absent if there is none. */
+  machineProblem?:
+    | MachineProblem
+    | undefined;
   /** Data nodes and standbys; absent if no key waits. */
   waiting?:
     | WaitingKeys
@@ -646,6 +650,15 @@ export interface StatusReply {
     | undefined;
   /** The duration of a node's recent fsyncs. */
   syncMs?: number | undefined;
+}
+
+/** What keeps a machine of `kv server --peers` from serving, or its ZooKeeper ensemble from surviving a failure. */
+export interface MachineProblem {
+  what: string;
+  /** The next step for the operator. */
+  todo: string;
+  /** The machine knows of no ZooKeeper that serves. */
+  isWaiting: boolean;
 }
 
 /** Keys of this node that are in demand, and that a transaction at another slot has not returned for a second or more. */
@@ -3823,6 +3836,7 @@ function createBaseStatusReply(): StatusReply {
     traffic: undefined,
     keyBytesMax: undefined,
     valueBytesMax: undefined,
+    machineProblem: undefined,
     waiting: undefined,
     name: undefined,
     freeBytes: undefined,
@@ -3904,6 +3918,9 @@ export const StatusReply = {
     }
     if (message.valueBytesMax !== undefined) {
       writer.uint32(248).uint32(message.valueBytesMax);
+    }
+    if (message.machineProblem !== undefined) {
+      MachineProblem.encode(message.machineProblem, writer.uint32(482).fork()).ldelim();
     }
     if (message.waiting !== undefined) {
       WaitingKeys.encode(message.waiting, writer.uint32(258).fork()).ldelim();
@@ -4113,6 +4130,13 @@ export const StatusReply = {
 
           message.valueBytesMax = reader.uint32();
           continue;
+        case 60:
+          if (tag !== 482) {
+            break;
+          }
+
+          message.machineProblem = MachineProblem.decode(reader, reader.uint32(), message.machineProblem);
+          continue;
         case 32:
           if (tag !== 258) {
             break;
@@ -4175,6 +4199,60 @@ export const StatusReply = {
           }
 
           message.syncMs = reader.double();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseMachineProblem(): MachineProblem {
+  return { what: "", todo: "", isWaiting: false };
+}
+
+export const MachineProblem = {
+  encode(message: MachineProblem, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.what !== "") {
+      writer.uint32(10).string(message.what);
+    }
+    if (message.todo !== "") {
+      writer.uint32(18).string(message.todo);
+    }
+    if (message.isWaiting !== false) {
+      writer.uint32(24).bool(message.isWaiting);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: MachineProblem): MachineProblem {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseMachineProblem();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          message.what = reader.string();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+
+          message.todo = reader.string();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+
+          message.isWaiting = reader.bool();
           continue;
       }
       reader.skip(tag);

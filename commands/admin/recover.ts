@@ -1,0 +1,107 @@
+/** `kv admin recover`: lets the survivors of `kv server --peers` go on without the machines that are lost. */
+
+import { existsSync } from "node:fs";
+import { resolve } from "node:path";
+import { operatorName, TEARS_TRANSACTIONS } from "./rescue.ts";
+import { confirmed, untilDone } from "./steps.ts";
+import { type Context, ExitCode, printOutcome, UsageError } from "../framework/command.ts";
+import type { ClusterStatus } from "../../core/client/api.ts";
+import { MemberFiles } from "../../core/membership/member_files.ts";
+import { systemDisk } from "../../core/platform/disk.ts";
+import { KvError } from "../../core/platform/errors.ts";
+import { type Cancel, DiskError } from "../../core/platform/ports.ts";
+import { sameRef } from "../../core/ring/ring.ts";
+import type { RecoveryPlan } from "../../proto/gen/kv/v1/admin.ts";
+
+const MAY_BE_STALE =
+  "A survivor cannot know whether it is stale: every acknowledged write that only the missing\n" +
+  "machines have is lost. Clients may have read such writes.";
+
+export function recover(context: Context): Promise<number> {
+  const { args: [address], flags } = context;
+  const directory = flags.text("dir");
+  if ((address === undefined) === (directory === undefined)) {
+    throw new UsageError(
+      "name the survivor: its node's address as in kv status, or its stopped directory with --dir",
+    );
+  }
+  if (!flags.boolean("accept-data-loss")) {
+    throw new UsageError(
+      "acknowledged writes that only the missing machines have will be lost permanently. If you accept that, add " +
+        "--accept-data-loss. If not, start those machines on their directories",
+    );
+  }
+  return directory === undefined ? recoverRunning(context, address!) : recoverStopped(context, directory);
+}
+
+async function recoverRunning(context: Context, address: string): Promise<number> {
+  const { flags, io } = context;
+  const client = await context.connect(address);
+  const isAlone = flags.boolean("alone");
+  const request = { isConfirmed: false, missing: [], isAlone, by: operatorName(flags) };
+  const plan = await client.admin.recover(request);
+  if (!await confirmed(context, explanationOf(plan))) return ExitCode.notFound;
+  await client.admin.recover({ ...request, isConfirmed: true, missing: plan.missing });
+  if (!isAlone) await untilDone(() => client.status(), (status) => leftToRecover(status, plan), io);
+  const next = isAlone
+    ? "Stop this server, and start it without --peers"
+    : "Writes need a second machine: start the other machines, empty or on their old directories";
+  printOutcome(context, { ...plan }, `recovered from ${plan.survivors.join(" and ")}. ${next}\n`);
+  return ExitCode.done;
+}
+
+function explanationOf({ survivors, missing }: RecoveryPlan): string {
+  return [
+    `The cluster will go on with the data of ${survivors.join(" and ")}.`,
+    `Missing: ${missing.join(", ") || "none"}.`,
+    MAY_BE_STALE,
+    "Go on only if the missing machines have stopped. Two that are merely cut off still serve, as a second cluster.",
+    "If one of them comes back, it joins, and quarantines what the survivors lacked in aside/ of its data directory.",
+    "In a sharded cluster:",
+    TEARS_TRANSACTIONS,
+  ].join("\n");
+}
+
+function leftToRecover({ ring, servers }: ClusterStatus, { survivors }: RecoveryPlan): string | undefined {
+  const replies = servers.flatMap(({ reply }) => reply ?? []);
+  const nodes = replies.filter(({ role, address }) => role !== "master" && survivors.includes(address));
+  const isConnected = nodes.length > 0 && nodes.every(({ coordinator }) => coordinator === "connected");
+  if (ring === undefined || !isConnected) return "waiting for the new ZooKeeper ensemble";
+  const isServed = (slot: number) =>
+    replies.some(({ node, slots }) =>
+      sameRef(node, ring.slots[slot]!.owner) && slots.some((each) => each.slot === slot && each.serving)
+    );
+  const left = [...ring.slots.keys()].filter((slot) => !isServed(slot)).length;
+  return left === 0 ? undefined : `waiting for ${left} of ${ring.slots.length} slots to be served`;
+}
+
+/** `dir` is the --dir of `kv server`, as on the survivor's volume or a snapshot of it. */
+async function recoverStopped(context: Context, dir: string): Promise<number> {
+  const directory = resolve(dir, "kv-server");
+  const files = new MemberFiles(systemDisk, directory);
+  if (!files.isMember()) {
+    const what = existsSync(directory)
+      ? "is a lone server's, and needs no recovery"
+      : "has no directory kv-server";
+    throw new KvError("refused", `${dir} ${what}. Name the --dir of a machine that ran with --peers`);
+  }
+  const unlock = lockStopped(directory);
+  try {
+    const explanation = [`${dir} will become the directory of a lone server.`, MAY_BE_STALE].join("\n");
+    if (!await confirmed(context, explanation)) return ExitCode.notFound;
+    files.markAlone(operatorName(context.flags));
+  } finally {
+    unlock();
+  }
+  printOutcome(context, { directory }, "recovered. Start kv server on this directory, without --peers\n");
+  return ExitCode.done;
+}
+
+function lockStopped(directory: string): Cancel {
+  try {
+    return systemDisk.lock(directory, () => {});
+  } catch (error) {
+    if (!(error instanceof DiskError && error.fault === "locked")) throw error;
+    throw new KvError("refused", `kv server is running on ${directory}. Stop it, or name its node's address`);
+  }
+}

@@ -1,0 +1,60 @@
+/** Turns the directory of one machine of several into that of a lone server, after `kv admin recover --alone`. */
+
+import { rmSync } from "node:fs";
+import type { Plan } from "../plan.ts";
+import { realWorld } from "../../servers.ts";
+import { createRingUnlessPresent, pathsBelow } from "../../../core/cluster/registry.ts";
+import { SavedRing } from "../../../core/cluster/rings.ts";
+import { EmbeddedCoordinator } from "../../../core/coordination/embedded.ts";
+import { firstRing } from "../../../core/membership/first_ring.ts";
+import { MemberFiles } from "../../../core/membership/member_files.ts";
+import { readIdentity } from "../../../core/node/directory.ts";
+import { KvError } from "../../../core/platform/errors.ts";
+import type { Address } from "../../../core/platform/ports.ts";
+import { ringToJson } from "../../../core/ring/document.ts";
+import { clusterSettingsOf } from "../../../core/ring/ring.ts";
+
+/** The only replica becomes the owner's, wherever its log ends. */
+const ANY_REPLICA = { lastEpoch: 0, lastLsn: 0, unusable: "" };
+
+/** The marks of membership go last, so that a start after a crash does all of it again. */
+export async function becomeLoneServer(plan: Plan, address: Address, recoveredBy: string): Promise<void> {
+  const { config, directory } = plan;
+  const world = await realWorld(config, "recovery");
+  const { clock, random, disk, log } = world;
+  const identity = readIdentity(world, `${directory}/node`, clusterSettingsOf(config));
+  const saved = new SavedRing(clock, disk, `${directory}/node`, log);
+  const before = saved.load(identity?.clusterId);
+  if (identity === undefined || before === undefined) {
+    throw new KvError("refused", `${directory} has no data of a cluster. Start with an empty directory`);
+  }
+  const ref = { id: identity.nodeId, incarnation: identity.incarnation };
+  const holder = {
+    ref,
+    address,
+    ring: before,
+    replicas: before.slots.map(() => ANY_REPLICA),
+    highestEpoch: 0,
+  };
+  const ring = firstRing([holder], {
+    writer: address,
+    nonce: random.uuid(),
+    nowMs: clock.wallMs(),
+    recoveredBy,
+  });
+  // A coordinator that is there has a ring from before the directory had peers.
+  for (const name of ["coordinator", "zookeeper"]) {
+    rmSync(`${directory}/${name}`, { recursive: true, force: true });
+  }
+  const coordinator = new EmbeddedCoordinator({ disk, log, directory: `${directory}/coordinator` });
+  try {
+    await createRingUnlessPresent(await coordinator.open(), pathsBelow(config.root), ringToJson(ring));
+  } finally {
+    await coordinator.close();
+  }
+  // The old ring names the former peers, which this server must not call.
+  saved.save(ring);
+  await saved.idle();
+  new MemberFiles(disk, directory).remove();
+  log("warn", "this directory was one of several replicas, and now runs alone", { by: recoveredBy });
+}

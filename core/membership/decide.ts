@@ -1,0 +1,133 @@
+/** Decides which generation a machine belongs to. README.md has the same rules as a table. */
+
+import {
+  canMix,
+  clusterOf,
+  hasData,
+  hasMoved,
+  hasSamePeers,
+  isLater,
+  isLegacy,
+  isLoneServer,
+  isServed,
+  latestOf,
+  present,
+  type Survey,
+  withNewestRing,
+} from "./greetings.ts";
+import { isMajority, tallyOf, VOTERS_MIN } from "./voters.ts";
+import { type Generation, type Greeting, Origin, type Participant } from "../../proto/gen/kv/v1/peers.ts";
+
+export type Decision =
+  /** The machine keeps its generation, or goes on without one. */
+  | { readonly kind: "stay" }
+  | { readonly kind: "join"; readonly generation: Generation }
+  | { readonly kind: "found"; readonly origin: Origin }
+  /** The machine has begun a generation, and has yet to write its first ring. */
+  | { readonly kind: "resume"; readonly generation: Generation }
+  | { readonly kind: "refuse"; readonly reason: string };
+
+export function decide(survey: Survey): Decision {
+  const { own } = survey;
+  const reason = whyUnwelcome(survey);
+  if (reason !== undefined) return { kind: "refuse", reason };
+  const offered = latestOf(survey.others.filter((other) => offers(other, survey)))?.generation;
+  if (offered !== undefined) return { kind: "join", generation: offered };
+  if (mayUpgrade(survey)) return { kind: "found", origin: Origin.UPGRADE };
+  if (isServed(survey)) return { kind: "stay" };
+  const founder = activeFounder(survey);
+  if (founder === own) return { kind: "resume", generation: founder.generation! };
+  if (founder !== undefined) return { kind: "stay" };
+  const origin = automaticOrigin(survey);
+  if (origin === undefined || founderAmong(present(survey)) !== own) return { kind: "stay" };
+  return { kind: "found", origin };
+}
+
+/** A directory that comes to a running cluster from elsewhere must hold the data of that cluster. */
+function whyUnwelcome({ own, foreign }: Survey): string | undefined {
+  const running = foreign.find(({ serves }) => serves);
+  if (running === undefined || own.isMember && !hasMoved(own)) return undefined;
+  return `this directory belongs to cluster ${own.clusterId}, but ${running.address} serves cluster ` +
+    `${clusterOf(running)}. Start this machine with an empty directory, or correct its --peers`;
+}
+
+/** Whether this machine should take on the generation of `other`. */
+function offers(other: Greeting, survey: Survey): boolean {
+  const { own } = survey;
+  const { generation } = other;
+  if (generation === undefined || hasMoved(other)) return false;
+  if (!canMix(own.clusterId, generation.clusterId)) return false;
+  if (!generation.isOpen) {
+    const isInvited = generation.participants.some((participant) => isAt(participant, own));
+    return isInvited && isFounding(other) && !isServed(survey) && isLater(generation, own.generation);
+  }
+  if (!own.isMember || hasMoved(own)) return other.serves;
+  const isWaitingForFounder = own.generation?.isOpen === false;
+  if (isWaitingForFounder && (other.serves || generation.id === own.generation?.id)) return true;
+  return isLater(generation, own.generation) && isKnown(other, own);
+}
+
+/** A stranger that calls may run on a copy of this cluster's disks, and must not draw the original over. */
+function isKnown({ address }: Greeting, own: Greeting): boolean {
+  return own.peers.includes(address) ||
+    [...own.voters, ...own.ringMembers].some((each) => each.address === address);
+}
+
+function isAt({ nodeId, address }: Participant, machine: Greeting): boolean {
+  return machine.nodeId === nodeId && machine.address === address;
+}
+
+function isFounding(machine: Greeting): boolean {
+  const { generation, nodeId } = machine;
+  return generation?.isOpen === false && generation.founder === nodeId && !hasMoved(machine);
+}
+
+/** The machine that is founding the latest generation. A founding is void once a participant has lost its disk. */
+export function activeFounder(survey: Survey): Greeting | undefined {
+  const machines = present(survey);
+  const latest = latestOf(machines)?.generation;
+  const founder = machines.find((machine) => isFounding(machine) && machine.generation?.id === latest?.id);
+  const isReplaced = ({ nodeId, address }: Participant) =>
+    machines.some((machine) => machine.address === address && machine.nodeId !== nodeId);
+  return latest?.participants.some(isReplaced) ? undefined : founder;
+}
+
+/** Whether all machines of --peers have answered, and were given the same list and number of slots. */
+function isUnanimous({ own, others, absent }: Survey): boolean {
+  return absent.length === 0 && others.every((other) => hasSamePeers(other, own) && other.msn === own.msn);
+}
+
+/** The ensemble of version 0.4 gets its generation when all its machines run this version. */
+function mayUpgrade(survey: Survey): boolean {
+  const machines = present(survey);
+  const isReady = machines.every((machine) => isLegacy(machine) && machine.serves);
+  return isReady && isUnanimous(survey) && hasData(survey.own) && machines[0] === survey.own;
+}
+
+/** How a generation may begin without an operator. Undefined if the old ensemble may return, or data may be missing. */
+export function automaticOrigin(survey: Survey): Origin | undefined {
+  const { voters, able, unknown } = tallyOf(survey);
+  if (!isUnanimous(survey) || isMajority(able + unknown, voters)) return undefined;
+  const holders = present(survey).filter(hasData);
+  if (holders.length === 0) return Origin.NEW_CLUSTER;
+  if (!isOneCluster(holders) || withNewestRing(survey) === undefined) return undefined;
+  if (holders.length === 1 && isLoneServer(holders[0]!)) return Origin.COMPLETE_DATA;
+  // With fewer holders, their rings may be old copies that date from before the other members joined.
+  const isComplete = missingMembers(survey).length === 0 && holders.length >= VOTERS_MIN;
+  return isComplete ? Origin.COMPLETE_DATA : undefined;
+}
+
+export function isOneCluster(holders: readonly Greeting[]): boolean {
+  return new Set(holders.map(({ clusterId }) => clusterId)).size <= 1;
+}
+
+/** The members of the newest ring whose data no machine has. */
+export function missingMembers(survey: Survey): Participant[] {
+  const holders = present(survey).filter(hasData);
+  const members = withNewestRing(survey)?.ringMembers ?? [];
+  return members.filter(({ nodeId }) => !holders.some((holder) => holder.nodeId === nodeId));
+}
+
+function founderAmong(machines: readonly Greeting[]): Greeting | undefined {
+  return machines.find(isLoneServer) ?? machines[0];
+}

@@ -1,0 +1,93 @@
+/** Begins a generation: collects what the participants have, starts an ensemble of one, and writes the first ring. */
+
+import { firstRing, type Holder } from "./first_ring.ts";
+import { hasData, present, type Survey } from "./greetings.ts";
+import type { LocalServer } from "./local_server.ts";
+import type { LocalState, PeerOptions } from "./local_state.ts";
+import { createRingUnlessPresent, pathsBelow } from "../cluster/registry.ts";
+import { known } from "../platform/assert.ts";
+import { ringFromMessage, ringToJson } from "../ring/document.ts";
+import { clusterSettingsOf, createRing, type Ring } from "../ring/ring.ts";
+import { peers } from "../rpc/server_messages.ts";
+import { type Generation, type Holdings, Origin } from "../../proto/gen/kv/v1/peers.ts";
+
+/** A participant first syncs its log. */
+const REPORT_TIMEOUT_MS = 5000;
+
+export class Founder {
+  /** The ring that waits for ZooKeeper to start. After a crash, the founding begins again with the reports. */
+  #pending: { readonly generationId: string; readonly ring: Ring } | undefined;
+
+  constructor(
+    private readonly options: PeerOptions,
+    private readonly state: LocalState,
+    private readonly server: LocalServer,
+  ) {}
+
+  /** All machines that have answered take part. */
+  newGeneration(survey: Survey, origin: Origin, recoveredBy = ""): Generation {
+    const { world: { clock, random }, zooKeeper, listedVoters, address } = this.options;
+    const machines = present(survey);
+    const numbers = machines.map(({ generation }) => generation?.number ?? 0);
+    const isUpgrade = origin === Origin.UPGRADE;
+    return {
+      id: random.uuid(),
+      // The clock orders this generation after those that only missing machines know.
+      number: Math.max(Math.floor(clock.wallMs()), Math.max(...numbers) + 1),
+      clusterId: machines.find(hasData)?.clusterId ?? random.uuid(),
+      origin,
+      founder: survey.own.nodeId,
+      participants: machines.map(({ nodeId, address }) => ({ nodeId, address })),
+      isOpen: isUpgrade,
+      firstVoters: listedVoters.filter((voter) => isUpgrade || voter.address === address),
+      ...zooKeeper.newCertificate(),
+      recoveredBy,
+    };
+  }
+
+  /** Takes the next step that is possible now. Nobody else starts a ZooKeeper before the generation is open. */
+  async advance(generation: Generation, survey: Survey): Promise<void> {
+    const { zooKeeper, config } = this.options;
+    if (this.#pending?.generationId !== generation.id || !zooKeeper.isRunning) {
+      const committed = present(survey).filter((machine) => machine.generation?.id === generation.id);
+      const hasCommitted = (id: string) => committed.some(({ nodeId }) => nodeId === id);
+      if (!generation.participants.every(({ nodeId }) => hasCommitted(nodeId))) return;
+      const ring = this.#ringOf(generation, await this.#collect(generation));
+      await this.server.found(survey);
+      this.#pending = { generationId: generation.id, ring };
+    }
+    this.server.connect();
+    const { session } = this.server;
+    if (session === undefined) return;
+    await createRingUnlessPresent(session, pathsBelow(config.root), ringToJson(this.#pending.ring));
+    this.state.save({ ...generation, isOpen: true });
+    this.#pending = undefined;
+  }
+
+  #collect({ id: generationId, participants }: Generation): Promise<Holdings[]> {
+    const { world: { transport }, address: self } = this.options;
+    return Promise.all(participants.map(({ nodeId, address }) => {
+      const request = { generationId, nodeId };
+      if (address === self) return this.state.report(request);
+      return transport.call(address, peers.report, request, REPORT_TIMEOUT_MS);
+    }));
+  }
+
+  #ringOf({ origin, clusterId, recoveredBy }: Generation, reports: readonly Holdings[]): Ring {
+    const { world: { clock, random }, config, masterAddress: writer } = this.options;
+    const nonce = random.uuid();
+    if (origin === Origin.NEW_CLUSTER) {
+      return createRing(clusterSettingsOf(config), clusterId, writer, nonce, config);
+    }
+    return firstRing(reports.filter(({ replicas }) => replicas.length > 0).map(holderOf), {
+      writer,
+      nonce,
+      nowMs: clock.wallMs(),
+      recoveredBy: origin === Origin.RECOVERY ? recoveredBy : undefined,
+    });
+  }
+}
+
+function holderOf({ node, ring, ...others }: Holdings): Holder {
+  return { ...others, ref: known(node, "the node that reports"), ring: ring && ringFromMessage(ring) };
+}

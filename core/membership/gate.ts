@@ -1,0 +1,43 @@
+/** Keeps a machine's master and node away from its ZooKeeper while that may be empty, or of an old generation. */
+
+import { type Coordinator, NotAdmittedError, type Session } from "../coordination/coordinator.ts";
+
+const WAITING = "this machine has not joined the ensemble of its peers yet";
+
+/** A master that found no ring would create one, of a new and empty cluster. */
+export class Gate implements Coordinator {
+  /** The sessions since the gate was opened. Undefined while it is shut. */
+  #sessions: Set<Session> | undefined;
+
+  constructor(private readonly behind: Coordinator) {}
+
+  get isOpen(): boolean {
+    return this.#sessions !== undefined;
+  }
+
+  async open(): Promise<Session> {
+    const sessions = this.#sessions;
+    if (sessions === undefined) throw new NotAdmittedError(WAITING);
+    const session = await this.behind.open();
+    if (sessions !== this.#sessions) {
+      await session.close();
+      throw new NotAdmittedError(WAITING);
+    }
+    sessions.add(session);
+    session.onState((state) => {
+      if (state === "expired" || state === "closed") sessions.delete(session);
+    });
+    return session;
+  }
+
+  admit(): void {
+    this.#sessions ??= new Set();
+  }
+
+  /** Ends all sessions. Their servers open new ones when they are admitted again. */
+  shut(): void {
+    const sessions = [...this.#sessions ?? []];
+    this.#sessions = undefined;
+    for (const session of sessions) void session.close();
+  }
+}

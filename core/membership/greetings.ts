@@ -1,0 +1,133 @@
+/** Greets the other machines, and reads their answers. */
+
+import { KvError, messageOf } from "../platform/errors.ts";
+import type { Address, Transport } from "../platform/ports.ts";
+import { peers } from "../rpc/server_messages.ts";
+import type { Generation, Greeting } from "../../proto/gen/kv/v1/peers.ts";
+
+const HELLO_TIMEOUT_MS = 1000;
+
+/** A machine that gave no usable greeting. It may have any data, so it never counts as empty. */
+export interface Absence {
+  readonly address: Address;
+  /** `older`: it runs version 0.4. `denied`: it refuses the login. `foreign`: it belongs to another cluster. */
+  readonly cause: "silent" | "older" | "denied" | "foreign";
+  readonly detail: string;
+}
+
+export interface Answers {
+  readonly others: readonly Greeting[];
+  readonly absent: readonly Absence[];
+}
+
+/** What a machine knows after one round of greetings. All its decisions are functions of this. */
+export interface Survey extends Answers {
+  readonly own: Greeting;
+  /** Machines of another cluster. They are among the absent too. */
+  readonly foreign: readonly Greeting[];
+}
+
+export async function greet(
+  transport: Transport,
+  from: Address,
+  addresses: Iterable<Address>,
+): Promise<Answers> {
+  const ask = async (address: Address): Promise<Greeting | Absence> => {
+    try {
+      const greeting = await transport.call(address, peers.hello, { address: from }, HELLO_TIMEOUT_MS);
+      if (greeting.address === address) return greeting;
+      return { address, cause: "denied", detail: `it calls itself ${greeting.address}` };
+    } catch (error) {
+      return { address, cause: causeOf(error), detail: messageOf(error) };
+    }
+  };
+  const answers = await Promise.all([...addresses].toSorted().map(ask));
+  return {
+    others: answers.filter((answer) => "process" in answer),
+    absent: answers.filter((answer) => "cause" in answer),
+  };
+}
+
+function causeOf(error: unknown): Absence["cause"] {
+  if (!(error instanceof KvError)) return "silent";
+  if (error.code === "forbidden") return "denied";
+  // Hello itself refuses nobody, so the server does not know the method.
+  return error.code === "refused" ? "older" : "silent";
+}
+
+export function surveyOf(own: Greeting, { others, absent }: Answers): Survey {
+  const foreign = others.filter((other) => !canMix(own.clusterId, clusterOf(other)));
+  const foreignAbsences = foreign.map((other): Absence => ({
+    address: other.address,
+    cause: "foreign",
+    detail: `it belongs to cluster ${clusterOf(other)}, and this machine to cluster ${own.clusterId}`,
+  }));
+  return {
+    own,
+    others: others.filter((other) => !foreign.includes(other)),
+    absent: [...absent, ...foreignAbsences],
+    foreign,
+  };
+}
+
+/** The cluster whose data the machine has, or whose ensemble it serves. Empty if there is none. */
+export function clusterOf({ clusterId, serves, generation }: Greeting): string {
+  if (clusterId !== "" || !serves) return clusterId;
+  return generation?.clusterId ?? "";
+}
+
+/** Whether two cluster IDs are the same, or one is empty. */
+export function canMix(a: string, b: string): boolean {
+  return a === b || a === "" || b === "";
+}
+
+/** The machines that have answered, with this one, sorted by address. */
+export function present({ own, others }: Survey): Greeting[] {
+  return [own, ...others].toSorted((a, b) => a.address < b.address ? -1 : 1);
+}
+
+export function isServed(survey: Survey): boolean {
+  return present(survey).some(({ serves }) => serves);
+}
+
+export function hasData({ clusterId }: Greeting): boolean {
+  return clusterId !== "";
+}
+
+/** Its directory may be a copy of one that still runs at the former address. */
+export function hasMoved({ formerAddress }: Greeting): boolean {
+  return formerAddress !== "";
+}
+
+export function isLoneServer(machine: Greeting): boolean {
+  return hasData(machine) && !machine.isMember;
+}
+
+/** A member of an ensemble that version 0.4 has founded. Its voters are those of --peers. */
+export function isLegacy(machine: Greeting): boolean {
+  return machine.isMember && machine.generation === undefined && !hasMoved(machine);
+}
+
+export function isLater(a: Generation | undefined, b: Generation | undefined): boolean {
+  if (a === undefined || b === undefined) return a !== undefined;
+  return a.number === b.number ? a.id > b.id : a.number > b.number;
+}
+
+/** The machine with the latest generation, or the first one if none has any. */
+export function latestOf(machines: readonly Greeting[]): Greeting | undefined {
+  let latest = machines[0];
+  for (const machine of machines) {
+    if (isLater(machine.generation, latest?.generation)) latest = machine;
+  }
+  return latest;
+}
+
+/** The machine with the newest ring. Undefined if none has a ring. */
+export function withNewestRing(survey: Survey): Greeting | undefined {
+  const withRing = present(survey).filter(({ ringVersion }) => ringVersion > 0);
+  return withRing.toSorted((a, b) => b.ringVersion - a.ringVersion)[0];
+}
+
+export function hasSamePeers(a: Greeting, b: Greeting): boolean {
+  return a.peers.join() === b.peers.join();
+}

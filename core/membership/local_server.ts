@@ -1,0 +1,189 @@
+/** Keeps this machine's ZooKeeper server running, with the right voters and only with data that it may use. */
+
+import { isLegacy, isServed, present, type Survey } from "./greetings.ts";
+import { generationMates, isMajority, isVoter, newestVoters, ownVoterId } from "./voters.ts";
+import type { LocalZooKeeper, Setup } from "./zookeeper.ts";
+import type { Session } from "../coordination/coordinator.ts";
+import type { World } from "../platform/ports.ts";
+import { Origin } from "../../proto/gen/kv/v1/peers.ts";
+
+/** After a power loss, a member waits this long for all its peers, so that the master sees the rings of all. */
+const PEERS_WAIT_MS = 10_000;
+/** A server of version 0.4 is silent until it has joined an ensemble. */
+const SILENCE_WAIT_MS = 5000;
+/** A server that has not followed its serving peers for so many rounds, about 20 s, starts again without data. */
+const STUCK_ROUNDS = 80;
+/** The pause between two starts doubles with each one after which the server did not get to serve. */
+const RESTART_MS_MIN = 250;
+const RESTART_MS_MAX = 10_000;
+/** After so many of those, its data is taken to be corrupt. */
+const FAILED_STARTS_MAX = 5;
+
+export class LocalServer {
+  /** Of the last start. Undefined if the server was stopped since. */
+  #setup: Setup | undefined;
+  /** This machine's own session, which shows whether the server serves. */
+  #session: Session | undefined;
+  #isConnecting = false;
+  #stuckRounds = 0;
+  /** The starts since the server last served, or was stopped. */
+  #starts = 0;
+  #notBeforeMs = 0;
+  #isWaitingForPeers = true;
+  readonly #startedMs: number;
+
+  /** @param preferredId the ID that this machine takes if it is free */
+  constructor(
+    private readonly world: Pick<World, "clock" | "log">,
+    private readonly zooKeeper: LocalZooKeeper,
+    private readonly preferredId: number,
+  ) {
+    this.#startedMs = world.clock.monotonicMs();
+  }
+
+  /** The ID under which the server runs; 0 if it does not. */
+  get id(): number {
+    return this.#setup?.id ?? 0;
+  }
+
+  /** Whether the server has data, and can start with it. */
+  get canVote(): boolean {
+    return this.#starts <= FAILED_STARTS_MAX && this.zooKeeper.hasData();
+  }
+
+  /** A connected session, if the server serves. */
+  get session(): Session | undefined {
+    return this.#session?.state === "connected" ? this.#session : undefined;
+  }
+
+  /** Starts an ensemble of one, without data. */
+  async found({ own }: Survey): Promise<void> {
+    await this.clear();
+    const list = { voters: own.generation!.firstVoters, version: 0 };
+    this.#start({ id: list.voters[0]!.id, list, certificate: own.generation, isFounder: true });
+  }
+
+  /** Is called in each round in which the machine may run a server: it has an open generation, or has none. */
+  async keepRunning(survey: Survey): Promise<void> {
+    if (this.#setup === undefined && !this.#mayStart(survey)) return;
+    const reason = this.#whyUnusable(survey);
+    if (reason !== undefined) {
+      const { output } = this.zooKeeper;
+      this.world.log("warn", "ZooKeeper starts again without its data", { reason, output });
+      // The survey describes the data that is gone now, so the next round starts the server.
+      return await this.clear();
+    }
+    const id = ownVoterId(survey, this.preferredId);
+    if (this.#setup !== undefined && this.#setup.id !== id) await this.stop();
+    if (this.zooKeeper.isRunning) return this.connect();
+    if (this.world.clock.monotonicMs() < this.#notBeforeMs) return;
+    if (this.#setup !== undefined) {
+      this.world.log("warn", "ZooKeeper has ended, and starts again", { output: this.zooKeeper.output });
+    }
+    this.#start(this.#setupOf(survey, id));
+  }
+
+  /** Opens {@link session} in the background, unless it is open. */
+  connect(): void {
+    if (this.session !== undefined) this.#starts = 0;
+    const isAlive = this.#session?.state === "connected" || this.#session?.state === "suspended";
+    if (isAlive || this.#isConnecting) return;
+    this.#isConnecting = true;
+    this.#openSession().catch(() => {}).finally(() => this.#isConnecting = false);
+  }
+
+  /** The server counts as serving only when its data would survive a power loss. */
+  async #openSession(): Promise<void> {
+    const setup = this.#setup;
+    const session = await this.zooKeeper.coordinator.open();
+    try {
+      await this.zooKeeper.makeDurable();
+      if (setup === this.#setup) this.#session = session;
+    } finally {
+      if (this.#session !== session) await session.close();
+    }
+  }
+
+  async stop(): Promise<void> {
+    void this.#session?.close();
+    this.#session = undefined;
+    this.#setup = undefined;
+    this.#stuckRounds = 0;
+    this.#starts = 0;
+    this.#notBeforeMs = 0;
+    await this.zooKeeper.stop();
+  }
+
+  /** Stops the server, and sets its data aside. */
+  async clear(): Promise<void> {
+    this.#isWaitingForPeers = false;
+    await this.stop();
+    this.zooKeeper.setAside();
+  }
+
+  #start(setup: Setup): void {
+    this.#setup = setup;
+    const pauseMs = Math.min(RESTART_MS_MIN * 2 ** this.#starts, RESTART_MS_MAX);
+    this.#notBeforeMs = this.world.clock.monotonicMs() + pauseMs;
+    this.#starts++;
+    this.zooKeeper.start(setup);
+  }
+
+  #mayStart(survey: Survey): boolean {
+    const { own, others, absent } = survey;
+    const upMs = this.world.clock.monotonicMs() - this.#startedMs;
+    const isAnySilent = absent.some(({ address, cause }) =>
+      cause === "silent" && own.peers.includes(address)
+    );
+    const isAnyOlder = absent.some(({ cause }) => cause === "older");
+    // An empty machine needs a server only to join an ensemble of version 0.4. That server cannot vote.
+    if (!own.isMember) return isAnyOlder || others.some(isLegacy) || isAnySilent && upMs >= SILENCE_WAIT_MS;
+    if (!isAnySilent || isAnyOlder || isServed(survey) || upMs >= PEERS_WAIT_MS) {
+      this.#isWaitingForPeers = false;
+    }
+    return !this.#isWaitingForPeers;
+  }
+
+  /** Why the server must give up its data; undefined if it may keep it. */
+  #whyUnusable(survey: Survey): string | undefined {
+    const { own } = survey;
+    const newest = newestVoters(survey);
+    const wasOnlyVoter = own.votersVersion > 0 && own.voters.every(({ address }) => address === own.address);
+    if (wasOnlyVoter && newest.version > own.votersVersion) {
+      return "its data dates from when it was the only voter, so it would elect itself";
+    }
+    if (!this.zooKeeper.isRunning && own.canVote && !this.#hasOwnList(survey)) {
+      return "its data does not fit its list of voters";
+    }
+    const serving = generationMates(survey).filter(({ address, serves }) =>
+      serves && isVoter(newest.voters, address)
+    );
+    const answering = present(survey).filter(({ address }) => isVoter(newest.voters, address));
+    // If a voter is out of reach, that may be the leader, and nothing is wrong with this server.
+    const isLeftOut = !own.serves && answering.length === newest.voters.length &&
+      isMajority(serving.length, newest.voters);
+    this.#stuckRounds = isLeftOut ? this.#stuckRounds + 1 : 0;
+    return this.#stuckRounds > STUCK_ROUNDS ? "it does not follow the other voters, which serve" : undefined;
+  }
+
+  /**
+   * ZooKeeper saves the list within a generation only, after it has copied the data. With data and an outdated list
+   * from elsewhere, it could form a majority of its own.
+   */
+  #hasOwnList({ own: { generation } }: Survey): boolean {
+    const hasSavedList = this.zooKeeper.savedVoters() !== undefined;
+    if (generation === undefined) return !hasSavedList;
+    return hasSavedList || generation.origin === Origin.UPGRADE;
+  }
+
+  /** ZooKeeper starts only with a list that names it. If the leader's list does not, it follows without a vote. */
+  #setupOf(survey: Survey, id: number): Setup {
+    const { address, generation } = survey.own;
+    const common = { id, certificate: generation, isFounder: false };
+    const saved = this.zooKeeper.savedVoters();
+    const isListed = saved?.voters.some((voter) => voter.id === id && voter.address === address) ?? false;
+    if (saved !== undefined && isListed && this.zooKeeper.hasData()) return { ...common, list: saved };
+    const others = newestVoters(survey).voters.filter((voter) => voter.address !== address);
+    return { ...common, list: { voters: [...others, { id, address }], version: 0 } };
+  }
+}

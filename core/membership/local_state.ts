@@ -1,0 +1,147 @@
+/** What this machine has and is, as it tells its peers. */
+
+import type { LocalServer } from "./local_server.ts";
+import { type Member, MemberFiles } from "./member_files.ts";
+import type { LocalZooKeeper, VoterList } from "./zookeeper.ts";
+import type { Config } from "../platform/config.ts";
+import { KvError } from "../platform/errors.ts";
+import type { Address, World } from "../platform/ports.ts";
+import { ringToMessage } from "../ring/document.ts";
+import { isBlank, membersOf, type NodeRef, type Ring } from "../ring/ring.ts";
+import type {
+  Generation,
+  Greeting,
+  Holdings,
+  Participant,
+  ReportRequest,
+  Voter,
+} from "../../proto/gen/kv/v1/peers.ts";
+
+export interface PeerOptions {
+  readonly world: World;
+  readonly config: Config;
+  /** The server's directory, which has those of the node and of ZooKeeper. */
+  readonly directory: string;
+  /** The advertised addresses of this machine's node and master. */
+  readonly address: Address;
+  readonly masterAddress: Address;
+  /** The machines of --peers, with the IDs that they have in an ensemble of version 0.4. */
+  readonly listedVoters: readonly Voter[];
+  readonly zooKeeper: LocalZooKeeper;
+  /** The ring in the embedded coordinator, if the directory has ever run alone. */
+  readonly loneRing: Ring | undefined;
+  /** Called if the machine must end. */
+  readonly failed: (error: KvError) => void;
+}
+
+/** This machine's node, once its storage is open. */
+export interface LocalNode {
+  readonly self: NodeRef;
+  /** Undefined until the node has joined a cluster. */
+  readonly clusterId: string | undefined;
+  /** The newest ring that it has, in use or only saved. */
+  readonly lastRing: Ring | undefined;
+  /** Ends all epochs that it knows of. Resolves when its logs are durable, and can no longer grow in those epochs. */
+  fence(): Promise<Pick<Holdings, "replicas" | "highestEpoch">>;
+}
+
+export class LocalState {
+  readonly files: MemberFiles;
+  readonly #process: string;
+  /** Both mirror the files. */
+  #member: Member | undefined;
+  #isMember: boolean;
+
+  /** @throws KvError `damaged` */
+  constructor(
+    private readonly options: PeerOptions,
+    readonly node: LocalNode,
+    private readonly server: LocalServer,
+  ) {
+    const { world, directory } = options;
+    this.files = new MemberFiles(world.disk, directory);
+    this.#process = world.random.uuid();
+    this.#member = this.files.member();
+    this.#isMember = this.files.isMember();
+  }
+
+  /** Makes the machine a member at its present address. Without a generation, its ensemble is of version 0.4. */
+  save(generation: Generation | undefined): void {
+    const member = generation && { address: this.options.address, generation };
+    this.files.save(member);
+    this.#member = member;
+    this.#isMember = true;
+  }
+
+  greeting(): Greeting {
+    const { address, listedVoters, config } = this.options;
+    const generation = this.#member?.generation;
+    const formerAddress = this.#formerAddress();
+    const ring = this.#ring();
+    const { voters, version } = formerAddress === "" ? this.#voters() : { voters: [], version: 0 };
+    const hasJoined = this.#isMember && generation?.isOpen !== false;
+    return {
+      process: this.#process,
+      address,
+      peers: listedVoters.map((voter) => voter.address).toSorted(),
+      msn: config.msn,
+      nodeId: this.node.self.id,
+      clusterId: this.node.clusterId ?? "",
+      isMember: this.#isMember,
+      formerAddress,
+      generation,
+      ringVersion: ring?.version ?? 0,
+      ringMembers: ring === undefined ? [] : keptMembers(ring),
+      voterId: this.server.id,
+      canVote: generation?.isOpen !== false && this.server.canVote,
+      serves: hasJoined && this.server.session !== undefined,
+      voters: [...voters],
+      votersVersion: version,
+      mates: [],
+    };
+  }
+
+  /** Rejects unless this machine has saved the generation, which means that it has left the one before for good. */
+  async report({ generationId, nodeId }: ReportRequest): Promise<Holdings> {
+    const { address } = this.options;
+    const { self, clusterId } = this.node;
+    const generation = this.#member?.generation;
+    if (nodeId !== self.id || generation?.id !== generationId || generation.isOpen) {
+      throw new KvError("unavailable", `${address} takes no part in this founding`);
+    }
+    if (clusterId === undefined) return { node: self, address, replicas: [], highestEpoch: 0 };
+    const logs = await this.node.fence();
+    const ring = this.#ring();
+    return { node: self, address, ring: ring && ringToMessage(ring), ...logs };
+  }
+
+  /** A node saves its ring up to a second late, so a lone server's coordinator may have a newer one. */
+  #ring(): Ring | undefined {
+    const rings = [this.node.lastRing, this.options.loneRing].filter((ring) => ring !== undefined);
+    const own = rings.filter((ring) => ring.clusterId === this.node.clusterId && !isBlank(ring));
+    return own.toSorted((a, b) => b.version - a.version)[0];
+  }
+
+  #voters(): VoterList {
+    const generation = this.#member?.generation;
+    if (generation === undefined) return { voters: this.options.listedVoters, version: 0 };
+    return this.options.zooKeeper.savedVoters() ?? { voters: generation.firstVoters, version: 0 };
+  }
+
+  /** Version 0.4 has saved the address only in the ring. */
+  #formerAddress(): Address {
+    if (!this.#isMember) return "";
+    const ring = this.#ring();
+    const listed = ring && membersOf(ring).find(({ ref }) => ref.id === this.node.self.id);
+    const saved = this.#member?.address ?? listed?.address ?? "";
+    return saved === this.options.address ? "" : saved;
+  }
+}
+
+/** The members, without those that are leaving and hold nothing that is still needed. */
+function keptMembers(ring: Ring): Participant[] {
+  const isInSync = (id: string) => ring.slots.some(({ isr }) => isr.some((ref) => ref.id === id));
+  return membersOf(ring)
+    .filter(({ ref, leaving }) => !leaving || isInSync(ref.id))
+    .map(({ ref, address }) => ({ nodeId: ref.id, address }));
+}

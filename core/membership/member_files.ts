@@ -1,0 +1,96 @@
+/** The files in the directory of `kv server` that say which ensemble it belongs to. */
+
+import { KvError, messageOf } from "../platform/errors.ts";
+import type { Address, Disk } from "../platform/ports.ts";
+import { readWhole, replaceFileNow } from "../platform/replace_file.ts";
+import { Generation } from "../../proto/gen/kv/v1/peers.ts";
+
+/** An empty file. The directory has been one of several replicas, so it must not start alone. Version 0.4 has only this. */
+const MARKER_NAME = "member";
+const MEMBER_NAME = "member.json";
+/** `kv admin recover --alone` has made the directory a lone server's. The file has the operator's name. */
+const ALONE_NAME = "alone";
+
+/** The file has the key of the generation's certificate. */
+const OWNER_ONLY = 0o600;
+
+export interface Member {
+  /** Where the machine was when it joined. */
+  readonly address: Address;
+  readonly generation: Generation;
+}
+
+export class MemberFiles {
+  constructor(private readonly disk: Disk, private readonly directory: string) {}
+
+  isMember(): boolean {
+    return this.#exists(MARKER_NAME) || this.#exists(MEMBER_NAME);
+  }
+
+  /** @throws KvError `damaged` */
+  member(): Member | undefined {
+    const text = this.#read(MEMBER_NAME);
+    if (text === undefined) return undefined;
+    try {
+      return parseMember(text);
+    } catch (error) {
+      throw new KvError(
+        "damaged",
+        `${this.directory}/${MEMBER_NAME} is corrupt: ${
+          messageOf(error)
+        }. Delete it. The machine keeps its data, ` +
+          "and learns the rest from its peers",
+      );
+    }
+  }
+
+  /** Without a `member`, the machine has joined an ensemble that has no generation. */
+  save(member?: Member): void {
+    if (member !== undefined) this.#write(MEMBER_NAME, `${JSON.stringify(member)}\n`);
+    if (!this.#exists(MARKER_NAME)) this.#write(MARKER_NAME, "");
+  }
+
+  /** The operator who has told the machine to go on alone; undefined if nobody has. */
+  aloneBy(): string | undefined {
+    return this.#read(ALONE_NAME);
+  }
+
+  markAlone(by: string): void {
+    this.#write(ALONE_NAME, by);
+  }
+
+  /** The mark of `recover --alone` goes last, so that a start after a crash repeats the conversion. */
+  remove(): void {
+    for (const name of [MEMBER_NAME, MARKER_NAME, ALONE_NAME]) {
+      if (this.#exists(name)) this.disk.remove(`${this.directory}/${name}`);
+      this.disk.syncDirectoryNow(this.directory);
+    }
+  }
+
+  #exists(name: string): boolean {
+    return this.disk.exists(`${this.directory}/${name}`);
+  }
+
+  #read(name: string): string | undefined {
+    const content = readWhole(this.disk, `${this.directory}/${name}`);
+    return content && new TextDecoder().decode(content);
+  }
+
+  #write(name: string, text: string): void {
+    replaceFileNow(this.disk, this.directory, name, new TextEncoder().encode(text), OWNER_ONLY);
+  }
+}
+
+/** Its errors quote nothing, since the text has a private key. */
+function parseMember(text: string): Member {
+  try {
+    const { address, generation: fields } = JSON.parse(text);
+    const generation = Generation.decode(Generation.encode(fields).finish());
+    if (typeof address === "string" && generation.id !== "" && generation.key !== "") {
+      return { address, generation };
+    }
+  } catch {
+    throw new Error("it is not the JSON that kv writes");
+  }
+  throw new Error("it lacks the address or the generation");
+}

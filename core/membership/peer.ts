@@ -1,0 +1,282 @@
+/** One machine of `kv server --peers`. In each round it greets the others, decides, and carries that out. */
+
+import { decide } from "./decide.ts";
+import { Founder } from "./founder.ts";
+import { Gate } from "./gate.ts";
+import { type Answers, greet, hasMoved, isLegacy, isLoneServer, type Survey, surveyOf } from "./greetings.ts";
+import { type LocalNode, LocalState, type PeerOptions } from "./local_state.ts";
+import { LocalServer } from "./local_server.ts";
+import { problemOf } from "./problems.ts";
+import { planRecovery } from "./recovery.ts";
+import { generationMates, isVoter, newestVoters, VOTERS_MIN, wantedVoters } from "./voters.ts";
+import { pathsBelow } from "../cluster/registry.ts";
+import { known } from "../platform/assert.ts";
+import { KvError, messageOf } from "../platform/errors.ts";
+import type { Address, Cancel, Services } from "../platform/ports.ts";
+import { admin } from "../rpc/messages.ts";
+import { peers } from "../rpc/server_messages.ts";
+import type { RecoverRequest, RecoveryPlan } from "../../proto/gen/kv/v1/admin.ts";
+import type { MachineProblem } from "../../proto/gen/kv/v1/kv.ts";
+import { type Generation, type Greeting, Origin } from "../../proto/gen/kv/v1/peers.ts";
+
+/** The pause between two rounds while something is amiss, and while all is well. */
+const BUSY_PAUSE_MS = 200;
+const CALM_PAUSE_MS = 1000;
+/** A machine that is not among the peers is greeted for this long after its last call. */
+const CALLER_MS = 5000;
+const LOG_PERIOD_MS = 10_000;
+
+export class Peer {
+  /** The coordinator of this machine's master and node. */
+  readonly coordinator: Gate;
+  readonly #server: LocalServer;
+  #attached: { readonly state: LocalState; readonly founder: Founder } | undefined;
+  /** The answers of the last round. Undefined before the first one. */
+  #answers: Answers | undefined;
+  /** By address: when the machine last called. */
+  readonly #callers = new Map<Address, number>();
+  /** Rounds and recoveries run one at a time. This is the last one that was queued; it never rejects. */
+  #last: Promise<unknown> = Promise.resolve();
+  #cancelPause: Cancel = () => {};
+  /** No further round begins. */
+  #isHalted = false;
+  #isToRunAlone = false;
+  readonly #loggedMs = new Map<string, number>();
+
+  constructor(private readonly options: PeerOptions) {
+    const { world, zooKeeper, listedVoters, address } = options;
+    const listed = known(
+      listedVoters.find((voter) => voter.address === address),
+      "this machine among its peers",
+    );
+    this.coordinator = new Gate(zooKeeper.coordinator);
+    this.#server = new LocalServer(world, zooKeeper, listed.id);
+  }
+
+  /**
+   * Runs before the node opens its directory, and changes nothing.
+   *
+   * @throws KvError `refused` if this process must not start
+   */
+  async check(): Promise<void> {
+    const { world, address, listedVoters, config } = this.options;
+    const { others } = await greet(world.transport, "", listedVoters.map((voter) => voter.address));
+    if (others.some((other) => other.address === address)) {
+      const what = `another kv server already answers at ${address}, which is the address of this one`;
+      throw new KvError("refused", `${what}. Stop it first, or give this one its own address`);
+    }
+    const different = others.find(({ serves, msn }) => serves && msn !== config.msn);
+    if (different === undefined) return;
+    const what =
+      `msn is ${config.msn} in the configuration, but the cluster was created with ${different.msn}`;
+    throw new KvError("refused", `${what}, which cannot be changed: set msn to ${different.msn}`);
+  }
+
+  /** Binds the peers' calls to the node's port, and begins the rounds. */
+  attach(services: Services, node: LocalNode): void {
+    const state = new LocalState(this.options, node, this.#server);
+    const founder = new Founder(this.options, state, this.#server);
+    this.#attached = { state, founder };
+    services.unary(peers.hello, ({ address }) => {
+      if (address !== "") this.#callers.set(address, this.options.world.clock.monotonicMs());
+      return this.#greeting();
+    });
+    services.unary(peers.report, (request) => state.report(request));
+    services.unary(admin.recover, (request) => this.#inTurn(() => this.#recover(request)));
+    this.#pause(0);
+  }
+
+  /** For the status. */
+  problem(): MachineProblem | undefined {
+    if (this.#isToRunAlone) {
+      const what = `${this.options.address} was recovered to run alone`;
+      return { what, todo: "stop it, and start it without --peers", isWaiting: true };
+    }
+    return this.#answers && problemOf(this.#lastSurvey());
+  }
+
+  async stop(): Promise<void> {
+    this.#halt();
+    await this.#last;
+    await this.#server.stop();
+  }
+
+  get #state(): LocalState {
+    return known(this.#attached, "the node").state;
+  }
+
+  get #founder(): Founder {
+    return known(this.#attached, "the node").founder;
+  }
+
+  #halt(): void {
+    this.#isHalted = true;
+    this.#cancelPause();
+  }
+
+  #inTurn<T>(work: () => Promise<T>): Promise<T> {
+    const result = this.#last.then(work);
+    this.#last = result.catch(() => {});
+    return result;
+  }
+
+  #pause(pauseMs: number): void {
+    if (this.#isHalted) return;
+    this.#cancelPause = this.options.world.clock.after(pauseMs, async () => {
+      try {
+        await this.#inTurn(() => this.#round());
+        const isCalm = this.coordinator.isOpen && this.#server.session && this.problem() === undefined;
+        this.#pause(isCalm ? CALM_PAUSE_MS : BUSY_PAUSE_MS);
+      } catch (error) {
+        this.#logRarely("warn", "a step of joining the peers has failed; retrying", {
+          error: messageOf(error),
+        });
+        this.#pause(BUSY_PAUSE_MS);
+      }
+    });
+  }
+
+  async #round(): Promise<void> {
+    if (this.#isHalted) return;
+    const survey = await this.#survey();
+    if (this.#isHalted) return;
+    const problem = problemOf(survey);
+    if (problem?.isWaiting) {
+      this.#logRarely("info", "waiting for the other machines", { reason: problem.what, todo: problem.todo });
+    }
+    const decision = decide(survey);
+    switch (decision.kind) {
+      case "refuse":
+        this.#halt();
+        return this.options.failed(new KvError("refused", decision.reason));
+      case "join":
+        return await this.#join(decision.generation, survey);
+      case "found":
+        return await this.#join(this.#founder.newGeneration(survey, decision.origin), survey);
+      case "resume":
+        return await this.#founder.advance(decision.generation, survey);
+      case "stay":
+        return await this.#stay(survey);
+    }
+  }
+
+  async #survey(): Promise<Survey> {
+    const { world: { transport }, address } = this.options;
+    this.#answers = await greet(transport, address, this.#toGreet());
+    return this.#lastSurvey();
+  }
+
+  /**
+   * Those of --peers, those that have called, and those that an ensemble which serves is in touch with. The addresses
+   * in the ring do not count, since it may come from a copy of another cluster's disks.
+   */
+  #toGreet(): Set<Address> {
+    const { world: { clock }, address } = this.options;
+    for (const [caller, atMs] of this.#callers) {
+      if (clock.monotonicMs() - atMs > CALLER_MS) this.#callers.delete(caller);
+    }
+    const before = this.#lastSurvey();
+    const serving = generationMates(before).filter(({ serves }) => serves);
+    const known = serving.flatMap(({ voters, mates }) => [...voters.map((voter) => voter.address), ...mates]);
+    const addresses = new Set([...before.own.peers, ...known, ...this.#callers.keys()]);
+    addresses.delete(address);
+    return addresses;
+  }
+
+  #lastSurvey(): Survey {
+    return surveyOf(this.#state.greeting(), this.#answers ?? { others: [], absent: [] });
+  }
+
+  #greeting(): Greeting {
+    const survey = this.#lastSurvey();
+    const mates = generationMates(survey).filter((machine) => machine !== survey.own);
+    return { ...survey.own, mates: mates.map(({ address }) => address) };
+  }
+
+  /** ZooKeeper's data goes before the generation is saved, so that it can never be taken for the new one's. */
+  async #join(generation: Generation, { own }: Survey): Promise<void> {
+    if (generation.origin === Origin.UPGRADE && isLegacy(own)) {
+      await this.#server.stop();
+    } else {
+      this.coordinator.shut();
+      await this.#server.clear();
+    }
+    this.#state.save(generation);
+    const message = generation.isOpen
+      ? "joining the ensemble of the peers"
+      : "founding an ensemble with the peers";
+    this.options.world.log("info", message, { generation: generation.number });
+  }
+
+  async #stay(survey: Survey): Promise<void> {
+    const { own } = survey;
+    const { generation } = own;
+    if (hasMoved(own) || isLoneServer(own) || generation?.isOpen === false) return await this.#server.stop();
+    await this.#server.keepRunning(survey);
+    if (generation === undefined) return await this.#joinLegacyEnsemble(survey);
+    // A new cluster takes no write before it can survive the death of a machine.
+    if (generation.origin !== Origin.NEW_CLUSTER || own.voters.length >= VOTERS_MIN || own.clusterId !== "") {
+      this.coordinator.admit();
+    }
+    await this.#changeVoters(survey);
+  }
+
+  async #joinLegacyEnsemble({ own }: Survey): Promise<void> {
+    if (!own.isMember) {
+      const ring = await this.#server.session?.get(pathsBelow(this.options.config.root).ring);
+      if (ring === undefined) return;
+      this.#state.save(undefined);
+    }
+    this.coordinator.admit();
+  }
+
+  /** Any voter could do it, since a change names the version that it replaces. The first one that serves does. */
+  async #changeVoters(survey: Survey): Promise<void> {
+    const { voters, version } = newestVoters(survey);
+    const first = generationMates(survey).find(({ address, serves }) => serves && isVoter(voters, address));
+    const wanted = first === survey.own && version > 0 ? wantedVoters(survey) : undefined;
+    if (wanted === undefined) return;
+    await this.options.zooKeeper.changeVoters(wanted, version);
+    const addresses = wanted.map(({ address }) => address).join();
+    this.options.world.log("info", "the voters of ZooKeeper have changed", { voters: addresses });
+  }
+
+  async #recover({ isConfirmed, missing, isAlone, by }: RecoverRequest): Promise<RecoveryPlan> {
+    if (this.#isHalted) {
+      throw new KvError("refused", "this machine is stopping, or has been told to run alone");
+    }
+    const survey = await this.#survey();
+    const plan = planRecovery(survey, isAlone);
+    if (!isConfirmed) return plan;
+    if (plan.missing.join() !== missing.join()) {
+      throw new KvError("refused", "a machine has started or stopped meanwhile. Nothing was done: try again");
+    }
+    this.options.world.log(
+      "warn",
+      "an operator gives up the missing machines: acknowledged writes may be lost",
+      {
+        missing: missing.join(),
+        by,
+      },
+    );
+    if (isAlone) await this.#prepareToRunAlone(by);
+    else await this.#join(this.#founder.newGeneration(survey, Origin.RECOVERY, by), survey);
+    return plan;
+  }
+
+  async #prepareToRunAlone(by: string): Promise<void> {
+    this.#state.files.markAlone(by);
+    this.#isToRunAlone = true;
+    this.#halt();
+    this.coordinator.shut();
+    await this.#server.clear();
+    await this.#state.node.fence();
+  }
+
+  #logRarely(level: "info" | "warn", message: string, fields: Record<string, unknown>): void {
+    const { clock, log } = this.options.world;
+    if (clock.monotonicMs() - (this.#loggedMs.get(message) ?? -Infinity) < LOG_PERIOD_MS) return;
+    this.#loggedMs.set(message, clock.monotonicMs());
+    log(level, message, fields);
+  }
+}

@@ -1,0 +1,117 @@
+/** Tells the operator what a machine is waiting for, or what its ensemble lacks, and what helps. */
+
+import { activeFounder, automaticOrigin, missingMembers } from "./decide.ts";
+import {
+  type Absence,
+  hasData,
+  hasSamePeers,
+  isLegacy,
+  isServed,
+  present,
+  type Survey,
+  withNewestRing,
+} from "./greetings.ts";
+import { whyNoRecovery } from "./recovery.ts";
+import {
+  generationMates,
+  goneVoters,
+  isMajority,
+  isVoter,
+  newestVoters,
+  tallyOf,
+  VOTERS_MIN,
+} from "./voters.ts";
+import type { MachineProblem } from "../../proto/gen/kv/v1/kv.ts";
+
+type Advice = Pick<MachineProblem, "what" | "todo">;
+
+/** Undefined if all is well, or will be in a moment. */
+export function problemOf(survey: Survey): MachineProblem | undefined {
+  const isWaiting = !isServed(survey);
+  const advice = isWaiting ? whyWaiting(survey) : whyFragile(survey);
+  return advice && { ...advice, isWaiting };
+}
+
+/** No machine's ZooKeeper serves. */
+function whyWaiting(survey: Survey): Advice | undefined {
+  const { voters, able } = tallyOf(survey);
+  const isElecting = isMajority(able, voters);
+  const isFounding = activeFounder(survey) !== undefined || automaticOrigin(survey) !== undefined;
+  if (isElecting || isFounding && survey.absent.length === 0) return undefined;
+  const lost = missingMembers(survey).filter(({ address }) =>
+    present(survey).some((machine) => machine.address === address)
+  );
+  const reasons = [
+    ...survey.absent.map(describe),
+    ...lost.map(({ address }) => `${address} has lost its data`),
+    ...differences(survey),
+  ];
+  const isNew = !present(survey).some((machine) => hasData(machine) || machine.isMember);
+  const what = isNew
+    ? "no machine that answers has data, and a new cluster needs all its machines"
+    : "too few machines have their data, so ZooKeeper has no majority";
+  return {
+    what: reasons.length === 0 ? what : `${what}: ${reasons.join("; ")}`,
+    todo: isNew ? "start every machine, with the same --peers" : wayOut(survey),
+  };
+}
+
+function describe({ address, cause, detail }: Absence): string {
+  if (cause === "silent") return `${address} does not answer, and may have data`;
+  if (cause === "older") return `${address} runs an older version of kv, and may have data`;
+  return cause === "denied" ? `${address} may have data, but ${detail}` : `${address}: ${detail}`;
+}
+
+function differences({ own, others }: Survey): string[] {
+  return others.flatMap((other) => {
+    if (other.msn !== own.msn) {
+      return [`${other.address} has --msn ${other.msn}, and ${own.address} has ${own.msn}`];
+    }
+    return hasSamePeers(other, own) ? [] : [`${other.address} and ${own.address} have different --peers`];
+  });
+}
+
+function wayOut(survey: Survey): string {
+  const start = "start the missing machines on their directories: nothing is lost then";
+  const refusal = whyNoRecovery(survey);
+  if (refusal !== undefined) return `${start}. Otherwise, ${refusal}`;
+  const { address } = withNewestRing(survey)!;
+  return `${start}. Only if their data is gone for good: kv admin recover ${address} --accept-data-loss goes on ` +
+    "without them. That loses every acknowledged write that only they had";
+}
+
+/** The ensemble serves, but the death of one more machine may stop it. */
+function whyFragile(survey: Survey): Advice | undefined {
+  const { own, others } = survey;
+  if (!own.serves) return undefined;
+  if (isLegacy(own)) {
+    const different = others.find((other) => !hasSamePeers(other, own));
+    return different && {
+      what:
+        `${different.address} and ${own.address} have different --peers, so they disagree about who votes`,
+      todo: "restart the machines one at a time, all with the same --peers",
+    };
+  }
+  if (own.generation === undefined) return undefined;
+  const { voters } = newestVoters(survey);
+  const addMachine = "start another machine, empty, with a --peers that names itself and the running ones";
+  if (voters.length < VOTERS_MIN) {
+    return {
+      what: `only ${voters.map(({ address }) => address).join(" and ")} votes in ZooKeeper`,
+      todo: `wait until ${VOTERS_MIN} machines have joined. If there are fewer, ${addMachine}`,
+    };
+  }
+  const [gone] = goneVoters(survey);
+  if (gone !== undefined) {
+    return {
+      what: `${gone.address} has left the cluster, but still counts as a voter of ZooKeeper`,
+      todo: addMachine,
+    };
+  }
+  const idle = generationMates(survey).find(({ address, serves }) => !serves && isVoter(voters, address));
+  return idle && {
+    what: `ZooKeeper does not serve on ${idle.address}, which is a voter`,
+    todo:
+      "wait a few seconds. If this lasts, check the log of that machine, and that its peers reach its ports",
+  };
+}

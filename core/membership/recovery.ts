@@ -1,0 +1,56 @@
+/** Judges an operator's request to go on without the machines that are missing. */
+
+import { isOneCluster, missingMembers } from "./decide.ts";
+import { hasData, present, type Survey, withNewestRing } from "./greetings.ts";
+import { KvError } from "../platform/errors.ts";
+import type { RecoveryPlan } from "../../proto/gen/kv/v1/admin.ts";
+
+/**
+ * What a recovery would keep and give up. With `isAlone`, this machine then runs without peers.
+ *
+ * @throws KvError `refused`
+ */
+export function planRecovery(survey: Survey, isAlone: boolean): RecoveryPlan {
+  const reason = whyNoRecovery(survey) ?? (isAlone ? whyNotAlone(survey) : undefined);
+  if (reason !== undefined) throw new KvError("refused", reason);
+  const missing = [...missingMembers(survey), ...survey.absent].map(({ address }) => address);
+  return {
+    survivors: present(survey).filter(hasData).map(({ address }) => address),
+    missing: [...new Set(missing)].toSorted(),
+  };
+}
+
+/** Undefined if `kv admin recover` can work. */
+export function whyNoRecovery(survey: Survey): string | undefined {
+  const machines = present(survey);
+  const serving = machines.find(({ serves }) => serves);
+  if (serving !== undefined) {
+    return `ZooKeeper serves on ${serving.address}, so the cluster needs no recovery. See kv status`;
+  }
+  const unknown = survey.absent.find(({ cause }) => cause === "older" || cause === "denied");
+  if (unknown !== undefined) {
+    const way = unknown.cause === "older" ? "Upgrade it" : "Give all machines the same password or CA";
+    return `${unknown.address} is running, and may serve the cluster: ${unknown.detail}. ${way}, or stop it`;
+  }
+  const holders = machines.filter(hasData);
+  if (!isOneCluster(holders)) {
+    const names = holders.map(({ address }) => address).join(" and ");
+    return `${names} have the data of different clusters. Keep one cluster, and start the other machines empty`;
+  }
+  const different = machines.find(({ msn }) => msn !== survey.own.msn);
+  if (different !== undefined) {
+    return `${different.address} has --msn ${different.msn}, and ${survey.own.address} has ${survey.own.msn}. ` +
+      "Give all machines the same";
+  }
+  if (withNewestRing(survey) === undefined) {
+    return "no machine that answers has data. Start one that has, or start all machines empty and restore a backup";
+  }
+  return undefined;
+}
+
+function whyNotAlone({ own, others }: Survey): string | undefined {
+  if (!hasData(own) || own.ringVersion === 0) return `${own.address} has no data. Name a machine that has`;
+  const holder = others.find(hasData);
+  if (holder === undefined) return undefined;
+  return `${holder.address} is running too, and may have newer data. Stop it first, or leave out --alone`;
+}

@@ -1,0 +1,46 @@
+/** The port to this machine's own ZooKeeper server. The real one runs Java; the simulation has a model of it. */
+
+import type { Coordinator } from "../coordination/coordinator.ts";
+import type { Generation, Voter } from "../../proto/gen/kv/v1/peers.ts";
+
+/** The highest ID that ZooKeeper allows a server. */
+export const VOTER_ID_MAX = 254;
+
+export interface VoterList {
+  readonly voters: readonly Voter[];
+  /** It rises with each change within a generation. It is 0 for a list that ZooKeeper has not committed. */
+  readonly version: number;
+}
+
+export type QuorumCertificate = Pick<Generation, "certificate" | "key">;
+
+/** How one run of the server is configured. */
+export interface Setup {
+  readonly id: number;
+  /** It names this machine. A list with a version is the one that the server has saved. */
+  readonly list: VoterList;
+  /** Undefined in an ensemble of version 0.4, whose voters never change. */
+  readonly certificate: QuorumCertificate | undefined;
+  /** Only a founder's server votes without data. Any other empty one waits for a leader, and copies its data. */
+  readonly isFounder: boolean;
+}
+
+export interface LocalZooKeeper {
+  /** Connects to this server only. It is up whenever kv is, and serves whenever it reaches a majority. */
+  readonly coordinator: Coordinator;
+  readonly isRunning: boolean;
+  /** The last lines that it has printed. */
+  readonly output: string;
+  hasData(): boolean;
+  /** The newest list that it has committed; undefined if it has none. */
+  savedVoters(): VoterList | undefined;
+  start(setup: Setup): void;
+  stop(): Promise<void>;
+  /** Syncs the server's files. It does not sync its first snapshot, and cannot start without that. */
+  makeDurable(): Promise<void>;
+  /** Durably leaves the stopped server without data and without a saved list. */
+  setAside(): void;
+  /** Replaces the voters. Rejects unless `version` is that of the present list. */
+  changeVoters(voters: readonly Voter[], version: number): Promise<void>;
+  newCertificate(): QuorumCertificate;
+}
