@@ -23,6 +23,7 @@ import { COLLECTION_MUTANTS } from "./collections.ts";
 import { DATABASE_MUTANTS } from "./databases.ts";
 import { FIELD_TTL_MUTANTS } from "./field_ttls.ts";
 import { LONG_VALUE_MUTANTS } from "./long_values.ts";
+import { MEMBERSHIP_MUTANTS } from "./membership.ts";
 import { MEMORY_MUTANTS } from "./memory.ts";
 import type { Mutant } from "./mutant.ts";
 import { ROW_MUTANTS } from "./rows.ts";
@@ -51,6 +52,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...EVICTION_MUTANTS,
   ...BACKUP_MUTANTS,
   ...MEMORY_MUTANTS,
+  ...MEMBERSHIP_MUTANTS,
   ...ROW_MUTANTS,
   ...FOLLOWING_MUTANTS,
   ...TLS_MUTANTS,

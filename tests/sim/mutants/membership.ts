@@ -1,0 +1,106 @@
+/** Bugs in how the machines of `kv server --peers` start, vote and recover. */
+
+import { type Mutant, mutantsOf, type Row } from "./mutant.ts";
+
+function foundBy(test: string, filter: string, ...rows: Row[]): Mutant[] {
+  return mutantsOf("core", { test: `tests/unit/membership/${test}_test.ts`, filter }, rows);
+}
+
+export const MEMBERSHIP_MUTANTS: readonly Mutant[] = [
+  ...foundBy("start", "an empty machine and a stale one", [
+    "an empty ZooKeeper votes",
+    "membership/local_server.ts",
+    "certificate: generation, isFounder: false",
+    "certificate: generation, isFounder: true",
+    "with a stale machine, it elects an old ring",
+  ]),
+  ...foundBy("start", "two empty machines", [
+    "a majority of empty machines founds a cluster",
+    "membership/decide.ts",
+    "return absent.length === 0 &&",
+    "return absent.length < others.length + 1 &&",
+    "the survivor is shut out",
+  ], [
+    "a survivor refills two empty machines by itself",
+    "membership/decide.ts",
+    "return isComplete ? Origin.COMPLETE_DATA : undefined;",
+    "return isComplete || holders.length > 0 ? Origin.COMPLETE_DATA : undefined;",
+    "a stale survivor drops writes without anybody's consent",
+  ]),
+  ...foundBy("start", "takes no write before three", [
+    "a new cluster serves with one voter",
+    "membership/peer.ts",
+    "own.voters.length >= VOTERS_MIN",
+    "own.voters.length >= VOTERS_MIN - 2",
+    "the founder's death stops a cluster that has reported ready",
+  ]),
+  ...foundBy("start", "the logs choose the owner", [
+    "the saved ring chooses the owner of a new generation",
+    "membership/first_ring.ts",
+    "replicaOf(b).lastEpoch - replicaOf(a).lastEpoch ||",
+    "wasOwner(b) - wasOwner(a) ||",
+    "writes after the last failover are lost",
+  ]),
+  ...foundBy("start", "copies of all disks", [
+    "a moved directory starts its saved ZooKeeper",
+    "membership/local_state.ts",
+    'return saved === this.options.address ? "" : saved;',
+    "return saved.slice(0, 0);",
+    "the copy votes in the original ensemble",
+  ], [
+    "a new generation keeps the certificate",
+    "membership/founder.ts",
+    "...zooKeeper.newCertificate(),",
+    "...zooKeeper.newCertificate(), ...survey.own.generation && { certificate: survey.own.generation.certificate },",
+    "the old ensemble can absorb the new one",
+  ]),
+  ...foundBy("voters", "never count as empty", [
+    "a machine that refuses the login counts as empty",
+    "membership/decide.ts",
+    "return absent.length === 0 &&",
+    'return absent.every(({ cause }) => cause === "denied") &&',
+    "two machines with a mistyped password found a second cluster",
+  ]),
+  ...foundBy("voters", "all founders can be replaced", [
+    "the voters come from the flags after a change",
+    "membership/local_server.ts",
+    "const saved = this.zooKeeper.savedVoters();\n",
+    "const saved = { version: 2 ** 50, voters: survey.own.peers.map((address) => ({ id, address })) };\n",
+    "after a restart, the machines disagree about the majority",
+  ]),
+  ...foundBy("voters", "only a machine that follows", [
+    "a candidate gets a vote without a check",
+    "membership/voters.ts",
+    "({ serves, voterId }) => serves &&",
+    "({ voterId }) =>",
+    "ZooKeeper counts a voter that does not run",
+  ]),
+  ...foundBy("voters", "was the only voter", [
+    "a disk of the only voter elects itself",
+    "membership/local_server.ts",
+    "if (wasOnlyVoter &&",
+    "if (wasOnlyVoter && newest.voters.length === 0 &&",
+    "one generation has two ensembles",
+  ]),
+  ...mutantsOf("core", { test: "tests/e2e/long/recover_test.ts", filter: "names the version" }, [[
+    "a change of the voters names no version",
+    "coordination/zookeeper_reconfig.ts",
+    "writeBigInt64BE(BigInt(version))",
+    "writeBigInt64BE(BigInt(Math.min(-1, version)))",
+    "a late change undoes a newer one",
+  ]]),
+  ...mutantsOf("commands", { test: "tests/e2e/long/recover_test.ts", filter: "admits only its own" }, [[
+    "the quorum trusts the CA",
+    "zookeeper/configuration.ts",
+    "quorum === undefined ? stores :",
+    "quorum === undefined || stores !== undefined ? stores :",
+    "any user's certificate can take part in elections",
+  ]]),
+  ...mutantsOf("commands", { test: "tests/e2e/long/recover_test.ts", filter: "--alone forgets" }, [[
+    "a lone start uses the old coordinator",
+    "server/peers/last_member.ts",
+    'of ["coordinator", "zookeeper"]',
+    'of ["zookeeper"]',
+    "its ring dates from before the server had peers",
+  ]]),
+];

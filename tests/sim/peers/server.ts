@@ -1,0 +1,76 @@
+/** The program of a simulated machine: the parts of `kv server --peers`, wired as commands/server does it. */
+
+import { Master } from "../../../core/master/master.ts";
+import { Peer } from "../../../core/membership/peer.ts";
+import { DataNode } from "../../../core/node/data_node.ts";
+import type { Config } from "../../../core/platform/config.ts";
+import type { World } from "../../../core/platform/ports.ts";
+import type { Program } from "../machine.ts";
+import { SERVER_DIRECTORY, type SimZooKeeper } from "./zookeeper.ts";
+
+export function nodeAddress(host: string): string {
+  return `${host}:9666`;
+}
+
+/** As on real machines, the preferred IDs of two hosts may collide. */
+function listedVoters(hosts: readonly string[]) {
+  const voters: { id: number; address: string }[] = [];
+  for (const host of hosts.toSorted()) {
+    let id = Number(host.split(".").at(-1));
+    while (voters.some((voter) => voter.id === id)) id++;
+    voters.push({ id, address: nodeAddress(host) });
+  }
+  return voters;
+}
+
+export class SimServer implements Program {
+  readonly #failed = Promise.withResolvers<Error | undefined>();
+  readonly stopped = this.#failed.promise;
+  readonly peer: Peer;
+  readonly node: DataNode;
+  readonly master: Master;
+
+  constructor(
+    private readonly world: World,
+    readonly zooKeeper: SimZooKeeper,
+    config: Config,
+    host: string,
+    peers: readonly string[],
+  ) {
+    const address = nodeAddress(host);
+    const masterAddress = `${host}:10666`;
+    this.peer = new Peer({
+      world,
+      config,
+      directory: SERVER_DIRECTORY,
+      address,
+      masterAddress,
+      listedVoters: listedVoters(peers),
+      zooKeeper,
+      loneRing: undefined,
+      failed: this.#failed.resolve,
+    });
+    const { peer, peer: { coordinator } } = this;
+    const directory = `${SERVER_DIRECTORY}/node`;
+    this.node = new DataNode({ world, coordinator, config, address, directory, role: "data", peer });
+    const isBesideOwner = () => this.node.ownsAll;
+    this.master = new Master({ world, coordinator, config, address: masterAddress, isBesideOwner });
+    for (const { stopped } of [this.node, this.master]) {
+      stopped.then((error) => error && this.#failed.resolve(error));
+    }
+  }
+
+  async start(): Promise<void> {
+    this.world.disk.makeDirectory(SERVER_DIRECTORY);
+    this.world.disk.syncDirectoryNow("/");
+    await this.peer.check();
+    await this.master.start();
+    await this.node.start();
+  }
+
+  async stop(): Promise<void> {
+    await this.node.stop();
+    await this.master.stop();
+    await this.peer.stop();
+  }
+}

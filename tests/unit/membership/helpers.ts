@@ -1,0 +1,39 @@
+/** Steps that the tests of membership share. */
+
+import { assert, assertEquals } from "@std/assert";
+import { MemberFiles } from "../../../core/membership/member_files.ts";
+import type { Fleet, Host } from "../../sim/peers/fleet.ts";
+import { SERVER_DIRECTORY } from "../../sim/peers/zookeeper.ts";
+
+export function start(...hosts: Host[]): void {
+  for (const { machine } of hosts) machine.start();
+}
+
+/** Stops the machine. Its next start is at another address, with these other machines as peers. */
+export function moveTo(host: Host, address: string, others: readonly Host[]): void {
+  host.machine.kill("process");
+  host.address = address;
+  host.peers = [address, ...others.map((other) => other.address)];
+}
+
+export function generationOf({ machine }: Host) {
+  return new MemberFiles(machine.disk!.copy(), SERVER_DIRECTORY).member()?.generation;
+}
+
+/** The hosts of the voters that the machine has saved, sorted. */
+export function votersOf({ machine }: Host): string[] {
+  const voters = machine.program!.zooKeeper.savedVoters()?.voters ?? [];
+  return voters.map(({ address }) => address.split(":")[0]!).toSorted();
+}
+
+export async function todoOf(fleet: Fleet, hosts: readonly Host[]): Promise<string> {
+  return (await fleet.health(hosts)).problems[0]?.todo ?? "";
+}
+
+/** The cluster becomes healthy, has every acknowledged key, and takes writes. */
+export async function assertWhole(fleet: Fleet, hosts: readonly Host[] = fleet.hosts): Promise<void> {
+  await fleet.untilHealthy(hosts);
+  assertEquals(await fleet.lostKeys(hosts), []);
+  assert(await fleet.write(hosts));
+  assertEquals(fleet.violations, []);
+}
