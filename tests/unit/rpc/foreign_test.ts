@@ -339,6 +339,7 @@ Deno.test("proto: batches come back as they were, defaults included", () => {
     retry: true,
     timeLeftMs: 2 ** 30,
     ttlMs: 2 ** 42,
+    isLock: true,
   };
   const get: Operation = {
     ...put,
