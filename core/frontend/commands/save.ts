@@ -29,7 +29,7 @@ export function save(server: Server): Promise<void> {
   } catch (error) {
     // redis-cli exits with 0 after an error reply, so only INFO and the log may tell.
     saves.hasFailed = true;
-    log("error", "the RDB file was not saved", { error: messageOf(error) });
+    log("warn", "the RDB file was not saved", { error: messageOf(error) });
     throw error;
   }
   saves.savedMs ??= dumpFile.savedMs;
