@@ -3,6 +3,7 @@
 import { isHttp, isQueued, refusalOf } from "./admission.ts";
 import { type Done, INTERRUPTED, type Topic, type Unit } from "../router/backend.ts";
 import { behindFailure } from "../router/errors.ts";
+import { ClientEviction } from "./client_eviction.ts";
 import type { Prepared } from "./command.ts";
 import type { Call } from "./diagnosis/call.ts";
 import { Observer } from "./diagnosis/observer.ts";
@@ -23,6 +24,8 @@ import {
   type Server,
   type SessionCommand,
 } from "./session.ts";
+import { MASTER_DOWN, readsData, SourceLink } from "./stale_reads.ts";
+import { UnreadLimit } from "./unread_limit.ts";
 import { type Args, mayWrite } from "../keyspace/redis/command.ts";
 import { CommandError, encodeReply, type Reply } from "../keyspace/redis/reply.ts";
 import { bytesFromBinary } from "../platform/bytes.ts";
@@ -90,7 +93,8 @@ export class Connection implements ByteReceiver, ClientConnection {
   /** The replies of owners that share a write share a reading, too. */
   #repliedMs: number | undefined = undefined;
   #isPaused = false;
-  #cancelUnreadTimer: Cancel | undefined = undefined;
+  readonly #unreadLimit: UnreadLimit;
+  readonly #clientEviction: ClientEviction;
   /** Defined while it waits for room for the rest of its request. */
   #cancelRoomTimer: Cancel | undefined = undefined;
   readonly #overdraft: Overdraft;
@@ -103,18 +107,20 @@ export class Connection implements ByteReceiver, ClientConnection {
     this.session = new ClientSession(id, server, this);
     this.#overdraft = server.shared(Overdraft);
     this.#observer = server.shared(Observer);
-    this.#parser = new RequestParser(server.limits.requestBytes, server.limits.requestWords);
+    this.#parser = new RequestParser(server.limits);
     this.#output = new Output(stream, server.totals, (bytes) => {
       server.stats.outputBytes += bytes;
       this.#repliedMs = undefined;
       this.resume();
     });
+    this.#unreadLimit = new UnreadLimit(this.session, this.#output);
+    this.#clientEviction = server.shared(ClientEviction);
     const { authenticationMs } = server.limits;
     this.#cancelLoginTimer = this.session.isAuthenticated ? undefined : server.world.clock.after(
       authenticationMs,
       () =>
         this.session.isAuthenticated || this.session.isSubscribed ||
-        this.#evict(`no AUTH within ${authenticationMs / 1000} s`),
+        this.evict(`no AUTH within ${authenticationMs / 1000} s`),
     );
   }
 
@@ -132,14 +138,12 @@ export class Connection implements ByteReceiver, ClientConnection {
     if (this.server.accounts.trouble !== undefined && this.#holds === 0) {
       this.hold(this.server.accounts.ring());
     }
-    this.#cancelUnreadTimer?.();
-    this.#cancelUnreadTimer = undefined;
+    this.#unreadLimit.progressed();
     this.resume();
   }
 
   drained(): void {
-    this.#cancelUnreadTimer?.();
-    this.#cancelUnreadTimer = undefined;
+    this.#unreadLimit.progressed();
     this.#output.drained();
   }
 
@@ -178,15 +182,15 @@ export class Connection implements ByteReceiver, ClientConnection {
   }
 
   send(bytes: Uint8Array, behind: Behind = "begun"): void {
-    const { session, server: { limits } } = this;
+    const { session } = this;
     if (this.#state !== "open") return;
     if (bytes.length > SMALL_BYTES) this.server.world.memoryGuard?.tidy();
     // A message must not overtake the reply to its SUBSCRIBE, nor an invalidation that to its read.
     if (behind === "completed") this.#output.pushBehindCompleted(bytes);
     else if (this.#mayBlock || session.endWait !== undefined) this.#output.pushBeforeLast(bytes);
     else this.#output.fill(this.#output.reserve(), bytes);
-    const isBehind = this.unreadBytes > limits.unreadBytes || this.#output.isCongested && this.#isEvictable;
-    if (isBehind) this.#evictUnread();
+    this.#unreadLimit.pushed();
+    this.#clientEviction.grown(session);
   }
 
   gap(reason: string): void {
@@ -253,6 +257,7 @@ export class Connection implements ByteReceiver, ClientConnection {
   /** Starts all commands that may start. True if the input has run out. */
   #advance(): boolean {
     let isFirst = true;
+    this.#parser.limits = this.server.limits;
     while (this.#state === "open" && this.#holds === this.#subscribing && !this.#mayBlock && this.#hasRoom) {
       const request = this.#next ?? this.#parser.next(this.session.isAuthenticated);
       if (request === undefined) return true;
@@ -266,16 +271,7 @@ export class Connection implements ByteReceiver, ClientConnection {
 
   get #hasRoom(): boolean {
     return this.#inFlight < IN_FLIGHT_MAX && this.#inFlightBytes < IN_FLIGHT_BYTES_MAX &&
-      this.#inFlight * this.#replyBytes < EXPECTED_REPLY_BYTES_MAX && !this.#isOverUnread;
-  }
-
-  get #isOverUnread(): boolean {
-    const { limits, totals } = this.server, own = this.unreadBytes;
-    return own > limits.unreadBytes || own > SMALL_BYTES && totals.unreadBytes > limits.allUnreadBytes;
-  }
-
-  get #isEvictable(): boolean {
-    return this.session.isNoEvict ? this.unreadBytes > this.server.limits.unreadBytes : this.#isOverUnread;
+      this.#inFlight * this.#replyBytes < EXPECTED_REPLY_BYTES_MAX && !this.#unreadLimit.isFull;
   }
 
   /** False if the request must wait. */
@@ -290,7 +286,16 @@ export class Connection implements ByteReceiver, ClientConnection {
     const row = named?.command.rowFor?.(args) ?? named;
     const joins = this.#subscribing > 0 && joinsSubscribing(session, row, args);
     if (this.#subscribing > 0 && !joins) return false;
-    const refusal = refusalOf(session, request, row);
+    let refusal = refusalOf(session, request, row);
+    if (server.limits.refusesStaleReads && refusal === undefined && readsData(row!)) {
+      const link = server.shared(SourceLink);
+      const asking = link.refresh(session);
+      if (asking !== undefined) {
+        this.hold(asking);
+        return false;
+      }
+      if (link.isDown) refusal = MASTER_DOWN;
+    }
     if (refusal !== undefined || row === undefined) {
       this.#refuse(row, args, refusal!);
     } else if (isQueued(session, row)) {
@@ -438,7 +443,17 @@ export class Connection implements ByteReceiver, ClientConnection {
 
   #submit(flight: Flight, { args, scripts, conclude }: Prepared): void {
     const { db, protocol, isNoTouch } = this.session, isMonitored = this.#observer.feed.isWanted;
-    const unit: Unit = { calls: [args], multi: false, db, protocol, scripts, isNoTouch, isMonitored };
+    const stringBytesMax = this.server.limits.bulkBytes;
+    const unit: Unit = {
+      calls: [args],
+      multi: false,
+      db,
+      protocol,
+      scripts,
+      isNoTouch,
+      isMonitored,
+      stringBytesMax,
+    };
     this.run(unit, (result) => {
       if (result === INTERRUPTED) return this.#finish(flight, NO_BYTES);
       if (result instanceof CommandError) this.#finish(flight, encodeError(result.message));
@@ -456,14 +471,9 @@ export class Connection implements ByteReceiver, ClientConnection {
     }
     const isDone = this.#state === "quitting" || this.isEnded && needsInput;
     if (isDone && this.#inFlight === 0 && this.unreadBytes === 0) return this.#close();
-    this.#boundUnread(isDone);
     this.#boundRequests(needsInput);
-  }
-
-  #boundUnread(isDone: boolean): void {
-    if (!this.#output.isCongested || !isDone && !this.#isEvictable) return;
-    const { world, limits } = this.server;
-    this.#cancelUnreadTimer ??= world.clock.after(limits.unreadMs, () => this.#evictUnread());
+    this.#unreadLimit.review(isDone, this.#isPaused);
+    this.#clientEviction.grown(this.session);
   }
 
   #boundRequests(needsInput: boolean): void {
@@ -479,8 +489,8 @@ export class Connection implements ByteReceiver, ClientConnection {
     // Many clients read no reply before they have sent their whole pipeline.
     const readAhead = !isAuthenticated
       ? SMALL_BYTES
-      : this.#output.isCongested && this.#isOverUnread
-      ? limits.allRequestBytes
+      : this.#output.isCongested && this.#unreadLimit.isFull
+      ? Math.min(limits.allRequestBytes, limits.requestBytes)
       : READ_AHEAD_BYTES;
     const mustPause = needsInput ? isOver && isGrowing : unparsed > (isOver ? 0 : readAhead);
     if (mustPause === this.#isPaused) return;
@@ -504,19 +514,14 @@ export class Connection implements ByteReceiver, ClientConnection {
     const poll = () => {
       this.#cancelRoomTimer = clock.after(ROOM_POLL_MS, poll);
       if (clock.monotonicMs() < untilMs) return this.resume();
-      this.#evict(`too many large requests at once (limit: ${sizeText(limits.allRequestBytes)} in all)`);
+      this.evict(`too many large requests at once (limit: ${sizeText(limits.allRequestBytes)} in all)`);
     };
     this.#cancelRoomTimer = isWaiting ? clock.after(ROOM_POLL_MS, poll) : undefined;
   }
 
-  #evictUnread(): void {
-    const { unreadBytes, allUnreadBytes } = this.server.limits;
-    const limit = `${sizeText(unreadBytes)} per connection, ${sizeText(allUnreadBytes)} in all`;
-    this.#evict(`too many unread replies (limit: ${limit})`);
-  }
-
   /** The error may stand in the place of a command that has run, so it must not say that nothing was done. */
-  #evict(problem: string): void {
+  evict(problem: string): void {
+    if (this.#state === "closed") return;
     this.server.stats.evicted++;
     this.server.world.log("info", "closing a Redis connection", { client: this.remote, reason: problem });
     this.#output.finishWith(encodeError(`ERR ${problem}; closing the connection`));
@@ -527,7 +532,7 @@ export class Connection implements ByteReceiver, ClientConnection {
     if (this.#state === "closed") return;
     this.#state = "closed";
     this.isEnded = true;
-    this.#cancelUnreadTimer?.();
+    this.#unreadLimit.close();
     this.#cancelLoginTimer?.();
     this.session.close();
     this.#output.discard();

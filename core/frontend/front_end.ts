@@ -3,16 +3,18 @@
 import type { Accounts } from "./accounts.ts";
 import { followUsers } from "./acl/checks.ts";
 import { ALL_COMMANDS } from "./catalog.ts";
+import { ClientEviction } from "./client_eviction.ts";
 import type { Account } from "./command.ts";
-import { withParameters } from "./config/limits.ts";
+import { shortfalls, withParameters } from "./config/limits.ts";
 import { ParameterStore } from "./config/store.ts";
 import { Connection } from "./connection.ts";
 import { Observer } from "./diagnosis/observer.ts";
 import { Respondents } from "./diagnosis/respondents.ts";
 import { discoverSelf } from "./discovery.ts";
 import { encodeError } from "./errors.ts";
-import { CLIENT_IDS, type Limits, limitsFor } from "./limits.ts";
+import { CLIENT_IDS, DELAY_MS_MAX, type Limits, limitsFor } from "./limits.ts";
 import { Texts } from "./script_texts.ts";
+import type { Conf } from "./parameters.ts";
 import { Sentinel, type SentinelOptions } from "./sentinel.ts";
 import type { ClientSession, EventSetting, ProcessFacts, Server } from "./session.ts";
 import { Refusals } from "./refusals.ts";
@@ -36,8 +38,6 @@ const DRAIN_POLL_MS = 10;
 /** A refused connection holds its file descriptor no longer than this. */
 const REFUSED_MS = 200;
 const IDLE_PERIOD_MS = 250;
-/** The longest delay of a timer. */
-const DELAY_MS_MAX = 2 ** 31 - 1;
 
 /** What a front end needs. */
 export interface FrontEndOptions extends Pick<World, "clock" | "random" | "log" | "memoryGuard"> {
@@ -86,7 +86,7 @@ export class FrontEnd implements Server {
     this.parameters = world.parameters ?? new ParameterStore();
     this.#ownLimits = { ...limitsFor(world.memoryGuard), ...world.limits };
     this.limits = withParameters(this.#ownLimits, this.parameters);
-    this.trackingBudget = new TrackingBudget(this.limits.trackedKeys, this.limits.trackedBytes);
+    this.trackingBudget = new TrackingBudget(this.limits.trackedKeys, this.limits.trackedBytes, world);
     if (this.hasPeers) this.#lastId = CLIENT_IDS.each * Math.floor(world.random.number() * CLIENT_IDS.ranges);
     this.#shared.set(Texts, new Texts(undefined, world.memoryGuard));
     this.accounts = world.accounts;
@@ -120,8 +120,8 @@ export class FrontEnd implements Server {
       const { host, port } = splitAddress(frontEnd.address);
       frontEnd.parameters.assume({ bind: [host], port });
     }
-    frontEnd.parameters.onChange(() => frontEnd.#configure());
-    frontEnd.#configure();
+    frontEnd.parameters.onChange((changes) => frontEnd.#configure(changes));
+    frontEnd.#configure(frontEnd.parameters.given);
     return frontEnd;
   }
 
@@ -142,11 +142,16 @@ export class FrontEnd implements Server {
   }
 
   /** Puts the present values of the parameters into force. */
-  #configure(): void {
+  #configure(changes: Partial<Conf>): void {
+    for (const warning of shortfalls(this.#ownLimits, changes)) this.world.log("warn", warning, {});
     this.limits = withParameters(this.#ownLimits, this.parameters);
     this.shared(Observer).configure(this.parameters);
     this.trackingBudget.keysMax = this.limits.trackedKeys;
     this.trackingBudget.enforce();
+    if (this.#stopping === undefined) this.shared(ClientEviction).configure(this);
+    if ("client-output-buffer-limit" in changes) {
+      for (const { link } of this.sessions.values()) link.resume();
+    }
     this.#stopIdleChecks?.();
     const isDue = this.limits.idleMs > 0 && this.#stopping === undefined;
     this.#stopIdleChecks = isDue
@@ -199,6 +204,7 @@ export class FrontEnd implements Server {
   async #drain(): Promise<void> {
     const { clock } = this.world, startMs = clock.monotonicMs();
     this.sentinel.close();
+    this.shared(ClientEviction).close();
     this.#stopIdleChecks?.();
     for (const { link } of this.sessions.values()) link.quit();
     while (clock.monotonicMs() - startMs < this.#drainMs) await clock.sleep(DRAIN_POLL_MS);

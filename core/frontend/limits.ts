@@ -1,7 +1,8 @@
 /** The limits of a front end. The manual's page for Redis users states each of them. */
 
-import { TRACKED_BYTES_MAX } from "../keyspace/redis/footprint.ts";
-import { type Budgeted, requestBytesMax, scaled } from "../platform/memory/sizes.ts";
+import { TRACKED_BYTES_MAX, trackedBytesMax } from "../keyspace/redis/footprint.ts";
+import { STRING_BYTES_MAX } from "../platform/limits.ts";
+import { type Budgeted, requestBytesMax } from "../platform/memory/sizes.ts";
 
 const KIB = 1024;
 const MIB = 1024 * KIB;
@@ -9,11 +10,22 @@ const MIB = 1024 * KIB;
 const BYTES_PER_WORD = 24;
 const BYTES_PER_QUEUED = 120;
 
+/** The part of `client-output-buffer-limit` for one class of clients. A limit of 0 bytes is none. */
+export interface OutputLimit {
+  /** A connection with so many unread bytes is closed at once. */
+  readonly hardBytes: number;
+  /** A connection is closed when it has had so many for `softSeconds`. */
+  readonly softBytes: number;
+  readonly softSeconds: number;
+}
+
 /** Tests pass smaller ones. */
 export interface Limits {
   readonly connections: number;
   /** One command on the wire; or all commands of a MULTI, with the keys that it watches. */
   readonly requestBytes: number;
+  /** One word of a request, and a string that a command extends. */
+  readonly bulkBytes: number;
   /** The words of a request or a MULTI, and the commands of a MULTI. Each takes far more memory than its bytes. */
   readonly requestWords: number;
   readonly queuedCommands: number;
@@ -25,7 +37,12 @@ export interface Limits {
   readonly unreadBytes: number;
   /** The same for all connections together. */
   readonly allUnreadBytes: number;
-  /** A connection that is over one of these two limits, and neither reads nor sends for this long, is closed. */
+  /** How far `allUnreadBytes` rises if the user allows a connection more than `unreadBytes`. */
+  readonly raisedUnreadBytes: number;
+  /** The user's limits. Each replaces `unreadBytes` for its class of connections. */
+  readonly normalOutput: OutputLimit | undefined;
+  readonly subscriberOutput: OutputLimit | undefined;
+  /** A connection that is over `unreadBytes` or `allUnreadBytes`, and neither reads nor sends for this long, is closed. */
   readonly unreadMs: number;
   /** A connection that has to authenticate, and has not after this time, is closed. */
   readonly authenticationMs: number;
@@ -36,24 +53,31 @@ export interface Limits {
   /** The first value of `tracking-table-max-keys`, and the memory of those keys. Beyond either the oldest are invalidated. */
   readonly trackedKeys: number;
   readonly trackedBytes: number;
+  /** `replica-serve-stale-data no`. */
+  readonly refusesStaleReads: boolean;
 }
 
 /** The limits of the product. */
 export const LIMITS: Limits = {
   connections: 10_000,
   requestBytes: 1024 * MIB,
+  bulkBytes: STRING_BYTES_MAX,
   requestWords: 10_000_000,
   queuedCommands: 2_000_000,
   allRequestBytes: 256 * MIB,
   roomMs: 60_000,
   unreadBytes: 32 * MIB,
   allUnreadBytes: 256 * MIB,
+  raisedUnreadBytes: Infinity,
+  normalOutput: undefined,
+  subscriberOutput: undefined,
   unreadMs: 10_000,
   authenticationMs: 60_000,
   idleMs: 0,
   subscriptionBytes: 16 * MIB,
   trackedKeys: 1_000_000,
   trackedBytes: TRACKED_BYTES_MAX,
+  refusesStaleReads: false,
 };
 
 /** The limits of a process with this memory budget. */
@@ -67,12 +91,16 @@ export function limitsFor(budgeted: Budgeted): Limits {
     allRequestBytes: Math.min(LIMITS.allRequestBytes, requestBytes),
     unreadBytes: Math.min(LIMITS.unreadBytes, 2 * requestBytes),
     allUnreadBytes: Math.min(LIMITS.allUnreadBytes, 2 * requestBytes),
-    trackedBytes: scaled(LIMITS.trackedBytes, budgeted),
+    raisedUnreadBytes: 2 * requestBytesMax(budgeted),
+    trackedBytes: trackedBytesMax(budgeted),
   };
 }
 
 /** The longest string of V8: 24 bytes below Redis' limit. */
 export const WORD_BYTES_MAX = 512 * MIB - 24;
+
+/** The longest delay of a timer. */
+export const DELAY_MS_MAX = 2 ** 31 - 1;
 
 /** The slow log keeps no more, whatever `slowlog-max-len` says. An entry usually takes up to 6 KiB. */
 export const SLOW_ENTRIES_MAX = 10_000;

@@ -3,6 +3,7 @@
  * and the manual's table all come from here. kv's own settings are in `platform/settings.ts`.
  */
 
+import { CLIENT_MEMORY, OUTPUT_LIMITS } from "./config/buffers.ts";
 import {
   anything,
   BOUND_HOSTS,
@@ -83,10 +84,10 @@ export const PARAMETERS = {
   "maxclients": { value: integer(LIMITS.connections, 1), scope: "front-end" },
   "tracking-table-max-keys": { value: integer(LIMITS.trackedKeys), scope: "front-end" },
   "tcp-backlog": { value: integer(511), scope: "no-effect" },
-  "client-output-buffer-limit": { value: anything(), scope: "no-effect" },
-  "client-query-buffer-limit": { value: size(LIMITS.requestBytes, MIB), scope: "no-effect" },
-  "proto-max-bulk-len": { value: size(512 * MIB, MIB), scope: "no-effect" },
-  "maxmemory-clients": { value: anything("0"), scope: "no-effect" },
+  "client-output-buffer-limit": { value: OUTPUT_LIMITS, scope: "front-end" },
+  "client-query-buffer-limit": { value: size(LIMITS.requestBytes, MIB), scope: "front-end" },
+  "proto-max-bulk-len": { value: size(LIMITS.bulkBytes, MIB), scope: "front-end" },
+  "maxmemory-clients": { value: CLIENT_MEMORY, scope: "front-end" },
   "bind-source-addr": { value: anything(), scope: "ignored" },
   "socket-mark-id": { value: anything("0"), scope: "ignored" },
   "mptcp": { value: anything("no"), scope: "ignored" },
@@ -198,7 +199,7 @@ export const PARAMETERS = {
   "replica-announce-ip": { value: HOST, scope: "start", alias: "slave-announce-ip" },
   "replica-announce-port": { value: port(), scope: "start", alias: "slave-announce-port" },
   "repl-timeout": { value: integer(60, 1), scope: "no-effect" },
-  "replica-serve-stale-data": { value: yesOrNo("yes"), scope: "no-effect", alias: "slave-serve-stale-data" },
+  "replica-serve-stale-data": { value: yesOrNo("yes"), scope: "front-end", alias: "slave-serve-stale-data" },
   "replica-priority": {
     value: integer(100),
     scope: "no-effect",

@@ -1,13 +1,12 @@
 /** Parses the requests of a Redis client, incrementally: arrays of bulk strings, and inline commands. */
 
-import { LIMITS, WORD_BYTES_MAX } from "./limits.ts";
+import { type Limits, WORD_BYTES_MAX } from "./limits.ts";
 import type { Args } from "../keyspace/redis/command.ts";
 import { readBinary } from "../platform/bytes.ts";
 import { pushLongWord } from "../router/long_words.ts";
 
-/** These four are Redis' own. A request beyond one is a protocol error. */
+/** These three are Redis' own. A request beyond one is a protocol error. */
 const LINE_BYTES_MAX = 64 * 1024;
-const BULK_BYTES_MAX = 512 * 1024 * 1024;
 const UNAUTHENTICATED_WORDS_MAX = 10;
 const UNAUTHENTICATED_BULK_BYTES_MAX = 16 * 1024;
 const WORDS_MAX = 2 ** 31 - 1;
@@ -55,7 +54,8 @@ export class RequestParser {
   /** Its size so far, with the whole of that bulk string. */
   #requestBytes = 0;
 
-  constructor(private readonly requestBytesMax: number, private readonly wordsMax = LIMITS.requestWords) {}
+  /** @param limits they may change at any time */
+  constructor(public limits: Pick<Limits, "requestBytes" | "requestWords" | "bulkBytes">) {}
 
   /** The bytes that have been fed, and not yet returned or skipped. */
   get heldBytes(): number {
@@ -128,7 +128,9 @@ export class RequestParser {
     }
     if (count > 0) {
       this.#missing = count;
-      if (count <= this.wordsMax) this.#words = new Array<string>(Math.min(count, PRESIZED_WORDS_MAX));
+      if (count <= this.limits.requestWords) {
+        this.#words = new Array<string>(Math.min(count, PRESIZED_WORDS_MAX));
+      }
       this.#requestBytes = lineEnd + 2 - this.#at;
     }
     this.#at = lineEnd + 2;
@@ -141,14 +143,14 @@ export class RequestParser {
     const mark = this.#input[this.#at]!;
     if (mark !== DOLLAR) throw new ProtocolError(`expected '$', got '${String.fromCharCode(mark)}'`);
     const length = integerAt(this.#input, this.#at + 1, lineEnd);
-    if (!(length >= 0 && length <= BULK_BYTES_MAX)) throw new ProtocolError("invalid bulk length");
+    if (!(length >= 0 && length <= this.limits.bulkBytes)) throw new ProtocolError("invalid bulk length");
     if (!isAuthenticated && length > UNAUTHENTICATED_BULK_BYTES_MAX) {
       throw new ProtocolError("unauthenticated bulk length");
     }
     this.#bulkBytes = length + 2;
     this.#requestBytes += lineEnd + 2 - this.#at + this.#bulkBytes;
     // Skipping keeps the connection. After a close, client libraries would send the same request again and again.
-    if (this.#requestBytes > this.requestBytesMax || length > WORD_BYTES_MAX) this.#words = undefined;
+    if (this.#requestBytes > this.limits.requestBytes || length > WORD_BYTES_MAX) this.#words = undefined;
     this.#at = lineEnd + 2;
     return true;
   }

@@ -173,6 +173,8 @@ export interface ClientConnection extends LaneListener {
   dismiss(): void;
   /** Closes at once, and logs if that drops replies. */
   kill(): void;
+  /** Closes at once for a limit, with an error that names the problem. */
+  evict(problem: string): void;
   /** What held it back may be over. */
   resume(): void;
 }
@@ -225,8 +227,10 @@ export class ClientSession implements CommandContext {
   tracking: SessionTracking | undefined = undefined;
   /** What CLIENT SETINFO has said. */
   readonly library = { "lib-name": "", "lib-ver": "" };
-  /** CLIENT NO-EVICT: the limit for the unread replies of all connections together does not close it. */
+  /** CLIENT NO-EVICT: the limits for all connections together do not close it. */
   isNoEvict = false;
+  /** SYNC is sending it an RDB file. */
+  takesSnapshot = false;
   /** CLIENT NO-TOUCH: its commands do not count as uses of their keys. */
   isNoTouch = false;
   readonly subscriptions: Readonly<Record<Topic, Set<string>>> = {

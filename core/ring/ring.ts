@@ -31,6 +31,8 @@ export const PEEKS_LEVEL = 4;
 export const ACL_LEVEL = 4;
 /** From this level on, a ring remembers the `maxmemory` that kv has raised. */
 export const RAISED_MAXMEMORY_LEVEL = 5;
+/** From this level on, a node invalidates a tracked key that it has no room for, and does not break the stream. */
+export const LARGE_TRACKING_LEVEL = 5;
 /** From this level on, all owners give a snapshot the expiry times as they are stored, and the slots' clocks. */
 export const STORED_TIMES_LEVEL = 5;
 /** From this level on, each epoch has a random ID, and a slot keeps the history of its epochs. */

@@ -22,6 +22,8 @@ export interface Unit {
   readonly protocol: Protocol;
   /** See `RedisUnit.isNoTouch`. */
   readonly isNoTouch?: boolean | undefined;
+  /** See `RedisUnit.stringBytesMax`. */
+  readonly stringBytesMax?: number;
   /** See `RedisUnit.isFlush`. */
   readonly isFlush?: true;
   readonly replay?: Replay | undefined;

@@ -7,6 +7,7 @@ import { declaredKeys, isLargeRequest, keysOfCall, wordsOf } from "../keyspace/r
 import { type RowName, rowName } from "../keyspace/rows.ts";
 import { bytesFromBinary } from "../platform/bytes.ts";
 import type { Unit } from "./backend.ts";
+import { STRING_BYTES_MAX } from "../platform/limits.ts";
 import type { BlockedOn, RedisUnit } from "../../proto/gen/kv/v1/redis.ts";
 import type { Relay } from "./relay.ts";
 
@@ -205,6 +206,7 @@ export function toRedisUnit(content: Unit, connection: number): RedisUnit {
     awaited: undefined,
     relayed: undefined,
     isNoTouch: content.isNoTouch || undefined,
+    stringBytesMax: content.stringBytesMax === STRING_BYTES_MAX ? undefined : content.stringBytesMax,
     isFlush: content.isFlush,
     replay: content.replay,
     tracking: content.tracking,

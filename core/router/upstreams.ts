@@ -77,6 +77,11 @@ export class Upstreams implements RingListener, UpstreamListener {
     );
   }
 
+  /** The ring's level; 0 before the first ring. */
+  get level(): number {
+    return this.#source.current?.level ?? 0;
+  }
+
   /** 0 before the first ring. */
   get slotCount(): number {
     return this.#owners.length;

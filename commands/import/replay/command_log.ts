@@ -1,6 +1,7 @@
 /** Reads the commands that Redis writes to its replicas and its append-only log, as the calls that owners run. */
 
 import { decodePayload } from "../../../core/frontend/function_payload.ts";
+import { LIMITS } from "../../../core/frontend/limits.ts";
 import { ProtocolError, RequestParser } from "../../../core/frontend/parser.ts";
 import { type Args, hasArity } from "../../../core/keyspace/redis/command.ts";
 import { callName } from "../../../core/keyspace/redis/replica.ts";
@@ -29,7 +30,7 @@ export interface Transaction {
 const WITHOUT_EFFECT = /^(ping$|replconf$|#)/;
 
 export class CommandLog {
-  readonly #parser = new RequestParser(UPLOAD_BYTES_MAX);
+  readonly #parser = new RequestParser({ ...LIMITS, requestBytes: UPLOAD_BYTES_MAX });
   /** By SHA-1. Before version 7, Redis may send scripts in place of their effects. */
   readonly #scripts = new Map<string, string>();
   #fedOffset: number;

@@ -31,7 +31,7 @@ function scopeAt({ process: { isServer } }: Server, name: ParameterName): Scope 
 
 /** The present value as a binary string. Undefined if it is not shown. */
 async function shown(session: ClientSession, name: ParameterName): Promise<string | undefined> {
-  const { parameters, process: { isServer } } = session.server;
+  const { parameters, limits, process: { isServer } } = session.server;
   const { value, scope, fact, isUnlisted } = parameterOf(name);
   if (isUnlisted) return undefined;
   if (scopeAt(session.server, name) === "start" && !isServer && !OF_EVERY_START.includes(name)) {
@@ -39,6 +39,9 @@ async function shown(session: ClientSession, name: ParameterName): Promise<strin
   }
   const fromRing = SHOWN_FROM_RING[name];
   if (fromRing !== undefined) return await fromRing(session);
+  // The user's value holds only as far as the process has memory for it.
+  if (name === "client-query-buffer-limit") return String(limits.requestBytes);
+  if (name === "proto-max-bulk-len") return String(Math.min(limits.bulkBytes, limits.requestBytes));
   // A value that kv ignores is not in force.
   const present = scope === "ignored" ? value.default : parameters.get(name);
   return fact ?? binaryFromText(value.text(present));

@@ -54,6 +54,12 @@ async function linkOf(session: ClientSession) {
   };
 }
 
+/** Whether the cluster follows a Redis, and does not get its writes now. */
+export async function isLinkDown(session: ClientSession): Promise<boolean> {
+  const link = await linkOf(session);
+  return link !== undefined && link.state !== "connected";
+}
+
 function ignoreKvError(error: unknown): undefined {
   if (!(error instanceof KvError)) throw error;
 }

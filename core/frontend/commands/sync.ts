@@ -53,6 +53,7 @@ function sync(session: ClientSession): Encoded {
   if (!session.account.rights.readsAllKeys) {
     throw new CommandError("NOPERM a snapshot needs the right to read all keys");
   }
+  session.takesSnapshot = true;
   const waiting = new AbortController();
   const stopKeepalive = clock.every(
     KEEPALIVE_MS,

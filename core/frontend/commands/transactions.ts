@@ -102,6 +102,7 @@ async function exec(session: ClientSession): Promise<Reply | Encoded> {
       protocol,
       watched,
       isNoTouch: session.isNoTouch,
+      stringBytesMax: session.server.limits.bulkBytes,
       isMonitored: session.shared(Observer).feed.isWanted,
       scripts,
     };

@@ -22,6 +22,8 @@ export interface Session extends Context {
   isInScript: boolean;
   /** The command has blocked, and this is a further try. */
   isWoken: boolean;
+  /** No command extends a string beyond this. */
+  stringBytesMax: number;
   /** Undefined until it is needed. */
   trace: Trace | undefined;
   /** Runs another command without a pause, as scripts do. An error becomes its reply, and a command that would block times out. */

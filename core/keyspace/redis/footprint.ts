@@ -2,15 +2,20 @@
 
 import { bytesFromBinary } from "../../platform/bytes.ts";
 import { KEY_BYTES_MAX } from "../../platform/limits.ts";
+import { type Budgeted, scaled } from "../../platform/memory/sizes.ts";
 import { type Context, type Rows, rowsWith } from "../context.ts";
 import { DATABASES, type RowName, rowName } from "../rows.ts";
 import { type Args, keysOf } from "./command.ts";
 import { commandNamed } from "./table.ts";
 import type { Footprint, UnitTracking } from "../../../proto/gen/kv/v1/redis.ts";
 
-/** What the tracked keys of a front end may take, by {@link trackedBytes}. */
-export const TRACKED_BYTES_MAX = 64 << 20;
-/** The same for the prefixes of one user at a front end. */
+/** What the tracked keys of a front end may take, by {@link trackedBytes}. More would strain V8's heap. */
+export const TRACKED_BYTES_MAX = 1 << 30;
+/** The same with a memory budget of 1.5 GiB. It is also all that nodes of release 0.4 allow for. */
+export const MODEST_TRACKED_BYTES = 64 << 20;
+/** Of a budget beyond this, tracked keys may take an eighth. */
+const SPARING_BUDGET_BYTES = 1 << 30;
+/** What the prefixes of one user at a front end may take. */
 export const PREFIX_BYTES_MAX = 1 << 20;
 /** The same for the keys of one footprint. Those of a write are logged with its reply. */
 const READ_BYTES_MAX = 16 << 20;
@@ -19,6 +24,12 @@ const WRITTEN_BYTES_MAX = 1 << 20;
 /** About the memory that tracking a key or prefix takes. */
 export function trackedBytes({ length }: string | Uint8Array): number {
   return length + 256;
+}
+
+/** What the tracked keys of a front end may take under this memory budget. */
+export function trackedBytesMax(budgeted: Budgeted): number {
+  const share = Math.floor(((budgeted?.budgetBytes ?? Infinity) - SPARING_BUDGET_BYTES) / 8);
+  return Math.min(TRACKED_BYTES_MAX, Math.max(share, scaled(MODEST_TRACKED_BYTES, budgeted)));
 }
 
 /** Observes one run of a unit, also the calls of its scripts. */

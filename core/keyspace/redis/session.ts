@@ -2,6 +2,7 @@
 
 import { denialText } from "./denial.ts";
 import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
+import { STRING_BYTES_MAX } from "../../platform/limits.ts";
 import { checkReplyBytes, type Context, PageMissing, Refusal, type Rows } from "../context.ts";
 import { finished, isSteps, type Steps } from "../steps.ts";
 import {
@@ -48,6 +49,7 @@ export function openSession(
     scripts,
     relayed: undefined,
     isWoken: false,
+    stringBytesMax: STRING_BYTES_MAX,
     trace: undefined,
     commandNamed,
     call: (args) => callNested(session, args),
@@ -136,6 +138,7 @@ export function runUnit(
   session.rights = rights;
   session.relayed = unit.relayed;
   session.isWoken = unit.awaited !== undefined;
+  session.stringBytesMax = Math.min(unit.stringBytesMax ?? Infinity, STRING_BYTES_MAX);
   if (unit.isMonitored) session.trace = new Trace(true);
   context.rows.lookups?.().reset();
   if (unit.watched.length > 0 && hasChanged(context.rows, unit.watched)) {

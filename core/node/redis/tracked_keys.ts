@@ -1,13 +1,13 @@
 /** The keys and prefixes that one stream tracks at this node. Committed effects invalidate them, whoever has caused them. */
 
 import { mayWrite } from "../../keyspace/redis/command.ts";
-import { PREFIX_BYTES_MAX, TRACKED_BYTES_MAX, trackedBytes } from "../../keyspace/redis/footprint.ts";
+import { PREFIX_BYTES_MAX, trackedBytes, trackedBytesMax } from "../../keyspace/redis/footprint.ts";
 import { commandNamed } from "../../keyspace/redis/table.ts";
 import { keysOfCall } from "../../keyspace/redis/unit.ts";
 import type { Effect } from "../../keyspace/rows.ts";
 import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
 import { KvError } from "../../platform/errors.ts";
-import type { Caller, Cancel } from "../../platform/ports.ts";
+import type { Caller, Cancel, World } from "../../platform/ports.ts";
 import { PrefixMap } from "../../platform/prefix_map.ts";
 import type { Ownership } from "../../replication/ownership.ts";
 import { checkSlots, fnv1a32, fnv1a32Binary, slotOf } from "../../ring/keys.ts";
@@ -19,12 +19,10 @@ import type { RedisBatch, RedisUnit, Track, WrittenKey } from "../../../proto/ge
 
 /** What a key adds to an event beside its name, at most. */
 const KEY_OVERHEAD_BYTES = 16;
-/** A front end may report new keys of one slot before those that it has evicted from another. */
-const STREAM_BYTES_MAX = 2 * TRACKED_BYTES_MAX;
 const NO_AUTHOR = 0;
 
 /** The same for all streams of a node. */
-export interface TrackingParts {
+export interface TrackingParts extends Pick<World, "memoryGuard"> {
   readonly msn: number;
   readonly engine: Pick<Engine, "changedLsn">;
   readonly ownership: Pick<Ownership, "owners">;
@@ -111,7 +109,7 @@ export class TrackedKeys {
     this.parts.tracking.delete(this);
   }
 
-  /** False if the key may have changed after the position. */
+  /** False if the key must be invalidated at once: it may have changed after the position, or there is no room for it. */
   #add(db: number, bytes: Uint8Array, position: number): boolean {
     checkDatabase(db);
     const refusal = this.caller.refusal("read", bytes);
@@ -122,9 +120,8 @@ export class TrackedKeys {
     if (engine.changedLsn(slot, db, key, hash) > position) return false;
     const tracked = this.#bySlot.get(slot) ?? { keys: new Set<string>(), bytes: 0 };
     if (tracked.keys.has(key)) return true;
-    if (this.#bytes + trackedBytes(key) > STREAM_BYTES_MAX) {
-      throw new KvError("too-large", `the tracked keys exceed the limit of ${STREAM_BYTES_MAX} bytes`);
-    }
+    // A front end may report new keys of one slot before those that it has evicted from another.
+    if (this.#bytes + trackedBytes(key) > 2 * trackedBytesMax(this.parts.memoryGuard)) return false;
     this.#bySlot.set(slot, tracked);
     tracked.keys.add(key);
     tracked.bytes += trackedBytes(key);

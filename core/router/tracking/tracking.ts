@@ -1,12 +1,13 @@
 /** Client-side caching for the connections of one user: what their units report, and who hears of which change. */
 
 import { type Args, keysOf, mayWrite } from "../../keyspace/redis/command.ts";
-import { PREFIX_BYTES_MAX, trackedBytes } from "../../keyspace/redis/footprint.ts";
+import { MODEST_TRACKED_BYTES, PREFIX_BYTES_MAX, trackedBytes } from "../../keyspace/redis/footprint.ts";
 import { CommandError } from "../../keyspace/redis/reply.ts";
 import { commandNamed } from "../../keyspace/redis/table.ts";
 import { readBinary } from "../../platform/bytes.ts";
 import type { Clock } from "../../platform/ports.ts";
 import { PrefixMap } from "../../platform/prefix_map.ts";
+import { LARGE_TRACKING_LEVEL } from "../../ring/ring.ts";
 import type { Done, Tracker, TrackingOptions, Unit } from "../backend.ts";
 import type { Upstreams } from "../upstreams.ts";
 import type { TrackingBudget } from "./budget.ts";
@@ -94,6 +95,10 @@ export class Tracking implements CoverageListener {
       this.#table.invalidate(key, tracker?.options.skipsOwnWrites ? tracker : undefined);
     }
     this.budget.enforce();
+    // An older node would break the stream.
+    while (this.#table.bytes > MODEST_TRACKED_BYTES && this.upstreams.level < LARGE_TRACKING_LEVEL) {
+      this.#table.evict(Math.ceil(this.#table.keys / 1024));
+    }
   }
 
   broadcast(tracker: LaneTracker, prefixes: readonly string[], done: Done<undefined>): void {

@@ -28,6 +28,7 @@ import { MEMORY_MUTANTS } from "./memory.ts";
 import type { Mutant } from "./mutant.ts";
 import { ROW_MUTANTS } from "./rows.ts";
 import { PARTITION_MUTANTS } from "./partitions.ts";
+import { PARAMETER_MUTANTS } from "./parameters.ts";
 import { PEEK_MUTANTS } from "./peeks.ts";
 import { ROUTER_MUTANTS } from "./router.ts";
 import { SICK_MUTANTS } from "./sick.ts";
@@ -42,6 +43,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...TRANSACTION_MUTANTS,
   ...PEEK_MUTANTS,
   ...ROUTER_MUTANTS,
+  ...PARAMETER_MUTANTS,
   ...DIRECT_MUTANTS,
   ...COLLECTION_MUTANTS,
   ...FIELD_TTL_MUTANTS,

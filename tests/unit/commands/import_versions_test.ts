@@ -5,6 +5,7 @@
 
 import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { MemoryCluster } from "./bulk_world.ts";
+import { LIMITS } from "../../../core/frontend/limits.ts";
 import { RequestParser } from "../../../core/frontend/parser.ts";
 import type { Args } from "../../../core/keyspace/redis/command.ts";
 import { encodeReply, type Reply } from "../../../core/keyspace/redis/reply.ts";
@@ -46,7 +47,11 @@ class StandIn implements Disposable {
   }
 
   async #serve({ readable, writable }: Deno.Conn): Promise<void> {
-    const [parser, writer, { keyspace }] = [new RequestParser(2 ** 20), writable.getWriter(), this.data];
+    const [parser, writer, { keyspace }] = [
+      new RequestParser({ ...LIMITS, requestBytes: 2 ** 20 }),
+      writable.getWriter(),
+      this.data,
+    ];
     let db = 0;
     for await (const chunk of readable) {
       parser.feed(chunk);

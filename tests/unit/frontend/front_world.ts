@@ -88,6 +88,7 @@ export class TestLane implements Lane {
     const { db, protocol, multi, watched = [], isMonitored } = unit;
     const message = { ...RedisUnit.decode(new Uint8Array(0)), db, protocol, multi, watched: [...watched] };
     message.isMonitored = isMonitored;
+    message.stringBytesMax = unit.stringBytesMax;
     message.scripts = (unit.scripts ?? []).map(bytesFromBinary);
     const run = () =>
       done(world.keyspace.atomically(() => finished(runUnit(world.keyspace.context, message, unit.calls))));

@@ -5,13 +5,14 @@ import { wire } from "./front_world.ts";
 import { fuzz } from "../fuzz.ts";
 import type { SeededRandom } from "../../sim/world/random.ts";
 import { bytesFromBinary, readBinary } from "../../../core/platform/bytes.ts";
+import { LIMITS } from "../../../core/frontend/limits.ts";
 import { ProtocolError, RequestParser } from "../../../core/frontend/parser.ts";
 
 const LIMIT = 300;
 
 /** The requests in the chunks; a skipped one as its size, and last the protocol error, if there is one. */
 function parsed(chunks: readonly string[], isAuthenticated = true): unknown[] {
-  const parser = new RequestParser(LIMIT), found: unknown[] = [];
+  const parser = new RequestParser({ ...LIMITS, requestBytes: LIMIT }), found: unknown[] = [];
   try {
     for (const chunk of chunks) {
       parser.feed(bytesFromBinary(chunk));

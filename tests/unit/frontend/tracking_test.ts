@@ -4,7 +4,8 @@ import { assert, assertEquals, assertMatch } from "@std/assert";
 import type { Limits } from "../../../core/frontend/limits.ts";
 import { startFrontEnd } from "../../../core/frontend/start.ts";
 import { resetScripting } from "../../../core/keyspace/redis/scripting/runtime.ts";
-import type { Transport } from "../../../core/platform/ports.ts";
+import { TrackedKeys, type TrackingParts } from "../../../core/node/redis/tracked_keys.ts";
+import type { Caller, Transport } from "../../../core/platform/ports.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 import type { Sockets } from "../../../core/platform/sockets.ts";
 import { TrackingBudget } from "../../../core/router/tracking/budget.ts";
@@ -187,6 +188,25 @@ Deno.test("tracking: a full table invalidates its oldest keys, and an empty one 
   assertEquals(streams.requests, requests);
 });
 
+Deno.test("tracking: a node without room for a key invalidates it at once, and keeps the stream", () => {
+  const invalidated: Uint8Array[] = [];
+  const parts = {
+    msn: 1,
+    engine: { changedLsn: () => 0 },
+    ownership: { owners: new Map([[0, { state: "serving" }]]) },
+    tracking: new Set(),
+    // That leaves room for three keys.
+    memoryGuard: { budgetBytes: 10_000 },
+  } as unknown as TrackingParts;
+  const tracked = new TrackedKeys(parts, { refusal: () => undefined } as unknown as Caller, {
+    isFullFor: () => false,
+    add: (_, event) => void (event?.$case === "invalidation" && invalidated.push(...event.invalidation.keys)),
+  });
+  const keys = [1, 2, 3, 4].map((byte) => ({ db: 0, key: Uint8Array.of(byte), position: 1 }));
+  tracked.update({ keys, prefixes: undefined, slots: [] });
+  assertEquals(invalidated, [Uint8Array.of(4)]);
+});
+
 Deno.test("tracking: an eviction invalidates", async () => {
   const { track, other } = await trackingWorld({ msn: 1 }), ask = await track();
   await ask("set k 1 ex 1000");
@@ -233,7 +253,7 @@ Deno.test("tracking: a key that is read again before its dropped cache is swept 
   const reported: string[] = [], clock = new TestClock();
   const report = (_slot: number, key: string, _db?: number, position?: number) =>
     void (position && reported.push(key));
-  const table = new KeyTable({ report }, new TrackingBudget(0, Infinity), clock);
+  const table = new KeyTable({ report }, new TrackingBudget(0, Infinity, { clock, log() {} }), clock);
   const reader = { options: { tracksReads: true, skipsOwnWrites: false, invalidated() {} } };
   for (let i = 1; i <= 5000; i++) table.add(reader, 0, 0, `k${i}`, 1);
   table.drop([reader]);

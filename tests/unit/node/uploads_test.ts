@@ -1,6 +1,7 @@
 /** Units in parts, from the router's encoder to the node. */
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
+import { LIMITS } from "../../../core/frontend/limits.ts";
 import { RequestParser } from "../../../core/frontend/parser.ts";
 import { Uploads } from "../../../core/node/redis/uploads.ts";
 import { KvError } from "../../../core/platform/errors.ts";
@@ -10,7 +11,7 @@ import { RedisBatch, RedisUnit } from "../../../proto/gen/kv/v1/redis.ts";
 
 /** The value reaches the parser in pieces. */
 function parsedSet(value: string) {
-  const parser = new RequestParser(Infinity), chunkBytes = 700_000;
+  const parser = new RequestParser({ ...LIMITS, requestBytes: Infinity }), chunkBytes = 700_000;
   const input = Buffer.from(`*3\r\n$3\r\nset\r\n$1\r\na\r\n$${value.length}\r\n${value}\r\n`, "latin1");
   let args;
   for (let at = 0; at < input.length; at += chunkBytes) {

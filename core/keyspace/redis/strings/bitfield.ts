@@ -25,7 +25,7 @@ interface Operation {
   readonly overflow: Overflow;
 }
 
-function parseField(type: string, offset: string): Field {
+function parseField(session: Session, type: string, offset: string): Field {
   const isSigned = type[0] === "i";
   const bits = /^[iu][1-9]\d?$/.test(type) ? Number(type.slice(1)) : Infinity;
   if (bits > (isSigned ? 64 : 63)) {
@@ -36,11 +36,13 @@ function parseField(type: string, offset: string): Field {
   return {
     isSigned,
     bits,
-    offset: offset[0] === "#" ? parseBitOffset(offset.slice(1), bits) : parseBitOffset(offset),
+    offset: offset[0] === "#"
+      ? parseBitOffset(session, offset.slice(1), bits)
+      : parseBitOffset(session, offset),
   };
 }
 
-function parseOperations(args: Args): Operation[] {
+function parseOperations(session: Session, args: Args): Operation[] {
   const operations: Operation[] = [];
   let overflow: Overflow = "wrap";
   for (const cursor = new OptionCursor(args, 2); cursor.hasMore;) {
@@ -54,7 +56,7 @@ function parseOperations(args: Args): Operation[] {
       verb === "get" && cursor.accept(verb, 2) ||
       (verb === "set" || verb === "incrby") && cursor.accept(verb, 3)
     ) {
-      const field = parseField(cursor.next(), cursor.next());
+      const field = parseField(session, cursor.next(), cursor.next());
       operations.push({ verb, field, operand: verb === "get" ? 0n : parseInt64(cursor.next()), overflow });
     } else throw syntaxError();
   }
@@ -96,7 +98,7 @@ function resultOf({ verb, field, operand, overflow }: Operation, old: bigint): b
 
 function bitfield(session: Session, args: Args, mayWrite: boolean): Reply {
   const key = args[1]!;
-  const operations = parseOperations(args);
+  const operations = parseOperations(session, args);
   session.spend(5 * operations.length);
   const writes = operations.filter(({ verb }) => verb !== "get");
   if (writes.length > 0 && !mayWrite) {

@@ -9,12 +9,11 @@ import { CommandError, type Reply } from "../reply.ts";
 import { clampRange, openString, storeString, StringValue } from "./value.ts";
 
 const BAD_OFFSET = "ERR bit offset is not an integer or out of range";
-/** Redis' limit. */
-const OFFSET_MAX = 2 ** 32 - 1;
 
 /** An offset in bits, given in multiples of `unit`. */
-export function parseBitOffset(text: string, unit = 1): number {
-  return parseIntegerIn(text, 0, Math.floor(OFFSET_MAX / unit), BAD_OFFSET) * unit;
+export function parseBitOffset(session: Session, text: string, unit = 1): number {
+  const offsetMax = 8 * session.stringBytesMax - 1;
+  return parseIntegerIn(text, 0, Math.floor(offsetMax / unit), BAD_OFFSET) * unit;
 }
 
 /** 0 or 1. */
@@ -32,13 +31,13 @@ function byteWith(value: StringValue, offset: number): number {
 }
 
 function getbit(session: Session, args: Args): Reply {
-  const offset = parseBitOffset(args[2]!);
+  const offset = parseBitOffset(session, args[2]!);
   return byteWith(openString(session, args[1]!), offset) >> 7 - offset % 8 & 1;
 }
 
 function setbit(session: Session, args: Args): Reply {
   const key = args[1]!;
-  const offset = parseBitOffset(args[2]!);
+  const offset = parseBitOffset(session, args[2]!);
   const bit = parseIntegerIn(args[3]!, 0, 1, "ERR bit is not an integer or out of range");
   const value = openString(session, key), byte = byteWith(value, offset), mask = 0x80 >> offset % 8;
   const old = Number((byte & mask) !== 0);

@@ -1,6 +1,5 @@
 /** Commands that get and set strings, whole or in ranges. */
 
-import { STRING_BYTES_MAX } from "../../../platform/limits.ts";
 import { checkReplyBytes } from "../../context.ts";
 import { isString, type RowHead } from "../../rows.ts";
 import { deleteKey, readAll } from "../access.ts";
@@ -171,8 +170,8 @@ function msetex(session: Session, args: Args): Reply {
 }
 
 /** Writes the text at this offset of the old value. Returns the new length. */
-function overwrite(value: StringValue, offset: number, text: string): number {
-  if (offset + text.length > STRING_BYTES_MAX) {
+function overwrite(session: Session, value: StringValue, offset: number, text: string): number {
+  if (offset + text.length > session.stringBytesMax) {
     throw new CommandError("ERR string exceeds maximum allowed size (proto-max-bulk-len)");
   }
   value.write(offset, text);
@@ -183,7 +182,7 @@ function overwrite(value: StringValue, offset: number, text: string): number {
 function append(session: Session, args: Args): Reply {
   const key = args[1]!;
   const old = openString(session, key);
-  const length = overwrite(old, old.length, args[2]!);
+  const length = overwrite(session, old, old.length, args[2]!);
   session.notify("$", "append", session.db, key);
   return length;
 }
@@ -194,7 +193,7 @@ function setrange(session: Session, args: Args): Reply {
   if (offset < 0) throw new CommandError("ERR offset is out of range");
   const old = openString(session, key);
   if (args[3] === "") return old.length;
-  const length = overwrite(old, offset, args[3]!);
+  const length = overwrite(session, old, offset, args[3]!);
   session.notify("$", "setrange", session.db, key);
   return length;
 }

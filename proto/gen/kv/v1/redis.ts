@@ -235,7 +235,11 @@ export interface RedisUnit {
     | Replay
     | undefined;
   /** Absent: the front end answers no calls of scripts. */
-  relayed?: Relayed | undefined;
+  relayed?:
+    | Relayed
+    | undefined;
+  /** The front end's `proto-max-bulk-len`, if it is below 512 MiB. No command extends a string beyond it. */
+  stringBytesMax?: number | undefined;
 }
 
 /** The calls of a unit's scripts that the front end has answered, such as INFO. See NotDone.needs_reply. */
@@ -1593,6 +1597,7 @@ function createBaseRedisUnit(): RedisUnit {
     isLong: undefined,
     replay: undefined,
     relayed: undefined,
+    stringBytesMax: undefined,
   };
 }
 
@@ -1648,6 +1653,9 @@ export const RedisUnit = {
     }
     if (message.relayed !== undefined) {
       Relayed.encode(message.relayed, writer.uint32(258).fork()).ldelim();
+    }
+    if (message.stringBytesMax !== undefined) {
+      writer.uint32(264).uint32(message.stringBytesMax);
     }
     return writer;
   },
@@ -1780,6 +1788,13 @@ export const RedisUnit = {
           }
 
           message.relayed = Relayed.decode(reader, reader.uint32(), message.relayed);
+          continue;
+        case 33:
+          if (tag !== 264) {
+            break;
+          }
+
+          message.stringBytesMax = reader.uint32();
           continue;
       }
       reader.skip(tag);

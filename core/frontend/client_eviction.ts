@@ -1,0 +1,71 @@
+/** Enforces `maxmemory-clients`: while all connections together hold more, the one that holds most is closed. */
+
+import { sizeText } from "./limits.ts";
+import type { ClientSession, Server } from "./session.ts";
+import { KvError } from "../platform/errors.ts";
+import type { Cancel } from "../platform/ports.ts";
+
+/** As in Redis. With less, even the connection that could raise the limit again might be closed. */
+const BYTES_MIN = 128 << 10;
+/** A share of `maxmemory` follows changes that were made through other front ends after this long. */
+const RING_PERIOD_MS = 1000;
+
+function bytesOf({ link }: ClientSession): number {
+  return link.requestBytes + link.unreadBytes;
+}
+
+/** One for a front end. */
+export class ClientEviction {
+  #bytesMax = Infinity;
+  #stopFollowing: Cancel | undefined = undefined;
+
+  /** Puts the present value of the parameter into force. */
+  configure(server: Server): void {
+    this.close();
+    const value = server.parameters.get("maxmemory-clients");
+    if ("bytes" in value) return this.#limit(server, value.bytes);
+    const follow = async () => {
+      try {
+        const ring = await server.accounts.ring();
+        if (ring === undefined || server.parameters.get("maxmemory-clients") !== value) return;
+        this.#limit(server, Math.floor((ring.maxmemory?.bytes ?? 0) * value.percent / 100));
+      } catch (error) {
+        // Without a ring, the last limit stays.
+        if (!(error instanceof KvError)) throw error;
+      }
+    };
+    this.#stopFollowing = server.world.clock.every(RING_PERIOD_MS, () => void follow());
+    void follow();
+  }
+
+  /** To be called when the connection may hold more than before. */
+  grown(session: ClientSession): void {
+    const { totals } = session.server;
+    if (totals.requestBytes + totals.unreadBytes <= this.#bytesMax) return;
+    if (!session.isNoEvict && bytesOf(session) > 0) this.#evictLargest(session.server);
+  }
+
+  close(): void {
+    this.#stopFollowing?.();
+    this.#stopFollowing = undefined;
+  }
+
+  #limit(server: Server, bytes: number): void {
+    this.#bytesMax = bytes === 0 ? Infinity : Math.max(bytes, BYTES_MIN);
+    if (bytes > 0) this.#evictLargest(server);
+  }
+
+  /** Connections with CLIENT NO-EVICT are not closed, so the others do not pay for what those hold. */
+  #evictLargest({ sessions }: Server): void {
+    const candidates = [...sessions.values().filter((session) => !session.isNoEvict)];
+    let bytes = candidates.reduce((sum, session) => sum + bytesOf(session), 0);
+    if (bytes <= this.#bytesMax) return;
+    for (const session of candidates.sort((a, b) => bytesOf(b) - bytesOf(a))) {
+      if (bytes <= this.#bytesMax) break;
+      bytes -= bytesOf(session);
+      session.link.evict(
+        `all connections hold too much memory (limit: ${sizeText(this.#bytesMax)}, by maxmemory-clients)`,
+      );
+    }
+  }
+}

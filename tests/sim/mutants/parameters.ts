@@ -1,0 +1,91 @@
+/** Mutants of Redis' parameters, of the limits that they set, and of the loader. */
+
+import { type Mutant, mutantsOf } from "./mutant.ts";
+
+const LIMITS = "frontend/config/limits.ts";
+const IGNORED = "a limit that the user has set does not count";
+
+export const PARAMETER_MUTANTS: readonly Mutant[] = [
+  ...mutantsOf("commands/server", { test: "tests/unit/commands/parameters_test.ts" }, [
+    [
+      "parameters: a rewrite leaves the earlier lines of a parameter",
+      "conf_file.ts",
+      'if (line !== undefined) lines[line - 1] = "";',
+      "",
+      "a restart has another value",
+    ],
+    [
+      "parameters: a directive that kv ignores gets no warning",
+      "conf.ts",
+      "} else if (isUnmet(name, conf[name])) {",
+      "} else if (false) {",
+      "the user relies on it",
+    ],
+  ]),
+  ...mutantsOf("core", { test: "tests/unit/frontend/user_limits_test.ts" }, [
+    [
+      "parameters: a subscriber has kv's own limit",
+      LIMITS,
+      'given["client-output-buffer-limit"]?.pubsub,',
+      "undefined,",
+      IGNORED,
+    ],
+    [
+      "parameters: the total of unread replies undoes a raised limit",
+      LIMITS,
+      "? own.raisedUnreadBytes : own.allUnreadBytes",
+      "? own.allUnreadBytes : own.allUnreadBytes",
+      IGNORED,
+    ],
+    [
+      "parameters: a soft limit never closes",
+      "frontend/unread_limit.ts",
+      "limit.softBytes > 0 &&",
+      "false &&",
+      IGNORED,
+    ],
+    [
+      "parameters: an open connection keeps its limits on requests",
+      "frontend/connection.ts",
+      "this.#parser.limits = this.server.limits;",
+      "",
+      IGNORED,
+    ],
+    [
+      "parameters: the owner does not hear of proto-max-bulk-len",
+      "keyspace/redis/session.ts",
+      "unit.stringBytesMax ?? Infinity",
+      "Infinity",
+      IGNORED,
+    ],
+    [
+      "parameters: maxmemory-clients closes the smallest connection",
+      "frontend/client_eviction.ts",
+      "bytesOf(b) - bytesOf(a)",
+      "bytesOf(a) - bytesOf(b)",
+      "clients that hold nothing are closed",
+    ],
+    ["parameters: stale data is served", "frontend/connection.ts", "if (link.isDown)", "if (false)", IGNORED],
+    [
+      "parameters: tracked keys have 64 MiB on any machine",
+      "keyspace/redis/footprint.ts",
+      "Math.max(share, ",
+      "Math.max(0, ",
+      "caches are invalidated far below tracking-table-max-keys",
+    ],
+  ]),
+  ...mutantsOf("core/bulk", { test: "tests/unit/commands/page_order_test.ts" }, [[
+    "load: a large hash is written in the order of its source",
+    "put.ts",
+    "of order.take(entry)",
+    "of [entry]",
+    "nearly each field rewrites a page",
+  ]]),
+  ...mutantsOf("core/bulk", { test: "tests/unit/commands/import_test.ts", filter: "thousand years" }, [[
+    "load: a distant date is refused",
+    "load.ts",
+    "!capacity.hasTypes && expiresMs",
+    "expiresMs",
+    "kv cannot import its own files",
+  ]]),
+];
