@@ -19,9 +19,12 @@ import { LargeRun } from "./large/run.ts";
 import { messagesRow } from "./messages.ts";
 import { BatchPeeker } from "./peeks/batch_peeker.ts";
 import { ageOf, priorityOf } from "./pins.ts";
-import { isLong, MANY_NAMES, mayBeLarge, RECORD_ROWS_MAX, Run } from "./run.ts";
+import { Run } from "./run.ts";
 import { MemoryWait, type Shortage } from "./run_memory.ts";
+import { MANY_NAMES } from "./run_misses.ts";
+import { isLong, mayBeLarge } from "./run_mode.ts";
 import type { Miss } from "./run_rows.ts";
+import { RECORD_ROWS_MAX } from "./run_size.ts";
 import { SlicedRun } from "./sliced_run.ts";
 import { bytesOf, CONTENDED_MS_MAX, isFileFree, notDone, type SlotParts, STUCK_MS } from "./slot.ts";
 import type { Waiters, Waiting } from "./waiters.ts";
@@ -148,7 +151,11 @@ export class PendingBatch implements Waiting {
     if (isLong(batch)) return this.#runSlice(nowMs);
     const run = (begun ?? this.newRun()).execute();
     // The other units of the batch need not wait for a long one.
-    return this.#ran(run, isLast && nowMs >= this.#lastRunMs || run.isBehindLong && !isTransaction, nowMs);
+    return this.#ran(
+      run,
+      isLast && nowMs >= this.#lastRunMs || run.misses.isBehindLong && !isTransaction,
+      nowMs,
+    );
   }
 
   /** A batch that still waits has no record, so its writes are dropped. */
@@ -190,6 +197,7 @@ export class PendingBatch implements Waiting {
     const run = new Run(
       this.parts,
       this.parts.access,
+      isLong(this.batch) ? "sliced" : "batch",
       this.batch,
       this.#ages,
       this.#drawn,
@@ -236,12 +244,12 @@ export class PendingBatch implements Waiting {
     if (run === undefined) return false;
     if (run.isLarge) return this.#enlarge(nowMs);
     if (run.memory.shortage !== undefined) return this.#foundNoRoom(run.memory.shortage, nowMs);
-    if (run.missedClaims.some((claim) => this.parts.access.isBehindLarge(claim, nowMs))) {
+    if (run.misses.claims.some((claim) => this.parts.access.isBehindLarge(claim, nowMs))) {
       this.#progress(nowMs);
     }
     const hasEnded = this.#ran(run, false, nowMs);
     // Otherwise it waits for a file lock, and need not run again.
-    if (hasEnded || run.misses.length > 0) this.#dropSliced();
+    if (hasEnded || run.misses.all.length > 0) this.#dropSliced();
     return hasEnded;
   }
 
@@ -311,15 +319,17 @@ export class PendingBatch implements Waiting {
   /** Finishes the batch with this run, or waits for what the run has missed. */
   #ran(run: Run, isLast: boolean, nowMs: number): boolean {
     const { batch: { kind }, parts: { pins } } = this;
-    const isStuck = this.#isStuck(run.missedClaims, nowMs);
-    if (run.misses.length === 0 || isLast || isStuck && kind !== "transaction" && kind !== "reserve") {
+    const isStuck = this.#isStuck(run.misses.claims, nowMs);
+    if (run.misses.all.length === 0 || isLast || isStuck && kind !== "transaction" && kind !== "reserve") {
       return this.#finish(run, isStuck, nowMs);
     }
-    [this.#misses, this.#missed, this.#openMisses] = [run.misses, run.missedClaims, run.misses.length];
-    if (run.keepsTime) this.#keptTimeMs = run.nowMs;
+    this.#misses = run.misses.all;
+    this.#missed = run.misses.claims;
+    this.#openMisses = run.misses.all.length;
+    if (run.misses.keepsTime) this.#keptTimeMs = run.nowMs;
     // A unit that waits for an unavailable slot must not keep other keys from their users.
     if (isStuck) pins.release(this);
-    else for (const { key, slot } of [...run.claims, ...run.missedClaims]) pins.add(this, key, slot);
+    else for (const { key, slot } of [...run.claims, ...run.misses.claims]) pins.add(this, key, slot);
     return false;
   }
 
@@ -342,9 +352,7 @@ export class PendingBatch implements Waiting {
     } else {
       const reply = () => {
         // These are only `keymiss` notifications, which have no place in the log.
-        for (const send of run.messages) {
-          send(this.parts.subscribers(), { slot: batch.slot, epoch: 0, lsn: 0 });
-        }
+        run.messages.send(this.parts.subscribers(), { slot: batch.slot, epoch: 0, lsn: 0 });
         this.#reply(outcome, run.results);
       };
       owner.whenReadable(run.rows.pendingLsn, {
@@ -358,15 +366,15 @@ export class PendingBatch implements Waiting {
       const writable = run.claims.filter(({ writes }) => writes);
       waiters.reserve(this.priority, writable, nowMs + pace.stretch(READ_RESERVED_MS), () => {});
     }
-    if (run.misses.length === 0 || isStuck) return true;
+    if (run.misses.all.length === 0 || isStuck) return true;
     const oldest = Math.min(
       ...run.results.map(({ result }) => result?.$case === "notDone" ? result.notDone.age : Infinity),
     );
     this.#peeker?.giveUp(oldest);
-    const renew = () => run.misses.forEach((isResolved) => isResolved());
+    const renew = () => run.misses.all.forEach((isResolved) => isResolved());
     waiters.reserve(
       priorityOf(oldest, batch.slot),
-      run.missedClaims,
+      run.misses.claims,
       nowMs + pace.stretch(RESERVED_MS),
       renew,
     );
@@ -426,7 +434,9 @@ export class PendingBatch implements Waiting {
     const reply = batch.kind === "write" && outcome === Outcome.Replied
       ? this.#replyRow(run.results)
       : undefined;
-    const published = run.published.length > 0 ? messagesRow(this.parts, run.published) : undefined;
+    const published = run.messages.published.length > 0
+      ? messagesRow(this.parts, run.messages.published)
+      : undefined;
     own = writeAhead(this.parts, run.rows.overlay, own, reply, published ? bytesOf(published) : 0);
     if (published !== undefined) own.push(published);
     const all = (
@@ -443,7 +453,7 @@ export class PendingBatch implements Waiting {
     const answer = this.#validating(run, () => this.#reply(outcome, results));
     const done = () => {
       pace.committed(clock.monotonicMs() - appendedMs);
-      for (const send of messages) send(subscribers(), { slot: batch.slot, epoch: owner.epoch, lsn });
+      messages.send(subscribers(), { slot: batch.slot, epoch: owner.epoch, lsn });
       answer();
     };
     owner.appender.whenCommitted(lsn, {

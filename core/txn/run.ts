@@ -1,151 +1,77 @@
 /** One run of a batch: executes its units on an overlay, and says what became of each. */
 
 import { Abort, type Context, Refusal } from "../keyspace/context.ts";
-import { KEY_MISS } from "../keyspace/lookups.ts";
-import { groupOf } from "../keyspace/groups.ts";
 import { ScriptMissing } from "../keyspace/redis/command.ts";
 import type { RowName } from "../keyspace/rows.ts";
 import { finished, isSteps, type Steps } from "../keyspace/steps.ts";
-import { bytesFromBinary } from "../platform/bytes.ts";
 import { KvError, messageOf } from "../platform/errors.ts";
-import { rangeOf } from "../ring/keys.ts";
 import type { Ring } from "../ring/ring.ts";
-import { errorToDetail } from "../rpc/errors.ts";
 import { LostValue } from "../storage/entries/corrupt_row.ts";
-import type { Claim, KeyAccess } from "./access.ts";
-import { AHEAD_BYTES_MAX, allowsLongValues, bytesAhead } from "./ahead.ts";
-import type { Batch, Message, RunnableUnit, Subscribers } from "./batch.ts";
-import type { KeyClaim } from "./claims.ts";
-import { NAME_BYTES_MAX } from "./holding.ts";
-import { checkChannel } from "./key_checks.ts";
-import { TRIALS } from "./large/reruns.ts";
-import { isLargeClaim, isLargeWork } from "./large/thresholds.ts";
-import { bytesOfMessage } from "./messages.ts";
-import { type Name, partOf, slotOfName } from "./names.ts";
-import { CurrentPeeker, type Moment, SHORT_KEYS_MAX } from "./peeks/peeker.ts";
-import { limitsOf, RunMemory, SMALL_REPLY_BYTES } from "./run_memory.ts";
-import { type Miss, type RunHooks, RunRows } from "./run_rows.ts";
-import type { SlotParts } from "./slot.ts";
-import type { MessagePlace } from "../../proto/gen/kv/v1/redis.ts";
-import type { CommandResult, NotDone } from "../../proto/gen/kv/v1/txn.ts";
-import { MEMORY_SHARES } from "../platform/limits.ts";
 import { MEMORY_FULL } from "../storage/memory_budget.ts";
-
-/** The work of one unit. A microsecond of it costs about 1 fuel. */
-const UNIT_FUEL_MAX = 2_000_000;
-/** The work between two points at which a unit can pause. It must end well within a lease. */
-const STEP_FUEL_MAX = 300_000;
-/** A unit that a worker can take over goes there after a step of this much work, since all clients wait for the step. */
-const MOVABLE_STEP_FUEL_MAX = 50_000;
-/** A unit that needs more is long: it is not done, and comes again alone. */
-const SHORT_FUEL_MAX = 20_000;
-/** So is a front end's unit that needs this many names and misses any: their grants take longer than a batch waits. */
-export const MANY_NAMES = 1000;
-/** And one whose trial takes this much work: each further attempt would repeat that. */
-const TRIAL_FUEL_MAX = 5000;
-/** A long unit lets the event loop turn after this much work. */
-const SLICE_FUEL = 5000;
-/** A long unit that touches more keys is large. */
-const SLICED_KEYS_MAX = 32_768;
-const FUEL_PER_STEP = 0.125;
-/** After this much work the rest of a batch is not done, so that other clients get their turn. */
-const BATCH_FUEL = 10_000;
-/** A read without a batch gives up after this much. */
-const READER_FUEL_MAX = 2000;
-/** What one record may hold, with the reply. So a record fits into a replication batch, and into an exchange. */
-export const RECORD_BYTES_MAX = 3 << 20;
-export const RECORD_ROWS_MAX = 16_384;
-/** What a run's rows may take before its end. */
-const OVERLAY_BYTES_MAX = AHEAD_BYTES_MAX + RECORD_BYTES_MAX;
-
-/** Ends a unit that belongs at another slot. */
-class Redirect extends Abort {
-  constructor(readonly slot: number) {
-    super("redirected");
-  }
-}
-
-type RunBatch = Pick<Batch, "kind" | "caller" | "units">;
-
-/** A unit's result, or why it is not done. */
-type Attempted = Required<CommandResult> | Partial<NotDone>;
+import type { Claim, KeyAccess } from "./access.ts";
+import type { Batch, RunnableUnit } from "./batch.ts";
+import type { KeyClaim } from "./claims.ts";
+import { checkChannel } from "./key_checks.ts";
+import { isLargeWork } from "./large/thresholds.ts";
+import type { Name } from "./names.ts";
+import { CurrentPeeker, type Moment, SHORT_KEYS_MAX } from "./peeks/peeker.ts";
+import { BATCH_FUEL, RunFuel, TOO_LONG } from "./run_fuel.ts";
+import { growsFullIndex, limitsOf, RunMemory, SMALL_REPLY_BYTES } from "./run_memory.ts";
+import { RunMessages } from "./run_messages.ts";
+import { MANY_NAMES, RunMisses } from "./run_misses.ts";
+import { mayBeLarge, type RunMode } from "./run_mode.ts";
+import { Redirect, RunPlacement } from "./run_placement.ts";
+import { type Attempted, refused } from "./run_results.ts";
+import { type RunHooks, RunRows } from "./run_rows.ts";
+import { isHopeless, recordOverflow } from "./run_size.ts";
+import type { SlotParts } from "./slot.ts";
+import type { CommandResult } from "../../proto/gen/kv/v1/txn.ts";
 
 /** One instance of each: they are thrown often, and never shown. */
 const MISSED = new Abort("a row is missing");
 const TOO_LARGE = new Abort("the run does not fit into a record");
 const TOO_MANY = new Refusal("too-large", "the command touches too many keys");
-const STEP_TOO_LONG = new Refusal("too-large", "the command cannot pause");
 const NO_ROOM = new Abort("the memory budget has no room");
-const TOO_LONG = new Abort("the command is long");
 
-/** Whether the batch is one long unit, whose runs pause. */
-export function isLong({ units }: RunBatch): boolean {
-  return units.length === 1 && units[0]!.isLong === true;
-}
-
-/** Whether the unit becomes large at a limit of ordinary runs. Otherwise it is refused there. */
-export function mayBeLarge(parts: SlotParts, unit: RunnableUnit): boolean {
-  return unit.encoded !== undefined && allowsLongValues(parts);
-}
-
-/** Runs are deterministic: budgets count work, not time. */
+/** Runs the units one after another. A unit that is not done is rolled back, and leaves no effect. */
 export class Run implements RunHooks {
   readonly rows: RunRows;
   readonly memory: RunMemory;
+  readonly misses: RunMisses;
+  readonly messages = new RunMessages();
   readonly results: CommandResult[] = [];
-  /** To be sent when the run's record has committed. */
-  readonly messages: ((subscribers: Subscribers, record: Omit<MessagePlace, "index">) => void)[] = [];
-  /** Those of them that are logged. */
-  readonly published: Message[] = [];
-  /** Of the units that are not done because of them. */
-  readonly misses: Miss[] = [];
-  readonly missedClaims: Claim[] = [];
   /** Of the units that are done. */
   readonly claims: Claim[] = [];
-  /** Of the units that are done or refused. Claims with a peek are in neither of the lists above. */
+  /** Of the units that are done or refused. Claims with a peek are neither in `claims` nor in `misses`. */
   readonly peeked: KeyClaim[] = [];
   readonly isReadOnly: boolean;
   readonly reserves: boolean;
   readonly following: Context["following"];
+  readonly limits: ReturnType<typeof limitsOf>;
   readonly beganMs: number | undefined;
   isFinished = false;
-  /** A unit is not done, and shares a key with a long one. */
-  isBehindLong = false;
   /** A unit is not done, because it is large. */
   isLarge = false;
-  /** A unit may name its keys after the time, so the next run should have the same `nowMs`. */
-  keepsTime = false;
-  /** Of a long unit. */
+  readonly #fuel: RunFuel;
+  readonly #placement: RunPlacement;
+  readonly #ring: Ring | undefined;
+  readonly #context: Context & { nowMs: number };
+  /** Of a sliced run. */
   #steps: Steps<void> | undefined;
+  /** Of a direct read: when its current unit had arrived. */
+  #readAt: Moment | undefined;
   /** A unit that is not done holds back the later ones of its connection. */
   #heldBack: Set<number> | undefined;
-  readonly #ring: Ring | undefined;
-  /** Of a reader: when its current unit had arrived. */
-  #readAt: Moment | undefined;
-  #stepFuelMax = STEP_FUEL_MAX;
+  /** Of the units that are done. */
   #replyBytes = 0;
-  #publishedBytes = 0;
-  #fuel = 0;
-  /** The fuel that was spent when the current unit, and its current step, began. */
-  #unitStart = 0;
-  #stepStart = 0;
   /** A large reply did not fit, so further units would only be run in vain. */
   #isFull = false;
+  /** The current unit, its place in the batch, and how many random numbers it has used in this run. */
   #unit: RunnableUnit | undefined;
-  /** Of the current unit: its keys as a set, its place in the batch, and how many random numbers this run has used. */
-  #declared: ReadonlySet<RowName> | undefined;
   #index = 0;
   #draws = 0;
-  /** A group whose home is here, and which this run has found the caller entitled to. */
-  #heated: Name | undefined;
-  /** The connections whose first unit that is not done waits for a miss, with that unit's place. */
-  #waiting: Map<number, number> | undefined;
-  /** How many of `messages` are `keymiss` notifications, which need no record. */
-  #keyMisses = 0;
   /** What the run had before the current unit. */
-  readonly #before = { messages: 0, keyMisses: 0, published: 0, publishedBytes: 0, rows: 0, isEmpty: true };
-  readonly #context: Context & { nowMs: number };
-  readonly limits: ReturnType<typeof limitsOf>;
+  readonly #before = { rows: 0, isEmpty: true };
 
   /**
    * @param ages those of the units
@@ -154,30 +80,42 @@ export class Run implements RunHooks {
   constructor(
     private readonly parts: SlotParts,
     private readonly access: KeyAccess,
-    private readonly batch: RunBatch,
+    readonly mode: RunMode,
+    private readonly batch: Pick<Batch, "kind" | "caller" | "units">,
     private readonly ages: readonly number[],
     private readonly drawn: number[][],
     readonly priority: number,
     nowMs: number,
   ) {
     this.isReadOnly = batch.kind === "read" || batch.kind === "reserve";
+    this.reserves = batch.kind === "reserve";
     this.#ring = parts.ownership.ring;
     this.following = this.#ring?.following;
-    this.reserves = batch.kind === "reserve";
-    this.beganMs = isLong(batch) ? parts.clock.monotonicMs() : undefined;
-    this.rows = new RunRows(parts, access, this);
+    this.beganMs = mode === "sliced" ? parts.clock.monotonicMs() : undefined;
     this.limits = limitsOf(parts);
+    this.rows = new RunRows(parts, access, this);
     this.memory = new RunMemory(parts.memoryGuard, this.limits.replyBytesMax);
+    this.misses = new RunMisses(parts, access, this.rows, mode);
+    this.#fuel = new RunFuel(mode);
+    this.#placement = new RunPlacement(parts, access, batch.caller, mode);
     this.#context = this.#newContext(nowMs);
     parts.engine.victims.tick();
   }
 
   /** A run for {@link read}. It has no age, so it wins no conflict. */
   static reader(parts: SlotParts, access: KeyAccess, caller: Batch["caller"]): Run {
-    const run = new Run(parts, access, { kind: "read", caller, units: [] }, [], [], Infinity, 0);
-    run.#stepFuelMax = READER_FUEL_MAX;
-    run.rows.peeker = new CurrentPeeker(parts, run.#readAt = { nowMs: Infinity, wallMs: Infinity });
-    run.rows.isQuiet = true;
+    const run = new Run(
+      parts,
+      access,
+      "direct-read",
+      { kind: "read", caller, units: [] },
+      [],
+      [],
+      Infinity,
+      0,
+    );
+    run.#readAt = { nowMs: Infinity, wallMs: Infinity };
+    run.rows.peeker = new CurrentPeeker(parts, run.#readAt);
     return run;
   }
 
@@ -187,7 +125,7 @@ export class Run implements RunHooks {
 
   /** Whether a further unit would run. */
   get hasFuel(): boolean {
-    return this.#fuel <= BATCH_FUEL && !this.#isFull;
+    return this.#fuel.spent <= BATCH_FUEL && !this.#isFull;
   }
 
   get age(): number | undefined {
@@ -203,17 +141,18 @@ export class Run implements RunHooks {
   }
 
   get hasEffects(): boolean {
-    return this.rows.overlay.size > 0 || this.messages.length > this.#keyMisses;
+    return this.rows.overlay.size > 0 || this.messages.needRecord;
   }
 
   /** Runs to the end; a long unit, for one slice. Throws KvError if the slot's storage cannot be read. */
   execute(): this {
-    if (this.beganMs !== undefined) {
-      this.isFinished = (this.#steps ??= this.#executeLong()).next().done === true;
+    if (this.mode === "sliced") {
+      this.isFinished = (this.#steps ??= this.#executeSliced()).next().done === true;
       return this;
     }
     this.proceed();
-    if (this.#waiting !== undefined && this.batch.units.length > 1) this.#tryHeldBack(this.#waiting);
+    const { waiting } = this.misses;
+    if (waiting !== undefined && this.batch.units.length > 1) this.#tryHeldBack(waiting);
     this.isFinished = true;
     return this;
   }
@@ -241,7 +180,7 @@ export class Run implements RunHooks {
   /** Runs a unit outside the batch. True if its result may be returned at once. Otherwise the run must be dropped. */
   read(unit: RunnableUnit, nowMs: number, wallMs: number): boolean {
     const { rows } = this;
-    this.#fuel = 0;
+    this.#fuel.spent = 0;
     this.#readAt!.nowMs = nowMs;
     this.#readAt!.wallMs = wallMs;
     this.drawn.pop();
@@ -254,7 +193,7 @@ export class Run implements RunHooks {
       // In a batch it will get its refusal, or what it lacks.
       return false;
     }
-    if (!rows.isSettled || this.messages.length > 0) return false;
+    if (!rows.isSettled || !this.messages.isEmpty) return false;
     this.parts.engine.victims.tick(nowMs);
     if (unit.onlyInspects?.() !== true) rows.touch();
     rows.next(false);
@@ -262,8 +201,9 @@ export class Run implements RunHooks {
     return true;
   }
 
-  *#executeLong(): Steps<void> {
-    const unit = this.batch.units[0]!, attempt = this.#attempt(unit, 0);
+  *#executeSliced(): Steps<void> {
+    const unit = this.batch.units[0]!;
+    const attempt = this.#attempt(unit, 0);
     this.#addResult(unit, isSteps(attempt) ? yield* attempt : attempt);
   }
 
@@ -281,16 +221,17 @@ export class Run implements RunHooks {
   #tryHeldBack(waiting: Map<number, number>): void {
     const { rows, batch: { units } } = this;
     const lastPlaces = new Map(units.map(({ connection }, i) => [connection, i]));
-    const fuelMax = this.#fuel + BATCH_FUEL, { pendingLsn } = rows;
+    const fuelMax = this.#fuel.spent + BATCH_FUEL;
+    const { pendingLsn } = rows;
     this.#savepoint();
     rows.next(false);
     for (const [i, unit] of units.entries()) {
       const first = waiting.get(unit.connection) ?? Infinity;
       if (i < first || first === lastPlaces.get(unit.connection)) continue;
-      if (this.#fuel > fuelMax || this.missedClaims.length >= MANY_NAMES) break;
+      if (this.#fuel.spent > fuelMax || this.misses.claims.length >= MANY_NAMES) break;
       const claims = this.#try(unit, i);
       if (claims === undefined) waiting.delete(unit.connection);
-      else this.#waitFor(i > first ? claims : []);
+      else this.misses.waitFor(i > first ? claims : []);
     }
     this.#rollBack();
     rows.pendingLsn = pendingLsn;
@@ -306,63 +247,28 @@ export class Run implements RunHooks {
     } catch (error) {
       // It may have left a collection half written, which no further trial must see.
       if (error instanceof Refusal || error === TOO_LARGE || error === TOO_LONG || error === NO_ROOM) {
-        return void this.#waiting?.clear();
+        return void this.misses.waiting?.clear();
       }
       if (error instanceof Redirect || error instanceof ScriptMissing) return undefined;
       // A trial has read wrong values, so it may fail in any other way.
     }
-    const nowMs = this.parts.clock.monotonicMs(), { claims, misses } = this.rows;
+    const nowMs = this.parts.clock.monotonicMs();
+    const { claims, misses } = this.rows;
     if (claims.all.some((claim) => this.access.isStuck(claim, nowMs))) return undefined;
-    return misses.length === 0 ? claims.all : [...claims.all, ...this.#prefetch()];
-  }
-
-  #prefetch(): KeyClaim[] {
-    return this.rows.prefetch(this.#unit!.keys.slice(0, RECORD_ROWS_MAX));
-  }
-
-  #waitFor(claims: Iterable<KeyClaim>): void {
-    for (const miss of this.rows.misses) this.misses.push(miss);
-    for (const claim of claims) if (claim.peek === undefined) this.missedClaims.push(claim);
+    return misses.length === 0 ? claims.all : [...claims.all, ...this.misses.prefetch(unit)];
   }
 
   spend(fuel: number, bytes = 0): void {
-    this.#fuel += fuel;
-    if (!this.memory.admitsWork(this.#fuel - this.#unitStart, bytes)) throw NO_ROOM;
-    const stepFuel = this.#fuel - this.#stepStart;
-    if (stepFuel > MOVABLE_STEP_FUEL_MAX && mayBeLarge(this.parts, this.#unit!)) throw STEP_TOO_LONG;
-    const isOverall = this.#fuel - this.#unitStart > UNIT_FUEL_MAX;
-    if (!isOverall && stepFuel <= this.#stepFuelMax) return;
-    const max = isOverall ? UNIT_FUEL_MAX : STEP_FUEL_MAX;
-    const limit = `the limit of ${max} units of work (about ${max / 1000} ms)`;
-    const where = isOverall ? "" : " in one step, such as one pcall or one command within a script";
-    throw new Refusal("too-large", `the command exceeds ${limit}${where}; split it into smaller ones`);
+    this.#fuel.spend(fuel);
+    if (!this.memory.admitsWork(this.#fuel.ofUnit, bytes)) throw NO_ROOM;
   }
 
   checkSize(): void {
-    const { size, bytes } = this.rows.overlay;
-    if (size > RECORD_ROWS_MAX || bytes > OVERLAY_BYTES_MAX || this.#publishedBytes > RECORD_BYTES_MAX) {
-      throw TOO_LARGE;
-    }
+    if (isHopeless(this.rows.overlay, this.messages.publishedBytes)) throw TOO_LARGE;
   }
 
-  /** A script that touches an undeclared key of its first key's group runs at the group's home, which asks for all of it. */
   nameFor(key: RowName): Name {
-    const { owner, config: { msn }, clock } = this.parts;
-    const group = msn === 1 || this.rows.isQuiet ? undefined : groupOf(key);
-    if (group === undefined) return key;
-    const { keys, stay } = this.#unit!;
-    if (group === this.#heated && keys[0] !== undefined && groupOf(keys[0]) === group) return group;
-    const isDeclared = (this.#declared ??= new Set(keys)).has(key);
-    if (isDeclared && this.access.holder.isHot(group)) return group;
-    if (keys[0] === undefined || isDeclared || groupOf(keys[0]) !== group) return key;
-    const { from, until } = rangeOf(bytesFromBinary(group.slice(1)));
-    if (this.caller.refusalOfAll(from, until) !== undefined) return key;
-    const home = slotOfName(group, msn);
-    // A long unit may touch more keys than can be asked for one by one.
-    if (home !== owner.slot && (!stay || this.beganMs !== undefined)) throw new Redirect(home);
-    if (home !== owner.slot) return key;
-    this.access.holder.heat(group, clock.monotonicMs());
-    return this.#heated = group;
+    return this.#placement.nameFor(key, this.#unit!);
   }
 
   /** Runs one unit. Unless it is done, it leaves no effect. */
@@ -385,30 +291,24 @@ export class Run implements RunHooks {
 
   #begin(unit: RunnableUnit, index: number): Uint8Array | Steps<Uint8Array> {
     this.#unit = unit;
-    this.#declared = undefined;
     this.#index = index;
     this.#draws = 0;
-    this.#unitStart = this.#stepStart = this.#fuel;
-    this.memory.next(unit);
+    this.#fuel.beginUnit(mayBeLarge(this.parts, unit));
+    this.#placement.beginUnit();
+    this.memory.beginUnit(unit);
     return unit.run(this.#context, this.caller);
   }
 
   #savepoint(): void {
     this.rows.overlay.savepoint();
     this.#before.rows = this.rows.overlay.size;
-    this.#before.messages = this.messages.length;
-    this.#before.keyMisses = this.#keyMisses;
-    this.#before.published = this.published.length;
-    this.#before.publishedBytes = this.#publishedBytes;
+    this.messages.savepoint();
     this.#before.isEmpty = this.#replyBytes === 0 && !this.hasEffects;
   }
 
   #rollBack(): void {
     this.rows.overlay.rollBack();
-    this.messages.length = this.#before.messages;
-    this.#keyMisses = this.#before.keyMisses;
-    this.published.length = this.#before.published;
-    this.#publishedBytes = this.#before.publishedBytes;
+    this.messages.rollBack();
   }
 
   #abortOf(error: unknown): Abort {
@@ -421,19 +321,14 @@ export class Run implements RunHooks {
 
   /** Keeps what the current unit has done, or rolls it back. */
   #conclude(outcome: Uint8Array | Abort): Attempted {
-    const { rows } = this, before = this.#before;
+    const { rows } = this;
     const overflow = this.#overflow(outcome instanceof Uint8Array ? outcome.length : 0);
     if (this.#isOverLimit(outcome, overflow) && mayBeLarge(this.parts, this.#unit!)) {
       this.#rollBack();
       return this.#large();
     }
     if (outcome instanceof Uint8Array && rows.misses.length === 0 && overflow === undefined) {
-      if (this.#lacksMemory()) return this.#rollBack(), refused("disk-full", MEMORY_FULL);
-      if (!this.memory.admitsReply(outcome.length, this.#replyBytes)) return this.#withoutRoom();
-      this.#replyBytes += outcome.length + 8;
-      for (const claim of rows.claims.all) (claim.peek === undefined ? this.claims : this.peeked).push(claim);
-      if (this.#unit!.onlyInspects?.() !== true) rows.touch();
-      return { result: { $case: "done", done: outcome } };
+      return this.#keep(outcome);
     }
     if (outcome === NO_ROOM) return this.#withoutRoom();
     this.#rollBack();
@@ -446,7 +341,23 @@ export class Run implements RunHooks {
     if (outcome instanceof Refusal) return refused(outcome.code, outcome.message);
     // It may fit into a record of its own.
     this.#isFull ||= this.#replyBytes > SMALL_REPLY_BYTES;
-    return overflow !== undefined && before.isEmpty ? refused("too-large", overflow) : this.#crowdedOut();
+    return overflow !== undefined && this.#before.isEmpty
+      ? refused("too-large", overflow)
+      : this.#crowdedOut();
+  }
+
+  /** The current unit has run to its end, and fits into the record. It is done if there is memory for it. */
+  #keep(reply: Uint8Array): Attempted {
+    const { rows } = this;
+    if (growsFullIndex(this.parts, this.access, rows.overlay, this.#unit!)) {
+      this.#rollBack();
+      return refused("disk-full", MEMORY_FULL);
+    }
+    if (!this.memory.admitsReply(reply.length, this.#replyBytes)) return this.#withoutRoom();
+    this.#replyBytes += reply.length + 8;
+    for (const claim of rows.claims.all) (claim.peek === undefined ? this.claims : this.peeked).push(claim);
+    if (this.#unit!.onlyInspects?.() !== true) rows.touch();
+    return { result: { $case: "done", done: reply } };
   }
 
   /** A unit waits for memory in a batch of its own, where it holds up no other. */
@@ -469,42 +380,14 @@ export class Run implements RunHooks {
       isLargeWork(
         this.parts.config,
         this.rows.overlay.size - this.#before.rows,
-        this.#fuel - this.#unitStart,
+        this.#fuel.ofUnit,
       );
-  }
-
-  /** A unit that also removes data gets more room, so that workers can drain a queue whose producers are refused. */
-  #lacksMemory(): boolean {
-    const { overlay } = this.rows, share = overlay.highestOfSlots((slot) => this.#memoryShareOf(slot));
-    if (share < MEMORY_SHARES.full) return false;
-    const { added, removed } = overlay.change;
-    if (share >= MEMORY_SHARES.overfull) return added > removed;
-    return added > 0 && removed === 0 && this.#unit!.runsWhenFull?.() !== true;
-  }
-
-  /** Not a field: V8 allocates such a function in the old generation, where it would keep each run alive. */
-  #memoryShareOf(slot: number): number {
-    const { owner } = this.parts;
-    return slot === owner.slot ? owner.memoryShare : this.access.holder.find(slot)?.memoryShare ?? 0;
   }
 
   /** A batch has one write ID, so a unit that shares it must first come again alone. */
   #large(): Attempted {
     this.isLarge = true;
     return { isLong: true };
-  }
-
-  /** Whether so many grants or fetches would cost more than a worker. */
-  #missesTooMuch(count: number): boolean {
-    return this.parts.config.msn > 1 && isLargeClaim(this.parts.config, count);
-  }
-
-  /** Whether a run that pauses should leave the rest to a worker. Each key costs it a claim and a pin. */
-  get #touchesTooMuch(): boolean {
-    const { claims, misses } = this.rows;
-    // A key that is read and written is missed twice.
-    return (claims.all.length > SLICED_KEYS_MAX || this.#missesTooMuch(misses.length / 2)) &&
-      mayBeLarge(this.parts, this.#unit!);
   }
 
   *#concludeAfter(steps: Steps<Uint8Array>): Steps<Attempted> {
@@ -519,23 +402,13 @@ export class Run implements RunHooks {
 
   /** Yields after each slice. */
   *#inSlices(steps: Steps<Uint8Array>): Steps<Uint8Array> {
-    for (let sliceStart = this.#unitStart;;) {
+    for (;;) {
       const step = steps.next();
       if (step.done) return step.value;
-      if (!this.#endsSlice(sliceStart)) continue;
-      if (this.#touchesTooMuch) throw TOO_MANY;
-      sliceStart = this.#fuel;
+      if (!this.#fuel.endStep()) continue;
+      if (this.misses.touchesTooMuch && mayBeLarge(this.parts, this.#unit!)) throw TOO_MANY;
       yield;
     }
-  }
-
-  /** The unit has come to the end of a step. Throws if it is long, and must not pause. */
-  #endsSlice(sliceStart: number): boolean {
-    this.spend(FUEL_PER_STEP);
-    this.#stepStart = this.#fuel;
-    if (this.beganMs !== undefined) return this.#fuel - sliceStart >= SLICE_FUEL;
-    if (this.#fuel - sliceStart > SHORT_FUEL_MAX) throw TOO_LONG;
-    return false;
   }
 
   /** A bug in a unit costs that unit, not its batch or its node. */
@@ -547,85 +420,28 @@ export class Run implements RunHooks {
   }
 
   #missed(outcome: Uint8Array | Abort): Attempted {
-    const claims = this.rows.claims.all.filter(needsMessages);
-    // The keys of a group need one name per slot, however many they are.
-    const names = new Map(claims.map((claim) => [partOf(claim.name, claim.slot), claim]));
-    const bytes = new Map<number, number>();
-    for (const { slot, name } of names.values()) bytes.set(slot, (bytes.get(slot) ?? 0) + name.length);
-    bytes.delete(this.parts.owner.slot);
-    const hasLongNames = bytes.values().some((sum) => sum > NAME_BYTES_MAX);
-    const isOnlyCold = this.rows.misses.length === this.rows.cold?.misses;
-    const isOverLimit = !isOnlyCold && (names.size > RECORD_ROWS_MAX || hasLongNames);
-    // The keys of later units change as those before them are done.
-    const trials = this.misses.length > 0 || isOnlyCold
-      ? 0
-      : this.parts.reruns.count(this.ages[this.#index]!, this.rows.claims.all);
-    this.keepsTime ||= trials >= TRIALS.keepsTime;
-    const isLarge = isOverLimit || trials >= TRIALS.large || this.#missesTooMuch(names.size);
-    if (isLarge && mayBeLarge(this.parts, this.#unit!)) {
-      return this.#large();
-    }
-    if (isOverLimit) {
-      const limit = `${RECORD_ROWS_MAX} keys, or ${NAME_BYTES_MAX} bytes of key names in one slot`;
-      return refused("too-large", `the command touches more than ${limit}`);
-    }
-    // A trial that has reached a limit would not get to its further keys.
-    const ahead = outcome instanceof Refusal || outcome === TOO_LARGE
-      ? []
-      : this.#prefetch().filter(needsMessages);
-    const { connection, isLong } = this.#unit!;
-    for (const claim of ahead) names.set(partOf(claim.name, claim.slot), claim);
-    const isCostly = names.size >= MANY_NAMES || this.#fuel - this.#unitStart > TRIAL_FUEL_MAX;
-    if ((isCostly || trials >= TRIALS.long) && isLong === false) return { isLong: true };
-    // A long run has pinned its keys already.
-    this.#waitFor(this.beganMs === undefined ? [...claims, ...ahead] : names.values());
-    if (this.beganMs !== undefined) this.misses.push(...this.rows.clockMisses());
-    const nowMs = this.parts.clock.monotonicMs();
-    const isBehindLong = this.beganMs === undefined &&
-      claims.some((claim) =>
-        claim.peek === undefined &&
-        (this.parts.longRuns.use(claim.key, claim.slot) || this.access.isBehindLarge(claim, nowMs))
-      );
-    this.isBehindLong ||= isBehindLong;
-    if (isBehindLong) return { isBehindLong };
-    (this.#waiting ??= new Map()).set(connection, this.#index);
-    return {};
+    const verdict = this.misses.judge({
+      unit: this.#unit!,
+      index: this.#index,
+      age: this.ages[this.#index]!,
+      fuel: this.#fuel.ofUnit,
+      hasReachedLimit: outcome instanceof Refusal || outcome === TOO_LARGE,
+    });
+    return verdict === "large" ? this.#large() : verdict;
   }
 
   /** The limit that the run exceeds with this further reply, if any. */
   #overflow(replyBytes: number): string | undefined {
-    const { overlay } = this.rows;
     const replies = this.#replyBytes + replyBytes;
     const { replyBytesMax } = this.limits;
     if (replies > replyBytesMax) return `the reply exceeds the limit of ${replyBytesMax} bytes`;
-    if (overlay.size > RECORD_ROWS_MAX) {
-      return `the command changes more than ${RECORD_ROWS_MAX} rows (keys and pages)`;
-    }
-    const loggedReplies = this.batch.kind === "write" && this.hasEffects ? replies : 0;
-    const excess = overlay.bytes + this.#publishedBytes + loggedReplies - RECORD_BYTES_MAX;
-    if (excess <= 0 || excess <= bytesAhead(this.parts, overlay, loggedReplies)) return undefined;
-    return `the command's changes and reply exceed the limit of ${RECORD_BYTES_MAX} bytes`;
+    const loggedBytes = this.batch.kind === "write" && this.hasEffects ? replies : 0;
+    return recordOverflow(this.parts, this.rows.overlay, this.messages.publishedBytes, loggedBytes);
   }
 
-  /** Any slot can run any unit. It is cheaper where its keys are. */
-  #betterSlot(unit: RunnableUnit, index = 0): number | undefined {
-    const { owner: { slot: here }, config: { msn } } = this.parts;
-    const { grantor, holder } = this.access;
-    if (unit.stay || msn === 1 || unit.keys.length === 0) return undefined;
-    const { keys } = unit;
-    const group = groupOf(keys[0]!);
-    if (group !== undefined && holder.isHot(group)) return undefined;
-    let lowest = Infinity, hasAny = false;
-    for (const key of keys) {
-      const slot = slotOfName(key, msn);
-      const delegation = slot === here ? grantor.delegationOf(key) : undefined;
-      if (delegation?.endLsn === Infinity && delegation.holder < msn) return delegation.holder;
-      hasAny ||= slot === here || holder.find(slot)?.has(key) === true;
-      lowest = Math.min(lowest, slot);
-    }
-    if (hasAny || group !== undefined && slotOfName(group, msn) === here) return undefined;
+  #betterSlot(unit: RunnableUnit, index: number): number | undefined {
     const isPipelined = index > 0 && this.batch.units[index - 1]!.connection === unit.connection;
-    return isPipelined && this.rows.peeker?.carries(keys) ? undefined : lowest;
+    return this.#placement.betterSlot(unit, isPipelined ? this.rows.peeker : undefined);
   }
 
   #newContext(nowMs: number): Context {
@@ -637,38 +453,26 @@ export class Run implements RunHooks {
       nowMs,
       random: () => (this.drawn[this.#index] ??= [])[this.#draws++] ??= random.number(),
       spend: (fuel, bytes) => this.spend(fuel, bytes),
-      spent: () => this.#fuel,
+      spent: () => this.#fuel.spent,
       publish: (channel, message, isSharded) => {
         checkChannel(this, channel);
         this.spend(2 + (message.length >> 8));
-        const index = this.published.push({ channel, payload: message, isSharded: isSharded === true }) - 1;
-        this.#publishedBytes += bytesOfMessage(this.published[index]!);
+        this.messages.publish({ channel, payload: message, isSharded: isSharded === true });
         this.checkSize();
-        this.messages.push((to, record) => to.publish(channel, message, isSharded, { ...record, index }));
         return subscribers().count(channel, isSharded);
       },
       notify: (kind, event, space, key) => {
-        if (!subscribers().wants(kind)) return;
-        if (kind === KEY_MISS) this.#keyMisses++;
-        this.messages.push((to) => to.notify(kind, event, space, key));
+        if (subscribers().wants(kind)) this.messages.notify(kind, event, space, key);
       },
       retryAfter: (ready) => {
         let isReady = false;
-        void ready.catch(() => {}).then(() => (isReady = true, this.parts.wake()));
+        void ready.catch(() => {}).then(() => {
+          isReady = true;
+          this.parts.wake();
+        });
         this.rows.misses.push(() => isReady);
         throw MISSED;
       },
     };
   }
-}
-
-/** False for a peek at rows that this node has. */
-function needsMessages({ peek }: KeyClaim): boolean {
-  return peek === undefined || peek.isFetching;
-}
-
-function refused(code: KvError["code"], message: string): Required<CommandResult> {
-  return {
-    result: { $case: "refused", refused: errorToDetail(new KvError(code, `${message}; nothing was done`)) },
-  };
 }

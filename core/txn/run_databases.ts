@@ -7,6 +7,7 @@ import { rangeOf } from "../ring/keys.ts";
 import type { Grantor } from "./grantor.ts";
 import { isScanned, mayRead, refusalOfAll } from "./key_checks.ts";
 import type { Overlay } from "./overlay.ts";
+import type { RunMode } from "./run_mode.ts";
 import type { SlotParts } from "./slot.ts";
 import type { Caller } from "../platform/ports.ts";
 
@@ -17,7 +18,7 @@ const UNSORTED_MAX = 256;
 
 interface Hooks {
   readonly caller: Caller;
-  readonly beganMs: number | undefined;
+  readonly mode: RunMode;
   spend(fuel: number): void;
 }
 
@@ -79,7 +80,7 @@ export class RunDatabases implements Databases {
   /** Whether each key exists that was written since the last commit. The reply will wait for those records. */
   #uncommitted(db: number, prefix: string): Map<string, boolean> {
     const { grantor, rows, parts: { owner } } = this, written = new Map<string, boolean>();
-    if (this.slots !== SINGLE_SLOT || this.run.beganMs !== undefined) throw needsLocks();
+    if (this.slots !== SINGLE_SLOT || this.run.mode === "sliced") throw needsLocks();
     const delegations = grantor.delegationsIn({ space: db, from: prefix, until: endOf(prefix) });
     if (delegations.some((delegation) => !grantor.hasEnded(delegation))) throw needsLocks();
     const note = (space: number, key: string, exists: boolean) => {

@@ -2,10 +2,13 @@
 
 import { type Context, REPLY_BYTES_MAX, SCRIPT_BYTES_MAX } from "../keyspace/context.ts";
 import { KvError, OUT_OF_MEMORY } from "../platform/errors.ts";
+import { MEMORY_SHARES } from "../platform/limits.ts";
 import { requestBytesMax, scaled } from "../platform/memory/sizes.ts";
 import type { MemoryGuard } from "../platform/ports.ts";
+import type { KeyAccess } from "./access.ts";
 import { allowsLongValues } from "./ahead.ts";
 import type { RunnableUnit } from "./batch.ts";
+import type { Overlay } from "./overlay.ts";
 import type { SlotParts } from "./slot.ts";
 
 /** A unit looks for room each time that it has done this much work. A smaller unit never waits for memory. */
@@ -33,6 +36,25 @@ export function limitsOf(parts: SlotParts): Context["limits"] & { readonly reply
   };
 }
 
+/**
+ * Whether the unit's changes must be refused, because keys fill the budget of a node that stores them. A unit that also
+ * removes data gets more room, so that workers can drain a queue whose producers are refused.
+ */
+export function growsFullIndex(
+  { owner }: SlotParts,
+  { holder }: KeyAccess,
+  overlay: Overlay,
+  unit: RunnableUnit,
+): boolean {
+  const share = overlay.highestOfSlots((slot) =>
+    slot === owner.slot ? owner.memoryShare : holder.find(slot)?.memoryShare ?? 0
+  );
+  if (share < MEMORY_SHARES.full) return false;
+  const { added, removed } = overlay.change;
+  if (share >= MEMORY_SHARES.overfull) return added > removed;
+  return added > 0 && removed === 0 && unit.runsWhenFull?.() !== true;
+}
+
 /** The room for which a unit must wait. */
 export interface Shortage {
   readonly bytes: number;
@@ -50,8 +72,8 @@ export class RunMemory {
 
   constructor(private readonly guard: MemoryGuard | undefined, private readonly replyBytesMax: number) {}
 
-  /** Starts the next unit. Only Redis commands have an encoding. Eviction, expiry and native transactions never wait. */
-  next(unit: RunnableUnit): void {
+  /** Only Redis commands have an encoding. Eviction, expiry and native transactions never wait. */
+  beginUnit(unit: RunnableUnit): void {
     this.shortage = undefined;
     this.#guard = unit.encoded === undefined ? undefined : this.guard;
     this.#nextCheckFuel = CHECK_FUEL;

@@ -38,6 +38,7 @@ import { isGroup, type Name } from "./names.ts";
 import { Overlay } from "./overlay.ts";
 import type { Peeker } from "./peeks/peeker.ts";
 import { RunDatabases } from "./run_databases.ts";
+import type { RunMode } from "./run_mode.ts";
 import { isFileFree, type SlotParts } from "./slot.ts";
 import { expireWholeHash, timerEffect } from "../keyspace/timers.ts";
 import { hasDeadlines } from "../keyspace/tree/deadlines.ts";
@@ -58,10 +59,11 @@ const EXPIRED: AppendedRow = { ...ABSENT, changedLsn: Infinity };
 /** What the rows need of their run. */
 export interface RunHooks {
   readonly caller: Caller;
+  readonly mode: RunMode;
   readonly priority: number;
   /** Of the current unit; undefined outside a batch. */
   readonly age: number | undefined;
-  /** By the monotonic clock; undefined unless the run may pause. */
+  /** By the monotonic clock; undefined unless the run is sliced. */
   readonly beganMs: number | undefined;
   /** The run has no effects but expiries. */
   readonly isReadOnly: boolean;
@@ -87,8 +89,6 @@ export class RunRows implements Rows {
   pendingLsn = 0;
   /** Set for a run that only reads, and may do so without grants. */
   peeker: Peeker | undefined;
-  /** Its misses send no ask, recall or fetch, since nobody will wait for them. */
-  isQuiet = false;
   /** Of the current unit, while the page cache is cold. */
   cold: ColdReads | undefined;
   /** The latest of `claims`, and the stored row of its key once that has been read. Most accesses repeat the last key. */
@@ -120,6 +120,11 @@ export class RunRows implements Rows {
   get isSettled(): boolean {
     return this.misses.length === 0 && this.overlay.size === 0 &&
       (this.pendingLsn === 0 || this.pendingLsn <= this.parts.owner.committedLsn);
+  }
+
+  /** Its misses send no ask, recall or fetch, since nobody will wait for them. */
+  get #isQuiet(): boolean {
+    return this.run.mode === "direct-read";
   }
 
   lookups(): Lookups {
@@ -157,7 +162,7 @@ export class RunRows implements Rows {
    * has not reached, and returns their claims. If it goes from one collection to the next, their pages are guessed too.
    */
   prefetch(declared: readonly RowName[]): KeyClaim[] {
-    if (this.isQuiet) return [];
+    if (this.#isQuiet) return [];
     const ahead = declared.flatMap((name) => this.#prefetchKey(name) ?? []), missed = this.#pagesMissed;
     if (missed === undefined || declared.length < KEYS_PER_PAGE_MISS * missed.size) return ahead;
     // A pop declares many queues, and reads only one.
@@ -472,7 +477,7 @@ export class RunRows implements Rows {
       return fetches.poll(access.holder.of(claim.slot).rows, wanted);
     };
     this.misses.push(isResolved);
-    if (claim.holds && !this.isQuiet) isResolved();
+    if (claim.holds && !this.#isQuiet) isResolved();
   }
 
   #missRemote(claim: KeyClaim, pollRows?: (rows: ForeignRows) => boolean): void {
@@ -496,7 +501,7 @@ export class RunRows implements Rows {
 
   #acquire(claim: Claim): boolean {
     const { access, run: { priority } } = this;
-    return this.isQuiet ? access.allows(claim, priority) : access.acquire(claim, priority);
+    return this.#isQuiet ? access.allows(claim, priority) : access.acquire(claim, priority);
   }
 
   #tryRead(claim: KeyClaim, space: number, key: string, need: Need): AppendedRow | undefined {

@@ -22,8 +22,8 @@ export const DIRECT_MUTANTS: readonly Mutant[] = mutantsOf("core", {
   [
     "direct: a read shows what has not committed",
     "txn/run.ts",
-    "!rows.isSettled || this.messages",
-    "this.messages",
+    "!rows.isSettled || !this.messages",
+    "!this.messages",
     "a failover takes back what was read",
   ],
   [

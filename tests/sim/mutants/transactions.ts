@@ -244,7 +244,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     [
       "held-back commands get no trial",
       "run.ts",
-      "this.#tryHeldBack(this.#waiting);",
+      "this.#tryHeldBack(waiting);",
       ";",
       "a pipeline takes a run per key",
     ],
