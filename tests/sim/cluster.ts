@@ -50,6 +50,8 @@ const TOO_SOON_MS = 1000;
 export const MESSAGES = {
   /** No fault may make a server log this: replicas differ only if a test makes them differ. */
   falseAlarm: /replicas of a slot differ|live records are missing from the data files/,
+  /** A false alarm too, unless {@link Cluster.mayQuarantine}. */
+  quarantined: /a replica was quarantined/,
   compared: /replicas of a slot are equal/,
   rejected: /does not add this node/,
 } as const;
@@ -91,6 +93,8 @@ export class Cluster {
   lostNodes = 0;
   /** Fault injection has ended. */
   calm = false;
+  /** The run's fault of several steps: see `Script`. */
+  script: "waiting" | "running" | "done" = "waiting";
   /** The number of acknowledged writes when a replica was last chosen to lose data. */
   writtenBefore = 0;
   /** A test makes replicas differ on purpose. */
@@ -179,6 +183,12 @@ export class Cluster {
   /** Whether any slot may have lost acknowledged writes. */
   get mayHaveLost(): boolean {
     return this.slots.some((slot) => this.invariants.truth(slot).lineage > 0 || this.isParted(slot));
+  }
+
+  /** Whether a replica may have committed writes that its owner lacks, as far as the servers can know. */
+  get mayQuarantine(): boolean {
+    return this.mayHaveLost || this.workload.corrupted || this.invariants.mayPart ||
+      (this.rings.ring?.slots ?? []).some(({ alone }) => alone !== undefined);
   }
 
   get slots(): number[] {
@@ -332,6 +342,12 @@ export class Cluster {
     this.workload.corrupted = true;
   }
 
+  /** The coordinator is about to hand out epochs again. The checks of single slots and keys no longer apply. */
+  forgetHistory(): void {
+    this.invariants.mayPart = true;
+    for (const slot of this.slots) this.invariants.truth(slot).parted = { epoch: 0, lsn: 0 };
+  }
+
   /** A new machine with a clone of this one's disk, and an address of its own. */
   copyOf(original: Machine<DataNode>): { machine: Machine<DataNode>; host: string } {
     const host = `10.0.4.${++this.#copies}`;
@@ -457,7 +473,8 @@ export class Cluster {
   #said(machine: string, level: string, text: string): void {
     this.listeners.said?.(machine, level, text);
     if (MESSAGES.compared.test(text)) this.count("replicas compared");
-    if (!this.spoils && MESSAGES.falseAlarm.test(text)) this.violated(`${machine}: false alarm: ${text}`);
+    const isFalse = MESSAGES.falseAlarm.test(text) || MESSAGES.quarantined.test(text) && !this.mayQuarantine;
+    if (!this.spoils && isFalse) this.violated(`${machine}: false alarm: ${text}`);
   }
 
   #invariants(): Invariants {

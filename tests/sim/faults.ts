@@ -11,6 +11,8 @@ import { NETWORK_FAULTS } from "./faults/network.ts";
 import { PEOPLE_FAULTS, RESTORE } from "./faults/people.ts";
 import { HIDDEN_PAUSES, PROCESS_FAULTS, SEEN_PAUSES } from "./faults/process.ts";
 import { LATE_FAULTS, RETURN_FAULTS } from "./faults/returns.ts";
+import { ROLLBACK_FAULTS } from "./faults/rollback.ts";
+import { SHUTDOWN_FAULTS } from "./faults/shutdown.ts";
 import { TRANSACTION_FAULTS } from "./faults/transactions.ts";
 import type { SeededRandom } from "./world/random.ts";
 
@@ -33,6 +35,8 @@ export const FAULTS: readonly Fault[] = [
   RESTORE,
   ...TRANSACTION_FAULTS,
   ...SICK_DISK_FAULTS,
+  ...ROLLBACK_FAULTS,
+  ...SHUTDOWN_FAULTS,
 ];
 
 /** Injects the faults of the plan until it is stopped. */

@@ -174,6 +174,7 @@ const TRANSACTIONS_FAULTS = {
  * programs: clients use all features, and a few slots hold all keys.
  * transactions: most operations are transactions.
  * collections: most operations go to queues and other collections.
+ * rollback, shutdown: one long fault on three nodes, each of which has all slots.
  */
 const RARE: Readonly<Record<string, Readonly<Record<string, number>>>> = {
   operators: { operator: 0.8, disk: 0.4, process: 0.3, network: 0.2 },
@@ -184,7 +185,14 @@ const RARE: Readonly<Record<string, Readonly<Record<string, number>>>> = {
   programs: { network: 0.3, process: 0.3, membership: 0.3, aimed: 0.3, coordinator: 0.2 },
   transactions: TRANSACTIONS_FAULTS,
   collections: TRANSACTIONS_FAULTS,
+  rollback: {},
+  shutdown: {},
 };
+
+/** Whether every run of the profile has the one long fault of its group. */
+export function isScripted(profile: string): boolean {
+  return profile === "rollback" || profile === "shutdown";
+}
 const RARE_SHARE = 0.1;
 /** Of the seeds that no other rare profile has taken. */
 const TRANSACTIONS_PROFILE_SHARE = 0.25;
@@ -255,6 +263,11 @@ function drawSharded(seed: SeededRandom, operations: number, faults: readonly Fa
     const copies = Math.max(2, shape.config.copies);
     const waitForCopiesMs = profile === "late" ? LATE_WAIT_MS : WAIT_FOR_COPIES_MS;
     Object.assign(shape.config, { copies, waitForCopiesMs });
+  }
+  if (isScripted(profile)) {
+    const minInSync = profile === "shutdown" ? 2 : shape.config.minInSync;
+    Object.assign(shape.config, { copies: 3, minInSync, healAfterMs: 60_000 });
+    Object.assign(shape, { dataNodes: 2, standbys: 1, startWithinMs: 1000 });
   }
   const keys = Array.from({ length: random.pick([2, 4, 8, 16]) }, (_, i) => `key${i}-${random.below(1000)}`);
   const plan = {
@@ -406,6 +419,7 @@ function drawFaults(
   for (const { name, group } of faults) {
     const everyMs = random.pick([700, 2000, 5000, 15_000]);
     if (random.chance(share * (chances[group] ?? 0))) faultEveryMs.set(name, everyMs);
+    if (isScripted(profile) && group === profile) faultEveryMs.set(name, 700);
   }
   return faultEveryMs;
 }

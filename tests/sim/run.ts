@@ -8,7 +8,7 @@ import { checkHistory } from "./history.ts";
 import { Cluster } from "./cluster.ts";
 import { FaultInjector, FAULTS } from "./faults.ts";
 import { orphanedReplicas, treeFaults, unreclaimed } from "./invariants/space.ts";
-import { drawOperations, drawPlan } from "./plan.ts";
+import { drawOperations, drawPlan, isScripted } from "./plan.ts";
 import { SeededRandom } from "./world/random.ts";
 import { PowerFailed } from "./world/crashing_disk.ts";
 
@@ -37,6 +37,7 @@ export interface RunOptions {
 
 /** Bounds the load phase: under heavy faults, most operations run into their timeouts. */
 const LOAD_MS_PER_OPERATION = 90;
+const SCRIPT_MS_MAX = 600_000;
 const RECOVERY_MS_MAX = 120_000;
 /** After the last transaction, all keys are back at their own slots within this time. */
 const DELEGATED_MS_MAX = 15_000;
@@ -80,6 +81,7 @@ class Run {
     this.#startAll(this.random.fork("starts"));
     const faults = new FaultInjector(cluster, this.random.fork("faults"));
     await this.#until(() => cluster.workload.left <= 0, LOAD_MS_PER_OPERATION * cluster.plan.operations);
+    if (isScripted(cluster.plan.profile)) await this.#awaitScript();
     cluster.workload.left = 0;
     faults.stop();
     cluster.calmDown();
@@ -90,6 +92,16 @@ class Run {
       }
     }
     await this.#recover();
+  }
+
+  async #awaitScript(): Promise<void> {
+    const { cluster } = this;
+    if (await this.#until(() => cluster.script === "done", SCRIPT_MS_MAX) || cluster.violations.length > 0) {
+      return;
+    }
+    cluster.violated(
+      `the script of the profile ${cluster.plan.profile} has not ended: it is ${cluster.script}`,
+    );
   }
 
   /** The masters and the first data node start early. The other nodes start at random times, under load. */

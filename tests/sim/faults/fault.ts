@@ -16,6 +16,8 @@ export type FaultGroup =
   | "busy"
   | "returns"
   | "late"
+  | "rollback"
+  | "shutdown"
   | "restore";
 
 /** Ends a lasting fault. */

@@ -14,6 +14,7 @@ export class RingTruth {
   /** The last ring versions with a promotion, and with a change of writer. */
   #promotedIn = -Infinity;
   #newWriterIn = -Infinity;
+  #rollback: "none" | "next" | "done" = "none";
   readonly #isrSizes = new Map<number, number>();
 
   constructor(
@@ -33,6 +34,11 @@ export class RingTruth {
     return () => this.#listeners.delete(listener);
   }
 
+  /** The next write puts an old ring back. After it, an operator may accept one of another history. */
+  expectRollback(): void {
+    this.#rollback = "next";
+  }
+
   /** The size of the slot's in-sync set at this `isrSeq`. */
   isrSize(slot: number, isrSeq: number): number | undefined {
     return this.#isrSizes.get(isrSeq * 2048 + slot);
@@ -42,10 +48,13 @@ export class RingTruth {
     // No master writes this.
     if (write.data === "{}") return;
     this.writes++;
-    const before = this.ring;
     const after = ringFromJson(write.data);
+    const isOld = this.#rollback === "next";
+    const isAccepted = this.#rollback === "done" && after.previousNonce === "";
+    const before = isOld || isAccepted ? undefined : this.ring;
     this.ring = after;
-    if (!this.#holdsLock(write.session)) {
+    if (isOld) this.#rollback = "done";
+    else if (!this.#holdsLock(write.session)) {
       this.violated(`ring ${after.version} written by ${write.client}, which does not hold the lock`);
     }
     for (const problem of ringProblems(before, after)) this.violated(`ring ${after.version}: ${problem}`);

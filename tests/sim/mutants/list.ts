@@ -22,6 +22,7 @@ import { CLUSTER_MUTANTS } from "./cluster.ts";
 import { COLLECTION_MUTANTS } from "./collections.ts";
 import { DATABASE_MUTANTS } from "./databases.ts";
 import { FIELD_TTL_MUTANTS } from "./field_ttls.ts";
+import { HISTORY_MUTANTS } from "./history.ts";
 import { LONG_VALUE_MUTANTS } from "./long_values.ts";
 import { MEMBERSHIP_MUTANTS } from "./membership.ts";
 import { MEMORY_MUTANTS } from "./memory.ts";
@@ -50,6 +51,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...LONG_VALUE_MUTANTS,
   ...DATABASE_MUTANTS,
   ...CATCH_UP_MUTANTS,
+  ...HISTORY_MUTANTS,
   ...LARGE_MUTANTS,
   ...EVICTION_MUTANTS,
   ...BACKUP_MUTANTS,

@@ -390,3 +390,19 @@ Deno.test("bring-back: it keeps TTLs and large binary values, and counts every k
   );
   assertStringIncludes(failed.err, "300 keys failed");
 });
+
+Deno.test("bring-back: a key that the other history has written stays, whatever its version", async () => {
+  const client = new FakeClient();
+  // Versions 1 to 3. The histories fork after 1, and the ring does not know that.
+  const keys = ["old", "lower", "equal"];
+  for (const key of keys) await client.put(key, "here");
+  const lines = [5, 4, 3].map((version, i) => jsonLine({ key: keys[i], value: "there", version }));
+  const path = await Deno.makeTempFile({ suffix: "-shared-1.jsonl" });
+  try {
+    await Deno.writeTextFile(path, lines.join(""));
+    const { stdout } = await kv(client, ["admin", "bring-back", path, "--yes"]);
+    assertEquals(stdout, "as it is: lower\nas it is: equal\n1 key brought back\n");
+  } finally {
+    await Deno.remove(path);
+  }
+});

@@ -90,6 +90,8 @@ Deno.test("config: values may have units, quotes and any case, in the file and i
     ["zk", "a:1,b:2", ["a:1", "b:2"]],
     ["zk", "a, zk://b:2 :3,", ["a:2181", "b:2", "127.0.0.1:3"]],
     ["tls", "OFF", "off"],
+    ["waitForCopiesMs", "Never", "never"],
+    ["waitForCopiesMs", "2m", 120_000],
   ];
   for (const [name, typed, value] of cases) {
     for (const line of [`${name}: ${typed}`, `${name}: "${typed}"`]) {

@@ -1,0 +1,84 @@
+/** Bugs in telling histories apart, in quarantining, and in keeping the in-sync set at a stop. */
+
+import { type Mutant, mutantsOf } from "./mutant.ts";
+
+const ROLLBACK_TEST = "tests/unit/node/rollback_test.ts";
+const SHUTDOWN_TEST = "tests/unit/node/shutdown_test.ts";
+
+export const HISTORY_MUTANTS: readonly Mutant[] = [
+  {
+    name: "epochs are compared by number",
+    file: "core/storage/log/terms.ts",
+    find: "return { id: id!, epoch: epoch!,",
+    replace: "return { id: `${epoch}`, epoch: epoch!,",
+    also: [{
+      file: "core/storage/log/terms.ts",
+      find: "terms: terms.slice(-TERMS_MAX)",
+      replace: "terms: terms.filter(({ id }, i) => id !== terms[i - 1]?.id)",
+    }],
+    why: "logs of two histories are merged, or overwritten without quarantine",
+    profile: "rollback",
+  },
+  {
+    name: "a stop shrinks the in-sync set to one",
+    file: "core/replication/replicator.ts",
+    find: "if (stopping !== undefined && isSpare && !retiring) {",
+    replace: "if (stopping !== undefined && !retiring) {",
+    why: "two machines with all writes do not serve",
+    profile: "shutdown",
+  },
+  {
+    name: "every tail that is cut off is quarantined",
+    file: "core/replication/history.ts",
+    find: "  if (!hasWrites(replica, forkLsn, replica.lastLsn)) return false;\n",
+    replace: "  if (forkLsn >= 0) return hasWrites(replica, forkLsn, replica.lastLsn);\n",
+    why: "a false alarm after an ordinary failover",
+    profile: "failover",
+  },
+  ...mutantsOf("core", { test: ROLLBACK_TEST }, [
+    [
+      "no term starts when a member leaves",
+      "replication/slot_owner.ts",
+      "(hasShrunk || this.#termLsn === 0)",
+      "this.#termLsn === 0",
+      "an acknowledged write without a commit mark is truncated silently",
+    ],
+    [
+      "a restarted owner ignores replicas out of sync",
+      "replication/election.ts",
+      "if (isJustForced || isAheadOf(this.recorded, epoch, lsn)) return false;",
+      "if (lsn > 0) return false;",
+      "an old disk leads although a better replica is running",
+    ],
+    [
+      "the ring stays below an epoch that a node knows",
+      "master/later_epochs.ts",
+      "epoch <= entry.epoch) continue;",
+      "epoch > 0) continue;",
+      "the returning node deposes the owner for good",
+    ],
+  ]),
+  ...mutantsOf("core", { test: SHUTDOWN_TEST }, [
+    [
+      "a member that minInSync needs is removed like any other",
+      "replication/replicator.ts",
+      "if (follower.inRing && !isSpare && (retiring || !follower.blocksReads(nowMs))) continue;",
+      "",
+      "a complete replica may not lead",
+    ],
+    [
+      "the last owner stops without the follower that stopped before it",
+      "replication/replicator.ts",
+      "!inRing && isStopping && ackedLsn >= neededLsn",
+      "false",
+      "with a coordinator of its own, the cluster depends on one disk",
+    ],
+    [
+      "a failover shrinks the in-sync set below minInSync",
+      "master/promote.ts",
+      "succession?.minInSync ?? 1",
+      "succession?.waiting.length ?? 1",
+      "a complete replica may not lead",
+    ],
+  ]),
+];
