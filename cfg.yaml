@@ -98,8 +98,9 @@
 #lagMsMax: 5000
 
 # After a restart, a data node compares its slots with the other replicas, and the most complete one
-# leads. If no other replica answers, it waits this long, and then serves alone (an unclean
-# election). 0: it does not wait. never: it never serves alone, unless kv admin force-owner says so.
+# leads. If it had not stopped in order and no other in-sync replica answers, it waits this long,
+# and then serves alone (an unclean election). 0: it does not wait. never: it waits until a replica
+# answers, or for kv admin force-owner.
 # Number of milliseconds from 0 to 3600000, or a duration with a unit, such as 1.5s, or never.
 # Default 30000. For data, standby, up, server.
 #waitForCopiesMs: 30000

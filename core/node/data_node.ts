@@ -271,6 +271,7 @@ export class DataNode {
       master,
       rings: this.#rings,
       address: this.address,
+      read: (ring) => this.#slots.ownership.cleanStop.compare(ring),
       failed: (error) => this.#fail(error),
     });
     this.#membership.start();
@@ -549,6 +550,8 @@ export class DataNode {
     await this.#membership?.stop();
     await this.#listener?.close();
     await this.#saved.idle();
+    const ownership = this.#opened?.ownership;
+    await ownership?.cleanStop.save((slot) => ownership.isConfirmed(slot));
     await this.#opened?.engine.close();
   }
 }

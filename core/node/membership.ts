@@ -45,6 +45,8 @@ interface MembershipOptions extends ServerOptions {
   readonly role: NodeRole;
   readonly rings: RingKeeper;
   readonly master: MasterCalls;
+  /** Called with each ring that the coordinator has, before the node registers. */
+  readonly read?: (ring: Ring) => void;
   /** Called if the master refuses the node, or this version cannot read the ring. */
   readonly failed: (error: KvError) => void;
 }
@@ -198,10 +200,12 @@ export class Membership implements SessionUser {
   }
 
   async #readRing(session: Session): Promise<void> {
-    const { rings, failed } = this.options;
+    const { rings, read, failed } = this.options;
     try {
       const stored = await readRing(session, this.#paths.ring, this.#loop.wake);
-      if (stored !== undefined) rings.offer(stored.ring);
+      if (stored === undefined) return;
+      read?.(stored.ring);
+      rings.offer(stored.ring);
     } catch (error) {
       // A node can go on with the ring that it has.
       if (error instanceof UnreadableRing && rings.ring !== undefined) return;

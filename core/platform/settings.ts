@@ -167,8 +167,8 @@ export const SETTINGS = {
   waitForCopiesMs: orNever(integer({
     ...replication,
     about: "After a restart, a data node compares its slots with the other replicas, and the most complete " +
-      "one leads. If no other replica answers, it waits this long, and then serves alone (an unclean " +
-      "election). 0: it does not wait. never: it never serves alone, unless kv admin force-owner says so.",
+      "one leads. If it had not stopped in order and no other in-sync replica answers, it waits this long, and " +
+      "then serves alone (an unclean election). 0: it does not wait. never: it waits until a replica answers, or for kv admin force-owner.",
   }, { default: 30_000, min: 0, max: HOUR_MS, unit: "ms" })),
   reads: choice({
     ...replication,

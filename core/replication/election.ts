@@ -5,11 +5,18 @@ import { isAheadOf, type NodeRef, type UncleanElection, withUncleanElection } fr
 import type { SlotView } from "../storage/engine.ts";
 import type { InSyncSet, Owner, Progress } from "./progress.ts";
 
-/** Followers outside the in-sync set get this long to show that they can be reached. */
+/** Followers that the owner does not depend on get this long to show that they can be reached. */
 const REACH_MS = 1000;
 
 interface Candidate extends Pick<Owner, "epoch" | "lineage" | "history" | "isUnconfirmed"> {
   readonly inSync: InSyncSet;
+}
+
+interface Circumstances {
+  readonly clock: Clock;
+  readonly waitForCopiesMs: number | "never";
+  /** The node has stopped in order, and its replica has not changed since: see `CleanStop`. */
+  readonly isVouchedFor: boolean;
 }
 
 /**
@@ -22,15 +29,19 @@ export class Election {
   /** Set if the epoch has begun with an unclean election. */
   #began: UncleanElection | undefined;
   #outrunBy: NodeRef | undefined;
+  readonly #clock: Clock;
+  /** Whether the owner may lead without a reply from any member. That is then no unclean election. */
+  readonly #needsNoWitness: boolean;
   readonly #waitUntilMs: number;
   readonly #reachUntilMs: number;
 
   constructor(
     private readonly owner: Candidate,
     private readonly log: SlotView,
-    private readonly clock: Clock,
-    waitForCopiesMs: number | "never",
+    { clock, waitForCopiesMs, isVouchedFor }: Circumstances,
   ) {
+    this.#clock = clock;
+    this.#needsNoWitness = isVouchedFor && waitForCopiesMs !== "never";
     const nowMs = clock.monotonicMs();
     this.#waitUntilMs = waitForCopiesMs === "never" ? Infinity : nowMs + waitForCopiesMs;
     this.#reachUntilMs = nowMs + REACH_MS;
@@ -38,7 +49,7 @@ export class Election {
 
   /** While no usable member has replied, the owner waits for `waitForCopiesMs`, and has none of them removed. */
   get waitsForCopies(): boolean {
-    return this.owner.isUnconfirmed && this.#lacksWitness && this.clock.monotonicMs() < this.#waitUntilMs;
+    return this.owner.isUnconfirmed && this.#lacksWitness && this.#clock.monotonicMs() < this.#waitUntilMs;
   }
 
   /**
@@ -53,7 +64,7 @@ export class Election {
   get unclean(): UncleanElection | undefined {
     const { epoch, isUnconfirmed, inSync } = this.owner;
     if (!isUnconfirmed) return this.#began;
-    if (inSync.effective.some(isWitness)) return undefined;
+    if (this.#needsNoWitness || inSync.effective.some(isWitness)) return undefined;
     const { lastEpoch, lastLsn } = this.log;
     // Otherwise this process has already started the epoch, and continues it.
     return epoch > 1 && lastEpoch < epoch ? { epoch, lastEpoch, lastLsn } : undefined;
@@ -106,12 +117,13 @@ export class Election {
   /** No usable member has reported where its log ends, but one still could. */
   get #lacksWitness(): boolean {
     const { effective } = this.owner.inSync;
+    if (this.#needsNoWitness && this.#clock.monotonicMs() >= this.#reachUntilMs) return false;
     return effective.some(({ isKnown }) => !isKnown) && !effective.some(isWitness);
   }
 
   /** Whether a follower outside the in-sync set can be reached, or may be, and has yet to say where its log ends. */
   get #awaitsOutsider(): boolean {
-    const nowMs = this.clock.monotonicMs();
+    const nowMs = this.#clock.monotonicMs();
     const isAwaited = ({ counts, hasReported, refusals, leaseUntilMs }: Progress) =>
       !counts && !hasReported && refusals === 0 && nowMs < Math.max(this.#reachUntilMs, leaseUntilMs);
     return nowMs < this.#waitUntilMs && this.owner.inSync.followers.some(isAwaited);

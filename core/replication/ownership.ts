@@ -5,6 +5,7 @@ import { bytesFromBinary } from "../platform/bytes.ts";
 import { KvError, messageOf } from "../platform/errors.ts";
 import { Listeners } from "../platform/listeners.ts";
 import type { Cancel, Clock, Log, World } from "../platform/ports.ts";
+import { CleanStop } from "./clean_stop.ts";
 import { type GrantedLeases, type OwnerParts, SlotOwner } from "./slot_owner.ts";
 import { SlotClocks } from "./slot_clocks.ts";
 import { slotOf } from "../ring/keys.ts";
@@ -30,6 +31,7 @@ export class Ownership implements GrantedLeases {
   /** Replicas that an operator has forced to become the state of their slots. */
   readonly salvages: Salvages;
   readonly clocks: SlotClocks;
+  readonly cleanStop: CleanStop;
   /**
    * By slot: the fence. A message of a lower epoch comes from a deposed owner. Never decreases. lastEpoch <=
    * highest
@@ -68,6 +70,7 @@ export class Ownership implements GrantedLeases {
     this.#entitled = new Float64Array(msn);
     this.#startMs = clock.monotonicMs();
     this.clocks = new SlotClocks({ ...engine.options, clock, log, msn });
+    this.cleanStop = new CleanStop(engine);
     this.salvages = new Salvages(engine, clock, log, (slots) => this.#salvaged(slots));
     engine.onDurable((slots) => {
       this.advance([...slots].map((slot) => this.#owners.get(slot)).filter((owner) => owner !== undefined));
@@ -251,10 +254,8 @@ export class Ownership implements GrantedLeases {
     if (damage !== undefined) return;
     assert(busy === undefined, "an in-sync replica is never replaced");
     this.begun++;
-    this.#owners.set(
-      slot,
-      new SlotOwner({ ...this.parts, leases: this, clocks: this.clocks }, slot, epoch, lineage),
-    );
+    const parts = { ...this.parts, leases: this, clocks: this.clocks, cleanStop: this.cleanStop };
+    this.#owners.set(slot, new SlotOwner(parts, slot, epoch, lineage));
   }
 
   #end(slot: number, why: string): void {

@@ -8,6 +8,7 @@ import { shortageAmong } from "./sick_followers.ts";
 import { WaitQueue } from "./wait_queue.ts";
 import type { Waiter, WriteRequest } from "./write.ts";
 import { DueMarks, InSyncSet, type Owner, type OwnerState, type Progress } from "./progress.ts";
+import type { CleanStop } from "./clean_stop.ts";
 import { Election } from "./election.ts";
 import { asTermMembers } from "./history.ts";
 import {
@@ -61,6 +62,7 @@ export interface OwnerParts extends AppenderParts {
   readonly recent: RecentRecords;
   readonly minInSync: number;
   readonly waitForCopiesMs: number | "never";
+  readonly cleanStop?: Pick<CleanStop, "vouchesFor">;
   /** How much of `maxmemory` is in use and cannot be evicted. */
   readonly maxmemoryShare?: () => number;
   /** Called when an owner has begun to serve. */
@@ -123,7 +125,8 @@ export class SlotOwner implements Owner {
     this.appender = new Appender(parts, this);
     this.#waiting = new WaitQueue(parts.clock);
     this.inSync = new InSyncSet(this, parts.self);
-    this.election = new Election(this, this.#log, parts.clock, parts.waitForCopiesMs);
+    const isVouchedFor = parts.cleanStop?.vouchesFor(slot) ?? false;
+    this.election = new Election(this, this.#log, { ...parts, isVouchedFor });
   }
 
   get state(): OwnerState {

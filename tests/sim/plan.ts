@@ -265,8 +265,8 @@ function drawSharded(seed: SeededRandom, operations: number, faults: readonly Fa
     Object.assign(shape.config, { copies, waitForCopiesMs });
   }
   if (isScripted(profile)) {
-    const minInSync = profile === "shutdown" ? 2 : shape.config.minInSync;
-    Object.assign(shape.config, { copies: 3, minInSync, healAfterMs: 60_000 });
+    const waiting = profile === "shutdown" && { minInSync: 2, waitForCopiesMs: WAIT_FOR_COPIES_MS };
+    Object.assign(shape.config, { copies: 3, healAfterMs: 60_000, ...waiting });
     Object.assign(shape, { dataNodes: 2, standbys: 1, startWithinMs: 1000 });
   }
   const keys = Array.from({ length: random.pick([2, 4, 8, 16]) }, (_, i) => `key${i}-${random.below(1000)}`);

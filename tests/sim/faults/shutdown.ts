@@ -2,12 +2,11 @@
 
 import type { DataNode } from "../../../core/node/data_node.ts";
 import type { Machine } from "../machine.ts";
-import { copiesWaitMs } from "../plan.ts";
 import type { SeededRandom } from "../world/random.ts";
 import type { Fault } from "./fault.ts";
 import { Script } from "./script.ts";
 
-/** Beyond `waitForCopiesMs`: for the old sessions to expire, and for the missing member to leave the in-sync sets. */
+/** Less than `waitForCopiesMs`. It is for the old sessions to expire, and for the missing member to leave the in-sync sets. */
 const START_MS_MAX = 30_000;
 
 export const SHUTDOWN_FAULTS: readonly Fault[] = [
@@ -32,7 +31,7 @@ async function shutDownAndStartTwo(script: Script, random: SeededRandom): Promis
   const returning = order.filter((machine) => machine !== missing);
   for (const machine of returning) machine.startIn(random.below(2000));
   const isServed = (slot: number) => returning.some(({ program }) => program?.replica(slot)?.owner?.canServe);
-  if (!await script.until(() => cluster.slots.every(isServed), copiesWaitMs(cluster.plan) + START_MS_MAX)) {
+  if (!await script.until(() => cluster.slots.every(isServed), START_MS_MAX)) {
     cluster.violated(`after an orderly shutdown, the slots are not served without ${missing.name}`);
   }
   missing.start();

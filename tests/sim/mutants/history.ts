@@ -74,6 +74,13 @@ export const HISTORY_MUTANTS: readonly Mutant[] = [
       "with a coordinator of its own, the cluster depends on one disk",
     ],
     [
+      "the note of any earlier stop vouches for a replica",
+      "replication/clean_stop.ts",
+      "listed !== undefined && listed === this.#incarnation",
+      "listed !== undefined",
+      "an old copy of a directory leads without waiting",
+    ],
+    [
       "a failover shrinks the in-sync set below minInSync",
       "master/promote.ts",
       "succession?.minInSync ?? 1",

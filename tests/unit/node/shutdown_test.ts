@@ -1,9 +1,12 @@
 /** Stops and stalls do not leave a slot with fewer replicas that may lead than `minInSync`. */
 
 import { assertEquals, assertMatch } from "@std/assert";
+import { replaceFileNow } from "../../../core/platform/replace_file.ts";
 import { ThreeReplicas } from "./three_replicas.ts";
 
-/** The first two start without the last one. */
+const CONFIG = { minInSync: 2, waitForCopiesMs: 600_000 };
+
+/** The first two start without the last one. They do not wait for it, and the election is clean. */
 async function assertServedByFirstTwo(three: ThreeReplicas): Promise<void> {
   const [, second, first] = three.nodes;
   for (const node of [first, second]) node.start();
@@ -11,10 +14,11 @@ async function assertServedByFirstTwo(three: ThreeReplicas): Promise<void> {
   assertEquals([await three.valueOf("early"), (await three.stage.put("k", "1")).kind], ["1", "written"]);
   await three.reunite();
   assertEquals([await three.problems(), three.stage.cluster.violations], ["", []]);
+  assertEquals(three.ring.slots[0]!.alone, undefined);
 }
 
 Deno.test("shutdown: the second node to stop stays in sync if the coordinator ends with it", async () => {
-  const three = await ThreeReplicas.start({ minInSync: 2 });
+  const three = await ThreeReplicas.start(CONFIG);
   const [last, second, first] = three.nodes;
   const { ensemble } = three.stage.cluster;
   for (const node of [first, second]) await three.stop(node);
@@ -28,7 +32,7 @@ Deno.test("shutdown: the second node to stop stays in sync if the coordinator en
 });
 
 Deno.test("shutdown: if the coordinator lives on, the last node serves reads, and takes the second back as it stops", async () => {
-  const three = await ThreeReplicas.start({ minInSync: 2 });
+  const three = await ThreeReplicas.start(CONFIG);
   const [last, second, first] = three.nodes;
   for (const node of [first, second]) await three.stop(node);
   await three.inSync(1);
@@ -38,7 +42,7 @@ Deno.test("shutdown: if the coordinator lives on, the last node serves reads, an
 });
 
 Deno.test("shutdown: a failover leaves the lost owner in sync if minInSync needs it", async () => {
-  const three = await ThreeReplicas.start({ minInSync: 2 });
+  const three = await ThreeReplicas.start(CONFIG);
   const [owner, , first] = three.nodes;
   await three.stop(first);
   const { epoch } = three.ring.slots[0]!;
@@ -49,7 +53,7 @@ Deno.test("shutdown: a failover leaves the lost owner in sync if minInSync needs
 });
 
 Deno.test("shutdown: a stalled last follower stays in sync while writes are refused, until another can replace it", async () => {
-  const three = await ThreeReplicas.start({ minInSync: 2 });
+  const three = await ThreeReplicas.start(CONFIG);
   const [owner, stalled, other] = three.nodes;
   await three.stop(other);
   // It goes on granting leases, but acknowledges no record.
@@ -64,3 +68,27 @@ Deno.test("shutdown: a stalled last follower stays in sync while writes are refu
   assertEquals((await three.stage.put("l", "2")).kind, "written");
   assertEquals(three.stage.inSync(0), [owner.name, other.name]);
 });
+
+for (const harm of ["a copy from an earlier stop", "its older files beside the note of its last stop"]) {
+  Deno.test(`shutdown: a node that starts on ${harm} waits for the other replicas`, async () => {
+    const three = await ThreeReplicas.start(CONFIG);
+    const [last, second, first] = three.nodes;
+    await three.stop(second);
+    const older = second.disk!.copy();
+    await three.reunite();
+    await three.stop(first);
+    await three.stage.put("k", "acknowledged");
+    for (const node of [second, last]) await three.stop(node);
+    if (harm.includes("note")) {
+      const path = "/data/stopped.json";
+      replaceFileNow(older, "/data", "stopped.json", second.disk!.copy().content(path));
+    }
+    second.disk!.putBack(older);
+    three.stage.cluster.reduced(second);
+    for (const node of [first, second]) node.start();
+    await three.stage.pass(30_000);
+    assertEquals(three.owner?.name, undefined);
+    await three.reunite();
+    assertEquals(await three.valueOf("k"), "acknowledged");
+  });
+}

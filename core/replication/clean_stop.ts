@@ -1,0 +1,79 @@
+/** The note that a node leaves when it stops in order. It lets the next process show that its replicas have lost nothing. */
+
+import { messageOf } from "../platform/errors.ts";
+import { readWhole, replaceFile } from "../platform/replace_file.ts";
+import { membersOf, type Ring } from "../ring/ring.ts";
+import type { Engine } from "../storage/engine.ts";
+
+const NOTE_NAME = "stopped.json";
+
+interface Note {
+  readonly incarnation: number;
+  /** Where the logs ended that were known to be whole: see {@link CleanStop.#endOf}. */
+  readonly ends: readonly string[];
+}
+
+/**
+ * An old copy of the directory has no note, or that of an earlier process than the last one that the ring lists. A log
+ * that has lost its end does not match the note. So the note never needs to be deleted.
+ */
+export class CleanStop {
+  readonly #incarnation: number | undefined;
+  /** The slots whose logs were as in the note when this process started. */
+  readonly #unchanged: ReadonlySet<number>;
+  /** Whether the process that wrote the note is the last one of this node that the ring had listed. */
+  #wasLast = false;
+
+  constructor(private readonly engine: Engine) {
+    const note = this.#load();
+    const ends = new Set(note?.ends);
+    this.#incarnation = note?.incarnation;
+    this.#unchanged = new Set(this.#slots.filter((slot) => ends.has(this.#endOf(slot))));
+  }
+
+  /** Takes a ring from the coordinator. The ring in the data directory proves nothing: it is as old as the note. */
+  compare(ring: Ring): void {
+    const { nodeId, incarnation } = this.engine;
+    const listed = membersOf(ring).find(({ ref }) => ref.id === nodeId)?.ref.incarnation;
+    if (listed !== incarnation) this.#wasLast = listed !== undefined && listed === this.#incarnation;
+  }
+
+  /** Whether the replica has all that the node has ever acknowledged. */
+  vouchesFor(slot: number): boolean {
+    return this.#wasLast && this.#unchanged.has(slot);
+  }
+
+  /** To be called when nothing is appended any more. Without the note, the next start only takes longer. */
+  async save(isConfirmed: (slot: number) => boolean): Promise<void> {
+    const { incarnation, failure, options: { disk, directory, log } } = this.engine;
+    const whole = this.#slots.filter((slot) => isConfirmed(slot) || this.vouchesFor(slot));
+    if (whole.length === 0 || failure !== undefined) return;
+    const note: Note = { incarnation, ends: whole.map((slot) => this.#endOf(slot)) };
+    try {
+      await replaceFile(disk, directory, NOTE_NAME, [new TextEncoder().encode(JSON.stringify(note) + "\n")]);
+    } catch (error) {
+      log("debug", `${NOTE_NAME} could not be saved`, { error: messageOf(error) });
+    }
+  }
+
+  get #slots(): number[] {
+    return Array.from({ length: this.engine.options.settings.msn }, (_, slot) => slot);
+  }
+
+  #endOf(slot: number): string {
+    const { lastEpoch, lastLsn } = this.engine.slot(slot);
+    return `${slot} ${lastEpoch} ${lastLsn}`;
+  }
+
+  #load(): Note | undefined {
+    const { disk, directory, log } = this.engine.options;
+    try {
+      const content = readWhole(disk, `${directory}/${NOTE_NAME}`);
+      const note: Note | undefined = content && JSON.parse(new TextDecoder().decode(content));
+      return Array.isArray(note?.ends) ? note : undefined;
+    } catch (error) {
+      log("warn", `${NOTE_NAME} cannot be read, and is ignored`, { error: messageOf(error) });
+      return undefined;
+    }
+  }
+}
