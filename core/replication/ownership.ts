@@ -9,7 +9,7 @@ import { CleanStop } from "./clean_stop.ts";
 import { type GrantedLeases, type OwnerParts, SlotOwner } from "./slot_owner.ts";
 import { SlotClocks } from "./slot_clocks.ts";
 import { slotOf } from "../ring/keys.ts";
-import { HISTORY_LEVEL, type NodeRef, type Ring, sameRef, type SlotEntry } from "../ring/ring.ts";
+import { addressOf, HISTORY_LEVEL, type NodeRef, type Ring, sameRef, type SlotEntry } from "../ring/ring.ts";
 import type { Engine, SlotView } from "../storage/engine.ts";
 import type { SalvageReport } from "../../proto/gen/kv/v1/admin.ts";
 import type { Succession } from "../../proto/gen/kv/v1/cluster.ts";
@@ -151,6 +151,7 @@ export class Ownership implements GrantedLeases {
     if (ring.version <= (this.#ring?.version ?? 0)) return;
     if (this.#ring === undefined) this.#notBeforeMs.fill(this.#startMs + ring.promiseMs);
     if (this.parts.isAlone) this.#notBeforeMs.fill(0);
+    this.#confirmAdded(ring);
     this.#ring = ring;
     this.clocks.isExpirySuspended = ring.following !== undefined;
     for (const [slot, entry] of ring.slots.entries()) {
@@ -158,6 +159,17 @@ export class Ownership implements GrantedLeases {
       else if (this.#owners.get(slot)?.epoch !== entry.epoch) this.#begin(slot, entry);
     }
     this.#rings.emit(ring);
+  }
+
+  /** An owner has a process added to the in-sync set only when it has everything. That may be the owner's last act. */
+  #confirmAdded({ slots }: Ring): void {
+    const { self } = this.parts;
+    const before = this.#ring;
+    if (before === undefined || addressOf(before, self) === undefined) return;
+    for (const [slot, { owner, isr }] of slots.entries()) {
+      const wasOutside = !before.slots[slot]!.isr.some(({ id }) => id === self.id);
+      if (wasOutside && !sameRef(owner, self) && isr.some((ref) => sameRef(ref, self))) this.confirmed(slot);
+    }
   }
 
   /** A message comes from an owner of this epoch. Returns false if a later one is known. */
