@@ -79,7 +79,7 @@ function whyImmutable(name: ParameterName, scope: Scope): string {
   const { fact, advice } = parameterOf(name);
   if (name === "replicaof") return "use the command REPLICAOF";
   if (scope === "start") return "kv server takes it as a directive, when it starts";
-  if (scope === "fixed") return `in kv it is always ${fact}`;
+  if (scope === "fixed") return `its only value in kv is ${fact}`;
   return advice ?? "kv lacks this feature";
 }
 

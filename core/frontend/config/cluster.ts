@@ -28,7 +28,8 @@ export const SHOWN_FROM_RING: Partial<Record<ParameterName, Show>> = {
 export async function valuesInRing({ account, server }: ClientSession): Promise<Partial<Conf>> {
   const { maxmemory = NO_MAXMEMORY, following } = await account.client.ring();
   return {
-    "maxmemory": maxmemory.bytes,
+    // If kv has raised or lifted the limit for a load, the file keeps the one that the user has set.
+    "maxmemory": maxmemory.raisedFrom ?? maxmemory.bytes,
     "maxmemory-policy": maxmemory.policy,
     "notify-keyspace-events": server.keyspaceEvents.text,
     // The server must not take over from a `kv import --follow` at its next start.

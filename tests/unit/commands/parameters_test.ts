@@ -184,3 +184,16 @@ Deno.test("CONFIG REWRITE takes a file in UTF-16, makes a deleted one anew, and 
   assertMatch(await config("rewrite"), /^-ERR Rewriting config file: .*line 1: its quotes are unbalanced/);
   assertEquals(Deno.readTextFileSync(path), 'hz "13\n');
 });
+
+Deno.test("CONFIG REWRITE keeps the user's maxmemory while kv has changed it for a load", async () => {
+  await using directory = await TempDirectory.make();
+  const path = `${directory.path}/redis.conf`;
+  const text = "maxmemory 1mb\n";
+  Deno.writeTextFileSync(path, text);
+  const { world, config } = await started(path);
+  for (const bytes of [0, 2 ** 21]) {
+    const ring = { maxmemory: { bytes, raisedFrom: 2 ** 20, policy: "noeviction" } };
+    Object.assign(world.frontEnd.accounts.anonymous!.client, { ring: () => Promise.resolve(ring) });
+    assertEquals([await config("rewrite"), Deno.readTextFileSync(path)], ["+OK", text]);
+  }
+});
