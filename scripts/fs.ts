@@ -1,5 +1,5 @@
 /**
- * The functions of the standard library's `fs` that the scripts use, over Deno's own calls: the npm edition of the library has no
+ * The functions of the standard library's `fs` that kv uses, over Deno's own calls: the npm edition of the library has no
  * `fs`. With `jsr:@std/fs` in deno.json this file can go.
  */
 
@@ -8,13 +8,12 @@ export function ensureDirSync(path: string): void {
   Deno.mkdirSync(path, { recursive: true });
 }
 
-/** Whether anything exists at the path. */
+/** Whether anything exists at the path. A path that may not be examined counts as existing, so that its use says why. */
 export function existsSync(path: string): boolean {
   try {
-    Deno.lstatSync(path);
+    Deno.statSync(path);
     return true;
   } catch (error) {
-    if (error instanceof Deno.errors.NotFound) return false;
-    throw error;
+    return !(error instanceof Deno.errors.NotFound || error instanceof Deno.errors.NotADirectory);
   }
 }

@@ -1,6 +1,6 @@
 /** `kv admin recover`: lets the survivors of `kv server --peers` go on without the machines that are lost. */
 
-import { existsSync } from "node:fs";
+import { existsSync } from "@std/fs";
 import { resolve } from "node:path";
 import { operatorName, TEARS_TRANSACTIONS } from "./rescue.ts";
 import { confirmed, untilDone } from "./steps.ts";

@@ -1,11 +1,15 @@
 /** Parses the words of a command line into arguments and checked flags. */
 
+import { parseArgs } from "@std/cli";
 import { type Command, type Context, type Flag, flag, FlagValues, UsageError } from "./command.ts";
 import { parseDuration, parseInteger } from "../../core/platform/quantities.ts";
 import { closest, didYouMean, excerpt } from "../../core/platform/text.ts";
 
-/** Every command has it. */
-const HELP = flag("help", "show this help");
+/** Every command has them. */
+const HELP_FLAGS = [
+  flag("help", "show the help"),
+  flag("help-all", "show the help, with all flags and settings"),
+];
 
 /** Whether the word is a flag, or the `--` that ends the flags. `-` alone and negative numbers are not. */
 export function isFlag(word: string): boolean {
@@ -22,7 +26,7 @@ export function parseCommandLine(
   settings: readonly string[],
 ): Pick<Context, "args" | "flags" | "typed"> {
   const { args, typed } = splitCommandLine(words, command.flags, settings, command.takesDirectives);
-  if (typed["help"] !== true) {
+  if (!HELP_FLAGS.some(({ name }) => typed[name] === true)) {
     for (const flag of command.flags) {
       const value = typed[flag.name];
       if (typeof value === "string") typed[flag.name] = canonicalValue(flag, value);
@@ -39,36 +43,56 @@ export function splitCommandLine(
   settings: readonly string[],
   takesDirectives = false,
 ): { args: string[]; typed: Record<string, string | boolean> } {
-  const switches = [...flags, HELP].filter(({ value }) => value === undefined).map(({ name }) => name);
-  const known = [...flags.map(({ name }) => name), HELP.name, ...settings];
+  const all = [...flags, ...HELP_FLAGS, ...settings.map((name) => flag(`${name} VALUE`, ""))];
+  const { spelledOut, args } = normalized(words, all, takesDirectives);
+  // Only the switches that were typed are declared, because `parseArgs` reports the others as false.
+  const given = all.filter(({ name }) => spelledOut.has(name));
+  const { _, ...typed } = parseArgs([...spelledOut.values(), "--", ...args], {
+    boolean: given.filter(({ value }) => value === undefined).map(({ name }) => name),
+    string: given.filter(({ value }) => value !== undefined).map(({ name }) => name),
+  });
+  return { args: _.map(String), typed: typed as Record<string, string | boolean> };
+}
+
+/**
+ * Spells each flag as `--name` or `--name=value`, and sets the arguments apart. By itself, `parseArgs` would take the key `-3` for a
+ * flag, the value `007` for a number, and the argument `true` for the value of the switch before it.
+ */
+function normalized(
+  words: readonly string[],
+  flags: readonly Flag[],
+  takesDirectives: boolean,
+): { spelledOut: Map<string, string>; args: string[] } {
+  const spelledOut = new Map<string, string>();
   const args: string[] = [];
-  const typed: Record<string, string | boolean> = {};
   for (let i = 0; i < words.length; i++) {
     const word = words[i]!;
-    if (word === "--") return { args: args.concat(words.slice(i + 1)), typed };
+    if (word === "--") return { spelledOut, args: args.concat(words.slice(i + 1)) };
     if (!isFlag(word)) {
       args.push(word);
       continue;
     }
     const [, spelled = "", attached] = /^--([^=]+)(?:=(.*))?$/s.exec(word === "-h" ? "--help" : word) ?? [];
-    const name = flags.find(({ alias }) => alias === spelled)?.name ?? spelled;
-    if (takesDirectives && name !== "" && !known.includes(name)) {
+    const found = flags.find(({ name, alias }) => name === spelled || alias === spelled);
+    if (found === undefined) {
+      if (!takesDirectives || spelled === "") throw unknownFlag(word, flags.map(({ name }) => name));
       const length = directiveLength(words, i);
       args.push(...words.slice(i, i + length));
       i += length - 1;
       continue;
     }
-    if (!known.includes(name)) throw unknownFlag(word, known);
-    if (switches.includes(name)) {
-      typed[name] = switchValue(name, attached);
+    const { name } = found;
+    if (found.value === undefined) {
+      if (switchValue(name, attached)) spelledOut.set(name, `--${name}`);
+      else spelledOut.delete(name);
       continue;
     }
     const value = attached ?? (isFlag(words[i + 1] ?? "") ? undefined : words[++i]);
     // An empty value is most often an unset variable of the user's shell.
     if (!value) throw new UsageError(`--${name} needs a value, as in --${name} VALUE or --${name}=VALUE`);
-    typed[name] = value;
+    spelledOut.set(name, `--${name}=${value}`);
   }
-  return { args, typed };
+  return { spelledOut, args };
 }
 
 /** The words of the directive that begins at `at`. As for redis-server, only its first value may look like a flag. */

@@ -1,6 +1,6 @@
 /** `kv server` as a process: its directory, log file and PID file, and going into the background. */
 
-import { existsSync } from "node:fs";
+import { existsSync } from "@std/fs";
 import { COMMAND_LINE } from "./conf_syntax.ts";
 import { pathOf, type Plan, wrongDirective } from "./plan.ts";
 import { ExitCode } from "../framework/command.ts";

@@ -1,6 +1,6 @@
 /** A new server whose `dir` has the files of a Redis. It never starts empty beside them, and the load leaves them as they are. */
 
-import { existsSync } from "node:fs";
+import { existsSync } from "@std/fs";
 import { nameUnloadedFiles, noteKnown } from "./data_files.ts";
 import { pathOf, type Plan } from "./plan.ts";
 import { ifExists } from "../framework/io.ts";

@@ -1,6 +1,6 @@
 /** Finds the installed Java and ZooKeeper. */
 
-import { existsSync } from "node:fs";
+import { existsSync } from "@std/fs";
 
 const INSTALL = "apt-get install default-jre-headless zookeeper";
 

@@ -1,7 +1,8 @@
 /** This machine's server of the ZooKeeper ensemble that the machines of `--peers` make among themselves. */
 
+import { existsSync } from "@std/fs";
 import { lookup } from "node:dns/promises";
-import { existsSync, readdirSync, rmSync, statSync } from "node:fs";
+import { readdirSync, rmSync, statSync } from "node:fs";
 import { resolve } from "node:path";
 import { addressBeside, ensembleMemberOf, lineOf, parseVoters, type Peers } from "./addresses.ts";
 import { JavaProcess } from "./java_process.ts";
