@@ -87,7 +87,8 @@
 # 60000. For master, up, server.
 #healAfterMs: 60000
 
-# Writes are refused while fewer replicas than this are in sync. The owner counts as one.
+# Writes are refused while fewer replicas than this are in sync. The owner counts as one. With kv
+# server --peers, the default is 2.
 # Integer from 1 to 100. Default 1. For data, standby, up, server.
 #minInSync: 1
 

@@ -62,7 +62,7 @@ const actionFlags: readonly Flag[] = [
 
 export const adminCommand: Command = {
   summary: "remove a server, balance the load, or repair a cluster",
-  usage: "admin drain|can-stop|rebalance|force-owner|salvage|bring-back|accept-ring|recover WORDS [flags]",
+  usage: "admin ACTION [WORDS] [flags]",
   description: `Changes and repairs a cluster. NODE is the address of a data node or standby, as in kv status.
 
 Routine:

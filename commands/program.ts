@@ -1,4 +1,4 @@
-/** The table of commands, and the code that runs a command line and prints help. */
+/** The table of commands, and the code that runs a command line. */
 
 import {
   type Command,
@@ -6,7 +6,6 @@ import {
   type Context,
   ExitCode,
   exitCodeOf,
-  type Flag,
   loadFailure,
   type Session,
   UsageError,
@@ -15,23 +14,15 @@ import { isFlag, parseCommandLine, splitCommandLine } from "./framework/command_
 import type { Io } from "./framework/io.ts";
 import { findName, unknownCommand } from "./framework/names.ts";
 import type { Client } from "../core/client/api.ts";
-import {
-  type Config,
-  configOf,
-  loadConfig,
-  settingFlags,
-  settingsHelp,
-  WIDTH,
-  wrap,
-} from "../core/platform/config.ts";
+import { type Config, configOf, loadConfig, settingFlags } from "../core/platform/config.ts";
 import { messageOf } from "../core/platform/errors.ts";
 import { passwordOfEnvironment } from "../core/platform/password.ts";
 import { environment, shortLivedClock, stderrLog } from "../core/platform/system.ts";
 import { didYouMean, excerpt } from "../core/platform/text.ts";
 
 /**
- * The commands, in the order of `kv help`. Each is loaded on demand, so that it starts fast. To add a command, write its
- * file and add a row here.
+ * The commands, in the order of `kv --help-all`. Each is loaded on demand, so that it starts fast. To add a command, write
+ * its file, add a row here, and name it in the overview of framework/help.ts.
  */
 export const COMMANDS: ReadonlyMap<string, () => Promise<Command>> = new Map([
   ["up", async () => (await import("./up.ts")).upCommand],
@@ -120,7 +111,8 @@ export async function program(
     }
     if (name === "help") {
       const topic = after.find((word) => !isFlag(word) && !BUILT_IN.includes(word));
-      io.out(topic === undefined ? await overview() : await commandHelp(topic));
+      const isFull = words.includes("--help-all");
+      io.out(topic === undefined ? await overview(isFull) : await commandHelp(topic, isFull));
       return ExitCode.done;
     }
     help = `kv help ${name}`;
@@ -142,7 +134,12 @@ export async function program(
 async function locateCommand(
   words: readonly string[],
 ): Promise<{ name: string; before: readonly string[]; after: readonly string[] }> {
-  const builtIn = { "--help": "help", "-h": "help", "--version": "version" } as Record<string, string>;
+  const builtIn: Record<string, string> = {
+    "--help": "help",
+    "--help-all": "help",
+    "-h": "help",
+    "--version": "version",
+  };
   let problem: unknown;
   for (const [i, word] of words.entries()) {
     const [before, after] = [words.slice(0, i), words.slice(i + 1)];
@@ -186,8 +183,8 @@ async function runCommand(
   const command = await loadCommand(name);
   const settings = settingFlags(name);
   const { args, flags, typed } = parseCommandLine(words, command, settings);
-  if (flags.boolean("help")) {
-    io.out(await commandHelp(name));
+  if (flags.boolean("help") || flags.boolean("help-all")) {
+    io.out(await commandHelp(name, flags.boolean("help-all")));
     return ExitCode.done;
   }
   if (command.choices !== undefined) checkChoice(name, args[0]!, command.choices);
@@ -231,51 +228,15 @@ function checkChoice(command: string, word: string, choices: readonly string[]):
   throw new UsageError(`there is no kv ${command} ${excerpt(word)}${hint}: choose ${choices.join(", ")}`);
 }
 
-/** The text of `kv help`. Loads every command for its example. */
-async function overview(): Promise<string> {
-  const width = Math.max(...[...COMMANDS.keys()].map((name) => name.length));
-  const lines = await Promise.all([...COMMANDS].map(async ([name, load]) => {
-    const { summary, examples } = await load();
-    return `  ${name.padEnd(width)}  ${summary}\n  ${" ".repeat(width)}  $ ${examples[0]}\n`;
-  }));
-  return `kv is a sharded, replicated, linearizable key-value store. To try it, run: kv up
-
-Usage: kv COMMAND [arguments] [flags]
-
-${lines.join("")}
-kv help COMMAND describes a command and its flags; kv --version prints the version.
-
-Exit codes:
-  0    success
-  1    not found, or the condition of a write failed
-  2    invalid command line, configuration or input
-  3    unavailable, timed out, or the disk is full; nothing was done
-  4    started, but not finished yet (kv admin)
-  5    outcome unknown: a write may have taken effect, or only some of many did
-  6    any other error
-  7    a bug in kv
-  130  killed by a second signal
-`;
-}
-
-/** The text of `kv help NAME`. */
-async function commandHelp(typed: string): Promise<string> {
+async function commandHelp(typed: string, isFull = false): Promise<string> {
   const name = commandName(typed);
-  const { summary, usage, description, examples, flags } = await loadCommand(name);
-  const settings = settingsHelp(name);
-  return [
-    `kv ${name}: ${summary}\n`,
-    `Usage: kv ${usage}\n`,
-    `${description}\n`,
-    `Examples:\n${examples.map((line) => `  $ ${line}\n`).join("")}`,
-    ...(flags.length === 0 ? [] : [`Flags:\n${flags.map(flagHelp).join("")}`]),
-    ...(settings === "" ? [] : [`Settings (also in cfg.yaml):\n${settings}`]),
-  ].join("\n");
+  return (await import("./framework/help.ts")).commandHelp(name, await loadCommand(name), isFull);
 }
 
-function flagHelp(flag: Flag): string {
-  const value = flag.value === undefined ? "" : ` ${flag.value}`;
-  const fallback = flag.default === undefined ? "" : ` (default ${flag.default})`;
-  const lines = wrap(`${flag.description}${fallback}`, WIDTH - 6, "      ");
-  return `  --${flag.name}${value}\n${lines.join("\n")}\n`;
+async function overview(isFull = false): Promise<string> {
+  const help = await import("./framework/help.ts");
+  if (!isFull) return help.shortOverview();
+  return help.fullOverview(
+    await Promise.all(NAMES.map(async (name) => [name, await loadCommand(name)] as const)),
+  );
 }

@@ -41,7 +41,7 @@ A collection appears whole or not at all. Keys expire when they would have expir
 Existing users stay as they are.
 All new versions are higher than those of the lost cluster, so no old --if-version matches.
 A restore that fails after its first write prints a count and exits with 5.
-If FILE is -, the backup comes from standard input. kv copies a pipe into $TMPDIR while it verifies it.`,
+If FILE is -, the backup comes from standard input. kv copies it into $TMPDIR, to verify it first.`,
   examples: [
     "kv restore monday.kv",
     "kv restore monday.kv --into-existing",

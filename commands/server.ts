@@ -8,17 +8,13 @@ export const serverCommand: Command = {
   summary: "run in the place of redis-server, on one machine or three",
   usage: "server [redis.conf] [--DIRECTIVE VALUE...] [flags]",
   description:
-    `Takes the file and the directives of redis-server, such as --port, --bind, --dir, --requirepass,
---unixsocket and --tls-port. It names those that kv does not need, and refuses one that guards data
-or access if it cannot honour it. It prints "ready redis ADDRESS", and runs until a signal or
-SHUTDOWN. Its data is in DIR/kv-server. A new server first loads DIR/dump.rdb, if there is one.
+    `Takes the file and the directives of redis-server, such as --port, --bind, --dir and --requirepass.
+It prints "ready redis ADDRESS", and runs until a signal or SHUTDOWN. Its data is in DIR/kv-server,
+and a new server first loads DIR/dump.rdb. Without a password (--requirepass, or the variable
+KV_REDIS_PASSWORD), it serves only its own machine.
 
-Without a password it serves only its own machine. KV_REDIS_PASSWORD also sets one, and gives it to
-the other commands of kv.
-
-Alone it has one replica. With --peers, three machines have one each, and any one of them may fail.
-Each runs its own ZooKeeper, which needs Java, unless --zk names an ensemble.
-Clients find a live machine in their Sentinel mode.`,
+Alone it keeps one copy of the data. With --peers, three machines have one each, a write needs two
+of them, and any one may fail. They need Java, and --tls with the directory that kv cert node makes.`,
   examples: [
     "kv server",
     "kv server /etc/redis/redis.conf --port 6380",
@@ -35,10 +31,11 @@ Clients find a live machine in their Sentinel mode.`,
     flag(
       "addr ADDR",
       "of a lone server: the address for kv's own commands and client (default :9666 beside port 6379)",
+      { isRare: true },
     ),
     httpFlag,
     flag("insecure", "allow connections between machines without TLS, and clients without a password"),
-    cfgFlag,
+    { ...cfgFlag, isRare: true },
     ...serverFlags.filter(({ name }) => name === "end-with-stdin"),
   ],
   defaults: (typed) => ({ msn: SINGLE_SLOT, ...hasPeers(typed) ? { minInSync: 2 } : { copies: 1 } }),

@@ -9,7 +9,7 @@ import { parseDuration } from "../../core/platform/quantities.ts";
 import { excerpt } from "../../core/platform/text.ts";
 
 export interface Command {
-  /** A line for `kv help`. */
+  /** A line for `kv --help-all`. */
   readonly summary: string;
   /** The syntax after `kv `, such as `get KEY [flags]`. */
   readonly usage: string;
@@ -139,6 +139,8 @@ export interface Flag {
   readonly alias?: string;
   /** A line for the help. */
   readonly description: string;
+  /** Few users need it, so only --help-all shows it. */
+  readonly isRare?: boolean;
   /** The placeholder in the help, such as ADDR; `a|b` allows only these two values. Undefined for a switch. */
   readonly value?: string | undefined;
   /** Applies if the flag is absent; shown in the help. */
@@ -154,7 +156,7 @@ export interface Flag {
 export function flag(
   form: string,
   description: string,
-  more: Pick<Flag, "alias" | "default" | "min" | "max" | "unitMs"> = {},
+  more: Pick<Flag, "alias" | "isRare" | "default" | "min" | "max" | "unitMs"> = {},
 ): Flag {
   const [name, value] = form.split(" ");
   return { name: name!, value, description, ...more };
@@ -194,6 +196,7 @@ export const serverFlags: readonly Flag[] = [
   flag(
     "end-with-stdin",
     "stop when standard input is closed, so that the server does not outlive the program that started it",
+    { isRare: true },
   ),
   cfgFlag,
   flag(

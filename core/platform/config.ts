@@ -190,11 +190,13 @@ export function settingFlags(command: string): string[] {
   return settingsOf(command).map(flagName);
 }
 
-/** Help on the settings of `command`; empty if it has none. */
-export function settingsHelp(command: string): string {
+/** Help on the settings of `command`, which has `defaults` of its own for some. Empty if it has no settings. */
+export function settingsHelp(command: string, defaults: Partial<Config> = {}): string {
   return settingsOf(command).map((name) => {
     const setting: Setting<unknown> = SETTINGS[name];
-    const text = `${setting.about} ${sentence(setting.form)} Default ${shown(setting.default)}.`;
+    const text = `${setting.about} ${sentence(setting.form)} Default ${
+      shown(defaults[name] ?? setting.default)
+    }.`;
     return `  --${flagName(name)} VALUE\n${wrap(text, WIDTH - 6, "      ").join("\n")}\n`;
   }).join("");
 }

@@ -157,7 +157,8 @@ export const SETTINGS = {
   }, { default: 60_000, min: 1000, max: 86_400_000, unit: "ms" }),
   minInSync: integer({
     ...replication,
-    about: "Writes are refused while fewer replicas than this are in sync. The owner counts as one.",
+    about: "Writes are refused while fewer replicas than this are in sync. The owner counts as one. " +
+      "With kv server --peers, the default is 2.",
   }, { default: 1, min: 1, max: 100 }),
   lagMsMax: integer({
     ...replication,

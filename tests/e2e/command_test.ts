@@ -20,7 +20,7 @@ Deno.test("commands without a cluster", async (t) => {
     assertMatch(err, /--adr.*--addr/);
   });
   await t.step("help of every command shows an example", async () => {
-    const { code, out } = await runKv(["help"]);
+    const { code, out } = await runKv(["--help-all"]);
     assertEquals(code, 0);
     for (
       const name of [

@@ -2,6 +2,7 @@ import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/as
 import { exitCodeOf, UnfinishedError, UsageError } from "../../../commands/framework/command.ts";
 import { bytesOf, jsonLine, oneLine, oneWord } from "../../../commands/framework/io.ts";
 import { duration } from "../../../core/platform/quantities.ts";
+import { flag } from "../../../commands/framework/command.ts";
 import { parseCommandLine } from "../../../commands/framework/command_line.ts";
 import { COMMANDS, program } from "../../../commands/program.ts";
 import { splitWords } from "../../../commands/shell/words.ts";
@@ -19,14 +20,28 @@ Deno.test("--version prints name and version", async () => {
   assertMatch(stdout, /^kv \d+\.\d+\.\d+\n$/);
 });
 
-Deno.test("the overview names every command with an example", async () => {
-  const { code, stdout } = await kv(client, ["help"]);
+Deno.test("the overview and the help of kv server fit a screen, and lead to the rest", async () => {
+  const overview = (await kv(client, ["help"])).stdout;
+  assertEquals((await kv(client, ["--help"])).stdout, overview);
+  for (const name of COMMANDS.keys()) assertMatch(overview, new RegExp(`^  (\\w+, )*${name}\\b`, "m"));
+  for (const text of [overview, (await kv(client, ["server", "--help"])).stdout]) {
+    assert(text.split("\n").length <= 36, text);
+    assertStringIncludes(text, "--help-all");
+  }
+  assertMatch(
+    (await kv(client, ["server", "--help-all"])).stdout,
+    /--msn VALUE\n[^-]*(-\w[^-]*)*Default\s+1\./,
+  );
+});
+
+Deno.test("the full overview names every command with an example", async () => {
+  const { code, stdout } = await kv(client, ["--help-all"]);
   assertEquals(code, 0);
   for (const [name, load] of COMMANDS) {
     assertStringIncludes(stdout, (await load()).summary);
     assertMatch(stdout, new RegExp(`\\$ .*\\bkv ${name}\\b`));
   }
-  assertEquals((await kv(client, ["--help"])).stdout, stdout);
+  assertEquals((await kv(client, ["help", "--help-all"])).stdout, stdout);
 });
 
 Deno.test("nothing typed: the overview on standard error, and exit code 2", async () => {
@@ -38,9 +53,9 @@ Deno.test("nothing typed: the overview on standard error, and exit code 2", asyn
 for (const [name, load] of COMMANDS) {
   Deno.test(`help of ${name} shows usage, flags and examples, and every example parses`, async () => {
     const command = await load();
-    const { code, stdout } = await kv(client, ["help", name]);
+    const { code, stdout } = await kv(client, [name, "--help-all"]);
     assertEquals(code, 0);
-    assertEquals((await kv(client, [name, "--help"])).stdout, stdout);
+    assertEquals((await kv(client, [name, "--help"])).stdout, (await kv(client, ["help", name])).stdout);
     assertStringIncludes(stdout, `Usage: kv ${command.usage}\n`);
     assertEquals(stdout.split("\n").filter((line) => line.length > 102 && !line.startsWith("  $ ")), []);
     assert(command.examples.length > 0);
@@ -53,7 +68,7 @@ for (const [name, load] of COMMANDS) {
     }
     for (const example of command.examples) {
       assertStringIncludes(stdout, `  $ ${example}\n`);
-      const [, words] = /\bkv (.*?)( [<>] .*)?$/.exec(example)!;
+      const [, words] = /(?:^|\s)kv (.*?)( [<>|] .*)?$/.exec(example)!;
       const [first, ...rest] = words!.match(/'[^']*'|\S+/g)!;
       assertEquals(first, name);
       parseCommandLine(rest, command, settings);
@@ -87,6 +102,29 @@ Deno.test("a negative number is an argument, or the value of a flag", async () =
   assertEquals((await kv(fresh, ["list", "--after", "-0"])).stdout, "-1\t-.5\n-2\t-3\n");
   assertStringIncludes((await kv(fresh, ["put", "t", "-v"])).stderr, "write -- before it");
   assertEquals((await kv(fresh, ["put", "--", "t", "-v"])).stdout, "created\n");
+});
+
+Deno.test("arguments and values stay the text that was typed", () => {
+  const command = {
+    flags: [flag("raw", ""), flag("no-wait", ""), flag("after KEY", "")],
+    usage: "",
+    arity: [0, 9] as const,
+  };
+  const parsed = (...words: string[]) => {
+    const { args, typed } = parseCommandLine(words, command, ["timeout-ms"]);
+    return [args, typed];
+  };
+  assertEquals(parsed("007", "--raw", "true", "1e3", "--after", "0x10"), [["007", "true", "1e3"], {
+    raw: true,
+    after: "0x10",
+  }]);
+  assertEquals(parsed("--after=a=b\n", "--no-wait", "--", "--", "--raw"), [["--", "--raw"], {
+    after: "a=b\n",
+    "no-wait": true,
+  }]);
+  assertEquals(parsed("--raw", "--raw=false", "--timeout-ms=1", "--timeout-ms", "02"), [[], {
+    "timeout-ms": "02",
+  }]);
 });
 
 Deno.test("flags may come before the command, even with a value that names a command", async () => {
