@@ -49,6 +49,12 @@ export function healthOf(ring: Ring | undefined, servers: readonly ServerStatus[
   return { state: isUnavailable ? "unavailable" : problems.length > 0 ? "degraded" : "healthy", problems };
 }
 
+/** The server has refused the password, or the two sides disagree about TLS. */
+function isLoginProblem(error: ServerStatus["error"]): boolean {
+  if (error instanceof UnreachableError) return /TLS|certificate/.test(error.absence ?? "");
+  return error?.code === "forbidden";
+}
+
 function withoutRing(servers: readonly ServerStatus[]): Problem {
   // A server has a ring, but the client could not use it.
   if (servers.some(({ reply }) => reply?.active && reply.ringVersion > 0)) {
@@ -57,6 +63,12 @@ function withoutRing(servers: readonly ServerStatus[]): Problem {
     return { state: "unavailable", what, todo, slots: [] };
   }
   const answer = servers.some(({ reply }) => reply !== undefined);
+  const refusal = servers.map(({ error }) => error).find(isLoginProblem);
+  if (!answer && refusal !== undefined) {
+    const what = `the servers run, but this command cannot log in: ${refusal.message}`;
+    const todo = "give it the cluster's password in KV_REDIS_PASSWORD, or its certificates with --tls";
+    return { state: "unavailable", what, todo, slots: [] };
+  }
   return {
     state: "unavailable",
     what: answer ? "the cluster has no active master yet" : "no server answers",

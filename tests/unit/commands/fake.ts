@@ -104,6 +104,7 @@ export class FakeClient implements Client {
     setFollowing: () => this.ring(),
     setKeyspaceEvents: () => this.ring(),
     setMaxmemory: () => this.ring(),
+    recover: () => Promise.reject(new KvError("refused", "the cluster needs no recovery")),
     acceptRing: async (from) => {
       await this.#ask(`accept ${from?.id ?? "the newest"}`);
       return await this.ring();

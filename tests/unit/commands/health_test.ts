@@ -1,10 +1,11 @@
-import { assert, assertEquals, assertThrows } from "@std/assert";
+import { assert, assertEquals, assertMatch, assertThrows } from "@std/assert";
 import { ClusterView, memberNamed, slotsName } from "../../../core/console/cluster_view.ts";
 import { healthOf, reasonsAgainstMasterStop, reasonsAgainstStop } from "../../../core/console/health.ts";
 import { movesFor, ringWithNewcomer } from "../../../commands/status/moves.ts";
 import { KvError, UnreachableError } from "../../../core/platform/errors.ts";
 import { withoutMember } from "../../../core/ring/placement.ts";
 import type { Ring } from "../../../core/ring/ring.ts";
+import { connectionLost } from "../../../core/rpc/errors.ts";
 import { master, ref, Told } from "../client/insight_world.ts";
 
 const view = (told: Told) => new ClusterView(told.ring, told.servers);
@@ -310,4 +311,15 @@ Deno.test("verdict: an empty cluster has no owners", () => {
 
 Deno.test("names of slots", () => {
   assertEquals([[3], [3, 4], [1, 3, 4, 5, 9]].map(slotsName), ["slot 3", "slots 3..4", "slots 1, 3..5, 9"]);
+});
+
+Deno.test("verdict: a refused login is not taken for a cluster that is down", () => {
+  const whatOf = (error: KvError) =>
+    healthOf(undefined, [{ address: "a:1", node: undefined, error }]).problems[0]!.what;
+  assertMatch(
+    whatOf(new KvError("forbidden", "the server's password is another")),
+    /cannot log in: .*password is another/,
+  );
+  assertMatch(whatOf(connectionLost("a:1", "received a TLS alert")), /cannot log in: .*set KV_TLS/);
+  assertEquals(whatOf(connectionLost("a:1", "ECONNREFUSED")), "no server answers");
 });
