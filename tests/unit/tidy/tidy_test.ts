@@ -228,14 +228,25 @@ Deno.test("tidy: every source file that a document or comment names exists", () 
   assertEquals(complaints("core/a.ts", 'import "./lost.ts";'), 0);
 });
 
-Deno.test("tidy: every link leads somewhere, and the README leads to every page of the manual", () => {
+Deno.test("tidy: every link leads somewhere, and the index leads to every page of the manual", () => {
   const pages = OURS.filter((path) => path.endsWith(".md"));
   check("links", pages.flatMap((page) => brokenLinks(page, (path) => exists(path) ? read(path) : undefined)));
   const manual = pages.filter((page) => page.startsWith("commands/manual/"));
-  check("pages", manual.filter((page) => !read("README.md").includes(`(${page})`)));
+  const index = read("commands/manual/README.md");
+  const names = manual.map((page) => page.slice("commands/manual/".length));
+  check("pages", names.filter((name) => name !== "README.md" && !index.includes(`(${name})`)));
   const text = "## From 0.1\n[a](#from-01) [b](../a/b.md) [c](c.md) [d](b.md#from)";
   assertEquals(brokenLinks("a/b.md", (path) => path === "a/b.md" ? text : undefined), [
     "a/b.md ](c.md): no such file",
     "a/b.md ](b.md#from): no such heading",
   ]);
+});
+
+Deno.test("tidy: each message that the troubleshooting page quotes is in the source", () => {
+  const quoted = [...read("commands/manual/troubleshooting.md").matchAll(/^\| `([^`]+)`/gm)].map(([, text]) =>
+    text!
+  );
+  const source = OURS.filter((path) => /^(core|commands)\/.*\.ts$/.test(path)).map(read).join("\n");
+  assertEquals(quoted.length > 20, true);
+  check("messages", quoted.filter((text) => !source.includes(text)));
 });
