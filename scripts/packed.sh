@@ -79,7 +79,9 @@ fi
 # Backups and restores yield the CPU to servers on the same machine. kv itself cannot renice V8's threads.
 case ${1:-} in backup | restore) renice -n 10 -p $$ >/dev/null 2>&1 || true ;; esac
 # @CGROUP_LIMITS@
-export KV_SELF="$self" DENO_DIR="$unpacked/deno-dir" DENO_NO_UPDATE_CHECK=1
+# Deno raises its limit of open files to this, but cannot read it.
+KV_OPEN_FILES=$(ulimit -Hn)
+export KV_OPEN_FILES KV_SELF="$self" DENO_DIR="$unpacked/deno-dir" DENO_NO_UPDATE_CHECK=1
 exec "$unpacked/deno" run --quiet --no-config --no-lock --cached-only --no-npm --no-remote --unstable-lazy-dynamic-imports \
   @FLAGS@ ${run:+"$run"} "$unpacked/main.js" "$@"
 exit

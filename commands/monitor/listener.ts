@@ -8,7 +8,8 @@ import { joinAddress, splitAddress } from "../../core/platform/address.ts";
 import type { Certificates } from "../../core/platform/certificates.ts";
 import { KvError, messageOf } from "../../core/platform/errors.ts";
 import type { Address, Cancel } from "../../core/platform/ports.ts";
-import { systemClock } from "../../core/platform/system.ts";
+import { stderrLog, systemClock } from "../../core/platform/system.ts";
+import { isAdmitted, keepAccepting } from "../../core/rpc/listening.ts";
 
 /** A connection is closed if it takes this long to deliver a request, from its start or from the last reply. */
 const REQUEST_TIMEOUT_MS = 10_000;
@@ -34,6 +35,7 @@ export class HttpListener {
   /** Every open TCP connection, with the timer that closes it. The key is the client's address. */
   readonly #connections = new Map<string, { readonly socket: Socket; cancelTimeout: Cancel }>();
   readonly #stopReloading: Cancel;
+  #stopWatching: Cancel | undefined;
 
   /** `reply` must not reject. */
   constructor(
@@ -56,17 +58,19 @@ export class HttpListener {
   }
 
   /** Rejects with KvError `refused` if the address cannot be used. */
-  listen(address: Address): Promise<void> {
-    return new Promise((resolve, reject) => {
+  async listen(address: Address): Promise<void> {
+    await new Promise<void>((resolve, reject) => {
       this.#server.on("error", (error) => {
         reject(new KvError("refused", `cannot listen on ${address} for HTTP: ${messageOf(error)}`));
       });
       this.#server.listen(splitAddress(address), resolve);
     });
+    this.#stopWatching = keepAccepting(this.#server, stderrLog("info", "http"));
   }
 
   async close(): Promise<void> {
     this.#stopReloading();
+    this.#stopWatching?.();
     const cancel = systemClock.after(
       DRAIN_MS,
       () => this.#connections.forEach(({ socket }) => socket.destroy()),
@@ -76,8 +80,8 @@ export class HttpListener {
   }
 
   #track(socket: Socket): void {
+    if (!isAdmitted(socket, "other")) return;
     const key = clientOf(socket);
-    socket.on("error", () => {});
     const connection = { socket, cancelTimeout: closeLater(socket) };
     this.#connections.set(key, connection);
     socket.once("close", () => {

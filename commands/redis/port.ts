@@ -2,12 +2,14 @@
 
 import process from "node:process";
 import { followLogLevel } from "./log_level.ts";
+import { fitMaxClients } from "./max_clients.ts";
 import { temporarySnapshot } from "./snapshots.ts";
 import type { Source } from "../monitor/sources.ts";
 import { VERSION } from "../../core/platform/version.ts";
 import { joinAddress, splitAddress } from "../../core/platform/address.ts";
 import { type Certificates, certificatesIn } from "../../core/platform/certificates.ts";
 import type { Config } from "../../core/platform/config.ts";
+import { descriptors } from "../../core/platform/descriptors.ts";
 import { KvError } from "../../core/platform/errors.ts";
 import { type Metric, textOf } from "../../core/platform/metrics.ts";
 import type { Address, Transport } from "../../core/platform/ports.ts";
@@ -18,6 +20,7 @@ import { containerBytes } from "../../core/platform/memory/container.ts";
 import { systemMemoryGuard } from "../../core/platform/memory/system.ts";
 import { ParameterStore } from "../../core/frontend/config/store.ts";
 import { type Discover, discoverNodes, discoverSelf } from "../../core/frontend/discovery.ts";
+import { encodeError } from "../../core/frontend/errors.ts";
 import type { FrontEnd } from "../../core/frontend/front_end.ts";
 import { Readiness } from "../../core/frontend/readiness.ts";
 import type { SentinelOptions } from "../../core/frontend/sentinel.ts";
@@ -92,6 +95,7 @@ export class RedisPort {
     this.#sockets = socketsOf({
       ...this.#world,
       certificates: options.isPlain ? undefined : this.certificates,
+      refusal: encodeError("ERR max number of clients reached (the server is short of file descriptors)"),
     }, () => this.#listening !== undefined && this.#listening.accounts.anonymous === undefined);
   }
 
@@ -179,6 +183,7 @@ export class RedisPort {
         }
       }
     };
+    fitMaxClients(this.#parameters, descriptors(), world.log);
     return await startFrontEnd({
       ...world,
       sockets: { ...sockets, listen },

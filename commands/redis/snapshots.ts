@@ -9,6 +9,7 @@ import { ScratchFile } from "../../core/bulk/scratch_file.ts";
 import type { Client } from "../../core/client/api.ts";
 import type { DumpFile, SnapshotRequest } from "../../core/frontend/snapshots.ts";
 import { readBinary } from "../../core/platform/bytes.ts";
+import { loadModule } from "../../core/platform/descriptors.ts";
 import { openNameless, systemDisk } from "../../core/platform/disk.ts";
 import { KvError } from "../../core/platform/errors.ts";
 import type { DiskFile } from "../../core/platform/ports.ts";
@@ -25,7 +26,7 @@ async function writeInto(
   { client, signal, hasKeys }: SnapshotRequest,
   directory?: string,
 ): Promise<void> {
-  const { writeRdb } = await import("../../core/bulk/rdb/snapshot.ts");
+  const { writeRdb } = await loadModule(() => import("../../core/bulk/rdb/snapshot.ts"));
   using scratch = new ScratchFile(() => openNameless(directory));
   const refuse = (problem: string) => {
     throw new KvError("refused", `${problem}. kv export --format rdb saves what it can`);
@@ -60,7 +61,7 @@ export async function temporarySnapshot(request: SnapshotRequest, directory?: st
 /** `dbfilename`. A file that a Redis has written is kept beside the new one, as the way back. */
 export class OwnDumpFile implements DumpFile {
   /**
-   * @param connect opens a client with the server's own rights
+   * @param connect loads the client, and opens it with the server's own rights
    * @param saved is called after each save
    */
   constructor(
@@ -84,7 +85,7 @@ export class OwnDumpFile implements DumpFile {
   async save(): Promise<string | undefined> {
     const directory = dirname(this.path), temporary = `${directory}/temp-kv-${basename(this.path)}`;
     using stack = new DisposableStack();
-    const client = stack.adopt(await this.connect(), (client) => client.close());
+    const client = stack.adopt(await loadModule(this.connect), (client) => client.close());
     const file = stack.adopt(systemDisk.open(temporary, "if-missing", 0o640), (file) => file.close());
     stack.defer(() => quietly(() => systemDisk.remove(temporary)));
     file.truncate(0);

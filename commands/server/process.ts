@@ -30,17 +30,26 @@ export function holdDirectory(plan: Plan): Cancel {
   }
 }
 
-/** Each line opens the file anew, so it can be rotated. */
+/** Each line opens the file anew, so it can be rotated. If that fails, as without descriptors, the last one is used. */
 export function openLog(plan: Plan): void {
   const path = pathOf(plan, "logfile");
   if (path === undefined || /^\/dev\/std(out|err)$/.test(path)) return;
-  const append = (text: string) => Deno.writeTextFileSync(path, text, { append: true });
+  const open = () => Deno.openSync(path, { append: true, create: true });
+  let file: Deno.FsFile;
   try {
-    append("");
+    file = open();
   } catch (error) {
     throw wrongDirective(plan, "logfile", `${messageOf(error)}. --logfile "" logs to standard error`);
   }
-  redirectLogs((line) => append(`${line}\n`));
+  redirectLogs((line) => {
+    const reopened = quietly(open);
+    if (reopened !== undefined) {
+      file.close();
+      file = reopened;
+    }
+    const bytes = new TextEncoder().encode(`${line}\n`);
+    for (let done = 0; done < bytes.length;) done += file.writeSync(bytes.subarray(done));
+  });
 }
 
 /** As in Redis, the server also runs if the file cannot be written. Returns what removes it. */

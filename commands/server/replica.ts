@@ -7,6 +7,7 @@ import { sourceAddress } from "../../core/frontend/config/values.ts";
 import type { Conf } from "../../core/frontend/parameters.ts";
 import type { DataNode } from "../../core/node/data_node.ts";
 import { splitAddress } from "../../core/platform/address.ts";
+import { hasSpareDescriptors } from "../../core/platform/descriptors.ts";
 import { KvError, messageOf } from "../../core/platform/errors.ts";
 import type { World } from "../../core/platform/ports.ts";
 import { readTextFile } from "../../core/platform/text_input.ts";
@@ -76,6 +77,8 @@ export class Replica {
   }
 
   async #follow(node: DataNode, following: Following, log: World["log"], signal: AbortSignal): Promise<void> {
+    // Deno would remember a failed import for good. The next poll tries again.
+    if (!hasSpareDescriptors()) return;
     const { replayParts } = await import("../import/replay/cluster.ts");
     const { Follower } = await import("../import/replay/follower.ts");
     const { Status } = await import("../import/replay/status.ts");

@@ -7,6 +7,7 @@
 
 import { Buffer } from "node:buffer";
 import { assert, known } from "../platform/assert.ts";
+import { loadModule } from "../platform/descriptors.ts";
 import type { CApi } from "./c_api.ts";
 import { FUEL_EXPORT, meter } from "./metering.ts";
 
@@ -66,7 +67,7 @@ export const THREAD_LIMITS: MachineLimits = { heapBytesMax: 1 << 30, sliceFuel: 
 
 /** Loads and compiles the engine. This is the only asynchronous step. */
 export async function loadLuaModule(): Promise<WebAssembly.Module> {
-  const { LUA_WASM } = await import("./wasm.ts");
+  const { LUA_WASM } = await loadModule(() => import("./wasm.ts"));
   return await WebAssembly.compile(meter(LUA_WASM, REFUEL_IMPORT));
 }
 

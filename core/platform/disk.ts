@@ -1,6 +1,7 @@
 /** The `Disk` port on the real file system. */
 
 import { statfsSync, type StatsFs } from "node:fs";
+import { descriptors, isOutOfDescriptors } from "./descriptors.ts";
 import { throttleAfter } from "./own_time.ts";
 import { PageCache } from "./page_cache.ts";
 import { type Cancel, type Disk, DiskError, type DiskFault, type DiskFile } from "./ports.ts";
@@ -188,7 +189,9 @@ function lockedOr(file: Deno.FsFile): Deno.FsFile | "locked" {
 class SystemFile implements DiskFile {
   #at = 0;
 
-  constructor(readonly path: string, readonly file: Deno.FsFile) {}
+  constructor(readonly path: string, readonly file: Deno.FsFile) {
+    descriptors().fileOpened();
+  }
 
   sizeBytes(): number {
     return attempt(this.path, "cannot stat the file", () => this.file.statSync().size);
@@ -243,6 +246,7 @@ class SystemFile implements DiskFile {
 
   close(): void {
     this.file.close();
+    descriptors().fileClosed();
   }
 
   #seek(offset: number): void {
@@ -282,7 +286,7 @@ function faultOf(error: unknown): DiskFault {
   if (error instanceof Deno.errors.AlreadyExists) return "exists";
   const code = (error as { code?: string }).code;
   // Without a spare file descriptor, Deno lends the file to a sync exclusively, and other calls find it busy.
-  if (error instanceof Deno.errors.Busy || code === "EMFILE" || code === "ENFILE") return "busy";
+  if (error instanceof Deno.errors.Busy || isOutOfDescriptors(error)) return "busy";
   return code === "ENOSPC" || code === "EDQUOT" || /os error (28|122)\b/.test((error as Error).message)
     ? "full"
     : "io";

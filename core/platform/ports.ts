@@ -20,9 +20,12 @@ export interface World {
 }
 
 export interface Threads {
-  /** Runs the module at this URL. A thread that has died must be closed too. */
+  /**
+   * Runs the module whose URL `entry` loads. A thread that has died must be closed too. If the system has no room for
+   * one now, it dies of a KvError `unavailable`.
+   */
   start<In, Out>(
-    entry: Promise<string>,
+    entry: () => Promise<string>,
     heapBytesMax: number,
     listener: { message(message: Out): void; died(error: Error, isOutOfMemory: boolean): void },
   ): Thread<In>;

@@ -1,6 +1,8 @@
 /** Real threads. Node's module is loaded at the first use, which keeps it out of a server's start. */
 
-import type { MessagePort } from "node:worker_threads";
+import type { MessagePort, Worker, WorkerOptions } from "node:worker_threads";
+import { loadModule, requireSpareDescriptors } from "./descriptors.ts";
+import { KvError, messageOf } from "./errors.ts";
 import { type Heap, systemHeap } from "./memory/heap.ts";
 import type { Threads } from "./ports.ts";
 
@@ -30,20 +32,19 @@ const unseal = <T>(sealed: Map<number, T>) => sealed.get(0)!;
 /** The threads of the machine. */
 export const systemThreads: Threads = {
   start(entry, heapBytesMax, listener) {
-    const { MessageChannel, Worker } = nodeThreads();
+    const { MessageChannel } = nodeThreads();
     const { port1, port2: inbox } = new MessageChannel(), sent = new Int32Array(new SharedArrayBuffer(4));
     let isClosed = false;
     const died = (error: Error & { code?: string }) => {
       if (!isClosed) listener.died(error, error.code === "ERR_WORKER_OUT_OF_MEMORY");
     };
-    const started = entry.then((url) => {
+    const started = loadModule(entry).then((url) => {
       const resourceLimits = { maxOldGenerationSizeMb: Math.ceil(heapBytesMax / 2 ** 20), stackSizeMb: 4 };
       const workerData: Shared = { inbox, sent };
-      return new Worker(new URL(url), { env: {}, workerData, transferList: [inbox], resourceLimits })
-        .on("message", (sealed) => listener.message(unseal(sealed))).on("error", died).on(
-          "exit",
-          () => died(new Error("it has exited")),
-        );
+      return newWorker(url, { env: {}, workerData, transferList: [inbox], resourceLimits })
+        .on("message", (sealed) => listener.message(unseal(sealed)))
+        .on("error", died)
+        .on("exit", () => died(new Error("it has exited")));
     }).catch(died);
     const post = (message: unknown) => {
       port1.postMessage(seal(message));
@@ -59,6 +60,34 @@ export const systemThreads: Threads = {
     return { post, close };
   },
 };
+
+/** @throws KvError `unavailable` */
+function newWorker(url: string, options: WorkerOptions): Worker {
+  requireSpareDescriptors();
+  try {
+    requireAddressSpace();
+    return new (nodeThreads().Worker)(new URL(url), options);
+  } catch (cause) {
+    const way = "Check its limits of memory and of threads, such as ulimit -u and TasksMax";
+    throw new KvError("unavailable", `the server cannot start a thread: ${messageOf(cause)}. ${way}`, {}, {
+      cause,
+    });
+  }
+}
+
+/** V8 maps 512 MiB for the code of a thread, and a little more. It touches hardly any of it. */
+const THREAD_MAPPING_BYTES = 640 << 20;
+
+/** Throws if a `ulimit`, or strict overcommit, has no room for a thread. V8 itself would end the process then. */
+function requireAddressSpace(): void {
+  const trial = new ArrayBuffer(0, { maxByteLength: THREAD_MAPPING_BYTES });
+  try {
+    trial.resize(THREAD_MAPPING_BYTES);
+  } finally {
+    // Shrinking it would write to every page.
+    trial.transferToFixedLength(0);
+  }
+}
 
 /** Undefined in the main thread. */
 export function parentOfThread<In, Out>(): Parent<In, Out> | undefined {

@@ -6,6 +6,7 @@ import { KvError, messageOf } from "../platform/errors.ts";
 import type { Address, Clock } from "../platform/ports.ts";
 import { Frame } from "./frames.ts";
 import { Handshakes } from "./handshakes.ts";
+import { BACKLOG, isAdmitted, keepAccepting } from "./listening.ts";
 import type { TransportOptions } from "./options.ts";
 
 /** A stopping server waits this long for its running calls. */
@@ -13,9 +14,6 @@ export const DRAIN_TIMEOUT_MS = 1000;
 
 /** Clients send first. The server closes a connection on which nothing has arrived after this time. */
 const FIRST_BYTE_MS = 10_000;
-
-/** Connections that the kernel queues. A pool opens all of its own at once, and one that does not fit waits a second. */
-const BACKLOG = 4096;
 
 /** The listening socket of a server, and its accepted connections. */
 export interface Connections {
@@ -53,15 +51,17 @@ export async function acceptConnections(
   };
   const handshakes = certificates && new Handshakes(certificates, { clock, log }, enter);
   const listener = createTcpServer((socket) => {
-    // An error without a listener ends the process, and one may occur before a library has added its own.
-    socket.on("error", () => {});
+    if (!isAdmitted(socket, "other")) return;
     socket.setNoDelay();
     if (handshakes === undefined) enter(socket);
     else handshakes.add(socket);
   });
+  const bound = await listenAt(listener, address);
+  const stopWatching = keepAccepting(listener, log);
   return {
-    address: await listenAt(listener, address),
+    address: bound,
     stopAccepting: () => {
+      stopWatching();
       listener.close();
       handshakes?.close();
     },

@@ -9,6 +9,7 @@ import type { Address, Clock, Listener } from "../platform/ports.ts";
 import type { ByteReceiver, ByteStream, Sockets } from "../platform/sockets.ts";
 import { DRAIN_TIMEOUT_MS, isSocketFile, listenAt } from "./connections.ts";
 import { Handshakes, type TlsPolicy } from "./handshakes.ts";
+import { isAdmitted, keepAccepting } from "./listening.ts";
 import type { TransportOptions } from "./options.ts";
 
 /** TCP keepalive finds peers whose machine has gone. */
@@ -27,6 +28,8 @@ export interface SocketOptions extends Pick<TransportOptions, "clock" | "log"> {
   readonly certificates?: ServerCertificates | undefined;
   /** For listening. It is read again whenever the certificates change. By default clients need no certificate. */
   readonly tls?: () => TlsPolicy;
+  /** What a client without TLS is told if there is no file descriptor for it. */
+  readonly refusal?: Uint8Array;
   /** 0: none. */
   readonly keepaliveMs?: number;
 }
@@ -50,7 +53,7 @@ export function tcpSockets(options: SocketOptions): Sockets {
 async function listen(
   address: Address,
   accept: (stream: ByteStream) => ByteReceiver,
-  { clock, log, certificates, tls = () => ANY_CLIENT, keepaliveMs = KEEPALIVE_MS }: SocketOptions,
+  { clock, log, certificates, tls = () => ANY_CLIENT, keepaliveMs = KEEPALIVE_MS, refusal }: SocketOptions,
 ): Promise<Listener> {
   certificates?.checkServer();
   const open = new Map<Socket, TcpStream>();
@@ -65,14 +68,17 @@ async function listen(
   };
   const handshakes = certificates && new Handshakes(certificates, { clock, log }, enter, tls);
   const server = createServer({ allowHalfOpen: true }, (socket) => {
-    // An error without a listener ends the process.
-    socket.on("error", () => {}).setNoDelay().setKeepAlive(keepaliveMs > 0, keepaliveMs);
+    if (!isAdmitted(socket, "redis", handshakes === undefined ? refusal : undefined)) return;
+    socket.setNoDelay().setKeepAlive(keepaliveMs > 0, keepaliveMs);
     if (handshakes === undefined) enter(socket);
     else handshakes.add(socket);
   });
+  const bound = await listenAt(server, address);
+  const stopWatching = keepAccepting(server, log);
   return {
-    address: await listenAt(server, address),
+    address: bound,
     async close() {
+      stopWatching();
       server.close();
       handshakes?.close();
       const closed = [...open.keys()].map((socket) => new Promise((done) => socket.once("close", done)));

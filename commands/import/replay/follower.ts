@@ -10,11 +10,14 @@ import { RedisConnection, RedisError } from "../redis_connection.ts";
 import { ScratchFile } from "../../../core/bulk/scratch_file.ts";
 import { openNameless } from "../../../core/platform/disk.ts";
 import { KvError, messageOf } from "../../../core/platform/errors.ts";
+import { isRefusal } from "../../../core/platform/ports.ts";
 import { systemClock } from "../../../core/platform/system.ts";
 import { fitMaxmemory } from "../../../core/router/maxmemory.ts";
 import { Fenced, isOutage, type Position, type Replayer } from "../../../core/router/replay.ts";
 
 const RETRY_MS = 1000;
+/** Each attempt costs the source a snapshot. */
+const RETRY_WITHOUT_SPACE_MS = 10_000;
 /** The checkpoint is renewed this often. That shows the writer to be alive, and tells it when it is fenced off. */
 const RENEW_MS = 900;
 /** A source that restarts with a smaller share of its keys has lost its data. Clients begin to refill it at once. */
@@ -37,17 +40,19 @@ export class Follower {
   /** Resolves when it is fenced off or aborted. Rejects at a fault that a retry would meet again. */
   async run(): Promise<void> {
     const { replayer, status, signal } = this.options;
+    let retryMs = RETRY_MS;
     for (let problem: string | undefined; !signal.aborted;) {
       try {
         if (!replayer.isSettled) await replayer.takeOver();
         await replayer.commit({ state: "connect", error: problem });
-        if (problem !== undefined) await systemClock.sleep(RETRY_MS);
+        if (problem !== undefined) await systemClock.sleep(retryMs);
         await this.#follow(() => problem = undefined);
       } catch (error) {
         if (signal.aborted || replayer.isReplaced) return;
         if (error instanceof Fenced) continue;
-        // A wrong password may be mended at either end.
-        if (!isOutage(error) && !(error instanceof RedisError)) {
+        retryMs = isRefusal(error) ? RETRY_WITHOUT_SPACE_MS : RETRY_MS;
+        // A wrong password may be mended at either end, and a full $TMPDIR here.
+        if (!isOutage(error) && !isRefusal(error) && !(error instanceof RedisError)) {
           await replayer.commit({ state: "stopped", error: messageOf(error) }).catch(() => {});
           throw error;
         }

@@ -6,10 +6,11 @@ import { trackedBytes } from "../../keyspace/redis/footprint.ts";
 import type { Conf } from "../parameters.ts";
 
 /** The limits of a process, with those parameters applied that the user has set. */
-export function withParameters(own: Limits, { given }: ParameterStore): Limits {
+export function withParameters(own: Limits, parameters: ParameterStore): Limits {
+  const { given } = parameters;
   return {
     ...own,
-    connections: given.maxclients ?? own.connections,
+    connections: given.maxclients ?? Math.min(own.connections, parameters.get("maxclients")),
     idleMs: given.timeout === undefined ? own.idleMs : 1000 * given.timeout,
     trackedKeys: given["tracking-table-max-keys"] ?? own.trackedKeys,
     requestBytes: Math.min(own.requestBytes, given["client-query-buffer-limit"] ?? Infinity),

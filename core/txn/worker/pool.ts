@@ -134,12 +134,13 @@ class PooledWorker {
     const { threads, clock, parse, entry, log } = this.parts, memoryBytesMax = this.#memoryBytesMax;
     const message = (message: FromRun) => this.#receive(message);
     this.#reservation = this.parts.memoryGuard && new Reservation(this.parts.memoryGuard, clock);
-    return threads?.start<ToRun, FromRun>(entry(), memoryBytesMax, {
+    return threads?.start<ToRun, FromRun>(entry, memoryBytesMax, {
       message,
       died: (error, isOutOfMemory) => {
         log("warn", "the thread of a large command has died, and will be replaced", { error });
         this.endThread();
         if (isOutOfMemory) this.#refuse("too-large", outOfMemory({ memoryBytesMax }));
+        else if (error instanceof KvError) this.#refuse(error.code, error.message);
         else this.#refuse("internal", `the thread of the command has died: ${error.message}`);
       },
     }) ?? new InlineThread(clock, parse, message);

@@ -37,6 +37,7 @@ import { TRANSACTION_MUTANTS } from "./transactions.ts";
 import { BACKUP_MUTANTS } from "./backups.ts";
 import { EVICTION_MUTANTS } from "./eviction.ts";
 import { DIRECT_MUTANTS } from "./direct.ts";
+import { SHORTAGE_MUTANTS } from "./shortages.ts";
 import { TLS_MUTANTS } from "./tls.ts";
 import { FOLLOWING_MUTANTS } from "./following.ts";
 
@@ -60,6 +61,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...ROW_MUTANTS,
   ...FOLLOWING_MUTANTS,
   ...TLS_MUTANTS,
+  ...SHORTAGE_MUTANTS,
   ...CLOCK_MUTANTS,
   ...SICK_MUTANTS,
   ...CLUSTER_MUTANTS,

@@ -11,6 +11,7 @@ import {
 } from "../../../lua/machine.ts";
 import { type Lua, REGISTRY, Type } from "../../../lua/state.ts";
 import type { Ending } from "../../../lua/thread.ts";
+import { messageOf } from "../../../platform/errors.ts";
 import { LruCache } from "../../../platform/lru_cache.ts";
 import { sha1Hex } from "../../../platform/sha1.ts";
 import { type Context, Refusal, SCRIPT_BYTES_MAX } from "../../context.ts";
@@ -54,24 +55,30 @@ export interface Invocation {
 const HASHED_BYTES_PER_FUEL = 512;
 
 let loading: Promise<void> | undefined;
-let loaded: Runtime | Error | undefined;
+let loaded: Runtime | undefined;
+/** Why the last load has failed, until a command has been told. The cause may be a shortage that passes. */
+let failure: string | undefined;
 
 /** Loads the engine ahead, and forgets all compiled scripts. A simulation calls it first, so that every run starts alike. */
 export async function resetScripting(): Promise<void> {
   await loadForEventLoop();
-  if (loaded instanceof Runtime) loaded.forget();
+  loaded?.forget();
 }
 
 /** The process's runtime. If it is not loaded yet, the command runs again when it is. */
 export function runtimeFor(context: Context): Runtime {
-  if (loaded === undefined) return context.retryAfter(loadForEventLoop(context.limits.scriptBytesMax));
-  if (loaded instanceof Runtime) return loaded;
-  throw new CommandError(`ERR the node cannot load its Lua engine; reinstall kv there: ${loaded.message}`);
+  if (loaded !== undefined) return loaded;
+  if (failure === undefined) return context.retryAfter(loadForEventLoop(context.limits.scriptBytesMax));
+  const reason = failure;
+  failure = undefined;
+  throw new CommandError(
+    `ERR the node cannot load its Lua engine, and tries again at the next script: ${reason}`,
+  );
 }
 
 /** The flags of a script, or of a library's function. There are none unless it is compiled and cached. */
 export function cachedFlags(sha: string, functionName?: string): readonly string[] {
-  return loaded instanceof Runtime ? loaded.flagsOf(sha, functionName) ?? [] : [];
+  return loaded?.flagsOf(sha, functionName) ?? [];
 }
 
 /** Loads the engine of a worker's thread, which has a larger heap and never pauses. */
@@ -81,19 +88,24 @@ export function loadForLargeUnits(): Promise<void> {
 
 /** The memory that scripts have taken in this thread. V8 does not count it, and Lua never returns it. */
 export function scriptMemoryBytes(): number {
-  return loaded instanceof Runtime ? loaded.engine.touchedBytes : 0;
+  return loaded?.engine.touchedBytes ?? 0;
 }
 
 function loadForEventLoop(heapBytesMax = SCRIPT_BYTES_MAX): Promise<void> {
-  return load({ ...SHARED_LIMITS, heapBytesMax });
+  return load({ ...SHARED_LIMITS, heapBytesMax }).catch((error) => void (failure = messageOf(error)));
 }
 
 function load(limits: MachineLimits): Promise<void> {
+  return loading ??= newRuntime(limits).then((runtime) => void (loaded = runtime), (error) => {
+    loading = undefined;
+    throw error;
+  });
+}
+
+async function newRuntime(limits: MachineLimits): Promise<Runtime> {
   const api = new RedisApi();
-  return loading ??= Engine.load((lua) => api.open(lua), limits).then(
-    (engine) => void (loaded = new Runtime(engine, api, Math.min(CACHE_BYTES_MAX, limits.heapBytesMax / 2))),
-    (error) => void (loaded = new Error(String(error))),
-  );
+  const engine = await Engine.load((lua) => api.open(lua), limits);
+  return new Runtime(engine, api, Math.min(CACHE_BYTES_MAX, limits.heapBytesMax / 2));
 }
 
 /** The SHA-1 of a text, at the command's expense. */

@@ -1,0 +1,126 @@
+/** What all listening sockets of a process share: the budget of connections, and the recovery from a shortage. */
+
+import type { Server, Socket } from "node:net";
+import { descriptors, hasSpareDescriptors, type PortKind, RAISE_THE_LIMIT } from "../platform/descriptors.ts";
+import type { Cancel, Log } from "../platform/ports.ts";
+import { systemClock } from "../platform/system.ts";
+
+/** Connections that the kernel queues. A pool opens all of its own at once, and one that does not fit waits a second. */
+export const BACKLOG = 4096;
+
+const WATCH_PERIOD_MS = 1000;
+/** With fewer free descriptors, an accept may have failed since the last look. */
+const FEW_DESCRIPTORS = 4;
+/** Limits the log: a refused client reconnects many times per second. */
+const LOG_PERIOD_MS = 60_000;
+
+/** Counts a new connection. If there is no room for it, it gets the `refusal`, and is closed at once. */
+export function isAdmitted(socket: Socket, kind: PortKind, refusal?: Uint8Array): boolean {
+  // An error without a listener ends the process, and one may occur before a library has added its own.
+  socket.on("error", () => {});
+  const release = descriptors().admit(kind, () => socket.destroy());
+  if (release !== undefined) {
+    socket.once("close", release);
+    return true;
+  }
+  if (refusal === undefined) socket.destroy();
+  else socket.write(refusal, () => socket.destroy());
+  return false;
+}
+
+let watch: Watch | undefined;
+
+/** Keeps a listening server accepting through any shortage, until the returned function is called. */
+export function keepAccepting(server: Server, log: Log): Cancel {
+  const current = watch ??= new Watch(log);
+  current.log = log;
+  current.servers.add(server);
+  return () => {
+    if (!current.servers.delete(server) || current.servers.size > 0) return;
+    current.stop();
+    watch = undefined;
+  };
+}
+
+/** After an accept has failed, Deno never looks at that socket again, and tells nobody. */
+class Watch {
+  readonly servers = new Set<Server>();
+  readonly stop = systemClock.every(WATCH_PERIOD_MS, () => this.#look());
+  #isShort = false;
+  #loggedMs = -Infinity;
+
+  /** @param log that of the newest listener, which is the Redis port if the process has one */
+  constructor(public log: Log) {
+    prepareParser();
+  }
+
+  #look(): void {
+    keepFileThread();
+    this.#logLosses();
+    const wasShort = this.#isShort;
+    this.#isShort = !hasSpareDescriptors(FEW_DESCRIPTORS);
+    if (this.#isShort) {
+      const effect = "new connections wait, and so may writes and scripts";
+      if (!wasShort) {
+        this.log("error", `the process is out of file descriptors: ${effect}. ${RAISE_THE_LIMIT}`, {});
+      }
+      return;
+    }
+    if (wasShort) this.log("info", "the process has file descriptors again", {});
+    for (const server of this.servers) {
+      const address = server.address();
+      if (typeof address !== "string") wake(server);
+      else if (wasShort) reopen(server, address);
+    }
+  }
+
+  #logLosses(): void {
+    const nowMs = systemClock.monotonicMs();
+    if (nowMs - this.#loggedMs < LOG_PERIOD_MS) return;
+    const connections = descriptors().takeLosses();
+    if (connections === 0) return;
+    this.#loggedMs = nowMs;
+    const what = "connections were turned away, to keep file descriptors for the storage";
+    this.log("warn", `${what}. ${RAISE_THE_LIMIT}`, { connections, limit: descriptors().limit });
+  }
+}
+
+/** On a TCP socket that listens already, this makes no system call, and has Deno poll it again. */
+function wake(server: Server): void {
+  const handle = Reflect.get(server, "_handle") as { listen(backlog: number): number } | null;
+  handle?.listen(BACKLOG);
+}
+
+/** A Unix socket cannot be woken. Its open connections outlive this. */
+function reopen(server: Server, path: string): void {
+  const mode = modeOf(path);
+  server.close();
+  server.listen({ path, backlog: BACKLOG }, () => {
+    if (mode !== undefined) Deno.chmod(path, mode).catch(() => {});
+  });
+}
+
+function modeOf(path: string): number | undefined {
+  try {
+    return Deno.statSync(path).mode ?? undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/**
+ * Deno ends a thread for file operations after 10 idle seconds. If it then has none, and the system gives it no new one,
+ * it ends the process at the next fsync. While it has one, operations merely wait their turn.
+ */
+function keepFileThread(): void {
+  Deno.stat("/dev/null").catch(() => {});
+}
+
+/**
+ * Run from source, Deno opens a cached source map for the stack of an error, and parses the source again if it cannot. Its
+ * parser opens a file when it is first used, and ends the process if that fails too. So this is the first use.
+ */
+function prepareParser(): void {
+  if (!import.meta.url.endsWith(".ts")) return;
+  globalThis.process.getBuiltinModule("node:module").stripTypeScriptTypes("if (true) (0);");
+}
