@@ -21,9 +21,11 @@ const CONNECTIONS = {
     name: "mymaster",
     password,
     failoverDetector: true,
-    // Without these, ioredis waits forever for a machine that hangs, and a minute before it subscribes again.
+    // The manual's timeouts, with room for a busy machine.
+    disconnectTimeout: 0,
     connectTimeout: 2000,
     sentinelCommandTimeout: 2000,
+    // ioredis misses a failover while it is not subscribed, and by default it subscribes again only after a minute.
     sentinelReconnectStrategy: () => 1000,
     socketTimeout: 15_000,
     ...tls && { tls, sentinelTLS: tls, enableTLSForSentinelMode: true },

@@ -17,8 +17,9 @@ export interface Journal {
 }
 
 /** The operator first looks after this time, and then at this interval. */
-const LOOK_EVERY_MS = 3000;
-const POLL_MS = 100;
+const LOOK_EVERY_MS = 8000;
+const SERVICE_POLL_MS = 100;
+const RECOVERY_POLL_MS = 3000;
 
 export class Stage {
   readonly #operator: Operator;
@@ -63,7 +64,7 @@ export class Stage {
   async served(): Promise<void> {
     const startMs = performance.now();
     const unserved = this.jobs.watchService();
-    for (let lookedMs = startMs; unserved().length > 0; await pause(POLL_MS)) {
+    for (let lookedMs = startMs; unserved().length > 0; await pause(SERVICE_POLL_MS)) {
       this.#assertNoCrash();
       if (performance.now() - startMs > PATIENCE_MS) {
         throw new Error(
@@ -119,7 +120,11 @@ export class Stage {
   }
 
   async #until(what: string, holds: (status: Status) => boolean | Promise<boolean>): Promise<void> {
-    for (const startMs = performance.now(); performance.now() - startMs < PATIENCE_MS; await pause(1000)) {
+    for (
+      const startMs = performance.now();
+      performance.now() - startMs < PATIENCE_MS;
+      await pause(RECOVERY_POLL_MS)
+    ) {
       this.#assertNoCrash();
       const status = await this.#operator.look().catch(() => undefined);
       if (status !== undefined && await holds(status)) return;
