@@ -16,10 +16,13 @@
  *
  * After a failed workload or a signal it still prints what it has measured, and exits with 1.
  *
- *     deno task bench:peers --failover [--rounds 3] [--seconds 10] [--json]
+ *     deno task bench:peers --failover [--only losses,pauses] [--rounds 3] [--seconds 10] [--json]
  *
- * counts instead the increments and BullMQ jobs that kv and Redis lose or double when the primary is killed. Its output is the
- * first table of README.md. One of its two failures needs root.
+ * measures the failovers of three machines instead, in Sentinel mode and through `kv redis`. It prints two tables:
+ *
+ * losses  the increments and BullMQ jobs that kv and Redis lose or double when the primary is killed, as in README.md.
+ *         One of its two failures needs root
+ * pauses  how long kv's writes pause when each machine is killed, paused or cut off. It needs root
  */
 
 import { parseArgs } from "@std/cli";
@@ -32,7 +35,7 @@ import { kvrocks } from "./peers/kvrocks.ts";
 import type { Peer, PreparedPeer } from "./peers/peer.ts";
 import { REDIS_PEERS } from "./peers/redis.ts";
 import { type Group, GROUPS, NO_SYNC, otherOf, OWN_CLIENTS, subjectsOf } from "./peers/workloads.ts";
-import { compareFailovers, ROUNDS_MAX } from "./queues/failover.ts";
+import { compareFailovers, ROUNDS_MAX, TABLES } from "./queues/failover.ts";
 import { countFlag, hardware, listFlag, secondsFlag } from "./report.ts";
 import { interruption } from "./signals.ts";
 
@@ -140,15 +143,16 @@ async function main(): Promise<void> {
   if (flags.failover) {
     if (
       flags.tls || flags.quick || flags.layouts ||
-      (flags.only ?? flags.workloads ?? flags.warm ?? flags.against) !== undefined
+      (flags.workloads ?? flags.warm ?? flags.against) !== undefined
     ) {
-      throw new Error("--failover takes only --rounds, --seconds and --json");
+      throw new Error("--failover takes only --only, --rounds, --seconds and --json");
     }
-    const [rounds, seconds] = [
-      countFlag("rounds", flags.rounds, 3, ROUNDS_MAX),
-      countFlag("seconds", flags.seconds, 10, 60),
-    ];
-    return await compareFailovers({ rounds, seconds, json: Boolean(flags.json) }, ended);
+    return await compareFailovers({
+      rounds: countFlag("rounds", flags.rounds, 3, ROUNDS_MAX),
+      seconds: countFlag("seconds", flags.seconds, 10, 60),
+      json: Boolean(flags.json),
+      tables: listFlag("only", flags.only, TABLES),
+    }, ended);
   }
   const pace = flags.quick ? QUICK : FULL;
   const rounds = countFlag("rounds", flags.rounds, pace.rounds);

@@ -13,13 +13,17 @@ export function outage(samples: readonly Sample[], slots: ReadonlySet<number>, f
   const good = samples.filter(({ slot, error }) => slots.has(slot) && error === undefined);
   const bySlot = Map.groupBy(good, ({ slot }) => slot);
   return {
-    "first operation again": longestGap(good, fromMs),
-    "every slot again": Math.max(...[...bySlot.values()].map((each) => longestGap(each, fromMs))),
+    "first operation again": longestGap(endsOf(good), fromMs),
+    "every slot again": Math.max(...[...bySlot.values()].map((each) => longestGap(endsOf(each), fromMs))),
   };
 }
 
-function longestGap(good: readonly Sample[], fromMs: number): number {
-  const ends = good.map(({ endMs }) => endMs);
+function endsOf(samples: readonly Sample[]): number[] {
+  return samples.map(({ endMs }) => endMs);
+}
+
+/** The longest time between two neighbours of these ascending times, of which the second lies after `fromMs`. */
+export function longestGap(ends: readonly number[], fromMs: number): number {
   return Math.max(0, ...ends.slice(1).map((end, i) => end > fromMs ? end - ends[i]! : 0));
 }
 

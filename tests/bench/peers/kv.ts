@@ -7,10 +7,9 @@ import { javaCommand } from "../../../commands/zookeeper/java.ts";
 import { Cluster } from "../../e2e/harness/cluster.ts";
 import { inSync } from "../../e2e/harness/health.ts";
 import { openObserver } from "../../e2e/harness/load.ts";
-import type { Network } from "../../e2e/harness/network.ts";
 import { freePort } from "../../e2e/harness/ports.ts";
 import { KvProcess } from "../../e2e/harness/process.ts";
-import { Ensemble, ZooKeepers } from "../../e2e/harness/zookeepers.ts";
+import { Ensemble } from "../../e2e/harness/zookeepers.ts";
 import { portOf } from "../../e2e/redis/programs.ts";
 import { KEYS, loadOf, type Peer, type RunningPeer, VALUE } from "./peer.ts";
 
@@ -68,21 +67,19 @@ export function kvInOneProcess(command: "server" | "up", version: Pick<Shape, "p
   };
 }
 
-/** Resolves when all replicas are in sync. With a network each server has a host of its own. */
+/** Resolves when all replicas are in sync. */
 export async function startKv(
   parts: AsyncDisposableStack,
   directory: string,
   { frontEnd, order, ...shape }: Shape,
-  { tls, network }: { readonly tls?: string | undefined; readonly network?: Network | undefined } = {},
+  tls?: string,
 ): Promise<KvServers> {
-  const { addresses: zk } = parts.use(
-    await (network ? ZooKeepers.start(network, directory, 1) : Ensemble.start(directory, 1, tls)),
-  );
+  const { addresses: zk } = parts.use(await Ensemble.start(directory, 1, tls));
   const masterFlags = tls === undefined ? [] : ["--tls", tls];
   const nodeFlags = tls === undefined ? ["--http", "127.0.0.1:"] : [...masterFlags];
   if (frontEnd === "node") nodeFlags.push("--redis", "127.0.0.1:");
   if (order !== undefined) nodeFlags.push("--redis-order", order);
-  const options = { zk, directory, masters: 1, masterFlags, nodeFlags, ...shape, ...network && { network } };
+  const options = { zk, directory, masters: 1, masterFlags, nodeFlags, ...shape };
   const cluster = parts.use(await Cluster.start(options));
   const { masterAddresses } = cluster;
   using observer = openObserver(masterAddresses, tls);
@@ -116,7 +113,7 @@ async function start(
   tls?: string,
 ): Promise<RunningPeer> {
   const served = { ...shape, ...frontEnd && tls === undefined && { frontEnd } };
-  const { cluster, ...servers } = await startKv(parts, directory, served, { tls });
+  const { cluster, ...servers } = await startKv(parts, directory, served, tls);
   const client = connect(cluster.masterAddresses.join(), { tls: tls ?? "off" });
   parts.defer(() => client.close());
   const put = (key: string) => client.put(key, VALUE);

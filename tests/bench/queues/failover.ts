@@ -4,6 +4,7 @@ import { enterNetwork, type Host, Network } from "../../e2e/harness/network.ts";
 import { pause, TempDirectory } from "../../e2e/harness/process.ts";
 import { DOWN_AFTER_MS } from "../peers/redis.ts";
 import { hardware, markdownTable } from "../report.ts";
+import { measurePauses, pausesReport } from "./pauses.ts";
 import { fetchBullMq, startProgram } from "./programs.ts";
 import { kvStore, redisStore, type Store } from "./stores.ts";
 import { isAvailable, lackOf } from "../../runner/tools.ts";
@@ -16,8 +17,9 @@ const CLIENTS = 5;
 const BACKLOG_MS = 1000;
 /** Shorter than either store takes to detect a failure. */
 const CUT_MS = 250;
-/** A network has about 250 addresses, and a round takes 22. */
-export const ROUNDS_MAX = 11;
+/** A network has about 250 addresses. A round takes 24, and the table of pauses takes 3. */
+export const ROUNDS_MAX = 10;
+export const TABLES = ["losses", "pauses"];
 
 /** What audit.mjs counts for one kind of call. */
 interface Tally {
@@ -32,16 +34,18 @@ type Result = Readonly<Record<"increments" | "jobs", Tally>>;
 
 interface Failure {
   readonly title: string;
-  /** What comes before the kill. It gets the hosts of the primary and the replica. */
-  readonly before?: (primary: Host, replica: Host) => Promise<void>;
+  /** What comes before the kill. It gets the hosts of the primary and its replicas. */
+  readonly before?: (primary: Host, replicas: readonly Host[]) => Promise<void>;
 }
 
 const KILL: Failure = { title: "primary killed" };
 const CUT_AND_KILL: Failure = {
   title: `cut off for ${CUT_MS / 1000} s, then killed`,
-  before(primary, replica) {
-    primary.block(replica);
-    replica.block(primary);
+  before(primary, replicas) {
+    for (const replica of replicas) {
+      primary.block(replica);
+      replica.block(primary);
+    }
     return pause(CUT_MS);
   },
 };
@@ -81,7 +85,7 @@ async function turn(store: Store, failure: Failure, { seconds, network, ended }:
     startProgram("audit.mjs", { connection, seconds, ...counts, clients: CLIENTS, backlogMs: BACKLOG_MS }),
   );
   await Promise.race([program.line(/^half$/), ended]);
-  await failure.before?.(hosts[0]!, hosts[1]!);
+  await failure.before?.(hosts[0]!, hosts.slice(1) as Host[]);
   await killPrimary();
   return JSON.parse((await Promise.race([program.line(/^result (.*)$/), ended]))[1]!);
 }
@@ -130,12 +134,13 @@ function conditions(lines: readonly Line[], bullMq: string, noNetwork: string | 
     `${
       BACKLOG_MS / 1000
     } s behind. The pause is the longest time between two acknowledgements to one client.`,
-    "kv: a data node, a standby, a master and ZooKeeper, with default settings. `kv redis` runs beside the clients, and stays.",
+    "kv: three machines of `kv server --peers` with a password and default settings. The clients reach them in " +
+    "Sentinel mode, or through a `kv redis` that runs beside the clients and stays.",
     `Redis: a primary and a replica with \`appendfsync always\`, and three sentinels with a timeout of ${
       DOWN_AFTER_MS / 1000
     } s (default: 30 s).`,
     noNetwork === undefined
-      ? "Cut off: packets between the primary and its replica are dropped, while clients still reach the primary."
+      ? "Cut off: packets between the primary and its replicas are dropped, while clients still reach the primary."
       : `The failure with a cut-off primary was left out: ${noNetwork}`,
     failed.length === 0
       ? "No call ended in an error."
@@ -144,15 +149,50 @@ function conditions(lines: readonly Line[], bullMq: string, noNetwork: string | 
   ];
 }
 
-/** Prints the table and its conditions. As root it starts the program again, inside a network of namespaces. */
-export async function compareFailovers(
-  { rounds, seconds, json }: { readonly rounds: number; readonly seconds: number; readonly json: boolean },
-  ended: Promise<never>,
-): Promise<void> {
+export interface FailoverOptions {
+  readonly rounds: number;
+  readonly seconds: number;
+  readonly json: boolean;
+  /** Of {@link TABLES}. */
+  readonly tables: readonly string[];
+}
+
+/** Prints the tables and their conditions. As root it starts the program again, inside a network of namespaces. */
+export async function compareFailovers(options: FailoverOptions, ended: Promise<never>): Promise<void> {
+  const { rounds, json, tables } = options;
   const bullMq = await fetchBullMq();
-  const stores = [await kvStore("single slot"), await kvStore("sharded"), await redisStore()];
   const noNetwork = isAvailable("network") ? undefined : lackOf("network");
   const network = noNetwork === undefined ? await enterNetwork() : undefined;
+  if (tables.includes("losses")) {
+    const lines = await measureLosses(options, network, ended);
+    const named = lines.map(({ failure, store, rounds }) => ({
+      failure: failure.title,
+      store: store.title,
+      rounds,
+    }));
+    const notes = conditions(lines, bullMq, noNetwork).map((note) => `- ${note}`);
+    console.log(json ? JSON.stringify(named) : [table(lines), "", ...notes, ""].join("\n"));
+  }
+  if (!tables.includes("pauses")) return;
+  if (network === undefined) {
+    console.error(`The table of pauses was left out: ${noNetwork}`);
+    return;
+  }
+  const rows = await measurePauses(network, rounds, ended);
+  console.log(json ? JSON.stringify(rows) : pausesReport(rows));
+}
+
+async function measureLosses(
+  { rounds, seconds }: FailoverOptions,
+  network: Network | undefined,
+  ended: Promise<never>,
+): Promise<Line[]> {
+  const stores = [
+    await kvStore("single-slot", "Sentinel mode"),
+    await kvStore("single-slot", "`kv redis`"),
+    await kvStore("sharded", "`kv redis`"),
+    await redisStore(),
+  ];
   const failures = network === undefined ? [KILL] : [KILL, CUT_AND_KILL];
   const lines = failures.flatMap((failure) => stores.map((store): Line => ({ failure, store, rounds: [] })));
   for (let round = 1; round <= rounds; round++) {
@@ -162,11 +202,5 @@ export async function compareFailovers(
       line.rounds.push(result);
     }
   }
-  const named = lines.map(({ failure, store, rounds }) => ({
-    failure: failure.title,
-    store: store.title,
-    rounds,
-  }));
-  const notes = conditions(lines, bullMq, noNetwork).map((note) => `- ${note}`);
-  console.log(json ? JSON.stringify(named) : [table(lines), "", ...notes].join("\n"));
+  return lines;
 }
