@@ -1,5 +1,8 @@
 /** A waiting master's failure detector for the master that holds the lock. */
 
+import { NodeWatch } from "./node_watch.ts";
+import { answerOf } from "./view.ts";
+import type { RingKeeper } from "../cluster/rings.ts";
 import type { LockHolder } from "../coordination/lock.ts";
 import { isAbsence } from "../platform/errors.ts";
 import { AdaptiveTimeout, type OwnTime } from "../platform/own_time.ts";
@@ -14,9 +17,10 @@ const TIMER_SLACK_MS = 5;
 /** A reply that comes too late still shows how busy the holder is. */
 const LATE_REPLY_MS = 5000;
 
-interface HolderWatchOptions extends Pick<World, "clock" | "transport"> {
+interface HolderWatchOptions extends Pick<World, "clock" | "transport" | "log" | "isAlone"> {
   readonly time: OwnTime;
-  /** Called when {@link HolderWatch.failed} has changed. */
+  readonly rings: RingKeeper;
+  /** Called when the holder may have to be deposed, and later whenever an input of the master's decisions changes. */
   readonly changed: () => void;
 }
 
@@ -31,6 +35,13 @@ interface Watched {
   isGone: boolean;
 }
 
+/** The inspections of the nodes that begin when the holder fails. */
+interface Inspecting {
+  readonly nodes: NodeWatch;
+  /** Every node has replied, or has missed its deadline. */
+  isComplete: boolean;
+}
+
 /**
  * Pings the holder of the lock `master`, so that a waiting master need not wait for a dead holder's session to expire.
  *
@@ -42,17 +53,29 @@ export class HolderWatch {
   readonly #patience = new Map<Address, AdaptiveTimeout>();
   #watched: Watched | undefined;
   #stopTicking: Cancel | undefined;
-  #notified: LockHolder | undefined;
+  /** Defined while the holder has failed. */
+  #inspecting: Inspecting | undefined;
 
   constructor(private readonly options: HolderWatchOptions) {}
 
-  /** The holder, if it has ended or has been silent for too long. */
-  get failed(): LockHolder | undefined {
-    const watched = this.#watched;
-    if (!watched?.hasReplied || watched.silentSinceMs === undefined) return undefined;
-    const nowMs = this.options.time.nowMs();
-    const allowedMs = this.#patienceWith(watched.holder).ms(SILENCE_MS, nowMs);
-    return watched.isGone || nowMs - watched.silentSinceMs >= allowedMs ? watched.holder : undefined;
+  /**
+   * The holder, if it has ended, or if it is silent while writes wait for it to remove a silent replica. Otherwise a
+   * silent holder delays nothing, and has until its session expires.
+   */
+  get toDepose(): LockHolder | undefined {
+    if (!this.#hasFailed()) return undefined;
+    return this.#watched?.isGone || this.#isReplicaSilent() ? this.#watched?.holder : undefined;
+  }
+
+  /**
+   * Ends the watch, because this master has got the lock. Returns its failure detector for the nodes. If the holder has
+   * failed, that has been running since, so the first write need not wait for a node on the same machine.
+   */
+  succeed(): NodeWatch {
+    const nodes = this.#inspecting?.nodes ?? new NodeWatch(this.options);
+    this.#inspecting = undefined;
+    this.follow(undefined);
+    return nodes;
   }
 
   /** Watches this holder from now on; undefined stops the watch. */
@@ -62,6 +85,7 @@ export class HolderWatch {
     this.#stopTicking = undefined;
     this.#watched = holder &&
       { holder, hasReplied: false, isAsking: false, silentSinceMs: undefined, isGone: false };
+    this.#review();
     if (holder === undefined) return;
     this.#stopTicking = this.options.clock.every(PING_PERIOD_MS, () => this.#tick());
     this.#tick();
@@ -69,13 +93,13 @@ export class HolderWatch {
 
   #tick(): void {
     if (this.#watched?.isAsking === false) void this.#ping(this.#watched);
-    this.#notify();
+    this.#review();
   }
 
   async #ping(watched: Watched): Promise<void> {
     const { clock, transport, time } = this.options;
     const sinceMs = watched.silentSinceMs ??= time.nowMs();
-    const cancelLook = clock.after(SILENCE_MS + TIMER_SLACK_MS, () => this.#notify());
+    const cancelLook = clock.after(SILENCE_MS + TIMER_SLACK_MS, () => this.#review());
     watched.isAsking = true;
     try {
       await transport.call(watched.holder.data, routing.ping, {}, LATE_REPLY_MS);
@@ -88,7 +112,7 @@ export class HolderWatch {
     }
     cancelLook();
     watched.isAsking = false;
-    this.#notify();
+    this.#review();
   }
 
   #patienceWith({ data: address }: LockHolder): AdaptiveTimeout {
@@ -97,10 +121,37 @@ export class HolderWatch {
     return patience;
   }
 
-  #notify(): void {
-    const { failed } = this;
-    if (failed === this.#notified) return;
-    this.#notified = failed;
-    this.options.changed();
+  #hasFailed(): boolean {
+    const watched = this.#watched;
+    if (!watched?.hasReplied || watched.silentSinceMs === undefined) return false;
+    const nowMs = this.options.time.nowMs();
+    const allowedMs = this.#patienceWith(watched.holder).ms(SILENCE_MS, nowMs);
+    return watched.isGone || nowMs - watched.silentSinceMs >= allowedMs;
+  }
+
+  #isReplicaSilent(): boolean {
+    if (!this.#inspecting?.isComplete) return false;
+    const known = this.#inspecting.nodes.known();
+    const slots = this.options.rings.ring?.slots ?? [];
+    return slots.some(({ isr }) => isr.some((ref) => answerOf(known, ref) === undefined));
+  }
+
+  /** Inspects the nodes for as long as the holder has failed. */
+  #review(): void {
+    if (!this.#hasFailed()) {
+      this.#inspecting?.nodes.stop();
+      this.#inspecting = undefined;
+    } else if (this.#inspecting === undefined) void this.#inspectNodes();
+  }
+
+  async #inspectNodes(): Promise<void> {
+    const { rings: { ring }, changed } = this.options;
+    const inspecting: Inspecting = { nodes: new NodeWatch(this.options), isComplete: false };
+    this.#inspecting = inspecting;
+    if (ring !== undefined) inspecting.nodes.follow(ring, []);
+    changed();
+    await inspecting.nodes.askAll();
+    inspecting.isComplete = true;
+    changed();
   }
 }

@@ -19,7 +19,6 @@ import type { Session } from "../coordination/coordinator.ts";
 import { breakLock, lockHolder, LockRequest } from "../coordination/lock.ts";
 import { HolderWatch } from "./holder_watch.ts";
 import { Leader, notInCharge, type RingRequest } from "./leader.ts";
-import { NodeWatch } from "./node_watch.ts";
 import { advertisedFor } from "../platform/address.ts";
 import { KvError } from "../platform/errors.ts";
 import { Listeners } from "../platform/listeners.ts";
@@ -86,8 +85,6 @@ export class Master implements SessionUser {
   readonly #startedMs: number;
   readonly #time: OwnTime;
   readonly #holderWatch: HolderWatch;
-  /** Runs from the failure of the lock's holder until this master succeeds it, or another does. */
-  #earlyWatch: NodeWatch | undefined;
   #listener: Listener | undefined;
   #lock: LockRequest | undefined;
   readonly #resignedMs = new Map<Resignation, number>();
@@ -105,7 +102,12 @@ export class Master implements SessionUser {
     this.#startedMs = world.clock.monotonicMs();
     this.#time = new OwnTime(world.clock, world.isAlone);
     this.#loop = new SessionLoop(options, POLL_PERIOD_MS, this);
-    this.#holderWatch = new HolderWatch({ ...world, time: this.#time, changed: () => this.#holderChanged() });
+    this.#holderWatch = new HolderWatch({
+      ...world,
+      time: this.#time,
+      rings: this.#rings,
+      changed: this.#loop.wake,
+    });
     // Without a ring it can route no call, so a load balancer must not send it any.
     this.#rings.onRing(() => this.#health.set(this.#stopping === undefined));
   }
@@ -209,7 +211,6 @@ export class Master implements SessionUser {
     this.#deposed();
     await this.#loop.stop();
     this.#holderWatch.follow(undefined);
-    this.#earlyWatch?.stop();
     await this.#listener?.close();
     this.#time.stop();
   }
@@ -266,23 +267,8 @@ export class Master implements SessionUser {
 
   async #watchHolder(session: Session): Promise<void> {
     const holder = await lockHolder(session, this.#paths.masterLock);
-    // If it is this master's turn, the early watch must last until it leads.
+    // If it is this master's turn, the inspections that have begun must go on until it leads.
     if (holder?.data !== this.address && this.#leader === undefined) this.#holderWatch.follow(holder);
-  }
-
-  /**
-   * A master inspects all nodes before its first write, and a node on the failed holder's machine would delay that. So
-   * the inspections begin now, while the coordinator may still be electing a leader of its own.
-   */
-  #holderChanged(): void {
-    this.#earlyWatch?.stop();
-    this.#earlyWatch = undefined;
-    const { ring } = this.#rings;
-    if (this.#holderWatch.failed === undefined || ring === undefined) return;
-    this.#earlyWatch = this.#newNodeWatch();
-    this.#earlyWatch.follow(ring, []);
-    void this.#earlyWatch.askAll();
-    this.#loop.wake();
   }
 
   /**
@@ -290,7 +276,7 @@ export class Master implements SessionUser {
    * node in the lock still exists.
    */
   async #deposeFailedHolder(session: Session): Promise<void> {
-    const holder = this.#holderWatch.failed;
+    const holder = this.#holderWatch.toDepose;
     if (holder === undefined || !await breakLock(session, holder)) return;
     this.options.world.log("warn", "deposed the active master, which does not answer", {
       master: holder.data,
@@ -362,11 +348,8 @@ export class Master implements SessionUser {
   #lead(session: Session, lock: LockRequest): void {
     if (lock !== this.#lock || lock.path === undefined) return;
     const { world, config } = this.options;
-    const watch = this.#earlyWatch ?? this.#newNodeWatch();
-    this.#earlyWatch = undefined;
-    this.#holderWatch.follow(undefined);
     this.#leader = new Leader({
-      watch,
+      watch: this.#holderWatch.succeed(),
       world,
       config,
       session,
@@ -378,10 +361,6 @@ export class Master implements SessionUser {
       wake: this.#loop.wake,
     });
     this.#loop.wake();
-  }
-
-  #newNodeWatch(): NodeWatch {
-    return new NodeWatch({ ...this.options.world, time: this.#time, changed: this.#loop.wake });
   }
 
   #ping() {

@@ -96,9 +96,15 @@ export const SICK_MUTANTS: readonly Mutant[] = [
     "a busy cluster keeps changing its master",
   ], [
     "sick: the successor begins its inspections only when it has the lock",
-    "master.ts",
-    "    this.#earlyWatch.follow(ring, []);\n",
-    "",
+    "holder_watch.ts",
+    "this.#inspecting?.nodes ?? new",
+    "new",
     "writes pause for longer",
+  ], [
+    "sick: a silent master is deposed although nothing waits for it",
+    "holder_watch.ts",
+    "|| this.#isReplicaSilent() ?",
+    "|| true ?",
+    "every stall of the master changes it, whatever sessionTimeoutMs is",
   ]]),
 ];

@@ -25,17 +25,23 @@ function isSucceeded({ masters }: MasterWorld): boolean {
   return masters.slice(1).some(({ program }) => program?.active);
 }
 
+/** The active master hangs together with the owner, as on one machine. */
+function pauseMachine({ masters, nodes }: MasterWorld): void {
+  masters[0]!.pause();
+  nodes.get("a")!.pause();
+}
+
 function depositions({ said }: MasterWorld): number {
   return said.filter((line) => line.includes("deposed the active master")).length;
 }
 
-Deno.test("deposing: a master that is killed, loses power or is paused has a successor within a second", async () => {
-  for (const how of ["process", "power", "pause"] as const) {
+Deno.test("deposing: a master that is killed, or hangs with a replica, has a successor in about a second", async () => {
+  for (const how of ["process", "pause"] as const) {
     const world = await threeMasters(1);
-    if (how === "pause") world.masters[0]!.pause();
+    if (how === "pause") pauseMachine(world);
     else world.masters[0]!.kill(how);
     const tookMs = await world.until("another is active", () => isSucceeded(world));
-    assert(tookMs < 1000, `${how}: ${tookMs} ms`);
+    assert(tookMs < 1500, `${how}: ${tookMs} ms`);
     await world.runMs(5000);
     assertEquals(depositions(world), 1);
   }
@@ -44,9 +50,11 @@ Deno.test("deposing: a master that is killed, loses power or is paused has a suc
 Deno.test("deposing: a deposed master that goes on writes nothing, and waits for the lock again", async () => {
   const world = await threeMasters(2);
   const [first, ...others] = world.masters;
-  first!.pause();
+  pauseMachine(world);
   await world.until("another is active", () => isSucceeded(world));
+  assertEquals(depositions(world), 1);
   first!.resume();
+  world.nodes.get("a")!.resume();
   world.addNode("t", "standby");
   await world.until("t is listed", () => world.ring!.standbys.length === 2);
   await world.runMs(2000);
@@ -59,8 +67,7 @@ Deno.test("deposing: a deposed master that goes on writes nothing, and waits for
 Deno.test("deposing: the successor has given up on a silent node by the time the coordinator is back", async () => {
   const world = await threeMasters(3);
   world.ensemble.outage(true);
-  world.masters[0]!.pause();
-  world.nodes.get("s")!.pause();
+  pauseMachine(world);
   await world.runMs(1200);
   world.ensemble.outage(false);
   await world.until("the lock is broken", () => depositions(world) === 1);
@@ -73,14 +80,25 @@ Deno.test("deposing: masters that cannot reach each other do not take the lock i
   for (const from of world.masters) {
     for (const to of world.masters) if (from !== to) world.network.cut(from.name, to.name);
   }
+  world.nodes.get("a")!.pause();
   await world.runMs(30_000);
   assertEquals(depositions(world), 1);
   assert(isSucceeded(world));
 });
 
+Deno.test("deposing: a silent master stays while no write waits for it", async () => {
+  const world = await threeMasters(7);
+  world.masters[0]!.pause();
+  await world.runMs(1800);
+  world.masters[0]!.resume();
+  await world.runMs(5000);
+  assertEquals([depositions(world), isSucceeded(world)], [0, false]);
+});
+
 Deno.test("deposing: neither a master that has been replying slowly, nor a pause of the waiting ones, causes it", async () => {
   const world = await threeMasters(5);
   const [first, ...others] = world.masters;
+  world.nodes.get("a")!.kill("process");
   for (const other of others) other.pause();
   await world.runMs(1500);
   for (const other of others) other.resume();
@@ -91,11 +109,12 @@ Deno.test("deposing: neither a master that has been replying slowly, nor a pause
   assertEquals(depositions(world), 0);
 });
 
-Deno.test("deposing: an owner stops waiting for the reply of a master that has been replaced", async () => {
+Deno.test("deposing: a node stops waiting for the reply of a master that has been replaced", async () => {
   const world = await threeMasters(6);
-  const a = world.program("a");
-  const calls = new MasterCalls(a.world.transport, a.rings, a.ref, () => true);
-  world.masters[0]!.pause();
+  const s = world.program("s");
+  const calls = new MasterCalls(s.world.transport, s.rings, s.ref, () => true);
+  pauseMachine(world);
+  await world.runMs(700);
   const error = await assertRejects(() => world.wait(calls.propose([])), KvError);
   assert(error.message.endsWith("is the active master now"), error.message);
 });

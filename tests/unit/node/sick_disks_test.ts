@@ -184,6 +184,19 @@ Deno.test("sick disks: nothing moves while the data fills all disks, of which th
   assertEquals(ring().version, version);
 });
 
+Deno.test("sick disks: nothing moves when followers reach their reserve with a write in flight", async () => {
+  const { stage, followers, stopWriting, rests } = await threeNodes({ valueBytesMax: 1 << 20 });
+  stopWriting();
+  await stage.pass(500);
+  for (const { disk } of followers) disk!.full(FULL_BYTES);
+  const { client } = stage.cluster.clients[0]!.program!;
+  // A write of this size makes a disk check its space.
+  const written = client.put("large", new Uint8Array(1 << 20));
+  await rests(3000);
+  await written;
+  assertEquals((await stage.delete("load a")).kind, "written");
+});
+
 Deno.test("sick disks: a node that waits for the CPU does not pass for one with a slow disk", async () => {
   const { stage, owner, unfit } = await threeNodes({ syncNowBytesMax: 0 } as Partial<Config>);
   owner.disk!.delaySyncs(40);
