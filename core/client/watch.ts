@@ -249,6 +249,17 @@ export class Watch implements AsyncIterableIterator<Change, undefined> {
       for (const { slot } of places) this.#slots.get(slot)!.feed = feed;
       this.#send(feed, places);
     }
+    this.#closeUnusedFeeds();
+  }
+
+  /** The stream to a former owner may break in silence. If a slot returns there, it must not rely on that stream. */
+  #closeUnusedFeeds(): void {
+    const used = new Set(this.#slots.values().map(({ feed }) => feed));
+    for (const feed of this.#feeds.values()) {
+      if (used.has(feed)) continue;
+      this.#feeds.delete(feed.address);
+      this.#close(feed);
+    }
   }
 
   /** Some slot has no feed. The next check retries, unless that cannot help. */
