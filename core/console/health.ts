@@ -241,7 +241,8 @@ const KEYS_NAMED_MAX = 10;
 
 /** Keys of available slots that a transaction at an unavailable one holds. */
 function waitingKeys({ servers }: ClusterView): Problem[] {
-  const all = servers.flatMap(({ reply }) => reply?.waiting ?? []);
+  // The slots of a node that is cut off have other owners by now, or are reported as unserved.
+  const all = servers.flatMap(({ reply }) => reply?.links?.isCutOff ? [] : reply?.waiting ?? []);
   if (all.length === 0) return [];
   const count = all.reduce((sum, { count }) => sum + count, 0);
   const ascending = (slots: number[]) => [...new Set(slots)].sort((a, b) => a - b);
@@ -413,6 +414,8 @@ function divergedReplicas({ ring, servers }: ClusterView): Problem[] {
 
 /** Counts the slots that each node is meant to own, because moves in progress will finish. */
 function overloadedOwners({ ring }: ClusterView): Problem[] {
+  // The slots of unfit nodes return by themselves.
+  if (ring.nodes.some(({ unfit }) => unfit !== undefined)) return [];
   const { wanted } = placementOf(ring);
   const mean = wanted.length / ring.nodes.length;
   return ring.nodes.flatMap(({ ref }) => {

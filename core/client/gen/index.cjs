@@ -12665,6 +12665,16 @@ var Watch = class {
       for (const { slot } of places) this.#slots.get(slot).feed = feed;
       this.#send(feed, places);
     }
+    this.#closeUnusedFeeds();
+  }
+  /** The stream to a former owner may break in silence. If a slot returns there, it must not rely on that stream. */
+  #closeUnusedFeeds() {
+    const used3 = new Set(this.#slots.values().map(({ feed }) => feed));
+    for (const feed of this.#feeds.values()) {
+      if (used3.has(feed)) continue;
+      this.#feeds.delete(feed.address);
+      this.#close(feed);
+    }
   }
   /** Some slot has no feed. The next check retries, unless that cannot help. */
   #interrupted(error) {

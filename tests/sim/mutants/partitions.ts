@@ -44,11 +44,11 @@ export const PARTITION_MUTANTS: readonly Mutant[] = [
   ]),
   ...mutantsOf("core", { test, filter: "silent" }, [
     [
-      "a client asks its second address only when the first has failed",
-      "client/ring_source.ts",
-      "if (address !== followed) void this.ask(address);",
-      "if (address === followed) void this.ask(address);",
-      "a command of the CLI waits for each silent address in turn",
+      "a forwarded call waits for an owner that was replaced",
+      "cluster/key_calls.ts",
+      "if (ownerOfKey(ring, key) !== owner) cancelWait",
+      "if (ownerOfKey(ring, key) === undefined) cancelWait",
+      "a unary call uses up its whole timeout",
     ],
   ]),
   ...mutantsOf("core", { test, filter: "minority" }, [
@@ -75,13 +75,6 @@ export const PARTITION_MUTANTS: readonly Mutant[] = [
       "new Set(links.map((link) => worstOf(link)[0]!))",
       "its front end cannot use the slots of the other end",
     ],
-    [
-      "a forwarded call waits for an owner that was replaced",
-      "cluster/key_calls.ts",
-      "if (ownerOfKey(ring, key) !== owner) cancelWait",
-      "if (ownerOfKey(ring, key) === undefined) cancelWait",
-      "a unary call uses up its whole timeout",
-    ],
   ]),
   ...mutantsOf("core", { test, filter: "to the leader" }, [
     [
@@ -90,6 +83,22 @@ export const PARTITION_MUTANTS: readonly Mutant[] = [
       "registered.get(node.id)?.ref ?? node, node)",
       "registered.get(node.id)?.ref, node)",
       "its owner proposes it in vain, and the ring changes every second",
+    ],
+  ]),
+  ...mutantsOf("core", { test: "tests/unit/client/lookouts_test.ts" }, [
+    [
+      "a client asks its second address only when the first has failed",
+      "client/ring_source.ts",
+      "if (address !== followed) void this.ask(address);",
+      "if (address === followed) void this.ask(address);",
+      "a command of the CLI waits for each silent address in turn",
+    ],
+    [
+      "a refusal counts as a sign of health",
+      "router/upstreams.ts",
+      "return isClosed || isRefused ||",
+      "return isClosed ||",
+      "a front end stays with a deposed owner that no lookout tells it about",
     ],
   ]),
 ];

@@ -154,6 +154,8 @@ function startOperator(site: Site, first: Host): () => Promise<string[]> {
   return async () => {
     const client = createClient({ ...world, masters: [addressOf(first)] });
     const { ring, servers } = await client.status().finally(() => client.close());
+    const isStale = site.ownerOf(0).node.program?.self.id !== ring?.slots[0]?.owner?.id;
+    if (isStale) site.cluster.violated("the status shows a former owner");
     return healthOf(ring, servers).problems.map(({ state, what }) => `${state}: ${what}`);
   };
 }

@@ -147,10 +147,10 @@ export function sentinelUser({ world, hosts, keys }: Setting): Round {
   };
 }
 
-/** Writes every slot, alone and in one transaction. */
-function useAllSlots(redis: RedisClient, keys: readonly string[]): Promise<unknown> {
-  const sets = keys.map((key) => ["SET", key, "1"]);
-  return Promise.all(redis.pipeline([...sets, ["MSET", ...keys.flatMap((key) => [key, "2"])]]));
+/** Reads at every slot, and writes all in one transaction. A pipeline of the reads would go to one slot. */
+async function useAllSlots(redis: RedisClient, keys: readonly string[]): Promise<void> {
+  for (const key of keys) await redis.send("GET", key);
+  await redis.send("MSET", ...keys.flatMap((key) => [key, "1"]));
 }
 
 function clientOf({ world, hosts }: Setting): Client {

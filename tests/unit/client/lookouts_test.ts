@@ -39,6 +39,13 @@ Deno.test("a client subscribes to the ring at three machines, and at one server 
   }
 });
 
+Deno.test("silent addresses delay the first ring by one check, however many they are", async () => {
+  const { world, servers } = await nodesAt(hostsOf(3));
+  for (const { process } of servers.slice(0, 2)) process.pause();
+  const client = world.client(servers.map(({ node }) => node.address));
+  assertEquals((await world.run(client.ring({ timeoutMs: 500 }))).version, 1);
+});
+
 Deno.test("a lookout that has restarted is subscribed to again", async () => {
   const { world, servers, promote, first } = await nodesAt(hostsOf(3));
   const client = world.client([first]);
