@@ -8,7 +8,7 @@ import type { InSyncSet, Owner, Progress } from "./progress.ts";
 /** Followers that the owner does not depend on get this long to show that they can be reached. */
 const REACH_MS = 1000;
 
-interface Candidate extends Pick<Owner, "epoch" | "lineage" | "history" | "isUnconfirmed"> {
+interface Candidate extends Pick<Owner, "epoch" | "lineage" | "historyFrom" | "isUnconfirmed"> {
   readonly inSync: InSyncSet;
 }
 
@@ -108,7 +108,8 @@ export class Election {
    */
   outrun(follower: NodeRef, epoch: number, lsn: number): boolean {
     const { owner } = this;
-    const isJustForced = owner.epoch === owner.lineage || owner.history.terms.at(-1)?.members.length === 0;
+    const lastTerm = owner.historyFrom(this.log.lastLsn).terms.at(-1);
+    const isJustForced = owner.epoch === owner.lineage || lastTerm?.members.length === 0;
     if (isJustForced || isAheadOf(this.recorded, epoch, lsn)) return false;
     this.#outrunBy ??= follower;
     return true;

@@ -28,12 +28,6 @@ function endOfTerm({ terms, lastLsn }: History, place: number): number {
   return next === undefined ? lastLsn : next.startLsn - 1;
 }
 
-/** The history without the terms that end before this LSN. */
-export function historyFrom({ terms, lastLsn }: History, lsn: number): History {
-  const place = terms.findLastIndex(({ startLsn }) => startLsn <= lsn);
-  return { terms: terms.slice(Math.max(0, place)), lastLsn };
-}
-
 /** Whether any record in (afterLsn, throughLsn] does more than start a term. */
 export function hasWrites({ terms }: History, afterLsn: number, throughLsn: number): boolean {
   const starts = terms.filter(({ startLsn }) => startLsn > afterLsn && startLsn <= throughLsn);

@@ -478,7 +478,7 @@ export class Link implements Incoming<ReplicateReply> {
         id: first.id,
         ringVersion,
         alone: [...owner.alone ?? []],
-        history: owner.history,
+        history: owner.historyFrom(0),
       };
     if (end !== undefined) progress.phase = "asked";
     this.#send({ number: this.#sending(records, [], true), part: { slot, epoch, begin, records, end } });

@@ -21,12 +21,13 @@ import {
 } from "../ring/ring.ts";
 import { cluster } from "../rpc/server_messages.ts";
 import type { Engine, SlotView } from "../storage/engine.ts";
-import { historyOf } from "../storage/log/terms.ts";
+import { hasTerms } from "../storage/log/terms.ts";
 import type {
   MayDeleteReply,
   MayDeleteRequest,
   OldCopy,
   SlotHistory,
+  SlotPosition,
 } from "../../proto/gen/kv/v1/cluster.ts";
 
 const SCAN_PERIOD_MS = 3000;
@@ -103,9 +104,9 @@ export class Orphans {
     for (const copy of copies) {
       const slot = copy.position?.slot ?? -1;
       const reason = whyKept(owners.get(slot), from, copy);
-      const isByHistory = reason === AHEAD && hasTerms(copy);
+      const isByHistory = reason === AHEAD && listsTerms(copy.position);
       if (isByHistory && histories.length === HISTORIES_MAX) continue;
-      if (isByHistory) histories.push({ slot, history: owners.get(slot)!.history });
+      if (isByHistory) histories.push({ slot, history: owners.get(slot)!.historyFrom(0) });
       if (reason === AHEAD) ahead.push(slot);
       if (reason === undefined) slots.push(slot);
       else log("debug", "an orphaned replica must be kept", { slot, node: from.id, reason });
@@ -186,7 +187,7 @@ export class Orphans {
   #quarantineByRing({ slot, entry }: Orphan): void {
     const { engine, replica } = this.parts;
     const log = engine.slot(slot);
-    const surplus = historyOf(log).terms.length === 0 ? surplusOf(log, entry) : undefined;
+    const surplus = hasTerms(log) ? undefined : surplusOf(log, entry);
     if (surplus !== undefined) replica.quarantineOffered(slot, surplus);
   }
 
@@ -207,7 +208,7 @@ export class Orphans {
   #isSaved(slot: number, entry: SlotEntry): boolean {
     const { engine } = this.parts;
     const log = engine.slot(slot);
-    const isEmpty = log.committedEpoch < (entry.lineage ?? 0) && historyOf(log).terms.length === 0 &&
+    const isEmpty = log.committedEpoch < (entry.lineage ?? 0) && !hasTerms(log) &&
       surplusOf(log, entry) === undefined;
     return isEmpty || engine.rescue.isQuarantined(slot);
   }
@@ -239,7 +240,7 @@ function isHeld({ lastLsn, keys, damage, busy }: SlotView): boolean {
   return damage === undefined && busy === undefined && (lastLsn > 0 || keys > 0);
 }
 
-function hasTerms({ position }: Pick<OldCopy, "position">): boolean {
+function listsTerms(position: SlotPosition | undefined): boolean {
   return (position?.history?.terms.length ?? 0) > 0;
 }
 
@@ -276,8 +277,8 @@ export function whyKept(
   const unlessUncommitted = lastLsn > owner.committedLsn
     ? "its last records are not known to be in the slot's history"
     : undefined;
-  if (hasTerms({ position })) {
-    return sharedLsn(owner.history, position.history!) === lastLsn ? unlessUncommitted : AHEAD;
+  if (listsTerms(position)) {
+    return sharedLsn(owner.historyFrom(lastLsn), position.history!) === lastLsn ? unlessUncommitted : AHEAD;
   }
   if (position.runEpochs[0]! < owner.lineage) return "it is of an earlier lineage";
   if (isAheadOf(owner.alone, position.runEpochs.at(-1)!, position.runLsns.at(-1)!)) {

@@ -7,7 +7,7 @@ import { isAheadOf, type NodeRef, sameRef, type SlotEntry, type UncleanElection 
 import type { SlotView } from "../storage/engine.ts";
 import type { EncodedRecord } from "../storage/log/record.ts";
 import { type History, historyOf } from "../storage/log/terms.ts";
-import { asTermMembers, beforeTermsLsn, historyFrom, mayHaveCommitted, sharedLsn } from "./history.ts";
+import { asTermMembers, beforeTermsLsn, mayHaveCommitted, sharedLsn } from "./history.ts";
 import type { SlotPosition } from "../../proto/gen/kv/v1/cluster.ts";
 
 /**
@@ -20,7 +20,8 @@ export type OwnerState = "starting" | "serving" | "closed";
 interface KnownLog {
   readonly lastLsn: number;
   readonly committedLsn: number;
-  readonly history: History;
+  /** The terms from that of this record on. */
+  historyFrom(lsn: number): History;
   /** Undefined: the record is too old to be known, or does not exist. */
   epochAt(lsn: number): number | undefined;
 }
@@ -409,7 +410,7 @@ function mayTruncate(owner: Owner, { history }: SlotPosition, forkLsn: number): 
   if (history === undefined || history.lastLsn <= forkLsn) return true;
   // The owner may not have started its term yet.
   const next = { epoch: owner.epoch, members: asTermMembers(owner.members) };
-  return !mayHaveCommitted(history, forkLsn, [...owner.history.terms, next]);
+  return !mayHaveCommitted(history, forkLsn, [...owner.historyFrom(forkLsn).terms, next]);
 }
 
 /**
@@ -417,7 +418,7 @@ function mayTruncate(owner: Owner, { history }: SlotPosition, forkLsn: number): 
  * more than that: then the logs are not of one history.
  */
 export function forkOf(ours: KnownLog, theirs: SlotPosition): number | undefined {
-  const { history } = ours;
+  const history = ours.historyFrom(theirs.committedLsn);
   const theirHistory = theirs.history ?? { terms: [], lastLsn: theirs.runLsns.at(-1)! };
   const shared = sharedLsn(history, theirHistory);
   const atMostLsn = shared ?? beforeTermsLsn(history, theirHistory);
@@ -464,7 +465,7 @@ export function positionOf(log: SlotView, epoch: number): SlotPosition {
       runLsns.push(record.lsn);
     } else runLsns[runLsns.length - 1] = record.lsn;
   }
-  const history = historyFrom(historyOf(log), committedLsn);
+  const history = historyOf(log, committedLsn);
   return { slot, epoch, committedLsn, damaged: damage !== undefined, runEpochs, runLsns, history };
 }
 

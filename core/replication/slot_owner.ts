@@ -420,8 +420,8 @@ export class SlotOwner implements Owner {
     return this.#log.lastLsn;
   }
 
-  get history(): History {
-    return historyOf(this.#log);
+  historyFrom(lsn: number): History {
+    return historyOf(this.#log, lsn);
   }
 
   /** After a restore it skips ahead. */

@@ -187,7 +187,7 @@ function* rowsOf(slot: SlotState): Generator<number> {
 
 /** Identifies the replica's current state. Logs of two histories can end at the same epoch and LSN. */
 function stateName(slot: SlotState): string {
-  const term = historyOf(slot).terms.at(-1);
+  const term = historyOf(slot, slot.lastLsn).terms.at(-1);
   const end = `slot-${slot.slot}-epoch-${slot.lastEpoch}-lsn-${slot.lastLsn}`;
   return term === undefined ? end : `${end}-term-${term.id}`;
 }

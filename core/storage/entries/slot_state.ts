@@ -67,9 +67,18 @@ export class SlotState extends SlotLog implements SlotView {
     return this.#indexes[space]?.size ?? 0;
   }
 
-  keysIn(space: number): string[] {
+  versionsIn(space: number): number[] {
+    return this.#rowsOf(space).map((row) => this.index.places.version(row));
+  }
+
+  keysIn(space: number, hasVersion: (version: number) => boolean = () => true): string[] {
+    const { places } = this.index;
+    return this.#rowsOf(space).filter((row) => hasVersion(places.version(row))).map((row) => places.key(row));
+  }
+
+  #rowsOf(space: number): number[] {
     const index = this.#indexes[space];
-    return index === undefined ? [] : Array.from(index.rows(), (row) => index.places.key(row));
+    return index === undefined ? [] : Array.from(index.rows());
   }
 
   /** Counts a row that was added (1) or removed (-1). */
@@ -173,8 +182,10 @@ export interface SlotView {
   readonly rows: number;
   /** The number of committed rows in one space. */
   rowsIn(space: number): number;
-  /** The keys of the committed rows of a small space. It works for a corrupt replica too. */
-  keysIn(space: number): string[];
+  /** The versions of the committed rows of a small space, in any order. It works for a corrupt replica too. */
+  versionsIn(space: number): number[];
+  /** Likewise their keys, or only those of the rows with certain versions. */
+  keysIn(space: number, hasVersion?: (version: number) => boolean): string[];
   /** The number of rows in space 0 that are not strings. */
   readonly collections: number;
   /** By database: the number of rows with a TTL. */

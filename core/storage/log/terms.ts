@@ -35,20 +35,46 @@ export interface History {
 /** A replica, as far as its history needs it. */
 interface Log {
   readonly slot: number;
+  readonly committedLsn: number;
   readonly lastLsn: number;
   readonly tail: readonly LogRecord[];
-  keysIn(space: number): string[];
+  versionsIn(space: number): number[];
+  keysIn(space: number, hasVersion: (version: number) => boolean): string[];
 }
 
-/** The replica's terms, committed or not. A corrupt replica may lack some. */
-export function historyOf(log: Log): History {
-  const starts = log.tail.filter(({ kind }) => kind === RecordKind.EpochStart);
-  const uncommitted = starts.flatMap(effectsOf).filter(({ row }) => row !== undefined).map(({ key }) => key);
-  // A fuzzy snapshot may have brought the row of a record that is still in the tail.
-  const keys = new Set([...log.keysIn(Space.Terms), ...uncommitted]);
-  const terms = Array.from(keys, termOf).filter(({ startLsn }) => startLsn <= log.lastLsn);
-  terms.sort((a, b) => a.startLsn - b.startLsn);
-  return { terms: terms.slice(-TERMS_MAX), lastLsn: log.lastLsn };
+/**
+ * The replica's terms, committed or not, without those that end before `fromLsn`. A corrupt replica may lack some.
+ * Reading all of them takes a millisecond, which a failover of many slots should not spend.
+ */
+export function historyOf(log: Log, fromLsn = 0): History {
+  const firstLsn = startsOf(log).findLast((lsn) => lsn <= fromLsn) ?? 0;
+  return { terms: termsStartingIn(log, firstLsn, log.lastLsn).slice(-TERMS_MAX), lastLsn: log.lastLsn };
+}
+
+/** Whether the log has any term. */
+export function hasTerms(log: Log): boolean {
+  return startsOf(log).length > 0;
+}
+
+/** The start LSNs of the terms, ascending. The row of a term has that LSN as its version. */
+function startsOf(log: Log): Float64Array {
+  const committed = log.versionsIn(Space.Terms).filter((lsn) => lsn <= log.committedLsn);
+  return Float64Array.from([...committed, ...uncommittedStarts(log).map(({ lsn }) => lsn)]).sort();
+}
+
+/** A fuzzy snapshot may have brought the rows of records that are not committed here, so those rows do not count. */
+function termsStartingIn(log: Log, firstLsn: number, lastLsn: number): Term[] {
+  const isWanted = (lsn: number) => lsn >= firstLsn && lsn <= lastLsn;
+  const committed = log.keysIn(Space.Terms, (lsn) => isWanted(lsn) && lsn <= log.committedLsn);
+  const uncommitted = uncommittedStarts(log).filter(({ lsn }) => isWanted(lsn)).map((start) =>
+    effectsOf(start)[0]!.key
+  );
+  return [...committed, ...uncommitted].map(termOf).sort((a, b) => a.startLsn - b.startLsn);
+}
+
+/** Below ring level 5, an `EpochStart` is empty. */
+function uncommittedStarts({ tail }: Log): LogRecord[] {
+  return tail.filter((record) => record.kind === RecordKind.EpochStart && record.value.length > 0);
 }
 
 /** The record that starts a new term at the end of the log. It also deletes the oldest term if there are too many. */
@@ -57,9 +83,9 @@ export function termStart(log: Log, epoch: number, members: number[], random: Ra
   const term = { id, epoch, startLsn: log.lastLsn + 1, members };
   const row = { type: RowType.String, value: new Uint8Array(0), expiresAtMs: 0 };
   const effects: Effect[] = [{ space: Space.Terms, key: keyOf(term), row, expired: false }];
-  const { terms } = historyOf(log);
-  if (terms.length === TERMS_MAX) {
-    effects.push({ space: Space.Terms, key: keyOf(terms[0]!), row: undefined, expired: false });
+  const oldestLsn = startsOf(log).at(-TERMS_MAX) ?? 0;
+  for (const oldest of termsStartingIn(log, oldestLsn, oldestLsn)) {
+    effects.push({ space: Space.Terms, key: keyOf(oldest), row: undefined, expired: false });
   }
   return encodedMany(bareRecord(RecordKind.EpochStart, log.slot, epoch, term.startLsn), effects, true);
 }

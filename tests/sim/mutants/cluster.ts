@@ -304,8 +304,8 @@ export const CLUSTER_MUTANTS: readonly Mutant[] = [
   {
     name: "a log is truncated to the commit LSN",
     file: "core/replication/progress.ts",
-    find: "    if (lsn >= runStart && ours.epochAt(lsn) === epoch) return lsn;\n",
-    replace: "",
+    find: "return shared ?? forkByEpochs(ours, theirs, atMostLsn);",
+    replace: "return theirs.committedLsn;",
     why: "a follower forgets records that it acknowledged",
   },
   {

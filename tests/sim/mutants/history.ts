@@ -13,8 +13,8 @@ export const HISTORY_MUTANTS: readonly Mutant[] = [
     replace: "return { id: `${epoch}`, epoch: epoch!,",
     also: [{
       file: "core/storage/log/terms.ts",
-      find: "terms: terms.slice(-TERMS_MAX)",
-      replace: "terms: terms.filter(({ id }, i) => id !== terms[i - 1]?.id)",
+      find: ".slice(-TERMS_MAX), lastLsn",
+      replace: ".filter(({ id }, i, terms) => id !== terms[i - 1]?.id), lastLsn",
     }],
     why: "logs of two histories are merged, or overwritten without quarantine",
     profile: "rollback",

@@ -78,6 +78,7 @@ Deno.test("history: a slot keeps its latest terms through a restart and a snapsh
   const log = engine.slot(SLOT);
   const before = historyOf(log);
   assertEquals([log.rowsIn(Space.Terms), before.terms[0]!.epoch, log.keys, log.bytes], [TERMS_MAX, 3, 0, 0]);
+  assertEquals(historyOf(log, TERMS_MAX).terms, before.terms.slice(-3));
   await engine.close();
   const restarted = await openOn(disk, LIMITS);
   const copy = await openOn(newDisk(), LIMITS);
@@ -137,6 +138,6 @@ Deno.test("history: an owner writes no term below the level, and starts one when
     owner.adopt({ owner: self, epoch: 1, isr: [self], isrSeq: 1 }, [], { level });
     await nextGroup(engine);
   }
-  const terms = owner.history.terms.map(({ epoch, startLsn }) => ({ epoch, startLsn }));
+  const terms = owner.historyFrom(0).terms.map(({ epoch, startLsn }) => ({ epoch, startLsn }));
   assertEquals([terms, owner.committedLsn, owner.idle], [[{ epoch: 1, startLsn: 2 }], 2, true]);
 });

@@ -27,14 +27,14 @@ const LIMITS = { promiseMs: 600, lagMsMax: 5000 };
 
 /** The history of a log from before ring level 5. */
 function withoutTerms(lastLsn: number) {
-  return { terms: [], lastLsn };
+  return () => ({ terms: [], lastLsn });
 }
 
 const OWNER: Owner = {
   isUnconfirmed: false,
   awaitedMs: -1,
   members: [SELF],
-  history: withoutTerms(0),
+  historyFrom: withoutTerms(0),
   outrun: () => false,
   ...{ slot: 0, epoch: 3, lineage: 0, state: "serving", lastLsn: 0, committedLsn: 0, writtenLsn: 0 },
   ...{ epochAt: () => undefined, recordAt: () => undefined },
@@ -81,7 +81,7 @@ Deno.test("fork: logs diverge after the last record with the same epoch, as comp
     const known = {
       lastLsn: ours.length,
       committedLsn: ourCommitted,
-      history: withoutTerms(ours.length),
+      historyFrom: withoutTerms(ours.length),
       epochAt: (lsn: number) => lsn >= ourCommitted ? (lsn === 0 ? 0 : ours[lsn - 1]) : undefined,
     };
     const fork = forkOf(known, position(theirs, theirCommitted));
@@ -100,14 +100,14 @@ Deno.test("fork: is found where both logs have skipped billions of LSNs after it
   };
   const theirs = { ...position([], 0), committedLsn: 3, runEpochs: [1], runLsns: [4e9 + 9] };
   assertEquals(
-    forkOf({ lastLsn: 4e9 + 7, committedLsn: 2, history: withoutTerms(4e9 + 7), epochAt }, theirs),
+    forkOf({ lastLsn: 4e9 + 7, committedLsn: 2, historyFrom: withoutTerms(4e9 + 7), epochAt }, theirs),
     5,
   );
 });
 
 Deno.test("fork: a follower that has committed records that the owner lacks has another history", () => {
   const epochAt = (lsn: number) => lsn === 5 ? 2 : undefined;
-  const known = { lastLsn: 5, committedLsn: 5, history: withoutTerms(5), epochAt };
+  const known = { lastLsn: 5, committedLsn: 5, historyFrom: withoutTerms(5), epochAt };
   assertEquals(forkOf(known, position([1, 1, 1, 1, 3, 3, 3], 7)), undefined);
 });
 
