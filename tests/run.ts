@@ -8,7 +8,7 @@ import { availableParallelism } from "node:os";
 import { relative, resolve } from "node:path";
 import { removeAbandonedNetworks } from "./e2e/harness/network.ts";
 import { execute, type Result } from "./runner/execute.ts";
-import { BUILD, type Job, PROJECT, type Stage, stages } from "./runner/jobs.ts";
+import { buildJob, type Job, PROJECT, type Stage, stages } from "./runner/jobs.ts";
 import { runPool } from "./runner/pool.ts";
 import { explainSkips, provision, toolsOf } from "./runner/provision.ts";
 import { isAvailable } from "./runner/tools.ts";
@@ -17,13 +17,16 @@ const USAGE = `Usage: scripts/test [--long | --long-only] [--only STAGE]... [FIL
   --long         both tiers
   --long-only    only what the long tier adds
   --only STAGE   only this stage, of either tier
+  --compiled     build bin/kv with deno compile, which needs denort, instead of packing it
   --no-skips     count a test that is skipped for a missing tool as failed
   --cores N      size the pool for N cores (default: all, at most 8)
   --list         list the jobs in the order of their start, and run nothing
   --verbose      also print the output of jobs that pass
   --record       save the durations, which order the jobs, in tests/runner/seconds.json`;
 
-const STAGES = stages();
+const BINARY = Deno.args.includes("--compiled") ? "compiled" : "packed";
+const BUILD = buildJob(BINARY);
+const STAGES = stages(BINARY);
 const SECONDS = `${PROJECT}/tests/runner/seconds.json`;
 /** A job is killed after this time. It only guards against hangs. */
 const TIMEOUT_MINUTES = { default: 15, long: 60 };
@@ -132,7 +135,7 @@ function report(results: readonly Result[]): void {
 
 const flags = parseArgs(Deno.args, {
   string: ["only", "cores"],
-  boolean: ["long", "long-only", "no-skips", "list", "verbose", "record", "help"],
+  boolean: ["long", "long-only", "compiled", "no-skips", "list", "verbose", "record", "help"],
   collect: ["only"],
   unknown: (argument) => !argument.startsWith("-") || usage(`there is no flag ${argument}`),
 });

@@ -13,3 +13,7 @@ jobs:
     uses: ./.github/workflows/test.yml
     with:
       long: true
+  compiled:
+    uses: ./.github/workflows/test.yml
+    with:
+      compiled: true

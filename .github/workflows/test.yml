@@ -10,6 +10,10 @@ on:
         description: Also run the long tier
         type: boolean
         default: false
+      compiled:
+        description: Run only the end-to-end tests, on the result of deno compile
+        type: boolean
+        default: false
 
 permissions:
   contents: read
@@ -34,4 +38,4 @@ jobs:
           init-shell: none
       - name: Let root read the runner's checkout with git
         run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - run: .ci/run ${{ inputs.long && '--long' || '' }}
+      - run: .ci/run ${{ inputs.long && '--long' || '' }} ${{ inputs.compiled && '--compiled --only e2e' || '' }}

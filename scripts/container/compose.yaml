@@ -1,5 +1,5 @@
 # Three servers, and a front end that is the application's one address: redis:6379, or 127.0.0.1:6379 on the host.
-# scripts/build && KV_REDIS_PASSWORD=... docker compose -f scripts/container/compose.yaml up
+# scripts/build packed && KV_REDIS_PASSWORD=... docker compose -f scripts/container/compose.yaml up
 name: kv
 
 x-common: &common

@@ -21,7 +21,7 @@ export interface Job {
    * the whole machine.
    */
   readonly load: "cpu" | "servers" | "contention" | "alone";
-  /** It tests bin/kv, so it waits for {@link BUILD}. */
+  /** It tests bin/kv, so it waits for {@link buildJob}. */
   readonly needsBuild?: boolean;
   readonly env?: Readonly<Record<string, string>>;
 }
@@ -35,7 +35,12 @@ export interface Stage {
 
 type Unstaged = Omit<Job, "stage">;
 
-export const BUILD: Job = { stage: "build", ...command("bin/kv", `${PROJECT}/scripts/build`, "packed") };
+/** The two ways in which `scripts/build` makes bin/kv. */
+export type Binary = "packed" | "compiled";
+
+export function buildJob(binary: Binary): Job {
+  return { stage: "build", ...command("bin/kv", `${PROJECT}/scripts/build`, binary) };
+}
 
 const SEEDS = 200;
 const FUZZ_SECONDS = "60";
@@ -47,7 +52,7 @@ const LOADS: Readonly<Record<string, Job["load"]>> = {
   "tests/e2e/long/large_failover_test.ts": "alone",
 };
 
-export function stages(): Stage[] {
+export function stages(binary: Binary = "packed"): Stage[] {
   // The source of core decides the seeds and the tables. So one commit always has the same result, and each change of
   // core meets cases that have not run before.
   const hash = hashOfCore();
@@ -56,7 +61,7 @@ export function stages(): Stage[] {
     .map((name) => command(name, DENO, "task", "--quiet", "sim:transfers", name));
   const [unit, queues] = [testFiles("tests/unit", "cpu"), testFiles("tests/e2e/long", "servers")];
   const e2e = testFiles("tests/e2e", "servers").filter(({ name }) => !name.startsWith("tests/e2e/long/"));
-  const ofSource = e2e.filter(({ name }) => name !== "tests/e2e/packed_test.ts");
+  const unpacked = e2e.filter(({ name }) => name !== "tests/e2e/packed_test.ts");
   const check = [DENO, "check", "--quiet", "--frozen"];
   const fuzzed = unit.filter(({ name }) =>
     /\b(fuzz|byTier)\(/.test(Deno.readTextFileSync(`${PROJECT}/${name}`))
@@ -79,12 +84,15 @@ export function stages(): Stage[] {
     stage("simulation", "default", `${SEEDS} seeds, most of them short`, seeds(hash, 50)),
     stage("transfers", "default", `2 of the ${TABLES.length} transfer tables`, tables.slice(0, 2)),
     stage("zookeeper", "default", "tests/zookeeper", testFiles("tests/zookeeper", "servers")),
-    stage("build", "default", "scripts/build packed", [BUILD]),
+    stage("build", "default", `scripts/build ${binary}`, [buildJob(binary)]),
     stage(
       "e2e",
       "default",
       "tests/e2e against bin/kv",
-      withEnv(e2e, { KV_TEST_SEED: `${hash}` }).map((job) => ({ ...job, needsBuild: true })),
+      withEnv(binary === "packed" ? e2e : unpacked, { KV_TEST_SEED: `${hash}` }).map((job) => ({
+        ...job,
+        needsBuild: true,
+      })),
     ),
     stage("all-types", "long", "deno check, with the tests", [command("all files", ...check, "**/*.ts")]),
     stage("fuzz", "long", `each fuzz test for KV_FUZZ_SECONDS (${FUZZ_SECONDS})`, withEnv(fuzzed, env)),
@@ -106,7 +114,7 @@ export function stages(): Stage[] {
       "e2e-source",
       "long",
       "tests/e2e against scripts/kv, with 3 minutes of chaos",
-      withEnv(ofSource, { KV_CHAOS_SECONDS: "90", KV_TRANSFER_ROUNDS: "5" }),
+      withEnv(unpacked, { KV_CHAOS_SECONDS: "90", KV_TRANSFER_ROUNDS: "5" }),
     ),
   ];
 }

@@ -2,10 +2,11 @@
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { execute } from "../../runner/execute.ts";
-import { BUILD, type Job, stages } from "../../runner/jobs.ts";
+import { buildJob, type Job, stages } from "../../runner/jobs.ts";
 import { runPool } from "../../runner/pool.ts";
 import { TABLES } from "../../sim/transfers/tables.ts";
 
+const BUILD = buildJob("packed");
 const NEVER = new AbortController().signal;
 
 function job(load: Job["load"], run: Job["run"] = { command: [] }): Job {
@@ -74,4 +75,15 @@ Deno.test("runner: a failure, a crash, an empty file and a hang all count as fai
   } finally {
     await Deno.remove(shared, { recursive: true });
   }
+});
+
+Deno.test("runner: with --compiled, the end-to-end tests run on a kv that must be compiled", () => {
+  const jobsOf = (binary: "packed" | "compiled", stage: string) =>
+    stages(binary).find(({ name }) => name === stage)!.jobs;
+  assertEquals(jobsOf("compiled", "build").map(({ run }) => "command" in run && run.command.at(-1)), [
+    "compiled",
+  ]);
+  const tested = jobsOf("compiled", "e2e").filter(({ needsBuild }) => needsBuild).map(({ name }) => name);
+  const left = jobsOf("packed", "e2e").map(({ name }) => name).filter((name) => !tested.includes(name));
+  assertEquals(left, ["tests/e2e/packed_test.ts"]);
 });
