@@ -74,9 +74,9 @@ export interface Rows {
   /** Whether the key has certainly not been written since this position. */
   isUnchangedSince(space: number, key: string, position: number): boolean;
   /** Undefined if this node does not know: the key is new, or lies elsewhere. */
-  useOf?(space: number, key: string): KeyUse | undefined;
+  useOf(space: number, key: string): KeyUse | undefined;
   /** For a key that the unit writes: it counts as used so. Uses are not logged, so only its owner learns that. */
-  setUse?(space: number, key: string, use: Partial<KeyUse>): void;
+  setUse(space: number, key: string, use: Partial<KeyUse>): void;
   databases(): Databases;
 }
 

@@ -182,6 +182,10 @@ export class ByteReader {
     this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   }
 
+  get isAtEnd(): boolean {
+    return this.#at === this.bytes.length;
+  }
+
   u8(): number {
     return this.#view.getUint8(this.#at++);
   }

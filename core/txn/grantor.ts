@@ -321,7 +321,8 @@ export class Grantor {
     }
     for (const name of names) {
       if (!held.has(name)) this.#add(name, holder, grant.lsn);
-      if (!isGroup(name) && !isPrefix(name)) {
+      // A key that is held counts as used. Only the worker of a large unit reports its uses itself.
+      if (holder < this.parts.config.msn && !isGroup(name) && !isPrefix(name)) {
         engine.victims.touch(owner.slot, name.charCodeAt(0), name.slice(1));
       }
       // The holder is alive, so whoever waits for the name must keep its pins.

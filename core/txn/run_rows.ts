@@ -6,22 +6,9 @@ import {
   type Databases,
   NO_SKEW,
   PageMissing,
-  type Rows,
 } from "../keyspace/context.ts";
-import { encodedRow, type Value } from "../keyspace/drafts.ts";
-import { garbageOf } from "../keyspace/garbage.ts";
-import { KEY_MISS, Lookups } from "../keyspace/lookups.ts";
-import {
-  type Effect,
-  type Garbage,
-  type KeyUse,
-  type Row,
-  type RowHead,
-  type RowName,
-  rowName,
-  RowType,
-  Space,
-} from "../keyspace/rows.ts";
+import type { Value } from "../keyspace/drafts.ts";
+import { type Effect, type KeyUse, type RowName, rowName, Space } from "../keyspace/rows.ts";
 import { DamagedCollection } from "../keyspace/tree/page.ts";
 import { bytesFromBinary } from "../platform/bytes.ts";
 import type { Caller } from "../platform/ports.ts";
@@ -33,16 +20,14 @@ import { ColdReads } from "./cold_reads.ts";
 import { Fetches, type Wanted } from "./fetches.ts";
 import type { ForeignRows, Need } from "./foreign_rows.ts";
 import { readingOf } from "./grantor_clock.ts";
-import { checkLimits, checkRight, isValid } from "./key_checks.ts";
-import { isGroup, type Name } from "./names.ts";
+import { checkRight, isValid } from "./key_checks.ts";
+import { isGroup, type Name, slotOfName } from "./names.ts";
 import { Overlay } from "./overlay.ts";
 import type { Peeker } from "./peeks/peeker.ts";
 import { RunDatabases } from "./run_databases.ts";
 import type { RunMode } from "./run_mode.ts";
 import { isFileFree, type SlotParts } from "./slot.ts";
-import { expireWholeHash, timerEffect } from "../keyspace/timers.ts";
-import { hasDeadlines } from "../keyspace/tree/deadlines.ts";
-import { FIRST_USE } from "../storage/entries/key_uses.ts";
+import { type FoundRow, type RowPart, UnitRows } from "./unit_rows.ts";
 
 /** Pages are guessed for a unit that declares so many keys for each collection in which its trial has missed one. */
 const KEYS_PER_PAGE_MISS = 16;
@@ -54,7 +39,6 @@ const FAR_OFF_MS = 5000;
 export type Miss = () => boolean;
 
 const ABSENT: AppendedRow = { row: undefined, changedLsn: 0, pendingLsn: 0 };
-const EXPIRED: AppendedRow = { ...ABSENT, changedLsn: Infinity };
 
 /** What the rows need of their run. */
 export interface RunHooks {
@@ -79,8 +63,8 @@ export interface RunHooks {
   checkSize(): void;
 }
 
-/** Rows are stored with expiry times by their slot's clock, and shown to units in Unix time. */
-export class RunRows implements Rows {
+/** A row that cannot be had in this turn is a miss, and makes the run a trial. */
+export class RunRows extends UnitRows {
   readonly overlay = new Overlay();
   /** Of the current unit. While there are any, it is a trial. */
   misses: Miss[] = [];
@@ -94,27 +78,22 @@ export class RunRows implements Rows {
   /** The latest of `claims`, and the stored row of its key once that has been read. Most accesses repeat the last key. */
   #last: KeyClaim | undefined;
   #lastStored: AppendedRow | undefined;
-  readonly #lookups = new Lookups((space, key) => this.run.notify(KEY_MISS, "keymiss", space, key));
   #fetches: Fetches | undefined;
   #databases: Databases | undefined;
   /** Of the current unit: the keys of which it has read a fetched page, and those of which it has missed a page. */
   #pagesRead: Set<RowName> | undefined;
   #pagesMissed: Set<RowName> | undefined;
-  /** Those that the current unit has set. */
-  #uses: Map<RowName, KeyUse> | undefined;
   #clocks: Map<number, ClockReading> | undefined;
   /** Of this slot's clock. It stands still during a run, as the readings do. */
   #ownOffsetMs: number | undefined;
-  /** Within {@link asExpiry}, where writes claim their key only as reads do. */
-  #isExpiring = false;
-  /** Whether the run has deleted any key for its TTL. */
-  #hasExpired = false;
 
   constructor(
     private readonly parts: SlotParts,
     private readonly access: KeyAccess,
     private readonly run: RunHooks,
-  ) {}
+  ) {
+    super(run);
+  }
 
   /** The current unit has missed nothing, and the run has neither effects nor read anything uncommitted. */
   get isSettled(): boolean {
@@ -125,10 +104,6 @@ export class RunRows implements Rows {
   /** Its misses send no ask, recall or fetch, since nobody will wait for them. */
   get #isQuiet(): boolean {
     return this.run.mode === "direct-read";
-  }
-
-  lookups(): Lookups {
-    return this.#lookups;
   }
 
   missCount(): number {
@@ -147,7 +122,7 @@ export class RunRows implements Rows {
   /** Starts the next unit. With `sharesFetches` it counts towards the limits of the one before. */
   next(sharesFetches: boolean): void {
     if (!sharesFetches) this.#fetches = undefined;
-    this.cold = this.#uses = undefined;
+    this.cold = this.uses = undefined;
     this.#databases =
       this.#pagesRead =
       this.#pagesMissed =
@@ -212,33 +187,6 @@ export class RunRows implements Rows {
     return claim;
   }
 
-  read(space: number, key: string): Row | undefined {
-    return encodedRow(this.readDraft(space, key));
-  }
-
-  readDraft(space: number, key: string): Row<Value> | undefined {
-    return this.#lookups.count(space, key, this.#inUnixTime(key, this.#keyRow(space, key, "value").row));
-  }
-
-  head(space: number, key: string): RowHead | undefined {
-    return this.#lookups.count(space, key, this.#inUnixTime(key, this.#keyRow(space, key, "head").row));
-  }
-
-  write(space: number, key: string, row: Row<Value> | undefined): void {
-    if (row === undefined && !isValid(key)) return;
-    if (row !== undefined && !this.#isExpiring) checkLimits(this.run.limits, space, key, row);
-    const { slot } = this.#claim(space, key, true);
-    if (row !== undefined && row.expiresAtMs !== 0) {
-      // 0 would mean no expiry.
-      row = { ...row, expiresAtMs: Math.max(1, row.expiresAtMs + this.clockOffsetMs(space, key)) };
-    }
-    // The record will no longer tell of the expiry.
-    if (this.#hasExpired && this.overlay.get(slot, space, key)?.expired) {
-      this.run.notify("x", "expired", space, key);
-    }
-    this.#set(slot, { space, key, row, expired: false });
-  }
-
   readPage(
     space: number,
     key: string,
@@ -254,20 +202,18 @@ export class RunRows implements Rows {
     throw new PageMissing(() => this.overlay.set(claim.slot, { space, key, row: undefined, expired: false }));
   }
 
-  writePage(space: number, key: string, page: string, value: Value | undefined, hasNewId = false): void {
+  override writePage(
+    space: number,
+    key: string,
+    page: string,
+    value: Value | undefined,
+    hasNewId = false,
+  ): void {
     if (hasNewId) this.overlay.noteNewId(page);
-    this.#setInner(this.#claim(space, key, true).slot, Space.Pages, page, value);
+    super.writePage(space, key, page, value);
   }
 
-  writeGarbage(space: number, key: string, { name, value }: Garbage): void {
-    this.#setInner(this.#claim(space, key, true).slot, Space.Garbage, name, value);
-  }
-
-  writeTimer(space: number, key: string, atMs: number): void {
-    this.#set(this.#claim(space, key, true).slot, timerEffect(space, key, atMs));
-  }
-
-  asExpiry(space: number, key: string, work: () => void): void {
+  override asExpiry(space: number, key: string, work: () => void): void {
     // It waits for older pins as a write does. Otherwise a long read of a hash whose fields keep expiring would never end.
     const claim = { ...this.#claim(space, key, false), writes: true };
     const isResolved = () => this.#acquire(claim);
@@ -275,38 +221,18 @@ export class RunRows implements Rows {
     else if (!isResolved()) this.misses.push(isResolved);
     // The overlay must learn the sizes of the rows, or a full node would take the change for growth.
     this.#lastStored = undefined;
-    this.#isExpiring = true;
-    try {
-      work();
-    } finally {
-      this.#isExpiring = false;
-    }
+    super.asExpiry(space, key, work);
   }
 
-  clockOffsetMs(space: number, key: string): number {
-    // The offset of another slot's clock comes with its reading.
-    this.clock(space, key);
-    return this.#offsetMs(this.#slotOf(key));
-  }
-
-  shareSlot(a: string, b: string): boolean {
-    return this.#slotOf(a) === this.#slotOf(b);
-  }
-
-  clock(space: number, key: string): ClockReading {
-    const reading = this.#reading(space, key);
-    return this.run.following === undefined ? reading : { ...reading, earliestMs: 0 };
-  }
-
-  #reading(space: number, key: string): ClockReading {
-    const slot = this.#slotOf(key);
+  protected reading(space: number, key: string): ClockReading {
+    const slot = this.slotOf(key);
     const peek = this.#peekAt(space, key);
     if (peek !== undefined) return peek.clock() ?? this.#missClock(this.#claim(space, key, false));
     const readings = this.#clocks ??= new Map<number, ClockReading>(), known = readings.get(slot);
     if (known !== undefined) return known;
     const { clock, owner } = this.parts;
     if (slot === owner.slot || !isValid(key)) {
-      const reading = readingOf(this.parts, owner.slot, this.#offsetMs(owner.slot));
+      const reading = readingOf(this.parts, owner.slot, this.offsetMs(owner.slot));
       if (slot === owner.slot) readings.set(slot, reading);
       return reading;
     }
@@ -326,9 +252,9 @@ export class RunRows implements Rows {
   }
 
   version(space: number, key: string): number {
-    const { row, changedLsn } = this.#keyRow(space, key, "head");
+    const { row, changedLsn } = this.keyRow(space, key, "head");
     if (row === undefined) return 0;
-    const slot = this.#slotOf(key);
+    const slot = this.slotOf(key);
     if (changedLsn < Infinity || this.overlay.get(slot, space, key) !== undefined) return changedLsn;
     // The grantor gives the version when it applies the row, which it may have done already.
     const isResolved = () => {
@@ -343,9 +269,9 @@ export class RunRows implements Rows {
   }
 
   position(space: number, key: string, isAwaited = true): number {
-    const { changedLsn } = this.#keyRow(space, key, "head");
+    const { changedLsn } = this.keyRow(space, key, "head");
     const { owner } = this.parts;
-    const slot = this.#slotOf(key);
+    const slot = this.slotOf(key);
     if (!isValid(key)) return 0;
     const peek = this.#peekAt(space, key);
     if (peek !== undefined) return peek.lsn;
@@ -360,21 +286,15 @@ export class RunRows implements Rows {
   }
 
   isUnchangedSince(space: number, key: string, position: number): boolean {
-    return this.#keyRow(space, key, "head").changedLsn <= position;
+    return this.keyRow(space, key, "head").changedLsn <= position;
   }
 
-  useOf(space: number, key: string): KeyUse | undefined {
+  protected storedUse(space: number, key: string): KeyUse | undefined {
     // Only the key's owner counts all uses.
-    if (this.#peekAt(space, key) !== undefined && !this.parts.ownership.owners.has(this.#slotOf(key))) {
+    if (this.#peekAt(space, key) !== undefined && !this.parts.ownership.owners.has(this.slotOf(key))) {
       this.#borrow(this.#claim(space, key, false));
     }
-    return this.#uses?.get(rowName(space, key)) ??
-      this.parts.engine.victims.useOf(this.#slotOf(key), space, key);
-  }
-
-  setUse(space: number, key: string, use: Partial<KeyUse>): void {
-    if (this.#slotOf(key) !== this.parts.owner.slot) return;
-    (this.#uses ??= new Map()).set(rowName(space, key), { ...FIRST_USE, ...use });
+    return this.parts.engine.victims.useOf(this.slotOf(key), space, key);
   }
 
   /** Notes that the current unit has used its keys. */
@@ -383,9 +303,13 @@ export class RunRows implements Rows {
       if (peek?.isCurrent === false) peek.isUse = true;
       else this.parts.engine.victims.touch(slot, space, bareKey, hash);
     }
-    if (this.#uses === undefined) return;
-    const { engine, owner } = this.parts;
-    for (const [name, use] of this.#uses) engine.victims.preset(owner.slot, name, owner.nextWriteLsn, use);
+    if (this.uses === undefined) return;
+    const { engine, owner, config } = this.parts;
+    for (const [name, use] of this.uses) {
+      if (slotOfName(name, config.msn) === owner.slot) {
+        engine.victims.preset(owner.slot, name, owner.nextWriteLsn, use);
+      }
+    }
   }
 
   /** Keeps the readings of other slots' clocks that this run has used fresh for the next run. */
@@ -398,39 +322,33 @@ export class RunRows implements Rows {
     return () => this.access.holder.of(slot).clock(this.parts.clock.monotonicMs()) !== undefined;
   }
 
-  #inUnixTime(key: string, row: Row<Value> | undefined): Row<Value> | undefined {
-    if (row === undefined || row.expiresAtMs === 0) return row;
-    return { ...row, expiresAtMs: Math.ceil(row.expiresAtMs - this.#offsetMs(this.#slotOf(key))) };
+  /** A row that is missing reads as absent, so a trial finds further misses. */
+  protected find(space: number, key: string, part: RowPart): FoundRow {
+    const claim = this.#claim(space, key, false, part);
+    const written = this.overlay.get(claim.slot, space, key);
+    if (part === "value" && this.#lastStored?.unreadBytes !== undefined) this.#lastStored = undefined;
+    if (written !== undefined) return { row: written.row, changedLsn: Infinity };
+    return (claim.holds ? this.#lastStored ??= this.#stored(claim, space, key, part) : undefined) ?? ABSENT;
   }
 
-  /** A key's row. One that has expired is deleted first. One that is missing reads as absent, so a trial finds further misses. */
-  #keyRow(space: number, key: string, need: Need): { row: Row<Value> | undefined; changedLsn: number } {
-    if (!isValid(key)) return ABSENT;
-    const claim = this.#claim(space, key, false, need);
-    const written = this.overlay.get(claim.slot, space, key);
-    if (need === "value" && this.#lastStored?.unreadBytes !== undefined) this.#lastStored = undefined;
-    const found = written !== undefined
-      ? { row: written.row, changedLsn: Infinity, pendingLsn: 0 }
-      : (claim.holds ? this.#lastStored ??= this.#stored(claim, space, key, need) : undefined) ?? ABSENT;
-    const { row } = found;
-    if (row !== undefined && hasDeadlines(row) && expireWholeHash(this, this.run.notify, space, key, row)) {
-      return EXPIRED;
-    }
-    if (row === undefined || row.expiresAtMs === 0) return found;
-    const expiresAtMs = row.expiresAtMs - this.#offsetMs(claim.slot);
-    if (this.#isFarOff(claim, expiresAtMs) || expiresAtMs > this.clock(space, key).earliestMs) return found;
-    if (claim.peek !== undefined) return this.#borrow(claim), EXPIRED;
-    // Nobody may see the key gone before that is logged: the clock of the next owner may be behind.
-    this.#set(claim.slot, { space, key, row: undefined, expired: true });
-    const garbage = garbageOf(row);
-    if (garbage !== undefined) this.#setInner(claim.slot, Space.Garbage, garbage.name, garbage.value);
-    this.#hasExpired = true;
-    if (hasDeadlines(row)) this.#set(claim.slot, timerEffect(space, key, Infinity));
-    return EXPIRED;
+  protected slotToWrite(space: number, key: string): number {
+    return this.#claim(space, key, true).slot;
+  }
+
+  protected written(slot: number, space: number, key: string): Effect<Value> | undefined {
+    return this.overlay.get(slot, space, key);
+  }
+
+  /** A peek gives no right to delete the key, so the next run asks for a grant. */
+  protected override defersExpiry(): boolean {
+    const claim = this.#last!;
+    if (claim.peek !== undefined) this.#borrow(claim);
+    return claim.peek !== undefined;
   }
 
   /** A group is held for long, so the reading of its grantor's clock is often old. That will do for a lock with 30 s left. */
-  #isFarOff({ name, slot }: Claim, expiresAtMs: number): boolean {
+  protected override isFarOff(expiresAtMs: number): boolean {
+    const { name, slot } = this.#last!;
     const bounds = isGroup(name)
       ? this.access.holder.find(slot)?.grantorClock.bounds(this.parts.clock.monotonicMs())
       : undefined;
@@ -453,7 +371,7 @@ export class RunRows implements Rows {
     const bytes = found.row?.value.length ?? 0;
     this.run.spend(2 + (bytes >> 11));
     this.pendingLsn = Math.max(this.pendingLsn, found.pendingLsn);
-    if (!this.run.isReadOnly || this.#isExpiring) this.overlay.noteStored(claim.slot, space, key, found);
+    if (!this.run.isReadOnly || this.isExpiring) this.overlay.noteStored(claim.slot, space, key, found);
     return found;
   }
 
@@ -493,7 +411,7 @@ export class RunRows implements Rows {
   }
 
   #peekAt(space: number, key: string): Peek | undefined {
-    if (this.peeker === undefined || !isValid(key) || this.#slotOf(key) === this.parts.owner.slot) {
+    if (this.peeker === undefined || !isValid(key) || this.slotOf(key) === this.parts.owner.slot) {
       return undefined;
     }
     return this.#claim(space, key, false).peek;
@@ -522,7 +440,7 @@ export class RunRows implements Rows {
 
   /** Checks the user's right, and whether this slot may use the key. */
   #claim(space: number, key: string, writes: boolean, need: Need = "head"): KeyClaim {
-    writes &&= !this.#isExpiring;
+    writes &&= !this.isExpiring;
     const last = this.#last, isLast = last?.bareKey === key && last.space === space;
     const hash = isLast ? last.hash : fnv1a32Binary(key);
     const known = isLast ? last : this.claims.find(space, key, hash);
@@ -560,16 +478,7 @@ export class RunRows implements Rows {
     return { key, slot, name, writes, space, bareKey, hash, holds: false, peek };
   }
 
-  #setInner(slot: number, space: number, key: string, value: Value | undefined): void {
-    this.#set(slot, {
-      space,
-      key,
-      row: value && { type: RowType.String, value, expiresAtMs: 0 },
-      expired: false,
-    });
-  }
-
-  #set(slot: number, effect: Effect<Value>): void {
+  protected set(slot: number, effect: Effect<Value>): void {
     const bytes = effect.row?.value.byteLength ?? 0;
     this.run.spend(2 + (bytes >> 11));
     this.overlay.set(slot, effect);
@@ -577,14 +486,14 @@ export class RunRows implements Rows {
   }
 
   /** For another slot, the key in question must be the one claimed last. */
-  #offsetMs(slot: number): number {
+  protected offsetMs(slot: number): number {
     const { owner, ownership } = this.parts, last = this.#last;
     if (last?.peek !== undefined && last.slot === slot) return last.peek.offsetMs;
     if (slot !== owner.slot) return this.access.holder.of(slot).grantorClock.offsetMs;
     return this.#ownOffsetMs ??= ownership.clocks.offsetMs(slot);
   }
 
-  #slotOf(key: string): number {
+  protected slotOf(key: string): number {
     return this.#last?.bareKey === key ? this.#last.slot : slotOf(fnv1a32Binary(key), this.parts.config.msn);
   }
 }

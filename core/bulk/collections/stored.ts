@@ -112,6 +112,8 @@ const NO_ROWS: Rows = {
   ...{ read: refuse, head: refuse, write: refuse, readPage: refuse, writePage: refuse, writeGarbage: refuse },
   missCount: () => 0,
   databases: refuse,
+  useOf: refuse,
+  setUse: refuse,
   ...{ readDraft: refuse, writeTimer: refuse, asExpiry: refuse },
   // No field expires while it is read.
   clock: () => ({ earliestMs: 0, latestMs: 0, skew: NO_SKEW }),

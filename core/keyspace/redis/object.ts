@@ -79,8 +79,8 @@ function pageBytes(tree: Tree, samples: number): number {
 
 const PROPERTIES = new Map<string, (row: Row, session: Session, key: string) => Reply>([
   ["encoding", encodingOf],
-  ["freq", (_, { rows, db }, key) => rows.useOf?.(db, key)?.frequency ?? 0],
-  ["idletime", (_, { rows, db }, key) => Math.floor((rows.useOf?.(db, key)?.idleMs ?? 0) / 1000)],
+  ["freq", (_, { rows, db }, key) => rows.useOf(db, key)?.frequency ?? 0],
+  ["idletime", (_, { rows, db }, key) => Math.floor((rows.useOf(db, key)?.idleMs ?? 0) / 1000)],
   ["refcount", () => 1],
 ]);
 

@@ -110,7 +110,7 @@ function* restore(session: Session, args: Args): Steps<Reply> {
     ...expiry ? [["PEXPIREAT", key, `${expiry.atMs}`]] : [],
   ]);
   if (consumers.length > 0) yield* backdate(new Stream(session, key), consumers);
-  if (use !== undefined) rows.setUse?.(db, key, use);
+  if (use !== undefined) rows.setUse(db, key, use);
   if (!existed) session.notify("n", "new", db, key);
   session.notify("g", "restore", db, key);
   return OK;

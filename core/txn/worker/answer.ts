@@ -4,7 +4,7 @@ import { type RowName, rowName } from "../../keyspace/rows.ts";
 import { LostValue } from "../../storage/entries/corrupt_row.ts";
 import { timesOf } from "../grantor_clock.ts";
 import { isFileFree, type SlotParts } from "../slot.ts";
-import { decodeQuestion, encodeAnswer, type Question, type StoredRow } from "./queries.ts";
+import { decodeQuestion, encodeAnswer, type Question, type StoredRow, type UsedKey } from "./queries.ts";
 
 /** Of the values that the run may not need: all of one answer, and each one of a key. */
 const VALUES_BYTES_MAX = 1 << 20;
@@ -16,7 +16,7 @@ const STEP_KEYS = 64;
 /** The query's names must be locked. Undefined: a file is busy, so try again soon. Throws KvError or `StillLoading`. */
 export function answerQuery(parts: SlotParts, body: Uint8Array): Uint8Array | undefined {
   const { engine, owner: { slot, committedLsn } } = parts;
-  const { rows: names, needsValue, scan } = decodeQuestion(body);
+  const { rows: names, needsValue, scan, needsUse, used = [] } = decodeQuestion(body);
   if (needsValue && !isFileFree(engine, names[0]!.slice(1), "read")) return undefined;
   const { found, ...scanned } = scanOf(parts, scan);
   const rows = names.concat(found).map((name) => headOf(parts, name));
@@ -39,7 +39,20 @@ export function answerQuery(parts: SlotParts, body: Uint8Array): Uint8Array | un
       if (isNeeded || !(error instanceof LostValue)) throw error;
     }
   }
+  for (const row of needsUse ? rows : []) {
+    row.use = engine.victims.useOf(slot, row.name.charCodeAt(0), row.name.slice(1));
+  }
+  if (used.length > 0) noteUses(parts, used);
   return encodeAnswer({ rows, committedLsn, ...scanned, ...timesOf(parts, slot) });
+}
+
+/** The keys are locked, so the next write of each is that of the run. */
+function noteUses({ engine: { victims }, owner }: SlotParts, used: readonly UsedKey[]): void {
+  victims.tick();
+  for (const { name, use } of used) {
+    victims.touch(owner.slot, name.charCodeAt(0), name.slice(1));
+    if (use !== undefined) victims.preset(owner.slot, name, owner.nextWriteLsn, use);
+  }
 }
 
 function headOf({ engine, owner: { slot } }: SlotParts, name: RowName): StoredRow {

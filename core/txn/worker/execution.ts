@@ -119,9 +119,10 @@ export class Execution {
       return this.ask(name, ...args);
     };
     const stored = new StoredRows(this.task, ask, this.caller, unit.keys, this.hold);
-    const rows = new LargeRows(this.task.config, stored, this);
+    const rows = new LargeRows(this.task, stored, this);
     this.#reply = finished(unit.run(this.#contextOf(rows), this.caller));
-    this.#written = rows.written;
+    this.#written = rows.effects;
+    if (unit.onlyInspects?.() !== true) stored.reportUses(rows.usedKeys());
   }
 
   /** The result of a run that is done. */

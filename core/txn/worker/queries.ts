@@ -1,6 +1,6 @@
 /** What a large run asks the owner of a slot, what it gets back, and their encoding. */
 
-import type { RowName, RowType } from "../../keyspace/rows.ts";
+import type { KeyUse, RowName, RowType } from "../../keyspace/rows.ts";
 import { ByteReader, ByteWriter } from "../../platform/bytes.ts";
 
 export interface Question {
@@ -12,6 +12,16 @@ export interface Question {
   readonly scan?:
     | { readonly prefix: RowName; readonly from: number; readonly count: number; readonly values: boolean }
     | undefined;
+  /** Each row comes with its use. A node of 0.4 ignores this, and `used` too. */
+  readonly needsUse?: boolean;
+  readonly used?: readonly UsedKey[];
+}
+
+/** A key that a run has used. */
+export interface UsedKey {
+  readonly name: RowName;
+  /** Defined if the key is to have this use once the run's write has arrived. */
+  readonly use: KeyUse | undefined;
 }
 
 /** A committed row. */
@@ -24,6 +34,7 @@ export interface StoredRow {
   readonly valueBytes: number;
   /** Undefined: it was left out. */
   value: Uint8Array | undefined;
+  use?: KeyUse | undefined;
 }
 
 export interface Answer {
@@ -42,15 +53,26 @@ export interface Answer {
 
 const NUMBERS = ["next", "visited", "keyCount", "committedLsn", "nowMs", "dueMs", "offsetMs"] as const;
 const NO_TYPE = 255;
+/** The bits of the byte that says what comes with a row. */
+const Has = { Value: 1, Use: 2 } as const;
 
 /** The body of a `Query`. */
-export function encodeQuestion({ rows, needsValue = false, scan }: Question): Uint8Array {
+export function encodeQuestion(
+  { rows, needsValue = false, scan, needsUse = false, used = [] }: Question,
+): Uint8Array {
   const writer = new ByteWriter(64);
   writer.u32(rows.length);
   for (const name of rows) writer.text(name);
   writer.u8(Number(needsValue));
   writer.text(scan?.prefix ?? "");
   if (scan !== undefined) [scan.from, scan.count, Number(scan.values)].forEach((each) => writer.u32(each));
+  writer.u8(Number(needsUse));
+  writer.u32(used.length);
+  for (const { name, use } of used) {
+    writer.text(name);
+    writer.u8(Number(use !== undefined));
+    if (use !== undefined) writeUse(writer, use);
+  }
   return writer.take();
 }
 
@@ -58,10 +80,28 @@ export function encodeQuestion({ rows, needsValue = false, scan }: Question): Ui
 export function decodeQuestion(bytes: Uint8Array): Question {
   const reader = new ByteReader(bytes);
   const rows = reader.times(reader.u32(), () => reader.text());
-  const needsValue = reader.u8() > 0, prefix = reader.text();
-  if (prefix === "") return { rows, needsValue };
-  const scan = { prefix, from: reader.u32(), count: reader.u32(), values: reader.u32() > 0 };
-  return { rows, needsValue, scan };
+  const needsValue = reader.u8() > 0;
+  const prefix = reader.text();
+  const scan = prefix === ""
+    ? undefined
+    : { prefix, from: reader.u32(), count: reader.u32(), values: reader.u32() > 0 };
+  // The question of a node of 0.4 ends here.
+  if (reader.isAtEnd) return { rows, needsValue, scan };
+  const needsUse = reader.u8() > 0;
+  const used = reader.times(
+    reader.u32(),
+    () => ({ name: reader.text(), use: reader.u8() > 0 ? readUse(reader) : undefined }),
+  );
+  return { rows, needsValue, scan, needsUse, used };
+}
+
+function writeUse(writer: ByteWriter, { idleMs, frequency }: KeyUse): void {
+  writer.f64(idleMs);
+  writer.u8(frequency);
+}
+
+function readUse(reader: ByteReader): KeyUse {
+  return { idleMs: reader.f64(), frequency: reader.u8() };
 }
 
 /** The values come last. */
@@ -69,13 +109,14 @@ export function encodeAnswer(answer: Answer): Uint8Array {
   const writer = new ByteWriter(256);
   for (const field of NUMBERS) writer.f64(answer[field]);
   writer.u32(answer.rows.length);
-  for (const { name, type, expiresAtMs, changedLsn, valueBytes, value } of answer.rows) {
+  for (const { name, type, expiresAtMs, changedLsn, valueBytes, value, use } of answer.rows) {
     writer.text(name);
     writer.u8(type ?? NO_TYPE);
     writer.f64(expiresAtMs);
     writer.f64(changedLsn);
     writer.u32(valueBytes);
-    writer.u8(Number(value !== undefined));
+    writer.u8((value === undefined ? 0 : Has.Value) | (use === undefined ? 0 : Has.Use));
+    if (use !== undefined) writeUse(writer, use);
   }
   for (const { value } of answer.rows.toReversed()) if (value !== undefined) writer.bytes(value);
   return writer.take();
@@ -89,8 +130,10 @@ export function decodeAnswer(bytes: Uint8Array): Answer {
   const rows = reader.times(reader.u32(), (): StoredRow => {
     const name = reader.text(), tag = reader.u8(), type = tag === NO_TYPE ? undefined : tag as RowType;
     const expiresAtMs = reader.f64(), changedLsn = reader.f64(), valueBytes = reader.u32();
-    const value = reader.u8() > 0 ? bytes.subarray(at -= valueBytes, at + valueBytes) : undefined;
-    return { name, type, expiresAtMs, changedLsn, valueBytes, value };
+    const has = reader.u8();
+    const use = has & Has.Use ? readUse(reader) : undefined;
+    const value = has & Has.Value ? bytes.subarray(at -= valueBytes, at + valueBytes) : undefined;
+    return { name, type, expiresAtMs, changedLsn, valueBytes, value, use };
   });
   return { ...numbers, rows };
 }

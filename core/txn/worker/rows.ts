@@ -1,14 +1,13 @@
 /** The rows as a large run sees them: its own writes, over the stored rows. A missing row blocks it, so it has no trials. */
 
-import type { ClockReading, Context, Databases, Rows } from "../../keyspace/context.ts";
-import { encodedEffect, encodedRow, isDraft, type Value } from "../../keyspace/drafts.ts";
-import { KEY_MISS, Lookups } from "../../keyspace/lookups.ts";
+import type { ClockReading, Context, Databases } from "../../keyspace/context.ts";
+import { encodedEffect, isDraft, type Value } from "../../keyspace/drafts.ts";
 import {
   type Effect,
-  type Garbage,
   isCleanupSpace,
+  isKeySpace,
+  type KeyUse,
   type Row,
-  type RowHead,
   type RowName,
   rowName,
   RowType,
@@ -16,13 +15,13 @@ import {
 } from "../../keyspace/rows.ts";
 import type { Caller } from "../../platform/ports.ts";
 import { fnv1a32Binary, slotOf } from "../../ring/keys.ts";
-import { checkLimits, checkRight, isValid } from "../key_checks.ts";
+import { checkRight, isValid } from "../key_checks.ts";
 import { bytesOf } from "../slot.ts";
+import { type FoundRow, type RowPart, UnitRows } from "../unit_rows.ts";
 import { LargeDatabases } from "./databases.ts";
 import type { Task } from "./protocol.ts";
-import type { StoredRow } from "./queries.ts";
+import type { StoredRow, UsedKey } from "./queries.ts";
 import { ROW_OVERHEAD_BYTES, type StoredRows } from "./stored_rows.ts";
-import { discard, expireWholeHash, timerEffect } from "../../keyspace/timers.ts";
 
 const UNREAD = new Uint8Array(0);
 /** A draft takes more memory than the bytes that the run accounts for, so it keeps only this many. */
@@ -47,27 +46,26 @@ interface Hooks {
   readonly notify: Context["notify"];
 }
 
-/** Rows are stored with expiry times by their slot's clock, and shown in Unix time. */
-export class LargeRows implements Rows {
-  readonly #lookups = new Lookups((space, key) => this.run.notify(KEY_MISS, "keymiss", space, key));
+/** Each stored row that it returns is locked. */
+export class LargeRows extends UnitRows {
   /** By slot. */
-  readonly written = new Map<number, SlotEffects>();
+  readonly effects = new Map<number, SlotEffects>();
+  readonly #msn: number;
   readonly #databases: LargeDatabases;
   #last = { space: -1, key: "", name: "" };
-  #isExpiring = false;
+  /** The stored keys that the run has read. */
+  readonly #used = new Set<RowName>();
   /** All written rows that are drafts. */
   readonly #drafts: { effects: SlotEffects["effects"]; name: string }[] = [];
 
   constructor(
-    private readonly config: Task["config"],
+    { config, following }: Pick<Task, "config" | "following">,
     private readonly stored: StoredRows,
     private readonly run: Hooks,
   ) {
+    super({ limits: config, following, notify: run.notify });
+    this.#msn = config.msn;
     this.#databases = new LargeDatabases(config.msn, stored, run.caller, run.spend);
-  }
-
-  lookups(): Lookups {
-    return this.#lookups;
   }
 
   missCount(): number {
@@ -78,71 +76,15 @@ export class LargeRows implements Rows {
     return this.#databases;
   }
 
-  read(space: number, key: string): Row | undefined {
-    return encodedRow(this.readDraft(space, key));
-  }
-
-  readDraft(space: number, key: string): Row<Value> | undefined {
-    return this.#lookups.count(space, key, this.#keyRow(space, key, "value"));
-  }
-
-  head(space: number, key: string): RowHead | undefined {
-    return this.#lookups.count(space, key, this.#keyRow(space, key, "head"));
-  }
-
-  write(space: number, key: string, row: Row<Value> | undefined): void {
-    if (row === undefined && !isValid(key)) return;
-    if (row !== undefined && !this.#isExpiring) checkLimits(this.config, space, key, row);
-    checkRight(this.run, space, key, !this.#isExpiring);
-    const slot = this.#slotOf(key);
-    if (row !== undefined && row.expiresAtMs !== 0) {
-      row = { ...row, expiresAtMs: Math.max(1, row.expiresAtMs + this.stored.clock(slot).offsetMs) };
-    }
-    this.#setKey(slot, { space, key, row, expired: false });
-  }
-
   readPage(_: number, key: string, page: string, upcoming?: () => Iterable<string>): Value | undefined {
-    const slot = this.#slotOf(key), written = this.written.get(slot)?.pages.get(page);
+    const slot = this.slotOf(key);
+    const written = this.effects.get(slot)?.pages.get(page);
     this.run.spend(2);
     return written === undefined ? this.stored.page(slot, page, upcoming) : written.row?.value;
   }
 
-  writePage(space: number, key: string, page: string, value: Value | undefined): void {
-    checkRight(this.run, space, key, !this.#isExpiring);
-    this.#setInner(this.#slotOf(key), Space.Pages, page, value);
-  }
-
-  writeGarbage(space: number, key: string, { name, value }: Garbage): void {
-    checkRight(this.run, space, key, !this.#isExpiring);
-    this.#setInner(this.#slotOf(key), Space.Garbage, name, value);
-  }
-
-  writeTimer(space: number, key: string, atMs: number): void {
-    checkRight(this.run, space, key, !this.#isExpiring);
-    const effect = timerEffect(space, key, atMs);
-    this.#set(this.#slotOf(key), rowName(effect.space, effect.key), effect, undefined);
-  }
-
-  asExpiry(_space: number, _key: string, work: () => void): void {
-    this.#isExpiring = true;
-    try {
-      work();
-    } finally {
-      this.#isExpiring = false;
-    }
-  }
-
-  clockOffsetMs(space: number, key: string): number {
-    this.clock(space, key);
-    return this.stored.clock(this.#slotOf(key)).offsetMs;
-  }
-
-  shareSlot(a: string, b: string): boolean {
-    return this.#slotOf(a) === this.#slotOf(b);
-  }
-
-  clock(space: number, key: string): ClockReading {
-    const slot = this.#slotOf(key);
+  protected reading(space: number, key: string): ClockReading {
+    const slot = this.slotOf(key);
     if (isValid(key)) {
       checkRight(this.run, space, key, false);
       // The wait for the lock must not count against a TTL.
@@ -151,70 +93,88 @@ export class LargeRows implements Rows {
     return this.stored.clock(slot);
   }
 
+  protected offsetMs(slot: number): number {
+    return this.stored.clock(slot).offsetMs;
+  }
+
   version(space: number, key: string): number {
-    return this.head(space, key) === undefined ? 0 : this.#changedLsn(space, key);
+    const { row, changedLsn } = this.keyRow(space, key, "head");
+    return row === undefined ? 0 : changedLsn;
   }
 
   position(space: number, key: string): number {
-    this.head(space, key);
-    return isValid(key) ? this.stored.positions[this.#slotOf(key)]! : 0;
+    this.keyRow(space, key, "head");
+    return isValid(key) ? this.stored.positions[this.slotOf(key)]! : 0;
   }
 
   isUnchangedSince(space: number, key: string, position: number): boolean {
-    this.head(space, key);
+    this.keyRow(space, key, "head");
     return !isValid(key) || this.#changedLsn(space, key) <= position;
   }
 
+  protected storedUse(space: number, key: string): KeyUse | undefined {
+    return this.stored.use(this.slotOf(key), this.#nameOf(space, key));
+  }
+
+  /** The keys that the run has used, without those that it has deleted. */
+  *usedKeys(): Generator<UsedKey> {
+    for (const name of this.#used) {
+      const written = this.#effect(this.slotOf(name.slice(1)), name);
+      const isDeleted = written !== undefined && written.row === undefined;
+      if (!isDeleted && !this.uses?.has(name)) yield { name, use: undefined };
+    }
+    for (const [name, use] of this.uses ?? []) yield { name, use };
+  }
+
   #changedLsn(space: number, key: string): number {
-    const slot = this.#slotOf(key), name = this.#nameOf(space, key);
+    const slot = this.slotOf(key);
+    const name = this.#nameOf(space, key);
     return this.#effect(slot, name) === undefined ? this.stored.key(slot, name, "lsn").changedLsn : Infinity;
   }
 
-  /** A key that has expired is deleted first. */
-  #keyRow(space: number, key: string, need: "head" | "value"): Row<Value> | undefined {
-    if (!isValid(key)) return undefined;
+  protected find(space: number, key: string, part: RowPart): FoundRow {
     checkRight(this.run, space, key, false);
-    const slot = this.#slotOf(key), name = this.#nameOf(space, key), row = this.#row(slot, name, need);
+    const slot = this.slotOf(key);
+    const name = this.#nameOf(space, key);
     this.run.spend(1);
-    if (row !== undefined && expireWholeHash(this, this.run.notify, space, key, row)) return undefined;
-    if (row === undefined || row.expiresAtMs === 0) return row;
-    const { offsetMs, earliestMs } = this.stored.clock(slot), expiresAtMs = row.expiresAtMs - offsetMs;
-    if (expiresAtMs > earliestMs) return { ...row, expiresAtMs: Math.ceil(expiresAtMs) };
-    if (row.type !== RowType.String) {
-      this.asExpiry(space, key, () => discard(this, space, key, this.#row(slot, name, "value")!));
-    }
-    this.#setKey(slot, { space, key, row: undefined, expired: true });
-    return undefined;
+    const written = this.#effect(slot, name);
+    if (written !== undefined) return { row: written.row, changedLsn: Infinity };
+    let stored = this.stored.key(slot, name, part);
+    // Only its header tells whether a hash has any field left.
+    if (stored.type === RowType.Hash) stored = this.stored.key(slot, name, "value");
+    if (stored.type !== undefined) this.#used.add(stored.name);
+    return { row: rowOf(stored), changedLsn: stored.changedLsn };
   }
 
-  #row(slot: number, name: RowName, need: "head" | "value"): Row<Value> | undefined {
-    const written = this.#effect(slot, name);
-    if (written !== undefined) return written.row;
-    const { type, expiresAtMs, value = UNREAD } = this.stored.key(slot, name, need);
-    // Only its header tells whether a hash has any field left.
-    if (type === RowType.Hash && value === UNREAD && need === "head") return this.#row(slot, name, "value");
-    return type === undefined ? undefined : { type, value, expiresAtMs };
+  protected slotToWrite(space: number, key: string): number {
+    checkRight(this.run, space, key, !this.isExpiring);
+    return this.slotOf(key);
+  }
+
+  protected written(slot: number, space: number, key: string): Effect<Value> | undefined {
+    return this.#effect(slot, this.#nameOf(space, key));
+  }
+
+  protected set(slot: number, effect: Effect<Value>): void {
+    const { space, key } = effect;
+    if (isKeySpace(space)) this.#setKey(slot, effect);
+    else if (space !== Space.Pages) this.#set(slot, rowName(space, key), effect, undefined);
+    else {
+      const isWritten = this.effects.get(slot)?.pages.has(key);
+      this.#set(slot, key, effect, isWritten ? undefined : this.stored.cachedPage(slot, key));
+    }
   }
 
   #effect(slot: number, name: RowName): Effect<Value> | undefined {
-    return this.written.get(slot)?.effects.get(name);
+    return this.effects.get(slot)?.effects.get(name);
   }
 
   #setKey(slot: number, effect: Effect<Value>): void {
     const name = this.#nameOf(effect.space, effect.key), stored = this.stored.key(slot, name, "head");
     const before = this.#set(slot, name, effect, stored);
-    // No record will tell of that expiry.
-    if (before?.expired) this.run.notify("x", "expired", effect.space, effect.key);
     const existed = (before === undefined ? stored.type : before.row) !== undefined;
     if (before === undefined && !existed) this.#databases.created(slot, name);
     this.#databases.changeCount(effect.space, Number(effect.row !== undefined) - Number(existed));
-  }
-
-  #setInner(slot: number, space: number, key: string, value: Value | undefined): void {
-    const row = value && { type: RowType.String, value, expiresAtMs: 0 };
-    const isPage = space === Space.Pages, isWritten = isPage && this.written.get(slot)?.pages.has(key);
-    const stored = isWritten ? undefined : this.stored.cachedPage(slot, key);
-    this.#set(slot, isPage ? key : rowName(space, key), { space, key, row, expired: false }, stored);
   }
 
   /** Returns the effect that it replaces. */
@@ -224,10 +184,10 @@ export class LargeRows implements Rows {
     effect: Effect<Value>,
     stored: StoredRow | undefined,
   ): Effect<Value> | undefined {
-    if (!this.written.has(slot)) {
-      this.written.set(slot, { effects: new Map(), pages: new Map(), bytes: 0, growth: 0 });
+    if (!this.effects.has(slot)) {
+      this.effects.set(slot, { effects: new Map(), pages: new Map(), bytes: 0, growth: 0 });
     }
-    const written = this.written.get(slot)!;
+    const written = this.effects.get(slot)!;
     const effects = effect.space === Space.Pages ? written.pages : written.effects,
       before = effects.get(name);
     const bytes = bytesOf(effect) - (before === undefined ? 0 : bytesOf(before));
@@ -258,9 +218,13 @@ export class LargeRows implements Rows {
     return this.#last.name;
   }
 
-  #slotOf(key: string): number {
-    return slotOf(fnv1a32Binary(key), this.config.msn);
+  protected slotOf(key: string): number {
+    return slotOf(fnv1a32Binary(key), this.#msn);
   }
+}
+
+function rowOf({ type, expiresAtMs, value = UNREAD }: StoredRow): Row | undefined {
+  return type === undefined ? undefined : { type, value, expiresAtMs };
 }
 
 function sizeOf({ row }: Effect<Value>): number {

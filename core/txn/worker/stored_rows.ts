@@ -1,7 +1,7 @@
 /** The committed rows that a large run has fetched. It reads ahead, so that round trips are far fewer than rows. */
 
 import type { ClockReading } from "../../keyspace/context.ts";
-import { type RowName, rowName, Space } from "../../keyspace/rows.ts";
+import { type KeyUse, type RowName, rowName, Space } from "../../keyspace/rows.ts";
 import { ID_BYTES, pageName } from "../../keyspace/tree/names.ts";
 import { decodeUint, NUMBER_BYTES } from "../../keyspace/tree/page.ts";
 import { LruCache } from "../../platform/lru_cache.ts";
@@ -13,11 +13,18 @@ import { slotOfName } from "../names.ts";
 import type { Query } from "./port.ts";
 import { Prefixes } from "./prefixes.ts";
 import type { Ask, Task } from "./protocol.ts";
-import { type Answer, decodeAnswer, encodeQuestion, type Question, type StoredRow } from "./queries.ts";
+import {
+  type Answer,
+  decodeAnswer,
+  encodeQuestion,
+  type Question,
+  type StoredRow,
+  type UsedKey,
+} from "./queries.ts";
 
 /** What a row takes in memory besides its name and value. */
 export const ROW_OVERHEAD_BYTES = 250;
-/** A miss also fetches further declared keys, until one slot has this many, or all have these bytes. */
+/** A miss also fetches further declared keys, until one slot has this many, or all have these bytes. Uses are reported in such parts too. */
 const DECLARED_PER_SLOT = 1000;
 const DECLARED_BYTES = 128 << 10;
 /** A miss under a prefix also looks at so many keys of its slot, which costs about as much as the round trip. */
@@ -129,12 +136,31 @@ export class StoredRows {
     const { nowMs, dueMs, offsetMs } = decodeAnswer(answers[0]!);
     const earliestMs = Math.floor(nowMs - offsetMs), latestMs = Math.ceil(dueMs - offsetMs);
     const skew = { leastMs: earliestMs - Math.ceil(atMs), mostMs: latestMs - Math.floor(sentMs) };
-    return this.#clocks[slot] = {
-      earliestMs: this.task.following ? 0 : earliestMs,
-      latestMs,
-      skew,
-      offsetMs,
+    return this.#clocks[slot] = { earliestMs, latestMs, skew, offsetMs };
+  }
+
+  /** What the key's owner knows of its use. The key must be locked. */
+  use(slot: number, name: RowName): KeyUse | undefined {
+    return this.#fetch([{ slot, keys: [], rows: [name], needsUse: true }])[0]!.rows[0]!.use;
+  }
+
+  /** Tells the keys' owners that the run has used them, so that they are not the next ones to be evicted. */
+  reportUses(keys: Iterable<UsedKey>): void {
+    const bySlot = new Map<number, UsedKey[]>();
+    let bytes = 0;
+    const send = () => {
+      this.#fetch(Array.from(bySlot, ([slot, used]) => ({ slot, keys: [], rows: [], used })));
+      bySlot.clear();
+      bytes = 0;
     };
+    for (const key of keys) {
+      const slot = slotOfName(key.name, this.task.config.msn);
+      if (!bySlot.has(slot)) bySlot.set(slot, []);
+      const count = bySlot.get(slot)!.push(key);
+      bytes += key.name.length;
+      if (count === DECLARED_PER_SLOT || bytes >= DECLARED_BYTES) send();
+    }
+    if (bySlot.size > 0) send();
   }
 
   /** For rows that the run may not need. */

@@ -26,8 +26,8 @@ const BY_SEEDS = mutantsOf("core", { profile: "collections" }, [
   ],
   [
     "a command that finds a collection expired leaves no garbage row",
-    "txn/run_rows.ts",
-    "if (garbage !== undefined) this.#setInner(claim.slot, Space.Garbage, garbage.name, garbage.value);",
+    "txn/unit_rows.ts",
+    "if (garbage !== undefined) this.#setInner(slot, Space.Garbage, garbage.name, garbage.value);",
     "",
     "its pages leak",
   ],

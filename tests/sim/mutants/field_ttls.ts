@@ -55,15 +55,15 @@ export const FIELD_TTL_MUTANTS: readonly Mutant[] = [
     ],
     [
       "field TTLs: an expiry lends its right to later writes",
-      "txn/run_rows.ts",
-      "this.#isExpiring = false;",
+      "txn/unit_rows.ts",
+      "this.isExpiring = false;",
       "",
       "a reader writes",
     ],
     [
       "field TTLs: a read's expiry counts as growth",
       "txn/run_rows.ts",
-      " || this.#isExpiring",
+      " || this.isExpiring",
       "",
       "a full node refuses reads",
     ],

@@ -37,13 +37,13 @@ export const FOLLOWING_MUTANTS: readonly Mutant[] = [
     "a key that the source renews is lost",
   ], [
     "following: a large unit expires keys",
-    "txn/worker/stored_rows.ts",
-    "this.task.following ? 0 : earliestMs",
-    "earliestMs",
+    "txn/worker/rows.ts",
+    "limits: config, following,",
+    "limits: config,",
     "a key that the source renews is lost",
   ], [
     "following: a small unit expires keys",
-    "txn/run_rows.ts",
+    "txn/unit_rows.ts",
     "{ ...reading, earliestMs: 0 }",
     "reading",
     "a key that the source renews is lost",

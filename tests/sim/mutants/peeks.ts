@@ -92,8 +92,8 @@ const ROWS: Record<string, Row[]> = {
   ], [
     "a peek hides an expired key without a record",
     "run_rows.ts",
-    "this.#borrow(claim), EXPIRED",
-    "EXPIRED",
+    "if (claim.peek !== undefined) this.#borrow(claim);\n    return",
+    "return",
     "it may come back",
   ]],
   "a large unit": [[

@@ -1,8 +1,24 @@
-/** Bugs in how rows are cached and prefetched. */
+/** Bugs in how rows are cached and prefetched, and in what a worker knows of them. */
 
 import { type Mutant, mutantsOf } from "./mutant.ts";
 
 export const ROW_MUTANTS: readonly Mutant[] = [
+  ...mutantsOf("core/txn", { test: "tests/unit/txn/any_size_test.ts" }, [
+    [
+      "a worker does not ask for the use of a key",
+      "worker/stored_rows.ts",
+      "needsUse: true",
+      "needsUse: false",
+      "OBJECT IDLETIME is 0 in a large script",
+    ],
+    [
+      "a worker does not report the keys that it has used",
+      "worker/execution.ts",
+      "stored.reportUses(rows.usedKeys());",
+      ";",
+      "a key that only large commands read is evicted first",
+    ],
+  ]),
   ...mutantsOf("core/storage/entries", { test: "tests/unit/storage/row_cache_test.ts" }, [
     [
       "the row cache keeps a row that has changed",

@@ -162,8 +162,8 @@ const ROWS: readonly Row[] = [
   [
     "an absent key counts as unchanged",
     "run_rows.ts",
-    'return this.#keyRow(space, key, "head").changedLsn <= position;',
-    'return this.#keyRow(space, key, "head").row === undefined || this.#keyRow(space, key, "head").changedLsn <= position;',
+    'return this.keyRow(space, key, "head").changedLsn <= position;',
+    'return this.keyRow(space, key, "head").row === undefined || this.keyRow(space, key, "head").changedLsn <= position;',
     "EXEC misses a write",
   ],
   [

@@ -155,6 +155,8 @@ export class MemoryKeyspace {
       );
     const rows: Rows = {
       missCount: () => 0,
+      useOf: () => undefined,
+      setUse: () => {},
       databases: () => ({
         slots: 1,
         refusalOfAll: () => undefined,
