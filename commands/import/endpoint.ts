@@ -17,6 +17,8 @@ export interface Endpoint extends HostPort {
   readonly tls: EndpointTls | undefined;
   /** Redis only. Undefined: all databases. */
   readonly database: number | undefined;
+  /** Only for following: the link is dropped after so many seconds of silence. It is asked each second. */
+  readonly silentSecondsMax?: () => number;
   /** For errors: how the user supplies each. */
   readonly advice: Readonly<Record<"password" | "tls" | "ca" | "certificate", string>>;
 }

@@ -28,7 +28,7 @@ import type { ProcessFacts } from "../../core/frontend/session.ts";
 import { startFrontEnd, type StartOptions } from "../../core/frontend/start.ts";
 import { clientTransport } from "../../core/rpc/client.ts";
 import { redis } from "../../core/rpc/server_messages.ts";
-import { type SocketOptions, tcpSockets } from "../../core/rpc/sockets.ts";
+import { KEEPALIVE_MS, type SocketOptions, tcpSockets } from "../../core/rpc/sockets.ts";
 import type { ServerTransport } from "../../core/rpc/transport.ts";
 
 /** The search for a free port gives up after this many. */
@@ -90,11 +90,13 @@ export class RedisPort {
     };
     this.certificates = certificatesIn(tls, this.#world);
     this.#parameters = server?.parameters ?? new ParameterStore();
+    if (server === undefined) this.#parameters.assume({ "tcp-keepalive": KEEPALIVE_MS / 1000 });
     followLogLevel(this.#parameters, logLevel);
     const socketsOf: ServerPort["socketsOf"] = server?.socketsOf ?? tcpSockets;
     this.#sockets = socketsOf({
       ...this.#world,
       certificates: options.isPlain ? undefined : this.certificates,
+      keepaliveMs: () => 1000 * this.#parameters.get("tcp-keepalive"),
       refusal: encodeError("ERR max number of clients reached (the server is short of file descriptors)"),
     }, () => this.#listening !== undefined && this.#listening.accounts.anonymous === undefined);
   }

@@ -37,7 +37,7 @@ export function firstAddress({ conf, places }: Plan): Address {
  */
 export function serverSockets(plan: Plan, given: SocketOptions, needsLogin: () => boolean): Sockets {
   const { conf, password, flags } = plan, file = pathOf(plan, "unixsocket");
-  const options = { ...given, keepaliveMs: 1000 * conf["tcp-keepalive"] };
+  const options = { ...given, backlog: conf["tcp-backlog"] };
   const plain = tcpSockets({ ...options, certificates: undefined });
   const ports: [number, Sockets][] = conf["tls-port"] === 0
     ? [[conf.port, tcpSockets(options)]]

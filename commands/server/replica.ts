@@ -114,6 +114,7 @@ export class Replica {
       password,
       tls: replicationTls(presentConf(plan)),
       database: undefined,
+      silentSecondsMax: () => plan.parameters.get("repl-timeout"),
       advice: ADVICE,
     };
   }

@@ -79,14 +79,14 @@ export function isSocketFile(address: Address): boolean {
  *
  * @throws KvError `refused`
  */
-export function listenAt(server: Server, address: Address): Promise<Address> {
+export function listenAt(server: Server, address: Address, backlog = BACKLOG): Promise<Address> {
   return new Promise((resolve, reject) => {
     server.on("error", (error) => reject(cannotListen(address, error)));
     if (isSocketFile(address)) {
-      return server.listen({ path: address, backlog: BACKLOG }, () => resolve(address));
+      return server.listen({ path: address, backlog }, () => resolve(address));
     }
     const { host, port } = splitAddress(address);
-    server.listen({ host, port, backlog: BACKLOG }, () => {
+    server.listen({ host, port, backlog }, () => {
       const bound = server.address();
       resolve(joinAddress({ host, port: typeof bound === "object" && bound !== null ? bound.port : port }));
     });

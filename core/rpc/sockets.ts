@@ -13,7 +13,7 @@ import { isAdmitted, keepAccepting } from "./listening.ts";
 import type { TransportOptions } from "./options.ts";
 
 /** TCP keepalive finds peers whose machine has gone. */
-const KEEPALIVE_MS = 60_000;
+export const KEEPALIVE_MS = 60_000;
 /** After `end`, the peer has this long to read the rest and close its side. */
 const LINGER_MS = 10_000;
 
@@ -30,8 +30,10 @@ export interface SocketOptions extends Pick<TransportOptions, "clock" | "log"> {
   readonly tls?: () => TlsPolicy;
   /** What a client without TLS is told if there is no file descriptor for it. */
   readonly refusal?: Uint8Array;
-  /** 0: none. */
-  readonly keepaliveMs?: number;
+  /** It is asked for each new connection. 0: none. */
+  readonly keepaliveMs?: () => number;
+  /** The connections that the kernel queues for a listener. */
+  readonly backlog?: number | undefined;
 }
 
 /** The real byte-stream port. */
@@ -53,7 +55,7 @@ export function tcpSockets(options: SocketOptions): Sockets {
 async function listen(
   address: Address,
   accept: (stream: ByteStream) => ByteReceiver,
-  { clock, log, certificates, tls = () => ANY_CLIENT, keepaliveMs = KEEPALIVE_MS, refusal }: SocketOptions,
+  { clock, log, certificates, tls = () => ANY_CLIENT, keepaliveMs, backlog, refusal }: SocketOptions,
 ): Promise<Listener> {
   certificates?.checkServer();
   const open = new Map<Socket, TcpStream>();
@@ -69,11 +71,12 @@ async function listen(
   const handshakes = certificates && new Handshakes(certificates, { clock, log }, enter, tls);
   const server = createServer({ allowHalfOpen: true }, (socket) => {
     if (!isAdmitted(socket, "redis", handshakes === undefined ? refusal : undefined)) return;
-    socket.setNoDelay().setKeepAlive(keepaliveMs > 0, keepaliveMs);
+    const idleMs = keepaliveMs?.() ?? KEEPALIVE_MS;
+    socket.setNoDelay().setKeepAlive(idleMs > 0, idleMs);
     if (handshakes === undefined) enter(socket);
     else handshakes.add(socket);
   });
-  const bound = await listenAt(server, address);
+  const bound = await listenAt(server, address, backlog);
   const stopWatching = keepAccepting(server, log);
   return {
     address: bound,

@@ -1,9 +1,12 @@
 /** CONFIG SET and CONFIG REWRITE on a real `kv server`, and what a restart keeps of them. */
 
-import { assert, assertEquals, assertMatch } from "@std/assert";
+import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
 import { freePort } from "./harness/ports.ts";
 import { TempDirectory } from "./harness/process.ts";
 import { ServerMachine } from "./harness/servers.ts";
+import type { Endpoint } from "../../commands/import/endpoint.ts";
+import { Link } from "../../commands/import/replay/link.ts";
+import { KvError } from "../../core/platform/errors.ts";
 
 Deno.test("config: a restart after CONFIG REWRITE keeps the parameters, the password and the declared users", async () => {
   await using directory = await TempDirectory.make();
@@ -44,4 +47,12 @@ Deno.test("config: a restart after CONFIG REWRITE keeps the parameters, the pass
     await server.ask("AUTH new", "CONFIG GET maxmemory notify* slowlog-max-len"),
     /^\+OK .* 524288000 .* xE .* 7$/,
   );
+});
+
+Deno.test("config: repl-timeout drops the link to a silent source", async () => {
+  // The kernel accepts the connection, and nobody ever replies.
+  using source = Deno.listen({ hostname: "127.0.0.1", port: 0 });
+  const endpoint = { kind: "redis", host: "127.0.0.1", port: source.addr.port, silentSecondsMax: () => 1 };
+  using link = new Link(endpoint as Endpoint, () => Promise.resolve());
+  await assertRejects(() => link.handshake(undefined), KvError, "it was silent for 1 s");
 });

@@ -9,6 +9,7 @@ import { type RedisConnection, RedisError } from "../redis_connection.ts";
 import { modeOf, serverFacts } from "../redis_layout.ts";
 import type { RdbFile } from "../../../core/bulk/rdb/reader.ts";
 import type { ScratchFile } from "../../../core/bulk/scratch_file.ts";
+import { DEFAULTS } from "../../../core/frontend/parameters.ts";
 import { encodeReply } from "../../../core/keyspace/redis/reply.ts";
 import { binaryFromText, readBinary } from "../../../core/platform/bytes.ts";
 import { KvError, messageOf } from "../../../core/platform/errors.ts";
@@ -16,8 +17,6 @@ import { systemClock } from "../../../core/platform/system.ts";
 import type { Position } from "../../../core/router/replay.ts";
 
 const TICK_MS = 1000;
-/** Redis' `repl-timeout`. It pings every 10 s. Ticks do not count while this process stands still. */
-const SILENT_TICKS_MAX = 60;
 const LINE_BYTES_MAX = 4096;
 /** Valkey sends the TTLs of fields only to a replica that is new enough. */
 const VALKEY_VERSION = "9.0.0";
@@ -141,7 +140,9 @@ export class Link implements Disposable {
   }
 
   #tick(): void {
-    if (++this.#silentTicks > SILENT_TICKS_MAX) this.#fail(`it was silent for ${SILENT_TICKS_MAX} s`);
+    // Redis pings every 10 s. Ticks do not count while this process stands still.
+    const ticksMax = this.endpoint.silentSecondsMax?.() ?? DEFAULTS["repl-timeout"];
+    if (++this.#silentTicks > ticksMax) this.#fail(`it was silent for ${ticksMax} s`);
     if (this.#acknowledged !== undefined) this.acknowledge(this.#acknowledged);
     this.#wake();
   }
