@@ -3,6 +3,7 @@
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { MasterCalls } from "../../../core/node/membership.ts";
 import { KvError } from "../../../core/platform/errors.ts";
+import { Stage } from "../../sim/stories/stage.ts";
 import { MasterWorld } from "./world.ts";
 
 /** An active master, two that wait, a data node and a standby. */
@@ -118,3 +119,23 @@ Deno.test("deposing: a node stops waiting for the reply of a master that has bee
   const error = await assertRejects(() => world.wait(calls.propose([])), KvError);
   assert(error.message.endsWith("is the active master now"), error.message);
 });
+
+for (const msn of [1, 13]) {
+  Deno.test(`deposing: with ${msn} slots, writes pause under 2 s when a node hangs with the active master`, async () => {
+    const shape = { masters: 3, dataNodes: 3, standbys: 0, config: { msn, minInSync: 2 } };
+    const stage = new Stage({ name: "deposing", about: "", ...shape, script: () => Promise.resolve() });
+    const { cluster } = stage;
+    stage.start(...cluster.names);
+    await stage.pass(6000);
+    await stage.put("key", "before");
+    const startMs = cluster.scheduler.nowMs;
+    cluster.masters.find(({ program }) => program?.active)!.pause();
+    cluster.nodes.find((machine) => machine !== stage.ownerOf("key"))!.pause();
+    assertEquals((await stage.put("key", "after")).kind, "written");
+    await stage.until("the other slots have live owners", () =>
+      cluster.rings.ring!.slots.every(({ isr }) => isr.length === 2));
+    const tookMs = cluster.scheduler.nowMs - startMs;
+    assert(tookMs < 2000, `${tookMs} ms`);
+    assertEquals(cluster.violations, []);
+  });
+}
