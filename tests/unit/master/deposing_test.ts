@@ -132,8 +132,10 @@ for (const msn of [1, 13]) {
     cluster.masters.find(({ program }) => program?.active)!.pause();
     cluster.nodes.find((machine) => machine !== stage.ownerOf("key"))!.pause();
     assertEquals((await stage.put("key", "after")).kind, "written");
-    await stage.until("the other slots have live owners", () =>
-      cluster.rings.ring!.slots.every(({ isr }) => isr.length === 2));
+    await stage.until(
+      "the other slots have live owners",
+      () => cluster.rings.ring!.slots.every(({ isr }) => isr.length === 2),
+    );
     const tookMs = cluster.scheduler.nowMs - startMs;
     assert(tookMs < 2000, `${tookMs} ms`);
     assertEquals(cluster.violations, []);
