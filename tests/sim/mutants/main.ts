@@ -123,7 +123,7 @@ async function failureOf(root: string, tests: readonly string[]): Promise<string
   const { stdout, stderr } = await new Deno.Command(Deno.execPath(), {
     args: ["test", "--quiet", "--no-check", "--fail-fast", "--allow-all", ...tests],
     cwd: root,
-    env: { NO_COLOR: "1" },
+    env: { NO_COLOR: "1", KV_DENO: Deno.execPath() },
   }).output();
   // Deno prints its notices about a slow test between the test's name and its verdict.
   const output = (new TextDecoder().decode(stdout) + new TextDecoder().decode(stderr))
