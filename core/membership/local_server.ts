@@ -11,8 +11,11 @@ import { Origin } from "../../proto/gen/kv/v1/peers.ts";
 const PEERS_WAIT_MS = 10_000;
 /** A server of version 0.4 is silent until it has joined an ensemble. */
 const SILENCE_WAIT_MS = 5000;
-/** A server that has not followed its serving peers for so many rounds, about 20 s, starts again without data. */
-const STUCK_ROUNDS = 80;
+/**
+ * A server that has not followed its serving peers for so many rounds, about 30 s, starts again without data. The number
+ * doubles each time, because on an overloaded machine Java may only be slow to start.
+ */
+const STUCK_ROUNDS = 150;
 /** The pause between two starts doubles with each one after which the server did not get to serve. */
 const RESTART_MS_MIN = 250;
 const RESTART_MS_MAX = 10_000;
@@ -26,6 +29,7 @@ export class LocalServer {
   #session: Session | undefined;
   #isConnecting = false;
   #stuckRounds = 0;
+  #stuckRoundsMax = STUCK_ROUNDS;
   /** The starts since the server last served, or was stopped. */
   #starts = 0;
   #notBeforeMs = 0;
@@ -163,7 +167,10 @@ export class LocalServer {
     const isLeftOut = !own.serves && answering.length === newest.voters.length &&
       isMajority(serving.length, newest.voters);
     this.#stuckRounds = isLeftOut ? this.#stuckRounds + 1 : 0;
-    return this.#stuckRounds > STUCK_ROUNDS ? "it does not follow the other voters, which serve" : undefined;
+    if (own.serves) this.#stuckRoundsMax = STUCK_ROUNDS;
+    if (this.#stuckRounds <= this.#stuckRoundsMax) return undefined;
+    this.#stuckRoundsMax *= 2;
+    return "it does not follow the other voters, which serve";
   }
 
   /**

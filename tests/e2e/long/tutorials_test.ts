@@ -40,7 +40,7 @@ class Terminal implements AsyncDisposable {
   readonly #input: WritableStreamDefaultWriter<Uint8Array>;
   readonly #output: ReadableStreamDefaultReader<string>;
 
-  constructor(directory: string) {
+  constructor(private readonly directory: string) {
     this.#child = new Deno.Command("unshare", {
       args: ["--net", "--pid", "--fork", "--kill-child", "--mount-proc", "bash", "--norc"],
       cwd: directory,
@@ -54,7 +54,9 @@ class Terminal implements AsyncDisposable {
   }
 
   async run(command: string): Promise<string> {
-    await this.#input.write(new TextEncoder().encode(`{ ${command}\n} </dev/null\necho '${END}'\n`));
+    await this.#input.write(
+      new TextEncoder().encode(`{ ${command}\n} </dev/null 2>.errors\necho '${END}'\n`),
+    );
     let text = "";
     while (!text.includes(END)) {
       const { value } = await this.#output.read();
@@ -62,6 +64,11 @@ class Terminal implements AsyncDisposable {
       text += value;
     }
     return text.slice(0, text.indexOf(END));
+  }
+
+  /** What the last command has written to standard error. */
+  errors(): string {
+    return Deno.readTextFileSync(`${this.directory}/.errors`);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -84,7 +91,11 @@ for (const page of ["commands/manual/tutorial-queue.md", "commands/manual/tutori
     await terminal.run('redis-cli() { command redis-cli --no-raw "$@"; }');
     for (const { command, output } of stepsOf(page)) {
       const check = async () =>
-        assertEquals(comparable(await terminal.run(command)), comparable(output), command);
+        assertEquals(
+          comparable(await terminal.run(command)),
+          comparable(output),
+          `${command}\n${terminal.errors()}`,
+        );
       await (IS_REPEATED.test(command) ? settles(command, check) : check());
     }
   });

@@ -29,6 +29,8 @@ export class SimZooKeeper implements LocalZooKeeper {
   readonly coordinator: Coordinator = { open: () => this.#open() };
   readonly output = "";
   isRunning = false;
+  /** Undefined: a random time of about a second. */
+  javaStartMs: number | undefined;
   /** Undefined until Java has started. */
   server: Server | undefined;
   #stored: Stored | undefined;
@@ -72,7 +74,7 @@ export class SimZooKeeper implements LocalZooKeeper {
       },
     };
     this.isRunning = true;
-    this.#cancelStart = clock.after(200 + random.below(1500), () => {
+    this.#cancelStart = clock.after(this.javaStartMs ?? 200 + random.below(1500), () => {
       this.server = server;
       this.elections.servers.add(server);
     });

@@ -154,6 +154,15 @@ Deno.test("start: a founding survives the death of any machine at each of its st
   }
 });
 
+Deno.test("start: a ZooKeeper that is very slow to start joins in the end", async () => {
+  const fleet = new Fleet(11);
+  const [slow] = await fleet.found();
+  slow.machine.kill("power");
+  start(slow);
+  slow.machine.program!.zooKeeper.javaStartMs = 45_000;
+  await assertWhole(fleet);
+});
+
 Deno.test("start: an ensemble of 0.4 gets a generation, and keeps its data", async () => {
   const fleet = new Fleet(10);
   const hosts = await fleet.found();
