@@ -14,6 +14,8 @@ import { type Round, sentinelUser, type Setting, SOCKET_TIMEOUT_MS, USERS } from
 
 /** No round may take longer, in simulated time. */
 const PAUSE_MS_MAX = 2500;
+/** The same if the master and its successor are cut off together. Nobody deposes the second, so its session has to expire. */
+const SESSION_PAUSE_MS_MAX = 5000;
 const THINK_MS = 300;
 const WARM_UP_MS = 2000;
 /** From then on no slot changes its owner, although the partition lasts. */
@@ -113,7 +115,7 @@ export async function runPartition(
   if (!isWhole && cluster.violations.length === 0) cluster.violated("the cluster did not become whole again");
 
   const pausesMs = new Map(users.entries().map(([name, user]) => [name, user.longestMs]));
-  return { violations: [...longPauses(kind, pausesMs), ...cluster.violations], pausesMs };
+  return { violations: [...longPauses(partition, pausesMs), ...cluster.violations], pausesMs };
 }
 
 function rolesOf(site: Site): Record<Role, Host> {
@@ -177,10 +179,12 @@ function faultOf(kind: Kind, first: Host, second: Host): string {
   return `${addressOf(first)} ${kind === "silent" ? "does not answer" : "is cut off"}`;
 }
 
-function longPauses(kind: Kind, pausesMs: ReadonlyMap<string, number>): string[] {
+function longPauses({ kind, first, second }: Partition, pausesMs: ReadonlyMap<string, number>): string[] {
+  const mayAwaitSession = kind === "minority" && [first, second].includes("master");
+  const limitMs = mayAwaitSession ? SESSION_PAUSE_MS_MAX : PAUSE_MS_MAX;
   return [...pausesMs].flatMap(([name, pauseMs]) => {
     // A machine that the application does not reach cannot close its connections.
     const timeoutMs = kind === "silent" && name.includes("Sentinel") ? SOCKET_TIMEOUT_MS : 0;
-    return pauseMs > PAUSE_MS_MAX + timeoutMs ? [`${name} was not served for ${pauseMs.toFixed()} ms`] : [];
+    return pauseMs > limitMs + timeoutMs ? [`${name} was not served for ${pauseMs.toFixed()} ms`] : [];
   });
 }
