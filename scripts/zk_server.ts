@@ -79,11 +79,11 @@ export class ZooKeeperServer {
   }
 
   async mode(): Promise<ServerMode> {
-    return /^Mode: (leader|follower|standalone)$/m.exec(await this.#srvr())?.[1] as ServerMode;
+    return /^Mode: (leader|follower|standalone)$/m.exec(await this.ask("srvr"))?.[1] as ServerMode;
   }
 
-  /** The reply to ZooKeeper's four-letter word srvr, or "". */
-  async #srvr(): Promise<string> {
+  /** The reply to one of ZooKeeper's four-letter words, or "". */
+  async ask(word: "srvr" | "mntr"): Promise<string> {
     let connection: Deno.TcpConn | Deno.TlsConn | undefined;
     let limit: ReturnType<typeof setTimeout> | undefined;
     try {
@@ -93,7 +93,7 @@ export class ZooKeeperServer {
         : await connectEncrypted(place, this.tls);
       const open = connection;
       limit = setTimeout(() => open.close(), ASK_MS);
-      await open.write(new TextEncoder().encode("srvr"));
+      await open.write(new TextEncoder().encode(word));
       return await new Response(open.readable).text();
     } catch {
       return "";

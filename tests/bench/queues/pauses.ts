@@ -8,10 +8,7 @@ import { longestGap, percentile } from "../failover/figures.ts";
 import { hardware, markdownTable } from "../report.ts";
 import { startProgram } from "./programs.ts";
 import { connectionTo, ROUTES } from "./stores.ts";
-import { portBeside } from "../../../commands/server/machine.ts";
-import { REDIS_PORT } from "../../../commands/redis/address.ts";
 import { SETTINGS } from "../../../core/platform/settings.ts";
-import { ZooKeeperServer } from "../../../scripts/zk_server.ts";
 
 const WRITE_PAUSE_MS = 10;
 /** A failure lasts at least this long. That exceeds a session of ZooKeeper, whose end may cause a second pause. */
@@ -47,10 +44,7 @@ const ROLES: Readonly<Record<string, Role>> = {
     peers.machines.find((machine) =>
       machine !== peers.master(status) && !peers.owners(status).includes(machine)
     ),
-  "ZooKeeper's leader": async ({ machines }) => {
-    const areLeaders = await Promise.all(machines.map(leadsZooKeeper));
-    return machines[areLeaders.indexOf(true)];
-  },
+  "ZooKeeper's leader": (peers) => peers.zooKeeperLeader(),
 };
 
 export interface PauseRow {
@@ -119,11 +113,6 @@ function writesAfter(writer: KvProcess, afterMs: number): Promise<number[][]> {
     const times = ROUTES.map((_, route) => lines.filter(([index]) => index === route).map(([, ms]) => ms!));
     return times.every((each) => each.some((ms) => ms > afterMs)) ? times : undefined;
   }, 500);
-}
-
-async function leadsZooKeeper({ place, directory }: Peer): Promise<boolean> {
-  const server = new ZooKeeperServer(0, directory, portBeside(REDIS_PORT, "zooKeeper"), place.address);
-  return await server.mode() === "leader";
 }
 
 /** The table and its conditions. */

@@ -2,8 +2,11 @@
 
 import { eventually, KvProcess, runKv, type RunResult } from "./process.ts";
 import { ownHost } from "./servers.ts";
+import { REDIS_PORT } from "../../../commands/redis/address.ts";
+import { portBeside } from "../../../commands/server/machine.ts";
 import type { ServerStatus } from "../../../core/client/api.ts";
 import type { Health } from "../../../core/console/health.ts";
+import { ZooKeeperServer } from "../../../scripts/zk_server.ts";
 
 /** Where a machine runs: on a host of a network, or at a loopback address. */
 export interface Place {
@@ -185,8 +188,24 @@ export class Peers<P extends Place = Place> implements AsyncDisposable {
     return server && this.machineOf(server);
   }
 
+  /** The machine of ZooKeeper's leader. */
+  async zooKeeperLeader(): Promise<Peer<P> | undefined> {
+    const modes = await Promise.all(this.machines.map((machine) => this.#zooKeeperOf(machine).mode()));
+    return this.machines[modes.indexOf("leader")];
+  }
+
+  /** Whether every ZooKeeper serves, and has the same tree as its leader. Each compares a checksum at each change. */
+  async zooKeepersAgree(): Promise<boolean> {
+    const reports = await Promise.all(this.machines.map((machine) => this.#zooKeeperOf(machine).ask("mntr")));
+    return reports.every((report) => /^zk_digest_mismatches_count\s+0$/m.test(report));
+  }
+
   async [Symbol.asyncDispose](): Promise<void> {
     await Promise.all(this.machines.map((machine) => machine.kill()));
+  }
+
+  #zooKeeperOf({ place, directory }: Peer<P>): ZooKeeperServer {
+    return new ZooKeeperServer(0, directory, portBeside(REDIS_PORT, "zooKeeper"), place.address, this.tls);
   }
 
   get #clientFlags(): string[] {

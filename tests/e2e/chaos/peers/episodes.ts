@@ -74,9 +74,12 @@ async function emptyBesideStale(stage: Stage): Promise<void> {
   await meetWithoutThird(stage, stale, empty, complete, loseDirectory);
 }
 
-/** An old copy and a stale machine cannot be told from two sound ones. They serve, and the third has more. */
+/**
+ * An old copy and a stale machine cannot be told from two sound ones. They serve, and the third has more. The stale one
+ * is ZooKeeper's leader at first, so that both pairs elect a leader, and give their different epochs the same number.
+ */
 async function oldBesideStale(stage: Stage): Promise<void> {
-  const [stale, old, complete] = stage.shuffled();
+  const [stale, old, complete] = await stage.leaderFirst();
   await takeSnapshot(stage, old);
   await meetWithoutThird(stage, stale, old, complete, restoreSnapshot);
 }

@@ -6,7 +6,7 @@ import { Operator } from "./operator.ts";
 import { seconds } from "../draw.ts";
 import type { Jobs } from "../../harness/jobs.ts";
 import type { Peers, Status } from "../../harness/peers.ts";
-import { PATIENCE_MS, pause } from "../../harness/process.ts";
+import { eventually, PATIENCE_MS, pause } from "../../harness/process.ts";
 import type { SeededRandom } from "../../../sim/world/random.ts";
 
 /** Where a run tells what happens. */
@@ -41,6 +41,13 @@ export class Stage {
   shuffled(): [Machine, Machine, Machine] {
     const [a, b, c] = this.random.sample(3, 3).map((i) => this.machines[i]!);
     return [a!, b!, c!];
+  }
+
+  /** ZooKeeper's leader, and then the other two in a random order. */
+  async leaderFirst(): Promise<[Machine, Machine, Machine]> {
+    const leader = await eventually("ZooKeeper has a leader", () => this.peers.zooKeeperLeader());
+    const [a, b] = this.shuffled().filter(({ peer }) => peer !== leader);
+    return [this.machines.find(({ peer }) => peer === leader)!, a!, b!];
   }
 
   /** Names a fault or a repair, and carries it out. */
@@ -98,6 +105,7 @@ export class Stage {
       await this.#bringBack(status);
       return this.peers.isWhole(status);
     });
+    await this.#until("has three ZooKeepers with the same tree", () => this.peers.zooKeepersAgree());
     const lost = await this.jobs.missing();
     if (lost.length > 0) throw lossOf(lost, "are lost, and no reported quarantine had them");
     if (missing.length > 0) this.journal.say(`  ${missing.length} jobs have come back from quarantine`);
