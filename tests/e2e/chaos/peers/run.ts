@@ -41,9 +41,9 @@ export async function chaosOnPeers(network: Network, options: PeersChaosOptions)
     new Machine(peer, hasVolumes ? stack.use(new Volume(peer.directory)) : undefined)
   );
   stack.use(peers);
-  await peers.start();
   const run = new Run(peers, machines, stack.use(peers.startProxy()));
   try {
+    await peers.start();
     await run.play(options);
   } catch (error) {
     await run.showState();
@@ -57,7 +57,6 @@ export async function chaosOnPeers(network: Network, options: PeersChaosOptions)
 class Run implements Journal {
   readonly #counts = new Map<string, number>();
   readonly #allJobs: Jobs[] = [];
-  readonly #startMs = performance.now();
 
   constructor(
     private readonly peers: Peers<Host>,
@@ -66,6 +65,7 @@ class Run implements Journal {
   ) {}
 
   async play({ minutes, seed, only }: PeersChaosOptions): Promise<void> {
+    const startMs = performance.now();
     const random = new SeededRandom(seed);
     const firstTurn = random.below(1000);
     for (const name of episodeNames(random, only)) {
@@ -73,7 +73,7 @@ class Run implements Journal {
       // A fork: what one episode draws does not depend on what those before it drew.
       await this.#playEpisode(name, turn, random.fork(`episode ${this.#allJobs.length}`));
       const hasPlayedAll = this.#allJobs.length >= (only?.length ?? 1);
-      if (hasPlayedAll && performance.now() - this.#startMs >= minutes * 60_000) break;
+      if (hasPlayedAll && performance.now() - startMs >= minutes * 60_000) break;
     }
     const lost: string[] = [];
     for (const jobs of this.#allJobs) lost.push(...await jobs.missing());
