@@ -23,6 +23,7 @@ import { EMPTY_MANIFEST, encodeManifest, MANIFEST_NAME } from "../../core/storag
 import { newIdentity, writeIdentity } from "../../core/storage/identity.ts";
 import { hotKey, type Workload, WorkloadClient } from "./client.ts";
 import { CollectionLoad } from "./collections/workload.ts";
+import { FeatureLoad } from "./features/workload.ts";
 import { History } from "./history.ts";
 import { Invariants } from "./invariants.ts";
 import { Delegations } from "./invariants/delegations.ts";
@@ -76,7 +77,8 @@ export class Cluster {
   readonly #nodeFrontEnds = new Map<Machine<Program>, { readonly address: Address; program?: SimFrontEnd }>();
   readonly transactions: TransactionLoad | undefined;
   readonly collections: CollectionLoad | undefined;
-  /** Of both of these. */
+  readonly features: FeatureLoad | undefined;
+  /** Of all of these. */
   readonly calls: Calls;
   readonly delegations: Delegations;
   /** In a run with transactions: every message that is sent. */
@@ -137,7 +139,7 @@ export class Cluster {
       history: this.history,
       programs: new Programs(this.history, plan.habits),
       beginTransactions: (client) =>
-        [this.transactions, this.collections].forEach((load) => load?.begin(client)),
+        [this.transactions, this.collections, this.features].forEach((load) => load?.begin(client)),
       after: (delayMs, act) => this.scheduler.after(delayMs, act),
       masters: this.masters.map((_, i) => `10.0.1.${i + 1}:9666`),
       left: plan.operations,
@@ -154,6 +156,7 @@ export class Cluster {
     this.calls = new Calls(around);
     this.transactions = plan.transactions && new TransactionLoad(plan.transactions, around, this.calls);
     this.collections = plan.collections && new CollectionLoad(plan.collections, around, this.calls);
+    this.features = plan.features && new FeatureLoad(plan.features, around, this.calls);
   }
 
   #withFrontEnds(count: number): LoadSurroundings {

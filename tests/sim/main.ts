@@ -8,7 +8,8 @@ import { availableParallelism } from "node:os";
 import { CoordinatorError } from "../../core/coordination/coordinator.ts";
 import { KvError } from "../../core/platform/errors.ts";
 import { neverHit } from "./faults.ts";
-import { drawLayout, drawProfile } from "./plan.ts";
+import { profileName } from "./features/plan.ts";
+import { drawLayout } from "./plan.ts";
 import { type RunReport, runSeed } from "./run.ts";
 import { SeededRandom } from "./world/random.ts";
 import { reportsOf, type Seeds } from "./worker.ts";
@@ -94,7 +95,7 @@ async function runHere(
   dropStacks();
   if (before !== undefined) found(await runSeed(before, { operations }));
   for (let seed = first; seed < first + seeds * stride; seed += stride) {
-    if (profile !== undefined && drawProfile(new SeededRandom(seed)) !== profile) continue;
+    if (profile !== undefined && profileName(new SeededRandom(seed)) !== profile) continue;
     if (layout !== undefined && drawLayout(new SeededRandom(seed)) !== layout) continue;
     found(await runSeed(seed, { operations }));
   }

@@ -72,6 +72,14 @@ export interface CollectionPlan {
   readonly thinkMs: number;
 }
 
+/** See features/plan.ts. */
+export interface FeaturePlan {
+  /** Of their keys and channels. It decides the slots. */
+  readonly prefix: string;
+  /** It allows only keys with a TTL. So the checks of the other clients notice if a key without one is evicted. */
+  readonly policy: string;
+}
+
 /** The shape of a run. It is drawn from the seed, so that runs differ in kind and not only in detail. */
 export interface Plan {
   /** A name from {@link PROFILES} or {@link RARE}. */
@@ -113,6 +121,7 @@ export interface Plan {
   readonly finalPowerLoss: boolean;
   readonly transactions?: TransactionPlan | undefined;
   readonly collections?: CollectionPlan | undefined;
+  readonly features?: FeaturePlan;
 }
 
 /** For each profile, the probability that a run has a given fault of each group. Other groups are absent. */

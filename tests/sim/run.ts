@@ -7,6 +7,7 @@ import { TIMEOUTS_MS } from "./client.ts";
 import { checkHistory } from "./history.ts";
 import { Cluster } from "./cluster.ts";
 import { FaultInjector, FAULTS } from "./faults.ts";
+import { withFeatures } from "./features/plan.ts";
 import { orphanedReplicas, treeFaults, unreclaimed } from "./invariants/space.ts";
 import { drawOperations, drawPlan, isScripted } from "./plan.ts";
 import { SeededRandom } from "./world/random.ts";
@@ -47,7 +48,7 @@ const RECLAIMED_MS_MAX = 30_000;
 /** Runs one seed. After the faults end, every key must become writable, and the history must be linearizable. */
 export async function runSeed(seed: number, options: RunOptions = {}): Promise<RunReport> {
   const random = new SeededRandom(seed);
-  const plan = drawPlan(random, options.operations ?? drawOperations(random), FAULTS);
+  const plan = withFeatures(drawPlan(random, options.operations ?? drawOperations(random), FAULTS), random);
   if (plan.transactions?.ways.includes("script") || plan.collections !== undefined) await resetScripting();
   const cluster = new Cluster(plan, random, options.onTrace);
   // PowerFailed unwinds the stack of a process that is dead by then: its promises and microtasks outlive it.
@@ -162,7 +163,10 @@ class Run {
     const caches = programs.map((program) => program && transactions.caching.untilFresh(program));
     await this.#complete(Promise.all(caches), "a client still cached a stale value");
     await this.#complete(transactions.finish(programs[0]!), "transactions still failed");
-    const { collections } = cluster;
+    const { collections, features } = cluster;
+    if (features !== undefined && !cluster.mayHaveLost) {
+      await this.#complete(features.finish(programs), "the checks of the features had not ended");
+    }
     if (collections === undefined || cluster.mayHaveLost) return;
     await this.#complete(collections.finish(programs), "commands on collections still failed");
     if (!await this.#untilNone(leftovers, DELEGATED_MS_MAX)) return;
@@ -267,6 +271,7 @@ function report(seed: number, cluster: Cluster): RunReport {
       ...programs,
       ...cluster.transactions?.violations() ?? [],
       ...cluster.collections?.violations() ?? [],
+      ...cluster.features?.violations() ?? [],
     ],
     gaveUp: checked.gaveUp,
     operations: history.asked,

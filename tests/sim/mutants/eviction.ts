@@ -28,27 +28,6 @@ const EVICTING = mutantsOf("core", {
   ],
   ["a lock is evicted", "storage/victims.ts", "!this.#isLock(row)", "true", "it has two holders"],
   [
-    "a value of a UUID's length counts as a lock",
-    "node/native/operate_stream.ts",
-    "isLock ?? value.length",
-    "value.length",
-    "a cache of tokens keeps no new key",
-  ],
-  [
-    "the lock of an older client is evicted",
-    "node/native/operate_stream.ts",
-    "value.length === UUID_BYTES",
-    "false",
-    "it has two holders",
-  ],
-  [
-    "a lock's mark outlasts another write",
-    "storage/victims.ts",
-    " && places.version(mark) === places.version(row)",
-    "",
-    "that value is not evicted",
-  ],
-  [
     "garbage counts against maxmemory",
     "node/eviction/eviction.ts",
     "this.#garbageBytes = garbage;",
@@ -68,6 +47,33 @@ const EVICTING = mutantsOf("core", {
     "this.inSync.memoryShare,",
     "",
     "the follower runs out of memory",
+  ],
+]);
+
+const UNASKED = mutantsOf("core", {
+  test: "tests/unit/node/eviction_test.ts",
+  filter: "/below the limit|makes room|after a restart/",
+}, [
+  [
+    "a value of a UUID's length counts as a lock",
+    "node/native/operate_stream.ts",
+    "isLock ?? value.length",
+    "value.length",
+    "a cache of tokens keeps no new key",
+  ],
+  [
+    "the lock of an older client is evicted",
+    "node/native/operate_stream.ts",
+    "value.length === UUID_BYTES",
+    "false",
+    "it has two holders",
+  ],
+  [
+    "a lock's mark outlasts another write",
+    "storage/victims.ts",
+    " && places.version(mark) === places.version(row)",
+    "",
+    "that value is not evicted",
   ],
   [
     "eviction begins below the limit",
@@ -133,4 +139,4 @@ const LOADS = mutantsOf(".", { test: "tests/e2e/maxmemory_test.ts" }, [
   ],
 ]);
 
-export const EVICTION_MUTANTS: readonly Mutant[] = [...EVICTING, ...DIRECTIVES, ...LOADS];
+export const EVICTION_MUTANTS: readonly Mutant[] = [...EVICTING, ...UNASKED, ...DIRECTIVES, ...LOADS];

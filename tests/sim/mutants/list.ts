@@ -34,6 +34,7 @@ import { PEEK_MUTANTS } from "./peeks.ts";
 import { ROUTER_MUTANTS } from "./router.ts";
 import { SICK_MUTANTS } from "./sick.ts";
 import { TRANSACTION_MUTANTS } from "./transactions.ts";
+import { FEATURE_MUTANTS } from "./features.ts";
 import { BACKUP_MUTANTS } from "./backups.ts";
 import { EVICTION_MUTANTS } from "./eviction.ts";
 import { DIRECT_MUTANTS } from "./direct.ts";
@@ -56,6 +57,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...LARGE_MUTANTS,
   ...EVICTION_MUTANTS,
   ...BACKUP_MUTANTS,
+  ...FEATURE_MUTANTS,
   ...MEMORY_MUTANTS,
   ...MEMBERSHIP_MUTANTS,
   ...ROW_MUTANTS,

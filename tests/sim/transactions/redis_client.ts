@@ -66,7 +66,8 @@ export class RedisClient implements Redis {
     for (let parsed = next(); parsed !== undefined; parsed = next()) {
       const [reply, end] = parsed, isPush = this.#unread.startsWith(">");
       this.#unread = this.#unread.slice(end);
-      if (isPush && this.pushed !== undefined) {
+      // A subscription is confirmed by a push, in the place of a reply.
+      if (isPush && this.pushed !== undefined && (reply as unknown[])[0] !== "psubscribe") {
         this.pushed(reply as unknown[]);
         continue;
       }

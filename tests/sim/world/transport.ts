@@ -2,6 +2,7 @@
 
 import { KvError, messageOf, UnreachableError } from "../../../core/platform/errors.ts";
 import {
+  type Access,
   type Address,
   type Call as HandledCall,
   type Incoming,
@@ -9,35 +10,44 @@ import {
   MEMBER,
   type Method,
   type Outgoing,
+  type Peer,
   type Services,
   type StreamHandler,
   type Transport,
   type UnaryHandler,
 } from "../../../core/platform/ports.ts";
 import { LocalStream } from "../../../core/rpc/local_stream.ts";
+import { Callers } from "./callers.ts";
 import type { Link, SimNetwork } from "./network.ts";
 import type { SimProcess } from "./scheduler.ts";
 import { SimStream } from "./stream.ts";
 
 /** The handlers of a server, by the path of the method. They take and give bytes. */
 export class Listening {
-  readonly calls = new Map<string, (request: Uint8Array, call: HandledCall) => Promise<Uint8Array>>();
-  readonly streams = new Map<string, (stream: SimStream) => void>();
+  readonly calls = new Map<
+    string,
+    (request: Uint8Array, call: HandledCall, peer?: Peer) => Promise<Uint8Array>
+  >();
+  readonly streams = new Map<string, (stream: SimStream, peer?: Peer) => void>();
 
   readonly handlers = new Map<string, unknown>();
+
+  constructor(private readonly callers: Callers) {}
 
   get services(): Services {
     return {
       unary: <Q, A>(method: Method<Q, A>, handler: UnaryHandler<Q, A>) => {
         this.calls.set(
           method.path,
-          async (request, call) =>
-            method.encodeReply(await handler(method.decodeRequest(request), MEMBER, call)),
+          async (request, call, peer) =>
+            method.encodeReply(
+              await handler(method.decodeRequest(request), this.callers.admit(peer, method.path), call),
+            ),
         );
       },
       stream: <Q, A>(method: Method<Q, A>, handler: StreamHandler<Q, A>) => {
         this.handlers.set(method.path, handler);
-        this.streams.set(method.path, (stream) => accept(stream, method, handler));
+        this.streams.set(method.path, (stream, peer) => accept(stream, method, handler, this.callers, peer));
       },
     };
   }
@@ -47,6 +57,8 @@ function accept<Q, A>(
   stream: SimStream,
   method: Method<Q, A>,
   handler: StreamHandler<Q, A>,
+  callers: Callers,
+  peer: Peer | undefined,
 ): void {
   const { client, server } = stream;
   const outgoing = stream.outgoing<A>(server, method.encodeReply, () => {
@@ -56,7 +68,8 @@ function accept<Q, A>(
   const pause = (paused: boolean) => stream.pause(server, paused);
   const replies = { ...outgoing, pause: () => pause(true), resume: () => pause(false) };
   try {
-    stream.attach(server, handler(replies, MEMBER), method.decodeRequest);
+    const caller = callers.admitStream(peer, method.path, (error) => replies.cancel(asKvError(error)));
+    stream.attach(server, handler(replies, caller), method.decodeRequest);
   } catch (error) {
     replies.cancel(asKvError(error));
   }
@@ -118,7 +131,14 @@ class Call implements Link {
 export class SimTransport implements Transport {
   readonly #localStreams = new Set<{ cancel(): void }>();
 
-  constructor(readonly network: SimNetwork<Listening>, readonly process: SimProcess) {}
+  readonly #links = new WeakSet<Link>();
+
+  /** @param peer the user for whom it acts. Such a transport is one of several in its process */
+  constructor(
+    readonly network: SimNetwork<Listening>,
+    readonly process: SimProcess,
+    private readonly peer?: Peer,
+  ) {}
 
   call<Q, A>(to: Address, method: Method<Q, A>, request: Q, timeoutMs: number): Promise<A> {
     const bytes = method.encodeRequest(request);
@@ -134,6 +154,7 @@ export class SimTransport implements Transport {
         this.process,
         "call timeout",
       );
+      this.#links.add(call);
       this.#start(call, to, method.path, bytes);
     }).then((reply) => {
       const message = method.decodeReply(reply);
@@ -146,11 +167,12 @@ export class SimTransport implements Transport {
     const server = this.network.servers.get(to);
     const stream = new SimStream(this.network, method.path, this.process, server?.process ?? this.process);
     const { client } = stream;
+    this.#links.add(stream);
     stream.attach(client, replies, method.decodeReply);
     stream.transmit(client, () => {
       const now = this.network.servers.get(to);
       const open = now === server ? now?.listening.streams.get(method.path) : undefined;
-      if (open !== undefined) return open(stream);
+      if (open !== undefined) return open(stream, this.peer);
       const error = refused(to);
       stream.transmit(stream.server, () => stream.close(client, error));
       stream.close(stream.server, error);
@@ -180,13 +202,13 @@ export class SimTransport implements Transport {
     return stream;
   }
 
-  listen(address: Address, bind: (services: Services) => void): Promise<Listener> {
+  listen(address: Address, bind: (services: Services) => void, access?: Access): Promise<Listener> {
     const [host, port] = splitAddress(address);
     const taken: Address = port === "0" ? `${host}:${this.network.freePort()}` : address;
     if (this.network.servers.has(taken)) {
       return Promise.reject(new KvError("refused", `address ${taken} is in use; choose another port`));
     }
-    const listening = new Listening();
+    const listening = new Listening(new Callers(access));
     bind(listening.services);
     const server = { process: this.process, listening };
     this.network.servers.set(taken, server);
@@ -201,6 +223,7 @@ export class SimTransport implements Transport {
   close(): void {
     const error = new UnreachableError("transport closed");
     for (const link of [...this.network.links]) {
+      if (this.peer !== undefined && !this.#links.has(link)) continue;
       if (link instanceof Call && link.client === this.process) link.finish(error);
       if (link instanceof SimStream && link.client.process === this.process) link.reset(error);
     }
@@ -216,7 +239,7 @@ export class SimTransport implements Transport {
     }
     call.server = server.process;
     call.transmit(this.process, server.process, async () => {
-      const reply = await answer(server.listening, path, bytes, call);
+      const reply = await answer(server.listening, path, bytes, call, this.peer);
       call.transmit(server.process, this.process, () => call.finish(reply));
     });
     if (!network.random.chance(network.settings.callAgain)) return;
@@ -227,7 +250,7 @@ export class SimTransport implements Transport {
         if (network.isCut(this.process, server.process)) return;
         network.count("call handled twice");
         if (path.endsWith("/Propose")) network.count("call handled twice: Propose");
-        void answer(server.listening, path, bytes, { open: true });
+        void answer(server.listening, path, bytes, { open: true }, this.peer);
       },
       server.process,
       "call again",
@@ -249,11 +272,12 @@ async function answer(
   path: string,
   bytes: Uint8Array,
   call: Pick<Call, "open">,
+  peer: Peer | undefined,
 ): Promise<Uint8Array | KvError> {
   const handler = listening.calls.get(path);
   if (handler === undefined) return new KvError("internal", `method ${path} is not served here`);
   try {
-    return await handler(bytes, { timeLeftMs: () => call.open ? Infinity : 0 });
+    return await handler(bytes, { timeLeftMs: () => call.open ? Infinity : 0 }, peer);
   } catch (error) {
     return asKvError(error);
   }

@@ -1,0 +1,55 @@
+/** Bugs that the seeds of the profile "features" must find, at least one for each of its loads. */
+
+import { type Mutant, mutantsOf } from "./mutant.ts";
+
+export const FEATURE_MUTANTS: readonly Mutant[] = mutantsOf("core", { profile: "features" }, [
+  [
+    "features: a lock gets no mark",
+    "replication/appender.ts",
+    'effect === "store" && isLock',
+    "false",
+    "it is evicted",
+  ],
+  [
+    "features: every UUID is a lock",
+    "node/native/operate_stream.ts",
+    "isLock ?? value.length",
+    "value.length",
+    "it is never evicted",
+  ],
+  [
+    "features: eviction keeps a reserve",
+    "node/eviction/eviction.ts",
+    "quotaOf(this.#setting.bytes,",
+    "quotaOf(0.9 * this.#setting.bytes,",
+    "keys go below the limit",
+  ],
+  [
+    "features: a backup loses the changes before its cut",
+    "client/snapshot/mirror.ts",
+    "this.#apply(slot, news, atMs, lsns[slot]);",
+    "",
+    "it has a part of a transfer",
+  ],
+  [
+    "features: an export keeps evicted keys",
+    "bulk/outbound/round.ts",
+    "this.#set(slot, space, key, TOMBSTONE, hasExpired);",
+    "if (!hasExpired) this.#set(slot, space, key, TOMBSTONE, hasExpired);",
+    "the target has keys that the cluster lacks",
+  ],
+  [
+    "features: a front end forgets no user",
+    "frontend/acl/trusted_accounts.ts",
+    "level >= ACL_LEVEL ? users : []",
+    "level >= ACL_LEVEL ? [...this.#users.values(), ...users] : []",
+    "a deleted user logs in",
+  ],
+  [
+    "features: a feed is not resumed",
+    "router/feeds.ts",
+    "feed.source === upstream && feed.place.epoch === place.epoch",
+    "true",
+    "a subscriber misses messages at a failover",
+  ],
+]);
