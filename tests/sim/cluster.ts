@@ -538,6 +538,7 @@ function liveNode({ name, program, clock }: Machine<DataNode>): LiveNode | undef
         name,
         node: program,
         nowMs: () => clock.monotonicMs(),
+        blockedMs: () => clock.blockedMs,
         isMisled: () => clock.isMisled,
       },
     );

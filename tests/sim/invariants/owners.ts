@@ -10,6 +10,8 @@ export interface LiveNode {
   readonly node: ReplicaNode;
   /** The node's monotonic clock, now. */
   nowMs(): number;
+  /** The part of `nowMs` that is yet to pass, because the process is in a blocking call. */
+  readonly blockedMs: () => number;
   /**
    * It was suspended without its clocks noticing, so it trusts lapsed leases. Only its actual replies are checked.
    */
@@ -153,8 +155,10 @@ function checkLeases(self: NodeRef, owner: OwnerView, { slot, live, violated }: 
     if (sameRef(ref, self)) continue;
     const member = live(ref.id);
     const view = member?.node.replica(slot);
-    if (member === undefined || view === undefined || member.nowMs() < view.notBeforeMs) continue;
-    const lateMs = (member.nowMs() - view.notBeforeMs).toFixed(1);
-    violated(`would serve, but the lease from ${member.name} lapsed ${lateMs} ms ago`);
+    if (member === undefined || view === undefined) continue;
+    const lateMs = member.nowMs() - member.blockedMs() - view.notBeforeMs;
+    if (lateMs >= 0) {
+      violated(`would serve, but the lease from ${member.name} lapsed ${lateMs.toFixed(1)} ms ago`);
+    }
   }
 }

@@ -51,6 +51,12 @@ export class SimClock implements Clock {
     return this.settings.offsetMs + (trueMs - this.#startMs - this.#sleptMs) * this.settings.rate;
   }
 
+  /** How far the clock has run ahead: a blocking call moves it to that call's end at once. */
+  get blockedMs(): number {
+    if (this.#suspendedAtMs !== undefined) return 0;
+    return (this.#trueMs() - this.process.scheduler.nowMs) * this.settings.rate;
+  }
+
   /** Virtual time stands still within an event, so a loop that waits for it would hang the run. */
   #detectSpin(): void {
     const { steps } = this.process.scheduler;
