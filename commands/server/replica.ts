@@ -59,6 +59,13 @@ export class Replica {
     const { conf: { replicaof: [host = "", port = ""] }, io } = this.plan, source = sourceAddress(host, port);
     const following = node.ring?.following;
     if (source === undefined || following?.source === source) return true;
+    // Another source would replace all keys, and the restart of a follower must change nothing.
+    if (following !== undefined && ownerAddress(node.ring!, 0) !== node.address) {
+      io.err(
+        `warning: replicaof is ignored, since the cluster follows ${following.source}. REPLICAOF changes that`,
+      );
+      return true;
+    }
     const { contentOf, replayParts } = await import("../import/replay/cluster.ts");
     using cleanup = new DisposableStack();
     const parts = replayParts(await this.#connect(node, cleanup));

@@ -1,7 +1,10 @@
-/** What the directives of `kv server`, and a load, do to the cluster's maxmemory. */
+/** What the directives of `kv server`, and a load, do to the settings of the cluster. */
 
-import { assertEquals } from "@std/assert";
+import { assertEquals, assertMatch } from "@std/assert";
 import { type Declared, MaxmemoryDirectives } from "../../../commands/server/maxmemory.ts";
+import type { Plan } from "../../../commands/server/plan.ts";
+import { Replica } from "../../../commands/server/replica.ts";
+import { recordingIo } from "./fake.ts";
 import { limitThatFits } from "../../../core/ring/maxmemory.ts";
 import { SimDisk } from "../../sim/world/disk.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
@@ -81,6 +84,25 @@ Deno.test("maxmemory: a lone server applies its directives, but keeps a limit th
   await set(5 * MB);
   await start(primary, lru(1), true);
   assertEquals(megabytes(), 1);
+});
+
+Deno.test("replicaof: a follower's directive does not move the cluster to another source", async () => {
+  const { stage, run, client } = await cluster({ msn: 1 });
+  const following = { source: "127.0.0.1:2", writer: "writer", runner: "import" };
+  await run(client.admin.setFollowing({ following, replaces: "" }));
+  await stage.pass(1000);
+  const follower = stage.cluster.nodes.find((each) => each !== stage.ownerOf("a"))!;
+  const io = recordingIo();
+  // The plan has nothing with which to connect, so an attempt to take over would throw.
+  const plan = {
+    conf: { replicaof: ["127.0.0.1", "1"] },
+    io,
+    get config(): never {
+      throw new Error("it connects");
+    },
+  };
+  await run(new Replica(plan as unknown as Plan).start(follower.program!, follower.world!));
+  assertMatch(io.stderr(), /replicaof is ignored, since the cluster follows 127.0.0.1:2/);
 });
 
 Deno.test("maxmemory: loaded data get the share of the limit that they had in Redis", () => {
