@@ -137,6 +137,9 @@ export class JavaZooKeeper implements LocalZooKeeper {
       "quorumListenOnAllIPs": listensEverywhere,
       // A server without data then takes no part in elections, unless it finds the file `initialize`.
       "db.autocreate": false,
+      // After a disk was rolled back, two servers can have different changes under one number. A follower that
+      // fetched only the later changes would then keep another tree for good. The whole tree is only some kilobytes.
+      "forceSnapshotSync": true,
     });
     if (isFounder) Deno.writeTextFileSync(`${directory}/data/initialize`, "");
     this.#process = new JavaProcess(command, path, log);
