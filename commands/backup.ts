@@ -78,16 +78,19 @@ async function save(context: Context, path: string): Promise<number> {
   await using writer = new BackupWriter(systemClock, output);
   const client = await connect();
   const ring = await client.ring();
-  const [slots, users] = [ring.slots.length, await usersOf(client, ring)];
+  const slots = ring.slots.length;
+  const users = await usersOf(client, ring);
   // Reading the keys is the first half of the bar, and writing them the second.
-  const total = await keysExpected(io, client), bar = new Bar(io, 2 * total);
+  const total = await keysExpected(io, client);
+  const bar = new Bar(io, 2 * total);
   using scratch = new ScratchFile(() => openNameless(output.directory));
   const spool = new Spool(scratch, (read) => bar.show(Math.min(read, total), read));
   const damaged = keyList(context);
   let isOfOneMoment: boolean;
   try {
     ({ isOfOneMoment } = await client.snapshot(spool));
-    const [atMs, versions] = [Math.floor(systemClock.wallMs()), await nextVersion(client)];
+    const atMs = Math.floor(systemClock.wallMs());
+    const versions = await nextVersion(client);
     // An older kv would restore such a user without its restrictions.
     const format = users?.some(needsAcl) ? FORMAT : spool.format;
     await writer.header(format, { clusterId: ring.clusterId, slots, atMs, isOfOneMoment, users });

@@ -145,9 +145,11 @@ function issue(directory: string, holder: Holder, days: number): { path: string;
 function readCa(
   directory: string,
 ): { privateKey: KeyObject; certificate: Certificate; trusted: Certificate[] } {
-  const [keyPath, caPath] = [`${directory}/${CA_KEY}`, `${directory}/${CERTIFICATE_FILES.ca}`];
+  const keyPath = `${directory}/${CA_KEY}`;
+  const caPath = `${directory}/${CERTIFICATE_FILES.ca}`;
   if (!exists(keyPath)) throw new KvError("invalid", `${keyPath} does not exist. ${whereToFindCa()}`);
-  const [pem, trusted] = [readPrivateKey(keyPath), readCertificates(caPath)];
+  const pem = readPrivateKey(keyPath);
+  const trusted = readCertificates(caPath);
   let privateKey: KeyObject;
   try {
     privateKey = createPrivateKey(pem);

@@ -48,12 +48,11 @@ Stop the writers first: the two sides are read at different moments.`,
     const { io, flags } = context;
     const doubts = new Set<string>();
     const { source, db } = await open(context, (text) => void doubts.add(text));
-    using _ = source, scratch = new ScratchFile(openNameless);
+    using _ = source;
+    using scratch = new ScratchFile(openNameless);
     const [here, there] = await readBoth(context, source, db, scratch);
-    const [differing, nowMs] = [
-      new KeyList((line) => io.out(`${line}\n`), flags.boolean("verbose")),
-      systemClock.wallMs(),
-    ];
+    const differing = new KeyList((line) => io.out(`${line}\n`), flags.boolean("verbose"));
+    const nowMs = systemClock.wallMs();
     const ofFields = fieldDifferences(here, there, nowMs);
     const miscounted = new KeyList((line) => io.err(`warning: ${line}`), flags.boolean("verbose"));
     let keys = 0;
@@ -78,7 +77,8 @@ Stop the writers first: the two sides are read at different moments.`,
 async function open({ args: [word], flags, config }: Context, warnOfMissedKeys: (text: string) => void) {
   // The other warnings are about what an import would leave behind.
   const options = { timeoutMs: config.timeoutMs, warn: () => {}, warnOfMissedKeys };
-  const [endpoint, db] = [isUrl(word!) ? endpointOf(word!, flags) : undefined, databaseOf(flags)];
+  const endpoint = isUrl(word!) ? endpointOf(word!, flags) : undefined;
+  const db = databaseOf(flags);
   const isOneDatabase = endpoint?.database !== undefined;
   if (db !== undefined && !isOneDatabase) {
     throw new UsageError("--db is for one database: end the URL with /NUMBER");
@@ -99,12 +99,10 @@ async function readBoth(
   scratch: ScratchFile,
 ) {
   const client = await connect();
-  const [here, there, sieve, bar] = [
-    new Fingerprints(scratch),
-    new Fingerprints(scratch),
-    new Sieve(),
-    new Bar(io, 2 * await keysExpected(io, client)),
-  ];
+  const here = new Fingerprints(scratch);
+  const there = new Fingerprints(scratch);
+  const keyFilter = new Sieve();
+  const bar = new Bar(io, 2 * await keysExpected(io, client));
   let read = 0;
   try {
     for await (const entry of entriesIn(client, systemClock, { prefix: NO_VALUE, db })) {
@@ -113,8 +111,8 @@ async function readBoth(
     }
     for await (const keys of source.read(({ obstacle }) => obstacle === undefined)) {
       for (const found of keys) {
-        if (!sieve.isOpenFor(found)) continue;
-        if (found.obstacle !== undefined) sieve.drop();
+        if (!keyFilter.isOpenFor(found)) continue;
+        if (found.obstacle !== undefined) keyFilter.drop();
         const space = db ?? Math.min(found.space ?? 0, DATABASE_MAX);
         there.add({ ...found, space, value: found.value ?? NO_VALUE }, found.obstacle);
       }

@@ -58,7 +58,8 @@ Versions, users and settings are not copied.`,
   ],
   async run(context) {
     const { io, flags, args: [word = ""], connect } = context;
-    const [prefix, db] = [bytesOf(word), databaseOf(flags)];
+    const prefix = bytesOf(word);
+    const db = databaseOf(flags);
     const urlFlag = URL_FLAGS.find(({ name }) => name in context.typed);
     if (isDatabaseUrl(word)) {
       const client = await connect();

@@ -74,7 +74,8 @@ class Output {
   async printAll(keys: readonly string[], retries = 3): Promise<boolean> {
     let allExist = true;
     for (const [i, listed] of (await readKeys(this.client, this.db, keys.map(bytesOf))).entries()) {
-      const key = keys[i]!, found = await withLongValue(this.client, this.db, listed);
+      const key = keys[i]!;
+      const found = await withLongValue(this.client, this.db, listed);
       if (found?.collection === undefined) {
         showFound(this.context, key, found);
         allExist &&= found !== undefined;

@@ -78,7 +78,8 @@ The TTL counts from the add that creates the key.`,
   flags: [...clientFlags, outputFlag, ttlFlag],
   async run(context) {
     const [key, by = "1"] = context.args;
-    const [amount, options] = [amountOf(by), ttlOptions(context.flags)];
+    const amount = amountOf(by);
+    const options = ttlOptions(context.flags);
     const client = await context.connect();
     const { sum, version } = await client.add(bytesOf(key!), amount, options);
     printOutcome(context, { ...keyField(key!), sum, version }, `${sum}\n`, `the sum is now ${sum}`);

@@ -41,7 +41,8 @@ members. With --db all each line begins with the database and a tab, and JSON ha
   ],
   async run(context) {
     const { io, args: [prefix = ""], flags } = context;
-    const [after, limit = Infinity] = [flags.text("after"), flags.integer("limit")];
+    const after = flags.text("after");
+    const limit = flags.integer("limit") ?? Infinity;
     const isAll = flags.text("db") === "all";
     if (isAll && after !== undefined) {
       throw new UsageError("--after needs one database: give its number with --db");
@@ -97,7 +98,8 @@ export const countCommand: Command = {
   isShortLived: true,
   flags: [...clientFlags, outputFlag, databaseFlag],
   async run(context) {
-    const [db = 0, prefix] = [databaseOf(context.flags), bytesOf(context.args[0] ?? "")];
+    const db = databaseOf(context.flags) ?? 0;
+    const prefix = bytesOf(context.args[0] ?? "");
     const client = await context.connect();
     let keys = db === 0 ? await client.count(prefix) : 0;
     for await (const _ of db === 0 ? [] : listKeys(client, db, prefix, { keysOnly: true })) keys++;
@@ -119,7 +121,8 @@ A collection is printed as "changed KEY (hash)", without its members; in JSON wi
   arity: [0, 1],
   flags: [...clientFlags, outputFlag, databaseFlag, flag("limit N", "stop after N lines", { min: 1 })],
   async run({ io, args, flags, connect }) {
-    const [db = 0, stop] = [databaseOf(flags), new AbortController()];
+    const db = databaseOf(flags) ?? 0;
+    const stop = new AbortController();
     const changes = (await connect()).databases.watch(db, { prefix: bytesOf(args[0] ?? "") }, {
       signal: stop.signal,
     });

@@ -142,7 +142,8 @@ async function locateCommand(
   };
   let problem: unknown;
   for (const [i, word] of words.entries()) {
-    const [before, after] = [words.slice(0, i), words.slice(i + 1)];
+    const before = words.slice(0, i);
+    const after = words.slice(i + 1);
     const name = isFlag(word) ? builtIn[word] : findName(word, [...NAMES, ...BUILT_IN]);
     const mayBeValue = /^--?[^=]+$/.test(before.at(-1) ?? "");
     if (name === undefined) {

@@ -47,7 +47,8 @@ the environment variable KV_REDIS_PASSWORD can set a password.`,
   ],
   async run(context) {
     const { flags, config, io } = context;
-    const hasTls = config.tls !== "off", isPlain = flags.boolean("plain");
+    const hasTls = config.tls !== "off";
+    const isPlain = flags.boolean("plain");
     const address = redisAddress(flags.required("listen"), flags, hasTls && !isPlain);
     const servers = clusterAddresses(flags.text("addr"), hasTls);
     const { RedisPort } = await import("./redis/port.ts");

@@ -59,7 +59,8 @@ If FILE is -, the backup comes from standard input. kv copies it into $TMPDIR, t
   ],
   async run(context) {
     const { io, args: [path], flags, connect } = context;
-    const [replaces, keeps] = [flags.boolean("replace"), flags.boolean("into-existing")];
+    const replaces = flags.boolean("replace");
+    const keeps = flags.boolean("into-existing");
     if (replaces && keeps) {
       throw new UsageError("--into-existing keeps the keys that --replace overwrites: choose one");
     }
@@ -160,16 +161,16 @@ class LiveKeys implements AsyncIterable<SourceKey[]> {
   constructor(private readonly file: BackupFile) {}
 
   async *[Symbol.asyncIterator](): AsyncGenerator<SourceKey[]> {
-    const sieve = new Sieve();
+    const keyFilter = new Sieve();
     for await (const keys of this.file.keys()) {
       const nowMs = systemClock.wallMs();
       const live: SourceKey[] = [];
       for (const saved of keys) {
-        if (!sieve.isOpenFor(saved)) continue;
+        if (!keyFilter.isOpenFor(saved)) continue;
         if (saved.space === Space.System) {
           this.functions.push(saved);
         } else if ((saved.expiresMs ?? Infinity) <= nowMs) {
-          sieve.drop();
+          keyFilter.drop();
           this.expired++;
         } else {
           live.push(sourceKeyOf(saved));

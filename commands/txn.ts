@@ -78,7 +78,8 @@ With --output json it prints {"outcome": "committed" or "condition-failed", "fai
     const plan = await planOf(context);
     const result = await (await context.connect()).transact((tx) => carryOut(tx, plan));
     if (result.failed.length > 0) context.io.conditionFailed?.();
-    const [document, text] = [resultDocument(plan, result), resultText(plan, result)];
+    const document = resultDocument(plan, result);
+    const text = resultText(plan, result);
     if (plan.writes.length === 0) printResult(context, document, text);
     else printOutcome(context, document, text, verdict(result));
     return result.failed.length > 0 ? ExitCode.notFound : ExitCode.done;

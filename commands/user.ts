@@ -73,7 +73,8 @@ to its whole range. A user with a password sets KV_TOKEN to NAME:PASSWORD.`,
       throw new UsageError(`usage: kv ${userCommand.usage.split(" [flags]")[0]}`);
     }
     if (action === "load") return await load(context, given);
-    const name = binaryFromText(given), isHidden = action === "add" && printable(given) !== given;
+    const name = binaryFromText(given);
+    const isHidden = action === "add" && printable(given) !== given;
     const fault = isHidden ? "it has control characters" : nameFault(name);
     if (fault !== undefined) throw new UsageError(`"${excerpt(given)}" is not a valid user name: ${fault}`);
     if (action === "set") return await set(context, name, words);
@@ -130,8 +131,8 @@ async function set(context: Context, name: string, words: readonly string[]): Pr
 
 async function load(context: Context, path: string): Promise<number> {
   const { declarationsOf, userLinesIn } = await import("./user/declarations.ts");
-  const declared = declarationsOf(userLinesIn(fileLines(path))),
-    names = declared.map(({ name }) => shown(name));
+  const declared = declarationsOf(userLinesIn(fileLines(path)));
+  const names = declared.map(({ name }) => shown(name));
   if (declared.length === 0) throw new UsageError(`${path} declares no user`);
   await (await context.connect()).admin.changeUser(editing(declared));
   printOutcome(context, { names }, `${names.join("\n")}\n`, "the users were loaded");

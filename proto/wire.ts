@@ -177,8 +177,13 @@ export class Writer {
     const needed = 2 * written.length + bytes + SLACK_BYTES;
     const memory = new Uint8Array(Math.max(SHARED_BYTES, needed));
     memory.set(written);
-    if (needed <= SHARED_BYTES) [shared, used] = [memory, 0];
-    [this.#bytes, this.#start, this.#at] = [memory, 0, written.length];
+    if (needed <= SHARED_BYTES) {
+      shared = memory;
+      used = 0;
+    }
+    this.#bytes = memory;
+    this.#start = 0;
+    this.#at = written.length;
   }
 }
 

@@ -71,7 +71,8 @@ function declaredText({ id, directory, license, origin }: Library, all: readonly
   ].join("\n");
 }
 
-const all = libraries(), { deno, v8 } = Deno.version;
+const all = libraries();
+const { deno, v8 } = Deno.version;
 const sections = [
   ["kv (MIT)", own],
   [

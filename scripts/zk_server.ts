@@ -138,7 +138,9 @@ export function identify(pid: number): ProcessIdentity | undefined {
   if (stat === "") return undefined;
   // The second field is the name in parentheses, which may hold anything: count from its end, at field 3.
   const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
-  const [state, threads, startTicks] = [fields[0], Number(fields[17]), Number(fields[19])];
+  const state = fields[0];
+  const threads = Number(fields[17]);
+  const startTicks = Number(fields[19]);
   // As long as it has other threads, its ports are not free yet.
   return state === "Z" && threads <= 1 ? undefined : { pid, startTicks };
 }

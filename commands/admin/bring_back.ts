@@ -43,7 +43,8 @@ const FAILURES_LISTED_MAX = 100;
 
 export async function bringBack(context: Context): Promise<number> {
   const { io, args: [path], flags, connect } = context;
-  const quarantine = readQuarantine(path!), { writes, damaged } = quarantine;
+  const quarantine = readQuarantine(path!);
+  const { writes, damaged } = quarantine;
   const client = await connect();
   const limits = await clusterLimits(client);
   const plans = await forEachKey(writes, (write) => planOf(client, limits, write, flags.boolean("absent")));

@@ -26,7 +26,8 @@ export async function restoreLibraries(
   rows: readonly Entry[],
 ): Promise<void> {
   const call = redis.callIn(0);
-  const [saved, present] = [savedLibraries(rows), await presentLibraries(call)];
+  const saved = savedLibraries(rows);
+  const present = await presentLibraries(call);
   let restored = [...saved.keys()];
   if (present.size === 0) {
     // The rows refer to each other, so only here can they be copied as they are, without running any Lua.

@@ -34,7 +34,8 @@ export class ExtraKeys implements Disposable {
 
   /** To be called before the first write. With --replace, it rejects if the user may not list the scope. */
   static async begin(options: LoadOptions, to: Destination, scope: Scope): Promise<ExtraKeys> {
-    const [extra, { client, timeoutMs }] = [new ExtraKeys(options, to, scope), to];
+    const extra = new ExtraKeys(options, to, scope);
+    const { client, timeoutMs } = to;
     if (extra.#replaces) {
       await Array.fromAsync(client.list(scope.prefix, { limit: 1, keysOnly: true, timeoutMs }));
     } else if (await isEmpty(client)) extra.#source = undefined;
@@ -71,7 +72,8 @@ export class ExtraKeys implements Disposable {
       if (target.added === listedMax) break;
     }
     const keys = target.without(source).map((name) => {
-      const [space, key] = [name.charCodeAt(0), bytesFromBinary(name.slice(1))];
+      const space = name.charCodeAt(0);
+      const key = bytesFromBinary(name.slice(1));
       found.add(keyName(key, space), "the source does not have it");
       return { space, key };
     });

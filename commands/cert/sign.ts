@@ -103,7 +103,8 @@ function addressBytes(address: string): Buffer {
   // The URL parser normalizes every notation of an IPv6 address.
   const [head = "", tail] = new URL(`http://[${address}]`).hostname.slice(1, -1).split("::");
   const groups = (part: string | undefined) => part ? part.split(":") : [];
-  const first = groups(head), last = groups(tail);
+  const first = groups(head);
+  const last = groups(tail);
   const zeros = Array.from({ length: 8 - first.length - last.length }, () => "0");
   return Buffer.from([...first, ...zeros, ...last].map((group) => group.padStart(4, "0")).join(""), "hex");
 }

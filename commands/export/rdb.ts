@@ -18,8 +18,10 @@ export async function exportRdb(context: Context, { prefix, db }: Scope): Promis
   if (io.columns !== undefined || io.isLineByLine) {
     throw new UsageError("an RDB file is binary: run kv export --format rdb > dump.rdb");
   }
-  const client = await context.connect(), total = await keysExpected(io, client);
-  const [bar, damaged] = [new Bar(io, 2 * total), keyList(context)];
+  const client = await context.connect();
+  const total = await keysExpected(io, client);
+  const bar = new Bar(io, 2 * total);
+  const damaged = keyList(context);
   using scratch = new ScratchFile(openNameless);
   const { keys, isOfOneMoment, hasFieldTtls } = await writeRdb({
     client,

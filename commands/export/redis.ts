@@ -25,9 +25,9 @@ const RETRY_MS = 3000;
 const SKEW_MS_MAX = 1000;
 
 export async function exportToRedis(context: Context, client: Client): Promise<number> {
-  const { io, flags, args: [url] } = context,
-    endpoint = endpointOf(url!, flags, "target"),
-    address = addressOf(endpoint);
+  const { io, flags, args: [url] } = context;
+  const endpoint = endpointOf(url!, flags, "target");
+  const address = addressOf(endpoint);
   if (endpoint.kind !== "redis") throw new UsageError("kv export cannot copy to etcd: name a redis:// URL");
   if (flags.text("format") !== undefined) throw new UsageError("--format is for a file, not for a URL");
   const db = databaseOf(flags) ?? (endpoint.database === undefined ? undefined : 0);

@@ -64,7 +64,9 @@ export class RedisTarget implements Target, Disposable {
   constructor(private readonly options: TargetOptions) {}
 
   async open(): Promise<void> {
-    const { endpoint } = this.options, seed = await this.#server(endpoint), mode = modeOf(seed.facts);
+    const { endpoint } = this.options;
+    const seed = await this.#server(endpoint);
+    const mode = modeOf(seed.facts);
     if (mode === "sentinel") {
       throw new KvError("invalid", `${seed.control.address} is a Redis Sentinel. Name its master`);
     }
@@ -77,15 +79,18 @@ export class RedisTarget implements Target, Disposable {
 
   /** By how much its clock certainly differs from this machine's. */
   async skewMs(): Promise<number> {
-    const beforeMs = systemClock.wallMs(), time = await this.#servers[0]!.control.optional<Buffer[]>("TIME");
+    const beforeMs = systemClock.wallMs();
+    const time = await this.#servers[0]!.control.optional<Buffer[]>("TIME");
     const thereMs = time ? 1000 * Number(time[0]) + Number(time[1]) / 1000 : beforeMs;
     return Math.max(0, beforeMs - thereMs, thereMs - systemClock.wallMs());
   }
 
   /** Whether a key that is written here for a moment appears in the cluster. */
   async sharesKeys(isInCluster: (db: number, key: string) => Promise<boolean>): Promise<boolean> {
-    const { db = 0, endpoint: { database = db } } = this.options, key = `kv-export:${systemRandom.uuid()}`;
-    const server = this.#servers[this.#serverOf(key)]!, redis = await this.#lane(server, db);
+    const { db = 0, endpoint: { database = db } } = this.options;
+    const key = `kv-export:${systemRandom.uuid()}`;
+    const server = this.#servers[this.#serverOf(key)]!;
+    const redis = await this.#lane(server, db);
     await redis.send("SET", key, "", "PX", `${PROBE_TTL_MS}`);
     try {
       return database < DATABASES && await isInCluster(database, key);
@@ -112,7 +117,9 @@ export class RedisTarget implements Target, Disposable {
   }
 
   async send(name: RowName, args: Args): Promise<void> {
-    const db = name.charCodeAt(0), key = name.slice(1), server = this.#servers[this.#serverOf(key)]!;
+    const db = name.charCodeAt(0);
+    const key = name.slice(1);
+    const server = this.#servers[this.#serverOf(key)]!;
     const redis = server.lanes.get(laneOf(server, db, key)) ?? await this.#lane(server, db, key);
     const words = this.#hasStreamCounters ? args : withoutStreamCounters(args);
     this.#batch.push(
@@ -125,8 +132,8 @@ export class RedisTarget implements Target, Disposable {
   }
 
   async has(name: RowName): Promise<boolean> {
-    const key = name.slice(1),
-      redis = await this.#lane(this.#servers[this.#serverOf(key)]!, name.charCodeAt(0), key);
+    const key = name.slice(1);
+    const redis = await this.#lane(this.#servers[this.#serverOf(key)]!, name.charCodeAt(0), key);
     return await redis.send("EXISTS", wire(key)) === 1;
   }
 
@@ -172,7 +179,9 @@ export class RedisTarget implements Target, Disposable {
   /** Waits for the batch before. */
   async #endBatch(): Promise<void> {
     await Promise.all(this.#formerBatch);
-    [this.#formerBatch, this.#batch, this.#batchBytes] = [this.#batch, [], 0];
+    this.#formerBatch = this.#batch;
+    this.#batch = [];
+    this.#batchBytes = 0;
     if (this.#failure !== undefined) throw this.#failure;
   }
 
@@ -187,9 +196,11 @@ export class RedisTarget implements Target, Disposable {
   }
 
   async #lane(server: Server, db: number, key = ""): Promise<RedisConnection> {
-    const { place, lanes } = server, lane = laneOf(server, db, key);
+    const { place, lanes } = server;
+    const lane = laneOf(server, db, key);
     if (lanes.has(lane)) return lanes.get(lane)!;
-    const redis = await this.#connect(place), there = this.options.endpoint.database ?? db;
+    const redis = await this.#connect(place);
+    const there = this.options.endpoint.database ?? db;
     if (there !== 0) {
       await redis.send("SELECT", `${there}`).catch((error) => Promise.reject(named(`database ${db}`, error)));
     }

@@ -40,7 +40,9 @@ export class CopyReport implements CopyListener, Disposable {
   };
 
   applied({ keys, swept }: Applied, lagMs: number): void {
-    const { io, address } = this, formerMs = this.#appliedMs, nowMs = this.#appliedMs = performance.now();
+    const { io, address } = this;
+    const formerMs = this.#appliedMs;
+    const nowMs = this.#appliedMs = performance.now();
     io.progress?.("");
     if (swept > 0) io.err(`${swept} keys that only ${address} had were deleted`);
     if (formerMs === undefined) return io.err(`${keys} keys were copied to ${address}`);

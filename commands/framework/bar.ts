@@ -36,7 +36,8 @@ export class Bar implements Disposable {
       : `[${"#".repeat(full)}${" ".repeat(BAR_WIDTH - full)}] ${
         String(Math.floor(100 * share)).padStart(3)
       } %  `;
-    const passMs = nowMs - this.#passMs, leftMs = (nowMs - this.#startMs) * (1 - share) / share;
+    const passMs = nowMs - this.#passMs;
+    const leftMs = (nowMs - this.#startMs) * (1 - share) / share;
     const rate = passMs >= LONG_MS ? `, ${Math.round(1000 * keys / passMs)}/s` : "";
     const left = this.isLong && share > 0 && share < 1 ? `, ${duration(Math.max(1000, leftMs))} left` : "";
     this.io.progress(`${bar}${keys} keys${more}${rate}${left}`);

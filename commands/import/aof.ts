@@ -43,7 +43,8 @@ export async function importAof(
     )
     : undefined;
   const all = files.map((file) => ({ file, offset: file === base ? snapshot?.reader.position ?? 0 : 0 }));
-  let [total, done] = [0, 0];
+  let total = 0;
+  let done = 0;
   for (const each of all) total += await check(each, status, each === all.at(-1), options);
   const source = resolve(paths.length > 1 ? dirname(base.name) : base.name);
   const replayer = await importReplayer(client, source, options.replaces);
@@ -90,7 +91,8 @@ async function check(
   isLast: boolean,
   { skips, skipAdvice }: LoadOptions,
 ): Promise<number> {
-  const log = logOf(commands), { name, size } = commands.file;
+  const log = logOf(commands);
+  const { name, size } = commands.file;
   let count = 0;
   for (const chunk of chunksOf(commands)) {
     for (const { calls } of log.read(chunk)) count += calls.length;

@@ -69,7 +69,8 @@ class EtcdSource implements Source {
   }
 
   async *#pages(isWriting: boolean): AsyncGenerator<SourceKey[]> {
-    let [from, limit] = [ZERO_KEY, SMALL_PAGE_KEYS];
+    let from = ZERO_KEY;
+    let limit = SMALL_PAGE_KEYS;
     for (;;) {
       const { keys, hasMore } = await this.#page(from, limit, isWriting && from !== ZERO_KEY);
       yield keys.map(({ key, value, hasLease }) => (
@@ -101,7 +102,8 @@ class EtcdSource implements Source {
           this.#revision = 0;
           if (isPartWritten) this.options.warn(COMPACTED);
         } else if (!isTokenNew && (code === status.UNAUTHENTICATED || /auth store is old/.test(details))) {
-          [this.#token, isTokenNew] = [undefined, true];
+          this.#token = undefined;
+          isTokenNew = true;
         } else if (code === status.RESOURCE_EXHAUSTED && limit > 1) {
           limit = limit > SMALL_PAGE_KEYS ? SMALL_PAGE_KEYS : 1;
         } else if (code === status.DEADLINE_EXCEEDED && limit > SMALL_PAGE_KEYS) {
@@ -144,7 +146,8 @@ class EtcdSource implements Source {
 
   #explained(cause: unknown): KvError {
     const { code, details = messageOf(cause) } = cause as Partial<ServiceError>;
-    const [etcd, reason] = [`etcd at ${addressOf(this.endpoint)}`, withoutPassword(details, this.endpoint)];
+    const etcd = `etcd at ${addressOf(this.endpoint)}`;
+    const reason = withoutPassword(details, this.endpoint);
     if (/user name is empty/.test(details)) {
       return new KvError("forbidden", `${etcd} requires a login: write USER:PASSWORD@ before the host`);
     }

@@ -29,7 +29,8 @@ export function encodeRangeRequest(from: Uint8Array, limit: number, revision: nu
 
 export function decodeRangeResponse(bytes: Uint8Array): RangeResponse {
   const keys: KeyValue[] = [];
-  let [revision, hasMore] = [0, false];
+  let revision = 0;
+  let hasMore = false;
   readFields(bytes, {
     [delimited(1)]: (header) =>
       readFields(header.bytes(), { [varint(3)]: (field) => revision = field.int64() }),
@@ -41,7 +42,8 @@ export function decodeRangeResponse(bytes: Uint8Array): RangeResponse {
 
 function decodeKeyValue(bytes: Uint8Array): KeyValue {
   let key: Uint8Array = new Uint8Array();
-  let [value, hasLease] = [key, false];
+  let value = key;
+  let hasLease = false;
   readFields(bytes, {
     [delimited(1)]: (field) => key = field.bytes(),
     [delimited(5)]: (field) => value = field.bytes(),

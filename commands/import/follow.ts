@@ -24,13 +24,15 @@ export async function followRedis(context: Context, endpoint: Endpoint): Promise
   const whole = "--follow copies all keys as they are, since a command may depend on any";
   refuseTyped(typed, ["prefix", "db", "skip"], (flag) => `${whole}: leave out ${flag}`);
   if (endpoint.database !== undefined) throw new UsageError(`${whole}: name no database in the URL`);
-  const [status, stop] = [new Status(io), new AbortController()];
+  const status = new Status(io);
+  const stop = new AbortController();
   {
     using redis = await RedisConnection.open(endpoint, endpoint, timeoutMs);
     await checkSource(redis);
     await warnOfLeftovers(redis, status.warn, flags.boolean("users"));
   }
-  const client = await context.connect(), source = addressOf(endpoint);
+  const client = await context.connect();
+  const source = addressOf(endpoint);
   const replayer = await importReplayer(client, source, flags.boolean("replace"));
   if (flags.boolean("users")) await importUsers(context, endpoint);
   await replayer.takeOver();
@@ -66,7 +68,8 @@ async function wasEnded({ parts, writer }: Replayer): Promise<boolean> {
 }
 
 export async function endFollowing(context: Context): Promise<void> {
-  const { io } = context, parts = replayParts(await context.connect());
+  const { io } = context;
+  const parts = replayParts(await context.connect());
   if ((await parts.client.ring()).following !== undefined) await awaitBacklog(parts);
   const last = await unfollow(parts);
   if (last === undefined) return io.err("kv follows nothing");

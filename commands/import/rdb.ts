@@ -25,7 +25,8 @@ export function openRdb(path: string, options: Warnings): Source | undefined {
   let finished: RdbReader | undefined;
   async function* read(): AsyncGenerator<SourceKey[]> {
     const reader = new RdbReader(file, options);
-    let [expired, stepMs] = [0, systemClock.monotonicMs()];
+    let expired = 0;
+    let stepMs = systemClock.monotonicMs();
     for (const keys of inBatches(reader.keys(), sizeOf)) {
       const live: SourceKey[] = [];
       for (const found of keys) {

@@ -123,11 +123,13 @@ async function select(redis: RedisConnection, database: number, isCluster: boole
 
 /** Yields every key that exists throughout. If Redis shrinks its table, SCAN repeats keys of the last page; they are dropped. */
 export async function* scan(redis: RedisConnection): AsyncGenerator<Buffer[]> {
-  let [cursor, previous] = ["0", new Map<string, Buffer>()];
+  let cursor = "0";
+  let previous = new Map<string, Buffer>();
   do {
     const [next, keys] = await redis.send<[Buffer, Buffer[]]>("SCAN", cursor, "COUNT", SCAN_COUNT);
     const page = new Map(keys.map((key) => [readBinary(key), key]));
     yield [...page].flatMap(([name, key]) => previous.has(name) ? [] : [key]);
-    [cursor, previous] = [next.toString(), page];
+    cursor = next.toString();
+    previous = page;
   } while (cursor !== "0");
 }

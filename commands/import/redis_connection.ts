@@ -17,7 +17,8 @@ export class RedisError extends KvError {
   readonly kind: string;
 
   constructor(endpoint: Endpoint, address: string, command: string, text: string) {
-    const reply = withoutPassword(text, endpoint).replace(/\.$/, ""), kind = reply.split(" ")[0]!;
+    const reply = withoutPassword(text, endpoint).replace(/\.$/, "");
+    const kind = reply.split(" ")[0]!;
     const isLogin = command === "AUTH" || kind === "NOAUTH";
     const code = isLogin || kind === "NOPERM" ? "forbidden" : kind === "ERR" ? "refused" : "unavailable";
     const hint = kind === "NOAUTH" ? `. ${endpoint.advice.password}` : "";

@@ -17,7 +17,8 @@ import { excerpt } from "../../core/platform/text.ts";
 /** How often a key is read that keeps gaining and losing its TTL. */
 const READ_ATTEMPTS = 10;
 /** Of a larger collection, the first page is short: its elements may be huge. */
-const LARGE_BYTES = 32 << 20, LARGE_FIRST_ITEMS = 16;
+const LARGE_BYTES = 32 << 20;
+const LARGE_FIRST_ITEMS = 16;
 /** What a collection counts as if MEMORY USAGE is refused. */
 const ASSUMED_BYTES = 128 << 10;
 
@@ -83,7 +84,8 @@ async function describe(keyspace: Keyspace, key: Buffer): Promise<Described | un
  * the value: otherwise a value could be stored without the TTL that it had.
  */
 async function withValue(keyspace: Keyspace, found: Described): Promise<SourceKey | undefined> {
-  const [{ redis }, { key }] = [keyspace, found];
+  const { redis } = keyspace;
+  const { key } = found;
   try {
     for (let attempt = 0; attempt < READ_ATTEMPTS; attempt++) {
       const [before, value, after] = await Promise.all([
@@ -110,7 +112,8 @@ async function* partsOf(
   found: Described,
   type: CollectionType,
 ): AsyncGenerator<SourceKey> {
-  const [{ redis, space, fieldTtls }, { key }] = [keyspace, found];
+  const { redis, space, fieldTtls } = keyspace;
+  const { key } = found;
   const call: Call = async (command, ...words) =>
     binary(await redis.send(command, ...words.map((word) => Buffer.from(word, "latin1"))));
   const firstPageItems = found.valueBytes > LARGE_BYTES ? LARGE_FIRST_ITEMS : undefined;

@@ -13,7 +13,8 @@ import { excerpt, utf8 } from "../../core/platform/text.ts";
 export async function importUsers(context: Context, endpoint: Endpoint): Promise<void> {
   using redis = await RedisConnection.open(endpoint, endpoint, context.config.timeoutMs);
   const lines = (await redis.send<Buffer[]>("ACL", "LIST")).map((line) => {
-    const values = line.toString().split(" ").slice(1).filter(Boolean), name = excerpt(values[0] ?? "");
+    const values = line.toString().split(" ").slice(1).filter(Boolean);
+    const name = excerpt(values[0] ?? "");
     const place = `the user ${name} of ${redis.address}`;
     if (utf8(line) === undefined) throw new KvError("invalid", `${place} is not in UTF-8: use ACL SETUSER`);
     return { values, name, place };

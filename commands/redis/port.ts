@@ -129,8 +129,8 @@ export class RedisPort {
 
   /** For the HTTP port. */
   get source(): Source {
-    const address = () => this.address,
-      accounts = () => this.#isStopped ? undefined : this.#listening?.accounts;
+    const address = () => this.address;
+    const accounts = () => this.#isStopped ? undefined : this.#listening?.accounts;
     const hasTls = this.certificates !== undefined && !this.options.isPlain;
     return {
       get address() {
@@ -173,7 +173,9 @@ export class RedisPort {
   async #start(masters: readonly Address[], local: LocalNodes): Promise<FrontEnd> {
     const { config: { timeoutMs, pingPeriodMs, redisOrder, sentinelName }, mayMove, sentinel, server } =
       this.options;
-    const { certificates } = this, world = this.#world, sockets = this.#sockets;
+    const { certificates } = this;
+    const world = this.#world;
+    const sockets = this.#sockets;
     const { host, port: first } = splitAddress(this.address);
     const listen: typeof sockets.listen = async (_, accept) => {
       for (let port = first;; port++) {

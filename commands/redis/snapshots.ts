@@ -83,7 +83,8 @@ export class OwnDumpFile implements DumpFile {
   }
 
   async save(): Promise<string | undefined> {
-    const directory = dirname(this.path), temporary = `${directory}/temp-kv-${basename(this.path)}`;
+    const directory = dirname(this.path);
+    const temporary = `${directory}/temp-kv-${basename(this.path)}`;
     using stack = new DisposableStack();
     const client = stack.adopt(await loadModule(this.connect), (client) => client.close());
     const file = stack.adopt(systemDisk.open(temporary, "if-missing", 0o640), (file) => file.close());

@@ -36,7 +36,8 @@ export function firstAddress({ conf, places }: Plan): Address {
  * @throws KvError `invalid`
  */
 export function serverSockets(plan: Plan, given: SocketOptions, needsLogin: () => boolean): Sockets {
-  const { conf, password, flags } = plan, file = pathOf(plan, "unixsocket");
+  const { conf, password, flags } = plan;
+  const file = pathOf(plan, "unixsocket");
   const options = { ...given, backlog: conf["tcp-backlog"] };
   const plain = tcpSockets({ ...options, certificates: undefined });
   const ports: [number, Sockets][] = conf["tls-port"] === 0
@@ -84,7 +85,8 @@ async function listenAtHosts(
   accept: Accept,
   listeners: Listener[],
 ): Promise<void> {
-  const hosts = bind.map(boundHost), isDualStack = (word: string) => boundHost(word) === "::";
+  const hosts = bind.map(boundHost);
+  const isDualStack = (word: string) => boundHost(word) === "::";
   const onlyBound: Accept = (stream) => {
     const host = quietly(() => splitAddress(stream.local).host) ?? "";
     return host.includes(":") || hosts.includes(host) || hosts.includes("0.0.0.0")

@@ -24,7 +24,8 @@ export interface Plan extends Context, ReadConf {
 export async function planOf(context: Context): Promise<Plan> {
   const { args, io, config, typed, commands } = context;
   const flags = [...(await commands.load("server")).flags.map(({ name }) => name), ...settingFlags("server")];
-  const read = confOf(await readDirectives(args, io), flags), { conf, places } = read;
+  const read = confOf(await readDirectives(args, io), flags);
+  const { conf, places } = read;
   const minInSync = Math.max(config.minInSync, conf["min-replicas-to-write"] + 1);
   const logLevel = places.has("loglevel") && !("log-level" in typed)
     ? LOG_LEVELS[conf.loglevel]

@@ -33,7 +33,8 @@ export function pendingRedisData(plan: Plan, isAlone: boolean): RedisData | unde
 }
 
 function dataToLoad(plan: Plan, isAlone: boolean): RedisData | undefined {
-  const { directory, conf } = plan, isResumed = existsSync(`${directory}/${MARKER}`);
+  const { directory, conf } = plan;
+  const isResumed = existsSync(`${directory}/${MARKER}`);
   if (existsSync(`${directory}/node`) && !isResumed) return undefined;
   // A replica gets its keys from its source.
   const data = conf.replicaof.length > 0 && !isResumed ? undefined : redisData(plan);
@@ -57,7 +58,8 @@ function dataToLoad(plan: Plan, isAlone: boolean): RedisData | undefined {
 
 /** As in Redis, `appendonly` decides between the log and the RDB file. */
 function redisData(plan: Plan): RedisData | undefined {
-  const { conf, places } = plan, logs = pathOf(plan, "appenddirname");
+  const { conf, places } = plan;
+  const logs = pathOf(plan, "appenddirname");
   const hasContent = (path: string | undefined) => path !== undefined && ifExists(path, Deno.statSync)?.size;
   const findLog = () =>
     logs !== undefined && ifExists(logs, (path) => [...Deno.readDirSync(path)].length)

@@ -35,7 +35,8 @@ export class Replica {
   async start(node: DataNode, { clock, log }: World): Promise<() => Promise<void>> {
     while (!await this.#applyDirective(node)) await clock.sleep(POLL_MS);
     const stopPolls = clock.every(POLL_MS, () => {
-      const { ring } = node, following = ring?.following;
+      const { ring } = node;
+      const following = ring?.following;
       if (following?.runner !== "server" || ownerAddress(ring!, 0) !== node.address) {
         return this.#running?.abort();
       }
@@ -56,7 +57,8 @@ export class Replica {
 
   /** False: try again. A directive that was forgotten after the switch must not delete what has been written since. */
   async #applyDirective(node: DataNode): Promise<boolean> {
-    const { conf: { replicaof: [host = "", port = ""] }, io } = this.plan, source = sourceAddress(host, port);
+    const { conf: { replicaof: [host = "", port = ""] }, io } = this.plan;
+    const source = sourceAddress(host, port);
     const following = node.ring?.following;
     if (source === undefined || following?.source === source) return true;
     // Another source would replace all keys, and the restart of a follower must change nothing.
@@ -90,7 +92,8 @@ export class Replica {
     const { Follower } = await import("../import/replay/follower.ts");
     const { Status } = await import("../import/replay/status.ts");
     using cleanup = new DisposableStack();
-    const { source } = following, { timeoutMs } = this.plan.config;
+    const { source } = following;
+    const { timeoutMs } = this.plan.config;
     const replayer = new Replayer(replayParts(await this.#connect(node, cleanup)), {
       source,
       runner: "server",
@@ -106,7 +109,8 @@ export class Replica {
   }
 
   async #connect(node: DataNode, cleanup: DisposableStack): Promise<Client> {
-    const { connect } = await import("../../core/client/connect.ts"), { config, password } = this.plan;
+    const { connect } = await import("../../core/client/connect.ts");
+    const { config, password } = this.plan;
     return cleanup.adopt(connect(node.address, { ...config, password }), (client) => client.close());
   }
 

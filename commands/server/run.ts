@@ -27,12 +27,14 @@ import { applyMaxmemory } from "./maxmemory.ts";
 
 export async function runServer(context: Context): Promise<number> {
   const plan = await planOf(context);
-  const users = new DeclaredUsers(plan), replica = new Replica(plan);
+  const users = new DeclaredUsers(plan);
+  const replica = new Replica(plan);
   if (isDaemon(plan)) return await startDaemon(plan);
   const machine = hasPeers(plan.typed)
     ? (await import("./peers/machine.ts")).peerMachine(plan)
     : loneMachine(plan);
-  const [started, shutdown] = [new Started(), Promise.withResolvers<void>()];
+  const started = new Started();
+  const shutdown = Promise.withResolvers<void>();
   const port = redisPortOf(plan, machine, users, started, shutdown.resolve);
   await using cleanup = new AsyncDisposableStack();
   cleanup.defer(holdDirectory(plan));
@@ -58,7 +60,8 @@ async function start(
   replica: Replica,
   started: Started,
 ): Promise<void> {
-  const { io, config, password } = plan, directory = `${plan.directory}/node`;
+  const { io, config, password } = plan;
+  const directory = `${plan.directory}/node`;
   const redisData = pendingRedisData(plan, machine.isAlone);
   const worldOf = async (name: string) => ({
     ...await realWorld(config, name, password),
@@ -158,7 +161,8 @@ function redisPortOf(
 }
 
 function rdbFilesOf(plan: Plan, { nodes }: Started): Pick<ProcessFacts, "dumpFile" | "snapshot"> {
-  const { config, password, directory } = plan, path = pathOf(plan, "dbfilename");
+  const { config, password, directory } = plan;
+  const path = pathOf(plan, "dbfilename");
   const connect = async () =>
     (await import("../../core/client/connect.ts")).connect([...nodes.keys()].join(), { ...config, password });
   return {
@@ -169,7 +173,8 @@ function rdbFilesOf(plan: Plan, { nodes }: Started): Pick<ProcessFacts, "dumpFil
 
 /** Where Sentinel clients are sent. Undefined: to the address at which they have asked. */
 function announced({ conf }: Plan, { isAlone, node }: Machine): Address | undefined {
-  const host = conf["replica-announce-ip"], port = conf["replica-announce-port"];
+  const host = conf["replica-announce-ip"];
+  const port = conf["replica-announce-port"];
   if (isAlone && host === "" && port === 0) return undefined;
   return joinAddress({
     host: host || splitAddress(node.advertised ?? node.address).host,

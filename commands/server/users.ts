@@ -53,8 +53,8 @@ export class DeclaredUsers implements AclFile {
 
   /** The default user is guarded, while kv's own port admits anybody. */
   get leavesOwnPortOpen(): boolean {
-    const own = this.#atStart.find(({ name }) => name === DEFAULT_USER),
-      user = own && userWith(own.name, own.rules);
+    const own = this.#atStart.find(({ name }) => name === DEFAULT_USER);
+    const user = own && userWith(own.name, own.rules);
     return user !== undefined && !(user.admin && new Acl(user).accepts("")) &&
       this.plan.password === undefined &&
       this.plan.config.tls === "off";
@@ -65,7 +65,9 @@ export class DeclaredUsers implements AclFile {
    * start, so that its restart does not undo what was done through the others. Waits for a master if it needs one.
    */
   async apply(node: Address, isAlone: boolean): Promise<void> {
-    const { config, password, io } = this.plan, before = this.#recorded(), now = this.#digests(this.#atStart);
+    const { config, password, io } = this.plan;
+    const before = this.#recorded();
+    const now = this.#digests(this.#atStart);
     const isNew = (name: string) => before.get(name) !== now.get(name);
     const declared = this.#atStart.filter(({ name }) => isAlone || isNew(name));
     const dropped = [...before.keys()].filter((name) => name !== PASSWORD && !now.has(name));
@@ -90,7 +92,9 @@ export class DeclaredUsers implements AclFile {
 
   /** A user of `kv user add` that no rule or file has touched stays, since its token could not be made again. */
   async load(...[users, account]: Parameters<AclFile["load"]>): Promise<void> {
-    const declared = this.#read(), before = this.#recorded(), now = this.#digests(declared);
+    const declared = this.#read();
+    const before = this.#recorded();
+    const now = this.#digests(declared);
     const dropped = users.filter(({ name, acl }) =>
       !now.has(name) && (acl !== undefined || before.has(name))
     );
@@ -101,7 +105,8 @@ export class DeclaredUsers implements AclFile {
   save(users: readonly User[]): void {
     const content = bytesFromBinary(users.map((user) => `${lineOf(user)}\n`).join(""));
     const declared = users.map((user) => ({ name: user.name, rules: Acl.shown(user).rules }));
-    const path = this.#path!, draft = `${path}.new`;
+    const path = this.#path!;
+    const draft = `${path}.new`;
     try {
       if (utf8(content) === undefined) throw new Error("a name or pattern is not UTF-8");
       Deno.writeFileSync(draft, content, { mode: 0o600 });
@@ -182,7 +187,8 @@ async function store(
   dropped: readonly string[],
   hasNewPassword: boolean,
 ): Promise<void> {
-  const { users = [] } = await client.ring(), edits = editsOf(users, declared, dropped);
+  const { users = [] } = await client.ring();
+  const edits = editsOf(users, declared, dropped);
   // Without passwords of its own, the default user has that of the server.
   if (hasNewPassword && users.some(({ name, acl }) => name === DEFAULT_USER && acl !== undefined)) {
     edits.push({ name: DEFAULT_USER, rules: ["nopass"] });

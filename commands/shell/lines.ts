@@ -104,9 +104,11 @@ function commandLine(words: readonly Word[], { flags }: Command): string[] {
     ...flags.filter(({ value }) => value === undefined).map(({ name }) => `--${name}`),
   ];
   const isFlag = (word: Word) => !word.isQuoted && /^--./.test(word.text);
-  const [typed, args]: [string[], string[]] = [[], []];
+  const typed: string[] = [];
+  const args: string[] = [];
   for (let i = 0; i < words.length; i++) {
-    const [word, next] = [words[i]!, words[i + 1]];
+    const word = words[i]!;
+    const next = words[i + 1];
     const takesNext = next !== undefined && !isFlag(next) && !word.text.includes("=") &&
       !switches.includes(word.text);
     if (!isFlag(word)) args.push(word.text);

@@ -30,7 +30,8 @@ export async function startInProcess(plan: Plan, started: Started, checked: Chec
   started.add(() => coordinator.close());
   await directories.join(coordinator);
   const masters = await startMasters(plan, withMigratedRing(coordinator, plan.config.root, log), started);
-  const { config } = plan, sharesProcess = plan.present.length + plan.fresh.length > 1;
+  const { config } = plan;
+  const sharesProcess = plan.present.length + plan.fresh.length > 1;
   await startNodes(plan, async (node) => {
     const world = await realWorld(plan.config, node.name);
     const server = new DataNode({

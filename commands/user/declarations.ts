@@ -29,7 +29,8 @@ export function rulesFor(user: User, { values, place }: UserLine, opensChannels 
     return checkedRules(user, words, { commands: ALL_COMMANDS, opensChannels });
   } catch (error) {
     if (!(error instanceof RuleError)) throw error;
-    const { rule, message } = error, number = words.indexOf(rule) + 1;
+    const { rule, message } = error;
+    const number = words.indexOf(rule) + 1;
     const which = rule[0] === "("
       ? "a selector"
       : message === UNKNOWN_NAME
@@ -41,10 +42,11 @@ export function rulesFor(user: User, { values, place }: UserLine, opensChannels 
 
 /** @throws KvError `invalid` */
 export function declarationsOf(lines: readonly UserLine[], opensChannels = false): Declaration[] {
-  const names = new Set<string>(), reset = opensChannels ? ["reset", "&*"] : ["reset"];
+  const names = new Set<string>();
+  const reset = opensChannels ? ["reset", "&*"] : ["reset"];
   return lines.map(({ values: [word = "", ...values], place }) => {
-    const name = binaryFromText(word),
-      fault = names.has(name) ? "this user is declared twice" : nameFault(name);
+    const name = binaryFromText(word);
+    const fault = names.has(name) ? "this user is declared twice" : nameFault(name);
     if (fault !== undefined) throw new KvError("invalid", `${place}: ${fault}`);
     names.add(name);
     return { name, rules: [...reset, ...rulesFor(userWith(name, reset), { values, place }, opensChannels)] };
@@ -54,7 +56,8 @@ export function declarationsOf(lines: readonly UserLine[], opensChannels = false
 /** The lines of an ACL file. As in Redis, quotes have no meaning there. */
 export function userLinesIn(lines: Iterable<Line>): UserLine[] {
   return [...lines].filter((line) => !line.startsWith(/^\s*(#|$)/)).map((line) => {
-    const [keyword, ...values] = line.text().match(/[^ \t\r]+/g) ?? [], { place } = line;
+    const [keyword, ...values] = line.text().match(/[^ \t\r]+/g) ?? [];
+    const { place } = line;
     if (keyword === "user") return { values, place };
     throw new KvError("invalid", `${place}: a line of an ACL file has the form: user NAME RULE...`);
   });

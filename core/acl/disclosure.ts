@@ -26,7 +26,8 @@ export function usersShownTo(caller: Caller, users: readonly User[]): User[] {
 
 /** @throws KvError `forbidden`, at which a front end of 0.3 refuses the login, and ends the user's connections */
 export function identify(caller: Caller, { knowsAcl }: IdentifyRequest, ringVersion: number): Identity {
-  const { name, isAdmin } = caller, user = caller instanceof UserRights ? caller.user : undefined;
+  const { name, isAdmin } = caller;
+  const user = caller instanceof UserRights ? caller.user : undefined;
   if (knowsAcl) return { user: name, admin: isAdmin, rights: user && withoutHashes(user), ringVersion };
   if (isAdmin || user?.acl === undefined) return { user: name, admin: isAdmin };
   throw new KvError(

@@ -63,7 +63,9 @@ function parse(text: string): KeySpec {
 }
 
 const PARSED = new Map(SPECS.entries().map(([title, texts]) => [title, texts.map(parse)]));
-const READS = [parse("RO,access")], UPDATES = [parse("RW,access,update")], OVERWRITES = [parse("OW,update")];
+const READS = [parse("RO,access")];
+const UPDATES = [parse("RW,access,update")];
+const OVERWRITES = [parse("OW,update")];
 
 export function keySpecsOf({ name, flags }: CommandSpec, subcommand?: string): readonly KeySpec[] {
   const own = subcommand === undefined ? undefined : PARSED.get(`${name}|${subcommand.toLowerCase()}`);

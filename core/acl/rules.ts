@@ -69,7 +69,8 @@ export class Selector {
 
   /** Returns why the rule is refused, if it is. */
   apply(given: string, check?: NameCheck): string | undefined {
-    const rule = ALIASES.get(given.toLowerCase()) ?? given, word = rule.toLowerCase();
+    const rule = ALIASES.get(given.toLowerCase()) ?? given;
+    const word = rule.toLowerCase();
     const [, letters = "RW", pattern] = /^(?:%([RW]+))?~(.*)$/is.exec(rule) ?? [];
     if (/^[+-]/.test(rule)) return this.#applyToCommands(word, check);
     if (!isWord(rule)) return SYNTAX_ERROR;
@@ -86,7 +87,8 @@ export class Selector {
   }
 
   #applyToCommands(rule: string, check?: NameCheck): string | undefined {
-    const name = rule.slice(1), isCategory = name[0] === "@";
+    const name = rule.slice(1);
+    const isCategory = name[0] === "@";
     if (name === "@all") return void (this.commands = [rule]);
     if (!isWord(name) || isCategory && !CATEGORIES.includes(name.slice(1))) return UNKNOWN_NAME;
     const fault = isCategory ? undefined : check?.(rule);
@@ -201,7 +203,8 @@ export class Acl {
   }
 
   #dissolveGrants(): void {
-    const grants = new Grants(this.grants), [root] = this.selectors;
+    const grants = new Grants(this.grants);
+    const [root] = this.selectors;
     for (const pattern of grants.patterns(KeyAccess.WRITE)) {
       root.addKeys(pattern, Right.Both);
       root.channels.add(pattern);

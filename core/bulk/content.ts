@@ -101,7 +101,8 @@ export class ContentParser {
       if (Array.isArray(json)) return depth === 0 ? json : json.map((each) => resolve(each, depth - 1));
       return typeof json === "object" && json !== null && "long" in json ? take(json as Fields) : json;
     };
-    const [members, entries] = [resolve(fields["members"], 2), resolve(fields["entries"], 2)];
+    const members = resolve(fields["members"], 2);
+    const entries = resolve(fields["entries"], 2);
     const part = this.#parts.parse({ ...fields, members, entries }, name);
     const value = part === undefined ? take(fields) : NO_VALUE;
     if (used === bytes.length) return { part, value };

@@ -25,7 +25,8 @@ export interface Destination extends Options {
 
 /** Opens no connection for Redis commands until one is sent. */
 export async function destinationOf(client: Client, options: Options): Promise<Destination> {
-  const [{ slots, level }, { timeoutMs }] = [await client.ring(), options];
+  const { slots, level } = await client.ring();
+  const { timeoutMs } = options;
   let redis: RedisCalls | undefined;
   return {
     ...options,

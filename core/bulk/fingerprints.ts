@@ -112,7 +112,8 @@ export class Fingerprints {
 
   #flush(): void {
     if (this.#unwritten.size > 0) this.#runs.push(writeRun(this.file, this.#unwritten));
-    [this.#unwritten, this.#bytes] = [new Map(), 0];
+    this.#unwritten = new Map();
+    this.#bytes = 0;
   }
 
   *#sorted(): Generator<{ readonly name: RowName; readonly print: Fingerprint }, undefined> {

@@ -15,7 +15,8 @@ export class FieldError extends Error {
 
 /** Characters of a line outside its strings. Parsed, a few megabytes of `[],` would take hundreds. */
 const SYNTAX_CHARS_MAX = 2 ** 20;
-const QUOTE = 34, BACKSLASH = 92;
+const QUOTE = 34;
+const BACKSLASH = 92;
 
 /**
  * Parses a line that holds one JSON object, and passes its fields to `read`.
@@ -55,7 +56,8 @@ function syntaxProblem(text: string): string {
 }
 
 function syntaxChars(text: string): number {
-  let [count, isInString] = [0, false];
+  let count = 0;
+  let isInString = false;
   for (let at = 0; at < text.length; at++) {
     const code = text.charCodeAt(at);
     if (code === QUOTE) isInString = !isInString;
@@ -82,7 +84,8 @@ const BASE64_NAMES = {
 
 /** The inverse of `jsonField`: the bytes of `name` as UTF-8 text, or of `${name}Base64`. */
 export function bytesField(fields: Fields, name: keyof typeof BASE64_NAMES): Uint8Array {
-  const [text, base64] = [fields[name] ?? undefined, fields[BASE64_NAMES[name]] ?? undefined];
+  const text = fields[name] ?? undefined;
+  const base64 = fields[BASE64_NAMES[name]] ?? undefined;
   if (base64 !== undefined) {
     if (text !== undefined) throw new FieldError(`it has both "${name}" and "${name}Base64"`);
     try {

@@ -22,7 +22,8 @@ const RANGE_BYTES = 64 << 20;
 
 /** Sorted by database, then by key. Several collections are read at once. */
 export async function* entriesIn(client: Client, clock: Clock, scope: Scope): AsyncGenerator<Entry> {
-  const [redis, waiting] = [new RedisCalls(client), [] as ListedKey[]];
+  const redis = new RedisCalls(client);
+  const waiting = [] as ListedKey[];
   const hasFieldTtls = (await client.ring()).level >= LARGE_LEVEL;
   async function* flush(): AsyncGenerator<Entry> {
     for await (

@@ -73,11 +73,11 @@ export class Admission {
     groups: Groups<K>,
     reject: (key: K, obstacle: string) => void,
   ): AsyncGenerator<K[]> {
-    const sieve = new Sieve();
+    const keyFilter = new Sieve();
     for await (const keys of groups) {
       let admitted: K[] = [];
       for (const key of keys) {
-        if (!sieve.isOpenFor(key)) continue;
+        if (!keyFilter.isOpenFor(key)) continue;
         const obstacle = this.obstacle(key);
         if (obstacle === undefined) {
           admitted.push(key);
@@ -85,7 +85,7 @@ export class Admission {
         }
         yield admitted;
         admitted = [];
-        sieve.drop();
+        keyFilter.drop();
         reject(key, obstacle);
       }
       yield admitted;

@@ -29,7 +29,8 @@ export class NameSet {
     partition.bytes += name.length + SEPARATOR_BYTES;
     if (partition.bytes < this.runBytes) return;
     partition.runs.push(this.file.append(bytesFromBinary(JSON.stringify(partition.names))));
-    [partition.names, partition.bytes] = [[], 0];
+    partition.names = [];
+    partition.bytes = 0;
   }
 
   /** The names that `other` lacks, in no order. */

@@ -24,12 +24,14 @@ export function* inBatches<T>(
   bytesOf: (item: T) => number,
   bytesMax: number = BATCH_BYTES_MAX,
 ): Generator<T[]> {
-  let [batch, bytes] = [[] as T[], 0];
+  let batch = [] as T[];
+  let bytes = 0;
   for (const item of items) {
     const more = bytesOf(item);
     if (batch.length === BATCH_KEYS_MAX || batch.length > 0 && bytes + more > bytesMax) {
       yield batch;
-      [batch, bytes] = [[], 0];
+      batch = [];
+      bytes = 0;
     }
     batch.push(item);
     bytes += more;
@@ -170,7 +172,8 @@ export class BulkPut {
   /** Resolves with whether the condition held. */
   async #put(entry: Entry): Promise<boolean> {
     const { space = 0, key, value, expiresMs, part } = entry;
-    const [{ to }, condition] = [this, this.#condition];
+    const { to } = this;
+    const condition = this.#condition;
     if (part !== undefined) {
       return await new CollectionWriter(to, space, key, part.type).write(part.items, expiresMs, condition);
     }
@@ -179,7 +182,8 @@ export class BulkPut {
     ) {
       return await putString(to, entry, condition);
     }
-    const [options, ttlMs] = [{ ...condition, timeoutMs: to.timeoutMs }, ttlOf(expiresMs, to.clock)];
+    const options = { ...condition, timeoutMs: to.timeoutMs };
+    const ttlMs = ttlOf(expiresMs, to.clock);
     const { outcome } = await to.client.put(
       key,
       value,
@@ -204,7 +208,8 @@ export class BulkPut {
   }
 
   async #count(entry: Entry, put: Promise<boolean | undefined>): Promise<void> {
-    const [{ key, space }, { clock }] = [entry, this.to];
+    const { key, space } = entry;
+    const { clock } = this.to;
     const startMs = clock.monotonicMs();
     try {
       const isWritten = await put;

@@ -47,7 +47,8 @@ function* readRun(file: ScratchFile, run: Extent): Generator<RunRecord, undefine
     const view = new DataView(window.buffer);
     let at = 0;
     while (at + HEAD_BYTES <= window.length) {
-      const [contentAt, length] = [at + HEAD_BYTES + view.getUint16(at), view.getUint32(at + 2)];
+      const contentAt = at + HEAD_BYTES + view.getUint16(at);
+      const length = view.getUint32(at + 2);
       if (contentAt > window.length) break;
       const name = readBinary(window, at + HEAD_BYTES, contentAt);
       at = contentAt + length;

@@ -25,7 +25,8 @@ export class ScratchFile implements Disposable {
 
   /** The bytes have a buffer of their own. */
   read({ position, length }: Extent): Uint8Array<ArrayBuffer> {
-    const [file, bytes] = [known(this.#file, "the file of an extent"), new Uint8Array(length)];
+    const file = known(this.#file, "the file of an extent");
+    const bytes = new Uint8Array(length);
     if (file.read(bytes, position) === length) return bytes;
     throw new DiskError("io", file.path, "a temporary file has been cut off");
   }

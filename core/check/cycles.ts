@@ -62,7 +62,7 @@ export class Graph {
     budget: { steps: number },
   ): number[] | undefined {
     const parents = new Map<number, number>();
-    for (let [level, length] = [[start], 1]; level.length > 0 && length <= lengthMax; length++) {
+    for (let level = [start], length = 1; level.length > 0 && length <= lengthMax; length++) {
       const next: number[] = [];
       for (const node of level) {
         for (let edge = this.#lastEdge[node]!; edge !== NONE; edge = this.#previousEdge[edge]!) {
@@ -84,8 +84,11 @@ export class Graph {
     const size = this.#lastEdge.length;
     const nextEdge = Int32Array.from(this.#lastEdge);
     // 0: not visited. `size + 1`: its component is complete.
-    const [index, low] = [new Int32Array(size), new Int32Array(size)];
-    const [path, stack, components] = [[] as number[], [] as number[], [] as number[][]];
+    const index = new Int32Array(size);
+    const low = new Int32Array(size);
+    const path = [] as number[];
+    const stack = [] as number[];
+    const components = [] as number[][];
     let visited = 0;
     const enter = (node: number) => {
       index[node] = low[node] = ++visited;
@@ -100,7 +103,10 @@ export class Graph {
         if (edge !== NONE) {
           const to = this.#target[edge]!;
           if (index[to] === 0) enter(to);
-          else [low[node], nextEdge[node]] = [Math.min(low[node]!, low[to]!), this.#previousEdge[edge]!];
+          else {
+            low[node] = Math.min(low[node]!, low[to]!);
+            nextEdge[node] = this.#previousEdge[edge]!;
+          }
           continue;
         }
         path.pop();

@@ -22,7 +22,14 @@ const CONDITIONS = ["none", "absent", "version"] as const;
 const ANSWERS = ["value", "absent", "written", "condition-failed", "unknown", "failed"] as const;
 
 /** Columns of a row. */
-const CALL = 0, RETURN = 1, KEY = 2, CLIENT = 3, SHAPE = 4, VALUE = 5, NAMED = 6, VERSION = 7;
+const CALL = 0;
+const RETURN = 1;
+const KEY = 2;
+const CLIENT = 3;
+const SHAPE = 4;
+const VALUE = 5;
+const NAMED = 6;
+const VERSION = 7;
 const ROW = 8;
 const CHUNK_ROWS = 1 << 14;
 

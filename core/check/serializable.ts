@@ -257,7 +257,8 @@ class Dependencies {
     const first = this.#chain(done.length, "which returned before this one was called");
     for (const [i, node] of done.entries()) this.#graph.addEdge(node, first + i);
     for (const [node, { callAt }] of this.applied.entries()) {
-      let [earlier, end] = [0, done.length];
+      let earlier = 0;
+      let end = done.length;
       while (earlier < end) {
         const middle = (earlier + end) >> 1;
         if (returnAt(done[middle]!) < callAt) earlier = middle + 1;

@@ -31,7 +31,9 @@ export function checkWatchEvents(
 ): string | undefined {
   const acknowledged = history.flatMap(acknowledgedBy).sort((a, b) => a.version - b.version);
   const versions = versionsOf(history);
-  let [last, isGap, next] = [0, false, 0];
+  let last = 0;
+  let isGap = false;
+  let next = 0;
   /** Finds an acknowledged write that the watch should have reported before this version. */
   const missed = (before: number) => {
     let found: Acknowledged | undefined;
@@ -53,7 +55,8 @@ export function checkWatchEvents(
     if (change.type === "put" && !(versions.get(change.value) ?? [version]).includes(version)) {
       return `the value of version ${version} is that of version ${versions.get(change.value)}`;
     }
-    [last, isGap] = [version, false];
+    last = version;
+    isGap = false;
   }
   const unreported = missed(through + 1);
   return unreported && `version ${unreported.version} was never reported`;

@@ -60,7 +60,8 @@ export async function sizes(
 
 /** See `Databases.usage`. */
 export async function usage(context: CallContext): Promise<UsageReply[]> {
-  const deadlineMs = deadlineOf(context), { level, slots } = await waitForRing(context);
+  const deadlineMs = deadlineOf(context);
+  const { level, slots } = await waitForRing(context);
   if (level < LARGE_LEVEL) return [];
   const { parts } = await askOwners(context, databases.usage, () => ({}), [...slots.keys()], deadlineMs);
   return parts.map(({ reply }) => reply);
@@ -68,7 +69,8 @@ export async function usage(context: CallContext): Promise<UsageReply[]> {
 
 /** See `Databases.killScripts`. At older nodes, a script ends by itself within seconds. */
 export async function killScripts(context: CallContext): Promise<number> {
-  const deadlineMs = deadlineOf(context), { level, slots } = await waitForRing(context);
+  const deadlineMs = deadlineOf(context);
+  const { level, slots } = await waitForRing(context);
   if (level < LARGE_LEVEL) return 0;
   const { parts, failure } = await askOwners(
     context,

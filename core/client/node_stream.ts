@@ -101,7 +101,8 @@ export class NodeStream<Request, Reply extends { readonly nodeId: string }> {
 
   #open(): void {
     this.#phase = "opening";
-    const generation = this.#generation, isCurrent = () => generation === this.#generation;
+    const generation = this.#generation;
+    const isCurrent = () => generation === this.#generation;
     const outgoing = this.ports.transport.stream(this.node.address, this.method, {
       message: (message) => void (isCurrent() && this.#receive(message)),
       drained: () => void (isCurrent() && this.#drained()),

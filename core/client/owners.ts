@@ -80,7 +80,8 @@ export async function askOwners<Q, R extends OwnerReply>(
     }
   };
   for (let failures = 1; !signal.aborted; failures++) {
-    const before = missing.size, formerDeadlineMs = deadlineMs;
+    const before = missing.size;
+    const formerDeadlineMs = deadlineMs;
     await Promise.all([...byOwner(ringOf(context), missing)].map((each) => ask(...each)));
     if (missing.size === 0) return { parts, failure: undefined };
     if (missing.size < before || deadlineMs > formerDeadlineMs) failures = 1;
@@ -103,7 +104,8 @@ export async function askFirstOwner<Q, R extends OwnerReply>(
 ): Promise<R> {
   const first = known(slots[0], "the first slot");
   const request = () => {
-    const ring = ringOf(context), address = ownerAddress(ring, first);
+    const ring = ringOf(context);
+    const address = ownerAddress(ring, first);
     const end = slots.findIndex((slot) => ownerAddress(ring, slot) !== address);
     return requestFor(slots.slice(0, end < 0 ? undefined : end));
   };

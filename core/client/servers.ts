@@ -105,7 +105,8 @@ export class Servers implements Admin {
   }
 
   async #awaitRing(address: Address, version: number): Promise<void> {
-    const { clock, transport } = this.options, untilMs = clock.monotonicMs() + SPREAD_MS;
+    const { clock, transport } = this.options;
+    const untilMs = clock.monotonicMs() + SPREAD_MS;
     while ((await transport.call(address, routing.ping, {}, SPREAD_MS)).ringVersion < version) {
       if (clock.monotonicMs() > untilMs) return;
       await clock.sleep(SPREAD_POLL_MS);

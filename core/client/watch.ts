@@ -334,7 +334,8 @@ export class Watch implements AsyncIterableIterator<Change, undefined> {
 
   /** Takes all entries of a part of the range. A key that was reported before and is missing here has been deleted. */
   #takeStretch(watched: WatchedSlot, { from, until, entries }: Stretch, lsn: number): void {
-    const [first, end] = [readBinary(from), readBinary(until)];
+    const first = readBinary(from);
+    const end = readBinary(until);
     // In the first pass, all reported keys lie below the stretch.
     if (first <= watched.highest) {
       const named = new Set(entries.map(({ key }) => readBinary(key)));

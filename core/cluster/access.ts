@@ -63,14 +63,17 @@ export class RingAccess implements Access {
   }
 
   admit(peer: Peer, path: string): Caller {
-    const service = path.split("/")[1]!, audience = AUDIENCES[service], commands = COMMANDS[path];
+    const service = path.split("/")[1]!;
+    const audience = AUDIENCES[service];
+    const commands = COMMANDS[path];
     const isForRedis = service === "kv.v1.Redis" || audience === "users" && commands !== undefined;
     if (peer.isUnnamed && isForRedis) this.#checkDefaultIsOpen();
     if (peer.isMember && peer.actsAs === undefined) return MEMBER;
     if (audience === "anybody") return ANONYMOUS;
     const user = this.#userOf(peer)?.[isForRedis ? "redis" : "native"];
     if (user === undefined) return peer.isMember ? MEMBER : KNOWS_PASSWORD;
-    const { permissions } = user, isMeant = audience === "users" || audience === "admins" && user.isAdmin;
+    const { permissions } = user;
+    const isMeant = audience === "users" || audience === "admins" && user.isAdmin;
     if (commands === undefined ? isMeant : permissions.mayRunAny(commands)) return user;
     const allowed = audience === undefined
       ? "the servers of the cluster"
@@ -131,11 +134,12 @@ export class RingAccess implements Access {
   }
 
   #holderOf(token: string, knowsPassword = false): Callers | undefined {
-    const hash = hashOfToken(token),
-      holder = this.#known.values().find(({ native }) => native.user.tokenHash === hash);
+    const hash = hashOfToken(token);
+    const holder = this.#known.values().find(({ native }) => native.user.tokenHash === hash);
     const login = knowsPassword ? { name: DEFAULT_USER, password: token } : parseLoginToken(token);
     if (holder !== undefined || login === undefined || login.name === NAMELESS) return holder;
-    const found = this.#known.get(login.name), acl = found?.native.permissions.acl;
+    const found = this.#known.get(login.name);
+    const acl = found?.native.permissions.acl;
     // A default user without passwords has that of the server.
     if (login.name === DEFAULT_USER && acl?.takesAnyPassword && !knowsPassword) return undefined;
     return acl?.accepts(login.password) ? found : undefined;

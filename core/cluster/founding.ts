@@ -45,7 +45,8 @@ export async function found(
 
 /** Returns the machines that it must still wait for. */
 async function attempt(session: Session, { root, self, all, ring }: Founder): Promise<string[]> {
-  const [paths, founders] = [pathsBelow(root), `${root}/founders`];
+  const paths = pathsBelow(root);
+  const founders = `${root}/founders`;
   if (await session.get(paths.ring) !== undefined) return [];
   if (ring !== undefined) {
     await createRingUnlessPresent(session, paths, ring);

@@ -87,14 +87,16 @@ class Story {
     const way = `${idOf(from)} ${idOf(to)}`;
     const latest = this.#moves.get(way);
     const earlier = latest !== undefined && this.#atMs - latest.lastMs <= EPISODE_MS ? latest : undefined;
-    const [at, slots] = [earlier?.at ?? this.events.length, (earlier?.slots ?? 0) + added];
+    const at = earlier?.at ?? this.events.length;
+    const slots = (earlier?.slots ?? 0) + added;
     const text = `${countOf(slots, "slot")} moved from ${this.nameOf(from)} to ${this.nameOf(to)}`;
     this.events[at] = { atMs: this.events[at]?.atMs ?? this.#atMs, kind: "move", text };
     this.#moves.set(way, { at, slots, lastMs: this.#atMs });
   }
 
   #change(former: LayoutMember, member: LayoutMember): void {
-    const [id, name] = [idOf(member), this.nameOf(member)];
+    const id = idOf(member);
+    const name = this.nameOf(member);
     if (!former.leaving && member.leaving) this.#tell("leave", `${name} began to drain`, member);
     if (former.standby !== member.standby && this.#atMs - (this.#toldMs.get(id) ?? -Infinity) > EPISODE_MS) {
       this.#tell("move", `${name} now runs as a ${member.standby ? "standby" : "data node"}`);
@@ -112,7 +114,8 @@ class Story {
 function movesOf(before: DatedLayout, after: DatedLayout): Move[] {
   const moves = new Map<string, Move>();
   for (const [slot, place] of after.owners.entries()) {
-    const [from, to] = [before.members[(before.owners[slot] ?? 0) - 1], after.members[place - 1]];
+    const from = before.members[(before.owners[slot] ?? 0) - 1];
+    const to = after.members[place - 1];
     if (from === undefined || to === undefined || idOf(from) === idOf(to)) continue;
     const way = `${idOf(from)} ${idOf(to)}`;
     const move = moves.get(way) ?? { from, to, slots: 0 };

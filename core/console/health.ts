@@ -270,8 +270,8 @@ const MORE_MEMORY = "give it more memory (memoryBytesMax)";
 
 function lowMemory({ ring, servers }: ClusterView): Problem[] {
   return servers.flatMap(({ reply }) => {
-    const { node, memoryBytes = 0, memoryBytesMax = Infinity } = reply ?? {},
-      share = memoryBytes / memoryBytesMax;
+    const { node, memoryBytes = 0, memoryBytesMax = Infinity } = reply ?? {};
+    const share = memoryBytes / memoryBytesMax;
     if (node === undefined || share < MEMORY_SHARES.low || share >= MEMORY_SHARES.full) return [];
     const what = `${nameOf(ring, node)} has used ${Math.floor(100 * share)} % of its memory budget`;
     return [{

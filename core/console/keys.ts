@@ -29,7 +29,8 @@ export function callsOf({ client, backend }: Account): RedisCalls {
 }
 
 export async function keyList(account: Account, query: Query): Promise<KeyList> {
-  const [db, prefix] = [query.number("db", DATABASES - 1), query.bytes("prefix")];
+  const db = query.number("db", DATABASES - 1);
+  const prefix = query.bytes("prefix");
   const sizes = sizesOf(account).catch(() => undefined);
   const entries: BrowsePage["entries"][number][] = [];
   let page: BrowsePage = { entries: [], next: query.bytes("from"), failure: undefined };
@@ -67,9 +68,11 @@ async function sizesOf({ client }: Account): Promise<number[]> {
 
 export async function keyDetail(account: Account, query: Query): Promise<KeyDetail> {
   const { client } = account;
-  const [db, key] = [query.number("db", DATABASES - 1), query.bytes("key")];
+  const db = query.number("db", DATABASES - 1);
+  const key = query.bytes("key");
   if (key.length === 0) throw new KvError("invalid", "the parameter key is missing");
-  const [known, isWhole] = [query.number("known", Number.MAX_SAFE_INTEGER), query.number("whole", 1) === 1];
+  const known = query.number("known", Number.MAX_SAFE_INTEGER);
+  const isWhole = query.number("whole", 1) === 1;
   const slot = slotOf(fnv1a32(key), (await client.ring()).settings.msn);
   const found = await client.databases.describe(db, key, { value: true, knownVersion: known });
   if (found === undefined) return { slot };
@@ -99,7 +102,8 @@ export async function keyDetail(account: Account, query: Query): Promise<KeyDeta
 
 /** The row of a key, with the number of its members. */
 export async function countedRow(account: Account, db: number, info: KeyInfo): Promise<KeyRow> {
-  const row = rowOf(info), query = { db, key: info.key, type: info.type, count: 0 };
+  const row = rowOf(info);
+  const query = { db, key: info.key, type: info.type, count: 0 };
   if (row.type === "string") return row;
   // The key's own page says why it cannot be read.
   const page = await readMembers(callsOf(account), query).catch(() => undefined);

@@ -15,10 +15,14 @@ const SCAN_KEYS = 2000;
 
 /** Owners skip short keys. The others are measured with the user's rights. */
 export async function largeKeys(account: Account, query: Query): Promise<LargeKeys> {
-  const { client } = account, all = [...(await client.ring()).slots.keys()];
-  const [db, minBytes] = [query.number("db", DATABASES - 1), query.number("least", Number.MAX_SAFE_INTEGER)];
-  let [slot, position] = [query.number("slot", all.length - 1), query.number("position", 2 ** 32 - 1)];
-  const candidates: Uint8Array[] = [], count = minBytes === 0 ? CANDIDATES : SCAN_KEYS;
+  const { client } = account;
+  const all = [...(await client.ring()).slots.keys()];
+  const db = query.number("db", DATABASES - 1);
+  const minBytes = query.number("least", Number.MAX_SAFE_INTEGER);
+  let slot = query.number("slot", all.length - 1);
+  let position = query.number("position", 2 ** 32 - 1);
+  const candidates: Uint8Array[] = [];
+  const count = minBytes === 0 ? CANDIDATES : SCAN_KEYS;
   for (let visited = 0; slot < all.length && visited < STEP_KEYS && candidates.length < CANDIDATES;) {
     const page = await client.databases.scan({
       slots: all.slice(slot),
@@ -29,7 +33,9 @@ export async function largeKeys(account: Account, query: Query): Promise<LargeKe
       flush: false,
     });
     candidates.push(...page.keys);
-    [slot, position, visited] = [slot + page.slotsDone, page.position, visited + page.visited];
+    slot = slot + page.slotsDone;
+    position = page.position;
+    visited = visited + page.visited;
   }
   const call = callsOf(account).callIn(db);
   const measured = await Promise.all(

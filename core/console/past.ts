@@ -39,7 +39,10 @@ export class Past {
   /** `atMs` is when the servers were asked. */
   addStatus({ ring, servers }: ClusterStatus, atMs: number): void {
     if (ring === undefined) return;
-    if (ring.clusterId !== this.#ring?.clusterId) [this.#layouts, this.#ring] = [new Layouts(), undefined];
+    if (ring.clusterId !== this.#ring?.clusterId) {
+      this.#layouts = new Layouts();
+      this.#ring = undefined;
+    }
     // Servers of an older release remember nothing, and for the others this sighting is the later one.
     if (ring.version !== this.#ring?.version) this.#layouts.add(layoutOf(ring, this.#ring, atMs), atMs);
     this.#ring = ring;
@@ -117,7 +120,9 @@ export class Past {
 
   /** The steps from `from` on. */
   history(from: number, nowMs: number): History {
-    const last = stepAt(nowMs), oldest = last - STEPS, first = Math.min(last, Math.max(from, oldest));
+    const last = stepAt(nowMs);
+    const oldest = last - STEPS;
+    const first = Math.min(last, Math.max(from, oldest));
     const nodes = [...this.#nodes].flatMap(([id, { address, color, series }]) =>
       color === undefined
         ? []

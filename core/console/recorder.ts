@@ -99,7 +99,8 @@ export class Recorder {
     status: StatusReply,
     last: Fetched | undefined,
   ): Promise<Fetched | undefined> {
-    const { ringVersion, uptimeMs } = status, incarnation = status.node?.incarnation;
+    const { ringVersion, uptimeMs } = status;
+    const incarnation = status.node?.incarnation;
     const before = last !== undefined && last.incarnation === incarnation && last.uptimeMs <= uptimeMs
       ? last
       : undefined;

@@ -82,7 +82,9 @@ export class ConsoleRoutes {
   }
 
   async #document(request: HttpRequest, token: string): Promise<object | undefined> {
-    const { past } = this.#recorder, { clock } = this.options.world, query = new Query(request.search);
+    const { past } = this.#recorder;
+    const { clock } = this.options.world;
+    const query = new Query(request.search);
     switch (request.path) {
       case "/cluster.json": {
         const status = await this.#status(request, token);
@@ -137,7 +139,8 @@ export class ConsoleRoutes {
     const { certificates, ownAddresses } = this.options;
     const reason = whyForeign(request, certificates === undefined ? ownAddresses() : undefined);
     if (reason !== undefined) throw new KvError("forbidden", reason);
-    const accounts = this.#accounts ??= this.#openAccounts(), login = parseLoginToken(token);
+    const accounts = this.#accounts ??= this.#openAccounts();
+    const login = parseLoginToken(token);
     const account = (login && await accounts.login(login.name, login.password)) ??
       await accounts.login(DEFAULT_USER, token);
     if (account === undefined) throw NO_LOGIN;

@@ -164,7 +164,8 @@ export class Connection implements ByteReceiver, ClientConnection {
   }
 
   run(unit: Unit, done: Done<Completion>): void {
-    const slot = this.#newest, arrival = this.#arrival;
+    const slot = this.#newest;
+    const arrival = this.#arrival;
     if (!this.#isAdvancing) arrival.nowMs = this.server.world.clock.monotonicMs();
     arrival.isFollowed = this.#next !== undefined || this.#parser.heldBytes > 0;
     this.session.lane.run(unit, slot === undefined ? done : this.#marking(slot, done), arrival);
@@ -276,7 +277,8 @@ export class Connection implements ByteReceiver, ClientConnection {
 
   /** False if the request must wait. */
   #start(request: Request): boolean {
-    const { session, server } = this, { args = [], bytes } = request;
+    const { session, server } = this;
+    const { args = [], bytes } = request;
     if (args.length > 0 && isHttp(args)) {
       server.world.log("debug", "closing a Redis connection that sent HTTP", { client: this.remote });
       this.#close();
@@ -362,9 +364,12 @@ export class Connection implements ByteReceiver, ClientConnection {
   }
 
   #begin(row: CommandRow, args: Args, bytes: number): Flight {
-    const { session } = this, { command } = row, replies = this.#takeReplyMode();
+    const { session } = this;
+    const { command } = row;
+    const replies = this.#takeReplyMode();
     const mayBlock = command.flags.includes("blocking");
-    const slot = this.#output.reserve(), startMs = session.activeMs = this.#arrival.nowMs;
+    const slot = this.#output.reserve();
+    const startMs = session.activeMs = this.#arrival.nowMs;
     if (session.lastCommand !== command.name) session.lookups = undefined;
     session.lastCommand = command.name;
     session.lastSubcommand = command.subcommands && args[1]?.toLowerCase();
@@ -442,7 +447,8 @@ export class Connection implements ByteReceiver, ClientConnection {
   }
 
   #submit(flight: Flight, { args, scripts, conclude }: Prepared): void {
-    const { db, protocol, isNoTouch } = this.session, isMonitored = this.#observer.feed.isWanted;
+    const { db, protocol, isNoTouch } = this.session;
+    const isMonitored = this.#observer.feed.isWanted;
     const stringBytesMax = this.server.limits.bulkBytes;
     const unit: Unit = {
       calls: [args],
@@ -477,8 +483,8 @@ export class Connection implements ByteReceiver, ClientConnection {
   }
 
   #boundRequests(needsInput: boolean): void {
-    const { limits } = this.server,
-      { isAuthenticated, transaction, watches, subscriptionBytes } = this.session;
+    const { limits } = this.server;
+    const { isAuthenticated, transaction, watches, subscriptionBytes } = this.session;
     const unparsed = this.#parser.heldBytes;
     const held = unparsed + (this.#next?.bytes ?? 0) + this.#inFlightBytes + (transaction?.bytes ?? 0) +
       (watches?.bytes ?? 0) + subscriptionBytes;
@@ -510,7 +516,8 @@ export class Connection implements ByteReceiver, ClientConnection {
   #awaitRoom(isWaiting: boolean): void {
     if (isWaiting === (this.#cancelRoomTimer !== undefined)) return;
     this.#cancelRoomTimer?.();
-    const { world: { clock }, limits } = this.server, untilMs = clock.monotonicMs() + limits.roomMs;
+    const { world: { clock }, limits } = this.server;
+    const untilMs = clock.monotonicMs() + limits.roomMs;
     const poll = () => {
       this.#cancelRoomTimer = clock.after(ROOM_POLL_MS, poll);
       if (clock.monotonicMs() < untilMs) return this.resume();

@@ -61,7 +61,8 @@ class Lookup {
   ) {}
 
   async run(): Promise<Topology> {
-    const { clock, node } = this, untilMs = clock.monotonicMs() + OWNER_WAIT_MS;
+    const { clock, node } = this;
+    const untilMs = clock.monotonicMs() + OWNER_WAIT_MS;
     do {
       await this.#readRing();
       const round = clock.sleep(ROUND_MS);
@@ -71,10 +72,8 @@ class Lookup {
       await round;
     } while (clock.monotonicMs() < untilMs);
     const answers = this.#members.flatMap((member) => this.#answers.get(member) ?? []);
-    const [others, serving] = [
-      answers.filter((each) => each.node !== node),
-      answers.filter((each) => each.isServing),
-    ];
+    const others = answers.filter((each) => each.node !== node);
+    const serving = answers.filter((each) => each.isServing);
     const preferred = [...serving.filter((each) => each.node === this.#owner), ...serving, ...answers];
     return {
       primary: serving.length === 0
@@ -97,10 +96,8 @@ class Lookup {
     );
     if (message === undefined) return;
     const ring = ringFromMessage(message);
-    [this.#members, this.#owner] = [
-      [...new Set(membersOf(ring).map(({ address }) => address))],
-      ownerAddress(ring, 0),
-    ];
+    this.#members = [...new Set(membersOf(ring).map(({ address }) => address))];
+    this.#owner = ownerAddress(ring, 0);
   }
 
   /** A node that is silent has one call in flight, and holds up no round. */

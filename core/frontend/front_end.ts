@@ -166,7 +166,8 @@ export class FrontEnd implements Server {
 
   /** As in Redis, a second pause neither shortens nor weakens the first. */
   pause(which: "write" | "all", durationMs: number): void {
-    const { clock } = this.world, nowMs = clock.monotonicMs();
+    const { clock } = this.world;
+    const nowMs = clock.monotonicMs();
     const untilMs = Math.max(nowMs + Math.min(durationMs, DELAY_MS_MAX), this.#pause?.untilMs ?? 0);
     this.#pause?.cancel();
     this.#pause = { untilMs, cancel: clock.after(untilMs - nowMs, () => this.unpause()) };
@@ -175,7 +176,8 @@ export class FrontEnd implements Server {
 
   unpause(): void {
     this.#pause?.cancel();
-    [this.#pause, this.paused] = [undefined, "none"];
+    this.#pause = undefined;
+    this.paused = "none";
     for (const { link } of this.sessions.values()) link.resume();
   }
 
@@ -202,7 +204,8 @@ export class FrontEnd implements Server {
   }
 
   async #drain(): Promise<void> {
-    const { clock } = this.world, startMs = clock.monotonicMs();
+    const { clock } = this.world;
+    const startMs = clock.monotonicMs();
     this.sentinel.close();
     this.shared(ClientEviction).close();
     this.#stopIdleChecks?.();

@@ -20,7 +20,8 @@ export function encodePayload(codes: readonly string[]): string {
 
 /** The code of each library in the payload. All versions encode them alike. */
 export function decodePayload(payload: string): string[] {
-  const input = openPayload(payload)?.input, codes: string[] = [];
+  const input = openPayload(payload)?.input;
+  const codes: string[] = [];
   if (input === undefined) throw new CommandError(BAD_PAYLOAD);
   try {
     for (let bytesLeft = ALL_LIBRARIES_BYTES_MAX; input.left > 0; bytesLeft -= codes.at(-1)!.length) {

@@ -92,9 +92,13 @@ export class Output {
     this.#hold(bytes.length);
     if (before === undefined) return void this.#send(bytes);
     const slot = new ReplySlot(before.number);
-    [slot.bytes, slot.next, before.next] = [bytes, before.next, slot];
-    if (before === this.#last) [this.#beforeLast, this.#last] = [before, slot];
-    else if (before === this.#beforeLast) this.#beforeLast = slot;
+    slot.bytes = bytes;
+    slot.next = before.next;
+    before.next = slot;
+    if (before === this.#last) {
+      this.#beforeLast = before;
+      this.#last = slot;
+    } else if (before === this.#beforeLast) this.#beforeLast = slot;
     return slot;
   }
 
@@ -107,9 +111,13 @@ export class Output {
   /** Drops all that it holds, and all that comes. */
   discard(): void {
     this.#hold(-this.heldBytes);
-    [this.#first, this.#last, this.#ready, this.#written] = [undefined, undefined, [], 0];
+    this.#first = undefined;
+    this.#last = undefined;
+    this.#ready = [];
+    this.#written = 0;
     this.#beforeLast = this.#completed = undefined;
-    [this.#isDiscarding, this.#isCongested] = [true, false];
+    this.#isDiscarding = true;
+    this.#isCongested = false;
   }
 
   /** Writes the rest of a reply that has been begun, and then these bytes. Discards everything else. */
@@ -153,12 +161,15 @@ export class Output {
   }
 
   #takeChunk(): Uint8Array {
-    const ready = this.#ready, from = this.#written, first = ready[from]!;
+    const ready = this.#ready;
+    const from = this.#written;
+    const first = ready[from]!;
     if (first.length > WRITE_BYTES) {
       ready[from] = first.subarray(WRITE_BYTES);
       return first.subarray(0, WRITE_BYTES);
     }
-    let to = from, length = 0;
+    let to = from;
+    let length = 0;
     while (to < ready.length && length + ready[to]!.length <= WRITE_BYTES) length += ready[to++]!.length;
     const chunk = to === from + 1 ? first : joined(ready.slice(from, to));
     ready.fill(NO_BYTES, from, to);

@@ -16,7 +16,12 @@ const PIECE_BYTES = 1 << 20;
 const PRESIZED_WORDS_MAX = 64;
 const NAME_BYTES_MAX = 24;
 
-const [CR, LF, STAR, DOLLAR, MINUS, ZERO] = [13, 10, 42, 36, 45, 48];
+const CR = 13;
+const LF = 10;
+const STAR = 42;
+const DOLLAR = 36;
+const MINUS = 45;
+const ZERO = 48;
 const EMPTY: Uint8Array = new Uint8Array(0);
 
 /** The client does not speak the protocol. The connection ends after this error. */
@@ -102,7 +107,8 @@ export class RequestParser {
         if (!this.#readCount(isAuthenticated)) return undefined;
         continue;
       }
-      const from = this.#at, lineEnd = this.#find(LF, "too big inline request");
+      const from = this.#at;
+      const lineEnd = this.#find(LF, "too big inline request");
       if (lineEnd < 0) return undefined;
       this.#at = lineEnd + 1;
       const args = splitInline(readBinary(this.#input, from, lineEnd));
@@ -188,7 +194,9 @@ export class RequestParser {
 
   /** The index of the byte that ends the present line; -1 if it has not come yet. */
   #find(terminator: number, tooLong: string): number {
-    const input = this.#input, limit = this.#at + LINE_BYTES_MAX + 1, end = Math.min(this.#end, limit);
+    const input = this.#input;
+    const limit = this.#at + LINE_BYTES_MAX + 1;
+    const end = Math.min(this.#end, limit);
     for (let i = this.#at; i < end; i++) if (input[i] === terminator) return i;
     if (end === limit) throw new ProtocolError(tooLong);
     return -1;
@@ -233,7 +241,8 @@ export function splitInline(line: string): string[] {
 /** `end` is the index behind the closing quote. */
 function readQuoted(line: string, opening: number): { text: string; end: number } {
   const quote = line[opening];
-  let text = "", at = opening + 1;
+  let text = "";
+  let at = opening + 1;
   for (; at < line.length && line[at] !== quote; at++) {
     const next = line[at + 1];
     if (line[at] !== "\\" || next === undefined || quote === "'" && next !== "'") {

@@ -30,8 +30,8 @@ export function askPeers(
   words: Args,
 ): Promise<PeerAnswer[]> {
   if (!server.hasPeers) return Promise.resolve([]);
-  const { promise, resolve, reject } = Promise.withResolvers<PeerAnswer[]>(),
-    lastCalls = server.shared(LastCalls);
+  const { promise, resolve, reject } = Promise.withResolvers<PeerAnswer[]>();
+  const lastCalls = server.shared(LastCalls);
   const call = { frontEnd: server.id, title, words: [...words] };
   let isOver = false;
   const ask = async () => {
@@ -43,5 +43,8 @@ export function askPeers(
   };
   const failed = (error: unknown) => error instanceof CommandError ? resolve([]) : reject(error);
   lastCalls.set(account, Promise.resolve(lastCalls.get(account)).then(ask).catch(failed));
-  return promise.finally(server.world.clock.after(WAIT_MS, () => (isOver = true, resolve([]))));
+  return promise.finally(server.world.clock.after(WAIT_MS, () => {
+    isOver = true;
+    return resolve([]);
+  }));
 }

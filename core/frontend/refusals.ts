@@ -32,7 +32,8 @@ export class Refusals {
     const text = readBinary(error, 0, Math.min(error.length, EXAMINED_BYTES));
     if (!REFUSAL.test(text)) return;
     const limit = LIMIT_NAMES.find(([, pattern]) => pattern.test(text))?.[0] ?? "command";
-    const state = this.#byLimit.get(limit)!, nowMs = world.clock.monotonicMs();
+    const state = this.#byLimit.get(limit)!;
+    const nowMs = world.clock.monotonicMs();
     state.count++;
     if (nowMs - state.loggedMs < LOG_PERIOD_MS) return;
     state.loggedMs = nowMs;

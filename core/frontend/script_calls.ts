@@ -18,10 +18,12 @@ export function replyToScript(session: ClientSession, args: Args): Promise<Reply
 }
 
 async function run(session: ClientSession, args: Args): Promise<Reply> {
-  const isCheck = args[0] === CHECK_ONLY, { rights } = session.account;
+  const isCheck = args[0] === CHECK_ONLY;
+  const { rights } = session.account;
   const row = session.server.commands.get(args[isCheck ? 1 : 0]!.toLowerCase());
   if (isCheck) return checkedCall(rights, row?.command, args.slice(1));
-  const command = row?.where === "here" ? row.command : undefined, refusal = refusalInScript(command, args);
+  const command = row?.where === "here" ? row.command : undefined;
+  const refusal = refusalInScript(command, args);
   if (command === undefined || refusal !== undefined) throw new CommandError(refusal!);
   const denial = rights.denial(command, args);
   if (denial !== undefined) {

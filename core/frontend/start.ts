@@ -23,7 +23,8 @@ export interface StartOptions
 
 /** Resolves when the front end listens. Rejects with `refused` if its address cannot be bound. */
 export function startFrontEnd(options: StartOptions): Promise<FrontEnd> {
-  const keyspaceEvents = new KeyspaceEvents(), { order } = options;
+  const keyspaceEvents = new KeyspaceEvents();
+  const { order } = options;
   if (options.events !== undefined) void keyspaceEvents.set(options.events);
   const access: AccountOptions = {
     ...options,

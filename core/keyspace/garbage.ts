@@ -67,14 +67,16 @@ export interface SweptPages {
  * are read; a missing or malformed one has no children.
  */
 export function sweep(garbage: Garbage, pagesMax: number, from: SweptPages): Sweep {
-  const [id, stack] = [garbage.name.slice(0, ID_BYTES), subtreesOf(garbage)];
+  const id = garbage.name.slice(0, ID_BYTES);
+  const stack = subtreesOf(garbage);
   const pages: string[] = [];
   while (stack.length > 0 && pages.length < pagesMax) {
     const { number, height } = stack.at(-1)!;
     const name = pageName(id, number);
     if (!from.isFree(name)) break;
     const leadsOn = height === 0 ? from.sizeOf(name) === STUB_BYTES : height !== OPAQUE;
-    const row = leadsOn ? from.read(name) : undefined, stub = row && stubIn(row);
+    const row = leadsOn ? from.read(name) : undefined;
+    const stub = row && stubIn(row);
     const pieces = stub === undefined ? [] : pieceNames(stub);
     if (!pieces.every(from.isFree)) break;
     stack.pop();

@@ -11,7 +11,8 @@ let last = { prefix: "\0::", group: "\x80::" };
 /** The group of a key: its prefix through the second `:`, or the first `}` after a `{`, whichever comes first. */
 export function groupOf(key: RowName): string | undefined {
   if (key.startsWith(last.prefix)) return last.group;
-  const colon = key.indexOf(":", 1), brace = key.indexOf("{", 1);
+  const colon = key.indexOf(":", 1);
+  const brace = key.indexOf("{", 1);
   const afterColon = colon < 0 ? 0 : key.indexOf(":", colon + 1) + 1;
   const afterBrace = brace < 0 ? 0 : key.indexOf("}", brace + 1) + 1;
   const end = Math.min(afterColon || Infinity, afterBrace || Infinity);

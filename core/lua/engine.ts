@@ -80,7 +80,8 @@ export class Engine {
         if (isFirst) this.#thread.create(args);
         const ending = this.#thread.resume(args);
         if (ending !== undefined) return { value: conclude(lua, ending) };
-        [image, randomState] = [lua.machine.image(), this.#random.state];
+        image = lua.machine.image();
+        randomState = this.#random.state;
       }, randomState);
       if (result !== undefined) return result.value;
       yield;

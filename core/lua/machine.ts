@@ -42,7 +42,8 @@ function adapterOf(type: readonly number[]): WebAssembly.Module {
 }
 
 /** `(i32) => i32` and `(i32, i32) => void`. */
-const [FUNCTION_TYPE, HOOK_TYPE] = [[1, 0x7f, 1, 0x7f], [2, 0x7f, 0x7f, 0]];
+const FUNCTION_TYPE = [1, 0x7f, 1, 0x7f];
+const HOOK_TYPE = [2, 0x7f, 0x7f, 0];
 
 /** The state of a machine between runs. */
 export interface Image {

@@ -75,7 +75,8 @@ export class Lua {
   }
 
   get top(): number {
-    const { words } = this.machine, state = this.L >> 2;
+    const { words } = this.machine;
+    const state = this.L >> 2;
     return (words[state + State.TopWord]! - words[state + State.BaseWord]!) / Value.Bytes;
   }
 
@@ -91,7 +92,8 @@ export class Lua {
 
   /** The first word of the value at this index; 0 for a pseudo-index, or one above the top. */
   #wordOf(index: number): number {
-    const { words } = this.machine, state = this.L >> 2;
+    const { words } = this.machine;
+    const state = this.L >> 2;
     const top = words[state + State.TopWord]!;
     if (index < 0) return index > REGISTRY ? top + index * Value.Bytes >> 2 : 0;
     const address = words[state + State.BaseWord]! + (index - 1) * Value.Bytes;
@@ -106,7 +108,8 @@ export class Lua {
 
   /** Pushes a value of this type, and returns its first word, for the caller to set. */
   #push(type: number): number {
-    const { words } = this.machine, topWord = (this.L >> 2) + State.TopWord;
+    const { words } = this.machine;
+    const topWord = (this.L >> 2) + State.TopWord;
     const word = words[topWord]! >> 2;
     words[topWord]! += Value.Bytes;
     words[word + Value.TypeWord] = type;
@@ -209,8 +212,8 @@ export class Lua {
   }
 
   pushString(value: string | Uint8Array): void {
-    const length = typeof value === "string" ? value.length : value.byteLength,
-      pointer = this.#copyIn(value, length);
+    const length = typeof value === "string" ? value.length : value.byteLength;
+    const pointer = this.#copyIn(value, length);
     this.machine.c.lua_pushlstring(this.L, pointer, length);
     this.#release(pointer);
   }
@@ -233,7 +236,9 @@ export class Lua {
   gather(count: number): void {
     this.pushTable(count);
     // The collector has not seen the table yet, so it needs no write barrier.
-    const { words } = this.machine, end = this.#wordOf(-1), table = words[end]!;
+    const { words } = this.machine;
+    const end = this.#wordOf(-1);
+    const table = words[end]!;
     let to = words[(table >> 2) + Table.ArrayWord]! >> 2;
     for (let from = this.#wordOf(-1 - count); from < end;) words[to++] = words[from++]!;
     this.pop(count + 1);
@@ -242,7 +247,8 @@ export class Lua {
 
   /** False if the table on the stack certainly has only items. */
   mayHaveFields(index: number): boolean {
-    const { bytes, words } = this.machine, table = words[this.#wordOf(index)]!;
+    const { bytes, words } = this.machine;
+    const table = words[this.#wordOf(index)]!;
     const node = words[(table >> 2) + Table.NodesWord]!;
     return bytes[table + Table.LogSizeByte] !== 0 || words[(node >> 2) + Value.TypeWord] !== Type.Nil;
   }
@@ -389,7 +395,8 @@ export class Lua {
   }
 
   #textAt(pointer: number): string {
-    const { words } = this.machine, header = pointer - TString.Bytes >> 2;
+    const { words } = this.machine;
+    const header = pointer - TString.Bytes >> 2;
     const length = words[header + TString.LengthWord]!;
     this.charge(STRING_FUEL + length / STRING_BYTES_PER_FUEL);
     return this.#texts.read(this.machine, pointer, length, words[header + TString.HashWord]!);

@@ -24,8 +24,11 @@ export class Texts {
   /** The text of these bytes, for which Lua has computed this hash. They begin at a word. */
   read({ bytes, words }: Machine, from: number, length: number, hash: number): string {
     if (length > RECENT_BYTES_MAX) return bytes.toString("latin1", from, from + length);
-    const place = hash & RECENT_COUNT - 1, known = this.#words, last = from + length >> 2;
-    let at = place * RECENT_WORDS, difference = known[at]! ^ length;
+    const place = hash & RECENT_COUNT - 1;
+    const known = this.#words;
+    const last = from + length >> 2;
+    let at = place * RECENT_WORDS;
+    let difference = known[at]! ^ length;
     // The place is invalid meanwhile: an overflow of the stack can end a run at any call.
     known[at++] = -1;
     for (let i = from >> 2; i <= last; i++, at++) {

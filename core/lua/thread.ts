@@ -27,7 +27,11 @@ export class ScriptThread {
   /** Scripts see themselves as the main thread. */
   open(lua: Lua): void {
     lua.getField(GLOBALS, "coroutine");
-    lua.wrap("running", (lua, original) => lua.L === this.#running ? (lua.pushNil(), 1) : original());
+    lua.wrap("running", (lua, original) => {
+      if (lua.L !== this.#running) return original();
+      lua.pushNil();
+      return 1;
+    });
     lua.wrap("yield", (lua, original) => {
       if (lua.L !== this.#running) return original();
       lua.pushString("attempt to yield across metamethod/C-call boundary");
@@ -38,7 +42,8 @@ export class ScriptThread {
 
   /** Replaces a function and its arguments by a coroutine that will call it. */
   create(args: number): void {
-    const { lua } = this, { c } = lua.machine;
+    const { lua } = this;
+    const { c } = lua.machine;
     const thread = c.lua_newthread(lua.L);
     lua.insert(-args - 2);
     c.lua_xmove(lua.L, thread, args + 1);
@@ -46,7 +51,9 @@ export class ScriptThread {
 
   /** Runs the coroutine on the top. Returns undefined if it has paused, which it does once the machine is due. */
   resume(args: number): Ending | undefined {
-    const { lua } = this, { machine } = lua, { c } = machine;
+    const { lua } = this;
+    const { machine } = lua;
+    const { c } = machine;
     const thread = this.#running = c.lua_tothread(lua.L, -1);
     machine.onDue = () => c.lua_sethook(thread, this.#hook, COUNT_MASK, 1);
     let status: number;

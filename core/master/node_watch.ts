@@ -320,7 +320,8 @@ export class Watched {
     const wasSilent = this.answer !== undefined && !this.gone;
     const sinceMs = wasSilent ? Math.min(startMs, this.failingSinceMs ?? startMs) : startMs;
     this.patience.answered(nowMs - sinceMs, nowMs);
-    [this.#settledMs, this.#repliedMs] = [startMs, nowMs];
+    this.#settledMs = startMs;
+    this.#repliedMs = nowMs;
     Object.assign(this, { answer, metAlive: true, failingSinceMs: undefined, gone: false });
   }
 

@@ -136,7 +136,10 @@ function inSyncForMost(
   let most = 0;
   for (const standby of standbys) {
     const count = slots.filter(({ survivors }) => isIn(fitIfAny(ring, survivors), standby.ref.id)).length;
-    if (count > most) [best, most] = [standby, count];
+    if (count > most) {
+      best = standby;
+      most = count;
+    }
   }
   return best;
 }

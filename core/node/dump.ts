@@ -85,7 +85,9 @@ export class DumpStream implements Incoming<DumpRequest> {
         await this.#send(entries);
         await clock.sleep(0);
         if (this.#isClosed) return;
-        [entries, bytes, turnEndMs] = [[], 0, clock.monotonicMs() + TURN_MS];
+        entries = [];
+        bytes = 0;
+        turnEndMs = clock.monotonicMs() + TURN_MS;
       }
     }
     await this.#send(entries);
@@ -115,7 +117,8 @@ export class DumpStream implements Incoming<DumpRequest> {
 
 /** The most recently written are read now, since they tend to change again. Iterating throws if any other has changed. */
 function frozenPagedStrings(engine: Engine, slot: number): Iterable<FrozenEntry>[] {
-  const { places } = engine.recovered.entries, { collections } = engine.recovered.slots[slot]!;
+  const { places } = engine.recovered.entries;
+  const { collections } = engine.recovered.slots[slot]!;
   if (collections === 0) return [];
   const tag = tagOf(0, RowType.PagedString);
   const rows = places.rowsWhere((row) => places.tag(row) === tag && places.isOf(row, slot));

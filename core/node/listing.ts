@@ -126,7 +126,8 @@ export class Lists {
     checkDatabase(db);
     const refusal = caller.refusal("read", key);
     if (refusal !== undefined) throw refusal;
-    const [slot, name] = [slotOf(fnv1a32(key), this.msn), readBinary(shortened(key))];
+    const slot = slotOf(fnv1a32(key), this.msn);
+    const name = readBinary(shortened(key));
     const asked = this.#owned([slot]);
     await this.#settle(asked, name, `${name}\0`, call, db);
     await this.#confirm(asked);
@@ -144,7 +145,8 @@ export class Lists {
   /** Validates the request and checks the caller's rights. Throws KvError `invalid` or `forbidden`. */
   #admit(request: ListRequest, caller: Caller): { asked: AskedSlots; from: string; until: string } {
     checkSlots(request.slots, this.msn);
-    const [from, until] = [shortened(request.from), shortened(request.until)];
+    const from = shortened(request.from);
+    const until = shortened(request.until);
     const refusal = caller.refusalOfAll(from, until);
     if (refusal !== undefined) throw refusal;
     return { asked: this.#owned(request.slots), from: readBinary(from) || "\0", until: readBinary(until) };
@@ -241,7 +243,8 @@ export class Lists {
     for (const slot of asked.slots) asked.attempt(slot, () => merge.add(slot, browsing.keys(slot)));
     const entries: Listed<BrowsedEntry>[][] = [];
     const untilMs = clock.monotonicMs() + PAGE_MS;
-    let [last, bytes] = ["", 0];
+    let last = "";
+    let bytes = 0;
     for (const { key, slot } of merge) {
       const directory = browsing.directoryOf(key);
       const name = directory ?? key;
@@ -271,7 +274,8 @@ export class Lists {
     const { engine } = this;
     const info = known(engine.rowInfo(slot, db, key), "the row of a browsed key");
     const { type, version, expiresAtMs, valueBytes } = info;
-    const isPaged = type === RowType.PagedString, isFlat = type === RowType.String;
+    const isPaged = type === RowType.PagedString;
+    const isFlat = type === RowType.String;
     const stored = isPaged || isFlat && withValue
       ? known(engine.readUncached(slot, key, db), "a browsed value").value
       : EMPTY;

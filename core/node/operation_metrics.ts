@@ -82,7 +82,8 @@ export class OperationMetrics {
         kind: "counter",
         help: "Completed operations.",
         values: counted.map(({ count, at }) => {
-          const [operation, outcome] = [NAMES.get(Math.floor(at / PLACES)) ?? "", nameOf(at % PLACES)];
+          const operation = NAMES.get(Math.floor(at / PLACES)) ?? "";
+          const outcome = nameOf(at % PLACES);
           return [{ operation, outcome }, count];
         }),
       },

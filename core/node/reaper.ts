@@ -17,11 +17,13 @@ import { RunnableRedisUnit } from "./redis/runnable_unit.ts";
 import { RedisUnit } from "../../proto/gen/kv/v1/redis.ts";
 
 /** Of one batch, and of one hash in it. */
-const STEP_KEYS = 128, STEP_FIELDS = 256;
+const STEP_KEYS = 128;
+const STEP_FIELDS = 256;
 /** Of one slot. A later sweep finds the other timers again, and those whose batch has failed. */
 const WAITING_MAX = 8192;
 
-const FINISHED = new Uint8Array(0), UNFINISHED = new Uint8Array(1);
+const FINISHED = new Uint8Array(0);
+const UNFINISHED = new Uint8Array(1);
 
 /** A slot has one batch in flight. All lasting state is in the timers, so the next owner goes on. */
 export class Reaper {
@@ -75,7 +77,9 @@ export class Reaper {
 
   /** Undefined unless the timer is due, and its key is at hand. */
   #dueKey(slot: number, timer: string): RowName | undefined {
-    const { engine, ownership } = this, owner = ownership.ownerAt(slot), served = this.transactions.of(owner);
+    const { engine, ownership } = this;
+    const owner = ownership.ownerAt(slot);
+    const served = this.transactions.of(owner);
     const row = served && isFileFree(engine, timer, "read")
       ? owner.appender.row(Space.Timers, timer).row
       : undefined;

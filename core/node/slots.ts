@@ -201,10 +201,8 @@ export class NodeSlots {
       if (owner?.id !== this.self.id) return [];
       const view = this.engine.slot(slot);
       const { lastLsn, committedLsn, keys, bytes, damage } = view;
-      const [otherKeys, functionRows] = [
-        keys - view.rowsIn(0) || undefined,
-        view.rowsIn(Space.System) || undefined,
-      ];
+      const otherKeys = keys - view.rowsIn(0) || undefined;
+      const functionRows = view.rowsIn(Space.System) || undefined;
       const canServe = this.ownership.owners.get(slot)?.canServe ?? false;
       const reason = this.ownership.why(slot) || (!canServe && this.peers.isCutOff ? CUT_OFF : "");
       const lostValues = this.engine.mending.lostValues(slot) || undefined;

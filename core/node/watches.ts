@@ -320,7 +320,8 @@ class WatchStream implements Incoming<WatchRequest> {
       }
       const changes = this.#changes(watch, owner, budget);
       if (watch.owner !== owner) {
-        [watch.owner, watch.unlisted] = [owner, undefined];
+        watch.owner = owner;
+        watch.unlisted = undefined;
         if (this.#pages) watch.release = owner.retain(() => watch.lsn);
       }
       // A stretch shows the current state, so all changes must precede it. And it brings at least one entry, for which
@@ -497,7 +498,8 @@ class WatchStream implements Incoming<WatchRequest> {
     const unlisted = watch.unlisted ??= engine.rowScan(watch.slot, this.#spaces, watch.cursor);
     const entries: ListedEntry[] = [];
     while (!budget.isSpent) {
-      const [key, space] = [unlisted.step(), unlisted.space];
+      const key = unlisted.step();
+      const space = unlisted.space;
       if (space === undefined) {
         owner.checkLease();
         watch.below = watch.cursor = watch.unlisted = undefined;

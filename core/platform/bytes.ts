@@ -43,7 +43,8 @@ export function writeBinary(text: string, into: Uint8Array, at: number): void {
 
 /** The bytes of a binary string. Deno's `Buffer.from` is slower at any length. */
 export function bytesFromBinary(text: string): Uint8Array {
-  const { length } = text, bytes = newBytes(length);
+  const { length } = text;
+  const bytes = newBytes(length);
   if (length <= BYTE_BY_BYTE_MAX || !writeAscii(text, bytes)) writeEach(text, bytes, 0);
   return bytes;
 }
@@ -92,7 +93,8 @@ export function copyOf(bytes: Uint8Array): Uint8Array {
 
 /** The text in UTF-8. Most text is ASCII, and so takes one byte per character. */
 export function bytesFromText(text: string): Uint8Array {
-  const { length } = text, bytes = newBytes(length);
+  const { length } = text;
+  const bytes = newBytes(length);
   if (length > BYTE_BY_BYTE_MAX) {
     return encoder.encodeInto(text, bytes).read === length ? bytes : encoder.encode(text);
   }

@@ -152,7 +152,8 @@ export class Certificates {
 
   /** Only the trusted CAs, for a client that must be known by its token alone. Closing it leaves this object open. */
   withoutIdentity(): ClientCertificates {
-    const cancels: Cancel[] = [], ca = () => this.pems.ca;
+    const cancels: Cancel[] = [];
+    const ca = () => this.pems.ca;
     return {
       get pems() {
         return { ca: ca(), cert: "", key: "" };
@@ -170,7 +171,8 @@ export class Certificates {
   reload(): void {
     this.#warnOfExpiry();
     try {
-      const found = this.#read(), { ca, cert, key } = this.pems;
+      const found = this.#read();
+      const { ca, cert, key } = this.pems;
       if (found.pems.ca !== ca || found.pems.cert !== cert || found.pems.key !== key) this.#replace(found);
       this.#rejection = undefined;
     } catch (error) {
@@ -197,7 +199,8 @@ export class Certificates {
 
   #warnOfExpiry(): void {
     const nowMs = this.world.clock.wallMs();
-    const { limiting } = this.#current, { notBeforeMs, notAfterMs } = limiting;
+    const { limiting } = this.#current;
+    const { notBeforeMs, notAfterMs } = limiting;
     if (notAfterMs - nowMs > WARN_SHARE * (notAfterMs - notBeforeMs)) return;
     if (nowMs - this.#warnedMs < WARN_PERIOD_MS) return;
     this.#warnedMs = nowMs;

@@ -49,7 +49,8 @@ export function msnProblem(msn: number): string | undefined {
   if (msn === SINGLE_SLOT || msn >= MSN_MIN && msn <= MSN_MAX && isPrime(msn)) return undefined;
   const primes = Array.from({ length: MSN_MAX - MSN_MIN + 1 }, (_, i) => MSN_MIN + i).filter(isPrime);
   const all = [SINGLE_SLOT, ...primes];
-  const [below, above] = [all.findLast((other) => other < msn), all.find((other) => other > msn)];
+  const below = all.findLast((other) => other < msn);
+  const above = all.find((other) => other > msn);
   const near = below === undefined || above === undefined ? "" : `: the nearest are ${below} and ${above}`;
   return `is neither ${SINGLE_SLOT} nor a prime from ${MSN_MIN} to ${MSN_MAX}${near}`;
 }

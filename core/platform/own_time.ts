@@ -53,7 +53,8 @@ export class OwnTime {
   }
 }
 
-const [SLEEP_MS_MIN, SLEEP_MS_MAX] = [1, 100];
+const SLEEP_MS_MIN = 1;
+const SLEEP_MS_MAX = 100;
 
 /** Throttles background work: sleeps `times` as long as the step since `startMs` took, so longer on a busy machine. */
 export function throttleAfter(clock: Clock, startMs: number, times: number): Promise<void> {

@@ -3,9 +3,11 @@
 import type { Clock } from "./ports.ts";
 
 /** A read that takes longer than these two together has waited for the disk. */
-const [MISS_MS, MISS_MS_PER_BYTE] = [0.1, 1e-6];
+const MISS_MS = 0.1;
+const MISS_MS_PER_BYTE = 1e-6;
 /** The cache is cold after this many misses in about this many reads. A few prove nothing: reads get preempted. */
-const [MISSES_MAX, RECENT_READS] = [10, 256];
+const MISSES_MAX = 10;
+const RECENT_READS = 256;
 /** About what a prefetch costs the event loop. While the mean read waits less than this, blocking is cheaper. */
 const PREFETCH_MS = 0.05;
 /** A read after a prefetch never misses. So the cache counts as cold for this time, and is then measured again. */
@@ -39,7 +41,8 @@ export class PageCache {
   /** Records a blocking read that has just ended. */
   wasRead(bytes: number, startMs: number): void {
     const endMs = this.clock.monotonicMs();
-    const tookMs = endMs - startMs, isMiss = tookMs > MISS_MS + bytes * MISS_MS_PER_BYTE;
+    const tookMs = endMs - startMs;
+    const isMiss = tookMs > MISS_MS + bytes * MISS_MS_PER_BYTE;
     this.#misses += Number(isMiss) - this.#misses / RECENT_READS;
     this.#missedMs += (isMiss ? tookMs : 0) - this.#missedMs / RECENT_READS;
     if (this.#misses > MISSES_MAX && this.#missedMs > RECENT_READS * PREFETCH_MS) {

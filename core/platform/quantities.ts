@@ -1,6 +1,9 @@
 /** Integers, durations and sizes as people write them. Each parser returns undefined for text that is none. */
 
-const SECOND = 1000, MINUTE = 60 * SECOND, HOUR = 60 * MINUTE, DAY = 24 * HOUR;
+const SECOND = 1000;
+const MINUTE = 60 * SECOND;
+const HOUR = 60 * MINUTE;
+const DAY = 24 * HOUR;
 
 const DURATION_UNITS: readonly (readonly [RegExp, number])[] = [
   [/^(ms|msecs?|millis|milliseconds?)$/i, 1],
@@ -30,7 +33,9 @@ export function parseInteger(text: string): number | undefined {
 export function parseDuration(text: string): number | undefined {
   if (text.length > CHARACTERS_MAX) return undefined;
   const trimmed = text.trim();
-  let [totalMs, consumed, previousUnitMs] = [0, 0, Infinity];
+  let totalMs = 0;
+  let consumed = 0;
+  let previousUnitMs = Infinity;
   for (const [term, count, unit] of trimmed.matchAll(/(\d+(?:\.\d+)?|\.\d+)\s*([a-z]+)\s*/giy)) {
     const unitMs = DURATION_UNITS.find(([names]) => names.test(unit!))?.[1];
     if (unitMs === undefined || unitMs >= previousUnitMs) return undefined;

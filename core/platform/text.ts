@@ -10,7 +10,10 @@ export function closest(typed: string, known: Iterable<string>): string | undefi
   let bestDistance = Math.max(1, Math.floor(plain(typed).length / 3)) + 1;
   for (const name of known) {
     const distance = editDistance(plain(typed), plain(name));
-    if (distance < bestDistance) [best, bestDistance] = [name, distance];
+    if (distance < bestDistance) {
+      best = name;
+      bestDistance = distance;
+    }
   }
   return best;
 }

@@ -16,7 +16,8 @@ export const FILE_BYTES_MAX = 2 ** 20;
 /** The default limit of a line: the longest key and value with every byte written as `\u00HH`, and some syntax. */
 export const LINE_BYTES_MAX = 6 * (KEY_BYTES_MAX + VALUE_BYTES_MAX) + 1024;
 
-const LF = 10, CR = 13;
+const LF = 10;
+const CR = 13;
 const LINE_END = /\r\n?|\n/;
 const CHUNK_BYTES = 2 ** 16;
 /** This many bytes at the start of an input identify its encoding. */
@@ -65,7 +66,8 @@ export class Line {
  */
 export function readTextFile(path: string, bytesMax: number = FILE_BYTES_MAX): string {
   const reader = new LineReader(path, Infinity);
-  let [text, length] = ["", 0];
+  let text = "";
+  let length = 0;
   const append = (batches: Iterable<Line[]>) => {
     for (const lines of batches) text += lines.map((line) => line.text()).join("\n") + "\n";
   };

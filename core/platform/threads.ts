@@ -33,7 +33,8 @@ const unseal = <T>(sealed: Map<number, T>) => sealed.get(0)!;
 export const systemThreads: Threads = {
   start(entry, heapBytesMax, listener) {
     const { MessageChannel } = nodeThreads();
-    const { port1, port2: inbox } = new MessageChannel(), sent = new Int32Array(new SharedArrayBuffer(4));
+    const { port1, port2: inbox } = new MessageChannel();
+    const sent = new Int32Array(new SharedArrayBuffer(4));
     let isClosed = false;
     const died = (error: Error & { code?: string }) => {
       if (!isClosed) listener.died(error, error.code === "ERR_WORKER_OUT_OF_MEMORY");
@@ -94,7 +95,8 @@ export function parentOfThread<In, Out>(): Parent<In, Out> | undefined {
   const { parentPort, workerData, receiveMessageOnPort } = nodeThreads();
   if (!parentPort || !workerData) return undefined;
   const { inbox, sent } = workerData as Shared;
-  let received = 0, hasEnded = false;
+  let received = 0;
+  let hasEnded = false;
   const hasMessage = () => Atomics.load(sent, 0) !== received;
   const receive = () => {
     if (hasEnded) return undefined;

@@ -17,13 +17,15 @@ export class Checksum {
       for (let bit = 0; bit < 8; bit++) remainder = remainder >> 1n ^ (remainder & 1n) * POLYNOMIAL;
       return Number(BigInt.asIntN(32, i % 2 === 0 ? remainder : remainder >> 32n));
     });
-    let [low, high] = [this.#low, this.#high];
+    let low = this.#low;
+    let high = this.#high;
     for (let i = 0; i < bytes.length; i++) {
       const entry = 2 * ((low ^ bytes[i]!) & 0xff);
       low = (low >>> 8 | high << 24) ^ table[entry]!;
       high = high >>> 8 ^ table[entry + 1]!;
     }
-    [this.#low, this.#high] = [low, high];
+    this.#low = low;
+    this.#high = high;
     return this;
   }
 

@@ -87,7 +87,8 @@ export class Input {
       return bytesFromBinary(this.signed(1 << first - Prefix.Int8));
     }
     if (first !== Prefix.Compressed) return this.bytes(within(this.length(first), bytesMax));
-    const [stored, plain] = [this.length(), within(this.length(), bytesMax)];
+    const stored = this.length();
+    const plain = within(this.length(), bytesMax);
     return decompress(this.bytes(within(stored, STRING_BYTES_MAX)), plain);
   }
 
@@ -121,7 +122,8 @@ function decompress(input: Uint8Array, length: number): Uint8Array {
   const fail = () => damaged("a compressed string does not expand to its length");
   if (length > LZF_RATIO_MAX * input.length) fail();
   const output = new Uint8Array(length);
-  let [at, written] = [0, 0];
+  let at = 0;
+  let written = 0;
   const next = () => input[at++] ?? fail();
   while (at < input.length) {
     const control = next();

@@ -19,7 +19,8 @@ const ZIPLIST_INTEGERS: Readonly<Record<number, number>> = { 0xfe: 1, 0xc0: 2, 0
 /** From Redis 5 on for streams, and from 7 on for all types. */
 export function* listpack(bytes: Uint8Array): Words {
   const input = Input.of(bytes);
-  const [size, count] = [input.unsigned(4), input.unsigned(2)];
+  const size = input.unsigned(4);
+  const count = input.unsigned(2);
   let found = 0;
   for (let first = input.byte(); first !== END; first = input.byte(), found++) {
     const start = input.position - 1;
@@ -57,7 +58,8 @@ function trailerBytes(length: number): number {
 export function encodeListpack(words: readonly (string | number | bigint)[]): string {
   let body = "";
   for (const word of words) {
-    const entry = listpackEntry(word), digits = trailerBytes(entry.length);
+    const entry = listpackEntry(word);
+    const digits = trailerBytes(entry.length);
     body += entry;
     for (let i = 1; i <= digits; i++) {
       body += encodeByte(entry.length >>> 7 * (digits - i) & 0x7f | (i > 1 ? 0x80 : 0));
@@ -80,7 +82,9 @@ function listpackEntry(word: string | number | bigint): string {
 /** Up to Redis 6. */
 export function* ziplist(bytes: Uint8Array): Words {
   const input = Input.of(bytes);
-  const [size, _tail, count] = [input.unsigned(4), input.unsigned(4), input.unsigned(2)];
+  const size = input.unsigned(4);
+  const _tail = input.unsigned(4);
+  const count = input.unsigned(2);
   let found = 0;
   for (let previous = input.byte(); previous !== END; previous = input.byte(), found++) {
     if (previous === LONG) input.position += 4;
@@ -101,7 +105,8 @@ export function* zipmap(bytes: Uint8Array): Words {
   input.position = 1;
   for (let first = input.byte(); first !== END; first = input.byte()) {
     yield input.text(length(first));
-    const [valueBytes, freeBytes] = [length(input.byte()), input.byte()];
+    const valueBytes = length(input.byte());
+    const freeBytes = input.byte();
     yield input.text(valueBytes);
     input.position += freeBytes;
   }
@@ -110,7 +115,8 @@ export function* zipmap(bytes: Uint8Array): Words {
 
 export function* intset(bytes: Uint8Array): Words {
   const input = Input.of(bytes);
-  const [width, count] = [input.unsigned(4), input.unsigned(4)];
+  const width = input.unsigned(4);
+  const count = input.unsigned(4);
   if (![2, 4, 8].includes(width) || width * count !== input.left) damaged("an intset contradicts its header");
   while (input.left > 0) yield input.signed(width);
 }

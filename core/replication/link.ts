@@ -49,7 +49,8 @@ const WINDOW_BYTES = 4 << 20;
  * per slot at once. It carries more if too many slots are waiting: the next heartbeat would have them all applied
  * in one turn.
  */
-const [REPORTED_SLOTS, UNREPORTED_SLOTS_MAX] = [16, 128];
+const REPORTED_SLOTS = 16;
+const UNREPORTED_SLOTS_MAX = 128;
 /**
  * During a snapshot, records gather for this long unless a write waits for them. Each batch costs both ends a turn.
  */
@@ -276,7 +277,8 @@ export class Link implements Incoming<ReplicateReply> {
     if (this.#outgoing === undefined || copies.length === 0) return;
     const { clock, ownership } = this.parts;
     const number = ++this.#heartbeatNumber;
-    const [sentMs, sentWallMs] = [clock.monotonicMs(), clock.wallMs()];
+    const sentMs = clock.monotonicMs();
+    const sentWallMs = clock.wallMs();
     this.#heartbeats.set(number, { sentMs, sentWallMs, copies });
     for (const progress of copies) progress.askedMs ??= sentMs;
     const slots = copies.map(({ slot }) => slot);

@@ -330,7 +330,10 @@ export class Uncommitted {
     if (this.#bytes >= this.bytesMax) return undefined;
     const kept = { ...request, value: new Uint8Array(request.value) };
     const bytes = this.take(kept.key.length + kept.value.length);
-    return () => (this.giveBack(bytes), kept);
+    return () => {
+      this.giveBack(bytes);
+      return kept;
+    };
   }
 
   /** Returns the bytes to give back later. */

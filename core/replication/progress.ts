@@ -98,7 +98,8 @@ export const STUCK_REFUSALS = 8;
 const REFUSED_MS = 1000;
 /** The lag at which commits wait for a follower to join is this share of the time for which it has trailed. */
 const JOIN_LAG_SHARE = 0.1;
-const [JOIN_LAG_MS_MIN, JOIN_LAG_MS_MAX] = [50, 1000];
+const JOIN_LAG_MS_MIN = 50;
+const JOIN_LAG_MS_MAX = 1000;
 
 /** What the owner knows of one follower of a slot, in the current epoch. */
 export class Progress {

@@ -445,7 +445,9 @@ class OwnerStream implements Incoming<ReplicateBatch> {
 
   #flush(heartbeat: HeartbeatReply | undefined): void {
     this.#flushing = false;
-    const [positions, refusals, synced] = [this.#positions, this.#refusals, this.#synced];
+    const positions = this.#positions;
+    const refusals = this.#refusals;
+    const synced = this.#synced;
     const isEmpty = heartbeat === undefined && synced === 0 && positions.length + refusals.length === 0;
     if (this.#closed || isEmpty) return;
     this.#positions = [];
@@ -568,7 +570,8 @@ export class CatchingUp {
     const transfers = [...this.#transfers.values()];
     const sum = (field: keyof TransferStatus) =>
       transfers.reduce((total, transfer) => total + transfer[field], 0);
-    const [bytesLeft, bytesPerSecond] = [sum("bytesLeft"), sum("bytesPerSecond")];
+    const bytesLeft = sum("bytesLeft");
+    const bytesPerSecond = sum("bytesPerSecond");
     const toGo = bytesPerSecond > 0 ? { secondsToGo: secondsOf(1000 * bytesLeft / bytesPerSecond) } : {};
     const fields = {
       slotsLeft: sum("slots"),

@@ -103,7 +103,8 @@ export class SlotClocks {
 
   /** Corrects the clock of the heartbeat's `i`th slot, so that this node can continue it after a failover. */
   heard({ slots, clocksMs, offsetsMs, followerWallMs }: HeartbeatClocks, i: number): void {
-    const slot = slots[i]!, ownersOffsetMs = Math.floor(offsetsMs[i] ?? 0);
+    const slot = slots[i]!;
+    const ownersOffsetMs = Math.floor(offsetsMs[i] ?? 0);
     const aheadMs = this.#correctedAheadMs(slot, clocksMs[i]!, followerWallMs);
     if (!Number.isSafeInteger(Math.floor(aheadMs))) return;
     if (followerWallMs !== 0) this.#shared.add(slot);
@@ -136,9 +137,11 @@ export class SlotClocks {
    * is. Any other moves towards the lower one, by which no value expires early.
    */
   #correctedAheadMs(slot: number, ownerMs: number, sentMs: Heartbeat["followerWallMs"]): number {
-    const leastMs = ownerMs - this.#wall.read(), aheadMs = this.#aheadMs(slot);
+    const leastMs = ownerMs - this.#wall.read();
+    const aheadMs = this.#aheadMs(slot);
     if (aheadMs <= leastMs) return leastMs;
-    const isNear = aheadMs - leastMs <= DELAY_MS_MAX, isShared = this.#shared.has(slot);
+    const isNear = aheadMs - leastMs <= DELAY_MS_MAX;
+    const isShared = this.#shared.has(slot);
     // This owner never sends a bound, so the clock sinks until it meets the fastest heartbeats.
     if (sentMs === undefined) return isShared && isNear ? Math.max(leastMs, aheadMs - MARGIN_MS) : leastMs;
     // A bound follows within a round trip.

@@ -3,7 +3,8 @@
 import type { Clock } from "../platform/ports.ts";
 
 /** Between two readings the clocks may part by this much, plus this share of the time, without a step. */
-const [NOISE_MS, NOISE_SHARE] = [10, 0.02];
+const NOISE_MS = 10;
+const NOISE_SHARE = 0.02;
 
 export class WallClock {
   #lastMs: number | undefined;
@@ -22,10 +23,14 @@ export class WallClock {
   read(): number {
     const { clock } = this;
     if (clock.wallMs() === this.#lastMs) return this.#lastMs;
-    const beforeMs = clock.monotonicMs(), wallMs = Math.floor(clock.wallMs()), afterMs = clock.monotonicMs();
+    const beforeMs = clock.monotonicMs();
+    const wallMs = Math.floor(clock.wallMs());
+    const afterMs = clock.monotonicMs();
     if (this.#lastMs !== undefined) {
-      const leastMs = beforeMs - this.#afterMs, mostMs = afterMs - this.#beforeMs;
-      const movedMs = wallMs - this.#lastMs, noiseMs = NOISE_MS + NOISE_SHARE * leastMs;
+      const leastMs = beforeMs - this.#afterMs;
+      const mostMs = afterMs - this.#beforeMs;
+      const movedMs = wallMs - this.#lastMs;
+      const noiseMs = NOISE_MS + NOISE_SHARE * leastMs;
       if (movedMs < Math.max(0, leastMs - noiseMs) || movedMs > mostMs + noiseMs) {
         this.stepped(movedMs - Math.floor(leastMs));
       }

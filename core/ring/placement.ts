@@ -172,7 +172,8 @@ function nearestLabels(
     const near: number[] = [];
     const found = new Set<string>();
     for (let up = after, down = after - 1 + all; near.length < least || found.size < leastZones;) {
-      const [above, below] = [sorted[up % all]!, sorted[down % all]!];
+      const above = sorted[up % all]!;
+      const below = sorted[down % all]!;
       const difference = (above - slot + msn) % msn - (slot - below + msn) % msn;
       const goesUp = difference === 0 ? above <= below : difference < 0;
       const zone = zones[(goesUp ? up++ : down--) % all]!;
@@ -296,7 +297,8 @@ export function nearest(slot: number, labels: Iterable<number>, msn: number): nu
   for (const label of labels) {
     const distance = ringDistance(slot, label, msn);
     if (distance > bestDistance || distance === bestDistance && label > best) continue;
-    [best, bestDistance] = [label, distance];
+    best = label;
+    bestDistance = distance;
   }
   return best;
 }
@@ -363,7 +365,8 @@ export function withoutMember(ring: Ring, ref: NodeRef, isLost = (_: NodeRef) =>
 
 /** No second data node can join a single slot first. So an in-sync standby gets the label, and its holder leaves as a standby. */
 function withLabelPassedOn(ring: Ring, isLost: (ref: NodeRef) => boolean): Ring | string {
-  const [node, { isr }] = [ring.nodes[0]!, ring.slots[0]!];
+  const node = ring.nodes[0]!;
+  const { isr } = ring.slots[0]!;
   const heir = ring.standbys.find(({ ref, leaving }) =>
     !leaving && !isLost(ref) && isr.some((each) => sameRef(each, ref))
   );

@@ -383,7 +383,8 @@ export function checkSettings({ msn, hash, levels }: ClusterSettings): void {
 /** @throws KvError `refused` if the configured settings differ from those that the cluster was created with */
 export function checkSameSettings(configured: ClusterSettings, cluster: ClusterSettings): void {
   for (const name of ["msn", "hash", "levels"] as const) {
-    const [own, created] = [configured[name], cluster[name]];
+    const own = configured[name];
+    const created = cluster[name];
     if (own === created) continue;
     const problem = `${name} is ${own} in the configuration, but the cluster was created with ${created}`;
     const remedy = `set ${name} to ${created}, or use another root for a new cluster`;

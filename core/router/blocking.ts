@@ -106,7 +106,8 @@ export class Blocking {
 
   /** Ends the command with this error, or as timed out. A pop in flight decides first. */
   end(blocker: Blocker, error?: CommandError): void {
-    const { attempt } = blocker, isUntried = this.#untried.has(blocker);
+    const { attempt } = blocker;
+    const isUntried = this.#untried.has(blocker);
     blocker.ending ??= error ?? blocker.onTimeout;
     if (isUntried && error !== undefined) blocker.ending = error;
     else if (isUntried && blocker.done !== undefined) return this.#awaitConfirmation(blocker);
@@ -232,7 +233,8 @@ export class Blocking {
     this.#precedence.ended(attempt);
     blocker.attempt = undefined;
     if (result instanceof CommandError) return this.#failed(blocker, attempt, result);
-    const completion = decodeCompletion(result, false), { blocked } = completion;
+    const completion = decodeCompletion(result, false);
+    const { blocked } = completion;
     if (blocked === undefined) {
       const staysBlocked = blocker.kind === ABSENT && this.#hasFoundNothing(blocker) &&
         isWrongType(completion);
@@ -280,12 +282,17 @@ export class Blocking {
   /** A key of a blocked client has got another type. The client keeps its place, as one of the ordinary kind. */
   #ignoreOtherTypes(blocker: Blocker): void {
     blocker.kind = blocker.spec.kind(blocker.content.calls[0]!);
-    for (const list of blocker.lists) list.count(ABSENT, -1), list.count(blocker.kind, 1);
+    for (const list of blocker.lists) {
+      list.count(ABSENT, -1);
+      list.count(blocker.kind, 1);
+    }
   }
 
   #finish(blocker: Blocker, reply: Completion | CommandError | undefined, written: List[] = []): void {
     const { lists, done } = blocker;
-    [blocker.lists, blocker.done, blocker.isOver] = [[], undefined, true];
+    blocker.lists = [];
+    blocker.done = undefined;
+    blocker.isOver = true;
     blocker.cancelTimer?.();
     this.#untried.delete(blocker);
     for (const list of lists) {

@@ -108,7 +108,8 @@ export class Dispatcher implements BatchesListener {
     // Grants are asked for once per turn, and a pipeline over many slots is better gathered as a whole.
     const mayNeedGrants = unit.bareKeys.length > 1 || isFirst && arrival.isFollowed;
     if (mayNeedGrants && this.upstreams.slotCount > 1) return false;
-    const upstream = this.upstreams.ownerOf(slot), known = this.#open[slot];
+    const upstream = this.upstreams.ownerOf(slot);
+    const known = this.#open[slot];
     if (upstream?.direct === undefined) return false;
     if (known?.open?.hasRoom && known.hasSpaceFor(unit)) {
       if (!isFirst && known.entries.at(-1)!.unit !== lane.units.at(-2)) return false;
@@ -153,7 +154,8 @@ export class Dispatcher implements BatchesListener {
 
   /** The commands of all connections that were read in this turn share messages and commits. */
   readonly #flush = (): void => {
-    const lanes = this.#awake, opened = this.#opened;
+    const lanes = this.#awake;
+    const opened = this.#opened;
     this.#awake = [];
     this.#opened = [];
     this.#added = 0;
@@ -307,7 +309,8 @@ export class Dispatcher implements BatchesListener {
       /** The owner holds back a connection's units behind one that is not done. */
       let heldBack: Set<LaneQueue> | undefined;
       for (let i = 0; i < settled.length; i++) {
-        const { result } = settled[i]!, { unit, lane } = batch.entries[i]!;
+        const { result } = settled[i]!;
+        const { unit, lane } = batch.entries[i]!;
         if (result?.$case !== "notDone") continue;
         this.#notDone(lane, unit, result.notDone, heldBack?.has(lane) === true, nowMs);
         (heldBack ??= new Set()).add(lane);
@@ -364,7 +367,10 @@ export class Dispatcher implements BatchesListener {
       lane.progressMs = nowMs;
       unit.notBeforeMs = nowMs + this.upstreams.timeoutMs;
       const repeats = unit.content.multi ? [] : repeatsOf(unit, lane.units);
-      void unit.relay.ask(needsReply, repeats).then(() => (unit.notBeforeMs = 0, this.#wake(lane)));
+      void unit.relay.ask(needsReply, repeats).then(() => {
+        unit.notBeforeMs = 0;
+        return this.#wake(lane);
+      });
     } else if (needsScript) {
       if (unit.sendsScripts) {
         return unit.finish(refusal(new KvError("invalid", "the script's text is not known")));
@@ -409,7 +415,12 @@ export class Dispatcher implements BatchesListener {
   #ringChanged(): void {
     for (const writer of this.#writers.all) writer.hurry();
     for (const lane of this.#active) {
-      for (const unit of lane.units) if (unit.failures > 0) [unit.notBeforeMs, unit.failures] = [0, 0];
+      for (const unit of lane.units) {
+        if (unit.failures > 0) {
+          unit.notBeforeMs = 0;
+          unit.failures = 0;
+        }
+      }
       this.#wake(lane);
     }
   }

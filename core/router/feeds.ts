@@ -57,13 +57,15 @@ export class Feeds {
   /** The missed messages follow the reply. Until then none is taken, because the node sends all after the place again. */
   #resume(upstream: Upstream, feed: Feed): void {
     const { place } = feed;
-    [feed.source, feed.resumingAt] = [undefined, upstream];
+    feed.source = undefined;
+    feed.resumingAt = upstream;
     upstream.request({ $case: "resume", resume: place }, 32, undefined, (response) => {
       if (this.#feeds.get(place.slot) !== feed || feed.resumingAt !== upstream) return;
       feed.resumingAt = undefined;
       if (response instanceof KvError || response.$case !== "resumed") return this.listener.retry(upstream);
       const { epoch, isComplete } = response.resumed;
-      [feed.source, feed.place] = [upstream, { ...place, epoch }];
+      feed.source = upstream;
+      feed.place = { ...place, epoch };
       if (!isComplete) this.listener.gap(`the owner of slot ${place.slot} no longer has the missed messages`);
     });
   }

@@ -29,23 +29,30 @@ export function gatheringOf(
   const first = units[0];
   if (first === undefined) return undefined;
   if (first.gatheredAt === undefined && (!first.writes || units.length <= COMMITS_MAX)) return undefined;
-  let anchor: number | undefined, writtenSlot: number | undefined;
-  let count = 0, countedBytes = 0, commits = 0;
+  let anchor: number | undefined;
+  let writtenSlot: number | undefined;
+  let count = 0;
+  let countedBytes = 0;
+  let commits = 0;
   for (let i = 0, keys = 0, bytes = 0; i < Math.min(units.length, UNITS_MAX); i++) {
     const unit = units[i]!;
     if (unit.state !== "queued" || unit.notBeforeMs > nowMs || !unit.mayBeGathered) break;
     if ((keys += unit.bareKeys.length) > KEYS_MAX || (bytes += unit.bytes) > bytesMax) break;
-    const own = routes.anchorOf(unit), slot = own ?? routes.homeOf(unit);
+    const own = routes.anchorOf(unit);
+    const slot = own ?? routes.homeOf(unit);
     if (own !== undefined && own !== (anchor ??= own)) break;
     if (slot !== writtenSlot) {
       writtenSlot = unit.writes ? slot : undefined;
       if (unit.writes) commits++;
     }
-    if (unit.writes) [count, countedBytes] = [i + 1, bytes];
+    if (unit.writes) {
+      count = i + 1;
+      countedBytes = bytes;
+    }
   }
   // The rest of a gathered batch stays gathered, since its keys have been asked for.
   if (count === 0 || commits <= COMMITS_MAX && first.gatheredAt === undefined) return undefined;
-  const gathered = units.slice(0, count),
-    slot = anchor ?? routes.slotForAll(gathered, nowMs);
+  const gathered = units.slice(0, count);
+  const slot = anchor ?? routes.slotForAll(gathered, nowMs);
   return slot === undefined ? undefined : { slot, units: gathered, bytes: countedBytes };
 }

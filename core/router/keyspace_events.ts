@@ -15,7 +15,8 @@ export class KeyspaceEvents {
 
   /** Takes over a change in the ring. A value that the front end was started with outranks the first ring. */
   adopt(ring: Ring): void {
-    const before = this.#ring, { version, keyspaceEvents } = ring;
+    const before = this.#ring;
+    const { version, keyspaceEvents } = ring;
     if (before !== undefined && version <= before.version) return;
     this.#ring = ring;
     const isNew = before === undefined ? !this.#wasSet : keyspaceEvents !== before.keyspaceEvents;

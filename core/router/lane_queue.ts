@@ -66,7 +66,8 @@ export class LaneQueue {
 
   /** Fails the units that have made no progress for too long. */
   timeOut(nowMs: number, timeoutMs: number, troubleOf: (unit: PendingUnit) => string): void {
-    const overdueMs = nowMs - timeoutMs, longOverdueMs = nowMs - LONG_TIMEOUTS * timeoutMs;
+    const overdueMs = nowMs - timeoutMs;
+    const longOverdueMs = nowMs - LONG_TIMEOUTS * timeoutMs;
     const isBusy = (unit: PendingUnit) =>
       (unit.isLong || unit.isBehindLong) && unit.state !== "over" &&
       Math.max(unit.queuedMs, this.progressMs) > longOverdueMs;

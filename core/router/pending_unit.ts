@@ -90,8 +90,11 @@ export class PendingUnit {
 
   constructor(readonly content: Unit, done: OnResult) {
     const { calls, multi, watched = NONE } = content;
-    const first = commandNamed(calls[0]?.[0]), name = first?.name ?? "";
-    let writes = content.replay?.checkpoint !== undefined, isScripted = false, readsByPattern = false;
+    const first = commandNamed(calls[0]?.[0]);
+    const name = first?.name ?? "";
+    let writes = content.replay?.checkpoint !== undefined;
+    let isScripted = false;
+    let readsByPattern = false;
     for (const args of calls) {
       if (multi) this.#bytes += FIELD_BYTES;
       for (const arg of args) this.#bytes += arg.length + FIELD_BYTES;

@@ -5,7 +5,8 @@ import type { Relayed } from "../../proto/gen/kv/v1/redis.ts";
 
 const NOTHING: Relayed = { calls: [], replies: [] };
 /** JSON of binary strings takes up to two bytes for a character. */
-const [CHARACTER_BYTES, FRAMING_BYTES] = [2, 16];
+const CHARACTER_BYTES = 2;
+const FRAMING_BYTES = 16;
 
 /** The part of a `PendingUnit` that matters here. */
 interface Repeat {
@@ -16,7 +17,8 @@ interface Repeat {
 
 /** The calls of the same script that directly follow the unit. */
 export function repeatsOf(unit: Repeat, lane: readonly Repeat[]): Repeat[] {
-  const behind = lane.slice(lane.indexOf(unit) + 1), end = behind.findIndex(({ name }) => name !== unit.name);
+  const behind = lane.slice(lane.indexOf(unit) + 1);
+  const end = behind.findIndex(({ name }) => name !== unit.name);
   return end < 0 ? behind : behind.slice(0, end);
 }
 
@@ -39,7 +41,8 @@ export class Relay {
     this.bytes += CHARACTER_BYTES * (call.length + reply.length) + FRAMING_BYTES;
     for (const { state, relay } of this.message.calls.length === 1 ? repeats : []) {
       if (state === "queued" && relay?.message === NOTHING) {
-        [relay.message, relay.bytes] = [this.message, this.bytes];
+        relay.message = this.message;
+        relay.bytes = this.bytes;
       }
     }
   }

@@ -16,7 +16,8 @@ import type { Following } from "../../proto/gen/kv/v1/ring.ts";
 
 /** How long the master and the owners may take for a change of the ring. */
 const CHANGE_MS = 60_000;
-const POLL_MS = 10, RETRY_MS = 250;
+const POLL_MS = 10;
+const RETRY_MS = 250;
 /** A writer renews the checkpoint every second. After this long it counts as dead. */
 export const SILENT_MS = 10_000;
 
@@ -87,14 +88,16 @@ export class Replayer {
 
   /** Fences off all earlier units, its own too. */
   async takeOver(): Promise<void> {
-    const writer = this.#proposed ??= this.parts.random.uuid(), isFirst = this.#writer === "";
+    const writer = this.#proposed ??= this.parts.random.uuid();
+    const isFirst = this.#writer === "";
     try {
       await changeRing(this.parts, { following: { ...this.role, writer }, replaces: this.#writer });
     } catch (error) {
       this.isReplaced = messageOf(error).includes(OTHER_WRITER);
       throw error;
     }
-    [this.#writer, this.#proposed] = [writer, undefined];
+    this.#writer = writer;
+    this.#proposed = undefined;
     this.#stored = await storedText(this.parts.backend);
     // Clients have written since, so one that a lost write has left is void.
     if (isFirst && this.#stored !== "") await this.#swap("", 0, []);
@@ -198,11 +201,13 @@ function run(backend: Backend, replay: Replay, db: number, calls: readonly Args[
 
 /** Resolves when the owners of all slots have the change. A later owner has a later ring. */
 async function changeRing({ client, clock }: ReplayParts, request: SetFollowingRequest): Promise<void> {
-  let version: number | undefined, reason = "some owners do not reply";
+  let version: number | undefined;
+  let reason = "some owners do not reply";
   for (const untilMs = clock.monotonicMs() + CHANGE_MS; clock.monotonicMs() < untilMs;) {
     try {
       const wanted = version ??= (await client.admin.setFollowing(request)).version;
-      const [ring, owners] = [await client.ring(), await client.databases.usage()];
+      const ring = await client.ring();
+      const owners = await client.databases.usage();
       const informed = new Set(
         owners.flatMap(({ ringVersion, slots }) => ringVersion >= wanted ? slots : []),
       );

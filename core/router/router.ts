@@ -141,7 +141,10 @@ class Router implements Backend {
       () => reject(tryAgain(upstreams.trouble(slot ?? upstreams.slotOf("")))),
     );
     ask();
-    return promise.finally(() => (isOver = true, cancel()));
+    return promise.finally(() => {
+      isOver = true;
+      return cancel();
+    });
   }
 
   get isWriting(): boolean {
@@ -191,7 +194,8 @@ class RouterLane implements Lane {
   }
 
   run(content: Unit, done: Done<Completion>, arrival?: Arrival): void {
-    const { tracking } = this.router, tracker = this.#tracker?.isClosed ? undefined : this.#tracker;
+    const { tracking } = this.router;
+    const tracker = this.#tracker?.isClosed ? undefined : this.#tracker;
     const wish = tracking?.wishFor(content, tracker);
     if (wish === undefined) return this.#submit(content, done, arrival);
     this.#submitTracked(content, wish, tracker, done, arrival);
@@ -229,11 +233,13 @@ class RouterLane implements Lane {
   }
 
   #readDirectly(command: RedisCommand, content: Unit, arrival: Arrival): Completion | undefined {
-    const { upstreams, blocking } = this.router, args = content.calls[0]!;
+    const { upstreams, blocking } = this.router;
+    const args = content.calls[0]!;
     if (this.#queue.units.length > 0 || mayWrite(command) || args.length > DIRECT_WORDS_MAX) return undefined;
     // It may need a relay.
     if (command.isScripted) return undefined;
-    const keys = keysOf(command, args), slot = upstreams.slotOf(keys[0] ?? "");
+    const keys = keysOf(command, args);
+    const slot = upstreams.slotOf(keys[0] ?? "");
     if (slot === undefined || blocking.isTrying(content.db, keys)) return undefined;
     return upstreams.ownerOf(slot)?.direct?.read(slot, toRedisUnit(content, this.#queue.id), arrival);
   }
@@ -257,7 +263,8 @@ class RouterLane implements Lane {
   /** Each key is read at its own slot, because positions are those of that slot's log. */
   watch(db: number, keys: readonly string[], done: Done<readonly KeyPosition[]>): void {
     const positions: KeyPosition[] = [];
-    let [left, error]: [number, CommandError | undefined] = [keys.length, undefined];
+    let left: number = keys.length;
+    let error: CommandError | undefined = undefined;
     if (left === 0) return done(positions);
     // The keys are one command, and need no order among themselves.
     const lane = this.router.dispatcher.newLaneQueue("keys");
@@ -296,7 +303,8 @@ class RouterLane implements Lane {
   }
 
   interrupt(hasGone: boolean): void {
-    const blocker = this.#blocker, done = blocker?.done;
+    const blocker = this.#blocker;
+    const done = blocker?.done;
     if (blocker === undefined || done === undefined) return;
     if (!hasGone) return this.router.blocking.end(blocker, INTERRUPTED);
     this.router.blocking.abandon(blocker);

@@ -93,7 +93,10 @@ export class Routes {
   /** The unit has turned out long. A command on one key then runs at that key's slot, which need not fetch its pages. */
   lengthen(unit: PendingUnit): void {
     unit.isLong = unit.goesAlone = true;
-    if (unit.keys.length === 1 && !unit.isScripted) [unit.slot, unit.stay] = [undefined, true];
+    if (unit.keys.length === 1 && !unit.isScripted) {
+      unit.slot = undefined;
+      unit.stay = true;
+    }
   }
 
   /** The lowest slot of its keys, so that units on the same keys meet. */

@@ -138,7 +138,10 @@ export class Subscriptions {
 
   #refreshSoon(upstream: Upstream): void {
     if (this.#retries.has(upstream)) return;
-    const fire = () => (this.#retries.delete(upstream), this.#refresh([upstream]));
+    const fire = () => {
+      this.#retries.delete(upstream);
+      return this.#refresh([upstream]);
+    };
     this.#retries.set(upstream, this.clock.after(RETRY_MS, fire));
   }
 
@@ -309,8 +312,10 @@ function nameOf(topic: number, name: string): Name {
 
 /** Hands the message to those whose subscription is confirmed. */
 function tell(subscribers: Iterable<Subscriber>, message: Published): void {
-  const [name, topic] = [nameOf(message.topic, readBinary(message.name)), TOPICS.get(message.topic)];
-  const [channel, payload] = [readBinary(message.channel), readBinary(message.payload)];
+  const name = nameOf(message.topic, readBinary(message.name));
+  const topic = TOPICS.get(message.topic);
+  const channel = readBinary(message.channel);
+  const payload = readBinary(message.payload);
   for (const { names, listener } of subscribers) {
     if (names.get(name)) listener.message(topic!, name.slice(1), channel, payload);
   }

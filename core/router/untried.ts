@@ -131,9 +131,13 @@ export class Untried {
    * wherever it is, which takes no grant and no record.
    */
   #check(): void {
-    const { arrivals } = this, lists = new Set<Waitlist<Blocker>>(), absent: Waitlist<Blocker>[] = [];
+    const { arrivals } = this;
+    const lists = new Set<Waitlist<Blocker>>();
+    const absent: Waitlist<Blocker>[] = [];
     for (const pop of this.#pops.keys()) for (const list of pop.lists) lists.add(list);
-    [this.#isChecking, this.#checkedMs, this.#dueMs] = [true, this.clock.monotonicMs(), Infinity];
+    this.#isChecking = true;
+    this.#checkedMs = this.clock.monotonicMs();
+    this.#dueMs = Infinity;
     let left = lists.size;
     if (left === 0) return this.#checked(absent, arrivals);
     for (const list of lists) {
@@ -145,7 +149,8 @@ export class Untried {
   }
 
   #isStillAbsent(list: Waitlist<Blocker>, done: (isAbsent: boolean) => void): void {
-    const { db, key } = list, position = list.emptyAt(ABSENT);
+    const { db, key } = list;
+    const position = list.emptyAt(ABSENT);
     if (position === undefined) return done(false);
     const watched = [{ db, key: bytesFromBinary(key), position }];
     const unit = new PendingUnit({ calls: [], multi: true, db, protocol: 2, watched }, (result) => {

@@ -8,7 +8,8 @@ import { fieldBytes, fieldHead, Writer } from "../../proto/wire.ts";
 /** A part has about this size, and at most twice that. */
 export const PART_BYTES = 1 << 20;
 /** The field numbers of `RedisUnit.calls` and `RedisCall.args`. */
-const [CALLS, ARGS] = [1, 1];
+const CALLS = 1;
+const ARGS = 1;
 
 /** Each but the last is sent when the node has taken the one before. */
 export type Upload = Iterator<NonNullable<RedisRequest["body"]>, undefined>;

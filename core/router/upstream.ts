@@ -208,7 +208,8 @@ export class Upstream {
 
   #flush(): void {
     while (this.isReady && this.#queue.length > 0) {
-      let [count, bytes] = [1, this.#queue[0]!.bytes];
+      let count = 1;
+      let bytes = this.#queue[0]!.bytes;
       while (count < this.#queue.length && (bytes += this.#queue[count]!.bytes) <= MESSAGE_BYTES) count++;
       const requests = this.#queue.splice(0, count).map(({ request }) => request);
       this.#stream.send({ requests });
@@ -222,13 +223,15 @@ export class Upstream {
     if (part.length > 0) this.#append(part, eventBytes);
     if (!isLastPart) return;
     const event = this.#event.subarray(0, this.#eventBytes);
-    [this.#event, this.#eventBytes] = [NO_BYTES, 0];
+    this.#event = NO_BYTES;
+    this.#eventBytes = 0;
     this.#dispatch(RedisEvent.decode(event));
   }
 
   /** Parts are copied as they come: joining them at the end would take one long turn. */
   #append(part: Uint8Array, eventBytes: number | undefined): void {
-    const before = this.#event, at = this.#eventBytes;
+    const before = this.#event;
+    const at = this.#eventBytes;
     this.#eventBytes += part.length;
     if (this.#eventBytes > before.length) {
       this.#event = new Uint8Array(eventBytes ?? 2 * this.#eventBytes);
@@ -252,8 +255,11 @@ export class Upstream {
 
   #ended(error: KvError, wasOpen: boolean): void {
     const pending = this.#pending;
-    [this.#pending, this.#owed, this.#queue] = [new NumberMap(), 0, []];
-    [this.#event, this.#eventBytes] = [NO_BYTES, 0];
+    this.#pending = new NumberMap();
+    this.#owed = 0;
+    this.#queue = [];
+    this.#event = NO_BYTES;
+    this.#eventBytes = 0;
     if (wasOpen) this.listener.broke(this, error);
     // Whatever ended the stream, it says nothing about the requests in flight.
     const lost = new UnreachableError(error.message);

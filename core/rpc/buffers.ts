@@ -75,7 +75,10 @@ export function trackGrpcBuffers(stream: ServerHttp2Stream): void {
 
 function trackPartialRequests(stream: ServerHttp2Stream): void {
   const report = partialRequests.track(stream);
-  let [bytes, chunks, length, isCompressed] = [0, 0, 0, false];
+  let bytes = 0;
+  let chunks = 0;
+  let length = 0;
+  let isCompressed = false;
   /** grpc-js keeps the complete request of a unary call until the client half-closes. */
   let keptBytes = 0;
   stream.once("end", () => report(0));
@@ -93,7 +96,9 @@ function trackPartialRequests(stream: ServerHttp2Stream): void {
       if (bytes < GRPC_HEADER_BYTES + length) continue;
       const messageBytes = Math.min(MESSAGE_BYTES_MAX, isCompressed ? EXPANSION_MAX * length : length);
       keptBytes = stream.headersSent ? 0 : keptBytes + messageBytes;
-      [bytes, chunks, length] = [0, 0, 0];
+      bytes = 0;
+      chunks = 0;
+      length = 0;
     }
     report(keptBytes + bytes + chunks * CHUNK_OVERHEAD_BYTES);
   });

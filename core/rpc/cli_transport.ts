@@ -52,7 +52,8 @@ export class CliTransport implements Transport {
   stream<Q, A>(to: Address, method: Method<Q, A>, replies: Incoming<A>): Outgoing<Q> {
     const requests = new HeldRequests();
     let wire: { cancel(error: KvError): void } | undefined;
-    let [reason, hasEnded]: [KvError | undefined, boolean] = [undefined, false];
+    let reason: KvError | undefined = undefined;
+    let hasEnded: boolean = false;
     const cancel = (error = new Error(`the stream to ${to} was cancelled`)) => {
       reason ??= error instanceof KvError ? error : new UnreachableError(error.message);
       wire?.cancel(reason);
@@ -218,7 +219,8 @@ class SocketWire implements Wire {
     socket.setNoDelay();
     while (!this.#isClosed) {
       const header = new DataView((await readExactly(socket, HEADER_BYTES)).buffer);
-      const [kind, length] = [header.getUint8(0), header.getUint32(1)];
+      const kind = header.getUint8(0);
+      const length = header.getUint32(1);
       if (kind === TLS_ALERT) return this.cancel(connectionLost(this.to, "TLS alert"));
       if (!isValidHeader(kind, length, this.#isAccepted)) throw new Error("it sent a malformed frame");
       const body = await readExactly(socket, length);

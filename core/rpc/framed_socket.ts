@@ -113,7 +113,9 @@ export abstract class FramedSocket {
   }
 
   #yield(rest: Uint8Array): void {
-    [this.#chunks, this.#bytes, this.#wantedBytes] = [[], 0, HEADER_BYTES];
+    this.#chunks = [];
+    this.#bytes = 0;
+    this.#wantedBytes = HEADER_BYTES;
     this.socket.pause();
     if (rest.length > 0) this.socket.unshift(rest);
     const resume = () => {

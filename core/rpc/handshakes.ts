@@ -129,7 +129,8 @@ export class Handshakes {
     while (this.#busy < BUSY_MAX) {
       const [first] = this.#waiting;
       if (first === undefined) return;
-      const [host, queue] = first, [handshake] = queue;
+      const [host, queue] = first;
+      const [handshake] = queue;
       this.#waiting.delete(host);
       if (handshake === undefined) continue;
       queue.delete(handshake);

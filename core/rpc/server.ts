@@ -124,7 +124,10 @@ export class RpcServer implements Services {
     this.#register(method.path, byGrpc, "unary");
     this.#direct.set(method.path, (wire, origin) => {
       let ended: Cancel | undefined;
-      const reply = (bytes: Uint8Array) => (wire.send(bytes), wire.end());
+      const reply = (bytes: Uint8Array) => {
+        wire.send(bytes);
+        return wire.end();
+      };
       const fail = (error: unknown) => wire.cancel(asKvError(error));
       const message = (request: Uint8Array) => {
         ended = this.#serveCall(method, handler, { ...origin, request, timeoutMs: Infinity, reply, fail });

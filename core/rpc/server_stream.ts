@@ -29,7 +29,12 @@ export function grpcWire(call: StreamCall): ServerWire {
       onDrained = drained;
       call.on(ENDED, () => closed(new UnreachableError("the client has disconnected")));
       call.sendMetadata(new Metadata());
-      if ("request" in call) return queueMicrotask(() => (message(asBytes(call.request)), ended()));
+      if ("request" in call) {
+        return queueMicrotask(() => {
+          message(asBytes(call.request));
+          return ended();
+        });
+      }
       call.on("data", (bytes: Buffer) => message(asBytes(bytes)));
       call.on("end", ended);
     },

@@ -42,7 +42,8 @@ export function grpcSender(
   call: { write(message: Buffer, written: () => void): boolean },
   drained: () => void,
 ): Wire["send"] {
-  let [queuedBytes, isFull] = [0, false];
+  let queuedBytes = 0;
+  let isFull = false;
   return (message) => {
     const bytes = message.length + CHUNK_OVERHEAD_BYTES;
     queuedBytes += bytes;

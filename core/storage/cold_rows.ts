@@ -82,7 +82,8 @@ export class ColdRows {
   }
 
   async #run(load: Load): Promise<void> {
-    const { entries } = this, { files, places } = entries;
+    const { entries } = this;
+    const { files, places } = entries;
     load.state = "running";
     // A row may have been deleted, and its file compacted away.
     const stored = load.rows.filter((row) => files.isInUse(places.file(row)));
@@ -96,7 +97,8 @@ export class ColdRows {
   }
 
   #isFresh(row: number): boolean {
-    const { files, places } = this.entries, { size, unsyncedBytes } = files.byId(places.file(row));
+    const { files, places } = this.entries;
+    const { size, unsyncedBytes } = files.byId(places.file(row));
     return places.offset(row) >= size - Math.min(unsyncedBytes, FRESH_BYTES);
   }
 

@@ -82,7 +82,10 @@ export class DiskReserve {
   /** Reserves space for an incoming snapshot. A negative number releases it. */
   owe(bytes: number): void {
     this.#reservedBytes += bytes;
-    if (bytes < 0) [this.#refusedAtMs, this.#untilCheck] = [undefined, 0];
+    if (bytes < 0) {
+      this.#refusedAtMs = undefined;
+      this.#untilCheck = 0;
+    }
   }
 
   /** Notes that a write failed because the disk is full. */

@@ -676,4 +676,5 @@ function parentOf(path: string): string {
 const WALKED_CELLS = 64;
 
 /** The directories for incoming snapshots and for the spool. Neither outlives the process. */
-const [INCOMING, SPOOL] = ["incoming", "spool"];
+const INCOMING = "incoming";
+const SPOOL = "spool";

@@ -87,7 +87,8 @@ export function checkIdentity(
     );
   }
   for (const name of ["msn", "hash", "levels"] as const) {
-    const [before, now] = [identity.settings[name], settings[name]];
+    const before = identity.settings[name];
+    const now = settings[name];
     if (before === now) continue;
     throw new KvError(
       "refused",

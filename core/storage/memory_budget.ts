@@ -66,7 +66,8 @@ export class MemoryBudget {
 
   /** Logs when the use has crossed a threshold. */
   observe(): void {
-    const { share } = this, { low, full } = MEMORY_SHARES;
+    const { share } = this;
+    const { low, full } = MEMORY_SHARES;
     const reached = share >= full ? full : share >= low ? low : 0;
     if (share < this.#loggedShare - HYSTERESIS) this.#loggedShare = reached;
     if (reached <= this.#loggedShare) return;

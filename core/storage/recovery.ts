@@ -167,7 +167,8 @@ function* loadFile(
   broken: Damage[],
 ): Steps<void> {
   const scan = new DataScan(file);
-  let [records, pausedAt] = [0, 0];
+  let records = 0;
+  let pausedAt = 0;
   for (let record = scan.next(); record !== undefined; record = scan.next()) {
     const slot = slots[record.slot];
     if (slot === undefined) {

@@ -101,7 +101,8 @@ export class Rescue {
     const damaged: RowName[] = [];
     await this.#forEachRow(slot, function* (row) {
       if (typeIn(places.tag(row)) === RowType.String) return;
-      const [space, key] = [spaceIn(places.tag(row)), places.key(row)];
+      const space = spaceIn(places.tag(row));
+      const key = places.key(row);
       try {
         const { value } = entries.read(slot, space, key)!;
         yield value.length;

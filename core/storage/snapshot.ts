@@ -91,7 +91,10 @@ export class OutgoingSnapshot {
 
   #orderMore(): void {
     const step = this.#ordering?.next();
-    if (step?.done) [this.#order, this.#ordering] = [step.value, undefined];
+    if (step?.done) {
+      this.#order = step.value;
+      this.#ordering = undefined;
+    }
   }
 
   *#encode(since: number, results: Uint8Array): Generator<Uint8Array> {
@@ -294,7 +297,8 @@ export class IncomingSnapshot {
 
   *#dropAllBut(sent: RowSet): Steps<void> {
     const { slot, parts: { entries } } = this;
-    let [seen, dropped] = [0, 0];
+    let seen = 0;
+    let dropped = 0;
     for (const rows of slot.walkRows(STEP_ROWS)) {
       for (const row of rows) {
         if (++seen % (16 * STEP_ROWS) === 0) yield;

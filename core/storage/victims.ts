@@ -102,7 +102,8 @@ export class Victims {
 
   /** Visits rows until `found` has `count` candidates, and returns the number of visits. */
   sample(eligible: Eligible, found: Candidate[], count: number, visitsMax: number): number {
-    const { places } = this.entries, stride = STRIDE % places.end;
+    const { places } = this.entries;
+    const stride = STRIDE % places.end;
     let visits = 0;
     this.tick();
     for (; visits < visitsMax && found.length < count; visits++) {
@@ -132,7 +133,8 @@ export class Victims {
     const { places } = this.entries;
     if (places.version(row) !== version || !this.#isEligible(row, eligible)) return undefined;
     const bytes = ROW_COST_BYTES + places.keyBytes(row) + places.valueBytes(row);
-    const tag = places.tag(row), mayHavePages = typeIn(tag) !== RowType.String;
+    const tag = places.tag(row);
+    const mayHavePages = typeIn(tag) !== RowType.String;
     return {
       slot: places.slot(row),
       space: spaceIn(tag),
@@ -144,7 +146,8 @@ export class Victims {
   }
 
   #isEligible(row: number, { slots, needsTtl }: Eligible): boolean {
-    const { places } = this.entries, tag = places.tag(row);
+    const { places } = this.entries;
+    const tag = places.tag(row);
     if (spaceIn(tag) >= DATABASES || !slots.has(places.slot(row))) return false;
     return places.expiresAtMs(row) === 0 ? !needsTtl : tag !== 0 || !this.#isLock(row);
   }
@@ -161,7 +164,8 @@ export class Victims {
   }
 
   #score(row: number, { order }: EvictionPolicy): number {
-    const { places } = this.entries, { uses } = places;
+    const { places } = this.entries;
+    const { uses } = places;
     switch (order) {
       case "lru":
         return uses.idleMs(row);

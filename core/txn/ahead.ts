@@ -64,7 +64,8 @@ export function writeAhead(
     return own;
   }
   const recordBytes = Math.max(RECORD_PIECES * pieceBytes, Math.ceil(bytes / RECORDS_MAX));
-  const rest = own.filter((effect) => !overlay.isUnlinked(effect)), records: Effect[][] = [];
+  const rest = own.filter((effect) => !overlay.isUnlinked(effect));
+  const records: Effect[][] = [];
   for (const pages of inGroups(own.filter((effect) => overlay.isUnlinked(effect)), recordBytes)) {
     const intents = intentsFor(pages);
     records.push([...pages, ...intents]);
@@ -87,7 +88,8 @@ export function splitReply(
   reply: Effect,
   partBytes: number,
 ): { ahead: Effect[]; rest: Effect[] } {
-  const bytes = bytesOf(reply), isLong = bytes > Math.min(partBytes, parts.config.pieceBytes) >> 4;
+  const bytes = bytesOf(reply);
+  const isLong = bytes > Math.min(partBytes, parts.config.pieceBytes) >> 4;
   const ahead = isLong ? partsOf(reply, Math.max(partBytes, Math.ceil(bytes / REPLY_PARTS_MAX))) : [];
   const value = Uint8Array.of(IN_PARTS, ahead.length & 0xff, ahead.length >> 8);
   const head = isLong ? { ...reply, row: { ...reply.row!, value } } : reply;
@@ -120,7 +122,10 @@ function inGroups(effects: readonly Effect[], groupBytes: number): Effect[][] {
   const groups: Effect[][] = [];
   let bytes = Infinity;
   for (const effect of effects) {
-    if (bytes >= groupBytes) bytes = (groups.push([]), 0);
+    if (bytes >= groupBytes) {
+      groups.push([]);
+      bytes = 0;
+    }
     groups.at(-1)!.push(effect);
     bytes += bytesOf(effect);
   }
@@ -134,7 +139,8 @@ function intentsFor(pages: readonly Effect[]): Effect[] {
       height: OPAQUE,
       number: decodeUint(key, ID_BYTES, NUMBER_BYTES),
     }));
-    const { name, value } = garbageFor(id, subtrees), row = { type: RowType.String, value, expiresAtMs: 0 };
+    const { name, value } = garbageFor(id, subtrees);
+    const row = { type: RowType.String, value, expiresAtMs: 0 };
     return { space: Space.Garbage, key: `${name}+`, row, expired: false };
   });
 }

@@ -62,7 +62,8 @@ export class Claims {
     if (this.all.length === 0) this.all = [claim];
     else this.all.push(claim);
     if (this.all.length <= UNINDEXED_MAX) return;
-    const from = this.#places === undefined ? 0 : this.all.length - 1, places = this.#places ??= [];
+    const from = this.#places === undefined ? 0 : this.all.length - 1;
+    const places = this.#places ??= [];
     for (let place = from; place < this.all.length; place++) {
       const { space, bareKey } = this.all[place]!;
       (places[space] ??= new Map()).set(bareKey, place);

@@ -35,7 +35,8 @@ export class ColdReads {
 
   /** Undefined: the row is to be read now. */
   missOf(wanted: Wanted): (() => boolean) | undefined {
-    const { claim: { slot }, space, key, upcoming } = wanted, { cold } = this.parts.engine;
+    const { claim: { slot }, space, key, upcoming } = wanted;
+    const { cold } = this.parts.engine;
     const row = cold.find(slot, space, key);
     if (row < 0 || !this.#needsDisk(wanted)) return undefined;
     if (this.#trials >= COLD_TRIALS_MAX) {
@@ -54,7 +55,8 @@ export class ColdReads {
   }
 
   #needsDisk({ claim: { slot, peek }, space, key, need }: Wanted): boolean {
-    const { engine, owner } = this.parts, { busy, damage } = engine.slot(slot);
+    const { engine, owner } = this.parts;
+    const { busy, damage } = engine.slot(slot);
     if (busy !== undefined || damage !== undefined) return false;
     const info = need === "head" ? engine.rowInfo(slot, space, key) : undefined;
     if (slot !== owner.slot || peek !== undefined) return info === undefined || !isLeftUnread(info);

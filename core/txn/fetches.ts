@@ -70,9 +70,15 @@ export class Fetches {
   pollGuess(rows: ForeignRows, claim: KeyClaim, space: number, keys: readonly string[]): boolean {
     const lacking = keys.filter((key) => !rows.has(space, key, "value"));
     const unknown = lacking.filter((key) => !rows.has(space, key, "head"));
-    if (unknown.length > 0) return rows.fetch(space, unknown[0]!, claim.key, "head", () => unknown), false;
+    if (unknown.length > 0) {
+      rows.fetch(space, unknown[0]!, claim.key, "head", () => unknown);
+      return false;
+    }
     const large = lacking.filter((key) => this.#admits(rows.inMemory(space, key)!));
-    if (large.length === 0) return this.#end(keys), true;
+    if (large.length === 0) {
+      this.#end(keys);
+      return true;
+    }
     const bytes = large.reduce((sum, key) => sum + rows.inMemory(space, key)!.unreadBytes!, 0);
     if (this.#begin(keys, bytes)) rows.fetch(space, large[0]!, claim.key, "value", () => large);
     return false;
@@ -107,12 +113,17 @@ export class Fetches {
     if (row === undefined || row.type === RowType.String || this.#guessedBytes >= GUESSED_BYTES_MAX) {
       return [];
     }
-    const { id, roots } = decodeHead(row.value), lacking: string[] = [];
+    const { id, roots } = decodeHead(row.value);
+    const lacking: string[] = [];
     let here = 0;
     for (let level = roots.flatMap((root) => endsFirst(root.children())); level.length > 0;) {
       level = level.flatMap(({ number, height }) => {
-        const name = pageName(id, number), page = rows.inMemory(Space.Pages, name);
-        if (page?.row === undefined || page.unreadBytes !== undefined) return lacking.push(name), [];
+        const name = pageName(id, number);
+        const page = rows.inMemory(Space.Pages, name);
+        if (page?.row === undefined || page.unreadBytes !== undefined) {
+          lacking.push(name);
+          return [];
+        }
         here++;
         this.#guessedBytes += page.row.value.length;
         return height === 0 || stubIn(page.row.value)

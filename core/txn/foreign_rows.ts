@@ -9,7 +9,8 @@ import { bytesOf, committedRow, fromForeignRow, isFileFree, isWhole, type SlotPa
 import type { FetchReply, Mark } from "../../proto/gen/kv/v1/txn.ts";
 
 /** A fetch without a reply is sent again after the first time, then twice as late each time. */
-const [REFETCH_MS, REFETCH_MS_MAX] = [100, 800];
+const REFETCH_MS = 100;
+const REFETCH_MS_MAX = 800;
 /** Likewise one whose reply was of no use, as when the row's file was locked. Within a node, a retry at once would never yield. */
 const RETRY_MS = 2;
 /** With a missing page come so many that are likely to be read next. */
@@ -188,12 +189,14 @@ export class ForeignRows {
     if (this.expectsReply(nowMs)) return [];
     const count = Math.min(2 ** (++this.#lookups - PLAIN_LOOKUPS), UPCOMING_MAX);
     if (count <= 1 || this.cachedBytes > GUESSING_BYTES_MAX) return [];
-    const [id, number] = [page.slice(0, ID_BYTES), decodeUint(page, ID_BYTES, NUMBER_BYTES)];
+    const id = page.slice(0, ID_BYTES);
+    const number = decodeUint(page, ID_BYTES, NUMBER_BYTES);
     return Array.from({ length: count }, (_, i) => pageName(id, number - number % count + i));
   }
 
   #keep(effect: Effect, changedLsn: number, of?: RowName, fetchedBytes = 0, unreadBytes?: number): void {
-    const name = rowName(effect.space, effect.key), bytes = bytesOf(effect);
+    const name = rowName(effect.space, effect.key);
+    const bytes = bytesOf(effect);
     const row = { row: effect.row, changedLsn, pendingLsn: 0, of, fetchedBytes, bytes, idleSweeps: 0 };
     this.#drop(name);
     this.#cache.set(name, unreadBytes === undefined ? row : { ...row, unreadBytes });
@@ -217,7 +220,8 @@ export class ForeignRows {
   /** Asks the grantor for the row, unless a reply is due. For a `head` the fetch is brief: it brings only small values. */
   fetch(space: number, key: string, of: RowName, need: Need, upcoming?: () => Iterable<string>): void {
     const { clock, send, owner, pace } = this.parts;
-    const name = rowName(space, key), nowMs = clock.monotonicMs();
+    const name = rowName(space, key);
+    const nowMs = clock.monotonicMs();
     const last = this.#fetching.get(name);
     if (last !== undefined && nowMs < last.dueMs) return;
     const waitMs = Math.min(REFETCH_MS_MAX, Math.max(pace.stretch(REFETCH_MS), 2 * (last?.waitMs ?? 0)));

@@ -215,7 +215,8 @@ export class Grantor {
     const rows: ForeignRow[] = [];
     let bytes = 0;
     for (const name of names) {
-      const [space, key] = [name[0]!, readBinary(name, 1)];
+      const space = name[0]!;
+      const key = readBinary(name, 1);
       if (bytes >= FETCHED_BYTES || !isFileFree(engine, key, "read")) break;
       const { row, changedLsn, unreadBytes } = committedRow(engine, slot, space, key, isBrief);
       const effect = { space, key, row, expired: false };

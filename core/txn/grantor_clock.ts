@@ -64,7 +64,8 @@ export class GrantorClock {
   bounds(nowMs: number): ClockReading | undefined {
     const reading = this.#reading;
     if (reading === undefined) return undefined;
-    const { clock } = this.parts, { offsetMs, skew } = reading;
+    const { clock } = this.parts;
+    const { offsetMs, skew } = reading;
     const wallMs = Math.floor(clock.wallMs());
     const leastAgeMs = (1 - CLOCK_DRIFT) * (nowMs - reading.atMs);
     const mostAgeMs = (1 + CLOCK_DRIFT) * (clock.monotonicMs() - reading.sentMs);
@@ -110,7 +111,8 @@ export class GrantorClock {
 
   #take({ nowMs, dueMs, offsetMs }: SlotTimes, sentMs: number): Reading {
     const { clock, pace } = this.parts;
-    const wallMs = Math.floor(clock.wallMs()), atMs = clock.monotonicMs();
+    const wallMs = Math.floor(clock.wallMs());
+    const atMs = clock.monotonicMs();
     this.#delayed = atMs - sentMs > pace.stretch(CLOCK_AGE_MS_MAX) ? this.#delayed + 1 : 0;
     const leastMs = Math.floor(nowMs - offsetMs - wallMs);
     const mostMs = Math.ceil(dueMs - offsetMs - wallMs + (1 + CLOCK_DRIFT) * (atMs - sentMs));

@@ -12,9 +12,11 @@ import { bytesOf, compareMarks, NO_MARK, type SlotParts, STUCK_MS, toForeignRow 
 import type { Exchange, ExchangeReply, FetchReply, Mark, Outbox } from "../../proto/gen/kv/v1/txn.ts";
 
 /** An exchange without a reply is sent again after the first time, then twice as late each time. */
-const [RESEND_MS_MIN, RESEND_MS_MAX] = [40, 320];
+const RESEND_MS_MIN = 40;
+const RESEND_MS_MAX = 320;
 /** Likewise a refused ask. */
-const [BACKOFF_MS_MIN, BACKOFF_MS_MAX] = [1, 16];
+const BACKOFF_MS_MIN = 1;
+const BACKOFF_MS_MAX = 16;
 /** A name that no unit has used for this long goes home. A key that has been used only once goes with its rows. */
 const IDLE_MS = { unused: 250, key: 1000, groupOrAwaited: 10_000 };
 /** An exchange takes further records while it is smaller. With one record and the names it stays below the message limit. */
@@ -189,12 +191,14 @@ export class Holding {
 
   /** A record with these effects has been appended. */
   wrote(record: Unsent): void {
-    const last = this.#unsent.at(-1)?.position, { epoch, number } = record.position;
+    const last = this.#unsent.at(-1)?.position;
+    const { epoch, number } = record.position;
     assert(last?.epoch !== epoch || last.number < number, "records are written back in the order of the log");
     this.#unsent.push(record);
     for (const effect of record.effects) {
       this.#unsentBytes += bytesOf(effect);
-      const key = rowName(effect.space, effect.key), use = this.#inUse.get(key);
+      const key = rowName(effect.space, effect.key);
+      const use = this.#inUse.get(key);
       if (use !== undefined) use.isUnwritten = false;
       this.parts.longRuns.changed(key, this.grantor);
     }
@@ -205,14 +209,18 @@ export class Holding {
   #hurryIfAwaited({ effects, position }: Unsent): void {
     const { owner, wake } = this.parts;
     const awaited = effects.filter(({ space, key }) => this.#awaited.delete(rowName(space, key)));
-    const done = () => (this.#isWanted = true, wake());
+    const done = () => {
+      this.#isWanted = true;
+      return wake();
+    };
     if (awaited.length > 0) owner.appender.whenCommitted(position.number, { done, failed: () => {} });
   }
 
   /** The holder's log has lost its records from `fromLsn` on. None of them has been sent. */
   rejected(fromLsn: number): void {
     const kept = this.#unsent.filter(({ position }) => position.number < fromLsn);
-    [this.#unsent, this.#unsentBytes] = [[], 0];
+    this.#unsent = [];
+    this.#unsentBytes = 0;
     this.rows.forgetWrites();
     for (const record of kept) this.wrote(record);
   }

@@ -33,7 +33,9 @@ export function startOf(name: Name): RowName {
 /** For each database of the names, the longest prefix that covers them. */
 export function commonPrefixes(names: readonly Name[], lengthMax: number): Name[] {
   return [...Map.groupBy(names, spaceOf).values()].map((ofSpace) => {
-    const starts = ofSpace.map(startOf).sort(), [first, last] = [starts[0]!, starts.at(-1)!];
+    const starts = ofSpace.map(startOf).sort();
+    const first = starts[0]!;
+    const last = starts.at(-1)!;
     let end = 1;
     while (end < first.length && end <= lengthMax && first[end] === last[end]) end++;
     return prefixName(first.slice(0, end));

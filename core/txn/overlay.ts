@@ -62,7 +62,8 @@ export class Overlay {
 
   /** The bytes by which rows have grown since the savepoint, and those by which others have shrunk. */
   get change(): { readonly added: number; readonly removed: number } {
-    let added = 0, removed = 0;
+    let added = 0;
+    let removed = 0;
     for (const { cell: { space, effect, storedBytes }, before } of this.#undo) {
       if (isCleanupSpace(space)) continue;
       const growth = sizeOf(effect!.row) - (before === undefined ? storedBytes : sizeOf(before.row));
@@ -77,7 +78,8 @@ export class Overlay {
   }
 
   set(slot: number, effect: Effect<Value>): void {
-    const cell = this.#cellOf(slot, effect.space, effect.key), before = cell.effect;
+    const cell = this.#cellOf(slot, effect.space, effect.key);
+    const before = cell.effect;
     if (cell.savepoint !== this.#savepoint) this.#undo.push({ cell, before });
     cell.savepoint = this.#savepoint;
     if (before === undefined) this.size = this.#written.push(cell);

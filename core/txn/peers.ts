@@ -18,7 +18,8 @@ const FRAME_BYTES = 256 << 10;
 /** So much waits for a stream that takes no more, so that a burst of fetched rows is not lost and read again. */
 const WAITING_BYTES_MAX = 8 << 20;
 /** The most that the numbers and tags take: of a message, and of an element of its lists. */
-const [FIELDS_BYTES, ELEMENT_BYTES] = [224, 48];
+const FIELDS_BYTES = 224;
+const ELEMENT_BYTES = 48;
 
 /** Slots of one node converse in microtasks. Every so often a timer takes over, so that they cannot starve the event loop. */
 const FLUSHES_PER_YIELD = 256;
@@ -62,12 +63,15 @@ export class Peers {
   }
 
   #flush(): void {
-    const [queue, ring] = [this.#queue, this.ring()];
+    const queue = this.#queue;
+    const ring = this.ring();
     this.#queue = [];
     if (ring === undefined || this.#isClosed) return;
-    const remote = this.#remote, wasEmpty = remote.size === 0;
+    const remote = this.#remote;
+    const wasEmpty = remote.size === 0;
     for (const message of queue) {
-      const slot = message.to % ring.slots.length, owner = ring.slots[slot]?.owner;
+      const slot = message.to % ring.slots.length;
+      const owner = ring.slots[slot]?.owner;
       const address = ownerAddress(ring, slot);
       if (sameRef(owner, this.self)) this.receive(message);
       else if (address !== undefined) {
@@ -103,7 +107,10 @@ export class Peers {
   #open(address: Address): Peer {
     const stream = this.world.transport.stream(address, delegation.deliver, {
       message: () => {},
-      drained: () => (peer.isBlocked = false, this.#sendWaiting(peer)),
+      drained: () => {
+        peer.isBlocked = false;
+        return this.#sendWaiting(peer);
+      },
       closed: () => void this.#peers.delete(address),
     });
     const peer: Peer = { stream, isBlocked: false, waiting: [], waitingBytes: 0 };
@@ -113,12 +120,14 @@ export class Peers {
 }
 
 function* framesOf(messages: readonly SlotMessage[]): Generator<Frame> {
-  let [frame, bytes]: [SlotMessage[], number] = [[], 0];
+  let frame: SlotMessage[] = [];
+  let bytes: number = 0;
   for (const message of messages) {
     const size = sizeOf(message);
     if (frame.length > 0 && bytes + size > FRAME_BYTES) {
       yield [frame, bytes];
-      [frame, bytes] = [[], 0];
+      frame = [];
+      bytes = 0;
     }
     frame.push(message);
     bytes += size;

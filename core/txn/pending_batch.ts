@@ -133,7 +133,8 @@ export class PendingBatch implements Waiting {
       throw this.#timedOut();
     }
     if (this.#sliced?.hasTurn === false) return false;
-    const isResolved = this.#pollMisses(nowMs), isLast = !isTransaction && nowMs >= this.#lastRunMs;
+    const isResolved = this.#pollMisses(nowMs);
+    const isLast = !isTransaction && nowMs >= this.#lastRunMs;
     if (!isResolved && !isLast) return false;
     const idleMs = nowMs - this.#activeMs;
     const hasId = batch.identity.clientId !== "";
@@ -143,7 +144,8 @@ export class PendingBatch implements Waiting {
     if (refusal !== undefined) return this.#waitUnless(idleMs >= UNSERVED_WAIT_MS, refusal);
     // Before each run: an inquiry, or another attempt, may have settled the ID meanwhile.
     if (hasId && owner.appender.replyToRetry(batch.identity, this.#hash, this.#replayer())) {
-      return this.#dropSliced(), true;
+      this.#dropSliced();
+      return true;
     }
     if (batch.kind === "inquiry") return this.#note(Outcome.NotDone, []);
     if (isLong(batch) && this.#isKnownLarge) return this.#enlarge(nowMs);
@@ -219,7 +221,10 @@ export class PendingBatch implements Waiting {
       this.#polledMs = this.parts.clock.monotonicMs();
       open = this.#misses.length;
     } else open = this.#misses.filter((isResolved) => !isResolved()).length;
-    if (open < this.#openMisses) [this.#openMisses, this.#activeMs] = [open, nowMs];
+    if (open < this.#openMisses) {
+      this.#openMisses = open;
+      this.#activeMs = nowMs;
+    }
     if (open === 0) return true;
     if (this.#isStuck(this.#missed, nowMs)) this.parts.pins.release(this);
     return false;
@@ -234,7 +239,8 @@ export class PendingBatch implements Waiting {
     if (this.#sliced?.isAbandoned) this.#dropSliced();
     if (this.#memoryWait?.isBlocked) return this.#awaitMemory(this.#memoryWait, nowMs);
     if (this.#sliced === undefined) {
-      [this.#misses, this.#missed] = [[], []];
+      this.#misses = [];
+      this.#missed = [];
       this.#sliced = new SlicedRun(this.parts, this, () => this.newRun());
       return false;
     }
@@ -272,16 +278,17 @@ export class PendingBatch implements Waiting {
   }
 
   get #isKnownLarge(): boolean {
-    const { batch: { kind, units }, parts } = this, unit = units[0]!;
+    const { batch: { kind, units }, parts } = this;
+    const unit = units[0]!;
     // A single slot reads any number of keys without locking them.
     const hasManyKeys = unit.keys.length > RECORD_ROWS_MAX && (kind === "write" || parts.config.msn > 1);
     return (unit.isLarge === true || hasManyKeys) && mayBeLarge(parts, unit);
   }
 
   #enlarge(nowMs: number): boolean {
-    const { batch, priority, parts } = this,
-      hasId = batch.identity.clientId !== "",
-      replayer = this.#replayer();
+    const { batch, priority, parts } = this;
+    const hasId = batch.identity.clientId !== "";
+    const replayer = this.#replayer();
     assert(isLong(batch), "a large unit is alone in its batch");
     this.#dropSliced();
     this.#peeker?.close();
@@ -300,7 +307,10 @@ export class PendingBatch implements Waiting {
 
   #pollLarge(large: LargeRun, nowMs: number): boolean {
     if (this.batch.isAbandoned()) throw this.#timedOut();
-    if (large.poll(nowMs)) return large.close(), true;
+    if (large.poll(nowMs)) {
+      large.close();
+      return true;
+    }
     this.#progress(nowMs);
     return false;
   }
@@ -399,7 +409,10 @@ export class PendingBatch implements Waiting {
   #beginAgain(): void {
     const { owner, waiters, clock, wake } = this.parts;
     if (owner.state === "closed") return this.fail(owner.readRefusal()!);
-    [this.#misses, this.#missed, this.#hasRecord, this.#activeMs] = [[], [], false, clock.monotonicMs()];
+    this.#misses = [];
+    this.#missed = [];
+    this.#hasRecord = false;
+    this.#activeMs = clock.monotonicMs();
     waiters.add(this);
     wake();
   }
@@ -422,7 +435,8 @@ export class PendingBatch implements Waiting {
   /** A grantor cannot refuse a write-back, so its holder refuses the write. Throws KvError `disk-full`. */
   #checkGrantorsDisks(run: Run, foreign: ReadonlyMap<number, Effect[]>): void {
     const shortageOf = (slot: number) => this.parts.access.holder.find(slot)?.shortage;
-    const full = [...foreign.keys()].filter((slot) => shortageOf(slot) !== undefined), [slot] = full;
+    const full = [...foreign.keys()].filter((slot) => shortageOf(slot) !== undefined);
+    const [slot] = full;
     if (slot === undefined || !run.rows.overlay.grows(new Set(full))) return;
     const message = `${shortageOf(slot)}; free some space, and writes resume automatically`;
     throw new KvError("disk-full", message, { slot });

@@ -57,7 +57,8 @@ export class RunDatabases implements Databases {
   }
 
   keys(db: number, prefix: string): string[] {
-    const { engine, owner: { slot } } = this.parts, added = this.#uncommitted(db, prefix).keys();
+    const { engine, owner: { slot } } = this.parts;
+    const added = this.#uncommitted(db, prefix).keys();
     if (engine.isOrdered(slot, db)) {
       const stored = engine.keysFrom(slot, prefix, endOf(prefix), db).take(VISITED_MAX + 1);
       return this.#merged([...stored], added, prefix);
@@ -79,7 +80,8 @@ export class RunDatabases implements Databases {
 
   /** Whether each key exists that was written since the last commit. The reply will wait for those records. */
   #uncommitted(db: number, prefix: string): Map<string, boolean> {
-    const { grantor, rows, parts: { owner } } = this, written = new Map<string, boolean>();
+    const { grantor, rows, parts: { owner } } = this;
+    const written = new Map<string, boolean>();
     if (this.slots !== SINGLE_SLOT || this.run.mode === "sliced") throw needsLocks();
     const delegations = grantor.delegationsIn({ space: db, from: prefix, until: endOf(prefix) });
     if (delegations.some((delegation) => !grantor.hasEnded(delegation))) throw needsLocks();

@@ -138,7 +138,8 @@ export class RunRows extends UnitRows {
    */
   prefetch(declared: readonly RowName[]): KeyClaim[] {
     if (this.#isQuiet) return [];
-    const ahead = declared.flatMap((name) => this.#prefetchKey(name) ?? []), missed = this.#pagesMissed;
+    const ahead = declared.flatMap((name) => this.#prefetchKey(name) ?? []);
+    const missed = this.#pagesMissed;
     if (missed === undefined || declared.length < KEYS_PER_PAGE_MISS * missed.size) return ahead;
     // A pop declares many queues, and reads only one.
     if (this.#pagesRead?.isSubsetOf(missed) !== false) return ahead;
@@ -163,7 +164,8 @@ export class RunRows extends UnitRows {
   }
 
   #guess(claim: KeyClaim, space: number, keys: readonly string[]): void {
-    const { access, parts: { owner }, run: { priority } } = this, fetches = this.#fetches ??= new Fetches();
+    const { access, parts: { owner }, run: { priority } } = this;
+    const fetches = this.#fetches ??= new Fetches();
     if (claim.peek !== undefined) {
       if (claim.peek.fetched === undefined) return;
       const isFetched = () => this.peeker!.poll(claim, (rows) => fetches.pollGuess(rows, claim, space, keys));
@@ -177,7 +179,8 @@ export class RunRows extends UnitRows {
 
   /** Leaves out a key that is forbidden or unavailable: the unit may not touch it at all. */
   #prefetchKey(name: RowName): KeyClaim | undefined {
-    const space = name.charCodeAt(0), key = name.slice(1);
+    const space = name.charCodeAt(0);
+    const key = name.slice(1);
     if (!isValid(key) || this.claims.find(space, key) !== undefined) return undefined;
     if (this.run.caller.refusal("read", bytesFromBinary(key)) !== undefined) return undefined;
     const claim = this.#newClaim(space, key, fnv1a32Binary(key), false, undefined);
@@ -228,7 +231,8 @@ export class RunRows extends UnitRows {
     const slot = this.slotOf(key);
     const peek = this.#peekAt(space, key);
     if (peek !== undefined) return peek.clock() ?? this.#missClock(this.#claim(space, key, false));
-    const readings = this.#clocks ??= new Map<number, ClockReading>(), known = readings.get(slot);
+    const readings = this.#clocks ??= new Map<number, ClockReading>();
+    const known = readings.get(slot);
     if (known !== undefined) return known;
     const { clock, owner } = this.parts;
     if (slot === owner.slot || !isValid(key)) {
@@ -384,8 +388,10 @@ export class RunRows extends UnitRows {
 
   /** Notes the miss, and makes its first request. */
   #miss(wanted: Wanted): void {
-    const { access, parts: { engine, owner }, run: { priority } } = this, { claim, key } = wanted;
-    const fetches = this.#fetches ??= new Fetches(), { peek } = claim;
+    const { access, parts: { engine, owner }, run: { priority } } = this;
+    const { claim, key } = wanted;
+    const fetches = this.#fetches ??= new Fetches();
+    const { peek } = claim;
     if (peek?.isLost) return this.#borrow(claim);
     if (peek?.fetched !== undefined) return this.#missRemote(claim, (rows) => fetches.poll(rows, wanted));
     if (peek !== undefined) return void this.misses.push(() => isFileFree(engine, key, "read"));
@@ -441,7 +447,8 @@ export class RunRows extends UnitRows {
   /** Checks the user's right, and whether this slot may use the key. */
   #claim(space: number, key: string, writes: boolean, need: Need = "head"): KeyClaim {
     writes &&= !this.isExpiring;
-    const last = this.#last, isLast = last?.bareKey === key && last.space === space;
+    const last = this.#last;
+    const isLast = last?.bareKey === key && last.space === space;
     const hash = isLast ? last.hash : fnv1a32Binary(key);
     const known = isLast ? last : this.claims.find(space, key, hash);
     if (!isLast) {
@@ -487,7 +494,8 @@ export class RunRows extends UnitRows {
 
   /** For another slot, the key in question must be the one claimed last. */
   protected offsetMs(slot: number): number {
-    const { owner, ownership } = this.parts, last = this.#last;
+    const { owner, ownership } = this.parts;
+    const last = this.#last;
     if (last?.peek !== undefined && last.slot === slot) return last.peek.offsetMs;
     if (slot !== owner.slot) return this.access.holder.of(slot).grantorClock.offsetMs;
     return this.#ownOffsetMs ??= ownership.clocks.offsetMs(slot);

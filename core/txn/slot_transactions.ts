@@ -128,7 +128,9 @@ export class SlotTransactions {
 
   /** See `Transactions.read`. */
   read(caller: Caller, unit: RunnableUnit, nowMs: number): boolean {
-    const { owner } = this, parts = this.#parts, wallMs = parts.clock.wallMs();
+    const { owner } = this;
+    const parts = this.#parts;
+    const wallMs = parts.clock.wallMs();
     if (!owner.canServeAt(nowMs, wallMs) || owner.mustConfirm) return false;
     if (!this.#reader?.serves(caller)) this.#reader = Run.reader(parts, parts.access, caller);
     if (this.#reader.read(unit, nowMs, wallMs)) return true;
@@ -164,9 +166,13 @@ export class SlotTransactions {
   wait(key: RowName, writes: boolean, waiter: NativeWaiter): void {
     const { access, ages, clock, owner: { slot }, pins, waiters } = this.#parts;
     const priority = priorityOf(ages.stamp(), slot);
-    const [claim, sinceMs] = [{ key, slot, name: key, writes }, clock.monotonicMs()];
+    const claim = { key, slot, name: key, writes };
+    const sinceMs = clock.monotonicMs();
     const poll = (nowMs: number) => {
-      if (access.acquire(claim, priority)) return waiter.resume(priority), true;
+      if (access.acquire(claim, priority)) {
+        waiter.resume(priority);
+        return true;
+      }
       const waitMs = access.isStuck(claim, nowMs) ? STUCK_MS : CONTENDED_MS_MAX;
       if (nowMs < Math.min(waiter.untilMs, sinceMs + waitMs)) return false;
       const holder = access.grantor.delegationOf(key)?.holder;
@@ -202,7 +208,10 @@ export class SlotTransactions {
     let untilMs = clock.monotonicMs() + SETTLE_MS_MAX;
     const poll = (nowMs: number) => {
       away = away.filter((each) => !grantor.hasEnded(each));
-      if (away[0] === undefined) return resolve(), true;
+      if (away[0] === undefined) {
+        resolve();
+        return true;
+      }
       const isBehindLarge = isAtLargeUnit(away[0], this.#parts);
       if (isBehindLarge) untilMs = nowMs + SETTLE_MS_MAX;
       if (nowMs >= untilMs || !isWanted()) {

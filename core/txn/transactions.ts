@@ -70,7 +70,8 @@ export class Transactions {
 
   constructor(private readonly parts: TransactionsParts) {
     const { engine, ownership, self } = parts;
-    const ages = new Ages(), pace = new Pace();
+    const ages = new Ages();
+    const pace = new Pace();
     this.#peers = new Peers(parts, self, () => ownership.ring, ages, (message) => this.#receive(message));
     this.#node = {
       ...parts,
@@ -215,7 +216,8 @@ export class Transactions {
   }
 
   #receive(message: SlotMessage): void {
-    const { from, to, body } = message, { readers, send } = this.#node;
+    const { from, to, body } = message;
+    const { readers, send } = this.#node;
     if (this.#isStopped) return;
     if (body?.$case === "peekRequest") {
       const { id, keys, isPreload } = body.peekRequest;

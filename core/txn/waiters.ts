@@ -37,7 +37,11 @@ export class Waiters {
     untilMs: number,
     renew: () => void,
   ): void {
-    const poll = (nowMs: number) => nowMs >= untilMs || (renew(), false);
+    const poll = (nowMs: number) => {
+      if (nowMs >= untilMs) return true;
+      renew();
+      return false;
+    };
     const reservation: Waiting = { priority, isReservation: true, poll, fail: () => {} };
     for (const { key, slot } of keys) this.pins.add(reservation, key, slot);
     this.add(reservation);
@@ -78,6 +82,10 @@ export class Waiters {
   }
 
   #remove(isMeant: (waiting: Waiting) => boolean): void {
-    this.#all = this.#all.filter((waiting) => !isMeant(waiting) || (this.pins.release(waiting), false));
+    this.#all = this.#all.filter((waiting) => {
+      if (!isMeant(waiting)) return true;
+      this.pins.release(waiting);
+      return false;
+    });
   }
 }

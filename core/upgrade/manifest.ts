@@ -107,9 +107,13 @@ function bodyOf(copy: Uint8Array): Uint8Array | undefined {
 
 function readSlot(from: ByteReader): OldSlot {
   const slot = from.u32();
-  const [committedLsn, committedEpoch, fuzzyThroughLsn] = [from.f64(), from.f64(), from.f64()];
+  const committedLsn = from.f64();
+  const committedEpoch = from.f64();
+  const fuzzyThroughLsn = from.f64();
   from.f64(); // The durable LSN. It follows from the log, which must be intact through `synced`.
-  const [keys, digest, flags] = [from.u32(), from.u32(), from.u8()];
+  const keys = from.u32();
+  const digest = from.u32();
+  const flags = from.u8();
   const corruption = flags & CORRUPT_FLAG
     ? { file: decodeURI(from.text()), offset: from.f64(), reason: decodeURI(from.text()) }
     : undefined;

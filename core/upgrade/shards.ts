@@ -131,7 +131,8 @@ export class OldState {
   /** Compares the data files with the manifest, after all shards were read. This finds records that are lost. */
   checkTotals(): void {
     for (const { slot, saved } of this.slots) {
-      let [keys, digest] = [0, 0];
+      let keys = 0;
+      let digest = 0;
       for (const totals of this.#totals) {
         keys += totals.get(slot)?.keys ?? 0;
         digest = (digest + (totals.get(slot)?.digest ?? 0)) >>> 0;

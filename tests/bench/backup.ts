@@ -21,7 +21,8 @@ import { quietly } from "../../commands/framework/io.ts";
 
 const JOIN_PATIENCE_MS = 3_600_000;
 /** The writes go to the first keys. */
-const HOT_KEYS = 1000, HOT_VALUE_BYTES = 10_000;
+const HOT_KEYS = 1000;
+const HOT_VALUE_BYTES = 10_000;
 const SAMPLES = 1000;
 
 const args = parseArgs(Deno.args, { string: ["keys", "value-bytes", "mb-per-second"] });
@@ -74,14 +75,16 @@ async function restore(): Promise<string[]> {
 
 async function measure(command: string, { masterAddresses, dataNodes: [owner] }: Cluster): Promise<string[]> {
   const lapsed = () => metricOf(owner!, "kv_promises_lapsed_total");
-  const [startMs, lapsedBefore] = [performance.now(), await lapsed()];
+  const startMs = performance.now();
+  const lapsedBefore = await lapsed();
   await using process = new KvProcess([
     command,
     `${directory.path}/all.kv`,
     "--addr",
     masterAddresses.join(),
   ]);
-  let [peakMiB, pauseMs] = [0, 0];
+  let peakMiB = 0;
+  let pauseMs = 0;
   for (; !process.hasEnded; await pause(500)) {
     peakMiB = quietly(() => memoryOf(process.pid).mostMiB) || peakMiB;
     pauseMs = Math.max(pauseMs, 1000 * await metricOf(owner!, "kv_event_loop_delay_seconds"));

@@ -23,7 +23,8 @@ const rows: string[][] = [];
 for (const policy of String(args.policies ?? "allkeys-lru,allkeys-lfu").split(",")) {
   for (const store of ["Redis", "kv server", "kv up"]) {
     await using parts = new AsyncDisposableStack();
-    const { path } = parts.use(await TempDirectory.make()), port = freePort();
+    const { path } = parts.use(await TempDirectory.make());
+    const port = freePort();
     const flags = store === "kv up"
       ? ["up", "--auto-port", "--redis", `127.0.0.1:${port}`]
       : ["server", "--port", `${port}`];
@@ -41,13 +42,16 @@ console.log(hardware());
 
 async function measure(connection: Connection, policy: string): Promise<number[]> {
   const send = async (...commands: string[][]) => {
-    const replies = await connection.send(commands), error = replies.find(({ mark }) => mark === "-");
+    const replies = await connection.send(commands);
+    const error = replies.find(({ mark }) => mark === "-");
     if (error !== undefined) throw new Error(error.text!);
     return replies;
   };
   await send(["CONFIG", "SET", "maxmemory", `${limit}`, "maxmemory-policy", policy]);
   const startMs = performance.now();
-  let reads = 0, misses = 0, peak = 0;
+  let reads = 0;
+  let misses = 0;
+  let peak = 0;
   for (; misses * value.length < 10 * limit; reads += BATCH) {
     // Zipf's law: the chance of a key is inverse to its rank.
     const names = Array.from({ length: BATCH }, () => `key:${Math.floor(keys ** Math.random())}`);

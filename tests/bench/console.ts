@@ -15,11 +15,9 @@ import { freePort } from "../e2e/harness/ports.ts";
 import { pause } from "../e2e/harness/process.ts";
 
 const flags = parseArgs(Deno.args);
-const [pairs, seconds, keys] = [
-  Number(flags.pairs ?? 8),
-  Number(flags.seconds ?? 5),
-  Number(flags.keys ?? 100_000),
-];
+const pairs = Number(flags.pairs ?? 8);
+const seconds = Number(flags.seconds ?? 5);
+const keys = Number(flags.keys ?? 100_000);
 const IN_FLIGHT = 64;
 const VALUE = "v".repeat(100);
 
@@ -49,7 +47,8 @@ async function repeat(step: () => Promise<unknown>, untilMs: number): Promise<nu
 }
 
 async function run(polls: Polls, inFlight: number): Promise<{ operations: number; cpuUs: number }> {
-  const [beforeUs = 0] = usedUs([cluster]), untilMs = performance.now() + 1000 * seconds;
+  const [beforeUs = 0] = usedUs([cluster]);
+  const untilMs = performance.now() + 1000 * seconds;
   const operate = () => {
     const key = `user:${Math.floor(Math.random() * keys)}`;
     return Math.random() < 0.5 ? client.get(key) : client.put(key, VALUE);
@@ -71,10 +70,8 @@ async function run(polls: Polls, inFlight: number): Promise<{ operations: number
 async function paired(polls: Polls, inFlight: number, count: number) {
   const results: Record<"closed" | "open", Awaited<ReturnType<typeof run>>>[] = [];
   for (let i = 0; i < count; i++) {
-    const [first, second] = [
-      await run(i % 2 ? polls : [], inFlight),
-      await run(i % 2 ? [] : polls, inFlight),
-    ];
+    const first = await run(i % 2 ? polls : [], inFlight);
+    const second = await run(i % 2 ? [] : polls, inFlight);
     results.push(i % 2 ? { open: first, closed: second } : { closed: first, open: second });
   }
   return (compare: (pair: typeof results[number]) => number) => {

@@ -14,15 +14,19 @@ const TICK_MS = 10;
 const STEADY_MS = 3000;
 
 const args = parseArgs(Deno.args, { string: ["keys", "writes", "msn"] });
-const keys = countFlag("keys", args.keys, 1_000_000), rate = countFlag("writes", args.writes, 5000);
+const keys = countFlag("keys", args.keys, 1_000_000);
+const rate = countFlag("writes", args.writes, 5000);
 
 await using stack = new AsyncDisposableStack();
 const source = await startSource(stack, "redis-server", "--enable-debug-command yes");
 await source.send([["DEBUG", "POPULATE", keys, "key", 100]]);
 const { server, follow } = await startTarget(stack, "--msn", `${countFlag("msn", args.msn, 1)}`);
 
-const startMs = performance.now(), follower = follow(source.url);
-let [isWriting, count, lastWriteMs] = [true, 0, 0];
+const startMs = performance.now();
+const follower = follow(source.url);
+let isWriting = true;
+let count = 0;
+let lastWriteMs = 0;
 const writing = write();
 await follower.errorLine(/^waiting for a snapshot/);
 while (!follower.hasEnded && !(await source.ask("PUBLISH switch now", "WAIT 1 1000")).endsWith(":1"));
@@ -48,6 +52,7 @@ async function write(): Promise<void> {
     const pair =
       () => [["SET", `key:${Math.floor(keys * Math.random())}`, "v".repeat(100)], ["INCR", "count"]];
     await source.send(Array.from({ length }, pair).flat());
-    [count, lastWriteMs] = [count + length, performance.now()];
+    count = count + length;
+    lastWriteMs = performance.now();
   }
 }

@@ -121,7 +121,8 @@ async function compareCpu(smallProbes: Probes, largeProbes: Probes, seconds: num
     const [, probeLarge] = (await largeProbes.next()).value!;
     await probeSmall(WARM_SECONDS);
     await probeLarge(WARM_SECONDS);
-    const small: number[] = [], large: number[] = [];
+    const small: number[] = [];
+    const large: number[] = [];
     for (let round = 0; round < ROUNDS; round++) {
       small.push(await probeSmall(seconds));
       large.push(await probeLarge(seconds));
@@ -152,7 +153,8 @@ async function compare(part: Part, smallSize: number, largeSize: number, seconds
     compareCpu(part(smallNode, smallSize), part(largeNode, largeSize), seconds),
     ended,
   ]);
-  const [small, large] = [await measureRestart(smallNode), await measureRestart(largeNode)];
+  const small = await measureRestart(smallNode);
+  const large = await measureRestart(largeNode);
   const others = Object.keys(small)
     .map((what) => ({ what, small: [small[what]!], large: [large[what]!] }));
   return [...cpu, ...others];

@@ -95,7 +95,8 @@ async function prepare(
   const missing = (await Promise.allSettled([...stores, ...clients]))
     .flatMap((each) => each.status === "rejected" ? [messageOf(each.reason)] : []);
   if (missing.length > 0) throw new Error([...new Set(missing)].join("\n"));
-  const [prepared, skipped] = [new Map<string, PreparedPeer>(), [] as string[]];
+  const prepared = new Map<string, PreparedPeer>();
+  const skipped = [] as string[];
   for (const [name, peer] of await Promise.all(stores)) {
     if (typeof peer === "string") skipped.push(peer);
     else prepared.set(name, peer);

@@ -20,7 +20,8 @@ const WATCHES = 1000;
 const TICK_MS = 2;
 
 function show(what: string, takenMs: readonly number[]): void {
-  const [half, most] = [percentile(takenMs, 50), percentile(takenMs, 99)];
+  const half = percentile(takenMs, 50);
+  const most = percentile(takenMs, 99);
   console.log(`${what.padEnd(52)} p50 ${half.toFixed(2)} ms, p99 ${most.toFixed(2)} ms`);
 }
 
@@ -39,7 +40,8 @@ async function lists(client: Client, keyCount: number): Promise<void> {
 
 /** The time from the call of a put to its event at a prefix watch. */
 async function latency(writer: Client, watcher: Client, seconds: number): Promise<void> {
-  const [takenMs, answeredMs]: [number[], number[]] = [[], []];
+  const takenMs: number[] = [];
+  const answeredMs: number[] = [];
   const changes = watcher.watch({ prefix: "news-" });
   const ready = Promise.withResolvers<void>();
   const watching = (async () => {

@@ -10,10 +10,12 @@ import { enterNetwork } from "../e2e/harness/network.ts";
 import { pause, runKv, TempDirectory } from "../e2e/harness/process.ts";
 import { ServerMachine, settledOwner } from "../e2e/harness/servers.ts";
 
-const SETTLE_MS = 15_000, IDLE_MS = 60_000;
+const SETTLE_MS = 15_000;
+const IDLE_MS = 60_000;
 
 const args = parseArgs(Deno.args, { string: ["runs", "only"] });
-const runs = countFlag("runs", args.runs, 5), parts = listFlag("only", args.only, ["lone", "failover"]);
+const runs = countFlag("runs", args.runs, 5);
+const parts = listFlag("only", args.only, ["lone", "failover"]);
 const network = await enterNetwork();
 await using directory = await TempDirectory.make();
 const figures = new Map<string, number[]>();
@@ -60,8 +62,8 @@ async function idle(server: ServerMachine): Promise<void> {
 /** The machine is unplugged first, so that no connection is closed. */
 async function failover(): Promise<void> {
   await using stack = new AsyncDisposableStack();
-  const hosts = ["db1", "db2", "db3"].map((name) => network.addHost(name)),
-    addresses = hosts.map(({ address }) => address);
+  const hosts = ["db1", "db2", "db3"].map((name) => network.addHost(name));
+  const addresses = hosts.map(({ address }) => address);
   const machines = hosts.map(({ name, address, enter }) =>
     stack.use(
       new ServerMachine([
@@ -78,7 +80,8 @@ async function failover(): Promise<void> {
   for (let run = 0; run < runs; run++) {
     await settledOwner(addresses);
     await pause(SETTLE_MS);
-    const owner = addresses.indexOf(await settledOwner(addresses)), other = machines[(owner + 1) % 3]!;
+    const owner = addresses.indexOf(await settledOwner(addresses));
+    const other = machines[(owner + 1) % 3]!;
     await other.ask("SET a 1");
     hosts[owner]!.cut();
     await Promise.all([

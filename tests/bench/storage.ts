@@ -167,7 +167,8 @@ async function measure(): Promise<void> {
 
 /** Returns the result of `work`, and how much wall-clock and CPU time it took. */
 async function timed<T>(work: () => Promise<T>): Promise<{ result: T; wallMs: number; cpuMs: number }> {
-  const [startMs, before] = [performance.now(), cpuUsage()];
+  const startMs = performance.now();
+  const before = cpuUsage();
   const result = await work();
   const { user, system } = cpuUsage(before);
   return { result, wallMs: performance.now() - startMs, cpuMs: (user + system) / 1000 };
@@ -177,7 +178,8 @@ async function timed<T>(work: () => Promise<T>): Promise<{ result: T; wallMs: nu
 async function firstList(): Promise<void> {
   const start = await timed(openEngine);
   const engine = start.result;
-  let [tickMs, longestMs] = [performance.now(), 0];
+  let tickMs = performance.now();
+  let longestMs = 0;
   const ticker = setInterval(() => {
     longestMs = Math.max(longestMs, performance.now() - tickMs);
     tickMs = performance.now();

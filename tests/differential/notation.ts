@@ -41,7 +41,8 @@ function formatReply({ mark, text, items }: Resp): string {
 function takeReply(tokens: string[]): Resp {
   const token = tokens.shift();
   if (token === undefined) throw new Error("a reply of the transcript is incomplete");
-  const [mark, rest] = [token[0]!, token.slice(1)];
+  const mark = token[0]!;
+  const rest = token.slice(1);
   if (rest !== "[") return { mark, text: rest === NIL ? null : unquote(rest) };
   const items: Resp[] = [];
   while (tokens[0] !== "]") items.push(takeReply(tokens));

@@ -13,7 +13,8 @@ export interface Resp {
 export function parseResp(input: string, at = 0): [Resp, number] | undefined {
   const lineEnd = input.indexOf("\r\n", at);
   if (lineEnd < 0) return undefined;
-  const [mark, text] = [input[at]!, input.slice(at + 1, lineEnd)];
+  const mark = input[at]!;
+  const text = input.slice(at + 1, lineEnd);
   let next = lineEnd + 2;
   if (!"$=*%~>".includes(mark)) return [{ mark, text }, next];
   if (text === "-1") return [{ mark, text: null }, next];

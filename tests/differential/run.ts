@@ -82,7 +82,8 @@ function withPlainDoubles(reply: Resp): Resp {
 export function agrees({ words, agree }: Case, ours: Resp, theirs: Resp): boolean {
   if (show(ours) === show(theirs)) return true;
   if (words.some((word) => /^(zset:|geo$)/.test(`${word}`))) {
-    [ours, theirs] = [withPlainDoubles(ours), withPlainDoubles(theirs)];
+    ours = withPlainDoubles(ours);
+    theirs = withPlainDoubles(theirs);
   }
   return show(ours) === show(theirs) || agree(ours, theirs);
 }
@@ -155,7 +156,8 @@ class Round {
       if (!agrees(each, ours[i]!, theirs[i]!)) this.#fail("replies", show(ours[i]!), show(theirs[i]!));
     }
     if (this.ours.events !== undefined && this.theirs.events !== undefined) {
-      const [a, b] = [(await this.ours.events()).join(", "), (await this.theirs.events()).join(", ")];
+      const a = (await this.ours.events()).join(", ");
+      const b = (await this.theirs.events()).join(", ");
       if (a !== b) this.#fail("notifications", a, b);
     }
     return theirs;

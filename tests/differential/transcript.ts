@@ -58,7 +58,8 @@ export async function replay(dialogue: Dialogue, { exchanges }: Transcript, kv: 
   const stale = () => failure(`the dialogue has changed; with Redis 8.8, run ${TASK} ${dialogue.name}`);
   await dialogue.play(async (command) => {
     const asked = caseOf(command);
-    const [ours, theirs] = [await exchange(kv, asked), exchanges[done]];
+    const ours = await exchange(kv, asked);
+    const theirs = exchanges[done];
     if (theirs === undefined || JSON.stringify(ours.args) !== JSON.stringify(theirs.args)) throw stale();
     const hasSameEvents = kv.events === undefined || ours.events.join() === theirs.events.join();
     if (!hasSameEvents || !agrees(asked, ours.reply, theirs.reply)) {

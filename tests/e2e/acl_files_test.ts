@@ -35,9 +35,9 @@ Deno.test("user lines: a restart follows the file, and keeps what clients have s
 for (const hasTls of [false, true]) {
   Deno.test(`aclfile ${hasTls ? "with" : "without"} TLS: ACL LOAD takes all or nothing of what ACL SAVE writes`, async () => {
     await using directory = await TempDirectory.make();
-    const { path } = directory,
-      file = `${path}/users.acl`,
-      flags = [...flagsIn(path), "--aclfile", "users.acl"];
+    const { path } = directory;
+    const file = `${path}/users.acl`;
+    const flags = [...flagsIn(path), "--aclfile", "users.acl"];
     for (const words of hasTls ? [["ca"], ["node", "127.0.0.1"]] : []) {
       await runKv(["cert", ...words, "--dir", `${path}/certs`]);
     }
@@ -48,7 +48,8 @@ for (const hasTls of [false, true]) {
     const ask = (...commands: string[]) => redisReplies(to, "AUTH root pw", ...commands);
     assertMatch(await redisReplies(to, "GET a"), /^-NOAUTH/);
     assertEquals(await ask("ACL SETUSER app on >hunter2 (+get ~a)", "ACL SAVE"), "+OK +OK +OK");
-    const [list, saved] = [await ask("ACL LIST"), Deno.readTextFileSync(file)];
+    const list = await ask("ACL LIST");
+    const saved = Deno.readTextFileSync(file);
     assertEquals(await ask("ACL DELUSER app", "ACL SETUSER extra"), "+OK :1 +OK");
     Deno.writeTextFileSync(file, `${saved}user bad on hunter2\n`);
     assertMatch(await ask("ACL LOAD", "ACL GETUSER app"), /-ERR .*line 4: rule 2: Syntax error \$-1$/);

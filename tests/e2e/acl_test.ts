@@ -18,8 +18,8 @@ async function start(stack: AsyncDisposableStack, hasTls: boolean) {
   const { path } = stack.use(await TempDirectory.make());
   const shape = "--masters 1 --standbys 0 --msn 13 --addr 127.0.0.1: --http 127.0.0.1: --redis 127.0.0.1:";
   const up = stack.use(new KvProcess(["up", "--dir", path, ...shape.split(" "), ...hasTls ? ["--tls"] : []]));
-  const addr = await up.ready("master"),
-    flags = ["--addr", addr, ...hasTls ? ["--tls", `${path}/certs/node`] : []];
+  const addr = await up.ready("master");
+  const flags = ["--addr", addr, ...hasTls ? ["--tls", `${path}/certs/node`] : []];
   await up.errorLine(/^kv is ready/);
   const frontEnd = () =>
     stack.use(new KvProcess(["redis", ...flags, "--listen", "127.0.0.1:", ...hasTls ? ["--plain"] : []]));
@@ -47,13 +47,12 @@ async function walk({ connect, set }: Cluster): Promise<void> {
   await set("nothing on >pw ~* &*");
   await set("scripts on >pw ~* &* +eval");
   await set("own on >pw ~own:* +@all");
-  const [nothing, scripts, own] = [
-    await connect("nothing pw"),
-    await connect("scripts pw"),
-    await connect("own pw"),
-  ];
+  const nothing = await connect("nothing pw");
+  const scripts = await connect("scripts pw");
+  const own = await connect("own pw");
   for (const sample of samples(1)) {
-    const { title, command, args } = sample, keys = new Set(keysOf(command, args));
+    const { title, command, args } = sample;
+    const keys = new Set(keysOf(command, args));
     // Sentinel clients need no login either.
     if (command.flags.includes("no_auth") || command.name === "sentinel") continue;
     const isForScripts = !command.flags.includes("noscript");
@@ -79,7 +78,8 @@ async function walk({ connect, set }: Cluster): Promise<void> {
 
 async function changes({ connect, set }: Cluster): Promise<void> {
   await set("app on >pw ~app:* &a &b +@all -@admin");
-  const open = () => connect("app pw", 1), root = await connect("root pw");
+  const open = () => connect("app pw", 1);
+  const root = await connect("root pw");
   const [app, queued, a, b, blocked] = await Promise.all([open(), open(), open(), open(), open()]);
   await Promise.all([a("subscribe a"), b("subscribe b"), queued("multi"), root("mset app:1 1 secret 2")]);
   await queued("incr app:1");
@@ -127,7 +127,8 @@ async function oneModel({ connect, set, kv, path }: Cluster): Promise<void> {
   const token = (await kv("user", "add", "ann", "--token")).replace("KV_TOKEN=", "");
   await kv("user", "allow", "ann", "write");
   await kv("user", "allow", "ann", "none", "s");
-  const [ann, root] = [await connect(`ann ${token}`), await connect("root pw")];
+  const ann = await connect(`ann ${token}`);
+  const root = await connect("root pw");
   await set("ann -del");
   const line = await root("acl getuser ann");
   assert(line.includes("~[^s]*"), line);

@@ -45,7 +45,8 @@ Deno.test("a single slot under steady writes", needs("zookeeper"), async (t) => 
   };
   await using cluster = await Cluster.start({ zk: ensemble.addresses, directory: directory.path, ...shape });
   using workload = new Workload(cluster.masterAddresses, 1);
-  const { client } = workload, owner = cluster.dataNodes[0]!;
+  const { client } = workload;
+  const owner = cluster.dataNodes[0]!;
   const kv = (...args: string[]) => runKv([...args, "--addr", cluster.masterAddresses.join()]);
   const steadily = () => new SteadyWrites(client, (i) => `steady-${i % 100}`, 1000, 200_000);
   const overflow = async () => {

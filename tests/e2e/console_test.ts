@@ -32,7 +32,8 @@ async function addUser({ admin }: Client, name: string, rules: Record<string, Ke
 /** Two data nodes, of which the first has been killed, and a master with the console, which has started since. */
 async function clusterWithPast(stack: AsyncDisposableStack) {
   const { path } = stack.use(await TempDirectory.make());
-  const certs = `${path}/certs`, tls = ["--tls", `${certs}/node`];
+  const certs = `${path}/certs`;
+  const tls = ["--tls", `${certs}/node`];
   for (const kind of ["ca", "node"]) assertEquals((await runKv(["cert", kind, "--dir", certs])).code, 0);
   const ensemble = stack.use(await Ensemble.start(path, 1, `${certs}/node`));
   const common = ["--addr", "127.0.0.1:", "--zk", ensemble.addresses, "--msn", "13", ...tls];
@@ -218,7 +219,8 @@ Deno.test("console", needs("chromium", "zookeeper"), async (t) => {
   });
 
   await t.step("keeps a dead master among the servers and the problems", async () => {
-    const master = startMaster(), [, address] = await master.line(/^waiting master (\S+)$/);
+    const master = startMaster();
+    const [, address] = await master.line(/^waiting master (\S+)$/);
     await browser.click("header a", "Overview");
     await browser.sees("#servers", new RegExp(`waiting ${address}`));
     await master[Symbol.asyncDispose]();

@@ -76,7 +76,8 @@ Deno.test("crazyloop over two masters, three data nodes and two standbys", needs
   });
 
   await t.step("kill -9 of the active master: the other takes its place, and the loop goes on", async () => {
-    const [active, waiting] = [cluster.masters[0]!, cluster.masters[1]!];
+    const active = cluster.masters[0]!;
+    const waiting = cluster.masters[1]!;
     await active.process.kill();
     assertEquals(await waiting.process.ready("master"), waiting.address);
     await goesOn();

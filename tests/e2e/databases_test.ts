@@ -112,7 +112,9 @@ Deno.test("all types go from Redis through import, backup, restore and export un
   ...needs("redis-7.0"),
 }, async () => {
   await using directory = await TempDirectory.make();
-  const [port, file, lines] = [freePort(), `${directory.path}/all.kv`, `${directory.path}/all.jsonl`];
+  const port = freePort();
+  const file = `${directory.path}/all.kv`;
+  const lines = `${directory.path}/all.jsonl`;
   const flags = ["--bind", "127.0.0.1", "--port", `${port}`, "--save", ""];
   await using _redis = new KvProcess(flags, { program: "redis-server", cwd: directory.path });
   await using cluster = await start(`${directory.path}/data`);

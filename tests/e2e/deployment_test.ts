@@ -12,7 +12,8 @@ const becomes = (unit: Unit, path: string, status: number, token?: string) =>
 
 Deno.test("units: a node that does not listen yet answers every HTTP path, and stops at a signal", async () => {
   await using directory = await TempDirectory.make();
-  const machine = new Machine(directory.path), node = new Unit("kv-node@data", machine);
+  const machine = new Machine(directory.path);
+  const node = new Unit("kv-node@data", machine);
   // The node waits for this ZooKeeper, which never answers, before it opens its directory.
   using _silent = Deno.listen({ hostname: "127.0.0.1", port: machine.zooKeeperPort });
   Deno.writeTextFileSync(machine.cfg, "sessionTimeoutMs: 60000\ncallTimeoutMs: 30000\n", { append: true });
@@ -34,10 +35,12 @@ Deno.test(
     await using directory = await TempDirectory.make();
     const machine = new Machine(directory.path);
     await machine.useTls();
-    const master = new Unit("kv-master", machine), front = new Unit("kv-redis", machine, master.address);
+    const master = new Unit("kv-master", machine);
+    const front = new Unit("kv-redis", machine, master.address);
     const nodes = ["data", "standby"].map((role) => new Unit(`kv-node@${role}`, machine));
     const units = [...nodes, master, front];
-    await using zooKeeper = new AsyncDisposableStack(), running = new AsyncDisposableStack();
+    await using zooKeeper = new AsyncDisposableStack();
+    await using running = new AsyncDisposableStack();
     const processes = units.map((unit) => running.use(unit.start()));
     for (const unit of units) await becomes(unit, "/readyz", 503);
     assertEquals(
@@ -73,7 +76,8 @@ Deno.test(
 
 Deno.test("image: its command serves the exposed ports behind any password, and keeps its keys in the volume", async () => {
   await using volume = await TempDirectory.make();
-  const ports = { 6379: freePort(), 9780: freePort() }, password = `${crypto.randomUUID()} pä:ss€à`;
+  const ports = { 6379: freePort(), 9780: freePort() };
+  const password = `${crypto.randomUUID()} pä:ss€à`;
   const status = async (path: string, secret = "") => {
     const authorization = `Basic ${new TextEncoder().encode(`me:${secret}`).toBase64()}`;
     const response = await fetch(`http://127.0.0.1:${ports[9780]}${path}`, { headers: { authorization } });
@@ -105,7 +109,8 @@ Deno.test("image: a volume of an earlier image keeps its keys", async () => {
     });
     assertEquals(await redisReplies(await earlier.ready("redis"), "SET a 7"), "+OK");
   }
-  const ports = { 6379: freePort(), 9780: freePort() }, password = crypto.randomUUID();
+  const ports = { 6379: freePort(), 9780: freePort() };
+  const password = crypto.randomUUID();
   await using container = startContainer(volume.path, ports, password);
   await container.ready("redis");
   assertEquals(await redisReplies(`127.0.0.1:${ports[6379]}`, `AUTH ${password}`, "GET a"), "+OK $1 7");

@@ -39,7 +39,8 @@ async function checkCounters(address: string): Promise<void> {
 }
 
 async function checkExporter(address: string): Promise<void> {
-  const listen = `127.0.0.1:${freePort()}`, flags = ["-redis.addr", address, "-web.listen-address", listen];
+  const listen = `127.0.0.1:${freePort()}`;
+  const flags = ["-redis.addr", address, "-web.listen-address", listen];
   await using _ = new KvProcess(flags, { program: "prometheus-redis-exporter" });
   await redisReplies(address, "CONFIG RESETSTAT", "GET a", "GET a", "GET none");
   const wanted = [
@@ -94,7 +95,8 @@ Deno.test("diagnosis: a sharded cluster with two front ends", async (t) => {
   await using directory = await TempDirectory.make();
   const free = ["--addr", "--http", "--redis"].flatMap((flag) => [flag, "127.0.0.1:"]);
   await using up = new KvProcess(["up", ...free, "--msn", "13", "--dir", `${directory.path}/cluster`]);
-  const first = await up.ready("redis"), [, url] = await up.errorLine(/^the cluster on a page: (\S+)$/);
+  const first = await up.ready("redis");
+  const [, url] = await up.errorLine(/^the cluster on a page: (\S+)$/);
   await using other = new KvProcess(["redis", "--addr", await up.ready("master"), "--listen", "127.0.0.1:"]);
   const second = await other.ready("redis");
   const report = (check: (diagnosis: Diagnosis) => void) =>
@@ -147,7 +149,8 @@ Deno.test(
   needs("redis"),
   async () => {
     await using directory = await TempDirectory.make();
-    const port = `${freePort()}`, flags = ["--dir", directory.path, "--port", port, "--bind", "127.0.0.1"];
+    const port = `${freePort()}`;
+    const flags = ["--dir", directory.path, "--port", port, "--bind", "127.0.0.1"];
     await using server = new ServerMachine([
       ...flags,
       "--slowlog-log-slower-than",

@@ -20,7 +20,8 @@ Deno.test("under load", needs("zookeeper"), async (t) => {
     directory: directory.path,
     masterFlags: LONG_SESSION,
   });
-  const [first, second] = [cluster.masters[0]!, cluster.masters[1]!];
+  const first = cluster.masters[0]!;
+  const second = cluster.masters[1]!;
 
   await t.step("kill -9 of the active master: no operation fails, the other becomes active", async () => {
     using client = openClient(cluster.masterAddresses);

@@ -75,7 +75,8 @@ Deno.test(
 
 Deno.test("follow: refusals, users, and a command that cannot be applied", needs("redis"), async () => {
   await using stack = new AsyncDisposableStack();
-  const source = await startSource(stack, "redis-server"), { server, kv, follow } = await startTarget(stack);
+  const source = await startSource(stack, "redis-server");
+  const { server, kv, follow } = await startTarget(stack);
   await source.ask("ACL SETUSER ada on >hush ~a* +@all -psync");
   await server.ask("SET ours 1");
   assertResult(await kv("import", source.url, "--follow"), 2, /has 1 keys.*--replace/);
@@ -119,7 +120,8 @@ Deno.test(
     );
     await sendRandomCommands(source, 2);
     await source.ask("CONFIG SET appendonly no");
-    const logs = `${source.path}/appendonlydir`, last = `${logs}/appendonly.aof.2.incr.aof`;
+    const logs = `${source.path}/appendonlydir`;
+    const last = `${logs}/appendonly.aof.2.incr.aof`;
     const parts = [`${logs}/appendonly.aof.2.base.rdb`, last].map((path) => Deno.readFileSync(path));
     const cut = Buffer.concat([parts[1]!, Buffer.from("*1\r\n$5\r\nMULTI\r\n*1\r\n$8\r\nFLUSHALL\r\n*1\r")]);
     Deno.writeFileSync(last, cut);

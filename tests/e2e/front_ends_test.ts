@@ -64,7 +64,8 @@ async function settings(here: string, there: string): Promise<void> {
 async function serverCalls(address: string): Promise<void> {
   const script = (work = "") =>
     `EVAL "local n = redis.call('incr', 'n') ${work} return {n, 0 + redis.call('info'):match('tcp_port:(%d+)')}" 0`;
-  const large = script("for i = 1, 17000 do redis.call('set', i, i) end"), port = portOf(address);
+  const large = script("for i = 1, 17000 do redis.call('set', i, i) end");
+  const port = portOf(address);
   assertEquals(
     await ask(address, script(), "INCR n", script(), large, "GET n"),
     `*2 :1 :${port} :2 *2 :3 :${port} *2 :4 :${port} $1 4`,
@@ -96,6 +97,9 @@ Deno.test("front ends act as one Redis", async (t) => {
     assertEquals(await ask(first, "AUTH ann pw", "CONFIG SET notify-keyspace-events E$"), "+OK +OK");
     let key: unknown;
     void subscriber.next().then(({ items }) => key = items![2]!.text);
-    await settles("it is notified", async () => (await ask(first, "SET k v"), assertEquals(key, "k")));
+    await settles("it is notified", async () => {
+      await ask(first, "SET k v");
+      return assertEquals(key, "k");
+    });
   });
 });

@@ -165,12 +165,10 @@ test(
   REDIS,
   async (stack) => {
     const { directory } = stack.use(await TestAuthority.make());
-    const [ca, cert, key, port] = [
-      `${directory}/ca.crt`,
-      `${directory}/node/tls.crt`,
-      `${directory}/node/tls.key`,
-      freePort(),
-    ];
+    const ca = `${directory}/ca.crt`;
+    const cert = `${directory}/node/tls.crt`;
+    const key = `${directory}/node/tls.key`;
+    const port = freePort();
     const tls = [
       "--tls-port",
       `${port}`,
@@ -213,7 +211,8 @@ test(
 test("Redis Cluster: every shard, and no success while slots move", REDIS, async (stack) => {
   const buses = [freePort(), freePort()];
   const start = (bus: number) => startRedis(stack, "--cluster-enabled", "yes", "--cluster-port", `${bus}`);
-  const [a, b] = [await start(buses[0]!), await start(buses[1]!)];
+  const a = await start(buses[0]!);
+  const b = await start(buses[1]!);
   await a.cli("CLUSTER", "ADDSLOTSRANGE", 0, 8191);
   assertMatch((await imported([a.url])).err, /only 8192 of 16384 slots/);
   await b.cli("CLUSTER", "ADDSLOTSRANGE", 8192, 16_383);
@@ -236,7 +235,8 @@ test(
   needs("etcd"),
   async (stack) => {
     const { directory } = stack.use(await TestAuthority.make());
-    const [address, gateway] = [`127.0.0.1:${freePort()}`, `http://127.0.0.1:${freePort()}`];
+    const address = `127.0.0.1:${freePort()}`;
+    const gateway = `http://127.0.0.1:${freePort()}`;
     const unnamed = `127.0.0.2:${freePort()}`; // not in the certificate
     const child = await serve(stack, "etcd", [
       `--listen-peer-urls=http://127.0.0.1:${freePort()}`,

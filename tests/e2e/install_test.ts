@@ -141,7 +141,8 @@ Deno.test("installation", needs("node", "git"), async (t) => {
   await using temp = await TempDirectory.make();
   const { path } = temp;
   Deno.chmodSync(path, 0o755);
-  const [checkout, home] = [`${path}/checkout`, `${path}/a home`];
+  const checkout = `${path}/checkout`;
+  const home = `${path}/a home`;
   await makeRepository(checkout);
   const user = await newUser(home);
   await output([...NPM_INSTALL, "--ignore-scripts", "--prefix", `${path}/tools`, ...TOOLS], path);

@@ -24,7 +24,8 @@ Deno.test("data nodes come and go under load", needs("zookeeper"), async (t) => 
   await using cluster = await Cluster.start(options);
   using observer = openObserver(cluster.masterAddresses);
   const addr = cluster.masterAddresses.join(",");
-  const [first, second] = [cluster.dataNodes[0]!, cluster.dataNodes[1]!];
+  const first = cluster.dataNodes[0]!;
+  const second = cluster.dataNodes[1]!;
   const keys = new NumberedKeys(observer.client);
   await inSync(observer, cluster.nodes, 3);
   await keys.fill(KEYS);

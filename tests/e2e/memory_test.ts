@@ -79,8 +79,8 @@ Deno.test(
     const start = (...args: string[]) =>
       stack.use(new KvProcess([...args, "--zk", `${addresses}`, "--msn", "1", "--addr", "127.0.0.1:"]));
     const master = await start("master").ready("master");
-    const owner = start("data", "--data", `${path}/a`, "--redis", "127.0.0.1:"),
-      address = await owner.ready("redis");
+    const owner = start("data", "--data", `${path}/a`, "--redis", "127.0.0.1:");
+    const address = await owner.ready("redis");
     const follower = start("standby", "--data", `${path}/b`, ...BUDGET);
     await settles(
       "it follows",
@@ -104,8 +104,8 @@ Deno.test(
 
 Deno.test("maxmemory: directives and CONFIG SET bound a cache, which a small budget does not stop", async () => {
   await using directory = await TempDirectory.make();
-  const port = freePort(),
-    plain = ["--dir", directory.path, "--port", `${port}`, "--notify-keyspace-events", "Ee", ...BUDGET];
+  const port = freePort();
+  const plain = ["--dir", directory.path, "--port", `${port}`, "--notify-keyspace-events", "Ee", ...BUDGET];
   await using server = new ServerMachine([
     ...plain,
     "--maxmemory",
@@ -113,7 +113,11 @@ Deno.test("maxmemory: directives and CONFIG SET bound a cache, which a small bud
     "--maxmemory-policy",
     "allkeys-lru",
   ]);
-  const restart = async () => (await server.process.kill(), server.args = plain, server.start());
+  const restart = async () => {
+    await server.process.kill();
+    server.args = plain;
+    return server.start();
+  };
   assertEquals(await server.ask("CONFIG GET maxmemory"), "*2 $9 maxmemory $6 512000");
   using subscriber = await Connection.open(port);
   await subscriber.send([["SUBSCRIBE", "__keyevent@0__:evicted"]]);

@@ -47,7 +47,8 @@ networkTest("network partitions", import.meta.url, async (network, t) => {
   });
 
   await t.step("a one-way partition between two hosts leaves the others as they are", async () => {
-    const [from, to] = [cluster.dataNodes[0]!, ensemble.members[0]!];
+    const from = cluster.dataNodes[0]!;
+    const to = ensemble.members[0]!;
     from.host!.block(to.host);
     await observer.client.put("c", "on the first data node");
     await to.serving();

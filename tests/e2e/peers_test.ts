@@ -6,7 +6,8 @@ import { ownHost, ServerMachine, settledOwner } from "./harness/servers.ts";
 import { Ensemble } from "./harness/zookeepers.ts";
 import { needs } from "../runner/tools.ts";
 
-const HOSTS = [1, 2, 3].map(ownHost), PEERS = ["--peers", HOSTS.join()];
+const HOSTS = [1, 2, 3].map(ownHost);
+const PEERS = ["--peers", HOSTS.join()];
 const flagsOf = (path: string, host: string) => ["--bind", host, "--dir", `${path}/${host}`];
 
 Deno.test(
@@ -14,8 +15,8 @@ Deno.test(
   needs("zookeeper"),
   async () => {
     await using stack = new AsyncDisposableStack();
-    const { path } = stack.use(await TempDirectory.make()),
-      [host, ...otherHosts] = HOSTS as [string, ...string[]];
+    const { path } = stack.use(await TempDirectory.make());
+    const [host, ...otherHosts] = HOSTS as [string, ...string[]];
     const first = stack.use(new ServerMachine([...flagsOf(path, host), "--addr", "127.0.0.1:"]));
     assertEquals(await first.ask("SADD seen alone"), ":1");
     await first.stop();

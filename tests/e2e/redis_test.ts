@@ -20,7 +20,8 @@ async function startUp(stack: AsyncDisposableStack, ...flags: string[]) {
     "127.0.0.1:",
   ];
   const up = stack.use(new KvProcess(["up", "--dir", path, ...shape, ...flags]));
-  const [addr, port] = [await up.ready("master"), portOf(await up.ready("redis"))];
+  const addr = await up.ready("master");
+  const port = portOf(await up.ready("redis"));
   await up.errorLine(/^kv is ready/);
   return { up, path, addr, port };
 }

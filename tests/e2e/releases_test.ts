@@ -139,7 +139,8 @@ Deno.test("servers of 0fc5017 on ZooKeeper, after a failover", needs("zookeeper"
   });
 
   await t.step("a directory of another cluster, or with foreign files, is refused unchanged", async () => {
-    const [foreign, other] = [`${temp.path}/foreign`, `${temp.path}/other`];
+    const foreign = `${temp.path}/foreign`;
+    const other = `${temp.path}/other`;
     unpack(loadFixture("5211838-up"), systemDisk, other, "data1/");
     const settings = ["data", "--data", other, "--zk", ensemble.addresses, "--msn", "13"];
     await assertRefused(settings, other, /belongs to cluster/);

@@ -62,10 +62,8 @@ Deno.test(
           group: true,
         }),
       );
-    const [ioredis, worker] = [
-      stack.use(startLibraries("sentinel.mjs", ...ports)),
-      start("sidekiq", "--require", "./sentinel.rb"),
-    ];
+    const ioredis = stack.use(startLibraries("sentinel.mjs", ...ports));
+    const worker = start("sidekiq", "--require", "./sentinel.rb");
     const workloads = new Map([
       ["ioredis", ioredis],
       ["failoverDetector", ioredis],

@@ -197,7 +197,9 @@ serverTest(
 );
 
 serverTest("SAVE, BGSAVE, redis-cli --rdb and an export give a Redis its keys", async (dir, port, flags) => {
-  const [node, other] = [`127.0.0.1:${freePort()}`, `${freePort()}`], url = `redis://127.0.0.1:${other}`;
+  const node = `127.0.0.1:${freePort()}`;
+  const other = `${freePort()}`;
+  const url = `redis://127.0.0.1:${other}`;
   await using server = new ServerMachine([...flags, "--addr", node]);
   assertEquals(
     await server.ask("LASTSAVE", "SETRANGE long 3000000 x", "SAVE", "RPUSH jobs a b"),

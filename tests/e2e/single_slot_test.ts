@@ -28,7 +28,8 @@ Deno.test(
         500,
       );
 
-    const first = startData("a"), address = await first.ready("data");
+    const first = startData("a");
+    const address = await first.ready("data");
     await kv("put", "a", "7");
     const second = startData("b");
     await second.errorLine(/a single-slot cluster has one data node/);

@@ -42,7 +42,8 @@ function strange<T>(message: T, random: SeededRandom): T {
 
 /** The client-facing methods, each with a valid message. */
 function requests() {
-  const [key, value] = [BYTES[1]!, BYTES[3]!];
+  const key = BYTES[1]!;
+  const value = BYTES[3]!;
   const clientId = new Uint8Array(16);
   new DataView(clientId.buffer).setBigUint64(0, BigInt(Date.now()) << 16n | 0x7000n);
   clientId[8] = 0x80;

@@ -150,7 +150,8 @@ class Customer {
       if (outcomeOf(error) === "unknown") this.#unknown++;
       throw error;
     });
-    const [least, most] = [++this.#acknowledged, this.#acknowledged + this.#unknown];
+    const least = ++this.#acknowledged;
+    const most = this.#acknowledged + this.#unknown;
     assert(count >= least && count <= most, `${count} transfers were applied, not ${least} to ${most}`);
   }
 }

@@ -22,7 +22,8 @@ for (const msn of ["1", "13"]) {
     await using up = new KvProcess(["up", "--dir", directory.path, ...flags.split(" ")]);
     const port = Number((await up.ready("redis")).split(":").at(-1));
     await up.errorLine(/^kv is ready/);
-    using redis = await Connection.open(port), other = await Connection.open(port);
+    using redis = await Connection.open(port);
+    using other = await Connection.open(port);
     const run = async (script: string) => (await redis.send([["eval", script, "0"]]))[0]!.text!;
     assertEquals(await run(FILL), String(KEYS));
     assertEquals(await run(BIG_HEAP), "100");

@@ -72,8 +72,8 @@ export class QueueLoad implements AsyncDisposable {
 /** Every acknowledged script has run, and none has run in part. The queue must be at rest. */
 export async function assertWholeQueue(address: string, acknowledged: Progress): Promise<Progress> {
   using redis = new Connection(address);
-  const added = Number(await redis.send("GET", "jobs:mail:id")),
-    finished = Number(await redis.send("GET", "finished"));
+  const added = Number(await redis.send("GET", "jobs:mail:id"));
+  const finished = Number(await redis.send("GET", "finished"));
   assert(
     added >= acknowledged.added && finished >= acknowledged.finished,
     `${added} added, ${finished} finished`,

@@ -34,7 +34,8 @@ export async function execute(job: Job, surroundings: Surroundings): Promise<Res
   const directory = await Deno.makeTempDir({ prefix: "kv-test-" });
   // Some tests run programs as another user.
   await Deno.chmod(directory, 0o755);
-  const [log, report] = [`${directory}/output.txt`, `${directory}/report.xml`];
+  const log = `${directory}/output.txt`;
+  const report = `${directory}/report.xml`;
   const { run } = job;
   const command = "command" in run ? run.command : [
     DENO,

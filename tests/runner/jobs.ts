@@ -59,7 +59,8 @@ export function stages(binary: Binary = "packed"): Stage[] {
   // A stride of 7 visits every table, and pairs different kinds of transfer.
   const tables = TABLES.map((_, i) => TABLES[(hash + i * 7) % TABLES.length]!.name)
     .map((name) => command(name, DENO, "task", "--quiet", "sim:transfers", name));
-  const [unit, queues] = [testFiles("tests/unit", "cpu"), testFiles("tests/e2e/long", "servers")];
+  const unit = testFiles("tests/unit", "cpu");
+  const queues = testFiles("tests/e2e/long", "servers");
   const e2e = testFiles("tests/e2e", "servers").filter(({ name }) => !name.startsWith("tests/e2e/long/"));
   const unpacked = e2e.filter(({ name }) => name !== "tests/e2e/packed_test.ts");
   const check = [DENO, "check", "--quiet", "--frozen"];

@@ -241,7 +241,8 @@ export function drawOperations(seed: SeededRandom): number {
 /** With small pieces, strings are collections too. */
 function withDrawnPieces(plan: Plan, random: SeededRandom): Plan {
   if (!random.chance(SMALL_PIECES_SHARE)) return plan;
-  const { config, collections } = plan, pieceBytes = random.pick([1, 16, 64, 1024]);
+  const { config, collections } = plan;
+  const pieceBytes = random.pick([1, 16, 64, 1024]);
   return {
     ...plan,
     config: { ...config, pieceBytes },
@@ -357,7 +358,8 @@ function drawCollections(
 }
 
 function drawTransactions(random: SeededRandom, profile: string): TransactionPlan | undefined {
-  const [isOwn, isApart] = [profile === "transactions", profile === "clocks"];
+  const isOwn = profile === "transactions";
+  const isApart = profile === "clocks";
   const isBeside = profile === "collections";
   if (!isOwn && !isBeside && !random.chance(isApart ? 0.5 : TRANSACTIONS_SHARE)) return undefined;
   // Some runs use few ways: a native get recalls its key, so long delegations need runs without it.

@@ -108,7 +108,8 @@ export class Programs {
     const reads = new Map<string, KeyOperation>();
     for (const key of keys) reads.set(key, this.history.begin(key, { kind: "get" }, `${name} lists`));
     const limit = random.pick([1, 3, 100]);
-    let [last, isComplete] = ["", false];
+    let last = "";
+    let isComplete = false;
     try {
       while (!isComplete) {
         let listed = 0;

@@ -24,13 +24,15 @@ export async function fuzz(cases: number, check: (random: SeededRandom) => unkno
 }
 
 function* seeds(cases: number): Generator<string> {
-  const [seed, seconds] = [Deno.env.get("KV_FUZZ_SEED"), Deno.env.get("KV_FUZZ_SECONDS")];
+  const seed = Deno.env.get("KV_FUZZ_SEED");
+  const seconds = Deno.env.get("KV_FUZZ_SECONDS");
   if (seed) return yield seed;
   if (!seconds) {
     for (let i = 0; i < cases; i++) yield `${i}`;
     return;
   }
   if (!(Number(seconds) > 0)) throw new Error(`KV_FUZZ_SECONDS must be a positive number, not "${seconds}"`);
-  const [run, untilMs] = [Date.now().toString(36), performance.now() + 1000 * Number(seconds)];
+  const run = Date.now().toString(36);
+  const untilMs = performance.now() + 1000 * Number(seconds);
   for (let i = 0; performance.now() < untilMs; i++) yield `${run}-${i}`;
 }

@@ -142,7 +142,8 @@ export function coordinatorContract(name: string, setUp: SetUp, options = needs(
 
   test("the largest ring that the master allows can be written", async ({ coordinator, root, world }) => {
     const session = await coordinator.open();
-    const [path, lock] = [`${root}/ring`, await session.create(`${root}/lock`, "", "ephemeral")];
+    const path = `${root}/ring`;
+    const lock = await session.create(`${root}/lock`, "", "ephemeral");
     const writer = new RingWriter(session, path, lock, "master", world.random, world.clock);
     const first = await writer.create(
       { msn: 137, hash: "fnv1a32", levels: 3 },
@@ -187,7 +188,8 @@ export function coordinatorContract(name: string, setUp: SetUp, options = needs(
   });
 
   test("ephemeral nodes name their session and end with it", async ({ coordinator, root }) => {
-    const [mine, other] = [await coordinator.open(), await coordinator.open()];
+    const mine = await coordinator.open();
+    const other = await coordinator.open();
     const path = await mine.create(`${root}/e`, "here", "ephemeral");
     await eventually(async (changed) => (await other.get(path, changed)) !== undefined);
     assertEquals((await other.get(path))?.stat, { version: 0, ephemeralOwner: mine.id });
@@ -200,7 +202,8 @@ export function coordinatorContract(name: string, setUp: SetUp, options = needs(
   });
 
   test("a session that the servers end is expired, once and for all", async ({ coordinator, root, expire }) => {
-    const [mine, other] = [await coordinator.open(), await coordinator.open()];
+    const mine = await coordinator.open();
+    const other = await coordinator.open();
     const path = await mine.create(`${root}/e`, "", "ephemeral");
     await other.create(`${root}/mark`, "", "persistent");
     const expired = reached(mine, "expired");
@@ -216,7 +219,8 @@ export function coordinatorContract(name: string, setUp: SetUp, options = needs(
 
   test("transactions do all or nothing", async ({ coordinator, root }) => {
     const session = await coordinator.open();
-    const [ring, lock] = [`${root}/ring`, `${root}/lock`];
+    const ring = `${root}/ring`;
+    const lock = `${root}/lock`;
     await session.create(ring, "0", "persistent");
     await session.set(ring, "1", 0);
     await session.create(lock, "", "ephemeral");
@@ -267,7 +271,8 @@ export function coordinatorContract(name: string, setUp: SetUp, options = needs(
   });
 
   test("a watch fires on set, create and remove", async ({ coordinator, root }) => {
-    const [writer, watcher] = [await coordinator.open(), await coordinator.open()];
+    const writer = await coordinator.open();
+    const watcher = await coordinator.open();
     const path = `${root}/a`;
     const came = hint();
     assertEquals(await watcher.get(path, came.changed), undefined);
@@ -288,7 +293,8 @@ export function coordinatorContract(name: string, setUp: SetUp, options = needs(
   });
 
   test("a watch of children fires when one is created or removed", async ({ coordinator, root }) => {
-    const [writer, watcher] = [await coordinator.open(), await coordinator.open()];
+    const writer = await coordinator.open();
+    const watcher = await coordinator.open();
     const sees = (names: string[]) =>
       eventually(async (changed) => (await watcher.children(root, changed)).join() === names.join());
     await writer.create(`${root}/a`, "", "ephemeral");
@@ -301,7 +307,8 @@ export function coordinatorContract(name: string, setUp: SetUp, options = needs(
   });
 
   test("a watch is called once, however often it was given", async ({ coordinator, root }) => {
-    const [writer, watcher] = [await coordinator.open(), await coordinator.open()];
+    const writer = await coordinator.open();
+    const watcher = await coordinator.open();
     await writer.create(`${root}/a`, "0", "persistent");
     await eventually(async (changed) => (await watcher.get(`${root}/a`, changed)) !== undefined);
     let calls = 0;

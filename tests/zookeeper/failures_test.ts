@@ -102,7 +102,8 @@ Deno.test(
   needs("zookeeper"),
   async () => {
     const leader = (await ensemble.leader())!;
-    const [holder, waiter] = [await sessionAt(leader), await sessionAt(await aFollower())];
+    const holder = await sessionAt(leader);
+    const waiter = await sessionAt(await aFollower());
     const world = { clock: systemClock, random: systemRandom, log: silent };
     const held = new LockRequest(holder.session, world, "/lock", "holder");
     await held.acquired;

@@ -52,7 +52,8 @@ export function lockContract(name: string, setUp: SetUp, options = needs()): voi
   });
 
   test("is lost with the session, and goes to the next", async ({ coordinator, root, world, expire }) => {
-    const [first, second] = [await coordinator.open(), await coordinator.open()];
+    const first = await coordinator.open();
+    const second = await coordinator.open();
     const lost = new LockRequest(first, world, `${root}/lock`, "first");
     await lost.acquired;
     const next = new LockRequest(second, world, `${root}/lock`, "second");
@@ -73,7 +74,8 @@ export function lockContract(name: string, setUp: SetUp, options = needs()): voi
   });
 
   test("can be seen and broken by others", async ({ coordinator, root, world }) => {
-    const [mine, other] = [await coordinator.open(), await coordinator.open()];
+    const mine = await coordinator.open();
+    const other = await coordinator.open();
     const lockPath = `${root}/lock`;
     assertEquals(await lockHolder(other, lockPath), undefined);
     const lock = new LockRequest(mine, world, lockPath, "127.0.0.1:1");

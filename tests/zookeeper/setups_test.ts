@@ -82,7 +82,8 @@ Deno.test(
       certificates.close();
       return zookeeperCoordinator({ ...settings, certificates }).open();
     };
-    const [first, second] = [await open("db1"), await open("db2")];
+    const first = await open("db1");
+    const second = await open("db2");
     await first.ensurePath("/kv");
     for (let i = 0; i < 2; i++) await assertRejects(() => second.get("/kv"), CoordinatorError, '"CN=db2"');
     assertEquals(logged.length, 1);

@@ -30,7 +30,8 @@ export async function checkTransactions(
   { rate, durationMs }: Pick<RunOptions, "rate" | "durationMs">,
 ): Promise<Report> {
   const { flags, io, typed } = context;
-  const [address, path] = [flags.text("redis"), flags.text("history")];
+  const address = flags.text("redis");
+  const path = flags.text("history");
   using pool = address === undefined
     ? undefined
     : new (await import("./front_end.ts")).FrontEndPool(address, context);
@@ -70,7 +71,8 @@ export async function checkTransactions(
 
 /** Throws `KvError` `invalid` for a malformed line. */
 export function verifyTransactions(lines: Iterable<HistoryLine>): Report {
-  const [checker, tally] = [new SerializabilityChecker(), new Tally()];
+  const checker = new SerializabilityChecker();
+  const tally = new Tally();
   for (const { text, place } of lines) {
     const transaction = transactionOf(text, place);
     if (checker.has(transaction.id)) {

@@ -17,10 +17,14 @@ export interface Applying {
 export async function applyChunk(applying: Applying, chunk: Uint8Array): Promise<void> {
   const waiting: Transaction[] = [];
   let weight = 0;
-  const commitWaiting = () => (weight = 0, commit(applying, waiting.splice(0)));
+  const commitWaiting = () => {
+    weight = 0;
+    return commit(applying, waiting.splice(0));
+  };
   try {
     for (const transaction of applying.log.read(chunk)) {
-      const { calls, from } = transaction, name = calls.length === 1 ? calls[0]![0]!.toLowerCase() : "";
+      const { calls, from } = transaction;
+      const name = calls.length === 1 ? calls[0]![0]!.toLowerCase() : "";
       if (name === "flushall" || name === "flushdb") {
         // All keys may be too many for one unit. After a crash the flush is the first command, and is repeated.
         await commitWaiting();
@@ -39,7 +43,9 @@ export async function applyChunk(applying: Applying, chunk: Uint8Array): Promise
 /** A unit that is refused is halved, until its parts fit or the faulty transaction is found. */
 async function commit(applying: Applying, transactions: readonly Transaction[]): Promise<void> {
   if (transactions.length === 0) return;
-  const { from } = transactions[0]!, { to } = transactions.at(-1)!, half = transactions.length >> 1;
+  const { from } = transactions[0]!;
+  const { to } = transactions.at(-1)!;
+  const half = transactions.length >> 1;
   const calls = transactions.flatMap(({ calls }) => calls);
   try {
     await applying.replayer.commit(applying.checkpointAt(to), from.db, calls);

@@ -54,7 +54,8 @@ export class Backlog implements Disposable {
   }
 
   #fromFile(): Uint8Array {
-    const first = this.#files[0]!, length = Math.min(READ_BYTES, first.written - first.read);
+    const first = this.#files[0]!;
+    const length = Math.min(READ_BYTES, first.written - first.read);
     const bytes = first.file.read({ position: first.read, length });
     if ((first.read += length) === first.written) this.#files.shift()!.file[Symbol.dispose]();
     return bytes;

@@ -28,7 +28,8 @@ export async function contentOf({ client, backend }: ReplayParts): Promise<strin
 
 /** It has not taken over yet. Unless it `replaces`, the cluster must be empty or follow this source already. */
 export async function importReplayer(client: Client, source: string, replaces: boolean): Promise<Replayer> {
-  const parts = replayParts(client), { following } = await client.ring();
+  const parts = replayParts(client);
+  const { following } = await client.ring();
   const content = replaces || following?.source === source ? undefined : await contentOf(parts);
   if (content === undefined) return new Replayer(parts, { source, runner: "import" }, following);
   throw new KvError(

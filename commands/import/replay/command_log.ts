@@ -40,7 +40,8 @@ export class CommandLog {
 
   /** @param place the end of the last whole transaction */
   constructor(readonly name: string, public place: Place) {
-    [this.#fedOffset, this.#db] = [place.offset, place.db];
+    this.#fedOffset = place.offset;
+    this.#db = place.db;
   }
 
   /**
@@ -54,7 +55,8 @@ export class CommandLog {
     this.#fedOffset += chunk.length;
     try {
       for (let request = parser.next(true); request !== undefined; request = parser.next(true)) {
-        const offset = this.#fedOffset - parser.heldBytes, from = this.place;
+        const offset = this.#fedOffset - parser.heldBytes;
+        const from = this.place;
         if (request.args === undefined || offset - from.offset > UPLOAD_BYTES_MAX) {
           throw new CommandError("a command or transaction is over the limit of a request");
         }
@@ -85,7 +87,8 @@ export class CommandLog {
       if (args[1]?.toLowerCase() === "load") this.#remember(args[2] ?? "");
       else this.#scripts.clear();
     } else if (!WITHOUT_EFFECT.test(name)) {
-      const call = this.#callOf(name, args), command = commandNamed(call[0]);
+      const call = this.#callOf(name, args);
+      const command = commandNamed(call[0]);
       if (command === undefined) throw new CommandError(`kv has no command ${callName(args)}`);
       if (!hasArity(command, call)) {
         throw new CommandError(`${callName(args)} has a wrong number of arguments`);
@@ -162,7 +165,8 @@ function withOneExpiry(args: Args, from: number): Args {
   const options = new Map<string, Args>();
   let at = from;
   while (at < args.length && args[at]!.toLowerCase() !== "fields") {
-    const option = args[at]!.toLowerCase(), hasTime = /^[ep]x(at)?$/.test(option);
+    const option = args[at]!.toLowerCase();
+    const hasTime = /^[ep]x(at)?$/.test(option);
     options.set(hasTime ? "time" : option, args.slice(at, at += hasTime ? 2 : 1));
   }
   return args.slice(0, from).concat(...options.values(), args.slice(at));

@@ -62,13 +62,15 @@ export class Follower {
   }
 
   async #follow(onConnected: () => void): Promise<never> {
-    const { replayer, status, timeoutMs } = this.options, endpoint = this.options.endpoint();
+    const { replayer, status, timeoutMs } = this.options;
+    const endpoint = this.options.endpoint();
     {
       using redis = await RedisConnection.open(endpoint, endpoint, timeoutMs);
       await checkSource(redis);
     }
     using link = new Link(endpoint, this.#pulse);
-    const start = await link.handshake(replayer.checkpoint.position), source = addressOf(endpoint);
+    const start = await link.handshake(replayer.checkpoint.position);
+    const source = addressOf(endpoint);
     const position = start.isFull ? await this.#synchronize(link, source, start.position) : start.position;
     await replayer.commit({
       source,
@@ -89,9 +91,9 @@ export class Follower {
   }
 
   async #synchronize(link: Link, source: string, position: Position): Promise<Position> {
-    const { replayer, status } = this.options,
-      { client } = replayer.parts,
-      before = replayer.checkpoint.position;
+    const { replayer, status } = this.options;
+    const { client } = replayer.parts;
+    const before = replayer.checkpoint.position;
     if (before !== undefined) {
       status.warn(
         `the source cannot go on at offset ${before.offset}: it has restarted, or repl-backlog-size is too low`,
@@ -141,7 +143,8 @@ export class Follower {
 
   async #stream(link: Link, log: CommandLog, start: Position): Promise<never> {
     const { replayer, status } = this.options;
-    let [readOffset, commands] = [start.offset, 0];
+    let readOffset = start.offset;
+    let commands = 0;
     const lagAt = ({ offset }: Place) => readOffset + link.unreadBytes - offset;
     const checkpointAt = (place: Place) => ({ position: { ...start, ...place }, lagBytes: lagAt(place) });
     const committed = (place: Place, count: number) => {

@@ -89,13 +89,15 @@ export class Link implements Disposable {
 
   /** A snapshot has a length, or ends in a mark. Behind a mark, Redis sends nothing until it gets an acknowledgement. */
   async download(file: ScratchFile, progress: (bytes: number, total: number) => void): Promise<RdbFile> {
-    const line = await this.#line(),
-      [header, mark, length] = /^\$(?:EOF:(.{40})|(\d{1,15}))$/.exec(line) ?? [];
+    const line = await this.#line();
+    const [header, mark, length] = /^\$(?:EOF:(.{40})|(\d{1,15}))$/.exec(line) ?? [];
     if (header === undefined) throw line[0] === "-" ? this.#errorOf("the snapshot", line) : this.#strange();
-    const total = Number(length ?? Infinity), markBytes = mark?.length ?? 0;
+    const total = Number(length ?? Infinity);
+    const markBytes = mark?.length ?? 0;
     let size = 0;
     for (let tail = ""; size < total && tail !== mark; progress(size, total)) {
-      const chunk = await this.read(), own = chunk.subarray(0, total - size);
+      const chunk = await this.read();
+      const own = chunk.subarray(0, total - size);
       this.#backlog.unshift(chunk.subarray(own.length));
       size += file.append(own).length;
       if (mark !== undefined) tail = (tail + readBinary(own.subarray(-markBytes))).slice(-markBytes);
@@ -159,7 +161,8 @@ export class Link implements Disposable {
   /** While Redis prepares a snapshot, it sends empty lines. */
   async #line(): Promise<string> {
     for (let line = ""; line.length < LINE_BYTES_MAX;) {
-      const chunk = await this.read(), end = chunk.indexOf("\n".charCodeAt(0)) + 1 || chunk.length;
+      const chunk = await this.read();
+      const end = chunk.indexOf("\n".charCodeAt(0)) + 1 || chunk.length;
       this.#backlog.unshift(chunk.subarray(end));
       line = (line + readBinary(chunk, 0, end)).trimStart();
       if (line.endsWith("\n")) return line.trimEnd();

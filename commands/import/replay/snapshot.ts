@@ -112,7 +112,8 @@ export async function keyCount(client: Client): Promise<number> {
 
 /** Of one database, or of all. */
 export async function deleteKeys(replayer: Replayer, only?: number): Promise<void> {
-  const { client } = replayer.parts, ring = await client.ring();
+  const { client } = replayer.parts;
+  const ring = await client.ring();
   for (const [db, { keys }] of (await client.databases.sizes({ estimate: false, flush: true })).entries()) {
     if (keys === 0 || db !== (only ?? db)) continue;
     await atEveryOwner(ring, async (cursor) => {
@@ -124,7 +125,8 @@ export async function deleteKeys(replayer: Replayer, only?: number): Promise<voi
         position,
         count: SCANNED_KEYS,
       });
-      [cursor.slots, cursor.position] = [slots.slice(page.slotsDone), page.position];
+      cursor.slots = slots.slice(page.slotsDone);
+      cursor.position = page.position;
       const units = Map.groupBy(page.keys, (key) => slotOf(fnv1a32(key), ring.slots.length)).values()
         .flatMap((ofSlot) => inBatches(ofSlot, ({ length }) => length))
         .map((batch) => ({ db, calls: batch.map((key) => ["DEL", readBinary(key)]) }));
@@ -162,15 +164,20 @@ function* inRounds(
   found: Iterable<Entry | undefined>,
   slots: number,
 ): Generator<{ units: Unit[]; keys: number }> {
-  const open = new Map<number, Unit & { weight: number }>(), units: Unit[] = [];
-  let [keys, roundWeight] = [0, 0];
+  const open = new Map<number, Unit & { weight: number }>();
+  const units: Unit[] = [];
+  let keys = 0;
+  let roundWeight = 0;
   for (const each of found) {
     if (each === undefined) {
       yield { units: [], keys };
       continue;
     }
-    const db = each.space ?? 0, slot = slotOf(fnv1a32(each.key), slots), isLast = each.part?.isLast ?? true;
-    const calls = callsOf(each), weight = weightOf(calls);
+    const db = each.space ?? 0;
+    const slot = slotOf(fnv1a32(each.key), slots);
+    const isLast = each.part?.isLast ?? true;
+    const calls = callsOf(each);
+    const weight = weightOf(calls);
     let unit = open.get(slot);
     if (unit?.db !== db || unit.weight >= UNIT_WEIGHT) {
       unit = { db, calls: [], weight: 0 };

@@ -3,7 +3,8 @@
 import type { Io } from "../../framework/io.ts";
 import { systemClock } from "../../../core/platform/system.ts";
 
-const TERMINAL_MS = 500, LOG_MS = 10_000;
+const TERMINAL_MS = 500;
+const LOG_MS = 10_000;
 
 export class Status {
   #last = { phase: "", done: 0, atMs: 0, line: "" };
@@ -20,10 +21,13 @@ export class Status {
 
   /** @param total Infinity if it is unknown */
   show(phase: string, done: number, total: number, unit: string, more = ""): void {
-    const { io } = this, last = this.#last, atMs = systemClock.monotonicMs();
+    const { io } = this;
+    const last = this.#last;
+    const atMs = systemClock.monotonicMs();
     if (phase !== last.phase || done < last.done) return void (this.#last = { phase, done, atMs, line: "" });
     if (atMs - last.atMs < (io.progress === undefined ? LOG_MS : TERMINAL_MS)) return;
-    const rate = Math.ceil(1000 * (done - last.done) / (atMs - last.atMs)), isBounded = total < Infinity;
+    const rate = Math.ceil(1000 * (done - last.done) / (atMs - last.atMs));
+    const isBounded = total < Infinity;
     const left = isBounded && rate > 0 ? `, ${Math.ceil((total - done) / rate)} s left` : "";
     const line = `${phase}: ${done}${
       isBounded ? ` of ${total}` : ""

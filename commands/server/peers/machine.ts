@@ -25,7 +25,8 @@ import { KvError } from "../../../core/platform/errors.ts";
 import type { Disk } from "../../../core/platform/ports.ts";
 import { SETTINGS } from "../../../core/platform/settings.ts";
 
-const MACHINES_MIN = 3, MACHINES_MAX = 99;
+const MACHINES_MIN = 3;
+const MACHINES_MAX = 99;
 
 /** @throws KvError, UsageError */
 export function peerMachine(plan: Plan): Machine {
@@ -35,7 +36,8 @@ export function peerMachine(plan: Plan): Machine {
     ["addr"],
     (flag) => `${flag} is for a lone server: here all ports follow from --bind and --port`,
   );
-  const peers = peersOf(plan), { host, port } = splitAddress(peers.self);
+  const peers = peersOf(plan);
+  const { host, port } = splitAddress(peers.self);
   const exposed = [...peers.all, joinAddress({ host: peers.listenHost, port })].find((each) =>
     !isLoopback(each)
   );
@@ -66,13 +68,12 @@ function hasOwnEnsemble({ config }: Plan): boolean {
 }
 
 function peersOf(plan: Plan): Peers {
-  const { conf, flags } = plan, port = conf.port || conf["tls-port"];
+  const { conf, flags } = plan;
+  const port = conf.port || conf["tls-port"];
   if (port === 0) throw new UsageError("with several machines, port or tls-port must be set");
   const addressOf = (text: string) => listenAddress(text.toLowerCase(), { defaultPort: port });
-  const [hosts, advertised] = [
-    conf.bind.map((word) => boundHost(word).toLowerCase()),
-    flags.text("advertise"),
-  ];
+  const hosts = conf.bind.map((word) => boundHost(word).toLowerCase());
+  const advertised = flags.text("advertise");
   const wildcard = hosts.find((host) => /^[0:.]+$/.test(host));
   const own = advertised === undefined
     ? hosts.filter((host) => !/^[0:.]+$/.test(host)).map((host) => joinAddress({ host, port }))

@@ -19,7 +19,10 @@ const MEMORY_BYTES_MAX = 32 * 2 ** 20;
 const ENTRY_BYTES = 150;
 
 /** The offsets in a row's content. Its value follows. */
-const [TYPE, VERSION, EXPIRES, HEAD_BYTES] = [0, 1, 9, 17];
+const TYPE = 0;
+const VERSION = 1;
+const EXPIRES = 9;
+const HEAD_BYTES = 17;
 /** The content of a deleted row. */
 const DELETED = "";
 
@@ -65,7 +68,8 @@ export class Spool implements SnapshotSink {
   }
 
   put(slot: number, row: SavedRow): void {
-    const { space, key, value } = row, code = codeOf(row);
+    const { space, key, value } = row;
+    const code = codeOf(row);
     this.hasFieldTtls ||= hasDeadlines({ type: code as RowType, value });
     this.format = Math.max(
       this.format,
@@ -109,7 +113,8 @@ export class Spool implements SnapshotSink {
   }
 
   #add(slot: number, space: number, key: Uint8Array, content: string): void {
-    const [{ contents }, name] = [this.#table(slot, space), rowName(space, readBinary(key))];
+    const { contents } = this.#table(slot, space);
+    const name = rowName(space, readBinary(key));
     this.#memoryBytes += content.length - (contents.get(name)?.length ?? -ENTRY_BYTES - name.length);
     contents.set(name, content);
     if (this.#memoryBytes > this.memoryBytesMax) this.#flush();
@@ -142,7 +147,8 @@ export function encodeRow(row: SavedRow): string {
 /** Its expiry time is by the wall clock, if its slot's clock is `aheadMs` ahead of that. */
 export function decodeRow(name: RowName, content: Uint8Array, aheadMs = 0): SavedRow {
   head.set(content.subarray(0, HEAD_BYTES));
-  const [type, expiresMs] = [head[TYPE]!, headView.getFloat64(EXPIRES)];
+  const type = head[TYPE]!;
+  const expiresMs = headView.getFloat64(EXPIRES);
   return {
     space: name.charCodeAt(0),
     key: bytesFromBinary(name.slice(1)),

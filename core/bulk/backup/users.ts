@@ -107,7 +107,8 @@ export function isSameUser(a: User, b: User): boolean {
  */
 export async function addUser(client: Client, user: User): Promise<number> {
   const { name } = user;
-  let [ringVersion, isAdded] = [0, false];
+  let ringVersion = 0;
+  let isAdded = false;
   try {
     for (const change of changesFor(user, restrictions(user.rules))) {
       ringVersion = (await client.admin.changeUser({ name, change })).version;

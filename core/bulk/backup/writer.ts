@@ -12,7 +12,8 @@ import { newSha256 } from "../../platform/sha256.ts";
 import { jsonField } from "../../platform/text.ts";
 
 /** The size of one step. Between steps servers on this machine get the CPU. */
-const STEP_LINES = 1024, STEP_CHARS = 2 ** 20;
+const STEP_LINES = 1024;
+const STEP_CHARS = 2 ** 20;
 const encoder = new TextEncoder();
 
 /** Takes the compressed bytes of a backup. Its errors say what has become of the backup. */
@@ -52,12 +53,15 @@ export class BackupWriter implements AsyncDisposable {
     read: (row: SavedRow) => AsyncIterable<Content>,
   ): Promise<void> {
     const hash = newSha256();
-    let [keys, lines, text] = [0, 0, ""];
+    let keys = 0;
+    let lines = 0;
+    let text = "";
     const add = (line: string) => (text += line).length >= STEP_CHARS || ++lines >= STEP_LINES;
     const step = async () => {
       hash.update(text);
       await this.#write(text);
-      [lines, text] = [0, ""];
+      lines = 0;
+      text = "";
       await this.clock.sleep(0);
     };
     for (const row of rows) {

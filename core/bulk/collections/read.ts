@@ -17,7 +17,8 @@ import type { Call, Value } from "../../router/calls.ts";
 import { KvError } from "../../platform/errors.ts";
 
 /** The replies of PTTL and its relatives. 0 is a key's last millisecond. */
-export const NO_TTL = -1, GONE = -2;
+export const NO_TTL = -1;
+export const GONE = -2;
 
 const PAGE_ITEMS_MAX = 1000;
 /** A list has no cursor that survives a pop, so most lists should come in one page. */
@@ -94,7 +95,8 @@ async function* scan(
   type: keyof typeof SCANS,
 ): AsyncGenerator<Item[]> {
   const { call, key } = reading;
-  const [pager, width] = [new Pager(PAGE_ITEMS_MAX, reading), type === "set" ? 1 : 2];
+  const pager = new Pager(PAGE_ITEMS_MAX, reading);
+  const width = type === "set" ? 1 : 2;
   let cursor = "0";
   const readPage = async (count: number) => {
     const [next, words] = await call(SCANS[type], key, cursor, "COUNT", `${count}`) as [string, string[]];
@@ -129,7 +131,8 @@ async function withTimes({ key, askFieldTimes }: Reading, fields: Item[]): Promi
 async function* readList(reading: Reading): AsyncGenerator<Item[]> {
   const { call, key } = reading;
   const pager = new Pager(LIST_PAGE_ITEMS_MAX, reading);
-  let [rank, last]: [number, string | undefined] = [0, undefined];
+  let rank: number = 0;
+  let last: string | undefined = undefined;
   const readPage = async (count: number) => {
     const elements = await call("LRANGE", key, `${Math.max(0, rank - 1)}`, `${rank + count - 1}`) as string[];
     if (rank > 0 && elements.shift() !== last) throw new ChangedError();

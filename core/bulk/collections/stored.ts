@@ -44,7 +44,8 @@ export function* isWhole({ root, page }: Stored): Steps<boolean> {
 /** The collection must be whole. */
 export async function* readStored({ type, root, page }: Stored, nowMs: number): AsyncGenerator<Content> {
   if (type === LONG_STRING) return yield { value: PagedString.stored(root, page).read() };
-  let [bytes, bytesMax] = [0, Infinity];
+  let bytes = 0;
+  let bytesMax = Infinity;
   const readPage = (name: string) => {
     const found = page(name);
     if ((bytes += found?.length ?? 0) > bytesMax) {

@@ -33,7 +33,8 @@ export async function putString(
   entry: Entry,
   condition: Condition,
 ): Promise<boolean> {
-  const [{ redis, clock }, { space = 0, value, expiresMs }] = [to, entry];
+  const { redis, clock } = to;
+  const { space = 0, value, expiresMs } = entry;
   if (value.length > VALUE_BYTES_MAX) return await putLongString(to, entry, condition);
   const ttlMs = ttlOf(expiresMs, clock);
   const key = readBinary(entry.key);
@@ -52,7 +53,8 @@ async function putLongString(
   { space = 0, key, value, expiresMs }: Entry,
   condition: Condition,
 ): Promise<boolean> {
-  const [writer, zeros] = [new CollectionWriter(to, space, key, "string"), new Uint8Array(RANGE_BYTES)];
+  const writer = new CollectionWriter(to, space, key, "string");
+  const zeros = new Uint8Array(RANGE_BYTES);
   function* ranges(): Generator<Item> {
     for (let at = 0; at < value.length; at += RANGE_BYTES) {
       const range = value.subarray(at, at + RANGE_BYTES);
@@ -89,7 +91,8 @@ export class CollectionWriter {
 
   /** @param isAppended see `Part` */
   async add(items: Iterable<Item>, isAppended = false): Promise<void> {
-    const [key, { type }] = [this.#temporary, this];
+    const key = this.#temporary;
+    const { type } = this;
     for (const run of inRuns(items, isAppended)) {
       const isFirst = !this.#hasBegun;
       this.#hasBegun = true;
@@ -107,14 +110,16 @@ export class CollectionWriter {
   }
 
   #fieldTtlCalls(items: readonly Item[]): Args[] {
-    const key = this.#temporary, calls = fieldTtlCalls(key, items);
+    const key = this.#temporary;
+    const calls = fieldTtlCalls(key, items);
     if (calls.length === 0) return [];
     return [["HSET", key, this.#standIn ??= MARKER + this.to.random.uuid(), ""], ...calls];
   }
 
   /** Gives the collection its key. Resolves with whether the condition held. */
   async write(items: Iterable<Item>, expiresMs: number | undefined, condition: Condition): Promise<boolean> {
-    const [key, temporary] = [this.#key, this.#temporary];
+    const key = this.#key;
+    const temporary = this.#temporary;
     let isWritten = false;
     try {
       await this.add(items);

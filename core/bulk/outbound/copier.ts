@@ -56,17 +56,20 @@ export class Copier implements Disposable {
   readonly #functionRows = new Map<RowName, SavedRow>();
 
   constructor(private readonly parts: CopyParts) {
-    [this.#pages, this.#roots] = [new Layers(parts.spilling), new Layers(parts.spilling)];
+    this.#pages = new Layers(parts.spilling);
+    this.#roots = new Layers(parts.spilling);
   }
 
   /** It disposes of the round's layers. */
   async apply(round: Round, progress: Progress): Promise<Applied> {
-    const { target, pacer, spilling } = this.parts, roots = this.#roots.push(new Layer(spilling));
+    const { target, pacer, spilling } = this.parts;
+    const roots = this.#roots.push(new Layer(spilling));
     using changed = round.keys;
     await pacer.run(this.#pages.push(round.pages).seal());
     await pacer.run(changed.seal());
     const swept = await this.#sweep(round, progress);
-    let [keys, done] = [0, 0];
+    let keys = 0;
+    let done = 0;
     for (const change of round.changes()) {
       const { name, row } = change;
       progress("written", done++, changed.size);
@@ -75,7 +78,8 @@ export class Copier implements Disposable {
         else this.#functionRows.set(name, row);
         continue;
       }
-      const content = this.#roots.get(name, 1), old = content && decodeRow(name, content);
+      const content = this.#roots.get(name, 1);
+      const old = content && decodeRow(name, content);
       await this.#copy(round, change, old);
       if (row !== undefined && isRemembered(row)) roots.set(name, encodeRow(row));
       else if (old !== undefined) roots.set(name, TOMBSTONE);
@@ -106,7 +110,8 @@ export class Copier implements Disposable {
       there.set(name, "");
     }
     await pacer.run(there.seal());
-    let [swept, done] = [0, 0];
+    let swept = 0;
+    let done = 0;
     for (const [name] of there.entries()) {
       progress("checked there", done++, there.size);
       if (pacer.isDue) await pacer.pause();
@@ -125,7 +130,8 @@ export class Copier implements Disposable {
     try {
       if (row.type === undefined) await this.#send(name, ["SET", key, readBinary(row.value)]);
       else {
-        const now = stored(row, 0), isWritten = (page: string) => pages.has(pageIn(slot, page));
+        const now = stored(row, 0);
+        const isWritten = (page: string) => pages.has(pageIn(slot, page));
         if (
           old === undefined || !isPatchable(old, row) ||
           !await this.#patch(name, { old: stored(old, 1), now, isWritten })

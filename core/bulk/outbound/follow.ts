@@ -75,7 +75,9 @@ class Rounds implements AsyncDisposable {
 
   /** Resolves with true when the next cut is due. */
   async #work(isFirst: boolean): Promise<boolean> {
-    const { pacer: { clock }, listener, stop } = this.job, round = this.#next, cutMs = clock.monotonicMs();
+    const { pacer: { clock }, listener, stop } = this.job;
+    const round = this.#next;
+    const cutMs = clock.monotonicMs();
     this.#next = this.#newRound();
     const applied = await this.#copier.apply(round, listener.applying);
     const hasWrites = isFirst || applied.keys + applied.swept > 0 || applied.hasNewLibraries;
@@ -88,10 +90,15 @@ class Rounds implements AsyncDisposable {
   }
 
   async #rest(stop: AbortSignal): Promise<void> {
-    const { clock } = this.job.pacer, next = this.#next, startMs = clock.monotonicMs();
+    const { clock } = this.job.pacer;
+    const next = this.#next;
+    const startMs = clock.monotonicMs();
     for (let writes = 0, writtenMs = startMs; !this.#isClosed; await clock.sleep(POLL_MS)) {
       const nowMs = clock.monotonicMs();
-      if (next.writes > writes) [writes, writtenMs] = [next.writes, nowMs];
+      if (next.writes > writes) {
+        writes = next.writes;
+        writtenMs = nowMs;
+      }
       if (stop.aborted && (this.#lastRounds === 0 || nowMs - startMs >= QUIET_MS)) return;
       const isDue = this.isEqual ? writes > 0 && nowMs - startMs >= QUIET_MS : nowMs - writtenMs >= QUIET_MS;
       if (isDue || !next.isEmpty && nowMs - startMs >= PERIOD_MS) return;

@@ -57,7 +57,8 @@ export class Layer implements Disposable {
   }
 
   get(name: string): Uint8Array | undefined {
-    const [content, extent] = [this.#contents.get(name), this.#index?.find(name)];
+    const content = this.#contents.get(name);
+    const extent = this.#index?.find(name);
     return content === undefined ? extent && this.#file.read(extent) : bytesFromBinary(content);
   }
 
@@ -75,7 +76,9 @@ export class Layer implements Disposable {
 
   #spill(): void {
     this.#runs.push(writeRun(this.#file, this.#contents));
-    [this.#contents, this.#spilledBytes, this.#memoryBytes] = [new Map(), this.bytes, 0];
+    this.#contents = new Map();
+    this.#spilledBytes = this.bytes;
+    this.#memoryBytes = 0;
   }
 }
 
@@ -102,8 +105,10 @@ export class Layers implements Disposable {
   *compact(): Steps<void> {
     const layers = this.#layers;
     while (layers.length > 1 && 2 * layers[0]!.bytes >= layers[1]!.bytes) {
-      using newer = layers.shift()!, older = layers.shift()!;
-      const isOldest = layers.length === 0, merged = this.push(new Layer(this.spilling));
+      using newer = layers.shift()!;
+      using older = layers.shift()!;
+      const isOldest = layers.length === 0;
+      const merged = this.push(new Layer(this.spilling));
       for (const layer of [older, newer]) {
         for (const [name, content] of layer.entries()) {
           const isDead = layer === older && newer.has(name) ||

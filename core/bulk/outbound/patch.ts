@@ -52,12 +52,15 @@ function* patchSet(key: string, versions: Versions): Patch {
 
 function* patchHash(key: string, versions: Versions): Patch {
   if (!isHashed(versions)) return false;
-  const diff = new TreeDiff(versions), hash = opened(versions.now);
-  const [fields, deadlines] = [new HashedMembers(hash.tree), new Deadlines(hash)];
+  const diff = new TreeDiff(versions);
+  const hash = opened(versions.now);
+  const fields = new HashedMembers(hash.tree);
+  const deadlines = new Deadlines(hash);
   yield* batched("HDEL", key, removed(diff).map((each) => member(nameIn(each))));
   // A field whose TTL has changed may have expired at the target meanwhile. So it gets its value too.
   const retimed = new TreeDiff(versions, 1).differences().flatMap((each) => {
-    const name = fieldOfDeadline(each.key), value = name === undefined ? undefined : fields.get(name);
+    const name = fieldOfDeadline(each.key);
+    const value = name === undefined ? undefined : fields.get(name);
     return value === undefined ? [] : [{ name: name!, value }];
   });
   const items = [written(diff).map(memberOf), retimed].values().flatMap((each) => each).map(
@@ -86,7 +89,8 @@ function* patchSortedSet(key: string, versions: Versions): Patch {
 }
 
 function* patchList(key: string, versions: Versions): Patch {
-  const { oldRank, rank, count } = new TreeDiff(versions).longestRun(), { tree } = opened(versions.now);
+  const { oldRank, rank, count } = new TreeDiff(versions).longestRun();
+  const { tree } = opened(versions.now);
   if (count === 0) return false;
   yield ["LTRIM", key, `${oldRank}`, `${oldRank + count - 1}`];
   yield* batched("LPUSH", key, tree.descending(0, rank).map(({ value }) => member(value)));
@@ -105,7 +109,9 @@ function* patchString(key: string, versions: Versions): Patch {
 
 function* patchStream(key: string, versions: Versions): Patch {
   const open = (stored: Stored) => new Stream(sessionOver(stored, 0), key);
-  const [old, now, diff] = [open(versions.old), open(versions.now), new TreeDiff(versions)];
+  const old = open(versions.old);
+  const now = open(versions.now);
+  const diff = new TreeDiff(versions);
   if (now.lastId < old.lastId || now.maxDeletedId < old.maxDeletedId) return false;
   const firstId = now.entries.at(0)?.key ?? ID_MAX;
   yield ["XTRIM", key, "MAXLEN", `${old.length - old.entries.rankOf(firstId)}`];

@@ -8,7 +8,9 @@ import { decodeUint, encodeUint } from "../../keyspace/tree/page.ts";
 import { readBinary } from "../../platform/bytes.ts";
 
 /** The content of a key is its slot (2 bytes), that slot's listing (2), whether it has expired (1), and its row, if any. */
-const [LISTING_AT, EXPIRED_AT, ROW_AT] = [2, 4, 5];
+const LISTING_AT = 2;
+const EXPIRED_AT = 4;
+const ROW_AT = 5;
 
 export interface KeyChange {
   readonly name: RowName;
@@ -33,7 +35,8 @@ export class Round implements SnapshotSink {
   #aheadMs: readonly number[] = [];
 
   constructor(spilling: Spilling, private readonly isWanted: (db: number) => boolean) {
-    [this.keys, this.pages] = [new Layer(spilling), new Layer(spilling)];
+    this.keys = new Layer(spilling);
+    this.pages = new Layer(spilling);
   }
 
   get isEmpty(): boolean {
@@ -65,7 +68,8 @@ export class Round implements SnapshotSink {
   /** A key that the last listing of its slot has not repeated is deleted. */
   *changes(): Generator<KeyChange> {
     for (const [name, content] of this.keys.entries()) {
-      const head = readBinary(content, 0, ROW_AT), slot = decodeUint(head, 0, 2);
+      const head = readBinary(content, 0, ROW_AT);
+      const slot = decodeUint(head, 0, 2);
       const exists = content.length > ROW_AT && decodeUint(head, LISTING_AT, 2) === this.#listingOf(slot);
       const row = exists ? decodeRow(name, content.subarray(ROW_AT), this.#aheadMs[slot]) : undefined;
       yield { name, slot, row, hasExpired: content[EXPIRED_AT] === 1 };

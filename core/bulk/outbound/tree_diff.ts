@@ -30,7 +30,9 @@ interface Leaf {
 }
 
 function leavesOf({ root, page }: Stored, tree: 0 | 1): Leaf[] {
-  const { id, roots } = decodeHead(root), top = roots[tree].encoded(), leaves: Leaf[] = [];
+  const { id, roots } = decodeHead(root);
+  const top = roots[tree].encoded();
+  const leaves: Leaf[] = [];
   let rank = 0;
   const visit = (name: string | undefined, { height, count }: Pick<Page, "height" | "count">) => {
     const read = () => {
@@ -56,7 +58,8 @@ export class TreeDiff {
   readonly #shared = new Map<Leaf["name"], number>();
 
   constructor({ old, now, isWritten }: Versions, tree: 0 | 1 = 0) {
-    [this.#old, this.#now] = [leavesOf(old, tree), leavesOf(now, tree)];
+    this.#old = leavesOf(old, tree);
+    this.#now = leavesOf(now, tree);
     const names = new Set(this.#now.map(({ name }) => name));
     for (const { name, rank } of this.#old) {
       if (name !== undefined && names.has(name) && !isWritten(name)) this.#shared.set(name, rank);
@@ -80,7 +83,8 @@ export class TreeDiff {
 
   /** For a list: the longest run of shared leaves that are adjacent in both. */
   longestRun(): { readonly oldRank: number; readonly rank: number; readonly count: number } {
-    let run = { oldRank: 0, rank: 0, count: 0 }, longest = run;
+    let run = { oldRank: 0, rank: 0, count: 0 };
+    let longest = run;
     for (const { name, rank, count } of this.#now) {
       const oldRank = this.#shared.get(name);
       if (oldRank === undefined) continue;

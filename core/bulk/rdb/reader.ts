@@ -81,7 +81,9 @@ export class RdbReader {
           this.#obey(code);
           continue;
         }
-        const [space, expiresMs, key] = [this.#space, this.#expiresMs, this.#key = input.string()];
+        const space = this.#space;
+        const expiresMs = this.#expiresMs;
+        const key = this.#key = input.string();
         if (encoding === undefined) yield { space, key, expiresMs, value: input.string() };
         else yield* this.#parts({ space, key, expiresMs, value: NO_VALUE }, encoding);
         this.#key = this.#expiresMs = undefined;
@@ -101,7 +103,7 @@ export class RdbReader {
     const findings: Findings = { obstacle: undefined, differences: new Set() };
     const runs = inRuns(read(this.#input, findings));
     if (type === undefined) return yield { ...entry, obstacle: findings.obstacle };
-    for (let [run, isFirst] = [runs.next(), true]; !run.done; isFirst = false) {
+    for (let run = runs.next(), isFirst = true; !run.done; isFirst = false) {
       const items = run.value;
       run = runs.next();
       const isLast = run.done === true;
@@ -163,7 +165,8 @@ export class RdbReader {
   }
 
   #verify(): void {
-    const [checksum, end] = [new Checksum(), this.#input.position];
+    const checksum = new Checksum();
+    const end = this.#input.position;
     const stored = this.#input.text(CHECKSUM_BYTES);
     if (stored === NO_CHECKSUM) return;
     for (let at = 0; at < end; at += CHECKED_BYTES) {

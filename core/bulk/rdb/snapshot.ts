@@ -35,7 +35,8 @@ export interface RdbSummary {
 
 export async function writeRdb(job: RdbJob): Promise<RdbSummary> {
   const { client, pacer, scratch, isWanted, progress } = job;
-  const slots = (await client.ring()).slots.length, functionRows: SavedRow[] = [];
+  const slots = (await client.ring()).slots.length;
+  const functionRows: SavedRow[] = [];
   const spool = new Spool(scratch, (read) => progress?.(read, 0), SPOOL_BYTES);
   const { isOfOneMoment } = await client.snapshot(spool, { signal: pacer.signal });
   const hasFieldTtls = spool.hasFieldTtls && await pacer.run(findFieldTtl(spool, slots, job));

@@ -44,38 +44,37 @@ export class ConnectedKv implements Kv {
   }
 
   async get(key: unknown, given?: unknown): Promise<Entry | undefined> {
-    const [{ name, full }, options] = [this.#namespace.key(key), this.#options("get", given)];
+    const { name, full } = this.#namespace.key(key);
+    const options = this.#options("get", given);
     const found = await this.#call(options, (client) => client.get(full, options));
     return found && new Entry(name, found);
   }
 
   async getMany(keys: unknown, given?: unknown): Promise<(Entry | undefined)[]> {
     if (!Array.isArray(keys)) throw invalid(`getMany takes an array of keys, not ${describe(keys)}`);
-    const [all, options] = [
-      Array.from(keys, (key) => this.#namespace.key(key)),
-      this.#options("getMany", given),
-    ];
+    const all = Array.from(keys, (key) => this.#namespace.key(key));
+    const options = this.#options("getMany", given);
     const found = await this.#call(options, (client) => client.getMany(all.map(({ full }) => full), options));
     return found.map((each, i) => each && new Entry(all[i]!.name, each));
   }
 
   async put(key: unknown, value: unknown, given?: unknown): Promise<Written> {
-    const [{ name, full }, options] = [this.#namespace.key(key), withCondition(this.#options("put", given))];
+    const { name, full } = this.#namespace.key(key);
+    const options = withCondition(this.#options("put", given));
     checkNoTicket(full);
     const encoded = encodeValue(value);
     return await this.#write(name, full, options, (client) => client.put(full, encoded, options));
   }
 
   async delete(key: unknown, given?: unknown): Promise<Written> {
-    const [{ name, full }, options] = [
-      this.#namespace.key(key),
-      withCondition(this.#options("delete", given)),
-    ];
+    const { name, full } = this.#namespace.key(key);
+    const options = withCondition(this.#options("delete", given));
     return await this.#write(name, full, options, (client) => client.delete(full, options));
   }
 
   async add(key: unknown, by: unknown = 1, given?: unknown): Promise<number> {
-    const [{ full }, options] = [this.#namespace.key(key), this.#options("add", given)];
+    const { full } = this.#namespace.key(key);
+    const options = this.#options("add", given);
     if (typeof by !== "number") throw invalid(`the amount to add must be an integer, not ${describe(by)}`);
     return (await this.#call(options, (client) => client.add(full, by, options))).sum;
   }
@@ -122,12 +121,14 @@ export class ConnectedKv implements Kv {
   }
 
   async count(prefix: unknown, given?: unknown): Promise<number> {
-    const [full, options] = [this.#full(prefix, "the prefix"), this.#options("count", given)];
+    const full = this.#full(prefix, "the prefix");
+    const options = this.#options("count", given);
     return await this.#call(options, (client) => client.count(full, options));
   }
 
   async deleteAll(prefix: unknown, given?: unknown): Promise<number> {
-    const [full, options] = [this.#full(prefix, "the prefix"), this.#options("deleteAll", given)];
+    const full = this.#full(prefix, "the prefix");
+    const options = this.#options("deleteAll", given);
     return await this.#call(options, (client) => client.deleteAll(full, options));
   }
 

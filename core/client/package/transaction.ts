@@ -31,7 +31,8 @@ export function publicTransaction(
       return found && new Entry(name, found);
     },
     put(key: unknown, value: unknown, given?: unknown) {
-      const [{ full }, options] = [namespace.key(key), checkedOptions("tx.put", given, log)];
+      const { full } = namespace.key(key);
+      const options = checkedOptions("tx.put", given, log);
       checkNoTicket(full);
       translating(() => tx.put(full, encodeValue(value), options));
     },

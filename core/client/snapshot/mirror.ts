@@ -220,7 +220,8 @@ export class Mirror {
     }
     if (this.#backlog === undefined) this.#apply(slot, news, clock.wallMs());
     else this.#backlog.push({ slot, news, atMs: clock.wallMs() });
-    [each.lsn, each.cursor] = [place!.lsn, place!.cursor];
+    each.lsn = place!.lsn;
+    each.cursor = place!.cursor;
     if (stretch !== undefined) each.isListed = stretch.until.length === 0;
     each.waitedSinceMs = undefined;
     if (!each.isListed) return this.#await(each, `${each.feed!.address} does not answer`);

@@ -49,7 +49,8 @@ export class Chart {
   }
 
   #draw() {
-    const { timesMs, lines } = this.#shown, width = this.parent.clientWidth;
+    const { timesMs, lines } = this.#shown;
+    const width = this.parent.clientWidth;
     if (width === 0 || timesMs.length === 0) return;
     /** @type {UPlot.AlignedData} */
     const data = [timesMs, ...lines.map(({ values }) => values)];
@@ -105,8 +106,10 @@ export class Chart {
 
   /** @param {UPlot} plot */
   #mark(plot) {
-    const { ctx, bbox: { left, top, width, height } } = plot, pixel = uPlot.pxRatio;
-    const [alarm, plain] = [colorOf("bad"), colorOf("faint")];
+    const { ctx, bbox: { left, top, width, height } } = plot;
+    const pixel = uPlot.pxRatio;
+    const alarm = colorOf("bad");
+    const plain = colorOf("faint");
     ctx.save();
     ctx.lineWidth = pixel;
     ctx.setLineDash([2 * pixel, 3 * pixel]);
@@ -127,7 +130,8 @@ export class Chart {
 
   /** The cursor moves in all charts, and the one under the pointer has the tooltip. @param {UPlot} plot */
   #hover(plot) {
-    const { idx, left = -1 } = plot.cursor, { timesMs, lines, events } = this.#shown;
+    const { idx, left = -1 } = plot.cursor;
+    const { timesMs, lines, events } = this.#shown;
     const atMs = timesMs[idx ?? -1];
     this.#tooltip.hidden = atMs === undefined || left < 0;
     if (atMs === undefined) return;
@@ -147,7 +151,8 @@ export class Chart {
       ...near.map(({ kind, text }) => html(`p.note.${kind}`, {}, text)),
     );
     // To the right of the pointer, or else to its left, and always inside the window.
-    const width = this.#tooltip.offsetWidth, origin = plot.over.getBoundingClientRect().left;
+    const width = this.#tooltip.offsetWidth;
+    const origin = plot.over.getBoundingClientRect().left;
     const fits = origin + left + GAP_PX + width < document.documentElement.clientWidth - GAP_PX;
     this.#tooltip.style.left = `${fits ? left + GAP_PX : Math.max(GAP_PX - origin, left - GAP_PX - width)}px`;
   }

@@ -79,7 +79,9 @@ onButton(find("#key"), ({ value }) => {
 });
 
 function show() {
-  const { key } = here(), { detail, refusal, changedMs } = shown, found = detail?.found;
+  const { key } = here();
+  const { detail, refusal, changedMs } = shown;
+  const found = detail?.found;
   if (key === "") {
     return update(
       find("#key"),

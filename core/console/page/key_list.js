@@ -112,7 +112,8 @@ function rowOf(entry) {
     ];
     return html("li", {}, html("a", { href: linkTo({ prefix, from: "" }) }, ...parts));
   }
-  const { type, bytes, members, ttlMs } = entry, key = atob(entry.key);
+  const { type, bytes, members, ttlMs } = entry;
+  const key = atob(entry.key);
   const facts = [
     ttlMs !== undefined && `TTL ${duration(ttlMs)}`,
     type === "string" ? size(bytes) : members !== undefined && memberCount(type, members),

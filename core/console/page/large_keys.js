@@ -23,7 +23,8 @@ const COLUMNS = [
 let scan = { keys: [], next: START };
 
 const poll = new Poll(PERIODS_MS.scan, async (signal) => {
-  const { db, slot, position } = scan.next ?? START, least = (scan.keys[RANKED - 1]?.bytes ?? -1) + 1;
+  const { db, slot, position } = scan.next ?? START;
+  const least = (scan.keys[RANKED - 1]?.bytes ?? -1) + 1;
   find("#scan-state").textContent = `Scanning database ${db} …`;
   /** @type {LargeKeys} */
   const { keys, next } = await get(

@@ -34,7 +34,9 @@ const overviewPoll = new Poll(PERIODS_MS.overview, async (signal) => {
 });
 
 function route() {
-  const [isVisible, atKeys, atOverview] = [!document.hidden, view() === "keys", view() === "overview"];
+  const isVisible = !document.hidden;
+  const atKeys = view() === "keys";
+  const atOverview = view() === "overview";
   for (const name of VIEWS) {
     find(`#${name}`).hidden = name !== view();
     find(`#to-${name}`).ariaCurrent = name === view() ? "page" : null;

@@ -18,7 +18,8 @@ const wholeButton = (words) =>
 
 /** @param {Clip} clip @param {string | undefined} chosen the format; by default the one that suits the value */
 export function stringView(clip, chosen) {
-  const bytes = atob(clip.data), text = decode(bytes);
+  const bytes = atob(clip.data);
+  const text = decode(bytes);
   const isJson = !isCut(clip) && /^\s*[[{]/.test(text) && parses(text);
   const formats = isJson ? ["JSON", "Text", "Hex"] : ["Text", "Hex"];
   const format = formats.find((each) => each === chosen) ??
@@ -58,9 +59,13 @@ function indented(json) {
   let depth = 0;
   const newLine = () => `\n${"  ".repeat(Math.min(depth, INDENT_MAX))}`;
   for (const [token] of json.matchAll(JSON_TOKEN)) {
-    if (token === "{" || token === "[") all.append(token + (depth++, newLine()));
-    else if (token === "}" || token === "]") all.append((depth--, newLine()) + token);
-    else if (token === ",") all.append(token + newLine());
+    if (token === "{" || token === "[") {
+      depth++;
+      all.append(token + newLine());
+    } else if (token === "}" || token === "]") {
+      depth--;
+      all.append(newLine() + token);
+    } else if (token === ",") all.append(token + newLine());
     else if (/^[[{]/.test(token)) all.append(token.replace(/\s/g, ""));
     else if (token.endsWith(":")) {
       all.append(html("span.name", {}, visible(token.slice(0, -1).trimEnd(), true)), ": ");
@@ -71,7 +76,8 @@ function indented(json) {
 
 /** @param {string} bytes */
 function hexDump(bytes) {
-  const width = matchMedia("(max-width: 1100px)").matches ? 8 : 16, lines = [];
+  const width = matchMedia("(max-width: 1100px)").matches ? 8 : 16;
+  const lines = [];
   for (let at = 0; at < bytes.length; at += width) {
     const part = bytes.slice(at, at + width);
     const digits = Array.from(part, (byte) => hex(byte.charCodeAt(0))).join(" ");

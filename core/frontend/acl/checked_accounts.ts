@@ -90,7 +90,8 @@ export class CheckedAccounts implements Accounts {
   }
 
   async #accountOf(token: string): Promise<OpenAccount | undefined> {
-    const hash = hashOfToken(token), known = this.#logins.get(hash)?.account ?? this.#checks.get(hash);
+    const hash = hashOfToken(token);
+    const known = this.#logins.get(hash)?.account ?? this.#checks.get(hash);
     if (known !== undefined) return known;
     if (this.#checks.size >= CHECKS_MAX) {
       throw new CommandError(`TRYAGAIN too many new passwords are being checked (limit: ${CHECKS_MAX})`);

@@ -19,7 +19,8 @@ export function rightsRefusal(
   { where, command }: CommandRow,
   args: Args,
 ): string | undefined {
-  const { trouble } = session.server.accounts, { rights } = session.account;
+  const { trouble } = session.server.accounts;
+  const { rights } = session.account;
   if (rights.isUnrestricted && trouble === undefined || command.isDiscovery?.(session, args)) {
     return undefined;
   }

@@ -22,7 +22,8 @@ export interface Vocabulary {
 }
 
 function nameFault({ commands }: Vocabulary, rule: string): string | undefined {
-  const [name = "", first, ...more] = rule.slice(1).split("|"), command = commands.get(name)?.command;
+  const [name = "", first, ...more] = rule.slice(1).split("|");
+  const command = commands.get(name)?.command;
   if (ABSENT.has(rule.slice(1))) return undefined;
   if (command === undefined) return UNKNOWN_NAME;
   if (first === undefined) return undefined;

@@ -33,10 +33,13 @@ export function logDenial(
   context: LogEntry["context"] = session.transaction === undefined ? "toplevel" : "multi",
   name = session.account.name,
 ): void {
-  const log = session.shared(AclLog), { entries } = log, nowMs = Math.floor(session.world.clock.wallMs());
-  const { reason } = denial,
-    [object, user] = [clipped(denial.object), clipped(name)],
-    { denied } = session.server.stats;
+  const log = session.shared(AclLog);
+  const { entries } = log;
+  const nowMs = Math.floor(session.world.clock.wallMs());
+  const { reason } = denial;
+  const object = clipped(denial.object);
+  const user = clipped(name);
+  const { denied } = session.server.stats;
   denied.set(reason, (denied.get(reason) ?? 0) + 1);
   const place = entries.slice(0, GROUPED_ENTRIES).findIndex((entry) =>
     entry.reason === reason && entry.context === context && entry.object === object && entry.user === user &&

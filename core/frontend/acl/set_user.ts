@@ -11,7 +11,8 @@ import type { User } from "../../../proto/gen/kv/v1/ring.ts";
 
 /** Resolves when the rules apply at this front end, and at all servers that reply. */
 export async function setUser(session: ClientSession, name: string, given: readonly string[]): Promise<void> {
-  const { account, server: { accounts, commands } } = session, fault = nameFault(name);
+  const { account, server: { accounts, commands } } = session;
+  const fault = nameFault(name);
   if (fault !== undefined) throw new CommandError(`ERR ${fault}`);
   const opensChannels = session.server.parameters.get("acl-pubsub-default") === "allchannels";
   const blank = userWith(name, opensChannels ? ["&*"] : []);
@@ -22,7 +23,8 @@ export async function setUser(session: ClientSession, name: string, given: reado
     await account.changeUsers(editing([{ name, ...edit }]));
   } catch (error) {
     if (!(error instanceof RuleError)) throw error;
-    const { message } = error, rule = quotable(error.rule);
+    const { message } = error;
+    const rule = quotable(error.rule);
     throw new CommandError(
       message === UNMATCHED
         ? `ERR ${message} starting at '${rule}'.`
@@ -39,7 +41,8 @@ export function setPassword(session: ClientSession, password: string): Promise<v
 
 /** The password of a front end enters the ring only with a change of the passwords. Until then a restart can change it. */
 function editOfDefault({ server: { accounts } }: ClientSession, user: User, rules: string[]) {
-  const { passwordHash = "", needsLogin } = accounts, acl = new Acl(user);
+  const { passwordHash = "", needsLogin } = accounts;
+  const acl = new Acl(user);
   if (needsLogin && !acl.takesAnyPassword && new Acl(user).apply(rules).takesAnyPassword) {
     throw new RuleError(
       "nopass",

@@ -43,7 +43,8 @@ export class TrustedAccounts implements Accounts, RingListener {
   }
 
   get anonymous(): Account | undefined {
-    const account = this.#accountOf(DEFAULT_USER), { isOn, takesAnyPassword } = account.rights.acl;
+    const account = this.#accountOf(DEFAULT_USER);
+    const { isOn, takesAnyPassword } = account.rights.acl;
     return isOn && takesAnyPassword ? account : undefined;
   }
 

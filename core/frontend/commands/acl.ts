@@ -87,7 +87,9 @@ function generatePassword({ world }: ClientSession, args: Args): Reply {
 }
 
 function log(session: ClientSession, args: Args): Reply {
-  const option = optionIn(args) ?? "10", log = session.shared(AclLog), { account, world } = session;
+  const option = optionIn(args) ?? "10";
+  const log = session.shared(AclLog);
+  const { account, world } = session;
   if (option === "reset") {
     log.entries = [];
     return OK;

@@ -87,12 +87,14 @@ function linesOf(sessions: readonly ClientSession[], [type]: Args): string[] {
 }
 
 async function list(session: ClientSession, args: Args): Promise<Reply> {
-  const option = args[2]?.toLowerCase(), type = option === "type" && args.length === 4 ? args.slice(3) : [];
+  const option = args[2]?.toLowerCase();
+  const type = option === "type" && args.length === 4 ? args.slice(3) : [];
   const ids = new Set(
     option === "id" ? args.slice(3).map((word) => parseInteger(word, "ERR Invalid client ID")) : [],
   );
   if (option !== undefined && type.length + ids.size === 0) throw syntaxError();
-  const own = linesOf(visibleTo(session), type), peers = await askPeers(session, "client|list", type);
+  const own = linesOf(visibleTo(session), type);
+  const peers = await askPeers(session, "client|list", type);
   const others = peers.flatMap(({ items }) => items).filter((line) => /^id=\d+ [^\r\n]*\n$/.test(line));
   const named = option === undefined ? await session.account.backend.namedClients(session.server.id) : [];
   const unheard = named.filter(({ frontEnd, user }) =>
@@ -117,7 +119,8 @@ function killFilter(option: string, value: string): Filter {
   if (option === "user") return (other) => userOf(other) === value;
   if (option === "maxage") return olderThan(value);
   if (option !== "id") throw syntaxError();
-  const problem = "ERR client-id should be greater than 0", id = parseInteger(value, problem);
+  const problem = "ERR client-id should be greater than 0";
+  const id = parseInteger(value, problem);
   if (id < 1) throw new CommandError(problem);
   return (other) => other.id === id;
 }
@@ -167,7 +170,8 @@ async function kill(session: ClientSession, args: Args): Promise<Reply> {
 /** Returns the ID if that connection was blocked. */
 function unblockAmong(sessions: readonly ClientSession[], [word = "", reason = "timeout"]: Args): string[] {
   const problem = "ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR";
-  const isError = choice(reason, ["timeout", "error"], problem) === "error", id = parseInteger(word);
+  const isError = choice(reason, ["timeout", "error"], problem) === "error";
+  const id = parseInteger(word);
   const error = isError ? new CommandError("UNBLOCKED client unblocked via CLIENT UNBLOCK") : undefined;
   return sessions.find((each) => each.id === id)?.unblock(error) ? [word] : [];
 }
@@ -185,8 +189,14 @@ export const CLIENT_PARTS: Readonly<Record<string, PeerPart>> = {
   "client|list": (server, user, words) => linesOf(sessionsOf(server, user), words),
   "client|kill": (server, user, words) => killAmong(sessionsOf(server, user), words),
   "client|unblock": (server, user, words) => unblockAmong(sessionsOf(server, user), words),
-  "client|pause": (server, _, words) => (pauseAt(server, words), []),
-  "client|unpause": (server) => (server.unpause(), []),
+  "client|pause": (server, _, words) => {
+    pauseAt(server, words);
+    return [];
+  },
+  "client|unpause": (server) => {
+    server.unpause();
+    return [];
+  },
 };
 
 function reply(session: ClientSession, args: Args): Reply | Encoded {

@@ -40,9 +40,11 @@ async function hello(session: ClientSession, args: Args): Promise<Reply> {
   const notInteger = "ERR Protocol version is not an integer or out of range";
   const protocol = args.length === 1 ? session.protocol : parseInteger(args[1]!, notInteger);
   if (protocol !== 2 && protocol !== 3) throw new CommandError("NOPROTO unsupported protocol version");
-  let credentials: Args | undefined, name = session.name;
+  let credentials: Args | undefined;
+  let name = session.name;
   for (let i = 2; i < args.length; i++) {
-    const option = args[i]!.toLowerCase(), following = args.length - 1 - i;
+    const option = args[i]!.toLowerCase();
+    const following = args.length - 1 - i;
     if (option === "auth" && following >= 2) credentials = [args[++i]!, args[++i]!];
     else if (option === "setname" && following >= 1) name = checkedName(args[++i]!);
     else throw new CommandError(`ERR Syntax error in HELLO option '${quotable(args[i]!)}'`);
@@ -88,7 +90,9 @@ function reset(session: ClientSession): Reply {
   session.closeLane();
   session.switchTo(session.server.accounts.anonymous);
   session.transaction = session.watches = undefined;
-  [session.db, session.protocol, session.replies] = [0, 2, "on"];
+  session.db = 0;
+  session.protocol = 2;
+  session.replies = "on";
   return { type: "status", text: "RESET" };
 }
 

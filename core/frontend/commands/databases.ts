@@ -96,7 +96,8 @@ async function scan(context: CommandContext, args: Args): Promise<Reply> {
 async function keys(context: CommandContext, args: Args): Promise<Encoded> {
   const filter = { db: context.db, flush: false, pattern: bytesFromBinary(args[1]!) };
   const pages: Uint8Array[] = [];
-  let bytes = 0, count = 0;
+  let bytes = 0;
+  let count = 0;
   await atEveryOwner(await ringOf(context), async (cursor) => {
     const page = await nextPage(context, cursor, filter, PAGE_KEYS);
     pages.push(joined(page.keys.map((key) => encodeReply(key, context.protocol))));
@@ -163,7 +164,8 @@ async function flush(context: CommandContext, args: Args, choose: () => Promise<
   if (ring.following !== undefined) {
     throw refusal(new KvError("refused", readOnlyText(ring.following.source)));
   }
-  let hasBegun = false, areCachesDropped = false;
+  let hasBegun = false;
+  let areCachesDropped = false;
   // Once a node has accepted the user's right, and before the deletes, which would invalidate key by key.
   const dropCaches = () => {
     if (!areCachesDropped) context.invalidateCaches();

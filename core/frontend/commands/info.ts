@@ -40,7 +40,8 @@ class Memo {
 }
 
 function serverFields(session: ClientSession): Fields {
-  const { server, world: { clock, random } } = session, memo = session.shared(Memo);
+  const { server, world: { clock, random } } = session;
+  const memo = session.shared(Memo);
   const seconds = Math.floor((clock.monotonicMs() - server.startedMs) / 1000);
   memo.runId ??= Array.from(random.bytes(20), (byte) => byte.toString(16).padStart(2, "0")).join("");
   return {
@@ -80,9 +81,11 @@ function clientFields({ server: { sessions, limits, paused } }: ClientSession): 
 /** The section `memory`. */
 export async function memoryFields(session: ClientSession, usage: Usage): Promise<Fields> {
   const [{ usedBytes }, limit] = await Promise.all([usage(), maxmemoryOf(session)]);
-  const { totals: { requestBytes, unreadBytes } } = session.server, memo = session.shared(Memo);
+  const { totals: { requestBytes, unreadBytes } } = session.server;
+  const memo = session.shared(Memo);
   // Monitors divide by it.
-  const used = Math.max(1, usedBytes), resident = session.server.process.memoryBytes();
+  const used = Math.max(1, usedBytes);
+  const resident = session.server.process.memoryBytes();
   memo.peakBytes = Math.max(memo.peakBytes, used);
   return {
     ...sized("used_memory", used),

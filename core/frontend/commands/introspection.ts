@@ -58,7 +58,8 @@ function describeKeys(
   subcommand: string | undefined,
   flags: readonly string[],
 ): [Positions, Reply[]] {
-  const specs = keySpecsOf(command, subcommand), { begin, find, flags: [kind] } = specs[0]!;
+  const specs = keySpecsOf(command, subcommand);
+  const { begin, find, flags: [kind] } = specs[0]!;
   // Of subcommands, only those that read or write have the keys of their row.
   const hasKeys = command.subcommands === undefined || flags.includes("readonly") || flags.includes("write");
   if (!hasKeys || (command.keys ?? begin) === undefined) return [[0, 0, 0], []];
@@ -81,8 +82,8 @@ function titleOf({ name }: CommandSpec, subcommand: string | undefined): string 
 }
 
 function infoOf(command: CommandSpec, subcommand?: string): Reply {
-  const flags = reportedFlags(command, subcommand),
-    [keys, keySpecs] = describeKeys(command, subcommand, flags);
+  const flags = reportedFlags(command, subcommand);
+  const [keys, keySpecs] = describeKeys(command, subcommand, flags);
   const arity = subcommand === undefined ? command.arity : command.subcommands?.get(subcommand)?.arity;
   if (arity === undefined || subcommand === "") return null;
   const below = subcommand === undefined ? subcommandsOf(command).map((name) => infoOf(command, name)) : [];
@@ -107,14 +108,16 @@ function info(session: ClientSession, args: Args): Reply {
   const { size } = session.server.commands;
   if (args.length - 2 > 4 * size) throw new CommandError(`ERR too many command names (limit: ${4 * size})`);
   return chosen(session, args).map((title) => {
-    const [name = "", subcommand] = title.split(/\|(.*)/s), command = named(session, name);
+    const [name = "", subcommand] = title.split(/\|(.*)/s);
+    const command = named(session, name);
     return command === undefined ? null : infoOf(command, subcommand);
   });
 }
 
 function docs(session: ClientSession, args: Args): Reply {
   return map(...[...new Set(chosen(session, args))].flatMap((title) => {
-    const command = named(session, title.split("|")[0]!), found = command && docsOf(command, title);
+    const command = named(session, title.split("|")[0]!);
+    const found = command && docsOf(command, title);
     return found === undefined ? [] : [title, found];
   }));
 }
@@ -137,7 +140,8 @@ function list(session: ClientSession, args: Args): Reply {
 }
 
 function keysIn(session: ClientSession, args: Args): { command: CommandSpec; keys: readonly string[] } {
-  const call = args.slice(2), command = named(session, call[0]!);
+  const call = args.slice(2);
+  const command = named(session, call[0]!);
   if (command === undefined) throw new CommandError("ERR Invalid command specified");
   if ((command.keys ?? command.findKeys) === undefined) {
     throw new CommandError("ERR The command has no key arguments");

@@ -40,7 +40,8 @@ function summaryOf(event: string, { samples, worstMs }: Spikes): string {
 }
 
 function graph(session: ClientSession, [, , event = ""]: Args): Reply {
-  const spikes = spikesOf(session).get(event), now = Math.floor(session.world.clock.wallMs() / 1000);
+  const spikes = spikesOf(session).get(event);
+  const now = Math.floor(session.world.clock.wallMs() / 1000);
   if (spikes === undefined) throw new CommandError(`ERR No samples available for event '${quotable(event)}'`);
   const bars = spikes.samples.map(([second, ms]) =>
     `${String(now - second).padStart(6)} s ago ${
@@ -63,7 +64,8 @@ function histogram({ server: { stats } }: ClientSession, args: Args): Reply {
 
 function findingsOn({ address, reply }: ServerStatus): string[] {
   if (reply === undefined) return [`${address} does not answer: see kv status`];
-  const stallMs = Math.round(reply.longestPauseMs), p99Ms = Math.max(0, ...reply.traffic?.slowMs ?? []);
+  const stallMs = Math.round(reply.longestPauseMs);
+  const p99Ms = Math.max(0, ...reply.traffic?.slowMs ?? []);
   return [
     p99Ms > 0 &&
     `${address}: p99 of up to ${p99Ms.toFixed(1)} ms in the last five minutes, with fsync and replication`,

@@ -47,7 +47,8 @@ export async function setMaxmemory(
   policy: string | undefined,
 ): Promise<void> {
   if (bytes === undefined && policy === undefined) return;
-  const { account: { client }, world: { clock } } = session, ring = await client.ring();
+  const { account: { client }, world: { clock } } = session;
+  const ring = await client.ring();
   // An older master does not know the call.
   if (ring.level < LARGE_LEVEL && withMaxmemory(ring, { bytes, policy }) === ring) return;
   const { version } = await client.admin.setMaxmemory({ bytes, policy });

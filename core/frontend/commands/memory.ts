@@ -17,7 +17,8 @@ async function stats(session: ClientSession): Promise<Reply> {
     memoryFields(session, () => usageOf(session)),
     estimatedSizes(session),
   ]);
-  const used = Number(fields.used_memory), peak = Number(fields.used_memory_peak);
+  const used = Number(fields.used_memory);
+  const peak = Number(fields.used_memory_peak);
   const keys = sizes.reduce((sum, { keys }) => sum + keys, 0);
   return map(
     ...Object.entries({

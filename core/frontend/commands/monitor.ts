@@ -53,7 +53,8 @@ class Monitor {
 
   #remote({ address, answer }: Surveyed): void {
     if (!answer?.tap) return;
-    const { tap, lines, lineCount } = answer, lost = lineCount - lines.length - (this.#counts.get(tap) ?? 0);
+    const { tap, lines, lineCount } = answer;
+    const lost = lineCount - lines.length - (this.#counts.get(tap) ?? 0);
     this.#counts.set(tap, lineCount);
     for (const line of lines) this.#send(line);
     if (lost > 0) this.#tellGap(address, `${lost} commands`);

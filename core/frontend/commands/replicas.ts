@@ -43,8 +43,8 @@ export async function replicasOf(
   const count = ring === undefined ? 0 : replicaCount(ring);
   const byNode = count === 0 ? undefined : (await topologyOf(session))?.byNode;
   if (ring === undefined || byNode === undefined) return { count, listed: [] };
-  const inSync = smallestInSyncSet(ring),
-    nodes = membersOf(ring).filter(({ ref }) => inSync.some((each) => sameRef(each, ref)));
+  const inSync = smallestInSyncSet(ring);
+  const nodes = membersOf(ring).filter(({ ref }) => inSync.some((each) => sameRef(each, ref)));
   return {
     count,
     listed: nodes.flatMap(({ address }) => byNode.get(address) ?? []).slice(0, count).map(wordsOf),

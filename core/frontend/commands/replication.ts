@@ -40,10 +40,12 @@ export function sourceIn(following: Following): [host: string, port: number] {
 }
 
 async function linkOf(session: ClientSession) {
-  const { account, world: { clock } } = session, source = await sourceOf(session);
+  const { account, world: { clock } } = session;
+  const source = await sourceOf(session);
   if (source === undefined) return undefined;
   const checkpoint: Checkpoint = await readCheckpoint(account.backend).catch(ignoreKvError) ?? {};
-  const { state = "connect", atMs = 0, position } = checkpoint, silentMs = Math.max(0, clock.wallMs() - atMs);
+  const { state = "connect", atMs = 0, position } = checkpoint;
+  const silentMs = Math.max(0, clock.wallMs() - atMs);
   return {
     ...checkpoint,
     host: source[0],
@@ -68,7 +70,8 @@ function ignoreKvError(error: unknown): undefined {
 export async function roleInfo(session: ClientSession): Promise<Record<string, string | number>> {
   const link = await linkOf(session);
   if (link === undefined) return { role: "master", master_repl_offset: 0 };
-  const offset = Math.max(0, link.offset), isUp = link.state === "connected";
+  const offset = Math.max(0, link.offset);
+  const isUp = link.state === "connected";
   return {
     role: "slave",
     master_host: link.host,
@@ -94,7 +97,8 @@ async function role(session: ClientSession): Promise<Reply> {
 
 async function replicaOf(session: ClientSession, [, host = "", port = ""]: Args): Promise<Reply> {
   if (!session.account.isAdmin) throw new CommandError("NOPERM only an admin may run REPLICAOF");
-  const parts = partsOf(session), { following } = await parts.client.ring();
+  const parts = partsOf(session);
+  const { following } = await parts.client.ring();
   const { isPartial, state } = following === undefined ? {} : await readCheckpoint(parts.backend);
   if (`${host} ${port}`.toLowerCase() === "no one") {
     if (isPartial || state === "sync") {

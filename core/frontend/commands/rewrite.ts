@@ -14,7 +14,8 @@ class Rewrites {
 
 /** The log and INFO report a failure. */
 async function rewrite(server: Server): Promise<void> {
-  const { process: { checkpoint }, world: { clock, log } } = server, rewrites = server.shared(Rewrites);
+  const { process: { checkpoint }, world: { clock, log } } = server;
+  const rewrites = server.shared(Rewrites);
   if (checkpoint === undefined) return;
   rewrites.count++;
   rewrites.sinceMs.push(clock.monotonicMs());

@@ -21,7 +21,8 @@ class Saves {
 
 /** Throws at once if it cannot begin. */
 export function save(server: Server): Promise<void> {
-  const { process: { dumpFile }, world: { clock, log } } = server, saves = server.shared(Saves);
+  const { process: { dumpFile }, world: { clock, log } } = server;
+  const saves = server.shared(Saves);
   if (saves.sinceMs !== undefined) throw new CommandError("ERR Background save already in progress");
   try {
     if (dumpFile === undefined) throw new CommandError(NO_FILE);
@@ -36,7 +37,8 @@ export function save(server: Server): Promise<void> {
   const sinceMs = saves.sinceMs = clock.monotonicMs();
   return dumpFile.save().then((keptAt) => {
     if (keptAt !== undefined) log("info", "the RDB file that Redis wrote is kept", { path: keptAt });
-    [saves.hasFailed, saves.savedMs] = [false, clock.wallMs()];
+    saves.hasFailed = false;
+    saves.savedMs = clock.wallMs();
     saves.count++;
     log("info", "DB saved on disk");
   }, (cause) => {
@@ -44,7 +46,8 @@ export function save(server: Server): Promise<void> {
     log("error", "the RDB file was not saved", { error: messageOf(cause) });
     throw new KvError("refused", `the RDB file was not saved: ${messageOf(cause)}`, {}, { cause });
   }).finally(() => {
-    [saves.sinceMs, saves.lastTookMs] = [undefined, clock.monotonicMs() - sinceMs];
+    saves.sinceMs = undefined;
+    saves.lastTookMs = clock.monotonicMs() - sinceMs;
   });
 }
 

@@ -36,9 +36,9 @@ export async function fetchScript(
   title: string,
   sha: string,
 ): Promise<string | undefined> {
-  const texts = session.shared(Texts),
-    { flushes } = texts,
-    answers = await askForScripts(session, title, [sha]);
+  const texts = session.shared(Texts);
+  const { flushes } = texts;
+  const answers = await askForScripts(session, title, [sha]);
   const text = answers.flatMap(({ items }) => items).find((each) => sha1Hex(each) === sha);
   if (text !== undefined && texts.flushes === flushes) texts.loaded.set(sha, text);
   return text;
@@ -63,5 +63,8 @@ export const SCRIPT_PARTS: Readonly<Record<string, PeerPart>> = {
   "evalsha": textOf,
   "evalsha_ro": textOf,
   "script|exists": (server, _, shas) => known(server.shared(Texts), shas),
-  "script|flush": (server) => (server.shared(Texts).flush(), []),
+  "script|flush": (server) => {
+    server.shared(Texts).flush();
+    return [];
+  },
 };

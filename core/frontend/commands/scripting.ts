@@ -62,7 +62,8 @@ function prepareEval(session: ClientSession, args: Args, suffix: string): Prepar
 }
 
 function prepareEvalsha(session: ClientSession, args: Args, suffix: string): Prepared | Promise<Prepared> {
-  const sha = args[1]!.toLowerCase(), text = textsOf(session).script(sha);
+  const sha = args[1]!.toLowerCase();
+  const text = textsOf(session).script(sha);
   if (text !== undefined || sha.length !== 40) return withText(args, sha, text);
   splitArguments(args);
   const lookups = session.lookups ??= new Map<string, string>();

@@ -24,8 +24,10 @@ async function replicasInSync({ account }: ClientSession): Promise<number> {
 
 /** An acknowledged write is on all in-sync replicas already. So this waits only if there are too few of them. */
 async function awaitReplicas(session: ClientSession, wanted: number, timeout: string): Promise<number> {
-  const { clock } = session.world, untilMs = clock.monotonicMs() + (timeoutOf(timeout) || Infinity);
-  let count = await replicasInSync(session), unblocked: { error: CommandError | undefined } | undefined;
+  const { clock } = session.world;
+  const untilMs = clock.monotonicMs() + (timeoutOf(timeout) || Infinity);
+  let count = await replicasInSync(session);
+  let unblocked: { error: CommandError | undefined } | undefined;
   if (count >= wanted) return count;
   session.endWait = (error) => unblocked = { error };
   try {
@@ -69,7 +71,8 @@ function waiting(name: string, arity: number, run: typeof wait): SessionCommand 
 
 /** As in Redis, the connection closes without a reply. */
 async function shutdown(session: ClientSession, args: Args): Promise<Encoded> {
-  const options = args.slice(1).map((word) => word.toLowerCase()), { shutdown } = session.server.process;
+  const options = args.slice(1).map((word) => word.toLowerCase());
+  const { shutdown } = session.server.process;
   if (!options.every((word) => /^(nosave|save|now|force|abort)$/.test(word))) throw syntaxError();
   if (shutdown === undefined) {
     throw new CommandError("ERR a client cannot stop kv: send SIGTERM to the process");

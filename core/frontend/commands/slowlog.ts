@@ -19,8 +19,8 @@ function get(session: ClientSession, args: Args): Reply {
       `ERR unknown subcommand or wrong number of arguments for '${args[1]}'. Try SLOWLOG HELP.`,
     );
   }
-  const problem = "ERR count should be greater than or equal to -1",
-    count = parseInteger(args[2] ?? "10", problem);
+  const problem = "ERR count should be greater than or equal to -1";
+  const count = parseInteger(args[2] ?? "10", problem);
   if (count < -1) throw new CommandError(problem);
   return visibleTo(session).reverse().slice(0, count < 0 ? undefined : count).map((entry) => {
     const { id, atMs, tookMs, words, address, name } = entry;

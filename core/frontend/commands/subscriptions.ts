@@ -53,7 +53,8 @@ function forget(session: ClientSession, topic: Topic, name: string): boolean {
 }
 
 async function subscribe(session: ClientSession, topic: Topic, names: Args): Promise<Encoded> {
-  const added = new Set<string>(), before = countOf(session, topic);
+  const added = new Set<string>();
+  const before = countOf(session, topic);
   const replies = names.map((name) => {
     if (!session.subscriptions[topic].has(name)) added.add(name);
     return confirmation(session, `${PREFIXES[topic]}subscribe`, name, before + added.size);

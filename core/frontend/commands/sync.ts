@@ -30,7 +30,8 @@ function configure(session: ClientSession, args: Args): Reply | Encoded {
   if (args.length % 2 === 0) throw syntaxError();
   const { replicas, withoutKeys } = session.server.shared(Syncs);
   for (let i = 1; i < args.length; i += 2) {
-    const option = args[i]!.toLowerCase(), value = args[i + 1]!;
+    const option = args[i]!.toLowerCase();
+    const value = args[i + 1]!;
     if (option === "ack" || option === "getack") return new Encoded(NO_BYTES);
     if (option === "listening-port") replicas.add(session);
     else if (option === "rdb-filter-only") {
@@ -46,9 +47,9 @@ function configure(session: ClientSession, args: Args): Reply | Encoded {
 }
 
 function sync(session: ClientSession): Encoded {
-  const { server, link, world: { clock } } = session,
-    { snapshot } = server.process,
-    syncs = server.shared(Syncs);
+  const { server, link, world: { clock } } = session;
+  const { snapshot } = server.process;
+  const syncs = server.shared(Syncs);
   if (snapshot === undefined || syncs.replicas.has(session)) throw new CommandError(`ERR ${NO_REPLICAS}`);
   if (!session.account.rights.readsAllKeys) {
     throw new CommandError("NOPERM a snapshot needs the right to read all keys");
@@ -83,7 +84,8 @@ async function transfer(session: ClientSession, written: Promise<DiskFile>): Pro
     send(session, bytesFromBinary(`$${size}\r\n`));
     for (let at = 0; at < size && !link.isEnded; await clock.sleep(POLL_MS)) {
       if (link.unreadBytes === 0) {
-        const chunk = new Uint8Array(CHUNK_BYTES), count = file.read(chunk, at);
+        const chunk = new Uint8Array(CHUNK_BYTES);
+        const count = file.read(chunk, at);
         send(session, chunk.subarray(0, count));
         at += count;
       } else if (clock.monotonicMs() - session.activeMs > STALL_MS) link.kill();

@@ -105,7 +105,9 @@ function modeOf({ flags, prefixes }: Request, before: Mode | undefined): Mode {
   };
   const cannotSwitch = (what: string) =>
     `You can't switch ${what} before disabling tracking for this client, and then re-enabling it with a different mode.`;
-  const [isBroadcast, isIn, isOut] = [flags.has("bcast"), flags.has("optin"), flags.has("optout")];
+  const isBroadcast = flags.has("bcast");
+  const isIn = flags.has("optin");
+  const isOut = flags.has("optout");
   refuseIf(!isBroadcast && prefixes.length > 0, "PREFIX option requires BCAST mode to be enabled");
   refuseIf(before !== undefined && isBroadcast !== (before === "bcast"), cannotSwitch("BCAST mode on/off"));
   refuseIf(isBroadcast && (isIn || isOut), "OPTIN and OPTOUT are not compatible with BCAST");
@@ -121,7 +123,9 @@ function checkOverlaps(added: readonly string[], existing: readonly string[]): v
   const order = [...all.keys()].sort((a, b) => Number(all[a]! > all[b]!) - Number(all[a]! < all[b]!));
   const at = order.findIndex((index, i) => i > 0 && all[index]!.startsWith(all[order[i - 1]!]!));
   if (at < 0) return;
-  const pair = order.slice(at - 1, at + 1), first = Math.min(...pair), second = Math.max(...pair);
+  const pair = order.slice(at - 1, at + 1);
+  const first = Math.min(...pair);
+  const second = Math.max(...pair);
   throw new CommandError(
     `ERR Prefix '${quotable(all[first]!)}' overlaps with ${
       second < added.length ? "another provided" : "an existing"
@@ -131,9 +135,14 @@ function checkOverlaps(added: readonly string[], existing: readonly string[]): v
 }
 
 async function tracking(session: ClientSession, args: Args): Promise<Reply> {
-  const request = parse(session, args), before = session.tracking;
-  if (choice(args[2]!, ["on", "off"]) === "off") return (session.endTracking(), OK);
-  const mode = modeOf(request, before?.mode), existing = before?.tracker.prefixes ?? [];
+  const request = parse(session, args);
+  const before = session.tracking;
+  if (choice(args[2]!, ["on", "off"]) === "off") {
+    session.endTracking();
+    return OK;
+  }
+  const mode = modeOf(request, before?.mode);
+  const existing = before?.tracker.prefixes ?? [];
   checkOverlaps(request.prefixes, existing);
   const wantsAll = mode === "bcast" && request.prefixes.length === 0 && !existing.includes("");
   const state = before ?? new ClientTracking(session);
@@ -144,7 +153,9 @@ async function tracking(session: ClientSession, args: Args): Promise<Reply> {
     throw error;
   }
   if (mode !== state.mode) state.isException = false;
-  [state.mode, state.redirect, state.isRedirectBroken] = [mode, request.redirect, false];
+  state.mode = mode;
+  state.redirect = request.redirect;
+  state.isRedirectBroken = false;
   state.skipsOwnWrites = request.flags.has("noloop");
   session.tracking = state;
   return OK;
@@ -156,7 +167,8 @@ function caching({ tracking }: ClientSession, args: Args): Reply {
       "ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT mode enabled",
     );
   }
-  const word = choice(args[2]!, ["yes", "no"]), mode = word === "yes" ? "optin" : "optout";
+  const word = choice(args[2]!, ["yes", "no"]);
+  const mode = word === "yes" ? "optin" : "optout";
   if (tracking.mode !== mode) {
     throw new CommandError(
       `ERR CLIENT CACHING ${word.toUpperCase()} is only valid when tracking is enabled in ${mode.toUpperCase()} mode.`,

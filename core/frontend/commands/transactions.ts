@@ -51,7 +51,8 @@ function discard(session: ClientSession): Reply {
 
 async function watch(session: ClientSession, args: Args): Promise<Reply> {
   if (session.transaction !== undefined) throw new CommandError("ERR WATCH inside MULTI is not allowed");
-  const watches = session.watches ??= new Watches(), { db } = session;
+  const watches = session.watches ??= new Watches();
+  const { db } = session;
   // A key that is watched again keeps its earlier position.
   const keys = [...new Set(args.slice(1))].filter((key) => !watches.positions.has(`${db} ${key}`));
   if (keys.length === 0) return OK;

@@ -88,14 +88,18 @@ export class Activity {
     const follows = nowMs - this.#sinceMs < 2 * WINDOW_MS;
     this.#windows = follows ? [new Window(), this.#windows[0]!] : [new Window()];
     this.#sinceMs = follows ? this.#sinceMs + WINDOW_MS : nowMs;
-    [this.#gap, this.#passed] = [1, 0];
+    this.#gap = 1;
+    this.#passed = 0;
   }
 
   #sample(call: Call): void {
-    const { session } = call, window = this.#windows[0]!, weight = this.#passed;
+    const { session } = call;
+    const window = this.#windows[0]!;
+    const weight = this.#passed;
     const meanGap = Math.min(GAP_MAX, window.samples++ / SAMPLES_PER_GAP);
     this.#seed = this.#seed * 48_271 % SEED_MODULUS;
-    [this.#gap, this.#passed] = [Math.ceil(2 * meanGap * this.#seed / SEED_MODULUS), 0];
+    this.#gap = Math.ceil(2 * meanGap * this.#seed / SEED_MODULUS);
+    this.#passed = 0;
     window.clients.set(
       session,
       (window.clients.get(session) ?? 0) + weight * (1 + (call.queued?.length ?? 0)),

@@ -29,6 +29,7 @@ export function maySee(viewer: Account, user: string | undefined): boolean {
 
 /** The start of a command, without its secrets. */
 export function shownWords({ row, args }: Pick<Call, "row" | "args">, extent: Extent): Args {
-  const { isSecret } = row.command, words = shortened(args, extent);
+  const { isSecret } = row.command;
+  const words = shortened(args, extent);
   return isSecret ? words.map((word, i) => i > 0 && isSecret(args, i) ? "(redacted)" : word) : words;
 }

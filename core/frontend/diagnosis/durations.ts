@@ -6,7 +6,8 @@ const FINE = 1 << FINE_BITS;
 const MICROSECONDS_MAX = 2 ** 30;
 
 function bucketOf(microseconds: number): number {
-  const below = Math.max(0, microseconds - 1), shift = Math.max(0, 31 - FINE_BITS - Math.clz32(below));
+  const below = Math.max(0, microseconds - 1);
+  const shift = Math.max(0, 31 - FINE_BITS - Math.clz32(below));
   return shift * FINE + (below >> shift);
 }
 

@@ -34,11 +34,13 @@ export function gapLine(atMs: number, source: string, what: string): string {
 
 /** As in Redis, commands for admins are left out, and a transaction's commands come right before its EXEC. */
 function* linesOf(call: Call, executed: Executed | undefined): Generator<string> {
-  const { world: { clock }, link: { remote } } = call.session, trace = executed?.completion?.script;
+  const { world: { clock }, link: { remote } } = call.session;
+  const trace = executed?.completion?.script;
   const atMs = clock.wallMs() - (clock.monotonicMs() - call.startMs);
   const scripted = Map.groupBy(trace?.calls ?? [], ({ index }) => index);
   const steps = executed?.steps ?? [{ ...call, call }];
-  let { db } = call, index = 0;
+  let { db } = call;
+  let index = 0;
   for (const step of steps.slice(0, COMMANDS_MAX)) {
     const { flags, selectsDatabase } = step.row.command;
     if (selectsDatabase && /^(\d|1[0-5])$/.test(step.args[1]!)) db = Number(step.args[1]);

@@ -35,10 +35,11 @@ export class Observer {
 
   /** @param endMs undefined for a command that may block: its time says nothing about the server, and counts as 0 */
   finished(call: Call, endMs: number | undefined, reply: Uint8Array, executed: Executed | undefined): void {
-    const { session, row: { command }, startMs } = call,
-      { stats } = session.server,
-      { settings } = this;
-    const counts = stats.called(command, call.args), completion = executed?.completion;
+    const { session, row: { command }, startMs } = call;
+    const { stats } = session.server;
+    const { settings } = this;
+    const counts = stats.called(command, call.args);
+    const completion = executed?.completion;
     if (countError(session, command.name, reply)) counts.failed++;
     if (completion !== undefined) {
       stats.hits += completion.hits ?? 0;
@@ -49,9 +50,9 @@ export class Observer {
       }
     }
     if (isShownLate(command)) this.feed.finished(call, executed);
-    const mayBlock = endMs === undefined,
-      nowMs = mayBlock || endMs < startMs ? startMs : endMs,
-      tookMs = nowMs - startMs;
+    const mayBlock = endMs === undefined;
+    const nowMs = mayBlock || endMs < startMs ? startMs : endMs;
+    const tookMs = nowMs - startMs;
     counts.totalMs += tookMs;
     if (!mayBlock) stats.latency.observe(tookMs);
     if (!mayBlock && settings.tracksLatency) counts.durations.add(tookMs);

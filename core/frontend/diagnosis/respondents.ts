@@ -53,7 +53,8 @@ function stateOf(session: ClientSession): string {
 }
 
 function reportOf(server: Server, user: string): FrontEndReport {
-  const { stats, sessions, world: { clock } } = server, nowMs = clock.monotonicMs();
+  const { stats, sessions, world: { clock } } = server;
+  const nowMs = clock.monotonicMs();
   const { slowLog, activity, settings: { slowMs } } = server.shared(Observer);
   const clients = [...sessions.values()].filter((each) => accountOf(each)?.name === user).map((session) => ({
     address: session.link.remote,
@@ -123,7 +124,8 @@ export class Respondents {
   add(account: Account): void {
     if (this.#attending.has(account)) return;
     this.#attending.add(account);
-    const { id: frontEnd, address } = this.server, user = account.name;
+    const { id: frontEnd, address } = this.server;
+    const user = account.name;
     account.backend.attend({
       names: { frontEnd, address, user },
       answer: (question) => Answer.encode(this.#answer(user, decoded(Question, question))).finish(),
@@ -135,19 +137,24 @@ export class Respondents {
   }
 
   #answer(user: string, question: Question | undefined): Answer {
-    const { server } = this, { clock, random } = server.world;
+    const { server } = this;
+    const { clock, random } = server.world;
     // A monitor's ID begins with that of its front end, whose lines it has already.
     if (question === undefined || question.monitor.startsWith(server.id)) return NO_LINES;
     if (question.call !== undefined) return answerTo(server, user, question.call);
     if (question.monitor === "") return { ...NO_LINES, report: reportOf(server, user) };
-    const name = `${user} ${question.monitor}`, known = this.#taps.get(name);
+    const name = `${user} ${question.monitor}`;
+    const known = this.#taps.get(name);
     if (!known && [...this.#taps.values()].filter((tap) => tap.user === user).length === TAPS_MAX) {
       return NO_LINES;
     }
     const tap = known ?? new Tap(random.uuid(), user, server.shared(Observer).feed);
     this.#taps.set(name, tap);
     tap.cancelEnd();
-    tap.cancelEnd = clock.after(TAP_MS, () => (tap.close(), this.#taps.delete(name)));
+    tap.cancelEnd = clock.after(TAP_MS, () => {
+      tap.close();
+      return this.#taps.delete(name);
+    });
     return tap.take();
   }
 }

@@ -14,11 +14,13 @@ export class ScriptLog {
   readonly #counts = new Map<string, number>();
 
   write({ world: { clock, log }, link }: ClientSession, { logs, omittedLogs }: ScriptTrace): void {
-    const second = Math.floor(clock.monotonicMs() / 1000), client = link.remote;
+    const second = Math.floor(clock.monotonicMs() / 1000);
+    const client = link.remote;
     if (second !== this.#second) this.#counts.clear();
     this.#second = second;
     for (const line of logs) {
-      const level = LEVELS[line.level] ?? "warn", count = this.#counts.get(level) ?? 0;
+      const level = LEVELS[line.level] ?? "warn";
+      const count = this.#counts.get(level) ?? 0;
       this.#counts.set(level, count + 1);
       if (count < LINES_PER_SECOND) {
         const rest = line === logs.at(-1) && omittedLogs > 0 && { furtherLinesDropped: omittedLogs };

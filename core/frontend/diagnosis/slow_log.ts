@@ -57,7 +57,8 @@ export class SlowLog {
     this.trim(length);
     if (length === 0) return;
     if (!this.#worst.has(entry.user)) this.#worst.set(entry.user, new Map());
-    const ofUser = this.#worst.get(entry.user)!, worst = ofUser.get(command.name);
+    const ofUser = this.#worst.get(entry.user)!;
+    const worst = ofUser.get(command.name);
     if (!worst || tookMs >= worst.tookMs || entry.atMs - worst.atMs > WORST_MS) {
       ofUser.set(command.name, entry);
     }

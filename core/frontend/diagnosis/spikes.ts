@@ -10,7 +10,9 @@ export class Spikes {
   worstMs = 0;
 
   add(atMs: number, tookMs: number): void {
-    const second = Math.floor(atMs / 1000), ms = Math.floor(tookMs), last = this.samples.at(-1);
+    const second = Math.floor(atMs / 1000);
+    const ms = Math.floor(tookMs);
+    const last = this.samples.at(-1);
     this.worstMs = Math.max(this.worstMs, ms);
     if (last?.[0] === second) last[1] = Math.max(last[1], ms);
     else if (this.samples.push([second, ms]) > SAMPLES_MAX) this.samples.shift();

@@ -23,8 +23,8 @@ const REFUSED: Entry = { summary: "Not available in kv: its error says why" };
 /** By `get` or `client|list`. */
 export const ENTRIES: ReadonlyMap<string, Entry> = new Map(
   (DATA_TEXTS + SERVER_TEXTS).trim().split(/\n+(?=\S)/).map((text) => {
-    const [head = "", summary = ""] = text.split(/\s+-- /),
-      [title = "", since, ...syntax] = head.split(/\s+/);
+    const [head = "", summary = ""] = text.split(/\s+-- /);
+    const [title = "", since, ...syntax] = head.split(/\s+/);
     return [title, { since, syntax: syntax.join(" "), summary }];
   }),
 );
@@ -35,7 +35,8 @@ function subcommandTitles({ name, subcommands }: CommandSpec): string[] {
 
 /** The documentation of the command, or of a subcommand. Undefined if it has none of this title. */
 export function docsOf(command: CommandSpec, title: string): Reply | undefined {
-  const subcommand = title.split("|")[1], titles = subcommandTitles(command);
+  const subcommand = title.split("|")[1];
+  const titles = subcommandTitles(command);
   if (subcommand !== undefined && !titles.includes(title)) return undefined;
   const entry = subcommand === "help" ? HELP : command.group === "refused" ? REFUSED : ENTRIES.get(title);
   return mapOf({

@@ -52,7 +52,8 @@ function sequence(lexemes: string[]): Argument[] {
       lexemes.shift();
       next = flagged(next, "multiple", ...next.token && next.type !== "pure-token" ? ["multiple_token"] : []);
     }
-    const last = all.at(-1), isValue = next.token === undefined && !next.flags.includes("optional");
+    const last = all.at(-1);
+    const isValue = next.token === undefined && !next.flags.includes("optional");
     if (isValue && last?.type === "pure-token" && last.flags.length === 0) {
       next = { ...next, token: all.pop()!.token };
     }
@@ -62,7 +63,8 @@ function sequence(lexemes: string[]): Argument[] {
 }
 
 function single(lexemes: string[]): Argument {
-  const first = lexemes.shift()!, name = first.slice(1, -1);
+  const first = lexemes.shift()!;
+  const name = first.slice(1, -1);
   if (first === "(") return alternatives(lexemes);
   if (first === "[") return flagged(alternatives(lexemes), "optional");
   if (!first.startsWith("<")) {

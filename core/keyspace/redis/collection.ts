@@ -40,7 +40,8 @@ export function newCollection(session: Session, key: string, type: CollectionTyp
 
 /** Refuses an element, or a member with its value, of more than the limit. */
 export function checkElementBytes(session: Session, bytes: number): void {
-  const { pieceBytes, valueBytesMax } = session.limits, isWhole = pieceBytes === undefined;
+  const { pieceBytes, valueBytesMax } = session.limits;
+  const isWhole = pieceBytes === undefined;
   const limit = isWhole ? Math.min(valueBytesMax, WHOLE_ELEMENT_BYTES_MAX) : ELEMENT_BYTES_MAX;
   if (bytes > limit + (isWhole ? 0 : NAME_BYTES)) {
     throw new Refusal("too-large", `the element has ${bytes} bytes, over the limit of ${limit}`);

@@ -58,9 +58,12 @@ function keys(session: Session, pattern: string): string[] {
 }
 
 function scan(session: Session, args: Args): Reply {
-  const start = parseCursor(args[1]!), { count, pattern = "*", type } = parseScanOptions(args.slice(2), true);
-  const databases = session.rows.databases(), pages: string[][] = [];
-  let slot = Math.floor(start / POSITIONS), position = start % POSITIONS;
+  const start = parseCursor(args[1]!);
+  const { count, pattern = "*", type } = parseScanOptions(args.slice(2), true);
+  const databases = session.rows.databases();
+  const pages: string[][] = [];
+  let slot = Math.floor(start / POSITIONS);
+  let position = start % POSITIONS;
   for (let left = count; left > 0 && slot < databases.slots;) {
     const { keys, next, visited } = databases.scan(
       session.db,
@@ -86,7 +89,8 @@ function dbsize(session: Session): Reply {
 
 /** Scans from a random place, once around the ring at most. */
 function randomkey(session: Session): Reply {
-  const databases = session.rows.databases(), below = (bound: number) => Math.floor(session.random() * bound);
+  const databases = session.rows.databases();
+  const below = (bound: number) => Math.floor(session.random() * bound);
   const first = below(databases.slots);
   for (let i = 0, position = below(POSITIONS), count = SAMPLE_KEYS; i <= databases.slots;) {
     const { keys, next, visited } = databases.scan(
@@ -105,7 +109,8 @@ function randomkey(session: Session): Reply {
 }
 
 function writableDatabases(session: Session): Databases {
-  const databases = session.rows.databases(), refusal = databases.refusalOfAll("write");
+  const databases = session.rows.databases();
+  const refusal = databases.refusalOfAll("write");
   if (refusal !== undefined) throw new Refusal("forbidden", refusal);
   return databases;
 }
@@ -115,15 +120,19 @@ function swapdb(session: Session, args: Args): Reply {
   for (const [i, which] of ["first", "second"].entries()) {
     parseIntegerIn(args[1 + i]!, -(2 ** 31), 2 ** 31 - 1, `ERR invalid ${which} DB index`);
   }
-  const [{ rows }, a, b] = [session, parseDatabase(args[1]!), parseDatabase(args[2]!)];
+  const { rows } = session;
+  const a = parseDatabase(args[1]!);
+  const b = parseDatabase(args[2]!);
   const databases = writableDatabases(session);
   const put = (db: number, key: string, row: Row | undefined, former: Row | undefined) => {
     if (row !== former) rows.write(db, key, row);
-    const [timerMs, formerMs] = [row && summaryOf(row)?.firstMs, former && summaryOf(former)?.firstMs];
+    const timerMs = row && summaryOf(row)?.firstMs;
+    const formerMs = former && summaryOf(former)?.firstMs;
     if (timerMs !== formerMs) rows.writeTimer(db, key, timerMs ?? Infinity);
   };
   for (const key of a === b ? [] : new Set([...databases.keys(a, ""), ...databases.keys(b, "")])) {
-    const [inA, inB] = [rows.read(a, key), rows.read(b, key)];
+    const inA = rows.read(a, key);
+    const inB = rows.read(b, key);
     put(a, key, inB, inA);
     put(b, key, inA, inB);
   }

@@ -85,11 +85,15 @@ function* dump(session: Session, [, key = ""]: Args): Steps<Reply> {
     const value = stringIn(session, key, row);
     return sealed(session, [encodeByte(ValueType.String), encodeLength(value.length), value], RDB_VERSION);
   }
-  const type = TYPE_NAMES[row.type] as CollectionType, items = yield* collected(ITEMS[type](session, key));
+  const type = TYPE_NAMES[row.type] as CollectionType;
+  const items = yield* collected(ITEMS[type](session, key));
   const firstMs = items.reduce((least, { expiresMs = Infinity }) => Math.min(least, expiresMs), Infinity);
   const encoder = encoderFor(type, session.nowMs, firstMs < Infinity ? firstMs : undefined);
   const texts = yield* collected(
-    inRuns(items).map((run) => (session.spend(4 * run.length), encoder.encode(run))),
+    inRuns(items).map((run) => {
+      session.spend(4 * run.length);
+      return encoder.encode(run);
+    }),
   );
   return sealed(
     session,

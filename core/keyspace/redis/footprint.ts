@@ -53,7 +53,8 @@ export class FootprintRecorder {
   footprint(): Footprint | undefined {
     if (this.#readBytes > READ_BYTES_MAX) return undefined;
     const read = [...this.#read].map((name) => {
-      const db = name.charCodeAt(0), key = name.slice(1);
+      const db = name.charCodeAt(0);
+      const key = name.slice(1);
       return { db, key: bytesFromBinary(key), position: this.context.rows.position(db, key, false) };
     });
     return { read, written: [...this.#written].map(bytesFromBinary) };

@@ -6,7 +6,9 @@
  * two lengths.
  */
 export function matchesGlob(pattern: string, text: string): boolean {
-  let [at, afterStar, starEnd] = [0, -1, 0];
+  let at = 0;
+  let afterStar = -1;
+  let starEnd = 0;
   for (let i = 0; i < text.length;) {
     if (pattern[at] === "*") {
       afterStar = ++at;

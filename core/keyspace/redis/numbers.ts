@@ -92,8 +92,11 @@ export function formatDouble(value: number): string {
   if (value < 0) return `-${formatDouble(-value)}`;
   if (value === Infinity) return "inf";
   if (Number.isInteger(value) && value <= 2 ** 62) return String(BigInt(value));
-  const scientific = value.toExponential(), [mantissa = "", power] = scientific.split("e");
-  const digits = mantissa.replace(".", ""), exponent = Number(power), decimals = digits.length - 1 - exponent;
+  const scientific = value.toExponential();
+  const [mantissa = "", power] = scientific.split("e");
+  const digits = mantissa.replace(".", "");
+  const exponent = Number(power);
+  const decimals = digits.length - 1 - exponent;
   if (decimals < -7 || decimals >= 7 && Math.abs(exponent) >= 4) return scientific;
   return exponent < 0 ? `0.${"0".repeat(-exponent - 1)}${digits}` : withPoint(digits, exponent + 1);
 }

@@ -85,7 +85,8 @@ const PROPERTIES = new Map<string, (row: Row, session: Session, key: string) => 
 ]);
 
 function object(session: Session, args: Args): Reply {
-  const property = PROPERTIES.get(args[1]!.toLowerCase())!, row = session.rows.read(session.db, args[2]!);
+  const property = PROPERTIES.get(args[1]!.toLowerCase())!;
+  const row = session.rows.read(session.db, args[2]!);
   return row === undefined ? null : property(row, session, args[2]!);
 }
 

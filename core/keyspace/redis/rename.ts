@@ -18,8 +18,10 @@ const SAME_KEY = "ERR source and destination objects are the same";
 /** The row with its times by the clock of another key's slot. As Unix times they change only if the two clocks provably differ. */
 function retimed({ rows, db }: Session, row: Row, from: string, to: string, toDb: number): Row {
   if (row.expiresAtMs === 0 && !hasDeadlines(row) || rows.shareSlot(from, to)) return row;
-  const [source, target] = [rows.clock(db, from).skew, rows.clock(toDb, to).skew];
-  const [leastMs, mostMs] = [target.leastMs - source.mostMs, target.mostMs - source.leastMs];
+  const source = rows.clock(db, from).skew;
+  const target = rows.clock(toDb, to).skew;
+  const leastMs = target.leastMs - source.mostMs;
+  const mostMs = target.mostMs - source.leastMs;
   const aheadMs = leastMs > SKEW_MS || mostMs < -SKEW_MS ? mostMs : 0;
   const offsetMs = rows.clockOffsetMs(toDb, to) - rows.clockOffsetMs(db, from);
   return {
@@ -52,7 +54,8 @@ function transfer(session: Session, row: Row, from: string, to: string, toDb: nu
 
 /** Returns whether the key was renamed. */
 function rename(session: Session, args: Args, mayReplace: boolean): boolean {
-  const [from, to] = [args[1]!, args[2]!];
+  const from = args[1]!;
+  const to = args[2]!;
   const [row, existing] = readAll(session, [from, to]);
   if (row === undefined) throw noSuchKey();
   if (from === to || existing !== undefined && !mayReplace) return false;
@@ -64,9 +67,11 @@ function rename(session: Session, args: Args, mayReplace: boolean): boolean {
 
 function move(session: Session, args: Args): Reply {
   const { rows, db } = session;
-  const [key, toDb] = [args[1]!, parseDatabase(args[2]!)];
+  const key = args[1]!;
+  const toDb = parseDatabase(args[2]!);
   if (toDb === db) throw new CommandError(SAME_KEY);
-  const [row, existing] = [rows.read(db, key), rows.read(toDb, key)];
+  const row = rows.read(db, key);
+  const existing = rows.read(toDb, key);
   if (row === undefined || existing !== undefined) return 0;
   transfer(session, row, key, key, toDb);
   session.notify("g", "move_from", db, key);
@@ -76,15 +81,18 @@ function move(session: Session, args: Args): Reply {
 
 function copy(session: Session, args: Args): Reply {
   const { rows, db } = session;
-  const [from, to] = [args[1]!, args[2]!];
-  let [toDb, mayReplace] = [db, false];
+  const from = args[1]!;
+  const to = args[2]!;
+  let toDb = db;
+  let mayReplace = false;
   for (const cursor = new OptionCursor(args, 3); cursor.hasMore;) {
     if (cursor.accept("replace")) mayReplace = true;
     else if (cursor.accept("db", 1)) toDb = parseDatabase(cursor.next());
     else throw syntaxError();
   }
   if (toDb === db && from === to) throw new CommandError(SAME_KEY);
-  const [row, existing] = [rows.read(db, from), rows.read(toDb, to)];
+  const row = rows.read(db, from);
+  const existing = rows.read(toDb, to);
   if (row === undefined || existing !== undefined && !mayReplace) return 0;
   duplicate(session, row, from, to, toDb);
   session.notify("g", "copy_to", toDb, to);
@@ -99,7 +107,10 @@ export const RENAME_COMMANDS: readonly RedisCommand[] = [
     arity: 3,
     flags: ["write"],
     ...TWO_KEYS,
-    run: (session, args) => (rename(session, args, true), OK),
+    run: (session, args) => {
+      rename(session, args, true);
+      return OK;
+    },
   },
   {
     name: "renamenx",

@@ -43,7 +43,8 @@ export function* runReplay(
   { writer, expected, checkpoint }: Replay,
   isAdmin: boolean,
 ): Steps<Completion> {
-  const { rows } = context, calls = unit.calls.map(({ args }) => args);
+  const { rows } = context;
+  const calls = unit.calls.map(({ args }) => args);
   const stored = () => readSystem(context, CHECKPOINT_KEY) ?? "";
   const done = { replies: [], aborted: false, blocked: undefined };
   if (calls.length === 0 && checkpoint === undefined) {
@@ -57,7 +58,8 @@ export function* runReplay(
     const row = { type: RowType.String, value: bytesFromBinary(checkpoint), expiresAtMs: 0 };
     rows.write(Space.System, CHECKPOINT_KEY, checkpoint === "" ? undefined : row);
   }
-  const result = runUnit(context, unit, calls), { replies } = isSteps(result) ? yield* result : result;
+  const result = runUnit(context, unit, calls);
+  const { replies } = isSteps(result) ? yield* result : result;
   const failed = replies.findIndex((reply) => reply[0] === ERROR_MARK);
   if (failed < 0 || rows.missCount() > 0) return done;
   const error = new TextDecoder().decode(replies[failed]).slice(1).trimEnd();

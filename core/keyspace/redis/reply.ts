@@ -19,9 +19,13 @@ export type Tagged =
   | { readonly type: "null-array" };
 
 /** One step of encoding ends after so many items or bytes. */
-const [PART_ITEMS, PART_BYTES] = [1024, 64 << 10];
+const PART_ITEMS = 1024;
+const PART_BYTES = 64 << 10;
 
-const [CR, LF, DOLLAR, ZERO] = [13, 10, 36, 48];
+const CR = 13;
+const LF = 10;
+const DOLLAR = 36;
+const ZERO = 48;
 
 export const OK: Reply = { type: "status", text: "OK" };
 /** What {@link encodeReply} returns for {@link OK}. */
@@ -51,8 +55,10 @@ export function encodePlain(reply: Reply, protocol: Protocol): Uint8Array | unde
   const items = itemsOf(reply);
   if (items === undefined) return encodeReply(reply, protocol);
   if (items.length > PART_ITEMS || !items.every(isBulk)) return undefined;
-  const head = headOf(reply, protocol), nil = textOf(null, protocol);
-  let length = head.length, at = head.length;
+  const head = headOf(reply, protocol);
+  const nil = textOf(null, protocol);
+  let length = head.length;
+  let at = head.length;
   for (const item of items) length += item === null ? nil.length : bulkBytes(item.length);
   if (length > PART_BYTES) return undefined;
   const bytes = newBytes(length);
@@ -80,7 +86,9 @@ function bulkBytes(length: number): number {
 
 /** Returns its end. */
 function writeBulk(content: string | Uint8Array, into: Uint8Array, at: number): number {
-  const { length } = content, from = at + digitsOf(length) + 3, to = from + length;
+  const { length } = content;
+  const from = at + digitsOf(length) + 3;
+  const to = from + length;
   into[at] = DOLLAR;
   for (let i = from - 3, rest = length; i > at; i--, rest = rest / 10 | 0) into[i] = ZERO + rest % 10;
   into[from - 2] = into[to] = CR;
@@ -104,7 +112,8 @@ export function decodeReply<E>(
 ): [reply: Decoded<E>, end: number] | undefined {
   const lineEnd = text.indexOf("\r\n", at);
   if (lineEnd < 0) return undefined;
-  const mark = text[at]!, line = text.slice(at + 1, lineEnd);
+  const mark = text[at]!;
+  const line = text.slice(at + 1, lineEnd);
   let end = lineEnd + 2;
   if ("+,(".includes(mark)) return [line, end];
   if (mark === "-") return [errorOf(line), end];
@@ -135,8 +144,11 @@ export function* encodeInSteps(
   context: Pick<Context, "spend" | "limits">,
   bytesBefore: number,
 ): Steps<Uint8Array> {
-  const [parts, open]: [Uint8Array[], Iterator<Reply>[]] = [[], [[reply].values()]];
-  let [text, count, bytes] = ["", 0, 0];
+  const parts: Uint8Array[] = [];
+  const open: Iterator<Reply>[] = [[reply].values()];
+  let text = "";
+  let count = 0;
+  let bytes = 0;
   while (open.length > 0) {
     const next = open.at(-1)!.next();
     const items = next.done ? void open.pop() : itemsOf(next.value);
@@ -146,12 +158,16 @@ export function* encodeInSteps(
     checkReplyBytes(context, bytesBefore + (bytes += text.length));
     context.spend((count >> 3) + (text.length >> 9));
     parts.push(bytesFromBinary(text));
-    [text, count] = ["", 0];
+    text = "";
+    count = 0;
     yield;
   }
   if (parts.length === 0) return bytesFromBinary(text);
   const whole = new Uint8Array(bytes + text.length);
-  [...parts, bytesFromBinary(text)].reduce((at, part) => (whole.set(part, at), at + part.length), 0);
+  [...parts, bytesFromBinary(text)].reduce((at, part) => {
+    whole.set(part, at);
+    return at + part.length;
+  }, 0);
   return whole;
 }
 

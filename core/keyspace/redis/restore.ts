@@ -22,7 +22,9 @@ import { Stream } from "./streams/stream.ts";
 function parseOptions(
   args: Args,
 ): { mayReplace: boolean; isAbsolute: boolean; use: Partial<KeyUse> | undefined } {
-  let mayReplace = false, isAbsolute = false, use: Partial<KeyUse> | undefined;
+  let mayReplace = false;
+  let isAbsolute = false;
+  let use: Partial<KeyUse> | undefined;
   for (const cursor = new OptionCursor(args, 4); cursor.hasMore;) {
     if (cursor.accept("replace")) mayReplace = true;
     else if (cursor.accept("absttl")) isAbsolute = true;
@@ -52,7 +54,8 @@ function* callsFor(
   session.spend(payload.length >> 3);
   const { input, version = 0 } = openPayload(payload) ?? {};
   if (input === undefined) throw new CommandError(BAD_PAYLOAD);
-  const findings: Findings = { obstacle: undefined, differences: new Set(), consumers }, calls: Args[] = [];
+  const findings: Findings = { obstacle: undefined, differences: new Set(), consumers };
+  const calls: Args[] = [];
   try {
     const code = input.byte();
     if (code === ValueType.String) return [["SET", key, input.word()]];
@@ -95,15 +98,21 @@ function* backdate(stream: Stream, consumers: readonly ConsumerTimes[]): Steps<v
 }
 
 function* restore(session: Session, args: Args): Steps<Reply> {
-  const [{ rows, db }, key, { mayReplace, isAbsolute, use }] = [session, args[1]!, parseOptions(args)];
+  const { rows, db } = session;
+  const key = args[1]!;
+  const { mayReplace, isAbsolute, use } = parseOptions(args);
   const existed = rows.head(db, key) !== undefined;
   if (existed && !mayReplace) throw new CommandError("BUSYKEY Target key name already exists.");
   if (parseInteger(args[2]!) < 0) throw new CommandError("ERR Invalid TTL value, must be >= 0");
   const expiry = args[2] === "0"
     ? undefined
     : parseExpiry(session, args, args[2]!, isAbsolute ? TIME_FORMS.pxat : TIME_FORMS.px, true);
-  const consumers: ConsumerTimes[] = [], calls = yield* callsFor(session, key, args[3]!, consumers);
-  if (expiry?.isPast) return deleteKey(session, key), OK;
+  const consumers: ConsumerTimes[] = [];
+  const calls = yield* callsFor(session, key, args[3]!, consumers);
+  if (expiry?.isPast) {
+    deleteKey(session, key);
+    return OK;
+  }
   yield* runQuietly(session, [
     ["DEL", key],
     ...calls,

@@ -156,7 +156,9 @@ function completionOf(
   replies: Uint8Array[],
   blocked?: Completion["blocked"],
 ): Completion {
-  const lookups = rows.lookups?.(), hits = lookups?.hits || undefined, misses = lookups?.misses || undefined;
+  const lookups = rows.lookups?.();
+  const hits = lookups?.hits || undefined;
+  const misses = lookups?.misses || undefined;
   return { replies, aborted: false, blocked, hits, misses, script: trace?.message };
 }
 
@@ -182,8 +184,11 @@ function* completeCalls(
   calls: readonly Args[],
   first: Begun,
 ): Steps<Completion> {
-  const { rows } = session, protocol = unit.protocol === 3 ? 3 : 2, replies: Uint8Array[] = [];
-  let replyBytes = 0, blocked: Completion["blocked"];
+  const { rows } = session;
+  const protocol = unit.protocol === 3 ? 3 : 2;
+  const replies: Uint8Array[] = [];
+  let replyBytes = 0;
+  let blocked: Completion["blocked"];
   for (let i = 0; i < calls.length; i++) {
     if (i > 0) yield;
     if (session.trace !== undefined) session.trace.index = i;

@@ -54,7 +54,8 @@ function* srem(session: Session, args: Args): Steps<Reply> {
 }
 
 function smove(session: Session, args: Args): Reply {
-  const [keys, name] = [args.slice(1, 3), args[3]!];
+  const keys = args.slice(1, 3);
+  const name = args[3]!;
   if (readAll(session, keys)[0] === undefined) return 0;
   const [from, to] = openAll(session, keys) as [MemberMap, MemberMap];
   if (keys[0] === keys[1]) return Number(from.has(name));

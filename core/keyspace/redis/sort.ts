@@ -130,7 +130,8 @@ function* sorted(
 function* select(session: Session, key: string, options: Options): Steps<string[]> {
   const row = session.rows.read(session.db, key);
   if (row === undefined) return [];
-  const [from, to] = [options.offset, options.offset + options.count];
+  const from = options.offset;
+  const to = options.offset + options.count;
   if (row.type === RowType.List || row.type === RowType.SortedSet) {
     const { tree } = new StoredCollection(session, key, row.type, row);
     const read = (entries: Generator<Entry, void>) =>

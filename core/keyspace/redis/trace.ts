@@ -25,9 +25,11 @@ export const MONITORED: Extent = { words: 1024, wordBytes: 16 << 10, bytes: 64 <
 
 /** The start of a command, with Redis' marks for what is left out. It keeps no long string alive. */
 export function shortened(args: readonly string[], { words, wordBytes, bytes }: Extent): string[] {
-  const shown: string[] = [], count = args.length > words ? words - 1 : args.length;
+  const shown: string[] = [];
+  const count = args.length > words ? words - 1 : args.length;
   while (shown.length < count && bytes > 0) {
-    const word = args[shown.length]!, start = readBinary(bytesFromBinary(word.slice(0, wordBytes)));
+    const word = args[shown.length]!;
+    const start = readBinary(bytesFromBinary(word.slice(0, wordBytes)));
     shown.push(word.length > wordBytes ? `${start}... (${word.length - wordBytes} more bytes)` : start);
     bytes -= start.length;
   }

@@ -72,7 +72,8 @@ export function decodeCompletion(bytes: Uint8Array, multi: boolean): Completion 
 
 /** For a long MULTI: the views of a million replies take most of a lease to make. */
 export function* decodeCompletionInSteps(bytes: Uint8Array): Steps<Completion> {
-  const reader = new Reader(bytes), replies: Uint8Array[] = [];
+  const reader = new Reader(bytes);
+  const replies: Uint8Array[] = [];
   while (bytes[reader.pos] === REPLIES_TAG) {
     reader.pos++;
     if (replies.push(reader.bytes()) % TURN_COMMANDS === 0) yield;

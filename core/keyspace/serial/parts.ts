@@ -80,12 +80,14 @@ export function longestName({ items }: Pick<Part, "items">): number {
 /** Splits items into runs that fit into a part. A larger item is alone in its run. */
 export function* inRuns(items: Iterable<Item>, isAppended = false): Generator<Item[]> {
   const itemsMax = isAppended ? APPENDED_ITEMS_MAX : PART_ITEMS_MAX;
-  let [run, bytes] = [[] as Item[], 0];
+  let run = [] as Item[];
+  let bytes = 0;
   for (const item of items) {
     const more = bytesOfItems([item]);
     if (run.length === itemsMax || run.length > 0 && bytes + more > PART_BYTES_MAX) {
       yield run;
-      [run, bytes] = [[], 0];
+      run = [];
+      bytes = 0;
     }
     run.push(item);
     bytes += more;
@@ -98,7 +100,8 @@ export async function* inParts(
   type: CollectionType,
   pages: AsyncIterable<readonly Item[]>,
 ): AsyncGenerator<Part> {
-  let [held, isFirst] = [[] as Item[], true];
+  let held = [] as Item[];
+  let isFirst = true;
   for await (const page of pages) {
     const runs = [...inRuns([...held, ...page])];
     held = runs.pop() ?? [];

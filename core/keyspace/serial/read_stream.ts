@@ -29,7 +29,8 @@ export function* readStream(
 ): Generator<Item> {
   const entriesAt = input.position;
   for (let strings = 2 * input.length(); strings > 0; strings--) input.string();
-  const [length, lastId] = [input.length(), readId(input)];
+  const length = input.length();
+  const lastId = readId(input);
   const hasCounters = type >= ValueType.StreamWithCounters;
   const [_firstId, maxDeletedId, added] = hasCounters
     ? [readId(input), readId(input), input.length()]
@@ -43,11 +44,13 @@ export function* readStream(
   }
   const end = input.position;
   input.position = entriesAt;
-  let [found, highest] = [0, 0n];
+  let found = 0;
+  let highest = 0n;
   for (let nodes = input.length(); nodes > 0; nodes--) {
     for (const { id, words } of readNode(rawId(Input.of(input.string())), input.string())) {
       if (id <= highest) damaged("the IDs of a stream do not ascend");
-      [found, highest] = [found + 1, id];
+      found = found + 1;
+      highest = id;
       yield { section: "entries", words: [textOf(id), ...words] };
     }
   }
@@ -72,7 +75,9 @@ function* readNode(base: Id, bytes: Uint8Array): Generator<{ id: Id; words: stri
     while (found.length < count) found.push(word());
     return found;
   };
-  const [entries, shared, _zero] = [integer() + integer(), some(integer()), word()];
+  const entries = integer() + integer();
+  const shared = some(integer());
+  const _zero = word();
   for (let left = entries; left > 0n; left--) {
     const flags = Number(integer());
     const id = BigInt.asUintN(64, (base >> 64n) + integer()) << 64n | BigInt.asUintN(64, base + integer());
@@ -88,7 +93,8 @@ function* readNode(base: Id, bytes: Uint8Array): Generator<{ id: Id; words: stri
 
 /** The group's own item comes first. */
 function readGroup(input: Input, type: number, differences: Set<string>, times?: ConsumerTimes[]): Item[] {
-  const [name, lastId] = [input.word(), textOf(readId(input))];
+  const name = input.word();
+  const lastId = textOf(readId(input));
   const read = type >= ValueType.StreamWithCounters ? input.uint64() : UNKNOWN_COUNT;
   const items: Item[] = [{
     section: "groups",
@@ -103,7 +109,8 @@ function readGroup(input: Input, type: number, differences: Set<string>, times?:
     for (let left = input.length(); left > 0; left--) consumers.set(textOf(rawId(input)), consumer);
   };
   for (let left = input.length(); left > 0; left--) {
-    const [consumer, seenMs] = [input.word(), readTime(input)];
+    const consumer = input.word();
+    const seenMs = readTime(input);
     const activeMs = type >= ValueType.StreamWithActiveTimes ? readTime(input) : seenMs;
     times?.push({ group: name, name: consumer, seenMs, activeMs });
     items.push({ section: "consumers", words: [name, consumer] });
@@ -120,7 +127,8 @@ function readGroup(input: Input, type: number, differences: Set<string>, times?:
 }
 
 function skipProducers(input: Input, differences: Set<string>): void {
-  const [_seconds, _idsMax] = [input.length(), input.length()];
+  const _seconds = input.length();
+  const _idsMax = input.length();
   for (let producers = input.length(); producers > 0; producers--) {
     differences.add(STREAM_DIFFERENCES.producers);
     input.string();
@@ -129,7 +137,8 @@ function skipProducers(input: Input, differences: Set<string>): void {
       readId(input);
     }
   }
-  const [_added, _duplicates] = [input.length(), input.length()];
+  const _added = input.length();
+  const _duplicates = input.length();
 }
 
 function readTime(input: Input): number {

@@ -131,10 +131,12 @@ function refuseOpaqueModule(input: Input): never {
 }
 
 function skipArray(input: Input): string {
-  const [count, hasCursor] = [input.length(), input.length() > 0];
+  const count = input.length();
+  const hasCursor = input.length() > 0;
   if (hasCursor) input.length();
   for (let left = count; left > 0; left--) {
-    const [_index, kind] = [input.length(), input.length()];
+    const _index = input.length();
+    const kind = input.length();
     if (ARRAY_NUMBERS.includes(kind)) input.bytes(8);
     else input.string();
   }

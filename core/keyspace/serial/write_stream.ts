@@ -85,9 +85,11 @@ export class StreamEncoder implements Encoder {
 function encodeNode(entries: readonly (readonly string[])[]): string {
   const fieldsOf = (entry: readonly string[]) => entry.filter((_, i) => i % 2 === 1);
   const first = entries[0]!;
-  const [base, shared] = [halvesOf(first[0]!), fieldsOf(first)];
+  const base = halvesOf(first[0]!);
+  const shared = fieldsOf(first);
   const words = entries.flatMap((entry) => {
-    const [fields, offsets] = [fieldsOf(entry), halvesOf(entry[0]!).map((half, i) => half - base[i]!)];
+    const fields = fieldsOf(entry);
+    const offsets = halvesOf(entry[0]!).map((half, i) => half - base[i]!);
     const own = fields.length === shared.length && fields.every((field, i) => field === shared[i])
       ? [EntryFlag.SameFields, ...offsets, ...entry.filter((_, i) => i > 0 && i % 2 === 0)]
       : [0, ...offsets, fields.length, ...entry.slice(1)];

@@ -45,7 +45,8 @@ function remember(value: Uint8Array, head: Head): Head {
 /** Throws {@link DamagedCollection} if the bytes are not the row of a collection. */
 export function decodeHead(value: Value): Head {
   if (value instanceof HeadDraft) return value;
-  const bytes = encodedValue(value), index = recent.values.indexOf(bytes);
+  const bytes = encodedValue(value);
+  const index = recent.values.indexOf(bytes);
   return index < 0 ? remember(bytes, parseHead(bytes)) : recent.heads[index]!;
 }
 
@@ -93,7 +94,8 @@ export class HeadDraft implements Head, Draft {
 
   get bytes(): Uint8Array {
     if (this.#bytes !== undefined) return this.#bytes;
-    const { id, nextNumber, header, roots } = this, bytes = newBytes(this.byteLength);
+    const { id, nextNumber, header, roots } = this;
+    const bytes = newBytes(this.byteLength);
     const firstAt = writeEntry({ key: id && pageName(id, nextNumber), value: header }, bytes, 0);
     const secondAt = writeRoot(roots[0], bytes, firstAt);
     if (roots[1].length > 0) writeRoot(roots[1], bytes, secondAt);

@@ -13,7 +13,8 @@ export function copyCollection(
 ): Uint8Array {
   const head = decodeHead(value);
   if (head.id === "") return value;
-  const [pages, id] = [new Pages(source, head.id, head.nextNumber), newId(source)];
+  const pages = new Pages(source, head.id, head.nextNumber);
+  const id = newId(source);
   for (let level = head.roots.flatMap((root) => root.children()); level.length > 0;) {
     level = level.flatMap((child, i, all) => {
       const page = pages.peek(child, () => all.slice(i + 1));

@@ -14,7 +14,8 @@ const TIME_BYTES = 7;
 /** Added to a stored time, which may be negative. */
 const BIAS_MS = 2 ** 50;
 /** The first byte of an entry. The first half of the tree is by field, and the second by time. */
-const BY_FIELD = "f", BY_TIME = "t";
+const BY_FIELD = "f";
+const BY_TIME = "t";
 /** In place of {@link HASHED}. */
 const LISTED = "l";
 /** In a key's row, the lengths of the ID and of the header come first, in one byte each. */
@@ -61,7 +62,8 @@ export function summaryOf(row: KeyRow): Summary | undefined {
 /** The row for a clock that is this far ahead. Its pages stay valid. */
 export function shiftDeadlines<R extends KeyRow>(row: R, aheadMs: number): R {
   if (aheadMs === 0 || !hasDeadlines(row)) return row;
-  const head = decodeHead(row.value), header = withSummary(head.header, decodeSummary(head.header), aheadMs);
+  const head = decodeHead(row.value);
+  const header = withSummary(head.header, decodeSummary(head.header), aheadMs);
   return { ...row, value: encodeHead({ ...head, header }) };
 }
 
@@ -90,7 +92,8 @@ export class Deadlines {
   }
 
   set(field: string, atMs: number): void {
-    const { index } = this.hash, time = encodeTime(atMs - this.#baseMs);
+    const { index } = this.hash;
+    const time = encodeTime(atMs - this.#baseMs);
     const former = index.set(BY_FIELD + field, time);
     if (former !== undefined) index.delete(BY_TIME + former + field);
     index.set(BY_TIME + time + field, "");
@@ -98,7 +101,8 @@ export class Deadlines {
 
   /** Returns whether the field had one. */
   delete(field: string): boolean {
-    const { index } = this.hash, former = this.size === 0 ? undefined : index.delete(BY_FIELD + field);
+    const { index } = this.hash;
+    const former = this.size === 0 ? undefined : index.delete(BY_FIELD + field);
     return former !== undefined && index.delete(BY_TIME + former + field) !== undefined;
   }
 
@@ -116,13 +120,15 @@ export class Deadlines {
 
   /** Brings the header up to date. Returns the first deadline. */
   summarize(): number {
-    const { hash, size } = this, baseMs = this.#baseMs;
+    const { hash, size } = this;
+    const baseMs = this.#baseMs;
     if (size === 0) {
       hash.header = hash.header[0] === HASHED ? HASHED : "";
       return Infinity;
     }
     const timeAt = (rank: number) => baseMs + decodeTime(hash.index.at(size + rank)!.key, 1);
-    const firstMs = timeAt(0), lastMs = size === hash.tree.count ? timeAt(size - 1) : Infinity;
+    const firstMs = timeAt(0);
+    const lastMs = size === hash.tree.count ? timeAt(size - 1) : Infinity;
     hash.header = withSummary(hash.header, { baseMs, firstMs, lastMs });
     return firstMs;
   }

@@ -102,7 +102,8 @@ export class HashedMembers {
     const members: Member[] = [];
     if (cursor >= 2 ** (8 * HASH_BYTES)) return { cursor: 0, members };
     const bytesMin = this.tree.count <= WHOLE_SCAN.members ? WHOLE_SCAN.bytes : 0;
-    let [bytes, lastHash] = [0, -1];
+    let bytes = 0;
+    let lastHash = -1;
     for (const entry of this.tree.ascending(this.tree.rankOf(encodeUint(cursor, HASH_BYTES)))) {
       const hash = decodeUint(entry.key, 0, HASH_BYTES);
       const isFull = members.length >= count && bytes >= bytesMin || bytes >= SCAN_BYTES_MAX;
@@ -143,7 +144,8 @@ export class Members implements Iterable<Member> {
 
   /** Returns whether the member is new. */
   set(name: string, value: string): boolean {
-    const member = { name, value }, before = this.size;
+    const member = { name, value };
+    const before = this.size;
     this.admit(member);
     if (!this.isListed) this.#hashed.set(name, value);
     else if (!isShort(member) || !this.#setListed([member])) finished(this.#hashWith([member]));
@@ -152,7 +154,8 @@ export class Members implements Iterable<Member> {
 
   /** Of members with the same name, the last one counts. Returns the number of new members. */
   *setAll(members: readonly Member[]): Steps<number> {
-    const before = this.size, pauses = members.length > STEP_MEMBERS;
+    const before = this.size;
+    const pauses = members.length > STEP_MEMBERS;
     for (const member of members) {
       this.admit(member);
       if (pauses) yield;

@@ -278,7 +278,8 @@ export class Page {
 
   /** The first {@link KEY_START_BYTES} of the key. */
   keyStartAt(index: number): string {
-    const start = this.#startOf(index), at = this.#keyStart(start);
+    const start = this.#startOf(index);
+    const at = this.#keyStart(start);
     return this.#read(at, at + Math.min(readVarint(this.#bytes, start), KEY_START_BYTES));
   }
 
@@ -316,7 +317,8 @@ export class Page {
   childAt(index: number): Child {
     const bytes = this.#bytes;
     const at = this.#startOf(index + 1) - NUMBER_BYTES;
-    const high = bytes[at]! << 8 | bytes[at + 1]!, low = readUint32(bytes, at + 2);
+    const high = bytes[at]! << 8 | bytes[at + 1]!;
+    const low = readUint32(bytes, at + 2);
     // The product would make every number a float, which V8 boxes.
     const number = high === 0 ? low : high * 2 ** 32 + low;
     return { number, height: this.height - 1, count: readUint32(bytes, at - COUNT_BYTES) };

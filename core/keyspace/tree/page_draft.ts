@@ -60,7 +60,8 @@ export class PageDraft implements Draft {
     for (let index = from; index < to; index++) byteLength -= bytesOfCell(base, cells?.[index] ?? index);
     for (const entry of entries) byteLength += bytesOfCell(base, entry);
     const ranks = page.height === 0 ? page.ranks : splicedRanks(page.ranks, from, to, entries);
-    const { length } = page, spliced = new Array<Cell>(length - (to - from) + entries.length);
+    const { length } = page;
+    const spliced = new Array<Cell>(length - (to - from) + entries.length);
     let at = 0;
     for (; at < from; at++) spliced[at] = cells?.[at] ?? at;
     for (const entry of entries) spliced[at++] = entry;
@@ -70,7 +71,8 @@ export class PageDraft implements Draft {
 
   /** An inner page with another count for one child. */
   static recounted(page: AnyPage, index: number, count: number): PageDraft {
-    const ranks = page.ranks.slice(), growth = count - countAt(ranks, index);
+    const ranks = page.ranks.slice();
+    const growth = count - countAt(ranks, index);
     for (let i = index + 1; i < ranks.length; i++) ranks[i]! += growth;
     return #base in page
       ? new PageDraft(page.#base, page.#cells, ranks, page.byteLength)
@@ -98,7 +100,8 @@ export class PageDraft implements Draft {
 
   /** Returns where it ends there. */
   writeTo(into: Uint8Array, start: number): number {
-    const base = this.#base, cells = this.#cells;
+    const base = this.#base;
+    const cells = this.#cells;
     if (cells === undefined) base.writeTo(into, start);
     for (let index = 0, at = start; cells !== undefined && index < cells.length;) {
       const first = cells[index++]!;
@@ -113,7 +116,10 @@ export class PageDraft implements Draft {
   }
 
   #writeCounts(into: Uint8Array, start: number): void {
-    const base = this.#base, cells = this.#cells, { ranks, length } = this, former = base.ranks;
+    const base = this.#base;
+    const cells = this.#cells;
+    const { ranks, length } = this;
+    const former = base.ranks;
     if (cells !== undefined) {
       for (let index = 0, end = start; index < length; index++) {
         writeCount(countAt(ranks, index), into, end += bytesOfCell(base, cells[index]!));
@@ -162,11 +168,14 @@ export class PageDraft implements Draft {
   }
 
   indexOfKey(key: string): number {
-    const base = this.#base, cells = this.#cells, first = this.height === 0 ? 0 : 1;
+    const base = this.#base;
+    const cells = this.#cells;
+    const first = this.height === 0 ? 0 : 1;
     if (cells === undefined) return base.indexOfKey(key);
     let low = first;
     for (let high = cells.length; low < high;) {
-      const middle = (low + high) >>> 1, cell = cells[middle]!;
+      const middle = (low + high) >>> 1;
+      const cell = cells[middle]!;
       const isAbove = typeof cell === "number"
         ? base.compareAt(cell, key) >= first
         : first === 0

@@ -46,13 +46,15 @@ export class PagedString {
 
   /** What is stored from `from` to before `to`, in order. All other bytes are zeros. */
   *extents(from: number, to: number): Generator<Extent, void> {
-    const { tree } = this.collection, size = this.#chunkBytes;
+    const { tree } = this.collection;
+    const size = this.#chunkBytes;
     to = Math.min(to, this.#length);
     if (from >= to) return;
     const first = tree.rankOf(keyOf(Math.floor(from / size)));
     const end = tree.rankOf(`${keyOf(Math.floor((to - 1) / size))}\0`);
     for (const { key, value } of tree.views(first, end)) {
-      const start = this.offsetOf(key), at = Math.max(start, from);
+      const start = this.offsetOf(key);
+      const at = Math.max(start, from);
       yield { at, bytes: value.subarray(at - start, to - start) };
     }
   }
@@ -66,17 +68,20 @@ export class PagedString {
 
   /** Overwrites or extends the string, with a binary string or bytes. */
   write(offset: number, data: string | Uint8Array): void {
-    const { tree } = this.collection, size = this.#chunkBytes, end = offset + data.length;
+    const { tree } = this.collection;
+    const size = this.#chunkBytes;
+    const end = offset + data.length;
     const appended: Entry[] = [];
     for (let at = offset; at < end;) {
-      const within = at % size,
-        start = at - within,
-        key = keyOf(start / size),
-        to = Math.min(end, start + size);
+      const within = at % size;
+      const start = at - within;
+      const key = keyOf(start / size);
+      const to = Math.min(end, start + size);
       const text = typeof data === "string"
         ? data.slice(at - offset, to - offset)
         : readBinary(data, at - offset, to - offset);
-      const isNew = start >= this.#length, old = isNew ? "" : tree.get(key) ?? "";
+      const isNew = start >= this.#length;
+      const old = isNew ? "" : tree.get(key) ?? "";
       const value = old.slice(0, within).padEnd(within, "\0") + text + old.slice(to - start);
       if (!isNew) tree.set(key, value);
       else if (appended.push({ key, value }) === APPENDED_MAX) tree.insertAt(tree.count, appended.splice(0));

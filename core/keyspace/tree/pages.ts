@@ -70,7 +70,8 @@ export class Pages {
   #load({ number, height, count }: Child, keeps: boolean, upcoming?: () => readonly Child[]): AnyPage {
     let page = this.#held?.get(number)?.page;
     if (page === undefined) {
-      const recent = recentPage(this.id, number), { name } = recent;
+      const recent = recentPage(this.id, number);
+      const { name } = recent;
       const names = upcoming && (() => upcoming().map((next) => pageName(this.id, next.number)));
       const value = this.#held?.has(number) ? undefined : this.source.read(name, names);
       if (value === undefined) throw new DamagedCollection(`page ${number} is missing`);

@@ -35,6 +35,7 @@ const recent = new Array<RecentPage | undefined>(RECENT_PAGES).fill(undefined);
 
 /** The page's entry in a direct-mapped cache. IDs are random. */
 export function recentPage(id: string, number: number): RecentPage {
-  const place = (byteAt(id, 0) + number) & RECENT_PAGES - 1, known = recent[place];
+  const place = (byteAt(id, 0) + number) & RECENT_PAGES - 1;
+  const known = recent[place];
   return known?.number === number && known.id === id ? known : recent[place] = new RecentPage(id, number);
 }

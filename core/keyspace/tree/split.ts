@@ -23,7 +23,8 @@ export function split(grown: AnyPage, growth: Growth): Part[] {
 
 function halve(page: Page, from: number, to: number): number[] {
   const least = page.height === 0 ? 1 : 2;
-  const [start, end] = [page.offsetAt(from), page.offsetAt(to)];
+  const start = page.offsetAt(from);
+  const end = page.offsetAt(to);
   if (end - start <= PAGE_BYTES || to - from < 2 * least) return [];
   const cut = firstWhere(from + least, to - least, (index) => 2 * page.offsetAt(index) >= start + end);
   return [...halve(page, from, cut), cut, ...halve(page, cut, to)];
@@ -60,7 +61,8 @@ export function beside(leaf: AnyPage, added: AnyPage, isBefore: boolean, growth:
   return pages.map((page, i, all) => {
     const before = all[i - 1];
     if (before === undefined) return { separator: "", page };
-    const [last, first] = [before.keyStartAt(before.length - 1), page.keyStartAt(0)];
+    const last = before.keyStartAt(before.length - 1);
+    const first = page.keyStartAt(0);
     if (last !== first) return { separator: separatorOf(last, first), page };
     return { separator: separatorOf(before.keyAt(before.length - 1), page.keyAt(0)), page };
   });

@@ -35,7 +35,8 @@ export interface Stub {
 /** Undefined if the row is a page itself. */
 export function stubIn(row: Value): Stub | undefined {
   if (isDraft(row) || row.length !== STUB_BYTES || readBinary(row, 0, MARK.length) !== MARK) return undefined;
-  const text = readBinary(row), keyLength = row[KEY_LENGTH_AT]!;
+  const text = readBinary(row);
+  const keyLength = row[KEY_LENGTH_AT]!;
   return {
     id: text.slice(MARK.length, SIZE_AT),
     size: decodeUint(text, SIZE_AT, 4),
@@ -54,7 +55,8 @@ export function writePieces(page: Page, id: string, pieceBytes: number, write: P
   assert(page.height > 0 || page.length === 1, "a leaf in pieces has one entry");
   // The tiny pieces of a test must not make thousands of rows of an ordinary element.
   const piecesMax = Math.min(PIECES_MAX, 1 + pieceBytes);
-  const { bytes, byteLength: size } = page, step = Math.max(pieceBytes, Math.ceil(size / piecesMax));
+  const { bytes, byteLength: size } = page;
+  const step = Math.max(pieceBytes, Math.ceil(size / piecesMax));
   let pieces = 0;
   for (let at = 0; at < size; at += step) write(pageName(id, pieces++), bytes.subarray(at, at + step), true);
   const key = page.height === 0 ? page.keyStartAt(0) : "";
@@ -73,12 +75,16 @@ export function joinPieces(stub: Stub, read: PageReader): Uint8Array {
     throw new DamagedCollection(`the pieces of a long element do not have its ${stub.size} bytes`);
   }
   const bytes = new Uint8Array(stub.size);
-  pieces.reduce((at, piece) => (bytes.set(piece, at), at + piece.length), 0);
+  pieces.reduce((at, piece) => {
+    bytes.set(piece, at);
+    return at + piece.length;
+  }, 0);
   return bytes;
 }
 
 /** The bytes of a page, whether it is in pieces or not. Undefined if its row is missing. */
 export function readWholePage(name: string, read: PageReader): Uint8Array | undefined {
-  const row = read(name), stub = row && stubIn(row);
+  const row = read(name);
+  const stub = row && stubIn(row);
   return stub === undefined ? row && encodedValue(row) : joinPieces(stub, read);
 }

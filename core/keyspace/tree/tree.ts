@@ -120,7 +120,8 @@ export class Tree {
   /** Deletes an existing entry, and returns its value. */
   takeAt(rank: number): string {
     assert(rank >= 0 && rank < this.count, "the entry to take exists");
-    const place = this.#descend(rank), value = place.page.valueAt(place.index);
+    const place = this.#descend(rank);
+    const value = place.page.valueAt(place.index);
     this.pages.source.spend(place.page.byteLength >> 7);
     this.#splice(place, 1, []);
     return value;

@@ -85,7 +85,10 @@ export function widenIntegers(lua: Lua): void {
     lua.getField(GLOBALS, library);
     for (const [name, narrowArguments] of Object.entries(functions)) {
       // The original burns fuel for the call and for each argument, so the wrapper charges none.
-      lua.wrap(name, (lua, original) => (narrowArguments(lua), original()), 0);
+      lua.wrap(name, (lua, original) => {
+        narrowArguments(lua);
+        return original();
+      }, 0);
     }
     lua.pop();
   }

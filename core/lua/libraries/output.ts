@@ -54,7 +54,8 @@ export class Output {
     this.length += count;
     if (this.length <= this.#bytes.length) return at;
     // Pushing the result needs its size twice.
-    const { machine } = this.lua, bytesMax = machine.limits.heapBytesMax / 2;
+    const { machine } = this.lua;
+    const bytesMax = machine.limits.heapBytesMax / 2;
     if (this.length > bytesMax) machine.outOfMemory();
     const capacity = Math.min(2 * this.length, bytesMax);
     this.lua.charge(capacity / BYTES_PER_FUEL);

@@ -228,7 +228,8 @@ export class Eviction {
   }
 
   #usage(): UsageReply {
-    const { owners, ring } = this.parts.ownership, slots = [...owners.keys()];
+    const { owners, ring } = this.parts.ownership;
+    const slots = [...owners.keys()];
     const bytes = slots.map((slot) => this.#bytesOf(slot));
     return {
       slots,

@@ -92,14 +92,15 @@ export class Evictor {
     eligible: Eligible,
     bytes: number,
   ): { chosen: Victim[]; isEnough: boolean } {
-    const { engine } = this.parts, chosen: Victim[] = [];
+    const { engine } = this.parts;
+    const chosen: Victim[] = [];
     let pagesLeft = ROUND_PAGES;
     for (const candidate of best) {
       const victim = engine.victims.victimOf(candidate, eligible);
       if (victim === undefined) continue;
       const row = victim.mayHavePages ? engine.readRow(victim.slot, victim.space, victim.key) : undefined;
-      const garbage = row && garbageOf(row),
-        pages = garbage && this.garbage.measure(victim.slot, garbage, pagesLeft);
+      const garbage = row && garbageOf(row);
+      const pages = garbage && this.garbage.measure(victim.slot, garbage, pagesLeft);
       chosen.push(victim);
       pagesLeft -= pages?.pages ?? 0;
       bytes -= victim.bytes + (pages?.bytes ?? 0);
@@ -111,7 +112,8 @@ export class Evictor {
   /** A key that is in use waits as a native delete would: its holder may have changed it. */
   #evict(slot: number, victims: readonly Victim[], isWanted: () => boolean): Promise<void>[] {
     const { ownership, transactions, clock } = this.parts;
-    const owner = ownership.owners.get(slot)!, keys = transactions.of(owner);
+    const owner = ownership.owners.get(slot)!;
+    const keys = transactions.of(owner);
     if (keys === undefined || !isWanted()) return [];
     const { free = [], used = [] } = Object.groupBy(
       victims,

@@ -25,7 +25,8 @@ export class GarbageMeter {
 
   /** The bytes by slot, counted until they are `enough`. Undefined: it needs another turn. Throws KvError. */
   survey(slots: Iterable<number>, enough: number): Map<number, number> | undefined {
-    const bySlot = new Map<number, number>(), seen = new Map<string, Measure>();
+    const bySlot = new Map<number, number>();
+    const seen = new Map<string, Measure>();
     let pagesLeft = STEP_PAGES;
     for (const slot of slots) {
       if (this.engine.slot(slot).rowsIn(Space.Garbage) === 0) continue;

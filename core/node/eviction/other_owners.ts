@@ -46,7 +46,8 @@ export class OtherOwners {
   }
 
   poll(ring: Ring): void {
-    const { owners } = this.ownership, nowMs = this.world.clock.monotonicMs();
+    const { owners } = this.ownership;
+    const nowMs = this.world.clock.monotonicMs();
     if (nowMs - this.#polledMs < POLL_MS || owners.size === 0) return;
     this.#polledMs = nowMs;
     for (const slot of ring.slots.keys()) {

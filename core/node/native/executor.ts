@@ -87,7 +87,8 @@ export class Executor {
     const { command, value, condition, clientId, sequence, lowestUnfinished, retry, ttlMs } = write;
     const fault = this.writeFault(write);
     if (fault !== undefined) return writer.failed(fault);
-    const [key, hash] = [readBinary(write.key), fnv1a32(write.key)];
+    const key = readBinary(write.key);
+    const hash = fnv1a32(write.key);
     // Spelled out: a spread would cost more than the rest of this method.
     const request = {
       command,
@@ -226,7 +227,10 @@ export class Executor {
     slot.wait(rowName(0, request.key), true, {
       untilMs: writer.untilMs,
       resume: (priority) => this.#lockAndWrite(release(), writer, true, priority),
-      failed: (error) => (release(), writer.failed(error)),
+      failed: (error) => {
+        release();
+        return writer.failed(error);
+      },
     });
   }
 

@@ -169,7 +169,8 @@ function refusalOf(
   if (name.length > KEY_BYTES_MAX) {
     return new KvError("too-large", `the name has ${name.length} bytes, over the limit of ${KEY_BYTES_MAX}`);
   }
-  const isPattern = topic === Topic.PATTERN, isLong = isLongPattern(topic, name);
+  const isPattern = topic === Topic.PATTERN;
+  const isLong = isLongPattern(topic, name);
   const [used, limit] = isLong ? [patternBytes, PATTERN_BYTES_MAX] : [channelBytes, CHANNEL_BYTES_MAX];
   if (used + name.length + ENTRY_BYTES <= limit) {
     return channelRefusal(caller, isPattern ? "psubscribe" : "subscribe", name);

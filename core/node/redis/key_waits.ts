@@ -44,7 +44,8 @@ export class KeyWaits {
     const { slot, committedLsn } = owner;
     const changedLsn = this.engine.changedLsn(slot, db, key, hash);
     if (changedLsn > position) return void fire(Math.max(changedLsn, committedLsn));
-    const [name, wait] = [rowName(db, key), { position, fire }];
+    const name = rowName(db, key);
+    const wait = { position, fire };
     const keys = this.#slots.get(slot) ?? new Map<RowName, Set<Wait>>();
     this.#slots.set(slot, keys.set(name, (keys.get(name) ?? new Set<Wait>()).add(wait)));
     return () => this.#remove(slot, name, wait);

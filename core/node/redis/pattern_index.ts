@@ -29,7 +29,8 @@ export class PatternIndex {
   readonly #prefixes = new Affixes<Affixes<Set<string>>>();
 
   set(pattern: string, isMember: boolean): void {
-    const literals = pattern.split(SPECIAL), prefix = literals[0]!.slice(0, AFFIX_BYTES_MAX);
+    const literals = pattern.split(SPECIAL);
+    const prefix = literals[0]!.slice(0, AFFIX_BYTES_MAX);
     // A class may lack its end, and then takes the rest of the pattern.
     const suffix = pattern.includes("[") ? "" : literals.at(-1)!.slice(-AFFIX_BYTES_MAX);
     const suffixes = this.#prefixes.obtain(prefix, () => new Affixes());

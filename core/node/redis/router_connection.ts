@@ -112,7 +112,9 @@ export class RouterConnection extends DirectPath implements Incoming<RedisReques
   }
 
   read(slot: number, message: RedisUnit, moment: Moment): Completion | undefined {
-    const { transactions, metrics } = this.parts, unit = new DirectRead(message), startMs = moment.nowMs;
+    const { transactions, metrics } = this.parts;
+    const unit = new DirectRead(message);
+    const startMs = moment.nowMs;
     const isDone = transactions.read(slot, this.caller, unit, startMs);
     this.#workedSince(moment);
     if (isDone) metrics.addRedis("read", undefined, startMs, moment.nowMs);
@@ -122,7 +124,8 @@ export class RouterConnection extends DirectPath implements Incoming<RedisReques
   open(id: number, request: RedisBatch, moment: Moment): OpenBatch<RedisUnit> | undefined {
     const { transactions } = this.parts;
     try {
-      const batch = this.#validated(id, request), flight = this.#admit(id, request, batch, moment.nowMs);
+      const batch = this.#validated(id, request);
+      const flight = this.#admit(id, request, batch, moment.nowMs);
       const open = transactions.open(batch, flight);
       this.#workedSince(moment);
       return open && new OpenRedisBatch(open, (unit, moment) => {
@@ -171,7 +174,10 @@ export class RouterConnection extends DirectPath implements Incoming<RedisReques
     while (this.#queue.length > 0 && this.#mayStart && !this.#unsent.isBacklogged) {
       const { requests, cameAtMs } = this.#queue[0]!;
       const request = requests[this.#next++]!;
-      if (this.#next === requests.length) [this.#next, this.#queue] = [0, this.#queue.slice(1)];
+      if (this.#next === requests.length) {
+        this.#queue = this.#queue.slice(1);
+        this.#next = 0;
+      }
       try {
         this.#start(request, cameAtMs);
       } catch (error) {
@@ -312,8 +318,8 @@ export class RouterConnection extends DirectPath implements Incoming<RedisReques
       if (fault !== undefined) throw fault;
     }
     const uploaded = units.length === 1 ? this.#uploads.unitOf(id, units[0]!) : undefined;
-    const { caller } = this,
-      runnable = uploaded ? [uploaded] : units.map((unit) => new RunnableRedisUnit(unit));
+    const { caller } = this;
+    const runnable = uploaded ? [uploaded] : units.map((unit) => new RunnableRedisUnit(unit));
     const isAbandoned = this.#isAbandoned;
     return { kind, slot, caller, units: runnable, identity, requestHash, untilMs: Infinity, isAbandoned };
   }
@@ -335,7 +341,8 @@ export class RouterConnection extends DirectPath implements Incoming<RedisReques
   /** A unit that is not done is counted when it runs. */
   #count({ kind, units }: Batch, reply: BatchReply | KvError, cameAtMs: number): void {
     const { metrics, clock } = this.parts;
-    const access = kind === "read" ? "read" : "write", nowMs = clock.monotonicMs();
+    const access = kind === "read" ? "read" : "write";
+    const nowMs = clock.monotonicMs();
     if (reply instanceof KvError) {
       const error = errorToDetail(reply);
       return units.forEach(() => metrics.addRedis(access, error, cameAtMs, nowMs));
@@ -420,7 +427,8 @@ export class RouterConnection extends DirectPath implements Incoming<RedisReques
 
   #publish(published: Published): void {
     const { name, channel, payload } = published;
-    const bytes = name.length + channel.length + payload.length, isFull = this.#unsent.isFullFor(bytes);
+    const bytes = name.length + channel.length + payload.length;
+    const isFull = this.#unsent.isFullFor(bytes);
     if (!isFull) {
       this.#unsent.add(0, { $case: "published", published }, bytes);
     } else if (!this.#hasGap) this.#unsent.add(0, { $case: "gap", gap: true });

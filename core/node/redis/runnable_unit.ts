@@ -51,7 +51,8 @@ export class RunnableRedisUnit implements RunnableUnit {
   }
 
   run(context: Context, caller: Caller): Uint8Array | Steps<Uint8Array> {
-    const { unit } = this, calls = this.#calls;
+    const { unit } = this;
+    const calls = this.#calls;
     if (!unit.multi && calls.length === 0) return positionsOf(context.rows, unit.watched);
     if (unit.replay !== undefined) {
       return this.#encodeAfter(runReplay(context, unit, unit.replay, caller.isAdmin), undefined);

@@ -16,7 +16,9 @@ const TURN_BYTES = 8 << 20;
 const WHOLE_BYTES_MAX = 32 << 20;
 const PART_BYTES_MAX = 128 << 20;
 /** The field numbers of `RedisEvent.results`, `BatchResults.results` and `CommandResult.done`. */
-const [EVENT_RESULTS, BATCH_RESULT, RESULT_DONE] = [3, 1, 1];
+const EVENT_RESULTS = 3;
+const BATCH_RESULT = 1;
+const RESULT_DONE = 1;
 const NO_PART = new Uint8Array(0);
 
 type Body = NonNullable<RedisEvent["body"]>;
@@ -126,9 +128,11 @@ export class SendBuffer {
 
 /** The encoded event. The result of a unit that ran alone may have a gigabyte, and is not copied. */
 function piecesOf(id: number, body: Body): Uint8Array[] {
-  const results = body.$case === "results" ? body.results.results : [], only = results[0]?.result;
+  const results = body.$case === "results" ? body.results.results : [];
+  const only = results[0]?.result;
   if (results.length !== 1 || only?.$case !== "done") return [RedisEvent.encode({ id, body }).finish()];
-  const head = RedisEvent.encode({ id, body: undefined }), { length } = only.done;
+  const head = RedisEvent.encode({ id, body: undefined });
+  const { length } = only.done;
   fieldHead(head, EVENT_RESULTS, fieldBytes(fieldBytes(length)));
   fieldHead(head, BATCH_RESULT, fieldBytes(length));
   return [fieldHead(head, RESULT_DONE, length).finish(), only.done];

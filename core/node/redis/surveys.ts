@@ -32,10 +32,12 @@ class Attendee {
   constructor(readonly names: Omit<Attendance, "answer">) {}
 
   advance(): void {
-    const [next] = this.waiting, { send } = this;
+    const [next] = this.waiting;
+    const { send } = this;
     if (next === undefined || send === undefined) return;
     this.waiting.delete(next);
-    [this.asked, this.send] = [next, undefined];
+    this.asked = next;
+    this.send = undefined;
     send(next.bytes);
   }
 }
@@ -51,7 +53,8 @@ function titleOf(question: Uint8Array): string | undefined {
 
 /** The one user whose routers the question may reach; undefined: all. Throws KvError if it is refused. */
 function onlyUserFor(caller: Caller, question: Uint8Array): string | undefined {
-  const rights = permissionsOf(caller), title = titleOf(question);
+  const rights = permissionsOf(caller);
+  const title = titleOf(question);
   if (rights === undefined) return undefined;
   if (title === undefined) {
     if (rights.mayDiagnose) return rights.seesAllCommands ? undefined : rights.name;
@@ -74,14 +77,17 @@ export class Surveys {
 
   /** Takes the answer to the last question. `send` gets the next. */
   attend(stream: object, caller: Caller, attendance: Attendance, send: Attendee["send"]): void {
-    const { answer, frontEnd, address } = attendance, user = permissionsOf(caller)?.name ?? attendance.user;
+    const { answer, frontEnd, address } = attendance;
+    const user = permissionsOf(caller)?.name ?? attendance.user;
     if (frontEnd.length + address.length + user.length > NAME_BYTES_MAX) {
       throw new KvError("too-large", `a front end's names exceed the limit of ${NAME_BYTES_MAX} bytes`);
     }
     const attendee = this.#attendees.get(stream) ?? new Attendee({ frontEnd, address, user });
     this.#attendees.set(stream, attendee);
     attendee.asked?.answered(answer);
-    [attendee.asked, attendee.send, attendee.isLate] = [undefined, send, false];
+    attendee.asked = undefined;
+    attendee.send = send;
+    attendee.isLate = false;
     attendee.advance();
   }
 

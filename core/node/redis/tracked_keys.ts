@@ -50,7 +50,8 @@ export class TrackedKeys {
 
   /** Returns those of the request's slots that this node serves: all their changes so far have been reported. */
   update({ keys, prefixes, slots }: Track): number[] {
-    const { msn, ownership, tracking } = this.parts, changed: Uint8Array[] = [];
+    const { msn, ownership, tracking } = this.parts;
+    const changed: Uint8Array[] = [];
     checkSlots(slots, msn);
     this.#lost.clear();
     tracking.add(this);
@@ -75,7 +76,8 @@ export class TrackedKeys {
 
   /** @param effects those of the record on databases */
   committed(record: LogRecord, effects: readonly Effect[]): void {
-    const keys: Uint8Array[] = [], broadcast: WrittenKey[] = [];
+    const keys: Uint8Array[] = [];
+    const broadcast: WrittenKey[] = [];
     const authorOf = this.#authors.size === 0 ? undefined : this.#authors.get(writeIdOf(record));
     for (const { key, expired } of effects) {
       if (this.#forget(record.slot, key)) keys.push(bytesFromBinary(key));
@@ -115,7 +117,9 @@ export class TrackedKeys {
     const refusal = this.caller.refusal("read", bytes);
     if (refusal !== undefined) throw refusal;
     const { msn, ownership, engine } = this.parts;
-    const key = readBinary(bytes), hash = fnv1a32Binary(key), slot = slotOf(hash, msn);
+    const key = readBinary(bytes);
+    const hash = fnv1a32Binary(key);
+    const slot = slotOf(hash, msn);
     if (ownership.owners.get(slot)?.state !== "serving") return false;
     if (engine.changedLsn(slot, db, key, hash) > position) return false;
     const tracked = this.#bySlot.get(slot) ?? { keys: new Set<string>(), bytes: 0 };

@@ -77,7 +77,8 @@ const BOUNDARY = /(-----(?:BEGIN|END) [A-Z0-9 ]{1,40}-----)/;
 function scan(path: string): { blocks: Block[]; isBinary: boolean } {
   const blocks: Block[] = [];
   let open: { -readonly [Field in keyof Block]: Block[Field] } | undefined;
-  let [length, isBinary] = [0, false];
+  let length = 0;
+  let isBinary = false;
   for (const line of fileLines(path, FILE_BYTES_MAX)) {
     const text = textOf(line);
     isBinary ||= text.includes(UNREADABLE);

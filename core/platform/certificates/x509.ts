@@ -229,7 +229,8 @@ interface Element {
 }
 
 function elementAt(bytes: Buffer, offset: number): Element {
-  const tag = bytes[offset], first = bytes[offset + 1];
+  const tag = bytes[offset];
+  const first = bytes[offset + 1];
   if (tag === undefined || first === undefined) throw new MalformedCertificate("it is truncated");
   // Certificates have no tags of several bytes, no indefinite lengths, and no elements of 16 MiB.
   if ((tag & 0x1f) === 0x1f || first === 0x80 || first > 0x83) {

@@ -88,7 +88,8 @@ export class Coverage {
 
   /** Completes when all owners have confirmed the present prefixes. */
   confirm(done: Done<undefined>): void {
-    const { upstreams } = this, version = this.#version;
+    const { upstreams } = this;
+    const version = this.#version;
     const finish: Done<undefined> = (error) => {
       this.#waiting.delete(waiter);
       cancel();
@@ -97,8 +98,8 @@ export class Coverage {
     const waiter = { version, finish };
     const cancel = this.clock.after(upstreams.timeoutMs, () => {
       const slot = this.#covers.values().find(({ confirmedVersion }) => confirmedVersion < version)?.slot;
-      const error = upstreams.refusal(slot),
-        reason = "its owner does not serve it, or must be upgraded first";
+      const error = upstreams.refusal(slot);
+      const reason = "its owner does not serve it, or must be upgraded first";
       finish(error === undefined ? tryAgain(upstreams.trouble(slot, reason)) : refusal(error));
     });
     this.#waiting.add(waiter);
@@ -116,7 +117,8 @@ export class Coverage {
   #coverOf(slot: number): Cover {
     let cover = this.#covers.get(slot);
     if (cover !== undefined) return cover;
-    const upstream = this.upstreams.ownerOf(slot), confirmedMs = this.clock.monotonicMs();
+    const upstream = this.upstreams.ownerOf(slot);
+    const confirmedMs = this.clock.monotonicMs();
     cover = { slot, upstream, unsent: [], confirmedMs, confirmedVersion: -1, check: "due" };
     this.#covers.set(slot, cover);
     this.#stopChecks ??= this.clock.every(CHECK_PERIOD_MS, () => this.#tick());
@@ -192,8 +194,8 @@ export class Coverage {
   /** A node that refuses them does not know checks either. */
   #sendPrefixes(upstream: Upstream): void {
     if (!upstream.isOpen || this.#sentVersions.get(upstream) === this.#version) return;
-    const prefixes = this.#prefixes,
-      bytes = prefixes.reduce((sum, { length }) => sum + length + ITEM_BYTES, 0);
+    const prefixes = this.#prefixes;
+    const bytes = prefixes.reduce((sum, { length }) => sum + length + ITEM_BYTES, 0);
     if (prefixes.length === 0) this.#sentVersions.delete(upstream);
     else this.#sentVersions.set(upstream, this.#version);
     request(upstream, { prefixes: { prefixes } }, bytes, () => {});
@@ -201,7 +203,8 @@ export class Coverage {
 
   #sendCheck(upstream: Upstream, covers: readonly Cover[]): void {
     if (covers.length === 0) return;
-    const sentMs = this.clock.monotonicMs(), version = this.#version;
+    const sentMs = this.clock.monotonicMs();
+    const version = this.#version;
     for (const cover of covers) cover.check = "sent";
     request(upstream, { slots: covers.map(({ slot }) => slot) }, ITEM_BYTES * covers.length, (response) => {
       const served = new Set(
@@ -212,7 +215,8 @@ export class Coverage {
         if (cover.check === "sent") cover.check = "answered";
         if (!served.has(cover.slot)) continue;
         hasGained ||= cover.confirmedVersion < 0;
-        [cover.confirmedMs, cover.confirmedVersion] = [sentMs, version];
+        cover.confirmedMs = sentMs;
+        cover.confirmedVersion = version;
       }
       if (hasGained) this.listener.gained();
       this.#finishConfirmed();

@@ -73,7 +73,8 @@ export class KeyTable implements BudgetedTable {
   }
 
   add(reader: Reader, slot: number, db: number, key: string, position: number): void {
-    let entry = this.#entries.get(key), cache = this.#caches.get(reader);
+    let entry = this.#entries.get(key);
+    let cache = this.#caches.get(reader);
     if (cache === undefined) {
       this.#caches.set(reader, cache = { reader, entries: new Set(), countsBySlot: new Map() });
     }
@@ -84,7 +85,8 @@ export class KeyTable implements BudgetedTable {
     const isReported = entry.caches.some(({ reader }) => reader !== undefined);
     // The reply of an older state may come later, from another node.
     if (!isReported || db !== entry.db || position < entry.position) {
-      [entry.db, entry.position] = [db, position];
+      entry.db = db;
+      entry.position = position;
       this.coverage.report(slot, key, db, position);
     }
     if (cache.entries.has(entry)) return;

@@ -85,7 +85,8 @@ export class Tracking implements CoverageListener {
     if (footprint === undefined) return wish.reads ? tracker?.invalidateAll() : undefined;
     const written = new Set(footprint.written.map((key) => readBinary(key)));
     for (const { db, key: bytes, position } of footprint.read) {
-      const key = readBinary(bytes), slot = this.upstreams.slotOf(key);
+      const key = readBinary(bytes);
+      const slot = this.upstreams.slotOf(key);
       if (tracker === undefined || tracker.isClosed || slot === undefined) break;
       this.#table.add(tracker, slot, db, key, position);
       // Whether it was read before or after the write is not known, so NOLOOP does not apply.
@@ -157,7 +158,8 @@ export class Tracking implements CoverageListener {
   }
 
   #indexPrefixes(): void {
-    const byPrefix = new Map<string, LaneTracker[]>(), before = this.#prefixes.byPrefix;
+    const byPrefix = new Map<string, LaneTracker[]>();
+    const before = this.#prefixes.byPrefix;
     for (const tracker of this.#broadcasters) {
       for (const prefix of tracker.prefixes.concat(tracker.pendingPrefixes)) {
         (byPrefix.get(prefix) ?? byPrefix.set(prefix, []).get(prefix)!).push(tracker);

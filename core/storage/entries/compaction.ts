@@ -70,7 +70,8 @@ export class Compaction {
 
   /** The garbage in all files, scaled so that compaction starts at 1 and runs unthrottled at 2. */
   #pressure(): number {
-    let [garbage, live] = [0, 0];
+    let garbage = 0;
+    let live = 0;
     for (const file of this.parts.files.files()) {
       garbage += file.garbageBytes;
       live += file.liveBytes;
@@ -81,10 +82,14 @@ export class Compaction {
   /** The shard to rewrite next, if one is due and there is disk space for it. */
   #next(): Shard | undefined {
     const isDue = this.#pressure() >= 1;
-    let [next, most]: [Shard | undefined, number] = [undefined, 0];
+    let next: Shard | undefined = undefined;
+    let most: number = 0;
     for (const shard of this.parts.files.shards) {
       const priority = this.#priority(shard, isDue);
-      if (priority > most && this.#hasSpace(shard)) [next, most] = [shard, priority];
+      if (priority > most && this.#hasSpace(shard)) {
+        next = shard;
+        most = priority;
+      }
     }
     return next;
   }
@@ -143,7 +148,8 @@ export class Compaction {
     const { files, clock, entries, slots } = this.parts;
     const older = shard.older ?? files.renew(shard);
     const current = files.currentOf(shard);
-    const scan = new DataScan(older), live = this.#liveOffsets(older);
+    const scan = new DataScan(older);
+    const live = this.#liveOffsets(older);
     while (older.liveBytes > 0) {
       skipGarbage(scan, live);
       await scan.prefetch(this.parts.compactStepBytes);

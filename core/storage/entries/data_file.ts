@@ -110,7 +110,8 @@ export class DataFile {
 
   /** Returns memory with room for `length` bytes at {@link tailBytes}. The caller fills it, and calls {@link extend}. */
   reserve(length: number): Buffer {
-    const needed = this.tailBytes + length, { bytes } = this.#tail;
+    const needed = this.tailBytes + length;
+    const { bytes } = this.#tail;
     if (needed <= bytes.length) return this.#tail;
     this.#tail = bufferOf(new Uint8Array(Math.max(BLOCK_BYTES, 2 ** Math.ceil(Math.log2(needed)))));
     this.#tail.bytes.set(bytes);
@@ -120,7 +121,8 @@ export class DataFile {
   /** Appends reserved bytes. Throws like {@link append}. */
   extend(length: number): void {
     this.#size += length;
-    const { tailBytes } = this, rest = tailBytes % BLOCK_BYTES;
+    const { tailBytes } = this;
+    const rest = tailBytes % BLOCK_BYTES;
     // A full disk is tried again only once per block.
     if (tailBytes < BATCH_BYTES || rest >= length) return;
     try {
@@ -210,7 +212,8 @@ export class DataFile {
 
   /** Appends the bytes up to their last complete block without copying them, unless the disk is full. Returns the rest. */
   #writeThrough(bytes: Uint8Array): Uint8Array {
-    const from = -this.tailBytes & BLOCK_BYTES - 1, to = bytes.length - (bytes.length - from) % BLOCK_BYTES;
+    const from = -this.tailBytes & BLOCK_BYTES - 1;
+    const to = bytes.length - (bytes.length - from) % BLOCK_BYTES;
     this.reserve(from).bytes.set(bytes.subarray(0, from), this.tailBytes);
     this.#size += from;
     try {
@@ -234,7 +237,9 @@ export class DataFile {
   /** Writes so much of the tail, which includes all its complete blocks, and drops those. */
   #write(length: number): void {
     if (length === 0) return;
-    const { bytes } = this.#tail, { tailBytes } = this, complete = length - length % BLOCK_BYTES;
+    const { bytes } = this.#tail;
+    const { tailBytes } = this;
+    const complete = length - length % BLOCK_BYTES;
     assert(length <= tailBytes && tailBytes <= bytes.length, "size <= tailOffset + tail.bytes.length");
     (this.#file ??= this.#create()).write(bytes.subarray(0, length), this.#tailOffset);
     this.#tailOffset += complete;

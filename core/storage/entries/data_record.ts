@@ -69,7 +69,8 @@ export class DataRecordEncoder {
   ) {
     const length = dataRecordBytes(key.length, value.length);
     if (this.#buffer.bytes.length < length) this.#buffer = bufferOf(new Uint8Array(length));
-    const { bytes } = this.#buffer, record = { kind, tag, slot, version, expiresAtMs, key, value };
+    const { bytes } = this.#buffer;
+    const record = { kind, tag, slot, version, expiresAtMs, key, value };
     this.checksum = writeHead(this.#buffer, 0, record, placeSeed(seed, offset));
     bytes.set(value, DATA_HEAD_BYTES + key.length);
     return bytes.subarray(0, length);
@@ -92,7 +93,8 @@ export function appendRecord(file: DataFile, record: DataRecord): number {
 
 /** Writes all but the value, and returns the content's checksum. */
 function writeHead({ bytes, view }: Buffer, at: number, record: DataRecord, headSeed: number): number {
-  const { key, value } = record, keyEnd = at + DATA_HEAD_BYTES + key.length;
+  const { key, value } = record;
+  const keyEnd = at + DATA_HEAD_BYTES + key.length;
   view.setUint8(at + KIND_AT, record.kind);
   view.setUint8(at + 9, record.tag);
   view.setUint16(at + 10, record.slot, true);

@@ -122,7 +122,8 @@ export class Entries {
   }
 
   #applyEffects(slot: SlotState, record: LogRecord): void {
-    const { lsn } = record, isOwn = record.effects !== undefined;
+    const { lsn } = record;
+    const isOwn = record.effects !== undefined;
     for (const { space, key, row, expired } of effectsOf(record)) {
       if (expired && space < DATABASES && record.outcome !== Outcome.Evicted) slot.expired++;
       const hash = fnv1a32Binary(key);
@@ -172,14 +173,17 @@ export class Entries {
 
   /** Deletes an entry that a snapshot does not have, or that cannot be read. */
   drop(slot: SlotState, row: number): void {
-    const [key, lsn, tag] = [this.places.key(row), this.places.version(row), this.places.tag(row)];
+    const key = this.places.key(row);
+    const lsn = this.places.version(row);
+    const tag = this.places.tag(row);
     this.#append(slot, TOMBSTONE, tag, { key, lsn, hash: 0, value: NOTHING, expiresAtMs: 0 });
     this.remove(slot, spaceIn(tag), key);
   }
 
   /** Deletes all of the slot's entries, including unreadable ones. That also clears its corruption. The slot must be busy. */
   *clear(slot: SlotState): Steps<void> {
-    const last: number[] = [], isLarge = slot.rows > STEP_ROWS;
+    const last: number[] = [];
+    const isLarge = slot.rows > STEP_ROWS;
     for (const rows of slot.walkRows(STEP_ROWS)) {
       for (const row of rows) {
         if (last.length < STEP_ROWS) last.push(row);

@@ -50,7 +50,8 @@ export class FrozenSlot implements Iterable<FrozenEntry>, Disposable {
     if (slot !== this.slot || !places.isOf(row, slot.slot) || places.tag(row) !== 0) return;
     if (places.version(row) > this.#lsn || this.#seen.has(row)) return;
     this.#seen.add(row);
-    const [file, offset] = [places.file(row), places.offset(row)];
+    const file = places.file(row);
+    const offset = places.offset(row);
     this.#noted.push([
       row,
       places.version(row),

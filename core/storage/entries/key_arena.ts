@@ -43,7 +43,8 @@ export class KeyArena {
     const size = blockSizeOf(key.length);
     const open = this.#open.get(size) ?? this.#open.set(size, []).get(size)!;
     if (open.length === 0) enlist(this.#empty.pop() ?? this.#newSlab(), open);
-    const slab = open[open.length - 1]!, offset = slab.free.pop() ?? slab.live * size;
+    const slab = open[open.length - 1]!;
+    const offset = slab.free.pop() ?? slab.live * size;
     slab.live++;
     if (isFull(slab, size)) open.pop();
     this.liveBytes += size;
@@ -52,7 +53,8 @@ export class KeyArena {
   }
 
   remove(at: number, length: number): void {
-    const size = blockSizeOf(length), open = this.#open.get(size)!;
+    const size = blockSizeOf(length);
+    const open = this.#open.get(size)!;
     const slab = this.#slabs[Math.floor(at / PAGE_BYTES)]!;
     if (isFull(slab, size)) enlist(slab, open);
     this.liveBytes -= size;

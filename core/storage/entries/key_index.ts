@@ -40,7 +40,8 @@ export class KeyIndex {
   /** The key's row; -1 if it is absent. `hash` is fnv1a32 of the key. */
   get(key: string, hash: number): number {
     if ((hash | 0) === this.#lastHash && key === this.#lastKey) return this.#lastRow;
-    const table = this.#tableOf(mixedHash(hash)), cell = table.find(this.places, key, hash);
+    const table = this.#tableOf(mixedHash(hash));
+    const cell = table.find(this.places, key, hash);
     this.#lastKey = key;
     this.#lastHash = hash | 0;
     return this.#lastRow = cell < 0 ? -1 : table.cells[cell + 1]! - 1;
@@ -55,7 +56,8 @@ export class KeyIndex {
 
   /** Removes a key and returns its row; -1 if it was absent. */
   delete(key: string, hash: number): number {
-    const table = this.#tableOf(mixedHash(hash)), cell = table.find(this.places, key, hash);
+    const table = this.#tableOf(mixedHash(hash));
+    const cell = table.find(this.places, key, hash);
     if (cell < 0) return -1;
     this.#lastKey = undefined;
     this.#size--;
@@ -70,7 +72,8 @@ export class KeyIndex {
   /** As {@link rows}, for several indexes. */
   static rowsOf(indexes: readonly KeyIndex[]): Uint32Array<ArrayBuffer> {
     const rows = new Uint32Array(indexes.reduce((sum, { size }) => sum + size, 0));
-    let [i, end] = [0, 0];
+    let i = 0;
+    let end = 0;
     for (const { cells } of indexes.flatMap((index) => index.#tables)) {
       for (let cell = 1; cell < cells.length; cell += 2) {
         if (cells[cell]! > 0) rows[i++] = cells[cell]! - 1;
@@ -115,7 +118,9 @@ export class KeyIndex {
       visits > 0 && rows.length < count && next < SCAN_END;
       visits--
     ) {
-      const table = this.#tableOf(reversed(next)), { cells } = table, home = table.homeOf(reversed(next));
+      const table = this.#tableOf(reversed(next));
+      const { cells } = table;
+      const home = table.homeOf(reversed(next));
       for (let cell = home; cells[cell + 1] !== EMPTY; cell = (cell + 2) & cells.length - 1) {
         const mixed = mixedHash(cells[cell]!);
         if (cells[cell + 1] === REMOVED || table.homeOf(mixed) !== home) continue;
@@ -166,7 +171,8 @@ class Table {
 
   /** The key's cell; -1 if it is absent. */
   find(places: Places, key: string, hash: number): number {
-    const { cells } = this, mask = cells.length - 1;
+    const { cells } = this;
+    const mask = cells.length - 1;
     for (let cell = this.homeOf(mixedHash(hash));; cell = (cell + 2) & mask) {
       const row = cells[cell + 1]!;
       if (row === EMPTY) return -1;
@@ -190,7 +196,8 @@ class Table {
   }
 
   #insert(hash: number, content: number): void {
-    const { cells } = this, mask = cells.length - 1;
+    const { cells } = this;
+    const mask = cells.length - 1;
     let cell = this.homeOf(mixedHash(hash));
     while (cells[cell + 1] !== EMPTY) cell = (cell + 2) & mask;
     cells[cell] = hash;
@@ -247,10 +254,16 @@ const ROW_MASK = CHUNK_ROWS - 1;
 const ROW_BYTES = 40;
 const F64 = ROW_BYTES / 8;
 const U32 = ROW_BYTES / 4;
-const [VERSION, OFFSET, KEY_AT] = [0, 1, 2];
-const [VALUE_BYTES, CHECKSUM, FILE, SLOT_AND_KEY_BYTES] = [6, 7, 8, 9];
+const VERSION = 0;
+const OFFSET = 1;
+const KEY_AT = 2;
+const VALUE_BYTES = 6;
+const CHECKSUM = 7;
+const FILE = 8;
+const SLOT_AND_KEY_BYTES = 9;
 /** The last column has 10 bits for the slot, 8 for the tag (see `tagOf`), and 14 for the key's length. */
-const [SLOT_SHIFT, TAG_SHIFT] = [22, 14];
+const SLOT_SHIFT = 22;
+const TAG_SHIFT = 14;
 /** The slot of a free row. MSN_MAX <= NO_SLOT */
 const NO_SLOT = 0x3ff;
 /** The memory of a row without its key: with an expiry time, its last use, its cells in a hash table, and a place in a sorted index. */

@@ -11,10 +11,17 @@ const VALUE_SHARE_MAX = 1 / 32;
 const ENTRY_BYTES_MIN = 64;
 
 /** A cell has a row plus 1 (0: none), the place of its value, and the mark of the last row that missed here. */
-const [ROW, SLAB, OFFSET, MISSED, CELL_LENGTH] = [0, 1, 2, 3, 4];
-const [BYTES_PER_CELL, CELLS_MAX] = [128, 2 ** 26];
+const ROW = 0;
+const SLAB = 1;
+const OFFSET = 2;
+const MISSED = 3;
+const CELL_LENGTH = 4;
+const BYTES_PER_CELL = 128;
+const CELLS_MAX = 2 ** 26;
 /** Views are on the JavaScript heap, so there are few however large the cache is. */
-const [VIEW_BYTES, CELLS_PER_VIEW, VIEWS_MAX] = [128, 16, 2 ** 14];
+const VIEW_BYTES = 128;
+const CELLS_PER_VIEW = 16;
+const VIEWS_MAX = 2 ** 14;
 
 /** Its bytes are written once, so a value stays valid for its reader after it is evicted. */
 interface Slab {
@@ -70,7 +77,8 @@ export class RowCache {
     const view = row & this.#views.length - 1;
     if (this.#viewRows[view] === row + 1) return this.#views[view];
     if (!this.has(row)) return undefined;
-    const cell = this.#cellOf(row), { buffer } = this.#byId[this.#cells[cell + SLAB]!]!;
+    const cell = this.#cellOf(row);
+    const { buffer } = this.#byId[this.#cells[cell + SLAB]!]!;
     this.#viewRows[view] = row + 1;
     return this.#views[view] = new Uint8Array(buffer, this.#cells[cell + OFFSET]!, length);
   }
@@ -81,7 +89,8 @@ export class RowCache {
    */
   admits(row: number, length: number): boolean {
     if (length > this.#valueBytesMax) return false;
-    const cells = this.#cells, cell = this.#cellOf(row);
+    const cells = this.#cells;
+    const cell = this.#cellOf(row);
     if (cells[cell + ROW] === 0 && this.#freeBytes >= length + this.#slabBytes) return true;
     // Marks change whenever the misses would have filled the cache.
     this.#missedBytes += length + ENTRY_BYTES_MIN;
@@ -91,10 +100,12 @@ export class RowCache {
 
   /** Above {@link COPIED_BYTES_MAX}, the value's buffer is kept, and must hold little else. */
   set(row: number, value: Uint8Array): void {
-    const cells = this.#cells, cell = this.#cellOf(row);
+    const cells = this.#cells;
+    const cell = this.#cellOf(row);
     if (cells[cell + ROW] !== 0) this.delete(cells[cell + ROW]! - 1);
     if (value.length > this.#valueBytesMax) return;
-    const isCopied = value.length <= COPIED_BYTES_MAX, bytes = Math.max(ENTRY_BYTES_MIN, value.length);
+    const isCopied = value.length <= COPIED_BYTES_MAX;
+    const bytes = Math.max(ENTRY_BYTES_MIN, value.length);
     const slab = isCopied ? this.#slabWithRoom(bytes) : this.#addSlab(value.buffer);
     cells[cell + ROW] = row + 1;
     cells[cell + SLAB] = slab.id;
@@ -109,7 +120,8 @@ export class RowCache {
   /** Returns whether the row was cached. */
   delete(row: number): boolean {
     if (!this.has(row)) return false;
-    const cell = this.#cellOf(row), view = row & this.#views.length - 1;
+    const cell = this.#cellOf(row);
+    const view = row & this.#views.length - 1;
     this.#cells[cell + ROW] = 0;
     this.#release(this.#byId[this.#cells[cell + SLAB]!]!);
     if (this.#viewRows[view] !== row + 1) return true;

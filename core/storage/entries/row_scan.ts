@@ -11,7 +11,8 @@ import type { SlotState } from "./slot_state.ts";
 import type { Disk } from "../../platform/ports.ts";
 
 /** A resumed scan repeats one round. */
-const ROUNDS = 8, ROUND_ROWS_MAX = 1 << 21;
+const ROUNDS = 8;
+const ROUND_ROWS_MAX = 1 << 21;
 const STEP_ROWS = 256;
 const REGION_BYTES = 256 << 10;
 /** With so many rows to visit, a region is fetched whole. */
@@ -48,7 +49,8 @@ export class RowScan {
 
   /** One step of bounded work, which may find no key. Throws KvError if the replica is damaged. */
   step(): string | undefined {
-    const [{ space, slot, entries: { places } }, row] = [this, this.#rows.pop()];
+    const { space, slot, entries: { places } } = this;
+    const row = this.#rows.pop();
     slot.checkUsable();
     if (row !== undefined) return places.isOf(row, slot.slot) ? places.key(row) : undefined;
     if (this.#regions !== undefined) this.#takeRegions(this.#regions);
@@ -56,7 +58,9 @@ export class RowScan {
   }
 
   #gather(space: number): void {
-    const [{ places }, index, position] = [this.entries, this.slot.indexOf(space), this.#next % SCAN_END];
+    const { places } = this.entries;
+    const index = this.slot.indexOf(space);
+    const position = this.#next % SCAN_END;
     const { rows, next } = index?.scan(position, STEP_ROWS) ?? { rows: [], next: SCAN_END };
     for (const row of rows) {
       const region = (2 ** 20 * places.file(row) + places.offset(row) / REGION_BYTES) | 0;
@@ -65,7 +69,9 @@ export class RowScan {
     this.#next += next - position;
     this.#gathered += rows.length;
     if (next < SCAN_END && this.#gathered < Math.min(ROUND_ROWS_MAX, this.slot.rows / ROUNDS)) return;
-    [this.#regions, this.#byRegion, this.#gathered] = [this.#byRegion.values(), new Map(), 0];
+    this.#regions = this.#byRegion.values();
+    this.#byRegion = new Map();
+    this.#gathered = 0;
   }
 
   #takeRegions(regions: Iterator<number[], undefined>): void {
@@ -78,8 +84,10 @@ export class RowScan {
       taken.push(rows);
     }
     this.#rows = taken.flat();
-    if (taken.length === 0) [this.cursor, this.#regions] = [this.#next, undefined];
-    else if (this.disk.isCold()) {
+    if (taken.length === 0) {
+      this.cursor = this.#next;
+      this.#regions = undefined;
+    } else if (this.disk.isCold()) {
       this.prefetching = Promise.all(taken.flatMap((rows) => this.#prefetch(rows))).then(() =>
         this.prefetching = undefined
       );

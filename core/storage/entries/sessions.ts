@@ -316,7 +316,10 @@ export function readSessions(from: ByteReader): SavedSessions {
     const lowest = from.f64();
     const results = from.times(from.u32(), () => {
       const sequence = from.f64();
-      const [lsn, epoch, outcome, requestHash] = [from.f64(), from.f64(), from.u8(), from.u32()];
+      const lsn = from.f64();
+      const epoch = from.f64();
+      const outcome = from.u8();
+      const requestHash = from.u32();
       const sum = outcome === Outcome.Added ? from.f64() : 0;
       return [sequence, { lsn, epoch, outcome, requestHash, sum }] as const;
     });

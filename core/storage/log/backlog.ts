@@ -112,7 +112,8 @@ function recordsIn(bytes: Uint8Array): EncodedRecord[] {
 
 /** How many of the ascending positions lie below `lsn`. */
 function countBelow(positions: readonly Position[], lsn: number): number {
-  let [low, high] = [0, positions.length];
+  let low = 0;
+  let high = positions.length;
   while (low < high) {
     const middle = (low + high) >>> 1;
     if (positions[middle]!.lsn < lsn) low = middle + 1;

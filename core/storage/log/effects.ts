@@ -24,7 +24,10 @@ import {
  */
 const EFFECT_HEAD_BYTES = 8;
 const TTL_BYTES = 8;
-const [PUT, DELETE, EXPIRED, HAS_TTL] = [1, 2, 4, 8];
+const PUT = 1;
+const DELETE = 2;
+const EXPIRED = 4;
+const HAS_TTL = 8;
 /** A tag has five bits for the space. */
 export const SPACES = 2 * DATABASES;
 

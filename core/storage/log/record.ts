@@ -344,7 +344,8 @@ export function reseed({ view }: Buffer, at: number, seed: number): void {
 export function copyRecords(records: readonly EncodedRecord[], bytes: Uint8Array, at: number): void {
   // Most records are adjacent in memory, and each such run takes one copy.
   let first: EncodedRecord | undefined;
-  let [firstAt, end] = [at, at];
+  let firstAt = at;
+  let end = at;
   for (let i = 0; i < records.length; i++) {
     const record = records[i]!;
     first ??= record;

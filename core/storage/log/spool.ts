@@ -6,7 +6,8 @@ import { DiskError, type DiskFile, type World } from "../../platform/ports.ts";
 
 const CHUNK_BYTES_MAX = 64 << 10;
 /** In multiples of the disk's reserve: the spool stops growing below the first, and is deleted below the second. */
-const [GROWS_ABOVE, STAYS_ABOVE] = [2, 1.5];
+const GROWS_ABOVE = 2;
+const STAYS_ABOVE = 1.5;
 
 interface SpoolParts extends Pick<World, "disk" | "log"> {
   /** It exists, and is empty. */

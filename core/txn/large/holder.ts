@@ -126,7 +126,8 @@ export class LargeHolder {
   }
 
   #release(): void {
-    const parts = this.staged.committedParts(), byGrantor = Map.groupBy(parts, ({ grantor }) => grantor);
+    const parts = this.staged.committedParts();
+    const byGrantor = Map.groupBy(parts, ({ grantor }) => grantor);
     for (const grantor of byGrantor.keys()) this.of(grantor);
     for (const [grantor, holding] of this.#holdings) holding.release(byGrantor.get(grantor) ?? []);
     this.partCount = parts.length;

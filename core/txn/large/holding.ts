@@ -164,7 +164,8 @@ export class LargeHolding {
   }
 
   replied(reply: ExchangeReply, nowMs: number): void {
-    const inFlight = this.#inFlight, { grant } = reply;
+    const inFlight = this.#inFlight;
+    const { grant } = reply;
     if (inFlight === undefined || grant === undefined || compareMarks(reply.id, inFlight.exchange.id) !== 0) {
       return;
     }
@@ -190,7 +191,8 @@ export class LargeHolding {
 
   /** The grantor has lost data, by a forced owner or an unclean election. */
   #lose(): void {
-    const dropped = this.#undelivered, hadNames = this.#held.size > 0;
+    const dropped = this.#undelivered;
+    const hadNames = this.#held.size > 0;
     this.release([]);
     this.isLost = hadNames;
     if (dropped.length === 0) return;

@@ -10,7 +10,8 @@ import type { QueryReply } from "../../../proto/gen/kv/v1/txn.ts";
 /** So many are in flight. It also bounds what this node's own slots answer in one turn. */
 const IN_FLIGHT_MAX = 8;
 /** A query is sent again after the first time without a reply, and after the second if the reply had no answer. */
-const [RESEND_MS, RETRY_MS] = [250, 2];
+const RESEND_MS = 250;
+const RETRY_MS = 2;
 /** A prefix that so many queries have waited for is asked of all slots together, not of one after the other. */
 const SPREAD_WAITS = 4;
 
@@ -41,7 +42,8 @@ export class Queries {
 
   /** See `RowSource.query`. */
   ask(query: Query): Promise<Uint8Array> {
-    const holding = this.holdingOf(query.slot), answer = Promise.withResolvers<Uint8Array>();
+    const holding = this.holdingOf(query.slot);
+    const answer = Promise.withResolvers<Uint8Array>();
     const all = query.prefix === undefined ? query.keys : [prefixName(query.prefix), ...query.keys];
     const names = all.filter((name) => !holding.acquire(name, this.priority));
     if (query.prefix !== undefined && names[0] === all[0]) this.#spread(all[0]!);
@@ -97,6 +99,9 @@ export class Queries {
     else if (answer !== undefined) open.answer.resolve(answer);
     else return void Object.assign(open, { silentSinceMs: nowMs, dueMs: nowMs + RETRY_MS });
     this.#open.delete(id!.number);
-    clock.afterTurn(() => (this.#inFlight--, wake()));
+    clock.afterTurn(() => {
+      this.#inFlight--;
+      return wake();
+    });
   }
 }

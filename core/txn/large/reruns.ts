@@ -29,7 +29,8 @@ export class Reruns {
 
   /** Notes a trial that has touched keys with these hashes. Returns how many have differed from the one before. */
   count(age: number, keys: readonly { readonly hash: number }[]): number {
-    const digest = keys.reduce((sum, { hash }) => sum + hash | 0, 0), last = this.#byAge.get(age);
+    const digest = keys.reduce((sum, { hash }) => sum + hash | 0, 0);
+    const last = this.#byAge.get(age);
     const trials = (last?.trials ?? 0) + (digest === last?.digest ? 0 : 1);
     if (this.#byAge.size >= UNITS_MAX) this.#byAge.clear();
     this.#byAge.set(age, { digest, trials });

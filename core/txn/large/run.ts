@@ -111,7 +111,8 @@ export class LargeRun {
   }
 
   *#attempt(stuck?: Query): Steps<void> {
-    const { parts: { config, subscribers }, pending } = this, { caller, kind, units } = pending.batch;
+    const { parts: { config, subscribers }, pending } = this;
+    const { caller, kind, units } = pending.batch;
     if (stuck !== undefined) yield* this.#probe(stuck);
     const { holder, queries } = yield* this.#admit(true);
     const unit = {
@@ -135,7 +136,8 @@ export class LargeRun {
 
   /** Waits, without other names, until the query that was stuck has an answer. */
   *#probe(stuck: Query): Steps<void> {
-    const { queries } = yield* this.#admit(false), obstacle = unanswered(stuck.slot);
+    const { queries } = yield* this.#admit(false);
+    const obstacle = unanswered(stuck.slot);
     for (const _ of this.#settled(queries.ask(stuck))) yield void (this.#obstacle = obstacle);
     this.close();
   }
@@ -247,14 +249,18 @@ export class LargeRun {
   }
 
   *#untilCommittable(): Steps<void> {
-    const { clock, largeQueue, owner } = this.parts, latestMs = clock.monotonicMs() + DEFERRED_MS;
+    const { clock, largeQueue, owner } = this.parts;
+    const latestMs = clock.monotonicMs() + DEFERRED_MS;
     while (clock.monotonicMs() < Math.min(latestMs, largeQueue.deferredUntilMs)) yield;
     while ((this.#obstacle = owner.writeRefusal()) !== undefined) yield;
   }
 
   *#settled<T>(promise: Promise<T>): Steps<T> {
     let outcome = undefined as PromiseSettledResult<T> | undefined;
-    void Promise.allSettled([promise]).then(([settled]) => (outcome = settled, this.parts.wake()));
+    void Promise.allSettled([promise]).then(([settled]) => {
+      outcome = settled;
+      return this.parts.wake();
+    });
     while (outcome === undefined) yield;
     if (outcome.status === "rejected") throw new Refused(asKvError(outcome.reason));
     return outcome.value;

@@ -59,7 +59,13 @@ export class Staged {
       this.pendingBytes -= bytes;
       this.parts.wake();
     };
-    this.parts.owner.appender.whenCommitted(lsn, { done, failed: (error) => (this.failure = error, done()) });
+    this.parts.owner.appender.whenCommitted(lsn, {
+      done,
+      failed: (error) => {
+        this.failure = error;
+        return done();
+      },
+    });
   }
 
   /** The parts to deliver, in the order of the log: none without a commit row. */
@@ -74,12 +80,14 @@ export class Staged {
 
   /** The first of the parts, for one exchange. A full part has the weight 1. */
   read(parts: readonly Part[]): { records: Outbox[]; weight: number } {
-    const { engine, config } = this.parts, { partBytes, partRows } = partSizeOf(config);
+    const { engine, config } = this.parts;
+    const { partBytes, partRows } = partSizeOf(config);
     const records: Outbox[] = [];
     let weight = 0;
     for (const { key, position } of parts) {
       if (weight >= 0.75 || !isFileFree(engine, key, "read")) break;
-      const value = this.#valueOf(key), { rows } = Outbox.decode(value);
+      const value = this.#valueOf(key);
+      const { rows } = Outbox.decode(value);
       records.push({ position, rows });
       weight += Math.max(value.length / partBytes, rows.length / partRows);
     }
@@ -100,7 +108,8 @@ export class Staged {
 
   /** Deletes some rows, if the slot takes writes. Returns whether there were none. No part may be undelivered. */
   clear(): boolean {
-    const { owner, engine } = this.parts, keys = this.#keys();
+    const { owner, engine } = this.parts;
+    const keys = this.#keys();
     const free = keys.filter((key) => isFileFree(engine, key, "write")).slice(0, DELETED_MAX);
     if (free.length > 0 && owner.writeRefusal() === undefined) {
       this.track(owner.appender.appendEffects(() => free.map((key) => stagedRow(key, undefined)), true));

@@ -62,7 +62,8 @@ export class BatchPeeker implements Peeker {
     private readonly batch: Batch,
     private readonly isLong: boolean,
   ) {
-    const { units } = batch, hasLost = units.some(({ age }) => age > 0 && parts.readers.isContended(age));
+    const { units } = batch;
+    const hasLost = units.some(({ age }) => age > 0 && parts.readers.isContended(age));
     this.#attemptsLeft = hasLost ? 0 : isLong ? ATTEMPTS.long : ATTEMPTS.short;
     this.#includesOwn = !isLong &&
       units.some(({ keys, connection }, i) =>
@@ -76,12 +77,14 @@ export class BatchPeeker implements Peeker {
     this.#preloading = 0;
     const { ownership: { owners }, config: { msn } } = this.parts;
     if (this.#attemptsLeft === 0 || !this.#includesOwn && !this.isLong || owners.size === msn) return true;
-    const wanted = new Map<RowName, Wanted>(), before = new Map<number, Mark>();
+    const wanted = new Map<RowName, Wanted>();
+    const before = new Map<number, Mark>();
     for (const unit of this.batch.units) {
       if (!this.isLong && wanted.size + unit.keys.length > SHORT_KEYS_MAX) break;
       const isUse = unit.onlyInspects?.() !== true;
       for (const key of unit.keys) {
-        const slot = slotOfName(key, msn), local = owners.get(slot);
+        const slot = slotOfName(key, msn);
+        const local = owners.get(slot);
         if (local !== undefined) before.set(slot, { epoch: local.epoch, number: local.committedLsn });
         else if (
           this.#mayPreload(key, slot) && !access.holder.find(slot)?.has(key) && !wanted.get(key)?.isUse
@@ -103,9 +106,9 @@ export class BatchPeeker implements Peeker {
   }
 
   #preloadPart(part: readonly Wanted[]): void {
-    const { clock, owner, readers, wake } = this.parts,
-      fetched = this.#fetchedKeys,
-      sentMs = clock.monotonicMs();
+    const { clock, owner, readers, wake } = this.parts;
+    const fetched = this.#fetchedKeys;
+    const sentMs = clock.monotonicMs();
     const keys = part.map(({ key, isUse }) => ({ name: bytesFromBinary(key), epoch: 0, lsn: 0, isUse }));
     this.#preloading!++;
     readers.preload(owner, part[0]!.slot, keys, (reply) => {
@@ -120,7 +123,8 @@ export class BatchPeeker implements Peeker {
 
   /** Whether all these peeks held at the one moment at which another node read the preloaded rows. */
   heldAtPreload(claims: readonly KeyClaim[]): boolean {
-    const { engine } = this.parts, positions = this.#beforePreload;
+    const { engine } = this.parts;
+    const positions = this.#beforePreload;
     return positions !== undefined && claims.every(({ peek, slot, space, bareKey, hash }) => {
       if (peek instanceof FetchedPeek) return peek.wasCurrent && !peek.isFetching;
       const before = positions.get(slot);
@@ -139,7 +143,8 @@ export class BatchPeeker implements Peeker {
   }
 
   peek(key: RowName, slot: number): Peek | undefined {
-    const { parts } = this, isOwn = slot === parts.owner.slot;
+    const { parts } = this;
+    const isOwn = slot === parts.owner.slot;
     if (isOwn && !this.#includesOwn || this.#borrowed?.has(key)) return undefined;
     if (!this.isLong && isCurrent(parts, key, slot, this.#runAt)) return new LocalPeek(parts, slot, true);
     if (isOwn || !this.#mayValidate(key, slot)) return undefined;
@@ -171,8 +176,13 @@ export class BatchPeeker implements Peeker {
 
   poll({ key, slot, peek }: KeyClaim, pollRows?: (rows: ForeignRows) => boolean): boolean {
     if (this.#isClosed || this.#borrowed?.has(key)) return true;
-    const { clock, pace, readers } = this.parts, rows = peek!.fetched, fetched = this.#fetchedKeys;
-    if (rows !== undefined && this.#isTooMuch(key, rows)) return this.borrow(key), true;
+    const { clock, pace, readers } = this.parts;
+    const rows = peek!.fetched;
+    const fetched = this.#fetchedKeys;
+    if (rows !== undefined && this.#isTooMuch(key, rows)) {
+      this.borrow(key);
+      return true;
+    }
     if (pollRows === undefined ? fetched.pollClock(key, slot) : pollRows(rows!)) return true;
     const nowMs = this.activeMs = clock.monotonicMs();
     if (nowMs - (fetched.awaitedMs ??= nowMs) > pace.scale(PATIENCE_MS)) {
@@ -213,7 +223,8 @@ export class BatchPeeker implements Peeker {
 
   /** A key may fail once: it was written just before the read, and a replica learns late of commits. */
   #failed(positions: ReadonlyMap<RowName, Mark | undefined>): void {
-    const { clock, commitThrough, config, readers } = this.parts, changed = this.#changed ??= new Set();
+    const { clock, commitThrough, config, readers } = this.parts;
+    const changed = this.#changed ??= new Set();
     this.#attemptsLeft--;
     this.activeMs = clock.monotonicMs();
     for (const [key, position] of positions) {
@@ -230,7 +241,8 @@ export class BatchPeeker implements Peeker {
 
   /** One for each node, unless that would be too large. */
   #requestsOf<T extends Omit<Wanted, "isUse">>(keys: Iterable<T>): T[][] {
-    const requests: T[][] = [], open = new Map<string, { readonly keys: T[]; bytes: number }>();
+    const requests: T[][] = [];
+    const open = new Map<string, { readonly keys: T[]; bytes: number }>();
     for (const each of keys) {
       const node = this.parts.readers.nodeOf(each.slot);
       let request = open.get(node);
@@ -249,14 +261,16 @@ export class BatchPeeker implements Peeker {
   }
 
   #mayValidate(key: RowName, slot: number): boolean {
-    const { ownership: { owners, ring }, readers, owner } = this.parts, local = owners.get(slot);
+    const { ownership: { owners, ring }, readers, owner } = this.parts;
+    const local = owners.get(slot);
     if (readers.isContended(key)) return false;
     if (local !== undefined) return local.state === "serving";
     return (ring?.level ?? 0) >= PEEKS_LEVEL && readers.nodeOf(slot) !== "" && !readers.isSilent(owner, slot);
   }
 
   #hasReplica(slot: number): boolean {
-    const { engine, ownership: { ring } } = this.parts, entry = ring?.slots[slot];
+    const { engine, ownership: { ring } } = this.parts;
+    const entry = ring?.slots[slot];
     // A former follower keeps its replica for a while.
     return engine.slot(slot).committedEpoch === entry?.epoch &&
       entry.isr.some(({ id }) => id === engine.nodeId) &&

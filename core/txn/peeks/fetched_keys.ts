@@ -40,7 +40,8 @@ export class FetchedKeys {
 
   /** Takes a row that was asked for at `sentMs`. */
   preloaded(key: RowName, slot: number, sent: PreloadedRow, sentMs: number): void {
-    const { value, expiresAtMs, changedLsn, unreadBytes, clock } = sent, peek = this.peek(key, slot);
+    const { value, expiresAtMs, changedLsn, unreadBytes, clock } = sent;
+    const peek = this.peek(key, slot);
     // The value is copied, so that the message can be freed.
     const row = value && { type: sent.type as RowType, value: new Uint8Array(value), expiresAtMs };
     const found = { row, changedLsn, pendingLsn: 0 };
@@ -72,16 +73,22 @@ export class FetchedKeys {
   }
 
   #take(slot: number, reply: FetchReply): void {
-    const key = readBinary(reply.key), peek = this.#peeks.get(key), { epoch, changedLsn } = reply.peek!;
+    const key = readBinary(reply.key);
+    const peek = this.#peeks.get(key);
+    const { epoch, changedLsn } = reply.peek!;
     if (peek === undefined) return;
     this.awaitedMs = undefined;
     this.parts.wake();
     if (reply.clock === undefined) return this.lost(key);
     this.clocks.set(slot, GrantorClock.of(this.parts, slot, reply.clock));
-    if (peek.epoch === 0) [peek.epoch, peek.lsn, peek.changedLsn] = [epoch, reply.lsn, changedLsn];
-    else if (epoch !== peek.epoch || changedLsn !== peek.changedLsn) return this.lost(key);
+    if (peek.epoch === 0) {
+      peek.epoch = epoch;
+      peek.lsn = reply.lsn;
+      peek.changedLsn = changedLsn;
+    } else if (epoch !== peek.epoch || changedLsn !== peek.changedLsn) return this.lost(key);
     peek.lsn = Math.min(peek.lsn, reply.lsn);
-    const { fetched } = peek, before = fetched.cachedBytes;
+    const { fetched } = peek;
+    const before = fetched.cachedBytes;
     fetched.fetched(reply);
     this.#count(fetched.cachedBytes - before);
   }

@@ -9,7 +9,8 @@ import { committedRow, isFileFree, type NodeParts } from "../slot.ts";
 import type { PeekedKey, PreloadedRow } from "../../../proto/gen/kv/v1/txn.ts";
 
 /** A reply has the values of large strings up to the first size, and ends at the second. The reader fetches the rest. */
-const [LARGE_BYTES_MAX, REPLY_BYTES_MAX] = [256 << 10, 1 << 20];
+const LARGE_BYTES_MAX = 256 << 10;
+const REPLY_BYTES_MAX = 1 << 20;
 
 /** Leaves out the keys that cannot be read now. */
 export function preloadedRows(parts: NodeParts, keys: readonly PeekedKey[]): PreloadedRow[] {
@@ -33,11 +34,12 @@ function rowOf(
   index: number,
   roomBytes: number,
 ): PreloadedRow | undefined {
-  const { config, engine, ownership } = parts, name = readBinary(asked.name);
-  const space = name.charCodeAt(0),
-    key = name.slice(1),
-    hash = fnv1a32Binary(key),
-    slot = slotOf(hash, config.msn);
+  const { config, engine, ownership } = parts;
+  const name = readBinary(asked.name);
+  const space = name.charCodeAt(0);
+  const key = name.slice(1);
+  const hash = fnv1a32Binary(key);
+  const slot = slotOf(hash, config.msn);
   const owner = ownership.owners.get(slot);
   if (!owner?.canServe || !isFileFree(engine, key, "read", hash)) return undefined;
   // A fetch waits for the disk without blocking.
@@ -46,7 +48,8 @@ function rowOf(
   // A command that is no use of its key needs no value.
   const fits = asked.isUse && (brief.unreadBytes ?? Infinity) <= roomBytes;
   const { row, changedLsn, unreadBytes } = fits ? committedRow(engine, slot, space, key, false, hash) : brief;
-  const type = row?.type ?? RowType.String, expiresAtMs = row?.expiresAtMs ?? 0;
+  const type = row?.type ?? RowType.String;
+  const expiresAtMs = row?.expiresAtMs ?? 0;
   if (asked.isUse) engine.victims.touch(slot, space, key, hash);
   return {
     index,

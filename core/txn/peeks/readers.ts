@@ -86,7 +86,8 @@ export class Readers {
   }
 
   replied(slot: number, reply: PeekReply): void {
-    const { id } = reply, request = id && this.#requests.get(id.number);
+    const { id } = reply;
+    const request = id && this.#requests.get(id.number);
     if (request === undefined || request.asker.slot !== slot || request.asker.epoch !== id!.epoch) return;
     this.#requests.delete(id!.number);
     this.#silent.delete(request.node);

@@ -32,7 +32,8 @@ export class Validator {
   }
 
   #check(index: number): void {
-    const { ownership, config } = this.parts, name = readBinary(this.keys[index]!.name);
+    const { ownership, config } = this.parts;
+    const name = readBinary(this.keys[index]!.name);
     const owner = ownership.owners.get(slotOfName(name, config.msn));
     try {
       const slot = owner?.canServe ? this.served(owner) : undefined;
@@ -47,7 +48,8 @@ export class Validator {
 
   /** If readers borrowed each delegated key, they would keep a popular one delegated among themselves for good. */
   #recall(slot: SlotTransactions, name: RowName, index: number): void {
-    const { parts } = this, delegation = slot.grantor.delegationOf(name)!;
+    const { parts } = this;
+    const delegation = slot.grantor.delegationOf(name)!;
     if (isGroup(delegation.name) || isOverdue(delegation, parts) || isAtLargeUnit(delegation, parts)) {
       return this.#refuse(index);
     }
@@ -59,8 +61,11 @@ export class Validator {
   }
 
   #compare({ owner, grantor }: SlotTransactions, name: RowName, index: number): void {
-    const { engine } = this.parts, { epoch, lsn, isUse } = this.keys[index]!;
-    const space = name.charCodeAt(0), key = name.slice(1), info = engine.rowInfo(owner.slot, space, key);
+    const { engine } = this.parts;
+    const { epoch, lsn, isUse } = this.keys[index]!;
+    const space = name.charCodeAt(0);
+    const key = name.slice(1);
+    const info = engine.rowInfo(owner.slot, space, key);
     const changedLsn = info?.version ?? engine.changedLsn(owner.slot, space, key);
     const hasExpired = owner.ttlMs(info?.expiresAtMs ?? 0) === 0;
     if (epoch !== owner.epoch || changedLsn > lsn || grantor.partialLsn > lsn || hasExpired) {

@@ -30,7 +30,8 @@ export function answerQuery(parts: SlotParts, body: Uint8Array): Uint8Array | un
   });
   engine.cold.require(slot, wanted.map(({ name }) => name));
   for (const row of wanted) {
-    const isNeeded = needsValue && row === rows[0], key = row.name.slice(1);
+    const isNeeded = needsValue && row === rows[0];
+    const key = row.name.slice(1);
     try {
       if (isFileFree(engine, key, "read")) {
         row.value = engine.readRow(slot, row.name.charCodeAt(0), key)!.value;
@@ -56,7 +57,8 @@ function noteUses({ engine: { victims }, owner }: SlotParts, used: readonly Used
 }
 
 function headOf({ engine, owner: { slot } }: SlotParts, name: RowName): StoredRow {
-  const space = name.charCodeAt(0), key = name.slice(1);
+  const space = name.charCodeAt(0);
+  const key = name.slice(1);
   const { type, expiresAtMs = 0, valueBytes = 0, version } = engine.rowInfo(slot, space, key) ?? {};
   const changedLsn = version ?? engine.changedLsn(slot, space, key);
   return { name, type, expiresAtMs, changedLsn, valueBytes, value: undefined };
@@ -65,8 +67,10 @@ function headOf({ engine, owner: { slot } }: SlotParts, name: RowName): StoredRo
 function scanOf({ engine, owner: { slot } }: SlotParts, scan: Question["scan"]) {
   const found: RowName[] = [];
   if (scan === undefined) return { found, next: 0, visited: 0, keyCount: 0 };
-  const space = scan.prefix.charCodeAt(0), prefix = scan.prefix.slice(1);
-  let next = scan.from, visited = 0;
+  const space = scan.prefix.charCodeAt(0);
+  const prefix = scan.prefix.slice(1);
+  let next = scan.from;
+  let visited = 0;
   for (let left = scan.count, bytes = 0; left > 0 && bytes < SCANNED_BYTES; left -= STEP_KEYS) {
     const step = engine.scanRows(slot, space, next, Math.min(left, STEP_KEYS));
     for (const { key } of step.rows.filter(({ key }) => key.startsWith(prefix))) {

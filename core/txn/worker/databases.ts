@@ -67,7 +67,8 @@ export class LargeDatabases implements Databases {
 
   #step(prefix: RowName, cursors: readonly { slot: number; from: number }[], count: number): ScannedKeys[] {
     return this.stored.scan(prefix, cursors, count).map(({ rows, next, visited }, i) => {
-      const { slot, from } = cursors[i]!, end = Math.ceil((next || SCAN_END) / BUCKET_POSITIONS);
+      const { slot, from } = cursors[i]!;
+      const end = Math.ceil((next || SCAN_END) / BUCKET_POSITIONS);
       const near = this.#created[slot]?.slice(Math.floor(from / BUCKET_POSITIONS), end).flat() ?? [];
       const created = near.filter((name) => name.startsWith(prefix) && isScanned(name.slice(1), from, next));
       this.spend((visited + near.length) / 8);

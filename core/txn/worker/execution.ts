@@ -144,11 +144,13 @@ export class Execution {
 
   *#inParts<T>(items: Iterable<T>, bytesOf: (item: T) => number): Generator<T[]> {
     const { partRows, partBytes } = this.task;
-    let part: T[] = [], bytes = 0;
+    let part: T[] = [];
+    let bytes = 0;
     for (const item of items) {
       if (part.length > 0 && (part.length >= partRows || bytes + bytesOf(item) > partBytes)) {
         yield part;
-        [part, bytes] = [[], 0];
+        part = [];
+        bytes = 0;
       }
       part.push(item);
       bytes += bytesOf(item);
@@ -209,7 +211,9 @@ function randomFrom(seed: Uint8Array): () => number {
   let [a = 0, b = 0, c = 0, counter = 0] = new Int32Array(new Uint8Array(seed).buffer);
   return () => {
     const result = a + b + counter++ | 0;
-    [a, b, c] = [b ^ b >>> 9, c + (c << 3) | 0, (c << 21 | c >>> 11) + result | 0];
+    a = b ^ b >>> 9;
+    b = c + (c << 3) | 0;
+    c = (c << 21 | c >>> 11) + result | 0;
     return (result >>> 0) / 2 ** 32;
   };
 }

@@ -75,13 +75,15 @@ export class InlineThread implements Thread<ToRun> {
   }
 
   #replay(run: ToRun & { kind: "run" }): void {
-    let asked = 0, request: FromRun | undefined;
+    let asked = 0;
+    let request: FromRun | undefined;
     const ask: Ask = (name, ...args) => {
       if (asked < this.#responses.length) return this.#responses[asked++] as never;
       request ??= { id: run.id, kind: "request", name, args };
       throw new Interrupted();
     };
-    const execution = new Execution(run.task, ask, () => false), conclusion = execution.run(this.parse);
+    const execution = new Execution(run.task, ask, () => false);
+    const conclusion = execution.run(this.parse);
     this.#outputs = execution.outputs();
     if (request !== undefined) this.send(request);
     else if (conclusion instanceof Interrupted) {

@@ -72,8 +72,14 @@ class PooledWorker {
     let isOpen = this.isTaken = true;
     this.#cancelIdle?.();
     return {
-      run: (unit, source) => (assert(isOpen, "a closed worker runs nothing"), this.#run(unit, source)),
-      next: () => (assert(isOpen, "a closed worker has no result"), this.#next()),
+      run: (unit, source) => {
+        assert(isOpen, "a closed worker runs nothing");
+        return this.#run(unit, source);
+      },
+      next: () => {
+        assert(isOpen, "a closed worker has no result");
+        return this.#next();
+      },
       close: () => {
         if (!isOpen) return;
         isOpen = this.isTaken = false;
@@ -103,7 +109,8 @@ class PooledWorker {
     { request, caller, config, isReadOnly, following, partRows, partBytes }: LargeUnit,
     source: RowSource,
   ): Promise<Ending> {
-    const { clock, random, threads } = this.parts, { msn, keyBytesMax, valueBytesMax, pieceBytes } = config;
+    const { clock, random, threads } = this.parts;
+    const { msn, keyBytesMax, valueBytesMax, pieceBytes } = config;
     assert(caller.isAdmin || caller instanceof UserRights, "a caller is an admin or a user");
     this.#drop();
     this.#thread ??= this.#start();
@@ -118,7 +125,8 @@ class PooledWorker {
       memoryBytesMax: this.#memoryBytesMax,
       memory: this.#reservation?.grant,
     };
-    const id = ++this.#runs, ending = Promise.withResolvers<Ending>();
+    const id = ++this.#runs;
+    const ending = Promise.withResolvers<Ending>();
     this.#running = { id, source, upload: piecesOf(request), ending };
     this.#thread.post({ kind: "run", id, task });
     return ending.promise;
@@ -131,7 +139,8 @@ class PooledWorker {
   }
 
   #start(): Thread<ToRun> {
-    const { threads, clock, parse, entry, log } = this.parts, memoryBytesMax = this.#memoryBytesMax;
+    const { threads, clock, parse, entry, log } = this.parts;
+    const memoryBytesMax = this.#memoryBytesMax;
     const message = (message: FromRun) => this.#receive(message);
     this.#reservation = this.parts.memoryGuard && new Reservation(this.parts.memoryGuard, clock);
     return threads?.start<ToRun, FromRun>(entry, memoryBytesMax, {
@@ -164,15 +173,16 @@ class PooledWorker {
   }
 
   async #respond(running: Running, { name, args }: FromRun & { kind: "request" }): Promise<void> {
-    const { source } = running, { clock } = this.parts;
+    const { source } = running;
+    const { clock } = this.parts;
     const handlers: { [K in keyof Requests]: (...args: Parameters<Requests[K]>) => unknown } = {
       upload: () => running.upload.next().value,
       subscribers: (channel, isSharded) => source.subscribers.count(channel, isSharded),
       wants: (kind) => source.subscribers.wants(kind),
       memory: (neededBytes, wantedBytes) => this.#reservation!.grow(neededBytes, wantedBytes),
       query: async (queries) => {
-        const sentMs = clock.wallMs(),
-          answers = await Promise.all(queries.map((query) => source.query(query)));
+        const sentMs = clock.wallMs();
+        const answers = await Promise.all(queries.map((query) => source.query(query)));
         // A view would take all of its buffer along.
         return { answers: answers.map((bytes) => new Uint8Array(bytes)), sentMs, atMs: clock.wallMs() };
       },

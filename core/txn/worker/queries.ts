@@ -124,12 +124,17 @@ export function encodeAnswer(answer: Answer): Uint8Array {
 
 /** The values are views of the bytes. */
 export function decodeAnswer(bytes: Uint8Array): Answer {
-  const reader = new ByteReader(bytes), numbers = {} as Record<typeof NUMBERS[number], number>;
+  const reader = new ByteReader(bytes);
+  const numbers = {} as Record<typeof NUMBERS[number], number>;
   for (const field of NUMBERS) numbers[field] = reader.f64();
   let at = bytes.length;
   const rows = reader.times(reader.u32(), (): StoredRow => {
-    const name = reader.text(), tag = reader.u8(), type = tag === NO_TYPE ? undefined : tag as RowType;
-    const expiresAtMs = reader.f64(), changedLsn = reader.f64(), valueBytes = reader.u32();
+    const name = reader.text();
+    const tag = reader.u8();
+    const type = tag === NO_TYPE ? undefined : tag as RowType;
+    const expiresAtMs = reader.f64();
+    const changedLsn = reader.f64();
+    const valueBytes = reader.u32();
     const has = reader.u8();
     const use = has & Has.Use ? readUse(reader) : undefined;
     const value = has & Has.Value ? bytes.subarray(at -= valueBytes, at + valueBytes) : undefined;

@@ -170,7 +170,8 @@ export class LargeRows extends UnitRows {
   }
 
   #setKey(slot: number, effect: Effect<Value>): void {
-    const name = this.#nameOf(effect.space, effect.key), stored = this.stored.key(slot, name, "head");
+    const name = this.#nameOf(effect.space, effect.key);
+    const stored = this.stored.key(slot, name, "head");
     const before = this.#set(slot, name, effect, stored);
     const existed = (before === undefined ? stored.type : before.row) !== undefined;
     if (before === undefined && !existed) this.#databases.created(slot, name);
@@ -188,8 +189,8 @@ export class LargeRows extends UnitRows {
       this.effects.set(slot, { effects: new Map(), pages: new Map(), bytes: 0, growth: 0 });
     }
     const written = this.effects.get(slot)!;
-    const effects = effect.space === Space.Pages ? written.pages : written.effects,
-      before = effects.get(name);
+    const effects = effect.space === Space.Pages ? written.pages : written.effects;
+    const before = effects.get(name);
     const bytes = bytesOf(effect) - (before === undefined ? 0 : bytesOf(before));
     const storedSize = stored?.type === undefined ? 0 : 1 + stored.valueBytes;
     effects.set(name, effect);

@@ -95,7 +95,8 @@ export class StoredRows {
   page(slot: number, page: string, upcoming?: () => Iterable<string>): Uint8Array | undefined {
     const known = this.cachedPage(slot, page);
     if (known !== undefined) return known.value;
-    const id = page.slice(0, ID_BYTES), number = decodeUint(page, ID_BYTES, NUMBER_BYTES);
+    const id = page.slice(0, ID_BYTES);
+    const number = decodeUint(page, ID_BYTES, NUMBER_BYTES);
     const count = Math.min(2 * (this.#pagesAhead.get(rowName(slot, id)) ?? 4), PAGES_AHEAD_MAX);
     this.#pagesAhead.set(rowName(slot, id), count);
     const likely = upcoming?.() ??
@@ -119,7 +120,8 @@ export class StoredRows {
 
   /** One step of a scan in each of the slots. */
   scan(prefix: RowName, cursors: readonly { slot: number; from: number }[], count: number): Answer[] {
-    const locked = this.#prefixes.lockForScan(prefix), values = this.#hasRoom;
+    const locked = this.#prefixes.lockForScan(prefix);
+    const values = this.#hasRoom;
     return this.#fetchKeys(cursors.map(({ slot, from }) => (
       { slot, keys: [], prefix: locked, rows: [], scan: { prefix, from, count, values } }
     )));
@@ -134,7 +136,8 @@ export class StoredRows {
       body: encodeQuestion({ rows: [] }),
     }]);
     const { nowMs, dueMs, offsetMs } = decodeAnswer(answers[0]!);
-    const earliestMs = Math.floor(nowMs - offsetMs), latestMs = Math.ceil(dueMs - offsetMs);
+    const earliestMs = Math.floor(nowMs - offsetMs);
+    const latestMs = Math.ceil(dueMs - offsetMs);
     const skew = { leastMs: earliestMs - Math.ceil(atMs), mostMs: latestMs - Math.floor(sentMs) };
     return this.#clocks[slot] = { earliestMs, latestMs, skew, offsetMs };
   }
@@ -181,10 +184,13 @@ export class StoredRows {
   #fetchDeclared(): boolean {
     const asked = new Map<string, Asked & { rows: RowName[] }>();
     for (let bytes = 0; this.#declaredAt < this.declared.length && bytes < DECLARED_BYTES;) {
-      const name = this.declared[this.#declaredAt++]!, key = name.slice(1);
+      const name = this.declared[this.#declaredAt++]!;
+      const key = name.slice(1);
       if (!isValid(key) || !mayRead(this.caller, key)) continue;
-      const slot = slotOfName(name, this.task.config.msn), prefix = this.#prefixes.lockFor(name, true);
-      const id = rowName(slot, prefix ?? ""), rows = asked.get(id)?.rows ?? [];
+      const slot = slotOfName(name, this.task.config.msn);
+      const prefix = this.#prefixes.lockFor(name, true);
+      const id = rowName(slot, prefix ?? "");
+      const rows = asked.get(id)?.rows ?? [];
       if (rows.length === 0) asked.set(id, { slot, prefix, rows, keys: prefix === undefined ? rows : [] });
       bytes += name.length;
       if (rows.push(name) === DECLARED_PER_SLOT) break;
@@ -196,7 +202,8 @@ export class StoredRows {
   #fetchKeys(asked: readonly Asked[]): Answer[] {
     const answers = this.#fetch(asked);
     for (const [i, { slot, scan, needsValue }] of asked.entries()) {
-      const { rows, next } = answers[i]!, keepsValues = needsValue || this.#hasRoom;
+      const { rows, next } = answers[i]!;
+      const keepsValues = needsValue || this.#hasRoom;
       for (const row of rows) {
         const known = this.#keys.get(row.name);
         if (known?.value !== undefined) continue;
@@ -221,7 +228,8 @@ export class StoredRows {
       body: encodeQuestion(rest),
     }));
     return this.ask("query", queries).answers.map((bytes, i) => {
-      const answer = decodeAnswer(bytes), { slot } = asked[i]!;
+      const answer = decodeAnswer(bytes);
+      const { slot } = asked[i]!;
       this.positions[slot] = Math.max(this.positions[slot] ?? 0, answer.committedLsn);
       return answer;
     });

@@ -15,11 +15,10 @@ function exchangeOf(reply: string, ...words: string[]): Exchange {
 
 /** By the name of each use, in order: a function that returns its next commands. They keep the length. */
 export function valueUsesAt(bytes: number): [string, () => Exchange[]][] {
-  const value = "v".repeat(bytes), element = value.slice(0, bytes / 2);
-  const [set, push] = [
-    exchangeOf("+OK\r\n", "SET", "string", value),
-    exchangeOf(":1\r\n", "LPUSH", "list", element),
-  ];
+  const value = "v".repeat(bytes);
+  const element = value.slice(0, bytes / 2);
+  const set = exchangeOf("+OK\r\n", "SET", "string", value);
+  const push = exchangeOf(":1\r\n", "LPUSH", "list", element);
   const any = () => Math.floor(Math.random() * (bytes - 100));
   const getRange = (at: number) =>
     exchangeOf(bulk(value.slice(0, 100)), "GETRANGE", "string", `${at}`, `${at + 99}`);
@@ -40,7 +39,8 @@ export async function cpuPerExchange(
 ): Promise<number> {
   using socket = await Deno.connect({ hostname: "127.0.0.1", port: node.redisPort });
   socket.setNoDelay();
-  const buffer = new Uint8Array(1 << 20), beforeUs = usedUs([node])[0]!;
+  const buffer = new Uint8Array(1 << 20);
+  const beforeUs = usedUs([node])[0]!;
   let sent = 0;
   for (const untilMs = performance.now() + 1000 * seconds; performance.now() < untilMs;) {
     for (const [request, replyBytes] of next()) {

@@ -13,7 +13,8 @@ const STEP_MS_MAX = 40_000;
 /** A warm-up is made of runs of this length. */
 const WARM_RUN_SECONDS = 0.2;
 /** The first workload of a group, and of a server that V8 compiles, warm up this many times as long. */
-const [NEW_GROUP_FACTOR, NEW_SERVER_FACTOR] = [3, 7];
+const NEW_GROUP_FACTOR = 3;
+const NEW_SERVER_FACTOR = 7;
 
 /** The number of keys that are written continuously while the owner is killed. */
 const PROBES = 16;

@@ -144,7 +144,8 @@ async function swapper(client: Client): Promise<(key: string) => Promise<void>> 
     slots[slotOf(fnv1a32(new TextEncoder().encode(key)), settings.msn)]!.owner!.id;
   const first = ownerOf(KEYS[0]!);
   const ofFirst = new Set(KEYS.filter((key) => ownerOf(key) === first));
-  const [near, far] = [[...ofFirst], KEYS.filter((key) => !ofFirst.has(key))];
+  const near = [...ofFirst];
+  const far = KEYS.filter((key) => !ofFirst.has(key));
   return (key) => {
     const others = ofFirst.has(key) ? far : near;
     const other = others[Math.floor(Math.random() * others.length)]!;

@@ -75,8 +75,11 @@ class Batches implements Disposable {
 
   async #send(): Promise<void> {
     const connection = this.#free.pop()!;
-    const [callers, commands] = [this.#callers, this.#commands];
-    [this.#callers, this.#commands, this.#scheduled] = [[], "", false];
+    const callers = this.#callers;
+    const commands = this.#commands;
+    this.#callers = [];
+    this.#commands = "";
+    this.#scheduled = false;
     try {
       const count = callers.length + (this.last === undefined ? 0 : 1);
       const replies = await connection.send(commands + (this.last ?? ""), count);
@@ -116,7 +119,9 @@ export class Connection implements Disposable {
 
   /** Sends commands, and resolves with their replies. Wait for them before the next call. */
   send(commands: string, replies: number): Promise<Reply[]> {
-    [this.#replies, this.#expected, this.#answer] = [[], replies, Promise.withResolvers()];
+    this.#replies = [];
+    this.#expected = replies;
+    this.#answer = Promise.withResolvers();
     this.#socket ??= this.#open();
     this.#socket.write(commands, "latin1");
     return this.#answer.promise;

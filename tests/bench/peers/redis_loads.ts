@@ -75,7 +75,8 @@ export function commandLoad(client: string, server: Server, commands: Commands):
 export function popLoad(client: string, server: Server): Load {
   const program = startClient(client, server, { command: ["LPOP", "stock"], reply: `$${VALUE.length}\r\n` });
   const push = ["RPUSH", "stock", ...Array<string>(SENT_AT_ONCE).fill(VALUE)];
-  let [length, perSecond] = [0, FIRST_COUNT];
+  let length = 0;
+  let perSecond = FIRST_COUNT;
   return {
     ...loadBy(program),
     async prepare(seconds) {
@@ -84,7 +85,8 @@ export function popLoad(client: string, server: Server): Load {
     },
     async run(seconds) {
       const run = await program.ask<Run>({ seconds, limit: length });
-      [length, perSecond] = [length - run.operations, run.perSecond];
+      length = length - run.operations;
+      perSecond = run.perSecond;
       return run;
     },
   };

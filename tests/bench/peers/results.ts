@@ -77,7 +77,8 @@ export class Results {
 
   /** A share is the median of the rounds' ratios, because the two runs of a round are close in time. */
   #share(peer: string | undefined, baseline: string | undefined, row: string): string {
-    const [ours, theirs] = [this.#values(peer, row), this.#values(baseline, row)];
+    const ours = this.#values(peer, row);
+    const theirs = this.#values(baseline, row);
     const shares = ours.slice(0, theirs.length).map((rate, round) => rate / theirs[round]!);
     if (shares.length === 0) return "";
     const [median, least, most] = [percentile(shares, 50), Math.min(...shares), Math.max(...shares)]

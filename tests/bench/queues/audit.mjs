@@ -36,11 +36,13 @@ async function client(tally, count, call) {
 
 /** Each client has its own counter, so it knows what every reply must be. A call that failed may have counted or not. */
 async function increment(tally, redis, key) {
-  let [expected, uncertain] = [0, 0];
+  let expected = 0;
+  let uncertain = 0;
   const check = (value) => {
     tally.lost += Math.max(0, expected - value);
     tally.doubled += Math.max(0, value - expected - uncertain);
-    [expected, uncertain] = [value, 0];
+    expected = value;
+    uncertain = 0;
   };
   await client(tally, increments / clients, async () => {
     uncertain++;
@@ -53,14 +55,18 @@ async function increment(tally, redis, key) {
 }
 
 async function runJobs(tally, queue) {
-  const [added, runs] = [[], new Map()];
+  const added = [];
+  const runs = new Map();
   const work = async ({ data: { number }, timestamp }) => {
     await sleep(Math.max(0, timestamp + backlogMs - Date.now()));
     runs.set(number, (runs.get(number) ?? 0) + 1);
   };
   await quiet(new Worker(queue.name, work, { connection, concurrency: clients })).waitUntilReady();
   let next = 0;
-  const add = async (number) => (await queue.add("job", { number }), added.push(number));
+  const add = async (number) => {
+    await queue.add("job", { number });
+    return added.push(number);
+  };
   await Promise.all(range(clients).map(() => client(tally, jobs / clients, () => add(next++))));
   // A job whose worker never heard of it returns only with BullMQ's check for stalled jobs, after up to a minute.
   while (await queue.getJobCountByTypes("waiting", "active", "delayed") > 0) await sleep(200);

@@ -29,7 +29,8 @@ async function timeBurst() {
 }
 
 async function run(seconds) {
-  const [latencies, untilMs] = [[], performance.now() + seconds * 1000];
+  const latencies = [];
+  const untilMs = performance.now() + seconds * 1000;
   do latencies.push(await timeBurst()); while (performance.now() < untilMs);
   latencies.sort((a, b) => a - b);
   const operations = jobs * latencies.length;

@@ -118,7 +118,8 @@ function table(lines: readonly Line[]): string {
 function conditions(lines: readonly Line[], bullMq: string, noNetwork: string | undefined): string[] {
   const first = lines[0]!;
   const failed = lines.flatMap((line) => {
-    const [increments, jobs] = [total(line, "increments", "failed"), total(line, "jobs", "failed")];
+    const increments = total(line, "increments", "failed");
+    const jobs = total(line, "jobs", "failed");
     return increments === "0" && jobs === "0"
       ? []
       : [`${line.store.title}, ${line.failure.title}: ${increments} increments and ${jobs} jobs`];

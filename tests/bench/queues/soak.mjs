@@ -28,7 +28,8 @@ function countError({ message }) {
 /** It does not make up for ticks that a stall has cost. */
 async function pace(perSecond, call) {
   while (!isEnding) {
-    const [startMs, tick] = [performance.now(), sleep(TICK_MS)];
+    const startMs = performance.now();
+    const tick = sleep(TICK_MS);
     await Promise.all(Array.from({ length: perSecond * TICK_MS / 1000 }, () => call().catch(countError)));
     const takenMs = performance.now() - startMs;
     if (takenMs > stallMs) audit.stalls++;
@@ -51,7 +52,8 @@ function check(found, expected) {
 const writePage = (number) => redis.set(`page:${number}`, pageOf(number), "EX", ttlSeconds());
 
 async function readPages(length) {
-  const numbers = Array.from({ length }, recent), keys = numbers.map((number) => `page:${number}`);
+  const numbers = Array.from({ length }, recent);
+  const keys = numbers.map((number) => `page:${number}`);
   const pages = length === 1 ? [await redis.get(keys[0])] : await redis.mget(keys);
   pages.forEach((page, i) => check(page, pageOf(numbers[i])));
 }
@@ -66,7 +68,8 @@ async function readSession(key) {
 }
 
 async function useCache() {
-  const [draw, session] = [below(100), `session:${recent() >> 4}`];
+  const draw = below(100);
+  const session = `session:${recent() >> 4}`;
   if (draw < 30) await writePage(++newest);
   else if (draw < 40) await writePage(recent());
   else if (draw < 65) await readPages(1);
@@ -76,7 +79,9 @@ async function useCache() {
   audit.calls++;
 }
 
-const [added, runs, stalled] = [[], new Map(), new Map()];
+const added = [];
+const runs = new Map();
+const stalled = new Map();
 const countIn = (counts, id) => void counts.set(id, (counts.get(id) ?? 0) + 1);
 const queue = new Queue("soak", { connection, defaultJobOptions: RETENTION }).on("error", countError);
 new Worker(queue.name, ({ id }) => Promise.resolve(countIn(runs, id)), { connection, concurrency: 5 })

@@ -39,7 +39,8 @@ async function produce(untilMs) {
 
 /** Ends with an empty queue, so that every job is both added and run within the measured time. */
 async function run(seconds) {
-  [added, latencies] = [0, []];
+  added = 0;
+  latencies = [];
   const startMs = performance.now();
   await Promise.all(Array.from({ length: concurrency }, () => produce(startMs + seconds * 1000)));
   while (latencies.length < added) await completion();

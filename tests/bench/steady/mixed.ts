@@ -143,7 +143,8 @@ async function watch(
   servers: readonly Server[],
   untilMs: number,
 ): Promise<Pick<MixedFigures, "longestPauseMs" | "diskRatio">> {
-  let [longestPauseMs, diskRatio] = [0, 0];
+  let longestPauseMs = 0;
+  let diskRatio = 0;
   while (performance.now() < untilMs) {
     for (const server of servers) {
       const status = await statusOf(observer, server);

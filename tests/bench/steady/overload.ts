@@ -65,7 +65,8 @@ export async function measureOverload(seconds = 12): Promise<OverloadFigures> {
   const beside = await meansMs();
   const { value = "" } = await lines.read();
   await program.status;
-  const [slowdown, backToBackSlowdown] = [beside.modest / alone.modest, beside.restless / alone.restless];
+  const slowdown = beside.modest / alone.modest;
+  const backToBackSlowdown = beside.restless / alone.restless;
   return { ...JSON.parse(value), slowdown, backToBackSlowdown };
 }
 
@@ -75,7 +76,8 @@ async function meanMs(
   seconds: number,
   restMs: number,
 ): Promise<number> {
-  let [puts, sumMs] = [0, 0];
+  let puts = 0;
+  let sumMs = 0;
   for (const untilMs = performance.now() + seconds * 1000; performance.now() < untilMs;) {
     const startMs = performance.now();
     await put(puts++);

@@ -80,7 +80,9 @@ async function* soakLayout(layout: Layout, minutes: number, stop: AbortSignal): 
   const cpuMs = () =>
     usedUs([program, ...servers.map(({ process }) => process)]).reduce((a, b) => a + b) / 1000;
   const ring = () => eventually("a master replies", () => client.ring());
-  const [firstRing, startCpuMs, startMs] = [await ring(), cpuMs(), performance.now()];
+  const firstRing = await ring();
+  const startCpuMs = cpuMs();
+  const startMs = performance.now();
   const elapsedMs = () => performance.now() - startMs;
   const hasEnded = ({ process }: Server) => process.hasEnded;
   const samples: Record<string, number>[] = [];

@@ -44,7 +44,8 @@ async function consumerTimes(ask: Ask): Promise<void> {
   const times = (index: number) =>
     `local all = redis.call('xinfo', 'stream', 'to', 'full') local group = all[#all][1]
     return {group[#group][1][${index}], group[#group][2][${index}]}`;
-  const [seen, active] = [times(4), times(6)];
+  const seen = times(4);
+  const active = times(6);
   const again = "redis.call('restore', 'to', 0, redis.call('dump', 'to'), 'replace')";
   for (const script of [seen, active, `${again} ${seen}`]) await ask(["eval", script, 0]);
 }

@@ -68,7 +68,8 @@ function searched(d: Dice, words: Words): Words | Case {
 
 /** Now and then two points fall into one cell. They are equally far, so either may come first. */
 function differByOneSwap({ items: ours = [] }: Resp, { items: theirs = [] }: Resp): boolean {
-  const [a, b] = [ours.map(show), theirs.map(show)];
+  const a = ours.map(show);
+  const b = theirs.map(show);
   const at = a.findIndex((item, i) => item !== b[i]);
   return at >= 0 && at + 1 < a.length && a.toSpliced(at, 2, a[at + 1]!, a[at]!).join() === b.join();
 }

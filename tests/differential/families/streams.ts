@@ -102,7 +102,8 @@ export default {
     add,
     add,
     (d) => {
-      const [target, ms] = [key(d), d.int(0, 9)];
+      const target = key(d);
+      const ms = d.int(0, 9);
       return {
         steps: Array.from({ length: d.int(1, 40) }, () => ["xadd", target, `${ms}-*`, "f", d.member()]),
       };

@@ -30,7 +30,8 @@ export default {
       ...d.options(2, "get", "keepttl", ["ifeq", "m0"], ...timeOptions(d)),
     ],
     (d) => {
-      const words = pairs(d), count = d.chance(0.1) ? d.pick([0, 9, "x"]) : words.length >> 1;
+      const words = pairs(d);
+      const count = d.chance(0.1) ? d.pick([0, 9, "x"]) : words.length >> 1;
       return ["msetex", count, ...words, ...d.options(2, "nx", "XX", "keepttl", ...timeOptions(d))];
     },
     (d) => [d.pick(["setnx", "getset", "append"]), key(d), d.text()],

@@ -58,7 +58,10 @@ export class Browser implements AsyncDisposable {
       return targets.find(({ type }) => type === "page")?.webSocketDebuggerUrl;
     });
     const socket = new WebSocket(url);
-    await new Promise((resolve, reject) => [socket.onopen, socket.onerror] = [resolve, reject]);
+    await new Promise((resolve, reject) => {
+      socket.onopen = resolve;
+      socket.onerror = reject;
+    });
     const browser = new Browser(socket, cleanup.move());
     for (const domain of ["Runtime", "Log", "Network"]) await browser.call(`${domain}.enable`);
     return browser;

@@ -42,7 +42,8 @@ export class Unit {
 
   /** The status of an HTTP request. */
   async status(path: string, token = ""): Promise<number> {
-    const { ca } = this.machine, headers = { authorization: `Bearer ${token}` };
+    const { ca } = this.machine;
+    const headers = { authorization: `Bearer ${token}` };
     using client = Deno.createHttpClient({ caCerts: ca === undefined ? [] : [ca] });
     const response = await fetch(`${ca === undefined ? "http" : "https"}://${this.#http}${path}`, {
       client,
@@ -67,8 +68,8 @@ export class Machine {
   }
 
   async useTls(): Promise<void> {
-    const certs = `${this.root}/certs`,
-      read = (name: string) => Deno.readTextFileSync(`${certs}/node/${name}`);
+    const certs = `${this.root}/certs`;
+    const read = (name: string) => Deno.readTextFileSync(`${certs}/node/${name}`);
     for (const kind of ["ca", "node"]) assertEquals((await runKv(["cert", kind, "--dir", certs])).code, 0);
     this.ca = read("ca.crt");
     Deno.writeTextFileSync(`${certs}/zoo.pem`, read("tls.key") + read("tls.crt"));

@@ -11,7 +11,9 @@ import { isFree } from "../../../scripts/zk_ensemble.ts";
 const FIRST_PORT = 10_000;
 const BLOCKS = 75;
 /** The servers of a ZooKeeper ensemble lie 100 ports apart, and each takes three consecutive ports. */
-const [SERVER_DISTANCE, SERVER_PORTS, SERVERS_MAX] = [100, 3, 3];
+const SERVER_DISTANCE = 100;
+const SERVER_PORTS = 3;
+const SERVERS_MAX = 3;
 const BASES = Math.floor((SERVER_DISTANCE - 1) / SERVER_PORTS);
 
 /** Reserved on import: Deno would take a listener that a test opens and keeps for a leak. */

@@ -16,7 +16,8 @@ Deno.test(
   async () => {
     await using directory = await TempDirectory.make();
     const machine = new Machine(directory.path);
-    const master = new Unit("kv-master", machine), node = new Unit("kv-node@data", machine);
+    const master = new Unit("kv-master", machine);
+    const node = new Unit("kv-node@data", machine);
     const front = new Unit("kv-redis", machine, master.address);
     await using running = new AsyncDisposableStack();
     const first = [machine.startZooKeeper(), master.start(), node.start()].map((each) => running.use(each));

@@ -17,14 +17,16 @@ for (const msn of [1, 13]) {
 
 Deno.test("follow: the next owner resumes the stream", needs("redis", "zookeeper"), async () => {
   await using stack = new AsyncDisposableStack();
-  const source = await startSource(stack, "redis-server"), { path } = stack.use(await TempDirectory.make());
+  const source = await startSource(stack, "redis-server");
+  const { path } = stack.use(await TempDirectory.make());
   const hosts = [1, 2, 3].map(ownHost);
   const flags = ["--peers", hosts.join(), "--replicaof", "127.0.0.1", `${source.port}`];
   const machines = hosts.map((host) =>
     stack.use(new ServerMachine(["--dir", `${path}/${host}`, "--bind", host, ...flags]))
   );
   for (const { process } of machines) await process.ready("redis");
-  const [owner] = machines.splice(hosts.indexOf(await settledOwner(hosts)), 1), other = machines[0]!;
+  const [owner] = machines.splice(hosts.indexOf(await settledOwner(hosts)), 1);
+  const other = machines[0]!;
   await source.caughtUp(other.process);
   await source.ask("CONFIG RESETSTAT");
   for (let round = 0; round < 20; round++) {

@@ -21,8 +21,8 @@ networkTest(
     await using stack = new AsyncDisposableStack();
     Deno.env.set("KV_REDIS_PASSWORD", PASSWORD);
     const { path } = stack.use(await TempDirectory.make());
-    const hosts = ["db1", "db2", "db3"].map((name) => network.addHost(name)),
-      addresses = hosts.map(({ address }) => address);
+    const hosts = ["db1", "db2", "db3"].map((name) => network.addHost(name));
+    const addresses = hosts.map(({ address }) => address);
     const manual = read("commands/manual/deployment.md").replaceAll(
       /10\.0\.0\.([123])/g,
       (_, n) => addresses[n - 1]!,

@@ -26,7 +26,8 @@ interface Move {
 
 /** Resolves with what the application has printed. */
 async function move({ from, command, addr, port, killNode, finish }: Move): Promise<string> {
-  await using application = startLibraries("moving.mjs", from), stack = new AsyncDisposableStack();
+  await using application = startLibraries("moving.mjs", from);
+  await using stack = new AsyncDisposableStack();
   const work = () => application.lines(/^ran /, (application.out.match(/^ran /gm)?.length ?? 0) + 7);
   const startCopy = async () => {
     const copy = stack.use(
@@ -54,7 +55,9 @@ Deno.test(
   needs("redis", "zookeeper"),
   async () => {
     await using stack = new AsyncDisposableStack();
-    const [redis, lone, node] = [`${freePort()}`, `${freePort()}`, at(freePort())];
+    const redis = `${freePort()}`;
+    const lone = `${freePort()}`;
+    const node = at(freePort());
     const flags = async (
       port: string,
     ) => ["--bind", "127.0.0.1", "--port", port, "--dir", stack.use(await TempDirectory.make()).path];
@@ -79,7 +82,8 @@ Deno.test(
       },
     });
 
-    const { cluster, port: sharded } = await startStage(stack), masters = cluster.masterAddresses.join();
+    const { cluster, port: sharded } = await startStage(stack);
+    const masters = cluster.masterAddresses.join();
     const leaving = {
       command: "export",
       async killNode() {

@@ -7,23 +7,25 @@ import { redisReplies } from "../redis/inline.ts";
 import { sha1Hex } from "../../../core/platform/sha1.ts";
 import { needs } from "../../runner/tools.ts";
 
-const HOSTS = [1, 2, 3].map(ownHost), PASSWORD = crypto.randomUUID();
-const [ADMIN, APP] = [`AUTH ${PASSWORD}`, "AUTH app hush"];
+const HOSTS = [1, 2, 3].map(ownHost);
+const PASSWORD = crypto.randomUUID();
+const ADMIN = `AUTH ${PASSWORD}`;
+const APP = "AUTH app hush";
 
 Deno.test("peers with TLS: users and MONITOR outlast a failover", needs("zookeeper", "redis"), async () => {
   await using stack = new AsyncDisposableStack();
   const { path } = stack.use(await TempDirectory.make());
   for (const words of [["ca"], ["node", ...HOSTS]]) await runKv(["cert", ...words], { cwd: path });
-  const tls = ["--tls", `${path}/certs/node`],
-    caFile = `${path}/certs/ca.crt`,
-    ca = Deno.readTextFileSync(caFile);
+  const tls = ["--tls", `${path}/certs/node`];
+  const caFile = `${path}/certs/ca.crt`;
+  const ca = Deno.readTextFileSync(caFile);
   const flags = [...tls, "--peers", HOSTS.join(), "--requirepass", PASSWORD];
   const machines = HOSTS.map((host) =>
     stack.use(new ServerMachine([...flags, "--bind", host, "--dir", `${path}/${host}`]))
   );
   await Promise.all(machines.map(({ process }) => process.ready("redis")));
-  const owner = await settledOwner(HOSTS, tls),
-    [here, there] = HOSTS.filter((host) => host !== owner) as [string, string];
+  const owner = await settledOwner(HOSTS, tls);
+  const [here, there] = HOSTS.filter((host) => host !== owner) as [string, string];
   const ask = (host: string, commands: string) =>
     redisReplies({ address: `${host}:6379`, ca }, ...commands.split("; "));
   const replies = (host: string, commands: string, wanted: RegExp) =>
@@ -47,7 +49,10 @@ Deno.test("peers with TLS: users and MONITOR outlast a failover", needs("zookeep
   const isShown = (key: string) =>
     settles(
       key,
-      async () => (await ask(there, `${APP}; GET ${key}`), assertMatch(monitor.out, new RegExp(key))),
+      async () => {
+        await ask(there, `${APP}; GET ${key}`);
+        return assertMatch(monitor.out, new RegExp(key));
+      },
     );
   await isShown("app:before");
 

@@ -41,11 +41,13 @@ for (const [name, { tools, producer, workers }] of Object.entries(LIBRARIES)) {
   Deno.test(`${name} runs every job once while data nodes are killed`, tools, async () => {
     await using stack = new AsyncDisposableStack();
     const stage = await startStage(stack);
-    const [url, ledger] = [`redis://127.0.0.1:${stage.port}/0`, `${stage.directory}/ledger`];
+    const url = `redis://127.0.0.1:${stage.port}/0`;
+    const ledger = `${stage.directory}/ledger`;
     const env = [`REDIS_URL=${url}`, `LEDGER=${ledger}`, "PYTHONDONTWRITEBYTECODE=1"];
     const start = (command: readonly string[]) =>
       stack.use(new KvProcess([...env, ...command], { program: "env", cwd: PROGRAMS, group: true }));
-    const [started, program] = [workers(url).map(start), start(producer)];
+    const started = workers(url).map(start);
+    const program = start(producer);
     try {
       await killInTurn(stage, new Map([[name, program]]), { kills: 6, rounds: 3 });
       program.signal("SIGTERM");

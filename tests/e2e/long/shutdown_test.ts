@@ -28,11 +28,13 @@ class Counters {
     const replies = await this.redis.send([["MULTI"], ...this.keys.map((key) => ["INCR", key]), ["EXEC"]]);
     const reply = replies.at(-1)!;
     if (reply.items === undefined) return void this.#unknown++;
-    const values = reply.items.map(({ text }) => Number(text)), step = values[0]! - this.#value;
+    const values = reply.items.map(({ text }) => Number(text));
+    const step = values[0]! - this.#value;
     if (new Set(values).size > 1 || !(step >= 1 && step <= 1 + this.#unknown)) {
       this.violations.push(`${this.keys[0]}: ${show(reply)} after ${this.#value}`);
     }
-    [this.#value, this.#unknown] = [values[0]!, 0];
+    this.#value = values[0]!;
+    this.#unknown = 0;
     this.acknowledged++;
   }
 }
@@ -57,8 +59,8 @@ for (const layout of LAYOUTS) {
         data: 1,
         nodeFlags: ["--large-rows", `${LARGE_ROWS}`],
       };
-      const cluster = stack.use(await Cluster.start({ zk, directory, ...shape })),
-        node = cluster.dataNodes[0]!;
+      const cluster = stack.use(await Cluster.start({ zk, directory, ...shape }));
+      const node = cluster.dataNodes[0]!;
       const flags = ["--listen", "127.0.0.1:", "--addr", cluster.masterAddresses.join()];
       const port = Number(portOf(await stack.use(new KvProcess(["redis", ...flags])).ready("redis")));
       const clients = await Promise.all(WIDTHS.map(async (length, client) => {

@@ -10,7 +10,12 @@ const WORKER = { concurrency: 16, lockDuration: 600_000 };
 await runInRounds({
   async busy() {
     const queues = await Promise.all(
-      range(4).map((i) => open(`busy${i}`, ({ name }) => (console.log("ran"), name), WORKER)),
+      range(4).map((i) =>
+        open(`busy${i}`, ({ name }) => {
+          console.log("ran");
+          return name;
+        }, WORKER)
+      ),
     );
     const names = [];
     return {

@@ -16,12 +16,16 @@ export function watched(part) {
 
 /** A queue with one worker. `runs` and `results` have an item for each run and each event `completed`. */
 export async function open(name, work, options = {}) {
-  const [runs, results] = [[], []];
+  const runs = [];
+  const results = [];
   const queue = watched(new Queue(name, { connection }));
   const events = watched(new QueueEvents(name, { connection, lastEventId: "0" }));
   events.on("completed", ({ returnvalue }) => results.push(returnvalue));
   const worker = watched(
-    new Worker(name, (job) => (runs.push(job.name), work(job)), { connection, ...options }),
+    new Worker(name, (job) => {
+      runs.push(job.name);
+      return work(job);
+    }, { connection, ...options }),
   );
   await Promise.all([queue, events, worker].map((part) => part.waitUntilReady()));
   return { queue, worker, runs, results };

@@ -7,7 +7,8 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { Queue, Worker } from "bullmq";
 import { range, runInRounds } from "./rounds.mjs";
 
-const [caFile, ...hosts] = process.argv.slice(2), tls = { ca: readFileSync(caFile) };
+const [caFile, ...hosts] = process.argv.slice(2);
+const tls = { ca: readFileSync(caFile) };
 const connection = {
   sentinels: hosts.map((host) => ({ host, port: 6379 })),
   name: "mymaster",
@@ -21,7 +22,8 @@ const PATIENCE_S = 120;
 
 await runInRounds({
   "jobs": () => {
-    const queue = new Queue("jobs", { connection }).on("error", () => {}), acknowledged = [];
+    const queue = new Queue("jobs", { connection }).on("error", () => {});
+    const acknowledged = [];
     const options = {
       connection,
       concurrency: 10,

@@ -50,7 +50,8 @@ export async function startSource(
 }
 
 export async function startTarget(stack: AsyncDisposableStack, ...flags: string[]) {
-  const { path } = stack.use(await TempDirectory.make()), addr = ["--addr", `127.0.0.1:${freePort()}`];
+  const { path } = stack.use(await TempDirectory.make());
+  const addr = ["--addr", `127.0.0.1:${freePort()}`];
   const server = stack.use(
     new ServerMachine(["--dir", path, "--bind", "127.0.0.1", "--port", `${freePort()}`, ...addr, ...flags]),
   );
@@ -85,7 +86,8 @@ function unrepeatable(dice: Dice): Words[] {
 
 /** Sends commands of all families, some in transactions. */
 export async function sendRandomCommands({ send }: Source, seed: number): Promise<void> {
-  const families = await loadFamilies(), dice = new Dice(seed);
+  const families = await loadFamilies();
+  const dice = new Dice(seed);
   const draw = (): Words[] => {
     if (dice.chance(0.1)) return unrepeatable(dice);
     const family = dice.chance(0.4) ? families[seed % families.length]! : dice.pick(families);
@@ -105,7 +107,8 @@ export async function sendRandomCommands({ send }: Source, seed: number): Promis
 /** The import is killed, the link cut and the server killed, in turns. None of that may take another snapshot. */
 export async function followRandomCommands(program: string, msn: number, rounds: number): Promise<void> {
   await using stack = new AsyncDisposableStack();
-  const source = await startSource(stack, program), target = await startTarget(stack, "--msn", `${msn}`);
+  const source = await startSource(stack, program);
+  const target = await startTarget(stack, "--msn", `${msn}`);
   const first = Number(Deno.env.get("KV_DIFF_SEED") ?? 0);
   await sendRandomCommands(source, first);
   // Redis does not replicate all: not a group's count of read entries, nor each idle consumer.
@@ -114,9 +117,15 @@ export async function followRandomCommands(program: string, msn: number, rounds:
   let follower = target.follow(source.url);
   await follower.errorLine(/^waiting for a snapshot/);
   const faults = [
-    async () => void (await follower.kill(), follower = target.follow(source.url)),
+    async () => {
+      await follower.kill();
+      follower = target.follow(source.url);
+    },
     () => source.ask("CLIENT KILL TYPE replica"),
-    async () => void (await target.server.process.kill(), target.server.start()),
+    async () => {
+      await target.server.process.kill();
+      target.server.start();
+    },
   ];
   for (let round = 1; round <= rounds; round++) {
     await sendRandomCommands(source, first + round);

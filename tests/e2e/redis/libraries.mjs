@@ -34,7 +34,9 @@ async function listening(server) {
 
 const WORKLOADS = {
   "ioredis"() {
-    const redis = new Redis(url), counters = keysOf("io"), accounts = keysOf("io:account");
+    const redis = new Redis(url);
+    const counters = keysOf("io");
+    const accounts = keysOf("io:account");
     return {
       async round(n) {
         const replies = await counters.reduce((pipeline, key) => pipeline.incr(key), redis.pipeline()).exec();
@@ -75,7 +77,8 @@ const WORKLOADS = {
 
   async "clientSideCache"() {
     const cached = await createClient({ url, RESP: 3, clientSideCache: { ttl: 0 }, ...PATIENT }).connect();
-    const writer = await createClient({ url, ...PATIENT }).connect(), keys = keysOf("cached");
+    const writer = await createClient({ url, ...PATIENT }).connect();
+    const keys = keysOf("cached");
     const allAre = async (value) =>
       (await Promise.all(keys.map((key) => cached.get(key)))).every((each) => each === value);
     return {
@@ -160,7 +163,8 @@ const WORKLOADS = {
     const browser = io(await listening(receiver.httpServer), { transports: ["websocket"] });
     await once(receiver.sockets, "connection");
     const seen = new Set();
-    let sent = 0, doubled = 0;
+    let sent = 0;
+    let doubled = 0;
     browser.on("news", (id) => seen.has(id) ? doubled++ : seen.add(id));
     return {
       async round() {

@@ -8,8 +8,10 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { Queue, Worker } from "bullmq";
 import Redis from "ioredis";
 
-const [port, isLast] = process.argv.slice(2), connection = { host: "127.0.0.1", port: Number(port) };
-const [queue, redis] = [new Queue("moving", { connection }), new Redis(connection)];
+const [port, isLast] = process.argv.slice(2);
+const connection = { host: "127.0.0.1", port: Number(port) };
+const queue = new Queue("moving", { connection });
+const redis = new Redis(connection);
 let isStopping = false;
 process.on("SIGTERM", () => isStopping = true);
 

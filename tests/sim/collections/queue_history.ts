@@ -115,7 +115,8 @@ export class QueueHistory {
 
   /** Whether the first was certainly pushed to the same key before the second. */
   #precedes(first: number, second: number): boolean {
-    const [a, b] = [this.#pushes.get(first), this.#pushes.get(second)];
+    const a = this.#pushes.get(first);
+    const b = this.#pushes.get(second);
     if (a === undefined || b === undefined || a.key !== b.key) return false;
     return a === b ? first < second : a.returnMs < b.callMs;
   }

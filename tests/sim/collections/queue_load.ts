@@ -161,7 +161,8 @@ export class QueueLoad {
       await work;
       call.outcome = "done";
     } catch (error) {
-      [call.outcome, failure] = [outcomeOf(error), `: ${messageOf(error)}`];
+      call.outcome = outcomeOf(error);
+      failure = `: ${messageOf(error)}`;
       throw error;
     } finally {
       by.workload.trace?.(

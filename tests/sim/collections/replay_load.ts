@@ -51,7 +51,8 @@ export class ReplayLoad {
     private readonly around: Surroundings,
     private readonly calls: Calls,
   ) {
-    const [group, { msn }] = [`${shape.prefix}:${type}:`, around.plan.config];
+    const group = `${shape.prefix}:${type}:`;
+    const { msn } = around.plan.config;
     this.#commands = TYPE_COMMANDS[type];
     this.#keys = [`${group}a`, keyIn([slotOfKey(`${group}a`, msn)], msn, `${group}b`), `${group}c`];
     this.#journal = `${group}journal`;
@@ -209,7 +210,8 @@ export class ReplayLoad {
   /** Moves or copies the collection to a new key, and ends it there in a way that the journal cannot record. */
   async #discard(by: WorkloadClient, key: string): Promise<void> {
     const { random, client, world: { clock } } = by;
-    const [target, end] = [`${key}-${this.#transactions.length}`, random.pick(ENDS)];
+    const target = `${key}-${this.#transactions.length}`;
+    const end = random.pick(ENDS);
     const steps = [
       this.#add(key, 5),
       transfer(random.chance(0.5) ? ["RENAME", key, target] : ["COPY", key, target]),

@@ -42,8 +42,8 @@ export class Delegations {
       Array.from({ length: this.msn }, (_, slot) => slot).flatMap((slot) => {
         const grants = node.replica(slot)?.owner === undefined ? undefined : grantsOf(node, slot);
         if (grants === undefined) return [];
-        const rows = node.storage.rowCount(slot, Space.Outbox),
-          staged = node.storage.rowCount(slot, Space.Staged);
+        const rows = node.storage.rowCount(slot, Space.Outbox);
+        const staged = node.storage.rowCount(slot, Space.Staged);
         return [
           ...grants.map(([name, holder]) => `slot ${slot} has granted ${name.slice(1)} to slot ${holder}`),
           ...rows > 0 ? [`slot ${slot} has ${rows} outbox rows`] : [],

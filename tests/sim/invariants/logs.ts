@@ -115,7 +115,8 @@ function checkDropped(copy: Copy, { truth, entry, violated, count, isQuarantined
   copy.deleted = { durableLsn, inEpoch: entry()?.epoch ?? 0 };
   if (truth.lineage > 0 || isQuarantined(lastEpoch, lastLsn)) return;
   for (const place of placesBetween(committedLsn, lastLsn)) {
-    const [epoch, committed] = [epochs[place], truth.epochs[place]];
+    const epoch = epochs[place];
+    const committed = truth.epochs[place];
     const agree = epoch === undefined || committed === undefined || epoch === committed;
     if (place <= placeInLineage(truth.committed) && agree) continue;
     if ((epoch ?? lastEpoch) < (truth.epochs[placeInLineage(truth.committed)] ?? 0)) continue;

@@ -154,7 +154,8 @@ function slotProblems(slot: number, before: SlotEntry, after: SlotEntry): string
   if (after.epoch < before.epoch) {
     problems.push(`epoch of slot ${slot} fell from ${before.epoch} to ${after.epoch}`);
   }
-  const [lineageBefore, lineage] = [before.lineage ?? 0, after.lineage ?? 0];
+  const lineageBefore = before.lineage ?? 0;
+  const lineage = after.lineage ?? 0;
   if (lineage !== lineageBefore && (lineage <= before.epoch || lineage !== after.epoch)) {
     problems.push(`lineage of slot ${slot} went from ${lineageBefore} to ${lineage}`);
   }

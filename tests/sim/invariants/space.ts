@@ -20,10 +20,8 @@ export function unreclaimed(cluster: Cluster): string[] {
     return rows === 0 ? [] : [`it has ${rows} garbage rows`];
   });
   const disks = cluster.nodes.flatMap((machine) => {
-    const [used, bound] = [
-      machine.disk!.usedBytes(cluster.plan.config.segmentBytes),
-      diskBound(cluster, machine),
-    ];
+    const used = machine.disk!.usedBytes(cluster.plan.config.segmentBytes);
+    const bound = diskBound(cluster, machine);
     return used <= bound
       ? []
       : [`${machine.name} uses ${used} bytes of its disk, over the bound of ${bound}`];

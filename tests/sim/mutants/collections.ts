@@ -41,8 +41,8 @@ const BY_SEEDS = mutantsOf("core", { profile: "collections" }, [
   [
     "a copy has the ID of its original",
     "keyspace/tree/copy.ts",
-    "newId(source)]",
-    "head.id]",
+    "const id = newId(source);",
+    "const id = head.id;",
     "two keys of a slot share their pages",
   ],
 ]);
@@ -60,8 +60,8 @@ export const COLLECTION_MUTANTS: readonly Mutant[] = [
     [
       "a draft changes its counts in place",
       "page_draft.ts",
-      "page.ranks.slice(),",
-      "page.ranks as number[],",
+      "page.ranks.slice();",
+      "page.ranks as number[];",
       "a rollback leaves wrong counts",
     ],
     [

@@ -81,8 +81,8 @@ export const FOLLOWING_MUTANTS: readonly Mutant[] = [
   ], [
     "following: a resumed stream forgets its database",
     "command_log.ts",
-    "[place.offset, place.db]",
-    "[place.offset, 0]",
+    "this.#db = place.db;",
+    "this.#db = 0;",
     "writes go to database 0",
   ]]),
   ...mutantsOf("commands/import/replay", { test, filter: "link:" }, [[

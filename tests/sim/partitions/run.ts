@@ -85,7 +85,8 @@ export async function runPartition(
   await site.start();
   await site.pass(WARM_UP_MS);
   const roles = rolesOf(site);
-  const [first, second] = [roles[partition.first], roles[partition.second]];
+  const first = roles[partition.first];
+  const second = roles[partition.second];
   const users = startUsers(site, first, second);
   const operator = startOperator(site, kind === "silent" ? second : first);
   await site.pass(WARM_UP_MS + random.below(1000));

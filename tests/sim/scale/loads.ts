@@ -111,7 +111,8 @@ function prefixes({ ring, cluster }: Fleet): string[] {
 }
 
 async function work(application: Application, prefix: string, progress: Progress): Promise<void> {
-  const [redis, blocking] = [application.connect(), application.connect()];
+  const redis = application.connect();
+  const blocking = application.connect();
   while (progress.isRunning) {
     const id = await call(redis, "take", prefix);
     if (id === null) await blocking.send("BZPOPMIN", `${prefix}marker`, "1");

@@ -13,7 +13,8 @@ const USAGE =
   --methods       also the mean data node's messages and bytes for each method
 Counts are per second while idle. Otherwise they are per operation of one data node's share of the load.`;
 
-const [IDLE_MS, LOAD_MS] = [3000, 1000];
+const IDLE_MS = 3000;
+const LOAD_MS = 1000;
 /** In this time delegations end, and nodes delete the replicas that have moved away. */
 const REST_MS = 12_000;
 /** A simulated node takes one message per turn, so it cannot batch its way out of an overload. A standby gets all writes. */

@@ -28,7 +28,8 @@ export async function measure(fleet: Fleet, name: LoadName, durationMs: number):
   const progress = new Progress();
   await LOADS[name](fleet, progress);
   await fleet.pass(WARM_UP_MS);
-  const [byServer, byMethod] = [new Map<string, Counts>(), new Map<string, Counts>()];
+  const byServer = new Map<string, Counts>();
+  const byMethod = new Map<string, Counts>();
   network.onMessage = ({ from, to, path, bytes }) => {
     for (const server of [from, to]) {
       add(countsOf(byServer, server), bytes);

@@ -41,7 +41,8 @@ export function differenceOf(story: Story, text: string): string | undefined {
     if (!(error instanceof Deno.errors.NotFound)) throw error;
     return "there is no expected text; write it with --update";
   }
-  const [is, wanted] = [text.split("\n"), expected.split("\n")];
+  const is = text.split("\n");
+  const wanted = expected.split("\n");
   const at = is.findIndex((line, i) => line !== wanted[i]);
   if (at < 0 && is.length === wanted.length) return undefined;
   const line = at < 0 ? is.length : at;

@@ -88,8 +88,8 @@ export class CachingLoad {
   }
 
   async #step(by: WorkloadClient, random: SeededRandom): Promise<void> {
-    const known = this.#caches.get(by),
-      cache = known?.redis.isClosed === false ? known : await this.#connect(by, random);
+    const known = this.#caches.get(by);
+    const cache = known?.redis.isClosed === false ? known : await this.#connect(by, random);
     const oldest = Math.floor(this.#writes / WRITES_PER_KEY);
     const [a = "", b = ""] = random.sample(2, WINDOW_KEYS).map((i) => `${this.#prefix}${oldest + i}`);
     if (random.chance(0.4)) return await this.#write(by, cache, [a, b], random);

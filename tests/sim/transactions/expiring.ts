@@ -117,7 +117,8 @@ export class ExpiringKeys {
       trace?.(`${name}: read ${keys.join(" ")} -> ${JSON.stringify(found)}`);
       return keys.forEach((key, i) => this.#check(key, found[i] ?? null, callMs));
     }
-    const [value, ttlMs] = [`v${++this.#values}`, random.pick(TTLS_MS)];
+    const value = `v${++this.#values}`;
+    const ttlMs = random.pick(TTLS_MS);
     trace?.(`${name}: write ${value} to ${keys.join(" ")} for ${ttlMs} ms`);
     const writes = keys.map((key) => {
       const begun = { value, callMs, ttlMs, returnMs: Infinity, isNotDone: false, seenMs: Infinity };

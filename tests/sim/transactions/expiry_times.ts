@@ -64,13 +64,12 @@ export class ExpiryTimes {
   }
 
   async #create({ random }: WorkloadClient, send: Redis["send"]): Promise<Timed> {
-    const [key, ttlMs, way] = [
-      this.#newKey(),
-      random.pick(TTLS_MS),
-      random.pick(["SET", "GETEX", "PEXPIRE"]),
-    ];
+    const key = this.#newKey();
+    const ttlMs = random.pick(TTLS_MS);
+    const way = random.pick(["SET", "GETEX", "PEXPIRE"]);
     if (way !== "SET") await send("SET", key, "1");
-    const callMs = this.#nowMs(), dueMs = callMs + ttlMs;
+    const callMs = this.#nowMs();
+    const dueMs = callMs + ttlMs;
     const isAbsolute = this.around.plan.wallApartMs === 0 && random.chance(0.5);
     const [suffix, time] = isAbsolute ? ["AT", `${dueMs}`] : ["", `${ttlMs}`];
     if (way === "PEXPIRE") await send(way + suffix, key, time);
@@ -80,7 +79,8 @@ export class ExpiryTimes {
   }
 
   #faultOf({ dueMs, leastMs, mostMs }: Timed, foundMs: number, callMs: number): string | undefined {
-    const { plan, mayHaveLost } = this.around, nowMs = this.#nowMs();
+    const { plan, mayHaveLost } = this.around;
+    const nowMs = this.#nowMs();
     if (mayHaveLost() || !plan.strictDeadlines) return undefined;
     if (foundMs === -1) return "has lost its TTL";
     if (foundMs === -2) return nowMs < dueMs - ERROR_MS ? `has expired ${dueMs - nowMs} ms early` : undefined;

@@ -35,7 +35,8 @@ export class RedisClient implements Redis {
 
   /** `use` gets the reply before any push message behind it is handled. */
   sendThen(words: string[], use: (reply: unknown) => void): Promise<unknown> {
-    const sent = this.send(...words), waiting = this.#waiting.pop();
+    const sent = this.send(...words);
+    const waiting = this.#waiting.pop();
     if (waiting !== undefined) {
       this.#waiting.push({
         ...waiting,
@@ -64,7 +65,8 @@ export class RedisClient implements Redis {
     this.#unread += text;
     const next = () => decodeReply(this.#unread, errorOfReply);
     for (let parsed = next(); parsed !== undefined; parsed = next()) {
-      const [reply, end] = parsed, isPush = this.#unread.startsWith(">");
+      const [reply, end] = parsed;
+      const isPush = this.#unread.startsWith(">");
       this.#unread = this.#unread.slice(end);
       // A subscription is confirmed by a push, in the place of a reply.
       if (isPush && this.pushed !== undefined && (reply as unknown[])[0] !== "psubscribe") {

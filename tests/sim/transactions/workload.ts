@@ -96,7 +96,8 @@ export class TransactionLoad {
     const { workload, random, world: { clock } } = client;
     while (workload.left > 0) {
       workload.left--;
-      const [way, timeoutMs] = [random.pick(this.shape.ways), random.pick(TIMEOUTS_MS)];
+      const way = random.pick(this.shape.ways);
+      const timeoutMs = random.pick(TIMEOUTS_MS);
       const expires = this.shape.hasTtls && random.chance(EXPIRING_SHARE);
       const isDone = expires
         ? await this.#useExpiring(client, way, timeoutMs)
@@ -111,7 +112,9 @@ export class TransactionLoad {
 
   /** The order `keys` is checked for the transactions that begin with one key. */
   async #runPipeline(by: WorkloadClient, timeoutMs: number): Promise<boolean> {
-    const { random, workload } = by, id = ++this.#pipelines, isPlain = random.chance(0.5);
+    const { random, workload } = by;
+    const id = ++this.#pipelines;
+    const isPlain = random.chance(0.5);
     const onlyReads = random.chance(READ_PIPELINE_SHARE);
     const drawn = Array.from(
       { length: random.pick(PIPELINE_LENGTHS) },

@@ -60,7 +60,10 @@ export class SimClock implements Clock {
   /** Virtual time stands still within an event, so a loop that waits for it would hang the run. */
   #detectSpin(): void {
     const { steps } = this.process.scheduler;
-    if (steps !== this.#readsInStep) [this.#readsInStep, this.#reads] = [steps, 0];
+    if (steps !== this.#readsInStep) {
+      this.#readsInStep = steps;
+      this.#reads = 0;
+    }
     if (++this.#reads > READS_PER_EVENT_MAX && steps > 0) {
       throw new Error(`${this.process.name} spins without yielding`);
     }

@@ -88,7 +88,8 @@ export class SimStream implements Link {
     };
     return {
       send: (message) => {
-        const [to, reply] = [this.#other(from).process.name, from === this.server];
+        const to = this.#other(from).process.name;
+        const reply = from === this.server;
         // An observer may change the message, so it is encoded afterwards.
         this.network.onMessage?.({
           from: from.process.name,

@@ -143,7 +143,8 @@ export class SimTransport implements Transport {
   call<Q, A>(to: Address, method: Method<Q, A>, request: Q, timeoutMs: number): Promise<A> {
     const bytes = method.encodeRequest(request);
     const { path } = method;
-    const [from, other] = [this.process.name, this.network.servers.get(to)?.process.name ?? to];
+    const from = this.process.name;
+    const other = this.network.servers.get(to)?.process.name ?? to;
     this.network.onMessage?.({ from, to: other, path, reply: false, message: request, bytes: bytes.length });
     return new Promise<Uint8Array>((resolve, reject) => {
       const call = new Call(this.network, this.process, { resolve, reject, always: () => cancelTimer() });

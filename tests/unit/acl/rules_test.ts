@@ -22,7 +22,8 @@ import { MemoryKeyspace } from "../keyspace/memory.ts";
 const user = (rules: string, name = "u") => userWith(name, rules.split(" "));
 
 function admits(users: User[], peer: Partial<Peer>, path = "/kv.v1.Redis/Run"): boolean {
-  const rings = new RingKeeper(), access = new RingAccess(rings);
+  const rings = new RingKeeper();
+  const access = new RingAccess(rings);
   rings.offer({ version: 1, users } as Partial<Ring> as Ring);
   try {
     access.admit({ isMember: false, user: undefined, token: undefined, ...peer }, path);
@@ -63,8 +64,8 @@ Deno.test("a grant that a pattern would override is refused, and none revokes al
 });
 
 Deno.test("an owner checks the calls of a front end again", () => {
-  const unit = RedisUnit.decode(new Uint8Array(0)),
-    rights = new Permissions(user("%W~a +@all -del -@dangerous"));
+  const unit = RedisUnit.decode(new Uint8Array(0));
+  const rights = new Permissions(user("%W~a +@all -del -@dangerous"));
   for (const call of [["get", "a"], ["del", "a"], ["set", "b", "1"]]) {
     assertThrows(() => runUnit(new MemoryKeyspace().context, unit, [call], rights), Error, "o permissions");
   }

@@ -55,7 +55,8 @@ Deno.test("a caller may use its bytes again after the call", async () => {
   const { world, nodes, client } = await cluster();
   for (const length of [3, 5000]) {
     // Its slice() is a view.
-    const [key, value] = [Buffer.from(KEY_A), Buffer.alloc(length, "a")];
+    const key = Buffer.from(KEY_A);
+    const value = Buffer.alloc(length, "a");
     const put = client.put(key, value);
     key.fill(0);
     value.fill(0);
@@ -329,7 +330,8 @@ Deno.test("backoff: it restarts with a new owner, which may be about to serve", 
     for (let i = 0; i < times; i++) operation.refused(new KvError("unavailable", "not now"));
     return operation.failures;
   };
-  const [before, after] = [node("before"), node("after")];
+  const before = node("before");
+  const after = node("after");
   assertEquals([refusedBy(before, 4), refusedBy(after, 1), refusedBy(after, 1)], [4, 1, 2]);
 });
 

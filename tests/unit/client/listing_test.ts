@@ -42,8 +42,12 @@ Deno.test("list: time that the caller spends between entries does not count agai
 
 Deno.test("list: a TTL runs down while its entry waits for the caller", async () => {
   const { world, nodes, client } = await filled();
-  for (const node of nodes) [node.pageEntries, node.listedTtlMs] = [NAMES.length, 1000];
-  const [entries, ttls] = [client.list("", { limit: 3 })[Symbol.asyncIterator](), [] as unknown[]];
+  for (const node of nodes) {
+    node.pageEntries = NAMES.length;
+    node.listedTtlMs = 1000;
+  }
+  const entries = client.list("", { limit: 3 })[Symbol.asyncIterator]();
+  const ttls = [] as unknown[];
   for (let next; !(next = await world.run(entries.next())).done; await world.runMs(600.25)) {
     ttls.push(next.value.ttlMs);
   }

@@ -19,7 +19,9 @@ function keysLeft(world: PackageWorld): Promise<number> {
 async function contend(world: PackageWorld, applications: readonly Started[], gapMs: number) {
   const first = await world.run(world.application().kv.lock("job"));
   const order: number[] = [];
-  let [token, holders, operations] = [first.token, 0, 0];
+  let token = first.token;
+  let holders = 0;
+  let operations = 0;
   const turns: Promise<void>[] = [];
   for (const [i, application] of applications.entries()) {
     application.onSend = () => operations++;
@@ -64,7 +66,8 @@ Deno.test("lock: simultaneous calls of one client keep their order, and share on
 
 Deno.test("lock: a holder that asks again goes behind those who wait, however long they have waited", async () => {
   const world = await PackageWorld.start();
-  const [{ kv: worker }, { kv: other }] = [world.application(), world.application()];
+  const { kv: worker } = world.application();
+  const { kv: other } = world.application();
   const held = await world.run(worker.lock("job"));
   const waiting = other.lock("job");
   await world.pass(12_000);
@@ -104,7 +107,9 @@ for (
 ) {
   Deno.test(`lock: a waiter that ${how} never takes it, and the next one follows`, async () => {
     const world = await PackageWorld.start();
-    const [holder, waiter, next] = [world.application(), world.application(), world.application()];
+    const holder = world.application();
+    const waiter = world.application();
+    const next = world.application();
     const held = await world.run(holder.kv.lock("job"));
     const controller = new AbortController();
     const options = {
@@ -149,7 +154,8 @@ Deno.test("lock: a release while a renewal is in flight frees it", async () => {
 
 Deno.test("lock: waitMs 0 tries once, and a long name or TTL works", async () => {
   const world = await PackageWorld.start();
-  const [{ kv }, { kv: other }] = [world.application(), world.application()];
+  const { kv } = world.application();
+  const { kv: other } = world.application();
   for (const name of ["job", "n".repeat(4096)]) {
     const lock = await world.run(kv.lock(name, { waitMs: 0, ttlMs: 36_500 * DAY_MS }));
     assertEquals((await world.failure(other.lock(name, { waitMs: 0 }), 100)).code, "unavailable");
@@ -163,7 +169,8 @@ Deno.test("lock: waitMs 0 tries once, and a long name or TTL works", async () =>
 
 Deno.test("lock: lost rights end the hold and the wait; close ends the hold, and leaves the key to its TTL", async () => {
   const world = await PackageWorld.start();
-  const [revoked, closed] = [world.application(), world.application()];
+  const revoked = world.application();
+  const closed = world.application();
   const [first, second] = await world.run(Promise.all([revoked.kv.lock("a"), closed.kv.lock("b")]));
   const waiting = revoked.kv.lock("b");
   await world.pass(100);

@@ -10,11 +10,15 @@ import { TestClock } from "../storage/world.ts";
 
 /** What the listener hears if the stream begins with one ID and falls silent, and a ping returns another. */
 async function eventsOf(firstId: string, pingId: string): Promise<string[]> {
-  const clock = new TestClock(), events: string[] = [];
+  const clock = new TestClock();
+  const events: string[] = [];
   let replies!: Incoming<{ nodeId: string }>;
   const transport = {
     call: () => Promise.resolve({ node: { id: pingId } }),
-    stream: (_to: string, _method: unknown, given: typeof replies) => (replies = given, { cancel() {} }),
+    stream: (_to: string, _method: unknown, given: typeof replies) => {
+      replies = given;
+      return { cancel() {} };
+    },
   } as unknown as Transport;
   const node = { address: "host:1", ref: { id: "meant" } } as RingNode;
   const stream = new NodeStream(node, kv.operate, { clock, transport, random: new SeededRandom(1) }, {

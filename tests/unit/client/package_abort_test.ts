@@ -75,7 +75,8 @@ Deno.test("abort: a write that was already sent has an unknown outcome, and is n
 for (const how of ["aborted", "forbidden"] as const) {
   Deno.test(`deleteAll that is ${how} halfway stops, and reports how many keys it deleted`, async () => {
     const world = await PackageWorld.start();
-    const [application, { kv: observer }] = [world.application(), world.application()];
+    const application = world.application();
+    const { kv: observer } = world.application();
     await world.run(Promise.all(Array.from({ length: 700 }, (_, i) => observer.put(`key${i}`, 1))));
     const controller = new AbortController();
     let deletes = 0;
@@ -100,7 +101,8 @@ Deno.test("a list or watch that is aborted between two steps lets the client go 
   for (const key of ["a", "b"]) await world.run(kv.put(key, 1));
   const controller = new AbortController();
   const options = { signal: controller.signal };
-  const [list, watch] = [kv.list("", options), kv.watch({ prefix: "" }, options)];
+  const list = kv.list("", options);
+  const watch = kv.watch({ prefix: "" }, options);
   await world.run(Promise.all([list.next(), watch.next()]));
   controller.abort();
   await world.pass(1500);

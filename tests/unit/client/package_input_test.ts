@@ -159,7 +159,8 @@ Deno.test("property: any key and value of a put come back exactly, or the put is
   const { kv } = world.application("é/");
   const outcomes = new Set<boolean>();
   await fuzz(400, async (random) => {
-    const [key, value] = [random.chance(0.6) ? anyText(random) : anyValue(random), anyValue(random)];
+    const key = random.chance(0.6) ? anyText(random) : anyValue(random);
+    const value = anyValue(random);
     const isKept = await unlessRefused(world, kv.put(key, value)) !== undefined;
     outcomes.add(isKept);
     const entries = await world.all(kv.list(""));
@@ -179,7 +180,8 @@ Deno.test("property: any key and value of a put come back exactly, or the put is
 
 Deno.test("property: any arguments of any method work or are refused, and harm no other key or later call", async () => {
   const world = await PackageWorld.start();
-  const [{ kv }, { kv: other }] = [world.application("fuzz/"), world.application()];
+  const { kv } = world.application("fuzz/");
+  const { kv: other } = world.application();
   const names = [
     "ttlMs",
     "ifVersion",
@@ -332,8 +334,10 @@ Deno.test("binary keys survive a list, its option after, and a watch", async () 
 Deno.test("no memory is shared with the caller, in either direction", async () => {
   const world = await PackageWorld.start();
   const { kv } = world.application();
-  const [key, value] = [Uint8Array.of(97), Uint8Array.of(49)];
-  const [put, list] = [kv.put(key, value), kv.list(key)];
+  const key = Uint8Array.of(97);
+  const value = Uint8Array.of(49);
+  const put = kv.put(key, value);
+  const list = kv.list(key);
   key.fill(0);
   value.fill(0);
   await world.run(put);

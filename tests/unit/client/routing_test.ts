@@ -491,7 +491,8 @@ Deno.test("a new client: a silent network may pass, so a call takes its time", a
 
 Deno.test("operations wait for the first ring, and for the first owner of their slot", async () => {
   const { world, masters, nodes } = await cluster();
-  const [a, b] = [nodes[0].node, nodes[1].node];
+  const a = nodes[0].node;
+  const b = nodes[1].node;
   for (const master of masters) master.ring = undefined;
   const client = world.client([masters[0].node.address]);
   const put = client.put(KEY_A, "1");
@@ -512,7 +513,8 @@ Deno.test("operations wait for the first ring, and for the first owner of their 
 
 Deno.test("the ring of another cluster is refused", async () => {
   const { world, masters, nodes, client } = await cluster();
-  const [a, b] = [nodes[0].node, nodes[1].node];
+  const a = nodes[0].node;
+  const b = nodes[1].node;
   masters[0].offer(ringOf(9, [a, b], () => a, "another"));
   await world.runMs(1000);
   assertEquals((await client.ring()).version, 1);
@@ -522,7 +524,8 @@ Deno.test("the ring of another cluster is refused", async () => {
 
 Deno.test("a cluster that was replaced: the calls say so, and one line of the log", async () => {
   const { world, masters, nodes, client } = await cluster();
-  const [a, b] = [nodes[0].node, nodes[1].node];
+  const a = nodes[0].node;
+  const b = nodes[1].node;
   for (const master of masters) master.offer(ringOf(5, [a, b], () => a));
   await world.runMs(100);
   for (const server of [...masters, ...nodes]) server.kill();
@@ -550,8 +553,10 @@ Deno.test("a live master without a newer ring: a stuck client asks other servers
 
 Deno.test("a blank ring gives way to the one that a given server has in its place, not to that of a node", async () => {
   const { world, masters, nodes } = await cluster();
-  const [a, b] = [nodes[0].node, nodes[1].node];
-  const [blank, another] = [ringOf(1, [a, b], () => undefined), ringOf(9, [a, b], () => a, "another")];
+  const a = nodes[0].node;
+  const b = nodes[1].node;
+  const blank = ringOf(1, [a, b], () => undefined);
+  const another = ringOf(9, [a, b], () => a, "another");
   for (const master of masters) master.ring = undefined;
   const [client, other] = masters.map(({ node }) => world.client([node.address]));
   for (const master of masters) master.offer(blank);

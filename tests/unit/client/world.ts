@@ -313,7 +313,8 @@ export async function cluster(options: Partial<ClientOptions> = {}): Promise<Clu
     await server("m2", 9667, 0, "master"),
   ];
   const nodes: [Server, Server] = [await server("n1", 7001, 0, "data"), await server("n2", 7002, 6, "data")];
-  const [a, b] = [nodes[0].node, nodes[1].node];
+  const a = nodes[0].node;
+  const b = nodes[1].node;
   const ring = ringOf(1, [a, b], (slot) => slot < 7 ? a : b);
   for (const each of [...masters, ...nodes]) each.offer(ring);
   const client = world.client(masters.map(({ node }) => node.address), options);
@@ -332,4 +333,5 @@ export function keysIn(low: number, high: number, count: number): string[] {
 }
 
 /** A key of the first node, and one of the second. */
-export const [KEY_A, KEY_B] = [keysIn(0, 6, 1)[0]!, keysIn(7, 12, 1)[0]!];
+export const KEY_A = keysIn(0, 6, 1)[0]!;
+export const KEY_B = keysIn(7, 12, 1)[0]!;

@@ -369,7 +369,8 @@ Deno.test("bring-back: writes the keys that no client has changed since, lists t
 
 Deno.test("bring-back: it keeps TTLs and large binary values, and counts every key that it leaves", async () => {
   await using directory = await tempDirectory();
-  const [cluster, nowMs] = [new MemoryCluster(), Date.now()];
+  const cluster = new MemoryCluster();
+  const nowMs = Date.now();
   const bringBack = async (lines: readonly object[]) => {
     await Deno.writeTextFile(`${directory.path}/slot.jsonl`, lines.map(jsonLine).join(""));
     return await cluster.kv(["admin", "bring-back", directory.path, "--absent", "--yes"]);

@@ -50,7 +50,9 @@ function newCluster(): MemoryCluster {
 
 Deno.test("backup then restore gives back any keys, values and TTLs", () =>
   fuzz(8, async (random) => {
-    const [source, target, startMs] = [drawCluster(random, random.below(300)), newCluster(), Date.now()];
+    const source = drawCluster(random, random.below(300));
+    const target = newCluster();
+    const startMs = Date.now();
     await using backup = await backupOf(source);
     assertEquals((await backup.restore(target)).err, `${source.stored.size} keys were restored\n`);
     assertEquals(target.stored.size, source.stored.size);
@@ -163,7 +165,8 @@ Deno.test("backup: a non-admin is warned that the users are missing", async () =
 });
 
 Deno.test("restore: the version floor rises with the time of the restore, whichever backup it reads", () => {
-  const [atMs, hourMs] = [Date.UTC(2030, 0), 3_600_000];
+  const atMs = Date.UTC(2030, 0);
+  const hourMs = 3_600_000;
   const first = { atMs, versions: 500 };
   const firstFloor = versionFloor(first, atMs + hourMs);
   const second = { atMs: atMs + hourMs + 1000, versions: firstFloor + 500 };
@@ -211,7 +214,8 @@ const HEADER = { kvBackup: 1, clusterId: "c", slots: 1, atMs: 1 };
 /** A backup of one slot, with a correct checksum. */
 function backupText(entries: readonly object[], header: object = HEADER, versions: unknown = 1): string {
   const lines = (all: readonly object[]) => all.map((each) => `${JSON.stringify(each)}\n`).join("");
-  const [keys, sha256] = [entries.length, createHash("sha256").update(lines(entries)).digest("hex")];
+  const keys = entries.length;
+  const sha256 = createHash("sha256").update(lines(entries)).digest("hex");
   return lines([header, ...entries, { slot: 0, keys, sha256 }, { end: true, keys, versions }]);
 }
 
@@ -255,7 +259,9 @@ Deno.test("backup reader: it refuses what a restore could not write, and names t
 });
 
 Deno.test("backup: a power loss leaves the old file or the new one, and after success the new one", async () => {
-  const [clock, random, path] = [systemClock, new SeededRandom(1), "backups/all.kv"];
+  const clock = systemClock;
+  const random = new SeededRandom(1);
+  const path = "backups/all.kv";
   const save = async (disk: SimDisk, keys: number) => {
     using file = new PartialFile({ disk, random }, path);
     await using writer = new BackupWriter(clock, file);
@@ -305,11 +311,13 @@ Deno.test("backup reader: a mutated file is refused, or has exactly the original
   source.ringChanges = { users: [APP, BOSS] };
   await using backup = await backupOf(source);
   const original = await Deno.readFile(backup.file);
-  const [text, expected] = [gunzipSync(original).toString(), await parsed(original)];
+  const text = gunzipSync(original).toString();
+  const expected = await parsed(original);
   assertEquals(expected.length, source.stored.size);
   await fuzz(300, async (random) => {
     const mutate = (before: string) => {
-      const [at, token] = [random.below(before.length), random.pick(TOKENS)];
+      const at = random.below(before.length);
+      const token = random.pick(TOKENS);
       const rest = before.slice(at);
       return before.slice(0, at) + random.pick([
         token + rest,
@@ -329,10 +337,8 @@ Deno.test("backup reader: a mutated file is refused, or has exactly the original
     if (typeof result !== "string") assertEquals(result, expected);
 
     // With a correct checksum, only the checks of the fields stand between a line and a restore.
-    const [name, token] = [
-      random.pick(["key", "value", "keyBase64", "version", "expiresMs"]),
-      random.pick(TOKENS.slice(0, 7)),
-    ];
+    const name = random.pick(["key", "value", "keyBase64", "version", "expiresMs"]);
+    const token = random.pick(TOKENS.slice(0, 7));
     const accepted = await parsed(gzipSync(backupText([{ key: "a", value: "", [name]: JSON.parse(token) }])));
     for (const { key, value, expiresMs = 0 } of typeof accepted === "string" ? [] : accepted) {
       assertEquals(

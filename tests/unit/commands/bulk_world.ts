@@ -63,7 +63,8 @@ export class MemoryCluster extends FakeClient {
 
   /** The setting binds all values only in a cluster with older servers. */
   limitValues(bytes: number): void {
-    [this.limits.valueBytesMax, this.level] = [bytes, LARGE_LEVEL - 1];
+    this.limits.valueBytesMax = bytes;
+    this.level = LARGE_LEVEL - 1;
   }
 
   /** Runs a Redis command. */
@@ -83,7 +84,8 @@ export class MemoryCluster extends FakeClient {
     const { keyspace } = this;
     try {
       this.onUnit(calls);
-      [keyspace.nowMs, keyspace.session.db] = [Date.now(), db];
+      keyspace.nowMs = Date.now();
+      keyspace.session.db = db;
       return keyspace.atomically(({ rows, call }) => {
         const aborted = watched.some(({ key, position }) =>
           !rows.isUnchangedSince(db, readBinary(key), position)
@@ -103,7 +105,8 @@ export class MemoryCluster extends FakeClient {
     const { keys, context } = this.keyspace;
     return [...keys.keys()].filter((name) => name.startsWith(rowName(db, nameOf(prefix)))).sort().map(
       (name) => {
-        const [{ type, value, expiresAtMs }, key] = [keys.get(name)!, name.slice(1)];
+        const { type, value, expiresAtMs } = keys.get(name)!;
+        const key = name.slice(1);
         const ttl = expiresAtMs === 0 ? {} : { ttlMs: expiresAtMs - Date.now() };
         const content = { type: STORED_TYPE_NAMES[type]!, value: type === 0 ? value : NOTHING, bytes: 0 };
         return { key: bytesFromBinary(key), version: context.rows.version(db, key), ...content, ...ttl };
@@ -145,7 +148,9 @@ export class MemoryCluster extends FakeClient {
   }
 
   override async put(key: Key, value: Value, options: WriteOptions & TtlOptions = {}): Promise<WriteResult> {
-    const [name, { length }, { ttlMs, ifAbsent, ifVersion }] = [nameOf(key), bytes(value), options];
+    const name = nameOf(key);
+    const { length } = bytes(value);
+    const { ttlMs, ifAbsent, ifVersion } = options;
     const { keyBytesMax, valueBytesMax } = this.limits;
     if (name.length > keyBytesMax) throw new KvError("too-large", `over the limit of ${keyBytesMax}`);
     if (length > valueBytesMax) throw new KvError("too-large", `over the limit of ${valueBytesMax}`);
@@ -221,7 +226,8 @@ export class MemoryCluster extends FakeClient {
     input: string | Uint8Array = "",
     decode = (bytes: Uint8Array) => new TextDecoder().decode(bytes),
   ) {
-    let [out, err] = ["", ""];
+    let out = "";
+    let err = "";
     const io: Io = {
       stdinIsTerminal: false,
       out: (text) => void (out += typeof text === "string" ? text : decode(text)),

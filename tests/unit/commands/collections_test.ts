@@ -43,7 +43,9 @@ Deno.test("backup then restore, and export then import, give back any keys of an
   fuzz(2, (random) =>
     withFile(async (file) => {
       const keys = drawKeys(random, 40);
-      const [source, restored, imported] = [clusterWith(keys), new MemoryCluster(), new MemoryCluster()];
+      const source = clusterWith(keys);
+      const restored = new MemoryCluster();
+      const imported = new MemoryCluster();
       assertEquals((await source.kv(["backup", file])).err, `40 keys were saved in ${file}\n`);
       assertEquals((await restored.kv(["restore", file])).err, "40 keys were restored\n");
       assertSame(restored, source, keys);
@@ -167,10 +169,8 @@ Deno.test("backup: only strings of database 0 get format 1; a damaged collection
 /** A backup of one slot, with a correct checksum. */
 function backupOf(format: number, entries: readonly Record<string, unknown>[]): Uint8Array {
   const text = entries.map(jsonLine).join("");
-  const [keys, sha256] = [
-    entries.filter(({ more }) => !more).length,
-    createHash("sha256").update(text).digest("hex"),
-  ];
+  const keys = entries.filter(({ more }) => !more).length;
+  const sha256 = createHash("sha256").update(text).digest("hex");
   const ends = jsonLine({ slot: 0, keys, sha256 }) + jsonLine({ end: true, keys, versions: 1 });
   return gzipSync(jsonLine({ kvBackup: format, clusterId: "c", slots: 1, atMs: 1 }) + text + ends);
 }
@@ -185,7 +185,8 @@ Deno.test("restore: format 1 with rows of other databases", () =>
 
 Deno.test("verify and import refuse a collection that could not be written, and name the cause", () =>
   withFile(async (file) => {
-    const [set, state] = [{ key: "k", type: "set", members: ["a"] }, { lastId: "9-0" }];
+    const set = { key: "k", type: "set", members: ["a"] };
+    const state = { lastId: "9-0" };
     const stream = { key: "k", type: "stream", groups: [{ name: "g", lastId: "0-0" }], state };
     const pending = { group: "g", consumer: "c", id: "1-0", deliveredMs: 1, deliveries: 1 };
     const cases: [Record<string, unknown>[], RegExp][] = [
@@ -227,12 +228,19 @@ Deno.test("spool: the last write of each row counts, in memory or in the file, a
   await using directory = await tempDirectory();
   using scratch = new ScratchFile(() => openNameless(directory.path));
   const spool = new Spool(scratch, undefined, 3000);
-  const [random, model] = [new SeededRandom(1), [new Map<string, string>(), new Map<string, string>()]];
+  const random = new SeededRandom(1);
+  const model = [new Map<string, string>(), new Map<string, string>()];
   for (let version = 1; version < 3000; version++) {
-    const [slot, key, value] = [random.below(2), `k${random.below(40)}`, "v".repeat(random.below(300))];
-    if (random.chance(0.002)) spool.clear(slot), model[slot]!.clear();
-    else if (random.chance(0.2)) spool.delete(slot, 0, bytes(key)), model[slot]!.delete(key);
-    else {
+    const slot = random.below(2);
+    const key = `k${random.below(40)}`;
+    const value = "v".repeat(random.below(300));
+    if (random.chance(0.002)) {
+      spool.clear(slot);
+      model[slot]!.clear();
+    } else if (random.chance(0.2)) {
+      spool.delete(slot, 0, bytes(key));
+      model[slot]!.delete(key);
+    } else {
       spool.put(slot, {
         space: 0,
         key: bytes(key),
@@ -256,13 +264,20 @@ Deno.test("spool: the last write of each row counts, in memory or in the file, a
 Deno.test("spool: pages are found by name, among many runs and index blocks", async () => {
   await using directory = await tempDirectory();
   using scratch = new ScratchFile(() => openNameless(directory.path));
-  const [spool, random, model] = [new Spool(scratch, undefined, 100_000), new SeededRandom(2), new Map()];
+  const spool = new Spool(scratch, undefined, 100_000);
+  const random = new SeededRandom(2);
+  const model = new Map();
   for (let version = 1; version < 5000; version++) {
     const name = `page${random.below(1000)}`;
     const value = `${version}`.repeat(random.pick([0, 1, 100, 5000]));
     const row = { space: Space.Pages, key: bytes(name), value: bytes(value), version };
-    if (random.chance(0.2)) spool.delete(0, row.space, row.key), model.delete(name);
-    else spool.put(0, { ...row, type: undefined, expiresMs: undefined }), model.set(name, value);
+    if (random.chance(0.2)) {
+      spool.delete(0, row.space, row.key);
+      model.delete(name);
+    } else {
+      spool.put(0, { ...row, type: undefined, expiresMs: undefined });
+      model.set(name, value);
+    }
   }
   const rows = finished(spool.rowsOf(0));
   for (const name of ["a", ...Array.from({ length: 1000 }, (_, i) => `page${i}`), "z"]) {
@@ -297,7 +312,8 @@ function quarantineOf({ keyspace }: MemoryCluster): string {
 Deno.test("bring-back: collections come back whole or are named as damaged, and newer keys stay", () =>
   withFile(async (file) => {
     const keys = drawKeys(new SeededRandom(5), 12);
-    const [source, target] = [clusterWith(keys), new MemoryCluster()];
+    const source = clusterWith(keys);
+    const target = new MemoryCluster();
     source.redis(2, "SADD", "torn", ...numbers(900));
     source.keyspace.pages.delete(source.keyspace.pages.keys().toArray().at(-1)!);
     for (const key of ["older", "newer", "raced"]) source.redis(2, "RPUSH", key, "aside");

@@ -36,7 +36,8 @@ Deno.test(
   needs("redis-8"),
   async () => {
     await using stack = new AsyncDisposableStack();
-    const [redis, cluster] = [await startReferenceRedis(stack), new MemoryCluster()];
+    const redis = await startReferenceRedis(stack);
+    const cluster = new MemoryCluster();
     const url = `redis://127.0.0.1:${(await redis.send([["CONFIG", "GET", "port"]]))[0]!.items![1]!.text}`;
     const both = async (db: number, commands: readonly (readonly string[])[]) => {
       for (const words of commands) cluster.redis(db, ...words);
@@ -72,7 +73,8 @@ Deno.test(
 
 Deno.test("compare: a stream of Redis 6 has no counters that could differ", async () => {
   await using directory = await tempDirectory();
-  const [cluster, path] = [new MemoryCluster(), `${directory.path}/dump.rdb`];
+  const cluster = new MemoryCluster();
+  const path = `${directory.path}/dump.rdb`;
   // The stream s: no nodes, no entries, the last ID 5-5, and no groups. Then no checksum.
   Deno.writeFileSync(path, Buffer.from(`REDIS0009\x0f\x01s\0\0\x05\x05\0\xff${"\0".repeat(8)}`, "latin1"));
   for (const [id, code] of [["5-5", 0], ["5-6", 1]] as const) {

@@ -102,7 +102,8 @@ Deno.test("console: tells joins, restarts and drains", () => {
 
 Deno.test("history: a long move displaces no failover, and what is older than an hour is forgotten", () => {
   const back = Array.from({ length: 600 }, (_, i) => slots(1, i % 2 ? "b" : "c", "bc"));
-  const rings = ringsAfter(slots(13, "b", "bc"), ...back), layouts = new Layouts();
+  const rings = ringsAfter(slots(13, "b", "bc"), ...back);
+  const layouts = new Layouts();
   for (const [n, ring] of rings.entries()) layouts.add(layoutOf(ring, rings[n - 1], n), n);
   assertEquals([layouts.all.length, layouts.all[1]!.lost], [256, ["a"]]);
   layouts.add(layoutOf({ ...START, version: 999 }, undefined, 2 * HISTORY_MS), 2 * HISTORY_MS);
@@ -123,7 +124,9 @@ Deno.test("traffic: has rates, errors and percentiles of the steps that have end
 });
 
 Deno.test("console: a node keeps its colour, its name and its measures after it has died", () => {
-  const past = new Past(), steps = new TrafficSteps(), startMs = 10 * HISTORY_MS;
+  const past = new Past();
+  const steps = new TrafficSteps();
+  const startMs = 10 * HISTORY_MS;
   for (let i = 0; i < 50; i++) steps.add(true, false, 1, 0);
   const see = (ring: Ring, alive: string, sinceMs: number) => {
     const servers = [..."abc"].map((id) => {

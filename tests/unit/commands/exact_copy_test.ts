@@ -37,7 +37,8 @@ Deno.test("import: extra keys under the prefix and in the database are named, an
     [["--db", "0", "--prefix", "p:"], ["0 a", "0 p:a", "3 a", "3 p:b"]],
   ];
   for (const [flags, left] of cases) {
-    const [cluster, extra] = [usedCluster(), USED.length - left.length];
+    const cluster = usedCluster();
+    const extra = USED.length - left.length;
     const { code, err } = await cluster.kv(["import", ...flags], A);
     assertEquals([code, keysOf(cluster), err.match(/^.*: the source does not/gm)?.length], [0, USED, extra]);
     assertStringIncludes(err, `warning: ${extra} keys are only in this cluster`);
@@ -90,18 +91,17 @@ Deno.test("name set: the difference is exact for any bytes, in memory or in the 
     for (const name of names) set.add(name);
     return { set, model: new Set(names) };
   };
-  const [a, b] = [draw(), draw()];
+  const a = draw();
+  const b = draw();
   assertEquals([...a.set.without(b.set)].sort(), [...a.model.difference(b.model)].sort());
   assert(file.append(bytes("")).position > 100_000, "most names have left memory");
 });
 
 Deno.test("restore: kept keys and libraries are named, and --replace makes all equal", async () => {
   await using directory = await tempDirectory();
-  const [source, target, file] = [
-    new MemoryCluster().store("a", "new"),
-    usedCluster(),
-    `${directory.path}/f`,
-  ];
+  const source = new MemoryCluster().store("a", "new");
+  const target = usedCluster();
+  const file = `${directory.path}/f`;
   const load = (cluster: MemoryCluster, name: string, result: number, own = name) =>
     cluster.redis(
       0,
@@ -135,11 +135,14 @@ Deno.test("restore: kept keys and libraries are named, and --replace makes all e
 });
 
 Deno.test("import: a TTL grows neither behind a slow collection, nor by a slow write", async () => {
-  const [{ now }, { wallMs, monotonicMs }, startMs] = [Date, systemClock, Date.now()];
+  const { now } = Date;
+  const { wallMs, monotonicMs } = systemClock;
+  const startMs = Date.now();
   let nowMs = startMs;
   Date.now = systemClock.wallMs = systemClock.monotonicMs = () => nowMs;
   try {
-    const [cluster, ttlMs] = [new MemoryCluster(), 600_000];
+    const cluster = new MemoryCluster();
+    const ttlMs = 600_000;
     cluster.onUnit = (calls) =>
       calls.some(([name]) => name === "RPUSH" || name === "SET") && (nowMs += 10_000);
     const list = { db: 1, key: "list", type: "list", members: ["m"] };
@@ -163,9 +166,13 @@ Deno.test("import: a TTL grows neither behind a slow collection, nor by a slow w
 });
 
 Deno.test("import: a write may wait for a minute, unless --timeout-ms is given", async () => {
-  const [cluster, timeouts] = [new MemoryCluster(), [] as unknown[]];
+  const cluster = new MemoryCluster();
+  const timeouts = [] as unknown[];
   const put = cluster.put.bind(cluster);
-  cluster.put = (key, value, options) => (timeouts.push(options?.timeoutMs), put(key, value, options));
+  cluster.put = (key, value, options) => {
+    timeouts.push(options?.timeoutMs);
+    return put(key, value, options);
+  };
   for (const flags of [[], ["--timeout-ms", "900"]]) await cluster.kv(["import", ...flags], A);
   assertEquals(timeouts, [60_000, 900]);
 });

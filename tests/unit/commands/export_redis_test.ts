@@ -30,12 +30,15 @@ const LARGE = (["string", "hash", "list", "set", "zset", "stream"] as const).map
 }));
 
 async function startCopy(stack: AsyncDisposableStack, program: string) {
-  const [port, cwd, cluster] = [freePort(), stack.use(await tempDirectory()).path, new MemoryCluster()];
+  const port = freePort();
+  const cwd = stack.use(await tempDirectory()).path;
+  const cluster = new MemoryCluster();
   await stack.use(new KvProcess(["--bind", "127.0.0.1", "--port", `${port}`, "--save", ""], { program, cwd }))
     .line(/Ready to accept/);
-  const [redis, url] = [stack.use(new Connection(`127.0.0.1:${port}`)), `redis://127.0.0.1:${port}`];
-  const endpoint = endpointOf(url, new FlagValues([], {})),
-    spilling = { open: openNameless, memoryBytes: 30_000 };
+  const redis = stack.use(new Connection(`127.0.0.1:${port}`));
+  const url = `redis://127.0.0.1:${port}`;
+  const endpoint = endpointOf(url, new FlagValues([], {}));
+  const spilling = { open: openNameless, memoryBytes: 30_000 };
   const target = stack.use(new RedisTarget({ endpoint, timeoutMs: 60_000, db: undefined, replaces: true }));
   await target.open();
   const copier = stack.use(new Copier({ target, spilling, slots: 1, pacer: new Pacer(systemClock, 100) }));
@@ -43,11 +46,9 @@ async function startCopy(stack: AsyncDisposableStack, program: string) {
   const received = async () => Number(/total_net_input_bytes:(\d+)/.exec(`${await redis.send("INFO")}`)![1]);
   /** Resolves with the bytes that it has sent. */
   async function round(isListed = false): Promise<number> {
-    const [rows, next, before] = [
-      new Map<string, SavedRow>(),
-      new Round(spilling, () => true),
-      await received(),
-    ];
+    const rows = new Map<string, SavedRow>();
+    const next = new Round(spilling, () => true);
+    const before = await received();
     await cluster.snapshot({
       clear() {},
       setClocks() {},
@@ -95,8 +96,11 @@ function additions(i: number): string {
 }
 
 function drawChange(random: SeededRandom, hasFieldTtls: boolean): string {
-  const [i, few, { key }] = [random.below(MEMBERS), 1 + random.below(30), random.pick(LARGE)];
-  const [name, hot] = [member(i), member(few % 5)];
+  const i = random.below(MEMBERS);
+  const few = 1 + random.below(30);
+  const { key } = random.pick(LARGE);
+  const name = member(i);
+  const hot = member(few % 5);
   return random.pick([
     `SETBIT string ${700 * i} 1`,
     `APPEND string ${name}`,
@@ -139,8 +143,8 @@ for (
     () =>
       fuzz(1, async (random) => {
         await using stack = new AsyncDisposableStack();
-        const { cluster, redis, url, round, run, assertSame } = await startCopy(stack, program),
-          keys = drawKeys(random, 20);
+        const { cluster, redis, url, round, run, assertSame } = await startCopy(stack, program);
+        const keys = drawKeys(random, 20);
         for (const { db, commands } of keys) for (const words of commands) cluster.redis(db, ...words);
         await redis.send("SET", "only there", "1");
         await round(true);
@@ -197,8 +201,8 @@ Deno.test(
   needs("redis"),
   async () => {
     await using stack = new AsyncDisposableStack();
-    const { redis, url, cluster } = await startCopy(stack, "redis-server"),
-      path = `${stack.use(await tempDirectory()).path}/password`;
+    const { redis, url, cluster } = await startCopy(stack, "redis-server");
+    const path = `${stack.use(await tempDirectory()).path}/password`;
     await redis.send("CONFIG", "SET", "requirepass", "hush");
     Deno.writeTextFileSync(path, "wrong");
     assertMatch((await cluster.kv(["export", url])).err, /NOAUTH.*--target-password-file/);

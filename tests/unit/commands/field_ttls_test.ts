@@ -24,7 +24,9 @@ function timesIn(cluster: MemoryCluster): number[] {
 
 Deno.test("a backup keeps the expiry times of fields, and a key that exists stays", async () => {
   await using directory = await tempDirectory();
-  const [path, source, target] = [`${directory.path}/backup`, filled(), new MemoryCluster()];
+  const path = `${directory.path}/backup`;
+  const source = filled();
+  const target = new MemoryCluster();
   source.redis(2, `HSETEX taken PXAT ${FAR_MS} FIELDS 1 f v`);
   await source.kv(["backup", path]);
   assertMatch(gunzipSync(await Deno.readFile(path)).toString(), /^{"kvBackup":3,/);
@@ -34,7 +36,8 @@ Deno.test("a backup keeps the expiry times of fields, and a key that exists stay
 });
 
 Deno.test("an export has the TTLs of fields, which count from the import", async () => {
-  const [target, startMs] = [new MemoryCluster(), Date.now()];
+  const target = new MemoryCluster();
+  const startMs = Date.now();
   await target.kv(["import"], (await filled().kv(["export"])).out);
   const tookMs = Date.now() - startMs;
   assert(timesIn(target).every((atMs, i) => atMs >= TIMES[i]! && atMs <= TIMES[i]! + tookMs + 2));
@@ -44,7 +47,9 @@ Deno.test("an export has the TTLs of fields, which count from the import", async
 
 Deno.test("an RDB file keeps the times; fields that have expired are left out; compare names a difference", async () => {
   await using directory = await tempDirectory();
-  const [path, source, target] = [`${directory.path}/dump.rdb`, filled(), new MemoryCluster()];
+  const path = `${directory.path}/dump.rdb`;
+  const source = filled();
+  const target = new MemoryCluster();
   // In the file these have expired long ago.
   source.keyspace.offsetMs.set("gone", 1000 - FAR_MS);
   for (const field of FIELDS) source.redis(2, `HSETEX gone PXAT ${FAR_MS} FIELDS 1 ${field} v`);

@@ -18,7 +18,8 @@ const line = (key: string, value = "x") => `${JSON.stringify({ key, value })}\n`
 
 Deno.test("export then import gives back any keys, values and TTLs", () =>
   fuzz(15, async (random) => {
-    const [source, target] = [drawCluster(random, random.below(300)), new MemoryCluster()];
+    const source = drawCluster(random, random.below(300));
+    const target = new MemoryCluster();
     const startMs = Date.now();
     const { err } = await target.kv(["import"], (await source.kv(["export"])).out);
     assertEquals(err, `${source.stored.size} keys were put\n`);
@@ -85,7 +86,8 @@ Deno.test("import: a wrong line is named with its cause; earlier lines are put, 
 
 Deno.test("import: a file as people save it; other fields are named once; --skip and --prefix", async () => {
   await using directory = await tempDirectory();
-  const [cluster, file] = [new MemoryCluster(), `${directory.path}/keys.jsonl`];
+  const cluster = new MemoryCluster();
+  const file = `${directory.path}/keys.jsonl`;
   cluster.limits.keyBytesMax = 4;
   const noted = (key: string) => `  {"key":"${key}", "value":"2", "note":"", "version":7, "ttlMs":null} `;
   await Deno.writeTextFile(

@@ -47,11 +47,9 @@ class StandIn implements Disposable {
   }
 
   async #serve({ readable, writable }: Deno.Conn): Promise<void> {
-    const [parser, writer, { keyspace }] = [
-      new RequestParser({ ...LIMITS, requestBytes: 2 ** 20 }),
-      writable.getWriter(),
-      this.data,
-    ];
+    const parser = new RequestParser({ ...LIMITS, requestBytes: 2 ** 20 });
+    const writer = writable.getWriter();
+    const { keyspace } = this.data;
     let db = 0;
     for await (const chunk of readable) {
       parser.feed(chunk);

@@ -86,8 +86,12 @@ Deno.test("del --prefix: a failure halfway prints the count, and the outcome is 
 
 Deno.test("watch: existing keys, then changes", async () => {
   const client = await withKeys("a:1", "b");
-  const [watch, hasBegun] = [client.watch.bind(client), Promise.withResolvers<void>()];
-  client.watch = (...args) => (hasBegun.resolve(), watch(...args));
+  const watch = client.watch.bind(client);
+  const hasBegun = Promise.withResolvers<void>();
+  client.watch = (...args) => {
+    hasBegun.resolve();
+    return watch(...args);
+  };
   const watching = run(client, "watch", "a:", "--limit", "4");
   await hasBegun.promise;
   await client.delete("a:1");

@@ -29,7 +29,8 @@ const KEYS = ([
 
 Deno.test("long values come back from a backup, an export and an RDB file", async () => {
   await using directory = await tempDirectory();
-  const [source, file] = [new MemoryCluster(), `${directory.path}/file`];
+  const source = new MemoryCluster();
+  const file = `${directory.path}/file`;
   for (const { db, commands } of KEYS) source.redis(db, ...commands[0]!);
   const copy = async (words: string[], input = "") => {
     const target = new MemoryCluster();

@@ -36,11 +36,9 @@ Deno.test(
       await resetScripting();
       await using stack = new AsyncDisposableStack();
       const { path } = stack.use(await tempDirectory());
-      const [keys, source, cluster] = [
-        drawKeys(random, 60),
-        await startRedis(stack, path),
-        new MemoryCluster(),
-      ];
+      const keys = drawKeys(random, 60);
+      const source = await startRedis(stack, path);
+      const cluster = new MemoryCluster();
       // Integers of each width, and entries on either side of each length that changes their encoding.
       const edges = [6, 7, 12, 15, 23, 31, 63].flatMap((bits) =>
         [-1n, 0n].map((by) => 2n ** BigInt(bits) + by)
@@ -71,7 +69,8 @@ Deno.test(
       await Deno.writeFile(`${path}/dump.rdb`, bytesFromBinary(out));
       const target = await startRedis(stack, path);
       for (const key of keys) {
-        const [expected, name] = [await contentIn(source, key), `the ${key.type} ${key.key.slice(0, 6)}`];
+        const expected = await contentIn(source, key);
+        const name = `the ${key.type} ${key.key.slice(0, 6)}`;
         assert(
           contentOf(key, readsOf(key).map((words) => cluster.redis(key.db, ...words))) === expected,
           `${name} in kv`,

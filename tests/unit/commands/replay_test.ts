@@ -55,13 +55,16 @@ Deno.test("command log: what kv cannot apply is named with its offset, and any d
 
 Deno.test("backlog: bytes keep their order through memory and files", () => {
   using backlog = new Backlog(50);
-  const dice = new Dice(1), sent: number[] = [], taken: number[] = [];
+  const dice = new Dice(1);
+  const sent: number[] = [];
+  const taken: number[] = [];
   for (let step = 0; step < 500 || backlog.bytes > 0; step++) {
     if (step < 500 && dice.chance(0.6)) {
       backlog.push(Uint8Array.from({ length: dice.int(1, 40) }, () => sent.push(sent.length % 256) - 1));
       continue;
     }
-    const chunk = backlog.shift(), count = dice.int(1, 200);
+    const chunk = backlog.shift();
+    const count = dice.int(1, 200);
     taken.push(...chunk.subarray(0, count));
     backlog.unshift(chunk.subarray(count));
   }

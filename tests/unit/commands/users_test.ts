@@ -17,7 +17,9 @@ Deno.test("cert: a CA signs servers and users, and is not made twice", async () 
     assertMatch(String(why), /already exists/);
     assertEquals((await cert("node", "db1.example.com", "10.0.0.1", "::ffff:10.0.0.2"))[0], 0);
     assertEquals((await cert("user", "alice", "--days", "2"))[0], 0);
-    const [ca, node, alice] = [parsed("ca.crt"), parsed("node/tls.crt"), parsed("alice/tls.crt")];
+    const ca = parsed("ca.crt");
+    const node = parsed("node/tls.crt");
+    const alice = parsed("alice/tls.crt");
     assert([ca, node, alice].every((each) => each.verify(ca.publicKey) && each.checkIssued(ca)));
     assertEquals([ca.ca, node.ca], [true, false]);
     for (const name of ["node.kv", "db1.example.com", "localhost"]) assert(node.checkHost(name), name);

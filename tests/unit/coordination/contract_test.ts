@@ -314,7 +314,9 @@ Deno.test("simulated: a server without its leader looks healthy while the sessio
 Deno.test("simulated: a killed process is silent, its session ends in time; a paused one finds it ended", async () => {
   const sim = new SimWorld(3);
   await sim.drive((async () => {
-    const [killed, paused, other] = [sim.process("killed"), sim.process("paused"), sim.process("other")];
+    const killed = sim.process("killed");
+    const paused = sim.process("paused");
+    const other = sim.process("other");
     await (await sim.coordinator(killed).open()).create("/killed", "", "ephemeral");
     const sleeper = await sim.coordinator(paused).open();
     await sleeper.create("/paused", "", "ephemeral");

@@ -8,7 +8,8 @@ import { textOf } from "../../../core/platform/metrics.ts";
 import { DATABASE_COMMANDS } from "../../../core/frontend/commands/databases.ts";
 
 Deno.test("replies keep the order of the requests, whichever completes first", async () => {
-  const world = await FrontWorld.start(), client = world.connect();
+  const world = await FrontWorld.start();
+  const client = world.connect();
   const held = world.held = [] as (() => void)[];
   assertEquals(
     await client.ask("incrby a 1", "ping", "select 2", "incrby b 2", "nope", "client getname", "get c"),
@@ -26,7 +27,8 @@ Deno.test("replies keep the order of the requests, whichever completes first", a
 });
 
 Deno.test("the commands of a client that has closed still run", async () => {
-  const world = await FrontWorld.start(), client = world.connect();
+  const world = await FrontWorld.start();
+  const client = world.connect();
   const held = world.held = [] as (() => void)[];
   await client.ask(...Array(600).fill("incr n"));
   assert(held.length < 600, "the commands in flight are bounded");
@@ -37,7 +39,8 @@ Deno.test("the commands of a client that has closed still run", async () => {
 });
 
 Deno.test("a client that has only stopped sending gets its replies", async () => {
-  const world = await FrontWorld.start(), client = world.connect();
+  const world = await FrontWorld.start();
+  const client = world.connect();
   const held = world.held = [] as (() => void)[];
   await client.ask("incr n", "echo done");
   client.receiver.ended!();
@@ -54,7 +57,8 @@ Deno.test("a blocking command holds back the next ones, and ends with its client
     command,
   });
   Object.assign(world.frontEnd, { commands });
-  const client = world.connect(), other = world.connect();
+  const client = world.connect();
+  const other = world.connect();
   world.held = [];
   assertEquals([await client.ask("ping", "block", "incr n"), world.units.length], ["+PONG", 1]);
   const lane = world.lanes[0]!;
@@ -66,7 +70,8 @@ Deno.test("a blocking command holds back the next ones, and ends with its client
 });
 
 Deno.test("a transaction is one unit, and the front end's commands take their places in its reply", async () => {
-  const world = await FrontWorld.start(), client = world.connect();
+  const world = await FrontWorld.start();
+  const client = world.connect();
   await client.ask("multi", "set a 1", "echo hi", "select 3", "incr a", "client setname me");
   assertEquals([await client.ask("exec", "get a", "client getname")], ["*5 +OK $2 hi +OK :1 +OK $1 1 $2 me"]);
   assertEquals(world.units[0]!.calls.map(([name]) => name), ["set", "select", "incr"]);
@@ -76,7 +81,9 @@ Deno.test("a transaction is one unit, and the front end's commands take their pl
 });
 
 Deno.test("WATCH keeps the first position of a key, and a WATCH that failed aborts the transaction", async () => {
-  const world = await FrontWorld.start(), client = world.connect(), other = world.connect();
+  const world = await FrontWorld.start();
+  const client = world.connect();
+  const other = world.connect();
   await client.ask("watch a");
   await other.ask("set a 1");
   assertEquals(await client.ask("watch a", "multi", "exec"), "+OK +OK *-1");
@@ -86,7 +93,8 @@ Deno.test("WATCH keeps the first position of a key, and a WATCH that failed abor
 });
 
 Deno.test("a subscription does not wait for an earlier one, and other commands do", async () => {
-  const world = await FrontWorld.start(), client = world.connect();
+  const world = await FrontWorld.start();
+  const client = world.connect();
   await client.ask("subscribe a");
   const confirms: ((result: undefined) => void)[] = [];
   world.lanes[0]!.subscribe = (_topic, _names, done) => void confirms.push(done);
@@ -99,7 +107,8 @@ Deno.test("a subscription does not wait for an earlier one, and other commands d
 });
 
 Deno.test("a subscriber gets counts and messages, and in RESP2 may send little else", async () => {
-  const world = await FrontWorld.start(), client = world.connect();
+  const world = await FrontWorld.start();
+  const client = world.connect();
   assertEquals(
     await client.ask("subscribe a a", "psubscribe b*", "ssubscribe s"),
     "*3 $9 subscribe $1 a :1 *3 $9 subscribe $1 a :1 *3 $10 psubscribe $2 b* :2 *3 $10 ssubscribe $1 s :1",
@@ -120,7 +129,9 @@ Deno.test("a subscriber gets counts and messages, and in RESP2 may send little e
 });
 
 Deno.test("commands run with the rights of the user who has authenticated", async () => {
-  const world = await FrontWorld.start({}, true), ann = world.connect(), root = world.connect();
+  const world = await FrontWorld.start({}, true);
+  const ann = world.connect();
+  const root = world.connect();
   assertMatch(await ann.ask("get a", "auth guess", "get a"), /^-NOAUTH .* -WRONGPASS .* -NOAUTH /);
   assertEquals(await ann.send(wire("auth", "ann") + wire("set", "a", "x".repeat(20_000))), "+OK +OK");
   await root.ask("auth ann", "get b", "auth root", "get b");
@@ -139,7 +150,9 @@ Deno.test("commands run with the rights of the user who has authenticated", asyn
 });
 
 Deno.test("a connection that does not authenticate is closed", async () => {
-  const world = await FrontWorld.start({}, true), silent = world.connect(), ann = world.connect();
+  const world = await FrontWorld.start({}, true);
+  const silent = world.connect();
+  const ann = world.connect();
   await ann.ask("auth ann");
   world.clock.advance(60_000);
   assertEquals([await silent.ask(), silent.isClosed], [
@@ -159,8 +172,8 @@ Deno.test("an HTTP request ends the connection before its body runs", async () =
 });
 
 Deno.test("a request, a transaction or subscriptions beyond their limits are refused, and the connection stays", async () => {
-  const world = await FrontWorld.start({ requestBytes: 1000, subscriptionBytes: 100 }),
-    client = world.connect();
+  const world = await FrontWorld.start({ requestBytes: 1000, subscriptionBytes: 100 });
+  const client = world.connect();
   const set = (bytes: number) => wire("set", "a", "x".repeat(bytes));
   assertEquals(
     await client.send(set(2000)),
@@ -188,7 +201,8 @@ Deno.test("connections and their unfinished requests are bounded together", asyn
     "-ERR max number of clients reached (limit: 4)",
     true,
   ]);
-  const whole = wire("set", "a", "x".repeat(200_000)), half = whole.slice(0, 60_000);
+  const whole = wire("set", "a", "x".repeat(200_000));
+  const half = whole.slice(0, 60_000);
   for (const client of [first, second, third]) assertEquals(await client!.send(half), "");
   assertEquals([second!.isPaused, third!.isPaused], [false, true]);
   assertEquals(await second!.send(whole.slice(half.length)), "+OK");
@@ -205,8 +219,8 @@ Deno.test("connections and their unfinished requests are bounded together", asyn
 });
 
 Deno.test("a client that reads slowly is held back, and one that does not read is closed", async () => {
-  const world = await FrontWorld.start({ unreadBytes: 200_000, allRequestBytes: 3 << 20 }),
-    client = world.connect();
+  const world = await FrontWorld.start({ unreadBytes: 200_000, allRequestBytes: 3 << 20 });
+  const client = world.connect();
   world.keyspace.call("set", "a", "x".repeat(50_000));
   client.isReading = false;
   await client.ask(...Array(100).fill("get a"));
@@ -227,7 +241,8 @@ Deno.test("a client that reads slowly is held back, and one that does not read i
 });
 
 Deno.test("a subscriber that falls behind is closed", async () => {
-  const world = await FrontWorld.start({ unreadBytes: 200_000 }), client = world.connect();
+  const world = await FrontWorld.start({ unreadBytes: 200_000 });
+  const client = world.connect();
   client.isReading = false;
   await client.ask("subscribe a");
   for (let i = 0; i < 5; i++) world.lanes[0]!.listener.message("channel", "a", "a", "x".repeat(50_000));
@@ -236,7 +251,8 @@ Deno.test("a subscriber that falls behind is closed", async () => {
 });
 
 Deno.test("CLIENT REPLY, CLIENT PAUSE, WAIT and CONFIG", async () => {
-  const world = await FrontWorld.start(), client = world.connect();
+  const world = await FrontWorld.start();
+  const client = world.connect();
   assertEquals(
     await client.ask("client reply skip", "incr n", "incr n", "client reply off", "nope", "incr n"),
     ":2",
@@ -275,7 +291,8 @@ Deno.test("fuzz: no sequence of the front end's commands fails unexpectedly, or 
   const words = ("0 1 3 -1 a * on off skip id type list kill info get set help setname getkeys docs auth " +
     "unblock reply filterby pattern __proto__ constructor \0 99999999999999999999").split(" ");
   await fuzz(150, async (random) => {
-    const world = await FrontWorld.start({}, random.chance(0.2)), client = world.connect();
+    const world = await FrontWorld.start({}, random.chance(0.2));
+    const client = world.connect();
     const names = [...world.frontEnd.commands].filter(([name, { where }]) =>
       where === "here" && !DATABASE_COMMANDS.some((each) => each.name === name) &&
       !["quit", "wait", "info"].includes(name)
@@ -299,7 +316,8 @@ Deno.test("notify-keyspace-events can be set without a master, and during an upg
     [3, () => Promise.reject(new Error("an older master must not be asked"))],
   ] as const;
   for (const [level, setKeyspaceEvents] of masters) {
-    const world = await FrontWorld.start(), client = world.connect();
+    const world = await FrontWorld.start();
+    const client = world.connect();
     const ring = () => Promise.resolve({ level });
     Object.assign(world.frontEnd.accounts.anonymous!.client, { ring, admin: { setKeyspaceEvents } });
     const early = await client.ask("config set notify-keyspace-events Ex");

@@ -136,7 +136,8 @@ Deno.test("the commands on a database see its keys of all types, and a flush del
       assertEquals(await call("randomkey", 9), bytesOf("nine"));
     }
     assert(drawn.size > 10);
-    const lines = await info(), ttlMs = Number(lines["db5"]!.split("=").at(-1));
+    const lines = await info();
+    const ttlMs = Number(lines["db5"]!.split("=").at(-1));
     assertAlmostEquals(ttlMs, 2.5e12 - clock.wallMs(), 60_000);
     assertEquals(lines, {
       db0: "keys=301,expires=0,avg_ttl=0",
@@ -196,7 +197,8 @@ Deno.test("a node's scan hides expired keys and those that the user may not read
     const rules = [{ prefix: bytesOf(""), access: KeyAccess.WRITE }, { prefix: bytesOf("secret/"), access }];
     return new UserRights({ name: "u", admin: false, tokenHash: "", rules });
   };
-  const [blind, reader] = [userWith(KeyAccess.NONE), userWith(KeyAccess.READ)];
+  const blind = userWith(KeyAccess.NONE);
+  const reader = userWith(KeyAccess.READ);
   const page = await scan(blind);
   assertEquals([texts(page.keys), page.slotsDone], [["team/a"], 1]);
   const noFlush = new UserRights(withRules("u", ["~*", "+@all", "-@dangerous"]), true);

@@ -30,7 +30,8 @@ async function withScripts(): Promise<FrontWorld> {
 }
 
 Deno.test("SLOWLOG: has the slow command, and neither the pipeline behind it nor a blocked one", async () => {
-  const world = await FrontWorld.start(), client = world.connect();
+  const world = await FrontWorld.start();
+  const client = world.connect();
   await client.ask("CLIENT SETNAME app");
   await slowly(world, client, 9, "GET fast");
   await slowly(world, client, 25, "GET slow", "GET behind");
@@ -59,7 +60,9 @@ Deno.test("SLOWLOG: has the slow command, and neither the pipeline behind it nor
 });
 
 Deno.test("SLOWLOG and MONITOR: show no secret, also in a transaction or a wrong call", async () => {
-  const world = await FrontWorld.start(), [client, monitor] = [world.connect(), world.connect()];
+  const world = await FrontWorld.start();
+  const client = world.connect();
+  const monitor = world.connect();
   await client.ask("CONFIG SET slowlog-log-slower-than 0");
   await monitor.ask("MONITOR");
   const calls = [
@@ -80,7 +83,9 @@ Deno.test("SLOWLOG and MONITOR: show no secret, also in a transaction or a wrong
 });
 
 Deno.test("MONITOR: keeps a connection's order, with what transactions and scripts have run", async () => {
-  const world = await withScripts(), [client, monitor] = [world.connect(), world.connect()];
+  const world = await withScripts();
+  const client = world.connect();
+  const monitor = world.connect();
   const script = "redis.call('incr','n')";
   assertEquals(await monitor.ask("MONITOR"), "+OK");
   await slowly(world, client, 1, `EVAL "${script}" 0`, "PING", "CONFIG GET port", "NOSUCH");
@@ -109,7 +114,8 @@ Deno.test("MONITOR: keeps a connection's order, with what transactions and scrip
 });
 
 Deno.test("MONITOR: one that does not read is closed", async () => {
-  const world = await FrontWorld.start({ unreadBytes: 1000 }), monitor = world.connect();
+  const world = await FrontWorld.start({ unreadBytes: 1000 });
+  const monitor = world.connect();
   await monitor.ask("MONITOR");
   monitor.isReading = false;
   await world.connect().ask(...new Array(100).fill("PING"));
@@ -118,7 +124,8 @@ Deno.test("MONITOR: one that does not read is closed", async () => {
 });
 
 Deno.test("redis.log: reaches the log, also from a script that fails, and cannot flood it", async () => {
-  const world = await withScripts(), client = world.connect();
+  const world = await withScripts();
+  const client = world.connect();
   await client.ask(`EVAL "redis.log(redis.LOG_WARNING, 'low', {}, 7) error('x')" 0`);
   assertEquals(world.logged.splice(0), ["warn low 7"]);
   await client.ask(...new Array(3).fill('EVAL "for i = 1, 500 do redis.log(redis.LOG_NOTICE, i) end" 0'));
@@ -129,7 +136,8 @@ Deno.test("redis.log: reaches the log, also from a script that fails, and cannot
 });
 
 Deno.test("LATENCY: keeps the worst spike of each second, and a histogram of each command", async () => {
-  const world = await FrontWorld.start(), client = world.connect();
+  const world = await FrontWorld.start();
+  const client = world.connect();
   await slowly(world, client, 100, "GET a");
   assertEquals(await client.ask("LATENCY LATEST", "CONFIG SET latency-monitor-threshold 50"), "*0 +OK");
   for (const ms of [1, 700, 60, 200]) await slowly(world, client, ms, "GET a");
@@ -156,9 +164,9 @@ Deno.test("LATENCY: a percentile is at most 1/32 too high", () => {
 });
 
 Deno.test("rates and hot keys: follow the load, among many cold keys, and fade", async () => {
-  const world = await FrontWorld.start(),
-    client = world.connect(),
-    { activity } = world.frontEnd.shared(Observer);
+  const world = await FrontWorld.start();
+  const client = world.connect();
+  const { activity } = world.frontEnd.shared(Observer);
   const hot = () => activity.hotKeys("default", world.clock.monotonicMs());
   for (let step = 0; step < 200; step++) {
     const round = (
@@ -178,7 +186,8 @@ Deno.test("rates and hot keys: follow the load, among many cold keys, and fade",
 });
 
 Deno.test("CONFIG SET maxclients holds at once, and COMMAND knows subcommands", async () => {
-  const world = await FrontWorld.start(), client = world.connect();
+  const world = await FrontWorld.start();
+  const client = world.connect();
   assertMatch(await client.ask("CONFIG SET maxclients 0", "CONFIG SET maxclients 1"), /^-ERR .* \+OK$/);
   assertMatch(await world.connect().ask(), /max number of clients/);
   assertMatch(await bare(client.ask("COMMAND INFO config|GET get|x")), /^\*2 \*10 config\|get :-3 .* \$-1$/);
@@ -186,7 +195,8 @@ Deno.test("CONFIG SET maxclients holds at once, and COMMAND knows subcommands", 
 });
 
 Deno.test("INFO counts a late owner with its last reply, and no slot or node twice", async () => {
-  const world = await FrontWorld.start(), client = world.connect();
+  const world = await FrontWorld.start();
+  const client = world.connect();
   const owner = (slots: number[], expiredKeys: number) => ({
     slots,
     bytes: slots.map(() => 100),

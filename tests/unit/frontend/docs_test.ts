@@ -32,7 +32,8 @@ function fewestWords({ type, token, flags, arguments: parts }: Documented): numb
 }
 
 Deno.test("COMMAND DOCS: has a summary of every command, and its shortest call has the row's arity", () => {
-  const wrong: string[] = [], unused = new Set(ENTRIES.keys());
+  const wrong: string[] = [];
+  const unused = new Set(ENTRIES.keys());
   const check = (title: string, docs: Documented, arity: number | undefined) => {
     unused.delete(title);
     const words = title.split("|").length + fewestWords(docs);

@@ -12,7 +12,8 @@ const LIMIT = 300;
 
 /** The requests in the chunks; a skipped one as its size, and last the protocol error, if there is one. */
 function parsed(chunks: readonly string[], isAuthenticated = true): unknown[] {
-  const parser = new RequestParser({ ...LIMITS, requestBytes: LIMIT }), found: unknown[] = [];
+  const parser = new RequestParser({ ...LIMITS, requestBytes: LIMIT });
+  const found: unknown[] = [];
   try {
     for (const chunk of chunks) {
       parser.feed(bytesFromBinary(chunk));
@@ -32,7 +33,8 @@ function parsed(chunks: readonly string[], isAuthenticated = true): unknown[] {
 }
 
 function cut(text: string, random: SeededRandom): string[] {
-  const chunks = [], most = random.pick([1, 3, 40, 1000]);
+  const chunks = [];
+  const most = random.pick([1, 3, 40, 1000]);
   for (let at = 0; at < text.length; at += chunks.at(-1)!.length) {
     chunks.push(text.slice(at, at + 1 + random.below(most)));
   }
@@ -80,7 +82,8 @@ Deno.test("a malformed or endless header is a protocol error", () => {
 
 Deno.test("fuzz: requests come out as they went in, and those beyond the limit are skipped", () =>
   fuzz(1500, (random) => {
-    const commands = anyCommands(random), wires = commands.map((words) => wire(...words));
+    const commands = anyCommands(random);
+    const wires = commands.map((words) => wire(...words));
     const wanted = commands.map((words, i) => wires[i]!.length > LIMIT ? wires[i]!.length : words);
     assertEquals(parsed(cut(wires.join(""), random)), wanted);
   }));

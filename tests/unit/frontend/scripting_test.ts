@@ -42,7 +42,8 @@ Deno.test("an owner that has lost its scripts gets them from the front end", asy
 Deno.test("only admins change libraries and flush scripts", async () => {
   await resetScripting();
   const world = await FrontWorld.start({}, true);
-  const [root, ann] = [world.connect(), world.connect()];
+  const root = world.connect();
+  const ann = world.connect();
   await Promise.all([root.ask("auth root"), ann.ask("auth ann")]);
   assertEquals(await root.send(wire("function", "load", WRITER)), "$6 writer");
   for (

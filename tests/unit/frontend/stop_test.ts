@@ -12,7 +12,9 @@ Deno.test("a pop in flight", async (t) => {
   const { network, clients, nodes } = stage.cluster;
   /** Starts a front end, and resolves when it has sent the command. The owner's reply takes `delayMs`. */
   const begin = async (command: string, delayMs = 100) => {
-    const [client, admin, warnings] = [new TestClient("a:1"), new TestClient("a:2"), [] as string[]];
+    const client = new TestClient("a:1");
+    const admin = new TestClient("a:2");
+    const warnings = [] as string[];
     const listen: Sockets["listen"] = (address, accept) => {
       for (const each of [client, admin]) each.receiver = accept(each);
       return Promise.resolve({ address, close: () => Promise.resolve() });
@@ -27,7 +29,8 @@ Deno.test("a pop in flight", async (t) => {
     let isSent = false;
     const before = hooks.sent;
     hooks.sent = (batch) => {
-      [isSent, hooks.sent] = [true, () => {}];
+      isSent = true;
+      hooks.sent = () => {};
       network.slow(stage.ownerOf("q").name, clients[0]!.name, delayMs);
       before(batch);
     };
@@ -42,7 +45,8 @@ Deno.test("a pop in flight", async (t) => {
     };
     return { client, admin, stop };
   };
-  const fill = () => call("del q; rpush q a b"), left = () => call("lrange q 0 -1");
+  const fill = () => call("del q; rpush q a b");
+  const left = () => call("lrange q 0 -1");
 
   await t.step("is answered before the front end stops", async () => {
     const cases = [
@@ -96,7 +100,8 @@ Deno.test("a pop in flight", async (t) => {
     await stage.pass(500);
     let unblocked: Promise<string> | undefined;
     hooks.sent = ({ units }) => void (units[0]?.awaited && (unblocked ??= admin.ask("client unblock 1")));
-    await fill(), await stage.pass(500);
+    await fill();
+    await stage.pass(500);
     assertEquals([await unblocked, await stop(), await left()], [":1", ["q a"], "b"]);
   });
 
@@ -109,7 +114,8 @@ Deno.test("a pop in flight", async (t) => {
     await fill();
     const { client, stop } = await begin("blpop q 0", 300);
     client.receiver.closed(undefined);
-    await stage.pass(50), await call("set q text");
+    await stage.pass(50);
+    await call("set q text");
     assertMatch((await stop()).join(), /could not be pushed back.*"q".*WRONGTYPE/);
   });
 

@@ -17,7 +17,8 @@ import { TestClient } from "./front_world.ts";
 
 async function trackingWorld(config: Parameters<typeof world>[0] = {}, limits: Partial<Limits> = {}) {
   await resetScripting();
-  const base = await world(config), { ports, stage } = base;
+  const base = await world(config);
+  const { ports, stage } = base;
   /** The streams of the first front end. While `held` is defined, its tracking requests wait there. */
   const streams = {
     held: undefined as (() => void)[] | undefined,
@@ -66,14 +67,16 @@ async function trackingWorld(config: Parameters<typeof world>[0] = {}, limits: P
       return ask;
     };
   };
-  const connect = await start(observed), other = await (await start(ports.transport))();
+  const connect = await start(observed);
+  const other = await (await start(ports.transport))();
   const track = (options = "") => connect(`hello 3; client tracking on ${options}`);
   return { ...base, streams, connect, track, other };
 }
 
 for (const config of [{}, { msn: 1 }, { largeRows: 1 }]) {
   Deno.test(`tracking: every kind of write invalidates a read once, with ${JSON.stringify(config)}`, async () => {
-    const { track, other, client, run } = await trackingWorld(config), ask = await track();
+    const { track, other, client, run } = await trackingWorld(config);
+    const ask = await track();
     const cases: [setup: string, read: string, write: string | (() => Promise<unknown>)][] = [
       ["set k 1", "get k", "incr k; incr k"],
       ["", "mget a b k", "mset c 1 d 1 k 1"],
@@ -101,7 +104,9 @@ for (const config of [{}, { msn: 1 }, { largeRows: 1 }]) {
 }
 
 Deno.test("tracking: an own write invalidates right behind its reply, also before a write-back", async () => {
-  const { track, connect, streams } = await trackingWorld(), ask = await track(), neighbour = await connect();
+  const { track, connect, streams } = await trackingWorld();
+  const ask = await track();
+  const neighbour = await connect();
   await ask("mget a b c");
   streams.held = [];
   assertEquals(await ask("get d; get e"), "_ _");
@@ -143,7 +148,8 @@ Deno.test("tracking: OPTIN, OPTOUT and NOLOOP", async () => {
 
 Deno.test("tracking: BCAST", async () => {
   const { track, other, connect } = await trackingWorld({ msn: 1 });
-  const ask = await track("bcast prefix a: prefix b: noloop"), neighbour = await connect();
+  const ask = await track("bcast prefix a: prefix b: noloop");
+  const neighbour = await connect();
   await other("mset a:1 1 b:1 1 c:1 1 a:2 1");
   assertEquals(await ask(), "invalidate a:1 a:2 invalidate b:1");
   assertEquals(await ask("set a:1 2 px 500"), "+OK");
@@ -161,7 +167,8 @@ Deno.test("tracking: BCAST", async () => {
 
 Deno.test("tracking: REDIRECT, and a flush", async () => {
   const { track, connect, other } = await trackingWorld();
-  const listener = await connect("subscribe __redis__:invalidate"), ask = await track("redirect 1");
+  const listener = await connect("subscribe __redis__:invalidate");
+  const ask = await track("redirect 1");
   await ask("mget a b");
   await other("mset a 1 c 1");
   assertEquals(await listener(), "message __redis__:invalidate a");
@@ -208,7 +215,8 @@ Deno.test("tracking: a node without room for a key invalidates it at once, and k
 });
 
 Deno.test("tracking: an eviction invalidates", async () => {
-  const { track, other } = await trackingWorld({ msn: 1 }), ask = await track();
+  const { track, other } = await trackingWorld({ msn: 1 });
+  const ask = await track();
   await ask("set k 1 ex 1000");
   assertEquals(await ask("get k"), "1");
   await other(
@@ -219,7 +227,8 @@ Deno.test("tracking: an eviction invalidates", async () => {
 });
 
 Deno.test("the handshake and a cached read of rueidis; NO-TOUCH and MAXAGE", async () => {
-  const { connect, other } = await trackingWorld({ msn: 1 }), ask = await connect();
+  const { connect, other } = await trackingWorld({ msn: 1 });
+  const ask = await connect();
   assertMatch(
     await ask(
       "hello 3; client tracking on optin; client setinfo LIB-NAME rueidis; client setinfo LIB-VER 1.0; cluster slots",
@@ -241,7 +250,8 @@ Deno.test("the handshake and a cached read of rueidis; NO-TOUCH and MAXAGE", asy
 });
 
 Deno.test("tracking: a write between a read and its report to the owner", async () => {
-  const { track, other, streams } = await trackingWorld(), ask = await track();
+  const { track, other, streams } = await trackingWorld();
+  const ask = await track();
   streams.held = [];
   await ask("get k");
   await other("set k 1");
@@ -250,7 +260,8 @@ Deno.test("tracking: a write between a read and its report to the owner", async 
 });
 
 Deno.test("tracking: a key that is read again before its dropped cache is swept is reported again", () => {
-  const reported: string[] = [], clock = new TestClock();
+  const reported: string[] = [];
+  const clock = new TestClock();
   const report = (_slot: number, key: string, _db?: number, position?: number) =>
     void (position && reported.push(key));
   const table = new KeyTable({ report }, new TrackingBudget(0, Infinity, { clock, log() {} }), clock);
@@ -265,7 +276,8 @@ Deno.test("tracking: a key that is read again before its dropped cache is swept 
 
 for (const mode of ["", "bcast"]) {
   Deno.test(`tracking: the cache is dropped where an invalidation may be lost ${mode}`, async () => {
-    const { track, other, streams, stage } = await trackingWorld({ msn: 1 }), ask = await track(mode);
+    const { track, other, streams, stage } = await trackingWorld({ msn: 1 });
+    const ask = await track(mode);
     assertEquals(await ask("get k", 10_000), "_");
     for (const each of streams.breakers.splice(0)) each();
     // BCAST once more, for what was read before the owner had the prefixes again.
@@ -280,7 +292,8 @@ for (const mode of ["", "bcast"]) {
     assertEquals(await ask("get k"), "invalidate k 1");
 
     // The owner answers, but cannot know whether it has a successor.
-    const { masters, nodes } = stage.cluster, lone = stage.ownerOf("k");
+    const { masters, nodes } = stage.cluster;
+    const lone = stage.ownerOf("k");
     for (const machine of [...masters, ...nodes]) {
       if (machine !== lone && machine !== owner) machine.kill("power");
     }

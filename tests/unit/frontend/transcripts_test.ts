@@ -18,7 +18,8 @@ async function connect(config = {}): Promise<Target> {
   const { stage, run } = await cluster(config);
   await stage.pass(2000);
   const machine = stage.cluster.clients[0]!;
-  const [{ world, workload }, address] = [machine.program!, `${machine.name}:6379`];
+  const { world, workload } = machine.program!;
+  const address = `${machine.name}:6379`;
   await run(new SimFrontEnd(world, address, workload.masters).start());
   let input = "";
   const stream = new SimSockets(world).connect(address, {

@@ -74,7 +74,8 @@ Deno.test("every command touches only the keys that it declares, and writes only
   const families = await loadFamilies();
   let seen = new Set<string>();
   for (let seed = 0; seed < ROUNDS; seed++) {
-    const [dice, keyspace] = [new Dice(seed), new WatchedKeyspace()];
+    const dice = new Dice(seed);
+    const keyspace = new WatchedKeyspace();
     // No family draws it: what it shows depends on the history of a value.
     for (const line of ["pfadd sketch a", "pfdebug todense sketch"]) keyspace.check(line.split(" "));
     for (let n = 0; n < ROUND_DRAWS; n++) {

@@ -68,7 +68,8 @@ Deno.test("any value passes between kv and Redis by DUMP and RESTORE", needs("re
   const plain = ({ mark, text, items }: Resp): unknown =>
     items?.map(plain) ?? (mark === ":" ? Number(text) : text);
   for (const drawn of drawKeys(new SeededRandom(1), 30)) {
-    const { key, type, commands } = drawn, field = ["fields", "1", "expiring"];
+    const { key, type, commands } = drawn;
+    const field = ["fields", "1", "expiring"];
     const content = async () => [
       contentOf(drawn, (await sides[1]!.send(readsOf(drawn))).map(plain)),
       await sides[1]!.send([["hexpiretime", key, ...field]]),

@@ -13,13 +13,15 @@ Deno.test("format: a small hash and a small sorted set lie in their keys' rows",
   keyspace.call("HSET hash b 1 a 22");
   assertEquals(rowOf(keyspace, "hash"), "\0\0" + "\x01\x09\0" + "\x01\x01b1" + "\x01\x02a22");
   keyspace.call("ZADD zset 1.1 a -2.1 b");
-  const [low, high] = ["\x3f\xff\x33\x33\x33\x33\x33\x32", "\xbf\xf1\x99\x99\x99\x99\x99\x9a"];
+  const low = "\x3f\xff\x33\x33\x33\x33\x33\x32";
+  const high = "\xbf\xf1\x99\x99\x99\x99\x99\x9a";
   assertEquals(rowOf(keyspace, "zset"), "\0\0" + "\x01\x16\0" + `\x09\0${low}b` + `\x09\0${high}a`);
 });
 
 Deno.test("format: a longer list has an ID, a root with counts, and numbered pages", () => {
   const keyspace = new MemoryKeyspace();
-  const [a, b] = ["a".repeat(600), "b".repeat(600)];
+  const a = "a".repeat(600);
+  const b = "b".repeat(600);
   keyspace.call("RPUSH", "list", a, b);
   keyspace.call("RPUSH list c");
   const id = rowOf(keyspace, "list").slice(2, 14);

@@ -35,7 +35,9 @@ Deno.test("a search finds exactly the points in its area, also across the date l
     add(keyspace, points);
     const length = () => degrees * random.below(random.pick([20_000, 200_000]));
     for (let search = 0; search < 10; search++) {
-      const [center, width, height] = [near(random, middle, degrees), length(), length()];
+      const center = near(random, middle, degrees);
+      const width = length();
+      const height = length();
       const [area, ...shape] = search % 2 === 0
         ? [circle(center, width), "byradius", width] as const
         : [box(center, width, height), "bybox", width, height] as const;
@@ -63,7 +65,8 @@ Deno.test("a stored point is within a meter, and a degree of the equator has 111
 });
 
 Deno.test("one command adds 20,000 points, and a search reads only those near it", () => {
-  const [random, keyspace] = [new SeededRandom(3), new MemoryKeyspace()];
+  const random = new SeededRandom(3);
+  const keyspace = new MemoryKeyspace();
   add(keyspace, Array.from({ length: 20_000 }, () => near(random, { longitude: 10, latitude: 50 }, 1)));
   const found = keyspace.call("geosearch geo fromlonlat 10 50 byradius 10 km") as string[];
   assert(found.length > 100 && keyspace.spent < 10 * found.length, `${keyspace.spent} for ${found.length}`);

@@ -32,7 +32,9 @@ function step(keyspace: MemoryKeyspace, model: string[], grows: boolean): void {
   const word = () => String(below(40)).padEnd([0, 0, 60, 60, 300, 2000][below(6)]!, "x");
   const check = (expected: unknown, name: string, ...args: (string | number)[]) =>
     assertEquals(keyspace.call(name, "list", ...args), expected, name);
-  const [index, element, count] = [below(model.length), word(), below(grows ? 5 : 60)];
+  const index = below(model.length);
+  const element = word();
+  const count = below(grows ? 5 : 60);
   const words = Array.from({ length: 1 + below(grows ? 40 : 3) }, word);
   const pivot = model[index];
   const commands = [
@@ -43,8 +45,14 @@ function step(keyspace: MemoryKeyspace, model: string[], grows: boolean): void {
     () => check(model.slice(index, index + count + 1), "LRANGE", index, index + count),
     () => check(pivot, "LINDEX", index - model.length),
     () => check(model.lastIndexOf(pivot!), "LPOS", pivot!, "RANK", -1),
-    () => (model[index] = element, check("+OK", "LSET", index, element)),
-    () => (model.push(model.shift()!), check(model.at(-1), "LMOVE", "list", "LEFT", "RIGHT")),
+    () => {
+      model[index] = element;
+      return check("+OK", "LSET", index, element);
+    },
+    () => {
+      model.push(model.shift()!);
+      return check(model.at(-1), "LMOVE", "list", "LEFT", "RIGHT");
+    },
     () => {
       model.splice(model.indexOf(pivot!) + 1, 0, element);
       check(model.length, "LINSERT", "AFTER", pivot!, element);
@@ -63,7 +71,8 @@ function step(keyspace: MemoryKeyspace, model: string[], grows: boolean): void {
 }
 
 Deno.test("lists: random commands agree with an array, and leak no page", () => {
-  const [keyspace, model] = [new MemoryKeyspace(), [] as string[]];
+  const keyspace = new MemoryKeyspace();
+  const model = [] as string[];
   for (const grows of [true, false, true]) {
     for (let round = 0; round < 700; round++) {
       step(keyspace, model, grows);
@@ -80,9 +89,19 @@ Deno.test("lists: a command on 200,000 elements touches a few pages, and DEL, SE
   const { rows } = keyspace.context;
   const { readPage, writePage } = rows;
   let touched = 0;
-  rows.readPage = (...args) => (touched++, readPage(...args));
-  rows.writePage = (...args) => (touched++, writePage(...args));
-  const cost = (command: string) => (touched = 0, keyspace.call(command), touched);
+  rows.readPage = (...args) => {
+    touched++;
+    return readPage(...args);
+  };
+  rows.writePage = (...args) => {
+    touched++;
+    return writePage(...args);
+  };
+  const cost = (command: string) => {
+    touched = 0;
+    keyspace.call(command);
+    return touched;
+  };
   for (const command of ["LPUSH list a", "RPOP list", "LSET list 99999 b", "LRANGE list 70000 70009"]) {
     assert(cost(command) <= 8, `${command} touched ${touched} pages`);
   }

@@ -10,9 +10,17 @@ const LONG = "0123456789\xff".repeat(200_000);
 
 /** The reply, and the bytes of the pages that the command has read and written. */
 function measured(keyspace: MemoryKeyspace, ...words: (string | number)[]) {
-  const { rows } = keyspace.context, { readPage, writePage } = rows, bytes = { read: 0, written: 0 };
-  rows.readPage = (...args) => (bytes.read += readPage(...args)?.byteLength ?? 0, readPage(...args));
-  rows.writePage = (...args) => (bytes.written += args[3]?.byteLength ?? 0, writePage(...args));
+  const { rows } = keyspace.context;
+  const { readPage, writePage } = rows;
+  const bytes = { read: 0, written: 0 };
+  rows.readPage = (...args) => {
+    bytes.read += readPage(...args)?.byteLength ?? 0;
+    return readPage(...args);
+  };
+  rows.writePage = (...args) => {
+    bytes.written += args[3]?.byteLength ?? 0;
+    return writePage(...args);
+  };
   const reply = keyspace.call(...words);
   Object.assign(rows, { readPage, writePage });
   return { reply, ...bytes };
@@ -51,14 +59,16 @@ Deno.test("commands on ranges cost what they touch, up to the last bit of 512 Mi
 });
 
 Deno.test("paged strings with holes reply as flat ones do, and keep their TTLs", () => {
-  const [flat, paged, random] = [new MemoryKeyspace(), new MemoryKeyspace(), seeded(1)];
+  const flat = new MemoryKeyspace();
+  const paged = new MemoryKeyspace();
+  const random = seeded(1);
   const below = (bound: number) => Math.floor(random.number() * bound);
   const pick = <T>(...items: T[]) => items[below(items.length)]!;
   for (let i = 0; i < 5000; i++) {
     paged.limits.pieceBytes = pick(1, 200, 700);
-    const key = () => pick("a", "b", "c"),
-      text = pick("\xff", "xyz", "\0").repeat(below(20)),
-      at = () => below(400) - 100;
+    const key = () => pick("a", "b", "c");
+    const text = pick("\xff", "xyz", "\0").repeat(below(20));
+    const at = () => below(400) - 100;
     const words = pick<(string | number)[]>(
       ["SET", key(), text, "EX", 100],
       ["APPEND", key(), text],
@@ -128,7 +138,9 @@ Deno.test("long members with a common prefix leave all rows short", () => {
 });
 
 Deno.test("members that differ near the end of what a stub has of them keep their order", () => {
-  const [whole, inPieces, random] = [new MemoryKeyspace(), new MemoryKeyspace(), seeded(2)];
+  const whole = new MemoryKeyspace();
+  const inPieces = new MemoryKeyspace();
+  const random = seeded(2);
   const below = (bound: number) => Math.floor(random.number() * bound);
   inPieces.limits.pieceBytes = 32;
   for (let i = 0; i < 2000; i++) {

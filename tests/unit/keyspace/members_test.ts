@@ -18,7 +18,9 @@ Deno.test("a hash agrees with a Map while it grows and shrinks, and leaks no pag
   for (
     const [seed, fields, valueBytes] of [[1, 100, 64], [2, 140, 20], [3, 20, 3000], [4, 1500, 200]] as const
   ) {
-    const [kv, random, model] = [new MemoryKeyspace(), new SeededRandom(seed), new Map<string, string>()];
+    const kv = new MemoryKeyspace();
+    const random = new SeededRandom(seed);
+    const model = new Map<string, string>();
     for (let step = 0; step < 3000; step++) {
       const field = `f${random.below(fields)}`;
       assertEquals(kv.call("hget", "h", field), model.get(field) ?? null);
@@ -44,7 +46,8 @@ Deno.test("a scan returns each member that stays exactly once, while others come
   const stable = names(1500);
   const kv = withSet([...stable, ...names(3000, "old")]);
   const seen: string[] = [];
-  let [cursor, calls] = ["0", 0];
+  let cursor = "0";
+  let calls = 0;
   do {
     const [next, page] = kv.call("sscan", "s", cursor, "count", 25) as [string, string[]];
     assert(page.length <= 26, "COUNT bounds a page");

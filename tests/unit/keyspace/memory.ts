@@ -65,7 +65,10 @@ export class MemoryKeyspace {
         if ((this.spent += fuel) > this.budget) throw new Refusal("too-large", "the command takes too long");
       },
       spent: () => this.spent,
-      publish: (channel, message) => (this.#push(this.messages, [channel, message]), 0),
+      publish: (channel, message) => {
+        this.#push(this.messages, [channel, message]);
+        return 0;
+      },
       notify: (kind, event, db, key) => this.#push(this.notifications, `${kind} ${event} ${db} ${key}`),
       retryAfter: (ready) => {
         throw new RetryAfter(ready);
@@ -184,20 +187,27 @@ export class MemoryKeyspace {
         this.#set(this.keys, rowName(space, key), row);
         this.#set(this.#writtenAt, rowName(space, key), ++this.#position);
       },
-      readPage: (_, key, page) => (this.context.spend(2), this.#draftOf(this.pages.get(inSlot(key, page)))),
+      readPage: (_, key, page) => {
+        this.context.spend(2);
+        return this.#draftOf(this.pages.get(inSlot(key, page)));
+      },
       writePage: (
         _,
         key,
         page,
         value,
-      ) => (this.context.spend(2), this.#set(this.pages, inSlot(key, page), value && this.#encode(value))),
+      ) => {
+        this.context.spend(2);
+        return this.#set(this.pages, inSlot(key, page), value && this.#encode(value));
+      },
       writeGarbage: (_, key, { name, value }) => this.#set(this.garbage, inSlot(key, name), value),
       writeTimer: (db, key, atMs) => this.#set(this.timers, rowName(db, key), timerEffect(db, key, atMs).row),
       asExpiry: (_db, _key, work) => work(),
       clockOffsetMs: (_, key) => this.offsetMs.get(key) ?? 0,
       shareSlot: (a, b) => this.slotOf(a) === this.slotOf(b),
       clock: (_, key) => {
-        const leastMs = this.skewMs.get(key) ?? 0, mostMs = leastMs + this.clockSpreadMs;
+        const leastMs = this.skewMs.get(key) ?? 0;
+        const mostMs = leastMs + this.clockSpreadMs;
         return { earliestMs: this.nowMs + leastMs, latestMs: this.nowMs + mostMs, skew: { leastMs, mostMs } };
       },
       version: (space, key) => rows.read(space, key) === undefined ? 0 : writtenAt(space, key),

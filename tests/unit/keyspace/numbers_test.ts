@@ -41,7 +41,10 @@ Deno.test("numbers: doubles are printed with the fewest digits", () => {
 
 Deno.test("numbers: INCRBYFLOAT computes with a mantissa of 64 bits", () => {
   const redis = new MemoryKeyspace();
-  const sum = (a: string, b: string) => (redis.call("set", "n", a), redis.call("incrbyfloat", "n", b));
+  const sum = (a: string, b: string) => {
+    redis.call("set", "n", a);
+    return redis.call("incrbyfloat", "n", b);
+  };
   assertEquals(sum("0.1", "0.2"), "0.3");
   assertEquals(sum("18446744073709551614", "1"), "18446744073709551615");
   assertEquals(sum("18446744073709551616", "1"), "18446744073709551616");

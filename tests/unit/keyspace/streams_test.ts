@@ -41,7 +41,9 @@ const spelled = (ids: readonly number[]) => ids.map((id) => `${id}-0`);
 function step(redis: MemoryKeyspace, model: Model, random: SeededRandom): void {
   const owner = random.pick(["a", "ab", "b".repeat(300)]);
   const some = random.pick([model.last - random.below(50), random.pick([0, ...model.pending.keys()])]);
-  const [id, count, kind] = [Math.max(some, 0), 1 + random.below(40), random.below(100)];
+  const id = Math.max(some, 0);
+  const count = 1 + random.below(40);
+  const kind = random.below(100);
   if (kind < 30) {
     for (let n = 0; n < count; n++) {
       model.entries.push(++model.last);
@@ -79,7 +81,9 @@ function step(redis: MemoryKeyspace, model: Model, random: SeededRandom): void {
 }
 
 Deno.test("streams: entries and pending entries agree with a model, and no page leaks", () => {
-  const [redis, model, random] = [new MemoryKeyspace(), new Model(), new SeededRandom(1)];
+  const redis = new MemoryKeyspace();
+  const model = new Model();
+  const random = new SeededRandom(1);
   for (const group of ["before", "g", "later"]) redis.call("xgroup", "create", "s", group, 0, "mkstream");
   for (let n = 1; n <= 1000; n++) {
     redis.nowMs += random.below(20);
@@ -103,7 +107,10 @@ Deno.test("streams: entries and pending entries agree with a model, and no page 
 
 Deno.test("streams: IDs follow the clock, and rise when it stands still or goes back", () => {
   const redis = new MemoryKeyspace();
-  const ids = [5000.7, 5000.9, 4000, 5001].map((nowMs) => (redis.nowMs = nowMs, redis.call("xadd s * f v")));
+  const ids = [5000.7, 5000.9, 4000, 5001].map((nowMs) => {
+    redis.nowMs = nowMs;
+    return redis.call("xadd s * f v");
+  });
   assertEquals(ids, ["5000-0", "5000-1", "5000-2", "5001-0"]);
   redis.call("xadd s 6000-18446744073709551615 f v");
   assertEquals(redis.call("xadd s * f v"), "6001-0");

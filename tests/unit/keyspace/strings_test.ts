@@ -84,8 +84,12 @@ Deno.test("keys: a command reads all its keys before it gives up, so one trial r
       const redis = new MemoryKeyspace();
       redis.call(setup);
       const { rows } = redis.context;
-      const [read, seen] = [rows.read, new Set<string>()];
-      rows.read = (space, key) => (seen.add(key), read(space, key));
+      const read = rows.read;
+      const seen = new Set<string>();
+      rows.read = (space, key) => {
+        seen.add(key);
+        return read(space, key);
+      };
       redis.call(command);
       assertEquals([...seen].sort(), ["a", "b"], command);
     }

@@ -33,16 +33,15 @@ function fill(keyspace: MemoryKeyspace, key: string, size: number): void {
 
 Deno.test("a sorted set that grows and shrinks equals a sorted array, in both trees, and leaks no page", () => {
   for (const seed of [1, 2, 3]) {
-    const [random, keyspace, model] = [
-      new SeededRandom(seed),
-      new MemoryKeyspace(),
-      new Map<string, number>(),
-    ];
+    const random = new SeededRandom(seed);
+    const keyspace = new MemoryKeyspace();
+    const model = new Map<string, number>();
     const inOrder = () => [...model].sort(([a, x], [b, y]) => x - y || (a < b ? -1 : 1));
     const name = (n = random.below(1500)) => `m${n}`.padEnd(n % 40 === 0 ? 1200 : n % 7 * 10, "\xff");
     for (let step = 0; step < 250; step++) {
       const names = Array.from({ length: random.pick([1, 1, 5, 40, 400]) }, () => name());
-      const [kind, from] = [random.below(6), random.below(model.size + 1)];
+      const kind = random.below(6);
+      const from = random.below(model.size + 1);
       if (kind < 3) {
         const pairs = names.map((each): Pair => [each, (random.below(200) - 100) / 4]);
         keyspace.call("zadd", "z", ...pairs.flatMap(([each, score]) => [score, each]));
@@ -58,7 +57,9 @@ Deno.test("a sorted set that grows and shrinks equals a sorted array, in both tr
         assertEquals(keyspace.call("zpopmax", "z", 3 * names.length), flat(gone));
         for (const [each] of gone) model.delete(each);
       }
-      const [pairs, probe, bound] = [inOrder(), name(), random.below(50) - 25];
+      const pairs = inOrder();
+      const probe = name();
+      const bound = random.below(50) - 25;
       const rank = pairs.findIndex(([each]) => each === probe);
       assertEquals(keyspace.call("zrank", "z", probe), rank < 0 ? null : rank);
       assertEquals(

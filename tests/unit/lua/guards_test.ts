@@ -142,7 +142,10 @@ Deno.test("lua: a run leaves nothing for the next, and runs repeat exactly", asy
   const first = redis.call("eval", script, 0);
   assertEquals((first as unknown[]).slice(0, 3), [0, 1000, 200]);
   assertEquals([redis.session.db, redis.session.protocol], [0, 2]);
-  const costs = [1, 2].map(() => (assertEquals(redis.call("eval", script, 0), first), redis.spent));
+  const costs = [1, 2].map(() => {
+    assertEquals(redis.call("eval", script, 0), first);
+    return redis.spent;
+  });
   assertEquals(costs[0], costs[1]);
 
   const seeded = redis.call(
@@ -203,7 +206,10 @@ Deno.test("lua: the heap is zeroed after a run", async () => {
   const memory = engine.run(
     engine.base,
     host,
-    (lua) => (lua.pushString(secret.repeat(10_000)), lua.machine.bytes),
+    (lua) => {
+      lua.pushString(secret.repeat(10_000));
+      return lua.machine.bytes;
+    },
   );
   assert(!memory.toString("latin1", 0, 8 << 20).includes(secret));
 });

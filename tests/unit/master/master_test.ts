@@ -162,7 +162,8 @@ Deno.test("master: a new master gives no grace period to a stand-in that never r
 
 Deno.test("master: nodes learn of a new ring before clients do", async () => {
   const world = await running(20, "s");
-  const [a, s] = [world.program("a"), world.program("s")];
+  const a = world.program("a");
+  const s = world.program("s");
   const told: string[] = [];
   world.network.onMessage = ({ from, path }) => {
     if (from === "master1" && /(OfferRing|WatchRing)$/.test(path)) told.push(path.split("/").at(-1)!);
@@ -343,7 +344,8 @@ Deno.test("master: without the coordinator it stays active until its session may
 
 Deno.test("master: recognizes its own write after the reply was lost", async () => {
   const world = await running(17, "s");
-  const [a, s] = [world.program("a"), world.program("s")];
+  const a = world.program("a");
+  const s = world.program("s");
   await world.runMs(2000);
   const { ensemble, scheduler } = world;
   ensemble.onCommit(({ path }) => {
@@ -382,7 +384,8 @@ Deno.test("node: can stop during a coordinator outage, also while it waits for a
 
 Deno.test("master: during a coordinator outage, requests of owners and operators fail quickly", async () => {
   const world = await running(11, "s");
-  const [a, s] = [world.program("a"), world.program("s")];
+  const a = world.program("a");
+  const s = world.program("s");
   const rebalance = () =>
     world.wait(a.world.transport.call(world.ring!.writer, admin.rebalance, { undo: false }, 30_000));
   const propose = () => world.wait(a.propose(ProposalKind.REMOVE, s.ref, ALL));

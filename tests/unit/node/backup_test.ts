@@ -52,12 +52,15 @@ const ACCOUNTS = Array.from({ length: 24 }, (_, i) => `account${i}`);
 
 /** Moves money between random accounts without a pause, so that the sum stays 0. Each transfer also counts itself. */
 function startTransfers({ complete, slotOf, stage }: World) {
-  const [random, clock] = [seeded(3), stage.cluster.clients[0]!.clock!];
+  const random = seeded(3);
+  const clock = stage.cluster.clients[0]!.clock!;
   const state = { acknowledged: 0, isOver: false };
   const draw = () => ACCOUNTS[Math.floor(random.number() * ACCOUNTS.length)]!;
   const work = async (counter: string) => {
     while (!state.isOver) {
-      const [from, to, amount] = [draw(), draw(), 1 + Math.floor(random.number() * 1e6)];
+      const from = draw();
+      const to = draw();
+      const amount = 1 + Math.floor(random.number() * 1e6);
       const transfer = command([from, to, counter], (context) => {
         store(context, from, numberAt(context, from) - amount);
         store(context, to, numberAt(context, to) + amount);
@@ -104,9 +107,12 @@ Deno.test("a backup is of one moment: each has the same sum, while transfers run
 });
 
 Deno.test("one snapshot after another: each is of one moment, also after a failover", async () => {
-  const each = await world(), clock = each.stage.cluster.clients[0]!.clock!;
-  const [transfers, sink] = [startTransfers(each), new MemorySink()];
-  let [cuts, before] = [0, 0];
+  const each = await world();
+  const clock = each.stage.cluster.clients[0]!.clock!;
+  const transfers = startTransfers(each);
+  const sink = new MemorySink();
+  let cuts = 0;
+  let before = 0;
   sink.atCut = async () => {
     assertBalanced(sink, before);
     if (++cuts === 5) return false;
@@ -146,7 +152,8 @@ for (const [readerMs, ownerMs] of [[0, 0], [60_000, 0], [60_000, 60_000]] as con
 for (const [when, slots] of [["while it lists", 3], ["just before its cut", 13]] as const) {
   Deno.test(`a backup is of one moment although a node dies ${when}`, async () => {
     const each = await world();
-    const [transfers, sink] = [startTransfers(each), new MemorySink()];
+    const transfers = startTransfers(each);
+    const sink = new MemorySink();
     await each.stage.until("transfers go on", () => transfers.acknowledged > 50);
     const victim = each.stage.ownerOf(ACCOUNTS[0]!);
     sink.progress = (listed) => listed === slots && victim.program !== undefined && victim.kill("process");
@@ -185,7 +192,8 @@ Deno.test("a backup reads a slot that takes many replies, while its keys are cre
   for (const key of keys.slice(0, 150)) {
     versions.set(key, (await run(client.put(key, new Uint8Array(70_000)))).version);
   }
-  const [moments, sink] = [[textOfAll(versions)], new MemorySink()];
+  const moments = [textOfAll(versions)];
+  const sink = new MemorySink();
   let isDone = false;
   const snapshot = client.snapshot(sink).finally(() => isDone = true);
   for (let i = 0; !isDone; i++) {
@@ -207,7 +215,8 @@ Deno.test("a backup continues its listing at the next owner", async () => {
   const keys = keysBeside("key0", "key", 300);
   for (const key of keys) await run(client.put(key, new Uint8Array(20_000)));
   const victim = stage.ownerOf("key0");
-  let [listings, rows] = [0, 0];
+  let listings = 0;
+  let rows = 0;
   const sink = new class extends MemorySink {
     override clear(slot: number): void {
       if (slot === stage.cluster.slotOf("key0")) listings++;
@@ -242,8 +251,8 @@ Deno.test("a backup that falls behind the recent records reads the spool, and li
   });
   await stage.until("the slot is listed", () => replies.length > 0);
   for (let i = 0; i < 200; i++) await run(client.put("a", new Uint8Array(1000)));
-  const news = () => replies.flatMap(({ news }) => news),
-    changes = () => news().flatMap(({ changes }) => changes).length;
+  const news = () => replies.flatMap(({ news }) => news);
+  const changes = () => news().flatMap(({ changes }) => changes).length;
   assert(changes() < 150, "the watch waits for its client");
   stream.send({ ...all, places: [], taken: replies.length });
   await stage.pass(500);
@@ -254,11 +263,18 @@ Deno.test("on a cold page cache, a backup has threads fetch whole regions, and w
   const { stage, client, run, keysBeside } = await cluster();
   const keys = keysBeside("key0", "key", 600);
   await run(Promise.all(keys.map((key) => client.put(key, "value"))));
-  const [{ program, clock }, sink] = [stage.ownerOf("key0") as Machine<DataNode>, new MemorySink()];
-  const engine = program!.storage, read = engine.readUncached.bind(engine);
+  const { program, clock } = stage.ownerOf("key0") as Machine<DataNode>;
+  const sink = new MemorySink();
+  const engine = program!.storage;
+  const read = engine.readUncached.bind(engine);
   await run(engine.checkpoint());
-  let [fetches, inFlight] = [0, 0];
-  const prefetch = () => (fetches++, inFlight++, clock!.sleep(20).then(() => void inFlight--));
+  let fetches = 0;
+  let inFlight = 0;
+  const prefetch = () => {
+    fetches++;
+    inFlight++;
+    return clock!.sleep(20).then(() => void inFlight--);
+  };
   Object.assign(engine.options.disk, { isCold: () => true, prefetch });
   engine.readUncached = (slot, key, space) => inFlight === 0 ? read(slot, key, space) : undefined;
   await run(client.snapshot(sink));

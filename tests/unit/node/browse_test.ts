@@ -97,7 +97,10 @@ Deno.test("browse: agrees with a model for any prefix, page size and rights", as
     );
     const found = await browse(prefix, caller, random.below(4)).catch((
       error,
-    ) => (assertEquals(error.code, "forbidden"), []));
+    ) => {
+      assertEquals(error.code, "forbidden");
+      return [];
+    });
     assertEquals(found, expected, JSON.stringify({ prefix, rules }));
   }
   await engine.close();
@@ -108,13 +111,20 @@ Deno.test("browse: steps over a directory, and follows later writes of its datab
   let visited = 0;
   const keysFrom = engine.keysFrom.bind(engine);
   engine.keysFrom = function* (...args) {
-    for (const key of keysFrom(...args)) yield (visited++, key);
+    for (const key of keysFrom(...args)) {
+      visited++;
+      yield key;
+    }
   };
   assertEquals(await browse(""), ["user: (2000)"]);
   assertEquals(visited, MSN);
   await written(
     engine,
-    () => (write("cart", RowType.Hash), write("user:7", undefined), write("other", RowType.String, 0)),
+    () => {
+      write("cart", RowType.Hash);
+      write("user:7", undefined);
+      return write("other", RowType.String, 0);
+    },
   );
   assertEquals(await browse(""), ["cart", "user: (1999)"]);
   assertEquals(await browse("", MEMBER, 0, 0), ["other"]);

@@ -41,10 +41,15 @@ Deno.test("collector: pages go after DEL, overwriting, expiry, trimming, RENAME 
     "DEL": () => call("DEL", "list"),
     "DEL at a holder": () => callAt((slotOf("list") + 1) % 13, "DEL", "list"),
     "expiry": () => call("PEXPIRE", "list", "10"),
-    "expiry in another database":
-      async () => (await call("PEXPIRE", "list", "900"), call("MOVE", "list", "5")),
+    "expiry in another database": async () => {
+      await call("PEXPIRE", "list", "900");
+      return call("MOVE", "list", "5");
+    },
     "LTRIM": () => call("LTRIM", "list", "150", "150"),
-    "RENAME": async () => (await call("RENAME", "list", "other"), call("SET", "other", "text")),
+    "RENAME": async () => {
+      await call("RENAME", "list", "other");
+      return call("SET", "other", "text");
+    },
     "a native delete": () => run(client.delete("list")),
     "a native put": () => run(client.put("list", "text")),
   };

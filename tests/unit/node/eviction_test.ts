@@ -13,11 +13,13 @@ import { messageWith } from "../rpc/messages.ts";
 import { world } from "../router/world.ts";
 
 /** It holds about 180 keys with this value. */
-const LIMIT = 200_000, VALUE = "v".repeat(1000);
+const LIMIT = 200_000;
+const VALUE = "v".repeat(1000);
 const keysOf = (prefix: string, count: number) => Array.from({ length: count }, (_, i) => `${prefix}${i}`);
 
 async function cache(msn: number, policy: string, bytes = LIMIT) {
-  const base = await world({ msn }), { client, run, call, stage } = base;
+  const base = await world({ msn });
+  const { client, run, call, stage } = base;
   const limit = async (bytes: number) => {
     await run(client.admin.setMaxmemory({ bytes, policy }));
     await stage.pass(1000);
@@ -193,7 +195,8 @@ Deno.test("eviction: a delegated key comes home first, and stays if its holder h
     connect().send("", { calls: [["EVAL", script, "1", "queue:a:0", command]] });
   for (const command of ["ttl", "ttl"]) assertEquals(await run(each(command)), "nil");
   // The new ring overtakes the write-backs.
-  const { network, nodes } = stage.cluster, holder = stage.ownerOf("queue:a:");
+  const { network, nodes } = stage.cluster;
+  const holder = stage.ownerOf("queue:a:");
   const grantors = new Set(keysOf("queue:a:", 40).map((key) => stage.ownerOf(key)));
   assertEquals(await run(each("persist")), "nil");
   for (const node of nodes) {

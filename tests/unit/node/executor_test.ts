@@ -84,7 +84,8 @@ const endOfTurn = () => systemClock.sleep(0);
 
 /** Sends the batches over the real transport, and collects the replies until all are there. */
 async function exchange(operations: Answering, batches: OperationBatch[], count: number): Promise<Reply[]> {
-  const [server, client] = [newTransport(), newTransport()];
+  const server = newTransport();
+  const client = newTransport();
   const listener = await server.listen("127.0.0.1:0", (services) => {
     services.stream(kv.operate, (replies) => new OperateStream(operations, systemClock, replies));
   });
@@ -145,7 +146,8 @@ Deno.test("operate: 20 puts of 1 MiB at once", async () => {
 });
 
 Deno.test("operate: while the client does not read, no operation is started and no message is read", () => {
-  const [operations, sent] = [new Answering(MIB, "at once"), new Sent()];
+  const operations = new Answering(MIB, "at once");
+  const sent = new Sent();
   const stream = new OperateStream(operations, new TestClock(), sent);
   sent.room = 3;
   stream.message(gets(64));
@@ -161,7 +163,8 @@ Deno.test("operate: while the client does not read, no operation is started and 
 });
 
 Deno.test("operate: replies to operations started before the client stopped reading go out in small messages", async () => {
-  const [operations, sent] = [new Answering(100 << 10, "on demand"), new Sent()];
+  const operations = new Answering(100 << 10, "on demand");
+  const sent = new Sent();
   const stream = new OperateStream(operations, new TestClock(), sent);
   stream.message(gets(200));
   stream.ended();
@@ -179,7 +182,8 @@ Deno.test("operate: replies to operations started before the client stopped read
 });
 
 Deno.test("operate: the number of waiting gets is bounded, and at the bound no message is read", async () => {
-  const [operations, sent] = [new Answering(1, "on demand"), new Sent()];
+  const operations = new Answering(1, "on demand");
+  const sent = new Sent();
   const stream = new OperateStream(operations, new TestClock(), sent);
   for (let i = 0; i < 2; i++) stream.message(gets(200));
   assertEquals([operations.executed, sent.paused], [256, true]);
@@ -192,7 +196,9 @@ Deno.test("operate: the number of waiting gets is bounded, and at the bound no m
 });
 
 Deno.test("operate: a busy stream yields the event loop to others", () => {
-  const [operations, sent, clock] = [new Answering(1, "at once"), new Sent(), new TestClock()];
+  const operations = new Answering(1, "at once");
+  const sent = new Sent();
+  const clock = new TestClock();
   const stream = new OperateStream(operations, clock, sent);
   for (let i = 0; i < 20; i++) stream.message(gets(130));
   const begun = [];
@@ -205,9 +211,12 @@ Deno.test("operate: a busy stream yields the event loop to others", () => {
 
 for (const [disks, storedMs, begun] of [["slow", 10, [128, 192]], ["quick", 1, [48, 48]]] as const) {
   Deno.test(`operate: a busy stream gets a smaller window while another one is active: ${disks} disks`, async () => {
-    const [operations, clock, senders] = [new Answering(1, "on demand"), new TestClock(), new Senders()];
+    const operations = new Answering(1, "on demand");
+    const clock = new TestClock();
+    const senders = new Senders();
     const open = () => new OperateStream(operations, clock, new Sent(), senders);
-    const [greedy, modest] = [open(), open()];
+    const greedy = open();
+    const modest = open();
     const answerAll = async () => {
       for (clock.advance(storedMs); operations.waiting.length > 0; clock.advance(0)) {
         for (const answer of operations.waiting.splice(0)) answer();
@@ -233,7 +242,9 @@ for (const [disks, storedMs, begun] of [["slow", 10, [128, 192]], ["quick", 1, [
 }
 
 Deno.test("operate: the replies of all streams are sent before any of them starts further writes", async () => {
-  const [operations, clock, senders] = [new Answering(1, "on demand"), new TestClock(), new Senders()];
+  const operations = new Answering(1, "on demand");
+  const clock = new TestClock();
+  const senders = new Senders();
   const begunAtReply: number[] = [];
   const sent = Object.assign(new Sent(), { send: () => begunAtReply.push(operations.executed) > 0 });
   new OperateStream(operations, clock, sent, senders).message(puts(1));
@@ -312,7 +323,8 @@ async function operationsOf(clock: TestClock, read = (): ReturnType<SlotOwner["r
 for (const why of ["to be confirmed", "for the slot to be served"]) {
   Deno.test(`operations: gets that waited ${why} read no values while the client does not read`, async () => {
     const clock = new TestClock();
-    let [read, isServed] = [0, why === "to be confirmed"];
+    let read = 0;
+    let isServed = why === "to be confirmed";
     const { engine, operations, owner, waiting } = await operationsOf(clock, () => {
       if (!isServed) throw new KvError("unavailable", "not now");
       read++;
@@ -407,7 +419,8 @@ Deno.test("executor: an unknown request of a newer client is refused, and not ex
     send: (batch: { replies: Reply[] }) => replies.push(...batch.replies) > 0,
   };
   const stream = new OperateStream(operations, new TestClock(), outgoing as unknown as Sent);
-  const [key, value] = [bytesOf("k"), bytesOf("v")];
+  const key = bytesOf("k");
+  const value = bytesOf("v");
   stream.message({
     ...{ clientId: new Uint8Array(0), lowestUnfinished: 0 },
     operations: [

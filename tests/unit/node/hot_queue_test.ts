@@ -28,7 +28,8 @@ Deno.test("beside a hot queue a new replica gets in sync, and the disks stay wit
   const { connect, run, stage } = await world(SMALL);
   const { cluster } = stage;
   const finished: number[] = [];
-  let [isOver, worstShare] = [false, 0];
+  let isOver = false;
+  let worstShare = 0;
   const work = async () => {
     for (const connection = connect(); !isOver; await cluster.clients[0]!.clock!.sleep(10)) {
       const reply = await connection.send(`eval ${TURN} 1 jobs:mail:wait ${"x".repeat(300)}`);

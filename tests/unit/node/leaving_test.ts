@@ -114,7 +114,8 @@ Deno.test("leaving: a dropped node waits until the owners drop it too; one whose
   const node = (id: string, incarnation: number, leaving = false) => (
     { ref: { id, incarnation }, address: `${id}:1`, label: 0, leaving }
   );
-  const [self, other] = [node("self", 2), node("other", 1)];
+  const self = node("self", 2);
+  const other = node("other", 1);
   const by = (nodes: RingNode[], copy: RingNode) => {
     const ring = ringOf(1, nodes, () => other);
     const slots = ring.slots.map((slot) => ({ ...slot, isr: [...slot.isr, copy.ref] }));

@@ -123,7 +123,10 @@ Deno.test("lists: a slot that is not served is refused with the reason, and the 
 Deno.test("lists: a page ends early if reading is slow, and the next one continues there", async () => {
   const { engine, list } = await listing();
   const read = engine.read.bind(engine);
-  engine.read = (...what) => ((engine.options.clock as TestClock).advance(3), read(...what));
+  engine.read = (...what) => {
+    (engine.options.clock as TestClock).advance(3);
+    return read(...what);
+  };
   const first = await list({ limit: 50 });
   const second = await list({ from: first.next, limit: 50 });
   const keys = [...first.entries, ...second.entries].map(({ key }) => textOf(key));
@@ -134,11 +137,16 @@ Deno.test("lists: a page ends early if reading is slow, and the next one continu
 Deno.test("lists: slots that are not sorted in time are refused, and none is begun after the reply", async () => {
   const { engine, count } = await listing();
   const clock = engine.options.clock as TestClock;
-  const [paused, resumed] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+  const paused = Promise.withResolvers<void>();
+  const resumed = Promise.withResolvers<void>();
   // Each reading of the clock finds the turn used up. The sort of the second slot stalls in its first yield.
   let nowMs = 0;
   clock.monotonicMs = () => nowMs += 10;
-  clock.sleep = () => engine.isOrdered(1) ? (paused.resolve(), resumed.promise) : Promise.resolve();
+  clock.sleep = () => {
+    if (!engine.isOrdered(1)) return Promise.resolve();
+    paused.resolve();
+    return resumed.promise;
+  };
   const counting = count({}, MEMBER, () => 100);
   await paused.promise;
   clock.advance(75);
@@ -162,7 +170,8 @@ Deno.test("lists: no slot is sorted for a caller that has gone", async () => {
 Deno.test("lists: the sort yields to the event loop between many small slots too", async () => {
   const { engine } = await listing();
   const clock = engine.options.clock as TestClock;
-  let [nowMs, yields] = [0, 0];
+  let nowMs = 0;
+  let yields = 0;
   clock.monotonicMs = () => nowMs += 2;
   clock.sleep = () => Promise.resolve(void yields++);
   await Promise.all(Array.from({ length: 13 }, (_, slot) => engine.order(slot)));

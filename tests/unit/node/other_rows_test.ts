@@ -55,7 +55,8 @@ Deno.test("collections are counted, and listed and watched only on request; page
   const { run, complete, slotOf, client, keysBeside, stage, transport, ownerAddress } = each;
   const [a, b, c] = keysBeside("k", "k", 3).sort() as [string, string, string];
   await run(client.put(a, "a string"));
-  const [plain, typed] = [rawWatch(each, a), rawWatch(each, a, { types: true })];
+  const plain = rawWatch(each, a);
+  const typed = rawWatch(each, a, { types: true });
   await stage.pass(100);
   await run(complete(
     slotOf(a),

@@ -12,7 +12,9 @@ function texts(letters: string, length: number): string[] {
 }
 
 Deno.test("the index finds exactly the patterns that match, also after removals", () => {
-  const index = new PatternIndex(), all = texts("ab*?[]\\", 4), kept = all.filter((_, i) => i % 5 > 0);
+  const index = new PatternIndex();
+  const all = texts("ab*?[]\\", 4);
+  const kept = all.filter((_, i) => i % 5 > 0);
   for (const pattern of all) index.set(pattern, true);
   all.forEach((pattern, i) => index.set(pattern, i % 5 > 0));
   for (const channel of texts("ab]\\", 3)) {

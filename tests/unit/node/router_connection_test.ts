@@ -59,7 +59,9 @@ const WRITE: RedisBatch = {
 /** A stream whose batches stay in flight until the test completes them. */
 function open(caller: Caller = MEMBER) {
   const state = { takesMore: true, isPaused: false, waits: 0 };
-  const [running, events, channels] = [[] as BatchWaiter[], [] as RedisEvent[], new Channels()];
+  const running = [] as BatchWaiter[];
+  const events = [] as RedisEvent[];
+  const channels = new Channels();
   const parts: ConnectionParts = {
     engine: { changedLsn: () => 0 },
     ownership: { owners: new Map() },
@@ -79,10 +81,18 @@ function open(caller: Caller = MEMBER) {
     uploadTotals: { ordinary: 0, large: 0 },
     clients: new NamedClients(),
     history: { places: () => [], after: () => ({ epoch: 1, messages: [] }) },
-    waits: { add: () => (state.waits++, () => void state.waits--) },
+    waits: {
+      add: () => {
+        state.waits++;
+        return () => void state.waits--;
+      },
+    },
   };
   const stream = new RouterConnection(parts, {
-    send: (message) => (events.push(...message.events), state.takesMore),
+    send: (message) => {
+      events.push(...message.events);
+      return state.takesMore;
+    },
     end: () => {},
     cancel: () => {},
     pause: () => void (state.isPaused = true),
@@ -141,7 +151,8 @@ Deno.test("a wait needs the right to read, and ends with its stream, as subscrip
     errorOf({ $case: "wait", wait: { db, key: bytes(key), position: 0 } });
   assertMatch(await wait(0, "bob:q"), /may not read/);
   assertMatch(await wait(18, "ann:q"), /no database/);
-  await wait(0, "ann:q"), await send(subscribe(Topic.CHANNEL, "ann:news"));
+  await wait(0, "ann:q");
+  await send(subscribe(Topic.CHANNEL, "ann:news"));
   assertEquals([state.waits, channels.count("ann:news")], [1, 1]);
   stream.closed();
   assertEquals([state.waits, channels.count("ann:news")], [0, 0]);
@@ -176,7 +187,8 @@ Deno.test("a front end that does not read gets a gap and errors instead of unbou
 });
 
 Deno.test("a channel has the rights of a key of its name, and a notification those of its key", () => {
-  const [channels, got] = [new Channels(), [] as string[]];
+  const channels = new Channels();
+  const got = [] as string[];
   const ann = new Audience(
     ANN,
     ({ channel, payload }) => got.push(`${readBinary(channel)} ${readBinary(payload)}`),
@@ -192,7 +204,8 @@ Deno.test("a channel has the rights of a key of its name, and a notification tho
   channels.setKeyspaceEvents(ann, "E$");
   channels.set(new Audience(MEMBER, () => {}), Topic.CHANNEL, "bob:news", 2);
   for (const user of ["ann", "bob"]) {
-    channels.publish(`${user}:news`, "hi"), channels.notify("$", "set", 0, `${user}:k`);
+    channels.publish(`${user}:news`, "hi");
+    channels.notify("$", "set", 0, `${user}:k`);
   }
   assertEquals(got, ["ann:news hi", "__keyevent@0__:set ann:k"]);
   assertEquals([channels.count("bob:news"), channels.census(ANN, Topic.CHANNEL, ["bob:news"])], [2, []]);
@@ -200,7 +213,8 @@ Deno.test("a channel has the rights of a key of its name, and a notification tho
 
 Deno.test("the patterns of a front end are bounded, and unsubscribing makes space", () => {
   for (const [bytes, limit] of [[128, 131_072], [384, 512]] as const) {
-    const [channels, audience] = [new Channels(), new Audience(MEMBER, () => {})];
+    const channels = new Channels();
+    const audience = new Audience(MEMBER, () => {});
     let count = 0;
     while (channels.set(audience, Topic.PATTERN, `${count}*`.padEnd(bytes), 1) === undefined) count++;
     assertEquals(count, limit);

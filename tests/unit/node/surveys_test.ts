@@ -9,7 +9,8 @@ import { type Caller, MEMBER } from "../../../core/platform/ports.ts";
 import { Question } from "../../../proto/gen/kv/v1/survey.ts";
 
 function world() {
-  const clock = new TestClock(), surveys = new Surveys(clock);
+  const clock = new TestClock();
+  const surveys = new Surveys(clock);
   /** Returns its stream. Calling that answers the last question with itself. */
   const attendee = (caller: Caller) => {
     let answer: Uint8Array | undefined;
@@ -20,7 +21,8 @@ function world() {
         { frontEnd: "", address: "", user: "root", answer },
         (asked) => answer = asked,
       );
-    return stream(), stream;
+    stream();
+    return stream;
   };
   const ask = async (caller: Caller, question: number) =>
     (await surveys.ask({}, caller, Uint8Array.of(question)))[0].map(({ user, answer }) =>
@@ -30,8 +32,11 @@ function world() {
 }
 
 Deno.test("surveys: a user reaches only that user's routers, which cannot take another name", async () => {
-  const { attendee, ask } = world(), ann = new UserRights(userWith("ann", ["~ann:*", "+@admin"]));
-  const [ofRoot, ofAnn] = [attendee(MEMBER), attendee(ann)], answers = [ask(ann, 1), ask(MEMBER, 2)];
+  const { attendee, ask } = world();
+  const ann = new UserRights(userWith("ann", ["~ann:*", "+@admin"]));
+  const ofRoot = attendee(MEMBER);
+  const ofAnn = attendee(ann);
+  const answers = [ask(ann, 1), ask(MEMBER, 2)];
   for (const answer of [ofRoot, ofAnn, ofAnn]) answer();
   assertEquals(await Promise.all(answers), [["ann 1"], ["root 2", "ann 2"]]);
   const denied = new UserRights(userWith("app", ["~*", "+@all", "-@admin"]));
@@ -39,11 +44,14 @@ Deno.test("surveys: a user reaches only that user's routers, which cannot take a
 });
 
 Deno.test("surveys: a silent front end holds up one survey, and its late answer is taken for no other", async () => {
-  const { clock, surveys, attendee, ask } = world(), stream = attendee(MEMBER), first = ask(MEMBER, 1);
+  const { clock, surveys, attendee, ask } = world();
+  const stream = attendee(MEMBER);
+  const first = ask(MEMBER, 1);
   clock.advance(1000);
   assertEquals([await first, await ask(MEMBER, 2)], [["root -"], ["root -"]]);
   stream();
-  const [third, fourth] = [ask(MEMBER, 3), ask(MEMBER, 4)];
+  const third = ask(MEMBER, 3);
+  const fourth = ask(MEMBER, 4);
   stream();
   surveys.remove(stream);
   assertEquals([await third, await fourth, await ask(MEMBER, 5)], [["root 3"], ["root -"], []]);

@@ -11,7 +11,8 @@ import { RedisBatch, RedisUnit } from "../../../proto/gen/kv/v1/redis.ts";
 
 /** The value reaches the parser in pieces. */
 function parsedSet(value: string) {
-  const parser = new RequestParser({ ...LIMITS, requestBytes: Infinity }), chunkBytes = 700_000;
+  const parser = new RequestParser({ ...LIMITS, requestBytes: Infinity });
+  const chunkBytes = 700_000;
   const input = Buffer.from(`*3\r\n$3\r\nset\r\n$1\r\na\r\n$${value.length}\r\n${value}\r\n`, "latin1");
   let args;
   for (let at = 0; at < input.length; at += chunkBytes) {
@@ -26,7 +27,8 @@ Deno.test("the parts of a unit are its encoding, and both ends agree on whether 
   for (const count of [1, 20_000]) {
     const calls = [parsedSet("".padEnd(5 << 20, "\xff\0a")), ...Array(count).fill(["set", "b", ""])];
     const pending = new PendingUnit({ calls, multi: true, db: 3, protocol: 2 }, () => {});
-    const unit = pending.attempt(7), uploads = new Uploads({ ordinary: 0, large: 0 });
+    const unit = pending.attempt(7);
+    const uploads = new Uploads({ ordinary: 0, large: 0 });
     const batch = { ...RedisBatch.decode(new Uint8Array(0)), units: [unit] };
     for (const body of Iterator.from(uploadOf(batch, pending.bytes))) {
       if (body.$case !== "unitPart") continue;
@@ -40,7 +42,9 @@ Deno.test("the parts of a unit are its encoding, and both ends agree on whether 
 });
 
 Deno.test("the uploads of all streams are bounded, and ordinary ones do not wait for large ones", () => {
-  const totals = { ordinary: 0, large: 0 }, [first, second] = [new Uploads(totals), new Uploads(totals)];
+  const totals = { ordinary: 0, large: 0 };
+  const first = new Uploads(totals);
+  const second = new Uploads(totals);
   const part = (mib: number) => ({ data: new Uint8Array(3 << 20), unitBytes: mib << 20, words: 3 });
   first.add(1, part(500));
   assertThrows(() => second.add(1, part(100)), KvError, "too many large requests");

@@ -40,7 +40,8 @@ function rawWatch({ stage, transport, ownerAddress }: Awaited<ReturnType<typeof 
 
 Deno.test("watches: a position below the range lists nothing outside it", async () => {
   const world = await settled();
-  const [secret, team] = [world.keysBeside("k", "secret/", 3), world.keysBeside("k", "team/", 3)];
+  const secret = world.keysBeside("k", "secret/", 3);
+  const team = world.keysBeside("k", "team/", 3);
   const results = await world.run(world.client.putMany([...secret, ...team].map((key) => [key, "1"])));
   const watch = rawWatch(world, "k");
   watch.send("team/", { lsn: Math.max(...results.map(({ version }) => version)), below: "a" });

@@ -227,7 +227,8 @@ Deno.test(
     using ssl = new OpenSsl();
     ssl.make("ca");
     ssl.make("leaf", { by: "ca", extensions: SERVER });
-    const [key, cert] = [ssl.read("leaf.key"), ssl.read("leaf.crt")];
+    const key = ssl.read("leaf.key");
+    const cert = ssl.read("leaf.crt");
     const derOf = (pem: string) => Buffer.from(pem.replaceAll(/-.*-/g, ""), "base64");
     const cases: [file: string, content: string | Uint8Array, RegExp][] = [
       ["tls.key", ssl.run("pkey -in leaf.key -aes128 -passout pass:word"), /encrypted with a passphrase/],

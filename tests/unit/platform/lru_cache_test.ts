@@ -3,10 +3,13 @@ import { LruCache } from "../../../core/platform/lru_cache.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
 
 Deno.test("an LRU cache keeps the entries that were used last", () => {
-  const cache = new LruCache<string>(4.5e6, () => 1e6), random = new SeededRandom(1);
+  const cache = new LruCache<string>(4.5e6, () => 1e6);
+  const random = new SeededRandom(1);
   let order: string[] = [];
   for (let i = 0; i < 2000; i++) {
-    const key = String(Math.floor(8 * random.number())), action = random.number(), has = order.includes(key);
+    const key = String(Math.floor(8 * random.number()));
+    const action = random.number();
+    const has = order.includes(key);
     order = order.filter((other) => other !== key);
     if (action < 0.01) {
       cache.clear();

@@ -5,7 +5,8 @@ import { seeded } from "../storage/world.ts";
 Deno.test("number map: holds what a Map holds, also where keys share their cell", () => {
   for (const keys of [3, 20, 1000]) {
     const random = seeded(keys);
-    const [map, model] = [new NumberMap<{ step: number }>(), new Map<number, { step: number }>()];
+    const map = new NumberMap<{ step: number }>();
+    const model = new Map<number, { step: number }>();
     for (let step = 0; step < 10_000; step++) {
       const key = random.below(keys) - 1 + 2 ** 32 * random.below(3);
       assertEquals([map.get(key), map.size], [model.get(key), model.size]);

@@ -45,7 +45,9 @@ Deno.test("patience: a node that replied slowly may be silent for longer, for a 
 });
 
 Deno.test("patience: lasting delays add up, but neither one pause nor a long way does", () => {
-  const [busy, paused, distant] = [new AdaptiveTimeout(), new AdaptiveTimeout(), new AdaptiveTimeout()];
+  const busy = new AdaptiveTimeout();
+  const paused = new AdaptiveTimeout();
+  const distant = new AdaptiveTimeout();
   for (const each of [busy, paused]) each.answered(5, 0);
   for (let nowMs = 150; nowMs <= 30_000; nowMs += 150) {
     busy.answered(400, nowMs);

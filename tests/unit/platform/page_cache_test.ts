@@ -34,7 +34,9 @@ Deno.test("page cache: it is cold for a while after many slow reads, and not aft
 Deno.test("page cache: running and queued prefetches are bounded, and a failed one blocks no other", async () => {
   const { cache, read } = reading();
   read(12, 2);
-  let [running, most, ended] = [0, 0, 0];
+  let running = 0;
+  let most = 0;
+  let ended = 0;
   const failing = async () => {
     most = Math.max(most, ++running);
     await Promise.resolve();

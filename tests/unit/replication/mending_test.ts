@@ -10,7 +10,8 @@ import { world } from "../router/world.ts";
 import { BusySlot, VALUE } from "./busy_slot.ts";
 
 const UNCACHED = { cacheBytesMax: 0, scrubBytesPerSecond: 0 };
-const [IN_HEADER, IN_VALUE] = [20, DATA_HEAD_BYTES + 100];
+const IN_HEADER = 20;
+const IN_VALUE = DATA_HEAD_BYTES + 100;
 
 /** Overwrites some bytes of the key's record on the disk. */
 function spoil({ program }: Machine<DataNode>, key: string, at = IN_VALUE): void {

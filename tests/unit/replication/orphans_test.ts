@@ -162,7 +162,8 @@ const nodeAt = (id: string, label: number): RingNode => ({
   label,
   leaving: false,
 });
-const [A, B] = [nodeAt("a", 0), nodeAt("b", 6)];
+const A = nodeAt("a", 0);
+const B = nodeAt("b", 6);
 
 /** Two nodes; a has a replica of every slot, and by the ring of version 1 b owns them all. */
 async function two() {
@@ -189,7 +190,8 @@ async function two() {
     await ports.transport.listen(address, (services) => copies.bind(services));
     return { engine, rings, copies };
   };
-  const [a, b] = [await start(A), await start(B)];
+  const a = await start(A);
+  const b = await start(B);
   for (const { engine } of [a, b]) {
     for (let slot = 0; slot < SETTINGS.msn; slot++) put(engine, slot, "key", "value");
     await new Promise<void>((resolve) => engine.whenSynced(resolve));
@@ -292,7 +294,8 @@ Deno.test("replica: a query that the network delayed until its stream was replac
       stream.message({ ...NOTHING, from: B.ref, to: A.ref, openedMs, queries: [{ slot: SLOT, epoch: 5 }] });
     return { stream, ask };
   };
-  const [former, latest] = [open(1), open(2)];
+  const former = open(1);
+  const latest = open(2);
   latest.ask();
   former.ask();
   const { lastEpoch: prevEpoch, lastLsn: prevLsn } = a.engine.slot(SLOT);

@@ -28,7 +28,8 @@ async function owning() {
     ...unheard(clock),
   });
   const node = (ref: typeof self) => ({ ref, address: `${ref.id}:1`, label: 0, leaving: false });
-  const [own, other] = [node(self), node({ id: "other", incarnation: 1 })];
+  const own = node(self);
+  const other = node({ id: "other", incarnation: 1 });
   /** This process owns all slots. The slot under test has `epoch`, or belongs to the other node. */
   const ring = (version: number, epoch: number | "other"): Ring => {
     const all = ringOf(version, [own, other], (slot) => slot === SLOT && epoch === "other" ? other : own);

@@ -134,7 +134,8 @@ Deno.test("a replica that the master refuses is removed at once, and proposed ag
 
 Deno.test("without a master, writes are held only once for hand-overs, which follow when it is back", async () => {
   const first = ring();
-  const [holds, handedOver] = [[] as number[], new Set<number>()];
+  const holds = [] as number[];
+  const handedOver = new Set<number>();
   let isMasterThere = false;
   const heir = { ...STANDBY, label: 6 };
   const { world, copies } = await cluster({ ...first, standbys: [], nodes: [OWNER, heir] }, (proposals) => {

@@ -6,7 +6,8 @@ import { bytesOf, seeded, TestClock } from "../storage/world.ts";
 import { clocksOn } from "./world.ts";
 
 const SLOT = 3;
-const [MINUTE, HOUR] = [60_000, 3_600_000];
+const MINUTE = 60_000;
+const HOUR = 3_600_000;
 
 function machine({ skewMs = 0, savedMs = 0 } = {}) {
   const clock = new TestClock();
@@ -94,7 +95,10 @@ Deno.test("slot clocks: a pause between the readings of the two clocks is no ste
     let calls = 0;
     for (const name of ["wallMs", "monotonicMs"] as const) {
       const read = clock[name].bind(clock);
-      clock[name] = () => (clock.advance(calls++ === pausedAt ? 2000 : 1), read());
+      clock[name] = () => {
+        clock.advance(calls++ === pausedAt ? 2000 : 1);
+        return read();
+      };
     }
     for (let i = 0; i < 4; i++) assertEquals(clocks.offsetMs(SLOT), 0);
   }

@@ -325,7 +325,8 @@ Deno.test("unclean elections: merged entries never let a replica that is ahead p
       all.push({ epoch, lastEpoch: random.below(epoch), lastLsn: random.below(20) });
       kept = withUncleanElection(withUncleanElection(kept, all.at(-1)!), all.at(-1)!);
       assert(kept.length <= UNCLEAN_ELECTIONS_MAX && kept.every((start) => start.lastEpoch < start.epoch));
-      const [lastEpoch, lastLsn] = [random.below(epoch + 2), random.below(25)];
+      const lastEpoch = random.below(epoch + 2);
+      const lastLsn = random.below(25);
       if (isAheadOf(all, lastEpoch, lastLsn)) assert(isAheadOf(kept, lastEpoch, lastLsn));
       if (all.length <= UNCLEAN_ELECTIONS_MAX) assertEquals(kept, all);
     }

@@ -33,7 +33,10 @@ function naiveOwner(slot: number, labels: readonly number[], msn: number): numbe
     if (!labels.includes(label)) continue;
     let distance = 0;
     while ((slot + distance) % msn !== label && (slot - distance + msn) % msn !== label) distance++;
-    if (distance < bestDistance) [best, bestDistance] = [label, distance];
+    if (distance < bestDistance) {
+      best = label;
+      bestDistance = distance;
+    }
   }
   return best;
 }

@@ -75,7 +75,8 @@ Deno.test("blocked clients", async (t) => {
   });
 
   await t.step("pass an element down a chain before the next read", async () => {
-    await block("blmove c1 c2 right left 0"), await block("blmove c2 c3 left right 0");
+    await block("blmove c1 c2 right left 0");
+    await block("blmove c2 c3 left right 0");
     const pusher = connect();
     const lengths = pusher.send("rpush c1 x").then(
       async () => [await pusher.send("llen c1"), await pusher.send("llen c2"), await pusher.send("llen c3")],
@@ -88,7 +89,8 @@ Deno.test("blocked clients", async (t) => {
     const script =
       "redis.call('xadd', 'q:a:events', ARGV[1], 'f', 'v') return redis.call('zadd', 'q:a:marker', 0, ARGV[1])";
     const add = (id: string) => run(connect().send("", { calls: [["eval", script, "1", "q:a:id", id]] }));
-    await add("1-1"), await call("del q:a:marker");
+    await add("1-1");
+    await call("del q:a:marker");
     const readers = [
       await block("xread block 0 streams q:a:events $"),
       await block("xread block 0 streams q:a:events 1-1", newRouter()),
@@ -108,7 +110,8 @@ Deno.test("blocked clients", async (t) => {
     const startMs = stage.cluster.scheduler.nowMs;
     assertEquals(await run(connect().send("blpop none 7")), "nil");
     assert(stage.cluster.scheduler.nowMs - startMs >= 6900);
-    const [first, second] = [await block("blpop none 0"), await block("blpop none 0")];
+    const first = await block("blpop none 0");
+    const second = await block("blpop none 0");
     assert(
       first.lane.unblock() && second.lane.unblock(new CommandError("UNBLOCKED")) && !first.lane.unblock(),
     );
@@ -128,7 +131,8 @@ Deno.test("blocked clients", async (t) => {
 
 Deno.test("a popped element is neither lost nor doubled by a failover, and waits move to the new owner", async () => {
   const { block, call, count, hooks, killAtCommit, run } = await blockingWorld();
-  const [first, second] = [await block("blpop q 0"), await block("blpop q 0")];
+  const first = await block("blpop q 0");
+  const second = await block("blpop q 0");
   // The next write after this push is the pop.
   hooks.sent = () => killAtCommit("q");
   await call("rpush q a");

@@ -18,11 +18,15 @@ async function cooled(config: Parameters<typeof world>[0], commands: string[], d
   for (const node of base.stage.cluster.nodes) {
     await base.run(node.program!.storage.checkpoint());
     const { options: { disk, clock }, recovered: { entries } } = node.program!.storage;
-    const loaded = new Set<number>(), recordAt = entries.recordAt.bind(entries);
+    const loaded = new Set<number>();
+    const recordAt = entries.recordAt.bind(entries);
     let inTurn = 0;
     disk.isCold = () => true;
     entries.isInMemory = () => false;
-    entries.prefetch = (row) => (seen.prefetches++, clock.sleep(diskMs).then(() => void loaded.add(row)));
+    entries.prefetch = (row) => {
+      seen.prefetches++;
+      return clock.sleep(diskMs).then(() => void loaded.add(row));
+    };
     entries.recordAt = (slot, row, read) => {
       if (!loaded.has(row) && spaceIn(entries.places.tag(row)) <= Space.Pages) {
         seen.blocking++;
@@ -39,7 +43,8 @@ const CASES = [[{ msn: 1 }, 3], [{ msn: 1 }, 100], [{ copies: 1 }, 3], [{ largeR
 
 for (const [config, diskMs] of CASES) {
   Deno.test(`cold reads: no key or page blocks (${JSON.stringify(config)}, ${diskMs} ms)`, async () => {
-    const keys = times(60, (i) => `k${i}`).join(" "), elements = times(300, (i) => `${i}`.padEnd(200, "e"));
+    const keys = times(60, (i) => `k${i}`).join(" ");
+    const elements = times(300, (i) => `${i}`.padEnd(200, "e"));
     const { call, seen } = await cooled(config, [
       `mset n 1 old 1 ${times(60, (i) => `k${i} ${i}`).join(" ")}`,
       `rpush list ${elements.join(" ")}`,

@@ -18,7 +18,8 @@ const ONLY_OWN = new UserRights(userWith("ann", ["~own*", "+@all"]), true);
 
 async function atOwner(config: Parameters<typeof world>[0] = { msn: 1 }) {
   const base = await world(config);
-  const node = base.stage.ownerOf("k") as Machine<DataNode>, ports = node.world!;
+  const node = base.stage.ownerOf("k") as Machine<DataNode>;
+  const ports = node.world!;
   const own = ports.transport as SimTransport;
   const login = async (caller: Caller) => {
     const user = { caller, endStream: () => {} };
@@ -65,9 +66,13 @@ for (const msn of [1, 13]) {
   Deno.test(`a read completes at once, and the writes of a turn run once and share a record (${msn} slots)`, async () => {
     const { send, connect, run, owner } = await atOwner({ msn });
     assertEquals(send("get k").atOnce, "1");
-    const { appender, lastLsn } = owner, row = appender.row.bind(appender);
+    const { appender, lastLsn } = owner;
+    const row = appender.row.bind(appender);
     let reads = 0;
-    appender.row = (...what) => (reads += Number(what[1] === "k"), row(...what));
+    appender.row = (...what) => {
+      reads += Number(what[1] === "k");
+      return row(...what);
+    };
     const replies = [send("incr k"), send("get k"), connect()("incr k"), connect()("incr k")];
     assertEquals(reads, 1);
     assertEquals(await run(Promise.all(replies)), ["2", "2", "3", "4"]);
@@ -131,7 +136,8 @@ Deno.test("a deposed owner's front end learns its replies by the write ID", asyn
 
 Deno.test("an open batch runs again if another record has come first", async () => {
   const { send, run, owner } = await atOwner();
-  const first = send("incr k"), row = { type: RowType.String, value: bytesFromBinary("10"), expiresAtMs: 0 };
+  const first = send("incr k");
+  const row = { type: RowType.String, value: bytesFromBinary("10"), expiresAtMs: 0 };
   owner.appender.appendEffects(() => [{ space: 0, key: "k", row, expired: false }], false);
   assertEquals(await run(Promise.all([first, send("incr k")])), ["11", "12"]);
 });
@@ -155,7 +161,8 @@ Deno.test("each read goes by the present time", async () => {
 });
 
 Deno.test("a local stream outlasts silence and failed pings", async () => {
-  const { send, stage, isolate, node, user } = await atOwner(), { endStream } = user;
+  const { send, stage, isolate, node, user } = await atOwner();
+  const { endStream } = user;
   node.world!.transport.call = () => Promise.reject(new UnreachableError("no answer"));
   stage.cluster.masters[0]!.pause();
   isolate();

@@ -23,7 +23,8 @@ Deno.test("commands reach their owners in batches", async (t) => {
     "the writes of a turn share a batch, two are in flight, and the rest form the next",
     async () => {
       await call("get hot");
-      const before = batches.length, replies = [];
+      const before = batches.length;
+      const replies = [];
       for (const _ of range(5)) {
         replies.push(...range(10).map(() => connect().send("incr hot")));
         await stage.pass(0.01);
@@ -106,14 +107,16 @@ Deno.test("commands reach their owners in batches", async (t) => {
   );
 
   await t.step("more than two write batches are in flight while they are full", async () => {
-    const before = batches.length, replies = range(1000).map(() => connect().send("incr crowded"));
+    const before = batches.length;
+    const replies = range(1000).map(() => connect().send("incr crowded"));
     const sent = await run(Promise.race(replies).then(() => batches.length - before));
     await run(Promise.all(replies));
     assertEquals([sent, await call("get crowded")], [4, "1000"]);
   });
 
   await t.step("a reply and a request may exceed a message", async () => {
-    const [keys, value] = [keysBeside("big", "big", 6), "v".repeat(1 << 20)];
+    const keys = keysBeside("big", "big", 6);
+    const value = "v".repeat(1 << 20);
     for (const key of keys) assertEquals(await call(`set ${key} ${value}`), "OK");
     assert(await call(`mget ${keys.join(" ")}`) === keys.map(() => value).join(" "));
     const request = `mset ${keys.map((key) => `${key} ${key}${value}`).join(" ")}`;
@@ -207,7 +210,10 @@ Deno.test("after 5 s a write in flight is UNKNOWN, and those behind it are TRYAG
 Deno.test("a router that the slot has forgotten goes on under a new client ID", async () => {
   const { call, connect, newRouter, run, stage } = await world({ clientsMax: 2 });
   await call("incr n");
-  for (const _ of range(5)) await stage.pass(2), await run(connect(newRouter()).send("incr n"));
+  for (const _ of range(5)) {
+    await stage.pass(2);
+    await run(connect(newRouter()).send("incr n"));
+  }
   assertEquals(await call("incr n"), "7");
 });
 
@@ -233,7 +239,8 @@ Deno.test("a write that needs a key of an unavailable slot is TRYAGAIN, since it
   const keys = range(40).map((i) => `k${i}`).sort((a, b) =>
     stage.cluster.slotOf(a) - stage.cluster.slotOf(b)
   );
-  const [here, away] = [keys[0]!, keys.find((key) => stage.ownerOf(key) !== stage.ownerOf(keys[0]!))!];
+  const here = keys[0]!;
+  const away = keys.find((key) => stage.ownerOf(key) !== stage.ownerOf(keys[0]!))!;
   stage.ownerOf(away).pause();
   assertMatch(await call(`incr ${here}; incr ${away}`), /^TRYAGAIN /);
   assertEquals(await call(`get ${here}`), "nil");

@@ -16,7 +16,9 @@ Deno.test("long scripts: other keys of their slot and other scripts go on, and t
     local sum = 0; for i = 1, 3e6 do sum = sum + 1 end
     redis.call('set', KEYS[1], sum)
     return {tostring(first == math.random(1e6)), tostring(redis.call('get', 'none')), t[7], tostring(coroutine.running())}`;
-  const [long, other, order]: [Connection, Connection, string[]] = [connect(), connect(), []];
+  const long: Connection = connect();
+  const other: Connection = connect();
+  const order: string[] = [];
   await call(`incr ${near}`);
   const replies = [evaluate(long, script, "sum"), long.send("incr sum")];
   void replies[0]!.then(() => order.push("long"));

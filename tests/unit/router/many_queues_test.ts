@@ -13,7 +13,8 @@ function recordsOf({ cluster: { nodes, rings } }: Stage): number {
 /** What so many workers on so many queues cause in 6 s without jobs, and then for 10 jobs. */
 async function costs(workers: number, queues: number) {
   const { batches, connect, newRouter, run, sent, stage } = await world();
-  const names = Array.from({ length: queues }, (_, i) => `queue:${i}`), got: string[] = [];
+  const names = Array.from({ length: queues }, (_, i) => `queue:${i}`);
+  const got: string[] = [];
   const pusher = connect(newRouter());
   const measure = async (work: () => Promise<unknown>) => {
     const before = recordsOf(stage);
@@ -23,30 +24,34 @@ async function costs(workers: number, queues: number) {
     return { ...sent, tries: tries.length, records: recordsOf(stage) - before };
   };
   const work = async (first: number) => {
-    const connection = connect(),
-      text = `brpop ${[...names.slice(first), ...names.slice(0, first)].join(" ")} 2`;
+    const connection = connect();
+    const text = `brpop ${[...names.slice(first), ...names.slice(0, first)].join(" ")} 2`;
     while (true) got.push(await connection.send(text));
   };
-  for (let i = 0; i < workers; i++) void work(i % queues), await stage.pass(2000 / workers);
+  for (let i = 0; i < workers; i++) {
+    void work(i % queues);
+    await stage.pass(2000 / workers);
+  }
   // The keys of the first try go home.
   await stage.pass(12_000);
   const idle = await measure(() => stage.pass(6000));
   assertEquals([new Set(got), got.length >= 4 * workers], [new Set(["nil"]), true]);
   const jobs = Array.from({ length: 10 }, (_, i) => `${names[7 * i % queues]} job${i}`);
   const busy = await measure(async () => {
-    for (const job of jobs) await run(pusher.send(`lpush ${job}`)), await stage.pass(200);
+    for (const job of jobs) {
+      await run(pusher.send(`lpush ${job}`));
+      await stage.pass(200);
+    }
   });
   assertEquals(got.filter((reply) => reply !== "nil"), jobs);
   return { idle, busy };
 }
 
 Deno.test("many queues: idle workers cause no try, and a job a few, however many wait", async () => {
-  const [lone, few, many, wide] = [
-    await costs(1, 27),
-    await costs(20, 27),
-    await costs(200, 27),
-    await costs(20, 270),
-  ];
+  const lone = await costs(1, 27);
+  const few = await costs(20, 27);
+  const many = await costs(200, 27);
+  const wide = await costs(20, 270);
   for (const { idle, busy } of [lone, few, many, wide]) {
     assertEquals([idle.tries, idle.records], [0, 0]);
     assert(busy.tries <= 4 * 10 && busy.records <= 8 * 10, JSON.stringify(busy));
@@ -79,7 +84,10 @@ Deno.test("a blocked client finds an element that a forced owner has brought bac
   const { network, nodes } = stage.cluster;
   const lost = nodes.filter(({ name }) => name !== "standby1");
   await call("lpush q x");
-  for (const { name } of lost) network.cut(name, "standby1"), network.cut("standby1", name);
+  for (const { name } of lost) {
+    network.cut(name, "standby1");
+    network.cut("standby1", name);
+  }
   await call("del q");
   const reply = connect().send("brpop q 0");
   await stage.pass(5000);
@@ -91,10 +99,14 @@ Deno.test("a blocked client finds an element that a forced owner has brought bac
 
 Deno.test("many queues: a pop that is queued without a try", async (t) => {
   const { batches, call, connect, count, newRouter, run, stage } = await world();
-  const { network, clients } = stage.cluster, other = connect(newRouter());
+  const { network, clients } = stage.cluster;
+  const other = connect(newRouter());
   const pop = (seconds: number) => connect().send(`blpop a b c d a ${seconds}`);
   /** Afterwards the router knows the keys as absent. */
-  const reset = async () => (await call("del a b c d"), assertEquals(await run(pop(3)), "nil"));
+  const reset = async () => {
+    await call("del a b c d");
+    return assertEquals(await run(pop(3)), "nil");
+  };
 
   await t.step("takes from its first key that has an element, in the order of arrival", async () => {
     await reset();
@@ -106,7 +118,8 @@ Deno.test("many queues: a pop that is queued without a try", async (t) => {
   await t.step("does not time out while the report of a push is on its way", async () => {
     await reset();
     // This brings the key home, so the push commits without a redirect.
-    await run(other.watch("c")), await run(other.send("llen c"));
+    await run(other.watch("c"));
+    await run(other.send("llen c"));
     network.slow(stage.ownerOf("c").name, clients[0]!.name, 300);
     void other.send("rpush c x");
     await stage.pass(100);

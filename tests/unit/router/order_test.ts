@@ -39,7 +39,8 @@ Deno.test("order: ten times the commands take no more commits", async (t) => {
         const texts = range(length).flatMap((i) => commandsOf(`k${shape}-${length}-${i}`));
         for (const reply of await run(pipeline(connect(), texts))) assert(/^(OK|nil|\d)/.test(reply), reply);
         await stage.pass(1500);
-        const batches = count(BatchKind.WRITE_BATCH) - before.batches, logged = records() - before.records;
+        const batches = count(BatchKind.WRITE_BATCH) - before.batches;
+        const logged = records() - before.records;
         assert(batches <= 3, `${batches} batches for ${texts.length} commands`);
         // Each slot grants its keys, and gets them back.
         assert(
@@ -57,7 +58,8 @@ Deno.test("order: pipelined FCALLs share commits, and see a library that was rep
   await resetScripting();
   await run(new SimFrontEnd(machine, "10.0.5.1:6379", ports.masters).start());
   const open = () => new RedisClient(new SimSockets(machine), "10.0.5.1:6379");
-  const [redis, admin] = [open(), open()];
+  const redis = open();
+  const admin = open();
   const load = (by: number) => {
     const body = `function(keys) return redis.call('incrby', keys[1], ${by}) end`;
     return ["FUNCTION", "LOAD", "REPLACE", `#!lua name=lib\nredis.register_function('add', ${body})`];
@@ -108,9 +110,11 @@ Deno.test("order: front ends whose gathered batches are slow meet at one slot", 
 Deno.test("order: nothing is sent while an earlier write is inquired about", async () => {
   const { batches, call, connect, killAtCommit, run, stage } = await world();
   const other = range(40).map((i) => `k${i}`).find((key) => stage.ownerOf(key) !== stage.ownerOf("data"))!;
-  await call("get data"), await call(`get ${other}`);
+  await call("get data");
+  await call(`get ${other}`);
   killAtCommit("data");
-  const connection = connect(), first = connection.send("incr data");
+  const connection = connect();
+  const first = connection.send("incr data");
   await stage.pass(200);
   assertEquals(await run(Promise.all([first, connection.send(`incr ${other}`)])), ["1", "1"]);
   assertEquals(batches.slice(-2).map(({ kind }) => kind), [BatchKind.INQUIRY, BatchKind.WRITE_BATCH]);
@@ -126,7 +130,8 @@ Deno.test("order: commands behind one that times out never run", async (t) => {
   const codesOf = (replies: string[]) => replies.map((reply) => reply.split(" ")[0]);
 
   await t.step("even if they are younger", async () => {
-    const connection = connect(), first = connection.send("set data 1");
+    const connection = connect();
+    const first = connection.send("set data 1");
     await stage.pass(1000);
     const replies = await run(Promise.all([first, connection.send(`set ${version} 1`)]));
     assertEquals(codesOf(replies), ["TRYAGAIN", "TRYAGAIN"]);
@@ -141,7 +146,8 @@ Deno.test("order: commands behind one that times out never run", async (t) => {
   });
 
   await t.step("nor do those that the front end has received but not parsed", async () => {
-    const redis = new RedisClient(new SimSockets(ports), "10.0.5.1:6379"), add = ["INCR", version];
+    const redis = new RedisClient(new SimSockets(ports), "10.0.5.1:6379");
+    const add = ["INCR", version];
     const sent = redis.pipeline([["SET", "data", "1"], ...range(600).map(() => add), ["MULTI"], add, [
       "EXEC",
     ]]);

@@ -34,7 +34,8 @@ Deno.test("a hot queue costs one commit for a batch of jobs", async () => {
   const atOnce = (script: string) => run(Promise.all(Array.from({ length: 25 }, () => evaluate(script))));
   for (const script of [ADD, ADD, TAKE]) await atOnce(script);
   for (const script of [ADD, TAKE]) {
-    const [lsn, batches] = [storageOf(HOME).slot(HOME).lastLsn, count(BatchKind.WRITE_BATCH)];
+    const lsn = storageOf(HOME).slot(HOME).lastLsn;
+    const batches = count(BatchKind.WRITE_BATCH);
     assertEquals(new Set(await atOnce(script)).size, 25);
     assertEquals([storageOf(HOME).slot(HOME).lastLsn - lsn, count(BatchKind.WRITE_BATCH) - batches], [1, 1]);
   }

@@ -23,7 +23,8 @@ const streamOf = (text: string) => Buffer.concat(callsOf(text).map((call) => enc
 
 async function replica(config: Parameters<typeof world>[0]) {
   await resetScripting();
-  const base = await world(config), { client, run, ports } = base;
+  const base = await world(config);
+  const { client, run, ports } = base;
   const parts = { ...ports, client, backend: base.newRouter({ timeoutMs: 60_000 }) };
   const newWriter = async () => {
     const { following } = await run(client.ring());
@@ -35,7 +36,8 @@ async function replica(config: Parameters<typeof world>[0]) {
   const commit = (offset: number, text: string) => run(writer.commit(at(offset), 0, callsOf(text)));
   /** Applies a stream from the stored offset on. */
   const apply = (replayer: Replayer, stream: Uint8Array, committed: Applying["committed"] = () => {}) => {
-    const start = replayer.checkpoint.position ?? at(0).position, log = new CommandLog("the stream", start);
+    const start = replayer.checkpoint.position ?? at(0).position;
+    const log = new CommandLog("the stream", start);
     return applyChunk({
       replayer,
       log,
@@ -92,10 +94,13 @@ for (const msn of [1, 13]) {
     const stream = streamOf(
       `SET old 1; FLUSHALL; ${transfer}; SELECT 1; ${transfer}; ${transfer}; ${transfer}`,
     );
-    for (let [units, isDone] = [0, false]; !isDone; units++) {
+    for (let units = 0, isDone = false; !isDone; units++) {
       await run(unfollow(parts));
-      const dying = await newWriter(), { backend } = parts, { open } = backend;
-      let [left, acknowledged] = [units, 0];
+      const dying = await newWriter();
+      const { backend } = parts;
+      const { open } = backend;
+      let left = units;
+      let acknowledged = 0;
       backend.open = (...args) => {
         if (left-- <= 0) throw new Fenced();
         return open.apply(backend, args);
@@ -107,7 +112,8 @@ for (const msn of [1, 13]) {
         }),
       );
       backend.open = open;
-      const next = await newWriter(), offset = next.checkpoint.position?.offset ?? 0;
+      const next = await newWriter();
+      const offset = next.checkpoint.position?.offset ?? 0;
       assert(acknowledged <= offset, `${acknowledged} is acknowledged, and ${offset} stored`);
       // A flush goes slot by slot.
       if (offset > streamOf("SET old 1").length) assertMatch(await call("MGET a b"), /^(\w+) \1$/);
@@ -135,15 +141,16 @@ Deno.test(
   needs("redis"),
   async () => {
     await using stack = new AsyncDisposableStack();
-    const { writer: replayer, stage, call } = await replica({ msn: 1 }),
-      source = await startSource(stack, "redis-server");
+    const { writer: replayer, stage, call } = await replica({ msn: 1 });
+    const source = await startSource(stack, "redis-server");
     /** Otherwise the cluster stands still. */
     const running = async <T>(work: Promise<T>) => {
       const settled = work.then(() => true, () => true);
       while (!await Promise.race([settled, systemClock.sleep(5)])) await stage.pass(5);
       return await work;
     };
-    const [stop, lines] = [new AbortController(), [] as string[]];
+    const stop = new AbortController();
+    const lines = [] as string[];
     const following = new Follower({
       replayer,
       status: new Status({ err: (line) => lines.push(line) }),
@@ -151,7 +158,10 @@ Deno.test(
       timeoutMs: 60_000,
       signal: stop.signal,
     }).run().catch((error) => lines.push(error.message));
-    stack.defer(async () => void (stop.abort(), await running(following)));
+    stack.defer(async () => {
+      stop.abort();
+      await running(following);
+    });
     const nextLine = (text: RegExp) =>
       running(eventually(`${text}`, () => lines.splice(0).find((line) => text.test(line)), 5));
     await nextLine(/^following/);

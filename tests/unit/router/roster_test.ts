@@ -17,7 +17,9 @@ const named = (id: number, name: string) => ({
 
 Deno.test("named connections are listed at other front ends, through a failover, until they close", async () => {
   const { connect, newRouter, router, run, stage } = await world();
-  const [other, first, second] = [newRouter(), connect(), connect()];
+  const other = newRouter();
+  const first = connect();
+  const second = connect();
   const names = async (backend = other, frontEnd = "two") => {
     await stage.pass(2000);
     return (await run(backend.namedClients(frontEnd))).map(({ name }) => name);

@@ -22,15 +22,18 @@ Deno.test("router stories", async (t) => {
   for (const key of [low, high]) await run(connect(byKeys).send(`get ${key}`));
   /** Pipelines the commands under the order `keys`, and returns how many go before the first reply. */
   const sentAtOnce = async (...commands: string[]) => {
-    const [connection, before] = [connect(byKeys), batches.length];
+    const connection = connect(byKeys);
+    const before = batches.length;
     const replies = commands.map((text) => connection.send(text));
     await stage.until("a batch is sent", () => batches.length > before);
     const sent = batches.slice(before).flatMap(({ units }) => units).length;
     await run(Promise.all(replies));
-    await call(`del ${low}`), await call(`del ${high}`);
+    await call(`del ${low}`);
+    await call(`del ${high}`);
     return sent;
   };
-  await call(`get ${low}`), await call(`get ${high}`);
+  await call(`get ${low}`);
+  await call(`get ${high}`);
 
   await t.step("a push waits for the HSET before it", async () => {
     assertEquals(await sentAtOnce(`hset ${low} field 1`, `hset ${high} field 1`), 2);
@@ -71,7 +74,8 @@ Deno.test("router stories", async (t) => {
   });
 
   await t.step("a push between a try and its wait wakes the client", async () => {
-    const [owner, client] = [stage.ownerOf(high).name, cluster.clients[0]!.name];
+    const owner = stage.ownerOf(high).name;
+    const client = cluster.clients[0]!.name;
     const pusher = connect(newRouter());
     await run(pusher.send(`get ${high}`));
     // The reply of the try is under way while the push commits.
@@ -97,7 +101,8 @@ Deno.test("router stories", async (t) => {
     // Another node takes over, and the stream to this one stays.
     const others = [...cluster.masters, ...cluster.nodes].filter((machine) => machine !== former);
     for (const { name } of others) {
-      cluster.network.cut(name, former.name), cluster.network.cut(former.name, name);
+      cluster.network.cut(name, former.name);
+      cluster.network.cut(former.name, name);
     }
     await stage.until("another node owns the slot", () => stage.ownerOf(high) !== former);
     cluster.network.healAll();

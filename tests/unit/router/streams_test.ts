@@ -30,12 +30,10 @@ Deno.test("clients that block on a stream", async (t) => {
   await t.step("each group gets an entry once, and its other consumers go on waiting", async () => {
     await call("xgroup create s g $; xgroup create s h $");
     const read = (reader: string) => block(`xreadgroup group ${reader} block 0 streams s >`);
-    const [first, second, third, other] = [
-      await read("g a"),
-      await read("g b"),
-      await read("g c"),
-      await read("h a"),
-    ];
+    const first = await read("g a");
+    const second = await read("g b");
+    const third = await read("g c");
+    const other = await read("h a");
     await call("xadd s 7 f c");
     assertEquals(await replies([first, other]), ["s 7-0 f c", "s 7-0 f c"]);
     await call("xadd s 8 f d");

@@ -14,8 +14,13 @@ Deno.test("messages reach the subscribers of all front ends", async (t) => {
   const { call, client, connect, newRouter, router, run, stage } = await world();
   const keyspaceEvents = new KeyspaceEvents();
   const other = newRouter({ keyspaceEvents });
-  const [near, far, sharded] = [connect(), connect(other), connect(other)];
-  const received = async (connection: typeof near) => (await stage.pass(50), connection.messages.splice(0));
+  const near = connect();
+  const far = connect(other);
+  const sharded = connect(other);
+  const received = async (connection: typeof near) => {
+    await stage.pass(50);
+    return connection.messages.splice(0);
+  };
 
   await t.step("once for each matching subscription, in the publisher's order", async () => {
     await run(Promise.all([near.subscribe("channel", "news"), far.subscribe("channel", "news", "sport")]));
@@ -58,7 +63,9 @@ Deno.test("messages reach the subscribers of all front ends", async (t) => {
       assertEquals(await events(), []);
       await run(keyspaceEvents.set("KA"));
       await call("set k 1; del k");
-      await run(client.put("k", "1")), await run(client.add("k")), await run(client.delete("k"));
+      await run(client.put("k", "1"));
+      await run(client.add("k"));
+      await run(client.delete("k"));
       assertEquals(
         await events(),
         ["set", "del", "set", "incrby", "del"].map((event) => `space@0__:k ${event}`),
@@ -75,9 +82,12 @@ Deno.test("messages reach the subscribers of all front ends", async (t) => {
 for (const msn of [1, 13]) {
   Deno.test(`a read of an absent key sends keymiss once, and a flush sends no del: ${msn} slots`, async () => {
     const { call, connect, newRouter, run, stage } = await world({ msn });
-    const keyspaceEvents = new KeyspaceEvents(), listener = connect(newRouter({ keyspaceEvents }));
-    const events = async () => (await stage.pass(50),
-      listener.messages.splice(0).map((text) => text.split(":")[1]));
+    const keyspaceEvents = new KeyspaceEvents();
+    const listener = connect(newRouter({ keyspaceEvents }));
+    const events = async () => {
+      await stage.pass(50);
+      return listener.messages.splice(0).map((text) => text.split(":")[1]);
+    };
     await call("mset a 1 b 2 c 3");
     await run(keyspaceEvents.set("Egm"));
     await run(listener.subscribe("pattern", "__keyevent*"));
@@ -101,7 +111,9 @@ for (const msn of [1, 13]) {
 Deno.test("subscribers get each message once and in order through failovers, and stay connected", async (t) => {
   const { call, connect, killAtCommit, newRouter, run, stage } = await world();
   const keyspaceEvents = new KeyspaceEvents();
-  const [near, far, notified] = [connect(), connect(newRouter()), connect(newRouter({ keyspaceEvents }))];
+  const near = connect();
+  const far = connect(newRouter());
+  const notified = connect(newRouter({ keyspaceEvents }));
   await run(keyspaceEvents.set("KA"));
   await run(Promise.all([near.subscribe("channel", "news"), far.subscribe("pattern", "n*")]));
   await run(notified.subscribe("pattern", "__keyspace*"));
@@ -144,8 +156,10 @@ Deno.test("subscribers get each message once and in order through failovers, and
 
 Deno.test("a subscription that waits for a dead owner gets what others publish meanwhile", async () => {
   const { connect, newRouter, run, stage } = await world();
-  const router = newRouter({ order: "keys" }), publisher = connect(router);
-  const [subscriber, dying] = [connect(router), stage.ownerOf("other")];
+  const router = newRouter({ order: "keys" });
+  const publisher = connect(router);
+  const subscriber = connect(router);
+  const dying = stage.ownerOf("other");
   const channel = ["a", "b", "c", "d", "e", "f"].find((name) => stage.ownerOf(name) !== dying)!;
   await run(publisher.send(`publish ${channel} 0`));
   stage.cluster.network.cut(stage.cluster.clients[0]!.name, dying.name);

@@ -78,7 +78,10 @@ export async function world(config: Parameters<typeof cluster>[0] = {}) {
         sent.messages++;
         for (const { body } of (message as Partial<RedisRequests>).requests ?? []) {
           sent.requests++;
-          if (body?.$case === "batch") batches.push(body.batch), hooks.sent(body.batch);
+          if (body?.$case === "batch") {
+            batches.push(body.batch);
+            hooks.sent(body.batch);
+          }
         }
         return mayGoOn;
       };
@@ -105,7 +108,8 @@ export async function world(config: Parameters<typeof cluster>[0] = {}) {
     count: (kind: BatchKind) => batches.filter((batch) => batch.kind === kind).length,
     /** Kills the key's owner as soon as the next write for the key has committed there, before its reply arrives. */
     killAtCommit(key: string) {
-      const [owner, slot] = [stage.ownerOf(key), stage.cluster.slotOf(key)];
+      const owner = stage.ownerOf(key);
+      const slot = stage.cluster.slotOf(key);
       const { scheduler, network } = stage.cluster;
       hooks.sent = (batch) => {
         if (batch.slot !== slot || batch.kind !== BatchKind.WRITE_BATCH) return;

@@ -35,7 +35,8 @@ async function exchange(address: Address, parts: readonly Uint8Array[]): Promise
 }
 
 function operate(client: Transport, address: Address) {
-  const [answered, closed] = [Promise.withResolvers<unknown>(), Promise.withResolvers<Error | undefined>()];
+  const answered = Promise.withResolvers<unknown>();
+  const closed = Promise.withResolvers<Error | undefined>();
   const stream = client.stream(address, kv.operate, {
     message: (reply) => answered.resolve(reply),
     closed: closed.resolve,
@@ -52,7 +53,10 @@ async function listening(server: Server): Promise<Address> {
 /** A transport whose seconds pass when the test says so. */
 function ticking() {
   const fires = new Set<() => void>();
-  const every = (_: number, fire: () => void) => (fires.add(fire), () => void fires.delete(fire));
+  const every = (_: number, fire: () => void) => {
+    fires.add(fire);
+    return () => void fires.delete(fire);
+  };
   const tick = (times: number) => {
     for (let i = 0; i < times; i++) for (const fire of fires) fire();
   };
@@ -178,7 +182,8 @@ for (const [name, bytes] of Object.entries(PARTIAL_REQUESTS)) {
 }
 
 Deno.test("direct: a backlog on one stream does not starve another", async () => {
-  const [client, transport] = [newTransport(), newTransport()];
+  const client = newTransport();
+  const transport = newTransport();
   const heardAfter = Promise.withResolvers<number>();
   let taken = 0;
   const server = await transport.listen(
@@ -194,7 +199,8 @@ Deno.test("direct: a backlog on one stream does not starve another", async () =>
         closed() {},
       })),
   );
-  const [greedy, modest] = [operate(client, server.address), operate(client, server.address)];
+  const greedy = operate(client, server.address);
+  const modest = operate(client, server.address);
   await Promise.all([greedy.answered, modest.answered]);
   for (let i = 0; i < 100; i++) greedy.stream.send(batch(2));
   const messages = await heardAfter.promise;

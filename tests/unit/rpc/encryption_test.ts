@@ -101,7 +101,8 @@ Deno.test("encryption: a direct stream needs a token, or a certificate signed by
   using other = await TestAuthority.make();
   await withServer(authority, async (address, rings) => {
     rings.offer(ringWith(2, user("ci", { tokenHash: hashOfToken("secret") })));
-    const [own, foreign] = [authority.open("node"), other.open("node")];
+    const own = authority.open("node");
+    const foreign = other.open("node");
     const operate = async (identity: { cert: string; key: string }, token?: string) => {
       // Real ones refuse to be loaded if another CA has signed them.
       const forged = { pems: { ...identity, ca: own.pems.ca }, onChange() {}, close() {} };
@@ -153,7 +154,8 @@ Deno.test("encryption: the streams of a user end when it loses rights, those of 
       await first.promise;
       return { client, closed: closed.promise };
     };
-    const [alice, bob] = [await open("alice"), await open("bob")];
+    const alice = await open("alice");
+    const bob = await open("bob");
     const rules = [{ prefix: key("a").key, access: KeyAccess.READ }];
     rings.offer(ringWith(3, user("alice", { rules }), user("bob")));
     assertEquals((await alice.closed as KvError).code, "unreachable");

@@ -30,7 +30,8 @@ function drawInput(random: SeededRandom): Buffer {
 function messagesIn(input: Buffer): string[] {
   const messages: string[] = [];
   for (let at = 0, isOpen = false; at + 5 <= input.length;) {
-    const [kind, length] = [input[at], input.readUInt32BE(at + 1)];
+    const kind = input[at];
+    const length = input.readUInt32BE(at + 1);
     const body = input.subarray(at + 5, at += 5 + length);
     if (body.length < length) break;
     if (kind === Frame.Open && !isOpen) isOpen = true;
@@ -43,13 +44,20 @@ function messagesIn(input: Buffer): string[] {
 const nextTurn = () => new Promise((resolve) => setImmediate(resolve));
 
 async function check(random: SeededRandom, end: "client" | "server"): Promise<void> {
-  let [nowMs, timers] = [0, 0];
+  let nowMs = 0;
+  let timers = 0;
   const clock: Clock = {
     ...systemClock,
     // Jumps now and then, so that the reader yields between frames.
     monotonicMs: () => nowMs += random.chance(0.1) ? 5 : 0,
-    after: (_, fire) => (setImmediate(fire), () => {}),
-    every: () => (timers = 1, () => void (timers = 0)),
+    after: (_, fire) => {
+      setImmediate(fire);
+      return () => {};
+    },
+    every: () => {
+      timers = 1;
+      return () => void (timers = 0);
+    },
   };
   const socket = new Duplex({ read() {}, write: (_chunk, _encoding, done) => done() }) as Socket;
   const messages: string[] = [];

@@ -76,7 +76,9 @@ Deno.test("limits: calls with a token queue above the announced limit, and a wro
   const users = [{ name: "app", admin: false, tokenHash: hashOfToken("secret"), rules: [] }];
   rings.offer({ ...createRing({ msn: 13, hash: "fnv1a32", levels: 2 }, "c", "w", "n"), users });
   const certificates = authority.open("node");
-  let [running, most, handled] = [0, 0, 0];
+  let running = 0;
+  let most = 0;
+  let handled = 0;
   const all = Promise.withResolvers<void>();
   const server = await newTransport({ certificates }).listen(
     "127.0.0.1:0",
@@ -118,7 +120,10 @@ Deno.test("limits: a watch too many is refused alone, and neither it nor a flood
   let open = 0;
   await using server = await start((services) => {
     services.unary(kv.get, () => FOUND);
-    services.stream(routing.watchRing, () => (open++, { message() {}, closed: () => void open-- }));
+    services.stream(routing.watchRing, () => {
+      open++;
+      return { message() {}, closed: () => void open-- };
+    });
   });
   const session = server.connect();
   const [{ maxConcurrentStreams }] = await once(session, "remoteSettings");
@@ -140,7 +145,11 @@ Deno.test("limits: a watch too many is refused alone, and neither it nor a flood
 Deno.test("limits: reads wait while replies are unread, and the oldest unread replies are dropped", async () => {
   const value = new Uint8Array(2 << 20);
   let handled = 0;
-  const bind = (services: Services) => services.unary(kv.get, () => (handled++, { ...FOUND, value }));
+  const bind = (services: Services) =>
+    services.unary(kv.get, () => {
+      handled++;
+      return { ...FOUND, value };
+    });
   await using server = await start(bind, { initialWindowSize: 0 });
   const stall = async (count: number) => {
     const session = server.connect();
@@ -174,7 +183,13 @@ Deno.test("limits: a gRPC stream applies backpressure by bytes, not by the numbe
   let drains = 0;
   const send = grpcSender({ write: (_, written) => unwritten.push(written) > 0 }, () => drains++);
   assertEquals([send(new Uint8Array(10)), send(new Uint8Array(1 << 20))], [true, false]);
-  assertEquals(unwritten.map((written) => (written(), drains)), [0, 1]);
+  assertEquals(
+    unwritten.map((written) => {
+      written();
+      return drains;
+    }),
+    [0, 1],
+  );
 });
 
 Deno.test("limits: an error that quotes long input still fits into the headers", () => {
@@ -202,7 +217,10 @@ Deno.test("deadlines: any deadline that gRPC can express leaves the handler time
 Deno.test("deadlines: a handler sees that its caller has disconnected, by either protocol", async () => {
   const calls: Call[] = [];
   await using server = await start((services) =>
-    services.unary(kv.get, (_request, _caller, call) => (calls.push(call), new Promise(() => {})))
+    services.unary(kv.get, (_request, _caller, call) => {
+      calls.push(call);
+      return new Promise(() => {});
+    })
   );
   for (const client of [newTransport(), newCliTransport()]) {
     const failed = client.call(server.address, kv.get, key("a"), 600_000).catch(() => {});
@@ -218,7 +236,10 @@ Deno.test("deadlines: a handler sees that its caller has disconnected, by either
 Deno.test("limits: forwarded calls that fill their connection do not delay other calls", async () => {
   let running = 0;
   await using server = await start((services) => {
-    services.unary(kv.delete, () => (running++, new Promise(() => {})));
+    services.unary(kv.delete, () => {
+      running++;
+      return new Promise(() => {});
+    });
     services.unary(routing.ping, () => ({ role: "data", active: false, ringVersion: 1, node: undefined }));
   });
   const client = newTransport();

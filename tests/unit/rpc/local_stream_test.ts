@@ -16,11 +16,25 @@ function open(onRequest: (request: string, server: LocalStream<string, string>) 
     closed: (error) => events.push(`client closed: ${error?.message}`),
   }, { failed: () => events.push("failed"), closed: () => events.push("released") });
   server.start(() => ({
-    message: (request) => (events.push(`request ${request}`), onRequest(request, server)),
-    ended: () => (events.push("ended"), server.end()),
+    message: (request) => {
+      events.push(`request ${request}`);
+      return onRequest(request, server);
+    },
+    ended: () => {
+      events.push("ended");
+      return server.end();
+    },
     closed: (error) => events.push(`server closed: ${error?.message}`),
   }), MEMBER);
-  return { server, client: server.client, events, seen: async () => (await turn(), events.splice(0)) };
+  return {
+    server,
+    client: server.client,
+    events,
+    seen: async () => {
+      await turn();
+      return events.splice(0);
+    },
+  };
 }
 
 const closes = (reason?: string) => ["released", `server closed: ${reason}`, `client closed: ${reason}`];

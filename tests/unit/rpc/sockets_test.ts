@@ -5,9 +5,11 @@ import { systemClock } from "../../../core/platform/system.ts";
 import { tcpSockets } from "../../../core/rpc/sockets.ts";
 
 Deno.test("other sockets are read while one never runs empty", async () => {
-  const sockets = tcpSockets({ clock: systemClock, log() {} }), sent = 16 << 20;
+  const sockets = tcpSockets({ clock: systemClock, log() {} });
+  const sent = 16 << 20;
   const closed = Promise.withResolvers<unknown>();
-  let total = 0, beforeOther = Infinity;
+  let total = 0;
+  let beforeOther = Infinity;
   const data = (bytes: Uint8Array) => {
     if (bytes[0] === 1) return void (beforeOther = total);
     if (total < 1 << 20 && total + bytes.length >= 1 << 20) other.write(Uint8Array.of(1));

@@ -40,7 +40,8 @@ Deno.test("wire: messages equal those of protobufjs byte for byte, and later wri
   const written: (readonly [Uint8Array, Uint8Array])[] = [];
   for (let i = 0; i < 3000; i++) {
     const fields = Array.from({ length: random.below(8) }, () => drawField(random, 3));
-    const [ours, theirs] = [Writer.create(), protobuf.Writer.create()];
+    const ours = Writer.create();
+    const theirs = protobuf.Writer.create();
     for (const write of fields) for (const writer of [ours, theirs]) write(writer);
     written.push([ours.finish(), new Uint8Array(theirs.finish())]);
     if (written.length > 50) written.shift();

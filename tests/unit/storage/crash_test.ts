@@ -197,7 +197,8 @@ Deno.test("storage: power loss at every step of a checkpoint while a truncation 
 });
 
 Deno.test("storage: power loss at every step of a checkpoint while client sessions change and are dropped", async () => {
-  const [one, other] = ["client-id-a-----", "client-id-b-----"];
+  const one = "client-id-a-----";
+  const other = "client-id-b-----";
   const write = (run: Run, clientId: string, sequence: number) =>
     run.append(3, { key: "a", clientId, sequence, lowestUnfinished: sequence, outcome: 1 });
   await everyPowerLoss([

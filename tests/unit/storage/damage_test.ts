@@ -502,7 +502,8 @@ async function filledToScrub(disk: SimDisk): Promise<Engine> {
 Deno.test("scrub: attributes every flipped byte of a live record to its slot, and to no other", async () => {
   const truth = await filledToScrub(newScrubDisk());
   const disk = truth.options.disk as SimDisk;
-  let [damaged, harmless] = [0, 0];
+  let damaged = 0;
+  let harmless = 0;
   for (const path of dataFiles(disk)) {
     // What is behind the last complete block is in memory, and will be written again.
     for (let offset = 0; offset < disk.content(path).length - 4096; offset += 31) {

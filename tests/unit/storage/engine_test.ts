@@ -50,7 +50,8 @@ Deno.test("storage: matches a naive model through restarts, checkpoints and comp
   let run = new Run(await openOn(disk), new Twin(), false);
   for (let round = 0; round < 12; round++) {
     for (let i = 0; i < 150; i++) {
-      const [slot, key] = [random.below(13), `key ${random.below(20)}`];
+      const slot = random.below(13);
+      const key = `key ${random.below(20)}`;
       if (random.below(4) === 0) run.remove(slot, key);
       else run.put(slot, key, "x".repeat(random.below(300)));
       if (random.below(9) === 0) await run.durable();
@@ -167,7 +168,8 @@ Deno.test("storage: a truncation is replayed, and removes only uncommitted recor
 Deno.test("storage: sessions are saved by checkpoints and rebuilt from the log", async () => {
   const disk = newDisk();
   const run = new Run(await openOn(disk));
-  const [a, b] = ["client-id-a-----", "client-id-b-----"];
+  const a = "client-id-a-----";
+  const b = "client-id-b-----";
   const by = (clientId: string, sequence: number, lowestUnfinished: number) =>
     run.append(1, { key: "k", clientId, sequence, lowestUnfinished, outcome: 2 });
   by(a, 1, 1);
@@ -218,7 +220,9 @@ Deno.test("storage: compaction holds the file's write lock, and waits for reader
 Deno.test("storage: a group in progress during a truncation makes nothing durable above it", () => {
   const slot = new SlotLog(1);
   const at = (lsn: number, epoch: number) => encoded({ ...recordOf, lsn, epoch });
-  const [one, two, other] = [at(1, 1), at(2, 1), at(2, 2)];
+  const one = at(1, 1);
+  const two = at(2, 1);
+  const other = at(2, 2);
   slot.append(one);
   slot.append(two);
   const cut = encoded({ ...recordOf, lsn: 1, epoch: 1, kind: RecordKind.Truncate });

@@ -285,7 +285,8 @@ Deno.test("storage: a new data file survives if the checkpoint that synced it th
   const engine = await openOn(disk);
   const keyIn = (index: number) =>
     Array.from({ length: 99 }, (_, i) => `${i}`).find((key) => fileIndex(fnv1a32Binary(key), 1) === index)!;
-  const [inFirst, inLast] = [keyIn(0), keyIn(fileCount(1) - 1)];
+  const inFirst = keyIn(0);
+  const inLast = keyIn(fileCount(1) - 1);
   await written(engine, () => put(engine, 1, inLast, "old"));
   await engine.checkpoint();
   await written(engine, () => [inFirst, inLast].forEach((key) => put(engine, 1, key, "new")));

@@ -13,18 +13,20 @@ function add(index: KeyIndex, keys: string[]): KeyIndex {
 }
 
 Deno.test("key index: a split one finds and deletes its keys", () => {
-  const keys = keysOf("k", 50_000), index = add(new KeyIndex(new Places(), SPLIT_SIZE), keys);
+  const keys = keysOf("k", 50_000);
+  const index = add(new KeyIndex(new Places(), SPLIT_SIZE), keys);
   keys.forEach((key, row) => row % 2 === 0 && assertEquals(index.delete(key, hashOf(key)), row));
   keys.forEach((key, row) => assertEquals(index.get(key, hashOf(key)), row % 2 === 0 ? -1 : row));
   assertEquals([index.size, index.rows().length], [25_000, 25_000]);
 });
 
 Deno.test("key index: a scan finds each key once, on replicas of which one is split", () => {
-  const keys = keysOf("k", 5000), found: string[] = [];
+  const keys = keysOf("k", 5000);
+  const found: string[] = [];
   const replicas = [SPLIT_SIZE, Infinity].map((size) => add(new KeyIndex(new Places(), size), keys));
   for (let cursor = 0, turn = 0; cursor < SCAN_END; turn++) {
-    const index = add(replicas[turn % 2]!, keysOf(`new${turn}:`, 20)),
-      { rows, next } = index.scan(cursor, 30);
+    const index = add(replicas[turn % 2]!, keysOf(`new${turn}:`, 20));
+    const { rows, next } = index.scan(cursor, 30);
     found.push(...rows.map((row) => index.places.key(row)));
     cursor = next;
   }
@@ -33,7 +35,8 @@ Deno.test("key index: a scan finds each key once, on replicas of which one is sp
 
 Deno.test("key index: a walk finds each key once while the index splits and grows", () => {
   for (const size of [2000, 4000]) {
-    const index = add(new KeyIndex(new Places(), SPLIT_SIZE), keysOf("k", size)), found: number[] = [];
+    const index = add(new KeyIndex(new Places(), SPLIT_SIZE), keysOf("k", size));
+    const found: number[] = [];
     for (const rows of index.walk(64)) {
       found.push(...rows.filter((row) => row < size));
       add(index, keysOf(`${index.size}:`, 100));
@@ -43,7 +46,9 @@ Deno.test("key index: a walk finds each key once while the index splits and grow
 });
 
 Deno.test("key arena: keys stay intact, and emptied pages serve other lengths", () => {
-  const [arena, random] = [new KeyArena(), new SeededRandom(1)], stored: [at: number, key: string][] = [];
+  const arena = new KeyArena();
+  const random = new SeededRandom(1);
+  const stored: [at: number, key: string][] = [];
   const remove = () => {
     const [at, key] = stored.splice(random.below(stored.length), 1)[0]!;
     assertEquals(arena.get(at, key.length), key);
@@ -52,7 +57,8 @@ Deno.test("key arena: keys stay intact, and emptied pages serve other lengths", 
   let peakBytes = 0;
   for (const longest of [16_000, 40, 3000, 700]) {
     for (let i = 0; i < 5000; i++) {
-      const key = "".padEnd(random.below(longest), `${i}:`), at = arena.add(key);
+      const key = "".padEnd(random.below(longest), `${i}:`);
+      const at = arena.add(key);
       stored.push([at, key]);
       assert(at < (peakBytes = Math.max(peakBytes, arena.slabBytes)));
       if (random.below(2) === 0) remove();

@@ -57,8 +57,10 @@ const SHAPES: readonly ((random: Random) => string)[] = [
 Deno.test("key order: matches a sorted set, also when keys change and rows are reused during the build", async () => {
   await fuzz(60, (random) => {
     const places = new Places();
-    const [slot, neighbour] = [new Slot(places), new Slot(places)];
-    const [shape, otherShape] = [random.pick(SHAPES), random.pick(SHAPES)];
+    const slot = new Slot(places);
+    const neighbour = new Slot(places);
+    const shape = random.pick(SHAPES);
+    const otherShape = random.pick(SHAPES);
     const write = () => {
       const kind = random.below(4);
       if (kind === 0) return neighbour.toggle(otherShape(random));

@@ -194,7 +194,10 @@ Deno.test("log: a long segment is preallocated, unless the disk is nearly full",
   disk.makeDirectory("d");
   const writer = new LogWriter(disk, "d", SALT, 1, 0, 0, 32 << 20);
   const record = encoded({ ...bareRecord(COMMIT_MARK, 1, 1, 1), value: new Uint8Array(300_000).fill(1) });
-  const spareBytes = () => (writer.write([record]), disk.usedBytes() - writer.position);
+  const spareBytes = () => {
+    writer.write([record]);
+    return disk.usedBytes() - writer.position;
+  };
   assertEquals([spareBytes() > 100_000, spareBytes() > 100_000, spareBytes() > 100_000], [false, true, true]);
   disk.faults.capacityBytes = writer.position + 310_000;
   assertEquals(spareBytes() > 10_000, false);
@@ -486,7 +489,8 @@ Deno.test("data scan: skips runs of zeros, and finds the record after them", () 
   } finally {
     DataView.prototype.getUint8 = getUint8;
   }
-  const [offset, end] = [dataRecordBytes(5, 10), dataRecordBytes(5, 10) + dataRecordBytes(5, 5_000_000)];
+  const offset = dataRecordBytes(5, 10);
+  const end = dataRecordBytes(5, 10) + dataRecordBytes(5, 5_000_000);
   assertEquals(scan.broken, [{ offset, end, unreadable: false }]);
   assert(heads < 10_000, `${heads} places were tried`);
 });

@@ -12,10 +12,13 @@ const valueOf = (engine: Engine, key: string) => textOf(engine.read(1, key)!.val
 
 Deno.test("row cache: returns the last value or none, never changes one, and keeps its limit", () => {
   for (const bytesMax of [0, 700, 4000, MIB / 4]) {
-    const random = seeded(bytesMax), cache = new RowCache(bytesMax), twin = new Map<number, Uint8Array>();
+    const random = seeded(bytesMax);
+    const cache = new RowCache(bytesMax);
+    const twin = new Map<number, Uint8Array>();
     const hits: [Uint8Array, Uint8Array][] = [];
     for (let i = 0; i < 30_000; i++) {
-      const row = random.below(i % 2 === 0 ? 20 : 5000), found = cache.get(row, twin.get(row)?.length ?? 0);
+      const row = random.below(i % 2 === 0 ? 20 : 5000);
+      const found = cache.get(row, twin.get(row)?.length ?? 0);
       if (found !== undefined) hits.push([found, twin.get(row)!]);
       if (i % 7 === 0) {
         assertEquals(cache.delete(row), found !== undefined);
@@ -33,7 +36,8 @@ Deno.test("row cache: returns the last value or none, never changes one, and kee
 });
 
 Deno.test("row cache: when it is full, it takes a row only on its second recent miss", () => {
-  const cache = new RowCache(MIB), value = new Uint8Array(1000);
+  const cache = new RowCache(MIB);
+  const value = new Uint8Array(1000);
   const read = (row: number) => {
     if (!cache.has(row) && cache.admits(row, value.length)) cache.set(row, value);
   };
@@ -44,8 +48,12 @@ Deno.test("row cache: when it is full, it takes a row only on its second recent 
 });
 
 Deno.test("row cache: a hot row is the same array each time, and stays cached when it is written", async () => {
-  const engine = await open(), { entries } = engine.recovered;
-  await written(engine, () => (put(engine, 1, "a", "1"), put(engine, 1, "b", "2".repeat(20_000))));
+  const engine = await open();
+  const { entries } = engine.recovered;
+  await written(engine, () => {
+    put(engine, 1, "a", "1");
+    return put(engine, 1, "b", "2".repeat(20_000));
+  });
   for (const key of ["a", "b"]) assertStrictEquals(engine.read(1, key)!.value, engine.read(1, key)!.value);
   entries.recordAt = () => {
     throw new Error("a file is read");
@@ -56,12 +64,16 @@ Deno.test("row cache: a hot row is the same array each time, and stays cached wh
 });
 
 Deno.test("row cache: no value outlasts a write, a delete, a truncation, a snapshot or a drop", async () => {
-  const engine = await open(), other = await open();
+  const engine = await open();
+  const other = await open();
   for (const value of ["1", "2".repeat(5000), "", "3"]) {
     await written(engine, () => put(engine, 1, "a", value));
     assertEquals(valueOf(engine, "a"), value);
   }
-  await written(engine, () => (remove(engine, 1, "a"), put(engine, 1, "b", "4")));
+  await written(engine, () => {
+    remove(engine, 1, "a");
+    return put(engine, 1, "b", "4");
+  });
   assertEquals([engine.read(1, "a"), valueOf(engine, "b")], [undefined, "4"]);
   await written(engine, () => {
     put(engine, 1, "b", "5");

@@ -94,14 +94,16 @@ Deno.test("rows: the largest row survives compaction, a restart and a snapshot",
   await first.compacted();
   assertEquals([...first.recovered.files.files()].map((file) => file.garbageBytes), [0]);
   await first.close();
-  const [second, other] = [await openOn(disk, LARGE), await openOn(newDisk(), LARGE)];
+  const second = await openOn(disk, LARGE);
+  const other = await openOn(newDisk(), LARGE);
   check(second);
   await copySlot(second, other, 1);
   check(other);
 });
 
 Deno.test("rows: the log repairs a fuzzy incremental snapshot in every space", async () => {
-  const [owner, follower] = [await openOn(newDisk()), await openOn(newDisk())];
+  const owner = await openOn(newDisk());
+  const follower = await openOn(newDisk());
   const first = [effect("kept", "2#a"), effect("5#kept", "b"), effect("5#gone", "c"), effect("16#back", "d")];
   for (const engine of [owner, follower]) await commit(engine, ...first);
   await commit(owner, effect("5#gone"), effect("gone", "e"), effect("17#late", "f"));
@@ -145,7 +147,8 @@ Deno.test("rows: a scan finds each lasting key once, while the table grows and t
   const lasting = named("key", 500);
   for (const engine of engines) await commit(engine, ...lasting.map((key) => effect(`7#${key}`, "")));
   const found: string[] = [];
-  let [position, pages] = [0, 0];
+  let position = 0;
+  let pages = 0;
   do {
     const engine = engines[random.below(2)]!;
     const passing = named("passing", random.below(pages * 40 + 1));
@@ -153,7 +156,8 @@ Deno.test("rows: a scan finds each lasting key once, while the table grows and t
     const { rows, next } = engine.scanRows(1, 7, position, 20);
     assert(rows.length < 30, `a page of ${rows.length}`);
     found.push(...rows.map(({ key }) => key));
-    [position, pages] = [next, pages + 1];
+    position = next;
+    pages = pages + 1;
   } while (position !== 0);
   assertEquals(found.filter((key) => key.startsWith("key")).sort(), lasting.sort());
   assertEquals(engines[0]!.scanRows(1, 8, 0, 20), { rows: [], next: 0 });
@@ -191,20 +195,25 @@ Deno.test("rows: a quarantine file has every row, and only strings of space 0 lo
 
 Deno.test("rows: a large slot is sent, replaced and dropped in steps, and the result survives a restart", async () => {
   const disk = newDisk();
-  const [owner, follower] = [await openOn(newDisk(), LARGE), await openOn(disk, LARGE)];
+  const owner = await openOn(newDisk(), LARGE);
+  const follower = await openOn(disk, LARGE);
   const pages = (prefix: string) => Array.from({ length: 10_000 }, (_, i) => effect(`16#${prefix}${i}`, "v"));
   await commit(owner, ...pages("new"));
   await commit(follower, ...pages("old"));
   const { sleep } = disk.clock;
   const sizesAtPauses = new Set<number>();
-  disk.clock.sleep = (ms) => (sizesAtPauses.add(follower.slot(1).rows), sleep.call(disk.clock, ms));
+  disk.clock.sleep = (ms) => {
+    sizesAtPauses.add(follower.slot(1).rows);
+    return sleep.call(disk.clock, ms);
+  };
   const pausesHalfway = async (work: () => Promise<void>) => {
     sizesAtPauses.clear();
     await work();
     return sizesAtPauses.values().some((rows) => rows > 0 && rows < 10_000);
   };
   const send = async (since: number) => {
-    const [snapshot, incoming] = [owner.outgoingSnapshot(1, since), follower.incomingSnapshot(1, since)];
+    const snapshot = owner.outgoingSnapshot(1, since);
+    const incoming = follower.incomingSnapshot(1, since);
     incoming.add(Buffer.concat(snapshot.records.map((record) => record.slice()).toArray()));
     await incoming.install(snapshot);
     assertEquals(follower.digestAt(1), owner.digestAt(1));

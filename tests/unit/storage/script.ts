@@ -308,7 +308,9 @@ const randomContent = (random: Random) => nameOf(random.below(3), "s".repeat(ran
 export function randomStep(random: Random): Step {
   const slot = random.below(4);
   const step = ordinaryStep(slot, random);
-  const [replaces, waits, seed] = [random.below(8) === 0, random.below(2) === 0, random.below(2 ** 32)];
+  const replaces = random.below(8) === 0;
+  const waits = random.below(2) === 0;
+  const seed = random.below(2 ** 32);
   return (run) => {
     if (run.engine.slot(slot).busy !== undefined) return;
     if (!replaces) return step(run);

@@ -209,7 +209,8 @@ Deno.test("system disk: a large file disappears at once, and its space is freed 
 
 Deno.test("system disk: a large file that got a hard link meanwhile keeps its content", async () => {
   await inDirectory(async (directory) => {
-    const [path, backup] = [`${directory}/large`, `${directory}/backup`];
+    const path = `${directory}/large`;
+    const backup = `${directory}/backup`;
     systemDisk.open(path, "new").truncate(20 << 20);
     const { removeSync } = Deno;
     Deno.removeSync = (name) => {

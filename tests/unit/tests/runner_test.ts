@@ -21,7 +21,8 @@ Deno.test("runner: the two tiers together run each transfer table once", () => {
 Deno.test("runner: the pool runs every job, and never more server jobs than the cores allow", async () => {
   const jobs = Array.from({ length: 20 }, (_, i) => job(i < 12 ? "servers" : "cpu"));
   const none = { cpu: 0, servers: 0, contention: 0, alone: 0 };
-  const [running, most] = [{ ...none }, { ...none }];
+  const running = { ...none };
+  const most = { ...none };
   const ran = new Set<Job>();
   const left = await runPool(jobs, 2, NEVER, async (each) => {
     ran.add(each);

@@ -31,10 +31,8 @@ function assertWithin(counts: Counts, limits: Partial<Counts>, what: string): vo
 
 Deno.test("scale: five times the nodes do five times the work, and no node pays more than a constant", async (t) => {
   await resetScripting();
-  const [small, large] = [
-    await Fleet.start({ ...SHAPE, dataNodes: 3 }),
-    await Fleet.start({ ...SHAPE, dataNodes: 15 }),
-  ];
+  const small = await Fleet.start({ ...SHAPE, dataNodes: 3 });
+  const large = await Fleet.start({ ...SHAPE, dataNodes: 15 });
   await t.step("an idle node talks to the master and to a few neighbours", async () => {
     await large.pass(5000);
     const { dataNodes, master } = await measure(large, "idle", 1000);
@@ -44,7 +42,8 @@ Deno.test("scale: five times the nodes do five times the work, and no node pays 
   });
   for (const name of ["put", "SET"] as const) {
     await t.step(`${name} costs a request, two replications, their replies, and three fsyncs`, async () => {
-      const [few, many] = [await cost(small, name, 100), await cost(large, name, 100)];
+      const few = await cost(small, name, 100);
+      const many = await cost(large, name, 100);
       assertWithin(many.mean, { messages: 10.5, syncs: 3.2, bytes: 1.1 * few.mean.bytes }, "the mean node");
       assertWithin(many.busiest, { messages: 2 * many.mean.messages }, "the busiest node");
     });

@@ -14,7 +14,8 @@ import { Host, Network } from "../../e2e/harness/network.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
 import { messageWith } from "../rpc/messages.ts";
 
-const [a, b]: [NodeRef, NodeRef] = [{ id: "a", incarnation: 1 }, { id: "b", incarnation: 3 }];
+const a: NodeRef = { id: "a", incarnation: 1 };
+const b: NodeRef = { id: "b", incarnation: 3 };
 
 function ring(isr: readonly NodeRef[]): Parameters<typeof lackIn>[0] {
   const slot = { owner: a, epoch: 1, isr, isrSeq: 1 };
@@ -43,7 +44,9 @@ Deno.test("in sync: every slot is served, and its replicas belong to live proces
 function target(kind: TargetKind, name: string): Target {
   const group: Group = kind === "zookeeper" ? kind : kind.endsWith("master") ? "masters" : "copies";
   const host = new Host(new Network("none"), name, "");
-  const [signal, kill, startAgain] = [() => {}, () => Promise.resolve(), () => {}];
+  const signal = () => {};
+  const kill = () => Promise.resolve();
+  const startAgain = () => {};
   return { kind, group, name, host, server: undefined, signal, kill, startAgain };
 }
 
@@ -211,7 +214,8 @@ Deno.test("a skip for a missing tool is explained: scripts/test passes, and .ci/
     }
     const env = { PATH: `${directory}:${Deno.env.get("PATH")}`, KV_DENO: Deno.execPath() };
     const file = `${SCRIPTS}/../tests/unit/platform/certificates_test.ts`;
-    const [lenient, strict] = [await run("test", [file], env), await run("../.ci/run", [file], env)];
+    const lenient = await run("test", [file], env);
+    const strict = await run("../.ci/run", [file], env);
     assertEquals([lenient.code, strict.code], [0, 1], lenient.out + lenient.err);
     assertMatch(lenient.out, /install openssl\)\n.*certificates_test.ts\n[^]*\n\d+ passed, 0 failed\n$/);
     assertMatch(strict.out, /install openssl[^]*\n\d+ passed, [1-9]\d* failed\n$/);

@@ -37,7 +37,9 @@ async function busyRun(seed: number): Promise<{ readonly events: string[]; reado
 }
 
 Deno.test("scheduler: a seed always gives the same order and the same hash, another seed another", async () => {
-  const [first, again, other] = [await busyRun(1), await busyRun(1), await busyRun(2)];
+  const first = await busyRun(1);
+  const again = await busyRun(1);
+  const other = await busyRun(2);
   assertEquals(first, again);
   assert(first.hash !== other.hash);
 });

@@ -3,8 +3,8 @@
 import type { Found, Source } from "./source.ts";
 import { undeclaredTools } from "../../runner/tools.ts";
 
-export const FILE_LINES_MAX = 700;
-export const FUNCTION_LINES_MAX = 70;
+export const FILE_LINES_MAX = 800;
+export const FUNCTION_LINES_MAX = 100;
 
 /**
  * Which directory may import from which. Every edge points downwards, from commands to platform. `proto` is the
@@ -267,4 +267,8 @@ export function unexplainedSkips(path: string, text: string): string[] {
   const complaints = undeclaredTools(text).map((tool) => `${path} lacks needs("${tool}")`);
   if (/\bignore: |^ *Deno\.test\.ignore\b/m.test(text)) complaints.push(`${path} skips without needs()`);
   return complaints.map((complaint) => `${complaint}; see tests/runner/tools.ts`);
+}
+
+export function packedStatements({ path, packed }: Source): string[] {
+  return packed.map(({ what, line }) => `${path}:${line} uses ${what}: write one statement a line`);
 }

@@ -23,6 +23,8 @@ export interface Source {
   readonly world: readonly Found[];
   /** The type `any`, but where the line before gives the reason to the linter. */
   readonly anys: readonly Found[];
+  /** Statements that do the work of several. */
+  readonly packed: readonly Found[];
   /** Exported functions and classes without a docstring, in files that do not begin with one either. */
   readonly undocumented: readonly Found[];
 }
@@ -37,7 +39,12 @@ export function readSource(path: string, text: string): Source {
   const lines = text.split("\n");
   const at = (what: string, node: Deno.lint.Node): Found => ({ what, line: lineAt(node.range[0]) });
   const found = { imports: [] as Import[], functions: [] as Source["functions"][number][] };
-  const marks = { world: [] as Found[], anys: [] as Found[], undocumented: [] as Found[] };
+  const marks = {
+    world: [] as Found[],
+    anys: [] as Found[],
+    undocumented: [] as Found[],
+    packed: [] as Found[],
+  };
 
   const addImport = (source: Deno.lint.Expression | null, typeOnly: boolean) => {
     if (source?.type !== "Literal" || typeof source.value !== "string") return;
@@ -79,12 +86,42 @@ export function readSource(path: string, text: string): Source {
         node.arguments.length === 0;
       if (isNow) marks.world.push(at("new Date()", node));
     },
+    ...packingVisitor(text, (what, node) => marks.packed.push(at(what, node))),
     TSAnyKeyword: (node) => {
       const found = at("any", node);
       if (!/deno-lint-ignore no-explicit-any -- ./.test(lines[found.line - 2] ?? "")) marks.anys.push(found);
     },
   });
   return { path, lineCount: lines.length - 1, ...found, ...marks };
+}
+
+/** The head of a `for` may have several parts, and a swap needs its brackets. */
+function packingVisitor(
+  text: string,
+  found: (what: string, node: Deno.lint.Node) => void,
+): Deno.lint.LintVisitor {
+  const textsOf = ({ elements }: Deno.lint.ArrayPattern | Deno.lint.ArrayExpression) =>
+    elements.map((element) => element === null ? "" : text.slice(...element.range).replaceAll("!", ""));
+  const checkPairs = (left: Deno.lint.Node, right: Deno.lint.Node | null) => {
+    if (left.type !== "ArrayPattern" || right?.type !== "ArrayExpression") return;
+    const values = textsOf(right);
+    const isSwap = textsOf(left).toReversed().join() === values.join();
+    const isPairwise = values.length === left.elements.length &&
+      !values.some((value) => value.startsWith("..."));
+    if (values.length > 1 && isPairwise && !isSwap) found("[a, b] = [x, y]", left);
+  };
+  return {
+    VariableDeclaration: (node) => {
+      if (node.declarations.length > 1 && node.parent.type !== "ForStatement") {
+        found("const a = x, b = y", node);
+      }
+    },
+    VariableDeclarator: ({ id, init }) => checkPairs(id, init),
+    AssignmentExpression: ({ left, right }) => checkPairs(left, right),
+    SequenceExpression: (node) => {
+      if (node.parent.type !== "ForStatement") found("the comma operator", node);
+    },
+  };
 }
 
 function parse(path: string, text: string, visitor: Deno.lint.LintVisitor): void {

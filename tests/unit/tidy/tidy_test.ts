@@ -14,6 +14,7 @@ import {
   importCircles,
   missingFiles,
   outsideMentions,
+  packedStatements,
   tooLong,
   uncontrolledWorld,
   undocumented,
@@ -128,8 +129,8 @@ Deno.test(`tidy: files have at most ${FILE_LINES_MAX} lines, functions ${FUNCTIO
   check("sizes", SOURCES.flatMap(tooLong));
   const body = (lines: number) => `class A {\n  m() {\n${"    a();\n".repeat(lines - 2)}  }\n}\n`;
   assertEquals(tooLong(sourceOf("a.ts", body(FUNCTION_LINES_MAX))), []);
-  assertEquals(tooLong(sourceOf("a.ts", body(FUNCTION_LINES_MAX + 1))), ["a.ts:2 m has 71 lines, over 70"]);
-  const cases = `function all() {\n${`  it(() => {\n${"    a();\n".repeat(50)}  });\n`.repeat(2)}}\n`;
+  assertEquals(tooLong(sourceOf("a.ts", body(FUNCTION_LINES_MAX + 1))), ["a.ts:2 m has 101 lines, over 100"]);
+  const cases = `function all() {\n${`  it(() => {\n${"    a();\n".repeat(70)}  });\n`.repeat(2)}}\n`;
   assertEquals(
     [tooLong(sourceOf("tests/a.ts", cases)).length, tooLong(sourceOf("core/a.ts", cases)).length],
     [
@@ -169,6 +170,21 @@ Deno.test("tidy: logic reaches the outside world only through the ports", () => 
     assertEquals(uncontrolledWorld(sourceOf("core/storage/a.ts", fine)), []);
   }
   assertEquals(uncontrolledWorld(sourceOf("core/platform/a.ts", ways.join("\n"))), []);
+});
+
+Deno.test("tidy: no statement does the work of several", () => {
+  check("packed", SOURCES.flatMap(packedStatements));
+  const complaints = (text: string) => packedStatements(sourceOf("core/ring/a.ts", text)).length;
+  for (
+    const text of ["const a = 1, b = 2;", "const [a, b] = [1, 2];", "[a, b] = [b, 0];", "f(() => (g(), 1));"]
+  ) {
+    assertEquals(complaints(text), 1, text);
+  }
+  for (
+    const text of ["for (let i = 0, j = 9; i < j; i++, j--);", "[a, b] = [b, a];", "const [a, b] = pair;"]
+  ) {
+    assertEquals(complaints(text), 0, text);
+  }
 });
 
 Deno.test("tidy: nothing is typed any", () => {

@@ -23,11 +23,13 @@ const redis = (...args: string[]) =>
   command([args[1]!], (context) => plain(openSession(context, 0, 2).call(args)));
 
 async function withSmallPieces() {
-  const base = await world({ pieceBytes: 32 }), slot = base.slotOf("k");
+  const base = await world({ pieceBytes: 32 });
+  const slot = base.slotOf("k");
   const call = async (...args: string[]) => (await base.run(base.complete(slot, redis(...args)))).text;
   const storage = base.nodeOf(slot)!.program!.storage;
   const watch = async (more: Partial<WatchRequest>, lsn = 0) => {
-    const news: SlotNews[] = [], places = [{ slot, lsn, below: bytesOf(""), asking: 1 }];
+    const news: SlotNews[] = [];
+    const places = [{ slot, lsn, below: bytesOf(""), asking: 1 }];
     base.transport.stream(base.ownerAddress("k"), kv.watch, {
       message: (reply) => void news.push(...reply.news),
       closed: () => {},
@@ -43,7 +45,9 @@ Deno.test("an ordinary run pushes and pops 5 MB, and an inquiry gets the popped 
     segmentBytes: 8 << 20,
     checkpointBytes: 32 << 20,
   });
-  const [slot, identity, value] = [slotOf("k"), newId(), VALUE.repeat(12_500)];
+  const slot = slotOf("k");
+  const identity = newId();
+  const value = VALUE.repeat(12_500);
   const replyTo = async (...args: Parameters<typeof send>) => {
     const { result } = (await run(send(...args)) as BatchReply).results[0]!;
     return result?.$case === "done" ? readBinary(result.done) : result;
@@ -129,7 +133,8 @@ Deno.test("a string whose pages have arrived before its key's row is not read", 
 
 Deno.test("the watch of a backup that does not know long values is refused at the first", async () => {
   for (const name of ["SET", "RPUSH"]) {
-    const { call, watch } = await withSmallPieces(), backup = { anyOrder: true, rows: true, pages: true };
+    const { call, watch } = await withSmallPieces();
+    const backup = { anyOrder: true, rows: true, pages: true };
     const running = await watch(backup);
     await call(name, "k", VALUE);
     const watches = [running, await watch(backup), await watch({ ...backup, longValues: true })];

@@ -75,6 +75,7 @@ Deno.test("a busy group's key that a client may be blocked on does not wait for 
     });
     return delays.reduce((a, b) => a + b) / delays.length;
   };
-  const [otherMs, awaitedMs] = [await meanDelayMs(false), await meanDelayMs(true)];
+  const otherMs = await meanDelayMs(false);
+  const awaitedMs = await meanDelayMs(true);
   assert(awaitedMs < otherMs / 2, `${awaitedMs} ms against ${otherMs} ms`);
 });

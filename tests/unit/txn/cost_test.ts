@@ -22,7 +22,8 @@ async function costWorld() {
   /** Starts with all keys at home. */
   const costOf = async (calls: Call[]) => {
     await base.stage.pass(1200);
-    const runs = new Set<Run>(), bytes = { fetched: 0, overlay: 0, read: 0 };
+    const runs = new Set<Run>();
+    const bytes = { fetched: 0, overlay: 0, read: 0 };
     using _runs = observe(Run.prototype, "execute", (run) => runs.add(run));
     using _fetches = observe(ForeignRows.prototype, "fetched", (_, [{ rows }]) => {
       for (const { name, value } of rows) bytes.fetched += name.length + (value?.length ?? 0);
@@ -31,7 +32,8 @@ async function costWorld() {
       bytes.overlay = Math.max(bytes.overlay, overlay.bytes);
     });
     using _reads = observe(RunRows.prototype, "read", (_, __, row) => bytes.read += row?.value.length ?? 0);
-    const batchesBefore = base.batches.length, reply = await base.run(send(calls));
+    const batchesBefore = base.batches.length;
+    const reply = await base.run(send(calls));
     return { reply, runs: runs.size, rounds: base.batches.length - batchesBefore, ...bytes };
   };
   return { ...base, each, costOf };
@@ -66,7 +68,8 @@ const COMMANDS: Record<string, (n: number) => [Call[], string | number]> = {
 
 Deno.test("ten times the keys take about as many runs and rounds, and ten times the bytes", async (t) => {
   const { costOf, each } = await costWorld();
-  const [few, many] = [30, 300];
+  const few = 30;
+  const many = 300;
   await each(
     range(many).flatMap((i) => [
       ["SET", `k${i}`, "x".repeat(5000)],
@@ -99,7 +102,8 @@ Deno.test("ten times the keys take about as many runs and rounds, and ten times 
   for (const [name, commandOf] of Object.entries(COMMANDS)) {
     await t.step(name, async () => {
       for (const n of [few, many]) {
-        const [calls, end] = commandOf(n), { reply, ...cost } = await costOf(calls);
+        const [calls, end] = commandOf(n);
+        const { reply, ...cost } = await costOf(calls);
         assert(reply.endsWith(String(end)), reply.slice(-200));
         assert(
           cost.runs <= 16 && cost.rounds <= 8 && cost.fetched <= 6000 * n,

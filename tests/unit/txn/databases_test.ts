@@ -46,7 +46,8 @@ for (const msn of [1, 13]) {
 
 Deno.test("in a single slot a scan sees uncommitted records, waits for them, and logs nothing", async () => {
   const { begin, run, complete, countRows, nodeOf } = await databases(1);
-  const lsn = () => nodeOf(0)!.program!.storage.slot(0).committedLsn, before = lsn();
+  const lsn = () => nodeOf(0)!.program!.storage.slot(0).committedLsn;
+  const before = lsn();
   void begin("SET a1 x");
   assertEquals(countRows(0), 0);
   const count = command([], (context) => plain(openSession(context, 0, 2).call(["dbsize"])));

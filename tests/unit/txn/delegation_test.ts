@@ -14,7 +14,8 @@ import { command, numberAt, store, world } from "./world.ts";
 
 const transfer = (from: string, to: string, amount: number) =>
   command([from, to], (context) => {
-    const [a, b] = [numberAt(context, from), numberAt(context, to)];
+    const a = numberAt(context, from);
+    const b = numberAt(context, to);
     store(context, from, a - amount);
     store(context, to, b + amount);
     return a - amount;
@@ -38,7 +39,8 @@ for (const copies of [3, 1]) {
     const sums: string[] = [];
     await run(Promise.all(Array.from({ length: 12 }, async (_, n) => {
       for (let i = 0; i < 10; i++) {
-        const [from, to] = [accounts[(n + i) % 4]!, accounts[(n + i + 1 + n % 3) % 4]!];
+        const from = accounts[(n + i) % 4]!;
+        const to = accounts[(n + i + 1 + n % 3) % 4]!;
         await complete(slotOf(from), transfer(from, to, n + 1));
         if (i % 3 === 0) sums.push((await complete(n, sumOf, { kind: "read" })).text);
         if (i % 4 === 0) await client.add(to, 0);
@@ -61,7 +63,8 @@ Deno.test("delegation: a native get right after the commit sees the write at ano
 
 Deno.test("delegation: the holder's next owner delivers the outbox, and an inquiry finds the reply", async () => {
   const { run, send, slotOf, text, nodeOf, newId, stage } = await world();
-  const [slot, identity] = [slotOf("ann"), newId()];
+  const slot = slotOf("ann");
+  const identity = newId();
   const first = await run(send(slot, [transfer("ann", "bob", 5)], { identity })) as BatchReply;
   nodeOf(slot)!.kill("process");
   await stage.pass(2000);
@@ -74,7 +77,8 @@ Deno.test("delegation: the holder's next owner delivers the outbox, and an inqui
 
 Deno.test("delegation: a batch that comes after its inquiry does nothing", async () => {
   const { run, send, slotOf, text, newId } = await world();
-  const [slot, identity] = [slotOf("ann"), newId()];
+  const slot = slotOf("ann");
+  const identity = newId();
   const inquiry = await run(
     send(slot, [], { kind: "inquiry", identity: { ...identity, retry: true } }),
   ) as BatchReply;
@@ -141,9 +145,16 @@ Deno.test("runs: a limit or a right rolls the whole command back, and names itse
   const caller = new UserRights({ name: "alice", admin: false, tokenHash: "", rules });
   const attempt = (more: (context: Parameters<typeof store>[0]) => unknown) =>
     run(
-      complete(slotOf("ann"), command(["ann"], (context) => (store(context, "ann", 1), more(context))), {
-        caller,
-      }),
+      complete(
+        slotOf("ann"),
+        command(["ann"], (context) => {
+          store(context, "ann", 1);
+          return more(context);
+        }),
+        {
+          caller,
+        },
+      ),
     );
   await assertRejects(() => attempt((context) => numberAt(context, "bob")), Error, "may not read");
   await assertRejects(() => attempt((context) => context.spend(1e9)), Error, "units of work");
@@ -167,7 +178,10 @@ Deno.test("runs: a command that waits holds back its own connection only", async
   stage.cluster.network.cut(nodeOf(slotOf("ann"))!.name, nodeOf(slotOf(away))!.name);
   const [near] = keysBeside("ann", "k", 1);
   const set = (connection: number) =>
-    command([near!], (context) => (store(context, near!, connection), "ok"), { connection });
+    command([near!], (context) => {
+      store(context, near!, connection);
+      return "ok";
+    }, { connection });
   const { results } = await run(
     send(slotOf("ann"), [transfer("ann", away, 1), set(1), set(2)]),
   ) as BatchReply;
@@ -198,12 +212,17 @@ Deno.test("runs: a string's head comes from the index, and a later read still ge
     space,
     key,
     hash,
-  ) => (reads += Number(key === "ann"), readRow(slot, space, key, hash));
+  ) => {
+    reads += Number(key === "ann");
+    return readRow(slot, space, key, hash);
+  };
   const { text } = await run(complete(
     slotOf("ann"),
     command(["ann"], (context) => {
-      const { rows } = context, head = rows.head(0, "ann")!;
-      const [version, readsOfHead] = [rows.version(0, "ann"), reads];
+      const { rows } = context;
+      const head = rows.head(0, "ann")!;
+      const version = rows.version(0, "ann");
+      const readsOfHead = reads;
       const isAlike = Math.abs(head.expiresAtMs - rows.read(0, "ann")!.expiresAtMs) <= 1;
       return [version > 0, readsOfHead, isAlike, numberAt(context, "ann"), reads];
     }),

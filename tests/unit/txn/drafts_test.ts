@@ -13,7 +13,9 @@ import { type Plain, plain } from "../keyspace/memory.ts";
 import { Bench, keyIn, type Node } from "./bench.ts";
 import { observe } from "./spies.ts";
 
-const [LIST, HASH, ZSET] = [keyIn(0, "list"), keyIn(0, "hash"), keyIn(0, "zset")];
+const LIST = keyIn(0, "list");
+const HASH = keyIn(0, "hash");
+const ZSET = keyIn(0, "zset");
 const ELSEWHERE = keyIn(1, "other");
 
 /** Each run leaves its `replies`, and then calls `end`. */
@@ -66,22 +68,37 @@ function ranked({ scores }: Model): string[] {
 
 /** Applies a random command to the model. */
 function drawStep(random: SeededRandom, model: Model, width: number): Step {
-  const { list, hash, scores } = model, below = (count: number) => Math.floor(random.number() * count);
-  const name = String(below(150)).padStart(width, "m"),
-    value = String(below(1e6)).padEnd(below(2 * width), "v");
-  const at = below(list.length), score = (scores.get(name) ?? 0) + 1, isNew = Number(!hash.has(name));
+  const { list, hash, scores } = model;
+  const below = (count: number) => Math.floor(random.number() * count);
+  const name = String(below(150)).padStart(width, "m");
+  const value = String(below(1e6)).padEnd(below(2 * width), "v");
+  const at = below(list.length);
+  const score = (scores.get(name) ?? 0) + 1;
+  const isNew = Number(!hash.has(name));
   const steps: (() => Step)[] = [
     () => [["lpush", LIST, value, name], list.unshift(name, value)],
     () => [["rpush", LIST, value, name], list.push(value, name)],
     () => [["lpop", LIST], list.shift() ?? null],
     () => [["lindex", LIST, `${at}`], list[at] ?? null],
-    () => [["lset", LIST, `${at}`, value], list.length > 0 ? (list[at] = value, "+OK") : "-ERR no such key"],
-    () => (model.list = list.slice(1, -1), [["ltrim", LIST, "1", "-2"], "+OK"]),
-    () => (hash.set(name, value), [["hset", HASH, name, value], isNew]),
+    () => {
+      if (list.length > 0) list[at] = value;
+      return [["lset", LIST, `${at}`, value], list.length > 0 ? "+OK" : "-ERR no such key"];
+    },
+    () => {
+      model.list = list.slice(1, -1);
+      return [["ltrim", LIST, "1", "-2"], "+OK"];
+    },
+    () => {
+      hash.set(name, value);
+      return [["hset", HASH, name, value], isNew];
+    },
     () => [["hdel", HASH, name], Number(hash.delete(name))],
     () => [["hget", HASH, name], hash.get(name) ?? null],
     () => [["expire", HASH, "9999"], Number(hash.size > 0)],
-    () => (scores.set(name, score), [["zincrby", ZSET, "1", name], `${score}`]),
+    () => {
+      scores.set(name, score);
+      return [["zincrby", ZSET, "1", name], `${score}`];
+    },
     () => [["zrem", ZSET, name], Number(scores.delete(name))],
     () => [["zrank", ZSET, name], scores.has(name) ? ranked(model).indexOf(name) : null],
   ];
@@ -100,12 +117,17 @@ function contentOf(model: Model): Step[] {
 for (const width of [3, 30, 300]) {
   Deno.test(`drafts: refusals, trials and lost records leave nothing, with members of ${width} bytes`, async () => {
     await using bench = new Bench();
-    const node = await bench.node(0), other = await bench.node(1), random = new SeededRandom(width);
+    const node = await bench.node(0);
+    const other = await bench.node(1);
+    const random = new SeededRandom(width);
     let model: Model = { list: [], hash: new Map(), scores: new Map() };
     for (let record = 1; record <= 40; record++) {
-      const committed = model, isLost = record % 9 === 0, expected: Plain[][] = [];
+      const committed = model;
+      const isLost = record % 9 === 0;
+      const expected: Plain[][] = [];
       const units = Array.from({ length: 20 }, (_, i) => {
-        const next = copyOf(model), fate = random.number();
+        const next = copyOf(model);
+        const fate = random.number();
         const steps = i === 0
           ? contentOf(next)
           : Array.from({ length: 6 }, () => drawStep(random, next, width));
@@ -133,7 +155,8 @@ for (const width of [3, 30, 300]) {
 
 Deno.test("drafts: a record decodes and encodes as many pages for 100 commands as for 2", async () => {
   await using bench = new Bench();
-  const node = await bench.node(0), names = Array.from({ length: 1000 }, (_, i) => `member ${i}`);
+  const node = await bench.node(0);
+  const names = Array.from({ length: 1000 }, (_, i) => `member ${i}`);
   const fill = [["rpush", LIST, ...names], ["hset", HASH, ...names], [
     "zadd",
     ZSET,
@@ -162,7 +185,8 @@ Deno.test("drafts: a record decodes and encodes as many pages for 100 commands a
 });
 
 Deno.test("drafts: a page stays decoded only for the same bytes, and within the bounds", () => {
-  const id = "i".repeat(12), { bytes } = Page.of(0, [{ key: "k", value: "v" }]);
+  const id = "i".repeat(12);
+  const { bytes } = Page.of(0, [{ key: "k", value: "v" }]);
   const decode = (from: Uint8Array) => recentPage(id, 1).decode(from, 0);
   decode(bytes);
   assertStrictEquals(decode(bytes), decode(bytes));

@@ -10,7 +10,8 @@ import type { Query } from "../../../core/txn/worker/port.ts";
 import type { Ask, Task } from "../../../core/txn/worker/protocol.ts";
 import { command, numberAt, store, world } from "./world.ts";
 
-const KEYS = Array.from({ length: 20_000 }, (_, i) => `job:${i}`), STORED = 2000;
+const KEYS = Array.from({ length: 20_000 }, (_, i) => `job:${i}`);
+const STORED = 2000;
 const TASK: Task = {
   ...{ config: { ...defaultConfig(), msn: 1 }, isReadOnly: false, partRows: 100, partBytes: 1 << 20 },
   ...{ requestBytes: 0, user: undefined, nowMs: 0, seed: new Uint8Array(16) },
@@ -53,14 +54,17 @@ Deno.test("20,000 keys take few round trips under their prefix, declared or not,
 Deno.test("a blind write locks its key, and a scan its prefix", async () => {
   const { asked } = await execute(
     [],
-    (context) => (store(context, "k", 1), context.rows.databases().keys(0, "a")),
+    (context) => {
+      store(context, "k", 1);
+      return context.rows.databases().keys(0, "a");
+    },
   );
   assertEquals(asked.map(({ keys, prefix }) => prefix ?? keys), [["\0k"], "\0a"]);
 });
 
 Deno.test("a run ends at its memory and at its fuel, and a row that it rewrites counts once", async () => {
-  const fill = (context: Context) => KEYS.forEach((key) => store(context, key, 1)),
-    small = { memoryBytesMax: 1 << 20 };
+  const fill = (context: Context) => KEYS.forEach((key) => store(context, key, 1));
+  const small = { memoryBytesMax: 1 << 20 };
   assertMatch((await execute([], fill, small)).conclusion, /out of memory.* 1 MiB/);
   assertMatch((await execute([], fill, { fuelMax: 5000 })).conclusion, /5000 units of work/);
   assertMatch(
@@ -74,7 +78,10 @@ Deno.test("a unit that names keys after the time settles without a worker", asyn
   let runs = 0;
   const work = (
     context: Context,
-  ) => (runs++, [..."abc"].forEach((key) => store(context, key + context.nowMs, 1)));
+  ) => {
+    runs++;
+    return [..."abc"].forEach((key) => store(context, key + context.nowMs, 1));
+  };
   const encoded = () => fail("it has become large");
   await run(complete(0, command([], work, { encoded, isLong: true })));
   assert(runs <= 3, `${runs} runs`);

@@ -56,7 +56,10 @@ Deno.test("expiry: a TTL that a holder sets counts from that moment, whatever th
   for (const key of KEYS.map((name) => `q:m:${name}`)) {
     const set = (
       context: Context,
-    ) => (store(context, key, 1, context.rows.clock(0, key).latestMs + 9000), context.nowMs);
+    ) => {
+      store(context, key, 1, context.rows.clock(0, key).latestMs + 9000);
+      return context.nowMs;
+    };
     await at("q:m:", set);
     await stage.pass(150);
     const setMs = await at("q:m:", set);

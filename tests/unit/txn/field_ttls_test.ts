@@ -20,7 +20,8 @@ const pairs = (count: number, stem = "f") =>
   `FIELDS ${count} ${Array.from({ length: count }, (_, i) => `${stem}${i} v`).join(" ")}`;
 
 async function timedWorld(config: Parameters<typeof world>[0] = {}) {
-  const base = await world(config), { cluster } = base.stage;
+  const base = await world(config);
+  const { cluster } = base.stage;
   const owned = () =>
     cluster.nodes.flatMap(({ program }) =>
       cluster.slots.filter((slot) => program?.replica(slot)?.owner).map((slot) => program!.storage.slot(slot))
@@ -37,7 +38,7 @@ async function timedWorld(config: Parameters<typeof world>[0] = {}) {
 }
 
 /** Leaves expired fields to the commands. */
-function withoutReaper(): Disposable {
+function withoutFieldExpiry(): Disposable {
   const { add } = Reaper.prototype;
   Reaper.prototype.add = () => {};
   return { [Symbol.dispose]: () => void (Reaper.prototype.add = add) };
@@ -75,7 +76,8 @@ for (const config of [{ msn: 1 }, {}, { largeRows: 2 }]) {
 
   Deno.test(`subscribers hear of expired fields, and of an expired key that is written again: ${JSON.stringify(config)}`, async () => {
     const { call, connect, newRouter, run, stage } = await timedWorld(config);
-    const keyspaceEvents = new KeyspaceEvents(), subscriber = connect(newRouter({ keyspaceEvents }));
+    const keyspaceEvents = new KeyspaceEvents();
+    const subscriber = connect(newRouter({ keyspaceEvents }));
     await run(keyspaceEvents.set("KA"));
     await run(subscriber.subscribe("channel", "__keyspace@0__:h"));
     await call("HSETEX h PX 500 FIELDS 1 f v; HSETEX h PX 2000 FIELDS 1 g v");
@@ -89,7 +91,7 @@ for (const config of [{ msn: 1 }, {}, { largeRows: 2 }]) {
   });
 
   Deno.test(`a read logs the expiry that it has seen: ${JSON.stringify(config)}`, async () => {
-    using _ = withoutReaper();
+    using _ = withoutFieldExpiry();
     const { call, stage, rows, assertSound } = await timedWorld(config);
     for (const key of KEYS) await call(`HSETEX ${key} PX 1000 ${pairs(40)}`);
     for (const key of KEYS.slice(0, 4)) await call(`HSET ${key} kept v`);
@@ -126,7 +128,7 @@ Deno.test("a step of a node's clock changes no TTL of a field, also in a copy or
 });
 
 Deno.test("a command on one field leaves the other expired ones, and HLEN deletes any number", async () => {
-  using _ = withoutReaper();
+  using _ = withoutFieldExpiry();
   const { call, stage, rows, assertSound } = await timedWorld({ msn: 1 });
   await call(`HSET h kept v; HSETEX h PX 5000 ${pairs(13_000)}`);
   await stage.pass(6000);
@@ -137,7 +139,7 @@ Deno.test("a command on one field leaves the other expired ones, and HLEN delete
 });
 
 Deno.test("a user who may only read deletes expired fields, and gains no right by that", async () => {
-  using _ = withoutReaper();
+  using _ = withoutFieldExpiry();
   const { run, complete, slotOf, stage } = await unitWorld();
   const rules = [{ prefix: new Uint8Array(0), access: KeyAccess.READ }];
   const caller = new UserRights({ ...User.decode(new Uint8Array(0)), name: "reader", rules });
@@ -155,7 +157,7 @@ Deno.test("a user who may only read deletes expired fields, and gains no right b
 });
 
 Deno.test("fields expire on a full disk", async () => {
-  using _ = withoutReaper();
+  using _ = withoutFieldExpiry();
   const { call, stage } = await timedWorld({ reserveBytes: 64 << 20 });
   await call(`HSETEX h EX 99 FIELDS 1 kept v; HSETEX h PX 500 ${pairs(200)}`);
   await stage.pass(1000);

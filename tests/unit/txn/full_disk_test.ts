@@ -11,11 +11,12 @@ async function fullWorld(copies: number, full: readonly ("home" | "far")[]) {
   const far = Array.from({ length: 50 }, (_, i) => `k${i}`).filter((key) =>
     stage.ownerOf(key) !== stage.ownerOf("home")
   );
-  const [a, b, list, zset] = far, jobs = Array.from({ length: 200 }, (_, i) => `${i}`.padEnd(50 + i, "j"));
+  const [a, b, list, zset] = far;
+  const jobs = Array.from({ length: 200 }, (_, i) => `${i}`.padEnd(50 + i, "j"));
   await call(`MSET ${a} 1 ${b} 2; RPUSH ${list} ${jobs.join(" ")}; ZADD ${zset} 0 ${jobs.join(" 0 ")}`);
   await stage.pass(2000);
-  const keys = full.map((which) => which === "home" ? which : a!),
-    nodes = keys.map((key) => stage.ownerOf(key));
+  const keys = full.map((which) => which === "home" ? which : a!);
+  const nodes = keys.map((key) => stage.ownerOf(key));
   for (const node of nodes) node.disk!.full(0.9 * RESERVE_BYTES);
   for (const key of keys) assertMatch(await call(`APPEND ${key} ${"x".repeat(1 << 20)}`), /disk .* is full/);
   return { ...base, a, b, list, zset, jobs, nodes };
@@ -24,8 +25,8 @@ async function fullWorld(copies: number, full: readonly ("home" | "far")[]) {
 for (const [copies, ...full] of [[1, "far"], [1, "home"], [3, "home", "far"]] as const) {
   Deno.test(`a backlog drains on a full disk: ${copies} copies, full at ${full.join(" and ")}`, async () => {
     const { a, b, list, zset, jobs, nodes, call, connect, run, stage } = await fullWorld(copies, full);
-    const worker = connect(),
-      pipeline = (texts: string[]) => run(Promise.all(texts.map((text) => worker.send(text))));
+    const worker = connect();
+    const pipeline = (texts: string[]) => run(Promise.all(texts.map((text) => worker.send(text))));
     assertEquals(await call(`MGET home ${a} ${b}`), "nil 1 2");
     const grow = `SET home 1; APPEND ${a} more`;
     const [first, refused, last] = await pipeline([`EXISTS home ${a}`, grow, `DEL absent ${b}`]);

@@ -18,9 +18,16 @@ for (const [name, commandAt] of Object.entries(PIPELINES)) {
   Deno.test(`a pipeline gets its ${name} together`, async () => {
     for (const length of [20, 200]) {
       const { run, send } = await world({ copies: 1 });
-      let runs = 0, batches = 0;
+      let runs = 0;
+      let batches = 0;
       let rest = Array.from({ length }, (_, i) => commandAt(i))
-        .map(([key, work]) => command([key], (context) => (runs++, work(context), "done")));
+        .map(([key, work]) =>
+          command([key], (context) => {
+            runs++;
+            work(context);
+            return "done";
+          })
+        );
       for (; rest.length > 0; batches++) {
         const reply = await run(send(slotOfName("\x80q:m:", 13), rest));
         assert(!(reply instanceof Error));

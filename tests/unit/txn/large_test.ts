@@ -15,13 +15,16 @@ import type { Machine } from "../../sim/machine.ts";
 import { world } from "../router/world.ts";
 
 const KEYS = Array.from({ length: 150 }, (_, i) => `key${i}`);
-const INCREMENT = KEYS.map((key) => `INCR ${key}`).join("; "), READ = `MGET ${KEYS.join(" ")}`;
+const INCREMENT = KEYS.map((key) => `INCR ${key}`).join("; ");
+const READ = `MGET ${KEYS.join(" ")}`;
 const all = (value: number | string, separator = " ") => KEYS.map(() => value).join(separator);
 
 const STEPS = ["locking", "staging", "committing", "committed", "delivering", "clearing"] as const;
 
 async function largeWorld(config: Parameters<typeof world>[0] = {}) {
-  const base = await world({ largeRows: 8, ...config }), { stage } = base, { cluster } = stage;
+  const base = await world({ largeRows: 8, ...config });
+  const { stage } = base;
+  const { cluster } = stage;
   const slots = [...cluster.rings.ring!.slots.keys()];
   const ownerOf = (slot: number) =>
     cluster.machineOf(cluster.rings.ring!.slots[slot]!.owner?.id) as Machine<DataNode>;
@@ -54,7 +57,8 @@ async function largeWorld(config: Parameters<typeof world>[0] = {}) {
     async begin(step: keyof typeof steps) {
       const reply = base.connect().send(INCREMENT);
       await stage.until(step, steps[step]);
-      const { slot } = base.batches.at(-1)!, host = ownerOf(slot);
+      const { slot } = base.batches.at(-1)!;
+      const host = ownerOf(slot);
       return { reply, slot, host, grantor: slots.map(ownerOf).find((each) => each !== host)! };
     },
     async assertClean() {
@@ -134,7 +138,8 @@ Deno.test("after a failover, a large unit is still older than the reads that com
 Deno.test("a large unit does nothing after an inquiry has found it not done", async () => {
   const { begin, run, call, batches, transport, rows, assertClean } = await largeWorld({ msn: 1 });
   const { reply, host } = await begin("locking");
-  const batch = { ...batches.at(-1)!, kind: BatchKind.INQUIRY, units: [] }, events: unknown[] = [];
+  const batch = { ...batches.at(-1)!, kind: BatchKind.INQUIRY, units: [] };
+  const events: unknown[] = [];
   transport.stream(host.program!.address, redis.run, {
     message: (each) => void events.push(...each.events.map(({ body }) => body?.$case)),
     closed: () => {},
@@ -172,8 +177,8 @@ Deno.test("the size of a database waits for a large unit beyond its timeout", as
 Deno.test("large scripts that lock keys in opposite orders all finish", async () => {
   await resetScripting();
   const { connect, run, call, assertClean } = await largeWorld({ largeRows: 0 });
-  const script = "for _, key in ipairs(ARGV) do redis.call('incr', key) end return 1",
-    keys = KEYS.slice(0, 6);
+  const script = "for _, key in ipairs(ARGV) do redis.call('incr', key) end return 1";
+  const keys = KEYS.slice(0, 6);
   const replies = keys.map((_, i) =>
     connect().send("", { calls: [["eval", script, "1", `own${i}`, ...i % 2 ? keys : keys.toReversed()]] })
   );
@@ -215,8 +220,8 @@ Deno.test("a large unit that needs a dead slot gives its other keys back, and fa
 
 Deno.test("a grantor's full disk refuses a large unit that grows it, and takes one that deletes", async () => {
   const { begin, run, call, stage, assertClean } = await largeWorld({ copies: 1, reserveBytes: 64 << 20 });
-  const { reply, grantor } = await begin("clearing"),
-    far = KEYS.find((key) => stage.ownerOf(key) === grantor);
+  const { reply, grantor } = await begin("clearing");
+  const far = KEYS.find((key) => stage.ownerOf(key) === grantor);
   await run(reply);
   grantor.disk!.full(60 << 20);
   assertMatch(await call(`APPEND ${far} ${"x".repeat(1 << 20)}`), /disk .* is full/);
@@ -226,7 +231,8 @@ Deno.test("a grantor's full disk refuses a large unit that grows it, and takes o
 });
 
 Deno.test("a large unit publishes once, and in order", async () => {
-  const { connect, run, call, stage } = await largeWorld({ msn: 1 }), listener = connect();
+  const { connect, run, call, stage } = await largeWorld({ msn: 1 });
+  const listener = connect();
   await run(listener.subscribe("channel", "news"));
   await call(`PUBLISH news first; ${INCREMENT}; PUBLISH news last`);
   await stage.pass(200);
@@ -235,11 +241,11 @@ Deno.test("a large unit publishes once, and in order", async () => {
 
 Deno.test("a large read does not reply once its host has lost the lease", async () => {
   await resetScripting();
-  const { connect, stage, run } = await largeWorld({ largeRows: 0 }),
-    { network, masters } = stage.cluster;
-  const host = stage.ownerOf("own"),
-    far = KEYS.find((key) => stage.ownerOf(key) !== host)!,
-    grantor = stage.ownerOf(far);
+  const { connect, stage, run } = await largeWorld({ largeRows: 0 });
+  const { network, masters } = stage.cluster;
+  const host = stage.ownerOf("own");
+  const far = KEYS.find((key) => stage.ownerOf(key) !== host)!;
+  const grantor = stage.ownerOf(far);
   const follower = stage.inSync(stage.cluster.slotOf("own")).find((name) =>
     name !== host.name && name !== grantor.name
   )!;
@@ -292,7 +298,9 @@ Deno.test("a large unit's garbage is delivered after its pages", async () => {
 });
 
 Deno.test("a prefix overlaps the keys, groups and prefixes that share a key with it", () => {
-  const [key, group, prefix] = ["\0q:a:1", "\x80q:a:", prefixName("\0q:a:2")];
+  const key = "\0q:a:1";
+  const group = "\x80q:a:";
+  const prefix = prefixName("\0q:a:2");
   const names = NameMap.of([key, group, prefix, "\0q", "\x01q:a:2"]);
   assertEquals(overlapping(names, prefixName("\0q:")), [key, group, prefix]);
   assertEquals(overlapping(names, prefixName("\0q:a:22")), [group, prefix]);

@@ -13,7 +13,9 @@ import { command, numberAt, store } from "./world.ts";
 
 const A = slotOfName(groupOf(rowName(0, "q:m:1"))!, 13);
 const B = (A + 1) % 13;
-const [a1, a2, b1] = [keyIn(A, "a"), keyIn(A, "aa"), keyIn(B, "b")];
+const a1 = keyIn(A, "a");
+const a2 = keyIn(A, "aa");
+const b1 = keyIn(B, "b");
 const WRITE = { kind: "write" } as const;
 
 /** Reads the key, works for 20 slices, and writes ten times the value plus one to the target. */
@@ -65,7 +67,8 @@ story("one that shares a batch is not done, and is marked", async (bench, a) => 
 
 story("other keys and reads go on, and a younger write of its key waits", async (bench, a) => {
   const long = await paused(bench, a, a1);
-  const [other, same] = [a.send(set(a2, 7, 2000)), a.send(set(a1, 7, 2001))];
+  const other = a.send(set(a2, 7, 2000));
+  const same = a.send(set(a1, 7, 2001));
   const batched = a.send(set(a1, 8, 2002), WRITE);
   await bench.settle();
   assertEquals([other.text, same.text, long.text, a.admitsGet(a1)], ["", undefined, undefined, true]);
@@ -136,7 +139,10 @@ story("an endless one is refused, and frees its key", async (bench, a) => {
 
 story("a run repeats the random numbers of its trial", async (bench, a) => {
   const drawn: number[] = [];
-  a.send(command([b1], (context) => (drawn.push(context.random()), numberAt(context, b1))));
+  a.send(command([b1], (context) => {
+    drawn.push(context.random());
+    return numberAt(context, b1);
+  }));
   await bench.settle();
   assert(drawn.length > 1);
   assertEquals(new Set(drawn).size, 1);

@@ -17,7 +17,8 @@ Deno.test("overlay: a write grows the data only if it is longer than the old val
 });
 
 Deno.test("overlay: of a row's former values it keeps only the one to roll back to", () => {
-  const overlay = new Overlay(), before = Deno.memoryUsage().external;
+  const overlay = new Overlay();
+  const before = Deno.memoryUsage().external;
   const write = (bytes: number) =>
     overlay.set(1, { space: 0, key: "k", row: stringOf(bytes), expired: false });
   write(7);

@@ -9,8 +9,10 @@ const write = (...keys: string[]) =>
 
 Deno.test("pace: on a starved node the oldest command keeps its keys longer, but not for good", async () => {
   await using bench = new Bench();
-  const [holder, grantor] = [await bench.node(1), await bench.node(2)];
-  const [own, foreign] = [keyIn(holder.slot, "a"), keyIn(grantor.slot, "b")];
+  const holder = await bench.node(1);
+  const grantor = await bench.node(2);
+  const own = keyIn(holder.slot, "a");
+  const foreign = keyIn(grantor.slot, "b");
   for (let i = 0; i < 50; i++) holder.pace.committed(200);
   bench.delays = () => true;
   holder.send(write(own, foreign));

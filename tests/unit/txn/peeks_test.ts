@@ -23,7 +23,9 @@ const named = (prefix: string, length: number) => Array.from({ length }, (_, i) 
 const KEYS = named("k", 16);
 
 async function peekWorld(config: Parameters<typeof world>[0] = {}) {
-  const base = await world(config), { stage } = base, slots = [...stage.cluster.rings.ring!.slots.keys()];
+  const base = await world(config);
+  const { stage } = base;
+  const slots = [...stage.cluster.rings.ring!.slots.keys()];
   const nodeOf = (slot: number) => stage.ownerOf(keyIn(slot, "")) as Machine<DataNode>;
   const records = () =>
     slots.reduce((sum, slot) => sum + nodeOf(slot).program!.storage.slot(slot).lastLsn, 0);
@@ -48,12 +50,15 @@ async function peekWorld(config: Parameters<typeof world>[0] = {}) {
       await stage.pass(1200);
     },
     async costOf(...texts: string[]) {
-      const before = { records: records(), batches: base.batches.length }, asked = new Set<string>();
-      let validations = 0, runs = 0;
+      const before = { records: records(), batches: base.batches.length };
+      const asked = new Set<string>();
+      let validations = 0;
+      let runs = 0;
       using _validations = observe(Readers.prototype, "validate", () => validations++);
       using _runs = observe(Run.prototype, "execute", () => runs++);
       using _asks = observe(Holding.prototype, "ask", (_, [name]) => asked.add(name.slice(1)));
-      const replies = await pipeline(texts), batches = base.batches.length - before.batches;
+      const replies = await pipeline(texts);
+      const batches = base.batches.length - before.batches;
       return { replies, records: records() - before.records, batches, validations, runs, asked: [...asked] };
     },
   };
@@ -74,8 +79,8 @@ for (const copies of [3, 2]) {
 
   Deno.test(`peeks, ${source}: reads of many keys take no record, and at most two rounds`, async () => {
     await resetScripting();
-    const { load, costOf } = await peekWorld({ copies }),
-      all = (prefix: string) => named(prefix, 16).join(" ");
+    const { load, costOf } = await peekWorld({ copies });
+    const all = (prefix: string) => named(prefix, 16).join(" ");
     await load(
       ...KEYS.flatMap((key, i) => [
         `SET ${key} ${key}`,
@@ -119,8 +124,8 @@ for (const copies of [3, 2]) {
   });
 
   Deno.test(`peeks, ${source}: a changed key is read again, and a hot one alone is borrowed`, async () => {
-    const { own, far, send, costOf } = await peekWorld({ copies }),
-      read = `MGET ${far} ${own} ${KEYS.join(" ")}`;
+    const { own, far, send, costOf } = await peekWorld({ copies });
+    const read = `MGET ${far} ${own} ${KEYS.join(" ")}`;
     // A local key that changes during the preload makes a validation necessary.
     using _preloads = intercept(
       Readers.prototype,
@@ -146,7 +151,8 @@ for (const copies of [3, 2]) {
   });
 
   Deno.test(`peeks, ${source}: a node that does not reply is waited for once, and used again later`, async () => {
-    const { own, far, load, costOf, stage } = await peekWorld({ copies }), read = `MGET ${own} ${far}`;
+    const { own, far, load, costOf, stage } = await peekWorld({ copies });
+    const read = `MGET ${own} ${far}`;
     await load(`SET ${far} 1`);
     {
       using _validations = intercept(Readers.prototype, "replied", () => {});
@@ -181,21 +187,22 @@ for (const copies of [3, 2]) {
   });
 
   Deno.test(`peeks, ${source}: a slot without a lease is not read`, async () => {
-    const { own, near, far, nearSlot, farSlot, send, stage } = await peekWorld({ copies }),
-      replies: string[] = [];
+    const { own, near, far, nearSlot, farSlot, send, stage } = await peekWorld({ copies });
+    const replies: string[] = [];
     using _ = observe(SlotOwner.prototype, "leaseRenewed", (owner) => {
       if ([nearSlot, farSlot].includes(owner.slot)) Object.assign(owner.inSync, { leaseUntilMs: 0 });
     });
     await stage.pass(300);
     for (const key of [near, far]) {
-      void send(`MGET ${own} ${key}`).then((reply) => replies.push(reply)), await stage.pass(100);
+      void send(`MGET ${own} ${key}`).then((reply) => replies.push(reply));
+      await stage.pass(100);
     }
     assertEquals(replies, []);
   });
 
   Deno.test(`peeks, ${source}: confirmed reads are confirmed for each slot`, async () => {
-    const { own, near, far, nearSlot, farSlot, costOf } = await peekWorld({ copies, reads: "confirmed" }),
-      slots = new Set();
+    const { own, near, far, nearSlot, farSlot, costOf } = await peekWorld({ copies, reads: "confirmed" });
+    const slots = new Set();
     using _ = observe(SlotOwner.prototype, "confirm", ({ slot }) => slots.add(slot));
     assertEquals((await costOf(`MGET ${own} ${near} ${far}`)).records, 0);
     assertEquals(slots, new Set([0, nearSlot, farSlot]));
@@ -294,7 +301,8 @@ Deno.test("peeks: a refusal is validated like a result", async () => {
 });
 
 Deno.test("peeks: a read does not starve while one key after another changes", async () => {
-  const { own, far, keysBeside, send, costOf } = await peekWorld(), keys = keysBeside(far, "k", 30);
+  const { own, far, keysBeside, send, costOf } = await peekWorld();
+  const keys = keysBeside(far, "k", 30);
   using _ = beforeValidations(Infinity, () => send(`INCR ${keys.pop()}`));
   const { replies, validations } = await costOf(`EXISTS ${own} ${keys.join(" ")}`);
   assertEquals([replies, validations], [["4"], 4]);
@@ -321,7 +329,10 @@ Deno.test("peeks: local keys that are written after the preload do not go with i
   const { own, near, far, send, call } = await peekWorld({ copies: 2 });
   for (const key of [own, near]) {
     let replies = 0;
-    const write = async () => (await send(`SET ${far} ${key}`), await send(`SET ${key} ${key}`));
+    const write = async () => {
+      await send(`SET ${far} ${key}`);
+      return await send(`SET ${key} ${key}`);
+    };
     using _ = intercept(
       Readers.prototype,
       "replied",
@@ -343,7 +354,8 @@ Deno.test("peeks: one round is not enough for two requests, or beside a key that
 
 Deno.test("peeks: a key that the user may not read is refused, and not asked for", async () => {
   const { complete, run, nodeOf } = await slotWorld({ copies: 2 });
-  const refusal = () => new KvError("forbidden", "no right"), caller = { ...MEMBER, isAdmin: false, refusal };
+  const refusal = () => new KvError("forbidden", "no right");
+  const caller = { ...MEMBER, isAdmin: false, refusal };
   let preloads = 0;
   using _ = observe(Readers.prototype, "preload", () => preloads++);
   for (const isNear of [true, false]) {
@@ -358,7 +370,8 @@ Deno.test("peeks: fetched pages serve again until their key changes", async () =
   const { own, far, call, costOf } = await peekWorld({ copies: 2 });
   for (const count of [100, 101]) {
     await call(`SADD ${far} ${named("m".repeat(300), count).join(" ")}`);
-    const first = await costOf(`SUNION ${own} ${far}`), second = await costOf(`SUNION ${own} ${far}`);
+    const first = await costOf(`SUNION ${own} ${far}`);
+    const second = await costOf(`SUNION ${own} ${far}`);
     assertEquals([first.replies[0]!.split(" ").length, first.validations], [count, 1]);
     assertEquals([second.replies, second.runs, second.records], [first.replies, 1, 0]);
   }

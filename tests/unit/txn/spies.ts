@@ -28,6 +28,7 @@ export function observe<Name extends string, Self extends Methods<Name>>(
 ): Disposable {
   return intercept(prototype, name, (proceed, self, args) => {
     const result = proceed();
-    return seen(self, args, result), result;
+    seen(self, args, result);
+    return result;
   });
 }

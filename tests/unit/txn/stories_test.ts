@@ -16,8 +16,13 @@ import { command, numberAt, store } from "./world.ts";
 
 /** A is the home of the group q:m:, and mostly the holder. */
 const A = slotOfName(groupOf(rowName(0, "q:m:1"))!, 13);
-const [B, C] = [(A + 1) % 13, (A + 2) % 13];
-const [a1, b1, b2, b3, c1] = [keyIn(A, "a"), keyIn(B, "b"), keyIn(B, "bb"), keyIn(B, "bbb"), keyIn(C, "c")];
+const B = (A + 1) % 13;
+const C = (A + 2) % 13;
+const a1 = keyIn(A, "a");
+const b1 = keyIn(B, "b");
+const b2 = keyIn(B, "bb");
+const b3 = keyIn(B, "bbb");
+const c1 = keyIn(C, "c");
 
 const set = (values: Record<string, unknown>) =>
   command(
@@ -200,7 +205,8 @@ story("a write-back replaces the cached row", async (bench, a, b) => {
 });
 
 story("a group is not granted while another slot holds one of its keys", async (bench, a, _b, c) => {
-  const [declared, undeclared] = [keyIn(A, "q:m:"), keyIn(B, "q:m:")];
+  const declared = keyIn(A, "q:m:");
+  const undeclared = keyIn(B, "q:m:");
   c.send(increment(undeclared));
   await bench.settle();
   c.isCutOff = true;
@@ -247,7 +253,13 @@ story(
   "an inquiry gets the reply after a failover, and a batch before the last one does nothing",
   async (bench, a) => {
     const identity = { ...bench.newId(), sequence: 2, lowestUnfinished: 0 };
-    a.send(command([a1], (context) => (store(context, a1, 1), "reply")), { kind: "write", identity });
+    a.send(
+      command([a1], (context) => {
+        store(context, a1, 1);
+        return "reply";
+      }),
+      { kind: "write", identity },
+    );
     await bench.settle();
     await a.start();
     const inquiry = a.send(undefined, { kind: "inquiry", identity: { ...identity, retry: true } });
@@ -304,7 +316,8 @@ const lock = (key: string) =>
   command(["q:m:"], (context) => {
     store(context, key, numberAt(context, key) + 1, context.rows.clock(0, key).latestMs + 1000);
   });
-const [lock1, lock2] = [keyIn(B, "q:m:a"), keyIn(B, "q:m:b")];
+const lock1 = keyIn(B, "q:m:a");
+const lock2 = keyIn(B, "q:m:b");
 
 story("the fetch of a new key renews the reading of the grantor's clock", async (bench, a, b) => {
   b.clock.wallAheadMs += 60_000;
@@ -408,9 +421,15 @@ story("a run that outlasts the lease still gets its reply", async (bench, a) => 
   const follower = { id: "follower", incarnation: 1 };
   a.owner.adopt({ owner: a.self, epoch: 1, isr: [a.self, follower], isrSeq: 2 }, [follower]);
   a.owner.leaseRenewed(a.owner.inSync.followers[0]!, a.clock.monotonicMs(), a.clock.wallMs());
-  const slow = a.send(command([a1], (context) => (a.clock.advance(1000), numberAt(context, a1))), {
-    kind: "read",
-  });
+  const slow = a.send(
+    command([a1], (context) => {
+      a.clock.advance(1000);
+      return numberAt(context, a1);
+    }),
+    {
+      kind: "read",
+    },
+  );
   await bench.settle();
   assertEquals(slow.text, "0");
 });
@@ -433,7 +452,8 @@ story("a new owner reads what its predecessor has not delivered yet", async (ben
 });
 
 story("cached rows go with their group", async (bench, a, b) => {
-  const [declared, undeclared] = [keyIn(A, "q:m:"), keyIn(B, "q:m:")];
+  const declared = keyIn(A, "q:m:");
+  const undeclared = keyIn(B, "q:m:");
   const script = command([declared], (context) => numberAt(context, undeclared));
   await hold(bench, a, b1);
   a.send(script, { kind: "read" });
@@ -455,7 +475,10 @@ story("a cached page goes with the name that RENAME has moved it to", async (ben
   a.send(read(b1), { kind: "read" });
   await bench.settle();
   // As RENAME b1 b2 does. The holder keeps b1, under which it has fetched the page.
-  a.send(command([b1, b2], (context) => (context.rows.write(0, b1, undefined), store(context, b2, 1))));
+  a.send(command([b1, b2], (context) => {
+    context.rows.write(0, b1, undefined);
+    return store(context, b2, 1);
+  }));
   await bench.settle();
   b.send(write(b2, "new"));
   await bench.settle();

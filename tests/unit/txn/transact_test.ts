@@ -80,7 +80,11 @@ Deno.test("transact: a function that throws on current reads writes nothing, and
 Deno.test("transact: of two that each rely on the other's key, only one writes", async () => {
   const { kv, run } = await packaged();
   const claim = (mine: string, other: string) =>
-    kv.transact(async (tx) => await tx.get(other) === undefined && (tx.put(mine, 1), true));
+    kv.transact(async (tx) => {
+      if (await tx.get(other) !== undefined) return false;
+      tx.put(mine, 1);
+      return true;
+    });
   assertEquals((await run(Promise.all([claim("x", "y"), claim("y", "x")]))).sort(), [false, true]);
 });
 
@@ -93,7 +97,8 @@ Deno.test("transact: contending transfers are applied once each, in few runs, th
   const balances = () => kv.transact((tx) => Promise.all(accounts.map((key) => numberAt(tx, key))));
   const work = async (n: number) => {
     for (let i = 0; i < 8; i++) {
-      const [from, to] = [(n + i) % 4, (n + i + 1 + n % 3) % 4];
+      const from = (n + i) % 4;
+      const to = (n + i + 1 + n % 3) % 4;
       let runs = 0;
       await kv.transact(async (tx) => {
         runsMost = Math.max(runsMost, ++runs);
@@ -118,9 +123,15 @@ Deno.test("transact: a reader finishes although a key is written all the time", 
     while (!isDone) await kv.add(key);
   });
   let runs = 0;
-  await run(kv.transact(async (tx) => (runs++, await numberAt(tx, "a") + await numberAt(tx, "b"))));
+  await run(kv.transact(async (tx) => {
+    runs++;
+    return await numberAt(tx, "a") + await numberAt(tx, "b");
+  }));
   await run(
-    kv.transact(async (tx) => (runs++, tx.put("c", await numberAt(tx, "a") + await numberAt(tx, "b")))),
+    kv.transact(async (tx) => {
+      runs++;
+      return tx.put("c", await numberAt(tx, "a") + await numberAt(tx, "b"));
+    }),
   );
   isDone = true;
   await run(Promise.all(writers));
@@ -130,7 +141,13 @@ Deno.test("transact: a reader finishes although a key is written all the time", 
 Deno.test("transact: bad arguments, limits and collections are refused, and nothing is written", async () => {
   const { kv, run, failure, text, complete, slotOf } = await packaged();
   const refused = (work: (tx: Transaction) => unknown, message: string) =>
-    failure(kv.transact((tx) => (tx.put("witness", 1), work(tx))), message);
+    failure(
+      kv.transact((tx) => {
+        tx.put("witness", 1);
+        return work(tx);
+      }),
+      message,
+    );
   const invalid = ["invalid", "not done"];
   assertEquals(await failure(kv.transact("x" as never), "takes a function"), invalid);
   assertEquals(await refused((tx) => tx.get(""), "empty"), invalid);
@@ -157,7 +174,11 @@ Deno.test("transact: bad arguments, limits and collections are refused, and noth
 Deno.test("transact: an abort or the timeout ends it, and its tx is dead afterwards", async () => {
   const { kv, failure, text, clock, run } = await packaged();
   const kept: Transaction[] = [];
-  const hang = (tx: Transaction) => (kept.push(tx), tx.put("a", 1), new Promise(() => {}));
+  const hang = (tx: Transaction) => {
+    kept.push(tx);
+    tx.put("a", 1);
+    return new Promise(() => {});
+  };
   const stop = new AbortController();
   clock.after(50, () => stop.abort());
   assertEquals(await failure(kv.transact(hang, { signal: stop.signal })), ["aborted", "not done"]);

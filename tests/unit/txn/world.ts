@@ -82,7 +82,8 @@ export async function world(config: Partial<Config> = {}) {
       if (result?.$case === "done") return { text: textOf(result.done), slot };
       if (result?.$case === "refused") throw new Error(result.refused.message);
       if (result !== undefined) {
-        [unit, slot] = [{ ...unit, age: result.notDone.age }, result.notDone.slot ?? slot];
+        unit = { ...unit, age: result.notDone.age };
+        slot = result.notDone.slot ?? slot;
       }
       await clock.sleep(1);
     }

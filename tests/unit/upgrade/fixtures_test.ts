@@ -43,7 +43,8 @@ for (
   Deno.test(`fixtures: each replica of ${name} is sound, and has rows in ${spaces.join(", ")}`, async () => {
     const fixture = loadFixture(name);
     for (const node of ["data1", "data2"]) {
-      const [clock, random] = [new TestClock(), seeded(1)];
+      const clock = new TestClock();
+      const random = seeded(1);
       const disk = new SimDisk(clock, random);
       unpack(fixture, disk, "/data", `${node}/`);
       const { clusterId, settings } = JSON.parse(fixture.files[`${node}/identity.json`]![1]);

@@ -23,7 +23,8 @@ export function* membersNear(set: SortedSet, area: Area): Generator<Scored> {
   function* visit(cell: Cell, divisions: number): Generator<Scored> {
     if (!touches(area, cell)) return;
     const [low, high] = scoresOf(cell);
-    const [from, to] = [set.countBelow(low), set.countBelow(high)];
+    const from = set.countBelow(low);
+    const to = set.countBelow(high);
     if (to - from > READ_WHOLE_MAX && divisions < DIVISIONS_MAX && cell.level < FINEST_LEVEL) {
       for (const [east, north] of QUARTERS) {
         const quarter = { level: cell.level + 1, column: 2 * cell.column + east, row: 2 * cell.row + north };
@@ -40,7 +41,8 @@ export function* membersNear(set: SortedSet, area: Area): Generator<Scored> {
 function cellsAround(area: Area): Cell[] {
   let level = firstLevel(area);
   while (level > 1 && !isCoveredAt(area, level)) level--;
-  const [center, side] = [cellOf(area.center, level), 2 ** level];
+  const center = cellOf(area.center, level);
+  const side = 2 ** level;
   const cells = new Map<string, Cell>();
   const add = (column: number, row: number) => cells.set(`${column} ${row}`, { level, column, row });
   for (const [east, north] of NEIGHBORS) {
@@ -63,7 +65,8 @@ function firstLevel({ center, extent }: Area): number {
 
 function isCoveredAt({ center, reach }: Area, level: number): boolean {
   const { column, row } = cellOf(center, level);
-  const [from, to] = [cornerOf(level, column - 1, row - 1), cornerOf(level, column + 2, row + 2)];
+  const from = cornerOf(level, column - 1, row - 1);
+  const to = cornerOf(level, column + 2, row + 2);
   return (["longitude", "latitude"] as const).every((axis) =>
     from[axis] <= center[axis] - reach[axis] && center[axis] + reach[axis] <= to[axis]
   );
@@ -71,7 +74,8 @@ function isCoveredAt({ center, reach }: Area, level: number): boolean {
 
 /** False only if no point of the cell is in the area. */
 function touches({ center, reach }: Area, { level, column, row }: Cell): boolean {
-  const [from, to] = [cornerOf(level, column, row), cornerOf(level, column + 1, row + 1)];
+  const from = cornerOf(level, column, row);
+  const to = cornerOf(level, column + 1, row + 1);
   const overlaps = (axis: "longitude" | "latitude", shift: number) =>
     from[axis] + shift <= center[axis] + reach[axis] + SLACK &&
     center[axis] - reach[axis] - SLACK <= to[axis] + shift;

@@ -53,10 +53,13 @@ export function scoreOf(point: Point): number {
 
 /** The center of a score's cell. A score that no point has, as ZADD can store it, gives some point of the grid. */
 export function pointOf(score: number): Point {
-  const [high, low] = [Math.floor(score / 4 ** HALF_BITS), score % 4 ** HALF_BITS];
+  const high = Math.floor(score / 4 ** HALF_BITS);
+  const low = score % 4 ** HALF_BITS;
   const indexAt = (shift: number) => evenBits(high >>> shift) * 2 ** HALF_BITS + evenBits(low >>> shift);
-  const [column, row] = [indexAt(1), indexAt(0)];
-  const [from, to] = [cornerOf(FINEST_LEVEL, column, row), cornerOf(FINEST_LEVEL, column + 1, row + 1)];
+  const column = indexAt(1);
+  const row = indexAt(0);
+  const from = cornerOf(FINEST_LEVEL, column, row);
+  const to = cornerOf(FINEST_LEVEL, column + 1, row + 1);
   return {
     longitude: Math.min((from.longitude + to.longitude) / 2, LONGITUDE_MAX),
     latitude: Math.min((from.latitude + to.latitude) / 2, LATITUDE_MAX),

@@ -19,7 +19,8 @@ export interface Area {
 export function distanceBetween(a: Point, b: Point): number {
   const across = Math.sin((radians(b.longitude) - radians(a.longitude)) / 2);
   if (across === 0) return meridianDistance(a, b);
-  const [from, to] = [radians(a.latitude), radians(b.latitude)];
+  const from = radians(a.latitude);
+  const to = radians(b.latitude);
   const along = Math.sin((to - from) / 2);
   const haversine = along * along + Math.cos(from) * Math.cos(to) * across * across;
   return 2 * EARTH_RADIUS * Math.asin(Math.min(1, Math.sqrt(haversine)));

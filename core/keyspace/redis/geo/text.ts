@@ -15,7 +15,8 @@ export function parseUnit(text: string): number {
 
 /** A point of the grid. */
 export function parsePoint(longitudeText: string, latitudeText: string): Point {
-  const [longitude, latitude] = [parseDouble(longitudeText), parseDouble(latitudeText)];
+  const longitude = parseDouble(longitudeText);
+  const latitude = parseDouble(latitudeText);
   if (Math.abs(longitude) > LONGITUDE_MAX || Math.abs(latitude) > LATITUDE_MAX) {
     throw new CommandError(
       `ERR invalid longitude,latitude pair ${fixed(longitude, 6)},${fixed(latitude, 6)}`,

@@ -63,7 +63,8 @@ export function parseExpireOptions(args: Args): FieldOptions {
 
 /** Of HSETEX, or else of HGETEX. */
 export function parseAccessOptions(session: Session, args: Args, sets: boolean): FieldOptions {
-  const cursor = new OptionCursor(args, 2), timeless = sets ? "keepttl" : "persist";
+  const cursor = new OptionCursor(args, 2);
+  const timeless = sets ? "keepttl" : "persist";
   return parseOptions(cursor, sets ? 2 : 1, "invalid number of fields", (name, options) => {
     const form = TIME_OPTIONS.get(name);
     if (sets && (name === "fnx" || name === "fxx")) {
@@ -97,7 +98,8 @@ function parseOptions(
 ): FieldOptions {
   const options: FieldOptions = { fields: [] };
   while (cursor.hasMore) {
-    const name = cursor.peek(), word = cursor.next();
+    const name = cursor.peek();
+    const word = cursor.next();
     if (accept(name, options)) continue;
     if (name !== "fields") fail(`unknown argument: ${word}`);
     if (options.fields.length > 0) fail("FIELDS keyword specified multiple times");

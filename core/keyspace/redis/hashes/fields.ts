@@ -57,7 +57,8 @@ function* hmget(session: Session, args: Args): Steps<Reply> {
 }
 
 function hincrby(session: Session, args: Args): Reply {
-  const [field, increment] = [args[2]!, parseInt64(args[3]!)];
+  const field = args[2]!;
+  const increment = parseInt64(args[3]!);
   const hash = open(session, args);
   const sum = addInt64(parseInt64(hash.get(field) ?? "0", "ERR hash value is not an integer"), increment);
   hash.set(field, String(sum));
@@ -66,7 +67,8 @@ function hincrby(session: Session, args: Args): Reply {
 }
 
 function hincrbyfloat(session: Session, args: Args): Reply {
-  const [field, increment] = [args[2]!, parseLongDouble(args[3]!)];
+  const field = args[2]!;
+  const increment = parseLongDouble(args[3]!);
   if (increment === "infinite") throw new CommandError("ERR value is NaN or Infinity");
   const hash = open(session, args);
   const old = parseLongDouble(hash.get(field) ?? "0", "ERR hash value is not a float");

@@ -86,7 +86,8 @@ export class Hash extends MemberMap {
   }
 
   override save(...events: string[]): void {
-    const { session: { rows, db }, key } = this.stored, firstMs = this.#deadlines.summarize();
+    const { session: { rows, db }, key } = this.stored;
+    const firstMs = this.#deadlines.summarize();
     super.save(...events);
     if (firstMs !== this.#timerMs) rows.writeTimer(db, key, this.#timerMs = firstMs);
   }

@@ -22,8 +22,10 @@ function applyExpiry(hash: Hash, field: string, { atMs, isPast }: Expiry): numbe
 }
 
 function* expire(session: Session, args: Args, form: TimeForm): Steps<Reply> {
-  const hash = open(session, args), expiry = parseDeadline(session, args, args[2]!, form);
-  const { fields, condition = "" } = parseExpireOptions(args), holds = CONDITIONS.get(condition);
+  const hash = open(session, args);
+  const expiry = parseDeadline(session, args, args[2]!, form);
+  const { fields, condition = "" } = parseExpireOptions(args);
+  const holds = CONDITIONS.get(condition);
   const results = yield* forEach(fields, (field) => {
     if (!hash.has(field)) return Result.Absent;
     return holds?.(expiry.atMs, hash.expiryOf(field)) === false
@@ -78,7 +80,8 @@ function hgetdel(session: Session, args: Args): Steps<Reply> {
 }
 
 function hgetex(session: Session, args: Args): Steps<Reply> {
-  const hash = open(session, args), { fields, ttl, expiry } = parseAccessOptions(session, args, false);
+  const hash = open(session, args);
+  const { fields, ttl, expiry } = parseAccessOptions(session, args, false);
   return expiry === undefined
     ? getAndChange(session, hash, fields, "hpersist", (field) => ttl === "persist" && hash.persist(field))
     : getAndChange(
@@ -92,7 +95,8 @@ function hgetex(session: Session, args: Args): Steps<Reply> {
 
 function* hsetex(session: Session, args: Args): Steps<Reply> {
   const { fields: words, condition, ttl, expiry } = parseAccessOptions(session, args, true);
-  const fields = words.filter((_, i) => i % 2 === 0), hash = Hash.at(session, args[1]!, fields);
+  const fields = words.filter((_, i) => i % 2 === 0);
+  const hash = Hash.at(session, args[1]!, fields);
   if (
     condition !== undefined &&
     (yield* forEach(fields, (field) => hash.has(field))).includes(condition === "fnx")

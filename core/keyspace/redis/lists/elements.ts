@@ -32,17 +32,20 @@ function lset(session: Session, args: Args): Reply {
 }
 
 function* lrange(session: Session, args: Args): Steps<Reply> {
-  const [first, last] = [parseInteger(args[2]!), parseInteger(args[3]!)];
+  const first = parseInteger(args[2]!);
+  const last = parseInteger(args[3]!);
   const { tree } = openList(session, args[1]!);
   return yield* elementsOf(tree.ascending(rankOf(tree, first), rankOf(tree, last) + 1));
 }
 
 function ltrim(session: Session, args: Args): Reply {
-  const [first, last] = [parseInteger(args[2]!), parseInteger(args[3]!)];
+  const first = parseInteger(args[2]!);
+  const last = parseInteger(args[3]!);
   const list = openList(session, args[1]!);
   if (!list.exists) return OK;
   const { tree } = list;
-  const [from, to] = [rankOf(tree, first), rankOf(tree, last) + 1];
+  const from = rankOf(tree, first);
+  const to = rankOf(tree, last) + 1;
   tree.deleteRange(to, tree.count);
   tree.deleteRange(0, from);
   list.save("ltrim");
@@ -113,10 +116,12 @@ function parseMatchNumber(word: string): number {
 }
 
 function* lpos(session: Session, args: Args): Steps<Reply> {
-  let [nth, within] = [1, Infinity];
+  let nth = 1;
+  let within = Infinity;
   let count: number | undefined;
   for (const cursor = new OptionCursor(args, 3); cursor.hasMore;) {
-    const [option, word] = [cursor.nextName(), cursor.next()];
+    const option = cursor.nextName();
+    const word = cursor.next();
     if (option === "rank") nth = parseMatchNumber(word);
     else if (option === "count") count = parseCount(word, "ERR COUNT can't be negative");
     else if (option === "maxlen") within = parseCount(word, "ERR MAXLEN can't be negative") || Infinity;

@@ -60,7 +60,8 @@ function blockedMultiPop(args: Args): Blocked {
 }
 
 function blmpop(session: Session, args: Args): Reply | Blocked {
-  const { keys, end, count } = parseMultiPop(args, 2, END_NAMES), blocked = blockedMultiPop(args);
+  const { keys, end, count } = parseMultiPop(args, 2, END_NAMES);
+  const blocked = blockedMultiPop(args);
   return popFirst(session, keys, parseEnd(end), count) ?? blocked;
 }
 
@@ -70,7 +71,8 @@ function undoPop(end: End, [key, ...elements]: Args): Args {
 
 /** Moves one element from the first key to the second, and returns it. */
 function move(session: Session, args: Args, fromEnd: End, toEnd: End): string | null {
-  const [from, to] = [args[1]!, args[2]!];
+  const from = args[1]!;
+  const to = args[2]!;
   readAllDrafts(session, [from, to]);
   const source = openList(session, from);
   if (!source.exists) return null;

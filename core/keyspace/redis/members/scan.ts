@@ -39,7 +39,8 @@ export function parseScanOptions(words: Args, allowsType: boolean, isHash = fals
       options.omitsValues = true;
       continue;
     }
-    const [option, value] = [cursor.nextName(), cursor.next()];
+    const option = cursor.nextName();
+    const value = cursor.next();
     if (option === "match") options.pattern = value;
     else if (option === "type" && allowsType) options.type = value.toLowerCase();
     else if (option !== "count" || (options.count = parseInteger(value)) < 1) throw syntaxError();

@@ -58,8 +58,14 @@ export class RedisApi {
       sha1hex,
       log: (lua) => log(lua, this.activity),
       set_repl: setReplication,
-      replicate_commands: (lua) => (lua.pushBoolean(true), 1),
-      breakpoint: (lua) => (lua.pushBoolean(false), 1),
+      replicate_commands: (lua) => {
+        lua.pushBoolean(true);
+        return 1;
+      },
+      breakpoint: (lua) => {
+        lua.pushBoolean(false);
+        return 1;
+      },
       debug: () => 0,
       REDIS_VERSION,
       REDIS_VERSION_NUM,
@@ -101,12 +107,14 @@ export class RedisApi {
   #call(lua: Lua, raisesErrors: boolean): number {
     const { session, isReadOnly, trial } = this.#invocation(lua, "call/pcall");
     const args = argumentsOf(lua);
-    const fuelBefore = session.spent(), missesBefore = session.rows.missCount();
+    const fuelBefore = session.spent();
+    const missesBefore = session.rows.missCount();
     const early = typeof args === "string"
       ? errorOf(args)
       : replyAhead(session, args, isReadOnly, !raisesErrors || this.#protectedCalls > 0);
     let reply = early === undefined ? session.call(args as Args) : early;
-    const fuel = session.spent() - fuelBefore, hasMissed = session.rows.missCount() > missesBefore;
+    const fuel = session.spent() - fuelBefore;
+    const hasMissed = session.rows.missCount() > missesBefore;
     if (early === undefined) reply = trial.replyTo(args as Args, reply, hasMissed, fuel);
     lua.machine.worked(fuel);
     lua.top = 0;
@@ -117,7 +125,8 @@ export class RedisApi {
   }
 
   #checkRights(lua: Lua): number {
-    const { session } = this.#invocation(lua, "acl_check_cmd"), args = argumentsOf(lua);
+    const { session } = this.#invocation(lua, "acl_check_cmd");
+    const args = argumentsOf(lua);
     if (typeof args === "string") raise(lua, args);
     const command = session.commandNamed(args[0]!);
     const reply = arityIn(command, args) === undefined && session.relayed !== undefined
@@ -189,7 +198,8 @@ function replyAhead(
   isReadOnly: boolean,
   isCaught: boolean,
 ): Reply | undefined {
-  const command = session.commandNamed(args[0]!), { rights } = session;
+  const command = session.commandNamed(args[0]!);
+  const { rights } = session;
   if (command === undefined || arityIn(command, args) === undefined) return relayedReply(session, args);
   const refusal = refusalInScript(command, args);
   if (refusal !== undefined) return errorOf(refusal);
@@ -274,7 +284,10 @@ function namedRegistration(lua: Lua): FunctionInfo {
     );
   }
   // The arguments go to these indices, in the order of NAMED_ARGUMENTS.
-  const [name, description, callback, flags] = [2, 3, 4, 5];
+  const name = 2;
+  const description = 3;
+  const callback = 4;
+  const flags = 5;
   lua.top = flags;
   for (lua.pushNil(); lua.next(1);) {
     if (lua.type(-2) !== Type.String) refuse("named argument key given to % is not a string");

@@ -59,7 +59,8 @@ export function relayedReply(session: Session, args: Args): Reply {
   if (args.reduce((bytes, { length }) => bytes + length + 1, 0) > RELAYED_CALL_BYTES_MAX) {
     return { type: "error", text: `${UNKNOWN}, or a server command over ${RELAYED_CALL_BYTES_MAX} bytes` };
   }
-  const call = JSON.stringify(args), reply = relayed.replies[relayed.calls.indexOf(call)];
+  const call = JSON.stringify(args);
+  const reply = relayed.replies[relayed.calls.indexOf(call)];
   session.spend(2 + (call.length + (reply?.length ?? 0) >> 5));
   if (reply !== undefined) {
     const parsed = JSON.parse(reply);

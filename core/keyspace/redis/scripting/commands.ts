@@ -60,7 +60,8 @@ function functionIn([, word = ""]: Args): [sha: string, name: string] {
 }
 
 function storedLibrary(session: Session, functionName: string): [sha: string, code: string] {
-  const sha = readSystem(session, functionKey(functionName)), code = sha && readCode(session, sha);
+  const sha = readSystem(session, functionKey(functionName));
+  const code = sha && readCode(session, sha);
   if (sha === undefined || code === undefined) throw functionNotFound();
   return [sha, code];
 }

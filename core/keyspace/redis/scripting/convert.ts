@@ -148,7 +148,8 @@ export function lineAt(lua: Lua, index: number): string {
 /** The text without CR and LF at either end. */
 export function trimLineEnds(text: string): string {
   const isLineEnd = (letter: string | undefined) => letter === "\r" || letter === "\n";
-  let [from, to] = [0, text.length];
+  let from = 0;
+  let to = text.length;
   while (isLineEnd(text[from])) from++;
   while (isLineEnd(text[to - 1])) to--;
   return text.slice(from, to);

@@ -100,7 +100,8 @@ function* xdel(session: Session, args: Args): Steps<Reply> {
 
 function range(isReverse: boolean): RedisCommand["run"] {
   return (session, args) => {
-    const [start, end] = [parseStart(args[isReverse ? 3 : 2]!), parseEnd(args[isReverse ? 2 : 3]!)];
+    const start = parseStart(args[isReverse ? 3 : 2]!);
+    const end = parseEnd(args[isReverse ? 2 : 3]!);
     let count = Infinity;
     for (const cursor = new OptionCursor(args, 4); cursor.hasMore;) {
       cursor.expect("count", 1);
@@ -116,7 +117,8 @@ function xsetid(session: Session, args: Args): Reply {
   const id = parseId(args[2]!);
   const tooSmall = (what: string, than: string) =>
     new CommandError(`ERR The ${what} specified in XSETID is smaller than the ${than}`);
-  let [added, maxDeletedId]: [bigint | undefined, Id] = [undefined, ID_MIN];
+  let added: bigint | undefined = undefined;
+  let maxDeletedId: Id = ID_MIN;
   for (const cursor = new OptionCursor(args, 3); cursor.hasMore;) {
     if (cursor.accept("entriesadded", 1)) {
       added = parseInt64(cursor.next());

@@ -135,7 +135,8 @@ export class Group {
 
   /** The consumer has asked for entries in vain. Returns whether that has changed the stream. */
   meetIdle(name: string): boolean {
-    const { nowMs, session } = this.stream, seenMs = this.consumer(name)?.seenMs ?? -Infinity;
+    const { nowMs, session } = this.stream;
+    const seenMs = this.consumer(name)?.seenMs ?? -Infinity;
     // A change wakes the other blocked consumers, who must not wake this one in turn.
     if (session.isWoken || nowMs - seenMs < SEEN_STEP_MS) return false;
     this.meet(name, false);

@@ -48,7 +48,9 @@ function* xpending(session: Session, args: Args): Steps<Reply> {
   const idleMsMin = hasIdle ? parseInteger(args[4]!) : 0;
   const [startText, endText, countText, name] = args.slice(hasIdle ? 5 : 3);
   if (countText === undefined) throw syntaxError();
-  const [count, start, end] = [parseInteger(countText), parseStart(startText!), parseEnd(endText!)];
+  const count = parseInteger(countText);
+  const start = parseStart(startText!);
+  const end = parseEnd(endText!);
   const group = open();
   const consumer = name === undefined ? undefined : group.consumer(name);
   const found: Reply[] = [];
@@ -153,7 +155,8 @@ function* xclaim(session: Session, args: Args): Steps<Reply> {
 function* xautoclaim(session: Session, args: Args): Steps<Reply> {
   const idleMsMin = parseInteger(args[4]!, "ERR Invalid min-idle-time argument for XAUTOCLAIM");
   const start = parseStart(args[5]!);
-  let [count, isJustId] = [AUTOCLAIM_COUNT, false];
+  let count = AUTOCLAIM_COUNT;
+  let isJustId = false;
   for (const cursor = new OptionCursor(args, 6); cursor.hasMore;) {
     if (cursor.accept("justid")) isJustId = true;
     else if (cursor.accept("count", 1)) {
@@ -165,7 +168,8 @@ function* xautoclaim(session: Session, args: Args): Steps<Reply> {
   const claim = Object.assign(new Claim(group, args[3]!, idleMsMin), { isJustId });
   const allowance = new Allowance(session, args[3]!);
   const chosen: [Pending, string | undefined][] = [];
-  let [cursor, looks] = [ID_MIN, count * LOOKS_PER_CLAIM];
+  let cursor = ID_MIN;
+  let looks = count * LOOKS_PER_CLAIM;
   for (const pending of group.pendingRange(undefined, start)) {
     cursor = pending.id;
     if (chosen.length === count || looks-- === 0) break;

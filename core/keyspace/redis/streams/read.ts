@@ -185,7 +185,8 @@ function* deliverNew(
     if (group.meetIdle(consumerName)) stream.save();
     return undefined;
   }
-  const [consumer, progress] = [group.meet(consumerName, !isNoAck), new Progress(stream)];
+  const consumer = group.meet(consumerName, !isNoAck);
+  const progress = new Progress(stream);
   for (const { key: id } of entries) {
     progress.advance(group, id);
     if (!isNoAck) group.setPending({ id, consumer, deliveredMs: stream.nowMs, deliveries: 1n });

@@ -21,7 +21,8 @@ function open(session: Session, args: Args, mayCreate = false): Stream {
 }
 
 function parseOptions(args: Args, isCreate: boolean): { mayCreate: boolean; entriesRead: bigint | null } {
-  let [mayCreate, entriesRead] = [false, -1n];
+  let mayCreate = false;
+  let entriesRead = -1n;
   for (const cursor = new OptionCursor(args, 5); cursor.hasMore;) {
     if (isCreate && cursor.accept("mkstream")) mayCreate = true;
     else if (cursor.accept("entriesread", 1)) entriesRead = parseInt64(cursor.next());

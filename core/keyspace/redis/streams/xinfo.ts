@@ -104,7 +104,8 @@ function* fullGroup(group: Group, progress: Progress, count: number): Steps<Repl
 function* describe(session: Session, args: Args): Steps<Reply> {
   const stream = open(session, args);
   if (args.length === 3) {
-    const [first, last] = [stream.entries.at(0), stream.entries.at(stream.length - 1)];
+    const first = stream.entries.at(0);
+    const last = stream.entries.at(stream.length - 1);
     return map({
       ...countersOf(stream),
       "groups": Group.count(stream),

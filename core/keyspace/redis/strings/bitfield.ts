@@ -80,7 +80,8 @@ function readField(value: StringValue, field: Field): bigint {
 }
 
 function writeField(value: StringValue, field: Field, number: bigint): void {
-  const { bits, offset } = field, bytes = copyOf(bytesOf(value, field));
+  const { bits, offset } = field;
+  const bytes = copyOf(bytesOf(value, field));
   for (let i = bits - 1; i >= 0; i--, number >>= 1n) putBit(bytes, offset % 8 + i, Number(number & 1n));
   value.write(offset >>> 3, bytes);
 }

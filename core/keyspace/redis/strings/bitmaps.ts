@@ -39,7 +39,9 @@ function setbit(session: Session, args: Args): Reply {
   const key = args[1]!;
   const offset = parseBitOffset(session, args[2]!);
   const bit = parseIntegerIn(args[3]!, 0, 1, "ERR bit is not an integer or out of range");
-  const value = openString(session, key), byte = byteWith(value, offset), mask = 0x80 >> offset % 8;
+  const value = openString(session, key);
+  const byte = byteWith(value, offset);
+  const mask = 0x80 >> offset % 8;
   const old = Number((byte & mask) !== 0);
   if (offset < 8 * value.length && old === bit) return bit;
   value.write(offset >>> 3, String.fromCharCode(old === bit ? byte : byte ^ mask));
@@ -68,8 +70,10 @@ const ONES_IN_BYTE = Uint8Array.from(
 
 function* bitcount(session: Session, args: Args): Steps<Reply> {
   if (args.length === 3 || args.length > 5) throw syntaxError();
-  const [start, end] = [parseInteger(args[2] ?? "0"), parseInteger(args[3] ?? "-1")];
-  const unit = parseUnit(args[4]), value = openString(session, args[1]!);
+  const start = parseInteger(args[2] ?? "0");
+  const end = parseInteger(args[3] ?? "-1");
+  const unit = parseUnit(args[4]);
+  const value = openString(session, args[1]!);
   if (start < 0 && start > end) return 0;
   const [from, to] = bitRange(value, start, end, unit);
   let count = 0;
@@ -93,11 +97,9 @@ function* bitpos(session: Session, args: Args): Steps<Reply> {
   const bit = parseInteger(args[2]!);
   if (bit !== 0 && bit !== 1) throw new CommandError("ERR The bit argument must be 1 or 0.");
   if (args.length > 6) throw syntaxError();
-  const [start, unit, end] = [
-    parseInteger(args[3] ?? "0"),
-    parseUnit(args[5]),
-    parseInteger(args[4] ?? "-1"),
-  ];
+  const start = parseInteger(args[3] ?? "0");
+  const unit = parseUnit(args[5]);
+  const end = parseInteger(args[4] ?? "-1");
   const value = openString(session, args[1]!);
   if (!value.exists) return bit === 1 ? -1 : 0;
   const [from, to] = bitRange(value, start, end, unit);
@@ -133,7 +135,8 @@ const OPERATIONS = new Map<string, (result: number, source: number) => number>([
 ]);
 
 function* bitop(session: Session, args: Args): Steps<Reply> {
-  const [name, key] = [args[1]!.toLowerCase(), args[2]!];
+  const name = args[1]!.toLowerCase();
+  const key = args[2]!;
   const combine = OPERATIONS.get(name);
   if (combine === undefined) throw syntaxError();
   if (name === "not" && args.length !== 4) {
@@ -143,7 +146,10 @@ function* bitop(session: Session, args: Args): Steps<Reply> {
     new StringValue(session, args[3 + i]!, row)
   );
   const length = sources.reduce((longest, source) => Math.max(longest, source.length), 0);
-  if (length === 0) return (deleteKey(session, key), 0);
+  if (length === 0) {
+    deleteKey(session, key);
+    return 0;
+  }
   session.spend(length >> 8, length);
   const value = new Uint8Array(length).fill(name === "and" || name === "not" ? 0xff : 0);
   for (const source of sources) {

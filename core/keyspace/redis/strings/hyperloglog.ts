@@ -70,7 +70,8 @@ function pfmerge(session: Session, args: Args): Reply {
 }
 
 function pfdebug(session: Session, [, word = "", key = ""]: Args): Reply {
-  const row = session.rows.read(session.db, key), action = word.toLowerCase();
+  const row = session.rows.read(session.db, key);
+  const action = word.toLowerCase();
   if (row === undefined) throw new CommandError("ERR The specified key does not exist");
   const { registers, hasDense } = readUnion(session, [key]);
   session.spend(PASS_FUEL);

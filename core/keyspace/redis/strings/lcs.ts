@@ -35,7 +35,8 @@ function findMatches(a: Uint8Array, b: Uint8Array): Match[] {
   }
   const matches: Match[] = [];
   for (let i = a.length - 1, j = b.length - 1; i >= 0 && j >= 0;) {
-    const [cell, last] = [i * b.length + j, matches.at(-1)];
+    const cell = i * b.length + j;
+    const last = matches.at(-1);
     if (a[i] !== b[j]) {
       if (dropsA[cell >>> 3]! >> (cell & 7) & 1) i--;
       else j--;

@@ -19,7 +19,8 @@ const RANK_BITS = 64 - INDEX_BITS;
 
 const MAGIC = "HYLL";
 const HEADER_BYTES = 16;
-const [DENSE, SPARSE] = [0, 1];
+const DENSE = 0;
+const SPARSE = 1;
 const DENSE_BYTES = HEADER_BYTES + REGISTERS * 6 / 8;
 /** Redis' default for `hll-sparse-max-bytes`. */
 const SPARSE_BYTES_MAX = 3000;
@@ -85,7 +86,8 @@ export function encodeSketch(registers: Uint8Array, mustBeDense = false): Uint8A
 function writeRuns(registers: Uint8Array, sketch: Uint8Array): number | undefined {
   let at = HEADER_BYTES;
   for (let index = 0; index < REGISTERS;) {
-    const [first, rank] = [index, registers[index]!];
+    const first = index;
+    const rank = registers[index]!;
     const end = rank === 0 ? REGISTERS : Math.min(REGISTERS, first + 4);
     while (index < end && registers[index] === rank) index++;
     const more = index - first - 1;

@@ -146,8 +146,8 @@ function msetexKeys(args: Args): string[] {
 }
 
 function msetex(session: Session, args: Args): Reply {
-  const count = parseIntegerIn(args[1]!, 1, 2 ** 31 - 1, "ERR invalid numkeys value"),
-    keys = msetexKeys(args);
+  const count = parseIntegerIn(args[1]!, 1, 2 ** 31 - 1, "ERR invalid numkeys value");
+  const keys = msetexKeys(args);
   if (keys.length < count) throw new CommandError("ERR wrong number of key-value pairs");
   const { condition, ttl, time } = parseOptions(args, 2 + 2 * count, MSETEX_OPTIONS);
   // Each goes by the clock of its own slot.
@@ -199,7 +199,8 @@ function setrange(session: Session, args: Args): Reply {
 }
 
 function getrange(session: Session, args: Args): Reply {
-  const [start, end] = [parseInteger(args[2]!), parseInteger(args[3]!)];
+  const start = parseInteger(args[2]!);
+  const end = parseInteger(args[3]!);
   const value = openString(session, args[1]!);
   return start < 0 && start > end ? EMPTY : value.read(...clampRange(start, end, value.length));
 }

@@ -102,7 +102,8 @@ export class StringValue {
 
   /** Overwrites or extends the string, with a binary string or bytes. A gap becomes zeros. */
   write(at: number, data: string | Uint8Array): void {
-    const { session, key, row } = this, length = Math.max(this.length, at + data.length);
+    const { session, key, row } = this;
+    const length = Math.max(this.length, at + data.length);
     session.spend(data.length >> 8);
     if (this.#paged !== undefined || !this.#staysFlat(length)) {
       this.#paged ??= newPaged(session, key, this.#flat, row?.expiresAtMs ?? 0);

@@ -100,7 +100,8 @@ function* union(session: Session, { inputs, aggregate }: Request): Steps<Scored[
   const scores = new Map<string, number>();
   for (const { source, weight } of smallestFirst(inputs)) {
     for (const { name, score } of source) {
-      const [sofar, next] = [scores.get(name), orZero(score * weight)];
+      const sofar = scores.get(name);
+      const next = orZero(score * weight);
       scores.set(name, sofar === undefined ? next : aggregate(sofar, next));
       session.spend(1);
       yield;

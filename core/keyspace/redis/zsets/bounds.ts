@@ -16,7 +16,8 @@ type Bound = (set: SortedSet) => number;
 export function parseRange(kind: RangeKind, first: string, second: string, isReversed = false): Range {
   if (kind === "rank") return rankRange(parseInteger(first), parseInteger(second), isReversed);
   const parse = kind === "score" ? scoreBound : memberBound;
-  const [min, max] = [parse(isReversed ? second : first, false), parse(isReversed ? first : second, true)];
+  const min = parse(isReversed ? second : first, false);
+  const max = parse(isReversed ? first : second, true);
   return (set) => {
     const from = min(set);
     return [from, Math.max(from, max(set))];

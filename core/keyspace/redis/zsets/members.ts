@@ -52,7 +52,8 @@ export function addMembers(
 ): Reply {
   const set = SortedSet.open(session, key);
   const changes = new Map<string, number>();
-  let [added, updated] = [0, 0];
+  let added = 0;
+  let updated = 0;
   let score: number | undefined;
   for (const entry of entries) {
     const old = changes.get(entry.name) ?? set.scoreOf(entry.name);

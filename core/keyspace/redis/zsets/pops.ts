@@ -43,7 +43,8 @@ function blockedPop(args: Args): Blocked {
 }
 
 function bzpop(session: Session, args: Args, end: End): Reply | Blocked {
-  const blocked = blockedPop(args), found = popFirst(session, blocked.keys, end, 1);
+  const blocked = blockedPop(args);
+  const found = popFirst(session, blocked.keys, end, 1);
   return found ? [found[0], ...found[1].flatMap(pairOf)] : blocked;
 }
 

@@ -29,11 +29,14 @@ interface Options {
 
 function parseOptions(words: Args, form: Form): Options {
   let { kind, isReversed } = form;
-  let [withScores, offset, count] = [false, 0, -1];
+  let withScores = false;
+  let offset = 0;
+  let count = -1;
   for (const cursor = new OptionCursor(words); cursor.hasMore;) {
     if (form.withScores === undefined && cursor.accept("withscores")) withScores = true;
     else if (cursor.accept("limit", 2)) {
-      [offset, count] = [parseInteger(cursor.next()), parseInteger(cursor.next())];
+      offset = parseInteger(cursor.next());
+      count = parseInteger(cursor.next());
     } else if (isReversed === undefined && cursor.accept("rev")) isReversed = true;
     else if (kind === undefined && cursor.accept("byscore")) kind = "score";
     else if (kind === undefined && cursor.accept("bylex")) kind = "lex";

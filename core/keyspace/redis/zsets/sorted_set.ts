@@ -147,7 +147,8 @@ export class SortedSet implements Iterable<Scored> {
 
   /** Returns how many of them were there. */
   deleteAll(names: readonly string[]): number {
-    const [before, gone] = [this.size, new Set(names)];
+    const before = this.size;
+    const gone = new Set(names);
     const kept = this.#keptForRebuild(gone.size, before, [this], (name) => !gone.has(name));
     if (kept !== undefined) {
       if (kept.length < before) this.#rebuild(kept);

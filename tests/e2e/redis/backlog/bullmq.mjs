@@ -10,7 +10,8 @@ import { port, range } from "../rounds.mjs";
 
 const [jobs, payloadBytes] = process.argv.slice(3).map(Number);
 const connection = { host: "127.0.0.1", port };
-const [queue, redis] = [new Queue("backlog", { connection }), new Redis(connection)];
+const queue = new Queue("backlog", { connection });
+const redis = new Redis(connection);
 const worker = new Worker("backlog", null, { connection, lockDuration: 600_000, stalledInterval: 500 });
 const step = (name) => console.log(`step ${name}`);
 const counts = async (expected) =>
