@@ -7,7 +7,7 @@ import { endpointFlags, endpointOf, isUrl } from "./import/endpoint.ts";
 import { openRdb } from "./import/rdb.ts";
 import type { Source } from "../core/bulk/source.ts";
 import { databaseOf } from "./keyspace/stored.ts";
-import { NO_VALUE, Sieve } from "../core/bulk/entry.ts";
+import { NO_VALUE, SkippedKeyFilter } from "../core/bulk/entry.ts";
 import { type Fingerprint, Fingerprints, keyOfField } from "../core/bulk/fingerprints.ts";
 import { KeyList, keyName } from "../core/bulk/key_list.ts";
 import { entriesIn } from "../core/bulk/live_entries.ts";
@@ -101,7 +101,7 @@ async function readBoth(
   const client = await connect();
   const here = new Fingerprints(scratch);
   const there = new Fingerprints(scratch);
-  const keyFilter = new Sieve();
+  const keyFilter = new SkippedKeyFilter();
   const bar = new Bar(io, 2 * await keysExpected(io, client));
   let read = 0;
   try {

@@ -6,7 +6,7 @@ import { BackupFile } from "./backup/file.ts";
 import type { SavedKey, Summary } from "../core/bulk/backup/reader.ts";
 import { addUser, isSameUser } from "../core/bulk/backup/users.ts";
 import { raiseVersions } from "../core/bulk/backup/versions.ts";
-import { Sieve } from "../core/bulk/entry.ts";
+import { SkippedKeyFilter } from "../core/bulk/entry.ts";
 import { limitViolation } from "../core/bulk/limits.ts";
 import { AS_THEY_ARE, sourceKeyOf } from "../core/bulk/load.ts";
 import type { SourceKey } from "../core/bulk/source.ts";
@@ -161,7 +161,7 @@ class LiveKeys implements AsyncIterable<SourceKey[]> {
   constructor(private readonly file: BackupFile) {}
 
   async *[Symbol.asyncIterator](): AsyncGenerator<SourceKey[]> {
-    const keyFilter = new Sieve();
+    const keyFilter = new SkippedKeyFilter();
     for await (const keys of this.file.keys()) {
       const nowMs = systemClock.wallMs();
       const live: SourceKey[] = [];

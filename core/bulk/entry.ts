@@ -56,7 +56,7 @@ export function sizesOf({ key, value, part }: Entry): Sizes {
 }
 
 /** Leaves out whole keys: when one part of a collection is dropped, so are the later ones. */
-export class Sieve {
+export class SkippedKeyFilter {
   #isDropping = false;
 
   /** To be called for each entry. False: it continues a key that was dropped. */

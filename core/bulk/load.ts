@@ -3,7 +3,7 @@
  * restore, the first start beside Redis' files, and following a Redis. So a key that one route takes, all take.
  */
 
-import { type Entry, NO_VALUE, Sieve, sizesOf } from "./entry.ts";
+import { type Entry, NO_VALUE, sizesOf, SkippedKeyFilter } from "./entry.ts";
 import { type KeyList, keyName } from "./key_list.ts";
 import { type Limits, limitViolation } from "./limits.ts";
 import type { Scope } from "./listing.ts";
@@ -73,7 +73,7 @@ export class Admission {
     groups: Groups<K>,
     reject: (key: K, obstacle: string) => void,
   ): AsyncGenerator<K[]> {
-    const keyFilter = new Sieve();
+    const keyFilter = new SkippedKeyFilter();
     for await (const keys of groups) {
       let admitted: K[] = [];
       for (const key of keys) {

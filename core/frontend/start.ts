@@ -4,7 +4,7 @@ import type { AccountOptions } from "./accounts.ts";
 import { CheckedAccounts } from "./acl/checked_accounts.ts";
 import { TrustedAccounts } from "./acl/trusted_accounts.ts";
 import { FrontEnd, type FrontEndOptions } from "./front_end.ts";
-import { KeyspaceEvents } from "../router/keyspace_events.ts";
+import { KeyspaceEvents } from "../router/pubsub/keyspace_events.ts";
 import type { Order } from "../router/order.ts";
 import { createRouter } from "../router/router.ts";
 

@@ -53,7 +53,7 @@ import type {
   InspectRequest,
 } from "../../proto/gen/kv/v1/cluster.ts";
 import type { StatusReply } from "../../proto/gen/kv/v1/kv.ts";
-import { Reaper } from "./reaper.ts";
+import { FieldExpiry } from "./field_expiry.ts";
 interface DataNodeOptions extends ServerOptions {
   /** The data directory. */
   readonly directory: string;
@@ -303,8 +303,8 @@ export class DataNode {
       return new OperateStream(executor, clock, replies, senders, caller);
     });
     bindKeyCalls(services, this.#rings, world, new UnaryCalls(executor, senders.metrics, clock));
-    const reaper = new Reaper(engine, ownership, transactions, clock);
-    this.#expiry = new Expiry(engine, ownership, executor, reaper, clock, this.options.world.isAlone);
+    const fieldExpiry = new FieldExpiry(engine, ownership, transactions, clock);
+    this.#expiry = new Expiry(engine, ownership, executor, fieldExpiry, clock, this.options.world.isAlone);
     const { settle } = this.#slots;
     new Lists(engine, ownership, config.msn, settle).bind(services);
     new Databases(engine, ownership, settle).bind(services);

@@ -2,7 +2,7 @@
 
 import type { Cancel, Clock } from "../platform/ports.ts";
 import type { Executor } from "./native/executor.ts";
-import type { Reaper } from "./reaper.ts";
+import type { FieldExpiry } from "./field_expiry.ts";
 import type { Ownership } from "../replication/ownership.ts";
 import type { Engine } from "../storage/engine.ts";
 import { Space } from "../keyspace/rows.ts";
@@ -25,7 +25,7 @@ export class Expiry {
     private readonly engine: Engine,
     private readonly ownership: Ownership,
     private readonly executor: Executor,
-    private readonly reaper: Reaper,
+    private readonly fieldExpiry: FieldExpiry,
     private readonly clock: Clock,
     /** Then every record is applied as soon as it is durable, and the sweep can rest until one comes. */
     private readonly isAlone = false,
@@ -62,7 +62,7 @@ export class Expiry {
       this.#row = next;
       for (const { slot, space, key } of keys) {
         if (!owners.has(slot)) continue;
-        if (space === Space.Timers) this.reaper.add(slot, key);
+        if (space === Space.Timers) this.fieldExpiry.add(slot, key);
         else this.executor.expire(slot, space, key, NOBODY);
       }
     } while (this.#row > 0 && this.clock.monotonicMs() - startMs < SWEEP_MS_MAX);

@@ -4,7 +4,7 @@ import { DATABASES } from "../keyspace/rows.ts";
 import { bytesFromBinary } from "../platform/bytes.ts";
 import type { Caller } from "../platform/ports.ts";
 import { rangeOf } from "../ring/keys.ts";
-import { isGroup, isPrefix, type Name, spaceOf } from "../txn/names.ts";
+import { isGroup, isPrefix, type Name, spaceOf } from "../txn/delegation/names.ts";
 import type { Transactions } from "../txn/transactions.ts";
 import type { WaitingKeys } from "../../proto/gen/kv/v1/kv.ts";
 

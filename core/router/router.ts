@@ -23,19 +23,19 @@ import {
   type TrackingOptions,
   type Unit,
 } from "./backend.ts";
-import type { Blocker } from "./blocker.ts";
-import { Blocking } from "./blocking.ts";
+import type { Blocker } from "./blocking/blocker.ts";
+import { Blocking } from "./blocking/blocking.ts";
 import { Dispatcher } from "./dispatcher.ts";
 import { refusal, tryAgain } from "./errors.ts";
 import { PendingUnit, toRedisUnit } from "./pending_unit.ts";
-import { KeyspaceEvents } from "./keyspace_events.ts";
+import { KeyspaceEvents } from "./pubsub/keyspace_events.ts";
 import type { LaneQueue } from "./lane_queue.ts";
 import type { Request, Response } from "./upstream.ts";
 import { Upstreams } from "./upstreams.ts";
 import type { Order } from "./order.ts";
 import { Roster } from "./roster.ts";
 import { Routes } from "./routes.ts";
-import { Subscriber, Subscriptions, WIRE_TOPICS } from "./subscriptions.ts";
+import { Subscriber, Subscriptions, WIRE_TOPICS } from "./pubsub/subscriptions.ts";
 import type { TrackingBudget } from "./tracking/budget.ts";
 import { type LaneTracker, Tracking } from "./tracking/tracking.ts";
 import {

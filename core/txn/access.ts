@@ -1,9 +1,9 @@
 /** Decides whether a slot may use a key now, and sets in motion what it takes if not: a recall, or an ask. */
 
 import type { RowName } from "../keyspace/rows.ts";
-import { type Grantor, isAtLargeUnit, isOverdue } from "./grantor.ts";
-import type { Holder } from "./holder.ts";
-import type { Name } from "./names.ts";
+import { type Grantor, isAtLargeUnit, isOverdue } from "./delegation/grantor.ts";
+import type { Holder } from "./delegation/holder.ts";
+import type { Name } from "./delegation/names.ts";
 import type { SlotParts } from "./slot.ts";
 
 /** A unit's claim on a key. */

@@ -5,7 +5,7 @@ import { assert } from "../platform/assert.ts";
 import type { Ring } from "../ring/ring.ts";
 import type { RunnableUnit } from "./batch.ts";
 import type { PendingBatch } from "./pending_batch.ts";
-import type { Run } from "./run.ts";
+import type { Run } from "./execution/run.ts";
 import type { SlotParts } from "./slot.ts";
 
 /**

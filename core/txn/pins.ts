@@ -3,7 +3,7 @@
 import { groupOf } from "../keyspace/groups.ts";
 import type { RowName } from "../keyspace/rows.ts";
 import { MSN_MAX } from "../platform/limits.ts";
-import { isGroup, isPrefix, type Name, partOf, startOf } from "./names.ts";
+import { isGroup, isPrefix, type Name, partOf, startOf } from "./delegation/names.ts";
 
 /** Clients cannot move the clock beyond this: at twice as much, an age would lose its last digits in a priority. */
 const CLAIMED_MAX = Math.floor(Number.MAX_SAFE_INTEGER / MSN_MAX / 2);

@@ -16,7 +16,7 @@ import type { Subscribers } from "./batch.ts";
 import type { LargeQueue } from "./large/queue.ts";
 import type { Reruns } from "./large/reruns.ts";
 import type { Pace } from "./pace.ts";
-import type { LongRuns, Turns } from "./long_runs.ts";
+import type { LongRuns, Turns } from "./execution/long_runs.ts";
 import type { Readers } from "./peeks/readers.ts";
 import type { Ages, Pins } from "./pins.ts";
 import type { Workers } from "./worker/port.ts";

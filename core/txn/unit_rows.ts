@@ -21,7 +21,7 @@ import {
 import { expireWholeHash, timerEffect } from "../keyspace/timers.ts";
 import { hasDeadlines } from "../keyspace/tree/deadlines.ts";
 import { FIRST_USE } from "../storage/entries/key_uses.ts";
-import { checkLimits, isValid } from "./key_checks.ts";
+import { checkLimits, isValid } from "./execution/key_checks.ts";
 
 /** A key's row, with its expiry time by the clock of its slot. */
 export interface FoundRow {

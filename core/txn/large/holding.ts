@@ -2,8 +2,8 @@
 
 import { assert } from "../../platform/assert.ts";
 import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
-import { NAME_BYTES_MAX } from "../holding.ts";
-import { commonPrefixes, isPrefix, type Name, NameMap } from "../names.ts";
+import { NAME_BYTES_MAX } from "../delegation/holding.ts";
+import { commonPrefixes, isPrefix, type Name, NameMap } from "../delegation/names.ts";
 import { compareMarks, type MessageBody, NO_MARK, type SlotParts, STUCK_MS } from "../slot.ts";
 import type { Part, Staged } from "./staged.ts";
 import type { Exchange, ExchangeReply } from "../../../proto/gen/kv/v1/txn.ts";

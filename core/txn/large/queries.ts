@@ -1,7 +1,7 @@
 /** The queries of one run of a large unit: each waits for its names, and then for its grantor's answer. */
 
 import { errorFromDetail } from "../../rpc/errors.ts";
-import { type Name, prefixName } from "../names.ts";
+import { type Name, prefixName } from "../delegation/names.ts";
 import { type SlotParts, STUCK_MS } from "../slot.ts";
 import type { Query } from "../worker/port.ts";
 import type { LargeHolding } from "./holding.ts";

@@ -6,7 +6,7 @@ import { assert } from "../../platform/assert.ts";
 import { KvError } from "../../platform/errors.ts";
 import type { Stamp } from "../../replication/appender.ts";
 import { asKvError, errorToDetail } from "../../rpc/errors.ts";
-import { splitReply } from "../ahead.ts";
+import { splitReply } from "../execution/ahead.ts";
 import type { Batch } from "../batch.ts";
 import { largeMessagesRow } from "../messages.ts";
 import { ageOf } from "../pins.ts";

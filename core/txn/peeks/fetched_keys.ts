@@ -2,7 +2,7 @@
 
 import type { RowName, RowType } from "../../keyspace/rows.ts";
 import { readBinary } from "../../platform/bytes.ts";
-import { GrantorClock } from "../grantor_clock.ts";
+import { GrantorClock } from "../delegation/grantor_clock.ts";
 import type { SlotParts } from "../slot.ts";
 import { FetchedPeek } from "./peek.ts";
 import type { FetchReply, Mark, PreloadedRow } from "../../../proto/gen/kv/v1/txn.ts";

@@ -5,9 +5,9 @@ import type { RowName } from "../../keyspace/rows.ts";
 import { KvError } from "../../platform/errors.ts";
 import type { AppendedRow } from "../../replication/appender.ts";
 import { fnv1a32Binary } from "../../ring/keys.ts";
-import type { KeyClaim, Peek } from "../claims.ts";
-import { ForeignRows, type Need } from "../foreign_rows.ts";
-import { type GrantorClock, readingOf } from "../grantor_clock.ts";
+import type { KeyClaim, Peek } from "../execution/claims.ts";
+import { ForeignRows, type Need } from "../delegation/foreign_rows.ts";
+import { type GrantorClock, readingOf } from "../delegation/grantor_clock.ts";
 import { committedRow, isFileFree, isWhole, type NodeParts, type SlotParts } from "../slot.ts";
 import type { Mark } from "../../../proto/gen/kv/v1/txn.ts";
 

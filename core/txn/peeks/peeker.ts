@@ -2,8 +2,8 @@
 
 import { Abort } from "../../keyspace/context.ts";
 import type { RowName } from "../../keyspace/rows.ts";
-import type { KeyClaim, Peek } from "../claims.ts";
-import type { ForeignRows } from "../foreign_rows.ts";
+import type { KeyClaim, Peek } from "../execution/claims.ts";
+import type { ForeignRows } from "../delegation/foreign_rows.ts";
 import type { NodeParts, SlotParts } from "../slot.ts";
 import { LocalPeek } from "./peek.ts";
 

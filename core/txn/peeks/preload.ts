@@ -4,7 +4,7 @@ import { RowType } from "../../keyspace/rows.ts";
 import { readBinary } from "../../platform/bytes.ts";
 import { KvError } from "../../platform/errors.ts";
 import { fnv1a32Binary, slotOf } from "../../ring/keys.ts";
-import { timesOf } from "../grantor_clock.ts";
+import { timesOf } from "../delegation/grantor_clock.ts";
 import { committedRow, isFileFree, type NodeParts } from "../slot.ts";
 import type { PeekedKey, PreloadedRow } from "../../../proto/gen/kv/v1/txn.ts";
 

@@ -2,7 +2,7 @@
 
 import { type RowName, rowName } from "../../keyspace/rows.ts";
 import { LostValue } from "../../storage/entries/corrupt_row.ts";
-import { timesOf } from "../grantor_clock.ts";
+import { timesOf } from "../delegation/grantor_clock.ts";
 import { isFileFree, type SlotParts } from "../slot.ts";
 import { decodeQuestion, encodeAnswer, type Question, type StoredRow, type UsedKey } from "./queries.ts";
 

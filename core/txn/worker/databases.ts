@@ -4,7 +4,7 @@ import type { Databases, ScannedKeys } from "../../keyspace/context.ts";
 import { type RowName, rowName } from "../../keyspace/rows.ts";
 import type { Caller } from "../../platform/ports.ts";
 import { SCAN_END } from "../../storage/entries/key_index.ts";
-import { isScanned, mayRead, positionOf, refusalOfAll } from "../key_checks.ts";
+import { isScanned, mayRead, positionOf, refusalOfAll } from "../execution/key_checks.ts";
 import type { StoredRows } from "./stored_rows.ts";
 
 /** One round trip looks at so many keys, in all slots together. */

@@ -10,7 +10,7 @@ import { finished } from "../../keyspace/steps.ts";
 import { messageOf, OUT_OF_MEMORY } from "../../platform/errors.ts";
 import { type Caller, MEMBER } from "../../platform/ports.ts";
 import type { Message, RunnableUnit } from "../batch.ts";
-import { checkChannel } from "../key_checks.ts";
+import { checkChannel } from "../execution/key_checks.ts";
 import { bytesOfMessage } from "../messages.ts";
 import { bytesOf, toForeignRow } from "../slot.ts";
 import type { Allowance } from "./allowance.ts";

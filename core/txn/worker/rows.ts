@@ -15,7 +15,7 @@ import {
 } from "../../keyspace/rows.ts";
 import type { Caller } from "../../platform/ports.ts";
 import { fnv1a32Binary, slotOf } from "../../ring/keys.ts";
-import { checkRight, isValid } from "../key_checks.ts";
+import { checkRight, isValid } from "../execution/key_checks.ts";
 import { bytesOf } from "../slot.ts";
 import { type FoundRow, type RowPart, UnitRows } from "../unit_rows.ts";
 import { LargeDatabases } from "./databases.ts";

@@ -4,7 +4,7 @@ import { Space } from "../../../core/keyspace/rows.ts";
 import type { DataNode } from "../../../core/node/data_node.ts";
 import { readBinary } from "../../../core/platform/bytes.ts";
 import { KvError } from "../../../core/platform/errors.ts";
-import { type Name, NameMap, overlapping } from "../../../core/txn/names.ts";
+import { type Name, NameMap, overlapping } from "../../../core/txn/delegation/names.ts";
 import { Grant } from "../../../proto/gen/kv/v1/txn.ts";
 
 /** Reads the rows themselves, not what the transaction layer remembers of them. */

@@ -64,7 +64,7 @@ export const CATCH_UP_MUTANTS: readonly Mutant[] = [
     ],
     [
       "catch-up: a lost value fails its whole batch",
-      "txn/run.ts",
+      "txn/execution/run.ts",
       "error instanceof LostValue",
       "false",
       "commands on other keys fail",

@@ -13,14 +13,14 @@ export const CLOCK_MUTANTS: readonly Mutant[] = [
     ],
     [
       "clocks: a holder counts a TTL from its upper bound",
-      "txn/grantor_clock.ts",
+      "txn/delegation/grantor_clock.ts",
       "leastMs > 0 ? mostMs : Math.min(0, mostMs)",
       "mostMs",
       "TTLs grow by the latency",
     ],
     [
       "clocks: a holder uses a reading that a pause has delayed",
-      "txn/grantor_clock.ts",
+      "txn/delegation/grantor_clock.ts",
       "this.#delayed !== 1 && ",
       "",
       "TTLs grow by the pause",

@@ -513,7 +513,7 @@ export const CLUSTER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a busy slot is taken for unavailable",
-    file: "core/txn/holding.ts",
+    file: "core/txn/delegation/holding.ts",
     find: "this.parts.pace.scale(STUCK_MS)",
     replace: "STUCK_MS",
     why: "starved commands take each other's keys, and none finishes",

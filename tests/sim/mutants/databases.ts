@@ -14,7 +14,7 @@ export const DATABASE_MUTANTS: readonly Mutant[] = mutantsOf("core", {
   ],
   [
     "a unit's scan ignores the overlay",
-    "txn/run_databases.ts",
+    "txn/execution/run_databases.ts",
     "split(owner.slot).own",
     "split(-1).own",
     "it misses its own writes",
@@ -28,21 +28,21 @@ export const DATABASE_MUTANTS: readonly Mutant[] = mutantsOf("core", {
   ],
   [
     "a unit's scan ignores uncommitted records",
-    "txn/run_databases.ts",
+    "txn/execution/run_databases.ts",
     "pending.oldest;",
     "pending.newest?.next;",
     "it misses writes before it in the log",
   ],
   [
     "a unit's scan does not wait for the commit",
-    "txn/run_databases.ts",
+    "txn/execution/run_databases.ts",
     "rows.pendingLsn, record.lsn",
     "rows.pendingLsn, 0",
     "it shows a write that may be lost",
   ],
   [
     "a unit's scan includes forbidden keys",
-    "txn/key_checks.ts",
+    "txn/execution/key_checks.ts",
     "return caller.isAdmin ||",
     "return key !== '' ||",
     "it fails on keys of other users",

@@ -21,14 +21,14 @@ export const DIRECT_MUTANTS: readonly Mutant[] = mutantsOf("core", {
   ],
   [
     "direct: a read shows what has not committed",
-    "txn/run.ts",
+    "txn/execution/run.ts",
     "!rows.isSettled || !this.messages",
     "!this.messages",
     "a failover takes back what was read",
   ],
   [
     "direct: a read has the rights of the one before",
-    "txn/run.ts",
+    "txn/execution/run.ts",
     "caller === this.caller && ",
     "",
     FORBIDDEN,
@@ -75,5 +75,11 @@ export const DIRECT_MUTANTS: readonly Mutant[] = mutantsOf("core", {
     "false && known.entries",
     "a pipeline runs out of order",
   ],
-  ["direct: the clock stands still", "txn/run.ts", "this.rows.renew();", "", "an expired key is returned"],
+  [
+    "direct: the clock stands still",
+    "txn/execution/run.ts",
+    "this.rows.renew();",
+    "",
+    "an expired key is returned",
+  ],
 ]);

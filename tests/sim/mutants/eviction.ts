@@ -36,7 +36,7 @@ const EVICTING = mutantsOf("core", {
   ],
   [
     "a full slot refuses write-backs",
-    "txn/grantor.ts",
+    "txn/delegation/grantor.ts",
     "owner.exchangeRefusal() !== undefined ||",
     "owner.exchangeRefusal() !== undefined || owner.memoryShare >= 1 ||",
     "its keys never come home",

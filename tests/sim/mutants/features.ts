@@ -47,7 +47,7 @@ export const FEATURE_MUTANTS: readonly Mutant[] = mutantsOf("core", { profile: "
   ],
   [
     "features: a feed is not resumed",
-    "router/feeds.ts",
+    "router/pubsub/feeds.ts",
     "feed.source === upstream && feed.place.epoch === place.epoch",
     "true",
     "a subscriber misses messages at a failover",

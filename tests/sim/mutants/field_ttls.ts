@@ -62,7 +62,7 @@ export const FIELD_TTL_MUTANTS: readonly Mutant[] = [
     ],
     [
       "field TTLs: a read's expiry counts as growth",
-      "txn/run_rows.ts",
+      "txn/execution/run_rows.ts",
       " || this.isExpiring",
       "",
       "a full node refuses reads",

@@ -91,7 +91,7 @@ export const LARGE_MUTANTS: readonly Mutant[] = mutantsOf("core/txn", {
   ],
   [
     "a prefix is granted over a held key",
-    "names.ts",
+    "delegation/names.ts",
     "(other) => meetsPrefix(other, name)",
     "(other) => other === name",
     "a key has two holders",

@@ -50,21 +50,21 @@ export const LONG_VALUE_MUTANTS: readonly Mutant[] = [
   ...mutantsOf("core", { test: "tests/unit/txn/ahead_test.ts" }, [
     [
       "pages are written ahead without a garbage row",
-      "txn/ahead.ts",
+      "txn/execution/ahead.ts",
       "[...pages, ...intents]",
       "pages",
       "they leak if the run's record is lost",
     ],
     [
       "the garbage rows of pages written ahead stay",
-      "txn/ahead.ts",
+      "txn/execution/ahead.ts",
       "rest.push({ ...intent, row: undefined })",
       "void intent",
       "live pages are collected",
     ],
     [
       "a reply written ahead loses its last part",
-      "txn/ahead.ts",
+      "txn/execution/ahead.ts",
       "Math.ceil(row.value.length / partBytes)",
       "Math.floor(row.value.length / partBytes)",
       "a popped job is lost with its connection",

@@ -6,7 +6,7 @@ export const MEMORY_MUTANTS: readonly Mutant[] = [
   ...mutantsOf("core", { test: "tests/unit/lua/stalls_test.ts" }, [
     [
       "a step of half a lease stays on the event loop",
-      "txn/run_fuel.ts",
+      "txn/execution/run_fuel.ts",
       "MOVABLE_STEP_FUEL_MAX = 50_000",
       "MOVABLE_STEP_FUEL_MAX = 300_000",
       "a loop in pcall stops all clients",
@@ -29,14 +29,14 @@ export const MEMORY_MUTANTS: readonly Mutant[] = [
   ...mutantsOf("core", { test: "tests/unit/memory/waiting_test.ts" }, [
     [
       "a large reply needs no room",
-      "txn/run.ts",
+      "txn/execution/run.ts",
       "!this.memory.admitsReply(reply.length, this.#replyBytes)",
       "false",
       "unread replies fill the memory",
     ],
     [
       "a unit reads rows without looking for room",
-      "txn/run.ts",
+      "txn/execution/run.ts",
       "!this.memory.admitsWork(this.#fuel.ofUnit, bytes)",
       "false",
       "an MGET reads all its values first",

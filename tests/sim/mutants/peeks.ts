@@ -91,7 +91,7 @@ const ROWS: Record<string, Row[]> = {
     "the key outlives its TTL",
   ], [
     "a peek hides an expired key without a record",
-    "run_rows.ts",
+    "execution/run_rows.ts",
     "if (claim.peek !== undefined) this.#borrow(claim);\n    return",
     "return",
     "it may come back",
@@ -139,7 +139,7 @@ const ROWS: Record<string, Row[]> = {
   ]],
   "a refusal": [[
     "the peeks of a refused unit are not validated",
-    "run.ts",
+    "execution/run.ts",
     "if (claim.peek !== undefined) this.peeked.push(claim);",
     ";",
     "a sound key is reported as damaged",

@@ -8,14 +8,14 @@ const STORY_MUTANTS = mutantsOf("core", {
 }, [
   [
     "a blocked client has two tries in flight",
-    "router/blocking.ts",
+    "router/blocking/blocking.ts",
     "blocker.attempt === undefined && isDue",
     "isDue",
     "it pops two elements",
   ],
   [
     "an element is popped for a client that has gone",
-    "router/blocking.ts",
+    "router/blocking/blocking.ts",
     "if (blocker.done === undefined) this.#pushBacks.add(blocker.content, completion.replies[0]!);",
     "",
     "the element is lost",
@@ -36,7 +36,7 @@ const STORY_MUTANTS = mutantsOf("core", {
   ],
   [
     "a wait is not sent again after a failure",
-    "router/key_wait.ts",
+    "router/blocking/key_wait.ts",
     "if (!isTransient(response)) return this.#fire(response);",
     "if (!isTransient(response)) return this.#fire(response);\n      else return;",
     "a client stays blocked after a failover",
@@ -115,21 +115,21 @@ const CHECKED_MUTANTS = mutantsOf("core", { profile: "transactions" }, [
 const QUEUE_MUTANTS = mutantsOf("core", { test: "tests/unit/router/many_queues_test.ts" }, [
   [
     "a pop of many keys times out unconfirmed",
-    "router/blocking.ts",
+    "router/blocking/blocking.ts",
     "isUntried && blocker.done !== undefined",
     "false",
     "it returns nil although a key has an element",
   ],
   [
     "a pop of many keys is confirmed by a changed key",
-    "router/untried.ts",
+    "router/blocking/untried.ts",
     "if (isAbsent) absent.push(list);",
     "absent.push(list);",
     "it returns nil although a key has an element",
   ],
   [
     "a waitlist keeps the positions of a lost log",
-    "router/waitlists.ts",
+    "router/blocking/waitlists.ts",
     "list.forget();",
     "void list;",
     "workers miss the jobs that a forced owner has",

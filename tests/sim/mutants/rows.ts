@@ -38,7 +38,7 @@ export const ROW_MUTANTS: readonly Mutant[] = [
   ...mutantsOf("core/txn", { test: "tests/unit/router/cold_test.ts" }, [
     [
       "cold trials are not counted",
-      "cold_reads.ts",
+      "execution/cold_reads.ts",
       "reruns.countCold(this.run.age!)",
       "void reruns",
       "a script runs once per row",

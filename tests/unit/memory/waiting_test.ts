@@ -2,7 +2,7 @@
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { DataNode } from "../../../core/node/data_node.ts";
-import { Run } from "../../../core/txn/run.ts";
+import { Run } from "../../../core/txn/execution/run.ts";
 import { FrontWorld, wire } from "../frontend/front_world.ts";
 import { world } from "../router/world.ts";
 import { intercept, observe } from "../txn/spies.ts";

@@ -12,7 +12,7 @@ import {
 import { resetScripting } from "../../../core/keyspace/redis/scripting/runtime.ts";
 import { REDIS_COMMANDS } from "../../../core/keyspace/redis/table.ts";
 import { readBinary } from "../../../core/platform/bytes.ts";
-import { pushBackOf } from "../../../core/router/push_back.ts";
+import { pushBackOf } from "../../../core/router/blocking/push_back.ts";
 import { BatchKind } from "../../../proto/gen/kv/v1/redis.ts";
 import { world } from "./world.ts";
 

@@ -6,7 +6,7 @@ import { resetScripting } from "../../../core/keyspace/redis/scripting/runtime.t
 import { rowName, Space } from "../../../core/keyspace/rows.ts";
 import type { DataNode } from "../../../core/node/data_node.ts";
 import type { Config } from "../../../core/platform/config.ts";
-import { slotOfName } from "../../../core/txn/names.ts";
+import { slotOfName } from "../../../core/txn/delegation/names.ts";
 import { BatchKind } from "../../../proto/gen/kv/v1/redis.ts";
 import type { Machine } from "../../sim/machine.ts";
 import { world } from "./world.ts";

@@ -4,7 +4,7 @@ import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
 import { UserRights } from "../../../core/acl/rights.ts";
 import { fnv1a32, slotOf } from "../../../core/ring/keys.ts";
 import { KEYLESS_SLOT } from "../../../core/router/routes.ts";
-import { KeyspaceEvents } from "../../../core/router/keyspace_events.ts";
+import { KeyspaceEvents } from "../../../core/router/pubsub/keyspace_events.ts";
 import { KeyAccess } from "../../../proto/gen/kv/v1/ring.ts";
 import { bytesOf } from "../storage/world.ts";
 import { command, world as txnWorld } from "../txn/world.ts";

@@ -17,7 +17,7 @@ import { bareRecord, RecordKind } from "../../../core/storage/log/record.ts";
 import type { Batch, BatchReply, RunnableUnit } from "../../../core/txn/batch.ts";
 import { Pace } from "../../../core/txn/pace.ts";
 import { LargeQueue } from "../../../core/txn/large/queue.ts";
-import { Turns } from "../../../core/txn/long_runs.ts";
+import { Turns } from "../../../core/txn/execution/long_runs.ts";
 import { Readers } from "../../../core/txn/peeks/readers.ts";
 import { Ages } from "../../../core/txn/pins.ts";
 import { SlotTransactions } from "../../../core/txn/slot_transactions.ts";

@@ -3,7 +3,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { command, store, world } from "./world.ts";
 import type { Context } from "../../../core/keyspace/context.ts";
-import { slotOfName } from "../../../core/txn/names.ts";
+import { slotOfName } from "../../../core/txn/delegation/names.ts";
 
 const HOME = slotOfName("\x80q:m:", 13);
 

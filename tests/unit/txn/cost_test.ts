@@ -3,10 +3,10 @@
 import { assert, assertEquals } from "@std/assert";
 import { world } from "../router/world.ts";
 import { resetScripting } from "../../../core/keyspace/redis/scripting/runtime.ts";
-import { ForeignRows } from "../../../core/txn/foreign_rows.ts";
-import { Overlay } from "../../../core/txn/overlay.ts";
-import { Run } from "../../../core/txn/run.ts";
-import { RunRows } from "../../../core/txn/run_rows.ts";
+import { ForeignRows } from "../../../core/txn/delegation/foreign_rows.ts";
+import { Overlay } from "../../../core/txn/execution/overlay.ts";
+import { Run } from "../../../core/txn/execution/run.ts";
+import { RunRows } from "../../../core/txn/execution/run_rows.ts";
 import { observe } from "./spies.ts";
 
 const MIB = 1 << 20;

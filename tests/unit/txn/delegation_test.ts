@@ -7,7 +7,7 @@ import { fnv1a32Binary } from "../../../core/ring/keys.ts";
 import { Outcome } from "../../../core/storage/log/record.ts";
 import type { BatchReply } from "../../../core/txn/batch.ts";
 import { groupOf } from "../../../core/keyspace/groups.ts";
-import { slotOfName } from "../../../core/txn/names.ts";
+import { slotOfName } from "../../../core/txn/delegation/names.ts";
 import { KeyAccess } from "../../../proto/gen/kv/v1/ring.ts";
 import { bytesOf, textOf } from "../storage/world.ts";
 import { command, numberAt, store, world } from "./world.ts";

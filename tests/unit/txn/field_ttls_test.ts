@@ -5,14 +5,14 @@ import type { SavedRow } from "../../../core/client/api.ts";
 import { openSession } from "../../../core/keyspace/redis/session.ts";
 import { RowType, Space } from "../../../core/keyspace/rows.ts";
 import { summaryOf } from "../../../core/keyspace/tree/deadlines.ts";
-import { Reaper } from "../../../core/node/reaper.ts";
+import { FieldExpiry } from "../../../core/node/field_expiry.ts";
 import { UserRights } from "../../../core/acl/rights.ts";
 import { KeyAccess, User } from "../../../proto/gen/kv/v1/ring.ts";
 import { treeFaults } from "../../sim/invariants/space.ts";
 import { WALL_START_MS } from "../../sim/world/clock.ts";
 import { world } from "../router/world.ts";
 import { command, world as unitWorld } from "./world.ts";
-import { KeyspaceEvents } from "../../../core/router/keyspace_events.ts";
+import { KeyspaceEvents } from "../../../core/router/pubsub/keyspace_events.ts";
 import { MemoryKeyspace } from "../keyspace/memory.ts";
 
 const KEYS = Array.from({ length: 8 }, (_, i) => `key${i}`);
@@ -39,9 +39,9 @@ async function timedWorld(config: Parameters<typeof world>[0] = {}) {
 
 /** Leaves expired fields to the commands. */
 function withoutFieldExpiry(): Disposable {
-  const { add } = Reaper.prototype;
-  Reaper.prototype.add = () => {};
-  return { [Symbol.dispose]: () => void (Reaper.prototype.add = add) };
+  const { add } = FieldExpiry.prototype;
+  FieldExpiry.prototype.add = () => {};
+  return { [Symbol.dispose]: () => void (FieldExpiry.prototype.add = add) };
 }
 
 for (const config of [{ msn: 1 }, {}, { largeRows: 2 }]) {

@@ -3,7 +3,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { command, numberAt, store, world } from "./world.ts";
 import type { Context } from "../../../core/keyspace/context.ts";
-import { slotOfName } from "../../../core/txn/names.ts";
+import { slotOfName } from "../../../core/txn/delegation/names.ts";
 
 const PIPELINES: Record<string, (i: number) => [declared: string, work: (context: Context) => unknown]> = {
   "declared keys": (i) => [`k${i}`, (context) => store(context, `k${i}`, numberAt(context, `k${i}`) + 1)],

@@ -8,7 +8,7 @@ import { KvError } from "../../../core/platform/errors.ts";
 import { databases } from "../../../core/rpc/messages.ts";
 import { redis } from "../../../core/rpc/server_messages.ts";
 import { effectsOf } from "../../../core/storage/log/effects.ts";
-import { commonPrefixes, NameMap, overlapping, prefixName } from "../../../core/txn/names.ts";
+import { commonPrefixes, NameMap, overlapping, prefixName } from "../../../core/txn/delegation/names.ts";
 import { BatchKind } from "../../../proto/gen/kv/v1/redis.ts";
 import { Delegations } from "../../sim/invariants/delegations.ts";
 import type { Machine } from "../../sim/machine.ts";

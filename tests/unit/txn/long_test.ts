@@ -6,7 +6,7 @@ import { groupOf } from "../../../core/keyspace/groups.ts";
 import { rowName } from "../../../core/keyspace/rows.ts";
 import { Outcome } from "../../../core/storage/log/record.ts";
 import type { RunnableUnit } from "../../../core/txn/batch.ts";
-import { slotOfName } from "../../../core/txn/names.ts";
+import { slotOfName } from "../../../core/txn/delegation/names.ts";
 import { bytesOf } from "../storage/world.ts";
 import { Bench, keyIn, type Node } from "./bench.ts";
 import { command, numberAt, store } from "./world.ts";

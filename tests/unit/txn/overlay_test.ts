@@ -1,6 +1,6 @@
 import { assert, assertEquals } from "@std/assert";
 import { RowType } from "../../../core/keyspace/rows.ts";
-import { Overlay } from "../../../core/txn/overlay.ts";
+import { Overlay } from "../../../core/txn/execution/overlay.ts";
 
 const stringOf = (bytes: number) => ({ type: RowType.String, value: new Uint8Array(bytes), expiresAtMs: 0 });
 

@@ -8,7 +8,7 @@ import { rowName, Space } from "../../../core/keyspace/rows.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 import { fnv1a32Binary } from "../../../core/ring/keys.ts";
 import { bareRecord, Outcome, RecordKind } from "../../../core/storage/log/record.ts";
-import { slotOfName } from "../../../core/txn/names.ts";
+import { slotOfName } from "../../../core/txn/delegation/names.ts";
 import { KeyAccess } from "../../../proto/gen/kv/v1/ring.ts";
 import { bytesOf, textOf } from "../storage/world.ts";
 import { Bench, keyIn, type Node } from "./bench.ts";

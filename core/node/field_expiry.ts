@@ -1,0 +1,119 @@
+/** Deletes the expired fields of hashes that no command touches. */
+
+import { Hash } from "../keyspace/redis/hashes/hash.ts";
+import { openSession } from "../keyspace/redis/session.ts";
+import { type RowName, Space } from "../keyspace/rows.ts";
+import { readBinary } from "../platform/bytes.ts";
+import { KvError } from "../platform/errors.ts";
+import { type Clock, MEMBER } from "../platform/ports.ts";
+import type { Ownership } from "../replication/ownership.ts";
+import { NO_IDENTITY } from "../replication/write.ts";
+import { errorFromDetail } from "../rpc/errors.ts";
+import type { Engine } from "../storage/engine.ts";
+import type { BatchReply, RunnableUnit } from "../txn/batch.ts";
+import { isFileFree } from "../txn/slot.ts";
+import type { Transactions } from "../txn/transactions.ts";
+import { RunnableRedisUnit } from "./redis/runnable_unit.ts";
+import { RedisUnit } from "../../proto/gen/kv/v1/redis.ts";
+
+/** Of one batch, and of one hash in it. */
+const STEP_KEYS = 128;
+const STEP_FIELDS = 256;
+/** Of one slot. A later sweep finds the other timers again, and those whose batch has failed. */
+const WAITING_MAX = 8192;
+
+const FINISHED = new Uint8Array(0);
+const UNFINISHED = new Uint8Array(1);
+
+/** A slot has one batch in flight. All lasting state is in the timers, so the next owner goes on. */
+export class FieldExpiry {
+  /** By slot, while it is being reaped: the timers that wait, in order. */
+  readonly #waiting = new Map<number, Set<string>>();
+
+  constructor(
+    private readonly engine: Engine,
+    private readonly ownership: Pick<Ownership, "ownerAt" | "clocks">,
+    private readonly transactions: Pick<Transactions, "of" | "run">,
+    private readonly clock: Clock,
+  ) {}
+
+  /** The sweep has found a timer that may be due. */
+  add(slot: number, timer: string): void {
+    const timers = this.#waiting.get(slot);
+    if (timers === undefined) void this.#drain(slot, new Set([timer]));
+    else if (timers.size < WAITING_MAX) timers.add(timer);
+  }
+
+  async #drain(slot: number, timers: Set<string>): Promise<void> {
+    this.#waiting.set(slot, timers);
+    try {
+      while (timers.size > 0) {
+        await this.clock.sleep(0);
+        await this.#step(slot, timers);
+      }
+    } catch (error) {
+      if (!(error instanceof KvError)) throw error;
+    } finally {
+      this.#waiting.delete(slot);
+    }
+  }
+
+  async #step(slot: number, timers: Set<string>): Promise<void> {
+    const due = [...timers.values().take(STEP_KEYS)].flatMap((timer) => {
+      timers.delete(timer);
+      const name = this.#dueKey(slot, timer);
+      return name === undefined ? [] : [{ timer, name }];
+    });
+    if (due.length === 0) return;
+    const { results } = await this.#run(slot, due.map(({ name }, i) => stepUnit(name, i)));
+    const hasAdvanced = results.some(({ result }) => result?.$case === "done");
+    for (const [i, { timer, name }] of due.entries()) {
+      const { result } = results[i]!;
+      if (result?.$case === "refused") {
+        if (errorFromDetail(result.refused).code === "too-large") await this.#run(slot, [wholeUnit(name)]);
+      } else if (result?.$case === "done" ? result.done === UNFINISHED : hasAdvanced) timers.add(timer);
+    }
+  }
+
+  /** Undefined unless the timer is due, and its key is at hand. */
+  #dueKey(slot: number, timer: string): RowName | undefined {
+    const { engine, ownership } = this;
+    const owner = ownership.ownerAt(slot);
+    const served = this.transactions.of(owner);
+    const row = served && isFileFree(engine, timer, "read")
+      ? owner.appender.row(Space.Timers, timer).row
+      : undefined;
+    if (row === undefined || row.expiresAtMs > ownership.clocks.now(slot)) return undefined;
+    const name = readBinary(row.value);
+    return served!.mayExpire(name) ? name : undefined;
+  }
+
+  #run(slot: number, units: RunnableUnit[]): Promise<BatchReply> {
+    const batch = { slot, units, caller: MEMBER, identity: NO_IDENTITY, requestHash: 1, untilMs: Infinity };
+    return new Promise((done, failed) =>
+      this.transactions.run({ ...batch, kind: "read", isAbandoned: () => false }, { done, failed })
+    );
+  }
+}
+
+function stepUnit(name: RowName, connection: number): RunnableUnit {
+  const run: RunnableUnit["run"] = (context) =>
+    Hash.reap(openSession(context, name.charCodeAt(0), 2), name.slice(1), STEP_FIELDS)
+      ? UNFINISHED
+      : FINISHED;
+  return { keys: [name], connection, age: 0, stay: true, onlyInspects: () => true, run };
+}
+
+/** For fields so long that a step needs a worker, which runs only commands. HLEN deletes all that have expired. */
+function wholeUnit(name: RowName): RunnableUnit {
+  const calls = [{ args: ["hlen", name.slice(1)] }];
+  return new RunnableRedisUnit({
+    ...RedisUnit.decode(new Uint8Array(0)),
+    db: name.charCodeAt(0),
+    protocol: 2,
+    calls,
+    stay: true,
+    isLong: true,
+    isNoTouch: true,
+  });
+}

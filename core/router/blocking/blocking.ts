@@ -1,0 +1,358 @@
+/**
+ * Blocking commands. A blocking pop is a wait, which changes nothing, and then an ordinary pop. A pop that was parked at the
+ * owner would serve clients that have gone.
+ */
+
+import { type Blocked, mayWrite } from "../../keyspace/redis/command.ts";
+import { CommandError, encodeReply } from "../../keyspace/redis/reply.ts";
+import { commandNamed } from "../../keyspace/redis/table.ts";
+import { decodeCompletion } from "../../keyspace/redis/unit.ts";
+import { type RowName, rowName } from "../../keyspace/rows.ts";
+import { assert } from "../../platform/assert.ts";
+import { bytesFromBinary, copyOf, readBinary } from "../../platform/bytes.ts";
+import { KvError } from "../../platform/errors.ts";
+import type { World } from "../../platform/ports.ts";
+import type { Arrival, Done, Unit } from "../backend.ts";
+import { Blocker } from "./blocker.ts";
+import type { Dispatcher } from "../dispatcher.ts";
+import { isUnknown, refusal, tryAgain } from "../errors.ts";
+import { PendingUnit } from "../pending_unit.ts";
+import type { LaneQueue } from "../lane_queue.ts";
+import type { Upstreams } from "../upstreams.ts";
+import { poppedOf, PushBacks } from "./push_back.ts";
+import type { Routes } from "../routes.ts";
+import { TriesFirst } from "./tries_first.ts";
+import { Untried } from "./untried.ts";
+import { ABSENT, type Waitlist, Waitlists } from "./waitlists.ts";
+import type { BlockedOn, Completion, Footprint } from "../../../proto/gen/kv/v1/redis.ts";
+
+/** The longest delay that a timer takes. */
+const TIMER_MS_MAX = 2 ** 31 - 1;
+/** A pop of so many keys is queued without a try, which would bring them all to one slot. */
+const MANY_KEYS = 4;
+/**
+ * A queue serves one client at a time, while tries of their own share commits. So from this many pops in a row on,
+ * each lets one new client pass the queue.
+ */
+const BACKLOG_MIN = 3;
+
+type List = Waitlist<Blocker>;
+
+/** What the router knew when a try began. */
+interface Before {
+  /** The try sees these changes, even if a slot that holds the key returns an older position. By `Blocker.lists`. */
+  readonly changedAt: readonly number[];
+  readonly arrivals: number;
+  readonly losses: number;
+}
+
+/** The blocked clients of one user. */
+export class Blocking {
+  readonly #lists: Waitlists<Blocker>;
+  readonly #untried: Untried;
+  /** Tries that other units let go first. */
+  readonly #precedence: TriesFirst;
+  readonly #pushBacks: PushBacks;
+  #isClosed = false;
+
+  constructor(
+    private readonly dispatcher: Dispatcher,
+    private readonly upstreams: Upstreams,
+    routes: Routes,
+    private readonly ports: Pick<World, "clock" | "random" | "log">,
+  ) {
+    this.#lists = new Waitlists(upstreams, ports, (list, error) => this.#fired(list, error));
+    this.#untried = new Untried(dispatcher, ports.clock, {
+      retry: (blocker) => this.#retry(blocker),
+      timeOut: (blocker) => this.end(blocker),
+    });
+    this.#precedence = new TriesFirst(routes, ports.clock);
+    this.#pushBacks = new PushBacks(dispatcher, ports);
+  }
+
+  start(lane: LaneQueue, content: Unit, done: Done<Completion>): Blocker {
+    const command = commandNamed(content.calls[0]![0])!;
+    const blocker = new Blocker(lane, content, command.blocking!, mayWrite(command), done);
+    const blocked = blockedOnManyKeys(blocker);
+    if (blocked !== undefined) {
+      blocker.kind = ABSENT;
+      if (this.#queueUntried(blocker, blocked)) return blocker;
+    }
+    const unit = this.#newTry(blocker);
+    // To order pops of many keys among each other would cost their keys times their number.
+    if (blocked === undefined) {
+      this.#precedence.holdBack(lane, unit, true);
+      if (blocker.pops) this.#precedence.began(unit, "first");
+    }
+    this.dispatcher.add(lane, unit);
+    return blocker;
+  }
+
+  /** Queues a unit that does not block. */
+  add(lane: LaneQueue, unit: PendingUnit, arrival: Arrival | undefined): void {
+    this.#precedence.holdBack(lane, unit, !unit.writes);
+    this.dispatcher.add(lane, unit, arrival);
+  }
+
+  /** Whether a blocking command is being tried on one of the keys. */
+  isTrying(db: number, keys: readonly string[]): boolean {
+    return this.#precedence.hasAny(db, keys);
+  }
+
+  /** The unit has written its keys. If another slot holds one, its wait fires only with the write-back. */
+  wrote(unit: PendingUnit): void {
+    if (this.#lists.size > 0) this.#serveAll(this.#markWritten(unit.keys));
+  }
+
+  /** Ends the command with this error, or as timed out. A pop in flight decides first. */
+  end(blocker: Blocker, error?: CommandError): void {
+    const { attempt } = blocker;
+    const isUntried = this.#untried.has(blocker);
+    blocker.ending ??= error ?? blocker.onTimeout;
+    if (isUntried && error !== undefined) blocker.ending = error;
+    else if (isUntried && blocker.done !== undefined) return this.#awaitConfirmation(blocker);
+    if (attempt?.withdraw() === false) return;
+    blocker.attempt = undefined;
+    blocker.lane.wake();
+    if (attempt !== undefined) this.#precedence.ended(attempt);
+    this.#finish(blocker, blocker.ending);
+  }
+
+  /** The client has gone. */
+  abandon(blocker: Blocker): void {
+    blocker.done = undefined;
+    this.end(blocker);
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    const error = refusal(new KvError("unavailable", "the front end is stopping"));
+    for (const blocker of this.#lists.close()) this.end(blocker, error);
+    this.#untried.close();
+  }
+
+  /** False if the pop needs a try of its own. */
+  #queueUntried(blocker: Blocker, { keys, timeoutMs, timeoutReply }: Blocked): boolean {
+    const { lane, content: { db, protocol } } = blocker;
+    // It must see the earlier commands of its connection.
+    if (this.#isClosed || lane.units.some(({ state }) => state !== "over")) return false;
+    const lists = keys.map((key) => this.#lists.open(db, key));
+    const busy = lists.find(({ backlog }) => backlog >= BACKLOG_MIN);
+    if (busy !== undefined) {
+      busy.backlog--;
+      for (const list of lists) if (list.isEmpty) this.#lists.release(list);
+      return false;
+    }
+    this.#queue(blocker, lists, timeoutMs, encodeReply(timeoutReply, protocol));
+    this.#untried.add(blocker, timeoutMs);
+    this.#serveAll(blocker.lists);
+    return true;
+  }
+
+  /** The first try has found nothing. Views of its message are copied, because the client may stay for long. */
+  #queueTried(
+    blocker: Blocker,
+    { replies, footprint }: Completion,
+    { keys, retry, timeoutMs }: BlockedOn,
+  ): void {
+    if (retry.length > 0) {
+      blocker.content = {
+        ...blocker.content,
+        calls: [retry.map((arg) => readBinary(arg))],
+      };
+    }
+    blocker.kind ||= blocker.spec.kind(blocker.content.calls[0]!);
+    const lists = keys.map(({ db, key }) => this.#lists.open(db, readBinary(key)));
+    this.#queue(blocker, lists, timeoutMs, copyOf(replies[0]!), footprint);
+  }
+
+  #queue(
+    blocker: Blocker,
+    lists: readonly List[],
+    timeoutMs: number,
+    timeoutReply: Uint8Array,
+    footprint?: Footprint,
+  ): void {
+    // A key may be named twice.
+    blocker.lists = lists.filter((list) => (blocker.pops ? list.poppers : list.readers).add(blocker));
+    for (const list of blocker.lists) list.count(blocker.kind, 1);
+    blocker.onTimeout = { replies: [timeoutReply], aborted: false, blocked: undefined, footprint };
+    if (timeoutMs > 0) this.#endAfter(blocker, timeoutMs);
+  }
+
+  #endAfter(blocker: Blocker, ms: number): void {
+    const fire = () => ms > TIMER_MS_MAX ? this.#endAfter(blocker, ms - TIMER_MS_MAX) : this.end(blocker);
+    blocker.cancelTimer = this.ports.clock.after(Math.min(ms, TIMER_MS_MAX), fire);
+  }
+
+  #awaitConfirmation(blocker: Blocker): void {
+    const giveUp = () => {
+      if (!this.#untried.has(blocker)) return;
+      blocker.lane.failWithoutUnit();
+      this.end(
+        blocker,
+        tryAgain("one of its keys is in use by older commands, or is at a slot that does not reply"),
+      );
+    };
+    blocker.cancelTimer?.();
+    blocker.cancelTimer = this.ports.clock.after(this.upstreams.timeoutMs, giveUp);
+    this.#untried.hurry(blocker);
+  }
+
+  #newTry(blocker: Blocker): PendingUnit {
+    assert(blocker.attempt === undefined, "a client has one try at a time");
+    const before = {
+      changedAt: blocker.lists.map((list) => list.changedAt),
+      arrivals: this.#untried.arrivals,
+      losses: this.#lists.losses,
+    };
+    const unit = blocker.attempt = new PendingUnit(
+      blocker.content,
+      (result) => this.#tried(blocker, result, before),
+    );
+    unit.patience = this.#hasFoundNothing(blocker) ? "unlimited" : "unless-in-flight";
+    return unit;
+  }
+
+  #hasFoundNothing(blocker: Blocker): boolean {
+    return blocker.lists.length > 0 && !this.#untried.has(blocker);
+  }
+
+  #retry(blocker: Blocker): void {
+    const unit = this.#newTry(blocker);
+    if (blocker.kind !== ABSENT) {
+      const keys = blocker.lists.map(({ db, key }) => ({ db, key: bytesFromBinary(key), position: 0 }));
+      unit.awaited = { keys, timeoutMs: 0, retry: [] };
+    }
+    this.#precedence.began(unit, "serving");
+    this.dispatcher.add(blocker.lane, unit);
+  }
+
+  #tried(blocker: Blocker, result: Uint8Array | CommandError, before: Before): void {
+    const attempt = blocker.attempt!;
+    this.#precedence.ended(attempt);
+    blocker.attempt = undefined;
+    if (result instanceof CommandError) return this.#failed(blocker, attempt, result);
+    const completion = decodeCompletion(result, false);
+    const { blocked } = completion;
+    if (blocked === undefined) {
+      const staysBlocked = blocker.kind === ABSENT && this.#hasFoundNothing(blocker) &&
+        isWrongType(completion);
+      if (!staysBlocked) return this.#succeeded(blocker, attempt, completion);
+      this.#ignoreOtherTypes(blocker);
+    } else {
+      if (blocker.lists.length === 0) this.#queueTried(blocker, completion, blocked);
+      this.#foundNothing(blocker, blocked, before);
+    }
+    if (blocker.done === undefined || blocker.ending !== undefined) this.end(blocker);
+    else this.#serveAll(blocker.lists);
+  }
+
+  #failed(blocker: Blocker, attempt: PendingUnit, error: CommandError): void {
+    const { done, ending } = blocker;
+    if (done === undefined && isUnknown(error)) this.#pushBacks.unknown(attempt, error);
+    const mayEnd = !isUnknown(error) && (ending instanceof CommandError || this.#hasFoundNothing(blocker));
+    this.#finish(blocker, mayEnd ? ending ?? error : error);
+  }
+
+  #succeeded(blocker: Blocker, attempt: PendingUnit, completion: Completion): void {
+    if (blocker.done === undefined) this.#pushBacks.add(blocker.content, completion.replies[0]!);
+    // More may be left for the next client, and BLMOVE has pushed to its destination.
+    if (blocker.kind !== ABSENT) {
+      return this.#finish(blocker, completion, blocker.pops ? this.#markWritten(attempt.keys) : []);
+    }
+    const [key] = poppedOf(readBinary(completion.replies[0]!));
+    const written = this.#markWritten(key === undefined ? [] : [rowName(blocker.content.db, key)]);
+    for (const list of written) list.backlog++;
+    this.#finish(blocker, completion, written);
+  }
+
+  #foundNothing(blocker: Blocker, { keys }: BlockedOn, { changedAt, arrivals, losses }: Before): void {
+    const { kind, lists } = blocker;
+    const positions = new Map(keys.map(({ db, key, position }) => [rowName(db, readBinary(key)), position]));
+    if (losses === this.#lists.losses) {
+      lists.forEach((list, i) =>
+        list.foundEmpty(kind, Math.max(positions.get(list.name)!, changedAt[i] ?? 0))
+      );
+    }
+    this.#untried.delete(blocker);
+    if (kind === ABSENT) this.#untried.confirm(lists, arrivals);
+  }
+
+  /** A key of a blocked client has got another type. The client keeps its place, as one of the ordinary kind. */
+  #ignoreOtherTypes(blocker: Blocker): void {
+    blocker.kind = blocker.spec.kind(blocker.content.calls[0]!);
+    for (const list of blocker.lists) {
+      list.count(ABSENT, -1);
+      list.count(blocker.kind, 1);
+    }
+  }
+
+  #finish(blocker: Blocker, reply: Completion | CommandError | undefined, written: List[] = []): void {
+    const { lists, done } = blocker;
+    blocker.lists = [];
+    blocker.done = undefined;
+    blocker.isOver = true;
+    blocker.cancelTimer?.();
+    this.#untried.delete(blocker);
+    for (const list of lists) {
+      (blocker.pops ? list.poppers : list.readers).left();
+      list.count(blocker.kind, -1);
+      if (list.isEmpty) this.#lists.release(list);
+    }
+    this.#serveAll(lists.concat(written));
+    if (reply !== undefined) done?.(reply);
+  }
+
+  #markWritten(keys: readonly RowName[]): List[] {
+    const lists = keys.map((key) => this.#lists.find(key)).filter((list) => list !== undefined);
+    for (const list of lists) list.isWritten = true;
+    return lists;
+  }
+
+  #fired(list: List, error: KvError | undefined): void {
+    if (error === undefined) return this.#serveAll([list]);
+    // Not at once: a refusal can come while the list is being served.
+    const blockers = [...list.poppers, ...list.readers];
+    queueMicrotask(() => blockers.forEach((blocker) => this.end(blocker, refusal(error))));
+  }
+
+  #serveAll(lists: readonly List[]): void {
+    if (this.#isClosed) return;
+    for (const list of lists) {
+      if (list.isEmpty) continue;
+      if (list.isDue) this.#serve(list);
+      list.arm();
+    }
+    this.#precedence.release();
+  }
+
+  /** Tries for all readers that are due, and for one popper at a time. */
+  #serve(list: List): void {
+    const { isWritten } = list;
+    list.isWritten = false;
+    for (const blockers of [list.readers, list.poppers]) {
+      for (const blocker of blockers) {
+        const isDue = isWritten || list.emptyAt(blocker.kind) === undefined;
+        if (blocker.attempt === undefined && isDue) this.#retry(blocker);
+        if (blocker.attempt !== undefined && blocker.pops) break;
+      }
+    }
+  }
+}
+
+/** What the command returns while its keys are absent. Undefined unless it is a valid pop of many keys. */
+function blockedOnManyKeys({ spec, content: { calls: [args = []] } }: Blocker): Blocked | undefined {
+  try {
+    const blocked = args.length > MANY_KEYS ? spec.ifAbsent?.(args) : undefined;
+    return blocked !== undefined && blocked.keys.length >= MANY_KEYS ? blocked : undefined;
+  } catch (error) {
+    // Its try gets the same error.
+    if (error instanceof CommandError) return undefined;
+    throw error;
+  }
+}
+
+function isWrongType({ replies: [reply] }: Completion): boolean {
+  return readBinary(reply!.subarray(0, "-WRONGTYPE".length)) === "-WRONGTYPE";
+}

@@ -1,0 +1,72 @@
+/** Undoes blocking pops whose clients have gone before the reply. */
+
+import type { Args } from "../../keyspace/redis/command.ts";
+import { CommandError, type Decoded, decodeReply } from "../../keyspace/redis/reply.ts";
+import { commandNamed } from "../../keyspace/redis/table.ts";
+import { decodeCompletion } from "../../keyspace/redis/unit.ts";
+import { readBinary } from "../../platform/bytes.ts";
+import type { World } from "../../platform/ports.ts";
+import type { Unit } from "../backend.ts";
+import type { Dispatcher } from "../dispatcher.ts";
+import { Refused } from "../errors.ts";
+import { PendingUnit } from "../pending_unit.ts";
+
+/** A full disk takes a pop, but no push. So often the push is tried again. */
+const FULL_DISK_RETRY_MS = 1000;
+
+/** The command that puts the elements of the reply back. Undefined if it has none, or if they are stored. */
+export function pushBackOf(args: Args, reply: string): Args | undefined {
+  const popped = poppedOf(reply);
+  return popped.length === 0 ? undefined : commandNamed(args[0])?.blocking?.undo?.(args, popped);
+}
+
+/** The strings of a pop's reply, without their nesting. An error has none. */
+export function poppedOf(reply: string): string[] {
+  return stringsOf(decodeReply(reply, () => null)?.[0] ?? null);
+}
+
+function stringsOf(reply: Decoded): string[] {
+  return typeof reply === "object" ? reply?.flatMap(stringsOf) ?? [] : [String(reply)];
+}
+
+/** A push back is tried for as long as the router lives and it may succeed. One that fails is logged. */
+export class PushBacks {
+  constructor(
+    private readonly dispatcher: Dispatcher,
+    private readonly ports: Pick<World, "clock" | "log">,
+  ) {}
+
+  add(pop: Unit, reply: Uint8Array): void {
+    const args = pushBackOf(pop.calls[0]!, readBinary(reply));
+    if (args !== undefined) this.#send({ ...pop, calls: [args] }, false);
+  }
+
+  /** Nothing can be pushed back, because the pop's reply is lost. */
+  unknown({ content, bareKeys }: PendingUnit, { message }: CommandError): void {
+    const fields = { db: content.db, key: bareKeys[0], error: message };
+    this.ports.log("warn", "an element may have been popped for a client that had gone", fields);
+  }
+
+  #send(content: Unit, isRetry: boolean): void {
+    const { clock, log } = this.ports;
+    const unit: PendingUnit = new PendingUnit(content, (result) => {
+      const error = errorOf(result);
+      if (error === undefined) return;
+      const what = "an element was popped for a client that had gone";
+      const fields = { db: content.db, key: unit.bareKeys[0], error };
+      if (result instanceof Refused && result.code === "disk-full") {
+        if (!isRetry) log("warn", `${what}; it is pushed back when the disk has space`, fields);
+        this.#send(content, true);
+      } else log("warn", `${what}, and could not be pushed back`, fields);
+    });
+    unit.patience = "unlimited";
+    if (isRetry) unit.notBeforeMs = clock.monotonicMs() + FULL_DISK_RETRY_MS;
+    this.dispatcher.add(this.dispatcher.newLaneQueue("strict"), unit);
+  }
+}
+
+function errorOf(result: Uint8Array | CommandError): string | undefined {
+  if (result instanceof CommandError) return result.message;
+  const reply = readBinary(decodeCompletion(result, false).replies[0]!);
+  return reply.startsWith("-") ? reply.slice(1).trim() : undefined;
+}

@@ -1,0 +1,171 @@
+/**
+ * The pops that were queued without a try. A timeout says that all keys of a pop were absent at one moment after its
+ * arrival, and silent waits do not prove that: a report may be on its way. So such a pop must be *confirmed* first.
+ */
+
+import { CommandError } from "../../keyspace/redis/reply.ts";
+import { decodeCompletion } from "../../keyspace/redis/unit.ts";
+import { bytesFromBinary } from "../../platform/bytes.ts";
+import type { Cancel, Clock } from "../../platform/ports.ts";
+import type { Blocker } from "./blocker.ts";
+import type { Dispatcher } from "../dispatcher.ts";
+import { PendingUnit } from "../pending_unit.ts";
+import { ABSENT, type Waitlist } from "./waitlists.ts";
+
+/** Checks are this far apart, or a quarter of a pop's timeout. */
+const CHECK_PERIOD_MS = 500;
+/** The tries that confirm pops on one key have about this many keys in all. More would only wait for each other. */
+const TRIED_KEYS_MAX = 256;
+
+/** What is done for a pop. */
+interface Actions {
+  retry(pop: Blocker): void;
+  /** It is overdue, and now confirmed. */
+  timeOut(pop: Blocker): void;
+}
+
+/** One check, or one try that finds nothing, confirms all earlier pops on its keys. */
+export class Untried {
+  /** How many pops have been added. */
+  arrivals = 0;
+  /** Each with the number of earlier arrivals, ascending. */
+  readonly #pops = new Map<Blocker, number>();
+  /** Those of them that need a try: they are overdue, or the oldest that a check has left. */
+  readonly #urgent = new Set<Blocker>();
+  /** The keys of those that have got it. */
+  readonly #trying = new Map<Blocker, readonly Waitlist<Blocker>[]>();
+  /** By key: how many keys those of them have that share it. Never 0. */
+  readonly #load = new Map<Waitlist<Blocker>, number>();
+  #isScheduled = false;
+  #isChecking = false;
+  #checkedMs = -Infinity;
+  /** When the next check is due; Infinity if no pop has asked for one. */
+  #dueMs = Infinity;
+  #cancelTimer: Cancel | undefined;
+
+  constructor(
+    private readonly dispatcher: Dispatcher,
+    private readonly clock: Clock,
+    private readonly actions: Actions,
+  ) {}
+
+  has(pop: Blocker): boolean {
+    return this.#pops.has(pop);
+  }
+
+  add(pop: Blocker, timeoutMs: number): void {
+    this.#pops.set(pop, this.arrivals++);
+    const dueMs = this.#checkedMs + Math.min(CHECK_PERIOD_MS, (timeoutMs || Infinity) / 4);
+    if (dueMs < this.#dueMs) this.#checkAt(dueMs);
+  }
+
+  /** The pop cannot wait for a check. */
+  hurry(pop: Blocker): void {
+    this.#urgent.add(pop);
+    this.#trySoon();
+  }
+
+  delete(pop: Blocker): void {
+    if (!this.#pops.delete(pop)) return;
+    this.#urgent.delete(pop);
+    const lists = this.#trying.get(pop);
+    if (lists === undefined) return;
+    this.#trying.delete(pop);
+    this.#addLoad(lists, -lists.length);
+    this.#trySoon();
+  }
+
+  /** The keys were all absent at one moment after so many arrivals. */
+  confirm(keys: readonly Waitlist<Blocker>[], arrivals: number): void {
+    const absent = new Set(keys);
+    for (const [pop, earlier] of this.#pops) {
+      if (earlier >= arrivals) break;
+      if (!pop.lists.every((list) => absent.has(list))) continue;
+      this.delete(pop);
+      if (pop.ending !== undefined) this.actions.timeOut(pop);
+    }
+  }
+
+  close(): void {
+    this.#cancelTimer?.();
+    this.#pops.clear();
+    this.#urgent.clear();
+  }
+
+  #trySoon(): void {
+    if (this.#isScheduled) return;
+    this.#isScheduled = true;
+    this.clock.afterTurn(() => {
+      this.#isScheduled = false;
+      for (const pop of this.#urgent) this.#tryIfRoom(pop);
+    });
+  }
+
+  /** If each overdue pop tried at once, a slow moment would make all further ones overdue. */
+  #tryIfRoom(pop: Blocker): void {
+    if (this.#trying.has(pop) || pop.lists.some((list) => (this.#load.get(list) ?? 0) >= TRIED_KEYS_MAX)) {
+      return;
+    }
+    this.#trying.set(pop, pop.lists);
+    this.#addLoad(pop.lists, pop.lists.length);
+    if (pop.attempt === undefined) this.actions.retry(pop);
+  }
+
+  #addLoad(lists: readonly Waitlist<Blocker>[], keys: number): void {
+    for (const list of lists) {
+      const load = (this.#load.get(list) ?? 0) + keys;
+      if (load === 0) this.#load.delete(list);
+      else this.#load.set(list, load);
+    }
+  }
+
+  #checkAt(dueMs: number): void {
+    this.#dueMs = dueMs;
+    if (this.#isChecking) return;
+    this.#cancelTimer?.();
+    this.#cancelTimer = this.clock.after(Math.max(0, dueMs - this.clock.monotonicMs()), () => this.#check());
+  }
+
+  /**
+   * A key that was absent earlier, and is later found unchanged, is absent now. So each key can be read on its own,
+   * wherever it is, which takes no grant and no record.
+   */
+  #check(): void {
+    const { arrivals } = this;
+    const lists = new Set<Waitlist<Blocker>>();
+    const absent: Waitlist<Blocker>[] = [];
+    for (const pop of this.#pops.keys()) for (const list of pop.lists) lists.add(list);
+    this.#isChecking = true;
+    this.#checkedMs = this.clock.monotonicMs();
+    this.#dueMs = Infinity;
+    let left = lists.size;
+    if (left === 0) return this.#checked(absent, arrivals);
+    for (const list of lists) {
+      this.#isStillAbsent(list, (isAbsent) => {
+        if (isAbsent) absent.push(list);
+        if (--left === 0) this.#checked(absent, arrivals);
+      });
+    }
+  }
+
+  #isStillAbsent(list: Waitlist<Blocker>, done: (isAbsent: boolean) => void): void {
+    const { db, key } = list;
+    const position = list.emptyAt(ABSENT);
+    if (position === undefined) return done(false);
+    const watched = [{ db, key: bytesFromBinary(key), position }];
+    const unit = new PendingUnit({ calls: [], multi: true, db, protocol: 2, watched }, (result) => {
+      done(!(result instanceof CommandError) && !decodeCompletion(result, true).aborted);
+    });
+    this.dispatcher.add(this.dispatcher.newLaneQueue("strict"), unit);
+  }
+
+  /** The oldest pop that is left gets a try, which also renews the positions for the next check. */
+  #checked(absent: readonly Waitlist<Blocker>[], arrivals: number): void {
+    this.confirm(absent, arrivals);
+    this.#isChecking = false;
+    if (this.#pops.size === 0) return void (this.#dueMs = Infinity);
+    this.#checkAt(Math.min(this.#dueMs, this.#checkedMs + CHECK_PERIOD_MS));
+    const oldest = this.#pops.keys().find((pop) => !this.#urgent.has(pop));
+    if (oldest !== undefined && this.#pops.get(oldest)! < arrivals) this.hurry(oldest);
+  }
+}

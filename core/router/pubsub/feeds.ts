@@ -1,0 +1,72 @@
+/**
+ * How far the messages of each slot have arrived. When a slot's owner changes, or the stream to it breaks, the router resumes
+ * there. Closing the subscribers instead would make Celery's workers drop the jobs that they have fetched.
+ */
+
+import { KvError } from "../../platform/errors.ts";
+import type { Upstream } from "../upstream.ts";
+import type { MessagePlace } from "../../../proto/gen/kv/v1/redis.ts";
+
+interface Feed {
+  /** All messages through it have arrived. */
+  place: MessagePlace;
+  /** The stream that sends the messages after `place`, in the epoch of `place`. Undefined: the feed must be resumed. */
+  source: Upstream | undefined;
+  /** Where a request to resume is in flight. */
+  resumingAt: Upstream | undefined;
+}
+
+export interface FeedListener {
+  /** Messages are lost. */
+  gap(reason: string): void;
+  /** The node could not resume a feed yet. Its places are to be asked for again soon. */
+  retry(upstream: Upstream): void;
+}
+
+/** Empty while nobody is subscribed. */
+export class Feeds {
+  /** By slot. */
+  readonly #feeds = new Map<number, Feed>();
+
+  constructor(private readonly listener: FeedListener) {}
+
+  get size(): number {
+    return this.#feeds.size;
+  }
+
+  /** The upstream has sent all messages through this place. Returns whether they continue the slot's feed. */
+  reached(upstream: Upstream, place: MessagePlace): boolean {
+    const feed = this.#feeds.get(place.slot);
+    if (feed === undefined) this.#feeds.set(place.slot, { place, source: upstream, resumingAt: undefined });
+    else if (feed.source === upstream && feed.place.epoch === place.epoch) feed.place = place;
+    else {
+      if (place.epoch >= feed.place.epoch && feed.resumingAt !== upstream) this.#resume(upstream, feed);
+      return false;
+    }
+    return true;
+  }
+
+  broke(upstream: Upstream): void {
+    for (const feed of this.#feeds.values()) if (feed.source === upstream) feed.source = undefined;
+  }
+
+  clear(): void {
+    this.#feeds.clear();
+  }
+
+  /** The missed messages follow the reply. Until then none is taken, because the node sends all after the place again. */
+  #resume(upstream: Upstream, feed: Feed): void {
+    const { place } = feed;
+    feed.source = undefined;
+    feed.resumingAt = upstream;
+    upstream.request({ $case: "resume", resume: place }, 32, undefined, (response) => {
+      if (this.#feeds.get(place.slot) !== feed || feed.resumingAt !== upstream) return;
+      feed.resumingAt = undefined;
+      if (response instanceof KvError || response.$case !== "resumed") return this.listener.retry(upstream);
+      const { epoch, isComplete } = response.resumed;
+      feed.source = upstream;
+      feed.place = { ...place, epoch };
+      if (!isComplete) this.listener.gap(`the owner of slot ${place.slot} no longer has the missed messages`);
+    });
+  }
+}

@@ -1,0 +1,142 @@
+/** What one run of a unit fetches from other nodes. A row's size is unknown until it comes, so bytes are counted as they do. */
+
+import { Refusal } from "../../keyspace/context.ts";
+import { RowType, Space } from "../../keyspace/rows.ts";
+import { decodeHead } from "../../keyspace/tree/collection.ts";
+import { type Child, Page, PAGE_BYTES } from "../../keyspace/tree/page.ts";
+import { pageName } from "../../keyspace/tree/names.ts";
+import { stubIn } from "../../keyspace/tree/stub.ts";
+import type { KeyClaim } from "../execution/claims.ts";
+import { type ForeignRows, type HeldRow, type Need, UPCOMING_MAX } from "./foreign_rows.ts";
+
+/** What one unit may read of fetched rows. */
+const FETCHED_BYTES_MAX = 64 << 20;
+/** What it may fetch on a guess. */
+const GUESSED_BYTES_MAX = 32 << 20;
+/** The large values that may be on their way to it. Further fetches are brief, and so tell their rows' sizes. */
+const IN_FLIGHT_BYTES_MAX = 4 << 20;
+/** What a row of unknown size counts for. */
+const UNKNOWN_BYTES = 1 << 20;
+/** The further pages of a brief fetch, and the pages of a collection's first guess. */
+const FEW_PAGES = 8;
+
+/** A key's row, or one of its pages. */
+export interface Wanted {
+  readonly claim: KeyClaim;
+  readonly space: number;
+  readonly key: string;
+  readonly need: Need;
+  readonly upcoming?: (() => Iterable<string>) | undefined;
+}
+
+/** The keys that its methods are given must be held, or peeked at. */
+export class Fetches {
+  /** The bytes that each request expects, and their sum. */
+  readonly #inFlight = new Map<object, number>();
+  #inFlightBytes = 0;
+  #arrivedBytes = 0;
+  readonly #read = new Set<HeldRow>();
+  #readBytes = 0;
+  #guessedBytes = 0;
+  /** The large rows that count in `#guessedBytes`. */
+  readonly #guessed = new Set<HeldRow>();
+
+  /** The unit has read this fetched row. */
+  count(row: HeldRow): void {
+    if (this.#read.has(row)) return;
+    this.#read.add(row);
+    if ((this.#readBytes += row.row?.value.length ?? 0) <= FETCHED_BYTES_MAX) return;
+    throw new Refusal("too-large", `the command reads more than ${FETCHED_BYTES_MAX} bytes from other nodes`);
+  }
+
+  /** Fetches the row. Returns whether it is here, or so much has come that the next run must check the limit first. */
+  poll(rows: ForeignRows, wanted: Wanted): boolean {
+    const { claim, space, key, need, upcoming } = wanted;
+    if (rows.has(space, key, need)) {
+      if (this.#end(wanted)) this.#arrivedBytes += rows.inMemory(space, key)?.fetchedBytes ?? 0;
+      return true;
+    }
+    if (this.#arrivedBytes > FETCHED_BYTES_MAX) return true;
+    const head = rows.inMemory(space, key);
+    if (need === "value" && this.#begin(wanted, head?.unreadBytes ?? UNKNOWN_BYTES)) {
+      rows.fetch(space, key, claim.key, "value", upcoming);
+    } else if (head === undefined) {
+      rows.fetch(space, key, claim.key, "head", () => Iterator.from(upcoming?.() ?? []).take(FEW_PAGES));
+    }
+    return false;
+  }
+
+  /** Fetches rows that the unit may need; large ones while they fit the budget. Returns whether those are here. */
+  pollGuess(rows: ForeignRows, claim: KeyClaim, space: number, keys: readonly string[]): boolean {
+    const lacking = keys.filter((key) => !rows.has(space, key, "value"));
+    const unknown = lacking.filter((key) => !rows.has(space, key, "head"));
+    if (unknown.length > 0) {
+      rows.fetch(space, unknown[0]!, claim.key, "head", () => unknown);
+      return false;
+    }
+    const large = lacking.filter((key) => this.#admits(rows.inMemory(space, key)!));
+    if (large.length === 0) {
+      this.#end(keys);
+      return true;
+    }
+    const bytes = large.reduce((sum, key) => sum + rows.inMemory(space, key)!.unreadBytes!, 0);
+    if (this.#begin(keys, bytes)) rows.fetch(space, large[0]!, claim.key, "value", () => large);
+    return false;
+  }
+
+  /** Returns whether the request may be in flight. */
+  #begin(request: object, bytes: number): boolean {
+    if (this.#inFlight.has(request)) return true;
+    if (this.#inFlightBytes >= IN_FLIGHT_BYTES_MAX) return false;
+    this.#inFlight.set(request, bytes);
+    this.#inFlightBytes += bytes;
+    return true;
+  }
+
+  /** Returns whether it was in flight. */
+  #end(request: object): boolean {
+    this.#inFlightBytes -= this.#inFlight.get(request) ?? 0;
+    return this.#inFlight.delete(request);
+  }
+
+  #admits(head: HeldRow): boolean {
+    if (this.#guessed.has(head)) return true;
+    if (this.#guessedBytes >= GUESSED_BYTES_MAX) return false;
+    this.#guessedBytes += head.unreadBytes ?? 0;
+    this.#guessed.add(head);
+    return true;
+  }
+
+  /** The next pages to guess of the key's collection: three times as many as are here, from the top and the ends. */
+  pagesToGuess(rows: ForeignRows, { space, bareKey }: KeyClaim): string[] {
+    const row = rows.hasReplica ? undefined : rows.inMemory(space, bareKey)?.row;
+    if (row === undefined || row.type === RowType.String || this.#guessedBytes >= GUESSED_BYTES_MAX) {
+      return [];
+    }
+    const { id, roots } = decodeHead(row.value);
+    const lacking: string[] = [];
+    let here = 0;
+    for (let level = roots.flatMap((root) => endsFirst(root.children())); level.length > 0;) {
+      level = level.flatMap(({ number, height }) => {
+        const name = pageName(id, number);
+        const page = rows.inMemory(Space.Pages, name);
+        if (page?.row === undefined || page.unreadBytes !== undefined) {
+          lacking.push(name);
+          return [];
+        }
+        here++;
+        this.#guessedBytes += page.row.value.length;
+        return height === 0 || stubIn(page.row.value)
+          ? []
+          : endsFirst(Page.decode(page.row.value, height).children());
+      });
+    }
+    const pages = lacking.slice(0, Math.min(FEW_PAGES + 3 * here, UPCOMING_MAX));
+    this.#guessedBytes += pages.length * PAGE_BYTES;
+    return pages;
+  }
+}
+
+function endsFirst(children: readonly Child[]): Child[] {
+  return children.map((_, i) => children.at(i % 2 === 0 ? i / 2 : -(i + 1) / 2)!);
+}

@@ -1,0 +1,246 @@
+/** A holder's view of one grantor's rows: its own writes, then this node's replica or a cache of fetched rows. */
+
+import { type Effect, type RowName, rowName, Space } from "../../keyspace/rows.ts";
+import { decodeUint, NUMBER_BYTES } from "../../keyspace/tree/page.ts";
+import { ID_BYTES, pageName } from "../../keyspace/tree/names.ts";
+import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
+import type { AppendedRow } from "../../replication/appender.ts";
+import { bytesOf, committedRow, fromForeignRow, isFileFree, isWhole, type SlotParts } from "../slot.ts";
+import type { FetchReply, Mark } from "../../../proto/gen/kv/v1/txn.ts";
+
+/** A fetch without a reply is sent again after the first time, then twice as late each time. */
+const REFETCH_MS = 100;
+const REFETCH_MS_MAX = 800;
+/** Likewise one whose reply was of no use, as when the row's file was locked. Within a node, a retry at once would never yield. */
+const RETRY_MS = 2;
+/** With a missing page come so many that are likely to be read next. */
+export const UPCOMING_MAX = 256;
+/** So many lookups fetch only their own page: enough for one path through a large tree. */
+const PLAIN_LOOKUPS = 4;
+/** With this much in the cache, no more pages are fetched on a guess. */
+const GUESSING_BYTES_MAX = 16 << 20;
+/** A sweep drops the rows that have been unused for so many sweeps. */
+const IDLE_SWEEPS = 20;
+
+/** How much of a row a unit uses. */
+export type Need = "head" | "value";
+
+/** A row of a key that is held. One that has not been written back has no version yet: its `changedLsn` is Infinity. */
+export interface HeldRow extends AppendedRow {
+  /** Defined if it is cached: the size of the reply that it came first in, else 0. */
+  readonly fetchedBytes?: number;
+}
+
+interface CachedRow extends HeldRow {
+  /** The key that it was fetched for; undefined if it was written here. */
+  readonly of: RowName | undefined;
+  readonly bytes: number;
+  idleSweeps: number;
+}
+
+/** Valid only for keys whose names are in use: nobody else changes those. */
+export class ForeignRows {
+  /** The grantor's position at its last reply to an exchange. An older state may lack a grant or a write-back. */
+  grantorLsn = 0;
+  /** The sum of the `bytes` in the cache. */
+  cachedBytes = 0;
+  /** Rows that the grantor has not acknowledged, each with the LSN of its last write in the holder's log. */
+  readonly #written = new Map<RowName, { readonly effect: Effect; readonly lsn: number }>();
+  readonly #cache = new Map<RowName, CachedRow>();
+  /** When each may be asked for again, and after how long a wait. */
+  readonly #fetching = new Map<RowName, { readonly dueMs: number; readonly waitMs: number }>();
+  /** The pages that were fetched for a lookup, not for a scan, since the cache was empty. */
+  #lookups = 0;
+  /** When the last fetch was sent, unless a reply has come since. */
+  #unansweredMs = -Infinity;
+
+  /** @param reader given if these are the fetched rows of one peek */
+  constructor(
+    private readonly parts: SlotParts,
+    private readonly grantor: number,
+    private readonly reader?: Mark,
+  ) {}
+
+  /**
+   * The row; undefined if it must be fetched.
+   *
+   * @param of the key that the row belongs to
+   */
+  read(space: number, key: string, of: RowName, need: Need): HeldRow | undefined {
+    const found = this.#find(space === Space.Pages ? rowName(space, key) : of);
+    if (meets(found, need)) return found;
+    if (!this.#isInReplica(key)) return undefined;
+    return committedRow(this.parts.engine, this.grantor, space, key, need === "head");
+  }
+
+  /** Whether {@link read} would find the row. */
+  has(space: number, key: string, need: Need): boolean {
+    return this.#isInReplica(key) || meets(this.inMemory(space, key), need);
+  }
+
+  /** The row as it was written here or fetched, perhaps without its value. */
+  inMemory(space: number, key: string): HeldRow | undefined {
+    return this.#find(rowName(space, key));
+  }
+
+  #find(name: RowName): HeldRow | undefined {
+    const written = this.#written.get(name);
+    if (written !== undefined) {
+      return { row: written.effect.row, changedLsn: Infinity, pendingLsn: written.lsn };
+    }
+    const cached = this.#cache.get(name);
+    if (cached !== undefined) cached.idleSweeps = 0;
+    return cached;
+  }
+
+  /** Whether the reply to a fetch is due. */
+  expectsReply(nowMs: number): boolean {
+    return nowMs - this.#unansweredMs < REFETCH_MS;
+  }
+
+  get hasUnacknowledged(): boolean {
+    return this.#written.size > 0;
+  }
+
+  isUnacknowledged(name: RowName): boolean {
+    return this.#written.has(name);
+  }
+
+  wrote(effects: readonly Effect[], lsn: number): void {
+    for (const effect of effects) this.#written.set(rowName(effect.space, effect.key), { effect, lsn });
+  }
+
+  /** @param version that the grantor gave the rows; undefined: they are not to be cached */
+  writtenBack(effects: readonly Effect[], lsn: number, version: number | undefined): void {
+    for (const effect of effects) {
+      const name = rowName(effect.space, effect.key);
+      if (this.#written.get(name)?.lsn === lsn) this.#written.delete(name);
+      if (version === undefined || this.hasReplica) this.#drop(name);
+      else this.#keep(effect, version);
+    }
+  }
+
+  grantorReached(position: Mark): void {
+    this.grantorLsn = position.number;
+    this.parts.commitThrough(this.grantor, position);
+  }
+
+  /** Takes fetched rows, unless they were read before the grantor's last reply. The key's name must be in use. */
+  fetched({ key, rows, lsn }: FetchReply): void {
+    this.#unansweredMs = -Infinity;
+    // The first row is the one that was missed. An empty reply does not say which fetch it answers.
+    const names = rows.length > 0 ? [readBinary(rows[0]!.name)] : [...this.#fetching.keys()];
+    if (lsn >= this.grantorLsn && rows.length > 0) {
+      this.#fetching.delete(names[0]!);
+      const bytes = rows.reduce((sum, { value }) => sum + (value?.length ?? 0), 0);
+      for (const [i, row] of rows.entries()) {
+        if (row.unreadBytes !== undefined && this.#cache.has(readBinary(row.name))) continue;
+        this.#keep(
+          fromForeignRow(row),
+          row.changedLsn,
+          readBinary(key),
+          i === 0 ? bytes : 0,
+          row.unreadBytes,
+        );
+      }
+    } else {
+      const retry = { dueMs: this.parts.clock.monotonicMs() + RETRY_MS, waitMs: RETRY_MS };
+      for (const name of names) this.#fetching.set(name, retry);
+    }
+  }
+
+  get cached(): ReadonlyMap<RowName, AppendedRow> {
+    return this.#cache;
+  }
+
+  /** Takes a row of a peek that has come without a fetch. */
+  preloaded(name: RowName, { row, changedLsn, unreadBytes }: AppendedRow): void {
+    this.#keep(
+      { space: name.charCodeAt(0), key: name.slice(1), row, expired: false },
+      changedLsn,
+      name,
+      0,
+      unreadBytes,
+    );
+  }
+
+  /** Drops the cached rows that no unit has used for a while. */
+  sweep(): void {
+    for (const [name, row] of this.#cache) if (++row.idleSweeps > IDLE_SWEEPS) this.#drop(name);
+  }
+
+  forgetWrites(): void {
+    this.#written.clear();
+  }
+
+  /** Drops all cached rows but those that were fetched for the spared keys. */
+  clearCache(isSpared: (key: RowName) => boolean = () => false): void {
+    for (const [name, { of }] of this.#cache) if (of === undefined || !isSpared(of)) this.#drop(name);
+    this.#fetching.clear();
+    this.#lookups = 0;
+  }
+
+  /**
+   * Pages with numbers near this one's, twice as many with each lookup that misses. Every miss costs a unit one more run,
+   * so one that looks up thousands of members must not fetch their pages one by one. A trial that goes on after a miss
+   * names its further pages itself.
+   */
+  #neighbours(page: string, nowMs: number): string[] {
+    if (this.expectsReply(nowMs)) return [];
+    const count = Math.min(2 ** (++this.#lookups - PLAIN_LOOKUPS), UPCOMING_MAX);
+    if (count <= 1 || this.cachedBytes > GUESSING_BYTES_MAX) return [];
+    const id = page.slice(0, ID_BYTES);
+    const number = decodeUint(page, ID_BYTES, NUMBER_BYTES);
+    return Array.from({ length: count }, (_, i) => pageName(id, number - number % count + i));
+  }
+
+  #keep(effect: Effect, changedLsn: number, of?: RowName, fetchedBytes = 0, unreadBytes?: number): void {
+    const name = rowName(effect.space, effect.key);
+    const bytes = bytesOf(effect);
+    const row = { row: effect.row, changedLsn, pendingLsn: 0, of, fetchedBytes, bytes, idleSweeps: 0 };
+    this.#drop(name);
+    this.#cache.set(name, unreadBytes === undefined ? row : { ...row, unreadBytes });
+    this.cachedBytes += bytes;
+  }
+
+  #drop(name: RowName): void {
+    this.cachedBytes -= this.#cache.get(name)?.bytes ?? 0;
+    this.#cache.delete(name);
+  }
+
+  /** Whether this node has the grantor's slot, whole and recent enough. */
+  get hasReplica(): boolean {
+    return this.reader === undefined && isWhole(this.parts.engine, this.grantor, this.grantorLsn);
+  }
+
+  #isInReplica(key: string): boolean {
+    return this.hasReplica && isFileFree(this.parts.engine, key, "read");
+  }
+
+  /** Asks the grantor for the row, unless a reply is due. For a `head` the fetch is brief: it brings only small values. */
+  fetch(space: number, key: string, of: RowName, need: Need, upcoming?: () => Iterable<string>): void {
+    const { clock, send, owner, pace } = this.parts;
+    const name = rowName(space, key);
+    const nowMs = clock.monotonicMs();
+    const last = this.#fetching.get(name);
+    if (last !== undefined && nowMs < last.dueMs) return;
+    const waitMs = Math.min(REFETCH_MS_MAX, Math.max(pace.stretch(REFETCH_MS), 2 * (last?.waitMs ?? 0)));
+    this.#fetching.set(name, { dueMs: nowMs + waitMs, waitMs });
+    const likely = space === Space.Pages ? upcoming?.() ?? this.#neighbours(key, nowMs) : [];
+    const others = Iterator.from(likely).take(UPCOMING_MAX).map((page) => rowName(space, page))
+      .filter((other) => other !== name && !meets(this.#cache.get(other), need));
+    const asked = {
+      key: bytesFromBinary(of),
+      rows: [name, ...others].map(bytesFromBinary),
+      isBrief: need === "head",
+      epoch: owner.epoch,
+      reader: this.reader,
+      sentMs: this.#unansweredMs = nowMs,
+    };
+    send(owner.slot, this.grantor, { $case: "fetch", fetch: asked });
+  }
+}
+
+function meets(row: HeldRow | undefined, need: Need): boolean {
+  return row !== undefined && (need === "head" || row.unreadBytes === undefined);
+}

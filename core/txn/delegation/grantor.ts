@@ -1,0 +1,405 @@
+/** A slot as the grantor: it delegates its keys to other slots, applies what they write back, and recalls them. */
+
+import { type Effect, isKeySpace, type RowName, rowName, RowType, Space } from "../../keyspace/rows.ts";
+import { assert, known } from "../../platform/assert.ts";
+import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
+import { KvError } from "../../platform/errors.ts";
+import { intersects, isGroup, isPrefix, type KeyRange, type Name, NameMap, overlapping } from "./names.ts";
+import {
+  bytesOf,
+  committedRow,
+  compareMarks,
+  isFileFree,
+  isLeftUnread,
+  NO_MARK,
+  type NodeParts,
+  type SlotParts,
+  STUCK_MS,
+  toForeignRow,
+  viewOfForeignRow,
+} from "../slot.ts";
+import { notBeforeMs, timesOf } from "./grantor_clock.ts";
+import {
+  type Exchange,
+  type ExchangeReply,
+  type Fetch,
+  type ForeignRow,
+  Grant,
+} from "../../../proto/gen/kv/v1/txn.ts";
+import { shareIfFull } from "../../storage/memory_budget.ts";
+
+/** A recall is repeated this often while a unit waits for it. */
+const RECALL_MS = 10;
+/** A refused ask keeps younger ones away from its name for this long. Its holder repeats it sooner. */
+const WISH_MS = 100;
+/** Longer than a holder keeps an idle name. */
+const SILENT_MS = 12_000;
+/** A reply to a fetch ends after the row that takes it to this size. */
+const FETCHED_BYTES = 512 << 10;
+
+const NO_GRANT: Grant = { id: NO_MARK, through: NO_MARK, names: [], lost: false, lsn: 0 };
+
+/** One name at one holder, from the record that grants it until the record that ends it has committed. */
+export interface Delegation {
+  readonly name: Name;
+  readonly holder: number;
+  readonly startLsn: number;
+  /** Infinity while the appended state has it. */
+  endLsn: number;
+  /** When it was last recalled, and the oldest priority of all recalls: a younger one must not crowd that out. */
+  recalledMs: number;
+  priority: number;
+  /** Since when it has been recalled without a pause of a second, and without an exchange from its holder. */
+  wantedSinceMs: number;
+}
+
+/** Whether its holder has been asked in vain for so long that it is probably unavailable. */
+export function isOverdue({ endLsn, recalledMs, wantedSinceMs }: Delegation, { pace }: NodeParts): boolean {
+  return endLsn === Infinity && recalledMs - wantedSinceMs >= pace.scale(STUCK_MS);
+}
+
+/** Whether a large unit has it, whose holder is alive. That may take long, so those who wait move their deadlines. */
+export function isAtLargeUnit(delegation: Delegation, parts: NodeParts): boolean {
+  return delegation.holder >= parts.config.msn && delegation.endLsn === Infinity &&
+    !isOverdue(delegation, parts);
+}
+
+/** The oldest refused ask for a name. */
+interface Wish {
+  readonly holder: number;
+  readonly priority: number;
+  readonly untilMs: number;
+  isOffered: boolean;
+}
+
+/** The grants are rows of the slot, so they survive failovers. This class indexes them by name. */
+export class Grantor {
+  /** The last record with pages of a large unit. Those come in parts, so an earlier state may have half a collection. */
+  partialLsn = 0;
+  /** Of overlapping names, those with endLsn = Infinity have one holder. */
+  readonly #delegations = new NameMap<Delegation[]>();
+  /** By holder: the epoch and time of its last logged exchange. */
+  readonly #heard = new Map<number, { readonly epoch: number; readonly atMs: number }>();
+  readonly #wishes = new NameMap<Wish>();
+
+  constructor(private readonly parts: SlotParts) {
+    for (const key of [...parts.engine.rowKeys(parts.owner.slot, Space.Grants)]) {
+      const holder = Number(key);
+      const { id = NO_MARK, names } = this.#grantOf(holder);
+      this.#heard.set(holder, { epoch: id.epoch, atMs: parts.clock.monotonicMs() });
+      for (const name of names) this.#add(readBinary(name), holder, 0);
+    }
+  }
+
+  get isEmpty(): boolean {
+    return this.#delegations.size === 0;
+  }
+
+  /** A delegation of the key in the appended or the committed state. While there is one, only its holder may use the key. */
+  delegationOf(key: RowName): Delegation | undefined {
+    if (this.#delegations.size === 0) return undefined;
+    return this.#overlapping(key).findLast((delegation) => !this.hasEnded(delegation));
+  }
+
+  /** The delegations that may cover keys of the range. */
+  delegationsIn(range: KeyRange): Delegation[] {
+    return [...this.#delegations].flatMap(([name, delegations]) =>
+      intersects(name, range) ? delegations : []
+    );
+  }
+
+  hasEnded({ endLsn }: Delegation): boolean {
+    return endLsn <= this.parts.owner.committedLsn;
+  }
+
+  /** Asks the holder to return the name, unless that was done within `everyMs` for a unit as old. */
+  recall(delegation: Delegation, priority: number, everyMs = this.parts.pace.scale(RECALL_MS)): void {
+    const { clock, send, owner } = this.parts;
+    const nowMs = clock.monotonicMs();
+    const silentMs = nowMs - delegation.recalledMs;
+    if (delegation.endLsn < Infinity || silentMs < everyMs && priority >= delegation.priority) return;
+    if (silentMs > STUCK_MS) delegation.wantedSinceMs = nowMs;
+    delegation.priority = Math.min(priority, delegation.priority);
+    delegation.recalledMs = nowMs;
+    send(owner.slot, delegation.holder, {
+      $case: "recall",
+      recall: { name: bytesFromBinary(delegation.name), priority: delegation.priority },
+    });
+  }
+
+  /**
+   * Recalls names that their holder may not know of: its owner has changed, or the grant came from a late duplicate of an
+   * exchange. Any complete exchange ends those.
+   */
+  audit(nowMs: number): void {
+    const { ring } = this.parts.ownership;
+    for (const delegation of this.delegationsIn({})) {
+      const { epoch, atMs } = this.#heard.get(delegation.holder)!;
+      if (
+        epoch < (ring?.slots[delegation.holder % this.parts.config.msn]?.epoch ?? 0) ||
+        nowMs - atMs >= SILENT_MS
+      ) {
+        this.recall(delegation, Infinity);
+      }
+    }
+  }
+
+  /** Tells the oldest asker of each name that has become free, which would otherwise wait out its backoff. */
+  offerFreeNames(nowMs: number): void {
+    const { owner: { slot }, pins, send } = this.parts;
+    for (const [name, wish] of this.#wishes) {
+      if (wish.untilMs <= nowMs) this.#wishes.delete(name);
+      else if (
+        !wish.isOffered && this.#rivals(name, wish.holder).length === 0 &&
+        !pins.defends(name, slot, wish.priority)
+      ) {
+        wish.isOffered = true;
+        send(slot, wish.holder, { $case: "offer", offer: {} });
+      }
+    }
+  }
+
+  /** Applies an exchange once, and replies when it has committed. The holder repeats one that gets no reply. */
+  exchange(holder: number, exchange: Exchange): void {
+    const { clock, engine, owner, pace } = this.parts;
+    const before = this.#grantOf(holder);
+    const order = compareMarks(exchange.id, before.id);
+    if (order < 0) return;
+    const grant = order === 0 ? before : this.#apply(holder, before, exchange);
+    if (grant === undefined) return;
+    const position = { epoch: owner.epoch, number: owner.appender.pendingLsn };
+    const appendedMs = position.number > owner.committedLsn ? clock.monotonicMs() : undefined;
+    const reply = () => {
+      const keptMs = appendedMs === undefined ? 0 : clock.monotonicMs() - appendedMs;
+      if (appendedMs !== undefined) pace.committed(keptMs);
+      assert(position.number <= owner.committedLsn, "a holder learns only of committed grants");
+      this.#dropEnded();
+      const { slot } = owner;
+      const times = { sentMs: notBeforeMs(exchange.sentMs, keptMs), ...timesOf(this.parts, slot) };
+      const overdue = exchange.asks.map(({ name }) => name).filter((name) =>
+        this.#rivals(readBinary(name), holder).some((each) => isOverdue(each, this.parts))
+      );
+      const room = {
+        shortage: engine.isShort && engine.shortage || owner.followerShortage,
+        memoryShare: shareIfFull(owner.memoryShare),
+      };
+      const large = this.#largeFields(holder, exchange);
+      const exchangeReply = { id: exchange.id, grant, position, overdue, ...room, ...times, ...large };
+      this.parts.send(slot, holder, { $case: "exchangeReply", exchangeReply });
+    };
+    owner.appender.whenCommitted(position.number, { done: reply, failed: () => {} });
+  }
+
+  #largeFields(holder: number, { asks }: Exchange): Pick<ExchangeReply, "isBehindLarge" | "roomBytes"> {
+    const { config, engine } = this.parts;
+    if (holder >= config.msn) {
+      return { roomBytes: Math.max(0, engine.freeBytes - config.reserveBytes / 2) };
+    }
+    // Each refusal leaves a wish.
+    const isBehindLarge = this.#wishes.size > 0 &&
+      asks.some(({ name }) =>
+        this.#rivals(readBinary(name), holder).some((each) => isAtLargeUnit(each, this.parts))
+      );
+    return isBehindLarge ? { isBehindLarge } : {};
+  }
+
+  /** A large holder keeps its names, and is at work. */
+  keptAlive(holder: number, nowMs: number): void {
+    for (const each of this.delegationsIn({})) if (each.holder === holder) each.wantedSinceMs = nowMs;
+  }
+
+  /** Sends committed rows, and the slot's clock. The holder decides whether they are recent enough. */
+  fetch(holder: number, { key, rows: names, epoch, sentMs, isBrief = false, reader }: Fetch): void {
+    const { engine, owner: { slot, committedLsn: lsn, canServe }, send } = this.parts;
+    if (engine.cold.mayExist) engine.cold.require(slot, this.#toBeRead(names, isBrief));
+    const rows: ForeignRow[] = [];
+    let bytes = 0;
+    for (const name of names) {
+      const space = name[0]!;
+      const key = readBinary(name, 1);
+      if (bytes >= FETCHED_BYTES || !isFileFree(engine, key, "read")) break;
+      const { row, changedLsn, unreadBytes } = committedRow(engine, slot, space, key, isBrief);
+      const effect = { space, key, row, expired: false };
+      rows.push({ ...toForeignRow(effect, slot, changedLsn), unreadBytes });
+      bytes += bytesOf(effect);
+    }
+    const clock = canServe ? { epoch, sentMs, ...timesOf(this.parts, slot) } : undefined;
+    const peek = reader &&
+      {
+        reader,
+        epoch: this.parts.owner.epoch,
+        changedLsn: engine.changedLsn(slot, key[0]!, readBinary(key, 1)),
+      };
+    send(slot, holder, { $case: "fetchReply", fetchReply: { key, rows, lsn, clock, peek } });
+  }
+
+  /** The rows whose values a fetch reads. */
+  *#toBeRead(names: readonly Uint8Array[], isBrief: boolean): Generator<RowName> {
+    const { engine, owner } = this.parts;
+    let bytes = 0;
+    for (const name of names) {
+      const info = engine.rowInfo(owner.slot, name[0]!, readBinary(name, 1));
+      if (info === undefined || isBrief && isLeftUnread(info)) continue;
+      yield readBinary(name);
+      if ((bytes += info.valueBytes) >= FETCHED_BYTES) return;
+    }
+  }
+
+  /** The log has lost its records from `fromLsn` on. */
+  rejected(fromLsn: number): void {
+    this.partialLsn = Math.min(this.partialLsn, fromLsn - 1);
+    for (const delegation of this.delegationsIn({})) {
+      if (delegation.startLsn >= fromLsn) delegation.endLsn = 0;
+      else if (delegation.endLsn >= fromLsn) delegation.endLsn = Infinity;
+    }
+    this.#dropEnded();
+  }
+
+  /** Returns the holder's row after the exchange; undefined if the slot cannot log it now. */
+  #apply(holder: number, before: Grant, exchange: Exchange): Grant | undefined {
+    const held = NameMap.of(before.names.map((name) => readBinary(name)));
+    const effects = freshEffects(exchange, before);
+    const keep = exchange.keep.map((name) => readBinary(name));
+    const isHeld = ({ space, key }: Effect) =>
+      !isKeySpace(space) || overlapping(held, rowName(space, key)).length > 0;
+    const lost = compareMarks(before.id, exchange.base) < 0 || !effects.every(isHeld) ||
+      !keep.every((name) => held.has(name)) || held.size === 0 && effects.length > 0;
+    const last = exchange.records.at(-1)?.position;
+    const through = compareMarks(last, before.through) > 0 ? last : before.through;
+    const grantOf = (names: Iterable<Name>): Grant => (
+      { id: exchange.id, through, names: [...new Set(names)].map(bytesFromBinary), lost, lsn: 0 }
+    );
+    if (lost) return this.#log(holder, held, grantOf([]), []);
+    for (const [name, wish] of this.#wishes) if (wish.holder === holder) this.#wishes.delete(name);
+    if (exchange.more) return this.#log(holder, held, grantOf(held.keys()), effects);
+    const granted = exchange.asks.map(({ name, priority }) => ({ name: readBinary(name), priority }))
+      .filter(({ name, priority }) => held.has(name) || this.#mayGrant(name, holder, priority))
+      .map(({ name }) => name);
+    if (held.size + granted.length + effects.length === 0) return { ...before, lost: false };
+    return this.#log(holder, held, grantOf([...keep, ...granted]), effects);
+  }
+
+  /**
+   * Appends the rows and the holder's row as one record. It may use the disk's reserve: rows must come home, and reads and
+   * deletes need grants. The holder refuses what would grow the data.
+   */
+  #log(
+    holder: number,
+    held: ReadonlyMap<Name, unknown>,
+    grant: Grant,
+    effects: Effect[],
+  ): Grant | undefined {
+    const { owner, engine } = this.parts;
+    if (
+      owner.exchangeRefusal() !== undefined || !effects.every(({ key }) => isFileFree(engine, key, "write"))
+    ) {
+      return undefined;
+    }
+    for (const { space, key } of effects) {
+      const isOwn = !isKeySpace(space) || this.#rivals(rowName(space, key), holder).length === 0;
+      assert(isOwn, "a delegated key changes only by its holder's exchange");
+    }
+    const withRow = (lsn: number): Effect[] => {
+      grant.lsn = lsn;
+      const row = { type: RowType.String, value: Grant.encode(grant).finish(), expiresAtMs: 0 };
+      return [...effects, { space: Space.Grants, key: String(holder), row, expired: false }];
+    };
+    try {
+      owner.appender.appendEffects(withRow, true);
+    } catch (error) {
+      if (error instanceof KvError) return undefined;
+      throw error;
+    }
+    if (holder >= this.parts.config.msn && effects.some(({ space }) => space === Space.Pages)) {
+      this.partialLsn = grant.lsn;
+    }
+    engine.victims.tick();
+    const names = new Set(grant.names.map((name) => readBinary(name)));
+    for (const name of held.keys()) {
+      if (names.has(name)) continue;
+      const isOpen = (each: Delegation) => each.holder === holder && each.endLsn === Infinity;
+      known(this.#delegations.get(name)?.find(isOpen), "the delegation that ends").endLsn = grant.lsn;
+    }
+    for (const name of names) {
+      if (!held.has(name)) this.#add(name, holder, grant.lsn);
+      // A key that is held counts as used. Only the worker of a large unit reports its uses itself.
+      if (holder < this.parts.config.msn && !isGroup(name) && !isPrefix(name)) {
+        engine.victims.touch(owner.slot, name.charCodeAt(0), name.slice(1));
+      }
+      // The holder is alive, so whoever waits for the name must keep its pins.
+      for (const each of this.#delegations.get(name)!) each.wantedSinceMs = this.parts.clock.monotonicMs();
+    }
+    this.#heard.set(holder, { epoch: grant.id?.epoch ?? 0, atMs: this.parts.clock.monotonicMs() });
+    return grant;
+  }
+
+  /** The grantor never waits for a name: it recalls it, and refuses. */
+  #mayGrant(name: Name, holder: number, priority: number): boolean {
+    const { clock, pace, pins, owner } = this.parts;
+    const nowMs = clock.monotonicMs();
+    const others = this.#rivals(name, holder);
+    for (const other of others) this.recall(other, priority);
+    const isOlder = (wish: Wish) =>
+      wish.priority < priority && wish.untilMs > nowMs && wish.holder !== holder;
+    const isWished = overlapping(this.#wishes, name).some((wished) => isOlder(this.#wishes.get(wished)!));
+    const mayGrant = others.length === 0 && !isWished && !pins.defends(name, owner.slot, priority);
+    const wish = this.#wishes.get(name);
+    if (!mayGrant && (wish === undefined || !isOlder(wish))) {
+      this.#wishes.set(name, { holder, priority, untilMs: nowMs + pace.stretch(WISH_MS), isOffered: false });
+    }
+    return mayGrant;
+  }
+
+  #add(name: Name, holder: number, startLsn: number): void {
+    assert(this.#rivals(name, holder).length === 0, "a key has one holder at a time");
+    this.parts.longRuns.changed(name, this.parts.owner.slot);
+    const delegation = {
+      name,
+      holder,
+      startLsn,
+      endLsn: Infinity,
+      recalledMs: -Infinity,
+      priority: Infinity,
+      wantedSinceMs: Infinity,
+    };
+    this.#delegations.set(name, [...this.#delegations.get(name) ?? [], delegation]);
+  }
+
+  #dropEnded(): void {
+    for (const [name, delegations] of this.#delegations) {
+      if (!delegations.some((each) => this.hasEnded(each))) continue;
+      const open = delegations.filter((each) => !this.hasEnded(each));
+      if (open.length > 0) this.#delegations.set(name, open);
+      else this.#delegations.delete(name);
+      this.parts.wake();
+    }
+  }
+
+  /** Delegations of the name's keys to other holders, in the appended state. */
+  #rivals(name: Name, holder: number): Delegation[] {
+    return this.#overlapping(name).filter((each) => each.holder !== holder && each.endLsn === Infinity);
+  }
+
+  #overlapping(name: Name): readonly Delegation[] {
+    const names = overlapping(this.#delegations, name);
+    // This runs several times for each key of a batch, and `flatMap` is slow.
+    if (names.length <= 1) return names.length === 0 ? [] : this.#delegations.get(names[0]!)!;
+    return names.flatMap((other) => this.#delegations.get(other)!);
+  }
+
+  /** The holder's row in the appended state. */
+  #grantOf(holder: number): Grant {
+    const { row } = this.parts.owner.appender.row(Space.Grants, String(holder));
+    return row === undefined ? NO_GRANT : Grant.decode(row.value);
+  }
+}
+
+/** The net effects of the records that the grantor has not applied yet. */
+function freshEffects({ records }: Exchange, { through }: Grant): Effect[] {
+  const effects = new Map<RowName, Effect>();
+  for (const { position, rows } of records) {
+    if (compareMarks(position, through) <= 0) continue;
+    for (const row of rows) effects.set(readBinary(row.name), viewOfForeignRow(row));
+  }
+  return [...effects.values()];
+}

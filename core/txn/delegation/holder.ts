@@ -1,0 +1,174 @@
+/** A slot as the holder: its holdings by grantor, and its outbox, which keeps effects on their rows until they are home. */
+
+import { type Effect, RowType, Space } from "../../keyspace/rows.ts";
+import { assert, known } from "../../platform/assert.ts";
+import { KvError } from "../../platform/errors.ts";
+import { CLOCK_AGE_MS_MAX } from "./grantor_clock.ts";
+import { Holding } from "./holding.ts";
+import type { Name } from "./names.ts";
+import { compareMarks, fromForeignRow, NO_MARK, type SlotParts, toForeignRow } from "../slot.ts";
+import { type Mark, Outbox } from "../../../proto/gen/kv/v1/txn.ts";
+
+/** Delivered outbox rows go with the slot's next record, or after this time by one of their own. */
+const TRIM_MS = 100;
+/** So many of them at most go with one record. */
+const TRIMMED_MAX = 1024;
+/** A group stays hot for this long after a script has touched one of its undeclared keys. */
+const HOT_MS = 10_000;
+/**
+ * A busy group writes to all slots, and each write-back is a record. So many start in each round, and those that have waited
+ * too long besides. Under load all start together, and share an fsync.
+ */
+const WRITE_BACKS = { roundMs: 100, perRound: 20, overdueMs: 400 };
+/** When so many rows get a TTL while one reading of a clock lasts, all readings are renewed ahead of need. */
+const MANY_TTLS = 25;
+
+/** Effects by the slot of their rows. */
+export type EffectsBySlot = ReadonlyMap<number, readonly Effect[]>;
+
+/** The outbox is rows of the slot, so a new owner delivers what its predecessor has committed. */
+export class Holder {
+  /** An idle holding is dropped: it has nothing that must be remembered. */
+  readonly #holdings = new Map<number, Holding>();
+  /** The LSNs of outbox rows that all their grantors have, and since when there are any. */
+  #delivered: number[] = [];
+  #deliveredSinceMs = 0;
+  /** Groups that this slot is the home of, and asks for as a whole; until when. */
+  readonly #hotGroups = new Map<Name, number>();
+  /** When the round began, and how many more write-backs of groups may start in it. */
+  #round = { sinceMs: -Infinity, left: 0 };
+  /** The foreign rows that were written with a TTL, in the present period and in the one before. */
+  #ttls = { sinceMs: 0, count: 0, before: 0 };
+
+  constructor(private readonly parts: SlotParts) {
+    const { engine, owner: { slot } } = parts;
+    const records = [...engine.rowKeys(slot, Space.Outbox)].map((key) =>
+      Outbox.decode(known(engine.readRow(slot, Space.Outbox, key), "a listed outbox row").value)
+    );
+    for (const { position = NO_MARK, rows } of records.sort((a, b) => compareMarks(a.position, b.position))) {
+      const bySlot = Map.groupBy(rows, (row) => row.slot);
+      this.#queue(
+        position,
+        new Map([...bySlot].map(([grantor, rows]) => [grantor, rows.map(fromForeignRow)])),
+      );
+    }
+  }
+
+  get isIdle(): boolean {
+    return this.#holdings.size + this.#delivered.length + this.#hotGroups.size === 0;
+  }
+
+  get grantors(): number {
+    return this.#holdings.size;
+  }
+
+  get holdings(): Iterable<Holding> {
+    return this.#holdings.values();
+  }
+
+  find(grantor: number): Holding | undefined {
+    return this.#holdings.get(grantor);
+  }
+
+  of(grantor: number): Holding {
+    let holding = this.#holdings.get(grantor);
+    if (holding === undefined) this.#holdings.set(grantor, holding = new Holding(this.parts, grantor));
+    return holding;
+  }
+
+  heat(group: Name, nowMs: number): void {
+    this.#hotGroups.set(group, nowMs + HOT_MS);
+  }
+
+  isHot(group: Name): boolean {
+    return this.#hotGroups.has(group);
+  }
+
+  /** The effects on the outbox for the record at `position`: a row for its foreign effects, and deletes of delivered rows. */
+  outboxEffects(position: Mark, foreign: EffectsBySlot): Effect[] {
+    const trimmed = this.#delivered.slice(0, TRIMMED_MAX).map((lsn) => outboxEffect(lsn, undefined));
+    if (foreign.size === 0) return trimmed;
+    const rows = [...foreign].flatMap(([slot, effects]) =>
+      effects.map((effect) => toForeignRow(effect, slot))
+    );
+    return [...trimmed, outboxEffect(position.number, Outbox.encode({ position, rows }).finish())];
+  }
+
+  /** The record with these {@link outboxEffects} has been appended. */
+  logged(position: Mark, foreign: EffectsBySlot): void {
+    const trimmed = this.#delivered.splice(0, TRIMMED_MAX);
+    if (trimmed.length > 0) {
+      const failed = () => void this.#delivered.push(...trimmed);
+      this.parts.owner.appender.whenCommitted(position.number, { done: () => {}, failed });
+    }
+    this.#queue(position, foreign);
+  }
+
+  #queue(position: Mark, foreign: EffectsBySlot): void {
+    let grantors = foreign.size;
+    const delivered = () => {
+      assert(grantors > 0, "a record is delivered once to each of its grantors");
+      if (--grantors > 0) return;
+      if (this.#delivered.push(position.number) === 1) {
+        this.#deliveredSinceMs = this.parts.clock.monotonicMs();
+      }
+    };
+    for (const [grantor, effects] of foreign) {
+      this.of(grantor).wrote({ position, effects, delivered });
+      for (const { row } of effects) if (row !== undefined && row.expiresAtMs !== 0) this.#ttls.count++;
+    }
+  }
+
+  tick(nowMs: number): void {
+    for (const [grantor, holding] of this.#holdings) {
+      if (holding.isIdle) this.#holdings.delete(grantor);
+      else holding.tick(nowMs);
+    }
+    if (this.#holdings.size > 0) {
+      this.#keepClocksFresh(nowMs);
+      this.#writeGroupsBack(nowMs);
+    }
+    for (const [group, untilMs] of this.#hotGroups) if (untilMs <= nowMs) this.#hotGroups.delete(group);
+    if (this.#delivered.length > 0 && nowMs - this.#deliveredSinceMs >= TRIM_MS) this.#trim();
+  }
+
+  /** A stale clock would make a whole batch run again. */
+  #keepClocksFresh(nowMs: number): void {
+    if (nowMs - this.#ttls.sinceMs >= CLOCK_AGE_MS_MAX) {
+      this.#ttls = { sinceMs: nowMs, count: 0, before: this.#ttls.count };
+    }
+    if (this.#ttls.before < MANY_TTLS) return;
+    for (const holding of this.#holdings.values()) holding.keepClockFresh(nowMs);
+  }
+
+  /** Gives the rows that have waited longest their turn. */
+  #writeGroupsBack(nowMs: number): void {
+    const isNewRound = nowMs - this.#round.sinceMs >= WRITE_BACKS.roundMs;
+    if (isNewRound) this.#round = { sinceMs: nowMs, left: WRITE_BACKS.perRound };
+    // A backup refuses writes until all rows are home.
+    const isUrgent = this.parts.owner.writeRefusal() !== undefined;
+    if (this.#round.left <= 0 && !isUrgent) return;
+    const waiting = [...this.#holdings.values()].filter(({ waitingSinceMs }) => waitingSinceMs < Infinity);
+    for (const holding of waiting.sort((a, b) => a.waitingSinceMs - b.waitingSinceMs)) {
+      const isOverdue = nowMs - holding.waitingSinceMs >= WRITE_BACKS.overdueMs;
+      if (this.#round.left-- > 0 || isOverdue || isUrgent) holding.hurry();
+    }
+  }
+
+  #trim(): void {
+    const { owner } = this.parts;
+    if (owner.writeRefusal() !== undefined) return;
+    const none: EffectsBySlot = new Map();
+    try {
+      const lsn = owner.appender.appendEffects(() => this.outboxEffects(NO_MARK, none), true);
+      this.logged({ epoch: owner.epoch, number: lsn }, none);
+    } catch (error) {
+      if (!(error instanceof KvError)) throw error;
+    }
+  }
+}
+
+function outboxEffect(lsn: number, value: Uint8Array | undefined): Effect {
+  const row = value && { type: RowType.String, value, expiresAtMs: 0 };
+  return { space: Space.Outbox, key: String(lsn), row, expired: false };
+}

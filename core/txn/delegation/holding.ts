@@ -1,0 +1,487 @@
+/** What a holder has from one grantor: names, rows that it has yet to write back, and the exchanges that carry both. */
+
+import type { ClockReading } from "../../keyspace/context.ts";
+import { groupOf } from "../../keyspace/groups.ts";
+import { type Effect, isKeySpace, type RowName, rowName } from "../../keyspace/rows.ts";
+import { assert } from "../../platform/assert.ts";
+import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
+import { ForeignRows } from "./foreign_rows.ts";
+import { GrantorClock } from "./grantor_clock.ts";
+import { isGroup, type Name, overlapping } from "./names.ts";
+import { bytesOf, compareMarks, NO_MARK, type SlotParts, STUCK_MS, toForeignRow } from "../slot.ts";
+import type { Exchange, ExchangeReply, FetchReply, Mark, Outbox } from "../../../proto/gen/kv/v1/txn.ts";
+
+/** An exchange without a reply is sent again after the first time, then twice as late each time. */
+const RESEND_MS_MIN = 40;
+const RESEND_MS_MAX = 320;
+/** Likewise a refused ask. */
+const BACKOFF_MS_MIN = 1;
+const BACKOFF_MS_MAX = 16;
+/** A name that no unit has used for this long goes home. A key that has been used only once goes with its rows. */
+const IDLE_MS = { unused: 250, key: 1000, groupOrAwaited: 10_000 };
+/** An exchange takes further records while it is smaller. With one record and the names it stays below the message limit. */
+const EXCHANGE_BYTES = 2 << 20;
+/** With more than this to write back, units wait. */
+const BACKLOG_BYTES_MAX = 1 << 20;
+/** The names held of one grantor, and asked of it. */
+export const NAME_BYTES_MAX = 256 << 10;
+/** Up to this size, the rows of a group wait for their turn to be written back. */
+const DEFERRED_BYTES_MAX = BACKLOG_BYTES_MAX / 4;
+/** So many awaited keys are remembered. */
+const AWAITED_MAX = 64;
+
+/** The effects of one record of the holder on one grantor's rows. */
+export interface Unsent {
+  readonly position: Mark;
+  readonly effects: readonly Effect[];
+  /** The grantor has applied them, or never will. */
+  readonly delivered: () => void;
+}
+
+interface Use {
+  count: number;
+  atMs: number;
+  /** It is one key, which has not been written here. So its pages are still its own. */
+  isUnwritten: boolean;
+  /** When a pin last kept it from going home, since its last use. That unit may be between two attempts. */
+  pinnedMs?: number | undefined;
+  /** A blocking command has named it, and is likely to come again. */
+  isAwaited: boolean;
+  /** The oldest recall that a pin has held off. */
+  recall?: number;
+}
+
+interface InFlight {
+  readonly exchange: Exchange;
+  /** How many of the unsent records it carries. */
+  readonly records: number;
+  resendMs: number;
+  sentMs: number;
+}
+
+/** In memory only. A new owner starts with no names, and its first complete exchange ends those of its predecessor. */
+export class Holding {
+  readonly rows: ForeignRows;
+  readonly grantorClock: GrantorClock;
+  /** Each is in the grantor's committed row for this holder, under this epoch. Disjoint from #leaving. */
+  readonly #inUse = new Map<Name, Use>();
+  /** No longer used. A name is returned once the holder's log has committed through its LSN. */
+  readonly #leaving = new Map<Name, number>();
+  /** With their priorities. Units that still wait renew them after each exchange. */
+  readonly #asks = new Map<Name, number>();
+  /** In the order of their positions. */
+  #unsent: Unsent[] = [];
+  #unsentBytes = 0;
+  /** Since when committed rows have waited for an exchange. Infinity: none do. */
+  #waitingSinceMs = Infinity;
+  /** Keys that a client may be blocked on at the grantor, until their next write. Only a hint. */
+  readonly #awaited = new Set<RowName>();
+  /** Those of the asks that a blocking command has made. */
+  readonly #awaitedAsks = new Set<Name>();
+  #inFlight: InFlight | undefined;
+  /** See `Exchange.base`. */
+  #base = NO_MARK;
+  /** An exchange is due at once, even without rows or changes of names. */
+  #isWanted = false;
+  /** Some name in use may have a recall. */
+  #hasRecalls = false;
+  /** False => no name in use is a group. */
+  #hasHadGroup = false;
+  #backoffMs = 0;
+  #askAtMs = 0;
+  /** The last reply, and when it came. */
+  #reply: { readonly message: ExchangeReply; readonly atMs: number } | undefined;
+
+  constructor(private readonly parts: SlotParts, readonly grantor: number) {
+    this.rows = new ForeignRows(parts, grantor);
+    this.grantorClock = new GrantorClock(parts, grantor);
+  }
+
+  /** Nothing is held or due. */
+  get isIdle(): boolean {
+    return this.#inUse.size + this.#leaving.size + this.#asks.size + this.#unsent.length === 0 &&
+      this.#inFlight === undefined && !this.#isWanted;
+  }
+
+  /** The grantor has committed all that was written here. */
+  get isDelivered(): boolean {
+    return this.#unsent.length === 0;
+  }
+
+  /** Defined while the grantor's disk is full: which one, and how full. */
+  get shortage(): string | undefined {
+    return this.#reply?.message.shortage;
+  }
+
+  /** See `SlotOwner.memoryShare`; 0 unless the grantor is full. */
+  get memoryShare(): number {
+    return this.#reply?.message.memoryShare ?? 0;
+  }
+
+  /** A large unit has a name that the grantor has last refused. */
+  get isBehindLarge(): boolean {
+    return this.#reply?.message.isBehindLarge === true;
+  }
+
+  get isBacklogged(): boolean {
+    return this.#unsentBytes > BACKLOG_BYTES_MAX;
+  }
+
+  /** Whether the key may be read and written here. */
+  has(key: RowName): boolean {
+    return this.#inUse.has(key) || this.#groupUse(key) !== undefined;
+  }
+
+  /** A unit has run with this key. */
+  used(key: RowName, nowMs: number): void {
+    countUse(this.#groupUse(key), nowMs);
+    countUse(this.#inUse.get(key), nowMs);
+  }
+
+  #groupUse(key: RowName): Use | undefined {
+    const group = this.#hasHadGroup ? groupOf(key) : undefined;
+    return group === undefined ? undefined : this.#inUse.get(group);
+  }
+
+  /** A client may block on this key. Its wait fires at the grantor, so the key's next write goes there as soon as it commits. */
+  awaits(key: RowName): void {
+    const use = this.#inUse.get(key);
+    if (use !== undefined) use.isAwaited = true;
+    else if (this.#asks.has(key)) this.#awaitedAsks.add(key);
+    if (!this.#hasGroup || this.#awaited.add(key).size <= AWAITED_MAX) return;
+    this.#awaited.delete(this.#awaited.values().next().value!);
+  }
+
+  ask(name: Name, priority: number): void {
+    this.#asks.set(name, Math.min(priority, this.#asks.get(name) ?? Infinity));
+  }
+
+  /** Has the next flush send an exchange, with all committed rows. */
+  hurry(): void {
+    this.#isWanted ||= this.#inFlight === undefined;
+  }
+
+  /**
+   * The grantor's clock as Unix time; undefined if the last reading is too old, so that one is fetched.
+   *
+   * @param beganMs when the run began. A long run must not lose a reading by its own duration.
+   */
+  clock(nowMs: number, beganMs = nowMs): ClockReading | undefined {
+    if (!this.grantorClock.isFresh(beganMs) && !this.grantorClock.readLocally(nowMs)) {
+      if (!this.rows.expectsReply(nowMs)) this.hurry();
+      return undefined;
+    }
+    return this.grantorClock.bounds(nowMs);
+  }
+
+  /**
+   * Renews the reading of the clock of a group's grantor before it is too old. That is a record at the grantor. So it is done
+   * only for the slots that this node replicates, which few nodes own. For the others, the fetch of a new key brings a reading.
+   */
+  keepClockFresh(nowMs: number): void {
+    const isDue = this.grantorClock.isAging(nowMs) && this.#hasGroup && this.rows.hasReplica;
+    if (isDue && !this.grantorClock.readLocally(nowMs)) this.hurry();
+  }
+
+  /** The key's name must be in use. */
+  fetched(reply: FetchReply, nowMs: number): void {
+    this.rows.fetched(reply);
+    this.grantorClock.fetched(reply, nowMs);
+  }
+
+  /** A record with these effects has been appended. */
+  wrote(record: Unsent): void {
+    const last = this.#unsent.at(-1)?.position;
+    const { epoch, number } = record.position;
+    assert(last?.epoch !== epoch || last.number < number, "records are written back in the order of the log");
+    this.#unsent.push(record);
+    for (const effect of record.effects) {
+      this.#unsentBytes += bytesOf(effect);
+      const key = rowName(effect.space, effect.key);
+      const use = this.#inUse.get(key);
+      if (use !== undefined) use.isUnwritten = false;
+      this.parts.longRuns.changed(key, this.grantor);
+    }
+    this.rows.wrote(record.effects, record.position.number);
+    if (this.#awaited.size > 0) this.#hurryIfAwaited(record);
+  }
+
+  #hurryIfAwaited({ effects, position }: Unsent): void {
+    const { owner, wake } = this.parts;
+    const awaited = effects.filter(({ space, key }) => this.#awaited.delete(rowName(space, key)));
+    const done = () => {
+      this.#isWanted = true;
+      return wake();
+    };
+    if (awaited.length > 0) owner.appender.whenCommitted(position.number, { done, failed: () => {} });
+  }
+
+  /** The holder's log has lost its records from `fromLsn` on. None of them has been sent. */
+  rejected(fromLsn: number): void {
+    const kept = this.#unsent.filter(({ position }) => position.number < fromLsn);
+    this.#unsent = [];
+    this.#unsentBytes = 0;
+    this.rows.forgetWrites();
+    for (const record of kept) this.wrote(record);
+  }
+
+  recalled(wanted: Name, priority: number): void {
+    const names = overlapping(this.#inUse, wanted);
+    // A former owner of this slot held it. Any complete exchange ends it.
+    if (names.length === 0 && overlapping(this.#leaving, wanted).length === 0) this.hurry();
+    for (const use of names.map((name) => this.#inUse.get(name)!)) {
+      use.recall = Math.min(priority, use.recall ?? Infinity);
+    }
+    this.#hasRecalls ||= names.length > 0;
+  }
+
+  /** A refused name is free. If nobody wants it any more, the exchange tells the grantor so. */
+  offered(): void {
+    this.#askAtMs = 0;
+    this.#isWanted = true;
+  }
+
+  /** Whether the grantor, or the key's present holder, does not reply. */
+  isStuck(key: RowName, nowMs: number): boolean {
+    if (this.has(key)) return false;
+    if (nowMs - (this.#inFlight?.exchange.sentMs ?? nowMs) >= this.parts.pace.scale(STUCK_MS)) return true;
+    if (this.#reply === undefined || this.#reply.message.overdue.length === 0) return false;
+    return overlapping(new Map(this.#reply.message.overdue.map((name) => [readBinary(name), true])), key)
+      .length > 0;
+  }
+
+  /** Since when rows of a group have waited for their turn to be written back. Infinity: none do. */
+  get waitingSinceMs(): number {
+    return this.#isWanted ? Infinity : this.#waitingSinceMs;
+  }
+
+  /** Returns idle names, and writes committed rows back unless they can wait. Called periodically, so that hot rows share an exchange. */
+  tick(nowMs: number): void {
+    const isCrowded = this.#nameBytes() > NAME_BYTES_MAX;
+    const unusedMs = this.parts.pace.stretch(IDLE_MS.unused);
+    for (const [name, use] of this.#inUse) {
+      const { count, atMs, pinnedMs = -Infinity } = use;
+      const keyMs = count > 1 ? this.parts.pace.scale(IDLE_MS.key) : count === 1 ? 0 : unusedMs;
+      const idleMs = isGroup(name) || use.isAwaited ? IDLE_MS.groupOrAwaited : keyMs;
+      if (!isCrowded && nowMs - atMs < idleMs) continue;
+      if (this.parts.pins.defends(name, this.grantor, Infinity)) use.pinnedMs = nowMs;
+      else if (isCrowded || nowMs - pinnedMs >= unusedMs) this.#leave(name);
+    }
+    if (this.#inFlight === undefined && this.#isCommitted(this.#unsent[0]?.position.number ?? Infinity)) {
+      this.#waitingSinceMs = Math.min(this.#waitingSinceMs, nowMs);
+      if (this.#unsentBytes > DEFERRED_BYTES_MAX || !this.#hasGroup) this.hurry();
+    }
+    // A holder that keeps a recalled name for an older unit shows that it is alive. A full disk may have room again.
+    const keepsInTouch = this.#hasRecalls || this.shortage !== undefined || this.memoryShare > 0;
+    if (keepsInTouch && nowMs - (this.#reply?.atMs ?? 0) >= STUCK_MS / 4) this.hurry();
+    const inFlight = this.#inFlight;
+    if (
+      inFlight === undefined ||
+      nowMs - inFlight.sentMs < Math.max(inFlight.resendMs, this.parts.pace.scale(RESEND_MS_MIN))
+    ) return;
+    inFlight.resendMs = Math.min(RESEND_MS_MAX, 2 * inFlight.resendMs);
+    this.#send(inFlight, nowMs);
+  }
+
+  /** Starts an exchange if one is due and none is in flight. */
+  flush(nowMs: number): void {
+    if (this.#hasRecalls) this.#obeyRecalls();
+    if (this.#inFlight !== undefined || !this.#isWanted && this.#leaving.size + this.#asks.size === 0) return;
+    const staying = [...this.#leaving].filter(([, lsn]) => !this.#isCommitted(lsn)).map(([name]) => name);
+    const isDue = this.#isWanted || staying.length < this.#leaving.size;
+    const asks = isDue || nowMs >= this.#askAtMs ? this.#takeAsks() : [];
+    if (!isDue && asks.length === 0) return;
+    this.#isWanted = false;
+    this.#waitingSinceMs = Infinity;
+    const { records, more } = this.#committedRecords();
+    if (!more && staying.length < this.#leaving.size) this.#assertCovered(records.length, staying);
+    const exchange: Exchange = {
+      id: { epoch: this.parts.owner.epoch, number: this.parts.nextExchange() },
+      base: this.#base,
+      records,
+      more,
+      keep: [...this.#inUse.keys(), ...staying].map(bytesFromBinary),
+      asks,
+      sentMs: nowMs,
+    };
+    this.#send(
+      this.#inFlight = { exchange, records: records.length, resendMs: RESEND_MS_MIN, sentMs: nowMs },
+      nowMs,
+    );
+  }
+
+  /** The records from the `first` on stay behind while names end. Those of a former owner are all committed. */
+  #assertCovered(first: number, staying: readonly Name[]): void {
+    const names = new Map(staying.map((name) => [name, true]));
+    for (const { position, effects } of this.#unsent.slice(first)) {
+      if (position.epoch !== this.parts.owner.epoch) continue;
+      for (const { space, key } of effects) {
+        const name = rowName(space, key);
+        const isKept = !isKeySpace(space) || this.has(name) || overlapping(names, name).length > 0;
+        assert(isKept, "a name ends only when all its rows go home");
+      }
+    }
+  }
+
+  replied(message: ExchangeReply, nowMs: number): void {
+    const { id, grant, position } = message;
+    const inFlight = this.#inFlight;
+    if (inFlight === undefined || grant === undefined || position === undefined) return;
+    if (compareMarks(id, inFlight.exchange.id) !== 0) return;
+    this.#inFlight = undefined;
+    this.#reply = { message, atMs: nowMs };
+    this.grantorClock.exchanged(message, nowMs);
+    this.#base = grant.id ?? NO_MARK;
+    this.rows.grantorReached(position);
+    if (grant.lost) return this.#lose();
+    for (const record of this.#deliver(inFlight.records)) {
+      // Rows of a former owner belong to names that this one never had.
+      const version = record.position.epoch === this.parts.owner.epoch ? grant.lsn : undefined;
+      this.rows.writtenBack(record.effects, record.position.number, version);
+    }
+    assert(
+      !this.isDelivered || !this.rows.hasUnacknowledged,
+      "a row that its grantor lacks is in the outbox",
+    );
+    if (inFlight.exchange.more) this.#isWanted = true;
+    else this.#adopt(inFlight.exchange, new Set(grant.names.map((name) => readBinary(name))), nowMs);
+  }
+
+  /** Ends the names that the exchange has returned, and starts to use those that it was granted. */
+  #adopt({ keep, asks }: Exchange, granted: ReadonlySet<Name>, nowMs: number): void {
+    const kept = new Set(keep.map((name) => readBinary(name)));
+    const ended = [...this.#leaving.keys().filter((name) => !kept.has(name))];
+    for (const name of ended) this.#leaving.delete(name);
+    // Not only their rows, because RENAME moves pages from one name to another.
+    if (ended.length > 0) this.rows.clearCache((key) => this.#inUse.get(key)?.isUnwritten === true);
+    const asked = asks.map(({ name }) => readBinary(name));
+    for (const name of asked) {
+      this.#asks.delete(name);
+      const isAwaited = this.#awaitedAsks.delete(name);
+      if (granted.has(name) && !kept.has(name)) {
+        this.#hasHadGroup ||= isGroup(name);
+        const isUnwritten = !isGroup(name) && !(this.#hasHadGroup && kept.has(groupOf(name) ?? name));
+        this.#inUse.set(name, { count: 0, atMs: nowMs, isAwaited, isUnwritten });
+      }
+      assert(!this.#inUse.has(name) || !this.#leaving.has(name), "a name in use is not on its way home");
+    }
+    if (asked.every((name) => granted.has(name))) return void (this.#backoffMs = 0);
+    this.#backoffMs = Math.min(BACKOFF_MS_MAX, Math.max(BACKOFF_MS_MIN, 2 * this.#backoffMs));
+    this.#askAtMs = nowMs + this.#backoffMs;
+    this.parts.clock.after(this.#backoffMs, this.parts.wake);
+  }
+
+  /** The grantor has lost data, by a forced owner or an unclean election. What was written under its grants is void. */
+  #lose(): void {
+    const dropped = this.#deliver(this.#unsent.length).flatMap(({ effects }) => effects);
+    this.parts.longRuns.abandonAll();
+    this.#inUse.clear();
+    this.#leaving.clear();
+    this.rows.forgetWrites();
+    this.rows.clearCache();
+    if (dropped.length === 0) return;
+    const keys = JSON.stringify([...new Set(dropped.map(({ key }) => key))].slice(0, 20));
+    const fields = { slot: this.grantor, holder: this.parts.owner.slot, rows: dropped.length, keys };
+    this.parts.log(
+      "error",
+      "a slot has lost data, so writes of transactions to its keys are dropped",
+      fields,
+    );
+  }
+
+  #deliver(count: number): Unsent[] {
+    assert(count <= this.#unsent.length, "records that were sent had committed, so none is lost");
+    const records = this.#unsent.splice(0, count);
+    for (const { effects, delivered } of records) {
+      for (const effect of effects) this.#unsentBytes -= bytesOf(effect);
+      delivered();
+    }
+    assert(this.isDelivered === (this.#unsentBytes === 0), "the backlog counts the unsent records");
+    return records;
+  }
+
+  #obeyRecalls(): void {
+    for (const [name, { recall }] of this.#inUse) {
+      if (recall !== undefined && !this.parts.pins.defends(name, this.grantor, recall)) this.#leave(name);
+    }
+    this.#hasRecalls = this.#inUse.values().some(({ recall }) => recall !== undefined);
+  }
+
+  #leave(name: Name): void {
+    const { owner: { appender }, wake } = this.parts;
+    this.#inUse.delete(name);
+    this.parts.longRuns.changed(name, this.grantor);
+    // Records that only read it count too: they must not commit after another slot has changed it.
+    this.#leaving.set(name, appender.pendingLsn);
+    appender.whenCommitted(appender.pendingLsn, { done: wake, failed: wake });
+  }
+
+  /** After a rejection an LSN may lie beyond the log. */
+  #isCommitted(lsn: number): boolean {
+    const { owner } = this.parts;
+    return lsn <= owner.committedLsn || lsn < Infinity && owner.idle && owner.state !== "closed";
+  }
+
+  /** The oldest asks that fit, and that overlap no name on its way home. */
+  #takeAsks(): Exchange["asks"] {
+    if (this.#asks.size === 0) return [];
+    const asks: Exchange["asks"] = [];
+    let bytes = this.#nameBytes() - bytesOfNames(this.#asks);
+    for (const [name, priority] of [...this.#asks].sort(([, a], [, b]) => a - b)) {
+      if (this.#inUse.has(name)) this.#asks.delete(name);
+      else if (
+        overlapping(this.#leaving, name).length === 0 && (bytes += name.length) <= 2 * NAME_BYTES_MAX
+      ) {
+        asks.push({ name: bytesFromBinary(name), priority });
+      }
+    }
+    return asks;
+  }
+
+  #nameBytes(): number {
+    return bytesOfNames(this.#inUse) + bytesOfNames(this.#leaving) + bytesOfNames(this.#asks);
+  }
+
+  get #hasGroup(): boolean {
+    for (const name of this.#inUse.keys()) if (isGroup(name)) return true;
+    return false;
+  }
+
+  /** Whole committed records. A row that several of them wrote goes with the last one only. */
+  #committedRecords(): { readonly records: Outbox[]; readonly more: boolean } {
+    const committed = this.#unsent.filter(({ position }) => position.number <= this.parts.owner.committedLsn);
+    let bytes = 0;
+    const taken = committed.filter(({ effects }, i) =>
+      (bytes += effects.reduce((sum, effect) => sum + bytesOf(effect), 0)) <= EXCHANGE_BYTES || i === 0
+    );
+    const last = new Map<RowName, Effect>();
+    for (const { effects } of taken) {
+      for (const each of effects) last.set(rowName(each.space, each.key), each);
+    }
+    const records = taken.map(({ position, effects }) => {
+      const net = effects.filter((effect) => last.get(rowName(effect.space, effect.key)) === effect);
+      return { position, rows: net.map((effect) => toForeignRow(effect, this.grantor)) };
+    });
+    return { records, more: taken.length < committed.length };
+  }
+
+  #send(inFlight: InFlight, nowMs: number): void {
+    assert(inFlight === this.#inFlight, "one exchange is in flight");
+    inFlight.sentMs = nowMs;
+    const exchange = { ...inFlight.exchange, sentMs: nowMs };
+    this.parts.send(this.parts.owner.slot, this.grantor, { $case: "exchange", exchange });
+  }
+}
+
+function countUse(use: Use | undefined, nowMs: number): void {
+  if (use === undefined) return;
+  use.count++;
+  use.atMs = nowMs;
+  use.pinnedMs = undefined;
+}
+
+function bytesOfNames(names: ReadonlyMap<Name, unknown>): number {
+  let bytes = 0;
+  if (names.size > 0) { for (const { length } of names.keys()) bytes += length; }
+  return bytes;
+}

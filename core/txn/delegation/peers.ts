@@ -1,0 +1,183 @@
+/** Carries messages between slots: within this node directly, and to each other node over one stream. */
+
+import type { Address, Outgoing, World } from "../../platform/ports.ts";
+import { type NodeRef, ownerAddress, type Ring, sameRef } from "../../ring/ring.ts";
+import { methodsOf } from "../../rpc/messages.ts";
+import type { Ages } from "../pins.ts";
+import {
+  DelegationDefinition,
+  type ForeignRow,
+  type SlotMessage,
+  type SlotMessages,
+} from "../../../proto/gen/kv/v1/txn.ts";
+
+export const delegation = methodsOf(DelegationDefinition, Infinity);
+
+/** Small messages of one turn share a frame up to this size. A larger one goes alone. */
+const FRAME_BYTES = 256 << 10;
+/** So much waits for a stream that takes no more, so that a burst of fetched rows is not lost and read again. */
+const WAITING_BYTES_MAX = 8 << 20;
+/** The most that the numbers and tags take: of a message, and of an element of its lists. */
+const FIELDS_BYTES = 224;
+const ELEMENT_BYTES = 48;
+
+/** Slots of one node converse in microtasks. Every so often a timer takes over, so that they cannot starve the event loop. */
+const FLUSHES_PER_YIELD = 256;
+
+type Frame = readonly [messages: SlotMessage[], bytes: number];
+
+interface Peer {
+  readonly stream: Outgoing<SlotMessages>;
+  isBlocked: boolean;
+  /** Empty unless it is blocked. Frames that do not fit are dropped: their senders repeat them. */
+  readonly waiting: Frame[];
+  waitingBytes: number;
+}
+
+/** Delivery is best effort, and a message may reach a former owner. */
+export class Peers {
+  readonly #peers = new Map<Address, Peer>();
+  #queue: SlotMessage[] = [];
+  /** What this turn sends to other nodes. */
+  #remote = new Map<Address, SlotMessage[]>();
+  #flushes = 0;
+  #isClosed = false;
+
+  constructor(
+    private readonly world: Pick<World, "clock" | "transport">,
+    private readonly self: NodeRef,
+    private readonly ring: () => Ring | undefined,
+    private readonly ages: Ages,
+    private readonly receive: (message: SlotMessage) => void,
+  ) {}
+
+  send(message: SlotMessage): void {
+    if (this.#queue.push(message) > 1) return;
+    if (++this.#flushes % FLUSHES_PER_YIELD === 0) this.world.clock.after(0, () => this.#flush());
+    else queueMicrotask(() => this.#flush());
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    for (const { stream } of this.#peers.values()) stream.cancel();
+  }
+
+  #flush(): void {
+    const queue = this.#queue;
+    const ring = this.ring();
+    this.#queue = [];
+    if (ring === undefined || this.#isClosed) return;
+    const remote = this.#remote;
+    const wasEmpty = remote.size === 0;
+    for (const message of queue) {
+      const slot = message.to % ring.slots.length;
+      const owner = ring.slots[slot]?.owner;
+      const address = ownerAddress(ring, slot);
+      if (sameRef(owner, this.self)) this.receive(message);
+      else if (address !== undefined) {
+        (remote.get(address) ?? remote.set(address, []).get(address)!).push(message);
+      }
+    }
+    if (wasEmpty && remote.size > 0) this.world.clock.afterTurn(() => this.#sendRemote());
+  }
+
+  #sendRemote(): void {
+    const remote = this.#remote;
+    this.#remote = new Map();
+    if (this.#isClosed) return;
+    for (const [address, messages] of remote) {
+      const peer = this.#peers.get(address) ?? this.#open(address);
+      for (const frame of framesOf(messages)) {
+        if (peer.waitingBytes >= WAITING_BYTES_MAX) break;
+        peer.waiting.push(frame);
+        peer.waitingBytes += frame[1];
+        this.#sendWaiting(peer);
+      }
+    }
+  }
+
+  #sendWaiting(peer: Peer): void {
+    while (!peer.isBlocked && peer.waiting.length > 0) {
+      const [messages, bytes] = peer.waiting.shift()!;
+      peer.waitingBytes -= bytes;
+      peer.isBlocked = !peer.stream.send({ messages, clock: this.ages.now });
+    }
+  }
+
+  #open(address: Address): Peer {
+    const stream = this.world.transport.stream(address, delegation.deliver, {
+      message: () => {},
+      drained: () => {
+        peer.isBlocked = false;
+        return this.#sendWaiting(peer);
+      },
+      closed: () => void this.#peers.delete(address),
+    });
+    const peer: Peer = { stream, isBlocked: false, waiting: [], waitingBytes: 0 };
+    this.#peers.set(address, peer);
+    return peer;
+  }
+}
+
+function* framesOf(messages: readonly SlotMessage[]): Generator<Frame> {
+  let frame: SlotMessage[] = [];
+  let bytes: number = 0;
+  for (const message of messages) {
+    const size = sizeOf(message);
+    if (frame.length > 0 && bytes + size > FRAME_BYTES) {
+      yield [frame, bytes];
+      frame = [];
+      bytes = 0;
+    }
+    frame.push(message);
+    bytes += size;
+  }
+  yield [frame, bytes];
+}
+
+/** An upper bound of the encoded size. */
+function sizeOf({ body }: SlotMessage): number {
+  switch (body?.$case) {
+    case "exchange": {
+      const { records, keep, asks } = body.exchange;
+      let bytes = FIELDS_BYTES + sizeOfNames(keep);
+      for (const { name } of asks) bytes += name.length + ELEMENT_BYTES;
+      for (const { rows } of records) bytes += sizeOfRows(rows) + ELEMENT_BYTES;
+      return bytes;
+    }
+    case "exchangeReply":
+      return FIELDS_BYTES + sizeOfNames(body.exchangeReply.grant?.names ?? []) +
+        sizeOfNames(body.exchangeReply.overdue) + 3 * (body.exchangeReply.shortage?.length ?? 0);
+    case "fetch":
+      return FIELDS_BYTES + body.fetch.key.length + sizeOfNames(body.fetch.rows);
+    case "fetchReply":
+      return FIELDS_BYTES + body.fetchReply.key.length + sizeOfRows(body.fetchReply.rows);
+    case "recall":
+      return FIELDS_BYTES + body.recall.name.length;
+    case "query":
+      return FIELDS_BYTES + body.query.body.length;
+    case "queryReply":
+      return FIELDS_BYTES + (body.queryReply.answer?.length ?? 0) +
+        3 * (body.queryReply.error?.message.length ?? 0);
+    case "peekRequest":
+      return body.peekRequest.keys.reduce((sum, { name }) => sum + name.length + ELEMENT_BYTES, FIELDS_BYTES);
+    case "peekReply":
+      return body.peekReply.invalid.length * ELEMENT_BYTES +
+        body.peekReply.rows.reduce(
+          (sum, { value }) => sum + (value?.length ?? 0) + 2 * ELEMENT_BYTES,
+          FIELDS_BYTES,
+        );
+    case "keepAlive":
+    case "offer":
+    case undefined:
+      return FIELDS_BYTES;
+  }
+}
+
+function sizeOfNames(names: readonly Uint8Array[]): number {
+  return names.reduce((sum, { length }) => sum + length + ELEMENT_BYTES, 0);
+}
+
+function sizeOfRows(rows: readonly ForeignRow[]): number {
+  return rows.reduce((sum, { name, value }) => sum + name.length + (value?.length ?? 0) + ELEMENT_BYTES, 0);
+}

@@ -1,0 +1,168 @@
+/**
+ * Writing ahead lets an ordinary run store and return long values, though a record stays small. What nothing stored leads to
+ * yet goes into records of its own, in the same turn and just before the run's record: pages under new IDs, and the reply.
+ *
+ * A log loses only its end. If that has the run's record, the pages are collected, since each record lists its own in a
+ * garbage row that only the run's record deletes. The parts of the reply expire.
+ */
+
+import { garbageFor, OPAQUE } from "../../keyspace/garbage.ts";
+import { type Effect, RowType, Space } from "../../keyspace/rows.ts";
+import type { Steps } from "../../keyspace/steps.ts";
+import { ID_BYTES } from "../../keyspace/tree/names.ts";
+import { decodeUint, NUMBER_BYTES } from "../../keyspace/tree/page.ts";
+import { assert } from "../../platform/assert.ts";
+import { fnv1a32Binary } from "../../ring/keys.ts";
+import { LARGE_LEVEL } from "../../ring/ring.ts";
+import type { Overlay } from "./overlay.ts";
+import { bytesOf, type SlotParts } from "../slot.ts";
+
+/** What a run may write ahead: 32 MiB of values, and their rows' overhead. */
+export const AHEAD_BYTES_MAX = 33 << 20;
+/** A record ahead ends after this many times `pieceBytes`. A run of up to twice as much writes none. */
+const RECORD_PIECES = 4;
+/** However small `pieceBytes` is. */
+const RECORDS_MAX = 64;
+/** A reply row that is in parts has this byte, which begins no protobuf message, and then their number in two. */
+const IN_PARTS = 0;
+const REPLY_PARTS_MAX = 1024;
+/** Beyond this, each part of a reply is read in a step of its own. */
+const READ_AT_ONCE_BYTES = 4 << 20;
+
+/** Whether all nodes can read paged strings, stubs, and what is written ahead. */
+export function allowsLongValues({ ownership }: SlotParts): boolean {
+  return (ownership.ring?.level ?? 0) >= LARGE_LEVEL;
+}
+
+/** How many bytes of the overlay and of the logged replies need no room in the run's record. */
+export function bytesAhead(parts: SlotParts, overlay: Overlay, replyBytes: number): number {
+  if (!allowsLongValues(parts)) return 0;
+  const pages = overlay.split(parts.owner.slot).own.filter((effect) => overlay.isUnlinked(effect));
+  const bytes = pages.reduce((sum, page) => sum + bytesOf(page), replyBytes);
+  return bytes <= AHEAD_BYTES_MAX ? bytes : 0;
+}
+
+/**
+ * Appends what must go ahead of the run's record, and returns the effects of that record. The caller appends it next, or fails
+ * the batch: a further run would repeat the IDs.
+ *
+ * @param own the overlay's effects on this slot
+ * @param reply the reply row
+ * @param otherBytes what else the record will hold
+ */
+export function writeAhead(
+  parts: SlotParts,
+  overlay: Overlay,
+  own: Effect[],
+  reply: Effect | undefined,
+  otherBytes: number,
+): Effect[] {
+  const { owner: { appender }, config: { pieceBytes } } = parts;
+  const bytes = overlay.bytes + otherBytes + (reply === undefined ? 0 : bytesOf(reply));
+  if (bytes <= 2 * RECORD_PIECES * pieceBytes || !allowsLongValues(parts)) {
+    if (reply !== undefined) own.push(reply, ...staleParts(parts, reply.key, 0));
+    return own;
+  }
+  const recordBytes = Math.max(RECORD_PIECES * pieceBytes, Math.ceil(bytes / RECORDS_MAX));
+  const rest = own.filter((effect) => !overlay.isUnlinked(effect));
+  const records: Effect[][] = [];
+  for (const pages of inGroups(own.filter((effect) => overlay.isUnlinked(effect)), recordBytes)) {
+    const intents = intentsFor(pages);
+    records.push([...pages, ...intents]);
+    for (const intent of intents) rest.push({ ...intent, row: undefined });
+  }
+  if (reply !== undefined) {
+    const split = splitReply(parts, reply, recordBytes);
+    records.push(...split.ahead.map((part) => [part]));
+    rest.push(...split.rest);
+  }
+  const mayUseReserve = !overlay.grows();
+  const lsns = records.map((effects) => appender.appendEffects(() => effects, mayUseReserve));
+  assert(lsns.every((lsn, i) => lsn === lsns[0]! + i), "a log loses no record within a turn");
+  return rest;
+}
+
+/** The rows of a reply: its parts, each for a record ahead, and the effects for the unit's own record. */
+export function splitReply(
+  parts: SlotParts,
+  reply: Effect,
+  partBytes: number,
+): { ahead: Effect[]; rest: Effect[] } {
+  const bytes = bytesOf(reply);
+  const isLong = bytes > Math.min(partBytes, parts.config.pieceBytes) >> 4;
+  const ahead = isLong ? partsOf(reply, Math.max(partBytes, Math.ceil(bytes / REPLY_PARTS_MAX))) : [];
+  const value = Uint8Array.of(IN_PARTS, ahead.length & 0xff, ahead.length >> 8);
+  const head = isLong ? { ...reply, row: { ...reply.row!, value } } : reply;
+  return { ahead, rest: [head, ...staleParts(parts, reply.key, ahead.length)] };
+}
+
+/** The value of a client's committed reply row, whole. Undefined if it is no longer kept. */
+export function* readReply(
+  { engine, owner: { slot } }: SlotParts,
+  clientId: string,
+): Steps<Uint8Array | undefined> {
+  const head = engine.readRow(slot, Space.Replies, clientId);
+  if (head?.value[0] !== IN_PARTS) return head?.value;
+  const names = Array.from({ length: head.value[1]! | head.value[2]! << 8 }, (_, i) => partName(clientId, i));
+  const sizes = names.map((name) => engine.rowInfo(slot, Space.Replies, name)?.valueBytes ?? 0);
+  const whole = new Uint8Array(sizes.reduce((sum, size) => sum + size, 0));
+  let at = 0;
+  for (const name of names) {
+    if (at > READ_AT_ONCE_BYTES) yield;
+    const part = engine.readUncached(slot, name, Space.Replies);
+    // A newer one belongs to the client's next batch.
+    if (part === undefined || part.version > head.version) return undefined;
+    whole.set(part.value, at);
+    at += part.value.length;
+  }
+  return whole;
+}
+
+function inGroups(effects: readonly Effect[], groupBytes: number): Effect[][] {
+  const groups: Effect[][] = [];
+  let bytes = Infinity;
+  for (const effect of effects) {
+    if (bytes >= groupBytes) {
+      groups.push([]);
+      bytes = 0;
+    }
+    groups.at(-1)!.push(effect);
+    bytes += bytesOf(effect);
+  }
+  return groups;
+}
+
+/** Garbage rows for just these pages. Their names are longer than those of the run's own garbage rows. */
+function intentsFor(pages: readonly Effect[]): Effect[] {
+  return [...Map.groupBy(pages, ({ key }) => key.slice(0, ID_BYTES))].map(([id, ofId]) => {
+    const subtrees = ofId.map(({ key }) => ({
+      height: OPAQUE,
+      number: decodeUint(key, ID_BYTES, NUMBER_BYTES),
+    }));
+    const { name, value } = garbageFor(id, subtrees);
+    const row = { type: RowType.String, value, expiresAtMs: 0 };
+    return { space: Space.Garbage, key: `${name}+`, row, expired: false };
+  });
+}
+
+function partName(clientId: string, index: number): string {
+  return clientId + String.fromCharCode(index & 0xff, index >> 8);
+}
+
+function partsOf(reply: Effect, partBytes: number): Effect[] {
+  const row = reply.row!;
+  return Array.from({ length: Math.ceil(row.value.length / partBytes) }, (_, i) => ({
+    ...reply,
+    key: partName(reply.key, i),
+    row: { ...row, value: row.value.subarray(i * partBytes, (i + 1) * partBytes) },
+  }));
+}
+
+/** The deletes of the parts of the client's former reply, from this one on. */
+function staleParts({ owner }: SlotParts, clientId: string, from: number): Effect[] {
+  for (const deletes: Effect[] = [];;) {
+    const key = partName(clientId, from + deletes.length);
+    if (owner.appender.head(Space.Replies, key, fnv1a32Binary(key)).row === undefined) return deletes;
+    deletes.push({ space: Space.Replies, key, row: undefined, expired: false });
+  }
+}

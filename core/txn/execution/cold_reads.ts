@@ -1,0 +1,77 @@
+/** While the page cache is cold, a row on this node's disk is a miss, and a thread loads it for the next run. */
+
+import { RowType, Space } from "../../keyspace/rows.ts";
+import { fnv1a32Binary } from "../../ring/keys.ts";
+import type { Load } from "../../storage/cold_rows.ts";
+import { allowsLongValues } from "./ahead.ts";
+import type { Wanted } from "../delegation/fetches.ts";
+import { isLeftUnread, type SlotParts } from "../slot.ts";
+
+/** Enough for both trees of a large sorted set. After so many trials that began loads, a unit reads on the event loop. */
+export const COLD_TRIALS_MAX = 12;
+/** The work of such a read. So the unit pauses, and with very many it becomes large. */
+const BLOCKING_FUEL = 100;
+/** The further pages of a scan that are loaded in a unit's first trial. That doubles with each one. */
+const UPCOMING_PAGES = 32;
+
+interface ColdRun {
+  /** Of its unit; undefined if nobody will wait for the misses. */
+  readonly age: number | undefined;
+  spend(fuel: number): void;
+}
+
+/** Of one run of one unit. */
+export class ColdReads {
+  /** The number of misses that it has returned. */
+  misses = 0;
+  readonly #trials: number;
+  /** The last that it has begun. */
+  #load: Load | undefined;
+  readonly #awaited = new Set<Load>();
+
+  constructor(private readonly parts: SlotParts, private readonly run: ColdRun) {
+    this.#trials = run.age === undefined ? 0 : parts.reruns.coldTrials(run.age);
+  }
+
+  /** Undefined: the row is to be read now. */
+  missOf(wanted: Wanted): (() => boolean) | undefined {
+    const { claim: { slot }, space, key, upcoming } = wanted;
+    const { cold } = this.parts.engine;
+    const row = cold.find(slot, space, key);
+    if (row < 0 || !this.#needsDisk(wanted)) return undefined;
+    if (this.#trials >= COLD_TRIALS_MAX) {
+      // While units cannot be large, the work would get this one refused.
+      if (allowsLongValues(this.parts)) this.run.spend(BLOCKING_FUEL);
+      return undefined;
+    }
+    this.misses++;
+    if (this.run.age === undefined) return () => true;
+    const loads = new Set([this.#await(row)]);
+    for (const page of Iterator.from(upcoming?.() ?? []).take(UPCOMING_PAGES << this.#trials)) {
+      const next = cold.find(slot, Space.Pages, page);
+      if (next >= 0) loads.add(this.#await(next));
+    }
+    return () => loads.values().every(({ state }) => state === "done");
+  }
+
+  #needsDisk({ claim: { slot, peek }, space, key, need }: Wanted): boolean {
+    const { engine, owner } = this.parts;
+    const { busy, damage } = engine.slot(slot);
+    if (busy !== undefined || damage !== undefined) return false;
+    const info = need === "head" ? engine.rowInfo(slot, space, key) : undefined;
+    if (slot !== owner.slot || peek !== undefined) return info === undefined || !isLeftUnread(info);
+    return info?.type !== RowType.String && !owner.appender.pending.lastOfRow(space, key, fnv1a32Binary(key));
+  }
+
+  #await(row: number): Load {
+    const { engine: { cold }, reruns, wake } = this.parts;
+    let load = cold.loadOf(row);
+    if (load === undefined) {
+      if (this.#load === undefined) reruns.countCold(this.run.age!);
+      load = this.#load = cold.load(row, this.#load);
+    }
+    if (!this.#awaited.has(load)) void load.done.then(wake);
+    this.#awaited.add(load);
+    return load;
+  }
+}

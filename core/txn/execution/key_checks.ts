@@ -1,0 +1,98 @@
+/** The rights and limits that every run checks, large or not. Each check throws a `Refusal`. */
+
+import { channelRefusal, permissionsOf } from "../../acl/rights.ts";
+import { checkUpgraded, type Context, Refusal } from "../../keyspace/context.ts";
+import type { Value } from "../../keyspace/drafts.ts";
+import { isKeySpace, type Row, RowType, Space } from "../../keyspace/rows.ts";
+import { bytesFromBinary } from "../../platform/bytes.ts";
+import { KEY_BYTES_MAX } from "../../platform/limits.ts";
+import type { Caller } from "../../platform/ports.ts";
+import { fnv1a32Binary } from "../../ring/keys.ts";
+import { SCAN_END, scanPositionOf } from "../../storage/entries/key_index.ts";
+
+interface Rights {
+  readonly caller: Caller;
+  readonly isReadOnly: boolean;
+}
+
+const NO_BOUND = new Uint8Array(0);
+
+/** Whether such a key can exist. */
+export function isValid(key: string): boolean {
+  return key.length <= KEY_BYTES_MAX;
+}
+
+/** For keys that are left out, not refused. */
+export function mayRead(caller: Caller, key: string): boolean {
+  return caller.isAdmin || caller.refusal("read", bytesFromBinary(key)) === undefined;
+}
+
+/** Why the user may not use all keys; undefined if it may. */
+export function refusalOfAll(caller: Caller, kind: "read" | "write"): string | undefined {
+  return caller.refusalOfAll(NO_BOUND, NO_BOUND, kind)?.message;
+}
+
+/** Where a scan of its slot finds the key. */
+export function positionOf(key: string): number {
+  return scanPositionOf(fnv1a32Binary(key));
+}
+
+/** Whether the key belongs to the step of a scan between these cursors. */
+export function isScanned(key: string, from: number, next: number): boolean {
+  const position = positionOf(key);
+  return position >= from && position < (next || SCAN_END);
+}
+
+/** Of each access to a key. */
+export function checkRight(
+  { caller, isReadOnly }: Rights,
+  space: number,
+  key: string,
+  writes: boolean,
+): void {
+  if (!isKeySpace(space)) throw new Refusal("invalid", `there is no database ${space}`);
+  if (writes && isReadOnly) throw new Refusal("invalid", "the command writes, but was sent as a read");
+  if (caller.isAdmin || space === Space.System && !writes) return;
+  if (space === Space.System) {
+    if (permissionsOf(caller)!.mayChangeFunctions) return;
+    throw new Refusal("forbidden", "only an admin may change what all users share");
+  }
+  const refusal = caller.refusal(writes ? "write" : "read", bytesFromBinary(key));
+  if (refusal !== undefined) throw new Refusal("forbidden", refusal.message);
+}
+
+/** Of a row that a command writes. */
+export function checkLimits(
+  limits: Context["limits"],
+  space: number,
+  key: string,
+  { type, value, expiresAtMs }: Row<Value>,
+): void {
+  const { keyBytesMax, valueBytesMax } = limits;
+  if (!Number.isSafeInteger(expiresAtMs)) {
+    throw new Refusal("invalid", `the expiry time is over the limit of ${Number.MAX_SAFE_INTEGER} ms`);
+  }
+  if (key === "") checkUpgraded(limits, "the empty key");
+  if (key.length > keyBytesMax) {
+    throw new Refusal("too-large", `the key has ${key.length} bytes, over the limit of ${keyBytesMax}`);
+  }
+  if (type === RowType.String && space !== Space.System && value.byteLength > valueBytesMax) {
+    throw new Refusal(
+      "too-large",
+      `the value has ${value.byteLength} bytes, over the limit of ${valueBytesMax}`,
+    );
+  }
+}
+
+/** Of a message that a command publishes. */
+export function checkChannel({ caller, isReadOnly }: Rights, channel: string): void {
+  if (isReadOnly) throw new Refusal("invalid", "the command publishes, but was sent as a read");
+  if (channel.length > KEY_BYTES_MAX) {
+    throw new Refusal(
+      "too-large",
+      `the channel has ${channel.length} bytes, over the limit of ${KEY_BYTES_MAX}`,
+    );
+  }
+  const refusal = channelRefusal(caller, "publish", channel);
+  if (refusal !== undefined) throw new Refusal("forbidden", refusal.message);
+}

@@ -1,0 +1,121 @@
+/** Long units run in slices, one per turn of the event loop. Between two slices the node goes on with all other keys. */
+
+import { groupOf } from "../../keyspace/groups.ts";
+import { type RowName, rowName } from "../../keyspace/rows.ts";
+import { type Budgeted, scaled } from "../../platform/memory/sizes.ts";
+import type { Clock } from "../../platform/ports.ts";
+import type { PendingRecords } from "../../replication/pending.ts";
+import { isGroup, isPrefix, type Name, partOf, startOf } from "../delegation/names.ts";
+
+/** Each may hold a Lua heap and a large reply. Further ones wait to begin. A small memory budget allows fewer. */
+const RUNNING_MAX = 4;
+
+/** A run between its slices. */
+export class LongRun {
+  /** Its next slice may run now. */
+  hasTurn = false;
+  /** What it has read may be stale, so it must begin again. */
+  isAbandoned = false;
+  /** The keys that it has used, and the parts of groups that cover them. */
+  readonly #used = new Set<string>();
+
+  /** @param wake has it polled */
+  constructor(readonly wake: () => void) {}
+
+  use(key: RowName, slot: number): void {
+    const group = groupOf(key);
+    this.#used.add(key);
+    if (group !== undefined) this.#used.add(partOf(group, slot));
+  }
+
+  uses(name: Name, slot: number): boolean {
+    if (isPrefix(name)) {
+      const start = startOf(name);
+      return this.#used.values().some((key) => key.startsWith(start));
+    }
+    return this.#used.has(isGroup(name) ? partOf(name, slot) : name);
+  }
+}
+
+/** Gives the long runs of a node their slices in rotation, so that together they take no more of a turn than one. */
+export class Turns {
+  /** In the order of their arrival. The first `#runningMax` get slices. */
+  readonly #runs = new Set<LongRun>();
+  /** Those that wait for a slice, in the order of their requests. */
+  readonly #waiting = new Set<LongRun>();
+  #isScheduled = false;
+  readonly #runningMax: number;
+
+  constructor(private readonly clock: Pick<Clock, "after">, budgeted?: Budgeted) {
+    this.#runningMax = Math.max(1, scaled(RUNNING_MAX, budgeted));
+  }
+
+  request(run: LongRun): void {
+    run.hasTurn = false;
+    this.#runs.add(run);
+    this.#waiting.add(run);
+    this.#schedule();
+  }
+
+  end(run: LongRun): void {
+    this.#runs.delete(run);
+    this.#waiting.delete(run);
+    this.#schedule();
+  }
+
+  #schedule(): void {
+    if (this.#isScheduled || this.#waiting.size === 0) return;
+    this.#isScheduled = true;
+    this.clock.after(0, () => {
+      this.#isScheduled = false;
+      const running = new Set(this.#runs.values().take(this.#runningMax));
+      const next = this.#waiting.values().find((run) => running.has(run));
+      if (next === undefined) return;
+      this.#waiting.delete(next);
+      next.hasTurn = true;
+      next.wake();
+      this.#schedule();
+    });
+  }
+}
+
+/** The long runs of one slot. Their pins keep younger units away; this class makes them safe from all others. */
+export class LongRuns {
+  readonly #runs = new Set<LongRun>();
+
+  constructor(
+    private readonly turns: Turns,
+    private readonly slot: number,
+    private readonly pending: Pick<PendingRecords, "onWrite">,
+  ) {}
+
+  /** The run must be ended with {@link end}. */
+  begin(wake: () => void): LongRun {
+    const run = new LongRun(wake);
+    this.#runs.add(run);
+    this.pending.onWrite ??= (space, key) => this.changed(rowName(space, key), this.slot);
+    this.turns.request(run);
+    return run;
+  }
+
+  end(run: LongRun): void {
+    this.#runs.delete(run);
+    this.turns.end(run);
+    if (this.#runs.size === 0) this.pending.onWrite = undefined;
+  }
+
+  /** Whether a run has used the key, which lies in this slot. */
+  use(key: RowName, slot: number): boolean {
+    return this.#runs.size > 0 && this.#runs.values().some((run) => run.uses(key, slot));
+  }
+
+  /** The name's keys in this slot have been written, or may no longer be used here. A page changes only with its key. */
+  changed(name: Name, slot: number): void {
+    for (const run of this.#runs) run.isAbandoned ||= run.uses(name, slot);
+  }
+
+  /** Records are lost, which any run may have read. */
+  abandonAll(): void {
+    for (const run of this.#runs) run.isAbandoned = true;
+  }
+}

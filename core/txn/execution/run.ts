@@ -1,0 +1,478 @@
+/** One run of a batch: executes its units on an overlay, and says what became of each. */
+
+import { Abort, type Context, Refusal } from "../../keyspace/context.ts";
+import { ScriptMissing } from "../../keyspace/redis/command.ts";
+import type { RowName } from "../../keyspace/rows.ts";
+import { finished, isSteps, type Steps } from "../../keyspace/steps.ts";
+import { KvError, messageOf } from "../../platform/errors.ts";
+import type { Ring } from "../../ring/ring.ts";
+import { LostValue } from "../../storage/entries/corrupt_row.ts";
+import { MEMORY_FULL } from "../../storage/memory_budget.ts";
+import type { Claim, KeyAccess } from "../access.ts";
+import type { Batch, RunnableUnit } from "../batch.ts";
+import type { KeyClaim } from "./claims.ts";
+import { checkChannel } from "./key_checks.ts";
+import { isLargeWork } from "../large/thresholds.ts";
+import type { Name } from "../delegation/names.ts";
+import { CurrentPeeker, type Moment, SHORT_KEYS_MAX } from "../peeks/peeker.ts";
+import { BATCH_FUEL, RunFuel, TOO_LONG } from "./run_fuel.ts";
+import { growsFullIndex, limitsOf, RunMemory, SMALL_REPLY_BYTES } from "./run_memory.ts";
+import { RunMessages } from "./run_messages.ts";
+import { MANY_NAMES, RunMisses } from "./run_misses.ts";
+import { mayBeLarge, type RunMode } from "./run_mode.ts";
+import { Redirect, RunPlacement } from "./run_placement.ts";
+import { type Attempted, refused } from "./run_results.ts";
+import { type RunHooks, RunRows } from "./run_rows.ts";
+import { isHopeless, recordOverflow } from "./run_size.ts";
+import type { SlotParts } from "../slot.ts";
+import type { CommandResult } from "../../../proto/gen/kv/v1/txn.ts";
+
+/** One instance of each: they are thrown often, and never shown. */
+const MISSED = new Abort("a row is missing");
+const TOO_LARGE = new Abort("the run does not fit into a record");
+const TOO_MANY = new Refusal("too-large", "the command touches too many keys");
+const NO_ROOM = new Abort("the memory budget has no room");
+
+/** Runs the units one after another. A unit that is not done is rolled back, and leaves no effect. */
+export class Run implements RunHooks {
+  readonly rows: RunRows;
+  readonly memory: RunMemory;
+  readonly misses: RunMisses;
+  readonly messages = new RunMessages();
+  readonly results: CommandResult[] = [];
+  /** Of the units that are done. */
+  readonly claims: Claim[] = [];
+  /** Of the units that are done or refused. Claims with a peek are neither in `claims` nor in `misses`. */
+  readonly peeked: KeyClaim[] = [];
+  readonly isReadOnly: boolean;
+  readonly reserves: boolean;
+  readonly following: Context["following"];
+  readonly limits: ReturnType<typeof limitsOf>;
+  readonly beganMs: number | undefined;
+  isFinished = false;
+  /** A unit is not done, because it is large. */
+  isLarge = false;
+  readonly #fuel: RunFuel;
+  readonly #placement: RunPlacement;
+  readonly #ring: Ring | undefined;
+  readonly #context: Context & { nowMs: number };
+  /** Of a sliced run. */
+  #steps: Steps<void> | undefined;
+  /** Of a direct read: when its current unit had arrived. */
+  #readAt: Moment | undefined;
+  /** A unit that is not done holds back the later ones of its connection. */
+  #heldBack: Set<number> | undefined;
+  /** Of the units that are done. */
+  #replyBytes = 0;
+  /** A large reply did not fit, so further units would only be run in vain. */
+  #isFull = false;
+  /** The current unit, its place in the batch, and how many random numbers it has used in this run. */
+  #unit: RunnableUnit | undefined;
+  #index = 0;
+  #draws = 0;
+  /** What the run had before the current unit. */
+  readonly #before = { rows: 0, isEmpty: true };
+
+  /**
+   * @param ages those of the units
+   * @param drawn by unit: the random numbers of its earlier runs in this batch, which this one repeats and extends
+   */
+  constructor(
+    private readonly parts: SlotParts,
+    private readonly access: KeyAccess,
+    readonly mode: RunMode,
+    private readonly batch: Pick<Batch, "kind" | "caller" | "units">,
+    private readonly ages: readonly number[],
+    private readonly drawn: number[][],
+    readonly priority: number,
+    nowMs: number,
+  ) {
+    this.isReadOnly = batch.kind === "read" || batch.kind === "reserve";
+    this.reserves = batch.kind === "reserve";
+    this.#ring = parts.ownership.ring;
+    this.following = this.#ring?.following;
+    this.beganMs = mode === "sliced" ? parts.clock.monotonicMs() : undefined;
+    this.limits = limitsOf(parts);
+    this.rows = new RunRows(parts, access, this);
+    this.memory = new RunMemory(parts.memoryGuard, this.limits.replyBytesMax);
+    this.misses = new RunMisses(parts, access, this.rows, mode);
+    this.#fuel = new RunFuel(mode);
+    this.#placement = new RunPlacement(parts, access, batch.caller, mode);
+    this.#context = this.#newContext(nowMs);
+    parts.engine.victims.tick();
+  }
+
+  /** A run for {@link read}. It has no age, so it wins no conflict. */
+  static reader(parts: SlotParts, access: KeyAccess, caller: Batch["caller"]): Run {
+    const run = new Run(
+      parts,
+      access,
+      "direct-read",
+      { kind: "read", caller, units: [] },
+      [],
+      [],
+      Infinity,
+      0,
+    );
+    run.#readAt = { nowMs: Infinity, wallMs: Infinity };
+    run.rows.peeker = new CurrentPeeker(parts, run.#readAt);
+    return run;
+  }
+
+  get nowMs(): number {
+    return this.#context.nowMs;
+  }
+
+  /** Whether a further unit would run. */
+  get hasFuel(): boolean {
+    return this.#fuel.spent <= BATCH_FUEL && !this.#isFull;
+  }
+
+  get age(): number | undefined {
+    return this.ages[this.#index];
+  }
+
+  get caller(): Batch["caller"] {
+    return this.batch.caller;
+  }
+
+  get notify(): Context["notify"] {
+    return this.#context.notify;
+  }
+
+  get hasEffects(): boolean {
+    return this.rows.overlay.size > 0 || this.messages.needRecord;
+  }
+
+  /** Runs to the end; a long unit, for one slice. Throws KvError if the slot's storage cannot be read. */
+  execute(): this {
+    if (this.mode === "sliced") {
+      this.isFinished = (this.#steps ??= this.#executeSliced()).next().done === true;
+      return this;
+    }
+    this.proceed();
+    const { waiting } = this.misses;
+    if (waiting !== undefined && this.batch.units.length > 1) this.#tryHeldBack(waiting);
+    this.isFinished = true;
+    return this;
+  }
+
+  /** Runs the units that have no result yet. Throws as {@link execute} does. */
+  proceed(): void {
+    for (let i = this.results.length; i < this.batch.units.length; i++) {
+      const unit = this.batch.units[i]!;
+      if (this.#heldBack?.has(unit.connection)) this.#addResult(unit, {});
+      else this.#addResult(unit, this.hasFuel ? finished(this.#attempt(unit, i)) : this.#crowdedOut());
+    }
+  }
+
+  /** The next unit may have been sent after the run began, so it needs the present time. */
+  renew(wallMs: number): void {
+    this.#context.nowMs = Math.floor(wallMs);
+    this.rows.renew();
+  }
+
+  /** Whether it has this caller's rights, and the present limits. */
+  serves(caller: Batch["caller"]): boolean {
+    return caller === this.caller && this.#ring === this.parts.ownership.ring;
+  }
+
+  /** Runs a unit outside the batch. True if its result may be returned at once. Otherwise the run must be dropped. */
+  read(unit: RunnableUnit, nowMs: number, wallMs: number): boolean {
+    const { rows } = this;
+    this.#fuel.spent = 0;
+    this.#readAt!.nowMs = nowMs;
+    this.#readAt!.wallMs = wallMs;
+    this.drawn.pop();
+    this.renew(wallMs);
+    try {
+      const result = this.#begin(unit, 0);
+      const reply = isSteps(result) ? finished(this.#inSlices(result)) : result;
+      if (!this.memory.admitsReply(reply.length, 0)) return false;
+    } catch {
+      // In a batch it will get its refusal, or what it lacks.
+      return false;
+    }
+    if (!rows.isSettled || !this.messages.isEmpty) return false;
+    this.parts.engine.victims.tick(nowMs);
+    if (unit.onlyInspects?.() !== true) rows.touch();
+    rows.next(false);
+    this.#unit = undefined;
+    return true;
+  }
+
+  *#executeSliced(): Steps<void> {
+    const unit = this.batch.units[0]!;
+    const attempt = this.#attempt(unit, 0);
+    this.#addResult(unit, isSteps(attempt) ? yield* attempt : attempt);
+  }
+
+  #addResult({ connection }: RunnableUnit, attempted: Attempted): void {
+    if ("result" in attempted) return void this.results.push(attempted);
+    (this.#heldBack ??= new Set()).add(connection);
+    const notDone = { age: this.ages[this.results.length]!, needsScript: false, ...attempted };
+    this.results.push({ result: { $case: "notDone", notDone } });
+  }
+
+  /**
+   * Finds the misses of the units that a miss holds back, which would otherwise take a run each. A trial sees the writes
+   * of those before it, since it may name its keys after them, as a queue names jobs after a counter.
+   */
+  #tryHeldBack(waiting: Map<number, number>): void {
+    const { rows, batch: { units } } = this;
+    const lastPlaces = new Map(units.map(({ connection }, i) => [connection, i]));
+    const fuelMax = this.#fuel.spent + BATCH_FUEL;
+    const { pendingLsn } = rows;
+    this.#savepoint();
+    rows.next(false);
+    for (const [i, unit] of units.entries()) {
+      const first = waiting.get(unit.connection) ?? Infinity;
+      if (i < first || first === lastPlaces.get(unit.connection)) continue;
+      if (this.#fuel.spent > fuelMax || this.misses.claims.length >= MANY_NAMES) break;
+      const claims = this.#try(unit, i);
+      if (claims === undefined) waiting.delete(unit.connection);
+      else this.misses.waitFor(i > first ? claims : []);
+    }
+    this.#rollBack();
+    rows.pendingLsn = pendingLsn;
+  }
+
+  /** Runs a unit as a trial. Returns its claims; undefined if it will not be done in this batch. */
+  #try(unit: RunnableUnit, index: number): readonly KeyClaim[] | undefined {
+    if (unit.keys.length >= MANY_NAMES || this.#betterSlot(unit, index) !== undefined) return undefined;
+    this.rows.next(true);
+    try {
+      const result = this.#begin(unit, index);
+      if (isSteps(result)) finished(this.#inSlices(result));
+    } catch (error) {
+      // It may have left a collection half written, which no further trial must see.
+      if (error instanceof Refusal || error === TOO_LARGE || error === TOO_LONG || error === NO_ROOM) {
+        return void this.misses.waiting?.clear();
+      }
+      if (error instanceof Redirect || error instanceof ScriptMissing) return undefined;
+      // A trial has read wrong values, so it may fail in any other way.
+    }
+    const nowMs = this.parts.clock.monotonicMs();
+    const { claims, misses } = this.rows;
+    if (claims.all.some((claim) => this.access.isStuck(claim, nowMs))) return undefined;
+    return misses.length === 0 ? claims.all : [...claims.all, ...this.misses.prefetch(unit)];
+  }
+
+  spend(fuel: number, bytes = 0): void {
+    this.#fuel.spend(fuel);
+    if (!this.memory.admitsWork(this.#fuel.ofUnit, bytes)) throw NO_ROOM;
+  }
+
+  checkSize(): void {
+    if (isHopeless(this.rows.overlay, this.messages.publishedBytes)) throw TOO_LARGE;
+  }
+
+  nameFor(key: RowName): Name {
+    return this.#placement.nameFor(key, this.#unit!);
+  }
+
+  /** Runs one unit. Unless it is done, it leaves no effect. */
+  #attempt(unit: RunnableUnit, index: number): Attempted | Steps<Attempted> {
+    const slot = this.#betterSlot(unit, index);
+    if (slot !== undefined) return { slot };
+    if (this.rows.peeker && unit.isLong === false && unit.keys.length > SHORT_KEYS_MAX) {
+      return { isLong: true };
+    }
+    this.#savepoint();
+    this.rows.next(false);
+    let result: Uint8Array | Abort | Steps<Uint8Array>;
+    try {
+      result = this.#begin(unit, index);
+    } catch (error) {
+      result = this.#abortOf(error);
+    }
+    return isSteps(result) ? this.#concludeAfter(result) : this.#conclude(result);
+  }
+
+  #begin(unit: RunnableUnit, index: number): Uint8Array | Steps<Uint8Array> {
+    this.#unit = unit;
+    this.#index = index;
+    this.#draws = 0;
+    this.#fuel.beginUnit(mayBeLarge(this.parts, unit));
+    this.#placement.beginUnit();
+    this.memory.beginUnit(unit);
+    return unit.run(this.#context, this.caller);
+  }
+
+  #savepoint(): void {
+    this.rows.overlay.savepoint();
+    this.#before.rows = this.rows.overlay.size;
+    this.messages.savepoint();
+    this.#before.isEmpty = this.#replyBytes === 0 && !this.hasEffects;
+  }
+
+  #rollBack(): void {
+    this.rows.overlay.rollBack();
+    this.messages.rollBack();
+  }
+
+  #abortOf(error: unknown): Abort {
+    if (error instanceof LostValue) return new Refusal("damaged", error.message);
+    // The storage has failed, which concerns the whole batch.
+    if (error instanceof KvError) throw error;
+    // A trial has read wrong values, so it may fail in any way.
+    return error instanceof Abort ? error : this.rows.misses.length > 0 ? MISSED : this.#bug(error);
+  }
+
+  /** Keeps what the current unit has done, or rolls it back. */
+  #conclude(outcome: Uint8Array | Abort): Attempted {
+    const { rows } = this;
+    const overflow = this.#overflow(outcome instanceof Uint8Array ? outcome.length : 0);
+    if (this.#isOverLimit(outcome, overflow) && mayBeLarge(this.parts, this.#unit!)) {
+      this.#rollBack();
+      return this.#large();
+    }
+    if (outcome instanceof Uint8Array && rows.misses.length === 0 && overflow === undefined) {
+      return this.#keep(outcome);
+    }
+    if (outcome === NO_ROOM) return this.#withoutRoom();
+    this.#rollBack();
+    if (outcome instanceof Redirect) return { slot: outcome.slot };
+    if (outcome instanceof ScriptMissing) return { needsScript: true, needsReply: outcome.call };
+    if (outcome === TOO_LONG) return { isLong: true };
+    if (rows.misses.length > 0) return this.#missed(outcome);
+    // A refusal may stem from rows that never existed together.
+    for (const claim of rows.claims.all) if (claim.peek !== undefined) this.peeked.push(claim);
+    if (outcome instanceof Refusal) return refused(outcome.code, outcome.message);
+    // It may fit into a record of its own.
+    this.#isFull ||= this.#replyBytes > SMALL_REPLY_BYTES;
+    return overflow !== undefined && this.#before.isEmpty
+      ? refused("too-large", overflow)
+      : this.#crowdedOut();
+  }
+
+  /** The current unit has run to its end, and fits into the record. It is done if there is memory for it. */
+  #keep(reply: Uint8Array): Attempted {
+    const { rows } = this;
+    if (growsFullIndex(this.parts, this.access, rows.overlay, this.#unit!)) {
+      this.#rollBack();
+      return refused("disk-full", MEMORY_FULL);
+    }
+    if (!this.memory.admitsReply(reply.length, this.#replyBytes)) return this.#withoutRoom();
+    this.#replyBytes += reply.length + 8;
+    for (const claim of rows.claims.all) (claim.peek === undefined ? this.claims : this.peeked).push(claim);
+    if (this.#unit!.onlyInspects?.() !== true) rows.touch();
+    return { result: { $case: "done", done: reply } };
+  }
+
+  /** A unit waits for memory in a batch of its own, where it holds up no other. */
+  #withoutRoom(): Attempted {
+    this.#rollBack();
+    this.#isFull = this.#replyBytes > SMALL_REPLY_BYTES;
+    return this.#isFull ? this.#crowdedOut() : { isLong: true };
+  }
+
+  /** The units before it have filled the batch. If any of them is done, it has moved up, which its front end counts as progress. */
+  #crowdedOut(): Attempted {
+    return this.#replyBytes > 0 ? { hasMovedUp: true } : {};
+  }
+
+  /** Whether the current unit by itself is too much for an ordinary run. A limit that is final, its worker finds again. */
+  #isOverLimit(outcome: Uint8Array | Abort, overflow: string | undefined): boolean {
+    if (outcome instanceof Refusal) return outcome.code === "too-large";
+    if (outcome instanceof Redirect || outcome instanceof ScriptMissing) return false;
+    return overflow !== undefined && this.#before.isEmpty ||
+      isLargeWork(
+        this.parts.config,
+        this.rows.overlay.size - this.#before.rows,
+        this.#fuel.ofUnit,
+      );
+  }
+
+  /** A batch has one write ID, so a unit that shares it must first come again alone. */
+  #large(): Attempted {
+    this.isLarge = true;
+    return { isLong: true };
+  }
+
+  *#concludeAfter(steps: Steps<Uint8Array>): Steps<Attempted> {
+    let outcome: Uint8Array | Abort;
+    try {
+      outcome = yield* this.#inSlices(steps);
+    } catch (error) {
+      outcome = this.#abortOf(error);
+    }
+    return this.#conclude(outcome);
+  }
+
+  /** Yields after each slice. */
+  *#inSlices(steps: Steps<Uint8Array>): Steps<Uint8Array> {
+    for (;;) {
+      const step = steps.next();
+      if (step.done) return step.value;
+      if (!this.#fuel.endStep()) continue;
+      if (this.misses.touchesTooMuch && mayBeLarge(this.parts, this.#unit!)) throw TOO_MANY;
+      yield;
+    }
+  }
+
+  /** A bug in a unit costs that unit, not its batch or its node. */
+  #bug(error: unknown): Refusal {
+    this.parts.log("error", "a command has failed, which is a bug in kv", {
+      error: (error as Error).stack ?? error,
+    });
+    return new Refusal("internal", `internal error: ${messageOf(error)}`);
+  }
+
+  #missed(outcome: Uint8Array | Abort): Attempted {
+    const verdict = this.misses.judge({
+      unit: this.#unit!,
+      index: this.#index,
+      age: this.ages[this.#index]!,
+      fuel: this.#fuel.ofUnit,
+      hasReachedLimit: outcome instanceof Refusal || outcome === TOO_LARGE,
+    });
+    return verdict === "large" ? this.#large() : verdict;
+  }
+
+  /** The limit that the run exceeds with this further reply, if any. */
+  #overflow(replyBytes: number): string | undefined {
+    const replies = this.#replyBytes + replyBytes;
+    const { replyBytesMax } = this.limits;
+    if (replies > replyBytesMax) return `the reply exceeds the limit of ${replyBytesMax} bytes`;
+    const loggedBytes = this.batch.kind === "write" && this.hasEffects ? replies : 0;
+    return recordOverflow(this.parts, this.rows.overlay, this.messages.publishedBytes, loggedBytes);
+  }
+
+  #betterSlot(unit: RunnableUnit, index: number): number | undefined {
+    const isPipelined = index > 0 && this.batch.units[index - 1]!.connection === unit.connection;
+    return this.#placement.betterSlot(unit, isPipelined ? this.rows.peeker : undefined);
+  }
+
+  #newContext(nowMs: number): Context {
+    const { random, subscribers } = this.parts;
+    return {
+      rows: this.rows,
+      limits: this.limits,
+      following: this.following,
+      nowMs,
+      random: () => (this.drawn[this.#index] ??= [])[this.#draws++] ??= random.number(),
+      spend: (fuel, bytes) => this.spend(fuel, bytes),
+      spent: () => this.#fuel.spent,
+      publish: (channel, message, isSharded) => {
+        checkChannel(this, channel);
+        this.spend(2 + (message.length >> 8));
+        this.messages.publish({ channel, payload: message, isSharded: isSharded === true });
+        this.checkSize();
+        return subscribers().count(channel, isSharded);
+      },
+      notify: (kind, event, space, key) => {
+        if (subscribers().wants(kind)) this.messages.notify(kind, event, space, key);
+      },
+      retryAfter: (ready) => {
+        let isReady = false;
+        void ready.catch(() => {}).then(() => {
+          isReady = true;
+          this.parts.wake();
+        });
+        this.rows.misses.push(() => isReady);
+        throw MISSED;
+      },
+    };
+  }
+}

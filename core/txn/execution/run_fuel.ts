@@ -1,0 +1,74 @@
+/** Counts the work of a run, and ends a unit that does too much. A microsecond of work costs about 1 fuel. */
+
+import { Abort, Refusal } from "../../keyspace/context.ts";
+import type { RunMode } from "./run_mode.ts";
+
+/** The work of one unit. */
+const UNIT_FUEL_MAX = 2_000_000;
+/** The work between two points at which a unit can pause. It must end well within a lease. */
+const STEP_FUEL_MAX = 300_000;
+/** A unit that a worker can take over goes there after a step of this much work, since all clients wait for the step. */
+const MOVABLE_STEP_FUEL_MAX = 50_000;
+/** A direct read gives up after this much. */
+const READER_FUEL_MAX = 2000;
+/** A unit that needs more is long: it is not done, and comes again alone. */
+const SHORT_FUEL_MAX = 20_000;
+/** A long unit lets the event loop turn after this much work. */
+const SLICE_FUEL = 5000;
+const FUEL_PER_STEP = 0.125;
+/** After this much work the rest of a batch is not done, so that other clients get their turn. */
+export const BATCH_FUEL = 10_000;
+
+/** Ends a unit that must run in slices. There is one instance: it is thrown often, and never shown. */
+export const TOO_LONG = new Abort("the command is long");
+
+/** Budgets count work, not time, so runs are deterministic. */
+export class RunFuel {
+  /** By all units of the run. */
+  spent = 0;
+  /** What was spent when the current unit, its current slice and its current step began. */
+  #unitStart = 0;
+  #sliceStart = 0;
+  #stepStart = 0;
+  #stepFuelMax = STEP_FUEL_MAX;
+
+  constructor(private readonly mode: RunMode) {}
+
+  get ofUnit(): number {
+    return this.spent - this.#unitStart;
+  }
+
+  /** @param isMovable a worker can take the unit over */
+  beginUnit(isMovable: boolean): void {
+    this.#unitStart = this.#sliceStart = this.#stepStart = this.spent;
+    if (this.mode === "direct-read") this.#stepFuelMax = READER_FUEL_MAX;
+    else this.#stepFuelMax = isMovable ? MOVABLE_STEP_FUEL_MAX : STEP_FUEL_MAX;
+  }
+
+  /** Throws a Refusal at a limit. */
+  spend(fuel: number): void {
+    this.spent += fuel;
+    if (this.ofUnit > UNIT_FUEL_MAX) throw tooMuchWork(UNIT_FUEL_MAX, "");
+    if (this.spent - this.#stepStart <= this.#stepFuelMax) return;
+    throw tooMuchWork(this.#stepFuelMax, " in one step, such as one pcall or one command within a script");
+  }
+
+  /** The unit has come to a point where it can pause. Returns whether it should. Throws if it should, but must not. */
+  endStep(): boolean {
+    this.spend(FUEL_PER_STEP);
+    this.#stepStart = this.spent;
+    const sliceFuel = this.spent - this.#sliceStart;
+    if (this.mode !== "sliced") {
+      if (sliceFuel > SHORT_FUEL_MAX) throw TOO_LONG;
+      return false;
+    }
+    if (sliceFuel < SLICE_FUEL) return false;
+    this.#sliceStart = this.spent;
+    return true;
+  }
+}
+
+function tooMuchWork(fuelMax: number, where: string): Refusal {
+  const limit = `the limit of ${fuelMax} units of work (about ${fuelMax / 1000} ms)`;
+  return new Refusal("too-large", `the command exceeds ${limit}${where}; split it into smaller ones`);
+}

@@ -1,0 +1,140 @@
+/** What the memory budget allows an ordinary run. core/platform/memory/README.md has the whole picture. */
+
+import { type Context, REPLY_BYTES_MAX, SCRIPT_BYTES_MAX } from "../../keyspace/context.ts";
+import { KvError, OUT_OF_MEMORY } from "../../platform/errors.ts";
+import { MEMORY_SHARES } from "../../platform/limits.ts";
+import { requestBytesMax, scaled } from "../../platform/memory/sizes.ts";
+import type { MemoryGuard } from "../../platform/ports.ts";
+import type { KeyAccess } from "../access.ts";
+import { allowsLongValues } from "./ahead.ts";
+import type { RunnableUnit } from "../batch.ts";
+import type { Overlay } from "./overlay.ts";
+import type { SlotParts } from "../slot.ts";
+
+/** A unit looks for room each time that it has done this much work. A smaller unit never waits for memory. */
+const CHECK_FUEL = 1024;
+/** Nor does a smaller reply. */
+export const SMALL_REPLY_BYTES = 16 << 10;
+/** Reading so many bytes costs 1 fuel. No other work holds more memory for its fuel. */
+const BYTES_PER_FUEL = 2048;
+/** The replies of a batch are copied so many times on their way to the clients. */
+const COPIES_OF_REPLY = 3;
+/** A reply has this much beside the value that the largest request can store. */
+const FRAMING_BYTES = 1024;
+/** It outlasts the 10 s after which a front end closes a client that does not read its replies. */
+const WAIT_MS_MAX = 20_000;
+
+/** The limits that the commands of a run see. */
+export function limitsOf(parts: SlotParts): Context["limits"] & { readonly replyBytesMax: number } {
+  const { config, memoryGuard } = parts;
+  return {
+    keyBytesMax: config.keyBytesMax,
+    valueBytesMax: config.valueBytesMax,
+    pieceBytes: allowsLongValues(parts) ? config.pieceBytes : undefined,
+    replyBytesMax: Math.min(REPLY_BYTES_MAX, requestBytesMax(memoryGuard) + FRAMING_BYTES),
+    scriptBytesMax: scaled(SCRIPT_BYTES_MAX, memoryGuard),
+  };
+}
+
+/**
+ * Whether the unit's changes must be refused, because keys fill the budget of a node that stores them. A unit that also
+ * removes data gets more room, so that workers can drain a queue whose producers are refused.
+ */
+export function growsFullIndex(
+  { owner }: SlotParts,
+  { holder }: KeyAccess,
+  overlay: Overlay,
+  unit: RunnableUnit,
+): boolean {
+  const share = overlay.highestOfSlots((slot) =>
+    slot === owner.slot ? owner.memoryShare : holder.find(slot)?.memoryShare ?? 0
+  );
+  if (share < MEMORY_SHARES.full) return false;
+  const { added, removed } = overlay.change;
+  if (share >= MEMORY_SHARES.overfull) return added > removed;
+  return added > 0 && removed === 0 && unit.runsWhenFull?.() !== true;
+}
+
+/** The room for which a unit must wait. */
+export interface Shortage {
+  readonly bytes: number;
+  /** The unit was ended early, so it may need more. */
+  readonly isGuess: boolean;
+}
+
+/** Asks the memory guard on behalf of one run's units. */
+export class RunMemory {
+  /** Defined once the current unit has found no room. */
+  shortage: Shortage | undefined;
+  /** Undefined if the current unit is exempt. */
+  #guard: MemoryGuard | undefined;
+  #nextCheckFuel = CHECK_FUEL;
+
+  constructor(private readonly guard: MemoryGuard | undefined, private readonly replyBytesMax: number) {}
+
+  /** Only Redis commands have an encoding. Eviction, expiry and native transactions never wait. */
+  beginUnit(unit: RunnableUnit): void {
+    this.shortage = undefined;
+    this.#guard = unit.encoded === undefined ? undefined : this.guard;
+    this.#nextCheckFuel = CHECK_FUEL;
+  }
+
+  /** Whether the unit may go on after so much work, and allocate so many bytes. */
+  admitsWork(fuel: number, bytes: number): boolean {
+    if (fuel < this.#nextCheckFuel && bytes <= SMALL_REPLY_BYTES) return true;
+    this.#nextCheckFuel = fuel + CHECK_FUEL;
+    // Its next step may copy what it holds.
+    const heldBytes = Math.min(BYTES_PER_FUEL * fuel, this.replyBytesMax);
+    if (this.#guard?.hasRoom(heldBytes + bytes) ?? true) return true;
+    this.shortage = { bytes: COPIES_OF_REPLY * this.replyBytesMax, isGuess: true };
+    return false;
+  }
+
+  /** Whether the unit's reply may join those that its batch has already. */
+  admitsReply(replyBytes: number, bytesBefore: number): boolean {
+    if (replyBytes <= SMALL_REPLY_BYTES) return true;
+    const bytes = COPIES_OF_REPLY * (bytesBefore + replyBytes);
+    if (this.#guard?.hasRoom(bytes) ?? true) return true;
+    // The next run must make the reply again.
+    this.shortage = { bytes: bytes + replyBytes, isGuess: false };
+    return false;
+  }
+}
+
+/** The wait of a long unit for room in the memory budget. */
+export class MemoryWait {
+  /** Defined from a run that has found no room until the next one begins. */
+  #shortage: Shortage | undefined;
+  /** When the first run found none, by the monotonic clock. */
+  #sinceMs: number | undefined;
+
+  constructor(private readonly guard: MemoryGuard | undefined) {}
+
+  /** Returns false if the unit has outgrown the room for which it had waited, and so belongs in a worker. */
+  begin(shortage: Shortage, nowMs: number): boolean {
+    const isRepeated = this.#sinceMs !== undefined;
+    this.#shortage = shortage;
+    this.#sinceMs ??= nowMs;
+    return !(isRepeated && shortage.isGuess);
+  }
+
+  /** Whether the unit must not run now. */
+  get isBlocked(): boolean {
+    return this.#shortage !== undefined && this.guard?.hasRoom(this.#shortage.bytes) === false;
+  }
+
+  /** The refusal of a unit that is blocked, once it has waited for too long. */
+  refusal(nowMs: number): KvError | undefined {
+    if (nowMs - (this.#sinceMs ?? nowMs) < WAIT_MS_MAX) return undefined;
+    const problem = "other commands and unread replies fill the node's memory budget";
+    return new KvError(
+      "too-large",
+      `${OUT_OF_MEMORY}: ${problem}; try again, or add memory (memoryBytesMax); nothing was done`,
+    );
+  }
+
+  /** The next run begins. */
+  end(): void {
+    this.#shortage = undefined;
+  }
+}

@@ -1,0 +1,60 @@
+/** The published messages and keyspace notifications of a run, which are sent once its record has committed. */
+
+import { KEY_MISS } from "../../keyspace/lookups.ts";
+import type { Message, Subscribers } from "../batch.ts";
+import { bytesOfMessage } from "../messages.ts";
+import type { MessagePlace } from "../../../proto/gen/kv/v1/redis.ts";
+
+/** The place of the run's record in its slot's log. */
+type RecordPlace = Omit<MessagePlace, "index">;
+
+/** It outlives its run until the commit, so it must not refer to that. */
+export class RunMessages {
+  /** Those that are logged, and their size. */
+  readonly published: Message[] = [];
+  publishedBytes = 0;
+  readonly #sends: ((subscribers: Subscribers, record: RecordPlace) => void)[] = [];
+  /** How many of all are `keymiss` notifications. */
+  #keyMisses = 0;
+  readonly #saved = { sends: 0, keyMisses: 0, published: 0, publishedBytes: 0 };
+
+  get isEmpty(): boolean {
+    return this.#sends.length === 0;
+  }
+
+  /** A `keymiss` notification is no effect, and has no place in the log. */
+  get needRecord(): boolean {
+    return this.#sends.length > this.#keyMisses;
+  }
+
+  publish(message: Message): void {
+    const { channel, payload, isSharded } = message;
+    const index = this.published.push(message) - 1;
+    this.publishedBytes += bytesOfMessage(message);
+    this.#sends.push((to, record) => to.publish(channel, payload, isSharded, { ...record, index }));
+  }
+
+  notify(kind: string, event: string, space: number, key: string): void {
+    if (kind === KEY_MISS) this.#keyMisses++;
+    this.#sends.push((to) => to.notify(kind, event, space, key));
+  }
+
+  savepoint(): void {
+    this.#saved.sends = this.#sends.length;
+    this.#saved.keyMisses = this.#keyMisses;
+    this.#saved.published = this.published.length;
+    this.#saved.publishedBytes = this.publishedBytes;
+  }
+
+  /** Drops what has come since the last {@link savepoint}. */
+  rollBack(): void {
+    this.#sends.length = this.#saved.sends;
+    this.#keyMisses = this.#saved.keyMisses;
+    this.published.length = this.#saved.published;
+    this.publishedBytes = this.#saved.publishedBytes;
+  }
+
+  send(to: Subscribers, record: RecordPlace): void {
+    for (const send of this.#sends) send(to, record);
+  }
+}

@@ -1,0 +1,133 @@
+/** What a run has missed, and whether a unit with misses waits for them, becomes long, or becomes large. */
+
+import type { Claim, KeyAccess } from "../access.ts";
+import type { RunnableUnit } from "../batch.ts";
+import type { KeyClaim } from "./claims.ts";
+import { NAME_BYTES_MAX } from "../delegation/holding.ts";
+import { TRIALS } from "../large/reruns.ts";
+import { isLargeClaim } from "../large/thresholds.ts";
+import { partOf } from "../delegation/names.ts";
+import { mayBeLarge, type RunMode } from "./run_mode.ts";
+import { type Attempted, refused } from "./run_results.ts";
+import type { Miss, RunRows } from "./run_rows.ts";
+import { RECORD_ROWS_MAX } from "./run_size.ts";
+import type { SlotParts } from "../slot.ts";
+
+/** A front end's unit that needs this many names and misses any is long: their grants take longer than a batch waits. */
+export const MANY_NAMES = 1000;
+/** So is one whose trial takes this much work: each further attempt would repeat that. */
+const TRIAL_FUEL_MAX = 5000;
+/** A long unit that touches more keys is large. */
+const SLICED_KEYS_MAX = 32_768;
+
+/** The run of a unit that has missed something. */
+export interface Trial {
+  readonly unit: RunnableUnit;
+  /** Its place in the batch. */
+  readonly index: number;
+  readonly age: number;
+  readonly fuel: number;
+  /** It has ended at a limit, so it would not get to its further keys. */
+  readonly hasReachedLimit: boolean;
+}
+
+/** The misses of the current unit are in `RunRows`. Here are those that the batch waits for. */
+export class RunMisses {
+  /** Of the units that are not done because of them. */
+  readonly all: Miss[] = [];
+  readonly claims: Claim[] = [];
+  /** The connections whose first unit that is not done waits for a miss, with that unit's place. */
+  waiting: Map<number, number> | undefined;
+  /** A unit is not done, and shares a key with a long one. */
+  isBehindLong = false;
+  /** A unit may name its keys after the time, so the next run should have the same `nowMs`. */
+  keepsTime = false;
+
+  constructor(
+    private readonly parts: SlotParts,
+    private readonly access: KeyAccess,
+    private readonly rows: RunRows,
+    private readonly mode: RunMode,
+  ) {}
+
+  /** Whether a sliced unit should leave the rest to a worker. Each key costs it a claim and a pin. */
+  get touchesTooMuch(): boolean {
+    const { claims, misses } = this.rows;
+    // A key that is read and written is missed twice.
+    return claims.all.length > SLICED_KEYS_MAX || this.#isTooMany(misses.length / 2);
+  }
+
+  /** Decides what becomes of the current unit. If it is to wait, its misses are kept. */
+  judge({ unit, index, age, fuel, hasReachedLimit }: Trial): Attempted | "large" {
+    const { parts, rows } = this;
+    const claims = rows.claims.all.filter(needsMessages);
+    // The keys of a group need one name per slot, however many they are.
+    const names = new Map(claims.map((claim) => [partOf(claim.name, claim.slot), claim]));
+    const isOnlyCold = rows.misses.length === rows.cold?.misses;
+    const isOverLimit = !isOnlyCold && (names.size > RECORD_ROWS_MAX || this.#hasLongNames(names.values()));
+    // The keys of later units change as those before them are done.
+    const trials = this.all.length > 0 || isOnlyCold ? 0 : parts.reruns.count(age, rows.claims.all);
+    this.keepsTime ||= trials >= TRIALS.keepsTime;
+    const isLarge = isOverLimit || trials >= TRIALS.large || this.#isTooMany(names.size);
+    if (isLarge && mayBeLarge(parts, unit)) return "large";
+    if (isOverLimit) {
+      const limit = `${RECORD_ROWS_MAX} keys, or ${NAME_BYTES_MAX} bytes of key names in one slot`;
+      return refused("too-large", `the command touches more than ${limit}`);
+    }
+    const ahead = hasReachedLimit ? [] : this.prefetch(unit).filter(needsMessages);
+    for (const claim of ahead) names.set(partOf(claim.name, claim.slot), claim);
+    const isCostly = names.size >= MANY_NAMES || fuel > TRIAL_FUEL_MAX;
+    if ((isCostly || trials >= TRIALS.long) && unit.isLong === false) return { isLong: true };
+    if (this.mode === "sliced") {
+      // It has pinned its keys already.
+      this.waitFor(names.values());
+      this.all.push(...rows.clockMisses());
+    } else {
+      this.waitFor([...claims, ...ahead]);
+      if (this.#sharesKeyWithLong(claims)) {
+        this.isBehindLong = true;
+        return { isBehindLong: true };
+      }
+    }
+    (this.waiting ??= new Map()).set(unit.connection, index);
+    return {};
+  }
+
+  /** Asks for the declared keys that the current unit has not reached, and returns their claims. */
+  prefetch({ keys }: RunnableUnit): KeyClaim[] {
+    return this.rows.prefetch(keys.slice(0, RECORD_ROWS_MAX));
+  }
+
+  /** Keeps the current unit's misses, and these claims. */
+  waitFor(claims: Iterable<KeyClaim>): void {
+    for (const miss of this.rows.misses) this.all.push(miss);
+    for (const claim of claims) if (claim.peek === undefined) this.claims.push(claim);
+  }
+
+  /** Whether so many grants or fetches would cost more than a worker. */
+  #isTooMany(count: number): boolean {
+    return this.parts.config.msn > 1 && isLargeClaim(this.parts.config, count);
+  }
+
+  /** Whether the names in any other slot are too long for its row of grants. */
+  #hasLongNames(claims: Iterable<KeyClaim>): boolean {
+    const bytes = new Map<number, number>();
+    for (const { slot, name } of claims) bytes.set(slot, (bytes.get(slot) ?? 0) + name.length);
+    bytes.delete(this.parts.owner.slot);
+    return bytes.values().some((sum) => sum > NAME_BYTES_MAX);
+  }
+
+  #sharesKeyWithLong(claims: readonly KeyClaim[]): boolean {
+    const { clock, longRuns } = this.parts;
+    const nowMs = clock.monotonicMs();
+    return claims.some((claim) =>
+      claim.peek === undefined &&
+      (longRuns.use(claim.key, claim.slot) || this.access.isBehindLarge(claim, nowMs))
+    );
+  }
+}
+
+/** False for a peek at rows that this node has. */
+function needsMessages({ peek }: KeyClaim): boolean {
+  return peek === undefined || peek.isFetching;
+}

@@ -1,0 +1,22 @@
+/** The ways in which a unit can run. README.md has them in one table. */
+
+import { allowsLongValues } from "./ahead.ts";
+import type { Batch, RunnableUnit } from "../batch.ts";
+import type { SlotParts } from "../slot.ts";
+
+/**
+ * - `direct-read`: one read after another, outside any batch. It gives up at whatever it would have to wait for.
+ * - `batch`: all units of a batch, in one turn.
+ * - `sliced`: one long unit, which pauses between its slices.
+ */
+export type RunMode = "direct-read" | "batch" | "sliced";
+
+/** Whether the batch is one long unit, whose runs are sliced. */
+export function isLong({ units }: Pick<Batch, "units">): boolean {
+  return units.length === 1 && units[0]!.isLong === true;
+}
+
+/** Whether the unit becomes large at a limit of ordinary runs. Otherwise it is refused there. */
+export function mayBeLarge(parts: SlotParts, unit: RunnableUnit): boolean {
+  return unit.encoded !== undefined && allowsLongValues(parts);
+}

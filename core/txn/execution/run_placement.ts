@@ -1,0 +1,85 @@
+/** At which slot a unit should run, and under which names that slot asks for the unit's keys. */
+
+import { Abort } from "../../keyspace/context.ts";
+import { groupOf } from "../../keyspace/groups.ts";
+import type { RowName } from "../../keyspace/rows.ts";
+import { bytesFromBinary } from "../../platform/bytes.ts";
+import type { Caller } from "../../platform/ports.ts";
+import { rangeOf } from "../../ring/keys.ts";
+import type { KeyAccess } from "../access.ts";
+import type { RunnableUnit } from "../batch.ts";
+import { type Name, slotOfName } from "../delegation/names.ts";
+import type { Peeker } from "../peeks/peeker.ts";
+import type { RunMode } from "./run_mode.ts";
+import type { SlotParts } from "../slot.ts";
+
+/** Ends a unit that belongs at another slot. */
+export class Redirect extends Abort {
+  constructor(readonly slot: number) {
+    super("redirected");
+  }
+}
+
+/** Any slot can run any unit, so these decisions affect only speed. */
+export class RunPlacement {
+  /** The keys of the current unit, once they were needed as a set. */
+  #declared: ReadonlySet<RowName> | undefined;
+  /** A group whose home is here, and which this run has found the caller entitled to. */
+  #heated: Name | undefined;
+
+  constructor(
+    private readonly parts: SlotParts,
+    private readonly access: KeyAccess,
+    private readonly caller: Caller,
+    private readonly mode: RunMode,
+  ) {}
+
+  beginUnit(): void {
+    this.#declared = undefined;
+  }
+
+  /**
+   * The slot where the unit's keys are, unless it may as well run here.
+   *
+   * @param carrier the run's peeker, if the unit follows another one of its connection
+   */
+  betterSlot(unit: RunnableUnit, carrier: Peeker | undefined): number | undefined {
+    const { owner: { slot: here }, config: { msn } } = this.parts;
+    const { grantor, holder } = this.access;
+    if (unit.stay || msn === 1 || unit.keys.length === 0) return undefined;
+    const { keys } = unit;
+    const group = groupOf(keys[0]!);
+    if (group !== undefined && holder.isHot(group)) return undefined;
+    let lowest = Infinity;
+    let hasAny = false;
+    for (const key of keys) {
+      const slot = slotOfName(key, msn);
+      const delegation = slot === here ? grantor.delegationOf(key) : undefined;
+      if (delegation?.endLsn === Infinity && delegation.holder < msn) return delegation.holder;
+      hasAny ||= slot === here || holder.find(slot)?.has(key) === true;
+      lowest = Math.min(lowest, slot);
+    }
+    if (hasAny || group !== undefined && slotOfName(group, msn) === here) return undefined;
+    return carrier?.carries(keys) ? undefined : lowest;
+  }
+
+  /** A script that touches an undeclared key of its first key's group runs at the group's home, which asks for all of it. */
+  nameFor(key: RowName, unit: RunnableUnit): Name {
+    const { owner, config: { msn }, clock } = this.parts;
+    const group = msn === 1 || this.mode === "direct-read" ? undefined : groupOf(key);
+    if (group === undefined) return key;
+    const { keys, stay } = unit;
+    if (group === this.#heated && keys[0] !== undefined && groupOf(keys[0]) === group) return group;
+    const isDeclared = (this.#declared ??= new Set(keys)).has(key);
+    if (isDeclared && this.access.holder.isHot(group)) return group;
+    if (keys[0] === undefined || isDeclared || groupOf(keys[0]) !== group) return key;
+    const { from, until } = rangeOf(bytesFromBinary(group.slice(1)));
+    if (this.caller.refusalOfAll(from, until) !== undefined) return key;
+    const home = slotOfName(group, msn);
+    // A long unit may touch more keys than can be asked for one by one.
+    if (home !== owner.slot && (!stay || this.mode === "sliced")) throw new Redirect(home);
+    if (home !== owner.slot) return key;
+    this.access.holder.heat(group, clock.monotonicMs());
+    return this.#heated = group;
+  }
+}

@@ -1,0 +1,507 @@
+/** The rows as one run sees them: its overlay, over this slot's appended state and the keys that the slot holds. */
+
+import {
+  type ClockReading,
+  type Context,
+  type Databases,
+  NO_SKEW,
+  PageMissing,
+} from "../../keyspace/context.ts";
+import type { Value } from "../../keyspace/drafts.ts";
+import { type Effect, type KeyUse, type RowName, rowName, Space } from "../../keyspace/rows.ts";
+import { DamagedCollection } from "../../keyspace/tree/page.ts";
+import { bytesFromBinary } from "../../platform/bytes.ts";
+import type { Caller } from "../../platform/ports.ts";
+import type { AppendedRow } from "../../replication/appender.ts";
+import { fnv1a32Binary, slotOf } from "../../ring/keys.ts";
+import type { Claim, KeyAccess } from "../access.ts";
+import { Claims, type KeyClaim, type Peek } from "./claims.ts";
+import { ColdReads } from "./cold_reads.ts";
+import { Fetches, type Wanted } from "../delegation/fetches.ts";
+import type { ForeignRows, Need } from "../delegation/foreign_rows.ts";
+import { readingOf } from "../delegation/grantor_clock.ts";
+import { checkRight, isValid } from "./key_checks.ts";
+import { isGroup, type Name, slotOfName } from "../delegation/names.ts";
+import { Overlay } from "./overlay.ts";
+import type { Peeker } from "../peeks/peeker.ts";
+import { RunDatabases } from "./run_databases.ts";
+import type { RunMode } from "./run_mode.ts";
+import { isFileFree, type SlotParts } from "../slot.ts";
+import { type FoundRow, type RowPart, UnitRows } from "../unit_rows.ts";
+
+/** Pages are guessed for a unit that declares so many keys for each collection in which its trial has missed one. */
+const KEYS_PER_PAGE_MISS = 16;
+
+/** A key that lives this much longer outlasts a run, so the run's units agree on whether it exists. */
+const FAR_OFF_MS = 5000;
+
+/** Something that a run needed and could not have in its turn. Returns whether it can be had now, and repeats the request if not. */
+export type Miss = () => boolean;
+
+const ABSENT: AppendedRow = { row: undefined, changedLsn: 0, pendingLsn: 0 };
+
+/** What the rows need of their run. */
+export interface RunHooks {
+  readonly caller: Caller;
+  readonly mode: RunMode;
+  readonly priority: number;
+  /** Of the current unit; undefined outside a batch. */
+  readonly age: number | undefined;
+  /** By the monotonic clock; undefined unless the run is sliced. */
+  readonly beganMs: number | undefined;
+  /** The run has no effects but expiries. */
+  readonly isReadOnly: boolean;
+  /** It reads keys in order to write them later, so it waits for older pins as a write does. */
+  readonly reserves: boolean;
+  readonly following: Context["following"];
+  /** The name to ask for. It may throw, to send the unit to another slot. */
+  nameFor(key: RowName): Name;
+  spend(fuel: number): void;
+  readonly limits: Context["limits"];
+  readonly notify: Context["notify"];
+  /** The overlay has grown. Throws if it is too large. */
+  checkSize(): void;
+}
+
+/** A row that cannot be had in this turn is a miss, and makes the run a trial. */
+export class RunRows extends UnitRows {
+  readonly overlay = new Overlay();
+  /** Of the current unit. While there are any, it is a trial. */
+  misses: Miss[] = [];
+  readonly claims = new Claims();
+  /** The newest uncommitted record that the run has read. */
+  pendingLsn = 0;
+  /** Set for a run that only reads, and may do so without grants. */
+  peeker: Peeker | undefined;
+  /** Of the current unit, while the page cache is cold. */
+  cold: ColdReads | undefined;
+  /** The latest of `claims`, and the stored row of its key once that has been read. Most accesses repeat the last key. */
+  #last: KeyClaim | undefined;
+  #lastStored: AppendedRow | undefined;
+  #fetches: Fetches | undefined;
+  #databases: Databases | undefined;
+  /** Of the current unit: the keys of which it has read a fetched page, and those of which it has missed a page. */
+  #pagesRead: Set<RowName> | undefined;
+  #pagesMissed: Set<RowName> | undefined;
+  #clocks: Map<number, ClockReading> | undefined;
+  /** Of this slot's clock. It stands still during a run, as the readings do. */
+  #ownOffsetMs: number | undefined;
+
+  constructor(
+    private readonly parts: SlotParts,
+    private readonly access: KeyAccess,
+    private readonly run: RunHooks,
+  ) {
+    super(run);
+  }
+
+  /** The current unit has missed nothing, and the run has neither effects nor read anything uncommitted. */
+  get isSettled(): boolean {
+    return this.misses.length === 0 && this.overlay.size === 0 &&
+      (this.pendingLsn === 0 || this.pendingLsn <= this.parts.owner.committedLsn);
+  }
+
+  /** Its misses send no ask, recall or fetch, since nobody will wait for them. */
+  get #isQuiet(): boolean {
+    return this.run.mode === "direct-read";
+  }
+
+  missCount(): number {
+    return this.misses.length;
+  }
+
+  databases(): Databases {
+    return this.#databases ??= new RunDatabases(this.parts, this.access.grantor, this.run, this);
+  }
+
+  /** The next unit reads the clocks anew. */
+  renew(): void {
+    this.#clocks = this.#ownOffsetMs = undefined;
+  }
+
+  /** Starts the next unit. With `sharesFetches` it counts towards the limits of the one before. */
+  next(sharesFetches: boolean): void {
+    if (!sharesFetches) this.#fetches = undefined;
+    this.cold = this.uses = undefined;
+    this.#databases =
+      this.#pagesRead =
+      this.#pagesMissed =
+        undefined;
+    if (this.misses.length > 0) this.misses = [];
+    this.claims.clear();
+    this.#last = this.#lastStored = undefined;
+  }
+
+  /**
+   * A trial may end early, as a script does that adds up absent values. This asks for and fetches the declared keys that it
+   * has not reached, and returns their claims. If it goes from one collection to the next, their pages are guessed too.
+   */
+  prefetch(declared: readonly RowName[]): KeyClaim[] {
+    if (this.#isQuiet) return [];
+    const ahead = declared.flatMap((name) => this.#prefetchKey(name) ?? []);
+    const missed = this.#pagesMissed;
+    if (missed === undefined || declared.length < KEYS_PER_PAGE_MISS * missed.size) return ahead;
+    // A pop declares many queues, and reads only one.
+    if (this.#pagesRead?.isSubsetOf(missed) !== false) return ahead;
+    for (const claim of [...ahead, ...this.claims.all]) this.#guessPages(claim);
+    return ahead;
+  }
+
+  #guessPages(claim: KeyClaim): void {
+    const holding = this.access.holder.find(claim.slot);
+    const rows = claim.peek !== undefined
+      ? claim.peek.fetched
+      : holding?.has(claim.key)
+      ? holding.rows
+      : undefined;
+    if (rows === undefined) return;
+    try {
+      this.#guess(claim, Space.Pages, (this.#fetches ??= new Fetches()).pagesToGuess(rows, claim));
+    } catch (error) {
+      // The unit reports that if it reads the collection.
+      if (!(error instanceof DamagedCollection)) throw error;
+    }
+  }
+
+  #guess(claim: KeyClaim, space: number, keys: readonly string[]): void {
+    const { access, parts: { owner }, run: { priority } } = this;
+    const fetches = this.#fetches ??= new Fetches();
+    if (claim.peek !== undefined) {
+      if (claim.peek.fetched === undefined) return;
+      const isFetched = () => this.peeker!.poll(claim, (rows) => fetches.pollGuess(rows, claim, space, keys));
+      return void (isFetched() || this.misses.push(isFetched));
+    }
+    const isResolved = () =>
+      access.acquire(claim, priority) &&
+      (claim.slot === owner.slot || fetches.pollGuess(access.holder.of(claim.slot).rows, claim, space, keys));
+    if (!isResolved()) this.misses.push(isResolved);
+  }
+
+  /** Leaves out a key that is forbidden or unavailable: the unit may not touch it at all. */
+  #prefetchKey(name: RowName): KeyClaim | undefined {
+    const space = name.charCodeAt(0);
+    const key = name.slice(1);
+    if (!isValid(key) || this.claims.find(space, key) !== undefined) return undefined;
+    if (this.run.caller.refusal("read", bytesFromBinary(key)) !== undefined) return undefined;
+    const claim = this.#newClaim(space, key, fnv1a32Binary(key), false, undefined);
+    if (this.access.isStuck(claim, this.parts.clock.monotonicMs())) return undefined;
+    this.#guess(claim, space, [key]);
+    if (this.cold?.misses) this.#missCold({ claim, space, key, need: "value" });
+    return claim;
+  }
+
+  readPage(
+    space: number,
+    key: string,
+    page: string,
+    upcoming?: () => Iterable<string>,
+  ): Value | undefined {
+    const claim = this.#claim(space, key, false);
+    const written = this.overlay.get(claim.slot, Space.Pages, page);
+    if (written !== undefined) return written.row?.value;
+    const found = claim.holds ? this.#stored(claim, Space.Pages, page, "value", upcoming) : undefined;
+    if (found !== undefined) return found.row?.value;
+    (this.#pagesMissed ??= new Set()).add(claim.key);
+    throw new PageMissing(() => this.overlay.set(claim.slot, { space, key, row: undefined, expired: false }));
+  }
+
+  override writePage(
+    space: number,
+    key: string,
+    page: string,
+    value: Value | undefined,
+    hasNewId = false,
+  ): void {
+    if (hasNewId) this.overlay.noteNewId(page);
+    super.writePage(space, key, page, value);
+  }
+
+  override asExpiry(space: number, key: string, work: () => void): void {
+    // It waits for older pins as a write does. Otherwise a long read of a hash whose fields keep expiring would never end.
+    const claim = { ...this.#claim(space, key, false), writes: true };
+    const isResolved = () => this.#acquire(claim);
+    if (claim.peek !== undefined) this.#borrow(claim);
+    else if (!isResolved()) this.misses.push(isResolved);
+    // The overlay must learn the sizes of the rows, or a full node would take the change for growth.
+    this.#lastStored = undefined;
+    super.asExpiry(space, key, work);
+  }
+
+  protected reading(space: number, key: string): ClockReading {
+    const slot = this.slotOf(key);
+    const peek = this.#peekAt(space, key);
+    if (peek !== undefined) return peek.clock() ?? this.#missClock(this.#claim(space, key, false));
+    const readings = this.#clocks ??= new Map<number, ClockReading>();
+    const known = readings.get(slot);
+    if (known !== undefined) return known;
+    const { clock, owner } = this.parts;
+    if (slot === owner.slot || !isValid(key)) {
+      const reading = readingOf(this.parts, owner.slot, this.offsetMs(owner.slot));
+      if (slot === owner.slot) readings.set(slot, reading);
+      return reading;
+    }
+    const readClock = () => this.access.holder.of(slot).clock(clock.monotonicMs(), this.run.beganMs);
+    const holds = this.#claim(space, key, false).holds;
+    const reading = holds ? readClock() : undefined;
+    if (reading !== undefined) return readings.set(slot, reading).get(slot)!;
+    if (holds) this.misses.push(this.#clockMiss(slot));
+    // Any time will do for a trial.
+    return { earliestMs: clock.wallMs(), latestMs: clock.wallMs(), skew: NO_SKEW };
+  }
+
+  /** Until the clock of a peek is here nothing expires, which would take a grant. */
+  #missClock(claim: KeyClaim): ClockReading {
+    this.#missRemote(claim);
+    return { earliestMs: 0, latestMs: this.parts.clock.wallMs(), skew: NO_SKEW };
+  }
+
+  version(space: number, key: string): number {
+    const { row, changedLsn } = this.keyRow(space, key, "head");
+    if (row === undefined) return 0;
+    const slot = this.slotOf(key);
+    if (changedLsn < Infinity || this.overlay.get(slot, space, key) !== undefined) return changedLsn;
+    // The grantor gives the version when it applies the row, which it may have done already.
+    const isResolved = () => {
+      const holding = this.access.holder.of(slot);
+      // This is polled until all misses are resolved. An exchange at each poll would never let the node rest.
+      if (!holding.rows.isUnacknowledged(rowName(space, key))) return true;
+      holding.hurry();
+      return false;
+    };
+    this.misses.push(isResolved);
+    return changedLsn;
+  }
+
+  position(space: number, key: string, isAwaited = true): number {
+    const { changedLsn } = this.keyRow(space, key, "head");
+    const { owner } = this.parts;
+    const slot = this.slotOf(key);
+    if (!isValid(key)) return 0;
+    const peek = this.#peekAt(space, key);
+    if (peek !== undefined) return peek.lsn;
+    if (slot !== owner.slot) {
+      const holding = this.access.holder.of(slot);
+      if (isAwaited) holding.awaits(rowName(space, key));
+      return holding.rows.grantorLsn;
+    }
+    if (changedLsn < Infinity) return Math.max(changedLsn, owner.committedLsn);
+    // This run has expired it. Only in a run that cannot write it again may the position include the run's own record.
+    return this.run.isReadOnly ? owner.nextWriteLsn : owner.committedLsn;
+  }
+
+  isUnchangedSince(space: number, key: string, position: number): boolean {
+    return this.keyRow(space, key, "head").changedLsn <= position;
+  }
+
+  protected storedUse(space: number, key: string): KeyUse | undefined {
+    // Only the key's owner counts all uses.
+    if (this.#peekAt(space, key) !== undefined && !this.parts.ownership.owners.has(this.slotOf(key))) {
+      this.#borrow(this.#claim(space, key, false));
+    }
+    return this.parts.engine.victims.useOf(this.slotOf(key), space, key);
+  }
+
+  /** Notes that the current unit has used its keys. */
+  touch(): void {
+    for (const { slot, space, bareKey, hash, peek } of this.claims.all) {
+      if (peek?.isCurrent === false) peek.isUse = true;
+      else this.parts.engine.victims.touch(slot, space, bareKey, hash);
+    }
+    if (this.uses === undefined) return;
+    const { engine, owner, config } = this.parts;
+    for (const [name, use] of this.uses) {
+      if (slotOfName(name, config.msn) === owner.slot) {
+        engine.victims.preset(owner.slot, name, owner.nextWriteLsn, use);
+      }
+    }
+  }
+
+  /** Keeps the readings of other slots' clocks that this run has used fresh for the next run. */
+  clockMisses(): Miss[] {
+    const others = [...this.#clocks?.keys() ?? []].filter((slot) => slot !== this.parts.owner.slot);
+    return others.map((slot) => this.#clockMiss(slot));
+  }
+
+  #clockMiss(slot: number): Miss {
+    return () => this.access.holder.of(slot).clock(this.parts.clock.monotonicMs()) !== undefined;
+  }
+
+  /** A row that is missing reads as absent, so a trial finds further misses. */
+  protected find(space: number, key: string, part: RowPart): FoundRow {
+    const claim = this.#claim(space, key, false, part);
+    const written = this.overlay.get(claim.slot, space, key);
+    if (part === "value" && this.#lastStored?.unreadBytes !== undefined) this.#lastStored = undefined;
+    if (written !== undefined) return { row: written.row, changedLsn: Infinity };
+    return (claim.holds ? this.#lastStored ??= this.#stored(claim, space, key, part) : undefined) ?? ABSENT;
+  }
+
+  protected slotToWrite(space: number, key: string): number {
+    return this.#claim(space, key, true).slot;
+  }
+
+  protected written(slot: number, space: number, key: string): Effect<Value> | undefined {
+    return this.overlay.get(slot, space, key);
+  }
+
+  /** A peek gives no right to delete the key, so the next run asks for a grant. */
+  protected override defersExpiry(): boolean {
+    const claim = this.#last!;
+    if (claim.peek !== undefined) this.#borrow(claim);
+    return claim.peek !== undefined;
+  }
+
+  /** A group is held for long, so the reading of its grantor's clock is often old. That will do for a lock with 30 s left. */
+  protected override isFarOff(expiresAtMs: number): boolean {
+    const { name, slot } = this.#last!;
+    const bounds = isGroup(name)
+      ? this.access.holder.find(slot)?.grantorClock.bounds(this.parts.clock.monotonicMs())
+      : undefined;
+    return bounds !== undefined && expiresAtMs > bounds.latestMs + FAR_OFF_MS;
+  }
+
+  /** A row below the overlay; undefined if it is a miss. */
+  #stored(
+    claim: KeyClaim,
+    space: number,
+    key: string,
+    need: Need,
+    upcoming?: () => Iterable<string>,
+  ): AppendedRow | undefined {
+    if (this.parts.engine.cold.mayExist && this.#missCold({ claim, space, key, need, upcoming })) {
+      return undefined;
+    }
+    const found = this.#tryRead(claim, space, key, need);
+    if (found === undefined) return void this.#miss({ claim, space, key, need, upcoming });
+    const bytes = found.row?.value.length ?? 0;
+    this.run.spend(2 + (bytes >> 11));
+    this.pendingLsn = Math.max(this.pendingLsn, found.pendingLsn);
+    if (!this.run.isReadOnly || this.isExpiring) this.overlay.noteStored(claim.slot, space, key, found);
+    return found;
+  }
+
+  /** Returns whether the row is a miss for being cold. */
+  #missCold(wanted: Wanted): boolean {
+    const miss = (this.cold ??= new ColdReads(this.parts, this.run)).missOf(wanted);
+    if (miss !== undefined) this.misses.push(miss);
+    return miss !== undefined;
+  }
+
+  /** Notes the miss, and makes its first request. */
+  #miss(wanted: Wanted): void {
+    const { access, parts: { engine, owner }, run: { priority } } = this;
+    const { claim, key } = wanted;
+    const fetches = this.#fetches ??= new Fetches();
+    const { peek } = claim;
+    if (peek?.isLost) return this.#borrow(claim);
+    if (peek?.fetched !== undefined) return this.#missRemote(claim, (rows) => fetches.poll(rows, wanted));
+    if (peek !== undefined) return void this.misses.push(() => isFileFree(engine, key, "read"));
+    const isResolved = () => {
+      if (!access.acquire(claim, priority)) return false;
+      if (claim.slot === owner.slot) return isFileFree(engine, key, "read");
+      return fetches.poll(access.holder.of(claim.slot).rows, wanted);
+    };
+    this.misses.push(isResolved);
+    if (claim.holds && !this.#isQuiet) isResolved();
+  }
+
+  #missRemote(claim: KeyClaim, pollRows?: (rows: ForeignRows) => boolean): void {
+    const isResolved = () => this.peeker!.poll(claim, pollRows);
+    this.misses.push(isResolved);
+    isResolved();
+  }
+
+  /** Makes the unit a trial, whose next run does not peek at the key. */
+  #borrow({ key }: Claim): void {
+    this.peeker!.borrow(key);
+    this.misses.push(() => true);
+  }
+
+  #peekAt(space: number, key: string): Peek | undefined {
+    if (this.peeker === undefined || !isValid(key) || this.slotOf(key) === this.parts.owner.slot) {
+      return undefined;
+    }
+    return this.#claim(space, key, false).peek;
+  }
+
+  #acquire(claim: Claim): boolean {
+    const { access, run: { priority } } = this;
+    return this.#isQuiet ? access.allows(claim, priority) : access.acquire(claim, priority);
+  }
+
+  #tryRead(claim: KeyClaim, space: number, key: string, need: Need): AppendedRow | undefined {
+    const { engine, owner } = this.parts;
+    if (claim.peek !== undefined || claim.slot !== owner.slot) {
+      const found = claim.peek !== undefined
+        ? claim.peek.read(claim, space, key, need)
+        : this.access.holder.of(claim.slot).rows.read(space, key, claim.key, need);
+      if (found?.fetchedBytes === undefined || need === "head") return found;
+      (this.#fetches ??= new Fetches()).count(found);
+      if (space === Space.Pages) (this.#pagesRead ??= new Set()).add(claim.key);
+      return found;
+    }
+    const hash = space === claim.space ? claim.hash : fnv1a32Binary(key);
+    if (!isFileFree(engine, key, "read", hash)) return undefined;
+    return need === "head" ? owner.appender.head(space, key, hash) : owner.appender.row(space, key, hash);
+  }
+
+  /** Checks the user's right, and whether this slot may use the key. */
+  #claim(space: number, key: string, writes: boolean, need: Need = "head"): KeyClaim {
+    writes &&= !this.isExpiring;
+    const last = this.#last;
+    const isLast = last?.bareKey === key && last.space === space;
+    const hash = isLast ? last.hash : fnv1a32Binary(key);
+    const known = isLast ? last : this.claims.find(space, key, hash);
+    if (!isLast) {
+      this.#last = known;
+      this.#lastStored = undefined;
+    }
+    if (known !== undefined && (!writes || known.writes && !this.run.isReadOnly)) return known;
+    checkRight(this.run, space, key, writes);
+    if (known === undefined) this.run.spend(2);
+    writes ||= this.run.reserves && this.run.caller.refusal("write", bytesFromBinary(key)) === undefined;
+    const claim = this.#newClaim(space, key, hash, writes, known);
+    claim.holds = claim.peek !== undefined || this.#acquire(claim);
+    if (known === undefined) this.claims.add(claim);
+    else this.claims.replace(claim);
+    this.#last = claim;
+    if (claim.holds) return claim;
+    if (writes) this.misses.push(() => this.access.acquire(claim, this.run.priority));
+    else this.#miss({ claim, space, key, need });
+    return claim;
+  }
+
+  #newClaim(
+    space: number,
+    bareKey: string,
+    hash: number,
+    writes: boolean,
+    known: KeyClaim | undefined,
+  ): KeyClaim {
+    const key = known?.key ?? rowName(space, bareKey);
+    const slot = slotOf(hash, this.parts.config.msn);
+    const mayPeek = this.peeker !== undefined && this.access.holder.find(slot)?.has(key) !== true;
+    const peek = mayPeek ? this.peeker!.peek(key, slot) : undefined;
+    const name = peek === undefined ? this.run.nameFor(key) : key;
+    return { key, slot, name, writes, space, bareKey, hash, holds: false, peek };
+  }
+
+  protected set(slot: number, effect: Effect<Value>): void {
+    const bytes = effect.row?.value.byteLength ?? 0;
+    this.run.spend(2 + (bytes >> 11));
+    this.overlay.set(slot, effect);
+    this.run.checkSize();
+  }
+
+  /** For another slot, the key in question must be the one claimed last. */
+  protected offsetMs(slot: number): number {
+    const { owner, ownership } = this.parts;
+    const last = this.#last;
+    if (last?.peek !== undefined && last.slot === slot) return last.peek.offsetMs;
+    if (slot !== owner.slot) return this.access.holder.of(slot).grantorClock.offsetMs;
+    return this.#ownOffsetMs ??= ownership.clocks.offsetMs(slot);
+  }
+
+  protected slotOf(key: string): number {
+    return this.#last?.bareKey === key ? this.#last.slot : slotOf(fnv1a32Binary(key), this.parts.config.msn);
+  }
+}

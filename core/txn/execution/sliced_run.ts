@@ -1,0 +1,48 @@
+/** One run of a long unit, slice by slice. It pins each key before the event loop turns. */
+
+import type { LongRun } from "./long_runs.ts";
+import type { Pinner } from "../pins.ts";
+import type { Run } from "./run.ts";
+import type { SlotParts } from "../slot.ts";
+
+/** It must be closed. Until then it notices every change of a key that it has used. */
+export class SlicedRun {
+  readonly #state: LongRun;
+  #run: Run | undefined;
+  /** So many of the run's claims are pinned. */
+  #pinned = 0;
+
+  constructor(
+    private readonly parts: SlotParts,
+    private readonly pinner: Pinner,
+    private readonly newRun: () => Run,
+  ) {
+    this.#state = parts.longRuns.begin(parts.wake);
+  }
+
+  get hasTurn(): boolean {
+    return this.#state.hasTurn;
+  }
+
+  get isAbandoned(): boolean {
+    return this.#state.isAbandoned;
+  }
+
+  /** Runs one slice. Returns the run if it has finished; it is then valid in this turn. */
+  advance(): Run | undefined {
+    const run = this.#run ??= this.newRun();
+    if (!run.isFinished) run.execute();
+    const claims = run.rows.claims.all;
+    for (; this.#pinned < claims.length; this.#pinned++) {
+      const { key, slot } = claims[this.#pinned]!;
+      this.parts.pins.add(this.pinner, key, slot);
+      this.#state.use(key, slot);
+    }
+    this.parts.turns.request(this.#state);
+    return run.isFinished ? run : undefined;
+  }
+
+  close(): void {
+    this.parts.longRuns.end(this.#state);
+  }
+}
