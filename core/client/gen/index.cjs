@@ -180,7 +180,8 @@ function writeBinary(text, into, at) {
   }
 }
 function bytesFromBinary(text) {
-  const { length } = text, bytes = newBytes(length);
+  const { length } = text;
+  const bytes = newBytes(length);
   if (length <= BYTE_BY_BYTE_MAX || !writeAscii(text, bytes)) writeEach(text, bytes, 0);
   return bytes;
 }
@@ -211,7 +212,8 @@ function copyOf(bytes) {
   return copy;
 }
 function bytesFromText(text) {
-  const { length } = text, bytes = newBytes(length);
+  const { length } = text;
+  const bytes = newBytes(length);
   if (length > BYTE_BY_BYTE_MAX) {
     return encoder.encodeInto(text, bytes).read === length ? bytes : encoder.encode(text);
   }
@@ -251,10 +253,8 @@ function msnProblem(msn) {
     SINGLE_SLOT,
     ...primes
   ];
-  const [below, above] = [
-    all.findLast((other) => other < msn),
-    all.find((other) => other > msn)
-  ];
+  const below = all.findLast((other) => other < msn);
+  const above = all.find((other) => other > msn);
   const near = below === void 0 || above === void 0 ? "" : `: the nearest are ${below} and ${above}`;
   return `is neither ${SINGLE_SLOT} nor a prime from ${MSN_MIN} to ${MSN_MAX}${near}`;
 }
@@ -409,15 +409,13 @@ var Writer = class _Writer {
     const needed = 2 * written.length + bytes + SLACK_BYTES;
     const memory = new Uint8Array(Math.max(SHARED_BYTES, needed));
     memory.set(written);
-    if (needed <= SHARED_BYTES) [shared, used2] = [
-      memory,
-      0
-    ];
-    [this.#bytes, this.#start, this.#at] = [
-      memory,
-      0,
-      written.length
-    ];
+    if (needed <= SHARED_BYTES) {
+      shared = memory;
+      used2 = 0;
+    }
+    this.#bytes = memory;
+    this.#start = 0;
+    this.#at = written.length;
   }
 };
 function putVarint(bytes, at, value) {
@@ -9509,7 +9507,8 @@ async function askOwners(context, method, requestFor, slots, deadlineMs, isFinal
     }
   };
   for (let failures = 1; !signal.aborted; failures++) {
-    const before = missing.size, formerDeadlineMs = deadlineMs;
+    const before = missing.size;
+    const formerDeadlineMs = deadlineMs;
     await Promise.all([
       ...byOwner(ringOf(context), missing)
     ].map((each) => ask(...each)));
@@ -9532,7 +9531,8 @@ async function askOwners(context, method, requestFor, slots, deadlineMs, isFinal
 async function askFirstOwner(context, method, requestFor, slots) {
   const first = known(slots[0], "the first slot");
   const request = () => {
-    const ring = ringOf(context), address = ownerAddress(ring, first);
+    const ring = ringOf(context);
+    const address = ownerAddress(ring, first);
     const end2 = slots.findIndex((slot) => ownerAddress(ring, slot) !== address);
     return requestFor(slots.slice(0, end2 < 0 ? void 0 : end2));
   };
@@ -9654,7 +9654,8 @@ async function sizes(context, query) {
   return totals;
 }
 async function usage(context) {
-  const deadlineMs = deadlineOf(context), { level, slots } = await waitForRing(context);
+  const deadlineMs = deadlineOf(context);
+  const { level, slots } = await waitForRing(context);
   if (level < LARGE_LEVEL) return [];
   const { parts } = await askOwners(context, databases.usage, () => ({}), [
     ...slots.keys()
@@ -9662,7 +9663,8 @@ async function usage(context) {
   return parts.map(({ reply }) => reply);
 }
 async function killScripts(context) {
-  const deadlineMs = deadlineOf(context), { level, slots } = await waitForRing(context);
+  const deadlineMs = deadlineOf(context);
+  const { level, slots } = await waitForRing(context);
   if (level < LARGE_LEVEL) return 0;
   const { parts, failure } = await askOwners(context, databases.killScripts, () => ({}), [
     ...slots.keys()
@@ -9819,7 +9821,8 @@ var NodeStream = class {
   }
   #open() {
     this.#phase = "opening";
-    const generation = this.#generation, isCurrent = () => generation === this.#generation;
+    const generation = this.#generation;
+    const isCurrent = () => generation === this.#generation;
     const outgoing = this.ports.transport.stream(this.node.address, this.method, {
       message: (message) => void (isCurrent() && this.#receive(message)),
       drained: () => void (isCurrent() && this.#drained()),
@@ -11638,7 +11641,8 @@ var Servers = class {
     return ring;
   }
   async #awaitRing(address, version) {
-    const { clock, transport } = this.options, untilMs = clock.monotonicMs() + SPREAD_MS;
+    const { clock, transport } = this.options;
+    const untilMs = clock.monotonicMs() + SPREAD_MS;
     while ((await transport.call(address, routing.ping, {}, SPREAD_MS)).ringVersion < version) {
       if (clock.monotonicMs() > untilMs) return;
       await clock.sleep(SPREAD_POLL_MS);
@@ -12048,10 +12052,8 @@ var Mirror = class {
       news,
       atMs: clock.wallMs()
     });
-    [each.lsn, each.cursor] = [
-      place.lsn,
-      place.cursor
-    ];
+    each.lsn = place.lsn;
+    each.cursor = place.cursor;
     if (stretch !== void 0) each.isListed = stretch.until.length === 0;
     each.waitedSinceMs = void 0;
     if (!each.isListed) return this.#await(each, `${each.feed.address} does not answer`);
@@ -12756,10 +12758,8 @@ var Watch = class {
   }
   /** Takes all entries of a part of the range. A key that was reported before and is missing here has been deleted. */
   #takeStretch(watched, { from, until, entries }, lsn) {
-    const [first, end2] = [
-      readBinary(from),
-      readBinary(until)
-    ];
+    const first = readBinary(from);
+    const end2 = readBinary(until);
     if (first <= watched.highest) {
       const named = new Set(entries.map(({ key }) => readBinary(key)));
       for (const name of watched.versions.keys()) {
@@ -13446,7 +13446,8 @@ function timeOf(element) {
   return ms;
 }
 function elementAt(bytes, offset) {
-  const tag = bytes[offset], first = bytes[offset + 1];
+  const tag = bytes[offset];
+  const first = bytes[offset + 1];
   if (tag === void 0 || first === void 0) throw new MalformedCertificate("it is truncated");
   if ((tag & 31) === 31 || first === 128 || first > 131) {
     throw new MalformedCertificate("it is not DER");
@@ -13882,10 +13883,8 @@ var BOUNDARY = /(-----(?:BEGIN|END) [A-Z0-9 ]{1,40}-----)/;
 function scan2(path) {
   const blocks = [];
   let open;
-  let [length, isBinary2] = [
-    0,
-    false
-  ];
+  let length = 0;
+  let isBinary2 = false;
   for (const line of fileLines(path, FILE_BYTES_MAX)) {
     const text = textOf2(line);
     isBinary2 ||= text.includes(UNREADABLE);
@@ -14046,7 +14045,8 @@ var Certificates = class {
   }
   /** Only the trusted CAs, for a client that must be known by its token alone. Closing it leaves this object open. */
   withoutIdentity() {
-    const cancels = [], ca = () => this.pems.ca;
+    const cancels = [];
+    const ca = () => this.pems.ca;
     return {
       get pems() {
         return {
@@ -14066,7 +14066,8 @@ var Certificates = class {
   reload() {
     this.#warnOfExpiry();
     try {
-      const found = this.#read(), { ca, cert, key } = this.pems;
+      const found = this.#read();
+      const { ca, cert, key } = this.pems;
       if (found.pems.ca !== ca || found.pems.cert !== cert || found.pems.key !== key) this.#replace(found);
       this.#rejection = void 0;
     } catch (error) {
@@ -14094,7 +14095,8 @@ var Certificates = class {
   }
   #warnOfExpiry() {
     const nowMs = this.world.clock.wallMs();
-    const { limiting } = this.#current, { notBeforeMs, notAfterMs } = limiting;
+    const { limiting } = this.#current;
+    const { notBeforeMs, notAfterMs } = limiting;
     if (notAfterMs - nowMs > WARN_SHARE * (notAfterMs - notBeforeMs)) return;
     if (nowMs - this.#warnedMs < WARN_PERIOD_MS) return;
     this.#warnedMs = nowMs;
@@ -14494,10 +14496,8 @@ function isValidHeader(kind, length, isAccepted) {
 var CHUNK_OVERHEAD_BYTES = 256;
 var GRPC_QUEUE_BYTES = 64 << 10;
 function grpcSender(call, drained) {
-  let [queuedBytes, isFull] = [
-    0,
-    false
-  ];
+  let queuedBytes = 0;
+  let isFull = false;
   return (message) => {
     const bytes = message.length + CHUNK_OVERHEAD_BYTES;
     queuedBytes += bytes;
@@ -14634,11 +14634,9 @@ var FramedSocket = class {
     return isValidHeader(kind, length, this.isAccepted) ? length : void 0;
   }
   #yield(rest) {
-    [this.#chunks, this.#bytes, this.#wantedBytes] = [
-      [],
-      0,
-      HEADER_BYTES
-    ];
+    this.#chunks = [];
+    this.#bytes = 0;
+    this.#wantedBytes = HEADER_BYTES;
     this.socket.pause();
     if (rest.length > 0) this.socket.unshift(rest);
     const resume = () => {
@@ -15547,10 +15545,8 @@ function publicTransaction(tx, namespace, log, signal) {
       return found && new Entry(name, found);
     },
     put(key, value, given) {
-      const [{ full }, options] = [
-        namespace.key(key),
-        checkedOptions("tx.put", given, log)
-      ];
+      const { full } = namespace.key(key);
+      const options = checkedOptions("tx.put", given, log);
       checkNoTicket(full);
       translating(() => tx.put(full, encodeValue(value), options));
     },
@@ -15585,43 +15581,33 @@ var ConnectedKv = class {
     this.#ports = ports;
   }
   async get(key, given) {
-    const [{ name, full }, options] = [
-      this.#namespace.key(key),
-      this.#options("get", given)
-    ];
+    const { name, full } = this.#namespace.key(key);
+    const options = this.#options("get", given);
     const found = await this.#call(options, (client) => client.get(full, options));
     return found && new Entry(name, found);
   }
   async getMany(keys, given) {
     if (!Array.isArray(keys)) throw invalid3(`getMany takes an array of keys, not ${describe2(keys)}`);
-    const [all, options] = [
-      Array.from(keys, (key) => this.#namespace.key(key)),
-      this.#options("getMany", given)
-    ];
+    const all = Array.from(keys, (key) => this.#namespace.key(key));
+    const options = this.#options("getMany", given);
     const found = await this.#call(options, (client) => client.getMany(all.map(({ full }) => full), options));
     return found.map((each, i) => each && new Entry(all[i].name, each));
   }
   async put(key, value, given) {
-    const [{ name, full }, options] = [
-      this.#namespace.key(key),
-      withCondition(this.#options("put", given))
-    ];
+    const { name, full } = this.#namespace.key(key);
+    const options = withCondition(this.#options("put", given));
     checkNoTicket(full);
     const encoded = encodeValue(value);
     return await this.#write(name, full, options, (client) => client.put(full, encoded, options));
   }
   async delete(key, given) {
-    const [{ name, full }, options] = [
-      this.#namespace.key(key),
-      withCondition(this.#options("delete", given))
-    ];
+    const { name, full } = this.#namespace.key(key);
+    const options = withCondition(this.#options("delete", given));
     return await this.#write(name, full, options, (client) => client.delete(full, options));
   }
   async add(key, by = 1, given) {
-    const [{ full }, options] = [
-      this.#namespace.key(key),
-      this.#options("add", given)
-    ];
+    const { full } = this.#namespace.key(key);
+    const options = this.#options("add", given);
     if (typeof by !== "number") throw invalid3(`the amount to add must be an integer, not ${describe2(by)}`);
     return (await this.#call(options, (client) => client.add(full, by, options))).sum;
   }
@@ -15662,17 +15648,13 @@ var ConnectedKv = class {
     }
   }
   async count(prefix, given) {
-    const [full, options] = [
-      this.#full(prefix, "the prefix"),
-      this.#options("count", given)
-    ];
+    const full = this.#full(prefix, "the prefix");
+    const options = this.#options("count", given);
     return await this.#call(options, (client) => client.count(full, options));
   }
   async deleteAll(prefix, given) {
-    const [full, options] = [
-      this.#full(prefix, "the prefix"),
-      this.#options("deleteAll", given)
-    ];
+    const full = this.#full(prefix, "the prefix");
+    const options = this.#options("deleteAll", given);
     return await this.#call(options, (client) => client.deleteAll(full, options));
   }
   watch(what, given) {
