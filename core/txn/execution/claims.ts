@@ -18,7 +18,7 @@ export interface KeyClaim extends Claim {
   readonly peek: Peek | undefined;
 }
 
-/** A read of a key's committed state, without a grant. See peeks/README.md. */
+/** A read of a key's committed state, without a grant. See core/txn/peeks/README.md. */
 export interface Peek {
   /** The position in the log of the key's slot that its rows are of. */
   readonly epoch: number;

@@ -1,4 +1,4 @@
-/** The ways in which a unit can run. README.md has them in one table. */
+/** The ways in which a unit can run. core/txn/README.md has them in one table. */
 
 import { allowsLongValues } from "./ahead.ts";
 import type { Batch, RunnableUnit } from "../batch.ts";
