@@ -66,7 +66,7 @@ export const adminCommand: Command = {
   description: `Changes and repairs a cluster. NODE is the address of a data node or standby, as in kv status.
 
 Routine:
-  drain NODE     removes the node: other nodes take over its data, then it exits. Clients continue
+  drain NODE     removes the node, alive or dead: other nodes take over its data. Clients continue
   can-stop NODE  reports whether you may stop this node or master now, or which keys would be
                  unavailable without it. The exit code is 0 for yes and 1 for no
   rebalance      gives every data node the same number of slots, also when nodes join or leave later.

@@ -74,7 +74,11 @@ export class Servers implements Admin {
   }
 
   async drain(node: NodeRef): Promise<void> {
-    await this.#change(await this.#addressOf(node), admin.drain, { node });
+    const address = await this.#addressOf(node);
+    const failure = await this.#call(address, routing.ping, {}).then(() => undefined, (error) => error);
+    // A live node leaves by itself, and then exits. Only the master can remove a dead one.
+    const server = failure instanceof UnreachableError ? await this.#activeMaster() : address;
+    await this.#change(server, admin.drain, { node });
   }
 
   async rebalance(undo: boolean): Promise<Ring> {

@@ -4,7 +4,7 @@ import type { ServerStatus } from "../client/api.ts";
 import { brokenLinks, cutOffNodes } from "./broken_links.ts";
 import { ClusterView, countOf, nameOf, slotsName } from "./cluster_view.ts";
 import { sickDisks, slotsStoppedBy } from "./sick_disks.ts";
-import { machineProblems } from "./machine_problems.ts";
+import { machineProblems, remediesFor, whyVoteIsNeeded } from "./machine_problems.ts";
 import { duration } from "../platform/quantities.ts";
 import { quoted } from "../platform/escapes.ts";
 import { OUT_OF_MEMORY, UnreachableError } from "../platform/errors.ts";
@@ -146,12 +146,12 @@ function whyUnserved(view: ClusterView, slot: number): Cause | undefined {
   if (view.isAlive(owner)) return whyOwnerDoesNotServe(view, slot, name, others);
   const successor = [owner, ...others].find((ref) => view.answers(ref));
   if (successor !== undefined) {
+    const { startMaster } = remediesFor(view);
     return {
       what: successor === owner
         ? `${name} has restarted, and does not serve yet`
         : `${name} does not answer; ${nameOf(ring, successor)} has an in-sync replica`,
-      todo:
-        "wait a few seconds: the active master lets it take over. Without a master, start one with kv master",
+      todo: `wait a few seconds: the active master lets it take over. Without a master, ${startMaster}`,
     };
   }
   const names = [owner, ...others].map((ref) => nameOf(ring, ref)).join(" or ");
@@ -207,13 +207,14 @@ function whyReadOnly(view: ClusterView, slot: number): Cause | undefined {
   const { owner, isr } = view.ring.slots[slot]!;
   const least = owner === undefined ? 0 : view.replyOf(owner)?.minInSync ?? 0;
   if (!view.isServed(slot)) return undefined;
+  const { addReplica } = remediesFor(view);
   const stalled = view.reportOn(slot)?.stalled;
   if (stalled !== undefined) {
     return {
       what: `no writes, only reads: ${
         nameOf(view.ring, stalled)
       } does not keep up, and minInSync is ${least}`,
-      todo: "check that server and its disk, or start another replica with kv standby --data DIR",
+      todo: `check that server and its disk, or ${addReplica}`,
     };
   }
   if (isr.length >= least) return undefined;
@@ -221,7 +222,7 @@ function whyReadOnly(view: ClusterView, slot: number): Cause | undefined {
     what: `no writes, only reads: ${
       countOf(isr.length, "replica is", "replicas are")
     } in sync, minInSync is ${least}`,
-    todo: "wait until more replicas have caught up, or start one with kv standby --data DIR",
+    todo: `wait until more replicas have caught up, or ${addReplica}`,
   };
 }
 
@@ -319,7 +320,7 @@ function silentNodes(view: ClusterView): Problem[] {
   return membersOf(ring).filter(({ ref }) => !view.isAlive(ref)).map(({ ref }) => {
     const name = nameOf(ring, ref);
     if (!view.answers(ref)) {
-      const todo = "start it again on its data directory, or a new standby in its place";
+      const todo = `start it again on its data directory, or ${remediesFor(view).replaceNode}`;
       const isStandby = ring.standbys.some((each) => sameRef(each.ref, ref));
       const note = isStandby ? ". A data node that has failed and been replaced counts as a standby" : "";
       return degraded(`${name} does not answer`, todo + note);
@@ -342,7 +343,8 @@ function hangs({ error }: ServerStatus): boolean {
   return error instanceof UnreachableError && error.absence === undefined;
 }
 
-function missingMasters({ masters }: ClusterView): Problem[] {
+function missingMasters(view: ClusterView): Problem[] {
+  const { masters } = view;
   const silent = masters.filter(({ reply }) => reply === undefined)
     .map((master) => `${master.address}${hangs(master) ? ", which hangs" : ""}`).join(", ");
   const answering = masters.filter(({ reply }) => reply !== undefined);
@@ -352,7 +354,7 @@ function missingMasters({ masters }: ClusterView): Problem[] {
         silent === "" ? "" : ` (${silent})`
       }. Until one does, failed servers are not ` +
         "replaced, and no server can join or leave",
-      "start a master with kv master, or name the others with --addr",
+      `${remediesFor(view).startMaster}, or name the others with --addr`,
     )];
   }
   const hanging = masters.some(hangs);
@@ -366,13 +368,15 @@ function missingMasters({ masters }: ClusterView): Problem[] {
   ];
 }
 
-function withoutCoordinator({ servers }: ClusterView): Problem[] {
-  const without = servers.filter(({ reply }) => reply !== undefined && reply.coordinator !== "connected");
+function withoutCoordinator(view: ClusterView): Problem[] {
+  const without = view.servers.filter(({ reply }) =>
+    reply !== undefined && reply.coordinator !== "connected"
+  );
   if (without.length === 0) return [];
   const names = without.map(({ address }) => address).join(", ");
   return [degraded(
     `ZooKeeper does not answer to ${names}. Until it does, failed servers are not replaced`,
-    "with kv server, start a majority of its --peers. Otherwise check scripts/zk status --dir DIR; DIR is zk-data, or kv-data/zookeeper after kv up --zookeeper",
+    remediesFor(view).checkZooKeeper,
   )];
 }
 
@@ -395,7 +399,7 @@ function missingReplicas(view: ClusterView): Problem[] {
   const what = `there should be ${ring.copies} replicas of each key, but there ${
     members.length === 1 ? "is only 1 node" : `are only ${members.length} nodes`
   }`;
-  return [...problems, degraded(what, "start another one with kv standby --data DIR")];
+  return [...problems, degraded(what, remediesFor(view).addReplica)];
 }
 
 function divergedReplicas({ ring, servers }: ClusterView): Problem[] {
@@ -458,7 +462,8 @@ export function reasonsAgainstStop(view: ClusterView, ref: NodeRef): string[] {
   if (owns && !view.masters.some(({ reply }) => reply?.active)) {
     reasons.push("no active master answers, so no other node would take over its keys");
   }
-  return reasons;
+  const vote = whyVoteIsNeeded(view, addressOf(ring, ref) ?? "");
+  return vote === undefined ? reasons : [...reasons, vote];
 }
 
 /** The same for a master. */

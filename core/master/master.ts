@@ -25,7 +25,7 @@ import { Listeners } from "../platform/listeners.ts";
 import { eventLoopDelay, type Metric } from "../platform/metrics.ts";
 import { OwnTime } from "../platform/own_time.ts";
 import { type Address, type Cancel, type Listener, MEMBER, type Services } from "../platform/ports.ts";
-import { checkSameSettings, clusterSettingsOf, membersOf } from "../ring/ring.ts";
+import { checkSameSettings, clusterSettingsOf, membersOf, type NodeRef } from "../ring/ring.ts";
 import { admin } from "../rpc/messages.ts";
 import { cluster } from "../rpc/server_messages.ts";
 import { Health } from "../rpc/health.ts";
@@ -232,10 +232,12 @@ export class Master implements SessionUser {
       const refused: RefusedProposal[] = [];
       return { ring: await this.#request({ kind: "propose", request, refused }), refused };
     });
-    services.unary(cluster.leave, ({ node }) => {
+    const remove = (node: NodeRef | undefined) => {
       if (node === undefined) throw new KvError("invalid", "the request names no node");
       return this.#request({ kind: "leave", ref: node });
-    });
+    };
+    services.unary(cluster.leave, ({ node }) => remove(node));
+    services.unary(admin.drain, ({ node }) => remove(node).then(() => ({})));
     services.unary(admin.rebalance, ({ undo }) => this.#request({ kind: "rebalance", undo }));
     services.unary(admin.forceOwner, (request) => this.#request({ kind: "force", request }));
     services.unary(admin.changeUser, (request, caller) => {

@@ -16,7 +16,7 @@ import type { Address, Cancel, Services } from "../platform/ports.ts";
 import { admin } from "../rpc/messages.ts";
 import { peers } from "../rpc/server_messages.ts";
 import type { RecoverRequest, RecoveryPlan } from "../../proto/gen/kv/v1/admin.ts";
-import type { MachineProblem } from "../../proto/gen/kv/v1/kv.ts";
+import type { MachineProblem, MachineStatus } from "../../proto/gen/kv/v1/kv.ts";
 import { type Generation, type Greeting, Origin } from "../../proto/gen/kv/v1/peers.ts";
 
 /** The pause between two rounds while something is amiss, and while all is well. */
@@ -86,8 +86,13 @@ export class Peer {
     this.#pause(0);
   }
 
-  /** For the status. */
-  problem(): MachineProblem | undefined {
+  status(): MachineStatus {
+    const survey = this.#lastSurvey();
+    const voters = newestVoters(survey).voters.map(({ address }) => address);
+    return { voters, serves: survey.own.serves, problem: this.#problem() };
+  }
+
+  #problem(): MachineProblem | undefined {
     if (this.#isToRunAlone) {
       const what = `${this.options.address} was recovered to run alone`;
       return { what, todo: "stop it, and start it without --peers", isWaiting: true };
@@ -125,7 +130,7 @@ export class Peer {
     this.#cancelPause = this.options.world.clock.after(pauseMs, async () => {
       try {
         await this.#inTurn(() => this.#round());
-        const isCalm = this.coordinator.isOpen && this.#server.session && this.problem() === undefined;
+        const isCalm = this.coordinator.isOpen && this.#server.session && this.#problem() === undefined;
         this.#pause(isCalm ? CALM_PAUSE_MS : BUSY_PAUSE_MS);
       } catch (error) {
         this.#logRarely("warn", "a step of joining the peers has failed; retrying", {

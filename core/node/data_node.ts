@@ -69,7 +69,7 @@ interface DataNodeOptions extends ServerOptions {
 /** With `kv server --peers`: the part that deals with the other machines, through the node's port. */
 interface Peer {
   attach(services: Services, node: DataNode): void;
-  problem(): StatusReply["machineProblem"];
+  status(): StatusReply["machine"];
 }
 
 /** A new data node reports ready when it has its share of the slots, or after this time. */
@@ -474,7 +474,7 @@ export class DataNode {
       syncMs: this.#slots.disk.syncMs,
       storedBytes: this.#slots.storedBytes(),
       redis: this.options.redisAddress?.(),
-      machineProblem: this.options.peer?.problem(),
+      machine: this.options.peer?.status(),
       masters: [...this.#membership?.masters ?? []],
       halted: "",
       links: this.#slots.peers.links,

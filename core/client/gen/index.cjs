@@ -3203,7 +3203,10 @@ var AdminDefinition = {
   name: "Admin",
   fullName: "kv.v1.Admin",
   methods: {
-    /** To a data node or standby: hand over its slots, leave the cluster, then exit. Replies once the drain has begun. */
+    /**
+     * To a data node or standby: hand over its slots, leave the cluster, then exit. Replies once the drain has begun.
+     * To the active master: remove a node that is dead, and replace its replicas.
+     */
     drain: {
       name: "Drain",
       requestType: DrainRequest,
@@ -6290,7 +6293,7 @@ function createBaseStatusReply() {
     traffic: void 0,
     keyBytesMax: void 0,
     valueBytesMax: void 0,
-    machineProblem: void 0,
+    machine: void 0,
     waiting: void 0,
     name: void 0,
     freeBytes: void 0,
@@ -6372,8 +6375,8 @@ var StatusReply = {
     if (message.valueBytesMax !== void 0) {
       writer.uint32(248).uint32(message.valueBytesMax);
     }
-    if (message.machineProblem !== void 0) {
-      MachineProblem.encode(message.machineProblem, writer.uint32(482).fork()).ldelim();
+    if (message.machine !== void 0) {
+      MachineStatus.encode(message.machine, writer.uint32(482).fork()).ldelim();
     }
     if (message.waiting !== void 0) {
       WaitingKeys.encode(message.waiting, writer.uint32(258).fork()).ldelim();
@@ -6561,7 +6564,7 @@ var StatusReply = {
           if (tag !== 482) {
             break;
           }
-          message.machineProblem = MachineProblem.decode(reader, reader.uint32(), message.machineProblem);
+          message.machine = MachineStatus.decode(reader, reader.uint32(), message.machine);
           continue;
         case 32:
           if (tag !== 258) {
@@ -6616,6 +6619,59 @@ var StatusReply = {
             break;
           }
           message.syncMs = reader.double();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseMachineStatus() {
+  return {
+    voters: [],
+    serves: false,
+    problem: void 0
+  };
+}
+var MachineStatus = {
+  encode(message, writer = Writer.create()) {
+    for (const v of message.voters) {
+      writer.uint32(10).string(v);
+    }
+    if (message.serves !== false) {
+      writer.uint32(16).bool(message.serves);
+    }
+    if (message.problem !== void 0) {
+      MachineProblem.encode(message.problem, writer.uint32(26).fork()).ldelim();
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseMachineStatus();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          reader.countElement();
+          message.voters.push(reader.string());
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+          message.serves = reader.bool();
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+          message.problem = MachineProblem.decode(reader, reader.uint32(), message.problem);
           continue;
       }
       reader.skip(tag);
@@ -11606,7 +11662,10 @@ var Servers = class {
     };
   }
   async drain(node) {
-    await this.#change(await this.#addressOf(node), admin.drain, {
+    const address = await this.#addressOf(node);
+    const failure = await this.#call(address, routing.ping, {}).then(() => void 0, (error) => error);
+    const server = failure instanceof UnreachableError ? await this.#activeMaster() : address;
+    await this.#change(server, admin.drain, {
       node
     });
   }

@@ -1,6 +1,8 @@
 /** How the voters of ZooKeeper change, and how survivors recover. */
 
 import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
+import { viewOf } from "../../../core/console/cluster_view.ts";
+import { reasonsAgainstStop } from "../../../core/console/health.ts";
 import { greet, surveyOf } from "../../../core/membership/greetings.ts";
 import { decide } from "../../../core/membership/decide.ts";
 import { planRecovery } from "../../../core/membership/recovery.ts";
@@ -9,7 +11,7 @@ import { KvError, UnreachableError } from "../../../core/platform/errors.ts";
 import type { Transport } from "../../../core/platform/ports.ts";
 import { unknownMethod } from "../../../core/rpc/errors.ts";
 import { Generation, Greeting } from "../../../proto/gen/kv/v1/peers.ts";
-import { Fleet } from "../../sim/peers/fleet.ts";
+import { Fleet, type Host } from "../../sim/peers/fleet.ts";
 import { assertWhole, start, todoOf, votersOf } from "./helpers.ts";
 
 const PEERS = ["a:1", "b:1", "c:1"];
@@ -50,6 +52,30 @@ Deno.test("voters: a fourth machine has no vote, and a fifth makes five voters",
   start(...fleet.add(["10.0.1.1"], founders));
   await fleet.untilStatus(fleet.hosts, "five", () => votersOf(founders[0]).length === 5);
   await assertWhole(fleet);
+});
+
+Deno.test("voters: a dead machine can be drained, and its replacement then votes", async () => {
+  const fleet = new Fleet(6, { healAfterMs: 3_600_000 });
+  const [first, second, dead] = await fleet.found();
+  const { self } = dead.machine.program!.node;
+  const reasonsAgainst = ({ machine }: Host) =>
+    fleet.withClient(
+      [first, second],
+      async (client) => reasonsAgainstStop(await viewOf(client), machine.program!.node.self),
+    );
+  assertEquals(await reasonsAgainst(first), []);
+  dead.machine.kill("power");
+  assert(await fleet.write([first, second]));
+  assertMatch(await todoOf(fleet, [first, second]), /or an empty machine with the same command/);
+
+  const [added] = fleet.add(["10.0.0.4"], [first, second]) as [Host];
+  start(added);
+  await fleet.pass(20_000);
+  assertMatch((await reasonsAgainst(first)).join(), /ZooKeeper would lose its majority: 1 of its 3 voters/);
+  await fleet.withClient([first], ({ admin }) => admin.drain(self));
+  await assertWhole(fleet, [first, second, added]);
+  assertEquals(votersOf(first), ["10.0.0.1", "10.0.0.2", "10.0.0.4"]);
+  assertEquals(await reasonsAgainst(first), []);
 });
 
 Deno.test("voters: the status names a voter that is gone", async () => {

@@ -1317,7 +1317,10 @@ export const AdminDefinition = {
   name: "Admin",
   fullName: "kv.v1.Admin",
   methods: {
-    /** To a data node or standby: hand over its slots, leave the cluster, then exit. Replies once the drain has begun. */
+    /**
+     * To a data node or standby: hand over its slots, leave the cluster, then exit. Replies once the drain has begun.
+     * To the active master: remove a node that is dead, and replace its replicas.
+     */
     drain: {
       name: "Drain",
       requestType: DrainRequest,

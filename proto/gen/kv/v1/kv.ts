@@ -618,9 +618,9 @@ export interface StatusReply {
   valueBytesMax?:
     | number
     | undefined;
-  /** Nodes of `kv server --peers`; absent if there is none. */
-  machineProblem?:
-    | MachineProblem
+  /** Only nodes of `kv server --peers` that run their own ZooKeeper. */
+  machine?:
+    | MachineStatus
     | undefined;
   /** Data nodes and standbys; absent if no key waits. */
   waiting?:
@@ -650,6 +650,14 @@ export interface StatusReply {
     | undefined;
   /** The duration of a node's recent fsyncs. */
   syncMs?: number | undefined;
+}
+
+export interface MachineStatus {
+  /** The node addresses of the machines that vote in ZooKeeper, as far as this one knows. */
+  voters: string[];
+  /** This machine's ZooKeeper leads or follows a majority of them. */
+  serves: boolean;
+  problem?: MachineProblem | undefined;
 }
 
 /** What keeps a machine of `kv server --peers` from serving, or its ZooKeeper ensemble from surviving a failure. */
@@ -3836,7 +3844,7 @@ function createBaseStatusReply(): StatusReply {
     traffic: undefined,
     keyBytesMax: undefined,
     valueBytesMax: undefined,
-    machineProblem: undefined,
+    machine: undefined,
     waiting: undefined,
     name: undefined,
     freeBytes: undefined,
@@ -3919,8 +3927,8 @@ export const StatusReply = {
     if (message.valueBytesMax !== undefined) {
       writer.uint32(248).uint32(message.valueBytesMax);
     }
-    if (message.machineProblem !== undefined) {
-      MachineProblem.encode(message.machineProblem, writer.uint32(482).fork()).ldelim();
+    if (message.machine !== undefined) {
+      MachineStatus.encode(message.machine, writer.uint32(482).fork()).ldelim();
     }
     if (message.waiting !== undefined) {
       WaitingKeys.encode(message.waiting, writer.uint32(258).fork()).ldelim();
@@ -4135,7 +4143,7 @@ export const StatusReply = {
             break;
           }
 
-          message.machineProblem = MachineProblem.decode(reader, reader.uint32(), message.machineProblem);
+          message.machine = MachineStatus.decode(reader, reader.uint32(), message.machine);
           continue;
         case 32:
           if (tag !== 258) {
@@ -4199,6 +4207,61 @@ export const StatusReply = {
           }
 
           message.syncMs = reader.double();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseMachineStatus(): MachineStatus {
+  return { voters: [], serves: false, problem: undefined };
+}
+
+export const MachineStatus = {
+  encode(message: MachineStatus, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    for (const v of message.voters) {
+      writer.uint32(10).string(v!);
+    }
+    if (message.serves !== false) {
+      writer.uint32(16).bool(message.serves);
+    }
+    if (message.problem !== undefined) {
+      MachineProblem.encode(message.problem, writer.uint32(26).fork()).ldelim();
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: MachineStatus): MachineStatus {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseMachineStatus();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          reader.countElement();
+          message.voters.push(reader.string());
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+
+          message.serves = reader.bool();
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+
+          message.problem = MachineProblem.decode(reader, reader.uint32(), message.problem);
           continue;
       }
       reader.skip(tag);
