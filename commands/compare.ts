@@ -3,7 +3,7 @@
 import { verboseFlag } from "./bulk/options.ts";
 import { Bar } from "./framework/bar.ts";
 import { clientFlags, type Command, type Context, ExitCode, flag, UsageError } from "./framework/command.ts";
-import { endpointFlags, endpointOf, isUrl } from "./import/endpoint.ts";
+import { endpointFlags, endpointOf, isUrl } from "./import/endpoint_flags.ts";
 import { openRdb } from "./import/rdb.ts";
 import type { Source } from "../core/bulk/source.ts";
 import { databaseOf } from "./keyspace/stored.ts";
@@ -84,7 +84,7 @@ async function open({ args: [word], flags, config }: Context, warnOfMissedKeys: 
     throw new UsageError("--db is for one database: end the URL with /NUMBER");
   }
   const source = endpoint?.kind === "redis"
-    ? await (await import("./import/redis.ts")).openRedis(endpoint, options)
+    ? await (await import("../core/remote/redis/source.ts")).openRedis(endpoint, options)
     : openRdb(word!, options);
   if (source === undefined) {
     throw new UsageError("the argument is neither redis://HOST:PORT nor a readable RDB file");

@@ -9,7 +9,7 @@ import { exportRdb } from "./export/rdb.ts";
 import { Bar } from "./framework/bar.ts";
 import { clientFlags, type Command, ExitCode, flag, UsageError } from "./framework/command.ts";
 import { bytesOf } from "./framework/io.ts";
-import { endpointFlags, isDatabaseUrl } from "./import/endpoint.ts";
+import { endpointFlags, isDatabaseUrl } from "./import/endpoint_flags.ts";
 import { databaseOf } from "./keyspace/stored.ts";
 import { noKeyMessage } from "./listing.ts";
 import type { Client } from "../core/client/api.ts";

@@ -15,7 +15,8 @@ import {
   UsageError,
 } from "./framework/command.ts";
 import { aofFiles } from "./import/aof_files.ts";
-import { type Endpoint, endpointFlags, endpointOf, isUrl } from "./import/endpoint.ts";
+import { endpointFlags, endpointOf, isUrl } from "./import/endpoint_flags.ts";
+import type { Endpoint } from "../core/remote/endpoint.ts";
 import { entriesOf, InputError, linesAt } from "./import/json_lines.ts";
 import { loadSource, reportLoad, warningsFor } from "./import/load_source.ts";
 import { openRdb } from "./import/rdb.ts";
@@ -184,6 +185,6 @@ async function openSource(context: Context, endpoint: Endpoint): Promise<Source>
   }
   const options = sourceOptions(context);
   return endpoint.kind === "redis"
-    ? await (await import("./import/redis.ts")).openRedis(endpoint, options)
-    : await (await import("./import/etcd.ts")).openEtcd(endpoint, options);
+    ? await (await import("../core/remote/redis/source.ts")).openRedis(endpoint, options)
+    : await (await import("../core/remote/etcd/source.ts")).openEtcd(endpoint, options);
 }

@@ -1,12 +1,13 @@
 /** `kv export URL`: copies the cluster into a server of Redis' protocol, once or until a signal. */
 
-import { RedisTarget, type TargetOptions } from "./redis_target.ts";
+import { RedisTarget, type TargetOptions } from "../../core/remote/redis/target.ts";
 import { CopyReport, withProgressLines } from "./report.ts";
 import { copyTimeoutMs } from "../bulk/options.ts";
 import { keysExpected } from "../bulk/progress.ts";
 import { type Context, ExitCode, UsageError } from "../framework/command.ts";
 import { stopSignal } from "../framework/io.ts";
-import { addressOf, endpointOf } from "../import/endpoint.ts";
+import { endpointOf } from "../import/endpoint_flags.ts";
+import { addressOf } from "../../core/remote/endpoint.ts";
 import { databaseOf } from "../keyspace/stored.ts";
 import { keyName } from "../../core/bulk/key_list.ts";
 import { copyCluster } from "../../core/bulk/outbound/follow.ts";

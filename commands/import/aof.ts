@@ -2,11 +2,11 @@
 
 import { dirname, resolve } from "node:path";
 import { rdbFile } from "./rdb.ts";
-import { applyChunk } from "./replay/apply.ts";
-import { importReplayer } from "./replay/cluster.ts";
-import { CommandLog } from "./replay/command_log.ts";
-import { checkSnapshot, loadSnapshot } from "./replay/snapshot.ts";
-import { Status } from "./replay/status.ts";
+import { applyChunk } from "../../core/remote/replicaof/apply.ts";
+import { importReplayer } from "../../core/remote/replicaof/cluster.ts";
+import { CommandLog } from "../../core/remote/replicaof/command_log.ts";
+import { checkSnapshot, loadSnapshot } from "../../core/remote/replicaof/snapshot.ts";
+import { Status } from "../../core/remote/replicaof/status.ts";
 import type { LoadOptions } from "../bulk/options.ts";
 import type { RdbFile } from "../../core/bulk/rdb/reader.ts";
 import { RDB_SIGNATURE, REDIS_SIGNATURE_BYTES } from "../../core/bulk/redis_files.ts";

@@ -1,13 +1,13 @@
 /** `kv import URL --follow` and `kv import --unfollow`. */
 
-import { addressOf, type Endpoint } from "./endpoint.ts";
-import { RedisConnection } from "./redis_connection.ts";
-import { warnOfLeftovers } from "./redis_leftovers.ts";
+import { addressOf, type Endpoint } from "../../core/remote/endpoint.ts";
+import { RedisConnection } from "../../core/remote/redis/connection.ts";
+import { warnOfLeftovers } from "../../core/remote/redis/leftovers.ts";
 import { importUsers } from "./redis_users.ts";
-import { importReplayer, replayParts } from "./replay/cluster.ts";
-import { Follower } from "./replay/follower.ts";
-import { checkSource } from "./replay/link.ts";
-import { Status } from "./replay/status.ts";
+import { importReplayer, replayParts } from "../../core/remote/replicaof/cluster.ts";
+import { PsyncFollower } from "../../core/remote/replicaof/follower.ts";
+import { checkSource } from "../../core/remote/replicaof/link.ts";
+import { Status } from "../../core/remote/replicaof/status.ts";
 import { type Context, refuseTyped, UsageError } from "../framework/command.ts";
 import { stopSignal } from "../framework/io.ts";
 import { KvError, messageOf } from "../../core/platform/errors.ts";
@@ -38,7 +38,8 @@ export async function followRedis(context: Context, endpoint: Endpoint): Promise
   await replayer.takeOver();
   void stopSignal(io, ["SIGINT", "SIGTERM"]).then(() => stop.abort());
   try {
-    await new Follower({ replayer, status, endpoint: () => endpoint, timeoutMs, signal: stop.signal }).run();
+    await new PsyncFollower({ replayer, status, endpoint: () => endpoint, timeoutMs, signal: stop.signal })
+      .run();
   } catch (cause) {
     io.progress?.("");
     const { position, isPartial } = replayer.checkpoint;

@@ -1,7 +1,7 @@
 /** `kv import --users`: copies the ACL users of a Redis, with the hashes of their passwords. */
 
-import type { Endpoint } from "./endpoint.ts";
-import { RedisConnection } from "./redis_connection.ts";
+import type { Endpoint } from "../../core/remote/endpoint.ts";
+import { RedisConnection } from "../../core/remote/redis/connection.ts";
 import type { Context } from "../framework/command.ts";
 import { declarationsOf } from "../user/declarations.ts";
 import { editing } from "../../core/acl/users.ts";

@@ -6,7 +6,7 @@ import { importAof } from "../import/aof.ts";
 import { aofFiles } from "../import/aof_files.ts";
 import { loadSource, warningsFor } from "../import/load_source.ts";
 import { openRdb } from "../import/rdb.ts";
-import { replayParts } from "../import/replay/cluster.ts";
+import { replayParts } from "../../core/remote/replicaof/cluster.ts";
 import { AS_THEY_ARE } from "../../core/bulk/load.ts";
 import type { Client } from "../../core/client/api.ts";
 import { KvError } from "../../core/platform/errors.ts";

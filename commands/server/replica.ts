@@ -1,7 +1,7 @@
 /** `kv server` as the replica of a Redis. The ring names the source, and the machine that owns slot 0 follows it. */
 
 import { pathOf, type Plan, presentConf } from "./plan.ts";
-import type { Endpoint, EndpointTls } from "../import/endpoint.ts";
+import type { Endpoint, EndpointTls } from "../../core/remote/endpoint.ts";
 import type { Client } from "../../core/client/api.ts";
 import { sourceAddress } from "../../core/frontend/config/values.ts";
 import type { Conf } from "../../core/frontend/parameters.ts";
@@ -23,7 +23,7 @@ const ADVICE = {
   certificate: "tls-client-cert-file and tls-client-key-file",
 };
 
-export class Replica {
+export class PsyncReplica {
   /** Defined while it follows. */
   #running: AbortController | undefined;
   /** The writer that has met a fault. REPLICAOF or a restart tries again. */
@@ -68,7 +68,7 @@ export class Replica {
       );
       return true;
     }
-    const { contentOf, replayParts } = await import("../import/replay/cluster.ts");
+    const { contentOf, replayParts } = await import("../../core/remote/replicaof/cluster.ts");
     using cleanup = new DisposableStack();
     const parts = replayParts(await this.#connect(node, cleanup));
     const replayer = new Replayer(parts, { source, runner: "server" }, following);
@@ -88,9 +88,9 @@ export class Replica {
   async #follow(node: DataNode, following: Following, log: World["log"], signal: AbortSignal): Promise<void> {
     // Deno would remember a failed import for good. The next poll tries again.
     if (!hasSpareDescriptors()) return;
-    const { replayParts } = await import("../import/replay/cluster.ts");
-    const { Follower } = await import("../import/replay/follower.ts");
-    const { Status } = await import("../import/replay/status.ts");
+    const { replayParts } = await import("../../core/remote/replicaof/cluster.ts");
+    const { PsyncFollower } = await import("../../core/remote/replicaof/follower.ts");
+    const { Status } = await import("../../core/remote/replicaof/status.ts");
     using cleanup = new DisposableStack();
     const { source } = following;
     const { timeoutMs } = this.plan.config;
@@ -100,7 +100,13 @@ export class Replica {
     }, following);
     const status = new Status({ err: (line) => log("info", line, {}) }, (text) => log("warn", text, {}));
     try {
-      await new Follower({ replayer, status, endpoint: () => this.#endpointOf(source), timeoutMs, signal })
+      await new PsyncFollower({
+        replayer,
+        status,
+        endpoint: () => this.#endpointOf(source),
+        timeoutMs,
+        signal,
+      })
         .run();
     } catch (error) {
       this.#stopped = replayer.writer;

@@ -10,7 +10,7 @@ import { hasPeers, type Machine } from "./machine.ts";
 import { pathOf, type Plan, planOf } from "./plan.ts";
 import { holdDirectory, isDaemon, openLog, startDaemon, writePid } from "./process.ts";
 import { loadRedisData, pendingRedisData } from "./redis_data.ts";
-import { Replica } from "./replica.ts";
+import { PsyncReplica } from "./replica.ts";
 import { DeclaredUsers } from "./users.ts";
 import { Directories } from "../directories.ts";
 import { type Context, ExitCode } from "../framework/command.ts";
@@ -28,7 +28,7 @@ import { applyMaxmemory } from "./maxmemory.ts";
 export async function runServer(context: Context): Promise<number> {
   const plan = await planOf(context);
   const users = new DeclaredUsers(plan);
-  const replica = new Replica(plan);
+  const replica = new PsyncReplica(plan);
   if (isDaemon(plan)) return await startDaemon(plan);
   const machine = hasPeers(plan.typed)
     ? (await import("./peers/machine.ts")).peerMachine(plan)
@@ -57,7 +57,7 @@ async function start(
   machine: Machine,
   port: RedisPort,
   users: DeclaredUsers,
-  replica: Replica,
+  replica: PsyncReplica,
   started: Started,
 ): Promise<void> {
   const { io, config, password } = plan;

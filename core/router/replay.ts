@@ -35,7 +35,7 @@ export interface Position {
 }
 
 /** Stored as JSON. */
-export interface Checkpoint {
+export interface PsyncCheckpoint {
   /** Defined => the keys are those that the source had there. */
   readonly position?: Position | undefined;
   /** The address that the position is from. */
@@ -82,7 +82,7 @@ export class Replayer {
     return this.#writer;
   }
 
-  get checkpoint(): Checkpoint {
+  get checkpoint(): PsyncCheckpoint {
     return JSON.parse(this.#stored || "{}");
   }
 
@@ -105,7 +105,7 @@ export class Replayer {
   }
 
   /** Runs the calls and changes the checkpoint, atomically. One at a time. */
-  commit(change: Checkpoint, db = 0, calls: readonly Args[] = []): Promise<void> {
+  commit(change: PsyncCheckpoint, db = 0, calls: readonly Args[] = []): Promise<void> {
     const text = JSON.stringify({
       ...this.checkpoint,
       ...change,
@@ -158,7 +158,7 @@ export async function awaitBacklog({ backend, clock }: ReplayParts): Promise<num
 }
 
 /** Ends the following, whoever does it. Resolves with the last checkpoint; undefined if the cluster followed nothing. */
-export async function unfollow(parts: ReplayParts): Promise<Checkpoint | undefined> {
+export async function unfollow(parts: ReplayParts): Promise<PsyncCheckpoint | undefined> {
   const { following } = await parts.client.ring();
   if (following === undefined) return undefined;
   const replayer = new Replayer(parts, { source: following.source, runner: "none" }, following);
@@ -174,7 +174,7 @@ export async function unfollow(parts: ReplayParts): Promise<Checkpoint | undefin
   return checkpoint;
 }
 
-export async function readCheckpoint(backend: Backend): Promise<Checkpoint> {
+export async function readCheckpoint(backend: Backend): Promise<PsyncCheckpoint> {
   return JSON.parse(await storedText(backend) || "{}");
 }
 

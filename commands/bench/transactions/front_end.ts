@@ -1,8 +1,9 @@
 /** The connections of `kv bench check --transactions` to a Redis front end. */
 
 import { type Context, FlagValues, UsageError } from "../../framework/command.ts";
-import { type Endpoint, endpointOf, isUrl } from "../../import/endpoint.ts";
-import { RedisConnection, RedisError } from "../../import/redis_connection.ts";
+import { endpointOf, isUrl } from "../../import/endpoint_flags.ts";
+import type { Endpoint } from "../../../core/remote/endpoint.ts";
+import { RedisConnection, RedisError } from "../../../core/remote/redis/connection.ts";
 import type { Redis } from "../../../core/workload/redis.ts";
 import type { Client } from "../../../core/client/api.ts";
 import { CERTIFICATE_FILES } from "../../../core/platform/certificates.ts";

@@ -9,7 +9,7 @@ import { binaryFromText } from "../../platform/bytes.ts";
 import { KvError } from "../../platform/errors.ts";
 import {
   awaitBacklog,
-  type Checkpoint,
+  type PsyncCheckpoint,
   readCheckpoint,
   Replayer,
   type ReplayParts,
@@ -43,7 +43,7 @@ async function linkOf(session: ClientSession) {
   const { account, world: { clock } } = session;
   const source = await sourceOf(session);
   if (source === undefined) return undefined;
-  const checkpoint: Checkpoint = await readCheckpoint(account.backend).catch(ignoreKvError) ?? {};
+  const checkpoint: PsyncCheckpoint = await readCheckpoint(account.backend).catch(ignoreKvError) ?? {};
   const { state = "connect", atMs = 0, position } = checkpoint;
   const silentMs = Math.max(0, clock.wallMs() - atMs);
   return {

@@ -54,7 +54,7 @@ export const FOLLOWING_MUTANTS: readonly Mutant[] = [
     "",
     "later commands miss their keys",
   ]]),
-  ...mutantsOf("commands/import/replay", { test, filter: "stream:" }, [[
+  ...mutantsOf("core/remote/replicaof", { test, filter: "stream:" }, [[
     "following: the offset commits after the keys",
     "apply.ts",
     "await applying.replayer.commit(applying.checkpointAt(to), from.db, calls);",
@@ -85,7 +85,7 @@ export const FOLLOWING_MUTANTS: readonly Mutant[] = [
     "this.#db = 0;",
     "writes go to database 0",
   ]]),
-  ...mutantsOf("commands/import/replay", { test, filter: "link:" }, [[
+  ...mutantsOf("core/remote/replicaof", { test, filter: "link:" }, [[
     "following: bytes are acknowledged when they are read",
     "follower.ts",
     "readOffset += chunk.length;",

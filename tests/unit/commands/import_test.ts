@@ -8,7 +8,7 @@ import { BulkPut } from "../../../core/bulk/put.ts";
 import { Bar } from "../../../commands/framework/bar.ts";
 import { FlagValues } from "../../../commands/framework/command.ts";
 import type { Io } from "../../../commands/framework/io.ts";
-import { endpointOf } from "../../../commands/import/endpoint.ts";
+import { endpointOf } from "../../../commands/import/endpoint_flags.ts";
 import { openNameless } from "../../../core/platform/disk.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 import { TTL_MS_MAX, VALUE_BYTES_MAX } from "../../../core/platform/limits.ts";

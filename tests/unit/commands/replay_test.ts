@@ -1,8 +1,8 @@
 /** Reading the stream of a Redis. */
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
-import { Backlog } from "../../../commands/import/replay/backlog.ts";
-import { CommandLog } from "../../../commands/import/replay/command_log.ts";
+import { PsyncBacklog } from "../../../core/remote/replicaof/backlog.ts";
+import { CommandLog } from "../../../core/remote/replicaof/command_log.ts";
 import { encodeReply } from "../../../core/keyspace/redis/reply.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 import { sha1Hex } from "../../../core/platform/sha1.ts";
@@ -54,7 +54,7 @@ Deno.test("command log: what kv cannot apply is named with its offset, and any d
 });
 
 Deno.test("backlog: bytes keep their order through memory and files", () => {
-  using backlog = new Backlog(50);
+  using backlog = new PsyncBacklog(50);
   const dice = new Dice(1);
   const sent: number[] = [];
   const taken: number[] = [];

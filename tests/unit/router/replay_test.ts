@@ -1,12 +1,12 @@
 /** A simulated cluster that follows a Redis. */
 
 import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
-import { applyChunk, type Applying } from "../../../commands/import/replay/apply.ts";
-import { CommandLog } from "../../../commands/import/replay/command_log.ts";
-import { Follower } from "../../../commands/import/replay/follower.ts";
-import { UNIT_WEIGHT } from "../../../commands/import/replay/snapshot.ts";
-import { Status } from "../../../commands/import/replay/status.ts";
-import { endpointOf } from "../../../commands/import/endpoint.ts";
+import { applyChunk, type Applying } from "../../../core/remote/replicaof/apply.ts";
+import { CommandLog } from "../../../core/remote/replicaof/command_log.ts";
+import { PsyncFollower } from "../../../core/remote/replicaof/follower.ts";
+import { UNIT_WEIGHT } from "../../../core/remote/replicaof/snapshot.ts";
+import { Status } from "../../../core/remote/replicaof/status.ts";
+import { endpointOf } from "../../../commands/import/endpoint_flags.ts";
 import { FlagValues } from "../../../commands/framework/command.ts";
 import { encodeReply } from "../../../core/keyspace/redis/reply.ts";
 import { systemClock } from "../../../core/platform/system.ts";
@@ -151,7 +151,7 @@ Deno.test(
     };
     const stop = new AbortController();
     const lines = [] as string[];
-    const following = new Follower({
+    const following = new PsyncFollower({
       replayer,
       status: new Status({ err: (line) => lines.push(line) }),
       endpoint: () => endpointOf(source.url, new FlagValues([], {})),

@@ -15,6 +15,7 @@ export const ALLOWED: Readonly<Record<string, readonly string[]>> = {
   "commands": [
     "core/acl",
     "core/console",
+    "core/remote",
     "core/bulk",
     "core/workload",
     "core/router",
@@ -83,6 +84,17 @@ export const ALLOWED: Readonly<Record<string, readonly string[]>> = {
     "core/platform",
     "proto",
   ],
+  "core/remote": [
+    "core/bulk",
+    "core/frontend",
+    "core/router",
+    "core/client",
+    "core/keyspace",
+    "core/rpc",
+    "core/ring",
+    "core/platform",
+    "proto",
+  ],
   "core/bulk": [
     "core/acl",
     "core/rdb",
@@ -120,7 +132,14 @@ export const ALLOWED: Readonly<Record<string, readonly string[]>> = {
 };
 
 /** Only these files may use the real world. All other logic of `core` gets it through the ports. */
-const WORLDLY = /^core\/(platform|rpc)\/|^core\/coordination\/zookeeper/;
+const WORLDLY = [
+  "core/platform/",
+  "core/rpc/",
+  "core/coordination/zookeeper",
+  "core/remote/endpoint_tls.ts",
+  "core/remote/etcd/source.ts",
+  "core/remote/replicaof/link.ts",
+];
 /** Modules of Node that only compute. */
 const PURE_MODULES = new Set(["node:buffer", "node:zlib"]);
 
@@ -195,7 +214,7 @@ function ownLines(outer: Source["functions"][number], functions: Source["functio
 }
 
 export function uncontrolledWorld({ path, world, imports }: Source): string[] {
-  if (!path.startsWith("core/") || WORLDLY.test(path)) return [];
+  if (!path.startsWith("core/") || WORLDLY.some((prefix) => path.startsWith(prefix))) return [];
   const modules = imports.filter(({ specifier, typeOnly }) =>
     specifier.startsWith("node:") && !typeOnly && !PURE_MODULES.has(specifier)
   );

@@ -1,9 +1,9 @@
 /** Every kind of TLS connection that kv opens. Each function tries to say something to a server, and then gives up. */
 
-import type { Endpoint } from "../../../commands/import/endpoint.ts";
-import { openEtcd } from "../../../commands/import/etcd.ts";
-import { RedisConnection } from "../../../commands/import/redis_connection.ts";
-import { Link } from "../../../commands/import/replay/link.ts";
+import type { Endpoint } from "../../../core/remote/endpoint.ts";
+import { openEtcd } from "../../../core/remote/etcd/source.ts";
+import { RedisConnection } from "../../../core/remote/redis/connection.ts";
+import { PsyncLink } from "../../../core/remote/replicaof/link.ts";
 import { sourceOf } from "../../../commands/monitor/sources.ts";
 import { ZooKeeperConnection } from "../../../core/coordination/zookeeper_connection.ts";
 import type { Certificates } from "../../../core/platform/certificates.ts";
@@ -60,7 +60,7 @@ export const OUTGOING: Record<string, Attempt> = {
     return RedisConnection.open(endpoint, endpoint, TIMEOUT_MS);
   },
   "following": async (port, certificates) => {
-    using link = new Link(endpointAt(port, certificates, "redis"), () => Promise.resolve());
+    using link = new PsyncLink(endpointAt(port, certificates, "redis"), () => Promise.resolve());
     await link.handshake(undefined);
   },
   "etcd": async (port, certificates) => {

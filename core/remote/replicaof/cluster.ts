@@ -1,13 +1,13 @@
 /** The cluster that a replay writes to. */
 
 import { keyCount } from "./snapshot.ts";
-import type { Client } from "../../../core/client/api.ts";
-import { CATALOG_KEY } from "../../../core/keyspace/redis/scripting/libraries.ts";
-import { KvError } from "../../../core/platform/errors.ts";
-import { systemClock, systemRandom } from "../../../core/platform/system.ts";
-import { RedisCalls } from "../../../core/router/calls.ts";
-import { Replayer, type ReplayParts } from "../../../core/router/replay.ts";
-import { createRouter } from "../../../core/router/router.ts";
+import type { Client } from "../../client/api.ts";
+import { CATALOG_KEY } from "../../keyspace/redis/scripting/libraries.ts";
+import { KvError } from "../../platform/errors.ts";
+import { systemClock, systemRandom } from "../../platform/system.ts";
+import { RedisCalls } from "../../router/calls.ts";
+import { Replayer, type ReplayParts } from "../../router/replay.ts";
+import { createRouter } from "../../router/router.ts";
 
 /** It outlasts a failover, since a snapshot that fails must start over. */
 const WRITE_TIMEOUT_MS = 60_000;

@@ -1,9 +1,9 @@
 /** Reads the keys of Redis: from every database of every shard, while they change. */
 
-import type { Endpoint, HostPort } from "./endpoint.ts";
-import { RedisConnection, RedisError } from "./redis_connection.ts";
-import { FieldTtls } from "./redis_field_ttls.ts";
-import { type Keyspace, readKeys } from "./redis_keys.ts";
+import type { Endpoint, HostPort } from "../endpoint.ts";
+import { RedisConnection, RedisError } from "./connection.ts";
+import { FieldTtls } from "./field_ttls.ts";
+import { type Keyspace, readKeys } from "./keys.ts";
 import {
   checkReplica,
   checkShard,
@@ -12,11 +12,11 @@ import {
   serverFacts,
   type Shard,
   shardsOf,
-} from "./redis_layout.ts";
-import { librariesOf, warnOfLeftovers } from "./redis_leftovers.ts";
-import type { Source, SourceKey, SourceOptions } from "../../core/bulk/source.ts";
-import { readBinary } from "../../core/platform/bytes.ts";
-import { KvError } from "../../core/platform/errors.ts";
+} from "./layout.ts";
+import { librariesOf, warnOfLeftovers } from "./leftovers.ts";
+import type { Source, SourceKey, SourceOptions } from "../../bulk/source.ts";
+import { readBinary } from "../../platform/bytes.ts";
+import { KvError } from "../../platform/errors.ts";
 
 const SCAN_COUNT = "1000";
 

@@ -1,7 +1,7 @@
 /** Asks for the TTLs of hash fields, which an older server lacks, and a user may not be allowed to read. */
 
-import { RedisError } from "./redis_connection.ts";
-import type { Value } from "../../core/router/calls.ts";
+import { RedisError } from "./connection.ts";
+import type { Value } from "../../router/calls.ts";
 
 /** The hash may have a field with a TTL that cannot be read. */
 export class FieldTtlError extends Error {

@@ -1,18 +1,18 @@
 /** A Redis, a Redis Cluster or another kv as the target of an export. */
 
 import { shardFinder } from "./hash_slots.ts";
-import type { Endpoint, HostPort } from "../import/endpoint.ts";
-import { scan } from "../import/redis.ts";
-import { RedisConnection, RedisError } from "../import/redis_connection.ts";
-import { modeOf, serverFacts, shardsOf } from "../import/redis_layout.ts";
-import { keyName } from "../../core/bulk/key_list.ts";
-import type { Target } from "../../core/bulk/outbound/target.ts";
-import type { Args } from "../../core/keyspace/redis/command.ts";
-import { DATABASES, type RowName, rowName } from "../../core/keyspace/rows.ts";
-import { bytesFromBinary, readBinary } from "../../core/platform/bytes.ts";
-import { KvError } from "../../core/platform/errors.ts";
-import { systemClock, systemRandom } from "../../core/platform/system.ts";
-import { fnv1a32Binary, slotOf } from "../../core/ring/keys.ts";
+import type { Endpoint, HostPort } from "../endpoint.ts";
+import { scan } from "./source.ts";
+import { RedisConnection, RedisError } from "./connection.ts";
+import { modeOf, serverFacts, shardsOf } from "./layout.ts";
+import { keyName } from "../../bulk/key_list.ts";
+import type { Target } from "../../bulk/outbound/target.ts";
+import type { Args } from "../../keyspace/redis/command.ts";
+import { DATABASES, type RowName, rowName } from "../../keyspace/rows.ts";
+import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
+import { KvError } from "../../platform/errors.ts";
+import { systemClock, systemRandom } from "../../platform/system.ts";
+import { fnv1a32Binary, slotOf } from "../../ring/keys.ts";
 
 /** Two batches are in flight. A command counts with its words, and {@link COMMAND_BYTES}. */
 const BATCH_BYTES = 1 << 20;

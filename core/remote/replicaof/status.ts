@@ -1,16 +1,21 @@
 /** How far a replay is: a line that changes on a terminal, and elsewhere a line now and then. */
 
-import type { Io } from "../../framework/io.ts";
-import { systemClock } from "../../../core/platform/system.ts";
+import { systemClock } from "../../platform/system.ts";
 
 const TERMINAL_MS = 500;
 const LOG_MS = 10_000;
+
+export interface StatusOutput {
+  err(line: string): void;
+  /** Replaces the line that changes. Only a terminal has it. */
+  readonly progress?: ((line: string) => void) | undefined;
+}
 
 export class Status {
   #last = { phase: "", done: 0, atMs: 0, line: "" };
 
   constructor(
-    private readonly io: Pick<Io, "err" | "progress">,
+    private readonly io: StatusOutput,
     readonly warn = (text: string): void => this.say(`warning: ${text}`),
   ) {}
 

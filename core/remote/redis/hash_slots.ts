@@ -1,6 +1,6 @@
 /** Which shard of a Redis Cluster has a key. */
 
-import type { Shard } from "../import/redis_layout.ts";
+import type { Shard } from "./layout.ts";
 
 const SLOTS = 16_384;
 

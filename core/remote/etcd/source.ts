@@ -9,8 +9,8 @@ import {
   type ServiceError,
   status,
 } from "@grpc/grpc-js";
-import { addressOf, connectionHint, type Endpoint, withoutPassword } from "./endpoint.ts";
-import { tlsOptionsOf } from "./endpoint_tls.ts";
+import { addressOf, connectionHint, type Endpoint, withoutPassword } from "../endpoint.ts";
+import { tlsOptionsOf } from "../endpoint_tls.ts";
 import {
   decodeAuthenticateResponse,
   decodeRangeResponse,
@@ -18,10 +18,10 @@ import {
   encodeRangeRequest,
   type RangeResponse,
   ZERO_KEY,
-} from "./etcd_messages.ts";
-import type { Source, SourceKey, SourceOptions } from "../../core/bulk/source.ts";
-import { KvError, messageOf } from "../../core/platform/errors.ts";
-import { guarded } from "../../core/rpc/credentials.ts";
+} from "./messages.ts";
+import type { Source, SourceKey, SourceOptions } from "../../bulk/source.ts";
+import { KvError, messageOf } from "../../platform/errors.ts";
+import { guarded } from "../../rpc/credentials.ts";
 
 const RANGE = "/etcdserverpb.KV/Range";
 const AUTHENTICATE = "/etcdserverpb.Auth/Authenticate";

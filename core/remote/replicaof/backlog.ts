@@ -1,7 +1,7 @@
 /** What has come from the source, and is not yet used. Redis drops a replica that lets it pile up over there. */
 
-import { ScratchFile } from "../../../core/bulk/scratch_file.ts";
-import { openNameless } from "../../../core/platform/disk.ts";
+import { ScratchFile } from "../../bulk/scratch_file.ts";
+import { openNameless } from "../../platform/disk.ts";
 
 /** Of the chunks in memory, and of one temporary file. */
 const SEGMENT_BYTES = 32 << 20;
@@ -9,7 +9,7 @@ const CHUNKS_MAX = 4096;
 const READ_BYTES = 256 << 10;
 
 /** A queue of chunks. */
-export class Backlog implements Disposable {
+export class PsyncBacklog implements Disposable {
   bytes = 0;
   /** Oldest first. Each but the last is full. */
   readonly #files: { readonly file: ScratchFile; written: number; read: number }[] = [];

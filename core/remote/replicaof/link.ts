@@ -2,19 +2,19 @@
 
 import { connect, type Socket } from "node:net";
 import { connect as connectTls } from "node:tls";
-import { Backlog } from "./backlog.ts";
+import { PsyncBacklog } from "./backlog.ts";
 import { addressOf, type Endpoint } from "../endpoint.ts";
 import { tlsOptionsOf } from "../endpoint_tls.ts";
-import { type RedisConnection, RedisError } from "../redis_connection.ts";
-import { modeOf, serverFacts } from "../redis_layout.ts";
-import type { RdbFile } from "../../../core/bulk/rdb/reader.ts";
-import type { ScratchFile } from "../../../core/bulk/scratch_file.ts";
-import { DEFAULTS } from "../../../core/frontend/parameters.ts";
-import { encodeReply } from "../../../core/keyspace/redis/reply.ts";
-import { binaryFromText, readBinary } from "../../../core/platform/bytes.ts";
-import { KvError, messageOf } from "../../../core/platform/errors.ts";
-import { systemClock } from "../../../core/platform/system.ts";
-import type { Position } from "../../../core/router/replay.ts";
+import { type RedisConnection, RedisError } from "../redis/connection.ts";
+import { modeOf, serverFacts } from "../redis/layout.ts";
+import type { RdbFile } from "../../bulk/rdb/reader.ts";
+import type { ScratchFile } from "../../bulk/scratch_file.ts";
+import { DEFAULTS } from "../../frontend/parameters.ts";
+import { encodeReply } from "../../keyspace/redis/reply.ts";
+import { binaryFromText, readBinary } from "../../platform/bytes.ts";
+import { KvError, messageOf } from "../../platform/errors.ts";
+import { systemClock } from "../../platform/system.ts";
+import type { Position } from "../../router/replay.ts";
 
 const TICK_MS = 1000;
 const LINE_BYTES_MAX = 4096;
@@ -40,10 +40,10 @@ export async function checkSource(redis: RedisConnection): Promise<void> {
 }
 
 /** It always reads, however slowly its bytes are taken. */
-export class Link implements Disposable {
+export class PsyncLink implements Disposable {
   readonly #address: string;
   readonly #socket: Socket;
-  readonly #backlog = new Backlog();
+  readonly #backlog = new PsyncBacklog();
   readonly #stopTicks = systemClock.every(TICK_MS, () => this.#tick());
   #silentTicks = 0;
   #wake = () => {};

@@ -1,18 +1,18 @@
 /** Reads the values of some keys of one Redis database, whatever their types. */
 
-import { type RedisConnection, RedisError } from "./redis_connection.ts";
-import { FieldTtlError, type FieldTtls } from "./redis_field_ttls.ts";
-import type { SourceKey } from "../../core/bulk/source.ts";
-import { inTurn, readLive } from "../../core/bulk/collections/live.ts";
-import { type CollectionType, isCollectionType } from "../../core/keyspace/serial/parts.ts";
-import { ChangedError, GONE, NO_TTL, type Reading } from "../../core/bulk/collections/read.ts";
-import { NO_VALUE } from "../../core/bulk/entry.ts";
-import { inBatches } from "../../core/bulk/put.ts";
-import type { Call, Value } from "../../core/router/calls.ts";
-import { readBinary } from "../../core/platform/bytes.ts";
-import { KvError } from "../../core/platform/errors.ts";
-import { systemClock } from "../../core/platform/system.ts";
-import { excerpt } from "../../core/platform/text.ts";
+import { type RedisConnection, RedisError } from "./connection.ts";
+import { FieldTtlError, type FieldTtls } from "./field_ttls.ts";
+import type { SourceKey } from "../../bulk/source.ts";
+import { inTurn, readLive } from "../../bulk/collections/live.ts";
+import { type CollectionType, isCollectionType } from "../../keyspace/serial/parts.ts";
+import { ChangedError, GONE, NO_TTL, type Reading } from "../../bulk/collections/read.ts";
+import { NO_VALUE } from "../../bulk/entry.ts";
+import { inBatches } from "../../bulk/put.ts";
+import type { Call, Value } from "../../router/calls.ts";
+import { readBinary } from "../../platform/bytes.ts";
+import { KvError } from "../../platform/errors.ts";
+import { systemClock } from "../../platform/system.ts";
+import { excerpt } from "../../platform/text.ts";
 
 /** How often a key is read that keeps gaining and losing its TTL. */
 const READ_ATTEMPTS = 10;

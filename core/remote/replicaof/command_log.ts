@@ -1,17 +1,17 @@
 /** Reads the commands that Redis writes to its replicas and its append-only log, as the calls that owners run. */
 
-import { decodePayload } from "../../../core/frontend/function_payload.ts";
-import { LIMITS } from "../../../core/frontend/limits.ts";
-import { ProtocolError, RequestParser } from "../../../core/frontend/parser.ts";
-import { type Args, hasArity } from "../../../core/keyspace/redis/command.ts";
-import { callName } from "../../../core/keyspace/redis/replica.ts";
-import { CommandError } from "../../../core/keyspace/redis/reply.ts";
-import { CATALOG_KEY } from "../../../core/keyspace/redis/scripting/libraries.ts";
-import { commandNamed } from "../../../core/keyspace/redis/table.ts";
-import { UPLOAD_BYTES_MAX } from "../../../core/keyspace/redis/unit.ts";
-import { DATABASES } from "../../../core/keyspace/rows.ts";
-import { KvError } from "../../../core/platform/errors.ts";
-import { sha1Hex } from "../../../core/platform/sha1.ts";
+import { decodePayload } from "../../frontend/function_payload.ts";
+import { LIMITS } from "../../frontend/limits.ts";
+import { ProtocolError, RequestParser } from "../../frontend/parser.ts";
+import { type Args, hasArity } from "../../keyspace/redis/command.ts";
+import { callName } from "../../keyspace/redis/replica.ts";
+import { CommandError } from "../../keyspace/redis/reply.ts";
+import { CATALOG_KEY } from "../../keyspace/redis/scripting/libraries.ts";
+import { commandNamed } from "../../keyspace/redis/table.ts";
+import { UPLOAD_BYTES_MAX } from "../../keyspace/redis/unit.ts";
+import { DATABASES } from "../../keyspace/rows.ts";
+import { KvError } from "../../platform/errors.ts";
+import { sha1Hex } from "../../platform/sha1.ts";
 
 /** A place between two transactions, and the database that is selected there. */
 export interface Place {

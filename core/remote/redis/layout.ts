@@ -1,8 +1,8 @@
 /** Finds where a Redis deployment keeps its keys: in which databases of one server, or on which shards of a cluster. */
 
-import type { Endpoint, HostPort } from "./endpoint.ts";
-import { type RedisConnection, RedisError } from "./redis_connection.ts";
-import { KvError } from "../../core/platform/errors.ts";
+import type { Endpoint, HostPort } from "../endpoint.ts";
+import { type RedisConnection, RedisError } from "./connection.ts";
+import { KvError } from "../../platform/errors.ts";
 
 /** The number of hash slots of a Redis Cluster. */
 const CLUSTER_SLOTS = 16_384;

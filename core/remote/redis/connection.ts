@@ -1,10 +1,10 @@
 /** One connection to one Redis server: login, TLS, a timeout for silence, and errors that hold no password. */
 
 import { createClient, ErrorReply, RESP_TYPES } from "@redis/client";
-import { addressOf, connectionHint, type Endpoint, type HostPort, withoutPassword } from "./endpoint.ts";
-import { tlsOptionsOf } from "./endpoint_tls.ts";
-import { KvError, messageOf } from "../../core/platform/errors.ts";
-import { systemClock } from "../../core/platform/system.ts";
+import { addressOf, connectionHint, type Endpoint, type HostPort, withoutPassword } from "../endpoint.ts";
+import { tlsOptionsOf } from "../endpoint_tls.ts";
+import { KvError, messageOf } from "../../platform/errors.ts";
+import { systemClock } from "../../platform/system.ts";
 
 const AS_BYTES = { typeMapping: { [RESP_TYPES.BLOB_STRING]: Buffer } };
 /** The watchdog counts ticks, not time: while this process stands still, the server's silence means nothing. */

@@ -4,15 +4,10 @@ import { X509Certificate } from "node:crypto";
 import { isIP } from "node:net";
 import { getCACertificates } from "node:tls";
 import type { EndpointTls } from "./endpoint.ts";
-import { quietly } from "../framework/io.ts";
-import { checkHostName } from "../../core/platform/certificates/host_name.ts";
-import {
-  type Verification,
-  verifiedServer,
-  VERSION_1_ADVICE,
-} from "../../core/platform/certificates/peers.ts";
-import { parseCertificate } from "../../core/platform/certificates/x509.ts";
-import { KvError } from "../../core/platform/errors.ts";
+import { checkHostName } from "../platform/certificates/host_name.ts";
+import { type Verification, verifiedServer, VERSION_1_ADVICE } from "../platform/certificates/peers.ts";
+import { parseCertificate } from "../platform/certificates/x509.ts";
+import { KvError } from "../platform/errors.ts";
 
 /**
  * The server's certificate must name `host`, whatever server name is sent. An IP address is never sent as one.
@@ -38,5 +33,10 @@ export function tlsOptionsOf(
 }
 
 function isVersion1(pem: string): boolean {
-  return quietly(() => parseCertificate(new X509Certificate(pem).raw).isVersion3) === false;
+  try {
+    return !parseCertificate(new X509Certificate(pem).raw).isVersion3;
+  } catch {
+    // The TLS library reports a certificate that cannot be read.
+    return false;
+  }
 }

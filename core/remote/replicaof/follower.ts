@@ -2,18 +2,18 @@
 
 import { applyChunk } from "./apply.ts";
 import { CommandLog, type Place } from "./command_log.ts";
-import { checkSource, Link } from "./link.ts";
+import { checkSource, PsyncLink } from "./link.ts";
 import { checkSnapshot, keyCount, loadSnapshot } from "./snapshot.ts";
 import type { Status } from "./status.ts";
 import { addressOf, type Endpoint } from "../endpoint.ts";
-import { RedisConnection, RedisError } from "../redis_connection.ts";
-import { ScratchFile } from "../../../core/bulk/scratch_file.ts";
-import { openNameless } from "../../../core/platform/disk.ts";
-import { KvError, messageOf } from "../../../core/platform/errors.ts";
-import { isRefusal } from "../../../core/platform/ports.ts";
-import { systemClock } from "../../../core/platform/system.ts";
-import { fitMaxmemory } from "../../../core/router/maxmemory.ts";
-import { Fenced, isOutage, type Position, type Replayer } from "../../../core/router/replay.ts";
+import { RedisConnection, RedisError } from "../redis/connection.ts";
+import { ScratchFile } from "../../bulk/scratch_file.ts";
+import { openNameless } from "../../platform/disk.ts";
+import { KvError, messageOf } from "../../platform/errors.ts";
+import { isRefusal } from "../../platform/ports.ts";
+import { systemClock } from "../../platform/system.ts";
+import { fitMaxmemory } from "../../router/maxmemory.ts";
+import { Fenced, isOutage, type Position, type Replayer } from "../../router/replay.ts";
 
 const RETRY_MS = 1000;
 /** Each attempt costs the source a snapshot. */
@@ -23,7 +23,7 @@ const RENEW_MS = 900;
 /** A source that restarts with a smaller share of its keys has lost its data. Clients begin to refill it at once. */
 const REBORN_SHARE_MIN = 0.1;
 
-export interface FollowerOptions {
+export interface PsyncFollowerOptions {
   readonly replayer: Replayer;
   readonly status: Status;
   /** Asked for each connection, since the password may change. */
@@ -32,10 +32,10 @@ export interface FollowerOptions {
   readonly signal: AbortSignal;
 }
 
-export class Follower {
+export class PsyncFollower {
   #renewedMs = -Infinity;
 
-  constructor(private readonly options: FollowerOptions) {}
+  constructor(private readonly options: PsyncFollowerOptions) {}
 
   /** Resolves when it is fenced off or aborted. Rejects at a fault that a retry would meet again. */
   async run(): Promise<void> {
@@ -68,7 +68,7 @@ export class Follower {
       using redis = await RedisConnection.open(endpoint, endpoint, timeoutMs);
       await checkSource(redis);
     }
-    using link = new Link(endpoint, this.#pulse);
+    using link = new PsyncLink(endpoint, this.#pulse);
     const start = await link.handshake(replayer.checkpoint.position);
     const source = addressOf(endpoint);
     const position = start.isFull ? await this.#synchronize(link, source, start.position) : start.position;
@@ -90,7 +90,7 @@ export class Follower {
     );
   }
 
-  async #synchronize(link: Link, source: string, position: Position): Promise<Position> {
+  async #synchronize(link: PsyncLink, source: string, position: Position): Promise<Position> {
     const { replayer, status } = this.options;
     const { client } = replayer.parts;
     const before = replayer.checkpoint.position;
@@ -141,7 +141,7 @@ export class Follower {
     }
   }
 
-  async #stream(link: Link, log: CommandLog, start: Position): Promise<never> {
+  async #stream(link: PsyncLink, log: CommandLog, start: Position): Promise<never> {
     const { replayer, status } = this.options;
     let readOffset = start.offset;
     let commands = 0;

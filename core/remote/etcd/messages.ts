@@ -1,6 +1,6 @@
 /** The few protobuf messages of etcd's v3 API that an import needs: https://etcd.io/docs/v3.5/dev-guide/api_reference_v3/ */
 
-import { Reader, Writer } from "../../proto/wire.ts";
+import { Reader, Writer } from "../../../proto/wire.ts";
 
 export interface KeyValue {
   readonly key: Uint8Array;

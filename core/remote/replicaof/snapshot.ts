@@ -3,24 +3,24 @@
  * renew, and builds collections in place.
  */
 
-import { PageOrder } from "../../../core/bulk/collections/page_order.ts";
-import { dateWord, type Entry } from "../../../core/bulk/entry.ts";
-import { KeyList } from "../../../core/bulk/key_list.ts";
-import { clusterLimits } from "../../../core/bulk/limits.ts";
-import { Admission, placeOf, sourceKeyOf } from "../../../core/bulk/load.ts";
-import { inBatches, sizeOf } from "../../../core/bulk/put.ts";
-import { type RdbFile, RdbReader } from "../../../core/bulk/rdb/reader.ts";
-import type { Client } from "../../../core/client/api.ts";
-import { atEveryOwner } from "../../../core/client/owners.ts";
-import type { Args } from "../../../core/keyspace/redis/command.ts";
-import { CATALOG_KEY } from "../../../core/keyspace/redis/scripting/libraries.ts";
-import { addingCalls, fieldTtlCalls } from "../../../core/keyspace/serial/calls.ts";
-import { readBinary } from "../../../core/platform/bytes.ts";
-import { openNameless } from "../../../core/platform/disk.ts";
-import { KvError } from "../../../core/platform/errors.ts";
-import { systemClock } from "../../../core/platform/system.ts";
-import { fnv1a32, slotOf } from "../../../core/ring/keys.ts";
-import type { Replayer } from "../../../core/router/replay.ts";
+import { PageOrder } from "../../bulk/collections/page_order.ts";
+import { dateWord, type Entry } from "../../bulk/entry.ts";
+import { KeyList } from "../../bulk/key_list.ts";
+import { clusterLimits } from "../../bulk/limits.ts";
+import { Admission, placeOf, sourceKeyOf } from "../../bulk/load.ts";
+import { inBatches, sizeOf } from "../../bulk/put.ts";
+import { type RdbFile, RdbReader } from "../../bulk/rdb/reader.ts";
+import type { Client } from "../../client/api.ts";
+import { atEveryOwner } from "../../client/owners.ts";
+import type { Args } from "../../keyspace/redis/command.ts";
+import { CATALOG_KEY } from "../../keyspace/redis/scripting/libraries.ts";
+import { addingCalls, fieldTtlCalls } from "../../keyspace/serial/calls.ts";
+import { readBinary } from "../../platform/bytes.ts";
+import { openNameless } from "../../platform/disk.ts";
+import { KvError } from "../../platform/errors.ts";
+import { systemClock } from "../../platform/system.ts";
+import { fnv1a32, slotOf } from "../../ring/keys.ts";
+import type { Replayer } from "../../router/replay.ts";
 
 /** A unit of this weight mostly runs in one turn. */
 export const UNIT_WEIGHT = 1500;

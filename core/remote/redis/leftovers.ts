@@ -1,9 +1,9 @@
 /** What a Redis server has beside its keys: function libraries, which come along, and what an import leaves behind. */
 
-import { type RedisConnection, RedisError } from "./redis_connection.ts";
-import type { SourceOptions } from "../../core/bulk/source.ts";
-import { readBinary } from "../../core/platform/bytes.ts";
-import { excerpt } from "../../core/platform/text.ts";
+import { type RedisConnection, RedisError } from "./connection.ts";
+import type { SourceOptions } from "../../bulk/source.ts";
+import { readBinary } from "../../platform/bytes.ts";
+import { excerpt } from "../../platform/text.ts";
 
 type Warn = SourceOptions["warn"];
 

@@ -2,14 +2,14 @@
 
 import type { CommandLog, Place, Transaction } from "./command_log.ts";
 import { deleteKeys, UNIT_WEIGHT, weightOf } from "./snapshot.ts";
-import { ReplyError } from "../../../core/router/calls.ts";
-import { type Checkpoint, isOutage, type Replayer } from "../../../core/router/replay.ts";
+import { ReplyError } from "../../router/calls.ts";
+import { isOutage, type PsyncCheckpoint, type Replayer } from "../../router/replay.ts";
 
 export interface Applying {
   readonly replayer: Replayer;
   readonly log: CommandLog;
   /** What to commit with the transactions before this place. */
-  checkpointAt(place: Place): Checkpoint;
+  checkpointAt(place: Place): PsyncCheckpoint;
   committed(place: Place, commands: number): void;
 }
 
