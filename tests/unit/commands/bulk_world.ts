@@ -228,11 +228,13 @@ export class MemoryCluster extends FakeClient {
   ) {
     let out = "";
     let err = "";
+    // Like a pipe, it can be read only once.
+    const stdin = ReadableStream.from([bytes(input)]);
     const io: Io = {
       stdinIsTerminal: false,
       out: (text) => void (out += typeof text === "string" ? text : decode(text)),
       err: (line) => void (err += `${line}\n`),
-      stdin: () => ReadableStream.from([bytes(input)]),
+      stdin: () => stdin,
     };
     const code = await program(words, io, () => Promise.resolve(this));
     return { code, out, err };
