@@ -4,7 +4,7 @@
  * Gupta and Motivala 2002).
  */
 
-import type { OwnTime } from "../platform/own_time.ts";
+import { AdaptiveTimeout, type OwnTime } from "../platform/own_time.ts";
 import type { Cancel, Services, World } from "../platform/ports.ts";
 import { RPC_TIMEOUT_MS } from "../platform/timing.ts";
 import type { Ownership } from "../replication/ownership.ts";
@@ -26,7 +26,7 @@ const CONFIRMED_MS_AFTER_OUTAGE = 4000;
 const UNCONFIRMED_MS = 2500;
 /** An owner is reported to the master while its silence has this length. A deaf one still sends heartbeats. */
 const SUSPECTED_MS = { min: 450, max: 3000 };
-/** A node is cut off when most peers have been silent for this long. */
+/** A node is cut off when most peers have been silent for this long, or for longer if they are busy. */
 const CUT_OFF_MS = 1000;
 
 interface PeerWatchParts extends Pick<World, "clock" | "random" | "transport" | "log" | "isAlone"> {
@@ -44,6 +44,8 @@ class Peer {
   /** The start of the first ping since its last reply; undefined if it owes none. */
   silentSinceMs: number | undefined;
   hasReplied = false;
+  /** On an overloaded machine, all peers are slow. That must neither close connections nor move slots. */
+  readonly timeout = new AdaptiveTimeout();
   /** It has never replied, or a third node has failed to reach it since its last reply. */
   hadOutage = true;
   isProbed = false;
@@ -112,7 +114,8 @@ export class PeerWatch {
   #checkCutOff(): void {
     const { log, ownership, time } = this.parts;
     const nowMs = time.nowMs();
-    const isSilent = ({ silentSinceMs = nowMs }: Peer) => nowMs - silentSinceMs >= CUT_OFF_MS;
+    const isSilent = ({ silentSinceMs = nowMs, timeout }: Peer) =>
+      nowMs - silentSinceMs >= (timeout.isBusy(nowMs) ? timeout.extendedMs(CUT_OFF_MS, nowMs) : CUT_OFF_MS);
     const silent = [...this.#peers.values()].filter(isSilent).length;
     const isCutOff = 2 * silent > this.#peers.size &&
       ownership.owners.values().every(({ canServe }) => !canServe);
@@ -152,6 +155,8 @@ export class PeerWatch {
 
   #heard(peer: Peer): void {
     if (peer.isBroken) this.parts.log("info", "a link works again", { to: peer.member.address });
+    const nowMs = this.parts.time.nowMs();
+    if (peer.silentSinceMs !== undefined) peer.timeout.answered(nowMs - peer.silentSinceMs, nowMs);
     peer.silentSinceMs = undefined;
     peer.hasReplied = true;
     peer.hadOutage = false;
@@ -219,7 +224,8 @@ export class PeerWatch {
     const nowMs = this.parts.time.nowMs();
     const firstMs = peer.confirmed?.firstMs ?? nowMs;
     peer.confirmed = { firstMs, lastMs: nowMs, by: witness.ref };
-    const neededMs = peer.hadOutage ? CONFIRMED_MS_AFTER_OUTAGE : CONFIRMED_MS;
+    const leastMs = peer.hadOutage ? CONFIRMED_MS_AFTER_OUTAGE : CONFIRMED_MS;
+    const neededMs = peer.timeout.isBusy(nowMs) ? peer.timeout.extendedMs(leastMs, nowMs) : leastMs;
     if (peer.isBroken || startMs - firstMs < neededMs) return;
     peer.isBroken = true;
     const fields = { to: peer.member.address, reachedBy: witness.address };
