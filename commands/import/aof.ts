@@ -12,6 +12,7 @@ import type { RdbFile } from "../../core/bulk/rdb/reader.ts";
 import { RDB_SIGNATURE, REDIS_SIGNATURE_BYTES } from "../../core/bulk/redis_files.ts";
 import type { Client } from "../../core/client/api.ts";
 import { readBinary } from "../../core/platform/bytes.ts";
+import { openNameless } from "../../core/platform/disk.ts";
 import { KvError, messageOf } from "../../core/platform/errors.ts";
 import { systemClock } from "../../core/platform/system.ts";
 import { raiseText } from "../../core/ring/maxmemory.ts";
@@ -30,13 +31,13 @@ export async function importAof(
   client: Client,
   paths: readonly string[],
 ): Promise<void> {
-  const status = new Status(options.io);
+  const status = new Status(options.io, systemClock);
   using opened = new DisposableStack();
   const files = paths.map((path) => ({ ...rdbFile(path, opened.use(open(path))), isPreamble: true }));
   const base = files[0]!;
   const snapshot = RDB_SIGNATURE.test(readBinary(base.readAt(0, Math.min(base.size, REDIS_SIGNATURE_BYTES))))
     ? await checkSnapshot(
-      client,
+      { client, clock: systemClock },
       base,
       status.warn,
       (keys) => status.show("checking", keys, Infinity, "keys"),
@@ -51,7 +52,12 @@ export async function importAof(
   await replayer.takeOver();
   const committed = (_: unknown, count: number) => status.show("replaying", done += count, total, "commands");
   try {
-    await loadSnapshot(replayer, snapshot, (keys) => status.show("loading", keys, snapshot!.keys, "keys"));
+    await loadSnapshot(
+      replayer,
+      snapshot,
+      openNameless,
+      (keys) => status.show("loading", keys, snapshot!.keys, "keys"),
+    );
     for (const each of all) {
       const applying = { replayer, log: logOf(each), checkpointAt: () => ({}), committed };
       for (const chunk of chunksOf(each)) await applyChunk(applying, chunk);

@@ -6,8 +6,8 @@ import { warnOfLeftovers } from "../../core/remote/redis/leftovers.ts";
 import { importUsers } from "./redis_users.ts";
 import { importReplayer, replayParts } from "../../core/remote/replicaof/cluster.ts";
 import { PsyncFollower } from "../../core/remote/replicaof/follower.ts";
-import { checkSource } from "../../core/remote/replicaof/link.ts";
 import { Status } from "../../core/remote/replicaof/status.ts";
+import { checkSource, systemPsyncPorts } from "../../core/remote/replicaof/system.ts";
 import { type Context, refuseTyped, UsageError } from "../framework/command.ts";
 import { stopSignal } from "../framework/io.ts";
 import { KvError, messageOf } from "../../core/platform/errors.ts";
@@ -24,7 +24,8 @@ export async function followRedis(context: Context, endpoint: Endpoint): Promise
   const whole = "--follow copies all keys as they are, since a command may depend on any";
   refuseTyped(typed, ["prefix", "db", "skip"], (flag) => `${whole}: leave out ${flag}`);
   if (endpoint.database !== undefined) throw new UsageError(`${whole}: name no database in the URL`);
-  const status = new Status(io);
+  const ports = systemPsyncPorts(timeoutMs);
+  const status = new Status(io, ports.clock);
   const stop = new AbortController();
   {
     using redis = await RedisConnection.open(endpoint, endpoint, timeoutMs);
@@ -38,7 +39,7 @@ export async function followRedis(context: Context, endpoint: Endpoint): Promise
   await replayer.takeOver();
   void stopSignal(io, ["SIGINT", "SIGTERM"]).then(() => stop.abort());
   try {
-    await new PsyncFollower({ replayer, status, endpoint: () => endpoint, timeoutMs, signal: stop.signal })
+    await new PsyncFollower({ ports, replayer, status, endpoint: () => endpoint, signal: stop.signal })
       .run();
   } catch (cause) {
     io.progress?.("");

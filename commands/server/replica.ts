@@ -91,22 +91,21 @@ export class PsyncReplica {
     const { replayParts } = await import("../../core/remote/replicaof/cluster.ts");
     const { PsyncFollower } = await import("../../core/remote/replicaof/follower.ts");
     const { Status } = await import("../../core/remote/replicaof/status.ts");
+    const { systemPsyncPorts } = await import("../../core/remote/replicaof/system.ts");
     using cleanup = new DisposableStack();
     const { source } = following;
-    const { timeoutMs } = this.plan.config;
+    const ports = systemPsyncPorts(this.plan.config.timeoutMs);
     const replayer = new Replayer(replayParts(await this.#connect(node, cleanup)), {
       source,
       runner: "server",
     }, following);
-    const status = new Status({ err: (line) => log("info", line, {}) }, (text) => log("warn", text, {}));
+    const status = new Status(
+      { err: (line) => log("info", line, {}) },
+      ports.clock,
+      (text) => log("warn", text, {}),
+    );
     try {
-      await new PsyncFollower({
-        replayer,
-        status,
-        endpoint: () => this.#endpointOf(source),
-        timeoutMs,
-        signal,
-      })
+      await new PsyncFollower({ ports, replayer, status, endpoint: () => this.#endpointOf(source), signal })
         .run();
     } catch (error) {
       this.#stopped = replayer.writer;

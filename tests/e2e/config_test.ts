@@ -6,6 +6,7 @@ import { TempDirectory } from "./harness/process.ts";
 import { ServerMachine } from "./harness/servers.ts";
 import type { Endpoint } from "../../core/remote/endpoint.ts";
 import { PsyncLink } from "../../core/remote/replicaof/link.ts";
+import { systemPsyncPorts } from "../../core/remote/replicaof/system.ts";
 import { KvError } from "../../core/platform/errors.ts";
 
 Deno.test("config: a restart after CONFIG REWRITE keeps the parameters, the password and the declared users", async () => {
@@ -53,6 +54,6 @@ Deno.test("config: repl-timeout drops the link to a silent source", async () => 
   // The kernel accepts the connection, and nobody ever replies.
   using source = Deno.listen({ hostname: "127.0.0.1", port: 0 });
   const endpoint = { kind: "redis", host: "127.0.0.1", port: source.addr.port, silentSecondsMax: () => 1 };
-  using link = new PsyncLink(endpoint as Endpoint, () => Promise.resolve());
+  using link = new PsyncLink(systemPsyncPorts(1000), endpoint as Endpoint, () => Promise.resolve());
   await assertRejects(() => link.handshake(undefined), KvError, "it was silent for 1 s");
 });

@@ -3,7 +3,8 @@
 import { type Context, FlagValues, UsageError } from "../../framework/command.ts";
 import { endpointOf, isUrl } from "../../import/endpoint_flags.ts";
 import type { Endpoint } from "../../../core/remote/endpoint.ts";
-import { RedisConnection, RedisError } from "../../../core/remote/redis/connection.ts";
+import { RedisConnection } from "../../../core/remote/redis/connection.ts";
+import { RedisError } from "../../../core/remote/redis/error.ts";
 import type { Redis } from "../../../core/workload/redis.ts";
 import type { Client } from "../../../core/client/api.ts";
 import { CERTIFICATE_FILES } from "../../../core/platform/certificates.ts";

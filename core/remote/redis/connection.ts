@@ -1,6 +1,7 @@
 /** One connection to one Redis server: login, TLS, a timeout for silence, and errors that hold no password. */
 
 import { createClient, ErrorReply, RESP_TYPES } from "@redis/client";
+import { RedisError } from "./error.ts";
 import { addressOf, connectionHint, type Endpoint, type HostPort, withoutPassword } from "../endpoint.ts";
 import { tlsOptionsOf } from "../endpoint_tls.ts";
 import { KvError, messageOf } from "../../platform/errors.ts";
@@ -9,28 +10,6 @@ import { systemClock } from "../../platform/system.ts";
 const AS_BYTES = { typeMapping: { [RESP_TYPES.BLOB_STRING]: Buffer } };
 /** The watchdog counts ticks, not time: while this process stands still, the server's silence means nothing. */
 const TICKS_PER_TIMEOUT = 10;
-
-/** Redis has answered a command with an error. */
-export class RedisError extends KvError {
-  override name = "RedisError";
-  /** The first word of the reply, such as WRONGTYPE. */
-  readonly kind: string;
-
-  constructor(endpoint: Endpoint, address: string, command: string, text: string) {
-    const reply = withoutPassword(text, endpoint).replace(/\.$/, "");
-    const kind = reply.split(" ")[0]!;
-    const isLogin = command === "AUTH" || kind === "NOAUTH";
-    const code = isLogin || kind === "NOPERM" ? "forbidden" : kind === "ERR" ? "refused" : "unavailable";
-    const hint = kind === "NOAUTH" ? `. ${endpoint.advice.password}` : "";
-    super(code, `Redis at ${address} refused ${isLogin ? "the login" : command}: ${reply}${hint}`);
-    this.kind = kind;
-  }
-
-  /** The server does not have the command, or this user may not run it. */
-  get isRefusal(): boolean {
-    return this.kind === "ERR" || this.kind === "NOPERM";
-  }
-}
 
 export class RedisConnection implements Disposable {
   readonly address: string;

@@ -1,6 +1,6 @@
 /** Asks for the TTLs of hash fields, which an older server lacks, and a user may not be allowed to read. */
 
-import { RedisError } from "./connection.ts";
+import { RedisError } from "./error.ts";
 import type { Value } from "../../router/calls.ts";
 
 /** The hash may have a field with a TTL that cannot be read. */

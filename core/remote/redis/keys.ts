@@ -1,6 +1,7 @@
 /** Reads the values of some keys of one Redis database, whatever their types. */
 
-import { type RedisConnection, RedisError } from "./connection.ts";
+import type { RedisConnection } from "./connection.ts";
+import { RedisError } from "./error.ts";
 import { FieldTtlError, type FieldTtls } from "./field_ttls.ts";
 import type { SourceKey } from "../../bulk/source.ts";
 import { inTurn, readLive } from "../../bulk/collections/live.ts";

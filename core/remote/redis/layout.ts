@@ -1,7 +1,8 @@
 /** Finds where a Redis deployment keeps its keys: in which databases of one server, or on which shards of a cluster. */
 
 import type { Endpoint, HostPort } from "../endpoint.ts";
-import { type RedisConnection, RedisError } from "./connection.ts";
+import type { RedisConnection } from "./connection.ts";
+import { RedisError } from "./error.ts";
 import { KvError } from "../../platform/errors.ts";
 
 /** The number of hash slots of a Redis Cluster. */

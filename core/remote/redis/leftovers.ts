@@ -1,6 +1,7 @@
 /** What a Redis server has beside its keys: function libraries, which come along, and what an import leaves behind. */
 
-import { type RedisConnection, RedisError } from "./connection.ts";
+import type { RedisConnection } from "./connection.ts";
+import { RedisError } from "./error.ts";
 import type { SourceOptions } from "../../bulk/source.ts";
 import { readBinary } from "../../platform/bytes.ts";
 import { excerpt } from "../../platform/text.ts";

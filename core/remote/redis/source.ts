@@ -1,7 +1,8 @@
 /** Reads the keys of Redis: from every database of every shard, while they change. */
 
 import type { Endpoint, HostPort } from "../endpoint.ts";
-import { RedisConnection, RedisError } from "./connection.ts";
+import { RedisConnection } from "./connection.ts";
+import { RedisError } from "./error.ts";
 import { FieldTtls } from "./field_ttls.ts";
 import { type Keyspace, readKeys } from "./keys.ts";
 import {

@@ -3,7 +3,8 @@
 import { shardFinder } from "./hash_slots.ts";
 import type { Endpoint, HostPort } from "../endpoint.ts";
 import { scan } from "./source.ts";
-import { RedisConnection, RedisError } from "./connection.ts";
+import { RedisConnection } from "./connection.ts";
+import { RedisError } from "./error.ts";
 import { modeOf, serverFacts, shardsOf } from "./layout.ts";
 import { keyName } from "../../bulk/key_list.ts";
 import type { Target } from "../../bulk/outbound/target.ts";

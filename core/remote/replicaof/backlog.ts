@@ -1,7 +1,7 @@
 /** What has come from the source, and is not yet used. Redis drops a replica that lets it pile up over there. */
 
 import { ScratchFile } from "../../bulk/scratch_file.ts";
-import { openNameless } from "../../platform/disk.ts";
+import type { DiskFile } from "../../platform/ports.ts";
 
 /** Of the chunks in memory, and of one temporary file. */
 const SEGMENT_BYTES = 32 << 20;
@@ -16,7 +16,7 @@ export class PsyncBacklog implements Disposable {
   /** They come before all that is in files. */
   readonly #chunks: Uint8Array[] = [];
 
-  constructor(private readonly segmentBytes = SEGMENT_BYTES) {}
+  constructor(private readonly openScratch: () => DiskFile, private readonly segmentBytes = SEGMENT_BYTES) {}
 
   push(chunk: Uint8Array): void {
     const files = this.#files;
@@ -25,7 +25,7 @@ export class PsyncBacklog implements Disposable {
       this.#chunks.push(new Uint8Array(chunk));
     } else {
       if ((files.at(-1)?.written ?? Infinity) >= this.segmentBytes) {
-        files.push({ file: new ScratchFile(openNameless), written: 0, read: 0 });
+        files.push({ file: new ScratchFile(this.openScratch), written: 0, read: 0 });
       }
       files.at(-1)!.written += files.at(-1)!.file.append(chunk).length;
     }

@@ -4,7 +4,6 @@ import { keyCount } from "./snapshot.ts";
 import type { Client } from "../../client/api.ts";
 import { CATALOG_KEY } from "../../keyspace/redis/scripting/libraries.ts";
 import { KvError } from "../../platform/errors.ts";
-import { systemClock, systemRandom } from "../../platform/system.ts";
 import { RedisCalls } from "../../router/calls.ts";
 import { Replayer, type ReplayParts } from "../../router/replay.ts";
 import { createRouter } from "../../router/router.ts";
@@ -14,8 +13,10 @@ const WRITE_TIMEOUT_MS = 60_000;
 
 /** They end with the client. */
 export function replayParts(client: Client): ReplayParts {
-  const backend = client.attach((own) => createRouter({ ...own, timeoutMs: WRITE_TIMEOUT_MS }));
-  return { client, backend, clock: systemClock, random: systemRandom };
+  return client.attach((own) => {
+    const backend = createRouter({ ...own, timeoutMs: WRITE_TIMEOUT_MS });
+    return { client, backend, clock: own.clock, random: own.random, close: () => backend.close() };
+  });
 }
 
 /** What a snapshot would replace; undefined if there is nothing. */

@@ -2,16 +2,15 @@
 
 import { applyChunk } from "./apply.ts";
 import { CommandLog, type Place } from "./command_log.ts";
-import { checkSource, PsyncLink } from "./link.ts";
+import { PsyncLink } from "./link.ts";
+import type { PsyncPorts } from "./ports.ts";
 import { checkSnapshot, keyCount, loadSnapshot } from "./snapshot.ts";
 import type { Status } from "./status.ts";
 import { addressOf, type Endpoint } from "../endpoint.ts";
-import { RedisConnection, RedisError } from "../redis/connection.ts";
+import { RedisError } from "../redis/error.ts";
 import { ScratchFile } from "../../bulk/scratch_file.ts";
-import { openNameless } from "../../platform/disk.ts";
 import { KvError, messageOf } from "../../platform/errors.ts";
 import { isRefusal } from "../../platform/ports.ts";
-import { systemClock } from "../../platform/system.ts";
 import { fitMaxmemory } from "../../router/maxmemory.ts";
 import { Fenced, isOutage, type Position, type Replayer } from "../../router/replay.ts";
 
@@ -24,11 +23,11 @@ const RENEW_MS = 900;
 const REBORN_SHARE_MIN = 0.1;
 
 export interface PsyncFollowerOptions {
+  readonly ports: PsyncPorts;
   readonly replayer: Replayer;
   readonly status: Status;
   /** Asked for each connection, since the password may change. */
   readonly endpoint: () => Endpoint;
-  readonly timeoutMs: number;
   readonly signal: AbortSignal;
 }
 
@@ -39,13 +38,13 @@ export class PsyncFollower {
 
   /** Resolves when it is fenced off or aborted. Rejects at a fault that a retry would meet again. */
   async run(): Promise<void> {
-    const { replayer, status, signal } = this.options;
+    const { ports, replayer, status, signal } = this.options;
     let retryMs = RETRY_MS;
     for (let problem: string | undefined; !signal.aborted;) {
       try {
         if (!replayer.isSettled) await replayer.takeOver();
         await replayer.commit({ state: "connect", error: problem });
-        if (problem !== undefined) await systemClock.sleep(retryMs);
+        if (problem !== undefined) await ports.clock.sleep(retryMs);
         await this.#follow(() => problem = undefined);
       } catch (error) {
         if (signal.aborted || replayer.isReplaced) return;
@@ -62,13 +61,10 @@ export class PsyncFollower {
   }
 
   async #follow(onConnected: () => void): Promise<never> {
-    const { replayer, status, timeoutMs } = this.options;
+    const { ports, replayer, status } = this.options;
     const endpoint = this.options.endpoint();
-    {
-      using redis = await RedisConnection.open(endpoint, endpoint, timeoutMs);
-      await checkSource(redis);
-    }
-    using link = new PsyncLink(endpoint, this.#pulse);
+    await ports.checkSource(endpoint);
+    using link = new PsyncLink(ports, endpoint, this.#pulse);
     const start = await link.handshake(replayer.checkpoint.position);
     const source = addressOf(endpoint);
     const position = start.isFull ? await this.#synchronize(link, source, start.position) : start.position;
@@ -91,7 +87,7 @@ export class PsyncFollower {
   }
 
   async #synchronize(link: PsyncLink, source: string, position: Position): Promise<Position> {
-    const { replayer, status } = this.options;
+    const { ports, replayer, status } = this.options;
     const { client } = replayer.parts;
     const before = replayer.checkpoint.position;
     if (before !== undefined) {
@@ -101,7 +97,7 @@ export class PsyncFollower {
     }
     status.say("waiting for a snapshot");
     await replayer.commit({ state: "sync", error: undefined });
-    using scratch = new ScratchFile(openNameless);
+    using scratch = new ScratchFile(ports.openScratch);
     const file = await link.download(
       scratch,
       (bytes, total) => status.show("receiving", bytes, total, "bytes"),
@@ -110,7 +106,7 @@ export class PsyncFollower {
       status.show(phase, keys, total, "keys");
       return this.#pulse();
     };
-    const snapshot = await checkSnapshot(client, file, status.warn, pulseOf("checking", Infinity));
+    const snapshot = await checkSnapshot(replayer.parts, file, status.warn, pulseOf("checking", Infinity));
     const isReborn = before !== undefined && before.replicationId !== position.replicationId &&
       (replayer.checkpoint.source ?? source) === source;
     const held = isReborn ? await keyCount(client) : 0;
@@ -121,7 +117,7 @@ export class PsyncFollower {
           `so kv keeps its ${held} keys. To drop them, end the following, and begin anew`,
       );
     }
-    await loadSnapshot(replayer, snapshot, pulseOf("loading", snapshot.keys));
+    await loadSnapshot(replayer, snapshot, ports.openScratch, pulseOf("loading", snapshot.keys));
     status.say(`${snapshot.keys} keys were loaded`);
     await this.#fitMaxmemory(snapshot.reader.redisBytes);
     return { ...position, db: snapshot.reader.streamDb };
@@ -142,14 +138,14 @@ export class PsyncFollower {
   }
 
   async #stream(link: PsyncLink, log: CommandLog, start: Position): Promise<never> {
-    const { replayer, status } = this.options;
+    const { ports, replayer, status } = this.options;
     let readOffset = start.offset;
     let commands = 0;
     const lagAt = ({ offset }: Place) => readOffset + link.unreadBytes - offset;
     const checkpointAt = (place: Place) => ({ position: { ...start, ...place }, lagBytes: lagAt(place) });
     const committed = (place: Place, count: number) => {
       link.acknowledge(place.offset);
-      this.#renewedMs = systemClock.monotonicMs();
+      this.#renewedMs = ports.clock.monotonicMs();
       commands += count;
     };
     for (;;) {
@@ -161,9 +157,10 @@ export class PsyncFollower {
   }
 
   readonly #pulse = async (): Promise<void> => {
-    this.options.signal.throwIfAborted();
-    if (systemClock.monotonicMs() - this.#renewedMs < RENEW_MS) return;
-    await this.options.replayer.commit({});
-    this.#renewedMs = systemClock.monotonicMs();
+    const { ports, replayer, signal } = this.options;
+    signal.throwIfAborted();
+    if (ports.clock.monotonicMs() - this.#renewedMs < RENEW_MS) return;
+    await replayer.commit({});
+    this.#renewedMs = ports.clock.monotonicMs();
   };
 }

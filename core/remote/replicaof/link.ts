@@ -1,19 +1,16 @@
 /** A replica's connection to Redis: the handshake of PSYNC, the snapshot's transfer, and acknowledgements. */
 
-import { connect, type Socket } from "node:net";
-import { connect as connectTls } from "node:tls";
 import { PsyncBacklog } from "./backlog.ts";
+import type { PsyncPorts, SourceStream } from "./ports.ts";
 import { addressOf, type Endpoint } from "../endpoint.ts";
-import { tlsOptionsOf } from "../endpoint_tls.ts";
-import { type RedisConnection, RedisError } from "../redis/connection.ts";
-import { modeOf, serverFacts } from "../redis/layout.ts";
+import { RedisError } from "../redis/error.ts";
 import type { RdbFile } from "../../bulk/rdb/reader.ts";
 import type { ScratchFile } from "../../bulk/scratch_file.ts";
 import { DEFAULTS } from "../../frontend/parameters.ts";
 import { encodeReply } from "../../keyspace/redis/reply.ts";
 import { binaryFromText, readBinary } from "../../platform/bytes.ts";
 import { KvError, messageOf } from "../../platform/errors.ts";
-import { systemClock } from "../../platform/system.ts";
+import type { Cancel } from "../../platform/ports.ts";
 import type { Position } from "../../router/replay.ts";
 
 const TICK_MS = 1000;
@@ -22,29 +19,15 @@ const LINE_BYTES_MAX = 4096;
 const VALKEY_VERSION = "9.0.0";
 /** Errors of a source that is short of memory, disk or connections. */
 const PASSING = /BGSAVE failed|max number of clients/;
-const OTHER_ROUTES =
+export const OTHER_ROUTES =
   "Stop the writers, and run kv import without --follow; or import an RDB file of a backup";
-
-/** Refuses what has no single stream with all keys. */
-export async function checkSource(redis: RedisConnection): Promise<void> {
-  const facts = await serverFacts(redis);
-  if (modeOf(facts) === "sentinel") {
-    throw new KvError("invalid", `${redis.address} is a Redis Sentinel, which has no keys. Name its master`);
-  }
-  if (modeOf(facts) === "cluster") {
-    throw new KvError(
-      "invalid",
-      `${redis.address} is in a Redis Cluster, which kv cannot follow. ${OTHER_ROUTES}`,
-    );
-  }
-}
 
 /** It always reads, however slowly its bytes are taken. */
 export class PsyncLink implements Disposable {
   readonly #address: string;
-  readonly #socket: Socket;
-  readonly #backlog = new PsyncBacklog();
-  readonly #stopTicks = systemClock.every(TICK_MS, () => this.#tick());
+  readonly #socket: SourceStream;
+  readonly #backlog: PsyncBacklog;
+  readonly #stopTicks: Cancel;
   #silentTicks = 0;
   #wake = () => {};
   #failure: KvError | undefined;
@@ -52,16 +35,18 @@ export class PsyncLink implements Disposable {
   #acknowledged: number | undefined;
 
   /** @param pulse is awaited before each read */
-  constructor(private readonly endpoint: Endpoint, private readonly pulse: () => Promise<void>) {
-    const { host, port, tls } = endpoint;
+  constructor(
+    ports: PsyncPorts,
+    private readonly endpoint: Endpoint,
+    private readonly pulse: () => Promise<void>,
+  ) {
     this.#address = addressOf(endpoint);
-    this.#socket = tls === undefined
-      ? connect({ host, port })
-      : connectTls({ host, port, ...tlsOptionsOf(tls, host) });
-    this.#socket.setNoDelay()
-      .on("data", (chunk: Uint8Array) => this.#receive(chunk))
-      .on("error", (error) => this.#fail(messageOf(error)))
-      .on("close", () => this.#fail("the connection was closed"));
+    this.#backlog = new PsyncBacklog(ports.openScratch);
+    this.#socket = ports.connect(endpoint, {
+      data: (chunk) => this.#receive(chunk),
+      closed: (error) => this.#fail(error === undefined ? "the connection was closed" : messageOf(error)),
+    });
+    this.#stopTicks = ports.clock.every(TICK_MS, () => this.#tick());
   }
 
   get unreadBytes(): number {

@@ -16,11 +16,10 @@ import type { Args } from "../../keyspace/redis/command.ts";
 import { CATALOG_KEY } from "../../keyspace/redis/scripting/libraries.ts";
 import { addingCalls, fieldTtlCalls } from "../../keyspace/serial/calls.ts";
 import { readBinary } from "../../platform/bytes.ts";
-import { openNameless } from "../../platform/disk.ts";
 import { KvError } from "../../platform/errors.ts";
-import { systemClock } from "../../platform/system.ts";
+import type { DiskFile } from "../../platform/ports.ts";
 import { fnv1a32, slotOf } from "../../ring/keys.ts";
-import type { Replayer } from "../../router/replay.ts";
+import type { Replayer, ReplayParts } from "../../router/replay.ts";
 
 /** A unit of this weight mostly runs in one turn. */
 export const UNIT_WEIGHT = 1500;
@@ -51,24 +50,24 @@ export function weightOf(calls: readonly Args[]): number {
 
 /** @throws KvError `invalid` */
 export async function checkSnapshot(
-  client: Client,
+  { client, clock }: Pick<ReplayParts, "client" | "clock">,
   file: RdbFile,
   warn: (text: string) => void,
   pulse: Pulse,
 ): Promise<Snapshot> {
   const reader = new RdbReader(file, { warn, warnOfMissedKeys: warn });
-  const admission = new Admission({ ...await clusterLimits(client), hasTypes: true, clock: systemClock });
+  const admission = new Admission({ ...await clusterLimits(client), hasTypes: true, clock });
   const rejected = new KeyList(warn, false);
   const differing = new KeyList(warn, false);
-  let stepMs = systemClock.monotonicMs();
+  let stepMs = clock.monotonicMs();
   const groups = inBatches(reader.keys().map(sourceKeyOf), sizeOf, STEP_BYTES);
   const keys = await admission.inspect(groups, rejected, async (admitted, total) => {
     for (const key of admitted) {
       if (key.difference !== undefined) differing.add(placeOf(key), key.difference);
     }
-    if (systemClock.monotonicMs() - stepMs < STEP_MS) return;
-    await Promise.all([pulse(total), systemClock.sleep(0)]);
-    stepMs = systemClock.monotonicMs();
+    if (clock.monotonicMs() - stepMs < STEP_MS) return;
+    await Promise.all([pulse(total), clock.sleep(0)]);
+    stepMs = clock.monotonicMs();
   });
   differing.print();
   rejected.print();
@@ -84,21 +83,23 @@ export async function checkSnapshot(
 export async function loadSnapshot(
   replayer: Replayer,
   snapshot: Snapshot | undefined,
+  openScratch: () => DiskFile,
   pulse: Pulse,
 ): Promise<void> {
   const libraries = ["function", CATALOG_KEY, "flush", ...snapshot?.reader.libraries ?? []];
   await replayer.commit({ position: undefined, isPartial: true }, 0, [libraries]);
   await deleteKeys(replayer);
   if (snapshot === undefined) return;
-  const { slots } = await replayer.parts.client.ring();
+  const { client, clock } = replayer.parts;
+  const { slots } = await client.ring();
   const reader = new RdbReader(snapshot.file, { warn: () => {}, warnOfMissedKeys: () => {} });
   let inFlight = Promise.resolve();
   try {
-    for (const { units, keys } of inRounds(inPageOrder(reader.keys()), slots.length)) {
+    for (const { units, keys } of inRounds(inPageOrder(reader.keys(), openScratch), slots.length)) {
       await inFlight;
       inFlight = writeAll(replayer, units);
       inFlight.catch(() => {});
-      await Promise.all([pulse(keys), systemClock.sleep(0)]);
+      await Promise.all([pulse(keys), clock.sleep(0)]);
     }
   } finally {
     await inFlight;
@@ -147,8 +148,8 @@ async function writeAll(replayer: Replayer, units: readonly Unit[]): Promise<voi
 }
 
 /** Yields undefined for each part that is held back, so that the caller can pause. */
-function* inPageOrder(found: Iterable<Entry>): Generator<Entry | undefined> {
-  using order = new PageOrder(openNameless);
+function* inPageOrder(found: Iterable<Entry>, openScratch: () => DiskFile): Generator<Entry | undefined> {
+  using order = new PageOrder(openScratch);
   for (const entry of found) {
     let isHeld = true;
     for (const sorted of order.take(entry)) {

@@ -1,6 +1,6 @@
 /** How far a replay is: a line that changes on a terminal, and elsewhere a line now and then. */
 
-import { systemClock } from "../../platform/system.ts";
+import type { Clock } from "../../platform/ports.ts";
 
 const TERMINAL_MS = 500;
 const LOG_MS = 10_000;
@@ -16,6 +16,7 @@ export class Status {
 
   constructor(
     private readonly io: StatusOutput,
+    private readonly clock: Clock,
     readonly warn = (text: string): void => this.say(`warning: ${text}`),
   ) {}
 
@@ -28,7 +29,7 @@ export class Status {
   show(phase: string, done: number, total: number, unit: string, more = ""): void {
     const { io } = this;
     const last = this.#last;
-    const atMs = systemClock.monotonicMs();
+    const atMs = this.clock.monotonicMs();
     if (phase !== last.phase || done < last.done) return void (this.#last = { phase, done, atMs, line: "" });
     if (atMs - last.atMs < (io.progress === undefined ? LOG_MS : TERMINAL_MS)) return;
     const rate = Math.ceil(1000 * (done - last.done) / (atMs - last.atMs));

@@ -85,7 +85,7 @@ export const FOLLOWING_MUTANTS: readonly Mutant[] = [
     "this.#db = 0;",
     "writes go to database 0",
   ]]),
-  ...mutantsOf("core/remote/replicaof", { test, filter: "link:" }, [[
+  ...mutantsOf("core/remote/replicaof", { test: "tests/unit/remote/following_test.ts" }, [[
     "following: bytes are acknowledged when they are read",
     "follower.ts",
     "readOffset += chunk.length;",
@@ -97,5 +97,41 @@ export const FOLLOWING_MUTANTS: readonly Mutant[] = [
     "snapshot.keys < held * REBORN_SHARE_MIN",
     "snapshot.keys === 0 && held > 0",
     "the last copy is deleted",
+  ], [
+    "following: a snapshot is loaded over the old keys",
+    "snapshot.ts",
+    "await deleteKeys(replayer);",
+    "",
+    "deleted keys stay, and lists double",
+  ], [
+    "following: the stream behind a snapshot begins in database 0",
+    "follower.ts",
+    "db: snapshot.reader.streamDb",
+    "db: 0",
+    "writes go to another database",
+  ], [
+    "following: bytes that arrive with the end of a snapshot are dropped",
+    "link.ts",
+    "this.#backlog.unshift(chunk.subarray(own.length));",
+    "",
+    "the first writes after a snapshot are lost",
+  ], [
+    "following: PSYNC asks for the last byte again",
+    "link.ts",
+    "from.offset + 1",
+    "from.offset",
+    "offsets drift from those of the source",
+  ], [
+    "following: the new replication ID of a promoted source is ignored",
+    "link.ts",
+    "resumed[1] ?? from.replicationId",
+    "from.replicationId",
+    "the next broken link costs a snapshot",
+  ], [
+    "following: a broken link ends the following",
+    "follower.ts",
+    "!isOutage(error) && ",
+    "",
+    "kv stays behind its source",
   ]]),
 ];

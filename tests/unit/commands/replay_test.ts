@@ -4,6 +4,7 @@ import { assert, assertEquals, assertThrows } from "@std/assert";
 import { PsyncBacklog } from "../../../core/remote/replicaof/backlog.ts";
 import { CommandLog } from "../../../core/remote/replicaof/command_log.ts";
 import { encodeReply } from "../../../core/keyspace/redis/reply.ts";
+import { openNameless } from "../../../core/platform/disk.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 import { sha1Hex } from "../../../core/platform/sha1.ts";
 import { Dice } from "../../differential/dice.ts";
@@ -54,7 +55,7 @@ Deno.test("command log: what kv cannot apply is named with its offset, and any d
 });
 
 Deno.test("backlog: bytes keep their order through memory and files", () => {
-  using backlog = new PsyncBacklog(50);
+  using backlog = new PsyncBacklog(openNameless, 50);
   const dice = new Dice(1);
   const sent: number[] = [];
   const taken: number[] = [];

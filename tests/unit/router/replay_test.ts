@@ -3,16 +3,8 @@
 import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
 import { applyChunk, type Applying } from "../../../core/remote/replicaof/apply.ts";
 import { CommandLog } from "../../../core/remote/replicaof/command_log.ts";
-import { PsyncFollower } from "../../../core/remote/replicaof/follower.ts";
 import { UNIT_WEIGHT } from "../../../core/remote/replicaof/snapshot.ts";
-import { Status } from "../../../core/remote/replicaof/status.ts";
-import { endpointOf } from "../../../commands/import/endpoint_flags.ts";
-import { FlagValues } from "../../../commands/framework/command.ts";
 import { encodeReply } from "../../../core/keyspace/redis/reply.ts";
-import { systemClock } from "../../../core/platform/system.ts";
-import { eventually } from "../../e2e/harness/process.ts";
-import { startSource } from "../../e2e/redis/following.ts";
-import { needs } from "../../runner/tools.ts";
 import { resetScripting } from "../../../core/keyspace/redis/scripting/runtime.ts";
 import { awaitBacklog, Fenced, readCheckpoint, Replayer, unfollow } from "../../../core/router/replay.ts";
 import { world } from "./world.ts";
@@ -135,44 +127,3 @@ Deno.test("stream: the end waits for what a live writer has received", async () 
   }
   assertEquals(await run(awaitBacklog(parts)), 0, "a dead writer holds nothing up");
 });
-
-Deno.test(
-  "link: WAIT counts only what has committed, and a source that has lost its keys takes none",
-  needs("redis"),
-  async () => {
-    await using stack = new AsyncDisposableStack();
-    const { writer: replayer, stage, call } = await replica({ msn: 1 });
-    const source = await startSource(stack, "redis-server");
-    /** Otherwise the cluster stands still. */
-    const running = async <T>(work: Promise<T>) => {
-      const settled = work.then(() => true, () => true);
-      while (!await Promise.race([settled, systemClock.sleep(5)])) await stage.pass(5);
-      return await work;
-    };
-    const stop = new AbortController();
-    const lines = [] as string[];
-    const following = new PsyncFollower({
-      replayer,
-      status: new Status({ err: (line) => lines.push(line) }),
-      endpoint: () => endpointOf(source.url, new FlagValues([], {})),
-      timeoutMs: 60_000,
-      signal: stop.signal,
-    }).run().catch((error) => lines.push(error.message));
-    stack.defer(async () => {
-      stop.abort();
-      await running(following);
-    });
-    const nextLine = (text: RegExp) =>
-      running(eventually(`${text}`, () => lines.splice(0).find((line) => text.test(line)), 5));
-    await nextLine(/^following/);
-    for (let round = 0; round < 3; round++) {
-      const writes = Array.from({ length: 20 }, (_, i) => ["INCR", `k${i}`]);
-      assertEquals((await source.send([...writes, ["INCR", "n"], ["WAIT", 1, 200]])).at(-1)!.text, "0");
-      await running(source.caughtUp(source.process));
-    }
-    await source.process.kill();
-    await (await startSource(stack, "redis-server", "", source.port)).ask("INCR n");
-    assertMatch(await nextLine(/^following|come back/), /with only 1 keys, so kv keeps its 21/);
-    assertEquals(await call("MGET n k0"), "3 3");
-  },
-);

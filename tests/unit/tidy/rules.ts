@@ -138,8 +138,17 @@ const WORLDLY = [
   "core/coordination/zookeeper",
   "core/remote/endpoint_tls.ts",
   "core/remote/etcd/source.ts",
-  "core/remote/replicaof/link.ts",
+  "core/remote/replicaof/system.ts",
 ];
+/** The simulation runs this code, which has real ports close at hand. It gets them from its caller. */
+const FOLLOWING = "core/remote/replicaof/";
+const REAL_PORTS = new Set([
+  "core/platform/disk.ts",
+  "core/platform/system.ts",
+  "core/remote/endpoint_tls.ts",
+  "core/remote/redis/connection.ts",
+  "core/remote/replicaof/system.ts",
+]);
 /** Modules of Node that only compute. */
 const PURE_MODULES = new Set(["node:buffer", "node:zlib"]);
 
@@ -215,9 +224,11 @@ function ownLines(outer: Source["functions"][number], functions: Source["functio
 
 export function uncontrolledWorld({ path, world, imports }: Source): string[] {
   if (!path.startsWith("core/") || WORLDLY.some((prefix) => path.startsWith(prefix))) return [];
-  const modules = imports.filter(({ specifier, typeOnly }) =>
-    specifier.startsWith("node:") && !typeOnly && !PURE_MODULES.has(specifier)
-  );
+  const isReal = (specifier: string) =>
+    specifier.startsWith("node:")
+      ? !PURE_MODULES.has(specifier)
+      : path.startsWith(FOLLOWING) && REAL_PORTS.has(targetOf(path, specifier) ?? "");
+  const modules = imports.filter(({ specifier, typeOnly }) => !typeOnly && isReal(specifier));
   return [
     ...world.map((each) => `${at(path, each)} goes past the ports`),
     ...modules.map(({ specifier, line }) => `${path}:${line} ${specifier} goes past the ports`),

@@ -170,6 +170,8 @@ Deno.test("tidy: logic reaches the outside world only through the ports", () => 
     assertEquals(uncontrolledWorld(sourceOf("core/storage/a.ts", fine)), []);
   }
   assertEquals(uncontrolledWorld(sourceOf("core/platform/a.ts", ways.join("\n"))), []);
+  const realClock = 'import { systemClock } from "../../platform/system.ts";';
+  assertEquals(uncontrolledWorld(sourceOf("core/remote/replicaof/a.ts", realClock)).length, 1);
 });
 
 Deno.test("tidy: no statement does the work of several", () => {

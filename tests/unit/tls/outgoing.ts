@@ -4,6 +4,7 @@ import type { Endpoint } from "../../../core/remote/endpoint.ts";
 import { openEtcd } from "../../../core/remote/etcd/source.ts";
 import { RedisConnection } from "../../../core/remote/redis/connection.ts";
 import { PsyncLink } from "../../../core/remote/replicaof/link.ts";
+import { systemPsyncPorts } from "../../../core/remote/replicaof/system.ts";
 import { sourceOf } from "../../../commands/monitor/sources.ts";
 import { ZooKeeperConnection } from "../../../core/coordination/zookeeper_connection.ts";
 import type { Certificates } from "../../../core/platform/certificates.ts";
@@ -60,7 +61,11 @@ export const OUTGOING: Record<string, Attempt> = {
     return RedisConnection.open(endpoint, endpoint, TIMEOUT_MS);
   },
   "following": async (port, certificates) => {
-    using link = new PsyncLink(endpointAt(port, certificates, "redis"), () => Promise.resolve());
+    using link = new PsyncLink(
+      systemPsyncPorts(TIMEOUT_MS),
+      endpointAt(port, certificates, "redis"),
+      () => Promise.resolve(),
+    );
     await link.handshake(undefined);
   },
   "etcd": async (port, certificates) => {

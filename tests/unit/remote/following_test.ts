@@ -1,0 +1,69 @@
+/** The real follower between a modelled Redis and a simulated cluster. */
+
+import { assertEquals, assertMatch } from "@std/assert";
+import { Migration } from "../../sim/following/migration.ts";
+import { runFollowingSeed } from "../../sim/following/run.ts";
+
+async function following(seed: number): Promise<Migration> {
+  const migration = new Migration(seed);
+  await migration.untilWhole();
+  migration.follower.start();
+  await migration.writeFor(1000);
+  await migration.expectEqual();
+  return migration;
+}
+
+Deno.test("following: WAIT counts only what has committed", async () => {
+  const migration = await following(2);
+  const { cluster, primary, follower } = migration;
+  const before = primary.acknowledged;
+  for (const node of cluster.nodes) cluster.network.cut(follower.name, node.name);
+  await migration.writeFor(1500);
+  assertEquals(primary.acknowledged, before);
+  cluster.network.healAll();
+  await migration.expectEqual();
+});
+
+Deno.test("following: a source that has lost its keys takes none from the cluster", async () => {
+  const migration = await following(2);
+  const { primary, follower } = migration;
+  const { databases } = primary.dataset;
+  const before = structuredClone(databases);
+  let reason = "";
+  migration.onGivingUp = (given) => reason = given;
+  follower.retired = true;
+  for (const keys of databases) keys.clear();
+  databases[0]!.set("new", 1);
+  primary.restart();
+  await migration.until("the follower decides", () => !follower.alive || primary.isReplicaCurrent);
+  assertMatch(reason, /with only 1 keys, so kv keeps its \d+ keys/);
+  await migration.expectKeys(before);
+});
+
+Deno.test("following: only a restart of the source or an overflow of its backlog costs a snapshot", async () => {
+  const migration = await following(2);
+  const { cluster: { counts }, primary } = migration;
+  for (const breakLink of [() => primary.promote(), () => primary.dropReplica()]) {
+    breakLink();
+    await migration.writeFor(500);
+    await migration.expectEqual();
+  }
+  assertEquals(counts.get("partial resynchronization after a promotion"), 1);
+  assertEquals(counts.get("partial resynchronization"), 1);
+  primary.dropReplica();
+  for (let i = 0; i < 500; i++) primary.write();
+  await migration.expectEqual();
+  assertEquals(counts.get("the backlog has overflowed"), 1);
+});
+
+Deno.test("following: through random faults, no write is lost or doubled", async () => {
+  for (const seed of [1, 3, 4]) {
+    assertEquals((await runFollowingSeed(seed)).violation, undefined, `seed ${seed}`);
+  }
+});
+
+Deno.test("following: a seed decides the whole run", async () => {
+  const first = await runFollowingSeed(2);
+  assertEquals(first.violation, undefined);
+  assertEquals(await runFollowingSeed(2), first);
+});
