@@ -77,7 +77,7 @@ export class Lookouts {
   #candidates(members: readonly RingMember[], followed: Address): RingMember[] {
     const hosts = new Set([
       hostOf(followed),
-      ...this.#open.values().map(({ member }) => hostOf(member.address)),
+      ...Array.from(this.#open.values(), ({ member }) => hostOf(member.address)),
     ]);
     const isCovered = ({ address }: RingMember) => hosts.has(hostOf(address));
     const zones = new Set(members.filter(isCovered).map(zoneOf));

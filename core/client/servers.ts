@@ -104,7 +104,7 @@ export class Servers implements Admin {
       ...this.options.masters,
       ...membersWithSync(ring).map(({ address }) => address),
     ]);
-    await Promise.allSettled(servers.values().map((address) => this.#awaitRing(address, ring.version)));
+    await Promise.allSettled(Array.from(servers, (address) => this.#awaitRing(address, ring.version)));
     return ring;
   }
 

@@ -254,7 +254,7 @@ export class Watch implements AsyncIterableIterator<Change, undefined> {
 
   /** The stream to a former owner may break in silence. If a slot returns there, it must not rely on that stream. */
   #closeUnusedFeeds(): void {
-    const used = new Set(this.#slots.values().map(({ feed }) => feed));
+    const used = new Set(Array.from(this.#slots.values(), ({ feed }) => feed));
     for (const feed of this.#feeds.values()) {
       if (used.has(feed)) continue;
       this.#feeds.delete(feed.address);

@@ -11030,7 +11030,7 @@ var Lookouts = class {
   #candidates(members, followed) {
     const hosts = /* @__PURE__ */ new Set([
       hostOf(followed),
-      ...this.#open.values().map(({ member }) => hostOf(member.address))
+      ...Array.from(this.#open.values(), ({ member }) => hostOf(member.address))
     ]);
     const isCovered = ({ address }) => hosts.has(hostOf(address));
     const zones = new Set(members.filter(isCovered).map(zoneOf));
@@ -11696,7 +11696,7 @@ var Servers = class {
       ...this.options.masters,
       ...membersWithSync(ring).map(({ address }) => address)
     ]);
-    await Promise.allSettled(servers.values().map((address) => this.#awaitRing(address, ring.version)));
+    await Promise.allSettled(Array.from(servers, (address) => this.#awaitRing(address, ring.version)));
     return ring;
   }
   async #awaitRing(address, version) {
@@ -12730,7 +12730,7 @@ var Watch = class {
   }
   /** The stream to a former owner may break in silence. If a slot returns there, it must not rely on that stream. */
   #closeUnusedFeeds() {
-    const used3 = new Set(this.#slots.values().map(({ feed }) => feed));
+    const used3 = new Set(Array.from(this.#slots.values(), ({ feed }) => feed));
     for (const feed of this.#feeds.values()) {
       if (used3.has(feed)) continue;
       this.#feeds.delete(feed.address);
