@@ -2,6 +2,7 @@
 
 import { parseArgs } from "@std/cli";
 import { type Command, type Context, type Flag, flag, FlagValues, UsageError } from "./command.ts";
+import { directiveLength } from "./directives.ts";
 import { parseDuration, parseInteger } from "../../core/platform/quantities.ts";
 import { closest, didYouMean, excerpt } from "../../core/platform/text.ts";
 
@@ -93,13 +94,6 @@ function normalized(
     spelledOut.set(name, `--${name}=${value}`);
   }
   return { spelledOut, args };
-}
-
-/** The words of the directive that begins at `at`. As for redis-server, only its first value may look like a flag. */
-export function directiveLength(words: readonly string[], at: number): number {
-  let end = at + (/^--(save$|[^= ]+[= ])/.test(words[at]!) ? 1 : 2);
-  while (words[end]?.startsWith("--") === false) end++;
-  return end - at;
 }
 
 function switchValue(name: string, attached = "true"): boolean {

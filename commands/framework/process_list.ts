@@ -1,6 +1,6 @@
 /** Takes the passwords of the command line out of the process list, which every user of the machine can read. */
 
-import { directiveLength } from "./command_line.ts";
+import { directiveLength } from "./directives.ts";
 import type { Io } from "./io.ts";
 
 /** Directives whose values are secret. The rules of a user have passwords, or their hashes. */

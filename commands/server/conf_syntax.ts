@@ -3,7 +3,7 @@
 import { globSync } from "node:fs";
 import { resolve } from "node:path";
 import { UsageError } from "../framework/command.ts";
-import { directiveLength } from "../framework/command_line.ts";
+import { directiveLength } from "../framework/directives.ts";
 import type { Io } from "../framework/io.ts";
 import { splitInline } from "../../core/frontend/parser.ts";
 import { bytesFromBinary, bytesFromText, readBinary } from "../../core/platform/bytes.ts";
