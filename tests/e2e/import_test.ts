@@ -118,7 +118,6 @@ test(
       const cause of [
         "list: an element has 1025",
         "large: the value has 1025",
-        "late: the TTL",
         "beyond (database 17): kv has databases 0 to 15",
       ]
     ) {
@@ -126,8 +125,8 @@ test(
     }
     const skipped = await imported([url, "--skip"]);
     assertEquals([skipped.code, skipped.cluster.texts()], [0, { a: "0", twice: "0" }]);
-    assertEquals([...skipped.cluster.keyspace.keys.keys()].sort(), ["\x03b", "\x03twice"]);
-    assertStringIncludes(skipped.err, "4 keys were skipped");
+    assertEquals([...skipped.cluster.keyspace.keys.keys()].sort(), ["\x00late", "\x03b", "\x03twice"]);
+    assertStringIncludes(skipped.err, "3 keys were skipped");
   },
 );
 

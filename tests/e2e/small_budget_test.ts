@@ -16,7 +16,9 @@ function times<T>(count: number, make: (i: number) => T): T[] {
 
 /** The peak of the resident size, without the program's file, which the kernel can drop. */
 function peakMib(pid: number): number {
-  const status = Deno.readTextFileSync(`/proc/${pid}/status`);
+  // Deno itself would need all permissions to read below /proc.
+  const { stdout } = new Deno.Command("cat", { args: [`/proc/${pid}/status`] }).outputSync();
+  const status = new TextDecoder().decode(stdout);
   const kib = (name: string) => Number(new RegExp(`^${name}:\\s*(\\d+)`, "m").exec(status)![1]);
   return Math.round((kib("VmHWM") - kib("RssFile")) / 1024);
 }

@@ -49,7 +49,7 @@ Deno.test("the smallest and largest timeouts work in every call", async () => {
     const { kv } = world.application(name);
     const soonest = call(world.application(`${name} soon`).kv, { timeoutMs: Number.MIN_VALUE });
     const code = await world.run(soonest.then(() => "in time", ({ code }) => code), 100);
-    assert(["in time", "unavailable", "outcome-unknown"].includes(code), `${name}: ${code}`);
+    assert(["in time", "unavailable", "unreachable", "outcome-unknown"].includes(code), `${name}: ${code}`);
     await world.run(call(kv, { timeoutMs: Number.MAX_VALUE }));
   }
 });

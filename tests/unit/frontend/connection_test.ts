@@ -272,6 +272,7 @@ Deno.test("CLIENT REPLY, CLIENT PAUSE, WAIT and CONFIG", async () => {
     await client.ask("config set notify-keyspace-events Ex", "config get notify*"),
     "+OK *2 $22 notify-keyspace-events $2 Ex",
   );
+  assertMatch(await client.ask("config set notify-keyspace-events Kq"), /^-ERR .*Invalid event class/);
 });
 
 Deno.test("metrics count commands, errors and connections", async () => {

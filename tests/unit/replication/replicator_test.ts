@@ -10,6 +10,7 @@ import { KvError } from "../../../core/platform/errors.ts";
 import type { Log } from "../../../core/platform/ports.ts";
 import { CatchingUp, OwnerWatch } from "../../../core/replication/replica.ts";
 import type { NodeRef, Ring, RingMember } from "../../../core/ring/ring.ts";
+import { routing } from "../../../core/rpc/messages.ts";
 import { cluster as methods } from "../../../core/rpc/server_messages.ts";
 import {
   type Proposal,
@@ -52,7 +53,13 @@ async function node(
   const config = { ...defaultConfig(), msn: MSN, ...changed };
   const copies = new NodeSlots(engine, ref, master, config, ports, () => {});
   rings.onRing((ring) => copies.ownership.adopt(ring));
-  await ports.transport.listen(address, (services) => copies.bind(services));
+  await ports.transport.listen(address, (services) => {
+    copies.bind(services);
+    services.unary(
+      routing.ping,
+      () => ({ role: "data", active: true, ringVersion: rings.version, node: ref }),
+    );
+  });
   return { rings, copies, disk };
 }
 

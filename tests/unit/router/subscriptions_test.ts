@@ -1,6 +1,6 @@
 /** Pub/sub and keyspace notifications through routers, on a simulated cluster. */
 
-import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
+import { assert, assertEquals, assertRejects } from "@std/assert";
 import { UserRights } from "../../../core/acl/rights.ts";
 import { fnv1a32, slotOf } from "../../../core/ring/keys.ts";
 import { KEYLESS_SLOT } from "../../../core/router/routes.ts";
@@ -186,7 +186,6 @@ Deno.test("notify-keyspace-events reads back as in Redis", async () => {
     await events.set(given!);
     assertEquals(events.text, text);
   }
-  assertThrows(() => events.set("Kq"), Error, "Invalid event class");
 });
 
 Deno.test("publishing needs the right to write a key of the channel's name", async () => {

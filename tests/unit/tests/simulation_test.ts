@@ -255,9 +255,13 @@ Deno.test("mutants: the text that each one replaces occurs exactly once", () => 
 });
 
 Deno.test("mutants: the test that each one names exists", () => {
-  const gone = MUTANTS.filter(({ test, filter = "" }) =>
-    test !== undefined && !Deno.readTextFileSync(`${import.meta.dirname}/../../../${test}`).includes(filter)
-  );
+  // As for `deno test`, a filter between slashes is a pattern. Each of its alternatives must name a test.
+  const namesOf = (filter: string) => /^\/(.*)\/$/.exec(filter)?.[1]?.split("|") ?? [filter];
+  const gone = MUTANTS.filter(({ test, filter = "" }) => {
+    if (test === undefined) return false;
+    const text = Deno.readTextFileSync(`${import.meta.dirname}/../../../${test}`);
+    return !namesOf(filter).every((name) => text.includes(name));
+  });
   assertEquals(gone.map(({ name }) => name), []);
 });
 

@@ -54,7 +54,7 @@ export async function world(config: Partial<Config> = {}) {
       | Machine<DataNode>
       | undefined;
 
-  /** Sends one attempt. It never settles if the owner dies. */
+  /** Sends one attempt. It never settles if the owner is dead, or dies. */
   const send = (slot: number, units: RunnableUnit[], more: Partial<Batch> = {}) =>
     new Promise<BatchReply | KvError>((resolve) => {
       const kind = more.kind ?? "write";
@@ -71,7 +71,7 @@ export async function world(config: Partial<Config> = {}) {
         untilMs: Infinity,
         isAbandoned: () => false,
       };
-      nodeOf(slot)!.program!.transactions.run({ ...batch, ...more }, { done: resolve, failed: resolve });
+      nodeOf(slot)?.program?.transactions.run({ ...batch, ...more }, { done: resolve, failed: resolve });
     });
 
   /** Sends the command until it is done, with its age, and follows redirects. Returns its result, and where it ran. */
