@@ -3,7 +3,7 @@
 import { assertEquals, assertMatch } from "@std/assert";
 import { type Declared, MaxmemoryDirectives } from "../../../commands/server/maxmemory.ts";
 import type { Plan } from "../../../commands/server/plan.ts";
-import { Replica } from "../../../commands/server/replica.ts";
+import { PsyncReplica } from "../../../commands/server/replica.ts";
 import { recordingIo } from "./fake.ts";
 import { limitThatFits } from "../../../core/ring/maxmemory.ts";
 import { SimDisk } from "../../sim/world/disk.ts";
@@ -101,7 +101,7 @@ Deno.test("replicaof: a follower's directive does not move the cluster to anothe
       throw new Error("it connects");
     },
   };
-  await run(new Replica(plan as unknown as Plan).start(follower.program!, follower.world!));
+  await run(new PsyncReplica(plan as unknown as Plan).start(follower.program!, follower.world!));
   assertMatch(io.stderr(), /replicaof is ignored, since the cluster follows 127.0.0.1:2/);
 });
 
