@@ -47,8 +47,21 @@ export function mayHaveCommitted(
   ownerTerms: readonly Pick<Term, "epoch" | "members">[],
 ): boolean {
   if (!hasWrites(replica, forkLsn, replica.lastLsn)) return false;
+  if (hasServedAfter(replica, forkLsn)) return true;
   return replica.terms.filter(({ startLsn }) => startLsn > forkLsn).some(({ epoch, members }) => {
     const successor = ownerTerms.find((term) => term.epoch > epoch);
     return successor === undefined || successor.members.some((member) => !members.includes(member));
   });
+}
+
+/**
+ * Whether the log has writes of an epoch that started after `lsn`. An owner takes writes only when the first record of
+ * its epoch has committed, so a log without that record has lost a commit.
+ */
+function hasServedAfter(history: History, lsn: number): boolean {
+  const { terms, lastLsn } = history;
+  const epochStart = terms.find(({ epoch, startLsn }, place) =>
+    startLsn > lsn && place > 0 && epoch > terms[place - 1]!.epoch
+  );
+  return epochStart !== undefined && hasWrites(history, epochStart.startLsn, lastLsn);
 }

@@ -60,13 +60,20 @@ Deno.test("history: two logs are equal to where their last common term ends in t
   assertEquals(sharedLsn(ours, history("x1 y5 z9", 20)), undefined, "equal numbers prove nothing");
 });
 
-Deno.test("history: a tail is in doubt only if the owner went on with a node that one of its terms had left out", () => {
+Deno.test("history: a tail is in doubt if the owner went on with a node that one of its terms had left out", () => {
   const replica = history("a1 x7", 7, [1, 2]);
   const next = (members: number[]) => [{ epoch: 3, members }];
   assertEquals(mayHaveCommitted(replica, 4, next([2])), false);
   assertEquals(mayHaveCommitted(replica, 4, next([2, 3])), true);
   assertEquals(mayHaveCommitted(replica, 6, next([2, 3])), false, "it has no write there");
   assertEquals(mayHaveCommitted(history("a1", 7, [1, 2]), 4, next([2, 3])), false, "3 has joined since");
+});
+
+Deno.test("history: writes of an epoch whose start the owner lacks are in doubt, whoever was in sync", () => {
+  const ownerTerms = [{ epoch: 2, members: [1, 2, 3] }, { epoch: 3, members: [2] }];
+  assertEquals(mayHaveCommitted(history("a1 x5", 9, [1, 2]), 4, ownerTerms), true);
+  assertEquals(mayHaveCommitted(history("a1 x5", 5, [1, 2]), 4, ownerTerms), false, "it has not served");
+  assertEquals(mayHaveCommitted(history("a1 x5", 9, [1, 2]), 6, ownerTerms), false, "the start is shared");
 });
 
 Deno.test("history: a slot keeps its latest terms through a restart and a snapshot, and they are not its data", async () => {
