@@ -54,6 +54,9 @@ export function checkLog(
     readTail(copy, log, context);
     // Its records of an earlier lineage are no longer comparable.
     if ((log.committedEpoch ?? 0) >= lineage) readCommits(copy, view, context, dying || view.hasFailed);
+  } else if (copy.ownEpoch > 0 && !copy.unusable) {
+    // An owner can find its replica corrupt while it applies a commit, and its followers still hear of that commit.
+    context.truth.committed = Math.max(context.truth.committed, log.committedLsn);
   }
   checkListed(copy, log, context);
   copy.take(self.incarnation, view);
