@@ -114,6 +114,41 @@ export interface SavedRow {
   readonly expiresMs: number | undefined;
 }
 
+/** A position in a slot's log. */
+export interface LogPosition {
+  readonly lsn: number;
+  /** The ID of the term that has the LSN. Undefined below ring level 5. */
+  readonly term: string | undefined;
+}
+
+/** One moment in the logs of all slots, at which each transaction is whole. */
+export interface Cut {
+  /** By slot. */
+  readonly positions: readonly LogPosition[];
+  /** By slot: how far its clock is ahead of this machine's wall clock. Older owners do not say. */
+  readonly aheadMs: readonly number[];
+  /** The time of the cut by the wall clock of an owner, and how far that clock is ahead of this machine's. */
+  readonly atMs: number;
+  readonly skewMs: number;
+  /** In all Redis databases. Older owners do not say. */
+  readonly keys: number;
+  /** How long writes were held for it. */
+  readonly heldMs: number;
+}
+
+/**
+ * For a sink that records one unbroken history. Its snapshot ends with `ForkedHistory` if the cluster lacks writes that
+ * the sink has got, where another sink would get all rows anew.
+ */
+export interface Continuity {
+  /** The cut whose rows the sink has from the start. Undefined: it has none. */
+  readonly from: readonly LogPosition[] | undefined;
+  /** Is called once, when all owners have confirmed `from`. It tells whether one of that cut's epochs still runs. */
+  resumed(isSameEpoch: boolean): void;
+  /** Follows a `clear` in place of a `put`: the row is still that of the previous cut. */
+  keep(slot: number, space: number, key: Uint8Array, version: number): void;
+}
+
 /** Takes the rows of a snapshot. A later call overrides the earlier ones. An exception ends the snapshot. */
 export interface SnapshotSink {
   /** Drops all rows of the slot. */
@@ -129,7 +164,10 @@ export interface SnapshotSink {
    * With this, one snapshot follows another. It is called when the sink is at a cut, and later changes keep coming.
    * It resolves with true when it wants the next cut, and with false to end.
    */
-  atCut?(): Promise<boolean>;
+  atCut?(cut: Cut): Promise<boolean>;
+  /** While it returns false, the owners stop sending after a few more replies. */
+  hasRoom?(): boolean;
+  readonly continuity?: Continuity;
 }
 
 export interface LockOptions extends CallOptions {
@@ -373,8 +411,9 @@ export interface Client {
   watch(what: Key | { readonly prefix: Key }, options?: CallOptions): AsyncIterableIterator<Change>;
 
   /**
-   * Leaves the sink with all rows of the cluster at one moment, for which it briefly holds all writes. Older servers
-   * cannot hold them: then each slot is of a moment of its own. `timeoutMs` bounds the time without progress.
+   * Leaves the sink with all rows of the cluster at one moment, for which a sharded cluster briefly holds its writes.
+   * Older servers cannot do that: then each slot is of a moment of its own. `timeoutMs` bounds the time without
+   * progress.
    */
   snapshot(sink: SnapshotSink, options?: CallOptions): Promise<{ readonly isOfOneMoment: boolean }>;
   /** Atomically writes those of the rows that do not exist, and resolves with their number. After a retry that may be too low. */

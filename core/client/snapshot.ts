@@ -1,13 +1,14 @@
-/** A snapshot of all slots at one moment, for backups: mirrors them, finds a cut, and brings the mirror to that cut. */
+/** A snapshot of all slots at one moment, for backups and the archive: mirrors them, finds a cut, and brings the mirror to that cut. */
 
 import { abortable } from "./abort.ts";
-import type { SnapshotSink } from "./api.ts";
+import type { Cut, SnapshotSink } from "./api.ts";
 import { type CallContext, pause } from "./owners.ts";
 import { isPermanent } from "./operation.ts";
-import { type Cut, findCut } from "./snapshot/cut.ts";
+import { findCut } from "./snapshot/cut.ts";
 import { Mirror } from "./snapshot/mirror.ts";
 import { KvError, messageOf } from "../platform/errors.ts";
-import { TRANSACTIONS_LEVEL } from "../ring/ring.ts";
+import { CUT_PATIENCE_MS } from "../platform/timing.ts";
+import { STREAM_CUTS_LEVEL, TRANSACTIONS_LEVEL } from "../ring/ring.ts";
 
 const CHECK_PERIOD_MS = 50;
 /** How long an attempt may hold writes. The last attempts are for slow disks and networks. */
@@ -16,6 +17,8 @@ const HOLDS_MS = [250, 250, 250, 250, 250, 250, 500, 500, 1000];
 const ATTEMPTS_MAX = 16;
 /** The changes through the cut must come within this time. Those beyond it wait in memory meanwhile. */
 const CATCH_UP_MS = 3000;
+/** An owner that is asked for a cut, and says nothing for this long, may be deposed or cut off. */
+const SILENT_MS = 3000;
 
 /** See `Client.snapshot`. */
 export async function takeSnapshot(
@@ -25,11 +28,12 @@ export async function takeSnapshot(
   const { signal, source, timeoutMs } = context;
   const ring = await abortable(source.wait(timeoutMs), signal);
   const mirror = new Mirror(context, sink, ring);
+  const reachCut = ring.slots.length === 1 && ring.level >= STREAM_CUTS_LEVEL ? cutInStream : cutByHolds;
   try {
     for (;;) {
-      const isOfOneMoment = await reachCut(context, mirror);
-      if (!isOfOneMoment || sink.atCut === undefined) return { isOfOneMoment };
-      if (!await followUntil(context, mirror, sink.atCut())) return { isOfOneMoment };
+      const cut = await reachCut(context, mirror);
+      if (cut === undefined || sink.atCut === undefined) return { isOfOneMoment: cut !== undefined };
+      if (!await followUntil(context, mirror, sink.atCut(cut))) return { isOfOneMoment: true };
     }
   } finally {
     mirror.close();
@@ -44,24 +48,41 @@ async function followUntil<T>(context: CallContext, mirror: Mirror, work: Promis
   return await work;
 }
 
-/** Leaves the mirror frozen at a cut. False: it is complete, but older servers cannot give a cut. */
-async function reachCut(context: CallContext, mirror: Mirror): Promise<boolean> {
+/** Leaves the mirror of a single slot frozen at a cut. */
+async function cutInStream(context: CallContext, mirror: Mirror): Promise<Cut> {
+  for (mirror.check(); !mirror.isComplete; mirror.check()) await pause(context, CHECK_PERIOD_MS);
+  mirror.askForCut();
+  for (let silences = 0; mirror.cut === undefined; await pause(context, CHECK_PERIOD_MS)) {
+    if (mirror.isComplete && mirror.silentMs >= SILENT_MS) {
+      if (++silences > ATTEMPTS_MAX && silences * SILENT_MS > context.timeoutMs) {
+        throw new KvError("unavailable", "slot 0 does not get to a cut: see kv status", { slot: 0 });
+      }
+      mirror.reconnect(0);
+    }
+    mirror.check();
+  }
+  return mirror.cut;
+}
+
+/** Leaves the mirror frozen at a cut. Undefined: it is complete, but older servers cannot give a cut. */
+async function cutByHolds(context: CallContext, mirror: Mirror): Promise<Cut | undefined> {
   const { clock, random, source, timeoutMs } = context;
-  let untilMs: number | undefined;
+  let firstMs: number | undefined;
   for (let attempt = 0, notBeforeMs = -Infinity;; attempt++) {
     for (mirror.check(); !mirror.isComplete || clock.monotonicMs() < notBeforeMs; mirror.check()) {
       await pause(context, CHECK_PERIOD_MS);
     }
-    if (source.current!.level < TRANSACTIONS_LEVEL) return false;
+    if (source.current!.level < TRANSACTIONS_LEVEL) return undefined;
     const startMs = clock.monotonicMs();
-    untilMs ??= startMs + timeoutMs;
+    firstMs ??= startMs;
     const holdMs = HOLDS_MS[Math.min(attempt, HOLDS_MS.length - 1)]!;
-    const failure = await stopAtCut(context, mirror, holdMs);
-    if (failure === undefined) return true;
+    const outcome = await stopAtCut(context, mirror, holdMs, startMs - firstMs < CUT_PATIENCE_MS);
+    if (!(outcome instanceof Error)) return outcome;
+    const failure = outcome;
     if (isPermanent(failure)) throw failure;
     // A node that is storing a large command has held nothing, and will be done.
     if (failure instanceof KvError && failure.code === "overloaded") attempt--;
-    if (attempt + 1 >= ATTEMPTS_MAX && clock.monotonicMs() >= untilMs) {
+    if (attempt + 1 >= ATTEMPTS_MAX && clock.monotonicMs() >= firstMs + timeoutMs) {
       const message = `the nodes could not hold their writes at one moment (${messageOf(failure)})`;
       throw new KvError("unavailable", `${message}: see kv status`, {}, { cause: failure });
     }
@@ -72,17 +93,22 @@ async function reachCut(context: CallContext, mirror: Mirror): Promise<boolean> 
   }
 }
 
-/** Resolves with undefined when the sink is at a cut, and otherwise with the reason. */
-async function stopAtCut(context: CallContext, mirror: Mirror, holdMs: number): Promise<Error | undefined> {
+/** Resolves with the cut that the sink is at, or with the reason why there is none. */
+async function stopAtCut(
+  context: CallContext,
+  mirror: Mirror,
+  holdMs: number,
+  isPatient: boolean,
+): Promise<Cut | Error> {
   const { clock, signal, source } = context;
   let cut: Cut;
   mirror.freeze();
   try {
-    cut = await abortable(findCut(context, source.current!, holdMs), signal);
+    cut = await abortable(findCut(context, source.current!, holdMs, isPatient), signal);
     const untilMs = clock.monotonicMs() + CATCH_UP_MS;
-    for (mirror.check(); mirror.behind(cut.lsns).length > 0; mirror.check()) {
+    for (mirror.check(); mirror.behind(cut.positions).length > 0; mirror.check()) {
       if (clock.monotonicMs() >= untilMs) {
-        const late = mirror.behind(cut.lsns);
+        const late = mirror.behind(cut.positions);
         for (const slot of late) mirror.reconnect(slot);
         throw new KvError("unavailable", `the changes of slot ${late[0]} have not come in time`);
       }
@@ -93,5 +119,5 @@ async function stopAtCut(context: CallContext, mirror: Mirror, holdMs: number): 
     return error as Error;
   }
   mirror.stopAt(cut);
-  return undefined;
+  return cut;
 }

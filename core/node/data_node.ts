@@ -309,7 +309,7 @@ export class DataNode {
     new Lists(engine, ownership, config.msn, settle).bind(services);
     new Databases(engine, ownership, settle).bind(services);
     bindFill(services, transactions, clock, config.msn);
-    new Holds(ownership, transactions, clock, config.msn).bind(services);
+    new Holds(engine, ownership, transactions, clock, config.msn).bind(services);
     bindDump(services, engine, ownership, settle);
     this.#slots.watches.bind(services);
     this.#slots.bind(services);

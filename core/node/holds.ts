@@ -1,11 +1,13 @@
 /** The calls `Databases.Hold` and `Databases.Release`, with which a backup finds one moment in all logs. */
 
+import { slotCutOf } from "./stream_cut.ts";
 import { KvError } from "../platform/errors.ts";
 import type { Caller, Cancel, Clock, Services } from "../platform/ports.ts";
 import type { Ownership } from "../replication/ownership.ts";
 import type { SlotOwner } from "../replication/slot_owner.ts";
 import { checkSlots, rangeOf } from "../ring/keys.ts";
 import { databases } from "../rpc/messages.ts";
+import type { Engine } from "../storage/engine.ts";
 import type { Transactions } from "../txn/transactions.ts";
 import type { HoldRequest, ReleaseReply } from "../../proto/gen/kv/v1/databases.ts";
 
@@ -32,6 +34,7 @@ export class Holds {
   #restUntilMs = -Infinity;
 
   constructor(
+    private readonly engine: Engine,
     private readonly ownership: Pick<Ownership, "ownerAt" | "clocks">,
     private readonly transactions: Transactions,
     private readonly clock: Clock,
@@ -50,7 +53,7 @@ export class Holds {
     });
   }
 
-  #begin({ id, slots, holdMs }: HoldRequest): Hold {
+  #begin({ id, slots, holdMs, isPatient }: HoldRequest): Hold {
     const { clock, ownership } = this;
     checkSlots(slots, this.msn);
     if (holdMs > HOLD_MS_MAX) throw new KvError("invalid", `a hold lasts ${HOLD_MS_MAX} ms at most`);
@@ -61,7 +64,7 @@ export class Holds {
     for (const owner of owners) owner.checkLease();
     const slot = owners.find((owner) => this.transactions.of(owner)?.deliversMuch)?.slot;
     if (slot !== undefined) {
-      this.transactions.deferLargeCommits();
+      if (!isPatient) this.transactions.deferLargeCommits();
       throw new KvError("overloaded", `slot ${slot} is storing a large command`, { slot });
     }
     for (const owner of owners) owner.holdForBackup(true);
@@ -89,6 +92,7 @@ export class Holds {
     if (hold !== undefined) this.#end();
     if (!hold?.isQuiet) throw new KvError("unavailable", "the hold has ended before all nodes were ready");
     const { owners } = hold;
+    this.transactions.resumeLargeCommits();
     // An owner with a lease has no successor yet, which would take writes.
     for (const owner of owners) owner.checkLease();
     const reply = {
@@ -96,6 +100,7 @@ export class Holds {
       lsns: owners.map((each) => each.committedLsn),
       offsetsMs: owners.map(({ slot }) => this.ownership.clocks.offsetMs(slot)),
       wallMs: this.clock.wallMs(),
+      slots: owners.map((owner) => slotCutOf({ engine: this.engine }, owner)),
     };
     await Promise.all(
       owners.map((owner) => new Promise<void>((done, failed) => owner.confirm({ failed }, done))),

@@ -79,7 +79,6 @@ export class NodeSlots {
     const ownership = this.ownership = new Ownership(owners);
     engine.onDurable(() => engine.memory.observe());
     this.#collector = new Collector(engine, ownership, world.clock);
-    this.watches = new Watches(engine, ownership, world.clock, config.msn, this.settle);
     const propose = (proposals: Proposal[]) => master.propose(proposals);
     this.replicator = new Replicator({ ...common, ownership, propose });
     const suspect = (owner: NodeRef) => master.suspect(owner);
@@ -102,6 +101,7 @@ export class NodeSlots {
       commitThrough: (slot, { epoch, number }) => replica.commitThrough(slot, epoch, number),
     });
     const { transactions, senders: { metrics } } = this;
+    this.watches = new Watches(engine, ownership, transactions, world.clock, config.msn, this.settle);
     this.eviction = new Eviction({ ...world, engine, ownership, transactions });
     this.redis = new RedisService({ ...common, nodeId: self.id, ownership, transactions, metrics });
   }

@@ -4,6 +4,7 @@ import { checkDatabase } from "./browse.ts";
 import { listedEntry } from "./listed.ts";
 import { flattened, Superseded } from "./paged_strings.ts";
 import type { Settle } from "./settle.ts";
+import { StreamCut, termAt } from "./stream_cut.ts";
 import { type Effect, isKeySpace, type RowName, rowName, RowType, Space } from "../keyspace/rows.ts";
 import { stubIn } from "../keyspace/tree/stub.ts";
 import { known } from "../platform/assert.ts";
@@ -15,16 +16,20 @@ import { firstWhere } from "../platform/search.ts";
 import type { Ownership } from "../replication/ownership.ts";
 import type { SlotOwner } from "../replication/slot_owner.ts";
 import { checkSlots } from "../ring/keys.ts";
+import { SKIPPED_LSNS } from "../ring/ring.ts";
 import { asKvError, errorToDetail } from "../rpc/errors.ts";
 import { kv } from "../rpc/messages.ts";
 import type { Engine } from "../storage/engine.ts";
 import type { Entry } from "../storage/entries/entries.ts";
 import type { RowScan } from "../storage/entries/row_scan.ts";
 import { effectsOf, SPACES } from "../storage/log/effects.ts";
-import type { EncodedRecord } from "../storage/log/record.ts";
+import { type EncodedRecord, RecordKind } from "../storage/log/record.ts";
+import type { Transactions } from "../txn/transactions.ts";
 import type {
   Change,
+  CutNote,
   ListedEntry,
+  Resumption,
   SlotNews,
   Stretch,
   WatchPlace,
@@ -65,6 +70,7 @@ export class Watches {
   constructor(
     readonly engine: Engine,
     readonly ownership: Pick<Ownership, "clocks" | "ownerAt" | "onEnd">,
+    readonly transactions: Transactions,
     readonly clock: Clock,
     readonly msn: number,
     readonly settle: Settle,
@@ -103,6 +109,13 @@ interface SlotWatch {
   readonly asking: number;
   /** All changes through this LSN have been sent. */
   lsn: number;
+  /** For a backup: the ID of the term that has `lsn`, if there is one. */
+  term: string | undefined;
+  /** A listing only names the rows whose version is not above this. */
+  namesThrough: number;
+  /** The ID of the cut that the client waits for, and the search for it, which begins when the listing is complete. */
+  wantedCut: number | undefined;
+  cut: StreamCut | undefined;
   /** The LSN that the client knows. */
   reportedLsn: number;
   /** The initial listing continues at this key; undefined: it is complete. from <= below */
@@ -155,7 +168,7 @@ class WatchStream implements Incoming<WatchRequest> {
   ) {}
 
   message(
-    { from, until, places, taken, anyOrder, types, db = 0, rows, pages, longValues }: WatchRequest,
+    { from, until, places, taken, anyOrder, types, db = 0, rows, pages, longValues, cut }: WatchRequest,
   ): void {
     if (this.#slots.size === 0 && this.#number === 0) {
       const refusal = this.caller.refusalOfAll(from, until);
@@ -179,10 +192,22 @@ class WatchStream implements Incoming<WatchRequest> {
     checkSlots(places.map(({ slot }) => slot), this.watches.msn);
     this.#taken = Math.max(this.#taken, taken);
     for (const place of places) this.#resumeAt(place);
+    if (cut !== undefined) this.#askForCut(cut);
     this.#flush();
   }
 
-  #resumeAt({ slot, lsn, below: bound, asking, cursor }: WatchPlace): void {
+  #askForCut(id: number): void {
+    if (!this.#pages || this.watches.msn > 1) {
+      throw new KvError("invalid", "only a watch of the pages of a single-slot cluster brings cuts");
+    }
+    for (const watch of this.#slots.values()) {
+      dropCut(watch);
+      watch.wantedCut = id;
+      this.#awake.add(watch);
+    }
+  }
+
+  #resumeAt({ slot, lsn, below: bound, asking, cursor, term, namesThrough = 0 }: WatchPlace): void {
     // The client chooses `below`, and the listing starts there: it must not lead out of the range.
     const claimed = boundOf(bound);
     const below = claimed === "" ? undefined : claimed < this.#from ? this.#from : claimed;
@@ -195,6 +220,10 @@ class WatchStream implements Incoming<WatchRequest> {
       slot,
       asking,
       lsn,
+      term: this.#pages ? term : undefined,
+      namesThrough: this.#pages && term !== undefined ? namesThrough : 0,
+      wantedCut: undefined,
+      cut: undefined,
       reportedLsn: lsn,
       below,
       cursor,
@@ -213,6 +242,7 @@ class WatchStream implements Incoming<WatchRequest> {
     this.#awake.delete(watch);
     this.watches.remove(watch);
     watch.release?.();
+    dropCut(watch);
   }
 
   drained(): void {
@@ -318,12 +348,10 @@ class WatchStream implements Incoming<WatchRequest> {
         );
         return undefined;
       }
+      const resumption = watch.owner === owner ? undefined : this.#meet(watch, owner);
+      this.#seekCut(watch, owner);
       const changes = this.#changes(watch, owner, budget);
-      if (watch.owner !== owner) {
-        watch.owner = owner;
-        watch.unlisted = undefined;
-        if (this.#pages) watch.release = owner.retain(() => watch.lsn);
-      }
+      const cut = takeCut(watch);
       // A stretch shows the current state, so all changes must precede it. And it brings at least one entry, for which
       // a reply full of changes has no space.
       const isUpToDate = watch.lsn === owner.committedLsn;
@@ -335,7 +363,8 @@ class WatchStream implements Incoming<WatchRequest> {
         ? this.#listUnordered(watch, owner, budget)
         : this.#list(watch, watch.below, owner, budget);
       if (!isUpToDate || isListing()) this.#awake.add(watch);
-      if (stretch === undefined && watch.lsn === watch.reportedLsn) return undefined;
+      this.#seekCut(watch, owner);
+      if ((stretch ?? resumption ?? cut) === undefined && watch.lsn === watch.reportedLsn) return undefined;
       watch.reportedLsn = watch.lsn;
       const place = {
         slot,
@@ -343,13 +372,36 @@ class WatchStream implements Incoming<WatchRequest> {
         below: bytesFromBinary(watch.below ?? ""),
         asking,
         cursor: watch.cursor,
+        term: watch.term,
       };
-      return { place, changes, stretch, refused: undefined };
+      return { place, changes, stretch, refused: undefined, resumption, cut };
     } catch (error) {
       this.#remove(watch);
       const place = { slot, lsn: 0, below: EMPTY, asking };
       return { place, changes: [], stretch: undefined, refused: errorToDetail(asKvError(error)) };
     }
+  }
+
+  /** Moves the watch to this owner. If the watch comes from another history, it loses its position. */
+  #meet(watch: SlotWatch, owner: SlotOwner): Resumption | undefined {
+    const { lsn, term } = watch;
+    // An owner that does not serve yet may not know of all commits.
+    if (term !== undefined) owner.checkLease();
+    watch.owner = owner;
+    watch.unlisted = undefined;
+    dropCut(watch);
+    if (this.#pages) watch.release = owner.retain(() => watch.lsn);
+    if (term === undefined) return undefined;
+    const isContained = lsn <= owner.committedLsn && termAt(owner, lsn) === term;
+    if (!isContained) watch.lsn = 0;
+    // A salvage may have brought older versions of rows back.
+    if (!isContained || watch.namesThrough < owner.lineage * SKIPPED_LSNS) watch.namesThrough = 0;
+    return { isContained, isSameEpoch: isContained && lsn >= owner.startLsn };
+  }
+
+  #seekCut(watch: SlotWatch, owner: SlotOwner): void {
+    if (watch.wantedCut === undefined || watch.lsn === 0 || watch.below !== undefined) return;
+    watch.cut ??= new StreamCut(this.watches, owner, watch.wantedCut, () => this.wake(watch));
   }
 
   /** The first listing must have all acknowledged writes, also those that other slots have yet to write back. */
@@ -370,17 +422,22 @@ class WatchStream implements Incoming<WatchRequest> {
     return waiting === undefined;
   }
 
-  /** The changes after the watch's position. If the log does not reach back that far, the listing starts over. */
+  /**
+   * The changes after the watch's position, but none beyond a cut that it has yet to send. If the log does not reach back
+   * that far, the listing starts over.
+   */
   #changes(watch: SlotWatch, owner: SlotOwner, budget: ReplyBudget): Change[] {
     const { committedLsn } = owner;
     const changes: Change[] = [];
     let isKnown = watch.lsn > 0 && watch.lsn <= committedLsn;
-    while (isKnown && watch.lsn < committedLsn && !budget.isSpent) {
+    const throughLsn = watch.cut?.note?.lsn ?? committedLsn;
+    while (isKnown && watch.lsn < throughLsn && !budget.isSpent) {
       const record = owner.recordAt(watch.lsn + 1);
       // A record may skip any number of LSNs, which a lost history of the slot may have used.
       isKnown = record?.lsn === watch.lsn + 1;
       if (record === undefined || !isKnown) break;
       watch.lsn++;
+      if (this.#pages && record.kind === RecordKind.EpochStart) watch.term = termAt(owner, watch.lsn);
       const before = changes.length;
       let valueBytes = 0;
       // The budget ends a reply only between records, so the effects of a transaction arrive together.
@@ -401,6 +458,8 @@ class WatchStream implements Incoming<WatchRequest> {
     // An owner that does not serve yet may not know of all commits.
     owner.checkLease();
     watch.lsn = committedLsn;
+    if (this.#pages) watch.term = termAt(owner, committedLsn);
+    dropCut(watch);
     watch.below = this.#from;
     watch.cursor = watch.unlisted = undefined;
     return [];
@@ -513,15 +572,39 @@ class WatchStream implements Incoming<WatchRequest> {
         budget.spend(0);
         continue;
       }
-      const stored = this.#isInRange(key) ? engine.readUncached(watch.slot, key, space) : undefined;
-      const entry = stored && this.#shown(watch.slot, space, key, stored);
-      const listed = entry && this.#entryOf(key, entry, owner);
+      const listed = this.#isInRange(key) ? this.#listedRow(watch, space, key, owner) : undefined;
       if (listed !== undefined) entries.push(space === 0 ? listed : { ...listed, space });
-      budget.spend(key.length + (entry?.value.length ?? 0));
+      budget.spend(key.length + (listed?.value.length ?? 0));
     }
     watch.cursor = unlisted.cursor;
     return { from, until: MORE, entries };
   }
+
+  #listedRow(watch: SlotWatch, space: number, key: string, owner: SlotOwner): ListedEntry | undefined {
+    const { engine } = this.watches;
+    const { slot, namesThrough } = watch;
+    const version = namesThrough > 0 ? engine.rowInfo(slot, space, key)?.version : undefined;
+    if (version !== undefined && version <= namesThrough) {
+      return { key: bytesFromBinary(key), value: EMPTY, version, ttlMs: 0, isKept: true };
+    }
+    const stored = engine.readUncached(slot, key, space);
+    return stored && this.#entryOf(key, this.#shown(slot, space, key, stored), owner);
+  }
+}
+
+/** Ends the search for a cut. If the client still wants one, another search begins. */
+function dropCut(watch: SlotWatch): void {
+  watch.cut?.cancel();
+  watch.cut = undefined;
+}
+
+/** The note of the cut, if the changes have just reached it. */
+function takeCut(watch: SlotWatch): CutNote | undefined {
+  const note = watch.cut?.note;
+  if (note?.lsn !== watch.lsn) return undefined;
+  watch.wantedCut = undefined;
+  watch.cut = undefined;
+  return note;
 }
 
 /** A range bound as a binary string. It is kept and echoed for every slot, so its length is limited. */

@@ -30,3 +30,6 @@ assert(LEASE_SHARE * (1 + CLOCK_DRIFT) <= 1 - CLOCK_DRIFT, "an owner's lease end
 assert(LEASE_SHARE * HEARTBEATS_PER_LEASE > 2, "a lease survives a lost heartbeat");
 assert(SUCCESSOR_WAIT_MS < HOLD_MS, "the holds of a round outlast its wait for successors");
 assert(HOLD_MS < UNSERVED_WAIT_MS, "an operation outwaits a hand-over");
+
+/** After this time without a cut, large commands pause so that a snapshot gets one. */
+export const CUT_PATIENCE_MS = 5000;

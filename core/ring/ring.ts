@@ -37,6 +37,8 @@ export const LARGE_TRACKING_LEVEL = 5;
 export const STORED_TIMES_LEVEL = 5;
 /** From this level on, each epoch has a random ID, and a slot keeps the history of its epochs. */
 export const HISTORY_LEVEL = 5;
+/** From this level on, the owner of a single slot gives cuts within a watch, and holds no writes for them. */
+export const STREAM_CUTS_LEVEL = 5;
 /** From this level on, the ring may mark members as unfit. */
 export const UNFIT_LEVEL = 5;
 

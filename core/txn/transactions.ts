@@ -198,6 +198,11 @@ export class Transactions {
     this.#node.largeQueue.deferredUntilMs = this.parts.clock.monotonicMs() + DEFERRED_MS;
   }
 
+  /** The backup has its cut. */
+  resumeLargeCommits(): void {
+    this.#node.largeQueue.deferredUntilMs = -Infinity;
+  }
+
   stop(): void {
     this.#isStopped = true;
     this.parts.workers.close();

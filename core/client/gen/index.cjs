@@ -4739,7 +4739,8 @@ function createBaseListedEntry() {
     ttlMs: 0,
     type: void 0,
     space: void 0,
-    expiresAtMs: void 0
+    expiresAtMs: void 0,
+    isKept: void 0
   };
 }
 var ListedEntry = {
@@ -4764,6 +4765,9 @@ var ListedEntry = {
     }
     if (message.expiresAtMs !== void 0) {
       writer.uint32(57).double(message.expiresAtMs);
+    }
+    if (message.isKept !== void 0) {
+      writer.uint32(64).bool(message.isKept);
     }
     return writer;
   },
@@ -4815,6 +4819,12 @@ var ListedEntry = {
             break;
           }
           message.expiresAtMs = reader.double();
+          continue;
+        case 8:
+          if (tag !== 64) {
+            break;
+          }
+          message.isKept = reader.bool();
           continue;
       }
       reader.skip(tag);
@@ -4931,7 +4941,8 @@ function createBaseWatchRequest() {
     rows: void 0,
     pages: void 0,
     db: void 0,
-    longValues: void 0
+    longValues: void 0,
+    cut: void 0
   };
 }
 var WatchRequest = {
@@ -4965,6 +4976,9 @@ var WatchRequest = {
     }
     if (message.longValues !== void 0) {
       writer.uint32(80).bool(message.longValues);
+    }
+    if (message.cut !== void 0) {
+      writer.uint32(88).uint64(message.cut);
     }
     return writer;
   },
@@ -5036,6 +5050,12 @@ var WatchRequest = {
           }
           message.longValues = reader.bool();
           continue;
+        case 11:
+          if (tag !== 88) {
+            break;
+          }
+          message.cut = reader.uint64();
+          continue;
       }
       reader.skip(tag);
     }
@@ -5049,7 +5069,9 @@ function createBaseWatchPlace() {
     lsn: 0,
     below: EMPTY_BYTES,
     asking: 0,
-    cursor: void 0
+    cursor: void 0,
+    term: void 0,
+    namesThrough: void 0
   };
 }
 var WatchPlace = {
@@ -5068,6 +5090,12 @@ var WatchPlace = {
     }
     if (message.cursor !== void 0) {
       writer.uint32(40).uint64(message.cursor);
+    }
+    if (message.term !== void 0) {
+      writer.uint32(50).string(message.term);
+    }
+    if (message.namesThrough !== void 0) {
+      writer.uint32(56).uint64(message.namesThrough);
     }
     return writer;
   },
@@ -5107,6 +5135,18 @@ var WatchPlace = {
             break;
           }
           message.cursor = reader.uint64();
+          continue;
+        case 6:
+          if (tag !== 50) {
+            break;
+          }
+          message.term = reader.string();
+          continue;
+        case 7:
+          if (tag !== 56) {
+            break;
+          }
+          message.namesThrough = reader.uint64();
           continue;
       }
       reader.skip(tag);
@@ -5163,7 +5203,9 @@ function createBaseSlotNews() {
     place: void 0,
     changes: [],
     stretch: void 0,
-    refused: void 0
+    refused: void 0,
+    resumption: void 0,
+    cut: void 0
   };
 }
 var SlotNews = {
@@ -5179,6 +5221,12 @@ var SlotNews = {
     }
     if (message.refused !== void 0) {
       ErrorDetail.encode(message.refused, writer.uint32(34).fork()).ldelim();
+    }
+    if (message.resumption !== void 0) {
+      Resumption.encode(message.resumption, writer.uint32(42).fork()).ldelim();
+    }
+    if (message.cut !== void 0) {
+      CutNote.encode(message.cut, writer.uint32(50).fork()).ldelim();
     }
     return writer;
   },
@@ -5213,6 +5261,194 @@ var SlotNews = {
             break;
           }
           message.refused = ErrorDetail.decode(reader, reader.uint32(), message.refused);
+          continue;
+        case 5:
+          if (tag !== 42) {
+            break;
+          }
+          message.resumption = Resumption.decode(reader, reader.uint32(), message.resumption);
+          continue;
+        case 6:
+          if (tag !== 50) {
+            break;
+          }
+          message.cut = CutNote.decode(reader, reader.uint32(), message.cut);
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseResumption() {
+  return {
+    isContained: false,
+    isSameEpoch: false
+  };
+}
+var Resumption = {
+  encode(message, writer = Writer.create()) {
+    if (message.isContained !== false) {
+      writer.uint32(8).bool(message.isContained);
+    }
+    if (message.isSameEpoch !== false) {
+      writer.uint32(16).bool(message.isSameEpoch);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseResumption();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+          message.isContained = reader.bool();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+          message.isSameEpoch = reader.bool();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseCutNote() {
+  return {
+    id: 0,
+    lsn: 0,
+    slot: void 0,
+    offsetMs: 0,
+    wallMs: 0,
+    waitedMs: 0,
+    failure: void 0
+  };
+}
+var CutNote = {
+  encode(message, writer = Writer.create()) {
+    if (message.id !== 0) {
+      writer.uint32(8).uint64(message.id);
+    }
+    if (message.lsn !== 0) {
+      writer.uint32(16).uint64(message.lsn);
+    }
+    if (message.slot !== void 0) {
+      SlotCut.encode(message.slot, writer.uint32(26).fork()).ldelim();
+    }
+    if (message.offsetMs !== 0) {
+      writer.uint32(33).double(message.offsetMs);
+    }
+    if (message.wallMs !== 0) {
+      writer.uint32(41).double(message.wallMs);
+    }
+    if (message.waitedMs !== 0) {
+      writer.uint32(49).double(message.waitedMs);
+    }
+    if (message.failure !== void 0) {
+      ErrorDetail.encode(message.failure, writer.uint32(58).fork()).ldelim();
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseCutNote();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+          message.id = reader.uint64();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+          message.lsn = reader.uint64();
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+          message.slot = SlotCut.decode(reader, reader.uint32(), message.slot);
+          continue;
+        case 4:
+          if (tag !== 33) {
+            break;
+          }
+          message.offsetMs = reader.double();
+          continue;
+        case 5:
+          if (tag !== 41) {
+            break;
+          }
+          message.wallMs = reader.double();
+          continue;
+        case 6:
+          if (tag !== 49) {
+            break;
+          }
+          message.waitedMs = reader.double();
+          continue;
+        case 7:
+          if (tag !== 58) {
+            break;
+          }
+          message.failure = ErrorDetail.decode(reader, reader.uint32(), message.failure);
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseSlotCut() {
+  return {
+    term: void 0,
+    keys: 0
+  };
+}
+var SlotCut = {
+  encode(message, writer = Writer.create()) {
+    if (message.term !== void 0) {
+      writer.uint32(10).string(message.term);
+    }
+    if (message.keys !== 0) {
+      writer.uint32(16).uint64(message.keys);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseSlotCut();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          message.term = reader.string();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+          message.keys = reader.uint64();
           continue;
       }
       reader.skip(tag);
@@ -8251,7 +8487,8 @@ function createBaseHoldRequest() {
   return {
     id: 0,
     slots: [],
-    holdMs: 0
+    holdMs: 0,
+    isPatient: void 0
   };
 }
 var HoldRequest = {
@@ -8266,6 +8503,9 @@ var HoldRequest = {
     writer.ldelim();
     if (message.holdMs !== 0) {
       writer.uint32(24).uint32(message.holdMs);
+    }
+    if (message.isPatient !== void 0) {
+      writer.uint32(32).bool(message.isPatient);
     }
     return writer;
   },
@@ -8303,6 +8543,12 @@ var HoldRequest = {
             break;
           }
           message.holdMs = reader.uint32();
+          continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+          message.isPatient = reader.bool();
           continue;
       }
       reader.skip(tag);
@@ -8369,7 +8615,8 @@ function createBaseReleaseReply() {
     epochs: [],
     lsns: [],
     offsetsMs: [],
-    wallMs: void 0
+    wallMs: void 0,
+    slots: []
   };
 }
 var ReleaseReply = {
@@ -8391,6 +8638,9 @@ var ReleaseReply = {
     writer.ldelim();
     if (message.wallMs !== void 0) {
       writer.uint32(33).double(message.wallMs);
+    }
+    for (const v of message.slots) {
+      SlotCut.encode(v, writer.uint32(42).fork()).ldelim();
     }
     return writer;
   },
@@ -8454,6 +8704,13 @@ var ReleaseReply = {
             break;
           }
           message.wallMs = reader.double();
+          continue;
+        case 5:
+          if (tag !== 42) {
+            break;
+          }
+          reader.countElement();
+          message.slots.push(SlotCut.decode(reader, reader.uint32()));
           continue;
       }
       reader.skip(tag);
@@ -9451,6 +9708,7 @@ function backoffMs(failures, random) {
 var TRANSACTIONS_LEVEL = 3;
 var LARGE_LEVEL = 4;
 var STORED_TIMES_LEVEL = 5;
+var STREAM_CUTS_LEVEL = 5;
 var UNFITNESSES = [
   "full-disk",
   "slow-disk",
@@ -11087,6 +11345,7 @@ assert(LEASE_SHARE * (1 + CLOCK_DRIFT) <= 1 - CLOCK_DRIFT, "an owner's lease end
 assert(LEASE_SHARE * HEARTBEATS_PER_LEASE > 2, "a lease survives a lost heartbeat");
 assert(SUCCESSOR_WAIT_MS < HOLD_MS, "the holds of a round outlast its wait for successors");
 assert(HOLD_MS < UNSERVED_WAIT_MS, "an operation outwaits a hand-over");
+var CUT_PATIENCE_MS = 5e3;
 
 // core/ring/document.ts
 function refuse(what) {
@@ -11836,7 +12095,7 @@ function syncSummary({ slots }, self) {
 
 // core/client/snapshot/cut.ts
 var SLACK_MS = 1e3;
-async function findCut({ clock, random, transport }, ring, holdMs) {
+async function findCut({ clock, random, transport }, ring, holdMs, isPatient) {
   const nodes = /* @__PURE__ */ new Map();
   for (const slot of ring.slots.keys()) {
     const address = ownerAddress(ring, slot);
@@ -11852,23 +12111,38 @@ async function findCut({ clock, random, transport }, ring, holdMs) {
   const hold = ([address, slots]) => transport.call(address, databases.hold, {
     id,
     slots,
-    holdMs
+    holdMs,
+    isPatient
   }, holdMs + SLACK_MS);
-  const lsns = [];
+  const startMs = clock.monotonicMs();
+  const positions = [];
   const aheadMs = [];
+  let time = {
+    atMs: 0,
+    skewMs: 0
+  };
+  let keys = 0;
   const release = async ([address, slots]) => {
     const askedMs = clock.wallMs();
     const reply = await transport.call(address, databases.release, {
       id
     }, SLACK_MS);
     const skewMs = skewOf(reply.wallMs ?? askedMs, askedMs, clock.wallMs());
+    if (slots.includes(0)) time = {
+      atMs: reply.wallMs ?? askedMs,
+      skewMs
+    };
     for (const [i, slot] of slots.entries()) {
       if (reply.epochs[i] !== ring.slots[slot].epoch) {
         throw new KvError("unavailable", `slot ${slot} has another owner now`, {
           slot
         });
       }
-      lsns[slot] = reply.lsns[i];
+      positions[slot] = {
+        lsn: reply.lsns[i],
+        term: reply.slots[i]?.term
+      };
+      keys += reply.slots[i]?.keys ?? 0;
       aheadMs[slot] = skewMs + (reply.offsetsMs[i] ?? 0);
     }
   };
@@ -11886,8 +12160,11 @@ async function findCut({ clock, random, transport }, ring, holdMs) {
     ...nodes
   ].map(release));
   return {
-    lsns,
-    aheadMs
+    positions,
+    aheadMs,
+    ...time,
+    keys,
+    heldMs: clock.monotonicMs() - startMs
   };
 }
 function skewOf(nodeMs, askedMs, repliedMs) {
@@ -11905,6 +12182,13 @@ var ALL_ROWS = {
   longValues: true
 };
 var LISTINGS_MAX = 30;
+var ForkedHistory = class extends KvError {
+  constructor(slot) {
+    super("refused", `slot ${slot} does not have the writes that were read from it before`, {
+      slot
+    });
+  }
+};
 var Mirror = class {
   context;
   sink;
@@ -11912,30 +12196,30 @@ var Mirror = class {
   #feeds;
   /** While the sink is frozen: what it has yet to get, and when that came. */
   #backlog;
+  /** By slot: the terms at which the sink was frozen. */
+  #frozenTerms;
   #failure;
+  /** The slots whose owners have yet to confirm the position that the sink began with. */
+  #unconfirmed;
+  #isSameEpoch;
+  /** The last request for a cut within the stream, when it was last sent, and its result. */
+  #wanted;
+  #heardMs;
   /** Otherwise some owners send only TTLs. Those count from when they are read, and a stall lengthens them. */
   #hasStoredTimes;
   constructor(context, sink, ring) {
     this.context = context;
     this.sink = sink;
     this.#feeds = /* @__PURE__ */ new Map();
+    this.#frozenTerms = [];
+    this.#unconfirmed = /* @__PURE__ */ new Set();
+    this.#isSameEpoch = false;
+    this.#heardMs = -Infinity;
     this.#hasStoredTimes = ring.level >= STORED_TIMES_LEVEL;
-    this.#slots = ring.slots.map((_, slot) => ({
-      ...{
-        slot,
-        feed: void 0,
-        asking: 0,
-        isListed: false,
-        lsn: 0,
-        listings: 0,
-        history: ""
-      },
-      ...{
-        cursor: void 0,
-        waitedSinceMs: void 0,
-        trouble: ""
-      }
-    }));
+    const from = sink.continuity?.from;
+    if (from !== void 0 && from.length !== ring.slots.length) throw new ForkedHistory(0);
+    this.#slots = ring.slots.map((_, slot) => mirroredSlot(slot, from?.[slot]));
+    for (const slot of from?.keys() ?? []) this.#unconfirmed.add(slot);
   }
   /** The sink has all slots, and their changes keep coming. */
   get isComplete() {
@@ -11948,6 +12232,8 @@ var Mirror = class {
     if (source.replacement !== void 0) throw source.replacement;
     if (this.#failure !== void 0) throw this.#failure;
     this.#subscribe(source.current);
+    if (this.sink.hasRoom?.() === false) return this.#waitForSink();
+    for (const feed of this.#feeds.values()) this.#acknowledge(feed);
     for (const { slot, waitedSinceMs = Infinity, trouble } of this.#slots) {
       if (clock.monotonicMs() - waitedSinceMs < timeoutMs) continue;
       throw new KvError("unavailable", `slot ${slot} cannot be read now (${trouble}): see kv status`, {
@@ -11955,15 +12241,57 @@ var Mirror = class {
       });
     }
   }
+  /** The owners are silent for the sink's sake, which must not count against them. */
+  #waitForSink() {
+    this.#heardMs = this.context.clock.monotonicMs();
+    for (const each of this.#slots) {
+      if (each.feed !== void 0 && each.waitedSinceMs !== void 0) each.waitedSinceMs = this.#heardMs;
+    }
+  }
+  /** Asks the owner of a single slot for a cut. When the sink gets there, it is frozen, and {@link cut} is defined. */
+  askForCut() {
+    const { clock } = this.context;
+    const id = (this.#wanted?.id ?? 0) + 1;
+    this.#wanted = {
+      id,
+      askedMs: clock.wallMs()
+    };
+    this.#heardMs = clock.monotonicMs();
+    this.#slots[0].feed?.stream.send({
+      ...ALL_ROWS,
+      places: [],
+      taken: 0,
+      cut: id
+    });
+  }
+  get cut() {
+    return this.#wanted?.cut;
+  }
+  /** For how long no owner has said or been asked anything. */
+  get silentMs() {
+    return this.context.clock.monotonicMs() - this.#heardMs;
+  }
   /** The sink gets nothing until {@link thaw}. */
   freeze() {
     this.#backlog = [];
+    this.#frozenTerms = this.#slots.map(({ term }) => term);
   }
   /** The slots whose changes have not come through their LSN. Throws if the frozen sink cannot be brought to that cut. */
   behind(cut) {
     const listed = this.#backlog.find(({ news }) => news.stretch !== void 0) ?? this.#slots.find(({ isListed }) => !isListed);
     if (listed !== void 0) throw new KvError("unavailable", `slot ${listed.slot} had to be read again`);
-    return this.#slots.filter(({ slot, lsn }) => lsn < cut[slot]).map(({ slot }) => slot);
+    const late = this.#slots.filter(({ slot, lsn }) => lsn < cut[slot].lsn).map(({ slot }) => slot);
+    if (late.length === 0) this.#checkTerms(cut);
+    return late;
+  }
+  /** A stream may have broken in silence, and the cut be of an owner with another history. */
+  #checkTerms(cut) {
+    for (const [slot, { term }] of cut.entries()) {
+      if (term === this.#frozenTerms[slot]) continue;
+      if (this.#backlog.some((each) => each.slot === slot && each.news.place.term === term)) continue;
+      this.reconnect(slot);
+      throw new KvError("unavailable", `slot ${slot} has begun another term`);
+    }
   }
   /** Gives the sink what has come meanwhile. */
   thaw() {
@@ -11972,10 +12300,11 @@ var Mirror = class {
     for (const { slot, news, atMs } of backlog) this.#apply(slot, news, atMs);
   }
   /** Brings the frozen sink to the cut. It stays frozen, and the changes beyond the cut wait. */
-  stopAt({ lsns, aheadMs }) {
+  stopAt({ positions, aheadMs }) {
     this.#backlog = this.#backlog.map(({ slot, news, atMs }) => {
-      this.#apply(slot, news, atMs, lsns[slot]);
-      const changes = news.changes.filter(({ version }) => version > lsns[slot]);
+      const { lsn } = positions[slot];
+      this.#apply(slot, news, atMs, lsn);
+      const changes = news.changes.filter(({ version }) => version > lsn);
       return {
         slot,
         news: {
@@ -11985,7 +12314,10 @@ var Mirror = class {
         atMs
       };
     });
-    for (const each of this.#slots) each.listings = 0;
+    for (const each of this.#slots) {
+      each.listings = 0;
+      if (this.sink.continuity !== void 0) each.cutLsn = positions[each.slot].lsn;
+    }
     if (this.#hasStoredTimes) this.sink.setClocks(aheadMs);
   }
   /** Replaces the stream of this slot, which may have broken in silence. */
@@ -12009,14 +12341,14 @@ var Mirror = class {
         lineage,
         alone
       ]);
-      if (each.history !== history) {
+      if (each.history !== history && each.term === void 0) {
         Object.assign(each, {
-          history,
           isListed: false,
           cursor: void 0,
           feed: void 0
         });
       }
+      each.history = history;
       if (each.feed?.address !== ownerAddress(ring, each.slot)) each.feed = void 0;
     }
     const listing = new Set(this.#slots.flatMap(({ feed, isListed }) => isListed ? [] : feed?.address ?? []));
@@ -12031,24 +12363,32 @@ var Mirror = class {
     }
   }
   #ask(each, address) {
-    if (each.isListed) each.waitedSinceMs = void 0;
+    const { clock } = this.context;
+    if (each.isListed && each.term === void 0) each.waitedSinceMs = void 0;
     else if (each.waitedSinceMs === void 0) this.#await(each, `${address} does not answer`);
     const { stream } = each.feed = this.#feeds.get(address) ?? this.#open(address);
     const { slot, cursor } = each;
     const lsn = each.isListed || cursor !== void 0 ? each.lsn : 0;
+    each.namesThrough = each.cutLsn;
     const place = {
       slot,
       lsn,
       below: cursor === void 0 ? EMPTY2 : ALL_ROWS.from,
       cursor,
-      asking: ++each.asking
+      asking: ++each.asking,
+      term: lsn > 0 ? each.term : void 0,
+      namesThrough: each.namesThrough
     };
+    const wanted = this.cut === void 0 ? this.#wanted : void 0;
+    if (wanted !== void 0) wanted.askedMs = clock.wallMs();
+    this.#heardMs = clock.monotonicMs();
     stream.send({
       ...ALL_ROWS,
       places: [
         place
       ],
-      taken: 0
+      taken: 0,
+      cut: wanted?.id
     });
   }
   #await(each, trouble) {
@@ -12062,7 +12402,9 @@ var Mirror = class {
     });
     const feed = {
       address,
-      stream
+      stream,
+      received: 0,
+      acknowledged: 0
     };
     this.#feeds.set(address, feed);
     return feed;
@@ -12080,11 +12422,9 @@ var Mirror = class {
   }
   #receive(feed, { number, news }) {
     if (this.#feeds.get(feed.address) !== feed || this.#failure !== void 0) return;
-    if (number % (UNTAKEN_MAX / 2) === 0) feed.stream.send({
-      ...ALL_ROWS,
-      places: [],
-      taken: number
-    });
+    feed.received = number;
+    this.#heardMs = this.context.clock.monotonicMs();
+    if (this.sink.hasRoom?.() !== false) this.#acknowledge(feed);
     try {
       for (const ofSlot of news) {
         const each = this.#slots[ofSlot.place?.slot ?? -1];
@@ -12094,11 +12434,24 @@ var Mirror = class {
       this.#failure = error;
     }
   }
+  #acknowledge(feed) {
+    if (feed.received - feed.acknowledged < UNTAKEN_MAX / 2) return;
+    feed.acknowledged = feed.received;
+    feed.stream.send({
+      ...ALL_ROWS,
+      places: [],
+      taken: feed.acknowledged
+    });
+  }
   #take(each, news) {
     const { clock, source } = this.context;
     const { slot } = each;
-    const { place, refused, stretch } = news;
+    const { place, refused, stretch, resumption, cut } = news;
     if (refused !== void 0) return this.#interrupt(each, errorFromDetail(refused));
+    if (resumption !== void 0) this.#resumed(slot, resumption);
+    if (isFirst(news) && each.namesThrough < each.cutLsn) {
+      return this.#ask(each, each.feed.address);
+    }
     if (isFirst(news) && ++each.listings > LISTINGS_MAX) {
       const message = `slot ${slot} changes faster than this client reads it: give the client more CPU time`;
       throw new KvError("unavailable", message, {
@@ -12112,17 +12465,52 @@ var Mirror = class {
       atMs: clock.wallMs()
     });
     each.lsn = place.lsn;
+    each.term = place.term;
     each.cursor = place.cursor;
+    if (cut !== void 0) this.#reached(cut);
     if (stretch !== void 0) each.isListed = stretch.until.length === 0;
     each.waitedSinceMs = void 0;
     if (!each.isListed) return this.#await(each, `${each.feed.address} does not answer`);
     if (stretch === void 0) return;
     this.#subscribe(source.current);
   }
+  #resumed(slot, { isContained, isSameEpoch }) {
+    const { continuity } = this.sink;
+    if (continuity === void 0) return;
+    if (!isContained) throw new ForkedHistory(slot);
+    if (!this.#unconfirmed.delete(slot)) return;
+    this.#isSameEpoch ||= isSameEpoch;
+    if (this.#unconfirmed.size === 0) continuity.resumed(this.#isSameEpoch);
+  }
+  #reached({ id, lsn, slot, offsetMs, wallMs, waitedMs, failure }) {
+    const wanted = this.#wanted;
+    if (wanted?.id !== id || wanted.cut !== void 0) return;
+    if (failure !== void 0) throw errorFromDetail(failure);
+    const skewMs = skewOf(wallMs - waitedMs, wanted.askedMs, this.context.clock.wallMs());
+    wanted.cut = {
+      positions: [
+        {
+          lsn,
+          term: slot.term
+        }
+      ],
+      aheadMs: [
+        skewMs + offsetMs
+      ],
+      atMs: wallMs,
+      skewMs,
+      keys: slot.keys,
+      heldMs: 0
+    };
+    this.freeze();
+    this.stopAt(wanted.cut);
+  }
   #apply(slot, news, atMs, throughLsn = Infinity) {
     const { sink } = this;
     const put = (entry) => {
-      if (entry.space !== void 0 || !isTicket(entry.key)) sink.put(slot, this.#rowOf(entry, atMs));
+      if (entry.space === void 0 && isTicket(entry.key)) return;
+      if (entry.isKept) sink.continuity.keep(slot, entry.space ?? 0, entry.key, entry.version);
+      else sink.put(slot, this.#rowOf(entry, atMs));
     };
     for (const change of news.changes) {
       if (change.version > throughLsn) break;
@@ -12144,6 +12532,23 @@ var Mirror = class {
     };
   }
 };
+function mirroredSlot(slot, from) {
+  return {
+    slot,
+    feed: void 0,
+    asking: 0,
+    isListed: from !== void 0,
+    lsn: from?.lsn ?? 0,
+    term: from?.term,
+    cutLsn: from?.lsn ?? 0,
+    namesThrough: 0,
+    cursor: void 0,
+    listings: 0,
+    history: "",
+    waitedSinceMs: void 0,
+    trouble: ""
+  };
+}
 function isFirst({ stretch }) {
   return stretch !== void 0 && readBinary(stretch.from) === readBinary(ALL_ROWS.from);
 }
@@ -12163,18 +12568,20 @@ var HOLDS_MS = [
 ];
 var ATTEMPTS_MAX = 16;
 var CATCH_UP_MS = 3e3;
+var SILENT_MS2 = 3e3;
 async function takeSnapshot(context, sink) {
   const { signal, source, timeoutMs } = context;
   const ring = await abortable(source.wait(timeoutMs), signal);
   const mirror = new Mirror(context, sink, ring);
+  const reachCut = ring.slots.length === 1 && ring.level >= STREAM_CUTS_LEVEL ? cutInStream : cutByHolds;
   try {
     for (; ; ) {
-      const isOfOneMoment = await reachCut(context, mirror);
-      if (!isOfOneMoment || sink.atCut === void 0) return {
-        isOfOneMoment
+      const cut = await reachCut(context, mirror);
+      if (cut === void 0 || sink.atCut === void 0) return {
+        isOfOneMoment: cut !== void 0
       };
-      if (!await followUntil(context, mirror, sink.atCut())) return {
-        isOfOneMoment
+      if (!await followUntil(context, mirror, sink.atCut(cut))) return {
+        isOfOneMoment: true
       };
     }
   } finally {
@@ -12188,22 +12595,39 @@ async function followUntil(context, mirror, work) {
   for (mirror.thaw(); !isDone; await pause(context, CHECK_PERIOD_MS)) mirror.check();
   return await work;
 }
-async function reachCut(context, mirror) {
+async function cutInStream(context, mirror) {
+  for (mirror.check(); !mirror.isComplete; mirror.check()) await pause(context, CHECK_PERIOD_MS);
+  mirror.askForCut();
+  for (let silences = 0; mirror.cut === void 0; await pause(context, CHECK_PERIOD_MS)) {
+    if (mirror.isComplete && mirror.silentMs >= SILENT_MS2) {
+      if (++silences > ATTEMPTS_MAX && silences * SILENT_MS2 > context.timeoutMs) {
+        throw new KvError("unavailable", "slot 0 does not get to a cut: see kv status", {
+          slot: 0
+        });
+      }
+      mirror.reconnect(0);
+    }
+    mirror.check();
+  }
+  return mirror.cut;
+}
+async function cutByHolds(context, mirror) {
   const { clock, random, source, timeoutMs } = context;
-  let untilMs;
+  let firstMs;
   for (let attempt = 0, notBeforeMs = -Infinity; ; attempt++) {
     for (mirror.check(); !mirror.isComplete || clock.monotonicMs() < notBeforeMs; mirror.check()) {
       await pause(context, CHECK_PERIOD_MS);
     }
-    if (source.current.level < TRANSACTIONS_LEVEL) return false;
+    if (source.current.level < TRANSACTIONS_LEVEL) return void 0;
     const startMs = clock.monotonicMs();
-    untilMs ??= startMs + timeoutMs;
+    firstMs ??= startMs;
     const holdMs = HOLDS_MS[Math.min(attempt, HOLDS_MS.length - 1)];
-    const failure = await stopAtCut(context, mirror, holdMs);
-    if (failure === void 0) return true;
+    const outcome = await stopAtCut(context, mirror, holdMs, startMs - firstMs < CUT_PATIENCE_MS);
+    if (!(outcome instanceof Error)) return outcome;
+    const failure = outcome;
     if (isPermanent(failure)) throw failure;
     if (failure instanceof KvError && failure.code === "overloaded") attempt--;
-    if (attempt + 1 >= ATTEMPTS_MAX && clock.monotonicMs() >= untilMs) {
+    if (attempt + 1 >= ATTEMPTS_MAX && clock.monotonicMs() >= firstMs + timeoutMs) {
       const message = `the nodes could not hold their writes at one moment (${messageOf(failure)})`;
       throw new KvError("unavailable", `${message}: see kv status`, {}, {
         cause: failure
@@ -12214,16 +12638,16 @@ async function reachCut(context, mirror) {
     notBeforeMs = clock.monotonicMs() + 3 * heldMs + holdMs * (1 + random.number());
   }
 }
-async function stopAtCut(context, mirror, holdMs) {
+async function stopAtCut(context, mirror, holdMs, isPatient) {
   const { clock, signal, source } = context;
   let cut;
   mirror.freeze();
   try {
-    cut = await abortable(findCut(context, source.current, holdMs), signal);
+    cut = await abortable(findCut(context, source.current, holdMs, isPatient), signal);
     const untilMs = clock.monotonicMs() + CATCH_UP_MS;
-    for (mirror.check(); mirror.behind(cut.lsns).length > 0; mirror.check()) {
+    for (mirror.check(); mirror.behind(cut.positions).length > 0; mirror.check()) {
       if (clock.monotonicMs() >= untilMs) {
-        const late = mirror.behind(cut.lsns);
+        const late = mirror.behind(cut.positions);
         for (const slot of late) mirror.reconnect(slot);
         throw new KvError("unavailable", `the changes of slot ${late[0]} have not come in time`);
       }
@@ -12234,7 +12658,7 @@ async function stopAtCut(context, mirror, holdMs) {
     return error;
   }
   mirror.stopAt(cut);
-  return void 0;
+  return cut;
 }
 
 // core/client/transaction.ts

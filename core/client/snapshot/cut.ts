@@ -1,6 +1,6 @@
 /**
- * Finds a cut: one position in each slot's log, such that the cluster was in that state at some moment, with each
- * transaction whole.
+ * Finds a cut of a sharded cluster: one position in each slot's log, such that the cluster was in that state at some
+ * moment, with each transaction whole. A single slot needs no hold: see `node/stream_cut.ts`.
  *
  * 1. Each owner holds its writes, and replies when its log has committed and its outboxes are delivered.
  * 2. When all have replied, each is asked to release them. It returns its positions if it has held them until then.
@@ -9,6 +9,7 @@
  * replied still takes the write-backs of slower ones.
  */
 
+import type { Cut, LogPosition } from "../api.ts";
 import type { CallContext } from "../owners.ts";
 import { KvError } from "../../platform/errors.ts";
 import type { Address } from "../../platform/ports.ts";
@@ -19,19 +20,12 @@ import { databases } from "../../rpc/messages.ts";
 /** A call may take this much longer than the hold. */
 const SLACK_MS = 1000;
 
-/** By slot. */
-export interface Cut {
-  /** They belong to the epochs of the ring with which the cut was found. */
-  readonly lsns: readonly number[];
-  /** How far the slot's clock is ahead of this machine's wall clock. Older owners do not say. */
-  readonly aheadMs: readonly number[];
-}
-
-/** One attempt. */
+/** One attempt. The positions belong to the epochs of the ring. See `HoldRequest` for `isPatient`. */
 export async function findCut(
   { clock, random, transport }: Pick<CallContext, "clock" | "random" | "transport">,
   ring: Ring,
   holdMs: number,
+  isPatient: boolean,
 ): Promise<Cut> {
   const nodes = new Map<Address, number[]>();
   for (const slot of ring.slots.keys()) {
@@ -41,18 +35,23 @@ export async function findCut(
   }
   const id = Math.floor(random.number() * Number.MAX_SAFE_INTEGER);
   const hold = ([address, slots]: [Address, number[]]) =>
-    transport.call(address, databases.hold, { id, slots, holdMs }, holdMs + SLACK_MS);
-  const lsns: number[] = [];
+    transport.call(address, databases.hold, { id, slots, holdMs, isPatient }, holdMs + SLACK_MS);
+  const startMs = clock.monotonicMs();
+  const positions: LogPosition[] = [];
   const aheadMs: number[] = [];
+  let time = { atMs: 0, skewMs: 0 };
+  let keys = 0;
   const release = async ([address, slots]: [Address, number[]]) => {
     const askedMs = clock.wallMs();
     const reply = await transport.call(address, databases.release, { id }, SLACK_MS);
     const skewMs = skewOf(reply.wallMs ?? askedMs, askedMs, clock.wallMs());
+    if (slots.includes(0)) time = { atMs: reply.wallMs ?? askedMs, skewMs };
     for (const [i, slot] of slots.entries()) {
       if (reply.epochs[i] !== ring.slots[slot]!.epoch) {
         throw new KvError("unavailable", `slot ${slot} has another owner now`, { slot });
       }
-      lsns[slot] = reply.lsns[i]!;
+      positions[slot] = { lsn: reply.lsns[i]!, term: reply.slots[i]?.term };
+      keys += reply.slots[i]?.keys ?? 0;
       aheadMs[slot] = skewMs + (reply.offsetsMs[i] ?? 0);
     }
   };
@@ -63,7 +62,7 @@ export async function findCut(
     throw error;
   }
   await Promise.all([...nodes].map(release));
-  return { lsns, aheadMs };
+  return { positions, aheadMs, ...time, keys, heldMs: clock.monotonicMs() - startMs };
 }
 
 /**
@@ -71,7 +70,7 @@ export async function findCut(
  * agree count as equal, so a key keeps its exact Unix time. Otherwise the call's start counts: the node replies within
  * its hold, but this process may be stalled for long before it reads the reply.
  */
-function skewOf(nodeMs: number, askedMs: number, repliedMs: number): number {
+export function skewOf(nodeMs: number, askedMs: number, repliedMs: number): number {
   const mayAgree = askedMs - SKEW_MS <= nodeMs && nodeMs <= repliedMs + SKEW_MS;
   return mayAgree ? 0 : Math.ceil(nodeMs - askedMs);
 }

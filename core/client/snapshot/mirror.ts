@@ -1,7 +1,7 @@
 /** Keeps a sink up to date with all rows of a cluster, by one watch at each node. */
 
-import type { SavedRow, SnapshotSink } from "../api.ts";
-import type { Cut } from "./cut.ts";
+import type { Cut, LogPosition, SavedRow, SnapshotSink } from "../api.ts";
+import { skewOf } from "./cut.ts";
 import type { CallContext } from "../owners.ts";
 import { isPermanent } from "../operation.ts";
 import { known } from "../../platform/assert.ts";
@@ -14,17 +14,34 @@ import { ownerAddress, type Ring, STORED_TIMES_LEVEL } from "../../ring/ring.ts"
 import { isTicket } from "../../ring/tickets.ts";
 import { errorFromDetail } from "../../rpc/errors.ts";
 import { kv } from "../../rpc/messages.ts";
-import type { ListedEntry, SlotNews, WatchReply, WatchRequest } from "../../../proto/gen/kv/v1/kv.ts";
+import type {
+  CutNote,
+  ListedEntry,
+  Resumption,
+  SlotNews,
+  WatchReply,
+  WatchRequest,
+} from "../../../proto/gen/kv/v1/kv.ts";
 
 const EMPTY = new Uint8Array(0);
 const ALL_ROWS = { ...rangeOf(EMPTY), anyOrder: true, rows: true, pages: true, longValues: true };
 /** An owner lists a slot anew when its log no longer reaches back to the watch. That must not go on for ever. */
 const LISTINGS_MAX = 30;
 
+/** The cluster does not contain a position that a sink with `continuity` has reached. */
+export class ForkedHistory extends KvError {
+  constructor(slot: number) {
+    super("refused", `slot ${slot} does not have the writes that were read from it before`, { slot });
+  }
+}
+
 /** The stream from one node. */
 interface Feed {
   readonly address: Address;
   readonly stream: Outgoing<WatchRequest>;
+  /** The number of the last reply received, and of the last one acknowledged to the node. */
+  received: number;
+  acknowledged: number;
 }
 
 interface MirroredSlot {
@@ -35,10 +52,15 @@ interface MirroredSlot {
   /** All rows have come, and all changes through `lsn`. */
   isListed: boolean;
   lsn: number;
+  /** The term that has `lsn`, by which an owner checks that it has the same history. Older owners name none. */
+  term: string | undefined;
+  /** With `continuity`: the LSN of the sink's last cut, and what the owner was told of that. */
+  cutLsn: number;
+  namesThrough: number;
   /** Where its listing continues after `lsn`. Undefined: from the start, unless it is listed. */
   cursor: number | undefined;
   listings: number;
-  /** The slot's forced owners and unclean elections. An LSN means the same only while they stay the same. */
+  /** The slot's forced owners and unclean elections. Without a term, an LSN holds only while they stay the same. */
   history: string;
   /** Since when it has been waited for in vain, and why. */
   waitedSinceMs: number | undefined;
@@ -51,16 +73,24 @@ export class Mirror {
   readonly #feeds = new Map<Address, Feed>();
   /** While the sink is frozen: what it has yet to get, and when that came. */
   #backlog: { readonly slot: number; readonly news: SlotNews; readonly atMs: number }[] | undefined;
+  /** By slot: the terms at which the sink was frozen. */
+  #frozenTerms: readonly (string | undefined)[] = [];
   #failure: Error | undefined;
+  /** The slots whose owners have yet to confirm the position that the sink began with. */
+  readonly #unconfirmed = new Set<number>();
+  #isSameEpoch = false;
+  /** The last request for a cut within the stream, when it was last sent, and its result. */
+  #wanted: { readonly id: number; askedMs: number; cut?: Cut } | undefined;
+  #heardMs = -Infinity;
   /** Otherwise some owners send only TTLs. Those count from when they are read, and a stall lengthens them. */
   readonly #hasStoredTimes: boolean;
 
   constructor(private readonly context: CallContext, private readonly sink: SnapshotSink, ring: Ring) {
     this.#hasStoredTimes = ring.level >= STORED_TIMES_LEVEL;
-    this.#slots = ring.slots.map((_, slot) => ({
-      ...{ slot, feed: undefined, asking: 0, isListed: false, lsn: 0, listings: 0, history: "" },
-      ...{ cursor: undefined, waitedSinceMs: undefined, trouble: "" },
-    }));
+    const from = sink.continuity?.from;
+    if (from !== undefined && from.length !== ring.slots.length) throw new ForkedHistory(0);
+    this.#slots = ring.slots.map((_, slot) => mirroredSlot(slot, from?.[slot]));
+    for (const slot of from?.keys() ?? []) this.#unconfirmed.add(slot);
   }
 
   /** The sink has all slots, and their changes keep coming. */
@@ -75,6 +105,8 @@ export class Mirror {
     if (source.replacement !== undefined) throw source.replacement;
     if (this.#failure !== undefined) throw this.#failure;
     this.#subscribe(source.current!);
+    if (this.sink.hasRoom?.() === false) return this.#waitForSink();
+    for (const feed of this.#feeds.values()) this.#acknowledge(feed);
     for (const { slot, waitedSinceMs = Infinity, trouble } of this.#slots) {
       if (clock.monotonicMs() - waitedSinceMs < timeoutMs) continue;
       throw new KvError("unavailable", `slot ${slot} cannot be read now (${trouble}): see kv status`, {
@@ -83,17 +115,56 @@ export class Mirror {
     }
   }
 
+  /** The owners are silent for the sink's sake, which must not count against them. */
+  #waitForSink(): void {
+    this.#heardMs = this.context.clock.monotonicMs();
+    for (const each of this.#slots) {
+      if (each.feed !== undefined && each.waitedSinceMs !== undefined) each.waitedSinceMs = this.#heardMs;
+    }
+  }
+
+  /** Asks the owner of a single slot for a cut. When the sink gets there, it is frozen, and {@link cut} is defined. */
+  askForCut(): void {
+    const { clock } = this.context;
+    const id = (this.#wanted?.id ?? 0) + 1;
+    this.#wanted = { id, askedMs: clock.wallMs() };
+    this.#heardMs = clock.monotonicMs();
+    this.#slots[0]!.feed?.stream.send({ ...ALL_ROWS, places: [], taken: 0, cut: id });
+  }
+
+  get cut(): Cut | undefined {
+    return this.#wanted?.cut;
+  }
+
+  /** For how long no owner has said or been asked anything. */
+  get silentMs(): number {
+    return this.context.clock.monotonicMs() - this.#heardMs;
+  }
+
   /** The sink gets nothing until {@link thaw}. */
   freeze(): void {
     this.#backlog = [];
+    this.#frozenTerms = this.#slots.map(({ term }) => term);
   }
 
   /** The slots whose changes have not come through their LSN. Throws if the frozen sink cannot be brought to that cut. */
-  behind(cut: readonly number[]): number[] {
+  behind(cut: readonly LogPosition[]): number[] {
     const listed = this.#backlog!.find(({ news }) => news.stretch !== undefined) ??
       this.#slots.find(({ isListed }) => !isListed);
     if (listed !== undefined) throw new KvError("unavailable", `slot ${listed.slot} had to be read again`);
-    return this.#slots.filter(({ slot, lsn }) => lsn < cut[slot]!).map(({ slot }) => slot);
+    const late = this.#slots.filter(({ slot, lsn }) => lsn < cut[slot]!.lsn).map(({ slot }) => slot);
+    if (late.length === 0) this.#checkTerms(cut);
+    return late;
+  }
+
+  /** A stream may have broken in silence, and the cut be of an owner with another history. */
+  #checkTerms(cut: readonly LogPosition[]): void {
+    for (const [slot, { term }] of cut.entries()) {
+      if (term === this.#frozenTerms[slot]) continue;
+      if (this.#backlog!.some((each) => each.slot === slot && each.news.place!.term === term)) continue;
+      this.reconnect(slot);
+      throw new KvError("unavailable", `slot ${slot} has begun another term`);
+    }
   }
 
   /** Gives the sink what has come meanwhile. */
@@ -104,13 +175,17 @@ export class Mirror {
   }
 
   /** Brings the frozen sink to the cut. It stays frozen, and the changes beyond the cut wait. */
-  stopAt({ lsns, aheadMs }: Cut): void {
+  stopAt({ positions, aheadMs }: Cut): void {
     this.#backlog = this.#backlog!.map(({ slot, news, atMs }) => {
-      this.#apply(slot, news, atMs, lsns[slot]);
-      const changes = news.changes.filter(({ version }) => version > lsns[slot]!);
+      const { lsn } = positions[slot]!;
+      this.#apply(slot, news, atMs, lsn);
+      const changes = news.changes.filter(({ version }) => version > lsn);
       return { slot, news: { ...news, changes }, atMs };
     });
-    for (const each of this.#slots) each.listings = 0;
+    for (const each of this.#slots) {
+      each.listings = 0;
+      if (this.sink.continuity !== undefined) each.cutLsn = positions[each.slot]!.lsn;
+    }
     if (this.#hasStoredTimes) this.sink.setClocks(aheadMs);
   }
 
@@ -132,9 +207,10 @@ export class Mirror {
     for (const each of this.#slots) {
       const { lineage, alone } = ring.slots[each.slot]!;
       const history = JSON.stringify([lineage, alone]);
-      if (each.history !== history) {
-        Object.assign(each, { history, isListed: false, cursor: undefined, feed: undefined });
+      if (each.history !== history && each.term === undefined) {
+        Object.assign(each, { isListed: false, cursor: undefined, feed: undefined });
       }
+      each.history = history;
       if (each.feed?.address !== ownerAddress(ring, each.slot)) each.feed = undefined;
     }
     // A node lists one slot at a time. More would crowd the changes of busy slots out of its stream.
@@ -151,12 +227,14 @@ export class Mirror {
   }
 
   #ask(each: MirroredSlot, address: Address): void {
-    // An owner confirms a resumed watch only by its next change.
-    if (each.isListed) each.waitedSinceMs = undefined;
+    const { clock } = this.context;
+    // An older owner confirms a resumed watch only by its next change.
+    if (each.isListed && each.term === undefined) each.waitedSinceMs = undefined;
     else if (each.waitedSinceMs === undefined) this.#await(each, `${address} does not answer`);
     const { stream } = each.feed = this.#feeds.get(address) ?? this.#open(address);
     const { slot, cursor } = each;
     const lsn = each.isListed || cursor !== undefined ? each.lsn : 0;
+    each.namesThrough = each.cutLsn;
     // An older owner ignores the cursor, and starts over.
     const place = {
       slot,
@@ -164,8 +242,13 @@ export class Mirror {
       below: cursor === undefined ? EMPTY : ALL_ROWS.from,
       cursor,
       asking: ++each.asking,
+      term: lsn > 0 ? each.term : undefined,
+      namesThrough: each.namesThrough,
     };
-    stream.send({ ...ALL_ROWS, places: [place], taken: 0 });
+    const wanted = this.cut === undefined ? this.#wanted : undefined;
+    if (wanted !== undefined) wanted.askedMs = clock.wallMs();
+    this.#heardMs = clock.monotonicMs();
+    stream.send({ ...ALL_ROWS, places: [place], taken: 0, cut: wanted?.id });
   }
 
   #await(each: MirroredSlot, trouble: string): void {
@@ -178,7 +261,7 @@ export class Mirror {
       message: (reply) => this.#receive(feed, reply),
       closed: (error) => this.#lost(feed, error ?? new Error(`${address} has ended the stream`)),
     });
-    const feed = { address, stream };
+    const feed = { address, stream, received: 0, acknowledged: 0 };
     this.#feeds.set(address, feed);
     return feed;
   }
@@ -198,7 +281,9 @@ export class Mirror {
 
   #receive(feed: Feed, { number, news }: WatchReply): void {
     if (this.#feeds.get(feed.address) !== feed || this.#failure !== undefined) return;
-    if (number % (UNTAKEN_MAX / 2) === 0) feed.stream.send({ ...ALL_ROWS, places: [], taken: number });
+    feed.received = number;
+    this.#heardMs = this.context.clock.monotonicMs();
+    if (this.sink.hasRoom?.() !== false) this.#acknowledge(feed);
     try {
       for (const ofSlot of news) {
         const each = this.#slots[ofSlot.place?.slot ?? -1];
@@ -209,11 +294,22 @@ export class Mirror {
     }
   }
 
+  #acknowledge(feed: Feed): void {
+    if (feed.received - feed.acknowledged < UNTAKEN_MAX / 2) return;
+    feed.acknowledged = feed.received;
+    feed.stream.send({ ...ALL_ROWS, places: [], taken: feed.acknowledged });
+  }
+
   #take(each: MirroredSlot, news: SlotNews): void {
     const { clock, source } = this.context;
     const { slot } = each;
-    const { place, refused, stretch } = news;
+    const { place, refused, stretch, resumption, cut } = news;
     if (refused !== undefined) return this.#interrupt(each, errorFromDetail(refused));
+    if (resumption !== undefined) this.#resumed(slot, resumption);
+    if (isFirst(news) && each.namesThrough < each.cutLsn) {
+      // The owner knows only an old cut of the sink. With the last one, it can leave more values out.
+      return this.#ask(each, each.feed!.address);
+    }
     if (isFirst(news) && ++each.listings > LISTINGS_MAX) {
       const message = `slot ${slot} changes faster than this client reads it: give the client more CPU time`;
       throw new KvError("unavailable", message, { slot });
@@ -221,7 +317,9 @@ export class Mirror {
     if (this.#backlog === undefined) this.#apply(slot, news, clock.wallMs());
     else this.#backlog.push({ slot, news, atMs: clock.wallMs() });
     each.lsn = place!.lsn;
+    each.term = place!.term;
     each.cursor = place!.cursor;
+    if (cut !== undefined) this.#reached(cut);
     if (stretch !== undefined) each.isListed = stretch.until.length === 0;
     each.waitedSinceMs = undefined;
     if (!each.isListed) return this.#await(each, `${each.feed!.address} does not answer`);
@@ -229,10 +327,38 @@ export class Mirror {
     this.#subscribe(source.current!);
   }
 
+  #resumed(slot: number, { isContained, isSameEpoch }: Resumption): void {
+    const { continuity } = this.sink;
+    if (continuity === undefined) return;
+    if (!isContained) throw new ForkedHistory(slot);
+    if (!this.#unconfirmed.delete(slot)) return;
+    this.#isSameEpoch ||= isSameEpoch;
+    if (this.#unconfirmed.size === 0) continuity.resumed(this.#isSameEpoch);
+  }
+
+  #reached({ id, lsn, slot, offsetMs, wallMs, waitedMs, failure }: CutNote): void {
+    const wanted = this.#wanted;
+    if (wanted?.id !== id || wanted.cut !== undefined) return;
+    if (failure !== undefined) throw errorFromDetail(failure);
+    const skewMs = skewOf(wallMs - waitedMs, wanted.askedMs, this.context.clock.wallMs());
+    wanted.cut = {
+      positions: [{ lsn, term: slot!.term }],
+      aheadMs: [skewMs + offsetMs],
+      atMs: wallMs,
+      skewMs,
+      keys: slot!.keys,
+      heldMs: 0,
+    };
+    this.freeze();
+    this.stopAt(wanted.cut);
+  }
+
   #apply(slot: number, news: SlotNews, atMs: number, throughLsn = Infinity): void {
     const { sink } = this;
     const put = (entry: ListedEntry) => {
-      if (entry.space !== undefined || !isTicket(entry.key)) sink.put(slot, this.#rowOf(entry, atMs));
+      if (entry.space === undefined && isTicket(entry.key)) return;
+      if (entry.isKept) sink.continuity!.keep(slot, entry.space ?? 0, entry.key, entry.version);
+      else sink.put(slot, this.#rowOf(entry, atMs));
     };
     for (const change of news.changes) {
       if (change.version > throughLsn) break;
@@ -251,6 +377,25 @@ export class Mirror {
       : atMs + ttlMs;
     return { space, key, value, version, type, expiresMs };
   }
+}
+
+/** @param from the sink has the slot's rows as of this position */
+function mirroredSlot(slot: number, from: LogPosition | undefined): MirroredSlot {
+  return {
+    slot,
+    feed: undefined,
+    asking: 0,
+    isListed: from !== undefined,
+    lsn: from?.lsn ?? 0,
+    term: from?.term,
+    cutLsn: from?.lsn ?? 0,
+    namesThrough: 0,
+    cursor: undefined,
+    listings: 0,
+    history: "",
+    waitedSinceMs: undefined,
+    trouble: "",
+  };
 }
 
 /** Whether a listing begins here. */

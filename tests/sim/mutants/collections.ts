@@ -101,8 +101,8 @@ export const COLLECTION_MUTANTS: readonly Mutant[] = [
     name: "a backup is cut in one round",
     file: "core/client/snapshot/cut.ts",
     find: "await Promise.all([...nodes].map(hold));",
-    replace:
-      "return await Promise.all([...nodes].map((node) => hold(node).then(() => release(node)))), lsns;",
+    replace: "await Promise.all([...nodes].map((node) => hold(node).then(() => release(node))));\n" +
+      "    return { positions, aheadMs, ...time, keys, heldMs: 0 };",
     why: "it has half of a transaction",
     test: "tests/unit/node/backup_test.ts",
   },

@@ -27,7 +27,7 @@ export const FEATURE_MUTANTS: readonly Mutant[] = mutantsOf("core", { profile: "
   [
     "features: a backup loses the changes before its cut",
     "client/snapshot/mirror.ts",
-    "this.#apply(slot, news, atMs, lsns[slot]);",
+    "this.#apply(slot, news, atMs, lsn);",
     "",
     "it has a part of a transfer",
   ],

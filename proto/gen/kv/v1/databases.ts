@@ -6,7 +6,7 @@
 
 /* eslint-disable */
 import * as _m0 from "../../../wire.ts";
-import { ErrorDetail } from "./kv.ts";
+import { ErrorDetail, SlotCut } from "./kv.ts";
 
 export interface KillScriptsRequest {
 }
@@ -148,6 +148,8 @@ export interface HoldRequest {
   slots: number[];
   /** The hold ends by itself after this time; 1,000 at most. */
   holdMs: number;
+  /** The client will try again, so a large command that is in the way need not make later ones wait. */
+  isPatient?: boolean | undefined;
 }
 
 export interface HoldReply {
@@ -164,7 +166,11 @@ export interface ReleaseReply {
   /** Likewise: how far its clock is ahead of the node's wall clock. */
   offsetsMs: number[];
   /** That wall clock. */
-  wallMs?: number | undefined;
+  wallMs?:
+    | number
+    | undefined;
+  /** For each slot. Older nodes send none. */
+  slots: SlotCut[];
 }
 
 function createBaseKillScriptsRequest(): KillScriptsRequest {
@@ -1217,7 +1223,7 @@ export const FillReply = {
 };
 
 function createBaseHoldRequest(): HoldRequest {
-  return { id: 0, slots: [], holdMs: 0 };
+  return { id: 0, slots: [], holdMs: 0, isPatient: undefined };
 }
 
 export const HoldRequest = {
@@ -1232,6 +1238,9 @@ export const HoldRequest = {
     writer.ldelim();
     if (message.holdMs !== 0) {
       writer.uint32(24).uint32(message.holdMs);
+    }
+    if (message.isPatient !== undefined) {
+      writer.uint32(32).bool(message.isPatient);
     }
     return writer;
   },
@@ -1276,6 +1285,13 @@ export const HoldRequest = {
           }
 
           message.holdMs = reader.uint32();
+          continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+
+          message.isPatient = reader.bool();
           continue;
       }
       reader.skip(tag);
@@ -1344,7 +1360,7 @@ export const ReleaseRequest = {
 };
 
 function createBaseReleaseReply(): ReleaseReply {
-  return { epochs: [], lsns: [], offsetsMs: [], wallMs: undefined };
+  return { epochs: [], lsns: [], offsetsMs: [], wallMs: undefined, slots: [] };
 }
 
 export const ReleaseReply = {
@@ -1366,6 +1382,9 @@ export const ReleaseReply = {
     writer.ldelim();
     if (message.wallMs !== undefined) {
       writer.uint32(33).double(message.wallMs);
+    }
+    for (const v of message.slots) {
+      SlotCut.encode(v!, writer.uint32(42).fork()).ldelim();
     }
     return writer;
   },
@@ -1443,6 +1462,14 @@ export const ReleaseReply = {
           }
 
           message.wallMs = reader.double();
+          continue;
+        case 5:
+          if (tag !== 42) {
+            break;
+          }
+
+          reader.countElement();
+          message.slots.push(SlotCut.decode(reader, reader.uint32()));
           continue;
       }
       reader.skip(tag);

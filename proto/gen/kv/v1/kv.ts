@@ -323,7 +323,11 @@ export interface ListedEntry {
     | number
     | undefined;
   /** Only in a watch with `pages`, for a key with a TTL: when it expires, by its slot's clock. See ReleaseReply. */
-  expiresAtMs?: number | undefined;
+  expiresAtMs?:
+    | number
+    | undefined;
+  /** The client has this row, so only its key, space and version are sent. See WatchPlace.names_through. */
+  isKept?: boolean | undefined;
 }
 
 export interface ListReply {
@@ -379,7 +383,14 @@ export interface WatchRequest {
    * With `pages`: the client can read paged strings, whose type is "long-string", and pages that are stored in pieces.
    * Otherwise a slot is refused as forbidden at the first such row.
    */
-  longValues?: boolean | undefined;
+  longValues?:
+    | boolean
+    | undefined;
+  /**
+   * With `pages`, in a single-slot cluster of ring level 5: asks for a cut, which a CutNote with this ID brings. A
+   * request with `places` must repeat it.
+   */
+  cut?: number | undefined;
 }
 
 /** A watch's position in one slot. To resume, send it to the slot's current owner. */
@@ -392,7 +403,15 @@ export interface WatchPlace {
   /** The client's count of its requests for this slot. Replies echo it, so that stale ones can be ignored. */
   asking: number;
   /** With `any_order`, between the first stretch and the last: where the existing keys continue. */
-  cursor?: number | undefined;
+  cursor?:
+    | number
+    | undefined;
+  /** With `pages`: the ID of the term that has `lsn`. An owner whose log lacks that position lists the slot anew. */
+  term?:
+    | string
+    | undefined;
+  /** With `term`, in a request: the client has the rows as of this LSN. A listing only names those that are not newer. */
+  namesThrough?: number | undefined;
 }
 
 export interface WatchReply {
@@ -410,7 +429,47 @@ export interface SlotNews {
     | Stretch
     | undefined;
   /** This node has stopped watching the slot. */
-  refused: ErrorDetail | undefined;
+  refused:
+    | ErrorDetail
+    | undefined;
+  /** In the first reply of each owner to a place with a term. */
+  resumption?:
+    | Resumption
+    | undefined;
+  /** The slot is at a cut after these events. */
+  cut?: CutNote | undefined;
+}
+
+export interface Resumption {
+  /** The owner's log has the place. */
+  isContained: boolean;
+  /** The place lies in the owner's present epoch. */
+  isSameEpoch: boolean;
+}
+
+export interface CutNote {
+  id: number;
+  lsn: number;
+  slot:
+    | SlotCut
+    | undefined;
+  /** How far the slot's clock was ahead of the owner's wall clock at the cut, and that wall clock. */
+  offsetMs: number;
+  wallMs: number;
+  /** The time between the request's arrival and the cut. */
+  waitedMs: number;
+  /** There is no cut, for this reason. */
+  failure: ErrorDetail | undefined;
+}
+
+/** A slot at a cut. */
+export interface SlotCut {
+  /** The ID of the term that has the cut's LSN. Absent below ring level 5. */
+  term?:
+    | string
+    | undefined;
+  /** In all Redis databases. */
+  keys: number;
 }
 
 export interface Change {
@@ -2190,6 +2249,7 @@ function createBaseListedEntry(): ListedEntry {
     type: undefined,
     space: undefined,
     expiresAtMs: undefined,
+    isKept: undefined,
   };
 }
 
@@ -2215,6 +2275,9 @@ export const ListedEntry = {
     }
     if (message.expiresAtMs !== undefined) {
       writer.uint32(57).double(message.expiresAtMs);
+    }
+    if (message.isKept !== undefined) {
+      writer.uint32(64).bool(message.isKept);
     }
     return writer;
   },
@@ -2274,6 +2337,13 @@ export const ListedEntry = {
           }
 
           message.expiresAtMs = reader.double();
+          continue;
+        case 8:
+          if (tag !== 64) {
+            break;
+          }
+
+          message.isKept = reader.bool();
           continue;
       }
       reader.skip(tag);
@@ -2396,6 +2466,7 @@ function createBaseWatchRequest(): WatchRequest {
     pages: undefined,
     db: undefined,
     longValues: undefined,
+    cut: undefined,
   };
 }
 
@@ -2430,6 +2501,9 @@ export const WatchRequest = {
     }
     if (message.longValues !== undefined) {
       writer.uint32(80).bool(message.longValues);
+    }
+    if (message.cut !== undefined) {
+      writer.uint32(88).uint64(message.cut);
     }
     return writer;
   },
@@ -2512,6 +2586,13 @@ export const WatchRequest = {
 
           message.longValues = reader.bool();
           continue;
+        case 11:
+          if (tag !== 88) {
+            break;
+          }
+
+          message.cut = reader.uint64();
+          continue;
       }
       reader.skip(tag);
     }
@@ -2521,7 +2602,15 @@ export const WatchRequest = {
 };
 
 function createBaseWatchPlace(): WatchPlace {
-  return { slot: 0, lsn: 0, below: _m0.EMPTY_BYTES, asking: 0, cursor: undefined };
+  return {
+    slot: 0,
+    lsn: 0,
+    below: _m0.EMPTY_BYTES,
+    asking: 0,
+    cursor: undefined,
+    term: undefined,
+    namesThrough: undefined,
+  };
 }
 
 export const WatchPlace = {
@@ -2540,6 +2629,12 @@ export const WatchPlace = {
     }
     if (message.cursor !== undefined) {
       writer.uint32(40).uint64(message.cursor);
+    }
+    if (message.term !== undefined) {
+      writer.uint32(50).string(message.term);
+    }
+    if (message.namesThrough !== undefined) {
+      writer.uint32(56).uint64(message.namesThrough);
     }
     return writer;
   },
@@ -2585,6 +2680,20 @@ export const WatchPlace = {
           }
 
           message.cursor = reader.uint64();
+          continue;
+        case 6:
+          if (tag !== 50) {
+            break;
+          }
+
+          message.term = reader.string();
+          continue;
+        case 7:
+          if (tag !== 56) {
+            break;
+          }
+
+          message.namesThrough = reader.uint64();
           continue;
       }
       reader.skip(tag);
@@ -2640,7 +2749,14 @@ export const WatchReply = {
 };
 
 function createBaseSlotNews(): SlotNews {
-  return { place: undefined, changes: [], stretch: undefined, refused: undefined };
+  return {
+    place: undefined,
+    changes: [],
+    stretch: undefined,
+    refused: undefined,
+    resumption: undefined,
+    cut: undefined,
+  };
 }
 
 export const SlotNews = {
@@ -2656,6 +2772,12 @@ export const SlotNews = {
     }
     if (message.refused !== undefined) {
       ErrorDetail.encode(message.refused, writer.uint32(34).fork()).ldelim();
+    }
+    if (message.resumption !== undefined) {
+      Resumption.encode(message.resumption, writer.uint32(42).fork()).ldelim();
+    }
+    if (message.cut !== undefined) {
+      CutNote.encode(message.cut, writer.uint32(50).fork()).ldelim();
     }
     return writer;
   },
@@ -2695,6 +2817,202 @@ export const SlotNews = {
           }
 
           message.refused = ErrorDetail.decode(reader, reader.uint32(), message.refused);
+          continue;
+        case 5:
+          if (tag !== 42) {
+            break;
+          }
+
+          message.resumption = Resumption.decode(reader, reader.uint32(), message.resumption);
+          continue;
+        case 6:
+          if (tag !== 50) {
+            break;
+          }
+
+          message.cut = CutNote.decode(reader, reader.uint32(), message.cut);
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseResumption(): Resumption {
+  return { isContained: false, isSameEpoch: false };
+}
+
+export const Resumption = {
+  encode(message: Resumption, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.isContained !== false) {
+      writer.uint32(8).bool(message.isContained);
+    }
+    if (message.isSameEpoch !== false) {
+      writer.uint32(16).bool(message.isSameEpoch);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: Resumption): Resumption {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseResumption();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+
+          message.isContained = reader.bool();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+
+          message.isSameEpoch = reader.bool();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseCutNote(): CutNote {
+  return { id: 0, lsn: 0, slot: undefined, offsetMs: 0, wallMs: 0, waitedMs: 0, failure: undefined };
+}
+
+export const CutNote = {
+  encode(message: CutNote, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.id !== 0) {
+      writer.uint32(8).uint64(message.id);
+    }
+    if (message.lsn !== 0) {
+      writer.uint32(16).uint64(message.lsn);
+    }
+    if (message.slot !== undefined) {
+      SlotCut.encode(message.slot, writer.uint32(26).fork()).ldelim();
+    }
+    if (message.offsetMs !== 0) {
+      writer.uint32(33).double(message.offsetMs);
+    }
+    if (message.wallMs !== 0) {
+      writer.uint32(41).double(message.wallMs);
+    }
+    if (message.waitedMs !== 0) {
+      writer.uint32(49).double(message.waitedMs);
+    }
+    if (message.failure !== undefined) {
+      ErrorDetail.encode(message.failure, writer.uint32(58).fork()).ldelim();
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: CutNote): CutNote {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseCutNote();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+
+          message.id = reader.uint64();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+
+          message.lsn = reader.uint64();
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+
+          message.slot = SlotCut.decode(reader, reader.uint32(), message.slot);
+          continue;
+        case 4:
+          if (tag !== 33) {
+            break;
+          }
+
+          message.offsetMs = reader.double();
+          continue;
+        case 5:
+          if (tag !== 41) {
+            break;
+          }
+
+          message.wallMs = reader.double();
+          continue;
+        case 6:
+          if (tag !== 49) {
+            break;
+          }
+
+          message.waitedMs = reader.double();
+          continue;
+        case 7:
+          if (tag !== 58) {
+            break;
+          }
+
+          message.failure = ErrorDetail.decode(reader, reader.uint32(), message.failure);
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseSlotCut(): SlotCut {
+  return { term: undefined, keys: 0 };
+}
+
+export const SlotCut = {
+  encode(message: SlotCut, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.term !== undefined) {
+      writer.uint32(10).string(message.term);
+    }
+    if (message.keys !== 0) {
+      writer.uint32(16).uint64(message.keys);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: SlotCut): SlotCut {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseSlotCut();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          message.term = reader.string();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+
+          message.keys = reader.uint64();
           continue;
       }
       reader.skip(tag);

@@ -1,0 +1,118 @@
+/**
+ * The cuts of a single-slot cluster, which hold no writes. Its committed LSN is a cut whenever no large command is half
+ * applied. The owner notes such an LSN, and the watch sends the note when its changes get there.
+ */
+
+import { KvError } from "../platform/errors.ts";
+import type { Cancel, Clock } from "../platform/ports.ts";
+import { CUT_PATIENCE_MS } from "../platform/timing.ts";
+import type { Ownership } from "../replication/ownership.ts";
+import type { SlotOwner } from "../replication/slot_owner.ts";
+import { asKvError, errorToDetail } from "../rpc/errors.ts";
+import type { Engine } from "../storage/engine.ts";
+import type { Transactions } from "../txn/transactions.ts";
+import type { CutNote, SlotCut } from "../../proto/gen/kv/v1/kv.ts";
+
+const POLL_MS = 2;
+/** A large command that makes no progress fails the cut after this time. */
+const STUCK_MS = 30_000;
+
+export interface CutParts {
+  readonly engine: Engine;
+  readonly ownership: Pick<Ownership, "clocks">;
+  readonly transactions: Transactions;
+  readonly clock: Clock;
+}
+
+/** The ID of the term that has this record. Undefined: the record is older than all terms that the slot remembers. */
+export function termAt(owner: SlotOwner, lsn: number): string | undefined {
+  const [term] = owner.historyFrom(lsn).terms;
+  return term !== undefined && term.startLsn <= lsn ? term.id : undefined;
+}
+
+/** What a cut says of a slot that stands at its committed LSN. */
+export function slotCutOf({ engine }: Pick<CutParts, "engine">, owner: SlotOwner): SlotCut {
+  return { term: termAt(owner, owner.committedLsn), keys: engine.slot(owner.slot).keys };
+}
+
+/** One request for a cut, at one owner. */
+export class StreamCut {
+  /** Set once, before `noted` is called. */
+  note: CutNote | undefined;
+  readonly #askedMs: number;
+  #cancelPoll: Cancel | undefined;
+  #isCancelled = false;
+  #hasDeferred = false;
+
+  constructor(
+    private readonly parts: CutParts,
+    private readonly owner: SlotOwner,
+    private readonly id: number,
+    private readonly noted: () => void,
+  ) {
+    this.#askedMs = parts.clock.monotonicMs();
+    this.#confirm();
+  }
+
+  cancel(): void {
+    this.#isCancelled = true;
+    this.#cancelPoll?.();
+    if (this.#hasDeferred) this.parts.transactions.resumeLargeCommits();
+    this.#hasDeferred = false;
+  }
+
+  /** The cut must have all writes that were acknowledged before the request, as a read must. */
+  #confirm(): void {
+    const failed = () => this.#later(() => this.#confirm());
+    this.owner.confirm({ failed }, () => this.#tryToNote());
+  }
+
+  #later(act: () => void): void {
+    if (this.#isCancelled || this.owner.state === "closed") return;
+    this.#cancelPoll = this.parts.clock.after(POLL_MS, act);
+  }
+
+  #tryToNote(): void {
+    if (this.#isCancelled) return;
+    try {
+      // An owner without a lease may have a successor, whose writes the cut would lack although its time is later.
+      if (this.owner.canServe && this.#isWhole()) this.#setNote();
+      else this.#later(() => this.#tryToNote());
+    } catch (error) {
+      this.#setNote(asKvError(error));
+    }
+  }
+
+  /** Whether no large command is half applied. If such commands keep following each other, it makes them pause. */
+  #isWhole(): boolean {
+    const { clock, transactions } = this.parts;
+    const { slot } = this.owner;
+    const ofSlot = transactions.of(this.owner);
+    if (ofSlot?.isDelivered) return true;
+    const waitedMs = clock.monotonicMs() - this.#askedMs;
+    if (waitedMs >= STUCK_MS && !ofSlot?.deliversMuch) {
+      throw new KvError("unavailable", `slot ${slot} cannot finish a large command: see kv status`, { slot });
+    }
+    if (waitedMs >= CUT_PATIENCE_MS) {
+      transactions.deferLargeCommits();
+      this.#hasDeferred = true;
+    }
+    return false;
+  }
+
+  #setNote(failure?: KvError): void {
+    const { clock, ownership } = this.parts;
+    const { owner } = this;
+    this.note = {
+      id: this.id,
+      lsn: owner.committedLsn,
+      slot: slotCutOf(this.parts, owner),
+      offsetMs: ownership.clocks.offsetMs(owner.slot),
+      wallMs: clock.wallMs(),
+      waitedMs: clock.monotonicMs() - this.#askedMs,
+      failure: failure && errorToDetail(failure),
+    };
+    this.cancel();
+    this.noted();
+  }
+}
