@@ -277,7 +277,8 @@ function asSyncError(path: string, cause: unknown): DiskError {
   return new DiskError("io", path, `fdatasync failed (${(cause as Error).message})`, { cause });
 }
 
-function asDiskError(path: string, what: string, cause: unknown): DiskError {
+/** Turns an error of the runtime into one of the ports. */
+export function asDiskError(path: string, what: string, cause: unknown): DiskError {
   return new DiskError(faultOf(cause), path, `${what} (${(cause as Error).message})`, { cause });
 }
 

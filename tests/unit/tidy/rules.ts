@@ -15,6 +15,7 @@ export const ALLOWED: Readonly<Record<string, readonly string[]>> = {
   "commands": [
     "core/acl",
     "core/console",
+    "core/archive",
     "core/remote",
     "core/bulk",
     "core/workload",
@@ -72,7 +73,17 @@ export const ALLOWED: Readonly<Record<string, readonly string[]>> = {
     "core/platform",
     "proto",
   ],
+  "core/archive": [
+    "core/bulk",
+    "core/client",
+    "core/keyspace",
+    "core/rpc",
+    "core/ring",
+    "core/platform",
+    "proto",
+  ],
   "core/console": [
+    "core/archive",
     "core/frontend",
     "core/bulk",
     "core/router",

@@ -1,0 +1,63 @@
+/** A base: a copy of all rows in parts, and a manifest that is written last. */
+
+import { compress, decoding, type Opened, seal, type Sealed } from "./envelope.ts";
+import type { Keys } from "./keys.ts";
+import type { LogHeader, Round } from "./log.ts";
+import { manifestName, partName } from "./names.ts";
+import { usersFromJson, userToJson } from "../../bulk/backup/users.ts";
+import { known } from "../../platform/assert.ts";
+import type { User } from "../../../proto/gen/kv/v1/ring.ts";
+
+export interface Part {
+  readonly hash: string;
+  /** As stored. */
+  readonly bytes: number;
+}
+
+/** Where a replay can begin: the parts and then the round give the state at the round's cut. A full round has no parts. */
+export interface Base extends Round {
+  /** The time of the cut, and the hash of its object. */
+  readonly atMs: number;
+  readonly cutHash: string;
+  /** It is in the names of the parts. Empty for a full round. */
+  readonly id: string;
+  readonly parts: readonly Part[];
+}
+
+export interface Manifest extends Base {
+  readonly clusterId: string;
+  /** As they were at the cut. Retention may delete the log object that has them. */
+  readonly users: readonly User[];
+}
+
+/** The JSON of a manifest. */
+export type ManifestFields = Omit<Manifest, "users"> & { readonly users: unknown };
+
+/** Makes a part of the base `id`. `rows` come from `RowWriter.take`. */
+export function sealPart(
+  keys: Keys,
+  id: string,
+  index: number,
+  rows: Uint8Array,
+): Sealed & { readonly part: Part } {
+  const sealed = seal(keys, partName(id, index), {}, rows);
+  return { ...sealed, part: { hash: sealed.hash, bytes: sealed.content.length } };
+}
+
+/** The base that these parts make with the round that `end` ends. */
+export function baseAt(end: LogHeader, id = "", parts: readonly Part[] = []): Base {
+  const { atMs } = known(end.cut, "the cut at which a base begins");
+  return { first: end.first, cut: end.number, atMs, cutHash: end.hash, id, parts };
+}
+
+/** Store it only when its parts and its round are stored. */
+export function sealManifest(keys: Keys, manifest: Manifest): Sealed {
+  const fields: ManifestFields = { ...manifest, users: manifest.users.map(userToJson) };
+  return seal(keys, manifestName(manifest.cut), fields, compress(new Uint8Array(0)));
+}
+
+/** Checks the whole object. @throws ObjectError */
+export function manifestOf({ name, fields, body }: Opened<ManifestFields>): Manifest {
+  body();
+  return decoding(name, () => ({ ...fields, users: usersFromJson(fields.users) }));
+}

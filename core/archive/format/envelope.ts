@@ -1,0 +1,118 @@
+/**
+ * What all objects have in common: a header in JSON, and a body. Each is compressed, and then encrypted if there is a
+ * key. The header can be read and checked without the body. See core/archive/README.md for the layout.
+ */
+
+import { Buffer } from "node:buffer";
+import { zstdCompressSync, zstdDecompressSync } from "node:zlib";
+import { damaged, ObjectError } from "./errors.ts";
+import { KEY_ID_BYTES, type Keys } from "./keys.ts";
+import { newSha256 } from "../../platform/sha256.ts";
+
+/** Readers ignore fields of a header that they do not know. Any other change needs a new format. */
+export const ARCHIVE_FORMAT = 1;
+
+const SIGNATURE = Buffer.from("kvArchiv");
+/** The offsets in an object. Every format keeps those of the prelude, and the hash after the header. */
+const FORMAT_AT = SIGNATURE.length;
+const KEY_ID_AT = FORMAT_AT + 1;
+const HEADER_LENGTH_AT = KEY_ID_AT + KEY_ID_BYTES;
+const HEADER_AT = HEADER_LENGTH_AT + 4;
+const HASH_BYTES = 32;
+/** No section is larger when decompressed. */
+const SECTION_BYTES_MAX = 2 ** 30;
+
+/** An object that is ready to be stored. */
+export interface Sealed {
+  readonly name: string;
+  readonly content: Uint8Array;
+  /** SHA-256 in hex. It covers the name and the header, and through the header the body. */
+  readonly hash: string;
+}
+
+/** An object whose header has been checked. */
+export interface Opened<Fields> {
+  readonly name: string;
+  readonly hash: string;
+  readonly fields: Fields;
+  /** Checks and decompresses the body. The whole object must have been given. @throws ObjectError */
+  body(): Uint8Array;
+}
+
+interface Header<Fields> {
+  readonly fields: Fields;
+  readonly bodyHash: string;
+}
+
+/** Compresses a body for {@link seal}. That is a step of its own, so that a body can wait in a queue without a name. */
+export function compress(plain: Uint8Array): Uint8Array {
+  return zstdCompressSync(plain);
+}
+
+/** Each call gives other bytes if there is a key. So repeat an upload with the same result, not with a new one. */
+export function seal(keys: Keys, name: string, fields: unknown, compressedBody: Uint8Array): Sealed {
+  const body = keys.seal(name, "body", compressedBody);
+  const json: Header<unknown> = { fields, bodyHash: hashOf(name, body) };
+  const header = keys.seal(name, "header", compress(Buffer.from(JSON.stringify(json))));
+  const prelude = Buffer.alloc(HEADER_AT);
+  prelude.set(SIGNATURE);
+  prelude[FORMAT_AT] = ARCHIVE_FORMAT;
+  prelude.write(keys.id, KEY_ID_AT, "hex");
+  prelude.writeUInt32LE(header.length, HEADER_LENGTH_AT);
+  const hash = hashOf(name, Buffer.concat([prelude, header]));
+  return { name, content: Buffer.concat([prelude, header, Buffer.from(hash, "hex"), body]), hash };
+}
+
+/** How many bytes of the object that begins so {@link open} needs. It checks nothing. */
+export function headerBytes(start: Uint8Array): number {
+  if (start.length < HEADER_AT) return HEADER_AT;
+  return HEADER_AT + bufferOf(start).readUInt32LE(HEADER_LENGTH_AT) + HASH_BYTES;
+}
+
+/** Checks and reads the header of an object, given at least its {@link headerBytes}. @throws ObjectError */
+export function open<Fields>(keys: Keys, name: string, content: Uint8Array): Opened<Fields> {
+  const bytes = bufferOf(content);
+  if (!SIGNATURE.equals(bytes.subarray(0, FORMAT_AT))) {
+    throw damaged(name, "it does not begin as kv's objects do");
+  }
+  const bodyAt = headerBytes(bytes);
+  if (bytes.length < bodyAt) throw damaged(name, "it ends within its header");
+  const hashAt = bodyAt - HASH_BYTES;
+  const hash = hashOf(name, bytes.subarray(0, hashAt));
+  if (hash !== bytes.toString("hex", hashAt, bodyAt)) {
+    throw damaged(name, "its header does not match its checksum");
+  }
+  if (bytes[FORMAT_AT] !== ARCHIVE_FORMAT) {
+    throw new ObjectError("newer", name, `has format ${bytes[FORMAT_AT]}, which only a newer kv can read`);
+  }
+  const keyId = bytes.toString("hex", KEY_ID_AT, HEADER_LENGTH_AT);
+  const unpack = (section: string, sealed: Uint8Array) => {
+    const compressed = keys.open(name, section, sealed, keyId);
+    return decoding(name, () => zstdDecompressSync(compressed, { maxOutputLength: SECTION_BYTES_MAX }));
+  };
+  const text = unpack("header", bytes.subarray(HEADER_AT, hashAt)).toString();
+  const { fields, bodyHash } = decoding(name, () => JSON.parse(text) as Header<Fields>);
+  const body = () => {
+    const sealed = bytes.subarray(bodyAt);
+    if (hashOf(name, sealed) !== bodyHash) throw damaged(name, "its rows do not match their checksum");
+    return unpack("body", sealed);
+  };
+  return { name, hash, fields, body };
+}
+
+/** Runs a decoder of bytes whose checksum is right. If it throws, their writer was at fault. */
+export function decoding<T>(name: string, decode: () => T): T {
+  try {
+    return decode();
+  } catch {
+    throw damaged(name, "its content is malformed");
+  }
+}
+
+function hashOf(name: string, bytes: Uint8Array): string {
+  return newSha256().update(`${name}\n`).update(bytes).digest("hex");
+}
+
+function bufferOf(bytes: Uint8Array): Buffer {
+  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+}

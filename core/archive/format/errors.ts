@@ -1,0 +1,34 @@
+/** What can be wrong with an object of an archive. */
+
+import { KvError } from "../../platform/errors.ts";
+
+/** `key`: it needs another key, or none. `foreign`: another cluster has written it. `newer`: a newer kv has. */
+export type Flaw = "missing" | "damaged" | "key" | "foreign" | "newer";
+
+/** The store works, but an object cannot be used. Its code is `damaged` if data is lost, and otherwise `refused`. */
+export class ObjectError extends KvError {
+  override name = "ObjectError";
+
+  /** @param predicate continues the sentence "the archive's object NAME ..." */
+  constructor(readonly flaw: Flaw, readonly object: string, readonly predicate: string) {
+    super(
+      flaw === "missing" || flaw === "damaged" ? "damaged" : "refused",
+      `the archive's object ${object} ${predicate}`,
+    );
+  }
+}
+
+/** The error for an object that the archive needs, and the store does not have. */
+export function missing(object: string): ObjectError {
+  return new ObjectError("missing", object, "is missing");
+}
+
+/** The error for an object whose bytes are not those that were written. */
+export function damaged(object: string, why: string): ObjectError {
+  return new ObjectError("damaged", object, `is damaged: ${why}`);
+}
+
+/** Whether the error says that one object is lost, so that others may still be of use. */
+export function isLoss(error: unknown): error is ObjectError {
+  return error instanceof ObjectError && error.flaw !== "key" && error.flaw !== "newer";
+}

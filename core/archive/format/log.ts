@@ -1,0 +1,193 @@
+/**
+ * The log: one chain of objects, numbered from 1. A round is one or more of them, and its last one has the cut. A cut
+ * has the number of that object.
+ *
+ * Each header repeats the newest moment, and says where the newest users, full round and event are. So a reader finds
+ * any of these without scanning the log.
+ */
+
+import { decoding, type Opened, seal, type Sealed } from "./envelope.ts";
+import { damaged } from "./errors.ts";
+import type { Keys } from "./keys.ts";
+import { logName, numberOf } from "./names.ts";
+import { usersFromJson, userToJson } from "../../bulk/backup/users.ts";
+import { assert } from "../../platform/assert.ts";
+import type { User } from "../../../proto/gen/kv/v1/ring.ts";
+
+/** Two cuts that are further apart have a gap between them. */
+export const GAP_MS = 60_000;
+
+/** Where a cut lies in the log of one slot. */
+export interface Place {
+  readonly lsn: number;
+  /** The random ID of the term in which the owner made the cut. */
+  readonly term: string;
+  /** How far the slot's clock, by which its rows expire, was ahead of the cut's time. */
+  readonly aheadMs: number;
+}
+
+/** The end of a round. */
+export interface Cut {
+  /** In milliseconds since 1970. It never decreases along the log. */
+  readonly atMs: number;
+  /** By slot. */
+  readonly places: readonly Place[];
+  /** How many keys the cluster had. */
+  readonly keys: number;
+  /** How many keys this round has written, and how many it has deleted. Listings and pages do not count. */
+  readonly writes: number;
+  readonly deletes: number;
+  /** No key has had this version, or a higher one. */
+  readonly nextVersion: number;
+  /** The period of retention that the archiver was given. */
+  readonly keepMs: number;
+  /** The round has listed all values of all slots, so it needs nothing before it. The first round must be full. */
+  readonly isFull?: boolean | undefined;
+  /** The round does not continue the history of the cut before it, as after a take-over. It must be full. */
+  readonly isBreak?: boolean | undefined;
+  /** The first cut has them, and every cut at which they have changed. */
+  readonly users?: readonly User[] | undefined;
+}
+
+/** A name for a cut. */
+export interface Mark {
+  readonly name: string;
+  readonly cut: number;
+  /** The cluster refused writes from before this cut on. */
+  readonly isFinal?: boolean | undefined;
+}
+
+/** What a writer decides about an object. */
+export interface Draft {
+  /** It begins a round. An unfinished round before it then counts for nothing. */
+  readonly isFirst: boolean;
+  readonly cut?: Cut | undefined;
+  /** They count even if the round does not. Without `cut`, a mark names the newest cut, which may be this object's. */
+  readonly marks?: readonly (Omit<Mark, "cut"> & { readonly cut?: number | undefined })[] | undefined;
+  /** The cluster takes writes again, so all final marks in earlier objects are void. */
+  readonly reopens?: boolean | undefined;
+}
+
+/** A cut, in brief. */
+export interface Moment {
+  readonly cut: number;
+  readonly atMs: number;
+  readonly keys: number;
+  /** The sums over all rounds through this cut. */
+  readonly writes: number;
+  readonly deletes: number;
+}
+
+/** The numbers of a finished round's first and last object. */
+export interface Round {
+  readonly first: number;
+  readonly cut: number;
+}
+
+/** A log object without its rows. "Newest" includes the object itself. */
+export interface LogHeader {
+  readonly clusterId: string;
+  readonly number: number;
+  readonly hash: string;
+  /** Empty in object 1. */
+  readonly previousHash: string;
+  /** The number of its round's first object. */
+  readonly first: number;
+  readonly cut?: Cut | undefined;
+  readonly marks?: readonly Mark[] | undefined;
+  readonly reopens?: boolean | undefined;
+  /** Only with a cut that ends a gap or is a break: the moment before it. */
+  readonly resumesAfter?: Moment | undefined;
+  /** The newest cut. Undefined until the first round has ended, like the next two. */
+  readonly moment?: Moment | undefined;
+  /** The newest full round. */
+  readonly fullRound?: Round | undefined;
+  /** The newest object whose cut has the users. */
+  readonly usersAt?: number | undefined;
+  /** The newest event: an object with `marks`, `reopens` or `resumesAfter`. */
+  readonly eventAt?: number | undefined;
+}
+
+/** The JSON of a header. */
+export type LogFields = Omit<LogHeader, "hash" | "cut"> & {
+  readonly cut?: Omit<Cut, "users"> & { readonly users?: unknown } | undefined;
+};
+
+/** Makes the object that follows `previous`, or else begins the log. `rows` come from `RowWriter.take`. */
+export function sealLogObject(
+  keys: Keys,
+  clusterId: string,
+  previous: LogHeader | undefined,
+  draft: Draft,
+  rows: Uint8Array,
+): Sealed & { readonly header: LogHeader } {
+  const header = headerAfter(clusterId, previous, draft);
+  const { cut } = header;
+  const fields: LogFields = { ...header, cut: cut && { ...cut, users: cut.users?.map(userToJson) } };
+  const sealed = seal(keys, logName(header.number), fields, rows);
+  return { ...sealed, header: { ...header, hash: sealed.hash } };
+}
+
+function headerAfter(
+  clusterId: string,
+  previous: LogHeader | undefined,
+  draft: Draft,
+): Omit<LogHeader, "hash"> {
+  const { isFirst, cut, reopens } = draft;
+  assert(previous === undefined || previous.clusterId === clusterId, "an archive belongs to one cluster");
+  assert(
+    isFirst || (previous !== undefined && previous.cut === undefined),
+    "only an open round is continued",
+  );
+  const number = (previous?.number ?? 0) + 1;
+  const first = isFirst ? number : previous!.first;
+  const before = previous?.moment;
+  const moment = cut === undefined ? before : momentAfter(before, number, cut);
+  const marks = draft.marks?.length ? draft.marks.map((mark) => markAt(moment, mark)) : undefined;
+  const resumes = cut !== undefined && before !== undefined &&
+    (cut.isBreak || cut.atMs - before.atMs > GAP_MS);
+  return {
+    clusterId,
+    number,
+    previousHash: previous?.hash ?? "",
+    first,
+    cut,
+    marks,
+    reopens,
+    resumesAfter: resumes ? before : undefined,
+    moment,
+    fullRound: cut?.isFull ? { first, cut: number } : previous?.fullRound,
+    usersAt: cut?.users === undefined ? previous?.usersAt : number,
+    eventAt: marks !== undefined || reopens || resumes ? number : previous?.eventAt,
+  };
+}
+
+function momentAfter(before: Moment | undefined, number: number, cut: Cut): Moment {
+  assert(before === undefined || before.atMs <= cut.atMs, "the times of cuts never decrease");
+  assert(cut.isFull || (before !== undefined && !cut.isBreak), "a history begins with a full round");
+  assert(before !== undefined || cut.users !== undefined, "the first cut has the users");
+  const writes = (before?.writes ?? 0) + cut.writes;
+  const deletes = (before?.deletes ?? 0) + cut.deletes;
+  return { cut: number, atMs: cut.atMs, keys: cut.keys, writes, deletes };
+}
+
+function markAt(newest: Moment | undefined, mark: NonNullable<Draft["marks"]>[number]): Mark {
+  assert(newest !== undefined && (mark.cut ?? 0) <= newest.cut, "a mark names a cut of the log");
+  return { ...mark, cut: mark.cut ?? newest.cut };
+}
+
+/** @throws ObjectError */
+export function logHeaderOf({ name, hash, fields }: Opened<LogFields>): LogHeader {
+  const header = decoding(name, (): LogHeader => {
+    const { cut } = fields;
+    const users = cut?.users === undefined ? undefined : usersFromJson(cut.users);
+    return { ...fields, hash, cut: cut && { ...cut, users } };
+  });
+  const { number, first, usersAt = 0, eventAt = 0, moment, fullRound } = header;
+  // Readers follow these numbers backwards, and must come to an end.
+  const pointers = [first, usersAt, eventAt, moment?.cut ?? 0, fullRound?.first ?? 0];
+  if (number !== numberOf(name) || !pointers.every((pointer) => pointer <= number)) {
+    throw damaged(name, "its header is malformed");
+  }
+  return header;
+}

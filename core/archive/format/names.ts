@@ -1,0 +1,38 @@
+/** The names of an archive's objects. Numbers count downwards in them, so that a listing begins with the newest. */
+
+export const LOG = "log/";
+export const MANIFESTS = "base/";
+export const PARTS = "part/";
+
+const NUMBER_MAX = 999_999_999_999;
+
+/** The slash keeps a directory of a file system at 10,000 files. */
+export function logName(number: number): string {
+  const digits = digitsOf(number);
+  return `${LOG}${digits.slice(0, 8)}/${digits.slice(8)}`;
+}
+
+/** The manifest of the base whose first moment is this cut. */
+export function manifestName(cut: number): string {
+  return MANIFESTS + digitsOf(cut);
+}
+
+/** The prefix of all parts of a base. */
+export function partsOf(baseId: string): string {
+  return `${PARTS}${baseId}/`;
+}
+
+/** Parts count upwards, from 0. */
+export function partName(baseId: string, index: number): string {
+  return partsOf(baseId) + String(index).padStart(8, "0");
+}
+
+/** The number in the name of a log object or a manifest. Undefined for any other name. */
+export function numberOf(name: string): number | undefined {
+  const isNumbered = /^(log\/\d{8}\/\d{4}|base\/\d{12})$/.test(name);
+  return isNumbered ? NUMBER_MAX - Number(name.replace(/\D/g, "")) : undefined;
+}
+
+function digitsOf(number: number): string {
+  return String(NUMBER_MAX - number).padStart(12, "0");
+}

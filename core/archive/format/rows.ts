@@ -1,0 +1,120 @@
+/** The body of a log object or of a part: the calls that a snapshot has made to its sink, in order. */
+
+import { compress } from "./envelope.ts";
+import { damaged, ObjectError } from "./errors.ts";
+import type { SavedRow, SnapshotSink } from "../../client/api.ts";
+import { STORED_TYPE_NAMES } from "../../keyspace/rows.ts";
+import { ByteWriter, readNumber } from "../../platform/bytes.ts";
+import { KvError } from "../../platform/errors.ts";
+
+/** An object is closed when its rows take this much before compression. */
+export const OBJECT_BYTES = 8 << 20;
+
+/** Takes rows. Their bytes are views into a whole object: copy what is kept for long. */
+export interface RowSink extends Pick<SnapshotSink, "clear" | "put" | "delete"> {
+  /**
+   * A row of a listing that goes by name: it is as it was at the last cut before this round, and has this version. That
+   * holds however often the round has cleared the slot since.
+   */
+  keep(slot: number, space: number, key: Uint8Array, version: number): void;
+}
+
+/** The first byte of an entry. Its slot follows, and then, except after `Clear`, its space and key. */
+const Entry = { Clear: 1, Put: 2, PutExpiring: 3, Delete: 4, Expire: 5, Keep: 6 } as const;
+
+/** Collects the rows of one object after another. */
+export class RowWriter implements RowSink {
+  #writer = new ByteWriter();
+
+  /** The size so far, before compression. */
+  get bytes(): number {
+    return this.#writer.length;
+  }
+
+  clear(slot: number): void {
+    this.#writer.u8(Entry.Clear);
+    this.#writer.u32(slot);
+  }
+
+  put(slot: number, { space, key, value, version, type = "string", expiresMs }: SavedRow): void {
+    const code = STORED_TYPE_NAMES.findIndex((name) => name === type);
+    if (code < 0) {
+      throw new KvError("refused", "the cluster has a data type that only a newer kv can archive");
+    }
+    this.#begin(expiresMs === undefined ? Entry.Put : Entry.PutExpiring, slot, space, key);
+    this.#writer.f64(version);
+    if (expiresMs !== undefined) this.#writer.f64(expiresMs);
+    this.#writer.u8(code);
+    this.#sized(value);
+  }
+
+  delete(slot: number, space: number, key: Uint8Array, hasExpired = false): void {
+    this.#begin(hasExpired ? Entry.Expire : Entry.Delete, slot, space, key);
+  }
+
+  keep(slot: number, space: number, key: Uint8Array, version: number): void {
+    this.#begin(Entry.Keep, slot, space, key);
+    this.#writer.f64(version);
+  }
+
+  /** Returns the compressed rows, and begins anew. */
+  take(): Uint8Array {
+    const plain = this.#writer.take();
+    this.#writer = new ByteWriter();
+    return compress(plain);
+  }
+
+  #begin(entry: number, slot: number, space: number, key: Uint8Array): void {
+    this.#writer.u8(entry);
+    this.#writer.u32(slot);
+    this.#writer.u8(space);
+    this.#sized(key);
+  }
+
+  #sized(bytes: Uint8Array): void {
+    this.#writer.u32(bytes.length);
+    this.#writer.bytes(bytes);
+  }
+}
+
+/** Gives the sink the rows in the decompressed body of the object `name`. @throws ObjectError */
+export function playRows(name: string, body: Uint8Array, sink: RowSink): void {
+  const view = new DataView(body.buffer, body.byteOffset, body.length);
+  let at = 0;
+  const advance = (bytes: number) => {
+    at += bytes;
+    if (at > body.length) throw damaged(name, "it ends within a row");
+    return at - bytes;
+  };
+  const sized = () => {
+    const length = view.getUint32(advance(4), true);
+    return new Uint8Array(body.buffer, body.byteOffset + advance(length), length);
+  };
+  while (at < body.length) {
+    const entry = body[advance(1)]!;
+    if (entry < Entry.Clear || entry > Entry.Keep) throw damaged(name, "it has an unknown kind of row");
+    const slot = view.getUint32(advance(4), true);
+    if (entry === Entry.Clear) {
+      sink.clear(slot);
+      continue;
+    }
+    const space = body[advance(1)]!;
+    const key = sized();
+    if (entry === Entry.Delete || entry === Entry.Expire) {
+      sink.delete(slot, space, key, entry === Entry.Expire);
+      continue;
+    }
+    const version = readNumber(view, advance(8));
+    if (entry === Entry.Keep) {
+      sink.keep(slot, space, key, version);
+      continue;
+    }
+    const expiresMs = entry === Entry.PutExpiring ? readNumber(view, advance(8)) : undefined;
+    const code = body[advance(1)]!;
+    if (code >= STORED_TYPE_NAMES.length) {
+      throw new ObjectError("newer", name, "has a data type that only a newer kv can read");
+    }
+    const type = code === 0 ? undefined : STORED_TYPE_NAMES[code];
+    sink.put(slot, { space, key, value: sized(), version, type, expiresMs });
+  }
+}

@@ -1,0 +1,256 @@
+/** What an archive has: its moments, bases, marks and gaps. It reads headers only, and few of them. */
+
+import { type Archive, firstOf } from "./archive.ts";
+import { type Base, baseAt, type Manifest } from "../format/base.ts";
+import { damaged, isLoss, missing, ObjectError } from "../format/errors.ts";
+import type { Cut, LogHeader, Mark, Moment } from "../format/log.ts";
+import { logName, manifestName } from "../format/names.ts";
+import { KvError } from "../../platform/errors.ts";
+import type { User } from "../../../proto/gen/kv/v1/ring.ts";
+
+const CACHED_HEADERS_MAX = 2000;
+
+export interface MarkedMoment extends Mark {
+  readonly moment: Moment;
+  /** It was final, but the cluster has taken writes again since. */
+  readonly isVoid: boolean;
+}
+
+/** A time without cuts, or a break in the history. */
+export interface Gap {
+  readonly before: Moment;
+  readonly after: Moment;
+  readonly isBreak: boolean;
+}
+
+/** Oldest first. */
+export interface Events {
+  readonly marks: readonly MarkedMoment[];
+  readonly gaps: readonly Gap[];
+  /** Objects that had events, and cannot be read. */
+  readonly losses: readonly ObjectError[];
+}
+
+/** The archive as it was when it was opened. A lost object spoils only what needs it. */
+export class Catalog {
+  readonly #headers = new Map<number, LogHeader>();
+  #bases: Promise<Base[]> | undefined;
+  #manifests: Promise<Manifest[]> | undefined;
+  /** The manifests that cannot be used, once {@link bases} has resolved. */
+  readonly lostManifests: ObjectError[] = [];
+
+  private constructor(
+    readonly archive: Archive,
+    /** The newest log object that can be read. It has a moment. */
+    readonly head: LogHeader,
+    /** Why a newer one cannot. Then {@link last} may not be the last moment that was stored. */
+    readonly lostHead: ObjectError | undefined,
+  ) {}
+
+  /** @throws KvError `invalid` if the store has no archive, and `unavailable` if that has no moment yet */
+  static async open(archive: Archive): Promise<Catalog> {
+    const { url } = archive.store;
+    const number = await archive.headNumber();
+    if (number === undefined) throw new KvError("invalid", `there is no archive at ${url}`);
+    const { header, loss } = await readableFrom(archive, number, 0, (number) => archive.header(number));
+    if (header?.moment !== undefined) return new Catalog(archive, header, loss);
+    throw loss ??
+      new KvError("unavailable", `the archive ${url} has no moment yet: its first copy is not complete`);
+  }
+
+  get last(): Moment {
+    return this.head.moment!;
+  }
+
+  /** The oldest moment that has a base. */
+  async first(): Promise<Moment> {
+    const [oldest] = await this.bases();
+    return (await this.header(oldest!.cut)).moment!;
+  }
+
+  async header(number: number): Promise<LogHeader> {
+    const header = this.#headers.get(number) ?? await this.archive.header(number);
+    this.checkCluster(logName(number), header.clusterId);
+    if (this.#headers.size >= CACHED_HEADERS_MAX) this.#headers.clear();
+    this.#headers.set(number, header);
+    return header;
+  }
+
+  /** The newest header from `number` down that can be read, and is above `floor`. */
+  async headerFrom(number: number, floor = 0): Promise<LogHeader | undefined> {
+    return (await readableFrom(this.archive, number, floor, (number) => this.header(number))).header;
+  }
+
+  /** @throws ObjectError unless the object is of the same cluster as the head */
+  checkCluster(object: string, clusterId: string): void {
+    if (clusterId === this.head.clusterId) return;
+    const predicate = `is of the cluster ${clusterId}, but the newest object is of ${this.head.clusterId}`;
+    throw new ObjectError("foreign", object, predicate);
+  }
+
+  async cutOf(moment: Pick<Moment, "cut">): Promise<Cut> {
+    const { cut } = await this.header(moment.cut);
+    if (cut === undefined) throw damaged(logName(moment.cut), "it lacks the cut that other objects name");
+    return cut;
+  }
+
+  /** The users at the last moment. */
+  async users(): Promise<readonly User[]> {
+    const usersAt = this.head.usersAt!;
+    const manifest = (await this.#readManifests()).at(-1);
+    if (manifest !== undefined && manifest.cut >= usersAt) return manifest.users;
+    return (await this.cutOf({ cut: usersAt })).users!;
+  }
+
+  /** The manifests and the full rounds whose first and last log object can be read, oldest first. There is at least one. */
+  bases(): Promise<readonly Base[]> {
+    return this.#bases ??= this.#findBases();
+  }
+
+  /** The base from which a replay reaches this cut soonest. Its objects may be missing. */
+  async baseFor(cut: number): Promise<Base> {
+    const fullRound = (await this.header(cut)).fullRound!;
+    const manifest = (await this.#readManifests()).findLast((manifest) => manifest.cut <= cut);
+    if (manifest !== undefined && manifest.cut > fullRound.cut) return manifest;
+    const lost = this.lostManifests.find(({ object }) => object >= manifestName(cut));
+    // If retention has deleted the full round, the manifest is what the user misses.
+    return baseAt(
+      await this.header(fullRound.cut).catch((error) => Promise.reject(isLoss(error) && lost || error)),
+    );
+  }
+
+  /**
+   * The last moment that is not after the time, and the next one. If objects between them are lost, so are their cuts,
+   * and `loss` says so. `before` is undefined if the time is before {@link first}.
+   */
+  async around(
+    atMs: number,
+  ): Promise<{ before: Moment | undefined; after: Moment | undefined; loss?: ObjectError | undefined }> {
+    if (this.last.atMs <= atMs) return { before: this.last, after: undefined, loss: this.lostHead };
+    const first = await this.first();
+    if (atMs < first.atMs) return { before: undefined, after: first };
+    let low = await this.header(first.cut);
+    let high = this.head;
+    // No object above `low` and through `searched` can be read.
+    for (let searched = low.number; searched + 1 < high.number;) {
+      const middle = Math.floor((searched + high.number) / 2);
+      const header = await this.headerFrom(middle, searched);
+      if (header !== undefined && header.moment!.atMs > atMs) high = header;
+      else {
+        low = header ?? low;
+        searched = middle;
+      }
+    }
+    const loss = low.number + 1 < high.number ? await this.#lossAt(low.number + 1) : undefined;
+    return { before: low.moment, after: high.moment, loss };
+  }
+
+  /** The marks of cuts from `from` on, and the gaps that end after it. */
+  async events(from: Moment): Promise<Events> {
+    const marks: MarkedMoment[] = [];
+    const gaps: Gap[] = [];
+    const losses: ObjectError[] = [];
+    const note = (error: unknown) => {
+      if (!isLoss(error)) throw error;
+      losses.push(error);
+      return undefined;
+    };
+    let isReopened = false;
+    for (let number = this.head.eventAt ?? 0; number >= from.cut;) {
+      const header = await this.header(number).catch(note);
+      for (const mark of header?.marks?.toReversed() ?? []) {
+        const moment = mark.cut < from.cut ? undefined : (await this.header(mark.cut).catch(note))?.moment;
+        if (moment !== undefined) {
+          marks.push({ ...mark, moment, isVoid: isReopened && mark.isFinal === true });
+        }
+      }
+      if (header?.resumesAfter !== undefined && number > from.cut) {
+        gaps.push({
+          before: header.resumesAfter,
+          after: header.moment!,
+          isBreak: header.cut!.isBreak === true,
+        });
+      }
+      isReopened ||= header?.reopens === true;
+      number = (await this.headerFrom(number - 1, from.cut - 1))?.eventAt ?? 0;
+    }
+    return {
+      marks: marks.reverse().sort((a, b) => a.cut - b.cut),
+      gaps: gaps.reverse(),
+      losses: losses.reverse(),
+    };
+  }
+
+  async #findBases(): Promise<Base[]> {
+    const candidates: Base[] = [...await this.#readManifests()];
+    for (let round = this.head.fullRound; round !== undefined;) {
+      const end = await this.header(round.cut).catch(ignoreLoss);
+      if (end !== undefined && !candidates.some(({ cut }) => cut === end.number)) {
+        candidates.push(baseAt(end));
+      }
+      round = (await this.headerFrom(round.first - 1))?.fullRound;
+    }
+    const bases: Base[] = [];
+    for (const base of candidates.sort((a, b) => a.cut - b.cut)) {
+      if ((await this.#lossAt(base.first) ?? await this.#lossAt(base.cut)) === undefined) bases.push(base);
+    }
+    if (bases.length > 0) return bases;
+    const { first, cut } = candidates.at(-1) ?? this.head.fullRound!;
+    const loss = this.lostManifests[0] ?? await this.#lossAt(first) ?? await this.#lossAt(cut) ??
+      missing(logName(first));
+    throw new ObjectError(loss.flaw, loss.object, `${loss.predicate}. No moment can be restored without it`);
+  }
+
+  /** Oldest first. */
+  #readManifests(): Promise<Manifest[]> {
+    return this.#manifests ??= (async () => {
+      const manifests: Manifest[] = [];
+      for (const { name, number } of await this.archive.manifests()) {
+        if (number > this.last.cut) continue;
+        try {
+          const manifest = await this.archive.manifest(number);
+          this.checkCluster(name, manifest.clusterId);
+          manifests.unshift(manifest);
+        } catch (error) {
+          if (!isLoss(error)) throw error;
+          // Retention may have deleted it since the listing.
+          if (error.flaw !== "missing") this.lostManifests.push(error);
+        }
+      }
+      return manifests;
+    })();
+  }
+
+  #lossAt(number: number): Promise<ObjectError | undefined> {
+    return this.header(number).then(
+      () => undefined,
+      (error) => isLoss(error) ? error : Promise.reject(error),
+    );
+  }
+}
+
+/** The newest header in (floor, number] that can be read, and why the one at `number` cannot. */
+async function readableFrom(
+  archive: Archive,
+  number: number,
+  floor: number,
+  read: (number: number) => Promise<LogHeader>,
+): Promise<{ header: LogHeader | undefined; loss: ObjectError | undefined }> {
+  let loss: ObjectError | undefined;
+  while (number > floor) {
+    try {
+      return { header: await read(number), loss };
+    } catch (error) {
+      if (!isLoss(error)) throw error;
+      loss ??= error;
+    }
+    const [older] = await firstOf(archive.logFrom(number - 1, 1));
+    number = older?.number ?? 0;
+  }
+  return { header: undefined, loss };
+}
+
+function ignoreLoss(error: unknown): undefined {
+  if (!isLoss(error)) throw error;
+  return undefined;
+}

@@ -1,0 +1,185 @@
+/** Reads a base and the rounds after it, with all checks. */
+
+import type { Archive, Rows } from "./archive.ts";
+import type { Catalog } from "./catalog.ts";
+import { describeMoment } from "./describe.ts";
+import type { Base } from "../format/base.ts";
+import { damaged, isLoss, missing, ObjectError } from "../format/errors.ts";
+import type { LogHeader, Moment } from "../format/log.ts";
+import { logName, partName, partsOf } from "../format/names.ts";
+import { listAll, PAGE_OBJECTS } from "../store/store.ts";
+
+/** Limits on the objects that are downloaded ahead. Most rounds are small, so the store's latency dominates. */
+const AHEAD_OBJECTS_MAX = 32;
+const AHEAD_BYTES_MAX = 32 << 20;
+
+/** The rows of one object. Play each piece before asking for the next. */
+export interface Piece extends Rows {
+  /** Undefined for a part of the base. With a `cut`, the piece ends its round, and the state is then that of the cut. */
+  readonly header: LogHeader | undefined;
+  /** The stored bytes of all objects through this one, for a progress bar. */
+  readonly bytesRead: number;
+}
+
+/** Everything that leads from a base to a cut. All of its objects existed when it was planned. */
+export class Replay {
+  private constructor(
+    private readonly catalog: Catalog,
+    private readonly base: Pick<Base, "first" | "cut" | "cutHash" | "id" | "parts">,
+    private readonly end: LogHeader,
+    /** Of the log objects from `base.first` on. */
+    private readonly sizes: readonly number[],
+  ) {}
+
+  /** The state at a cut, from the nearest base unless one is given. @throws ObjectError, with the last good moment */
+  static async to(catalog: Catalog, cut: number, base?: Base): Promise<Replay> {
+    base ??= await catalog.baseFor(cut);
+    const [lostPart] = await missingParts(catalog.archive, base);
+    if (lostPart !== undefined) throw await withLastGood(catalog, missing(lostPart), base.cut);
+    return await Replay.#plan(catalog, base, cut);
+  }
+
+  /** Only the rounds after the cut `from`, through the cut `to`. */
+  static async between(catalog: Catalog, from: number, to: number): Promise<Replay> {
+    const { hash } = await catalog.header(from);
+    return await Replay.#plan(catalog, { first: from + 1, cut: from, cutHash: hash, id: "", parts: [] }, to);
+  }
+
+  static async #plan(catalog: Catalog, base: Replay["base"], cut: number): Promise<Replay> {
+    const sizes = await logSizes(catalog.archive, base.first, cut);
+    const hole = sizes.indexOf(ABSENT);
+    if (hole < 0) return new Replay(catalog, base, await catalog.header(cut), sizes);
+    throw await withLastGood(catalog, missing(logName(base.first + hole)), base.first + hole);
+  }
+
+  /** The stored size of all objects. */
+  get bytes(): number {
+    return this.#allSizes().reduce((sum, bytes) => sum + bytes, 0);
+  }
+
+  /** The parts, and then the objects of all finished rounds. It and `play` throw an ObjectError with the last good moment. */
+  async *pieces(): AsyncGenerator<Piece> {
+    const { catalog, base } = this;
+    const sizes = this.#allSizes();
+    const numberAt = (i: number) => base.first + i - base.parts.length;
+    const fetch = (i: number): Promise<Rows & { readonly header?: LogHeader }> =>
+      i < base.parts.length ? catalog.archive.part(base, i) : catalog.archive.logObject(numberAt(i));
+    let previous = base.first > base.cut ? await catalog.header(base.cut) : undefined;
+    let lastGood: Moment | undefined;
+    let isFinished = true;
+    let bytesRead = 0;
+    let i = 0;
+    try {
+      for await (const { header, play } of readAhead(sizes, fetch)) {
+        if (header !== undefined) {
+          this.#checkLink(previous, header);
+          if (header.first === header.number) isFinished = await this.#isFinished(header);
+          previous = header;
+        }
+        bytesRead += sizes[i]!;
+        if (isFinished) yield { header, bytesRead, play: namingLastGood(play, lastGood) };
+        if (header?.cut !== undefined) lastGood = header.moment;
+        i++;
+      }
+    } catch (error) {
+      throw isLoss(error) ? await withLastGood(catalog, error, Math.max(base.first, numberAt(i))) : error;
+    }
+  }
+
+  #allSizes(): number[] {
+    return this.base.parts.map(({ bytes }) => bytes).concat(this.sizes);
+  }
+
+  #checkLink(previous: LogHeader | undefined, header: LogHeader): void {
+    const { base, end } = this;
+    const name = logName(header.number);
+    this.catalog.checkCluster(name, header.clusterId);
+    if (previous !== undefined && header.previousHash !== previous.hash) {
+      throw damaged(
+        name,
+        `it does not follow ${logName(previous.number)}, so one of them is of another archive`,
+      );
+    }
+    if (header.number === base.cut && header.hash !== base.cutHash) {
+      throw damaged(name, "it is not the object that its base names");
+    }
+    if (header.number === end.number && header.hash !== end.hash) throw damaged(name, "it has been replaced");
+  }
+
+  /** Whether the round that begins here has a cut. */
+  async #isFinished(start: LogHeader): Promise<boolean> {
+    let header = start;
+    while (header.cut === undefined && header.first === start.number) {
+      header = await this.catalog.header(header.number + 1);
+    }
+    return header.first === start.number;
+  }
+}
+
+/** Stands for the size of an object that does not exist. */
+export const ABSENT = -1;
+
+/** The stored sizes of the log objects from `first` through `last`, by listing them. */
+export async function logSizes(archive: Archive, first: number, last: number): Promise<number[]> {
+  const sizes = new Array<number>(last - first + 1).fill(ABSENT);
+  if (sizes.length === 0) return sizes;
+  for await (const { number, bytes } of archive.logFrom(last, Math.min(sizes.length, PAGE_OBJECTS))) {
+    if (number >= first) sizes[number - first] = bytes;
+    if (number <= first) break;
+  }
+  return sizes;
+}
+
+/** The names of the base's parts that a listing does not show. */
+export async function missingParts(archive: Archive, { id, parts }: Base): Promise<string[]> {
+  if (parts.length === 0) return [];
+  const names = new Set(await Array.fromAsync(listAll(archive.store, partsOf(id)), ({ name }) => name));
+  return parts.map((_, index) => partName(id, index)).filter((name) => !names.has(name));
+}
+
+/** Yields the results of `fetch(0)`, `fetch(1)` and so on, with several calls in flight. */
+export async function* readAhead<T>(
+  sizes: readonly number[],
+  fetch: (i: number) => Promise<T>,
+): AsyncGenerator<T> {
+  const ahead: Promise<T>[] = [];
+  let aheadBytes = 0;
+  try {
+    for (let i = 0, next = 0; i < sizes.length; aheadBytes -= sizes[i++]!) {
+      while (next < sizes.length && ahead.length < AHEAD_OBJECTS_MAX && aheadBytes < AHEAD_BYTES_MAX) {
+        const result = fetch(next);
+        result.catch(() => {}); // It is reported when its turn comes.
+        ahead.push(result);
+        aheadBytes += sizes[next++]!;
+      }
+      yield await ahead.shift()!;
+    }
+  } finally {
+    await Promise.allSettled(ahead);
+  }
+}
+
+function namingLastGood(play: Rows["play"], lastGood: Moment | undefined): Rows["play"] {
+  return (sink) => {
+    try {
+      play(sink);
+    } catch (error) {
+      throw isLoss(error) ? withAdvice(error, lastGood) : error;
+    }
+  };
+}
+
+/** Adds the last moment before the log object `number` to the error. */
+async function withLastGood(catalog: Catalog, error: ObjectError, number: number): Promise<ObjectError> {
+  const moment = (await catalog.headerFrom(number - 1))?.moment;
+  const first = await catalog.first();
+  return withAdvice(error, moment !== undefined && moment.cut >= first.cut ? moment : undefined);
+}
+
+/** The error, with the way out. */
+export function withAdvice(error: ObjectError, lastGood: Moment | undefined): ObjectError {
+  const advice = lastGood === undefined
+    ? "kv archive verify shows which moments can be restored"
+    : `The last moment before it is ${describeMoment(lastGood)}`;
+  return new ObjectError(error.flaw, error.object, `${error.predicate}. ${advice}`);
+}
