@@ -62,7 +62,7 @@ export class Replay {
     const { catalog, base } = this;
     const sizes = this.#allSizes();
     const numberAt = (i: number) => base.first + i - base.parts.length;
-    const fetch = (i: number): Promise<Rows & { readonly header?: LogHeader }> =>
+    const download = (i: number): Promise<Rows & { readonly header?: LogHeader }> =>
       i < base.parts.length ? catalog.archive.part(base, i) : catalog.archive.logObject(numberAt(i));
     let previous = base.first > base.cut ? await catalog.header(base.cut) : undefined;
     let lastGood: Moment | undefined;
@@ -70,7 +70,7 @@ export class Replay {
     let bytesRead = 0;
     let i = 0;
     try {
-      for await (const { header, play } of readAhead(sizes, fetch)) {
+      for await (const { header, play } of readAhead(sizes, download)) {
         if (header !== undefined) {
           this.#checkLink(previous, header);
           if (header.first === header.number) isFinished = await this.#isFinished(header);
@@ -137,17 +137,17 @@ export async function missingParts(archive: Archive, { id, parts }: Base): Promi
   return parts.map((_, index) => partName(id, index)).filter((name) => !names.has(name));
 }
 
-/** Yields the results of `fetch(0)`, `fetch(1)` and so on, with several calls in flight. */
+/** Yields the results of `download(0)`, `download(1)` and so on, with several calls in flight. */
 export async function* readAhead<T>(
   sizes: readonly number[],
-  fetch: (i: number) => Promise<T>,
+  download: (i: number) => Promise<T>,
 ): AsyncGenerator<T> {
   const ahead: Promise<T>[] = [];
   let aheadBytes = 0;
   try {
     for (let i = 0, next = 0; i < sizes.length; aheadBytes -= sizes[i++]!) {
       while (next < sizes.length && ahead.length < AHEAD_OBJECTS_MAX && aheadBytes < AHEAD_BYTES_MAX) {
-        const result = fetch(next);
+        const result = download(next);
         result.catch(() => {}); // It is reported when its turn comes.
         ahead.push(result);
         aheadBytes += sizes[next++]!;
