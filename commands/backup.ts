@@ -5,6 +5,7 @@ import { FORMAT, slotOrder } from "../core/bulk/backup/format.ts";
 import { lowerPriority } from "./backup/priority.ts";
 import { BackupFile, STANDARD_STREAM } from "./backup/file.ts";
 import { openOutput } from "./backup/output.ts";
+import { LeftOut } from "../core/bulk/backup/left_out.ts";
 import { checkWhole, storedOf } from "../core/bulk/backup/saved_keys.ts";
 import { Spool } from "../core/bulk/backup/spool.ts";
 import { usersOf } from "../core/bulk/backup/users.ts";
@@ -61,12 +62,13 @@ If FILE is -, the backup goes to standard output, and --verify reads standard in
 async function verify({ io }: Context, path: string): Promise<number> {
   using file = await BackupFile.named(path, io);
   let startMs = systemClock.monotonicMs();
-  const { keys, atMs, isOfOneMoment, users = [] } = await file.verify(async () => {
+  const { keys, atMs, isOfOneMoment, users = [], leftOut } = await file.verify(async () => {
     await throttleAfter(systemClock, startMs, VERIFY_THROTTLE);
     startMs = systemClock.monotonicMs();
   });
   io.out(`complete: ${keys} keys of ${new Date(atMs).toISOString()}\n`);
   if (users.length > 0) io.err(`it also has ${countOf(users.length, "user")}`);
+  if (leftOut.count > 0) io.err(`warning: it lacks ${countOf(leftOut.count, "damaged key")}`);
   if (!isOfOneMoment) io.err("it is not of one moment: each slot was saved at a moment of its own");
   return ExitCode.done;
 }
@@ -86,6 +88,7 @@ async function save(context: Context, path: string): Promise<number> {
   using scratch = new ScratchFile(() => openNameless(output.directory));
   const spool = new Spool(scratch, (read) => bar.show(Math.min(read, total), read));
   const damaged = keyList(context);
+  const leftOut = new LeftOut();
   let isOfOneMoment: boolean;
   try {
     ({ isOfOneMoment } = await client.snapshot(spool));
@@ -98,11 +101,13 @@ async function save(context: Context, path: string): Promise<number> {
       const rows = finished(spool.rowsOf(slot));
       const whole = rows.keys().filter((row) => {
         bar.show(total + writer.keys, writer.keys);
-        return finished(checkWhole(row, rows, damaged));
+        const isWhole = finished(checkWhole(row, rows, damaged));
+        if (!isWhole) leftOut.add(row);
+        return isWhole;
       });
       await writer.slot(slot, whole, (row) => readStored(storedOf(row, rows), systemClock.wallMs()));
     }
-    await writer.end(versions);
+    await writer.end(versions, leftOut);
   } finally {
     bar.end();
   }

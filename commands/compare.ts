@@ -8,7 +8,8 @@ import { openRdb } from "./import/rdb.ts";
 import type { Source } from "../core/bulk/source.ts";
 import { databaseOf } from "./keyspace/stored.ts";
 import { NO_VALUE, SkippedKeyFilter } from "../core/bulk/entry.ts";
-import { type Fingerprint, Fingerprints, keyOfField } from "../core/bulk/fingerprints.ts";
+import { difference, fieldDifferences } from "../core/bulk/differences.ts";
+import { Fingerprints } from "../core/bulk/fingerprints.ts";
 import { KeyList, keyName } from "../core/bulk/key_list.ts";
 import { entriesIn } from "../core/bulk/live_entries.ts";
 import { ScratchFile } from "../core/bulk/scratch_file.ts";
@@ -17,8 +18,6 @@ import { openNameless } from "../core/platform/disk.ts";
 import { systemClock } from "../core/platform/system.ts";
 import { keysExpected } from "./bulk/progress.ts";
 
-/** Both sides report TTLs, which age on their way here. */
-const SAME_EXPIRY_MS = 2000;
 /** A row's name has one byte for it. */
 const DATABASE_MAX = 255;
 const OTHER_READS =
@@ -122,49 +121,4 @@ async function readBoth(
     bar.end();
   }
   return [here, there] as const;
-}
-
-/** By key: the first difference among its fields that have a TTL. */
-function fieldDifferences(here: Fingerprints, there: Fingerprints, nowMs: number): Map<string, string> {
-  const found = new Map<string, string>();
-  for (const [name, own, other] of here.fields.beside(there.fields)) {
-    const how = found.has(keyOfField(name)) ? undefined : difference(own, other, nowMs);
-    if (how === undefined) continue;
-    found.set(
-      keyOfField(name),
-      own && other
-        ? `a field differs: ${how}`
-        : `a field with a TTL ${own ? "here" : "there"} has none or is missing ${own ? "there" : "here"}`,
-    );
-  }
-  return found;
-}
-
-/** It never shows a value. A key that has expired by now may rightly be missing on one side. */
-function difference(
-  here: Fingerprint | undefined,
-  there: Fingerprint | undefined,
-  nowMs: number,
-  ofFields?: string,
-): string | undefined {
-  if (here === undefined || there === undefined) {
-    const { expiresMs = Infinity, emptyMs = Infinity } = (here ?? there)!;
-    if (Math.min(expiresMs, emptyMs) <= nowMs + SAME_EXPIRY_MS) return undefined;
-    return here === undefined ? "it is missing here" : "it is only here";
-  }
-  if (there.obstacle !== undefined) return `it cannot be compared: ${there.obstacle}`;
-  if (here.type !== there.type) return `it is a ${here.type} here, and a ${there.type} there`;
-  if (ofFields !== undefined) return ofFields;
-  // With equal digests, fields have expired between the two reads.
-  if (here.digest !== there.digest && here.size !== there.size) {
-    return `the ${here.type} has the length ${here.size} here, and ${there.size} there`;
-  }
-  if (here.digest !== there.digest) return `the content of the ${here.type} differs`;
-  if (there.counters !== undefined && here.counters !== there.counters) {
-    return `its entries-added and max-deleted-entry-id are ${here.counters} here, and ${there.counters} there`;
-  }
-  if (Math.abs((here.expiresMs ?? 0) - (there.expiresMs ?? 0)) <= SAME_EXPIRY_MS) return undefined;
-  const ttl = ({ expiresMs }: Fingerprint) =>
-    expiresMs === undefined ? "none" : `${Math.round((expiresMs - nowMs) / 1000)} s`;
-  return `its TTL is ${ttl(here)} here, and ${ttl(there)} there`;
 }

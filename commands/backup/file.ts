@@ -2,6 +2,8 @@
 
 import type { Io } from "../framework/io.ts";
 import { hasSignature, parseBackup, type SavedKey, type Summary } from "../../core/bulk/backup/reader.ts";
+import { beginsKey, type SavedData } from "../../core/bulk/backup/saved_data.ts";
+import { isIn } from "../../core/bulk/listing.ts";
 import { ScratchFile } from "../../core/bulk/scratch_file.ts";
 import { openNameless } from "../../core/platform/disk.ts";
 import { KvError, messageOf } from "../../core/platform/errors.ts";
@@ -74,17 +76,38 @@ export class BackupFile implements Disposable {
   }
 
   /** Reads all of the file. See {@link parseBackup}. */
-  async verify(afterSlot?: () => Promise<void>): Promise<Summary> {
+  async verify(
+    afterSlot?: () => Promise<void>,
+    take?: (keys: readonly SavedKey[]) => void,
+  ): Promise<Summary> {
     const keys = parseBackup(this.chunks(), this.name, afterSlot);
     for (;;) {
       const next = await keys.next();
       if (next.done) return next.value;
+      take?.(next.value);
     }
   }
 
   /** Yields keys before their checksum is known: call {@link verify} first. */
   keys(): AsyncIterable<readonly SavedKey[]> {
     return parseBackup(this.chunks(), this.name);
+  }
+
+  /** For a restore, which reads it several times. */
+  asSavedData(): SavedData {
+    this.keepCopy();
+    return {
+      noun: "backup",
+      keys: () => this.keys(),
+      check: async (scope, progress) => {
+        let keys = 0;
+        const summary = await this.verify(undefined, (group) => {
+          for (const saved of group) if (beginsKey(saved) && isIn(scope, saved)) keys++;
+          progress(keys);
+        });
+        return { ...summary, keys, leftOut: summary.leftOut.within(scope) };
+      },
+    };
   }
 
   [Symbol.dispose](): void {

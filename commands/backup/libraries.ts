@@ -1,7 +1,7 @@
 /** Restores the function libraries of a backup or an RDB file. A cluster without keys may have some: FLUSHALL keeps them. */
 
 import type { LoadOptions } from "../bulk/options.ts";
-import type { Context } from "../framework/command.ts";
+import type { Io } from "../framework/io.ts";
 import { savedLibraries } from "../../core/bulk/backup/saved_keys.ts";
 import type { Destination } from "../../core/bulk/destination.ts";
 import type { Entry } from "../../core/bulk/entry.ts";
@@ -21,7 +21,7 @@ type Libraries = ReadonlyMap<string, string>;
 
 /** Libraries that differ, or are only in the cluster, stay unless --replace is given. */
 export async function restoreLibraries(
-  { io, flags }: Context,
+  { io, replaces }: LoadOptions,
   { client, redis, timeoutMs }: Destination,
   rows: readonly Entry[],
 ): Promise<void> {
@@ -40,7 +40,7 @@ export async function restoreLibraries(
     ) {
       await client.fill(batch, { timeoutMs });
     }
-  } else if (flags.boolean("replace")) {
+  } else if (replaces) {
     await call("function", CATALOG_KEY, "flush", ...saved.values());
     for (const name of present.keys()) {
       if (!saved.has(name)) io.err(`the function library ${name} was deleted`);
@@ -73,7 +73,7 @@ export async function loadLibraries(
 
 /** Resolves with their names, and warns of each difference that is left. */
 async function loadMissing(
-  io: Context["io"],
+  io: Io,
   call: Call,
   saved: Libraries,
   present: Libraries,
@@ -97,7 +97,7 @@ async function loadMissing(
   return loaded;
 }
 
-async function presentLibraries(call: Call): Promise<Libraries> {
+export async function presentLibraries(call: Call): Promise<Libraries> {
   const libraries: { name: string; code: string }[] = JSON.parse(
     await call("script", CATALOG_KEY, "export") as string,
   );

@@ -1,7 +1,23 @@
-/** The total of a progress bar. */
+/** The total of a progress bar, and progress where there is no terminal. */
 
 import type { Io } from "../framework/io.ts";
 import type { Client } from "../../core/client/api.ts";
+
+const LINE_PERIOD_MS = 5000;
+
+/** Without a terminal, as in a container's log, a long step prints its progress as a line every few seconds. */
+export function withProgressLines(io: Io): Io {
+  if (io.progress !== undefined) return io;
+  let lastMs: number | undefined;
+  const progress = (text: string) => {
+    const nowMs = performance.now();
+    lastMs = text === "" ? undefined : lastMs ?? nowMs;
+    if (lastMs === undefined || nowMs - lastMs < LINE_PERIOD_MS) return;
+    lastMs = nowMs;
+    io.err(text);
+  };
+  return { ...io, progress };
+}
 
 /** About how many keys the cluster has. 0 if it does not tell, or if no bar is shown. */
 export async function keysExpected(io: Io, client: Client): Promise<number> {

@@ -22,9 +22,13 @@ export class Target implements Disposable {
     this.admission = new Admission(to, scope);
   }
 
-  static async open(options: LoadOptions, client: Client, scope: Scope): Promise<Target> {
-    const to = await destinationFor(options.timeoutMs, client, await clusterLimits(client, scope.prefix));
-    return new Target(to, await ExtraKeys.begin(options, to, scope), scope);
+  /**
+   * @param scope where the keys are put
+   * @param covered the part of the cluster that the source stands for
+   */
+  static async open(options: LoadOptions, client: Client, scope: Scope, covered = scope): Promise<Target> {
+    const to = await destinationFor(options.timeoutMs, client, await clusterLimits(client, covered.prefix));
+    return new Target(to, await ExtraKeys.begin(options, to, covered), scope);
   }
 
   /**

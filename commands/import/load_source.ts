@@ -7,7 +7,7 @@ import { Target } from "../bulk/target.ts";
 import { Bar } from "../framework/bar.ts";
 import { UsageError } from "../framework/command.ts";
 import type { KeyList } from "../../core/bulk/key_list.ts";
-import type { Scope } from "../../core/bulk/listing.ts";
+import { isEverything, type Scope } from "../../core/bulk/listing.ts";
 import { placeOf } from "../../core/bulk/load.ts";
 import { BulkPut } from "../../core/bulk/put.ts";
 import type { Source, SourceKey, SourceOptions } from "../../core/bulk/source.ts";
@@ -64,7 +64,7 @@ export async function loadSource(
     }
     await target.extraKeys.settle(puts);
   };
-  const isWhole = scope.db === undefined && scope.prefix.length === 0;
+  const isWhole = isEverything(scope);
   try {
     await withRoom(options, client, { isWhole, redisBytes: source.redisBytes?.() }, write);
   } catch (error) {

@@ -1,8 +1,10 @@
 /** The cluster that an import, a restore or a bring-back writes to. */
 
+import { isDistant } from "./entry.ts";
 import type { Limits } from "./limits.ts";
 import type { Client } from "../client/api.ts";
-import type { DiskFile, World } from "../platform/ports.ts";
+import type { Clock, DiskFile, World } from "../platform/ports.ts";
+import { SKEW_MS } from "../platform/timing.ts";
 import { TRANSACTIONS_LEVEL } from "../ring/ring.ts";
 import { RedisCalls } from "../router/calls.ts";
 import { createRouter } from "../router/router.ts";
@@ -21,6 +23,11 @@ export interface Destination extends Options {
   readonly slots: number;
   /** False: it has older servers, which store only strings of database 0. */
   readonly hasTypes: boolean;
+  /**
+   * The clocks of its nodes agree with this machine's, so expiry times are written as dates, and stay exact. Otherwise they
+   * are written as TTLs, which begin when the owner runs the write.
+   */
+  readonly sharesClock: boolean;
 }
 
 /** Opens no connection for Redis commands until one is sent. */
@@ -33,8 +40,24 @@ export async function destinationOf(client: Client, options: Options): Promise<D
     client,
     slots: slots.length,
     hasTypes: level >= TRANSACTIONS_LEVEL,
+    sharesClock: await sharesClock(client, options.clock),
     get redis() {
       return redis ??= new RedisCalls(client, client.attach((own) => createRouter({ ...own, timeoutMs })));
     },
   };
+}
+
+/** False also for older servers, which do not report their clocks. */
+async function sharesClock(client: Client, clock: Clock): Promise<boolean> {
+  const askedMs = clock.wallMs();
+  const { servers } = await client.status();
+  const repliedMs = clock.wallMs();
+  const nodes = servers.flatMap(({ reply }) => reply === undefined || reply.role === "master" ? [] : [reply]);
+  const agrees = (wallMs = NaN) => askedMs - SKEW_MS <= wallMs && wallMs <= repliedMs + SKEW_MS;
+  return nodes.length > 0 && nodes.every(({ wallMs }) => agrees(wallMs));
+}
+
+/** Whether this time of expiry is written as a date, which needs a Redis command. */
+export function isDated(to: Destination, expiresMs: number | undefined): expiresMs is number {
+  return expiresMs !== undefined && (to.sharesClock || isDistant(expiresMs, to.clock));
 }

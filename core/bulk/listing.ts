@@ -1,6 +1,6 @@
 /** Lists the keys of any type in any database of a cluster. */
 
-import { expiryOf } from "./entry.ts";
+import { type Entry, expiryOf } from "./entry.ts";
 import type { Client, KeyInfo, ListOptions } from "../client/api.ts";
 import { DATABASES } from "../keyspace/rows.ts";
 import type { Clock } from "../platform/ports.ts";
@@ -11,6 +11,17 @@ export interface Scope {
   readonly prefix: Uint8Array;
   /** Undefined: all databases. */
   readonly db: number | undefined;
+}
+
+export function isEverything({ prefix, db }: Scope): boolean {
+  return db === undefined && prefix.length === 0;
+}
+
+/** The rows of function libraries lie only in the scope that has everything. */
+export function isIn(scope: Scope, { space = 0, key }: Pick<Entry, "space" | "key">): boolean {
+  const { prefix, db = space } = scope;
+  if (space >= DATABASES) return isEverything(scope);
+  return space === db && prefix.every((byte, at) => key[at] === byte);
 }
 
 /** An `Entry`, but a collection has only its type. */

@@ -3,8 +3,8 @@
 import { bytesOfItems } from "../keyspace/serial/parts.ts";
 import { PageOrder } from "./collections/page_order.ts";
 import { CollectionWriter, putString, runIf } from "./collections/write.ts";
-import type { Destination } from "./destination.ts";
-import { type Entry, isDistant, ttlOf } from "./entry.ts";
+import { type Destination, isDated } from "./destination.ts";
+import { type Entry, ttlOf } from "./entry.ts";
 import { type KeyList, keyName } from "./key_list.ts";
 import { rowName } from "../keyspace/rows.ts";
 import { readBinary } from "../platform/bytes.ts";
@@ -178,7 +178,7 @@ export class BulkPut {
       return await new CollectionWriter(to, space, key, part.type).write(part.items, expiresMs, condition);
     }
     if (
-      space !== 0 || key.length === 0 || value.length > to.valueBytesMax || isDistant(expiresMs, to.clock)
+      space !== 0 || key.length === 0 || value.length > to.valueBytesMax || isDated(to, expiresMs)
     ) {
       return await putString(to, entry, condition);
     }
@@ -231,15 +231,15 @@ export class BulkPut {
 }
 
 /**
- * A TTL begins when the owner runs the write, which may have waited for a failover. Writing an absolute time
- * instead would rely on this machine's clock agreeing with the owner's.
+ * A TTL begins when the owner runs the write, which may have waited for a failover. A date has no such error, but it
+ * needs clocks that agree.
  */
 async function correctTtl(
   to: Destination,
   { space = 0, key, expiresMs }: Entry,
   tookMs: number,
 ): Promise<void> {
-  if (expiresMs === undefined || !to.hasTypes || isDistant(expiresMs, to.clock)) return;
+  if (expiresMs === undefined || !to.hasTypes || isDated(to, expiresMs)) return;
   const askedMs = to.clock.wallMs();
   const found = await to.client.databases.describe(space, key, { timeoutMs: to.timeoutMs });
   if (found?.ttlMs === undefined) return;

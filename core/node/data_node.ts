@@ -454,6 +454,7 @@ export class DataNode {
       coordinator: this.#membership?.sessionState ?? "suspended",
       slots: this.#slots.status(this.#rings.ring),
       uptimeMs: clock.monotonicMs() - this.#startedMs,
+      wallMs: clock.wallMs(),
       version: VERSION,
       writer: this.#rings.ring?.writer ?? "",
       followers: replicator.followers(),

@@ -19,7 +19,7 @@ import { needs } from "../runner/tools.ts";
 // kv's commands read it there.
 Deno.env.set("KV_REDIS_PASSWORD", PASSWORD);
 
-/** A restore sends what remains of each TTL, so its latency moves the expiry times. */
+/** That release computed the expiry times in its backup from TTLs, so its latency has moved them. */
 const RESTORE_SLACK_MS = 60_000;
 
 /** The server has every key, value, expiry time, function and user that the release had. */

@@ -1,6 +1,7 @@
 /** Reads and validates a backup as a stream. Memory is bounded by the longest value, whatever the file claims. */
 
 import { COLLECTIONS_FORMAT, FORMAT, type Header, SIGNATURE, slotOrder, STRINGS_FORMAT } from "./format.ts";
+import { LeftOut } from "./left_out.ts";
 import { usersFromJson } from "./users.ts";
 import { ContentParser } from "../content.ts";
 import { type Entry, NO_VALUE, sizesOf } from "../entry.ts";
@@ -29,6 +30,7 @@ export interface Summary extends Header {
   readonly versions: number;
   readonly longestKeyBytes: number;
   readonly longestValueBytes: number;
+  readonly leftOut: LeftOut;
 }
 
 type Bytes = Uint8Array<ArrayBuffer>;
@@ -116,6 +118,7 @@ class Parser {
   #header: Header | undefined;
   #order: readonly number[] = [];
   #hasEnded = false;
+  #leftOut = new LeftOut();
   #functionRows = 0;
   readonly #totals = { keys: 0, otherKeys: 0, versions: 0, longestKeyBytes: 0, longestValueBytes: 0 };
   #slot = newSlot();
@@ -143,7 +146,8 @@ class Parser {
 
   summary(): Summary {
     if (this.#header === undefined || !this.#hasEnded) throw new KvError("invalid", "its end is missing");
-    return { ...this.#header, ...this.#totals, keys: this.#totals.keys - this.#functionRows };
+    const keys = this.#totals.keys - this.#functionRows;
+    return { ...this.#header, ...this.#totals, keys, leftOut: this.#leftOut };
   }
 
   #takeHeader(fields: Fields): void {
@@ -239,6 +243,7 @@ class Parser {
       throw new FieldError("the number of keys does not match");
     }
     this.#noteVersion(fields, "versions");
+    this.#leftOut = LeftOut.fromJson(fields);
     this.#hasEnded = true;
   }
 

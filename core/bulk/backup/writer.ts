@@ -1,6 +1,7 @@
 /** Writes the lines of a backup, and compresses them. */
 
 import { type Header } from "./format.ts";
+import { LeftOut } from "./left_out.ts";
 import { userToJson } from "./users.ts";
 import { type Content, linesOf } from "../content.ts";
 import { keyFields } from "../json.ts";
@@ -80,8 +81,8 @@ export class BackupWriter implements AsyncDisposable {
     await this.#write(text + jsonLine({ slot, keys, sha256: hash.digest("hex") }));
   }
 
-  async end(versions: number): Promise<void> {
-    await this.#write(jsonLine({ end: true, keys: this.#rows, versions }));
+  async end(versions: number, leftOut = new LeftOut()): Promise<void> {
+    await this.#write(jsonLine({ end: true, keys: this.#rows, versions, ...leftOut.toJson() }));
     await Promise.all([this.#lines.close(), this.#written]);
     await this.output.finish();
   }

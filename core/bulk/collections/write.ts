@@ -1,14 +1,13 @@
 /** Writes keys by Redis commands. A collection appears whole or not at all: it is built under a temporary key, and renamed. */
 
 import { type CollectionType, inRuns, type Item } from "../../keyspace/serial/parts.ts";
-import type { Destination } from "../destination.ts";
-import { dateWord, type Entry, isDistant, ttlOf } from "../entry.ts";
+import { type Destination, isDated } from "../destination.ts";
+import { dateWord, type Entry, ttlOf } from "../entry.ts";
 import { type RedisCalls, ReplyError } from "../../router/calls.ts";
 import type { Args } from "../../keyspace/redis/command.ts";
 import { readBinary } from "../../platform/bytes.ts";
 import { KvError } from "../../platform/errors.ts";
 import { VALUE_BYTES_MAX } from "../../platform/limits.ts";
-import type { Clock } from "../../platform/ports.ts";
 import { fnv1a32Binary, slotOf } from "../../ring/keys.ts";
 import { addingCalls, fieldTtlCalls } from "../../keyspace/serial/calls.ts";
 
@@ -16,6 +15,8 @@ import { addingCalls, fieldTtlCalls } from "../../keyspace/serial/calls.ts";
 const TEMPORARY_TTL_MS = 600_000;
 const MARKER = "~partial~";
 const RANDOM_CHARS = 12;
+/** Clocks that were found to agree may still differ by as much as that check took. */
+const CLOCKS_APART_MS = 10_000;
 
 /** A long string is written in ranges of this size. */
 const RANGE_BYTES = 1 << 20;
@@ -38,7 +39,7 @@ export async function putString(
   if (value.length > VALUE_BYTES_MAX) return await putLongString(to, entry, condition);
   const ttlMs = ttlOf(expiresMs, clock);
   const key = readBinary(entry.key);
-  const expiry = isDistant(expiresMs, clock) ? ["PXAT", dateWord(expiresMs)] : ["PX", `${ttlMs}`];
+  const expiry = isDated(to, expiresMs) ? ["PXAT", dateWord(expiresMs)] : ["PX", `${ttlMs}`];
   const options = [
     ...condition.ifAbsent ? ["NX"] : [],
     ...ttlMs === undefined ? [] : expiry,
@@ -124,7 +125,7 @@ export class CollectionWriter {
     try {
       await this.add(items);
       const replies = await runIf(this.to.redis, this.db, key, condition, [
-        expiryCall(temporary, expiresMs, this.to.clock),
+        expiryCall(this.to, temporary, expiresMs),
         [condition.ifAbsent ? "RENAMENX" : "RENAME", temporary, key],
         // If the key exists, the temporary one must not stay without its TTL.
         ["DEL", temporary],
@@ -134,10 +135,19 @@ export class CollectionWriter {
     } catch (error) {
       // HDEL has met the key that stays.
       if (condition.ifAbsent && error instanceof ReplyError && error.kind === "WRONGTYPE") return false;
-      throw error;
+      if (!this.#hasExpiredOnItsWay(error, expiresMs)) throw error;
+      // It must still replace an old value.
+      return condition.ifAbsent ||
+        await runIf(this.to.redis, this.db, key, condition, [["DEL", key]]) !== undefined;
     } finally {
       if (!isWritten) await this.discard();
     }
+  }
+
+  /** A date that has passed deletes the temporary key, so that it cannot be renamed. */
+  #hasExpiredOnItsWay(error: unknown, expiresMs = Infinity): boolean {
+    const isDue = expiresMs <= this.to.clock.wallMs() + CLOCKS_APART_MS;
+    return isDue && error instanceof ReplyError && error.message.includes("no such key");
   }
 
   /** Never rejects: the temporary key expires anyway. */
@@ -146,9 +156,9 @@ export class CollectionWriter {
   }
 }
 
-function expiryCall(key: string, expiresMs: number | undefined, clock: Clock): Args {
-  if (isDistant(expiresMs, clock)) return ["PEXPIREAT", key, dateWord(expiresMs)];
-  const ttlMs = ttlOf(expiresMs, clock);
+function expiryCall(to: Destination, key: string, expiresMs: number | undefined): Args {
+  if (isDated(to, expiresMs)) return ["PEXPIREAT", key, dateWord(expiresMs)];
+  const ttlMs = ttlOf(expiresMs, to.clock);
   return ttlMs === undefined ? ["PERSIST", key] : ["PEXPIRE", key, `${ttlMs}`];
 }
 

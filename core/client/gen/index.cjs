@@ -6538,7 +6538,8 @@ function createBaseStatusReply() {
     memoryBytes: void 0,
     memoryBytesMax: void 0,
     links: void 0,
-    syncMs: void 0
+    syncMs: void 0,
+    wallMs: void 0
   };
 }
 var StatusReply = {
@@ -6640,6 +6641,9 @@ var StatusReply = {
     }
     if (message.syncMs !== void 0) {
       writer.uint32(361).double(message.syncMs);
+    }
+    if (message.wallMs !== void 0) {
+      writer.uint32(561).double(message.wallMs);
     }
     return writer;
   },
@@ -6855,6 +6859,12 @@ var StatusReply = {
             break;
           }
           message.syncMs = reader.double();
+          continue;
+        case 70:
+          if (tag !== 561) {
+            break;
+          }
+          message.wallMs = reader.double();
           continue;
       }
       reader.skip(tag);

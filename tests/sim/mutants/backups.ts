@@ -37,7 +37,7 @@ const STREAMS = mutantsOf("commands", { test: "tests/unit/commands/backup_test.t
     "false",
     "the pipe gets an empty backup",
   ],
-  ["a restore reads a pipe twice", "restore.ts", "file.keepCopy();", "", "it finds no keys"],
+  ["a restore reads a pipe twice", "backup/file.ts", "this.keepCopy();", "", "it finds no keys"],
 ]);
 
 const DUMPS = mutantsOf("commands", { test: "tests/e2e/server_test.ts", filter: "keeps it at SAVE" }, [

@@ -708,7 +708,11 @@ export interface StatusReply {
     | Links
     | undefined;
   /** The duration of a node's recent fsyncs. */
-  syncMs?: number | undefined;
+  syncMs?:
+    | number
+    | undefined;
+  /** Data nodes and standbys: the wall clock, as Unix time. Absent: an older server. */
+  wallMs?: number | undefined;
 }
 
 export interface MachineStatus {
@@ -4172,6 +4176,7 @@ function createBaseStatusReply(): StatusReply {
     memoryBytesMax: undefined,
     links: undefined,
     syncMs: undefined,
+    wallMs: undefined,
   };
 }
 
@@ -4274,6 +4279,9 @@ export const StatusReply = {
     }
     if (message.syncMs !== undefined) {
       writer.uint32(361).double(message.syncMs);
+    }
+    if (message.wallMs !== undefined) {
+      writer.uint32(561).double(message.wallMs);
     }
     return writer;
   },
@@ -4525,6 +4533,13 @@ export const StatusReply = {
           }
 
           message.syncMs = reader.double();
+          continue;
+        case 70:
+          if (tag !== 561) {
+            break;
+          }
+
+          message.wallMs = reader.double();
           continue;
       }
       reader.skip(tag);

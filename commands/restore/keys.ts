@@ -1,0 +1,194 @@
+/** The steps of a restore: it checks the saved data against a cluster, raises the versions, and writes the keys. */
+
+import { restoreLibraries } from "../backup/libraries.ts";
+import { keyListFor, type LoadOptions } from "../bulk/options.ts";
+import { withRoom } from "../bulk/room.ts";
+import { Target } from "../bulk/target.ts";
+import { Bar } from "../framework/bar.ts";
+import { UsageError } from "../framework/command.ts";
+import type { SavedKey, Summary } from "../../core/bulk/backup/reader.ts";
+import { type SavedData, SelectedKeys } from "../../core/bulk/backup/saved_data.ts";
+import { raiseVersions } from "../../core/bulk/backup/versions.ts";
+import { type KeyList, keyName } from "../../core/bulk/key_list.ts";
+import { limitViolation } from "../../core/bulk/limits.ts";
+import { isEverything, type Scope } from "../../core/bulk/listing.ts";
+import { AS_THEY_ARE } from "../../core/bulk/load.ts";
+import { BulkPut } from "../../core/bulk/put.ts";
+import type { Client } from "../../core/client/api.ts";
+import { countOf } from "../../core/console/cluster_view.ts";
+import { KvError } from "../../core/platform/errors.ts";
+import { systemClock } from "../../core/platform/system.ts";
+import { FINE_SKIPPING_LEVEL, TRANSACTIONS_LEVEL } from "../../core/ring/ring.ts";
+import type { SlotStatus } from "../../proto/gen/kv/v1/kv.ts";
+
+const POLL_MS = 200;
+/** A cluster that has just started needs some time until it serves every slot. */
+const SERVED_TIMEOUT_MS = 60_000;
+
+export interface RestoreOptions extends LoadOptions {
+  /** Keys outside it stay as they are. Unless it is everything, so do the function libraries. */
+  readonly scope: Scope;
+  /** Keys and fields get the TTLs that they had left when they were saved. */
+  readonly keepsRemainingTtls: boolean;
+}
+
+/** Reads all of the saved data. It needs no cluster. */
+export async function checkSaved({ io, scope }: RestoreOptions, saved: SavedData): Promise<Summary> {
+  using bar = new Bar(io, 0);
+  return await saved.check(scope, (keys) => bar.show(keys, keys, " checked"));
+}
+
+/** A restore that has passed its checks, and has written nothing yet. */
+export class Restore implements Disposable {
+  private constructor(
+    readonly options: RestoreOptions,
+    readonly saved: SavedData,
+    readonly summary: Summary,
+    readonly target: Target,
+    private readonly slots: readonly SlotStatus[],
+  ) {}
+
+  /** Rejects if the cluster cannot store some keys, or if some are damaged, unless those are to be skipped. */
+  static async prepare(
+    options: RestoreOptions,
+    client: Client,
+    saved: SavedData,
+    summary: Summary,
+  ): Promise<Restore> {
+    const { scope } = options;
+    if ((await client.ring()).level < TRANSACTIONS_LEVEL && summary.otherKeys > 0 && isEverything(scope)) {
+      const what = "Redis collections, databases or functions, which older servers cannot store";
+      throw new KvError(
+        "refused",
+        `the ${saved.noun} has ${what}. Nothing was restored. Upgrade all servers first`,
+      );
+    }
+    const slots = await servedSlots(client);
+    using cleanup = new DisposableStack();
+    const target = cleanup.use(await Target.open(options, client, AS_THEY_ARE, scope));
+    const restore = new Restore(options, saved, summary, target, slots);
+    restore.#checkDamage();
+    await restore.#checkLimits();
+    cleanup.move();
+    return restore;
+  }
+
+  /** The number of keys in the whole cluster. */
+  get presentKeys(): number {
+    return this.slots.reduce((sum, { keys }) => sum + keys, 0);
+  }
+
+  get hasLibraries(): boolean {
+    return this.slots.some(({ functionRows = 0 }) => functionRows > 0);
+  }
+
+  /** A new pass over the keys to write. */
+  selectedKeys(): SelectedKeys {
+    const { scope, keepsRemainingTtls } = this.options;
+    const remainingAtMs = keepsRemainingTtls ? this.summary.atMs : undefined;
+    return new SelectedKeys(this.saved, { scope, remainingAtMs }, systemClock);
+  }
+
+  /** @param finish runs after the keys and libraries. If it fails, the restore counts as interrupted */
+  async write(finish: () => Promise<void>): Promise<void> {
+    const { options, options: { io, replaces, scope }, summary, target: { to, extraKeys } } = this;
+    const { client } = to;
+    const raised = await raiseVersions(
+      client,
+      systemClock,
+      summary,
+      this.presentKeys > 0 || this.hasLibraries,
+    );
+    await servedSlots(client, raised.version);
+    const kept = keyListFor(options);
+    const puts = new BulkPut(to, new Bar(io, summary.keys), replaces ? undefined : kept);
+    const isWhole = isEverything(scope);
+    try {
+      await withRoom(options, client, { isWhole }, async () => {
+        const rows = await this.#writeKeys(puts, kept);
+        await extraKeys.settle(puts);
+        if (isWhole && (this.hasLibraries || rows.length > 0)) await restoreLibraries(options, to, rows);
+      });
+      await finish();
+    } catch (error) {
+      const again = replaces ? "--replace" : "--into-existing";
+      throw puts.interruptedBy(error, `To finish, run kv restore again with ${again}`);
+    }
+    if (raised.level < FINE_SKIPPING_LEVEL) {
+      io.err("warning: with servers this old, two restores within 17 minutes may give out the same versions");
+    }
+  }
+
+  [Symbol.dispose](): void {
+    this.target[Symbol.dispose]();
+  }
+
+  /** What the cluster has under the name of a damaged collection may be its only good copy, so that stays. */
+  #checkDamage(): void {
+    const { options, options: { skips, skipAdvice, replaces }, summary: { leftOut } } = this;
+    if (leftOut.count === 0) return;
+    const damaged = keyListFor(options);
+    for (const place of leftOut.named) {
+      damaged.add(keyName(place.key, place.space), `it is damaged in the ${this.saved.noun}`);
+      this.target.extraKeys.exclude(place);
+    }
+    damaged.print();
+    const problem = `the ${this.saved.noun} lacks ${countOf(leftOut.count, "damaged key")}`;
+    if (replaces && leftOut.unnamed > 0) {
+      throw new UsageError(
+        `${problem}, and does not name them all, so --replace would delete some. Nothing was restored`,
+      );
+    }
+    if (!skips) throw new UsageError(`${problem}. Nothing was restored; ${skipAdvice} restores all others`);
+  }
+
+  async #checkLimits(): Promise<void> {
+    const { options, summary, target: { to: limits, admission } } = this;
+    const longest = { keyBytes: summary.longestKeyBytes, valueBytes: summary.longestValueBytes };
+    if (limits.hasLongValues && limitViolation(limits, longest) === undefined) return;
+    const rejected = keyListFor(options);
+    await admission.inspect(this.selectedKeys(), rejected);
+    rejected.print();
+    if (rejected.count === 0 || options.skips) return;
+    const ways = [
+      ...summary.longestKeyBytes > limits.keyBytesMax
+        ? [`start its nodes with --key-bytes-max ${summary.longestKeyBytes}`]
+        : [],
+      ...limits.hasLongValues ? [] : ["upgrade all its servers"],
+    ];
+    const problem = `this cluster cannot store ${rejected.count} of ${summary.keys} keys`;
+    throw new UsageError(
+      `${problem}. Nothing was restored. Add ${options.skipAdvice}, or ${ways.join(" and ")}`,
+    );
+  }
+
+  /** Returns the rows of the function libraries, which it does not write. */
+  async #writeKeys(puts: BulkPut, kept: KeyList): Promise<SavedKey[]> {
+    const keys = this.selectedKeys();
+    let skipped = this.summary.leftOut.count;
+    await puts.run(this.target.entries(keys, () => skipped++));
+    const others = [
+      [kept.count, "had a value already"],
+      [keys.expired, "have expired"],
+      [skipped, "were skipped"],
+    ] as const;
+    const details = others.filter(([count]) => count > 0).map(([count, what]) => `; ${count} ${what}`);
+    this.options.io.err(`${puts.written} keys were restored${details.join("")}`);
+    kept.print();
+    return keys.functions;
+  }
+}
+
+/** Waits until every slot is served by an owner that knows this ring version or a newer one. */
+export async function servedSlots(client: Client, ringVersion = 0): Promise<SlotStatus[]> {
+  const untilMs = systemClock.monotonicMs() + SERVED_TIMEOUT_MS;
+  for (; systemClock.monotonicMs() < untilMs; await systemClock.sleep(POLL_MS)) {
+    const { ring, servers } = await client.status();
+    const replies = servers.flatMap(({ reply }) => reply ?? []).filter((each) =>
+      each.ringVersion >= ringVersion
+    );
+    const slots = replies.flatMap(({ slots }) => slots).filter(({ serving }) => serving);
+    if (new Set(slots.map(({ slot }) => slot)).size === ring?.slots.length) return slots;
+  }
+  throw new KvError("unavailable", "some slots are not served: see kv status");
+}

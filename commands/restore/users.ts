@@ -1,0 +1,70 @@
+/** Adds the saved users that a cluster lacks. */
+
+import { servedSlots } from "./keys.ts";
+import type { Io } from "../framework/io.ts";
+import type { Summary } from "../../core/bulk/backup/reader.ts";
+import type { SavedData } from "../../core/bulk/backup/saved_data.ts";
+import { addUser, isSameUser } from "../../core/bulk/backup/users.ts";
+import type { Client } from "../../core/client/api.ts";
+import { countOf } from "../../core/console/cluster_view.ts";
+import { KvError } from "../../core/platform/errors.ts";
+import type { User } from "../../proto/gen/kv/v1/ring.ts";
+
+export interface UserOptions {
+  readonly io: Io;
+  readonly noun: SavedData["noun"];
+  /** Whether missing users are added. Undefined: unless they were saved from this same cluster. */
+  readonly addsMissing: boolean | undefined;
+  readonly hasTls: boolean;
+}
+
+/** Returns the users to add, and reports every other difference. */
+export async function usersToAdd(
+  { io, noun, addsMissing, hasTls }: UserOptions,
+  client: Client,
+  summary: Summary,
+): Promise<User[]> {
+  if (summary.users === undefined) {
+    if (hasTls) {
+      io.err(
+        `warning: the ${noun} has no users, because an older kv or a non-admin made it. See kv help user`,
+      );
+    }
+    return [];
+  }
+  const { clusterId, users = [] } = await client.ring();
+  const present = new Map(users.map((user) => [user.name, user]));
+  for (const user of summary.users) {
+    if (isSameUser(user, present.get(user.name) ?? user)) continue;
+    io.err(`the user ${user.name} exists with another token or other rights, and stays as it is`);
+  }
+  const saved = new Set(summary.users.map(({ name }) => name));
+  for (const { name } of users) {
+    if (!saved.has(name)) io.err(`the user ${name} is not in the ${noun}, and stays`);
+  }
+  const missing = summary.users.filter(({ name }) => !present.has(name));
+  // In the cluster that they were saved from, an admin has removed the missing users, perhaps for a leaked token.
+  if (missing.length === 0 || (addsMissing ?? clusterId !== summary.clusterId)) return missing;
+  io.err(`not restored: ${namesOf(missing)}. --users yes adds missing users, with their old tokens`);
+  return [];
+}
+
+/** Runs after the keys, so that a restored user does not see half of them. */
+export async function restoreUsers(options: UserOptions, client: Client, summary: Summary): Promise<void> {
+  const missing = await usersToAdd(options, client, summary);
+  if (missing.length === 0) return;
+  const names = namesOf(missing);
+  let ringVersion = 0;
+  try {
+    for (const user of missing) ringVersion = await addUser(client, user);
+    await servedSlots(client, ringVersion);
+  } catch (cause) {
+    if (ringVersion === 0 || !(cause instanceof KvError)) throw cause;
+    throw new KvError("outcome-unknown", `only some of ${names} may work: ${cause.message}`, {}, { cause });
+  }
+  options.io.err(`restored with tokens and rights: ${names}`);
+}
+
+function namesOf(users: readonly User[]): string {
+  return `${countOf(users.length, "user")} (${users.map(({ name }) => name).join(", ")})`;
+}

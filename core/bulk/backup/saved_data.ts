@@ -1,0 +1,74 @@
+/** What a restore reads, a backup or a moment of an archive, and which of its keys it writes. */
+
+import type { SavedKey, Summary } from "./reader.ts";
+import { isDistant, SkippedKeyFilter } from "../entry.ts";
+import { isIn, type Scope } from "../listing.ts";
+import { sourceKeyOf } from "../load.ts";
+import type { SourceKey } from "../source.ts";
+import { Space } from "../../keyspace/rows.ts";
+import type { Clock } from "../../platform/ports.ts";
+
+export interface SavedData {
+  /** What messages call it. */
+  readonly noun: "backup" | "archive";
+  /** Rejects unless all can be read. The summary's `keys` and `leftOut` are those of the scope. */
+  check(scope: Scope, progress: (keys: number) => void): Promise<Summary>;
+  /** At least the keys of the scope, in groups of bounded size. To be called after {@link check}. */
+  keys(scope: Scope): AsyncIterable<readonly SavedKey[]>;
+}
+
+/** Whether it is a string or the first part of a collection. The row of a function library is no key. */
+export function beginsKey({ space, part }: SavedKey): boolean {
+  return space !== Space.System && (part?.isFirst ?? true);
+}
+
+export interface Selection {
+  readonly scope: Scope;
+  /** Keys and fields get the TTLs that they had left at this time. Undefined: they keep their expiry times. */
+  readonly remainingAtMs: number | undefined;
+}
+
+/** One pass over the selected keys that have not expired. */
+export class SelectedKeys implements AsyncIterable<(SavedKey & SourceKey)[]> {
+  /** The rows of the function libraries, which are no keys. */
+  readonly functions: SavedKey[] = [];
+  expired = 0;
+
+  constructor(
+    private readonly saved: SavedData,
+    private readonly selection: Selection,
+    private readonly clock: Clock,
+  ) {}
+
+  async *[Symbol.asyncIterator](): AsyncGenerator<(SavedKey & SourceKey)[]> {
+    const { scope, remainingAtMs } = this.selection;
+    const keyFilter = new SkippedKeyFilter();
+    for await (const keys of this.saved.keys(scope)) {
+      const nowMs = Math.floor(this.clock.wallMs());
+      const live: (SavedKey & SourceKey)[] = [];
+      for (const found of keys) {
+        if (!keyFilter.isOpenFor(found) || !isIn(scope, found)) continue;
+        const saved = remainingAtMs === undefined ? found : this.#postponed(found, nowMs - remainingAtMs);
+        if (saved.space === Space.System) {
+          this.functions.push(saved);
+        } else if ((saved.expiresMs ?? Infinity) <= nowMs) {
+          keyFilter.drop();
+          this.expired++;
+        } else {
+          live.push(sourceKeyOf(saved));
+        }
+      }
+      yield live;
+    }
+  }
+
+  #postponed(saved: SavedKey, byMs: number): SavedKey {
+    const later = (expiresMs: number | undefined) =>
+      expiresMs === undefined || isDistant(expiresMs, this.clock) ? expiresMs : expiresMs + byMs;
+    const part = saved.part && {
+      ...saved.part,
+      items: saved.part.items.map((item) => ({ ...item, expiresMs: later(item.expiresMs) })),
+    };
+    return { ...saved, part, expiresMs: later(saved.expiresMs) };
+  }
+}

@@ -1,0 +1,55 @@
+/** Says how a key of this cluster ("here") differs from that of another side ("there"). */
+
+import { type Fingerprint, type Fingerprints, keyOfField } from "./fingerprints.ts";
+
+/** Both sides report TTLs, which age on their way here. */
+const SAME_EXPIRY_MS = 2000;
+
+/** By key: the first difference among its fields that have a TTL. */
+export function fieldDifferences(
+  here: Fingerprints,
+  there: Fingerprints,
+  nowMs: number,
+): Map<string, string> {
+  const found = new Map<string, string>();
+  for (const [name, own, other] of here.fields.beside(there.fields)) {
+    const how = found.has(keyOfField(name)) ? undefined : difference(own, other, nowMs);
+    if (how === undefined) continue;
+    found.set(
+      keyOfField(name),
+      own && other
+        ? `a field differs: ${how}`
+        : `a field with a TTL ${own ? "here" : "there"} has none or is missing ${own ? "there" : "here"}`,
+    );
+  }
+  return found;
+}
+
+/** It never shows a value. A key that has expired by now may rightly be missing on one side. */
+export function difference(
+  here: Fingerprint | undefined,
+  there: Fingerprint | undefined,
+  nowMs: number,
+  ofFields?: string,
+): string | undefined {
+  if (here === undefined || there === undefined) {
+    const { expiresMs = Infinity, emptyMs = Infinity } = (here ?? there)!;
+    if (Math.min(expiresMs, emptyMs) <= nowMs + SAME_EXPIRY_MS) return undefined;
+    return here === undefined ? "it is missing here" : "it is only here";
+  }
+  if (there.obstacle !== undefined) return `it cannot be compared: ${there.obstacle}`;
+  if (here.type !== there.type) return `it is a ${here.type} here, and a ${there.type} there`;
+  if (ofFields !== undefined) return ofFields;
+  // With equal digests, fields have expired between the two reads.
+  if (here.digest !== there.digest && here.size !== there.size) {
+    return `the ${here.type} has the length ${here.size} here, and ${there.size} there`;
+  }
+  if (here.digest !== there.digest) return `the content of the ${here.type} differs`;
+  if (there.counters !== undefined && here.counters !== there.counters) {
+    return `its entries-added and max-deleted-entry-id are ${here.counters} here, and ${there.counters} there`;
+  }
+  if (Math.abs((here.expiresMs ?? 0) - (there.expiresMs ?? 0)) <= SAME_EXPIRY_MS) return undefined;
+  const ttl = ({ expiresMs }: Fingerprint) =>
+    expiresMs === undefined ? "none" : `${Math.round((expiresMs - nowMs) / 1000)} s`;
+  return `its TTL is ${ttl(here)} here, and ${ttl(there)} there`;
+}
