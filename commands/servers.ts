@@ -118,6 +118,7 @@ async function runNode(context: Context, role: NodeRole): Promise<number> {
   announceNode(node, io);
   return await serve(redis === undefined ? node : withRedis(node, redis), context, world, async () => {
     await redis?.checkAddress();
+    redis?.listenSoon();
     using directories = await Directories.check(world, context.config, [directory]);
     await directories.join(await zookeeper(context.config, world));
     await node.start();

@@ -8,7 +8,7 @@ kv_permissions=(
   --allow-read
   --allow-write
   --allow-sys
-  --allow-env=KV_ADDR,KV_TLS,KV_TOKEN,KV_REDIS_PASSWORD,KV_SELF,KV_OPEN_FILES,KV_MEMORY_LIMITS,HOME,XDG_STATE_HOME,JAVA_HOME,ZOOKEEPER_HOME
+  --allow-env=KV_ADDR,KV_TLS,KV_TOKEN,KV_REDIS_PASSWORD,KV_SELF,KV_OPEN_FILES,KV_MEMORY_LIMITS,HOME,XDG_STATE_HOME,JAVA_HOME,ZOOKEEPER_HOME,NOTIFY_SOCKET
   --ignore-env
 )
 
@@ -27,6 +27,8 @@ kv_helpers=--concurrent-maglev-max-threads=1,--concurrent-turbofan-max-threads=1
 kv_idle=--gc-memory-reducer-start-delay-ms=300000,--memory-reducer-delay-ms=300000
 # These sizes suit a large memory budget. Under a small one, kv starts collections itself: see core/platform/memory.
 kv_runtime=("--v8-flags=$kv_young,$kv_old,$kv_marking,$kv_helpers,$kv_idle,--expose-gc")
+# systemd takes its notifications as datagrams, which Deno counts as unstable.
+kv_runtime+=(--unstable-net)
 
 # True for `up ... --zookeeper`, which starts kv itself, by the path in KV_SELF, and scripts/zk.
 kv_starts_processes() {

@@ -12,8 +12,8 @@ import type { Config } from "../../core/platform/config.ts";
 import { descriptors } from "../../core/platform/descriptors.ts";
 import { KvError } from "../../core/platform/errors.ts";
 import { type Metric, textOf } from "../../core/platform/metrics.ts";
-import type { Address, Transport } from "../../core/platform/ports.ts";
-import { DEFAULT_USER, passwordOfEnvironment } from "../../core/platform/password.ts";
+import type { Address, Cancel, Listener, Transport } from "../../core/platform/ports.ts";
+import { DEFAULT_USER, isPassword, passwordOfEnvironment } from "../../core/platform/password.ts";
 import type { Sockets } from "../../core/platform/sockets.ts";
 import { stderrLog, systemClock, systemRandom } from "../../core/platform/system.ts";
 import { containerBytes } from "../../core/platform/memory/container.ts";
@@ -22,6 +22,7 @@ import { ParameterStore } from "../../core/frontend/config/store.ts";
 import { type Discover, discoverNodes, discoverSelf } from "../../core/frontend/discovery.ts";
 import { encodeError } from "../../core/frontend/errors.ts";
 import type { FrontEnd } from "../../core/frontend/front_end.ts";
+import { type EarlyLogins, Lobby } from "../../core/frontend/lobby.ts";
 import { Readiness } from "../../core/frontend/readiness.ts";
 import type { SentinelOptions } from "../../core/frontend/sentinel.ts";
 import type { ProcessFacts } from "../../core/frontend/session.ts";
@@ -33,6 +34,8 @@ import type { ServerTransport } from "../../core/rpc/transport.ts";
 
 /** The search for a free port gives up after this many. */
 const PORTS_TRIED_MAX = 1000;
+/** Scripts take an open port for a server that is ready. So a start that is faster than this shows no `-LOADING`. */
+const QUICK_START_MS = 1000;
 
 /** The transports of the nodes that run in this process, by their addresses in the ring. */
 type LocalNodes = ReadonlyMap<Address, ServerTransport>;
@@ -57,8 +60,10 @@ interface ServerPort extends Pick<StartOptions, "events"> {
     ProcessFacts,
     "aclFile" | "checkpoint" | "confFile" | "dumpFile" | "snapshot" | "shutdown"
   >;
+  /** The logins that the server's own files declare. */
+  readonly declared: EarlyLogins;
   /** In place of the one listener at `address`. */
-  socketsOf(options: SocketOptions, needsLogin: () => boolean): Sockets;
+  socketsOf(options: SocketOptions, needsLogin: () => boolean | undefined): Sockets;
 }
 
 /** A front end with its ports. It is made before the cluster is known, so that bad input is refused early. */
@@ -68,6 +73,9 @@ export class RedisPort {
   readonly #sockets;
   readonly #parameters: ParameterStore;
   readonly #password: string | undefined;
+  readonly #lobby: Lobby;
+  #listener: Promise<Listener> | undefined;
+  #cancelListening: Cancel | undefined;
   #frontEnd: Promise<FrontEnd> | undefined;
   #listening: FrontEnd | undefined;
   #readiness: Readiness | undefined;
@@ -98,7 +106,14 @@ export class RedisPort {
       certificates: options.isPlain ? undefined : this.certificates,
       keepaliveMs: () => 1000 * this.#parameters.get("tcp-keepalive"),
       refusal: encodeError("ERR max number of clients reached (the server is short of file descriptors)"),
-    }, () => this.#listening !== undefined && this.#listening.accounts.anonymous === undefined);
+    }, () => this.#listening && this.#listening.accounts.anonymous === undefined);
+    const password = this.#password;
+    this.#lobby = new Lobby(systemClock, {
+      isNeeded: password !== undefined || server?.declared.isNeeded === true,
+      accepts: (user, given) =>
+        user === DEFAULT_USER && password !== undefined && isPassword(given, password) ||
+        server?.declared.accepts(user, given) === true,
+    });
   }
 
   /** With the port that was really taken, once it is open. */
@@ -112,10 +127,21 @@ export class RedisPort {
     await listener.close();
   }
 
-  /** Listens, as a client of the cluster that these servers belong to. */
+  /** Opens the port ahead of the front end. Until `open`, clients get `-LOADING`. */
+  async listen(): Promise<void> {
+    if (!this.#isStopped) await (this.#listener ??= this.#bind());
+  }
+
+  /** The same, unless `open` follows soon. If the address cannot be bound, `open` reports that. */
+  listenSoon(): void {
+    this.#cancelListening = systemClock.after(QUICK_START_MS, () => void this.listen().catch(() => {}));
+  }
+
+  /** Serves clients, as a client of the cluster that these servers belong to. */
   async open(servers: readonly Address[], local: LocalNodes = new Map()): Promise<void> {
     if (this.#isStopped) return;
     this.#listening = await (this.#frontEnd = this.#start(servers, local));
+    this.#lobby.open(this.#listening);
     this.#readiness = new Readiness(this.#listening.accounts, servers, this.#transportOf(undefined));
   }
 
@@ -151,7 +177,11 @@ export class RedisPort {
 
   async close(): Promise<void> {
     this.#isStopped = true;
-    await this.#frontEnd?.then((frontEnd) => frontEnd.stop(), () => {});
+    this.#cancelListening?.();
+    const frontEnd = await this.#frontEnd?.catch(() => undefined);
+    // A front end closes the listener itself.
+    if (frontEnd !== undefined) await frontEnd.stop();
+    else await this.#listener?.then((listener) => listener.close(), () => {});
     this.#readiness?.close();
     this.certificates?.close();
   }
@@ -170,27 +200,29 @@ export class RedisPort {
     return clientTransport({ ...this.#world, certificates: this.certificates?.withoutIdentity(), token });
   }
 
+  async #bind(): Promise<Listener> {
+    const { host, port: first } = splitAddress(this.address);
+    for (let port = first;; port++) {
+      try {
+        return await this.#sockets.listen(
+          joinAddress({ host, port }),
+          (stream) => this.#lobby.accept(stream),
+        );
+      } catch (error) {
+        const isTaken = (error as { cause?: { code?: string } }).cause?.code === "EADDRINUSE";
+        if (!this.options.mayMove || !isTaken || port - first >= PORTS_TRIED_MAX) throw error;
+      }
+    }
+  }
+
   async #start(masters: readonly Address[], local: LocalNodes): Promise<FrontEnd> {
-    const { config: { timeoutMs, pingPeriodMs, redisOrder, sentinelName }, mayMove, sentinel, server } =
-      this.options;
+    const { config: { timeoutMs, pingPeriodMs, redisOrder, sentinelName }, sentinel, server } = this.options;
     const { certificates } = this;
     const world = this.#world;
-    const sockets = this.#sockets;
-    const { host, port: first } = splitAddress(this.address);
-    const listen: typeof sockets.listen = async (_, accept) => {
-      for (let port = first;; port++) {
-        try {
-          return await sockets.listen(joinAddress({ host, port }), accept);
-        } catch (error) {
-          const isTaken = (error as { cause?: { code?: string } }).cause?.code === "EADDRINUSE";
-          if (!mayMove || !isTaken || port - first >= PORTS_TRIED_MAX) throw error;
-        }
-      }
-    };
     fitMaxClients(this.#parameters, descriptors(), world.log);
     return await startFrontEnd({
       ...world,
-      sockets: { ...sockets, listen },
+      sockets: { ...this.#sockets, listen: () => this.#listener ??= this.#bind() },
       address: this.address,
       masters,
       timeoutMs,

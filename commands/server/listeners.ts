@@ -33,9 +33,14 @@ export function firstAddress({ conf, places }: Plan): Address {
 /**
  * Their `listen` opens all, whatever its address. The cluster's certificates encrypt `port` unless there is a `tls-port`.
  *
+ * @param needsLogin returns undefined while the users are not known yet
  * @throws KvError `invalid`
  */
-export function serverSockets(plan: Plan, given: SocketOptions, needsLogin: () => boolean): Sockets {
+export function serverSockets(
+  plan: Plan,
+  given: SocketOptions,
+  needsLogin: () => boolean | undefined,
+): Sockets {
   const { conf, password, flags } = plan;
   const file = pathOf(plan, "unixsocket");
   const options = { ...given, backlog: conf["tcp-backlog"] };
@@ -115,10 +120,10 @@ const turnAway: Accept = (stream) => {
   return { data() {}, closed() {} };
 };
 
-function onlyLocal(accept: Accept, needsLogin: () => boolean): Accept {
+function onlyLocal(accept: Accept, needsLogin: () => boolean | undefined): Accept {
   return (stream) => {
     if (needsLogin() || quietly(() => isLoopback(stream.remote))) return accept(stream);
-    stream.write(DENIED);
+    if (needsLogin() === false) stream.write(DENIED);
     return turnAway(stream);
   };
 }

@@ -1,5 +1,6 @@
 /** Runs `kv server`: a master, a node and a front end in this process, until a signal or SHUTDOWN. */
 
+import { existsSync } from "@std/fs";
 import { resolve } from "node:path";
 import { loneMachine } from "./alone.ts";
 import { noteKnown } from "./data_files.ts";
@@ -11,6 +12,7 @@ import { pathOf, type Plan, planOf } from "./plan.ts";
 import { holdDirectory, isDaemon, openLog, startDaemon, writePid } from "./process.ts";
 import { loadRedisData, pendingRedisData } from "./redis_data.ts";
 import { PsyncReplica } from "./replica.ts";
+import { Supervisor } from "./supervisor.ts";
 import { DeclaredUsers } from "./users.ts";
 import { Directories } from "../directories.ts";
 import { type Context, ExitCode } from "../framework/command.ts";
@@ -42,12 +44,19 @@ export async function runServer(context: Context): Promise<number> {
   openLog(plan);
   cleanup.defer(writePid(plan));
   for (const line of plan.remarks) plan.io.err(line);
+  cleanup.defer(() => port.close());
   cleanup.defer(() => started.stop());
+  const supervisor = new Supervisor(plan);
+  supervisor.starting();
+  cleanup.defer(() => supervisor.stopping());
   await Promise.race([
     stopRequest(plan),
     shutdown.promise,
     started.failed,
-    start(plan, machine, port, users, replica, started).then(() => started.failed),
+    start(plan, machine, port, users, replica, started).then(() => {
+      supervisor.ready();
+      return started.failed;
+    }),
   ]);
   return ExitCode.done;
 }
@@ -63,6 +72,8 @@ async function start(
   const { io, config, password } = plan;
   const directory = `${plan.directory}/node`;
   const redisData = pendingRedisData(plan, machine.isAlone);
+  if (redisData !== undefined) await port.listen();
+  else if (!machine.isAlone || existsSync(directory)) port.listenSoon();
   const worldOf = async (name: string) => ({
     ...await realWorld(config, name, password),
     isAlone: machine.isAlone,
@@ -146,6 +157,7 @@ function redisPortOf(
     server: {
       password,
       parameters,
+      declared: users.logins,
       // Without the directive, a peer goes by the others.
       events: conf["notify-keyspace-events"] ?? (isAlone ? "" : undefined),
       process: {

@@ -7,6 +7,7 @@ import { Acl, lineOf, userWith } from "../../core/acl/rules.ts";
 import { editing } from "../../core/acl/users.ts";
 import type { Client } from "../../core/client/api.ts";
 import type { AclFile } from "../../core/frontend/accounts.ts";
+import type { EarlyLogins } from "../../core/frontend/lobby.ts";
 import { bytesFromBinary, bytesFromText } from "../../core/platform/bytes.ts";
 import { hashOfToken } from "../../core/platform/certificates.ts";
 import { systemDisk } from "../../core/platform/disk.ts";
@@ -49,6 +50,15 @@ export class DeclaredUsers implements AclFile {
 
   get aclFile(): AclFile | undefined {
     return this.#path === undefined ? undefined : this;
+  }
+
+  /** For the time before the cluster has these users. */
+  get logins(): EarlyLogins {
+    const rules = new Map(this.#atStart.map(({ name, rules }) => [name, new Acl(userWith(name, rules))]));
+    return {
+      isNeeded: rules.get(DEFAULT_USER)?.accepts("") === false,
+      accepts: (user, password) => rules.get(user)?.accepts(password) === true,
+    };
   }
 
   /** The default user is guarded, while kv's own port admits anybody. */

@@ -56,6 +56,16 @@ interface Flight extends Call {
   readonly replies: ClientSession["replies"];
 }
 
+/** What a connection brings along if it was opened before its front end had started. */
+export interface Arrival {
+  /** It has the input so far. */
+  readonly parser: RequestParser;
+  /** A request that has been parsed, and has no reply yet. */
+  readonly request: Request | undefined;
+  /** Gives the session the state that the client has been told of. No command runs before that. */
+  restore(session: ClientSession): Promise<void>;
+}
+
 /** Serves one client. */
 export class Connection implements ByteReceiver, ClientConnection {
   readonly session: ClientSession;
@@ -101,13 +111,20 @@ export class Connection implements ByteReceiver, ClientConnection {
   readonly #observer: Observer;
   readonly #cancelLoginTimer: Cancel | undefined;
 
-  constructor(id: number, private readonly server: Server, private readonly stream: ByteStream) {
+  constructor(
+    id: number,
+    private readonly server: Server,
+    private readonly stream: ByteStream,
+    earlier?: Arrival,
+  ) {
     this.local = stream.local;
     this.remote = stream.remote;
     this.session = new ClientSession(id, server, this);
     this.#overdraft = server.shared(Overdraft);
     this.#observer = server.shared(Observer);
-    this.#parser = new RequestParser(server.limits);
+    this.#parser = earlier?.parser ?? new RequestParser(server.limits);
+    this.#next = earlier?.request;
+    this.#receivedBytes = this.#parser.heldBytes + (this.#next?.bytes ?? 0);
     this.#output = new Output(stream, server.totals, (bytes) => {
       server.stats.outputBytes += bytes;
       this.#repliedMs = undefined;

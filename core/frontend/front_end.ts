@@ -7,7 +7,7 @@ import { ClientEviction } from "./client_eviction.ts";
 import type { Account } from "./command.ts";
 import { shortfalls, withParameters } from "./config/limits.ts";
 import { ParameterStore } from "./config/store.ts";
-import { Connection } from "./connection.ts";
+import { type Arrival, Connection } from "./connection.ts";
 import { Observer } from "./diagnosis/observer.ts";
 import { Respondents } from "./diagnosis/respondents.ts";
 import { discoverSelf } from "./discovery.ts";
@@ -106,7 +106,7 @@ export class FrontEnd implements Server {
     try {
       frontEnd.#listener = await options.sockets.listen(
         options.address,
-        (stream) => frontEnd.#accept(stream),
+        (stream) => frontEnd.accept(stream),
       );
     } catch (error) {
       options.accounts.close();
@@ -237,7 +237,7 @@ export class FrontEnd implements Server {
     }
   }
 
-  #accept(stream: ByteStream): ByteReceiver {
+  accept(stream: ByteStream, earlier?: Arrival): ByteReceiver {
     const { connections } = this.limits;
     if (this.sessions.size >= connections || this.#stopping !== undefined) {
       if (this.#stopping === undefined) {
@@ -248,8 +248,9 @@ export class FrontEnd implements Server {
       return { data() {}, closed: this.world.clock.after(REFUSED_MS, () => stream.destroy()) };
     }
     this.stats.accepted++;
-    const connection = new Connection(++this.#lastId, this, stream);
+    const connection = new Connection(++this.#lastId, this, stream, earlier);
     this.sessions.set(connection.session.id, connection.session);
+    if (earlier !== undefined) connection.hold(earlier.restore(connection.session));
     return connection;
   }
 }

@@ -253,6 +253,11 @@ export const PARAMETERS = {
 
   // The process and its log.
   "daemonize": { value: yesOrNo("no"), scope: "start" },
+  "supervised": {
+    value: choice("auto", ["auto", "systemd", "upstart", "no"]),
+    scope: "start",
+    caveat: (supervisor: string) => supervisor === "upstart" ? "kv notifies only systemd" : undefined,
+  },
   "pidfile": { value: text(), scope: "start" },
   "logfile": { value: text(), scope: "start" },
   "loglevel": {
@@ -260,7 +265,6 @@ export const PARAMETERS = {
     scope: "process",
   },
   "io-threads": { value: anything("1"), scope: "fixed", fact: "1" },
-  "supervised": { value: anything("no"), scope: "ignored" },
   "syslog-enabled": { value: anything("no"), scope: "ignored" },
   "log-format": { value: anything("legacy"), scope: "ignored" },
   "log-timestamp-format": { value: anything("legacy"), scope: "ignored" },

@@ -10,7 +10,7 @@ import type { Args } from "../../keyspace/redis/command.ts";
 import { parseDatabase, pong } from "../../keyspace/redis/connection.ts";
 import { syntaxError } from "../../keyspace/redis/errors.ts";
 import { parseInteger } from "../../keyspace/redis/numbers.ts";
-import { CommandError, OK, type Reply } from "../../keyspace/redis/reply.ts";
+import { CommandError, OK, type Protocol, type Reply } from "../../keyspace/redis/reply.ts";
 import { DEFAULT_USER } from "../../platform/password.ts";
 import { REDIS_VERSION } from "../../keyspace/redis/version.ts";
 
@@ -36,19 +36,37 @@ async function auth(session: ClientSession, args: Args): Promise<Reply> {
   return OK;
 }
 
-async function hello(session: ClientSession, args: Args): Promise<Reply> {
-  const notInteger = "ERR Protocol version is not an integer or out of range";
-  const protocol = args.length === 1 ? session.protocol : parseInteger(args[1]!, notInteger);
+/** What a call of HELLO asks for. */
+interface Hello {
+  protocol?: Protocol;
+  /** A user and a password. */
+  login?: Args;
+  name?: string;
+}
+
+/** @throws CommandError */
+export function parseHello(args: Args): Hello {
+  if (args.length === 1) return {};
+  const protocol = parseInteger(args[1]!, "ERR Protocol version is not an integer or out of range");
   if (protocol !== 2 && protocol !== 3) throw new CommandError("NOPROTO unsupported protocol version");
-  let credentials: Args | undefined;
-  let name = session.name;
+  const asked: Hello = { protocol };
   for (let i = 2; i < args.length; i++) {
     const option = args[i]!.toLowerCase();
     const following = args.length - 1 - i;
-    if (option === "auth" && following >= 2) credentials = [args[++i]!, args[++i]!];
-    else if (option === "setname" && following >= 1) name = checkedName(args[++i]!);
+    if (option === "auth" && following >= 2) asked.login = [args[++i]!, args[++i]!];
+    else if (option === "setname" && following >= 1) asked.name = checkedName(args[++i]!);
     else throw new CommandError(`ERR Syntax error in HELLO option '${quotable(args[i]!)}'`);
   }
+  return asked;
+}
+
+/** The facts come in Redis' order: `proto`, `id`, `mode` and `role`. */
+export function helloReply(facts: Readonly<Record<string, Reply>>): Reply {
+  return map("server", "redis", "version", REDIS_VERSION, ...Object.entries(facts).flat(), "modules", []);
+}
+
+async function hello(session: ClientSession, args: Args): Promise<Reply> {
+  const { protocol = session.protocol, name = session.name, login: credentials } = parseHello(args);
   if (credentials !== undefined) await login(session, args[0]!, credentials[0]!, credentials[1]!);
   if (!session.isAuthenticated && !(protocol === 3 && session.server.sentinel.options.greetsAnybody)) {
     throw new CommandError(
@@ -58,8 +76,7 @@ async function hello(session: ClientSession, args: Args): Promise<Reply> {
   }
   session.rename(name);
   session.protocol = protocol;
-  const facts = { server: "redis", version: REDIS_VERSION, proto: protocol, id: session.id };
-  return map(...Object.entries({ ...facts, mode: "standalone", role: "master", modules: [] }).flat());
+  return helloReply({ proto: protocol, id: session.id, mode: "standalone", role: "master" });
 }
 
 /** A wrong call may have its password anywhere. */
