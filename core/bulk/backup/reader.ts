@@ -28,6 +28,8 @@ export interface Summary extends Header {
   readonly otherKeys: number;
   /** The cluster had given out no higher version when the backup ended. */
   readonly versions: number;
+  /** When `versions` held, if that was later than `atMs`. */
+  readonly versionsAtMs?: number;
   readonly longestKeyBytes: number;
   readonly longestValueBytes: number;
   readonly leftOut: LeftOut;

@@ -1,7 +1,7 @@
 /** Holds a snapshot of the cluster while it is taken: the latest changes in memory, all else in a temporary file. */
 
 import { COLLECTIONS_FORMAT, FORMAT, STRINGS_FORMAT } from "./format.ts";
-import { mergeRuns, RunIndex, writeRun } from "../runs.ts";
+import { mergeRuns, RunIndex, type RunRecord, writeRun } from "../runs.ts";
 import type { Extent, ScratchFile } from "../scratch_file.ts";
 import type { SavedRow, SnapshotSink } from "../../client/api.ts";
 import { type RowName, rowName, RowType, Space, STORED_TYPE_NAMES } from "../../keyspace/rows.ts";
@@ -25,6 +25,8 @@ const EXPIRES = 9;
 const HEAD_BYTES = 17;
 /** The content of a deleted row. */
 const DELETED = "";
+/** A kept row has only its version, until it gets the content of the remembered row. */
+const KEPT_BYTES = 8;
 
 const head = new Uint8Array(HEAD_BYTES);
 const headView = new DataView(head.buffer);
@@ -56,6 +58,10 @@ export class Spool implements SnapshotSink {
   /** At least what the tables' `contents` take. */
   #memoryBytes = 0;
   #aheadMs: readonly number[] = [];
+  /** By slot: the runs at the last {@link remember}. Runs never change, so they still show that state. */
+  #remembered = new Map<number, { readonly keys: readonly Extent[]; readonly pages: readonly Extent[] }>();
+  /** The slots that may have kept rows without content. */
+  readonly #keeping = new Set<number>();
 
   constructor(
     private readonly file: ScratchFile,
@@ -87,11 +93,61 @@ export class Spool implements SnapshotSink {
     this.#aheadMs = aheadMs;
   }
 
+  /** Later calls of {@link keep} refer to the rows as they are now. */
+  remember(): void {
+    this.#flush();
+    this.#remembered = new Map();
+    for (const [slot, { keys, pages }] of this.#slots) {
+      this.#remembered.set(slot, { keys: [...keys.runs], pages: [...pages.runs] });
+    }
+  }
+
+  /** Puts the remembered row of this name, which must have this version. {@link resolveKept} completes that. */
+  keep(slot: number, space: number, key: Uint8Array, version: number): void {
+    this.#keeping.add(slot);
+    this.#add(slot, space, key, encodeVersion(version));
+    if (space !== Space.Pages) this.progress(++this.keysRead);
+  }
+
+  /** Gives the kept rows their contents, by a merge join. False if one of them was not remembered with its version. */
+  *resolveKept(): Steps<boolean> {
+    const { file } = this;
+    if (this.#keeping.size > 0) this.#flush();
+    for (const slot of this.#keeping) {
+      for (const [space, table] of [[0, "keys"], [Space.Pages, "pages"]] as const) {
+        const remembered = mergeRuns(file, this.#remembered.get(slot)?.[table] ?? []);
+        let old = remembered.next().value;
+        for (const record of mergeRuns(file, [...this.#table(slot, space).runs])) {
+          yield;
+          if (record.length !== KEPT_BYTES) continue;
+          while (old !== undefined && old.name < record.name) old = remembered.next().value;
+          const content = old?.name === record.name ? readBinary(old.content ?? file.read(old)) : DELETED;
+          const version = readBinary(record.content ?? file.read(record));
+          if (content.slice(VERSION, EXPIRES) !== version) return false;
+          this.#set(this.#table(slot, space), record.name, content);
+        }
+      }
+    }
+    this.#keeping.clear();
+    return true;
+  }
+
+  /** Gives another sink the rows of a slot, with their expiry times as they were put. */
+  *copyTo(sink: Pick<SnapshotSink, "clear" | "put">, slot: number): Steps<void> {
+    this.#flush();
+    sink.clear(slot);
+    for (const space of [0, Space.Pages]) {
+      for (const record of this.#live(slot, space)) {
+        sink.put(slot, decodeRow(record.name, record.content ?? this.file.read(record)));
+        yield;
+      }
+    }
+  }
+
   *rowsOf(slot: number): Steps<SlotRows> {
     this.#flush();
     const { file } = this;
-    const live = (space: number) =>
-      mergeRuns(file, this.#table(slot, space).runs).filter(({ length }) => length > DELETED.length);
+    const live = (space: number) => this.#live(slot, space);
     const pages = new RunIndex(file);
     yield* pages.fill(live(Space.Pages));
     return {
@@ -106,6 +162,12 @@ export class Spool implements SnapshotSink {
     };
   }
 
+  #live(slot: number, space: number): IteratorObject<RunRecord> {
+    return mergeRuns(this.file, this.#table(slot, space).runs).filter(({ length }) =>
+      length > DELETED.length
+    );
+  }
+
   #table(slot: number, space: number): Table {
     let tables = this.#slots.get(slot);
     if (tables === undefined) this.#slots.set(slot, tables = { keys: newTable(), pages: newTable() });
@@ -113,8 +175,10 @@ export class Spool implements SnapshotSink {
   }
 
   #add(slot: number, space: number, key: Uint8Array, content: string): void {
-    const { contents } = this.#table(slot, space);
-    const name = rowName(space, readBinary(key));
+    this.#set(this.#table(slot, space), rowName(space, readBinary(key)), content);
+  }
+
+  #set({ contents }: Table, name: RowName, content: string): void {
     this.#memoryBytes += content.length - (contents.get(name)?.length ?? -ENTRY_BYTES - name.length);
     contents.set(name, content);
     if (this.#memoryBytes > this.memoryBytesMax) this.#flush();
@@ -134,6 +198,11 @@ function codeOf({ type = "string" }: SavedRow): number {
   const code = STORED_TYPE_NAMES.findIndex((name) => name === type);
   if (code < 0) throw new KvError("refused", "the cluster has a data type that only a newer kv can save");
   return code;
+}
+
+function encodeVersion(version: number): string {
+  headView.setFloat64(VERSION, version);
+  return readBinary(head, VERSION, EXPIRES);
 }
 
 /** All but its name, as a binary string. */

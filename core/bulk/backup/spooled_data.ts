@@ -25,7 +25,7 @@ export class SpooledData implements SavedData {
 
   constructor(
     private readonly spool: Spool,
-    private readonly facts: Header & Pick<Summary, "versions">,
+    private readonly facts: Header & Pick<Summary, "versions" | "versionsAtMs">,
     private readonly pacer: Pacer,
   ) {}
 

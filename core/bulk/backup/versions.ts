@@ -46,6 +46,7 @@ export async function raiseVersions(
   const stepMs = (Math.floor(clock.wallMs() / STEP_MS) + 1) * STEP_MS;
   await clock.sleep(stepMs - clock.wallMs());
   // The master adds SKIPPED_LSNS.
-  const above = versionFloor(backup, stepMs) - SKIPPED_LSNS;
+  const { versions, versionsAtMs: atMs = backup.atMs } = backup;
+  const above = versionFloor({ versions, atMs }, stepMs) - SKIPPED_LSNS;
   return await client.admin.raiseVersions(Math.max(0, Math.min(above, RAISED_VERSION_MAX)));
 }
