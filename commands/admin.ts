@@ -1,7 +1,8 @@
 /** `kv admin`: finds the action, and checks its arguments and flags. The actions are in `admin/`. */
 
 import { bringBack } from "./admin/bring_back.ts";
-import { canStop, drain, rebalance } from "./admin/members.ts";
+import { canStop } from "./admin/can_stop.ts";
+import { drain, rebalance } from "./admin/members.ts";
 import { recover } from "./admin/recover.ts";
 import { acceptRing, forceOwner, salvage } from "./admin/rescue.ts";
 import {

@@ -141,7 +141,7 @@ async function redisPortOf({ flags, config }: Context): Promise<RedisPort | unde
 }
 
 /** A node and its front end as one server. The front end stops first, while the node still answers it. */
-function withRedis(node: Server, redis: RedisPort): Server {
+function withRedis(node: DataNode, redis: RedisPort): Server {
   return {
     get address() {
       return node.address;
@@ -151,6 +151,9 @@ function withRedis(node: Server, redis: RedisPort): Server {
     },
     get isReady() {
       return node.isReady && redis.isOpen;
+    },
+    get hasRejoined() {
+      return node.hasRejoined;
     },
     access: node.access,
     stopped: node.stopped,

@@ -1,12 +1,13 @@
 /** `kv status`: a verdict on the cluster, and a row or a line for each server. */
 
-import { clientFlags, type Command, ExitCode, flag, outputFlag } from "./framework/command.ts";
+import { clientFlags, type Command, type Context, ExitCode, flag, outputFlag } from "./framework/command.ts";
 import { duration, size } from "../core/platform/quantities.ts";
 import { type Io, jsonLine, painted } from "./framework/io.ts";
 import { masterState, roleInRing, serverTable } from "./status/table.ts";
 import type { ServerStatus, SyncSummary } from "../core/client/api.ts";
 import { countOf } from "../core/console/cluster_view.ts";
 import { type Health, healthOf } from "../core/console/health.ts";
+import { adviceParts, withClientFlags } from "../core/console/health/commands.ts";
 import { statusDocuments } from "../core/console/status_documents.ts";
 import { wrap } from "../core/platform/config.ts";
 import { UnreachableError } from "../core/platform/errors.ts";
@@ -18,10 +19,15 @@ export const statusCommand: Command = {
   summary: "show the health of the cluster and its servers",
   usage: "status [flags]",
   description: `Prints a verdict on the cluster, each problem, and what to do about it:
-  healthy      all keys can be read and written, and every replica is in sync
+  healthy      the cluster survives the failures that it is built for, such as any one of three machines
   degraded     all keys can be read and written, but something needs repair
   unavailable  some keys cannot be read or written; the exit code is 3
-A table with a row for each server follows:
+A table follows, with a row for each machine of kv server, or else for each server:
+  ROLE         of a machine: the primary, to which Sentinel clients are sent; the owner of other slots;
+               a replica; or a spare, which has no data
+  ADDRESS      what kv admin and --addr take. REDIS is the address for Redis clients
+  VOTE         whether the machine has a vote. A failover needs a majority of the votes
+  FAILOVERS    whether the machine is the one that runs them, or is ready to
   SLOTS        the slots that it serves, of those that it owns
   KEYS, SIZE   in those slots: keys of all types and databases, and their bytes
   REPLICAS     the replicas of those slots that are in sync, its own included
@@ -29,9 +35,9 @@ A table with a row for each server follows:
 The table has at most 100 columns, and leaves out what does not fit. With --verbose each server gets a
 detailed line instead, and each data node a line for each follower, with its lag.
 
-With --output json it prints {"verdict": {"state", "problems": [{"state", "what", "todo",
-"slots"}]}, "forced"}, and then a document for each server. "forced" lists the latest times that an
-operator forced an owner on slots; it is absent if that never happened.`,
+With --output json it prints {"verdict": {"state", "problems": [{"state", "what", "todo", "slots",
+"kind", "commands"}], "notes"}, "forced"}, and then a document for each server. "forced" lists the
+latest times that an operator forced an owner on slots; it is absent if that never happened.`,
   examples: ["kv status", "kv status --verbose", "kv status --output json --addr :9666,:9667"],
   isShortLived: true,
   flags: [
@@ -39,17 +45,21 @@ operator forced an owner on slots; it is absent if that never happened.`,
     outputFlag,
     flag("verbose", "print all details instead of the table"),
   ],
-  async run({ io, flags, connect }) {
-    const { ring, servers } = await (await connect()).status();
-    const health = healthOf(ring, servers);
+  async run({ io, flags, typed, connect }) {
+    const status = await (await connect()).status();
+    const health = healthOf(status.ring, status.servers);
     if (flags.required("output") === "json") {
-      io.out(statusDocuments({ ring, servers }).map(jsonLine).join(""));
-    } else if (flags.boolean("verbose")) {
-      io.out(healthText(io, health, io.columns) + fitting(servers.map(serverText).join(""), io.columns));
+      io.out(statusDocuments(status).map(jsonLine).join(""));
     } else {
+      const isVerbose = flags.boolean("verbose");
       // A terminal of unknown size reports 0 columns. In a pipe, each problem stays on one line.
       const width = Math.min(io.columns || Infinity, TABLE_WIDTH_MAX);
-      io.out(healthText(io, health, io.columns && width) + serverTable(servers, width));
+      const columns = isVerbose ? io.columns : io.columns && width;
+      io.out(healthText(io, health, clientFlagsIn(typed), columns));
+      io.out(
+        isVerbose ? fitting(status.servers.map(serverText).join(""), columns) : serverTable(status, width),
+      );
+      io.out(fitting(health.notes.map((note) => `${note}\n`).join(""), columns));
     }
     return health.state === "unavailable" ? ExitCode.unavailable : ExitCode.done;
   },
@@ -118,10 +128,31 @@ function transferText({ slots, bytesSent, bytesLeft, bytesPerSecond }: TransferS
 
 const COLORS = { healthy: "green", degraded: "yellow", unavailable: "red" } as const;
 
-function healthText(io: Io, { state, problems }: Health, columns: number | undefined): string {
-  const lines = problems.map(({ what, todo }) => fitting(`  ${what}\n    to do: ${todo}\n`, columns));
+/** A command that the status names needs the same flags as the status did, to reach the same cluster. */
+function clientFlagsIn(typed: Context["typed"]): string[] {
+  return ["addr", "tls", "cfg"].flatMap((name) => name in typed ? [`--${name}`, String(typed[name])] : []);
+}
+
+function healthText(
+  io: Io,
+  { state, problems }: Health,
+  flags: readonly string[],
+  columns: number | undefined,
+): string {
+  const lines = problems.map(({ what, todo }) =>
+    fitting(`  ${what}\n`, columns) + adviceText(withClientFlags(todo, flags), columns)
+  );
   return `verdict: ${painted(io, COLORS[state], state)}\n${lines.join("")}`;
 }
+
+/** A command is never wrapped, so that it can be copied. */
+function adviceText(todo: string, columns: number | undefined): string {
+  const parts = adviceParts(todo).map((part, i) => i % 2 === 0 ? part : part.replaceAll(" ", UNBREAKABLE));
+  return fitting(`    to do: ${parts.join("")}\n`, columns).replaceAll(UNBREAKABLE, " ");
+}
+
+/** Stands for a space while a line is wrapped. */
+const UNBREAKABLE = "\0";
 
 /** Wraps long lines with a hanging indent, if there is a width. */
 function fitting(text: string, columns: number | undefined): string {

@@ -1,10 +1,9 @@
 /** `kv admin drain`, `can-stop` and `rebalance`: removing servers, and balancing their load. */
 
 import { confirmed, untilDone } from "./steps.ts";
-import { type Context, ExitCode, printOutcome, printResult } from "../framework/command.ts";
+import { type Context, ExitCode, printOutcome } from "../framework/command.ts";
 import { movesText } from "../plan.ts";
-import { type ClusterView, countOf, memberNamed, viewOf } from "../../core/console/cluster_view.ts";
-import { reasonsAgainstMasterStop, reasonsAgainstStop } from "../../core/console/health.ts";
+import { countOf, memberNamed, viewOf } from "../../core/console/cluster_view.ts";
 import { movesFor, rebalancedRing } from "../status/moves.ts";
 import { KvError } from "../../core/platform/errors.ts";
 import { placementOf } from "../../core/ring/placement.ts";
@@ -45,25 +44,6 @@ function leftToDrain(
   }
   const replicas = countOf(followed, "replica");
   return `${address}: ${countOf(owned, "slot")} to hand over, ${replicas} to replace`;
-}
-
-/** Prints `yes`, or `no` and why; exit code 0 or 1. */
-export async function canStop(context: Context): Promise<number> {
-  const view = await viewOf(await context.connect());
-  const { address, reasons } = obstaclesToStop(view, context.args[0]!);
-  const may = reasons.length === 0;
-  const text = may ? `yes: ${address} may stop\n` : reasons.map((reason) => `no: ${reason}\n`).join("");
-  printResult(context, { address, canStop: may, reasons }, text);
-  return may ? ExitCode.done : ExitCode.notFound;
-}
-
-function obstaclesToStop(view: ClusterView, name: string): { address: string; reasons: string[] } {
-  const address = name.startsWith(":") ? `127.0.0.1${name}` : name;
-  if (view.masters.some((each) => each.address === address)) {
-    return { address, reasons: reasonsAgainstMasterStop(view, address) };
-  }
-  const member = memberNamed(view.ring, name);
-  return { address: member.address, reasons: reasonsAgainstStop(view, member.ref) };
 }
 
 /** Gives the data nodes equal shares of the slots, or reverts that, and waits until all slots have moved. */

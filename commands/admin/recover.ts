@@ -66,7 +66,7 @@ function leftToRecover({ ring, servers }: ClusterStatus, { survivors }: Recovery
   const replies = servers.flatMap(({ reply }) => reply ?? []);
   const nodes = replies.filter(({ role, address }) => role !== "master" && survivors.includes(address));
   const isConnected = nodes.length > 0 && nodes.every(({ coordinator }) => coordinator === "connected");
-  if (ring === undefined || !isConnected) return "waiting for the new ZooKeeper ensemble";
+  if (ring === undefined || !isConnected) return "waiting for the survivors to form a cluster";
   const isServed = (slot: number) =>
     replies.some(({ node, slots }) =>
       sameRef(node, ring.slots[slot]!.owner) && slots.some((each) => each.slot === slot && each.serving)

@@ -14,7 +14,6 @@ import {
   countOf,
   type Member,
   memberNamed,
-  nameOf,
   slotsName,
   slotsNamed,
   viewOf,
@@ -46,7 +45,7 @@ export async function forceOwner(context: Context): Promise<number> {
   const to = memberNamed(view.ring, name!);
   const slots = slotsMeant(view, what!);
   const copies = await client.admin.copies(to.ref, slots);
-  if (!await confirmed(context, forceExplanation(view, to.address, copies))) return ExitCode.notFound;
+  if (!await confirmed(context, forceExplanation(view, to, copies))) return ExitCode.notFound;
   printReports(context, to, slots, await forceAndWait(context, client, view.ring, to, slots));
   return ExitCode.done;
 }
@@ -65,13 +64,14 @@ function slotsMeant(view: ClusterView, text: string): number[] {
     sameRef(ring.slots[slot]!.owner, node.ref) && !view.isServed(slot)
   );
   if (slots.length > 0) return slots;
-  const what = `all slots of ${nameOf(ring, node.ref)} are available: there is nothing to force`;
+  const what = `all slots of ${view.nameOf(node.ref)} are available: there is nothing to force`;
   throw new KvError("refused", what);
 }
 
-function forceExplanation({ ring }: ClusterView, address: string, copies: readonly CopyState[]): string {
+function forceExplanation(view: ClusterView, { address, ref }: Member, copies: readonly CopyState[]): string {
   const slots = copies.map(({ slot }) => slot);
-  const members = new Set(slots.flatMap((slot) => ring.slots[slot]!.isr.map((ref) => nameOf(ring, ref))));
+  const others = slots.flatMap((slot) => view.ring.slots[slot]!.isr).filter(({ id }) => id !== ref.id);
+  const members = new Set(others.map((each) => view.nameOf(each)));
   return [
     `${slotsName(slots)}: ${address} will own them, with the data that it has:`,
     ...copies.map((copy) => `  slot ${copy.slot}: ${replicaText(copy)}`),
@@ -130,9 +130,7 @@ function ownerOfCorrupt(view: ClusterView, slot: number): Member {
   if (owner === undefined || !view.isAlive(ref)) {
     throw new KvError(
       "refused",
-      `the owner of slot ${slot}, ${
-        nameOf(view.ring, ref)
-      }, does not answer: start it on its data directory first`,
+      `the owner of slot ${slot}, ${view.nameOf(ref)}, does not answer: start it on its data directory first`,
     );
   }
   const { damaged, lostValues = 0 } = view.reportOn(slot) ?? {};
@@ -152,7 +150,7 @@ function salvageExplanation(
   const slots = copies.map(({ slot }) => slot);
   const others = new Set(
     slots.flatMap((slot) => ring.slots[slot]!.isr.filter((each) => !sameRef(each, ref)))
-      .map((each) => nameOf(ring, each)),
+      .map((each) => view.nameOf(each)),
   );
   return [
     `${slotsName(slots)}: ${address} will serve everything that can still be read from its replicas:`,
@@ -263,15 +261,15 @@ export async function acceptRing(context: Context): Promise<number> {
   if (halted === undefined) {
     throw new KvError(
       "refused",
-      "no master at the addresses in --addr has stopped because of old data in ZooKeeper: there is nothing to accept",
+      "no master has stopped because its stored ring is an old one: there is nothing to accept",
     );
   }
   const whose = from === undefined
     ? "the newest state that any node knows"
     : `the state that ${from.address} knows`;
   const explanation = [
-    `Master ${halted.address} has stopped its work, because ZooKeeper seems to have old data: ${halted.reply?.halted}`,
-    `kv will write ${whose} to ZooKeeper.`,
+    `Master ${halted.address} has stopped its work, because the stored ring seems to be an old one: ${halted.reply?.halted}`,
+    `kv will store ${whose}.`,
     "Start all nodes that can be started before you go on. A missing one may know a newer state; without it, acknowledged",
     "writes may be lost. Slots that have moved since that state may begin empty. Their keys are in aside/ then, and",
     "kv admin bring-back writes them again.",

@@ -88,7 +88,7 @@ export class Monitor {
         ? { status: 200, body: "ready\n" }
         : {
           status: 503,
-          body: "not ready: the server is starting or stopping, or cannot reach the cluster\n",
+          body: "not ready: the server is starting, catching up or stopping, or cannot reach the cluster\n",
         };
     }
     const token = tokenIn(authorization);
@@ -129,6 +129,7 @@ export class Monitor {
         help: "The version of kv, as a label.",
         values: [[{ version: VERSION }, 1]],
       },
+      ...this.#console.metrics(),
     ];
     if (this.#certificates !== undefined) {
       const help = "Unix time at which the server's certificate, or a CA in its chain, expires.";

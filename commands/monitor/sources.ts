@@ -4,7 +4,7 @@ import { once } from "node:events";
 import http from "node:http";
 import https from "node:https";
 import { text } from "node:stream/consumers";
-import type { RedisEndpoint } from "../../core/console/overview.ts";
+import type { RedisEndpoint } from "../../core/console/connect_lines.ts";
 import { type Certificates, checkServerName, SERVER_NAME } from "../../core/platform/certificates.ts";
 import { verifiedServer } from "../../core/platform/certificates/peers.ts";
 import { KvError } from "../../core/platform/errors.ts";
@@ -15,6 +15,8 @@ import type { Access, Address } from "../../core/platform/ports.ts";
 export interface LocalServer {
   readonly address: Address;
   readonly isReady: boolean;
+  /** Only for a node. A rolling update must not go on before that. */
+  readonly hasRejoined?: boolean;
   readonly access: Access;
   metrics(): Metric[];
 }
@@ -49,7 +51,7 @@ function localSource(server: LocalServer): Source {
     get address() {
       return server.address;
     },
-    isReady: () => Promise.resolve(server.isReady),
+    isReady: () => Promise.resolve(server.isReady && server.hasRejoined !== false),
     admits(token) {
       try {
         server.access.admit({ isMember: false, user: undefined, token }, "/kv.v1.Routing/Status");

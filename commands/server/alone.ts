@@ -5,7 +5,7 @@ import type { Plan } from "./plan.ts";
 import { refuseTyped } from "../framework/command.ts";
 import { REDIS_PORT } from "../redis/address.ts";
 import { serverAddress } from "../servers.ts";
-import { isFree, shellWord } from "../up/cluster.ts";
+import { isFree } from "../up/cluster.ts";
 import { EmbeddedCoordinator } from "../../core/coordination/embedded.ts";
 import { MemberFiles } from "../../core/membership/member_files.ts";
 import { joinAddress, splitAddress } from "../../core/platform/address.ts";
@@ -13,6 +13,7 @@ import { systemDisk } from "../../core/platform/disk.ts";
 import { KvError } from "../../core/platform/errors.ts";
 import type { Address } from "../../core/platform/ports.ts";
 import { stderrLog } from "../../core/platform/system.ts";
+import { shellWord } from "../../core/platform/shell_word.ts";
 
 /** So many Redis ports from 6379 on get a node's port that stays the same. */
 const USUAL_PORTS = 100;

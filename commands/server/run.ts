@@ -6,6 +6,7 @@ import { loneMachine } from "./alone.ts";
 import { noteKnown } from "./data_files.ts";
 import { RedisConfFile } from "./conf_file.ts";
 import { confFileIn } from "./conf_syntax.ts";
+import { launchOf } from "./launch.ts";
 import { firstAddress, serverSockets } from "./listeners.ts";
 import { hasPeers, type Machine } from "./machine.ts";
 import { pathOf, type Plan, planOf } from "./plan.ts";
@@ -92,7 +93,7 @@ async function start(
   const { coordinator, peer } = await machine.coordinate(started);
   await directories.join(coordinator);
   const redisAddress = () => port.isOpen ? announced(plan, machine) : undefined;
-  const node = new DataNode({
+  const node: DataNode = new DataNode({
     world,
     coordinator,
     config,
@@ -100,6 +101,7 @@ async function start(
     directory,
     role: "data",
     redisAddress,
+    launch: () => launchOf(plan, machine, port, master.address),
     peer,
   });
   const master = new Master({

@@ -2,13 +2,20 @@
 
 import { columnsText } from "../framework/columns.ts";
 import { duration, size } from "../../core/platform/quantities.ts";
-import type { ServerStatus } from "../../core/client/api.ts";
+import type { ClusterStatus, ServerStatus } from "../../core/client/api.ts";
+import type { ServerRow } from "../../core/console/api.ts";
+import { areMachines, ClusterView } from "../../core/console/cluster_view.ts";
+import { machineFactsOf, machineRoleOf, stateOf, unlistedMachines } from "../../core/console/rows.ts";
+import { membersOf } from "../../core/ring/ring.ts";
 import type { SlotStatus, StatusReply } from "../../proto/gen/kv/v1/kv.ts";
 
 const HEADINGS = [
   "ROLE",
   "ADDRESS",
+  "REDIS",
   "STATE",
+  "VOTE",
+  "FAILOVERS",
   "SLOTS",
   "KEYS",
   "SIZE",
@@ -19,7 +26,12 @@ const HEADINGS = [
   "VERSION",
 ] as const;
 type Heading = typeof HEADINGS[number];
-type Cells = Partial<Record<Heading, string>>;
+type Cells = Partial<Record<Heading, string | undefined>>;
+
+/** These columns are shown only if some row has a value for them. */
+const OF_MACHINES: readonly Heading[] = ["REDIS", "VOTE", "FAILOVERS"];
+/** With a single slot, the role and the state of each machine say what these columns would. */
+const OF_SLOTS: readonly Heading[] = ["SLOTS", "REPLICAS", "FOLLOWS"];
 
 /** These columns are left out, in this order, until the table fits. Versions that differ always stay. */
 const DISPENSABLE: readonly Heading[] = [
@@ -28,21 +40,58 @@ const DISPENSABLE: readonly Heading[] = [
   "UP",
   "MEMORY",
   "SIZE",
+  "FAILOVERS",
   "REPLICAS",
   "SLOTS",
   "KEYS",
+  "VOTE",
 ];
 
-/** One line for each server, below the headings. An address is never cut, so only a very long one exceeds the width. */
-export function serverTable(servers: readonly ServerStatus[], width: number): string {
-  const rows = servers.map(cellsOf);
+/**
+ * One line for each server, or for each machine of `kv server`, below the headings. An address is never cut, so only a
+ * very long one exceeds the width.
+ */
+export function serverTable(status: ClusterStatus, width: number): string {
+  const { ring, servers } = status;
+  const isMachines = areMachines(servers);
+  const rows = isMachines ? machineRows(status) : servers.map(cellsOf);
+  const useless = [
+    ...OF_MACHINES.filter((heading) => rows.every((cells) => cells[heading] === undefined)),
+    ...isMachines && (ring?.slots.length ?? 1) === 1 ? OF_SLOTS : [],
+  ];
   const versions = new Set(rows.flatMap((cells) => cells.VERSION ?? []));
   const dispensable = DISPENSABLE.filter((heading) => heading !== "VERSION" || versions.size <= 1);
   for (let dropped = 0;; dropped++) {
-    const shown = HEADINGS.filter((heading) => !dispensable.slice(0, dropped).includes(heading));
-    const text = columnsText([shown, ...rows.map((cells) => shown.map((heading) => cells[heading] ?? "-"))]);
+    const hidden = [...useless, ...dispensable.slice(0, dropped)];
+    const shown = HEADINGS.filter((heading) => !hidden.includes(heading));
+    const text = columnsText([shown, ...rows.map((cells) => shown.map((heading) => cells[heading] || "-"))]);
     if (dropped === dispensable.length || text.split("\n").every((line) => line.length <= width)) return text;
   }
+}
+
+/** By address, so that a machine keeps its row when its role changes. */
+function machineRows({ ring, servers }: ClusterStatus): Cells[] {
+  const members = ring === undefined ? [] : memberRows(new ClusterView(ring, servers));
+  const rows = [...members, ...unlistedMachines(ring, servers)];
+  return rows.toSorted((a, b) => a.address.localeCompare(b.address, "en", { numeric: true })).map((row) => ({
+    ...cellsOf(
+      servers.find(({ address }) => address === row.address) ?? { address: row.address, node: undefined },
+    ),
+    ROLE: row.role,
+    REDIS: row.redis,
+    STATE: row.state,
+    VOTE: row.vote,
+    FAILOVERS: row.failovers,
+  }));
+}
+
+function memberRows(view: ClusterView): Omit<ServerRow, "name">[] {
+  return membersOf(view.ring).map((member) => ({
+    address: member.address,
+    role: machineRoleOf(view.ring, member),
+    ...stateOf(view, member),
+    ...machineFactsOf(view.servers, member.address),
+  }));
 }
 
 /** The role that the ring gives a server, for one that cannot report its own. */

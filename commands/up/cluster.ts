@@ -18,6 +18,7 @@ import { type Address, type Cancel, DiskError } from "../../core/platform/ports.
 import type { Ring } from "../../core/ring/ring.ts";
 import type { ServerTransport } from "../../core/rpc/transport.ts";
 import { environment } from "../../core/platform/system.ts";
+import { shellWord } from "../../core/platform/shell_word.ts";
 
 export interface Plan {
   /** The addresses of the masters; port 0 takes a free one. */
@@ -292,9 +293,4 @@ export function ownName(): string {
   if (self === undefined) return "kv";
   const here = `${Deno.cwd()}/`;
   return self.startsWith(here) ? `./${self.slice(here.length)}` : self;
-}
-
-/** Quotes the text for sh, if it needs that. */
-export function shellWord(text: string): string {
-  return /^[\w.,:/@%+=-]+$/.test(text) ? text : `'${text.replaceAll("'", String.raw`'\''`)}'`;
 }

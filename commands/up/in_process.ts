@@ -16,6 +16,7 @@ import { membersOf, type Ring } from "../../core/ring/ring.ts";
 import { routing } from "../../core/rpc/messages.ts";
 
 const PING_TIMEOUT_MS = 1000;
+const LAUNCH = { kind: "up", master: "", directory: "", redis: "", isRedisOpen: false, sentinelName: "" };
 
 /** Resolves with the masters' addresses when one is active and all nodes are ready; rejects if a server cannot start. */
 export async function startInProcess(plan: Plan, started: Started, checked: Checked): Promise<Address[]> {
@@ -39,6 +40,7 @@ export async function startInProcess(plan: Plan, started: Started, checked: Chec
       coordinator,
       config,
       sharesProcess,
+      launch: () => LAUNCH,
       address: "127.0.0.1:0",
       ...node,
     });

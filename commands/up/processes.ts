@@ -5,21 +5,14 @@ import { resolve } from "node:path";
 import { type Io, quietly } from "../framework/io.ts";
 import type { ChildServer } from "../monitor/sources.ts";
 import { INPUT_ENDED, PAGE_LINE, realWorld, zookeeper } from "../servers.ts";
-import {
-  checkDirectories,
-  type Checked,
-  ownName,
-  type Plan,
-  shellWord,
-  type Started,
-  startNodes,
-} from "./cluster.ts";
+import { checkDirectories, type Checked, ownName, type Plan, type Started, startNodes } from "./cluster.ts";
 import { type Config, settingFlags } from "../../core/platform/config.ts";
 import { KvError, messageOf } from "../../core/platform/errors.ts";
 import type { Address } from "../../core/platform/ports.ts";
 import { SETTINGS } from "../../core/platform/settings.ts";
 import { environment } from "../../core/platform/system.ts";
 import { readLines } from "../../core/platform/text_input.ts";
+import { shellWord } from "../../core/platform/shell_word.ts";
 
 /** Resolves when a master is active and all nodes are ready; rejects if a server cannot start. */
 export async function startProcesses(plan: Plan, started: Started, checked: Checked): Promise<Address[]> {

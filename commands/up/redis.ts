@@ -1,12 +1,13 @@
 /** The Redis port of `kv up`. */
 
 import { resolve } from "node:path";
-import { type Plan, shellWord, type Started } from "./cluster.ts";
+import type { Plan, Started } from "./cluster.ts";
 import type { Context, FlagValues } from "../framework/command.ts";
 import { REDIS_PORT, redisAddress } from "../redis/address.ts";
 import type { PortOptions } from "../redis/port.ts";
 import { isLoopback, splitAddress } from "../../core/platform/address.ts";
 import type { Address } from "../../core/platform/ports.ts";
+import { shellWord } from "../../core/platform/shell_word.ts";
 
 /** Undefined: no port. */
 function placeOf(

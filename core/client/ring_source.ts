@@ -106,7 +106,7 @@ export class RingSource {
     const error = this.#lastError;
     if (error !== undefined && !(error instanceof UnreachableError)) return messageOf(error);
     const reason = this.#absent > 0 && error instanceof UnreachableError ? ` (${error.absence})` : "";
-    return `no server answers at ${names}${reason}. Start a cluster with kv up, or give another address`;
+    return `no server answers at ${names}${reason}. Start kv server or kv up, or give another address`;
   }
 
   /** The newest ring, or the first to arrive. Rejects with `unavailable` at the timeout. */

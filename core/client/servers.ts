@@ -199,7 +199,7 @@ export class Servers implements Admin {
     return await this.#master(({ active }) => active) ??
       raise(
         "unavailable",
-        "no active master answers. Start one with kv master, or name the others with --addr",
+        "no active master answers. kv status says what is missing",
       );
   }
 

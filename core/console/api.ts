@@ -10,10 +10,15 @@ export interface Overview {
   readonly version: string;
   readonly verdict: {
     readonly state: "healthy" | "degraded" | "unavailable";
-    readonly problems: readonly { readonly what: string; readonly todo: string }[];
+    /** In `advice`, prose and commands take turns. */
+    readonly problems: readonly { readonly what: string; readonly advice: readonly string[] }[];
+    readonly notes: readonly string[];
   };
+  /** The servers are `kv server`, and each row stands for a whole machine. */
+  readonly isMachines: boolean;
   readonly nodes: readonly NodeRow[];
-  readonly masters: readonly ServerRow[];
+  /** The masters, or the machines that the ring does not list. */
+  readonly others: readonly ServerRow[];
   /** By slot. The numbers are positions in `nodes`; the owner is -1 if there is none. */
   readonly slots: readonly {
     readonly owner: number;
@@ -29,8 +34,18 @@ export interface Overview {
   readonly connect: readonly { readonly title: string; readonly text: string }[];
 }
 
+/** Only for a machine of `kv server`. */
+export interface MachineFacts {
+  /** The address of its Redis port. */
+  readonly redis?: string | undefined;
+  /** "missing": it has a vote, but is part of no majority now. Absent if the machines do not vote. */
+  readonly vote?: "yes" | "no" | "missing" | undefined;
+  /** Whether its master is the one that runs the failovers, or ready to take that over. */
+  readonly failovers?: "active" | "ready" | undefined;
+}
+
 /** The optional fields are absent if the server does not answer, or is of an older release. */
-export interface ServerRow {
+export interface ServerRow extends MachineFacts {
   readonly name: string;
   readonly address: string;
   readonly role: string;

@@ -1,31 +1,86 @@
 /** The state of a cluster as the commands report it, and the names of nodes and slots in their input and output. */
 
 import type { Client, ServerStatus } from "../client/api.ts";
+import { splitAddress } from "../platform/address.ts";
 import { known } from "../platform/assert.ts";
 import { KvError } from "../platform/errors.ts";
-import { type NodeRef, type Ring, sameRef, slotRuns } from "../ring/ring.ts";
+import { addressOf, type NodeRef, type Ring, sameRef, slotRuns } from "../ring/ring.ts";
 import type { SlotStatus, StatusReply } from "../../proto/gen/kv/v1/kv.ts";
+
+/** The command that has started a cluster's nodes: `kv server` alone or with peers, `kv up`, or one for each process. */
+export type StartedAs = "lone" | "peers" | "up" | "processes";
+
+/** Servers of version 0.4 do not say it, and count as separate processes. */
+export function startedAs(servers: readonly ServerStatus[]): StartedAs {
+  const kinds = new Set(servers.map(({ reply }) => reply?.launch?.kind));
+  return (["peers", "lone", "up"] as const).find((kind) => kinds.has(kind)) ?? "processes";
+}
+
+/** Whether the servers are `kv server`. Its operator sees machines, each of which has a node and a master. */
+export function areMachines(servers: readonly ServerStatus[]): boolean {
+  return ["lone", "peers"].includes(startedAs(servers));
+}
 
 /** The ring, and the servers' status replies from about the same time. */
 export class ClusterView {
   /** The replies of data nodes and standbys, by node id. */
   readonly #replies = new Map<string, StatusReply>();
+  readonly #byAddress = new Map<string, StatusReply>();
   /** For each slot, the report of the node that serves it. */
   readonly #served = new Map<number, SlotStatus>();
+  readonly startedAs: StartedAs;
+  readonly isMachines: boolean;
 
   constructor(readonly ring: Ring, readonly servers: readonly ServerStatus[]) {
-    for (const { reply } of servers) {
+    this.startedAs = startedAs(servers);
+    this.isMachines = areMachines(servers);
+    for (const { address, reply } of servers) {
       if (reply?.node === undefined) continue;
       this.#replies.set(reply.node.id, reply);
+      this.#byAddress.set(address, reply);
       for (const slot of reply.slots) if (slot.serving) this.#served.set(slot.slot, slot);
     }
   }
 
-  /** If a server does not answer and the ring does not list it, it counts as a master: it was named as one. */
+  /**
+   * If a server does not answer and the ring does not list it, it counts as a master: it was named as one. Among
+   * machines it does not count: it is the master of a machine that is down, or a machine that has been removed.
+   */
   get masters(): readonly ServerStatus[] {
     return this.servers.filter(({ node, standby, reply }) =>
-      node === undefined && standby !== true && (reply === undefined || reply.role === "master")
+      node === undefined && standby !== true &&
+      (reply === undefined ? !this.isMachines : reply.role === "master")
     );
+  }
+
+  get hasActiveMaster(): boolean {
+    return this.masters.some(({ reply }) => reply?.active);
+  }
+
+  /** Whether the machines run ZooKeeper themselves. */
+  get hasOwnEnsemble(): boolean {
+    return this.servers.some(({ reply }) => reply?.machine !== undefined);
+  }
+
+  /** Whether the operator has never started a ZooKeeper, and so should not read of one. */
+  get hidesZooKeeper(): boolean {
+    return this.startedAs === "peers" ? this.hasOwnEnsemble : this.startedAs !== "processes";
+  }
+
+  /** As {@link nameOf}, but a node of `kv server` goes by its machine: `machine 10.0.0.1:9666`. */
+  nameOf(ref: NodeRef): string {
+    const address = this.isMachines ? addressOf(this.ring, ref) : undefined;
+    return address === undefined ? nameOf(this.ring, ref) : `machine ${address}`;
+  }
+
+  /** The reply of the node at this address. */
+  replyAt(address: string): StatusReply | undefined {
+    return this.#byAddress.get(address);
+  }
+
+  /** A machine opens its Redis port last when it starts, and closes it first when it stops. */
+  hasClosedRedisPort(ref: NodeRef): boolean {
+    return this.isMachines && this.replyOf(ref)?.launch?.isRedisOpen === false;
   }
 
   /** The reply of this exact incarnation; undefined if it gave none. */
@@ -87,12 +142,17 @@ export interface Member {
   readonly address: string;
 }
 
-/** The member with this address or id; `:9701` is 127.0.0.1:9701. Throws `invalid`, which lists the members. */
+/**
+ * The member with this address or id, or the only one on this host; `:9701` is 127.0.0.1:9701. Throws `invalid`, which
+ * lists the members.
+ */
 export function memberNamed(ring: Ring, text: string): Member {
   const members: readonly Member[] = [...ring.nodes, ...ring.standbys];
   const address = text.startsWith(":") ? `127.0.0.1${text}` : text;
   const found = members.find((each) => each.ref.id === text || each.address === address);
   if (found !== undefined) return found;
+  const onHost = members.filter((each) => splitAddress(each.address).host === text);
+  if (onHost.length === 1) return onHost[0]!;
   const names = members.map(({ ref }) => nameOf(ring, ref)).join(", ") || "none";
   throw new KvError("invalid", `the cluster has no node "${text}". Its nodes are: ${names}`);
 }

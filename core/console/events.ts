@@ -19,9 +19,16 @@ interface Move {
 
 const idOf = ({ ref }: LayoutMember) => ref?.id ?? "";
 
-/** Oldest first. The first layout is only the starting point. */
-export function eventsOf(layouts: readonly DatedLayout[], nameOf: NameOf): ClusterEvent[] {
-  const story = new Story(nameOf);
+/**
+ * Oldest first. The first layout is only the starting point. The operator of machines knows neither masters nor standbys,
+ * so `isMachines` leaves those out.
+ */
+export function eventsOf(
+  layouts: readonly DatedLayout[],
+  nameOf: NameOf,
+  isMachines = false,
+): ClusterEvent[] {
+  const story = new Story(nameOf, isMachines);
   for (const [i, layout] of layouts.entries()) if (i > 0) story.add(layouts[i - 1]!, layout);
   return story.events;
 }
@@ -38,12 +45,15 @@ class Story {
   /** The nodes that are known to have no in-sync replica left. */
   readonly #fallen = new Set<string>();
   #atMs = 0;
+  /** The cluster has a single slot, whose owner is the primary. */
+  #isSingleSlot = false;
 
-  constructor(private readonly nameOf: NameOf) {}
+  constructor(private readonly nameOf: NameOf, private readonly isMachines: boolean) {}
 
   add(before: DatedLayout, after: DatedLayout): void {
     this.#atMs = after.atMs;
-    if (before.writer !== after.writer && before.writer !== "") {
+    this.#isSingleSlot = this.isMachines && after.owners.length === 1;
+    if (!this.isMachines && before.writer !== after.writer && before.writer !== "") {
       this.#tell("failover", `Master ${after.writer} took over from ${before.writer}`);
     }
     const formers = new Map(before.members.map((member) => [idOf(member), member]));
@@ -78,7 +88,9 @@ class Story {
 
   #failover(moves: readonly Move[], after: DatedLayout): void {
     const { from } = moves[0]!;
-    const heirs = moves.map(({ to, slots }) => `${this.nameOf(to)} took over ${countOf(slots, "slot")}`);
+    const heirs = moves.map(({ to, slots }) =>
+      `${this.nameOf(to)} took over ${this.#isSingleSlot ? "as the primary" : countOf(slots, "slot")}`
+    );
     this.#tell("failover", `${this.nameOf(from)} failed: ${heirs.join(", ")}`, ...after.members, from);
     this.#fallen.add(idOf(from));
   }
@@ -89,7 +101,8 @@ class Story {
     const earlier = latest !== undefined && this.#atMs - latest.lastMs <= EPISODE_MS ? latest : undefined;
     const at = earlier?.at ?? this.events.length;
     const slots = (earlier?.slots ?? 0) + added;
-    const text = `${countOf(slots, "slot")} moved from ${this.nameOf(from)} to ${this.nameOf(to)}`;
+    const moved = this.#isSingleSlot ? "The primary" : countOf(slots, "slot");
+    const text = `${moved} moved from ${this.nameOf(from)} to ${this.nameOf(to)}`;
     this.events[at] = { atMs: this.events[at]?.atMs ?? this.#atMs, kind: "move", text };
     this.#moves.set(way, { at, slots, lastMs: this.#atMs });
   }
@@ -98,7 +111,8 @@ class Story {
     const id = idOf(member);
     const name = this.nameOf(member);
     if (!former.leaving && member.leaving) this.#tell("leave", `${name} began to drain`, member);
-    if (former.standby !== member.standby && this.#atMs - (this.#toldMs.get(id) ?? -Infinity) > EPISODE_MS) {
+    const hasNewRole = !this.isMachines && former.standby !== member.standby;
+    if (hasNewRole && this.#atMs - (this.#toldMs.get(id) ?? -Infinity) > EPISODE_MS) {
       this.#tell("move", `${name} now runs as a ${member.standby ? "standby" : "data node"}`);
     }
     if (former.inSync && !member.inSync && !member.leaving && !this.#fallen.has(id)) {

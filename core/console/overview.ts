@@ -2,36 +2,23 @@
 
 import type { NodeRow, Overview, ServerRow, Transfer } from "./api.ts";
 import type { Past } from "./past.ts";
+import { areMachines, ClusterView } from "./cluster_view.ts";
+import { connectLines, type Reach } from "./connect_lines.ts";
 import { healthOf } from "./health.ts";
+import { adviceParts } from "./health/commands.ts";
+import { machineFactsOf, machineRoleOf, silentState, stateOf, unlistedMachines } from "./rows.ts";
 import type { ClusterStatus, ServerStatus } from "../client/api.ts";
 import { VERSION } from "../platform/version.ts";
-import { splitAddress, withHost } from "../platform/address.ts";
-import type { Address } from "../platform/ports.ts";
-import { placementOf } from "../ring/placement.ts";
-import { membersOf, type NodeRef, type Ring, sameRef, zoneOf } from "../ring/ring.ts";
+import { membersOf, type NodeRef, zoneOf } from "../ring/ring.ts";
 import type { Traffic } from "../../proto/gen/kv/v1/kv.ts";
-
-/** A port for Redis clients. */
-export interface RedisEndpoint {
-  readonly address: Address;
-  readonly hasTls: boolean;
-}
-
-/** What the status does not say about reaching the cluster. */
-export interface Reach {
-  readonly hasTls: boolean;
-  /** The port of this process. */
-  readonly redis: RedisEndpoint | undefined;
-  /** The host at which the browser has reached this process. */
-  readonly host: string;
-}
 
 const sum = (numbers: readonly number[]) => numbers.reduce((total, each) => total + each, 0);
 
 export function overviewOf(status: ClusterStatus, past: Past, reach: Reach, nowMs: number): Overview {
   const { ring, servers } = status;
-  const { state, problems } = healthOf(ring, servers);
-  const rows = ring === undefined ? [] : nodeRows(ring, servers, past);
+  const { state, problems, notes } = healthOf(ring, servers);
+  const isMachines = areMachines(servers);
+  const rows = ring === undefined ? [] : nodeRows(new ClusterView(ring, servers), past);
   const places = new Map(rows.map(({ id }, i) => [id, i]));
   const placeOf = (ref: NodeRef | undefined) => places.get(ref?.id ?? "") ?? -1;
   const served = new Set(
@@ -55,9 +42,14 @@ export function overviewOf(status: ClusterStatus, past: Past, reach: Reach, nowM
   return {
     nowMs,
     version: VERSION,
-    verdict: { state, problems: [...problems, ...dead].map(({ what, todo }) => ({ what, todo })) },
+    verdict: {
+      state,
+      problems: [...problems, ...dead].map(({ what, todo }) => ({ what, advice: adviceParts(todo) })),
+      notes,
+    },
+    isMachines,
     nodes: rows.map(({ row }) => row),
-    masters: [...masters, ...gone].map(masterRow),
+    others: isMachines ? unlistedMachines(ring, servers) : [...masters, ...gone].map(masterRow),
     slots: (ring?.slots ?? []).map(({ owner, isr }, slot) => ({
       owner: placeOf(owner),
       followers: isr.filter(({ id }) => id !== owner?.id).map(placeOf).filter((place) => place >= 0).sort((
@@ -73,15 +65,13 @@ export function overviewOf(status: ClusterStatus, past: Past, reach: Reach, nowM
       p99Ms: Math.max(0, ...traffics.map(({ slowMs }) => slowMs.at(-1) ?? 0)),
     },
     events: past.events(nowMs),
-    connect: connectLines(masters.length > 0 ? masters : servers, servers, reach),
+    connect: connectLines(servers, reach),
   };
 }
 
-const SILENT = { state: "no answer", tone: "bad" } as const;
-
-function masterRow({ address, reply }: ServerStatus): ServerRow {
+function masterRow({ address, reply, error }: ServerStatus): ServerRow {
   const state = reply === undefined
-    ? SILENT
+    ? silentState(error)
     : reply.halted !== ""
     ? { state: "halted", tone: "bad" } as const
     : reply.active
@@ -98,32 +88,18 @@ function masterRow({ address, reply }: ServerStatus): ServerRow {
 }
 
 /** By name, so that a node keeps its row when its role changes. */
-function nodeRows(ring: Ring, servers: readonly ServerStatus[], past: Past): { id: string; row: NodeRow }[] {
-  const { copies } = placementOf(ring);
+function nodeRows(view: ClusterView, past: Past): { id: string; row: NodeRow }[] {
+  const { ring, servers } = view;
   return membersOf(ring).map((member) => {
-    const { ref, address, leaving, standIn } = member;
+    const { ref, address, standIn } = member;
     const { reply, sync, standby } = servers.find((server) => server.address === address && server.sync) ??
       {};
-    const has = (refs: readonly NodeRef[]) => refs.some((each) => sameRef(each, ref));
-    const isBehind = ring.slots.some(({ owner, isr }, slot) =>
-      owner !== undefined && has(copies[slot]!) && !has(isr)
-    );
-    const transfer = transferTo(ref, servers);
-    const states: [boolean, Pick<ServerRow, "state" | "tone">][] = [
-      [reply === undefined, SILENT],
-      [!sameRef(reply?.node, ref), { state: "restarting", tone: "warn" }],
-      [reply?.refusesWrites !== "", { state: "refuses writes", tone: "bad" }],
-      [member.unfit !== undefined, { state: `unfit: ${member.unfit?.replace("-", " ")}`, tone: "warn" }],
-      [reply?.slots.some(({ serving }) => !serving) ?? false, { state: "not serving all", tone: "warn" }],
-      [leaving, { state: "draining", tone: "warn" }],
-      [isBehind || transfer !== undefined, { state: "catching up", tone: "warn" }],
-      [true, { state: sync?.owned ? "serving" : "in sync", tone: "good" }],
-    ];
     const row: NodeRow = {
       name: past.nameOf(ref.id, address),
       address,
       role: standby ? "standby" : standIn ? "data, stand-in" : "data",
-      ...states.find(([holds]) => holds)![1],
+      ...view.isMachines && { role: machineRoleOf(ring, member), ...machineFactsOf(servers, address) },
+      ...stateOf(view, member),
       color: past.colorOf(ref.id),
       zone: zoneOf(member),
       owned: sync?.owned ?? 0,
@@ -134,7 +110,7 @@ function nodeRows(ring: Ring, servers: readonly ServerStatus[], past: Past): { i
       storedBytes: reply?.storedBytes,
       freeBytes: reply?.freeBytes,
       memoryShare: reply?.memoryBytesMax && (reply.memoryBytes ?? 0) / reply.memoryBytesMax,
-      transfer,
+      transfer: transferTo(ref, servers),
     };
     return { id: ref.id, row };
   }).sort((a, b) => a.row.name.localeCompare(b.row.name, "en", { numeric: true }));
@@ -151,48 +127,4 @@ function transferTo({ id }: NodeRef, servers: readonly ServerStatus[]): Transfer
     bytesLeft: total("bytesLeft"),
     bytesPerSecond: total("bytesPerSecond"),
   };
-}
-
-/** The lines go into a shell. */
-function word(text: string): string {
-  return /^[\w.,:-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
-}
-
-function connectLines(
-  entries: readonly ServerStatus[],
-  servers: readonly ServerStatus[],
-  reach: Reach,
-): Overview["connect"] {
-  const { hasTls } = reach;
-  const addresses = entries.map(({ address }) => address).join(",");
-  const ofNodes = servers.flatMap(({ address, reply }) =>
-    reply?.redis === undefined ? [] : [{ address: withHost(reply.redis, splitAddress(address).host), hasTls }]
-  );
-  const redis = reach.redis === undefined
-    ? ofNodes[0]
-    : { ...reach.redis, address: withHost(reach.redis.address, reach.host) };
-  const options = hasTls ? ', { tls: "CERT_DIR", token: "TOKEN" }' : "";
-  return [
-    redis === undefined
-      ? {
-        title: "Redis clients: first start a front end",
-        text: `kv redis --addr ${word(addresses)}${hasTls ? " --tls CERT_DIR" : ""}`,
-      }
-      : { title: "Redis clients", text: redisCliLine(redis) },
-    {
-      title: "The kv command",
-      text: `export KV_ADDR=${word(addresses)}${hasTls ? " KV_TLS=CERT_DIR KV_TOKEN=TOKEN" : ""}`,
-    },
-    {
-      title: "JavaScript and TypeScript",
-      text: `import { connect } from "kv-client";\nconst kv = connect(${
-        JSON.stringify(addresses)
-      }${options});`,
-    },
-  ];
-}
-
-function redisCliLine({ address, hasTls }: RedisEndpoint): string {
-  const { host, port } = splitAddress(address);
-  return `redis-cli -h ${word(host)} -p ${port}${hasTls ? " --tls --cacert CERT_DIR/ca.crt --askpass" : ""}`;
 }

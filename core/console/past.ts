@@ -1,6 +1,7 @@
 /** The cluster's last hour, put together from its statuses and from what its servers remember. */
 
 import type { ClusterEvent, History } from "./api.ts";
+import { areMachines } from "./cluster_view.ts";
 import { eventsOf } from "./events.ts";
 import { LostMasters } from "./lost_masters.ts";
 import { Series, STEP_MS, stepAt, STEPS } from "./series.ts";
@@ -35,6 +36,7 @@ export class Past {
   /** What the ring does not show. Oldest first. */
   #sightings: { readonly atMs: number; readonly address: string; readonly answers: boolean }[] = [];
   #lastMs = -Infinity;
+  #isMachines = false;
 
   /** `atMs` is when the servers were asked. */
   addStatus({ ring, servers }: ClusterStatus, atMs: number): void {
@@ -46,6 +48,7 @@ export class Past {
     // Servers of an older release remember nothing, and for the others this sighting is the later one.
     if (ring.version !== this.#ring?.version) this.#layouts.add(layoutOf(ring, this.#ring, atMs), atMs);
     this.#ring = ring;
+    this.#isMachines = areMachines(servers);
     this.#meet(ring, servers, atMs);
     const sinceMs = atMs - this.#lastMs > GAP_MS ? atMs : this.#lastMs;
     const followers = servers.flatMap(({ reply }) => reply?.followers ?? []).filter(({ transfer }) =>
@@ -59,8 +62,13 @@ export class Past {
       const lag = Math.max(0, ...(lags.get(reply.node?.id) ?? []).map(({ lag }) => lag));
       series.addGauges({ lag, storedBytes: reply.storedBytes, freeBytes: reply.freeBytes }, sinceMs, atMs);
     }
-    this.lostMasters.note(servers, atMs);
-    this.#noteAnswers([...servers, ...this.lostMasters.all], atMs);
+    if (this.#isMachines) {
+      // The master of a machine comes and goes with its node.
+      this.#noteAnswers(servers.filter(({ sync }) => sync !== undefined), atMs);
+    } else {
+      this.lostMasters.note(servers, atMs);
+      this.#noteAnswers([...servers, ...this.lostMasters.all], atMs);
+    }
     this.#lastMs = atMs;
   }
 
@@ -91,8 +99,9 @@ export class Past {
     }
   }
 
-  /** The name of the node's data directory, unless another node has the same one; then its address. */
+  /** The name of the node's data directory. Machines, and nodes that would share a name, go by their addresses. */
   nameOf(id: string | undefined, address: string): string {
+    if (this.#isMachines) return address;
     const name = this.#nodes.get(id ?? "")?.name;
     const isUnique = this.#nodes.values().filter((node) => node.name === name).take(2).toArray().length === 1;
     return name !== undefined && isUnique ? name : address;
@@ -113,7 +122,11 @@ export class Past {
         text: `${name} ${answers ? "answers again" : "stopped answering"}`,
       };
     });
-    const told = eventsOf(this.#layouts.all, ({ ref, address }) => this.nameOf(ref?.id, address));
+    const told = eventsOf(
+      this.#layouts.all,
+      ({ ref, address }) => this.nameOf(ref?.id, address),
+      this.#isMachines,
+    );
     return [...told, ...seen].filter(({ atMs }) => atMs >= nowMs - HISTORY_MS)
       .sort((a, b) => a.atMs - b.atMs).slice(-EVENTS_MAX).reverse();
   }

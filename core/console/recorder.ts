@@ -36,6 +36,7 @@ export class Recorder {
   #connection: Connection | undefined;
   #status: Promise<ClusterStatus> | undefined;
   #statusUntilMs = 0;
+  #latest: ClusterStatus | undefined;
   #periodMs = STEP_MS;
   /** By address. */
   #fetched = new Map<Address, Fetched>();
@@ -45,6 +46,11 @@ export class Recorder {
   /** `connect` throws `unavailable` while the server is starting. */
   constructor(private readonly clock: Clock, private readonly connect: () => Connection) {
     this.#askAfter(SHARED_MS);
+  }
+
+  /** The status that has arrived last. Undefined while the server starts. */
+  get latest(): ClusterStatus | undefined {
+    return this.#latest;
   }
 
   /** When it resolves, {@link past} has it. */
@@ -76,6 +82,7 @@ export class Recorder {
     const { client, transport } = this.#connection ??= this.connect();
     const atMs = this.clock.wallMs();
     const status = await client.status();
+    this.#latest = status;
     this.past.addStatus(status, atMs);
     this.#periodMs = Math.min(
       PERIOD_MS_MAX,

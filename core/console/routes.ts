@@ -1,10 +1,12 @@
 /** The console's routes: its page, the state of the cluster, and keys. None of them changes anything. */
 
 import { ASSETS } from "./assets.ts";
+import type { RedisEndpoint } from "./connect_lines.ts";
 import { diagnosisOf } from "./diagnosis.ts";
+import { healthMetrics } from "./health/metrics.ts";
 import { keyDetail, keyList } from "./keys.ts";
 import { largeKeys } from "./large_keys.ts";
-import { overviewOf, type RedisEndpoint } from "./overview.ts";
+import { overviewOf } from "./overview.ts";
 import { Query } from "./query.ts";
 import { type Connection, Recorder } from "./recorder.ts";
 import { hostOf, whyForeign } from "./same_site.ts";
@@ -17,6 +19,7 @@ import { TrustedAccounts } from "../frontend/acl/trusted_accounts.ts";
 import { known } from "../platform/assert.ts";
 import type { Certificates } from "../platform/certificates.ts";
 import { type ErrorCode, KvError } from "../platform/errors.ts";
+import type { Metric } from "../platform/metrics.ts";
 import { DEFAULT_USER, parseLoginToken } from "../platform/password.ts";
 import type { Address, Transport, World } from "../platform/ports.ts";
 import type { AccountOptions, Accounts } from "../frontend/accounts.ts";
@@ -76,6 +79,12 @@ export class ConsoleRoutes {
     }
   }
 
+  /** Those of the latest status, since a new one may wait for silent servers longer than a scrape does. */
+  metrics(): Metric[] {
+    const { latest } = this.#recorder;
+    return latest === undefined ? [] : healthMetrics(latest);
+  }
+
   close(): void {
     this.#recorder.close();
     this.#accounts?.close();
@@ -96,13 +105,13 @@ export class ConsoleRoutes {
         };
       }
       case "/console/overview.json": {
-        const { certificates, redis } = this.options;
+        const { certificates, password, redis } = this.options;
         const host = hostOf(request.host)?.replace(/^\[|\]$/g, "") ?? "localhost";
         const status = await this.#status(request, token);
         return overviewOf(
           status,
           past,
-          { hasTls: certificates !== undefined, redis: redis(), host },
+          { hasTls: certificates !== undefined, hasPassword: password !== undefined, redis: redis(), host },
           clock.wallMs(),
         );
       }

@@ -49,7 +49,7 @@ function whyWaiting(survey: Survey): Advice | undefined {
   const isNew = !present(survey).some((machine) => hasData(machine) || machine.isMember);
   const what = isNew
     ? "no machine that answers has data, and a new cluster needs all its machines"
-    : "too few machines have their data, so ZooKeeper has no majority";
+    : "the machines that have their data are no majority";
   return {
     what: reasons.length === 0 ? what : `${what}: ${reasons.join("; ")}`,
     todo: isNew ? "start every machine, with the same --peers" : wayOut(survey),
@@ -97,20 +97,20 @@ function whyFragile(survey: Survey): Advice | undefined {
   const addMachine = "start another machine, empty, with a --peers that names itself and the running ones";
   if (voters.length < VOTERS_MIN) {
     return {
-      what: `only ${voters.map(({ address }) => address).join(" and ")} votes in ZooKeeper`,
+      what: `only ${voters.map(({ address }) => address).join(" and ")} votes`,
       todo: `wait until ${VOTERS_MIN} machines have joined. If there are fewer, ${addMachine}`,
     };
   }
   const [gone] = goneVoters(survey);
   if (gone !== undefined) {
     return {
-      what: `${gone.address} has left the cluster, but still counts as a voter of ZooKeeper`,
+      what: `${gone.address} has left the cluster, but still counts as a voter`,
       todo: addMachine,
     };
   }
   const idle = generationMates(survey).find(({ address, serves }) => !serves && isVoter(voters, address));
   return idle && {
-    what: `ZooKeeper does not serve on ${idle.address}, which is a voter`,
+    what: `${idle.address} is a voter, but takes no part in the majority now`,
     todo:
       "wait a few seconds. If this lasts, check the log of that machine, and that its peers reach its ports",
   };

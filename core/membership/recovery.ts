@@ -25,7 +25,7 @@ export function whyNoRecovery(survey: Survey): string | undefined {
   const machines = present(survey);
   const serving = machines.find(({ serves }) => serves);
   if (serving !== undefined) {
-    return `ZooKeeper serves on ${serving.address}, so the cluster needs no recovery. See kv status`;
+    return `${serving.address} is part of a majority, so the cluster needs no recovery. See kv status`;
   }
   const unknown = survey.absent.find(({ cause }) => cause === "older" || cause === "denied");
   if (unknown !== undefined) {

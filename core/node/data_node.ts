@@ -16,6 +16,7 @@ import { Holds } from "./holds.ts";
 import { Lists } from "./listing.ts";
 import { holdings, MasterCalls, Membership, UNLISTED } from "./membership.ts";
 import { OperateStream } from "./native/operate_stream.ts";
+import { hasRejoined } from "./rejoining.ts";
 import { NodeSlots } from "./slots.ts";
 import { HISTORY_STEPS, STATUS_STEPS } from "./traffic.ts";
 import { UnaryCalls } from "./native/unary_calls.ts";
@@ -61,6 +62,8 @@ interface DataNodeOptions extends ServerOptions {
   readonly role: NodeRole;
   /** The address of the Redis port in the same process, for the status. */
   readonly redisAddress?: () => Address | undefined;
+  /** How the process was started, for the status. */
+  readonly launch?: () => StatusReply["launch"];
   /** Other nodes run in this process. Blocking syncs would then run one after the other. */
   readonly sharesProcess?: boolean;
   readonly peer?: Peer | undefined;
@@ -107,6 +110,8 @@ export class DataNode {
   /** The role that the ring gives to this process, and since when. */
   #listed: { readonly role: NodeRole; readonly sinceMs: number } | undefined;
   #readyAs: NodeRole | undefined;
+  /** Once true, it stays true. */
+  #hasRejoined = false;
   #cancelShareWait: Cancel = () => {};
   #draining: Promise<void> | undefined;
   #stopping: Promise<void> | undefined;
@@ -174,6 +179,12 @@ export class DataNode {
   /** Whether it has been ready, is not cut off from the other nodes, and does not stop. */
   get isReady(): boolean {
     return this.#health.serving;
+  }
+
+  /** Whether it has done its part for the cluster at any time since its start: see {@link hasRejoined}. */
+  get hasRejoined(): boolean {
+    this.#noteRejoined();
+    return this.#hasRejoined;
   }
 
   /** Whether it serves every slot of the cluster. */
@@ -361,6 +372,14 @@ export class DataNode {
     ownership.adopt(ring);
     this.#slots.eviction.adopt(ring);
     this.#checkReady();
+    this.#noteRejoined();
+  }
+
+  #noteRejoined(): void {
+    const { ring } = this.#rings;
+    if (this.#hasRejoined || ring === undefined || this.#readyAs === undefined) return;
+    const canVote = this.options.peer?.status()?.serves ?? true;
+    this.#hasRejoined = hasRejoined({ self: this.self, ring, peers: this.#slots.peers, canVote });
   }
 
   /** A listed standby is ready. A data node is ready when it serves its share, or has waited long enough. */
@@ -476,6 +495,7 @@ export class DataNode {
       storedBytes: this.#slots.storedBytes(),
       redis: this.options.redisAddress?.(),
       machine: this.options.peer?.status(),
+      launch: this.options.launch?.(),
       masters: [...this.#membership?.masters ?? []],
       halted: "",
       links: this.#slots.peers.links,

@@ -57,6 +57,11 @@ class Peer {
   constructor(readonly member: RingMember) {}
 }
 
+function isSilent({ silentSinceMs, timeout }: Peer, nowMs: number): boolean {
+  const limitMs = timeout.isBusy(nowMs) ? timeout.extendedMs(CUT_OFF_MS, nowMs) : CUT_OFF_MS;
+  return silentSinceMs !== undefined && nowMs - silentSinceMs >= limitMs;
+}
+
 /** Watches the other members of the ring. Followers need no pings, because they reply to heartbeats. */
 export class PeerWatch {
   /** By `keyOf`. */
@@ -79,6 +84,12 @@ export class PeerWatch {
   /** Whether most other nodes are silent, and this one serves no slot. */
   get isCutOff(): boolean {
     return this.#isCutOff;
+  }
+
+  /** Whether the process has left the ring, or has owed this node a reply for as long as cuts a node off. */
+  isSilent(ref: NodeRef): boolean {
+    const peer = this.#peers.get(keyOf(ref));
+    return peer === undefined || isSilent(peer, this.parts.time.nowMs());
   }
 
   bind(services: Services): void {
@@ -114,9 +125,7 @@ export class PeerWatch {
   #checkCutOff(): void {
     const { log, ownership, time } = this.parts;
     const nowMs = time.nowMs();
-    const isSilent = ({ silentSinceMs = nowMs, timeout }: Peer) =>
-      nowMs - silentSinceMs >= (timeout.isBusy(nowMs) ? timeout.extendedMs(CUT_OFF_MS, nowMs) : CUT_OFF_MS);
-    const silent = [...this.#peers.values()].filter(isSilent).length;
+    const silent = [...this.#peers.values()].filter((peer) => isSilent(peer, nowMs)).length;
     const isCutOff = 2 * silent > this.#peers.size &&
       ownership.owners.values().every(({ canServe }) => !canServe);
     if (isCutOff === this.#isCutOff) return;

@@ -121,6 +121,17 @@ export function followersOf(ring: Ring, slot: number, placement: Placement): Nod
   return [...found.values()];
 }
 
+/** The slots that the node should own or follow, and with which it is not in sync. */
+export function slotsToCatchUp(ring: Ring, node: NodeRef): number[] {
+  const { wanted, copies } = placementOf(ring);
+  const isNode = (ref: NodeRef | undefined) => sameRef(ref, node);
+  return [...ring.slots.keys()].filter((slot) => {
+    const { owner, isr } = ring.slots[slot]!;
+    const isPlaced = isNode(wanted[slot]?.ref) || copies[slot]!.some(isNode);
+    return owner !== undefined && isPlaced && !isr.some(isNode);
+  });
+}
+
 /** The replicas that can be removed once all other {@link followersOf} the slot are in sync. */
 export function superfluousOf(
   ring: Ring,

@@ -8,6 +8,25 @@ groups:
         labels: { severity: page }
         annotations:
           summary: "{{ $value }} slots cannot be read or written"
+      # A server that is cut off finds the cluster unavailable. So this needs all servers that Prometheus reaches to agree.
+      - alert: KvUnavailable
+        expr: min(kv_cluster_verdict{state="unavailable"}) == 1
+        for: 1m
+        labels: { severity: page }
+        annotations:
+          summary: "Some keys cannot be read or written. kv status says why"
+      - alert: KvDegraded
+        expr: max by (kind) (kv_cluster_problems) > 0
+        for: 10m
+        labels: { severity: ticket }
+        annotations:
+          summary: "The cluster has a problem of the kind {{ $labels.kind }}, and may not survive a failure. See kv status"
+      - alert: KvVoterMissing
+        expr: min(kv_cluster_voters{state="missing"}) > 0
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $value }} voting machines are missing. Without a majority of them, nothing fails over"
       - alert: KvNoActiveMaster
         expr: absent(kv_cluster_slots) and on() count(kv_info) > 0
         for: 1m

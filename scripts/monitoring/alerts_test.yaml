@@ -90,6 +90,34 @@ tests:
         exp_alerts:
           - exp_labels: { severity: page, instance: a }
             exp_annotations: { summary: "a is out of memory, and refuses writes that add data" }
+  - name: one machine is cut off and has lost its vote, and later the other agrees that writes have stopped
+    interval: 1m
+    input_series:
+      - { series: 'kv_cluster_verdict{instance="a",state="unavailable"}', values: "0x15 1x5" }
+      - { series: 'kv_cluster_verdict{instance="b",state="unavailable"}', values: "1x20" }
+      - { series: 'kv_cluster_problems{instance="a",kind="links"}', values: "1x20" }
+      - { series: 'kv_cluster_problems{instance="a",kind="disks"}', values: "0x9 1x2 0x8" }
+      - { series: 'kv_cluster_voters{instance="a",state="missing"}', values: "1x20" }
+      - { series: 'kv_cluster_voters{instance="b",state="missing"}', values: "3x20" }
+    alert_rule_test:
+      - { eval_time: 12m, alertname: KvUnavailable, exp_alerts: [] }
+      - eval_time: 12m
+        alertname: KvDegraded
+        exp_alerts:
+          - exp_labels: { severity: ticket, kind: links }
+            exp_annotations:
+              summary: "The cluster has a problem of the kind links, and may not survive a failure. See kv status"
+      - eval_time: 12m
+        alertname: KvVoterMissing
+        exp_alerts:
+          - exp_labels: { severity: ticket }
+            exp_annotations:
+              summary: "1 voting machines are missing. Without a majority of them, nothing fails over"
+      - eval_time: 18m
+        alertname: KvUnavailable
+        exp_alerts:
+          - exp_labels: { severity: page }
+            exp_annotations: { summary: "Some keys cannot be read or written. kv status says why" }
   - name: no active master
     interval: 15s
     input_series:

@@ -50,7 +50,7 @@ Deno.test("commands without a cluster", async (t) => {
       code: 3,
       out: "",
       err:
-        `kv: no server answers at ${addr} (connection refused). Start a cluster with kv up, or give another address\n`,
+        `kv: no server answers at ${addr} (connection refused). Start kv server or kv up, or give another address\n`,
     });
   });
   await t.step("KV_ADDR names the cluster", async () => {

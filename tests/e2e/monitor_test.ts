@@ -65,7 +65,8 @@ Deno.test("HTTP: health, metrics, and the console's data", async (t) => {
     // The master learns what is served from its periodic probes.
     const metrics = await eventually("the master counts all slots as served", async () => {
       const [, all] = await fetched(`${url}metrics`);
-      return /^kv_cluster_slots\{server="\S+",state="served"\} 137$/m.test(all) ? all : undefined;
+      const isServed = /^kv_cluster_slots\{server="\S+",state="served"\} 137$/m.test(all);
+      return isServed && all.includes('kv_cluster_verdict{state="healthy"} 1') ? all : undefined;
     });
     assertMatch(metrics, /^kv_operations_total\{server="\S+",operation="put",outcome="created"\} 1$/m);
     await t.step({
@@ -77,7 +78,9 @@ Deno.test("HTTP: health, metrics, and the console's data", async (t) => {
         const files = ["alerts.yaml", "dashboard.json"].map((name) => `${PROJECT}scripts/monitoring/${name}`);
         const asked = files.flatMap((file) => Deno.readTextFileSync(file).match(/\b(kv|process)_[a-z_]+/g)!);
         const known = new Set(metrics.match(/\b(kv|process)_[a-z_]+/g));
-        known.add("kv_certificate_expires_seconds").add("kv_backup_last_success_seconds");
+        known.add("kv_certificate_expires_seconds").add("kv_backup_last_success_seconds").add(
+          "kv_cluster_voters",
+        );
         assertEquals(asked.filter((name) => !known.has(name)), []);
         // A fixed window is empty if Prometheus scrapes less often.
         assertEquals(Deno.readTextFileSync(files[1]!).match(/\[\d+\w\]/g), null);

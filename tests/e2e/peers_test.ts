@@ -66,7 +66,9 @@ Deno.test(
     await eventually(
       "all own slots",
       async () =>
-        (await runKv(["status", "--addr", HOSTS.join()])).out.match(/^verdict: healthy|^data .* serving/gm)
+        (await runKv(["status", "--addr", HOSTS.join()])).out.match(
+          /^verdict: healthy|^(primary|owner) .* serving/gm,
+        )
           ?.length === 4,
       500,
     );

@@ -6539,7 +6539,8 @@ function createBaseStatusReply() {
     memoryBytesMax: void 0,
     links: void 0,
     syncMs: void 0,
-    wallMs: void 0
+    wallMs: void 0,
+    launch: void 0
   };
 }
 var StatusReply = {
@@ -6644,6 +6645,9 @@ var StatusReply = {
     }
     if (message.wallMs !== void 0) {
       writer.uint32(561).double(message.wallMs);
+    }
+    if (message.launch !== void 0) {
+      Launch.encode(message.launch, writer.uint32(498).fork()).ldelim();
     }
     return writer;
   },
@@ -6865,6 +6869,94 @@ var StatusReply = {
             break;
           }
           message.wallMs = reader.double();
+          continue;
+        case 62:
+          if (tag !== 498) {
+            break;
+          }
+          message.launch = Launch.decode(reader, reader.uint32(), message.launch);
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseLaunch() {
+  return {
+    kind: "",
+    master: "",
+    directory: "",
+    redis: "",
+    isRedisOpen: false,
+    sentinelName: ""
+  };
+}
+var Launch = {
+  encode(message, writer = Writer.create()) {
+    if (message.kind !== "") {
+      writer.uint32(10).string(message.kind);
+    }
+    if (message.master !== "") {
+      writer.uint32(18).string(message.master);
+    }
+    if (message.directory !== "") {
+      writer.uint32(26).string(message.directory);
+    }
+    if (message.redis !== "") {
+      writer.uint32(34).string(message.redis);
+    }
+    if (message.isRedisOpen !== false) {
+      writer.uint32(40).bool(message.isRedisOpen);
+    }
+    if (message.sentinelName !== "") {
+      writer.uint32(50).string(message.sentinelName);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseLaunch();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          message.kind = reader.string();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+          message.master = reader.string();
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+          message.directory = reader.string();
+          continue;
+        case 4:
+          if (tag !== 34) {
+            break;
+          }
+          message.redis = reader.string();
+          continue;
+        case 5:
+          if (tag !== 40) {
+            break;
+          }
+          message.isRedisOpen = reader.bool();
+          continue;
+        case 6:
+          if (tag !== 50) {
+            break;
+          }
+          message.sentinelName = reader.string();
           continue;
       }
       reader.skip(tag);
@@ -11651,7 +11743,7 @@ var RingSource = class {
     const error = this.#lastError;
     if (error !== void 0 && !(error instanceof UnreachableError)) return messageOf(error);
     const reason = this.#absent > 0 && error instanceof UnreachableError ? ` (${error.absence})` : "";
-    return `no server answers at ${names}${reason}. Start a cluster with kv up, or give another address`;
+    return `no server answers at ${names}${reason}. Start kv server or kv up, or give another address`;
   }
   /** The newest ring, or the first to arrive. Rejects with `unavailable` at the timeout. */
   async wait(timeoutMs) {
@@ -12048,7 +12140,7 @@ var Servers = class {
     }
   }
   async #activeMaster() {
-    return await this.#master(({ active }) => active) ?? raise("unavailable", "no active master answers. Start one with kv master, or name the others with --addr");
+    return await this.#master(({ active }) => active) ?? raise("unavailable", "no active master answers. kv status says what is missing");
   }
   /** The first master that matches: the one that wrote the ring, one at the given addresses, or one that those know. */
   async #master(is) {

@@ -21,8 +21,6 @@ const VERDICTS = {
 };
 /** The worst problems come first. The others are folded away. */
 const PROBLEMS_SHOWN = 2;
-/** A command in the advice of a verdict, with its flags and placeholders. */
-const COMMAND = /(\bkv (?:admin [a-z-]+|up|data|standby|master|status)(?: --[a-z-]+| [A-Z]+\b| \d[\d.,]*)*)/;
 
 /** @param {Overview} overview */
 export function showOverview(overview) {
@@ -47,16 +45,17 @@ export function showOverview(overview) {
 }
 
 /** @param {Overview} overview */
-function showVerdict({ verdict: { state, problems } }) {
+function showVerdict({ verdict: { state, problems, notes } }) {
   const { tone, name, meaning } = VERDICTS[state];
   document.title = `${state === "healthy" ? "" : "! "}kv: ${name}`;
   update(find("#state"), html(`span.status.${tone}`, {}, name));
   find("#summary").dataset.tone = tone;
   update(find("#verdict h1"), name);
   update(find("#verdict p"), meaning);
-  const items = problems.map(({ what, todo }) => {
-    const advice = todo.split(COMMAND).map((part, i) => i % 2 === 0 ? part : html("code", {}, part));
-    return html("li", {}, html("p", {}, what), html("p.soft", {}, "To do: ", ...advice));
+  update(find("#notes"), ...notes.map((note) => html("li", {}, note)));
+  const items = problems.map(({ what, advice }) => {
+    const parts = advice.map((part, i) => i % 2 === 0 ? part : html("code", {}, part));
+    return html("li", {}, html("p", {}, what), html("p.soft", {}, "To do: ", ...parts));
   });
   const more = items.splice(PROBLEMS_SHOWN);
   find("#problems").hidden = items.length === 0;

@@ -8,6 +8,8 @@ const BANDS = [{ radius: 98, width: 20 }, { radius: 81, width: 7 }, { radius: 71
 
 /** @param {Overview} overview */
 export function showRing({ slots, nodes, copies }) {
+  // The table of servers says all there is to say about a single slot.
+  find("#slots").hidden = slots.length === 1;
   const arcs = BANDS.slice(0, Math.max(1, copies)).flatMap((band, i) => {
     const holders = slots.map(({ owner, followers, isServed }) =>
       i > 0 ? followers[i - 1] ?? -1 : isServed ? owner : -1

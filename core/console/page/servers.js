@@ -9,20 +9,52 @@ import { count, duration, integer, size } from "./format.js";
 /** @param {number | undefined} value @param {(value: number) => string} format */
 const known = (value, format) => value === undefined ? undefined : format(value);
 
-/** @type {{ name: string, help?: string, isNumber?: boolean, of: (row: Row) => string | undefined }[]} */
+/**
+ * @typedef {object} Column
+ * @property {string} name
+ * @property {string} [help]
+ * @property {boolean} [isNumber]
+ * @property {(overview: Overview) => boolean} [isShown] by default it always is
+ * @property {(row: Row) => string | undefined} of
+ */
+
+/** @param {Overview} overview */
+const hasManySlots = ({ isMachines, slots }) => !isMachines || slots.length > 1;
+
+/** @type {Column[]} */
 const COLUMNS = [
-  { name: "Address", of: ({ address }) => address },
+  { name: "Address", isShown: ({ isMachines }) => !isMachines, of: ({ address }) => address },
   { name: "Role", of: ({ role }) => role },
-  { name: "Zone", help: "The replicas of a slot go to different zones", of: ({ zone }) => zone },
+  {
+    name: "Redis",
+    help: "The address for Redis clients",
+    isShown: ({ isMachines }) => isMachines,
+    of: ({ redis }) => redis,
+  },
+  {
+    name: "Vote",
+    help: "A failover needs a majority of the machines that have a vote",
+    isShown: ({ nodes, others }) => [...nodes, ...others].some(({ vote }) => vote !== undefined),
+    of: ({ vote }) => vote,
+  },
+  {
+    name: "Zone",
+    help: "The replicas of a slot go to different zones",
+    isShown: ({ isMachines, nodes }) =>
+      !isMachines || nodes.some(({ address, zone }) => !address.startsWith(`${zone}:`)),
+    of: ({ zone }) => zone,
+  },
   {
     name: "Owns",
     help: "Slots that it serves",
+    isShown: hasManySlots,
     isNumber: true,
     of: ({ owned }) => owned ? count(owned, "slot") : undefined,
   },
   {
     name: "Follows",
     help: "Slots of other nodes of which it has an in-sync replica",
+    isShown: hasManySlots,
     isNumber: true,
     of: ({ followed }) => followed ? count(followed, "slot") : undefined,
   },
@@ -54,22 +86,29 @@ const COLUMNS = [
 ];
 
 /** @param {Overview} overview */
-export function showServers({ nodes, masters }) {
-  const headings = COLUMNS.map(({ name, help, isNumber }) =>
+export function showServers(overview) {
+  const { isMachines, nodes, others } = overview;
+  const columns = COLUMNS.filter(({ isShown }) => isShown?.(overview) ?? true);
+  update(find("#servers-title"), isMachines ? "Machines" : "Servers");
+  const headings = columns.map(({ name, help, isNumber }) =>
     html(isNumber ? "th.number" : "th", { title: help }, name)
   );
   update(
     find("#servers"),
-    html("thead", {}, html("tr", {}, html("th", {}, "Name"), html("th", {}, "State"), ...headings)),
-    html("tbody", {}, ...[...nodes, ...masters].flatMap(rowsOf)),
+    html(
+      "thead",
+      {},
+      html("tr", {}, html("th", {}, isMachines ? "Address" : "Name"), html("th", {}, "State"), ...headings),
+    ),
+    html("tbody", {}, ...[...nodes, ...others].flatMap((row) => rowsOf(row, columns))),
   );
 }
 
-/** @param {Row} row */
-function rowsOf(row) {
+/** @param {Row} row @param {Column[]} columns */
+function rowsOf(row, columns) {
   const { name, color, state, tone, transfer } = row;
   const label = color === undefined ? html("span.node", {}, name) : nodeLabel({ name, color });
-  const cells = COLUMNS.map(({ name, isNumber, of }) =>
+  const cells = columns.map(({ name, isNumber, of }) =>
     html(isNumber ? "td.number" : "td", { "data-label": name }, of(row))
   );
   const main = html(
@@ -79,11 +118,11 @@ function rowsOf(row) {
     html("td", {}, html(`span.status.${tone}`, {}, state)),
     ...cells,
   );
-  return transfer === undefined ? [main] : [main, transferRow(transfer)];
+  return transfer === undefined ? [main] : [main, transferRow(transfer, columns.length + 2)];
 }
 
-/** @param {Transfer} transfer */
-function transferRow({ slots, bytesSent, bytesLeft, bytesPerSecond }) {
+/** @param {Transfer} transfer @param {number} colspan */
+function transferRow({ slots, bytesSent, bytesLeft, bytesPerSecond }, colspan) {
   const left = bytesPerSecond > 0 && bytesLeft >= bytesPerSecond
     ? `, ${duration(1000 * bytesLeft / bytesPerSecond)} left`
     : "";
@@ -91,5 +130,5 @@ function transferRow({ slots, bytesSent, bytesLeft, bytesPerSecond }) {
     size(bytesSent + bytesLeft)
   }${left}`;
   const bar = html("progress", { max: bytesSent + bytesLeft || 1, value: bytesSent, "aria-label": words });
-  return html("tr.transfer", {}, html("td.soft", { colspan: COLUMNS.length + 2 }, bar, words));
+  return html("tr.transfer", {}, html("td.soft", { colspan }, bar, words));
 }

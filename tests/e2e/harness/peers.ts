@@ -33,7 +33,7 @@ export interface PeersOptions {
 
 /** The part of `kv status --output json` that tests read. */
 export interface Status {
-  readonly verdict: Health;
+  readonly verdict: Pick<Health, "state" | "problems">;
   readonly servers: readonly Pick<ServerStatus, "address" | "sync" | "reply">[];
 }
 

@@ -40,10 +40,12 @@ import { EVICTION_MUTANTS } from "./eviction.ts";
 import { DIRECT_MUTANTS } from "./direct.ts";
 import { SHORTAGE_MUTANTS } from "./shortages.ts";
 import { TLS_MUTANTS } from "./tls.ts";
+import { VERDICT_MUTANTS } from "./verdict.ts";
 import { FOLLOWING_MUTANTS } from "./following.ts";
 
 export const MUTANTS: readonly Mutant[] = [
   ...TRANSACTION_MUTANTS,
+  ...VERDICT_MUTANTS,
   ...PEEK_MUTANTS,
   ...ROUTER_MUTANTS,
   ...PARAMETER_MUTANTS,

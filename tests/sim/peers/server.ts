@@ -29,6 +29,7 @@ export class SimServer implements Program {
   readonly peer: Peer;
   readonly node: DataNode;
   readonly master: Master;
+  #hasStarted = false;
 
   constructor(
     private readonly world: World,
@@ -52,7 +53,15 @@ export class SimServer implements Program {
     });
     const { peer, peer: { coordinator } } = this;
     const directory = `${SERVER_DIRECTORY}/node`;
-    this.node = new DataNode({ world, coordinator, config, address, directory, role: "data", peer });
+    const launch = () => ({
+      kind: "peers",
+      master: masterAddress,
+      directory,
+      redis: `${host}:6379`,
+      isRedisOpen: this.#hasStarted,
+      sentinelName: config.sentinelName,
+    });
+    this.node = new DataNode({ world, coordinator, config, address, directory, role: "data", launch, peer });
     const isBesideOwner = () => this.node.ownsAll;
     this.master = new Master({ world, coordinator, config, address: masterAddress, isBesideOwner });
     for (const { stopped } of [this.node, this.master]) {
@@ -66,6 +75,7 @@ export class SimServer implements Program {
     await this.peer.check();
     await this.master.start();
     await this.node.start();
+    this.#hasStarted = true;
   }
 
   async stop(): Promise<void> {

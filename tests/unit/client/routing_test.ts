@@ -463,7 +463,7 @@ Deno.test("a new client: where nothing listens a call fails at once, and works w
       assertEquals([error.code, error.message], [
         "unavailable",
         "no server answers at 127.0.0.1:9666, 127.0.0.1:9667 (connection refused). " +
-        "Start a cluster with kv up, or give another address",
+        "Start kv server or kv up, or give another address",
       ]);
     }
     assert(world.scheduler.nowMs - startMs < 600, `${world.scheduler.nowMs - startMs} ms`);

@@ -96,11 +96,11 @@ Deno.test("accept-ring: only when a master has stopped writing, and then the ver
   assertEquals([code, stdout], [0, "accepted, as ring 1\n"]);
   assertStringIncludes(
     stderr,
-    "Master :1 has stopped its work, because ZooKeeper seems to have old data: a:1 has taken ring 9\n",
+    "Master :1 has stopped its work, because the stored ring seems to be an old one: a:1 has taken ring 9\n",
   );
   assertEquals((await kv(client, ["admin", "accept-ring", "b", "--yes"])).code, 0);
   const kept = await kv(client, ["admin", "accept-ring", "zookeeper", "--yes"]);
-  assertStringIncludes(kept.stderr, "kv will write the state that ZooKeeper knows to ZooKeeper.\n");
+  assertStringIncludes(kept.stderr, "kv will store the state that ZooKeeper knows.\n");
   assertEquals(client.asked, ["accept the newest", "accept b", "accept "]);
 });
 

@@ -1,6 +1,7 @@
 import { assert, assertEquals, assertMatch, assertThrows } from "@std/assert";
 import { ClusterView, memberNamed, slotsName } from "../../../core/console/cluster_view.ts";
-import { healthOf, reasonsAgainstMasterStop, reasonsAgainstStop } from "../../../core/console/health.ts";
+import { healthOf } from "../../../core/console/health.ts";
+import { reasonsAgainstMasterStop, reasonsAgainstStop } from "../../../core/console/health/survival.ts";
 import { movesFor, ringWithNewcomer } from "../../../commands/status/moves.ts";
 import { KvError, UnreachableError } from "../../../core/platform/errors.ts";
 import { withoutMember } from "../../../core/ring/placement.ts";
@@ -113,10 +114,11 @@ Deno.test("can-stop: a server that is down counts among the replicas, if it is t
 Deno.test("can-stop: without an active master no node takes over; the last master stays", () => {
   const told = new Told();
   told.masters = [master(":1", false)];
-  assertEquals(reasonsAgainstStop(view(told), ref("a")), [
-    "no active master answers, so no other node would take over its keys",
-  ]);
-  assertEquals(reasonsAgainstStop(view(told), ref("s")), []);
+  for (const id of ["a", "s"]) {
+    assertEquals(reasonsAgainstStop(view(told), ref(id)), [
+      "no active master answers, so the others would not go on without it",
+    ]);
+  }
   assertEquals(reasonsAgainstMasterStop(view(told), ":1").length, 1);
   told.masters = [master(":1", true), master(":2", false)];
   assertEquals(reasonsAgainstMasterStop(view(told), ":1"), []);
@@ -290,6 +292,8 @@ Deno.test("verdict: a data node with more than twice the mean, once all moves ar
     what: "data node b:1 has 65 slots, more than twice the mean of 27",
     todo: "kv admin rebalance gives all data nodes the same share",
     slots: [],
+    kind: "balance",
+    commands: ["kv admin rebalance"],
   });
 });
 

@@ -2,7 +2,7 @@
 
 import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
 import { viewOf } from "../../../core/console/cluster_view.ts";
-import { reasonsAgainstStop } from "../../../core/console/health.ts";
+import { reasonsAgainstStop } from "../../../core/console/health/survival.ts";
 import { greet, surveyOf } from "../../../core/membership/greetings.ts";
 import { decide } from "../../../core/membership/decide.ts";
 import { planRecovery } from "../../../core/membership/recovery.ts";
@@ -71,7 +71,7 @@ Deno.test("voters: a dead machine can be drained, and its replacement then votes
   const [added] = fleet.add(["10.0.0.4"], [first, second]) as [Host];
   start(added);
   await fleet.pass(20_000);
-  assertMatch((await reasonsAgainst(first)).join(), /ZooKeeper would lose its majority: 1 of its 3 voters/);
+  assertMatch((await reasonsAgainst(first)).join(), /no majority would be left: only 1 of the 3 voters/);
   await fleet.withClient([first], ({ admin }) => admin.drain(self));
   await assertWhole(fleet, [first, second, added]);
   assertEquals(votersOf(first), ["10.0.0.1", "10.0.0.2", "10.0.0.4"]);

@@ -712,7 +712,26 @@ export interface StatusReply {
     | number
     | undefined;
   /** Data nodes and standbys: the wall clock, as Unix time. Absent: an older server. */
-  wallMs?: number | undefined;
+  wallMs?:
+    | number
+    | undefined;
+  /** Only nodes that share their process with a master. Absent also for an older server. */
+  launch?: Launch | undefined;
+}
+
+/** How a node was started. The status fits its rows and its advice to that. */
+export interface Launch {
+  /** "lone": `kv server` alone. "peers": `kv server` with --peers or --zk. "up": `kv up`, which has no further fields. */
+  kind: string;
+  /** The address of the master in the same process. */
+  master: string;
+  /** The absolute path of the node's data directory. */
+  directory: string;
+  /** The address of its port for Redis clients, open or not. With --peers, this is the machine's name in that list. */
+  redis: string;
+  isRedisOpen: boolean;
+  /** The name for which clients in Sentinel mode ask. */
+  sentinelName: string;
 }
 
 export interface MachineStatus {
@@ -4177,6 +4196,7 @@ function createBaseStatusReply(): StatusReply {
     links: undefined,
     syncMs: undefined,
     wallMs: undefined,
+    launch: undefined,
   };
 }
 
@@ -4282,6 +4302,9 @@ export const StatusReply = {
     }
     if (message.wallMs !== undefined) {
       writer.uint32(561).double(message.wallMs);
+    }
+    if (message.launch !== undefined) {
+      Launch.encode(message.launch, writer.uint32(498).fork()).ldelim();
     }
     return writer;
   },
@@ -4540,6 +4563,97 @@ export const StatusReply = {
           }
 
           message.wallMs = reader.double();
+          continue;
+        case 62:
+          if (tag !== 498) {
+            break;
+          }
+
+          message.launch = Launch.decode(reader, reader.uint32(), message.launch);
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseLaunch(): Launch {
+  return { kind: "", master: "", directory: "", redis: "", isRedisOpen: false, sentinelName: "" };
+}
+
+export const Launch = {
+  encode(message: Launch, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.kind !== "") {
+      writer.uint32(10).string(message.kind);
+    }
+    if (message.master !== "") {
+      writer.uint32(18).string(message.master);
+    }
+    if (message.directory !== "") {
+      writer.uint32(26).string(message.directory);
+    }
+    if (message.redis !== "") {
+      writer.uint32(34).string(message.redis);
+    }
+    if (message.isRedisOpen !== false) {
+      writer.uint32(40).bool(message.isRedisOpen);
+    }
+    if (message.sentinelName !== "") {
+      writer.uint32(50).string(message.sentinelName);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: Launch): Launch {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseLaunch();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          message.kind = reader.string();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+
+          message.master = reader.string();
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+
+          message.directory = reader.string();
+          continue;
+        case 4:
+          if (tag !== 34) {
+            break;
+          }
+
+          message.redis = reader.string();
+          continue;
+        case 5:
+          if (tag !== 40) {
+            break;
+          }
+
+          message.isRedisOpen = reader.bool();
+          continue;
+        case 6:
+          if (tag !== 50) {
+            break;
+          }
+
+          message.sentinelName = reader.string();
           continue;
       }
       reader.skip(tag);

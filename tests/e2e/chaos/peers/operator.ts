@@ -5,14 +5,13 @@ import type { Peers, Status } from "../../harness/peers.ts";
 /** A cluster that recovers by itself may name a command meanwhile, for as long as `waitForCopiesMs` (30 s). */
 const HESITATION_MS = 40_000;
 
-/** A command, and the words after it that are addresses, slots or flags. */
-const COMMAND = /\bkv (admin (?:recover|force-owner|accept-ring)(?: (?:\d(?:[\d.:,]*\d)?|--[a-z-]+))*)/g;
+/** The commands that go on at the price of data. The stage brings quarantined writes back, and no machine is removed. */
+const RESCUE = /^kv admin (recover|force-owner|accept-ring)\b/;
 
-/** The first command of the status that can be run as it stands. One with a placeholder, such as NODE, cannot. */
-export function commandIn({ problems }: Status["verdict"]): string | undefined {
-  const commands = problems.flatMap(({ todo }) => [...todo.matchAll(COMMAND)].map((match) => match[1]!));
-  return commands.find((command) =>
-    command.startsWith("admin accept-ring") || /\d\.\d+\.\d+\.\d/.test(command)
+/** The first such command that the status names, without `kv`. */
+function commandIn({ problems }: Status["verdict"]): string | undefined {
+  return problems.flatMap(({ commands }) => commands).find((command) => RESCUE.test(command))?.slice(
+    "kv ".length,
   );
 }
 

@@ -1,0 +1,85 @@
+/** The lines that the console offers for connecting a client. */
+
+import type { Overview } from "./api.ts";
+import { areMachines, startedAs } from "./cluster_view.ts";
+import type { ServerStatus } from "../client/api.ts";
+import { splitAddress, withHost } from "../platform/address.ts";
+import type { Address } from "../platform/ports.ts";
+import { shellWord } from "../platform/shell_word.ts";
+
+/** A port for Redis clients. */
+export interface RedisEndpoint {
+  readonly address: Address;
+  readonly hasTls: boolean;
+}
+
+/** What the status does not say about reaching the cluster. */
+export interface Reach {
+  readonly hasTls: boolean;
+  /** The servers have a password of `kv server`. The lines never contain it. */
+  readonly hasPassword: boolean;
+  /** The port of this process. */
+  readonly redis: RedisEndpoint | undefined;
+  /** The host at which the browser has reached this process. */
+  readonly host: string;
+}
+
+type Line = Overview["connect"][number];
+
+/** Words in capitals are for the user to replace. */
+export function connectLines(servers: readonly ServerStatus[], reach: Reach): Line[] {
+  const { hasTls, hasPassword } = reach;
+  const addresses = entriesOf(servers).map(({ address }) => address).toSorted().join();
+  const login = hasTls
+    ? { variables: " KV_TLS=CERT_DIR KV_TOKEN=TOKEN", options: ', { tls: "CERT_DIR", token: "TOKEN" }' }
+    : hasPassword
+    ? { variables: " KV_REDIS_PASSWORD=PASSWORD", options: ', { password: "PASSWORD" }' }
+    : { variables: "", options: "" };
+  const connect = `connect(${JSON.stringify(addresses)}${login.options})`;
+  return [
+    redisLine(servers, addresses, reach),
+    ...startedAs(servers) === "peers" ? [sentinelLine(servers, reach)] : [],
+    { title: "The kv command", text: `export KV_ADDR=${shellWord(addresses)}${login.variables}` },
+    {
+      title: "JavaScript and TypeScript",
+      text: `import { connect } from "kv-client";\nconst kv = ${connect};`,
+    },
+  ];
+}
+
+/** Clients name the machines of `kv server`, and otherwise the masters. */
+function entriesOf(servers: readonly ServerStatus[]): readonly ServerStatus[] {
+  const isMember = ({ node, standby }: ServerStatus) => node !== undefined || standby === true;
+  const entries = servers.filter((server) => isMember(server) === areMachines(servers));
+  return entries.length > 0 ? entries : servers;
+}
+
+function redisAddressesOf(servers: readonly ServerStatus[]): Address[] {
+  return servers.flatMap(({ address, reply }) =>
+    reply?.redis === undefined ? [] : withHost(reply.redis, splitAddress(address).host)
+  );
+}
+
+function redisLine(servers: readonly ServerStatus[], addresses: string, reach: Reach): Line {
+  const address = reach.redis ? withHost(reach.redis.address, reach.host) : redisAddressesOf(servers)[0];
+  if (address === undefined) {
+    return {
+      title: "Redis clients: first start a front end",
+      text: `kv redis --addr ${shellWord(addresses)}${reach.hasTls ? " --tls CERT_DIR" : ""}`,
+    };
+  }
+  const { host, port } = splitAddress(address);
+  const { hasTls } = reach.redis ?? reach;
+  const tls = hasTls ? " --tls --cacert CERT_DIR/ca.crt" : "";
+  const login = hasTls || reach.hasPassword ? " --askpass" : "";
+  return { title: "Redis clients", text: `redis-cli -h ${shellWord(host)} -p ${port}${tls}${login}` };
+}
+
+function sentinelLine(servers: readonly ServerStatus[], { hasTls }: Reach): Line {
+  const name = servers.find(({ reply }) => reply?.launch !== undefined)?.reply?.launch?.sentinelName;
+  const sentinels = redisAddressesOf(servers).toSorted().join();
+  return {
+    title: `Redis clients in Sentinel mode, which follow a failover${hasTls ? ", with TLS" : ""}`,
+    text: `sentinels: ${sentinels}\nmaster name: ${name}`,
+  };
+}

@@ -1,0 +1,53 @@
+/** The faults of the network between the nodes, as the nodes report them. */
+
+import { degraded, type Finding } from "./finding.ts";
+import type { ClusterView } from "../cluster_view.ts";
+import type { Address } from "../../platform/ports.ts";
+import { addressOf, membersOf } from "../../ring/ring.ts";
+
+/** The nodes that answer the status, but reach few of the others, although those answer too. */
+export function cutOffNodes(view: ClusterView): Finding[] {
+  const members = membersOf(view.ring);
+  const answering = members.filter(({ ref }) => view.isAlive(ref));
+  // Otherwise the others are down, which is a problem of its own.
+  if (2 * (answering.length - 1) < members.length - 1) return [];
+  const noun = view.isMachines ? "machine" : "node";
+  return view.servers.filter(({ reply }) => reply?.links?.isCutOff).map(({ address }) =>
+    degraded(
+      `the ${noun} ${address} is cut off: it cannot reach most other ${noun}s`,
+      "repair the network or the firewall of that machine",
+    )
+  );
+}
+
+/** Describes each link once, whether one end reports it or both. */
+export function brokenLinks(view: ClusterView): Finding[] {
+  const { ring, servers } = view;
+  const links = new Map<string, string>();
+  for (const { reply } of servers) {
+    const from = reply?.node;
+    for (const { to, reachedBy } of reply?.links?.broken ?? []) {
+      if (from === undefined || to === undefined || reachedBy === undefined) continue;
+      const ends = [addressOf(ring, from), addressOf(ring, to)];
+      if (ends.includes(undefined)) continue;
+      const link = ends.sort().join(" and ");
+      const evidence = `${view.nameOf(from)} cannot reach ${view.nameOf(to)}, but ${
+        view.nameOf(reachedBy)
+      } can`;
+      links.set(link, `the link between ${link} is broken: ${evidence}`);
+    }
+  }
+  const todo =
+    "repair the network or the firewall between these two. Until then other nodes serve their slots";
+  return [...links.values()].map((what) => degraded(what, todo));
+}
+
+/** The most of these nodes that one of them reaches, itself included. An owner needs no more, and neither does a leader. */
+export function largestGroup(view: ClusterView, nodes: readonly Address[]): number {
+  const misses = (from: Address, to: Address) => {
+    const links = view.replyAt(from)?.links;
+    return links?.isCutOff || links?.broken.some((link) => link.to && addressOf(view.ring, link.to) === to);
+  };
+  const areLinked = (a: Address, b: Address) => a === b || !misses(a, b) && !misses(b, a);
+  return Math.max(0, ...nodes.map((hub) => nodes.filter((node) => areLinked(hub, node)).length));
+}

@@ -1,0 +1,37 @@
+/** What an operator should know about a cluster, although nothing is wrong. */
+
+import { indispensable } from "./survival.ts";
+import type { ClusterView } from "../cluster_view.ts";
+import { membersOf } from "../../ring/ring.ts";
+
+/** Whole sentences. `isAvailable` says that all keys can be read and written. */
+export function notesOn(view: ClusterView, isAvailable: boolean): string[] {
+  return [...isAvailable ? whatItSurvives(view) : [], ...drains(view), ...following(view)];
+}
+
+/** With separate processes, kv knows neither which of them share a machine, nor the state of ZooKeeper. */
+function whatItSurvives(view: ClusterView): string[] {
+  if (view.startedAs === "lone") {
+    return ["This server has the only replica. Its data survives a crash, but not the loss of its disk."];
+  }
+  if (!view.isMachines) return [];
+  const needed = indispensable(view).map(({ address }) => address).toSorted();
+  if (needed.length === 0) return ["The cluster survives the loss of any one machine."];
+  return [`The cluster would not survive the loss of ${needed.join(" or ")} now.`];
+}
+
+/** A drain goes on when the command that has begun it is interrupted. */
+function drains(view: ClusterView): string[] {
+  const leaving = membersOf(view.ring).filter(({ ref, leaving }) => leaving && view.isAlive(ref));
+  return leaving.map(({ ref }) =>
+    `The drain of ${
+      view.nameOf(ref)
+    } is in progress. It leaves the cluster as soon as the others have its data.`
+  );
+}
+
+function following({ ring: { following } }: ClusterView): string[] {
+  if (following === undefined) return [];
+  const what = `The cluster follows ${following.source}, and refuses the writes of clients.`;
+  return [`${what} To end that, send REPLICAOF NO ONE, or run kv import --unfollow.`];
+}

@@ -1,0 +1,74 @@
+/** The advice that depends on how a cluster was started. Each text completes a sentence. */
+
+import type { ClusterView, StartedAs } from "../cluster_view.ts";
+import { membersOf, type RingMember, sameRef } from "../../ring/ring.ts";
+
+interface Remedies {
+  /** No node has ever joined. */
+  readonly startNode: string;
+  readonly startMaster: string;
+  readonly addReplica: string;
+  /** The member does not answer. */
+  revive(member: RingMember): string;
+  /** A server has lost touch with the coordinator. */
+  readonly reachCoordinator: string;
+}
+
+const REMEDIES: { readonly [Kind in StartedAs]: (view: ClusterView) => Remedies } = {
+  processes: forProcesses,
+  peers: forPeers,
+  lone: () => forOneProcess("kv server", "start it with --peers on three machines, as in kv help server"),
+  up: () => forOneProcess("kv up", "start kv up again with a higher number after --standbys"),
+};
+
+/** An operator of `kv server` or `kv up` never starts a master, a standby or ZooKeeper. */
+export function remediesFor(view: ClusterView): Remedies {
+  return REMEDIES[view.startedAs](view);
+}
+
+function forProcesses({ ring }: ClusterView): Remedies {
+  return {
+    startNode: "start one with kv data --data DIR",
+    startMaster: "start one with kv master, or name the others with --addr",
+    addReplica: "start another one with kv standby --data DIR",
+    revive({ ref }) {
+      const isStandby = ring.standbys.some((each) => sameRef(each.ref, ref));
+      const note = isStandby ? ". A data node that has failed and been replaced counts as a standby" : "";
+      return `start it again on its data directory, or a new standby in its place${note}`;
+    },
+    reachCoordinator:
+      "check that a majority of its servers run. For those of scripts/zk: scripts/zk status --dir DIR; " +
+      "DIR is zk-data, or kv-data/zookeeper after kv up --zookeeper",
+  };
+}
+
+function forPeers(view: ClusterView): Remedies {
+  const running = view.servers.flatMap(({ reply }) => reply?.launch?.redis ?? []).toSorted();
+  const peers = `--peers ${[...running, "NEW"].join()}`;
+  const addMachine =
+    `start an empty machine at a further address NEW, with the flags of the others and ${peers}`;
+  const hasEnough = membersOf(view.ring).filter(({ ref }) => view.isAlive(ref)).length >= view.ring.copies;
+  const reconnect = "start the machines that are down, and check that all can reach each other";
+  return {
+    startNode: "wait a few seconds; if this lasts, check the logs of the machines",
+    startMaster: reconnect,
+    addReplica: addMachine,
+    revive({ address }) {
+      const replace = hasEnough ? "" : `${addMachine}. Then `;
+      return "start it again on its directory, or an empty machine with the same command. If its address is gone for " +
+        `good, ${replace}remove it with kv admin drain ${address}`;
+    },
+    reachCoordinator: view.hasOwnEnsemble ? reconnect : "check that a majority of the servers of --zk run",
+  };
+}
+
+function forOneProcess(command: string, addReplica: string): Remedies {
+  const restart = `check the log of ${command}, and restart it if this lasts`;
+  return {
+    startNode: restart,
+    startMaster: restart,
+    addReplica,
+    revive: () => restart,
+    reachCoordinator: restart,
+  };
+}

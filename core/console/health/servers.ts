@@ -1,0 +1,133 @@
+/** The servers that do not answer, and the masters and coordinator that a failover needs. */
+
+import { degraded, type Finding } from "./finding.ts";
+import { remediesFor } from "./remedies.ts";
+import { machineProblems } from "./voters.ts";
+import { type ClusterView, startedAs } from "../cluster_view.ts";
+import type { ServerStatus } from "../../client/api.ts";
+import { UnreachableError } from "../../platform/errors.ts";
+import { membersOf } from "../../ring/ring.ts";
+
+/** The server has refused the password, or the two sides disagree about TLS. */
+export function isLoginProblem(error: ServerStatus["error"]): boolean {
+  if (error instanceof UnreachableError) return /TLS|certificate/.test(error.absence ?? "");
+  return error?.code === "forbidden";
+}
+
+/** Why no server has returned the ring. */
+export function whyNoRing(servers: readonly ServerStatus[]): Pick<Finding, "what" | "todo"> {
+  if (servers.some(({ reply }) => reply?.active && reply.ringVersion > 0)) {
+    return {
+      what: "the servers have a ring that this version of kv cannot read: they may be older",
+      todo: "upgrade the servers first, or use the kv command of their version",
+    };
+  }
+  if (startedAs(servers) !== "processes") {
+    return {
+      what: "the servers are starting, and have not formed a cluster yet",
+      todo: "wait a few seconds; if this lasts, check their logs",
+    };
+  }
+  if (servers.some(({ reply }) => reply !== undefined)) {
+    return {
+      what: "the cluster has no active master yet",
+      todo: "wait a few seconds; if this lasts, check ZooKeeper and the log of the masters",
+    };
+  }
+  const refusal = servers.map(({ error }) => error).find(isLoginProblem);
+  if (refusal !== undefined) {
+    return {
+      what: `the servers run, but this command cannot log in: ${refusal.message}`,
+      todo:
+        "give it the cluster's password in KV_REDIS_PASSWORD. If the cluster uses TLS, give it a certificate " +
+        "with --tls instead",
+    };
+  }
+  return {
+    what: "no server answers",
+    todo:
+      "start the servers, or name others with --addr. A server prints its value for KV_ADDR when it starts",
+  };
+}
+
+/** The members that are down, refuse this client, or are still starting. */
+export function silentNodes(view: ClusterView): Finding[] {
+  return membersOf(view.ring).flatMap((member) => {
+    const { ref, address } = member;
+    const name = view.nameOf(ref);
+    const { error } = view.servers.find((server) => server.address === address) ?? {};
+    if (isLoginProblem(error)) {
+      const todo = "give that server the password and the certificate authority that the others have";
+      return degraded(`${name} runs, but this command cannot log in there: ${error?.message}`, todo);
+    }
+    if (!view.answers(ref)) return degraded(`${name} does not answer`, remediesFor(view).revive(member));
+    if (!view.isAlive(ref)) {
+      return degraded(`${name} has restarted, and is not in the ring yet`, "wait a few seconds");
+    }
+    if (!view.hasClosedRedisPort(ref)) return [];
+    return degraded(
+      `${name} does not accept Redis clients now`,
+      "wait a few seconds; if this lasts, check its log",
+    );
+  });
+}
+
+/** The coordinator has an older ring than the nodes. */
+export function oldRing(view: ClusterView): Finding[] {
+  const halted = view.masters.find(({ reply }) => (reply?.halted ?? "") !== "");
+  if (halted === undefined) return [];
+  const what = view.hidesZooKeeper
+    ? "nothing can fail over, because the stored ring seems to be an old one"
+    : `master ${halted.address} has stopped its work, because ZooKeeper seems to have old data`;
+  return [degraded(
+    `${what}: ${halted.reply?.halted}`,
+    "start all servers that can be started. Then kv admin accept-ring restores the newest state that they know",
+  )];
+}
+
+/** The server did not refuse the connection, but does not answer. */
+function hangs({ error }: ServerStatus): boolean {
+  return error instanceof UnreachableError && error.absence === undefined;
+}
+
+/** No master is active, or too few are left. */
+export function missingMasters(view: ClusterView): Finding[] {
+  const { masters } = view;
+  const silent = masters.filter(({ reply }) => reply === undefined)
+    .map((master) => `${master.address}${hangs(master) ? ", which hangs" : ""}`).join(", ");
+  if (!view.hasActiveMaster) {
+    if (view.isMachines && [...machineProblems(view.servers), ...oldRing(view)].length > 0) return [];
+    const what = `no active master answers${silent === "" ? "" : ` (${silent})`}`;
+    return [degraded(
+      `${what}. Until one does, failed servers are not replaced, and no server can join or leave`,
+      remediesFor(view).startMaster,
+    )];
+  }
+  const answering = masters.filter(({ reply }) => reply !== undefined);
+  const hanging = masters.some(hangs);
+  if (answering.length * 2 > masters.length && !hanging) return [];
+  const count = `${answering.length} of ${masters.length} masters`;
+  return [degraded(
+    `only ${count} ${answering.length === 1 ? "answers" : "answer"}, not ${silent}`,
+    hanging ? "kill the process that hangs, and start it again" : "start them again",
+  )];
+}
+
+/** The servers that have no session with the coordinator. */
+export function withoutCoordinator(view: ClusterView): Finding[] {
+  // The machines know more about their own ensemble, and have said it.
+  if (machineProblems(view.servers).length > 0) return [];
+  const replies = view.servers.flatMap(({ address, reply }) =>
+    reply === undefined ? [] : { ...reply, address }
+  );
+  // A machine's master shares the connection's fate with its node.
+  const without = replies.filter(({ role, coordinator }) =>
+    coordinator !== "connected" && !(view.isMachines && role === "master")
+  );
+  if (without.length === 0) return [];
+  const names = without.map(({ address }) => address).join(", ");
+  const what = view.hidesZooKeeper
+    ? `no majority of the voters is in touch with ${names}`
+    : `ZooKeeper does not answer to ${names}. Until it does, failed servers are not replaced`;
+  return [degraded(what, remediesFor(view).reachCoordinator)];
+}

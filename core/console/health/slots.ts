@@ -1,0 +1,186 @@
+/** Why keys cannot be read or written. */
+
+import type { Finding } from "./finding.ts";
+import { remediesFor } from "./remedies.ts";
+import { type ClusterView, countOf, slotsName } from "../cluster_view.ts";
+import { quoted } from "../../platform/escapes.ts";
+import { duration } from "../../platform/quantities.ts";
+import { placementOf } from "../../ring/placement.ts";
+import { addressOf, membersOf, type NodeRef, sameRef, slotRuns } from "../../ring/ring.ts";
+
+/** The slots that are unserved, read-only or corrupt, and the keys that wait for such slots. */
+export function unavailableKeys(view: ClusterView): Finding[] {
+  return [
+    ...bySlots(view, whyUnserved),
+    ...bySlots(view, whyReadOnly),
+    ...bySlots(view, whyUnreadable),
+    ...waitingKeys(view),
+  ];
+}
+
+/** The problem of one slot. In both texts SLOTS stands for the slots that have the same one. */
+type Cause = Pick<Finding, "what" | "todo">;
+
+/** Slots that are unavailable for the same reason are one problem. */
+function bySlots(
+  view: ClusterView,
+  causeOf: (view: ClusterView, slot: number) => Cause | undefined,
+): Finding[] {
+  const groups = new Map<string, Cause & { readonly slots: number[] }>();
+  for (const slot of view.ring.slots.keys()) {
+    const cause = causeOf(view, slot);
+    if (cause === undefined) continue;
+    const key = `${cause.what}\n${cause.todo}`;
+    const group = groups.get(key) ?? { ...cause, slots: [] };
+    groups.set(key, group);
+    group.slots.push(slot);
+  }
+  return [...groups.values()].map(({ what, todo, slots }) => ({
+    state: "unavailable",
+    what: `${slotsName(slots)}: ${what}`,
+    todo: todo.replace("SLOTS", slotRuns(slots).replaceAll(" ", "")),
+    slots,
+  }));
+}
+
+function whyUnserved(view: ClusterView, slot: number): Cause | undefined {
+  const { ring } = view;
+  const { owner, isr } = ring.slots[slot]!;
+  if (view.isServed(slot)) return undefined;
+  if (owner === undefined) {
+    return { what: "no data node has joined yet", todo: remediesFor(view).startNode };
+  }
+  const name = view.nameOf(owner);
+  const others = isr.filter((ref) => !sameRef(ref, owner));
+  if (view.isAlive(owner)) return whyOwnerDoesNotServe(view, slot, name, others);
+  const successor = [owner, ...others].find((ref) => view.answers(ref));
+  if (successor === undefined) return whyNoReplica(view, slot, [owner, ...others]);
+  return {
+    what: successor === owner
+      ? `${name} has restarted, and does not serve yet`
+      : `${name} does not answer; ${view.nameOf(successor)} has an in-sync replica`,
+    todo: view.hasActiveMaster
+      ? "wait a few seconds: it is about to take over"
+      : `it can take over only when a master is active. If this lasts, ${remediesFor(view).startMaster}`,
+  };
+}
+
+function whyNoReplica(view: ClusterView, slot: number, inSync: readonly NodeRef[]): Cause {
+  const { ring } = view;
+  const what = `no server with an in-sync replica answers: ${
+    inSync.map((ref) => view.nameOf(ref)).join(" or ")
+  }`;
+  const start = "start these servers again on their data directories: nothing is lost then";
+  // A node that should follow the slot is the most likely to have some of its data.
+  const candidates = [...placementOf(ring).copies[slot]!, ...membersOf(ring).map(({ ref }) => ref)];
+  const heir = candidates.find((ref) => view.isAlive(ref));
+  if (heir === undefined || !view.hasActiveMaster) return { what, todo: start };
+  const force = `kv admin force-owner SLOTS ${addressOf(ring, heir)} --accept-data-loss --owner-is-dead`;
+  return {
+    what,
+    todo:
+      `${start}. Only if they have stopped, and none of them can ever come back: ${force} goes on without them. ` +
+      "That loses for good every acknowledged write that only they had",
+  };
+}
+
+function whyOwnerDoesNotServe(
+  view: ClusterView,
+  slot: number,
+  name: string,
+  others: readonly NodeRef[],
+): Cause {
+  const report = view.reportOn(slot);
+  const what = `not served by ${name}: ${report?.reason || "it has not taken over yet"}`;
+  if (report?.forceable !== undefined) return whyOwnerWaits(view, slot, what, report.forceable);
+  if (!report?.damaged) {
+    return { what, todo: "wait a few seconds; if this lasts, check the log of that node" };
+  }
+  const names = others.map((ref) => view.nameOf(ref)).join(" or ");
+  const better = names === "" ? "" : `start ${names} again on its data directory. If that cannot be done: `;
+  return { what, todo: `${better}kv admin salvage SLOTS saves everything that can still be read` };
+}
+
+/** A restarted owner cannot show that its replica is complete, or knows that it is not. */
+function whyOwnerWaits(view: ClusterView, slot: number, what: string, forceable: NodeRef): Cause {
+  const { ring } = view;
+  const { owner, isr } = ring.slots[slot]!;
+  const force = (ref: NodeRef) =>
+    `kv admin force-owner SLOTS ${addressOf(ring, ref) ?? ref.id} --accept-data-loss`;
+  if (sameRef(forceable, owner)) {
+    const others = isr.filter((ref) => !sameRef(ref, owner)).map((ref) => view.nameOf(ref)).join(" or ");
+    return {
+      what,
+      todo: `start ${others} again, or wait for waitForCopiesMs. To go on without them now: ${
+        force(forceable)
+      }`,
+    };
+  }
+  return {
+    what: `${what}. That replica is on ${view.nameOf(forceable)}`,
+    todo:
+      "start all servers that are down: an in-sync one may have more still. If the slots go on waiting, " +
+      `${force(forceable)} gives them to that replica`,
+  };
+}
+
+function whyReadOnly(view: ClusterView, slot: number): Cause | undefined {
+  const { owner, isr } = view.ring.slots[slot]!;
+  const least = owner === undefined ? 0 : view.replyOf(owner)?.minInSync ?? 0;
+  if (!view.isServed(slot)) return undefined;
+  const stalled = view.reportOn(slot)?.stalled;
+  if (stalled !== undefined) {
+    return {
+      what: `no writes, only reads: ${view.nameOf(stalled)} does not keep up, and minInSync is ${least}`,
+      todo: `check that server and its disk, or ${remediesFor(view).addReplica}`,
+    };
+  }
+  if (isr.length >= least) return undefined;
+  return {
+    what: `no writes, only reads: ${
+      countOf(isr.length, "replica is", "replicas are")
+    } in sync, minInSync is ${least}`,
+    todo: `wait until more replicas have caught up, or ${remediesFor(view).addReplica}`,
+  };
+}
+
+function whyUnreadable(view: ClusterView, slot: number): Cause | undefined {
+  const { lostValues = 0, damaged } = view.reportOn(slot) ?? {};
+  if (lostValues === 0 || damaged) return undefined;
+  return {
+    what: `${countOf(lostValues, "value is", "values are")} corrupt, and no other replica has sent a copy`,
+    todo:
+      "start a server that has a replica. If there is none, overwrite or delete the strings that the owner's " +
+      "log names, or let kv admin salvage SLOTS delete all corrupt values. Until then the slot gets no new replica",
+  };
+}
+
+/** The most keys that one problem names. */
+const KEYS_NAMED_MAX = 10;
+
+/** Keys of available slots that a transaction at an unavailable one holds. */
+function waitingKeys({ servers }: ClusterView): Finding[] {
+  // The slots of a node that is cut off have other owners by now, or are reported as unserved.
+  const all = servers.flatMap(({ reply }) => reply?.links?.isCutOff ? [] : reply?.waiting ?? []);
+  if (all.length === 0) return [];
+  const count = all.reduce((sum, { count }) => sum + count, 0);
+  const ascending = (slots: number[]) => [...new Set(slots)].sort((a, b) => a - b);
+  const holders = slotsName(ascending(all.flatMap(({ holders }) => holders)));
+  const names = all.flatMap(({ named }) => named).sort((a, b) => b.waitedMs - a.waitedMs).slice(
+    0,
+    KEYS_NAMED_MAX,
+  )
+    .map(({ key, isPrefix, database, waitedMs }) =>
+      `${isPrefix ? "prefix " : ""}${quoted(key)}${database > 0 ? ` in database ${database}` : ""} ` +
+      `(${duration(waitedMs)})`
+    );
+  if (names.length > 0 && names.length < count) names.push(`and ${count - names.length} more`);
+  const what = `${countOf(count, "key waits", "keys wait")} for transactions at ${holders}`;
+  return [{
+    state: "unavailable",
+    what: names.length === 0 ? what : `${what}: ${names.join(", ")}`,
+    todo:
+      `make ${holders} available and writable, or repair the network between the nodes. The keys then return`,
+    slots: ascending(all.flatMap(({ slots }) => slots)),
+  }];
+}

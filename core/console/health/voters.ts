@@ -1,0 +1,39 @@
+/** The votes of the machines of `kv server --peers`. Without a majority of them, no master works and nothing fails over. */
+
+import { degraded, type Finding } from "./finding.ts";
+import type { ServerStatus } from "../../client/api.ts";
+import type { Address } from "../../platform/ports.ts";
+
+/** What the machines themselves report: why they wait for each other, or what their votes lack. */
+export function machineProblems(servers: readonly ServerStatus[]): Finding[] {
+  const replies = servers.flatMap(({ reply }) => reply ?? []);
+  const newestFirst = replies.toSorted((a, b) => b.ringVersion - a.ringVersion);
+  const problems = newestFirst.flatMap(({ machine }) => machine?.problem ?? []);
+  // A machine that is cut off takes the others for lost. Its advice must not reach an operator who sees them serve.
+  const isServed = replies.some(({ coordinator }) => coordinator === "connected");
+  const first = problems.find(({ isWaiting }) => isWaiting !== isServed);
+  return first === undefined ? [] : [degraded(first.what, first.todo)];
+}
+
+/**
+ * The lists of voters that the machines report, the newest ring's first. They differ for a moment while the voters
+ * change. Machines that are part of a majority know best. The result is empty if kv does not run its own ZooKeeper.
+ */
+export function voterLists(servers: readonly ServerStatus[]): (readonly Address[])[] {
+  const newestFirst = servers.flatMap(({ reply }) => reply ?? []).toSorted((a, b) =>
+    b.ringVersion - a.ringVersion
+  );
+  const machines = newestFirst.flatMap(({ machine }) => machine ?? []);
+  const serving = machines.filter(({ serves }) => serves);
+  return (serving.length > 0 ? serving : machines).map(({ voters }) => voters).filter(({ length }) =>
+    length > 0
+  );
+}
+
+/** Whether the machine with this node address is part of a majority now. */
+export function isVoting(servers: readonly ServerStatus[], voter: Address): boolean {
+  // A node of version 0.4 does not report its ZooKeeper, but connects to no other.
+  return servers.some(({ reply }) =>
+    reply?.address === voter && (reply.machine?.serves ?? reply.coordinator === "connected")
+  );
+}

@@ -1,0 +1,262 @@
+/** What the status, the console and the metrics show of the machines of `kv server`. */
+
+import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
+import { program } from "../../../commands/program.ts";
+import type { ClusterStatus, ServerStatus } from "../../../core/client/api.ts";
+import { ClusterView, memberNamed } from "../../../core/console/cluster_view.ts";
+import { healthOf } from "../../../core/console/health.ts";
+import { commandsIn, withClientFlags } from "../../../core/console/health/commands.ts";
+import { healthMetrics } from "../../../core/console/health/metrics.ts";
+import { reasonsAgainstStop } from "../../../core/console/health/survival.ts";
+import { overviewOf } from "../../../core/console/overview.ts";
+import { Past } from "../../../core/console/past.ts";
+import { KvError, UnreachableError } from "../../../core/platform/errors.ts";
+import { textOf } from "../../../core/platform/metrics.ts";
+import { createRing, membersOf, type Ring } from "../../../core/ring/ring.ts";
+import type { StatusReply } from "../../../proto/gen/kv/v1/kv.ts";
+import { ref, REPLY } from "../client/insight_world.ts";
+import { FakeClient, recordingIo } from "../commands/fake.ts";
+
+const SLOT = {
+  slot: 0,
+  epoch: 1,
+  lastLsn: 9,
+  committedLsn: 9,
+  keys: 5,
+  bytes: 70,
+  serving: true,
+  reason: "",
+  damaged: false,
+};
+const SILENCE = new UnreachableError("the time limit has passed");
+
+/** A single-slot cluster whose primary is db1. The first three machines vote, and db2 has the active master. */
+class Machines implements ClusterStatus {
+  ring: Ring;
+  /** By host. */
+  readonly replies = new Map<string, StatusReply>();
+  /** Addresses of --addr that the ring does not list. */
+  unlisted: ServerStatus[] = [];
+
+  constructor(hosts: readonly string[] = ["db1", "db2", "db3"]) {
+    const [first, ...others] = hosts.map((host) => ({
+      ref: ref(host),
+      address: `${host}:9666`,
+      leaving: false,
+    }));
+    const empty = createRing({ msn: 1, hash: "fnv1a32", levels: 2 }, "cluster", "writer", "nonce");
+    const slots = [{ owner: first!.ref, epoch: 1, isr: hosts.slice(0, 3).map(ref), isrSeq: 1 }];
+    this.ring = { ...empty, copies: 3, nodes: [{ ...first!, label: 0 }], standbys: others, slots };
+    const voters = hosts.slice(0, 3).map((host) => `${host}:9666`);
+    for (const host of hosts) {
+      const redis = `${host}:6379`;
+      const directory = "/srv/my kv/node";
+      this.replies.set(host, {
+        ...REPLY,
+        address: `${host}:9666`,
+        node: ref(host),
+        slots: host === "db1" ? [SLOT] : [],
+        minInSync: 2,
+        redis,
+        machine: { voters, serves: true },
+        launch: {
+          kind: "peers",
+          master: `${host}:10666`,
+          directory,
+          redis,
+          isRedisOpen: true,
+          sentinelName: "m",
+        },
+      });
+    }
+  }
+
+  get servers(): ServerStatus[] {
+    const sync = { owned: 0, copiesLeast: 0, copiesMost: 0, followed: 0 };
+    return [
+      ...this.unlisted,
+      ...membersOf(this.ring).flatMap(({ ref: { id }, address }): ServerStatus[] => {
+        const reply = this.replies.get(id);
+        const server = { address, node: undefined, standby: true, sync };
+        const master = { address: `${id}:10666`, node: undefined };
+        if (reply === undefined) return [{ ...server, error: SILENCE }, { ...master, error: SILENCE }];
+        return [{ ...server, reply }, {
+          ...master,
+          reply: { ...REPLY, role: "master", active: id === "db2" },
+        }];
+      }),
+    ];
+  }
+
+  get health() {
+    return healthOf(this.ring, this.servers);
+  }
+
+  /** The machine dies, and the in-sync set goes on without it. */
+  lose(host: string): void {
+    this.replies.delete(host);
+    const slots = this.ring.slots.map((entry) => ({
+      ...entry,
+      isr: entry.isr.filter(({ id }) => id !== host),
+    }));
+    this.ring = { ...this.ring, slots };
+  }
+
+  async printed(columns: number | undefined, ...flags: string[]): Promise<string> {
+    const client = new FakeClient();
+    client.servers = this.servers;
+    client.ringChanges = this.ring;
+    const io = { ...recordingIo(), columns };
+    await program(["status", ...flags], io, () => Promise.resolve(client));
+    return io.stdout();
+  }
+}
+
+Deno.test("machines: the status has one row for each, and leaves out an address that is no longer one", async () => {
+  const machines = new Machines(["db1", "db2", "db3", "db4"]);
+  machines.ring = {
+    ...machines.ring,
+    standbys: machines.ring.standbys.map((each) => ({
+      ...each,
+      zone: each.ref.id === "db4" ? "db1" : undefined,
+    })),
+  };
+  machines.unlisted = [{ address: "old:9666", node: undefined, error: SILENCE }];
+  assertEquals((await machines.printed(undefined)).split("\n"), [
+    "verdict: healthy",
+    "ROLE     ADDRESS   REDIS     STATE    VOTE  FAILOVERS  KEYS  SIZE      MEMORY  UP     VERSION",
+    "primary  db1:9666  db1:6379  serving  yes   ready      5     70 bytes  -       1 min  0.1.0",
+    "replica  db2:9666  db2:6379  in sync  yes   active     -     -         -       1 min  0.1.0",
+    "replica  db3:9666  db3:6379  in sync  yes   ready      -     -         -       1 min  0.1.0",
+    "spare    db4:9666  db4:6379  idle     no    ready      -     -         -       1 min  0.1.0",
+    "The cluster survives the loss of any one machine.",
+    "",
+  ]);
+  assertEquals(memberNamed(machines.ring, "db3").address, "db3:9666");
+});
+
+Deno.test("machines: a dead one is one problem, whose command can be copied", async () => {
+  const machines = new Machines();
+  machines.lose("db3");
+  const { problems, notes } = machines.health;
+  assertEquals(problems.map(({ what, kind, commands }) => [what, kind, commands]), [
+    ["machine db3:9666 does not answer", "servers", ["kv admin drain db3:9666"]],
+  ]);
+  assertStringIncludes(problems[0]!.todo, "--peers db1:6379,db2:6379,NEW");
+  assertEquals(notes, ["The cluster would not survive the loss of db1:9666 or db2:9666 now."]);
+  const printed = await machines.printed(50, "--addr", "db1,db2");
+  assertMatch(printed, / kv admin drain db3:9666 --addr db1,db2\n/);
+  assertMatch(await machines.printed(undefined), /^replica +db3:9666 +- +no answer +missing /m);
+  const metrics = textOf(healthMetrics(machines));
+  for (
+    const line of ['verdict{state="degraded"} 1', 'problems{kind="servers"} 1', 'voters{state="missing"} 1']
+  ) {
+    assertStringIncludes(metrics, `kv_cluster_${line}\n`);
+  }
+});
+
+Deno.test("machines: the verdict is healthy only if any one may fail, whatever the cause", () => {
+  const causes: Record<string, (reply: StatusReply) => Partial<StatusReply>> = {
+    "no majority would be left": ({ machine }) => ({
+      machine: { ...machine!, voters: ["db1:9666", "db2:9666", "x:1"] },
+    }),
+    "minInSync is 3": () => ({ minInSync: 3 }),
+    "does not accept Redis clients": ({ launch }) => ({ launch: { ...launch!, isRedisOpen: false } }),
+  };
+  for (const [cause, change] of Object.entries(causes)) {
+    const machines = new Machines();
+    const reply = machines.replies.get("db3")!;
+    machines.replies.set("db3", { ...reply, ...change(reply) });
+    assertEquals(machines.health.state, "degraded");
+    assertStringIncludes(machines.health.problems[0]!.what, cause);
+  }
+});
+
+Deno.test("machines: a replica that is in sync but has no room does not count", () => {
+  const machines = new Machines();
+  machines.replies.get("db3")!.refusesWrites = "the disk is full";
+  assertEquals(reasonsAgainstStop(new ClusterView(machines.ring, machines.servers), ref("db1")), [
+    "slot 0: writes would stop: the disk of machine db3:9666 is full",
+  ]);
+});
+
+Deno.test("machines: the status tells of a drain, of following a Redis, and of a refused login", () => {
+  const machines = new Machines();
+  const { ring } = machines;
+  machines.ring = {
+    ...ring,
+    standbys: ring.standbys.map((each) => ({ ...each, leaving: each.ref.id === "db3" })),
+    following: { source: "redis:6379", writer: "w", runner: "server" },
+  };
+  const { problems, notes } = machines.health;
+  assertMatch(problems[0]!.what, /only 2 machines to stay$/);
+  assertMatch(
+    notes.join("\n"),
+    /drain of machine db3:9666 is in progress.*\n.*follows redis:6379, and refuses/,
+  );
+  const refusing = machines.servers.map(({ reply, ...server }) =>
+    server.address === "db3:9666"
+      ? { ...server, error: new KvError("forbidden", "wrong") }
+      : { ...server, ...reply && { reply } }
+  );
+  assertMatch(
+    healthOf(ring, refusing).problems[0]!.what,
+    /^machine db3:9666 runs, but this command cannot log in/,
+  );
+});
+
+Deno.test("machines: the console has one row for each, and lines that connect", () => {
+  const machines = new Machines();
+  const reach = { hasTls: false, hasPassword: true, redis: undefined, host: "db1" };
+  const { nodes, others, connect } = overviewOf(machines, new Past(), reach, 0);
+  assertEquals(nodes.map(({ name, role, redis, vote }) => [name, role, redis, vote].join(" ")), [
+    "db1:9666 primary db1:6379 yes",
+    "db2:9666 replica db2:6379 yes",
+    "db3:9666 replica db3:6379 yes",
+  ]);
+  assertEquals(others, []);
+  assertEquals(connect.slice(0, 3).map(({ text }) => text), [
+    "redis-cli -h db1 -p 6379 --askpass",
+    "sentinels: db1:6379,db2:6379,db3:6379\nmaster name: m",
+    "export KV_ADDR=db1:9666,db2:9666,db3:9666 KV_REDIS_PASSWORD=PASSWORD",
+  ]);
+});
+
+Deno.test("advice: each command of kv admin has all its arguments, and the command line accepts it", async () => {
+  const quarantine = new Machines();
+  quarantine.replies.get("db3")!.aside = [0];
+  assertEquals(quarantine.health.problems[0]!.commands, ["kv admin bring-back '/srv/my kv/node/aside'"]);
+
+  const lost = new Machines();
+  lost.ring = { ...lost.ring, slots: [{ ...lost.ring.slots[0]!, isr: [ref("db1")] }] };
+  lost.replies.delete("db1");
+  const [force] = lost.health.problems[0]!.commands;
+  assertMatch(force!, /^kv admin force-owner 0 db[23]:9666 /);
+  const client = new FakeClient();
+  client.servers = lost.servers;
+  client.ringChanges = lost.ring;
+  const code = await program(
+    [...force!.split(" ").slice(1), "--yes"],
+    recordingIo(),
+    () => Promise.resolve(client),
+  );
+  assert(client.asked.some((request) => /^force .*"ownerIsDead":true/.test(request)), `exit code ${code}`);
+});
+
+Deno.test("advice: a command ends where the prose goes on", () => {
+  const cases = {
+    "run kv admin force-owner 0..34,130 [::1]:9666 --accept-data-loss.": [
+      "kv admin force-owner 0..34,130 [::1]:9666 --accept-data-loss",
+    ],
+    "Then kv admin accept-ring restores it; or kv admin drain db1:9666, if": [
+      "kv admin accept-ring",
+      "kv admin drain db1:9666",
+    ],
+    "wait a few seconds. kv replaces it": [],
+  };
+  for (const [todo, commands] of Object.entries(cases)) assertEquals(commandsIn(todo), commands);
+  assertEquals(
+    withClientFlags("kv admin salvage 7 saves it, or kv standby --data DIR", ["--tls", "my certs"]),
+    "kv admin salvage 7 --tls 'my certs' saves it, or kv standby --data DIR",
+  );
+});
