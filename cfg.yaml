@@ -7,7 +7,7 @@
 # use TLS, also those to ZooKeeper, and every client needs a certificate or a token.
 # Directory, or off. Default off. For master, data, standby, server, shell, bench, get, put, del,
 # add, txn, list, count, watch, export, compare, import, dump, status, health, explain, plan, admin,
-# user, backup, restore, redis.
+# user, backup, restore, archive, history, redis.
 #tls: off
 
 # --- Coordinator ---
@@ -213,13 +213,14 @@
 # address if there is no reply. If it is not set, it is at most half of timeoutMs.
 # Number of milliseconds from 10 to 60000, or a duration with a unit, such as 1.5s. Default 300. For
 # shell, bench, up, server, get, put, del, add, txn, list, count, watch, export, compare, import,
-# dump, status, health, explain, plan, admin, user, backup, restore, redis.
+# dump, status, health, explain, plan, admin, user, backup, restore, archive, history, redis.
 #pingPeriodMs: 300
 
 # The timeout of an operation, including its retries.
 # Number of milliseconds from 100 to 3600000, or a duration with a unit, such as 1.5s. Default 5000.
 # For shell, bench, up, server, get, put, del, add, txn, list, count, watch, export, compare,
-# import, dump, status, health, explain, plan, admin, user, backup, restore, redis.
+# import, dump, status, health, explain, plan, admin, user, backup, restore, archive, history,
+# redis.
 #timeoutMs: 5000
 
 # --- Redis front ends ---
@@ -239,5 +240,5 @@
 # The lowest level of log messages that is written.
 # One of debug, info, warn, error. Default info. For master, data, standby, up, server, shell,
 # bench, get, put, del, add, txn, list, count, watch, export, compare, import, dump, status, health,
-# explain, plan, admin, user, backup, restore, redis.
+# explain, plan, admin, user, backup, restore, archive, history, redis.
 #logLevel: info

@@ -50,6 +50,8 @@ export const COMMANDS: ReadonlyMap<string, () => Promise<Command>> = new Map([
   ["compare", async () => (await import("./compare.ts")).compareCommand],
   ["backup", async () => (await import("./backup.ts")).backupCommand],
   ["restore", async () => (await import("./restore.ts")).restoreCommand],
+  ["archive", async () => (await import("./archive.ts")).archiveCommand],
+  ["history", async () => (await import("./history.ts")).historyCommand],
   ["master", async () => (await import("./servers.ts")).masterCommand],
   ["data", async () => (await import("./servers.ts")).dataCommand],
   ["standby", async () => (await import("./servers.ts")).standbyCommand],

@@ -28,6 +28,7 @@ Use it
 Operate it
   status, health, explain    show the health of the cluster, of one server, or where a key is
   backup, restore            save everything in a file, and bring it back
+  archive, history           find a moment in the continuous archive, or the changes of a key
   import, export, compare    copy keys from and to Redis, etcd or files
   admin, plan                remove a server, balance the load, or repair a cluster
   cert, user                 create TLS certificates, and manage users

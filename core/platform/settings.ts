@@ -43,6 +43,8 @@ const CLIENTS = [
   "user",
   "backup",
   "restore",
+  "archive",
+  "history",
   "redis",
 ];
 

@@ -28,6 +28,7 @@ export class Written {
   readonly strings = new Map<string, string>();
   head: LogHeader | undefined;
   atMs = START_MS;
+  readonly #versions = new Map<string, number>();
 
   constructor(
     readonly store: Store = new MemoryStore({ wallMs: () => START_MS }),
@@ -54,6 +55,7 @@ export class Written {
       else this.strings.set(key, value);
     }
     const version = (this.head?.number ?? 0) + 1;
+    for (const [key] of entries) this.#versions.set(key, version);
     const deletes = entries.filter(([, value]) => value === null).length;
     const cut: Cut = {
       atMs: this.atMs += 1000,
@@ -70,7 +72,7 @@ export class Written {
       if (cut.isFull) rows.clear(0);
       for (const [key, value] of cut.isFull ? this.strings : entries) {
         if (value === null) rows.delete(0, 0, bytesFromText(key));
-        else rows.put(0, stringRow(key, value, version));
+        else rows.put(0, stringRow(key, value, this.#versions.get(key)));
       }
     });
   }
@@ -78,7 +80,7 @@ export class Written {
   /** Stores a base of one part, whose first moment is the last cut. */
   async base(id: string): Promise<void> {
     const rows = new RowWriter();
-    for (const [key, value] of this.strings) rows.put(0, stringRow(key, value));
+    for (const [key, value] of this.strings) rows.put(0, stringRow(key, value, this.#versions.get(key)));
     const { name, content, part } = sealPart(this.keys, id, 0, rows.take());
     await this.store.create(name, content);
     const manifest = sealManifest(this.keys, {

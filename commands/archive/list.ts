@@ -1,0 +1,99 @@
+/** `kv archive list`: the moments of an archive. */
+
+import { openCatalog, windowOf } from "./source.ts";
+import { columnsText } from "../framework/columns.ts";
+import { type Context, ExitCode, printResult } from "../framework/command.ts";
+import type { Moment } from "../../core/archive/format/log.ts";
+import { restoreCommand } from "../../core/archive/inspection/restore_command.ts";
+import { type Timeline, timelineOf } from "../../core/archive/inspection/timeline.ts";
+import { describeMoment, describeTime } from "../../core/archive/reading/describe.ts";
+import { duration } from "../../core/platform/quantities.ts";
+import { systemClock } from "../../core/platform/system.ts";
+import { printable } from "../../core/platform/text.ts";
+
+const ROWS = 20;
+
+export async function list(context: Context, url: string | undefined): Promise<number> {
+  const { io, flags } = context;
+  const catalog = await openCatalog(context, url);
+  const timeline = await timelineOf(
+    catalog,
+    await windowOf(context, catalog),
+    flags.integer("limit") ?? ROWS,
+  );
+  const command = restoreCommand(timeline.url, "CUT", flags.text("archive-key"));
+  printResult(
+    context,
+    documentOf(timeline),
+    printable(`${textOf(timeline)}\nTo go back to a cut: ${command}\n`, "\n"),
+  );
+  for (const problem of timeline.problems) io.err(`warning: ${problem}`);
+  if (timeline.checkedFrom > timeline.points[0]!.cut) {
+    io.err(`objects before cut ${timeline.checkedFrom} were not looked for: kv archive verify checks all`);
+  }
+  return ExitCode.done;
+}
+
+function textOf(timeline: Timeline): string {
+  const { url, clusterId, isEncrypted, first, last, points } = timeline;
+  const age = duration(Math.max(0, systemClock.wallMs() - last.atMs));
+  const rows = points.map((moment, i) => {
+    const since = (name: "writes" | "deletes") => i === 0 ? "" : String(moment[name] - points[i - 1]![name]);
+    const { cut, atMs, keys } = moment;
+    return [
+      String(cut),
+      describeTime(atMs),
+      since("writes"),
+      since("deletes"),
+      String(keys),
+      notesOn(moment, timeline),
+    ];
+  });
+  return `${url}: ${isEncrypted ? "an encrypted" : "an"} archive of the cluster ${clusterId}\n` +
+    `first moment: ${describeMoment(first)}\n` +
+    `last moment:  ${describeMoment(last)}, ${age} ago\n\n` +
+    columnsText([["CUT", "TIME", "WRITES", "DELETES", "KEYS", ""], ...rows]);
+}
+
+function notesOn({ cut }: Moment, { marks, gaps }: Timeline): string {
+  const gapNotes = gaps.filter(({ after }) => after.cut === cut).map(({ before, after, isBreak }) =>
+    isBreak ? "after a break: another history begins" : `after a gap of ${duration(after.atMs - before.atMs)}`
+  );
+  const markNotes = marks.filter((mark) => mark.cut === cut).map(({ name, isFinal, isVoid }) =>
+    `${isVoid ? "void " : ""}${isFinal ? "final " : ""}mark ${name}`
+  );
+  return [...gapNotes, ...markNotes].join(", ");
+}
+
+function documentOf(
+  { url, clusterId, isEncrypted, first, last, points, marks, gaps, problems }: Timeline,
+): object {
+  const brief = ({ cut, atMs, keys }: Moment) => ({ cut, atMs, keys });
+  return {
+    url,
+    clusterId,
+    encrypted: isEncrypted,
+    first: brief(first),
+    last: brief(last),
+    moments: points.map((moment, i) => {
+      const previous = points[i - 1] ?? moment;
+      return {
+        ...brief(moment),
+        writes: moment.writes - previous.writes,
+        deletes: moment.deletes - previous.deletes,
+      };
+    }),
+    marks: marks.map(({ name, moment, isFinal = false, isVoid }) => ({
+      name,
+      ...brief(moment),
+      final: isFinal,
+      void: isVoid,
+    })),
+    gaps: gaps.map(({ before, after, isBreak }) => ({
+      before: brief(before),
+      after: brief(after),
+      break: isBreak,
+    })),
+    problems,
+  };
+}

@@ -1,0 +1,124 @@
+/** The changes of one key. There is no index, so it reads all rounds. */
+
+import { Buffer } from "node:buffer";
+import type { Moment } from "../format/log.ts";
+import type { RowSink } from "../format/rows.ts";
+import type { Catalog } from "../reading/catalog.ts";
+import { Replay } from "../reading/replay.ts";
+import type { SavedRow } from "../../client/api.ts";
+
+/** The key's state at the start is looked up if its base is this near. */
+const NEAR_OBJECTS_MAX = 10_000;
+const NEAR_BYTES_MAX = 256 << 20;
+
+/** A change happened in the round that ends at `moment`. */
+export interface KeyEvent {
+  /** `was` is no change, but the key's state at that moment. */
+  readonly kind: "was" | "set" | "deleted" | "expired";
+  readonly moment: Moment;
+  /** Undefined if the key does not exist. Its expiry time is a Unix time. */
+  readonly row: SavedRow | undefined;
+}
+
+type Change = Omit<KeyEvent, "moment">;
+
+/**
+ * What happened to the key after the moment `from`, through the cut `to`. It begins with `was` if that is cheap to find.
+ *
+ * @param progress is told the share that has been read
+ */
+export async function* historyOf(
+  catalog: Catalog,
+  { space, key }: Pick<SavedRow, "space" | "key">,
+  from: Moment,
+  to: number,
+  progress: (share: number) => void,
+): AsyncGenerator<KeyEvent> {
+  const base = await catalog.baseFor(from.cut);
+  const toStart = from.cut - base.first <= NEAR_OBJECTS_MAX
+    ? await Replay.to(catalog, from.cut, base)
+    : undefined;
+  const isNear = toStart !== undefined && toStart.bytes <= NEAR_BYTES_MAX;
+  const replays = [...isNear ? [toStart] : [], await Replay.between(catalog, from.cut, to)];
+  const bytes = replays.reduce((sum, replay) => sum + replay.bytes, 0);
+  const watcher = new KeyWatcher(space, key);
+  let previous = await catalog.cutOf(from);
+  let bytesBefore = 0;
+  for (const replay of replays) {
+    for await (const { header, play, bytesRead } of replay.pieces()) {
+      play(watcher);
+      progress((bytesBefore + bytesRead) / bytes);
+      if (header?.cut === undefined) continue;
+      const place = header.cut.places[watcher.slot];
+      const event = ({ kind, row }: Change): KeyEvent => {
+        const expiresMs = row?.expiresMs === undefined ? undefined : row.expiresMs - place!.aheadMs;
+        return { kind, moment: header.moment!, row: row && { ...row, expiresMs } };
+      };
+      const changes = watcher.endRound(header.cut.isBreak ? 0 : previous.places[watcher.slot]?.lsn ?? 0);
+      if (header.number === from.cut) yield event({ kind: "was", row: watcher.row });
+      if (header.number <= from.cut) continue;
+      yield* changes.map(event);
+      previous = header.cut;
+    }
+    bytesBefore += replay.bytes;
+  }
+}
+
+/** Follows one key. A listing repeats it without a change, or leaves it out because it was deleted meanwhile. */
+class KeyWatcher implements RowSink {
+  /** -1 until the key has been seen. */
+  slot = -1;
+  /** At the last cut, as far as is known. */
+  row: SavedRow | undefined;
+  #changes: Change[] = [];
+  /** The key's slot has been cleared, and the key has not come again. */
+  #isUnlisted = false;
+
+  constructor(private readonly space: number, private readonly key: Uint8Array) {}
+
+  clear(slot: number): void {
+    this.#isUnlisted ||= slot === this.slot;
+  }
+
+  put(slot: number, row: SavedRow): void {
+    if (!this.#sees(slot, row.space, row.key)) return;
+    this.#changes.push({ kind: "set", row: { ...row, key: this.key, value: row.value.slice() } });
+  }
+
+  delete(slot: number, space: number, key: Uint8Array, hasExpired?: boolean): void {
+    if (this.#sees(slot, space, key)) {
+      this.#changes.push({ kind: hasExpired ? "expired" : "deleted", row: undefined });
+    }
+  }
+
+  keep(slot: number, space: number, key: Uint8Array): void {
+    this.#sees(slot, space, key);
+  }
+
+  /** The round's changes. A row whose version is not above `lsn` was there before the round. */
+  endRound(lsn: number): Change[] {
+    const changes: Change[] = [];
+    for (const change of this.#changes.splice(0)) {
+      const { row } = change;
+      const isSame = row !== undefined && this.row?.version === row.version &&
+        Buffer.compare(this.row.value, row.value) === 0;
+      if (!isSame) changes.push(row !== undefined && row.version <= lsn ? { kind: "was", row } : change);
+      this.row = row;
+    }
+    if (this.#isUnlisted && this.row !== undefined) {
+      changes.push({ kind: "deleted", row: undefined });
+      this.row = undefined;
+    }
+    this.#isUnlisted = false;
+    return changes;
+  }
+
+  #sees(slot: number, space: number, key: Uint8Array): boolean {
+    if (space !== this.space || key.length !== this.key.length || Buffer.compare(key, this.key) !== 0) {
+      return false;
+    }
+    this.slot = slot;
+    this.#isUnlisted = false;
+    return true;
+  }
+}
