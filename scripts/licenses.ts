@@ -71,6 +71,13 @@ function declaredText({ id, directory, license, origin }: Library, all: readonly
   ].join("\n");
 }
 
+/** kv runs only this hash of hash-wasm. Its terms stand at the top of its C source. */
+function xxHashText(all: readonly Library[]): string {
+  const { directory } = all.find(({ id }) => id.startsWith("hash-wasm@"))!;
+  const [terms] = /Copyright.*?SUCH DAMAGE\./s.exec(Deno.readTextFileSync(`${directory}/src/xxhash3.c`))!;
+  return terms.replaceAll(/^ \* ?/gm, "");
+}
+
 const all = libraries();
 const { deno, v8 } = Deno.version;
 const sections = [
@@ -84,6 +91,7 @@ without their notices, which are in the sources that https://github.com/denoland
   // These are compiled into the WebAssembly module of wasmoon-lua5.1, whose package has only its own license.
   ["Lua 5.1.5 (MIT)", mit("Copyright (C) 1994-2012 Lua.org, PUC-Rio")],
   ["Emscripten and musl (MIT)", mit("Copyright the Emscripten authors\nCopyright Rich Felker, et al.")],
+  ["xxHash (BSD-2-Clause)", xxHashText(all)],
   ...all.map((each) =>
     [`${each.id} (${each.license ?? "see below"})`, each.text || declaredText(each, all)] as const
   ),

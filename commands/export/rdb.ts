@@ -27,6 +27,7 @@ export async function exportRdb(context: Context, { prefix, db }: Scope): Promis
     client,
     scratch,
     damaged,
+    warn: (text) => io.err(`warning: ${text}`),
     pacer: new Pacer(systemClock, SLICE_MS),
     isWanted: ({ space, key }) => space === (db ?? space) && prefix.every((byte, i) => key[i] === byte),
     out: (bytes) => io.out(bytes),

@@ -107,7 +107,7 @@ async function copy(
   stop: AbortSignal | undefined,
 ): Promise<boolean> {
   const io = withProgressLines(context.io);
-  using target = new RedisTarget(options);
+  using target = new RedisTarget(options, (text) => io.err(`warning: ${text}`));
   using listener = new CopyReport(io, addressOf(options.endpoint), await keysExpected(io, client));
   await target.open();
   return await copyCluster({

@@ -23,7 +23,7 @@ const KEPT_SUFFIX = ".before-kv";
 /** Temporary files go into `directory`, by default $TMPDIR. */
 async function writeInto(
   file: DiskFile,
-  { client, signal, hasKeys }: SnapshotRequest,
+  { client, signal, hasKeys, warn }: SnapshotRequest,
   directory?: string,
 ): Promise<void> {
   const { writeRdb } = await loadModule(() => import("../../core/bulk/rdb/snapshot.ts"));
@@ -37,6 +37,7 @@ async function writeInto(
     scratch,
     pacer: new Pacer(systemClock, SLICE_MS, signal),
     damaged: new KeyList(refuse, true),
+    warn,
     isWanted: () => hasKeys,
     out(bytes) {
       file.write(bytes, size);
@@ -82,7 +83,7 @@ export class OwnDumpFile implements DumpFile {
     );
   }
 
-  async save(): Promise<string | undefined> {
+  async save(warn: SnapshotRequest["warn"]): Promise<string | undefined> {
     const directory = dirname(this.path);
     const temporary = `${directory}/temp-kv-${basename(this.path)}`;
     using stack = new DisposableStack();
@@ -90,7 +91,7 @@ export class OwnDumpFile implements DumpFile {
     const file = stack.adopt(systemDisk.open(temporary, "if-missing", 0o640), (file) => file.close());
     stack.defer(() => quietly(() => systemDisk.remove(temporary)));
     file.truncate(0);
-    await writeInto(file, { client, hasKeys: true }, directory);
+    await writeInto(file, { client, hasKeys: true, warn }, directory);
     await file.sync();
     this.check();
     const keptAt = this.#isAbsent || isWrittenByKv(this.#start()) ? undefined : await this.#keep();

@@ -13,16 +13,18 @@ import { type Args, type CommandSpec, keysOf } from "../keyspace/redis/command.t
  */
 const SPECS = byCommand({
   "RO": "exists hexists hlen hstrlen llen memory object scard sismember strlen touch type watch xlen zcard",
-  "RM,delete": "del unlink",
+  "RM,delete": "del delifeq unlink",
   "OW,insert": "msetnx setnx",
   "OW,update": "mset psetex restore setex",
   "RW,access": "pfcount pfdebug",
   "RW,insert":
     "append hsetnx linsert lpush lpushx pfadd rpush rpushx sadd xgroup|create xgroup|createconsumer",
   "RW,update": `expire expireat geoadd hexpire hexpireat hmset hpersist hpexpire hpexpireat hset hsetex lset
-    persist pexpire pexpireat setrange xack xadd xclaim xgroup xsetid zadd`,
-  "RW,delete": `hdel lrem ltrim srem xautoclaim xdel xgroup|delconsumer xgroup|destroy xtrim zrem
+    persist pexpire pexpireat setrange xack xadd xcfgset xclaim xgroup xidmprecord xnack xsetid zadd`,
+  "RW,delete": `hdel lrem ltrim srem xautoclaim xdel xdelex xgroup|delconsumer xgroup|destroy xtrim zrem
     zremrangebylex zremrangebyrank zremrangebyscore`,
+  "RW,update,delete": "xackdel",
+  "RW,delete,variable_flags": "delex",
   "RW,access,delete": "blpop brpop bzpopmax bzpopmin getdel hgetdel lpop rpop spop zpopmax zpopmin",
   "RW,access,update,variable_flags": "bitfield set",
   "not_key@1": "spublish",
@@ -65,6 +67,8 @@ function parse(text: string): KeySpec {
 const PARSED = new Map(SPECS.entries().map(([title, texts]) => [title, texts.map(parse)]));
 const READS = [parse("RO,access")];
 const UPDATES = [parse("RW,access,update")];
+const TAKES = [parse("RW,access,delete")];
+const REMOVES = [parse("RM,delete")];
 const OVERWRITES = [parse("OW,update")];
 
 export function keySpecsOf({ name, flags }: CommandSpec, subcommand?: string): readonly KeySpec[] {
@@ -76,6 +80,7 @@ function specsOfCall(command: CommandSpec, args: Args): readonly KeySpec[] {
   const has = (from: number, option: RegExp) => args.some((word, i) => i >= from && option.test(word));
   // A comparison with the old value tells of it.
   if (command.name === "set") return has(3, /^(get|if\w+)$/i) ? UPDATES : OVERWRITES;
+  if (command.name === "delex" || command.name === "delifeq") return args.length > 2 ? TAKES : REMOVES;
   if (command.name === "bitfield") return has(2, /^(set|incrby)$/i) ? UPDATES : READS;
   return keySpecsOf(command, command.subcommands && args[1]);
 }

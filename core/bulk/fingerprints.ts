@@ -99,6 +99,8 @@ export class Fingerprints {
     const open = this.#open = isFirst ? { ...NO_ITEMS } : this.#open;
     for (const item of items) {
       const { words, expiresMs } = item;
+      // Only files list producers, and older servers have no window.
+      if (item.section === "producers" || item.section === "window") continue;
       open.emptyMs = Math.max(open.emptyMs, expiresMs ?? Infinity);
       if (expiresMs !== undefined) {
         const print = { type: "field", size: words[1]!.length, digest: sha256(words[1]!), expiresMs };

@@ -6,6 +6,8 @@ export interface SnapshotRequest {
   readonly client: Client;
   /** False: only the function libraries. */
   readonly hasKeys: boolean;
+  /** Is told of each key that the file cannot have exactly. */
+  readonly warn: (text: string) => void;
   readonly signal?: AbortSignal;
 }
 
@@ -19,5 +21,5 @@ export interface DumpFile {
    * Replaces it atomically and durably. One call at a time. If another server had written it, the result is the path at
    * which that file is kept.
    */
-  save(): Promise<string | undefined>;
+  save(warn: SnapshotRequest["warn"]): Promise<string | undefined>;
 }

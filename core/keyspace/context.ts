@@ -123,6 +123,8 @@ export interface Context {
     readonly valueBytesMax: number;
     /** See `thresholds.ts`. Undefined while the cluster has nodes that know neither paged strings nor stubs. */
     readonly pieceBytes?: number | undefined;
+    /** The cluster has nodes that know neither producers of streams, nor released entries, nor an index by time. */
+    readonly lacksStreamExtensions?: boolean | undefined;
     /** Undefined: {@link REPLY_BYTES_MAX}. */
     readonly replyBytesMax?: number;
     /** Undefined: {@link SCRIPT_BYTES_MAX}. The first script of a process fixes it. */
@@ -193,10 +195,14 @@ export function checkReplyBytes({ limits }: Pick<Context, "limits">, bytes: numb
   throw new Refusal("too-large", `the reply exceeds the limit of ${replyBytesMax} bytes`);
 }
 
-/** Refuses what the older servers of the cluster would misread. */
+/** Refuses what servers without long values would misread. */
 export function checkUpgraded(limits: Context["limits"], what: string): void {
-  if (limits.pieceBytes !== undefined) return;
-  throw new Refusal(
+  if (limits.pieceBytes === undefined) throw notUpgraded(what);
+}
+
+/** The refusal of something that the older servers of the cluster would misread. */
+export function notUpgraded(what: string): Refusal {
+  return new Refusal(
     "invalid",
     `${what} needs every server to run this version: finish the upgrade (see kv status)`,
   );

@@ -19,6 +19,14 @@ export function finished<T>(result: T | Steps<T>): T {
   }
 }
 
+/** Passes the result on to `next`. That makes steps only if the result takes some. */
+export function andThen<T, R>(result: T | Steps<T>, next: (value: T) => R): R | Steps<R> {
+  if (!isSteps(result)) return next(result);
+  return (function* () {
+    return next(yield* result);
+  })();
+}
+
 /** The items as an array, one per step. */
 export function* collected<T>(items: Iterable<T>): Steps<T[]> {
   const all: T[] = [];

@@ -4,6 +4,8 @@
 export const RDB_VERSION = 10;
 /** That of Redis 7.4, for a file with TTLs on hash fields. */
 export const FIELD_TTLS_VERSION = 12;
+/** That of Redis 8.8, for a stream with producers or released entries. */
+export const RELEASES_VERSION = 14;
 /** Valkey counts its own versions from here. */
 export const FIRST_VALKEY_VERSION = 80;
 
@@ -31,6 +33,9 @@ export const ValueType = {
   SetListpack: 20,
   StreamWithActiveTimes: 21,
   ValkeyHashWithTtls: 22,
+  /** These two are from the release candidates of Redis 7.4. */
+  EarlyHashWithTtls: 22,
+  EarlyHashListpackWithTtls: 23,
   HashWithTtls: 24,
   HashListpackWithTtls: 25,
   StreamWithProducers: 26,
@@ -40,8 +45,14 @@ export const ValueType = {
 
 /** In place of a type. */
 export const Opcode = {
+  /** Of Redis: what modules have attached to the next key. */
+  KeyMetadata: 0xf3,
+  /** Of Valkey: hash slots that were being moved to the server. */
+  SlotImport: 0xf3,
   SlotSizes: 0xf4,
   Library: 0xf5,
+  /** From the release candidates of Redis 7.0. */
+  EarlyLibrary: 0xf6,
   ModuleState: 0xf7,
   IdleTime: 0xf8,
   Frequency: 0xf9,

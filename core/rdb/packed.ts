@@ -12,6 +12,7 @@ const LONG = 0xfe;
 /** In place of a count that does not fit. */
 const MANY = 0xffff;
 const LISTPACK_HEAD_BYTES = 6;
+const LONG_STRING_HEAD_BYTES = 5;
 /** The widths of integers, by their first byte. */
 const LISTPACK_INTEGERS: Readonly<Record<number, number>> = { 0xf1: 2, 0xf2: 3, 0xf3: 4, 0xf4: 8 };
 const ZIPLIST_INTEGERS: Readonly<Record<number, number>> = { 0xfe: 1, 0xc0: 2, 0xf0: 3, 0xd0: 4, 0xe0: 8 };
@@ -25,7 +26,10 @@ export function* listpack(bytes: Uint8Array): Words {
   for (let first = input.byte(); first !== END; first = input.byte(), found++) {
     const start = input.position - 1;
     yield listpackWord(input, first);
-    input.position += trailerBytes(input.position - start);
+    const digits = trailerBytes(input.position - start);
+    // The older form of an ambiguous length has a leading zero.
+    const isPadded = isAmbiguous(input.position - start) && bytes[input.position] === 0;
+    input.position += digits + Number(isPadded);
   }
   if (size !== input.position || count !== MANY && count !== found) {
     damaged("a listpack contradicts its header");
@@ -41,25 +45,34 @@ function listpackWord(input: Input, first: number): string {
   return input.signed(LISTPACK_INTEGERS[first] ?? damaged("a listpack has an unknown encoding"));
 }
 
-/** An entry ends with its own length, in digits of 7 bits. From two digits on, Redis takes a further one a number early. */
+/** An entry ends with its own length, in digits of 7 bits. */
 function trailerBytes(length: number): number {
-  return length < 2 ** 7
-    ? 1
-    : length < 2 ** 14 - 1
-    ? 2
-    : length < 2 ** 21 - 1
-    ? 3
-    : length < 2 ** 28 - 1
-    ? 4
-    : 5;
+  return Math.ceil((32 - Math.clz32(length)) / 7);
 }
 
-/** Numbers are stored as integers, which Redis requires of a stream's counts, flags and IDs. */
-export function encodeListpack(words: readonly (string | number | bigint)[]): string {
+/**
+ * Older servers give these lengths a digit more than they need, and Redis 8.8 and Valkey 9.1 do not. Each side crashes on
+ * the other's form, and nothing in a file tells which one it has.
+ */
+function isAmbiguous(length: number): boolean {
+  return length === 2 ** 14 - 1 || length === 2 ** 21 - 1 || length === 2 ** 28 - 1;
+}
+
+/** Whether a listpack with this string suits only the older servers, or only the newer ones. */
+export function isAmbiguousWord({ length }: string): boolean {
+  return isAmbiguous(LONG_STRING_HEAD_BYTES + length);
+}
+
+/**
+ * Numbers are stored as integers, which Redis requires of a stream's counts, flags and IDs.
+ *
+ * @param isForOlder see {@link isAmbiguous}
+ */
+export function encodeListpack(words: readonly (string | number | bigint)[], isForOlder = true): string {
   let body = "";
   for (const word of words) {
     const entry = listpackEntry(word);
-    const digits = trailerBytes(entry.length);
+    const digits = trailerBytes(entry.length) + Number(isForOlder && isAmbiguous(entry.length));
     body += entry;
     for (let i = 1; i <= digits; i++) {
       body += encodeByte(entry.length >>> 7 * (digits - i) & 0x7f | (i > 1 ? 0x80 : 0));

@@ -39,6 +39,10 @@ export const STORED_TIMES_LEVEL = 5;
 export const HISTORY_LEVEL = 5;
 /** From this level on, the owner of a single slot gives cuts within a watch, and holds no writes for them. */
 export const STREAM_CUTS_LEVEL = 5;
+/** From this level on, a stream may have producers and released entries, and a group an index by time. */
+export const STREAM_EXTENSIONS_LEVEL = 5;
+/** From this level on, keys and elements may be longer than `EARLY_KEY_BYTES_MAX` and `EARLY_ELEMENT_BYTES_MAX`. */
+export const LONG_KEYS_LEVEL = 5;
 /** From this level on, the ring may mark members as unfit. */
 export const UNFIT_LEVEL = 5;
 

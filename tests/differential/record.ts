@@ -1,9 +1,9 @@
-/** `deno task transcripts [NAME]...`: records these transcripts, or all, from the installed Redis 8.8. */
+/** `deno task transcripts [NAME]...`: records these transcripts, or all, from the installed Redis 8.8 and Valkey 9.1. */
 
 import { DIALOGUES } from "./dialogues/all.ts";
 import { startReferenceRedis } from "./redis.ts";
 import { record } from "./transcript.ts";
-import { isAvailable, lackOf } from "../runner/tools.ts";
+import { isAvailable, lackOf, VALKEY } from "../runner/tools.ts";
 
 function fail(problem: string): never {
   console.error(`transcripts: ${problem}`);
@@ -14,9 +14,10 @@ const names = DIALOGUES.map(({ name }) => name);
 const chosen = Deno.args.map((name) =>
   DIALOGUES[names.indexOf(name)] ?? fail(`there is no dialogue "${name}"; choose from ${names.join(", ")}`)
 );
-if (!isAvailable("redis-8")) fail(lackOf("redis-8"));
 for (const dialogue of chosen.length > 0 ? chosen : DIALOGUES) {
+  const tool = dialogue.isOfValkey ? "valkey" : "redis-8";
+  if (!isAvailable(tool)) fail(lackOf(tool));
   await using stack = new AsyncDisposableStack();
-  await record(dialogue, await startReferenceRedis(stack));
+  await record(dialogue, await startReferenceRedis(stack, dialogue.isOfValkey && VALKEY));
   console.log(`recorded ${dialogue.name}`);
 }

@@ -10,7 +10,10 @@ import { REFERENCE_REDIS } from "../runner/tools.ts";
 export const EVENT_KINDS = "g$lshzt";
 
 /** Starts a server on loopback. `stack` ends it. */
-export async function startReferenceRedis(stack: AsyncDisposableStack): Promise<Target> {
+export async function startReferenceRedis(
+  stack: AsyncDisposableStack,
+  program = REFERENCE_REDIS,
+): Promise<Target> {
   const { path: cwd } = stack.use(await TempDirectory.make());
   const port = freePort();
   const flags = [
@@ -26,7 +29,7 @@ export async function startReferenceRedis(stack: AsyncDisposableStack): Promise<
   // A bug in a generator, such as a huge count, must not take the machine's memory.
   // SORT ALPHA goes by Redis' locale.
   const via = ["sh", "-c", 'ulimit -d 1000000; LC_ALL=C exec "$0" "$@"'];
-  stack.use(new KvProcess(flags, { program: REFERENCE_REDIS, cwd, via }));
+  stack.use(new KvProcess(flags, { program, cwd, via }));
   const client = stack.use(await eventually("Redis listens", () => Connection.open(port), 10));
   const subscriber = stack.use(await Connection.open(port));
   await subscriber.send([["psubscribe", "__keyevent@*"]]);

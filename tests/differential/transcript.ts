@@ -14,6 +14,8 @@ export type Ask = (command: Words | Case) => Promise<Exchange>;
 /** Commands for one new connection to an empty server. They must be the same in every run. */
 export interface Dialogue {
   readonly name: string;
+  /** Its replies are those of Valkey 9.1, for what Redis lacks. */
+  readonly isOfValkey?: true;
   play(ask: Ask): Promise<void>;
 }
 
@@ -26,6 +28,7 @@ export interface Transcript {
 /** Further notifications of one command are only counted. */
 const EVENTS_MAX = 20;
 const TASK = "scripts/deno task transcripts";
+const serverOf = ({ isOfValkey }: Dialogue) => isOfValkey ? "Valkey 9.1" : "Redis 8.8";
 const pathOf = ({ name }: Dialogue) => `${import.meta.dirname}/transcripts/${name}.txt`;
 
 async function exchange(target: Target, { words }: Case): Promise<Exchange> {
@@ -37,7 +40,7 @@ async function exchange(target: Target, { words }: Case): Promise<Exchange> {
 }
 
 export async function record(dialogue: Dialogue, redis: Target): Promise<void> {
-  const lines = [`# Replies of Redis 8.8, written by \`${TASK}\` at ${new Date().toISOString()}`];
+  const lines = [`# Replies of ${serverOf(dialogue)}, written by \`${TASK}\` at ${new Date().toISOString()}`];
   await dialogue.play(async (command) => {
     const result = await exchange(redis, caseOf(command));
     lines.push(formatExchange(result));
@@ -55,7 +58,8 @@ export function readTranscript(dialogue: Dialogue): Transcript {
 export async function replay(dialogue: Dialogue, { exchanges }: Transcript, kv: Target): Promise<void> {
   let done = 0;
   const failure = (problem: string) => new Error(`${pathOf(dialogue)}:${done + 2}: ${problem}`);
-  const stale = () => failure(`the dialogue has changed; with Redis 8.8, run ${TASK} ${dialogue.name}`);
+  const stale = () =>
+    failure(`the dialogue has changed; with ${serverOf(dialogue)}, run ${TASK} ${dialogue.name}`);
   await dialogue.play(async (command) => {
     const asked = caseOf(command);
     const ours = await exchange(kv, asked);

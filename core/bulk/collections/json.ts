@@ -6,8 +6,10 @@ import {
   type Item,
   ITEM_WORDS_MAX,
   type Part,
+  type Section,
   SECTIONS,
 } from "../../keyspace/serial/parts.ts";
+import { WINDOW_MAX } from "../../keyspace/redis/streams/producers.ts";
 import { bytesField, FieldError, type Fields, integerField, objectOf } from "../json.ts";
 import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
 import type { Clock } from "../../platform/ports.ts";
@@ -37,14 +39,14 @@ export function partToJson({ type, items, isLast }: Part, notation: Notation): F
   const fields: Record<string, unknown> = { type };
   for (const [section, some] of Map.groupBy(items, ({ section }) => section)) {
     const all = some.map((item) => itemToJson(type, item, notation));
-    fields[section] = section === "state" ? all[0] : all;
+    fields[section] = isSingle(section) ? all[0] : all;
   }
   return isLast ? fields : { ...fields, more: true };
 }
 
 function itemToJson(
   type: CollectionType,
-  { section, words, expiresMs }: Item,
+  { section, words, expiresMs, isReleased }: Item,
   { nowMs, element = textOf }: Notation,
 ): unknown {
   const [a, b, c, d, e] = words as [string, string, string, string, string];
@@ -62,12 +64,28 @@ function itemToJson(
     case "consumers":
       return { group: textOf(a), name: textOf(b) };
     case "pending":
-      return { group: textOf(a), consumer: textOf(b), id: c, deliveredMs: count(d), deliveries: count(e) };
+      return {
+        group: textOf(a),
+        consumer: textOf(b),
+        id: c,
+        deliveredMs: count(d),
+        deliveries: count(e),
+        released: isReleased || undefined,
+      };
+    case "window":
+      return { seconds: count(a), count: count(b) };
+    case "producers":
+      return { producer: textOf(a), iid: textOf(b), id: c };
     case "entries":
       return [a, ...words.slice(1).map(element)];
     case "state":
       return { lastId: a, entriesAdded: count(b), maxDeletedId: c || undefined };
   }
+}
+
+/** Such a section has one item, and so is no array. */
+function isSingle(section: Section): boolean {
+  return section === "state" || section === "window";
 }
 
 function isAscii(text: string): boolean {
@@ -135,6 +153,17 @@ function countOf(fields: Fields, name: string, isOptional = false): string {
     : `${integerField(fields, name, 0, Number.MAX_SAFE_INTEGER)}`;
 }
 
+function windowOf(fields: Fields): string[] {
+  return (["seconds", "count"] as const).map((name) => `${integerField(fields, name, 1, WINDOW_MAX[name])}`);
+}
+
+function messageOf(fields: Fields): string[] {
+  const names = [wordOf(fields["producer"]), wordOf(fields["iid"])];
+  if (names.includes("")) throw new FieldError('"producer" or "iid" is empty');
+  if (idOf(fields["id"]) === 0n) throw new FieldError('no entry has the ID "0-0"');
+  return [...names, fields["id"] as string];
+}
+
 /** Reads the items of one stream, and checks what Redis' commands would refuse. */
 class StreamParser {
   hasEnded = false;
@@ -152,9 +181,11 @@ class StreamParser {
     }
     this.#section = SECTIONS.indexOf(section);
     if (section === "entries") return { section, words: this.#entry(json) };
-    const fields = objectOf(json, section === "state" ? '"state"' : `an item of "${section}"`);
+    const fields = objectOf(json, isSingle(section) ? `"${section}"` : `an item of "${section}"`);
     if (section === "groups") return { section, words: this.#group(fields) };
     if (section === "state") return { section, words: this.#state(fields) };
+    if (section === "window") return { section, words: windowOf(fields) };
+    if (section === "producers") return { section, words: messageOf(fields) };
     const group = wordOf(fields["group"]);
     const highest = this.#groups.get(group);
     if (highest === undefined) throw new FieldError(`an item of "${section}" names an unknown group`);
@@ -163,7 +194,8 @@ class StreamParser {
     if (id <= highest) throw new FieldError("the pending IDs of a group do not ascend");
     this.#groups.set(group, id);
     const counts = [countOf(fields, "deliveredMs"), countOf(fields, "deliveries")];
-    return { section, words: [group, wordOf(fields["consumer"]), fields["id"] as string, ...counts] };
+    const words = [group, wordOf(fields["consumer"]), fields["id"] as string, ...counts];
+    return fields["released"] === true ? { section, words, isReleased: true } : { section, words };
   }
 
   #group(fields: Fields): string[] {
@@ -238,7 +270,7 @@ export class PartParser {
       if ((section === "members") === (type === "stream")) {
         throw new FieldError(`a ${type} has no "${section}"`);
       }
-      const all = section === "state"
+      const all = isSingle(section)
         ? [fields[section]]
         : arrayOf(fields[section], `"${section}" is not an array`);
       return all.map((json): Item =>

@@ -13,6 +13,7 @@ import {
   wordOf,
 } from "../../keyspace/serial/parts.ts";
 import { STREAM_DIFFERENCES } from "../../keyspace/serial/differences.ts";
+import { windowItems } from "../../keyspace/serial/window.ts";
 import type { Call, Value } from "../../router/calls.ts";
 import { KvError } from "../../platform/errors.ts";
 
@@ -49,6 +50,8 @@ export interface Reading {
   readonly asksFor?: (items: number) => void;
   /** Runs HPEXPIRETIME. Without it, or if it resolves with null, no field of a hash has a TTL. */
   readonly askFieldTimes?: Call | undefined;
+  /** The items of a stream's producers, which no command lists. Without it they are left out. */
+  readonly producers?: () => Item[];
   /** Is told, perhaps repeatedly, what a stream has that its items cannot express. */
   readonly differs?: (how: string) => void;
 }
@@ -146,7 +149,7 @@ async function* readList(reading: Reading): AsyncGenerator<Item[]> {
 }
 
 async function* readStream(reading: Reading): AsyncGenerator<Item[]> {
-  const { call, key, differs } = reading;
+  const { call, key } = reading;
   const groups = (await call("XINFO", "GROUPS", key) as Value[]).map(fieldsOf);
   yield groups.map((group) => itemOf("groups", ["name", "last-delivered-id", "entries-read"].map(group)));
   const names = groups.map((group) => group("name"));
@@ -160,6 +163,7 @@ async function* readStream(reading: Reading): AsyncGenerator<Item[]> {
       return pending.map((each) => pendingItem(reading, name, each));
     });
   }
+  yield await readProducers(reading);
   let length = 0;
   yield* byIds(new Pager(PAGE_ITEMS_MAX, reading), 0, async (from, count) => {
     const entries = await call("XRANGE", key, from, "+", "COUNT", `${count}`) as [string, string[]][];
@@ -168,26 +172,28 @@ async function* readStream(reading: Reading): AsyncGenerator<Item[]> {
   });
   // At the end, so that it covers all entries that were read.
   const state = fieldsOf(await call("XINFO", "STREAM", key));
-  if (Number(state("pids-tracked")) > 0) {
-    differs?.(STREAM_DIFFERENCES.producers);
-  }
   // Redis before 7 has no such counter, and the writer's stand-in entries must not count.
   const added = state("entries-added") || `${length}`;
   yield [itemOf("state", [state("last-generated-id"), added, state("max-deleted-entry-id")])];
 }
 
+async function readProducers({ call, key, producers, differs }: Reading): Promise<Item[]> {
+  const info = fieldsOf(await call("XINFO", "STREAM", key));
+  if (info("idmp-duration") === "") return [];
+  if (producers === undefined && Number(info("pids-tracked")) > 0) differs?.(STREAM_DIFFERENCES.producers);
+  const window = { seconds: Number(info("idmp-duration")), count: Number(info("idmp-maxsize")) };
+  return windowItems(window).concat(producers?.() ?? []);
+}
+
 type Pending = [id: string, consumer: string, idleMs: number, deliveries: number];
 
 /** An entry that XNACK has released has no consumer and no idle time. Any claim may take it. */
-function pendingItem({ nowMs, differs }: Reading, group: string, pending: Pending): Item {
+function pendingItem({ nowMs }: Reading, group: string, pending: Pending): Item {
   const [id, consumer, idleMs, deliveries] = pending;
   const isReleased = consumer === "" && idleMs < 0;
-  if (isReleased) {
-    differs?.(STREAM_DIFFERENCES.released);
-  }
-  if (deliveries > Number.MAX_SAFE_INTEGER) differs?.(STREAM_DIFFERENCES.deliveries);
   const deliveredMs = isReleased ? 0 : Math.floor(nowMs() - idleMs);
-  return itemOf("pending", [group, consumer, id, wordOf(deliveredMs), wordOf(deliveries)]);
+  const item = itemOf("pending", [group, consumer, id, wordOf(deliveredMs), wordOf(deliveries)]);
+  return isReleased ? { ...item, isReleased } : item;
 }
 
 /** Pages of items whose word number `idAt` is an ascending stream ID. */

@@ -6,6 +6,8 @@ import type { Content } from "../content.ts";
 import { NO_VALUE } from "../entry.ts";
 import { type Call, valueOf } from "../../router/calls.ts";
 import { type Context, NO_SKEW, type Rows } from "../../keyspace/context.ts";
+import { producerItems } from "../../keyspace/redis/dump.ts";
+import { Stream } from "../../keyspace/redis/streams/stream.ts";
 import { encodeReply } from "../../keyspace/redis/reply.ts";
 import { openSession } from "../../keyspace/redis/session.ts";
 import { LONG_STRING, type Row, type RowType, STORED_TYPE_NAMES } from "../../keyspace/rows.ts";
@@ -71,6 +73,7 @@ export async function* readStored({ type, root, page }: Stored, nowMs: number): 
       nowMs: () => nowMs,
       asksFor,
       askFieldTimes,
+      producers: () => producerItems(new Stream(session, "key")).toArray(),
     })
   ) {
     yield { value: NO_VALUE, part };

@@ -7,11 +7,12 @@ import { groupItems, stateItem } from "../../keyspace/redis/dump.ts";
 import { formatDouble } from "../../keyspace/redis/numbers.ts";
 import { Group } from "../../keyspace/redis/streams/group.ts";
 import { formatId, ID_MAX, parseId } from "../../keyspace/redis/streams/ids.ts";
+import { Producers } from "../../keyspace/redis/streams/producers.ts";
 import { Stream } from "../../keyspace/redis/streams/stream.ts";
 import { decodeWords } from "../../keyspace/redis/streams/words.ts";
 import { scoredOf } from "../../keyspace/redis/zsets/encoding.ts";
 import { LONG_STRING } from "../../keyspace/rows.ts";
-import { addingCalls, claimCall, fieldTtlCalls } from "../../keyspace/serial/calls.ts";
+import { addingCalls, fieldTtlCalls, pendingCall } from "../../keyspace/serial/calls.ts";
 import { inRuns, type Item } from "../../keyspace/serial/parts.ts";
 import { Collection, decodeHead } from "../../keyspace/tree/collection.ts";
 import { Deadlines, fieldOfDeadline } from "../../keyspace/tree/deadlines.ts";
@@ -113,6 +114,7 @@ function* patchStream(key: string, versions: Versions): Patch {
   const now = open(versions.now);
   const diff = new TreeDiff(versions);
   if (now.lastId < old.lastId || now.maxDeletedId < old.maxDeletedId) return false;
+  if (JSON.stringify(new Producers(old).window) !== JSON.stringify(new Producers(now).window)) return false;
   const firstId = now.entries.at(0)?.key ?? ID_MAX;
   yield ["XTRIM", key, "MAXLEN", `${old.length - old.entries.rankOf(firstId)}`];
   yield* batched("XDEL", key, removed(diff).filter((id) => id >= firstId).map((id) => member(formatId(id))));
@@ -125,7 +127,7 @@ function* patchStream(key: string, versions: Versions): Patch {
   for (const { name } of Group.all(old)) yield ["XGROUP", "DESTROY", key, name];
   for (const item of groupItems(now)) {
     if (item.section !== "pending") yield* addingCalls(key, "stream", [item], false);
-    else if (now.entries.get(parseId(item.words[2]!)) !== undefined) yield claimCall(key, item.words);
+    else if (now.entries.get(parseId(item.words[2]!)) !== undefined) yield pendingCall(key, item);
     // Only an empty stream can be given a pending entry that is deleted.
     else return false;
   }

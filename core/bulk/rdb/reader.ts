@@ -1,6 +1,12 @@
 /** Reads an RDB file of Redis or Valkey as a stream of keys. */
 
-import { type Encoding, ENCODINGS, type Findings, skipModule } from "../../keyspace/serial/read_values.ts";
+import {
+  type Encoding,
+  ENCODINGS,
+  type Findings,
+  skipKeyMetadata,
+  skipModule,
+} from "../../keyspace/serial/read_values.ts";
 import { inRuns } from "../../keyspace/serial/parts.ts";
 import { type Entry, NO_VALUE } from "../entry.ts";
 import { keyName } from "../key_list.ts";
@@ -31,8 +37,6 @@ export interface RdbFile {
 /** A string, or a part of a collection. After an obstacle, the key's further parts must be dropped. */
 export interface RdbKey extends Entry {
   readonly obstacle?: string | undefined;
-  /** Only with the last part. */
-  readonly difference?: string | undefined;
 }
 
 export interface Warnings {
@@ -51,6 +55,7 @@ export class RdbReader {
   redisBytes: number | undefined;
   readonly #input: Input;
   #libraryBytes = 0;
+  #hasMetMetadata = false;
   #space = 0;
   /** Of the next key. */
   #expiresMs: number | undefined;
@@ -78,7 +83,7 @@ export class RdbReader {
       for (let code = input.byte(); code !== Opcode.End; code = input.byte()) {
         const encoding = ENCODINGS[server!]!.get(code);
         if (encoding === undefined && code !== ValueType.String) {
-          this.#obey(code);
+          this.#obey(code, server!);
           continue;
         }
         const space = this.#space;
@@ -100,19 +105,18 @@ export class RdbReader {
 
   /** An empty collection, which old servers could write, has no part. Redis passes over it too. */
   *#parts(entry: Entry, { type, read }: Encoding): Generator<RdbKey> {
-    const findings: Findings = { obstacle: undefined, differences: new Set() };
+    const findings: Findings = { obstacle: undefined };
     const runs = inRuns(read(this.#input, findings));
     if (type === undefined) return yield { ...entry, obstacle: findings.obstacle };
     for (let run = runs.next(), isFirst = true; !run.done; isFirst = false) {
       const items = run.value;
       run = runs.next();
       const isLast = run.done === true;
-      const difference = isLast && [...findings.differences].join("; ") || undefined;
-      yield { ...entry, part: { type, items, isFirst, isLast }, obstacle: findings.obstacle, difference };
+      yield { ...entry, part: { type, items, isFirst, isLast }, obstacle: findings.obstacle };
     }
   }
 
-  #obey(opcode: number): void {
+  #obey(opcode: number, server: string): void {
     const input = this.#input;
     switch (opcode) {
       case Opcode.Database:
@@ -128,6 +132,12 @@ export class RdbReader {
         this.libraries.push(readBinary(input.string(ALL_LIBRARIES_BYTES_MAX - this.#libraryBytes)));
         this.#libraryBytes += this.libraries.at(-1)!.length;
         return;
+      case Opcode.KeyMetadata:
+        return server === "VALKEY" ? this.#skipSlotImport() : this.#skipKeyMetadata();
+      case Opcode.EarlyLibrary:
+        throw new RdbError(
+          "it has a function in the format of a release candidate, which no release of Redis reads",
+        );
       case Opcode.ModuleState:
         return this.warnings.warn(`the state of the module ${skipModule(input)} is left out`);
       case Opcode.Property:
@@ -144,6 +154,22 @@ export class RdbReader {
       default:
         throw new RdbError(`it has the unknown type ${opcode}. ${NEWER}`);
     }
+  }
+
+  #skipKeyMetadata(): void {
+    skipKeyMetadata(this.#input);
+    if (!this.#hasMetMetadata) {
+      this.warnings.warn("the metadata that modules have attached to keys is left out");
+    }
+    this.#hasMetMetadata = true;
+  }
+
+  #skipSlotImport(): void {
+    const _job = this.#input.string();
+    this.#skipLengths(2 * this.#input.length());
+    this.warnings.warnOfMissedKeys(
+      `${this.file.name} was written while hash slots were moving to its server, and has only some of their keys`,
+    );
   }
 
   #skipLengths(count: number): void {

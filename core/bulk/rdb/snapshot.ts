@@ -4,7 +4,8 @@ import { RdbWriter } from "./writer.ts";
 import { checkWhole, firstDeadlineOf, savedLibraries, storedOf } from "../backup/saved_keys.ts";
 import { type SlotRows, Spool } from "../backup/spool.ts";
 import { readStored } from "../collections/stored.ts";
-import type { KeyList } from "../key_list.ts";
+import type { Entry } from "../entry.ts";
+import { KeyList, keyName } from "../key_list.ts";
 import type { Pacer } from "../pacer.ts";
 import type { ScratchFile } from "../scratch_file.ts";
 import type { Client, SavedRow } from "../../client/api.ts";
@@ -21,6 +22,8 @@ export interface RdbJob {
   readonly scratch: ScratchFile;
   /** Takes the keys that are left out. */
   readonly damaged: KeyList;
+  /** Is told of each key that the file cannot have exactly. */
+  readonly warn: (text: string) => void;
   readonly isWanted: (row: SavedRow) => boolean;
   readonly out: (bytes: Uint8Array) => void;
   /** The keys that have been read, and those that have been written. */
@@ -40,7 +43,9 @@ export async function writeRdb(job: RdbJob): Promise<RdbSummary> {
   const spool = new Spool(scratch, (read) => progress?.(read, 0), SPOOL_BYTES);
   const { isOfOneMoment } = await client.snapshot(spool, { signal: pacer.signal });
   const hasFieldTtls = spool.hasFieldTtls && await pacer.run(findFieldTtl(spool, slots, job));
-  const writer = new RdbWriter(job.out, scratch, pacer.clock.wallMs(), hasFieldTtls);
+  const differing = new KeyList(job.warn, false);
+  const differs = ({ key, space }: Entry, how: string) => differing.add(keyName(key, space), how);
+  const writer = new RdbWriter(job.out, scratch, pacer.clock.wallMs(), hasFieldTtls, differs);
   let keys = 0;
   for (let slot = 0; slot < slots; slot++) {
     const rows = await pacer.run(spool.rowsOf(slot));
@@ -53,6 +58,7 @@ export async function writeRdb(job: RdbJob): Promise<RdbSummary> {
   }
   for (const code of savedLibraries(functionRows).values()) writer.library(code);
   writer.end();
+  differing.print();
   return { keys, isOfOneMoment, hasFieldTtls };
 }
 

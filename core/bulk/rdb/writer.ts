@@ -29,6 +29,8 @@ export class RdbWriter {
     private readonly scratch: ScratchFile,
     private readonly nowMs: number,
     hasFieldTtls: boolean,
+    /** Is told of each key that the file cannot have exactly. */
+    private readonly differs: (entry: Entry, how: string) => void = () => {},
   ) {
     this.#buffered = `REDIS${String(hasFieldTtls ? FIELD_TTLS_VERSION : RDB_VERSION).padStart(4, "0")}`;
     this.#write(OWN_PROPERTY);
@@ -67,6 +69,7 @@ export class RdbWriter {
     const text = encoder.encode(items);
     if (!isLast) return void parts.push(this.scratch.append(bytesFromBinary(text)));
     this.#open = undefined;
+    for (const how of encoder.differences ?? []) this.differs(entry, how);
     this.#begin(entry, encoder.code, encoder.head);
     for (const extent of parts) yield this.#writeBytes(this.scratch.read(extent));
     this.#write(text);

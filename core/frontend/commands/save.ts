@@ -35,17 +35,20 @@ export function save(server: Server): Promise<void> {
   }
   saves.savedMs ??= dumpFile.savedMs;
   const sinceMs = saves.sinceMs = clock.monotonicMs();
-  return dumpFile.save().then((keptAt) => {
-    if (keptAt !== undefined) log("info", "the RDB file that Redis wrote is kept", { path: keptAt });
-    saves.hasFailed = false;
-    saves.savedMs = clock.wallMs();
-    saves.count++;
-    log("info", "DB saved on disk");
-  }, (cause) => {
-    saves.hasFailed = true;
-    log("error", "the RDB file was not saved", { error: messageOf(cause) });
-    throw new KvError("refused", `the RDB file was not saved: ${messageOf(cause)}`, {}, { cause });
-  }).finally(() => {
+  return dumpFile.save((key) => log("warn", "the RDB file does not have a key exactly", { key })).then(
+    (keptAt) => {
+      if (keptAt !== undefined) log("info", "the RDB file that Redis wrote is kept", { path: keptAt });
+      saves.hasFailed = false;
+      saves.savedMs = clock.wallMs();
+      saves.count++;
+      log("info", "DB saved on disk");
+    },
+    (cause) => {
+      saves.hasFailed = true;
+      log("error", "the RDB file was not saved", { error: messageOf(cause) });
+      throw new KvError("refused", `the RDB file was not saved: ${messageOf(cause)}`, {}, { cause });
+    },
+  ).finally(() => {
     saves.sinceMs = undefined;
     saves.lastTookMs = clock.monotonicMs() - sinceMs;
   });

@@ -71,7 +71,9 @@ function take(
   signal: AbortSignal,
 ): Promise<DiskFile> {
   const hasKeys = !session.server.shared(Syncs).withoutKeys.has(session);
-  return snapshot({ client: session.account.client, hasKeys, signal });
+  const warn = (key: string) =>
+    session.world.log("warn", "the RDB file does not have a key exactly", { key });
+  return snapshot({ client: session.account.client, hasKeys, warn, signal });
 }
 
 /** Closes the connection, and never rejects. */

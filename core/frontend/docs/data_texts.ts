@@ -7,21 +7,29 @@ const FIELDS = "FIELDS <numfields> <field> ...";
 const SCAN = "<cursor> [MATCH <pattern>] [COUNT <count>]";
 const LIMIT = "[LIMIT <offset> <count>]";
 const SORT = `<key> [BY <pattern>] ${LIMIT} [GET <pattern>] ... [ASC|DESC] [ALPHA]`;
-const WEIGHTED = `${KEYS} [WEIGHTS <weight> ...] [AGGREGATE (SUM|MIN|MAX)]`;
+const WEIGHTED = `${KEYS} [WEIGHTS <weight> ...] [AGGREGATE (SUM|MIN|MAX|COUNT)]`;
 const UNIT = "(M|KM|FT|MI)";
 const NEAREST = "[ASC|DESC] [COUNT <count> [ANY]]";
 const DETAILS = "[WITHCOORD] [WITHDIST] [WITHHASH]";
 const CIRCLE = `<radius> ${UNIT} ${DETAILS} ${NEAREST}`;
 const STORE = "[STORE <destination>|STOREDIST <destination>]";
 const CENTER = "(FROMMEMBER <member>|FROMLONLAT <longitude> <latitude>)";
+const POLYGON = "BYPOLYGON <count> <first-longitude> <first-latitude> (<longitude> <latitude>) ...";
 const SHAPE = `(BYRADIUS <radius> ${UNIT}|BYBOX <width> <height> ${UNIT})`;
+const AREA = `(${CENTER} ${SHAPE}|${POLYGON})`;
 const TRIM = "(MAXLEN|MINID) [=|~] <threshold> [LIMIT <count>]";
+const POLICY = "[KEEPREF|DELREF|ACKED]";
+const IDS = "IDS <numids> <id> ...";
+const COMPARISON = "IFEQ <expected>|IFNE <other>|IFDEQ <digest>|IFDNE <other-digest>";
 
 /** `docs.ts` has the format. */
 export const DATA_TEXTS = `
 append 2.0.0 <key> <value> -- Add bytes to the end of a string, and get its new length
 decr 1.0.0 <key> -- Subtract 1 from a counter
 decrby 1.0.0 <key> <amount> -- Subtract an integer from a counter
+delex 8.4.0 <key> [${COMPARISON}] -- Delete a key, or a string only if it has a certain value
+delifeq 9.0.0 <key> <expected> -- Delete a string only if it has this value
+digest 8.4.0 <key> -- Get the XXH3 hash of a string, for IFDEQ and IFDNE
 get 1.0.0 <key> -- Read a string
 getdel 6.2.0 <key> -- Read a string and delete it
 getex 6.2.0 <key> [${TTL}|PERSIST] -- Read a string and change its TTL
@@ -30,6 +38,8 @@ getset 1.0.0 <key> <value> -- Write a string, and get the one before
 incr 1.0.0 <key> -- Add 1 to a counter
 incrby 1.0.0 <key> <amount> -- Add an integer to a counter
 incrbyfloat 2.6.0 <key> <number> -- Add a decimal number to a counter
+increx 8.8.0 <key> [BYFLOAT <number>|BYINT <amount>] [SATURATE] [LBOUND <least>] [UBOUND <most>]
+  [${TTL}|PERSIST] [ENX] -- Add to a counter within bounds, and set its TTL
 lcs 7.0.0 <key1> <key2> [LEN] [IDX] [MINMATCHLEN <count>] [WITHMATCHLEN]
   -- Compare two strings by their longest shared subsequence
 mget 1.0.0 <key> ... -- Read several strings at one moment
@@ -37,7 +47,7 @@ mset 1.0.1 (<key> <value>) ... -- Write several strings at one moment
 msetex 8.4.0 <numkeys> (<key> <value>) ... [NX|XX] [${TTL}|KEEPTTL] -- Write several strings with one TTL
 msetnx 1.0.1 (<key> <value>) ... -- Write several strings, or none if any of the keys exists
 psetex 2.6.0 <key> <ms> <value> -- Write a string with a TTL in milliseconds
-set 1.0.0 <key> <value> [NX|XX|IFEQ <expected>|IFNE <other>] [GET] [${TTL}|KEEPTTL]
+set 1.0.0 <key> <value> [NX|XX|${COMPARISON}] [GET] [${TTL}|KEEPTTL]
   -- Write a string in place of whatever the key holds
 setex 2.0.0 <key> <seconds> <value> -- Write a string with a TTL in seconds
 setnx 1.0.0 <key> <value> -- Write a string unless the key exists
@@ -45,12 +55,13 @@ setrange 2.2.0 <key> <offset> <value> -- Write bytes into a string from an offse
 strlen 2.2.0 <key> -- Count the bytes of a string
 substr 1.0.0 <key> <first> <last> -- An old name of GETRANGE
 
-bitcount 2.6.0 <key> [<first> <last> [BYTE|BIT]] -- Count the bits that are 1
+bitcount 2.6.0 <key> [<first> [<last> [BYTE|BIT]]] -- Count the bits that are 1
 bitfield 3.2.0 <key> [GET <encoding> <offset>|SET <encoding> <offset> <value>|INCRBY <encoding> <offset>
   <amount> |OVERFLOW (WRAP|SAT|FAIL)] ...
   -- Read and change integers of any width inside a string
 bitfield_ro 6.0.0 <key> [GET <encoding> <offset>] ... -- Read integers of any width inside a string
-bitop 2.6.0 (AND|OR|XOR|NOT) <destination> <key> ... -- Combine strings bit by bit into another key
+bitop 2.6.0 (AND|OR|XOR|NOT|DIFF|DIFF1|ANDOR|ONE) <destination> <key> ...
+  -- Combine strings bit by bit into another key
 bitpos 2.8.7 <key> <bit> [<first> [<last> [BYTE|BIT]]] -- Locate the first 0 or 1
 getbit 2.2.0 <key> <offset> -- Read one bit
 setbit 2.2.0 <key> <offset> <bit> -- Write one bit, and get the one before
@@ -115,7 +126,7 @@ hpttl 7.4.0 <key> ${FIELDS} -- Read the milliseconds that each field has left
 hrandfield 6.2.0 <key> [<count> [WITHVALUES]] -- Pick fields at random; a negative count allows repeats
 hscan 2.8.0 <key> ${SCAN} [NOVALUES] -- Read a hash page by page
 hset 2.0.0 <key> (<field> <value>) ... -- Write fields, and count the new ones
-hsetex 8.0.0 <key> [FNX|FXX] [${TTL}|KEEPTTL] FIELDS <numfields> (<field> <value>) ...
+hsetex 8.0.0 <key> [NX|XX] [FNX|FXX] [${TTL}|KEEPTTL] FIELDS <numfields> (<field> <value>) ...
   -- Write fields with a TTL
 hsetnx 2.0.0 <key> <field> <value> -- Write a field unless it exists
 hstrlen 3.2.0 <key> <field> -- Count the bytes in a field
@@ -196,7 +207,7 @@ zrevrange 1.2.0 <key> <first> <last> [WITHSCORES] -- ZRANGE with REV
 zrevrangebylex 2.8.9 <key> <max> <min> ${LIMIT} -- ZRANGE with BYLEX and REV
 zrevrangebyscore 2.2.0 <key> <max> <min> [WITHSCORES] ${LIMIT} -- ZRANGE with BYSCORE and REV
 zrevrank 2.0.0 <key> <member> [WITHSCORE] -- Count the members above this one
-zscan 2.8.0 <key> ${SCAN} -- Read a sorted set page by page
+zscan 2.8.0 <key> ${SCAN} [NOSCORES] -- Read a sorted set page by page
 zscore 1.2.0 <key> <member> -- Read one score
 zunion 6.2.0 ${WEIGHTED} [WITHSCORES] -- List the members that any of the keys has, with combined scores
 zunionstore 2.0.0 <destination> ${WEIGHTED} -- ZUNION into a key
@@ -209,35 +220,44 @@ georadius 3.2.0 <key> <longitude> <latitude> ${CIRCLE} ${STORE} -- Find the plac
 georadius_ro 3.2.10 <key> <longitude> <latitude> ${CIRCLE} -- GEORADIUS without STORE
 georadiusbymember 3.2.0 <key> <member> ${CIRCLE} ${STORE} -- Find the places around another
 georadiusbymember_ro 3.2.10 <key> <member> ${CIRCLE} -- GEORADIUSBYMEMBER without STORE
-geosearch 6.2.0 <key> ${CENTER} ${SHAPE} ${NEAREST} ${DETAILS} -- Find the places in a circle or box
-geosearchstore 6.2.0 <destination> <source> ${CENTER} ${SHAPE} ${NEAREST} [STOREDIST] -- GEOSEARCH into a key
+geosearch 6.2.0 <key> ${AREA} ${NEAREST} ${DETAILS} -- Find the places in a circle, box or polygon
+geosearchstore 6.2.0 <destination> <source> ${AREA} ${NEAREST} [STOREDIST] -- GEOSEARCH into a key
 
 xack 5.0.0 <key> <group> <id> ... -- Mark a group's pending entries as done
-xadd 5.0.0 <key> [NOMKSTREAM] [${TRIM}] (*|<id>) (<field> <value>) ... -- Add an entry, and get its ID
+xackdel 8.2.0 <key> <group> ${POLICY} ${IDS} -- Mark pending entries as done, and delete them
+xadd 5.0.0 <key> [NOMKSTREAM] ${POLICY} [IDMPAUTO <producer>|IDMP <producer> <message>] [${TRIM}]
+  (*|<id>) (<field> <value>) ... -- Add an entry, and get its ID
 xautoclaim 6.2.0 <key> <group> <consumer> <min-idle-ms> <start> [COUNT <count>] [JUSTID]
   -- Take over entries that have been pending for long
+xcfgset 8.6.0 <key> [IDMP-DURATION <seconds>] [IDMP-MAXSIZE <count>]
+  -- Set for how long XADD IDMP finds duplicates
 xclaim 5.0.0 <key> <group> <consumer> <min-idle-ms> <id> ... [IDLE <ms>] [TIME <unix-ms>] [RETRYCOUNT
   <count>] [FORCE] [JUSTID] [LASTID <id>]
   -- Take over the given pending entries
 xdel 5.0.0 <key> <id> ... -- Delete entries by ID
+xdelex 8.2.0 <key> ${POLICY} ${IDS} -- Delete entries, with regard to the groups that need them
 xgroup 5.0.0 -- Manage a stream's consumer groups
 xgroup|create 5.0.0 -- Start a group that reads after an ID
 xgroup|createconsumer 6.2.0 -- Add a consumer before its first read
 xgroup|delconsumer 5.0.0 -- Drop a consumer with its pending entries
 xgroup|destroy 5.0.0 -- Drop a group with its consumers
 xgroup|setid 5.0.0 -- Let a group go on after another ID
+xidmprecord 8.6.2 <key> <producer> <message> <id> -- Let XADD IDMP know an entry that exists
 xinfo 5.0.0 -- Inspect a stream
 xinfo|consumers 5.0.0 -- Describe each consumer of a group
 xinfo|groups 5.0.0 -- Describe each group, with its lag
 xinfo|stream 5.0.0 -- Describe a stream's length, IDs and ends
 xlen 5.0.0 <key> -- Count a stream's entries
+xnack 8.8.0 <key> <group> (SILENT|FAIL|FATAL) ${IDS} [RETRYCOUNT <count>] [FORCE]
+  -- Release pending entries, so that any consumer can claim them
 xpending 5.0.0 <key> <group> [[IDLE <ms>] <start> <end> <count> [<consumer>]]
   -- Show the entries that were delivered and not acknowledged
 xrange 5.0.0 <key> <start> <end> [COUNT <count>] -- Read the entries between two IDs; - and + are the ends
 xread 5.0.0 [COUNT <count>] [BLOCK <ms>] STREAMS <key> ... <id> ... -- Read what follows an ID, or wait for it
-xreadgroup 5.0.0 GROUP <group> <consumer> [COUNT <count>] [BLOCK <ms>] [NOACK] STREAMS <key> ... <id> ...
+xreadgroup 5.0.0 GROUP <group> <consumer> [COUNT <count>] [BLOCK <ms>] [CLAIM <min-idle-ms>] [NOACK]
+  STREAMS <key> ... <id> ...
   -- Read as a consumer: new entries with >, otherwise its pending ones
 xrevrange 5.0.0 <key> <end> <start> [COUNT <count>] -- XRANGE with the newest first
 xsetid 5.0.0 <key> <id> [ENTRIESADDED <count>] [MAXDELETEDID <id>] -- Change a stream's last ID and counters
-xtrim 5.0.0 <key> ${TRIM} -- Drop the oldest entries
+xtrim 5.0.0 <key> ${TRIM} ${POLICY} -- Drop the oldest entries
 `;

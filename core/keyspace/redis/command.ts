@@ -22,6 +22,8 @@ export interface Session extends Context {
   isInScript: boolean;
   /** The command has blocked, and this is a further try. */
   isWoken: boolean;
+  /** The command comes from the replication stream or the log of a Redis. */
+  isReplay: boolean;
   /** No command extends a string beyond this. */
   stringBytesMax: number;
   /** Undefined until it is needed. */
@@ -143,6 +145,8 @@ export class Blocked {
     readonly retry?: Args,
     /** The reply within MULTI or a script, if it differs from `timeoutReply`. */
     readonly nestedReply: Reply = timeoutReply,
+    /** After this time a try may succeed although no key has changed. */
+    readonly dueInMs?: number,
   ) {}
 }
 

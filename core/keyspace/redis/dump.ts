@@ -1,10 +1,12 @@
 /** DUMP: a key's value in Redis' format, so that it can move either way. */
 
-import { FIELD_TTLS_VERSION, RDB_VERSION, ValueType } from "../../rdb/format.ts";
+import { FIELD_TTLS_VERSION, RDB_VERSION, RELEASES_VERSION, ValueType } from "../../rdb/format.ts";
 import { encodeByte, encodeLength } from "../../rdb/output.ts";
 import { sealPayload } from "../../rdb/payload.ts";
 import { isString, RowType, TYPE_NAMES } from "../rows.ts";
-import { type CollectionType, inRuns, type Item } from "../serial/parts.ts";
+import { type CollectionType, inRuns, isStreamExtension, type Item } from "../serial/parts.ts";
+import { windowItems } from "../serial/window.ts";
+import { StreamEncoder } from "../serial/write_stream.ts";
 import { encoderFor } from "../serial/write_values.ts";
 import { collected, type Steps } from "../steps.ts";
 import { openCollection } from "./collection.ts";
@@ -13,8 +15,9 @@ import { Hash } from "./hashes/hash.ts";
 import { MemberMap } from "./members/collection.ts";
 import { formatDouble } from "./numbers.ts";
 import type { Reply } from "./reply.ts";
-import { Group } from "./streams/group.ts";
+import { Group, isReleased, type Pending } from "./streams/group.ts";
 import { formatId } from "./streams/ids.ts";
+import { Producers } from "./streams/producers.ts";
 import { Stream } from "./streams/stream.ts";
 import { decodeWords } from "./streams/words.ts";
 import { stringIn } from "./strings/value.ts";
@@ -34,21 +37,35 @@ function* hashItems(session: Session, key: string): Generator<Item> {
 export function* groupItems(stream: Stream): Generator<Item> {
   for (const group of Group.all(stream)) {
     yield { section: "groups", words: [group.name, formatId(group.lastId), `${group.entriesRead ?? ""}`] };
-    for (const { name, seenMs } of group.consumers()) {
-      yield { section: "consumers", words: [group.name, name], seenMs };
+    for (const { name, seenMs, activeMs } of group.consumers()) {
+      yield { section: "consumers", words: [group.name, name], seenMs, activeMs };
     }
-    for (const { consumer, id, deliveredMs, deliveries } of group.pendingRange()) {
-      yield {
-        section: "pending",
-        words: [group.name, consumer.name, formatId(id), `${deliveredMs}`, `${deliveries}`],
-      };
+    for (const pending of group.pendingRange()) if (!isReleased(pending)) yield pendingItem(group, pending);
+    for (const pending of group.isOrderedByTime ? group.pendingByTime() : []) {
+      if (!isReleased(pending)) break;
+      yield pendingItem(group, pending);
     }
   }
+}
+
+function pendingItem(group: Group, pending: Pending): Item {
+  const { consumer, id, deliveredMs, deliveries } = pending;
+  const words = [group.name, consumer.name, formatId(id), `${deliveredMs}`, `${deliveries}`];
+  return { section: "pending", words, isReleased: isReleased(pending) };
+}
+
+/** The messages that XADD IDMP remembers. No command lists them. */
+export function producerItems(stream: Stream): IteratorObject<Item> {
+  return new Producers(stream).messages().map(({ producer, iid, id }) => (
+    { section: "producers", words: [producer, iid, formatId(id)] }
+  ));
 }
 
 function* streamItems(session: Session, key: string): Generator<Item> {
   const stream = new Stream(session, key);
   yield* groupItems(stream);
+  yield* windowItems(new Producers(stream).window);
+  yield* producerItems(stream);
   for (const { key: id, value } of stream.entries.ascending()) {
     yield { section: "entries", words: [formatId(id), ...decodeWords(value)] };
   }
@@ -88,7 +105,10 @@ function* dump(session: Session, [, key = ""]: Args): Steps<Reply> {
   const type = TYPE_NAMES[row.type] as CollectionType;
   const items = yield* collected(ITEMS[type](session, key));
   const firstMs = items.reduce((least, { expiresMs = Infinity }) => Math.min(least, expiresMs), Infinity);
-  const encoder = encoderFor(type, session.nowMs, firstMs < Infinity ? firstMs : undefined);
+  const isExtended = items.some(isStreamExtension);
+  const encoder = isExtended
+    ? new StreamEncoder(session.nowMs, true)
+    : encoderFor(type, session.nowMs, firstMs < Infinity ? firstMs : undefined);
   const texts = yield* collected(
     inRuns(items).map((run) => {
       session.spend(4 * run.length);
@@ -98,7 +118,7 @@ function* dump(session: Session, [, key = ""]: Args): Steps<Reply> {
   return sealed(
     session,
     [encodeByte(encoder.code), encoder.head, ...texts],
-    firstMs < Infinity ? FIELD_TTLS_VERSION : RDB_VERSION,
+    isExtended ? RELEASES_VERSION : firstMs < Infinity ? FIELD_TTLS_VERSION : RDB_VERSION,
   );
 }
 

@@ -24,6 +24,11 @@ const LONG_DOUBLE: Format = { bits: 64, exponentMin: -16445, magnitudeMax: 16384
 const DOUBLE: Format = { bits: 53, exponentMin: -1074, magnitudeMax: 1024 };
 
 const ZERO: Binary = { mantissa: 0n, exponent: 0 };
+/** The greatest finite number. */
+export const LONG_DOUBLE_MAX: Binary = {
+  mantissa: 2n ** BigInt(LONG_DOUBLE.bits) - 1n,
+  exponent: LONG_DOUBLE.magnitudeMax - LONG_DOUBLE.bits,
+};
 /** Redis' limit for long doubles. It also bounds the size of the big integers here. */
 const TEXT_LENGTH_MAX = 5119;
 const DECIMALS = 17;
@@ -48,9 +53,21 @@ export function hexadecimalDoubleOf(text: string): number | undefined {
 /** The rounded sum; undefined if it is not finite. */
 export function addLongDoubles(a: LongDouble, b: LongDouble): Binary | undefined {
   if (a === "infinite" || b === "infinite") return undefined;
+  const { mantissa, exponent } = exactSum(a, b);
+  return rounded(mantissa, 1n, exponent, LONG_DOUBLE);
+}
+
+/** The sum, with as many bits as it needs. */
+export function exactSum(a: Binary, b: Binary): Binary {
   const exponent = Math.min(a.exponent, b.exponent);
-  const sum = (a.mantissa << BigInt(a.exponent - exponent)) + (b.mantissa << BigInt(b.exponent - exponent));
-  return rounded(sum, 1n, exponent, LONG_DOUBLE);
+  const mantissa = (a.mantissa << BigInt(a.exponent - exponent)) +
+    (b.mantissa << BigInt(b.exponent - exponent));
+  return { mantissa, exponent };
+}
+
+/** The number with the opposite sign. */
+export function negated({ mantissa, exponent }: Binary): Binary {
+  return { mantissa: -mantissa, exponent };
 }
 
 /** With up to 17 decimals, and without an exponent or trailing zeros. */

@@ -1,6 +1,6 @@
 /** RESTORE: stores what DUMP of kv, Redis or Valkey has returned. */
 
-import { damaged, FIRST_VALKEY_VERSION, RdbError, ValueType } from "../../rdb/format.ts";
+import { damaged, FIRST_VALKEY_VERSION, Opcode, RdbError, ValueType } from "../../rdb/format.ts";
 import { BAD_PAYLOAD, openPayload } from "../../rdb/payload.ts";
 import { Refusal } from "../context.ts";
 import { addingCalls, fieldTtlCalls } from "../serial/calls.ts";
@@ -54,10 +54,13 @@ function* callsFor(
   session.spend(payload.length >> 3);
   const { input, version = 0 } = openPayload(payload) ?? {};
   if (input === undefined) throw new CommandError(BAD_PAYLOAD);
-  const findings: Findings = { obstacle: undefined, differences: new Set(), consumers };
+  const findings: Findings = { obstacle: undefined, consumers };
   const calls: Args[] = [];
   try {
     const code = input.byte();
+    if (code === Opcode.KeyMetadata) {
+      throw new CommandError("ERR kv cannot store this value as it is: a module has attached metadata to it");
+    }
     if (code === ValueType.String) return [["SET", key, input.word()]];
     const { type, read } = ENCODINGS[version >= FIRST_VALKEY_VERSION ? "VALKEY" : "REDIS"]!.get(code) ??
       damaged("its type is unknown");
@@ -65,8 +68,10 @@ function* callsFor(
       session.spend(2 * run.length + (bytesOfItems(run) >> 5));
       yield void calls.push(...addingCalls(key, type!, run, calls.length === 0), ...fieldTtlCalls(key, run));
     }
-    const loss = findings.obstacle ?? [...findings.differences].map((how) => `with kv import, ${how}`)[0];
-    if (loss !== undefined) throw new CommandError(`ERR kv cannot store this value as it is: ${loss}`);
+    const { obstacle } = findings;
+    if (obstacle !== undefined) {
+      throw new CommandError(`ERR kv cannot store this value as it is: ${obstacle}`);
+    }
     return calls.length > 0 ? calls : damaged("it is empty");
   } catch (error) {
     throw error instanceof RdbError ? new CommandError("ERR Bad data format") : error;

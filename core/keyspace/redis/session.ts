@@ -49,6 +49,7 @@ export function openSession(
     scripts,
     relayed: undefined,
     isWoken: false,
+    isReplay: false,
     stringBytesMax: STRING_BYTES_MAX,
     trace: undefined,
     commandNamed,
@@ -138,6 +139,7 @@ export function runUnit(
   session.rights = rights;
   session.relayed = unit.relayed;
   session.isWoken = unit.awaited !== undefined;
+  session.isReplay = unit.replay !== undefined;
   session.stringBytesMax = Math.min(unit.stringBytesMax ?? Infinity, STRING_BYTES_MAX);
   if (unit.isMonitored) session.trace = new Trace(true);
   context.rows.lookups?.().reset();
@@ -203,6 +205,7 @@ function* completeCalls(
         keys,
         timeoutMs: reply.timeoutMs,
         retry: (reply.retry ?? []).map(bytesFromBinary),
+        dueInMs: reply.dueInMs,
       };
     }
     const sent = reply instanceof Blocked ? reply.timeoutReply : reply;

@@ -15,8 +15,11 @@ import { RENAME_COMMANDS } from "./rename.ts";
 import { PUBLISH_COMMANDS } from "./publish.ts";
 import { BITFIELD_COMMANDS } from "./strings/bitfield.ts";
 import { BITMAP_COMMANDS } from "./strings/bitmaps.ts";
+import { BITOP_COMMAND } from "./strings/bitop.ts";
 import { SCRIPTING_COMMANDS } from "./scripting/commands.ts";
 import { COUNTER_COMMANDS } from "./strings/counters.ts";
+import { CONDITION_COMMANDS } from "./strings/conditions.ts";
+import { INCREX_COMMAND } from "./strings/increx.ts";
 import { HYPERLOGLOG_COMMANDS } from "./strings/hyperloglog.ts";
 import { LCS_COMMANDS } from "./strings/lcs.ts";
 import { SORT_COMMANDS } from "./sort.ts";
@@ -45,9 +48,12 @@ const FAMILIES: readonly (readonly RedisCommand[])[] = [
   LIST_ELEMENT_COMMANDS,
   STREAM_COMMANDS,
   STRING_COMMANDS,
+  CONDITION_COMMANDS,
   COUNTER_COMMANDS,
+  [INCREX_COMMAND],
   LCS_COMMANDS,
   BITMAP_COMMANDS,
+  [BITOP_COMMAND],
   BITFIELD_COMMANDS,
   HYPERLOGLOG_COMMANDS,
   HASH_COMMANDS,

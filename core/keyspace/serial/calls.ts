@@ -2,7 +2,7 @@
 
 import type { Args } from "../redis/command.ts";
 import { DEADLINE_MS_MAX } from "../tree/deadlines.ts";
-import type { CollectionType, Item, Section } from "./parts.ts";
+import { type CollectionType, deliveriesOf, type Item, type Section } from "./parts.ts";
 
 const ADDS = { string: "SETRANGE", hash: "HSET", list: "RPUSH", set: "SADD", zset: "ZADD" } as const;
 
@@ -40,7 +40,7 @@ function memberCall(key: string, type: keyof typeof ADDS, items: readonly Item[]
 
 function streamCalls(key: string, items: readonly Item[], isFirst: boolean): Args[] {
   const calls: Args[] = isFirst ? withStandIn(key, "0-1", []) : [];
-  for (const { section, words } of items) calls.push(...STREAM_CALLS[section](key, words));
+  for (const item of items) calls.push(...STREAM_CALLS[item.section](key, item.words, item));
   return calls;
 }
 
@@ -50,20 +50,31 @@ function withStandIn(key: string, id: string, calls: readonly Args[]): Args[] {
 }
 
 /** For a pending item whose entry exists. */
-export function claimCall(key: string, [group, consumer, id, atMs, count]: readonly string[]): Args {
-  return ["XCLAIM", key, group!, consumer!, "0", id!, "TIME", atMs!, "RETRYCOUNT", count!, "FORCE", "JUSTID"];
+export function pendingCall(key: string, { words, isReleased }: Pick<Item, "words" | "isReleased">): Args {
+  const [group, consumer, id, atMs, count] = words;
+  const options = ["RETRYCOUNT", `${deliveriesOf(count!)}`, "FORCE"];
+  return isReleased
+    ? ["XNACK", key, group!, "FAIL", "IDS", "1", id!, ...options]
+    : ["XCLAIM", key, group!, consumer!, "0", id!, "TIME", atMs!, ...options, "JUSTID"];
+}
+
+/** For a server that lacks XNACK: gives the entry of such a {@link pendingCall} to a consumer without a name. */
+export function releaseAsClaim([, key, group, , , , id, , count]: Args): Args {
+  return pendingCall(key!, { words: [group!, "", id!, "0", count!] });
 }
 
 function option(name: string, word: string | undefined): string[] {
   return word ? [name, word] : [];
 }
 
-const STREAM_CALLS: Record<Section, (key: string, words: readonly string[]) => Args[]> = {
+const STREAM_CALLS: Record<Section, (key: string, words: readonly string[], item: Item) => Args[]> = {
   members: () => [],
   groups: (key, [name, id, read]) => [["XGROUP", "CREATE", key, name!, id!, ...option("ENTRIESREAD", read)]],
   consumers: (key, words) => [["XGROUP", "CREATECONSUMER", key, ...words]],
   // XCLAIM needs the entry, which may have been deleted. That is why pending entries come before the real ones.
-  pending: (key, words) => withStandIn(key, words[2]!, [claimCall(key, words)]),
+  pending: (key, words, item) => withStandIn(key, words[2]!, [pendingCall(key, item)]),
+  window: (key, [seconds, count]) => [["XCFGSET", key, "IDMP-DURATION", seconds!, "IDMP-MAXSIZE", count!]],
+  producers: (key, words) => withStandIn(key, words[2]!, [["XIDMPRECORD", key, ...words]]),
   entries: (key, words) => [["XADD", key, ...words]],
   state: (key, [id, added, deleted]) => [
     ["XSETID", key, id!, ...option("ENTRIESADDED", added), ...option("MAXDELETEDID", deleted)],

@@ -1,7 +1,9 @@
-/** What Redis 8 stores and kv does not, in the words of an import's messages. */
+/** What a stream loses on some of its ways between servers, in the words of messages. */
 
 export const STREAM_DIFFERENCES = {
   producers: "the IDs by which XADD IDMP finds duplicates are left out",
+  window: "the settings of XCFGSET are left out",
   released: 'entries released by XNACK go to a consumer named "", and can be claimed at once',
-  deliveries: "a count of deliveries is cut to 2^53 - 1",
+  ambiguous:
+    "it has a value of a length that crashes Redis 8.8 and Valkey 9.1 if they read it from an RDB file",
 } as const;

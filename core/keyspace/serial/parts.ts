@@ -5,7 +5,16 @@ import { TYPE_NAMES } from "../rows.ts";
 export type CollectionType = Exclude<typeof TYPE_NAMES[number], "string">;
 
 /** In the order in which a stream's items come. All other types have only members. */
-export const SECTIONS = ["members", "groups", "consumers", "pending", "entries", "state"] as const;
+export const SECTIONS = [
+  "members",
+  "groups",
+  "consumers",
+  "pending",
+  "window",
+  "producers",
+  "entries",
+  "state",
+] as const;
 export type Section = typeof SECTIONS[number];
 
 /**
@@ -14,7 +23,10 @@ export type Section = typeof SECTIONS[number];
  * - members: element; or field, value; or member, score
  * - groups: name, last delivered ID, [entries read]
  * - consumers: group, name
- * - pending: group, consumer, ID, Unix time of the delivery, number of deliveries. Sorted by ID within a group
+ * - pending: group, consumer, ID, Unix time of the delivery, number of deliveries. Sorted by ID within a group, except
+ *   that in RDB the released ones come last, in the order of their release
+ * - window, once unless it is the default: for how many seconds XADD IDMP remembers messages, and how many of a producer
+ * - producers: producer, idempotent ID, ID of the entry
  * - entries: ID, then fields and values. Sorted by ID
  * - state, once: last ID, [entries added], [highest deleted ID]
  */
@@ -25,6 +37,10 @@ export interface Item {
   readonly expiresMs?: number | undefined;
   /** Of a consumer, if it is known: when it was last seen, likewise. */
   readonly seenMs?: number;
+  /** Likewise, when it was last active; -1 if never. */
+  readonly activeMs?: number;
+  /** Of a pending entry that XNACK has released. Its consumer is empty, and its time 0. */
+  readonly isReleased?: boolean;
 }
 
 /** The parts of a collection follow each other directly. */
@@ -66,15 +82,25 @@ export function largestElement({ type, items }: Pick<Part, "type" | "items">): n
   return items.reduce((max, item) => Math.max(max, sizeOf(item)), 0);
 }
 
-/** The length of the longest name of a group or consumer. */
+/** The length of the longest name of a group, a consumer, a producer or its message. */
 export function longestName({ items }: Pick<Part, "items">): number {
-  const sizeOf = ({ section, words }: Item) =>
-    section === "groups"
-      ? words[0]!.length
-      : section === "consumers" || section === "pending"
-      ? words[1]!.length
-      : 0;
+  const sizeOf = ({ section, words }: Item) => {
+    if (section === "members" || section === "entries" || section === "state" || section === "window") {
+      return 0;
+    }
+    return Math.max(words[0]!.length, section === "groups" ? 0 : words[1]!.length);
+  };
   return items.reduce((max, item) => Math.max(max, sizeOf(item)), 0);
+}
+
+/** Whether only servers with the commands of Redis 8.8 can store the item as it is. */
+export function isStreamExtension({ section, isReleased = false }: Item): boolean {
+  return isReleased || section === "window" || section === "producers";
+}
+
+/** A word of {@link wordOf} as a count of deliveries. The highest stands for the mark of XNACK FATAL. */
+export function deliveriesOf(word: string): bigint {
+  return word === `${Number.MAX_SAFE_INTEGER}` ? 2n ** 63n - 1n : BigInt(word);
 }
 
 /** Splits items into runs that fit into a part. A larger item is alone in its run. */

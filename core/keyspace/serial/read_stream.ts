@@ -1,7 +1,7 @@
 /** Reads a stream in an RDB file. There the entries precede the groups, so they are passed over first, and read last. */
 
 import { type Item, wordOf } from "./parts.ts";
-import { STREAM_DIFFERENCES } from "./differences.ts";
+import { windowItems } from "./window.ts";
 import { damaged, EntryFlag, UNKNOWN_COUNT, ValueType } from "../../rdb/format.ts";
 import { Input } from "../../rdb/input.ts";
 import { listpack } from "../../rdb/packed.ts";
@@ -24,7 +24,6 @@ export interface ConsumerTimes {
 export function* readStream(
   input: Input,
   type: number,
-  differences: Set<string>,
   times?: ConsumerTimes[],
 ): Generator<Item> {
   const entriesAt = input.position;
@@ -36,12 +35,13 @@ export function* readStream(
     ? [readId(input), readId(input), input.length()]
     : [0n, 0n, length];
   const groups: Item[][] = [];
-  for (let left = input.length(); left > 0; left--) groups.push(readGroup(input, type, differences, times));
+  for (let left = input.length(); left > 0; left--) groups.push(readGroup(input, type, times));
   if (new Set(groups.map(([group]) => group!.words[0])).size < groups.length) damaged("a group occurs twice");
-  if (type >= ValueType.StreamWithProducers) skipProducers(input, differences);
+  const producers = type >= ValueType.StreamWithProducers ? readProducers(input) : [];
   for (const section of ["groups", "consumers", "pending"]) {
     for (const items of groups) yield* items.filter((item) => item.section === section);
   }
+  yield* producers;
   const end = input.position;
   input.position = entriesAt;
   let found = 0;
@@ -92,7 +92,7 @@ function* readNode(base: Id, bytes: Uint8Array): Generator<{ id: Id; words: stri
 }
 
 /** The group's own item comes first. */
-function readGroup(input: Input, type: number, differences: Set<string>, times?: ConsumerTimes[]): Item[] {
+function readGroup(input: Input, type: number, times?: ConsumerTimes[]): Item[] {
   const name = input.word();
   const lastId = textOf(readId(input));
   const read = type >= ValueType.StreamWithCounters ? input.uint64() : UNKNOWN_COUNT;
@@ -100,45 +100,48 @@ function readGroup(input: Input, type: number, differences: Set<string>, times?:
     section: "groups",
     words: [name, lastId, read === UNKNOWN_COUNT ? "" : wordOf(Number(read))],
   }];
-  const pending: { id: string; atMs: number; deliveries: number }[] = [];
+  const pending = new Map<string, { readonly atMs: number; readonly deliveries: number }>();
   for (let left = input.length(); left > 0; left--) {
-    pending.push({ id: textOf(rawId(input)), atMs: input.unsigned(8), deliveries: input.length() });
+    pending.set(textOf(rawId(input)), { atMs: input.unsigned(8), deliveries: input.length() });
   }
-  const consumers = new Map<string, string>();
-  const assignTo = (consumer: string) => {
-    for (let left = input.length(); left > 0; left--) consumers.set(textOf(rawId(input)), consumer);
+  const readIds = () => {
+    const ids: string[] = [];
+    for (let left = input.length(); left > 0; left--) ids.push(textOf(rawId(input)));
+    return ids;
   };
+  const consumers = new Map<string, string>();
   for (let left = input.length(); left > 0; left--) {
     const consumer = input.word();
     const seenMs = readTime(input);
     const activeMs = type >= ValueType.StreamWithActiveTimes ? readTime(input) : seenMs;
     times?.push({ group: name, name: consumer, seenMs, activeMs });
     items.push({ section: "consumers", words: [name, consumer] });
-    assignTo(consumer);
+    for (const id of readIds()) consumers.set(id, consumer);
   }
-  if (consumers.size < pending.length) differences.add(STREAM_DIFFERENCES.released);
-  if (type >= ValueType.StreamWithReleases) assignTo("");
-  for (const { id, atMs, deliveries } of pending) {
+  const released = new Set(type >= ValueType.StreamWithReleases ? readIds() : []);
+  for (const [id, { atMs, deliveries }] of pending) {
+    if (released.has(id)) continue;
     const consumer = consumers.get(id) ?? damaged("a pending entry has no consumer");
-    if (deliveries > Number.MAX_SAFE_INTEGER) differences.add(STREAM_DIFFERENCES.deliveries);
     items.push({ section: "pending", words: [name, consumer, id, wordOf(atMs), wordOf(deliveries)] });
+  }
+  for (const id of released) {
+    const { deliveries } = pending.get(id) ?? damaged("a released entry is not pending");
+    items.push({ section: "pending", words: [name, "", id, "0", wordOf(deliveries)], isReleased: true });
   }
   return items;
 }
 
-function skipProducers(input: Input, differences: Set<string>): void {
-  const _seconds = input.length();
-  const _idsMax = input.length();
+function readProducers(input: Input): Item[] {
+  const items = windowItems({ seconds: input.length(), count: input.length() });
   for (let producers = input.length(); producers > 0; producers--) {
-    differences.add(STREAM_DIFFERENCES.producers);
-    input.string();
+    const producer = input.word();
     for (let ids = input.length(); ids > 0; ids--) {
-      input.string();
-      readId(input);
+      items.push({ section: "producers", words: [producer, input.word(), textOf(readId(input))] });
     }
   }
   const _added = input.length();
   const _duplicates = input.length();
+  return items;
 }
 
 function readTime(input: Input): number {

@@ -13,7 +13,6 @@ export interface Findings {
   obstacle: string | undefined;
   /** If present, it gets those of a stream. */
   readonly consumers?: ConsumerTimes[];
-  readonly differences: Set<string>;
 }
 
 export interface Encoding {
@@ -85,8 +84,19 @@ function* hashWithTtls(input: Input): Generator<Item> {
   }
 }
 
-function* listpackWithTtls(input: Input): Generator<Item> {
+function* earlyHashWithTtls(input: Input): Generator<Item> {
+  for (let left = input.length(); left > 0; left--) {
+    const expiresMs = input.length();
+    yield fieldOf([input.word(), input.word()], expiresMs);
+  }
+}
+
+function listpackWithTtls(input: Input): Generator<Item> {
   const _firstMs = input.unsigned(8);
+  return earlyListpackWithTtls(input);
+}
+
+function* earlyListpackWithTtls(input: Input): Generator<Item> {
   for (const [field, value, expiry] of inGroups(listpack(input.string()), 3)) {
     yield fieldOf([field!, value!], Number(expiry));
   }
@@ -117,13 +127,25 @@ function moduleName(id: bigint): string {
 /** Returns the name of the module's type. */
 export function skipModule(input: Input): string {
   const name = moduleName(input.uint64());
+  skipModuleFields(input, `a value of the module type ${name}`);
+  return name;
+}
+
+/** Skips what follows `Opcode.KeyMetadata`. */
+export function skipKeyMetadata(input: Input): void {
+  for (let left = input.length(); left > 0; left--) {
+    const _class = input.bytes(4);
+    skipModuleFields(input, "the metadata of a key");
+  }
+}
+
+function skipModuleFields(input: Input, what: string): void {
   for (let field = input.length(); field !== ModuleField.End; field = input.length()) {
     if (field <= ModuleField.Unsigned) input.length();
     else if (field <= ModuleField.Double) input.bytes(field === ModuleField.Float ? 4 : 8);
     else if (field === ModuleField.String) input.string();
-    else damaged(`a value of the module type ${name} has an unknown field`);
+    else damaged(`${what} has an unknown field`);
   }
-  return name;
 }
 
 function refuseOpaqueModule(input: Input): never {
@@ -146,7 +168,7 @@ function skipArray(input: Input): string {
 function stream(code: number): [number, Encoding] {
   return [code, {
     type: "stream",
-    read: (input, { differences, consumers }) => readStream(input, code, differences, consumers),
+    read: (input, { consumers }) => readStream(input, code, consumers),
   }];
 }
 
@@ -184,6 +206,8 @@ const COMMON: readonly [number, Encoding][] = [
 export const ENCODINGS: Readonly<Record<string, ReadonlyMap<number, Encoding>>> = {
   REDIS: new Map([
     ...COMMON,
+    [ValueType.EarlyHashWithTtls, { type: "hash", read: earlyHashWithTtls }],
+    [ValueType.EarlyHashListpackWithTtls, { type: "hash", read: earlyListpackWithTtls }],
     [ValueType.HashWithTtls, { type: "hash", read: hashWithTtls }],
     [ValueType.HashListpackWithTtls, { type: "hash", read: listpackWithTtls }],
     ...[ValueType.StreamWithProducers, ValueType.StreamWithReleases].map(stream),

@@ -1,10 +1,12 @@
 /** Encodes a stream for an RDB file; `read_stream.ts` has the layout. */
 
-import type { Item } from "./parts.ts";
+import { STREAM_DIFFERENCES } from "./differences.ts";
+import { deliveriesOf, type Item } from "./parts.ts";
 import { known } from "../../platform/assert.ts";
 import { EntryFlag, UNKNOWN_COUNT, ValueType } from "../../rdb/format.ts";
 import { bigEndian, encodeLength, encodeString, littleEndian } from "../../rdb/output.ts";
-import { encodeListpack } from "../../rdb/packed.ts";
+import { encodeListpack, isAmbiguousWord } from "../../rdb/packed.ts";
+import { DEFAULT_WINDOW } from "../redis/streams/producers.ts";
 
 /** Takes the items of one collection, in order. */
 export interface Encoder {
@@ -12,6 +14,8 @@ export interface Encoder {
   readonly code: number;
   /** What precedes all that has been encoded, and counts it. */
   readonly head: string;
+  /** What this encoding could not express so far, out of `STREAM_DIFFERENCES`. */
+  readonly differences?: ReadonlySet<string>;
   encode(items: readonly Item[]): string;
 }
 
@@ -22,20 +26,31 @@ const NODE_ENTRIES_MAX = 100;
 interface Group {
   readonly head: string;
   readonly pending: string[];
+  readonly released: string[];
   /** By name, with their pending IDs. */
-  readonly consumers: Map<string, { readonly seen: string; readonly ids: string[] }>;
+  readonly consumers: Map<string, { readonly times: string; readonly ids: string[] }>;
 }
 
-/** It keeps the groups until the stream's last item. */
+/** It keeps the groups and the producers until the stream's last item. */
 export class StreamEncoder implements Encoder {
-  readonly code = ValueType.StreamWithCounters;
+  readonly differences = new Set<string>();
   #nodes = 0;
   #length = 0;
   #firstId: string | undefined;
   readonly #groups = new Map<string, Group>();
+  #window = [DEFAULT_WINDOW.seconds, DEFAULT_WINDOW.count];
+  /** By name, with their encoded messages. */
+  readonly #producers = new Map<string, string[]>();
 
-  /** @param nowMs when the consumers count as last seen, unless their items say */
-  constructor(private readonly nowMs: number) {}
+  /**
+   * @param nowMs when the consumers count as last seen, unless their items say
+   * @param isExtended use the encoding of Redis 8.8, which has producers and released entries, and not that of 7.0
+   */
+  constructor(private readonly nowMs: number, private readonly isExtended = false) {}
+
+  get code(): number {
+    return this.isExtended ? ValueType.StreamWithReleases : ValueType.StreamWithCounters;
+  }
 
   get head(): string {
     return encodeLength(this.#nodes);
@@ -45,44 +60,77 @@ export class StreamEncoder implements Encoder {
     const entries = items.filter(({ section }) => section === "entries").map(({ words }) => words);
     this.#length += entries.length;
     this.#firstId ??= entries[0]?.[0];
+    if (entries.some((words) => words.some(isAmbiguousWord))) this.#note("ambiguous");
     let text = "";
     for (let at = 0; at < entries.length; at += NODE_ENTRIES_MAX, this.#nodes++) {
-      text += encodeNode(entries.slice(at, at + NODE_ENTRIES_MAX));
+      text += encodeNode(entries.slice(at, at + NODE_ENTRIES_MAX), !this.isExtended);
     }
-    for (const { section, words, seenMs = this.nowMs } of items) {
+    for (const item of items) {
+      const { section, words } = item;
       if (section === "groups") this.#addGroup(words);
-      else if (section === "consumers" || section === "pending") this.#addToGroup(words, seenMs);
+      else if (section === "consumers" || section === "pending") this.#addToGroup(item);
+      else if (section === "window") this.#window = words.map(Number);
+      else if (section === "producers") this.#addMessage(words);
       else if (section === "state") text += this.#end(words);
+      if (section === "window" || section === "producers") this.#note(section);
     }
     return text;
   }
 
-  #addGroup([name, lastId, read]: readonly string[]): void {
-    const head = encodeString(name!) + encodeId(lastId!) + encodeLength(read ? BigInt(read) : UNKNOWN_COUNT);
-    this.#groups.set(name!, { head, pending: [], consumers: new Map() });
+  #note(difference: keyof typeof STREAM_DIFFERENCES): void {
+    if (!this.isExtended) this.differences.add(STREAM_DIFFERENCES[difference]);
   }
 
-  #addToGroup([group, consumer, id, atMs, deliveries]: readonly string[], seenMs: number): void {
-    const { pending, consumers } = known(this.#groups.get(group!), "the group of a consumer");
-    const own = consumers.get(consumer!) ?? { seen: littleEndian(Math.floor(seenMs), 8), ids: [] };
-    consumers.set(consumer!, own);
+  #addGroup([name, lastId, read]: readonly string[]): void {
+    const head = encodeString(name!) + encodeId(lastId!) + encodeLength(read ? BigInt(read) : UNKNOWN_COUNT);
+    this.#groups.set(name!, { head, pending: [], released: [], consumers: new Map() });
+  }
+
+  #addToGroup({ words, seenMs = this.nowMs, activeMs = seenMs, isReleased }: Item): void {
+    const [group, consumer, id, atMs, deliveries] = words;
+    const { pending, released, consumers } = known(this.#groups.get(group!), "the group of a consumer");
+    if (isReleased) this.#note("released");
+    let ids = isReleased && this.isExtended ? released : consumers.get(consumer!)?.ids;
+    if (ids === undefined) {
+      const times = (this.isExtended ? [seenMs, activeMs] : [seenMs]).map((ms) =>
+        littleEndian(Math.floor(ms), 8)
+      );
+      ids = [];
+      consumers.set(consumer!, { times: times.join(""), ids });
+    }
     if (id === undefined) return;
-    own.ids.push(rawId(id));
-    pending.push(rawId(id) + littleEndian(BigInt(atMs!), 8) + encodeLength(BigInt(deliveries!)));
+    ids.push(rawId(id));
+    pending.push(rawId(id) + littleEndian(BigInt(atMs!), 8) + encodeLength(deliveriesOf(deliveries!)));
+  }
+
+  #addMessage([producer, iid, id]: readonly string[]): void {
+    const messages = this.#producers.get(producer!) ?? [];
+    messages.push(encodeString(iid!) + encodeId(id!));
+    this.#producers.set(producer!, messages);
   }
 
   #end([lastId, added, maxDeletedId]: readonly string[]): string {
-    const groups = [...this.#groups.values()].map(({ head, pending, consumers }) =>
+    const groups = [...this.#groups.values()].map(({ head, pending, released, consumers }) =>
       head + counted(pending) +
-      counted([...consumers].map(([name, { seen, ids }]) => encodeString(name) + seen + counted(ids)))
+      counted([...consumers].map(([name, { times, ids }]) => encodeString(name) + times + counted(ids))) +
+      (this.isExtended ? counted(released) : "")
     );
     const ids = [lastId, this.#firstId, maxDeletedId].map((id) => encodeId(id || "0-0")).join("");
-    return encodeLength(this.#length) + ids + encodeLength(BigInt(added || this.#length)) + counted(groups);
+    return encodeLength(this.#length) + ids + encodeLength(BigInt(added || this.#length)) + counted(groups) +
+      (this.isExtended ? this.#encodeProducers() : "");
+  }
+
+  /** The counts of added messages and of duplicates start anew. */
+  #encodeProducers(): string {
+    const producers = [...this.#producers].map(([name, messages]) => encodeString(name) + counted(messages));
+    const added = this.#producers.values().reduce((sum, { length }) => sum + length, 0);
+    return this.#window.map(encodeLength).join("") + counted(producers) + encodeLength(added) +
+      encodeLength(0);
   }
 }
 
 /** An entry is its ID, then fields and values. */
-function encodeNode(entries: readonly (readonly string[])[]): string {
+function encodeNode(entries: readonly (readonly string[])[], isForOlder: boolean): string {
   const fieldsOf = (entry: readonly string[]) => entry.filter((_, i) => i % 2 === 1);
   const first = entries[0]!;
   const base = halvesOf(first[0]!);
@@ -95,7 +143,7 @@ function encodeNode(entries: readonly (readonly string[])[]): string {
       : [0, ...offsets, fields.length, ...entry.slice(1)];
     return [...own, own.length];
   });
-  const node = encodeListpack([entries.length, 0, shared.length, ...shared, 0, ...words]);
+  const node = encodeListpack([entries.length, 0, shared.length, ...shared, 0, ...words], isForOlder);
   return encodeString(rawId(first[0]!)) + encodeString(node);
 }
 

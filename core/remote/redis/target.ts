@@ -9,6 +9,8 @@ import { modeOf, serverFacts, shardsOf } from "./layout.ts";
 import { keyName } from "../../bulk/key_list.ts";
 import type { Target } from "../../bulk/outbound/target.ts";
 import type { Args } from "../../keyspace/redis/command.ts";
+import { releaseAsClaim } from "../../keyspace/serial/calls.ts";
+import { STREAM_DIFFERENCES } from "../../keyspace/serial/differences.ts";
 import { DATABASES, type RowName, rowName } from "../../keyspace/rows.ts";
 import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
 import { KvError } from "../../platform/errors.ts";
@@ -22,6 +24,13 @@ const SLOT_LANES_MAX = 137;
 const PROBE_TTL_MS = 60_000;
 /** These errors may pass. */
 const OUTAGES = /^(TRYAGAIN|UNKNOWN|LOADING|BUSY|MOVED|ASK|CLUSTERDOWN|NOREPLICAS)$/;
+
+/** The commands of Redis 8 that a copy may send, and what a target without each loses. */
+const NEWER_CALLS: ReadonlyMap<string, string> = new Map([
+  ["XNACK", STREAM_DIFFERENCES.released],
+  ["XCFGSET", STREAM_DIFFERENCES.window],
+  ["XIDMPRECORD", STREAM_DIFFERENCES.producers],
+]);
 
 export interface TargetOptions {
   readonly endpoint: Endpoint;
@@ -55,6 +64,10 @@ export class RedisTarget implements Target, Disposable {
   readonly #servers: Server[] = [];
   #serverOf = (_key: string) => 0;
   #hasStreamCounters = true;
+  /** Which of {@link NEWER_CALLS} it lacks. */
+  readonly #lacked = new Set<string>();
+  /** The differences that `warn` has been told. */
+  readonly #told = new Set<string>();
   #libraries: ReadonlyMap<string, string> | undefined;
   /** These never reject. */
   #batch: Promise<unknown>[] = [];
@@ -62,7 +75,10 @@ export class RedisTarget implements Target, Disposable {
   #batchBytes = 0;
   #failure: Error | undefined;
 
-  constructor(private readonly options: TargetOptions) {}
+  constructor(
+    private readonly options: TargetOptions,
+    private readonly warn: (text: string) => void = () => {},
+  ) {}
 
   async open(): Promise<void> {
     const { endpoint } = this.options;
@@ -72,6 +88,8 @@ export class RedisTarget implements Target, Disposable {
       throw new KvError("invalid", `${seed.control.address} is a Redis Sentinel. Name its master`);
     }
     this.#hasStreamCounters = !(parseInt(seed.facts.get("redis_version") ?? "") < 7);
+    const rows = await seed.control.optional<unknown[]>("COMMAND", "INFO", ...NEWER_CALLS.keys());
+    for (const [i, name] of [...NEWER_CALLS.keys()].entries()) if (!rows?.[i]) this.#lacked.add(name);
     if (mode !== "cluster") return void this.#servers.push(seed);
     const shards = await shardsOf(seed.control, endpoint);
     for (const shard of shards) this.#servers.push(await this.#server(shard));
@@ -122,7 +140,8 @@ export class RedisTarget implements Target, Disposable {
     const key = name.slice(1);
     const server = this.#servers[this.#serverOf(key)]!;
     const redis = server.lanes.get(laneOf(server, db, key)) ?? await this.#lane(server, db, key);
-    const words = this.#hasStreamCounters ? args : withoutStreamCounters(args);
+    const words = this.#adapted(args, () => keyName(bytesFromBinary(key), db));
+    if (words === undefined) return;
     this.#batch.push(
       redis.send(words[0]!, ...words.slice(1).map(wire)).catch((error) =>
         this.#failure ??= named(keyName(bytesFromBinary(key), db), error)
@@ -175,6 +194,17 @@ export class RedisTarget implements Target, Disposable {
 
   [Symbol.dispose](): void {
     this.#opened.dispose();
+  }
+
+  /** The call as the target can run it; undefined if it cannot. */
+  #adapted(args: Args, nameOfKey: () => string): Args | undefined {
+    if (!this.#lacked.has(args[0]!)) return this.#hasStreamCounters ? args : withoutStreamCounters(args);
+    const difference = NEWER_CALLS.get(args[0]!)!;
+    if (!this.#told.has(difference)) {
+      this.warn(`the target lacks ${args[0]}, so in ${nameOfKey()} and any further streams, ${difference}`);
+    }
+    this.#told.add(difference);
+    return args[0] === "XNACK" ? releaseAsClaim(args) : undefined;
   }
 
   /** Waits for the batch before. */

@@ -29,6 +29,15 @@ export interface Transaction {
 /** A `#` begins an annotation of a log. */
 const WITHOUT_EFFECT = /^(ping$|replconf$|#)/;
 
+/** The options of XADD and XTRIM that pass as they are, with the number of their words. */
+const PLAIN_OPTIONS: ReadonlyMap<string, number> = new Map([
+  ["nomkstream", 1],
+  ["delref", 1],
+  ["acked", 1],
+  ["idmpauto", 2],
+  ["idmp", 3],
+]);
+
 export class CommandLog {
   readonly #parser = new RequestParser({ ...LIMITS, requestBytes: UPLOAD_BYTES_MAX });
   /** By SHA-1. Before version 7, Redis may send scripts in place of their effects. */
@@ -147,14 +156,16 @@ function libraryChange([, action = "", ...rest]: Args): Args {
   }
 }
 
-/** Redis makes an approximate trim exact, but leaves its LIMIT, which only a replica accepts there. KEEPREF is the default. */
+/** Redis makes an approximate trim exact, but leaves its LIMIT, which only a replica accepts there. */
 function withPlainTrim(args: Args): Args {
   const kept = args.slice(0, 2);
   for (let at = 2;;) {
     const option = args[at]?.toLowerCase();
+    const words = PLAIN_OPTIONS.get(option ?? "");
     if (option === "limit") at += 2;
+    // It is the default, and owners of the release before do not know it.
     else if (option === "keepref") at++;
-    else if (option === "nomkstream") kept.push(args[at++]!);
+    else if (words !== undefined) kept.push(...args.slice(at, at += words));
     else if (option !== "maxlen" && option !== "minid") return kept.concat(args.slice(at));
     else kept.push(...args.slice(at, at += /^[=~]$/.test(args[at + 1] ?? "") ? 3 : 2));
   }

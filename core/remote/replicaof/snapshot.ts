@@ -7,7 +7,7 @@ import { PageOrder } from "../../bulk/collections/page_order.ts";
 import { dateWord, type Entry } from "../../bulk/entry.ts";
 import { KeyList } from "../../bulk/key_list.ts";
 import { clusterLimits } from "../../bulk/limits.ts";
-import { Admission, placeOf, sourceKeyOf } from "../../bulk/load.ts";
+import { Admission, sourceKeyOf } from "../../bulk/load.ts";
 import { inBatches, sizeOf } from "../../bulk/put.ts";
 import { type RdbFile, RdbReader } from "../../bulk/rdb/reader.ts";
 import type { Client } from "../../client/api.ts";
@@ -58,18 +58,13 @@ export async function checkSnapshot(
   const reader = new RdbReader(file, { warn, warnOfMissedKeys: warn });
   const admission = new Admission({ ...await clusterLimits(client), hasTypes: true, clock });
   const rejected = new KeyList(warn, false);
-  const differing = new KeyList(warn, false);
   let stepMs = clock.monotonicMs();
   const groups = inBatches(reader.keys().map(sourceKeyOf), sizeOf, STEP_BYTES);
-  const keys = await admission.inspect(groups, rejected, async (admitted, total) => {
-    for (const key of admitted) {
-      if (key.difference !== undefined) differing.add(placeOf(key), key.difference);
-    }
+  const keys = await admission.inspect(groups, rejected, async (_, total) => {
     if (clock.monotonicMs() - stepMs < STEP_MS) return;
     await Promise.all([pulse(total), clock.sleep(0)]);
     stepMs = clock.monotonicMs();
   });
-  differing.print();
   rejected.print();
   if (rejected.count === 0) return { file, keys, reader };
   throw new KvError(

@@ -22,6 +22,8 @@ export class Blocker {
   /** It has timed out or been unblocked during a try. This is its reply, unless that try succeeds. */
   ending: Completion | CommandError | undefined;
   cancelTimer: Cancel | undefined;
+  /** Of the try that is due although no key has changed. */
+  cancelDueTry: Cancel | undefined;
   isOver = false;
 
   /**

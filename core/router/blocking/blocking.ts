@@ -243,6 +243,7 @@ export class Blocking {
     } else {
       if (blocker.lists.length === 0) this.#queueTried(blocker, completion, blocked);
       this.#foundNothing(blocker, blocked, before);
+      this.#tryWhenDue(blocker, blocked.dueInMs);
     }
     if (blocker.done === undefined || blocker.ending !== undefined) this.end(blocker);
     else this.#serveAll(blocker.lists);
@@ -279,6 +280,18 @@ export class Blocking {
     if (kind === ABSENT) this.#untried.confirm(lists, arrivals);
   }
 
+  /** Time alone can give XREADGROUP CLAIM something to take. */
+  #tryWhenDue(blocker: Blocker, dueInMs: number | undefined): void {
+    blocker.cancelDueTry?.();
+    if (dueInMs === undefined) return;
+    blocker.cancelDueTry = this.ports.clock.after(Math.min(dueInMs, TIMER_MS_MAX), () => {
+      // A try in flight sets the timer again.
+      if (blocker.attempt !== undefined || this.#isClosed) return;
+      this.#retry(blocker);
+      this.#precedence.release();
+    });
+  }
+
   /** A key of a blocked client has got another type. The client keeps its place, as one of the ordinary kind. */
   #ignoreOtherTypes(blocker: Blocker): void {
     blocker.kind = blocker.spec.kind(blocker.content.calls[0]!);
@@ -293,6 +306,7 @@ export class Blocking {
     blocker.lists = [];
     blocker.done = undefined;
     blocker.isOver = true;
+    blocker.cancelDueTry?.();
     blocker.cancelTimer?.();
     this.#untried.delete(blocker);
     for (const list of lists) {

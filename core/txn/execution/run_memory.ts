@@ -6,10 +6,10 @@ import { MEMORY_SHARES } from "../../platform/limits.ts";
 import { requestBytesMax, scaled } from "../../platform/memory/sizes.ts";
 import type { MemoryGuard } from "../../platform/ports.ts";
 import type { KeyAccess } from "../access.ts";
-import { allowsLongValues } from "./ahead.ts";
 import type { RunnableUnit } from "../batch.ts";
 import type { Overlay } from "./overlay.ts";
 import type { SlotParts } from "../slot.ts";
+import { writeLimitsOf } from "./write_limits.ts";
 
 /** A unit looks for room each time that it has done this much work. A smaller unit never waits for memory. */
 const CHECK_FUEL = 1024;
@@ -26,11 +26,14 @@ const WAIT_MS_MAX = 20_000;
 
 /** The limits that the commands of a run see. */
 export function limitsOf(parts: SlotParts): Context["limits"] & { readonly replyBytesMax: number } {
-  const { config, memoryGuard } = parts;
+  const { memoryGuard } = parts;
+  // Spelled out: a spread would cost as much as a short command.
+  const { keyBytesMax, valueBytesMax, pieceBytes, lacksStreamExtensions } = writeLimitsOf(parts);
   return {
-    keyBytesMax: config.keyBytesMax,
-    valueBytesMax: config.valueBytesMax,
-    pieceBytes: allowsLongValues(parts) ? config.pieceBytes : undefined,
+    keyBytesMax,
+    valueBytesMax,
+    pieceBytes,
+    lacksStreamExtensions,
     replyBytesMax: Math.min(REPLY_BYTES_MAX, requestBytesMax(memoryGuard) + FRAMING_BYTES),
     scriptBytesMax: scaled(SCRIPT_BYTES_MAX, memoryGuard),
   };

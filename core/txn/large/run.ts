@@ -1,5 +1,6 @@
 /** A large unit, from its wait for a worker to its commit record. See README.md. */
 
+import { writeLimitsOf } from "../execution/write_limits.ts";
 import type { Effect } from "../../keyspace/rows.ts";
 import type { Steps } from "../../keyspace/steps.ts";
 import { assert } from "../../platform/assert.ts";
@@ -120,7 +121,7 @@ export class LargeRun {
       caller,
       isReadOnly: kind === "read",
       following: this.parts.ownership.ring?.following,
-      config,
+      config: { ...writeLimitsOf(this.parts), msn: config.msn },
       ...partSizeOf(config),
     };
     const source = { query: (query: Query) => queries.ask(query), subscribers: subscribers() };

@@ -110,12 +110,11 @@ class PooledWorker {
     source: RowSource,
   ): Promise<Ending> {
     const { clock, random, threads } = this.parts;
-    const { msn, keyBytesMax, valueBytesMax, pieceBytes } = config;
     assert(caller.isAdmin || caller instanceof UserRights, "a caller is an admin or a user");
     this.#drop();
     this.#thread ??= this.#start();
     const task: Task = {
-      ...{ isReadOnly, partRows, partBytes, config: { msn, keyBytesMax, valueBytesMax, pieceBytes } },
+      ...{ isReadOnly, partRows, partBytes, config },
       following,
       requestBytes: request.reduce((sum, { length }) => sum + length, 0),
       user: caller instanceof UserRights ? caller.user : undefined,

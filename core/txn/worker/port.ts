@@ -5,6 +5,7 @@ import type { Config } from "../../platform/config.ts";
 import type { Caller } from "../../platform/ports.ts";
 import type { Message, Subscribers } from "../batch.ts";
 import type { ErrorDetail } from "../../../proto/gen/kv/v1/kv.ts";
+import type { WriteLimits } from "../execution/write_limits.ts";
 import type { Following } from "../../../proto/gen/kv/v1/ring.ts";
 
 export interface LargeUnit {
@@ -14,7 +15,7 @@ export interface LargeUnit {
   /** It has no effects but expiries. */
   readonly isReadOnly: boolean;
   readonly following?: Following | undefined;
-  readonly config: Pick<Config, "msn" | "keyBytesMax" | "valueBytesMax" | "pieceBytes">;
+  readonly config: WriteLimits & Pick<Config, "msn">;
   /** A part ends at either size. Chunks of the reply have `partBytes`. */
   readonly partRows: number;
   readonly partBytes: number;

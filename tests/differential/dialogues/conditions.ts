@@ -1,10 +1,12 @@
 /** Each conditional command in each state that decides it. Random draws meet some of these too rarely. */
 
 import { FAR_SECONDS as T } from "../times.ts";
-import { type Dialogue, say } from "../transcript.ts";
+import { normalized } from "../family.ts";
+import type { Resp } from "../resp.ts";
+import { type Ask, type Dialogue, say } from "../transcript.ts";
 
 /** The text with each choice of its `{a,b}` groups. */
-function expand(text: string): string[] {
+export function expand(text: string): string[] {
   const [group, choices] = /\{(.*?)\}/.exec(text) ?? [];
   return choices?.split(",").flatMap((choice) => expand(text.replace(group!, () => choice))) ?? [text];
 }
@@ -44,6 +46,15 @@ const CASES = [
   `${GROUP}; xreadgroup group g ann count 1 streams k >; xclaim k g bob 0 1 2 {justid,force}; xpending k g`,
   `${GROUP}; xreadgroup group g ann streams k >; xautoclaim k g bob 0 0 {justid,count 1}; xpending k g`,
   `${GROUP}; xgroup {setid k g,create k h} 1 entriesread {1,2}; xinfo groups k`,
+  "set {to,k} abc; {set k new,delex k} {ifdeq,ifdne} {78af5f94892f3950,0000000000000000}; get k",
+  `set {to,k} 5 {,exat ${T}}; increx k byint 3 ubound {7,9} {,saturate} {,persist,exat ${T + 1},exat ${
+    T + 1
+  } enx,exat 1}; get k; expiretime k`,
+  "set k 9223372036854775806; increx k {byint 5,ubound -5} {,saturate}",
+  `${GROUP}; xreadgroup group g ann count 1 streams k >; {xdelex k,xackdel k g} {,delref,acked} ids 3 1 2 3; xpending k g`,
+  `${GROUP}; xadd k 3 f c; xreadgroup group g ann streams k >; xack k g 2 3; xtrim k maxlen {1,2} {acked,delref}; xrange k - +`,
+  `${GROUP}; xreadgroup group g ann streams k >; xnack k g {silent,fail,fatal} ids 2 2 1; xpending k g - + 9; ` +
+  "xautoclaim k g bob 3600000 0 count 1 justid; xpending k g",
   "xadd k {,nomkstream} 1 f a; xsetid k 5; xadd k 5-* f b",
 ];
 
@@ -54,10 +65,30 @@ const NEVER_BLOCKING = [
   "xread block 0 streams none $",
 ];
 
+/** Released entries come first, in the order of their release, then the longest idle, and then new ones. */
+async function claimInOrder(ask: Ask): Promise<void> {
+  await say(
+    ask,
+    `del k; ${GROUP}; xadd k 3 f c; xadd k 4 f d; xadd k 5 f e; xreadgroup group g ann streams k >; xadd k 6 f f
+    xclaim k g ann 0 3 time 2000; xclaim k g ann 0 4 time 1000; xnack k g fail ids 2 2 1`,
+  );
+  const withoutIdleTimes = ({ items, ...plain }: Resp): Resp =>
+    items === undefined
+      ? plain
+      : { ...plain, items: items.toSpliced(2, Number(items.length === 4)).map(withoutIdleTimes) };
+  const claim = "xreadgroup group g bob count 3 claim 3600000 streams k >";
+  await say(
+    ask,
+    `${claim}; ${claim}; ${claim}; xgroup delconsumer k g bob; ${claim}`,
+    (words) => normalized(words, withoutIdleTimes),
+  );
+}
+
 export const CONDITIONS: Dialogue = {
   name: "conditions",
   async play(ask) {
     for (const text of CASES.flatMap(expand)) await say(ask, `del k to; ${text}`);
+    await claimInOrder(ask);
     for (const call of NEVER_BLOCKING.flatMap(expand)) {
       await ask(["eval", "return redis.call(unpack(ARGV))", 0, ...call.split(" ")]);
     }

@@ -1,7 +1,7 @@
 /** Streams and consumer groups. IDs are explicit and small, because the two servers' clocks differ. */
 
 import type { Dice, Words } from "../dice.ts";
-import { type Case, type Family, normalized } from "../family.ts";
+import { type Case, type Family, normalized, type Sequence, sorted } from "../family.ts";
 import type { Resp } from "../resp.ts";
 
 const LAST = "18446744073709551615";
@@ -26,14 +26,17 @@ const ODD_IDS = [
 /** An hour. Entries are idle for much less, or, by `IDLE` and `TIME`, for much more. */
 const LONG_MS = 3_600_000;
 
+const FUTURE_MS = 9_000_000_000_000;
+
 const TIMES = ["idle", "inactive", "seen-time", "active-time"];
-/** Properties of what only Redis 8 has. */
+/** kv shows these properties only once a stream has used them. The dialogue `conditions` compares them. */
 const NEWER = /^(idmp-|pids-|iids-|nacked-)/;
 
 const key = (d: Dice) => d.key("stream");
 const group = (d: Dice) => d.pick(["g", "g", "g", "g", "", "other"]);
 const consumer = (d: Dice) => d.pick(["ann", "bob", "", "block", "c".repeat(600)]);
 const idleMin = (d: Dice) => d.pick([0, 0, 0, -1, LONG_MS, LONG_MS, "x"]);
+const policy = (d: Dice) => d.options(1, "keepref", "DELREF", "acked", "acked");
 const fields = (d: Dice) => d.repeat(1, 3, () => [d.text(3), d.text()]);
 
 function id(d: Dice): string {
@@ -55,6 +58,68 @@ function trimming(d: Dice): Words {
   return d.chance(0.6)
     ? ["MAXLEN", ...d.maybe("="), d.integer(-1, d.pick([10, 200]))]
     : ["minid", ...d.maybe("="), id(d)];
+}
+
+function idList(d: Dice): Words {
+  const ids = d.repeat(1, 6, () => id(d));
+  return ["IDS", d.chance(0.05) ? d.integer(0, 7) : ids.length, ...ids];
+}
+
+/** With ACKED, how far a positive MAXLEN gets depends on the layout too. */
+function trimmingByPolicy(d: Dice): Words {
+  if (d.chance(0.5)) return [...d.pick([["maxlen", d.int(0, 20)], ["minid", id(d)]]), "delref"];
+  return ["ACKED", ...d.pick([["maxlen", 0], ["minid", id(d)]])];
+}
+
+/** IDs that a server chooses follow the last one, which lies in the future. So they agree, and no message expires. */
+function idempotent(d: Dice): Sequence {
+  const scratch = "producers";
+  const producer = () => d.pick(["p", "p", "q", ""]);
+  const iid = () => d.pick(["a", "b", "c", "d", ""]);
+  const step = () =>
+    d.pick<Words>([
+      [
+        "xadd",
+        scratch,
+        "idmp",
+        producer(),
+        iid(),
+        ...d.maybe("maxlen", 3),
+        d.chance(0.1) ? "7-*" : "*",
+        "f",
+        "v",
+      ],
+      [
+        "xadd",
+        scratch,
+        "IDMPAUTO",
+        producer(),
+        "*",
+        ...d.repeat(1, 2, () => [d.pick(["a", "ab"]), d.pick(["", "b"])]),
+      ],
+      ["xidmprecord", scratch, producer(), iid(), `${FUTURE_MS}-${d.int(0, 5)}`],
+      ...d.chance(0.3)
+        ? [["xcfgset", scratch, ...d.options(2, ["idmp-maxsize", d.int(0, 3)], ["idmp-duration", 9])]]
+        : [],
+    ]);
+  const first = [["xadd", scratch, `${FUTURE_MS}-0`, "f", "v"], ["xcfgset", scratch, "idmp-maxsize", 2]];
+  const info = normalized(
+    ["xinfo", "stream", scratch],
+    ({ mark, items }) => ({ mark, items: items!.slice(6) }),
+  );
+  return { steps: [...first, ...Array.from({ length: d.size(5, 20) }, step), info, ["del", scratch]] };
+}
+
+/** The order of claims depends on each server's clock, so all are taken, and only their IDs and counts are compared. */
+function claiming(d: Dice): Case {
+  const words = ["xreadgroup", "group", group(d), consumer(d), "claim", idleMin(d), ...d.maybe("noack")];
+  const plain = (reply: Resp): Resp => {
+    const { mark, items } = reply;
+    if (items === undefined) return reply;
+    if (items.length === 4 && items[2]!.mark === ":") return { mark, items: items.toSpliced(2, 1) };
+    return sorted({ mark, items: items.map(plain) });
+  };
+  return normalized([...words, "streams", key(d), d.chance(0.9) ? ">" : "0"], plain);
 }
 
 function streams(d: Dice, usual: string): Words {
@@ -113,6 +178,16 @@ export default {
     ) => ["xadd", key(d), ...d.options(2, "nomkstream", trimming(d)), "9-*", ...fields(d), ...d.maybe("odd")],
     (d) => ["xtrim", key(d), ...trimming(d), ...d.chance(0.05) ? ["bogus"] : []],
     (d) => ["xdel", key(d), ...d.repeat(1, 8, () => id(d))],
+    (d) => ["xdelex", key(d), ...policy(d), ...idList(d)],
+    (d) => ["xackdel", key(d), group(d), ...policy(d), ...idList(d)],
+    (d) => ["xtrim", key(d), ...trimmingByPolicy(d)],
+    (d) => ["xadd", key(d), ...trimmingByPolicy(d), "9-*", ...fields(d)],
+    (d) => [
+      ...["xnack", key(d), group(d), d.pick(["silent", "FAIL", "fail", "fatal", "x"]), ...idList(d)],
+      ...d.options(2, "force", ["retrycount", d.integer(-1, 5)]),
+    ],
+    claiming,
+    idempotent,
     (d) => ["xlen", key(d)],
     (d) => ["xrange", key(d), bound(d, "-"), bound(d, "+"), ...d.options(1, ["count", d.int64(-1, 9)])],
     (d) => ["xrevrange", key(d), bound(d, "+"), bound(d, "-"), ...d.options(1, ["COUNT", d.int64(-1, 9)])],

@@ -1,11 +1,33 @@
 /** Strings and counters. */
 
-import type { Dice } from "../dice.ts";
+import type { Dice, Words } from "../dice.ts";
 import type { Family } from "../family.ts";
 import { expiryTime, timeOptions } from "../times.ts";
 
 const key = (d: Dice) => d.key(d.chance(0.8) ? "string" : "counter");
 const pairs = (d: Dice) => [...d.repeat(1, 3, () => [key(d), d.text()]), ...d.chance(0.05) ? ["odd"] : []];
+/** Those of "m0" and of the empty string, and none. */
+const digest = (d: Dice) => d.pick(["4fce858f2c81b5e0", "2D06800538D394C2", "0000000000000000"]);
+
+function comparison(d: Dice): Words {
+  return d.chance(0.5) ? [d.pick(["ifeq", "IFNE"]), d.text(2)] : [d.pick(["ifdeq", "IFDNE"]), digest(d)];
+}
+
+function increx(d: Dice): Words {
+  const isFloat = d.chance(0.3);
+  const number = () => isFloat ? d.float() : d.int64(-50, 50);
+  const bounds = [...d.maybe("lbound", number()), ...d.maybe("UBOUND", number()), ...d.maybe("saturate")];
+  return [
+    ...[
+      "increx",
+      d.key("counter"),
+      ...isFloat ? ["byfloat", number()] : d.maybe("byint", number()),
+      ...bounds,
+    ],
+    ...d.options(1, "persist", ...timeOptions(d)),
+    ...d.chance(0.2) ? ["enx"] : [],
+  ];
+}
 
 export default {
   generators: [
@@ -34,6 +56,12 @@ export default {
       const count = d.chance(0.1) ? d.pick([0, 9, "x"]) : words.length >> 1;
       return ["msetex", count, ...words, ...d.options(2, "nx", "XX", "keepttl", ...timeOptions(d))];
     },
+    (d) => ["set", key(d), d.text(2), ...comparison(d), ...d.options(2, "get", "keepttl")],
+    (d) => ["delex", d.anyKey(), ...d.options(1, ["ifdeq", "short"], "ifeq")],
+    (d) => ["delex", key(d), ...comparison(d)],
+    (d) => ["digest", key(d)],
+    increx,
+    increx,
     (d) => [d.pick(["setnx", "getset", "append"]), key(d), d.text()],
     (d) => ["setex", key(d), expiryTime(d, "ex"), d.text()],
     (d) => ["psetex", key(d), expiryTime(d, "px"), d.text()],

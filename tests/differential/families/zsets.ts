@@ -22,7 +22,7 @@ function counted(d: Dice, draw: (d: Dice) => string): [Words, number] {
 function combination(d: Dice): Words {
   const [keys, count] = counted(d, () => d.key(d.chance(0.75) ? "zset" : "set"));
   const weights = ["weights", ...d.repeat(count, count, () => [d.chance(0.8) ? d.int(1, 3) : d.float()])];
-  const aggregate = ["AGGREGATE", d.pick(["sum", "MIN", "max", "max", "avg"])];
+  const aggregate = ["AGGREGATE", d.pick(["sum", "MIN", "max", "Count", "avg"])];
   return [...keys, ...d.options(2, weights, aggregate, ...d.chance(0.1) ? [["limit", 1], "withscores"] : [])];
 }
 

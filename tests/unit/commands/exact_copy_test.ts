@@ -134,6 +134,29 @@ Deno.test("restore: kept keys and libraries are named, and --replace makes all e
   assertEquals([keysOf(target), target.texts(), results()], [keysOf(source), { a: "new" }, [1, 1, 1, 1]]);
 });
 
+Deno.test("restore: a stream keeps its producers, its window and its released entries", async () => {
+  await using directory = await tempDirectory();
+  const file = `${directory.path}/f`;
+  const source = new MemoryCluster();
+  const target = new MemoryCluster();
+  const id = "9000000000000-1";
+  for (
+    const call of [
+      "XADD s 9000000000000-0 f v",
+      "XCFGSET s IDMP-MAXSIZE 7",
+      "XADD s IDMP p a * f v",
+      "XGROUP CREATE s g $",
+      `XNACK s g FATAL IDS 1 ${id} FORCE`,
+      "XTRIM s MAXLEN 0",
+    ]
+  ) source.redis(0, call);
+  await source.kv(["backup", file]);
+  assertEquals((await hasty(() => target.kv(["restore", file]))).code, 0);
+  for (const call of ["XINFO STREAM s FULL", "XADD s IDMP p a * f v"]) {
+    assertEquals(target.redis(0, call), source.redis(0, call));
+  }
+});
+
 Deno.test("import: a TTL grows neither behind a slow collection, nor by a slow write", async () => {
   const { now } = Date;
   const { wallMs, monotonicMs } = systemClock;

@@ -110,16 +110,20 @@ Deno.test("import: fields keep their TTLs, and one that has just expired is drop
   }
 });
 
-Deno.test("import: an entry released by XNACK can be claimed at once, and its stream is named", async () => {
+Deno.test("import: an entry released by XNACK stays released, and a stream with producers is named", async () => {
   using source = new StandIn("XADD s 1-1 f v", "XADD s 2-1 f v", "XGROUP CREATE s g $");
   source.replies["XPENDING"] = () => [["1-1", "", -1, 2n ** 63n - 1n], ["2-1", "busy", 0, 1]];
   source.replies["XINFO"] = ([, what]) =>
-    what === "STREAM" ? ["last-generated-id", "2-1", "pids-tracked", 1] : undefined;
+    what === "STREAM"
+      ? ["last-generated-id", "2-1", "idmp-duration", 7, "idmp-maxsize", 8, "pids-tracked", 1]
+      : undefined;
   const target = new MemoryCluster();
   assertMatch(
     (await source.importInto(target)).err,
-    /^s: .*XNACK.*deliveries.*IDMP.*\nwarning: 1 keys differ/,
+    /^s: .*IDMP.*\nwarning: 1 keys differ/,
   );
+  assertEquals(String(target.redis(0, "XPENDING s g 1 1-1 1")), `1-1,,-1,${2n ** 63n - 1n}`);
+  assertStringIncludes(String(target.redis(0, "XINFO STREAM s")), "idmp-duration,7,idmp-maxsize,8,");
   assertEquals(target.redis(0, "XAUTOCLAIM s g c 3600000 0 JUSTID"), ["0-0", ["1-1"], []]);
   // Like Redis 6, this source does not count them.
   assertStringIncludes(String(target.redis(0, "XINFO STREAM s")), "entries-added,2,");

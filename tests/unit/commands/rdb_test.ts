@@ -12,7 +12,8 @@ import { RdbReader } from "../../../core/bulk/rdb/reader.ts";
 import { resetScripting } from "../../../core/keyspace/redis/scripting/runtime.ts";
 import { bytesFromBinary, readBinary } from "../../../core/platform/bytes.ts";
 import { KvError } from "../../../core/platform/errors.ts";
-import { encodeString } from "../../../core/rdb/output.ts";
+import { encodeLength, encodeString } from "../../../core/rdb/output.ts";
+import { encodeListpack, isAmbiguousWord, listpack } from "../../../core/rdb/packed.ts";
 
 const LIBRARY = "#!lua name=answers\nredis.register_function('answer', function() return 42 end)";
 
@@ -106,10 +107,10 @@ for (const server of SERVERS) {
         const line of [
           /^array: .* type, array/m,
           /^vectors: .* type, vectorset/m,
-          /^stream: .*XNACK/m,
-          /^once: .*IDMP/m,
         ]
       ) assertMatch(err, line);
+      assertEquals(cluster.redis(0, "XPENDING stream group 2 2 1"), [["2-0", "", -1, 1]]);
+      assertMatch(String(cluster.redis(0, "XINFO STREAM once")), /iids-added,1,/);
     }
     assertEquals([code, cluster.texts()], [0, { string: "a".repeat(30) }]);
     assertEquals(cluster.redis(0, "SMEMBERS", "set"), ["a"]);
@@ -118,6 +119,38 @@ for (const server of SERVERS) {
     assertEquals((cluster.redis(0, "XPENDING", "stream", "group") as unknown[])[0], 2);
   });
 }
+
+Deno.test("RDB: both forms of a listpack's ambiguous lengths are read, and an export warns of them", async () => {
+  for (const length of [16_377, 16_378, 16_379, 2_097_146]) {
+    const words = ["x".repeat(length), "y"];
+    const forms = [true, false].map((isForOlder) => encodeListpack(words, isForOlder));
+    assertEquals(forms[0] !== forms[1], isAmbiguousWord(words[0]!));
+    for (const form of forms) assert([...listpack(bytesFromBinary(form))].join() === words.join());
+  }
+  const cluster = new MemoryCluster();
+  cluster.redis(0, "XADD", "s", "1", "f", "x".repeat(16_378));
+  assertMatch(
+    (await cluster.kv(["export", "--format", "rdb"], "", readBinary)).err,
+    /^warning: s: .* crashes Redis 8.8/,
+  );
+});
+
+Deno.test("RDB: metadata of modules, a slot import, and the hashes of release candidates", async () => {
+  const string = "\0\x01k\x01v";
+  const end = "\xff" + "\0".repeat(8);
+  const atMs = 4102444800000;
+  const hashes = `\x16\x01h\x02\0\x01a\x011${encodeLength(atMs)}\x01b\x012` +
+    `\x17\x01p${encodeString(encodeListpack(["a", "1", 0, "b", "2", atMs]))}`;
+  const redis = await imported(bytesFromBinary(`REDIS0013\xf3\x01name\x05\x02xy\0${string}${hashes}${end}`));
+  assertMatch(redis.err, /metadata that modules have attached/);
+  assertEquals(redis.cluster.texts(), { k: "v" });
+  for (const key of ["h", "p"]) {
+    assertEquals(redis.cluster.redis(0, `HPEXPIRETIME ${key} FIELDS 2 a b`), [-1, atMs]);
+  }
+  const valkey = await imported(bytesFromBinary(`VALKEY080\xf3\x03job\x01\x05\x09${string}${end}`));
+  assertMatch(valkey.err, /while hash slots were moving/);
+  assertEquals(valkey.cluster.texts(), { k: "v" });
+});
 
 const ZIPLIST = "\x15\0\0\0\x11\0\0\0\x04\0" + "\0\x01a" + "\x03\xf8" + "\x02\0" + "\x02\xfe\xfb" + "\xff";
 const OLD_FILE = bytesFromBinary(

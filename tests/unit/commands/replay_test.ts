@@ -15,7 +15,8 @@ const STREAM = encoded(
   "PING; MULTI; SELECT 2; INCR a; EXEC; XADD s KEEPREF MAXLEN = 5 LIMIT 9 1-1 limit 2; FUNCTION FLUSH ASYNC; " +
     `SCRIPT LOAD return; EVALSHA ${
       sha1Hex("return")
-    } 0; HPERSIST h x 1 f; HSETEX h EX 1 PXAT 2 FIELDS 1 ex v; MSETEX 1 ex v EX 1 PXAT 2`,
+    } 0; HPERSIST h x 1 f; HSETEX h EX 1 PXAT 2 FIELDS 1 ex v; MSETEX 1 ex v EX 1 PXAT 2; ` +
+    "XADD s IDMP limit keepref ACKED MINID = 5 LIMIT 9 1-1 f v",
 );
 
 function read(...chunks: Uint8Array[]) {
@@ -35,6 +36,7 @@ Deno.test("command log: transactions and offsets do not depend on where chunks e
     "2 HPERSIST h FIELDS 1 f",
     "2 HSETEX h PXAT 2 FIELDS 1 ex v",
     "2 MSETEX 1 ex v PXAT 2",
+    "2 XADD s IDMP limit keepref ACKED MINID = 5 1-1 f v",
   ]);
   assertEquals(whole.at(-1)!.to.offset, 100 + STREAM.length);
   for (const at of STREAM.keys()) assertEquals(read(STREAM.subarray(0, at), STREAM.subarray(at)), whole);

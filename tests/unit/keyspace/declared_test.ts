@@ -7,6 +7,7 @@ import { assert, assertEquals } from "@std/assert";
 import { Refusal } from "../../../core/keyspace/context.ts";
 import { type Args, keysOf, mayWrite } from "../../../core/keyspace/redis/command.ts";
 import { commandNamed, REDIS_COMMANDS } from "../../../core/keyspace/redis/table.ts";
+import { loadXxh3 } from "../../../core/keyspace/redis/xxh3.ts";
 import { Dice } from "../../differential/dice.ts";
 import type { Family } from "../../differential/family.ts";
 import { loadFamilies } from "../../differential/run.ts";
@@ -71,6 +72,7 @@ function spoiled(dice: Dice, args: Args): Args {
 }
 
 Deno.test("every command touches only the keys that it declares, and writes only if it says so", async () => {
+  await loadXxh3();
   const families = await loadFamilies();
   let seen = new Set<string>();
   for (let seed = 0; seed < ROUNDS; seed++) {
@@ -78,6 +80,8 @@ Deno.test("every command touches only the keys that it declares, and writes only
     const keyspace = new WatchedKeyspace();
     // No family draws it: what it shows depends on the history of a value.
     for (const line of ["pfadd sketch a", "pfdebug todense sketch"]) keyspace.check(line.split(" "));
+    // Nor this one, which only Valkey has.
+    keyspace.check(["delifeq", "string:0", ""]);
     for (let n = 0; n < ROUND_DRAWS; n++) {
       for (
         const args of draw(dice, dice.chance(0.7) ? families[seed % families.length]! : dice.pick(families))

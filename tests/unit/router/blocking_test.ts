@@ -1,6 +1,6 @@
 /** Blocking commands through routers, on a simulated cluster. */
 
-import { assert, assertEquals } from "@std/assert";
+import { assert, assertEquals, assertMatch } from "@std/assert";
 import {
   CommandError,
   decodeReply,
@@ -104,6 +104,16 @@ Deno.test("blocked clients", async (t) => {
     assertEquals([await run(poppers[0]!.reply), poppers[1]!.lane.isBlocked], ["q:a:marker 2-1 0", true]);
     await add("3-1");
     assertEquals(await run(poppers[1]!.reply), "q:a:marker 3-1 0");
+  });
+
+  await t.step("claim an entry once it has been idle for long enough, although nobody writes", async () => {
+    await call("xgroup create idle g 0 mkstream; xadd idle 1 f v; xreadgroup group g ann streams idle >");
+    const early = await block("xreadgroup group g bob claim 3000 block 1000 streams idle >");
+    const { lane, reply } = await block("xreadgroup group g cy claim 3000 block 0 streams idle >");
+    await run(early.reply);
+    await stage.pass(1000);
+    assert(lane.isBlocked);
+    assertMatch(await run(reply), /^idle 1-0 f v 3\d{3} 1$/);
   });
 
   await t.step("time out, or are unblocked", async () => {

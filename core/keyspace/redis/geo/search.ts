@@ -9,19 +9,25 @@ import type { Scored } from "../zsets/encoding.ts";
 import { SortedSet, storeSortedSet } from "../zsets/sorted_set.ts";
 import { membersNear } from "./cover.ts";
 import { type Point, pointOf } from "./grid.ts";
-import { type Area, box, circle, distanceBetween } from "./shapes.ts";
+import { type Area, box, circle, distanceBetween, polygon } from "./shapes.ts";
 import { distanceReply, parsePoint, parseUnit, pointReply } from "./text.ts";
 import { OptionCursor } from "../options.ts";
 
 /** What the arguments ask for. The options fill it in. */
 class Query {
-  center?: { readonly option: "frommember" | "fromlonlat"; readonly point: Point };
-  shape?: { readonly option: "byradius" | "bybox"; readonly unit: number; around(center: Point): Area };
+  center?: { readonly option: "frommember" | "fromlonlat" | "bypolygon"; readonly point: Point };
+  shape?: {
+    readonly option: "byradius" | "bybox" | "bypolygon";
+    readonly unit: number;
+    around(center: Point): Area;
+  };
   /** The options without arguments, but for the order. */
   readonly flags = new Set<string>();
   /** 1: nearest first; -1: furthest first. */
   order?: 1 | -1;
   count = Infinity;
+  /** The fuel that it takes to test one member. */
+  fuelOfMember = 1;
   destination?: string;
 
   constructor(readonly set: SortedSet) {}
@@ -29,7 +35,8 @@ class Query {
 
 interface Option {
   readonly words: number;
-  apply(query: Query, words: Args): void;
+  /** @param cursor stands behind the words, for an option that has more */
+  apply(query: Query, words: Args, cursor: OptionCursor): void;
 }
 
 /** A member that was found. The distance is in the query's unit. */
@@ -37,6 +44,7 @@ interface Hit extends Scored {
   readonly distance: number;
 }
 
+const CORNERS_PER_FUEL = 200;
 const DETAILS = ["withdist", "withhash", "withcoord"];
 
 function flag(name: string): [string, Option] {
@@ -48,8 +56,13 @@ function setCount(query: Query, [text]: Args): void {
   if (query.count <= 0) throw new CommandError("ERR COUNT must be > 0");
 }
 
+/** A center or a shape may be given again, but not by another option. */
+function checkRepeats(former: { readonly option: string } | undefined, option: string): void {
+  if (former !== undefined && former.option !== option) throw syntaxError();
+}
+
 function fromMember(query: Query, [member]: Args): void {
-  if (query.center?.option === "fromlonlat") throw syntaxError();
+  checkRepeats(query.center, "frommember");
   // Without the key, any center finds nothing.
   const score = query.set.size === 0 ? 0 : query.set.scoreOf(member!);
   if (score === undefined) throw new CommandError("ERR could not decode requested zset member");
@@ -57,12 +70,12 @@ function fromMember(query: Query, [member]: Args): void {
 }
 
 function fromPoint(query: Query, [longitude, latitude]: Args): void {
-  if (query.center?.option === "frommember") throw syntaxError();
+  checkRepeats(query.center, "fromlonlat");
   query.center = { option: "fromlonlat", point: parsePoint(longitude!, latitude!) };
 }
 
 function byRadius(query: Query, words: Args): void {
-  if (query.shape?.option === "bybox") throw syntaxError();
+  checkRepeats(query.shape, "byradius");
   const radius = parseDouble(words[0]!, "ERR need numeric radius");
   if (radius < 0) throw new CommandError("ERR radius cannot be negative");
   const unit = parseUnit(words[1]!);
@@ -70,12 +83,26 @@ function byRadius(query: Query, words: Args): void {
 }
 
 function byBox(query: Query, words: Args): void {
-  if (query.shape?.option === "byradius") throw syntaxError();
+  checkRepeats(query.shape, "bybox");
   const width = parseDouble(words[0]!, "ERR need numeric width");
   const height = parseDouble(words[1]!, "ERR need numeric height");
   if (width < 0 || height < 0) throw new CommandError("ERR height or width cannot be negative");
   const unit = parseUnit(words[2]!);
   query.shape = { option: "bybox", unit, around: (center) => box(center, width * unit, height * unit) };
+}
+
+/** A polygon has its own center, and its distances are in meters. */
+function byPolygon(query: Query, [countText]: Args, cursor: OptionCursor): void {
+  checkRepeats(query.center, "bypolygon");
+  checkRepeats(query.shape, "bypolygon");
+  const count = parseInteger(countText!, "ERR invalid number of vertices");
+  if (count < 3 || 2 * count > cursor.left) {
+    throw new CommandError("ERR GEOSEARCH BYPOLYGON must have at least 3 vertices");
+  }
+  const area = polygon(Array.from({ length: count }, () => parsePoint(cursor.next(), cursor.next())));
+  query.center = { option: "bypolygon", point: area.center };
+  query.shape = { option: "bypolygon", unit: 1, around: () => area };
+  query.fuelOfMember = 1 + count / CORNERS_PER_FUEL;
 }
 
 function storeIn(query: Query, key: string, storesDistances: boolean): void {
@@ -101,6 +128,7 @@ const SEARCH_OPTIONS = new Map<string, Option>([
   ["fromlonlat", { words: 2, apply: fromPoint }],
   ["byradius", { words: 2, apply: byRadius }],
   ["bybox", { words: 3, apply: byBox }],
+  ["bypolygon", { words: 1, apply: byPolygon }],
 ]);
 const SEARCH_STORE_OPTIONS = new Map<string, Option>([...SEARCH_OPTIONS, flag("storedist")]);
 
@@ -108,7 +136,7 @@ function applyOptions(query: Query, words: Args, options: ReadonlyMap<string, Op
   for (const cursor = new OptionCursor(words); cursor.hasMore;) {
     const option = options.get(cursor.nextName());
     if (option === undefined) throw syntaxError();
-    option.apply(query, cursor.take(option.words));
+    option.apply(query, cursor.take(option.words), cursor);
   }
 }
 
@@ -167,12 +195,13 @@ function* answer(session: Session, query: Query, event: string): Steps<Reply> {
   return items;
 }
 
-function* find(session: Session, { set, center, shape, flags, count, order }: Query): Steps<Hit[]> {
+function* find(session: Session, query: Query): Steps<Hit[]> {
+  const { set, center, shape, flags, count, order, fuelOfMember } = query;
   if (center === undefined || shape === undefined) return [];
   const hits: Hit[] = [];
   const area = shape.around(center.point);
   for (const { name, score } of membersNear(set, area)) {
-    session.spend(1);
+    session.spend(fuelOfMember);
     yield;
     const point = pointOf(score);
     if (!area.contains(point)) continue;

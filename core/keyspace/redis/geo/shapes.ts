@@ -57,6 +57,56 @@ export function box(center: Point, width: number, height: number): Area {
   };
 }
 
+/**
+ * The edges are straight lines on a map of longitudes and latitudes, and never cross the 180th meridian. The center is the
+ * mean of the corners in space, as in Valkey.
+ */
+export function polygon(corners: readonly Point[]): Area {
+  const center = meanOf(corners);
+  const furthest = (measure: (corner: Point) => number) =>
+    corners.reduce((most, corner) => Math.max(most, measure(corner)), 0);
+  const reach = {
+    longitude: Math.min(180, furthest(({ longitude }) => Math.abs(longitude - center.longitude))),
+    latitude: furthest(({ latitude }) => Math.abs(latitude - center.latitude)),
+  };
+  return {
+    center,
+    extent: furthest((corner) => distanceBetween(center, corner)),
+    reach,
+    contains: (point) => isInside(corners, point),
+  };
+}
+
+function meanOf(points: readonly Point[]): Point {
+  let x = 0;
+  let y = 0;
+  let z = 0;
+  for (const { longitude, latitude } of points) {
+    x += Math.cos(radians(latitude)) * Math.cos(radians(longitude));
+    y += Math.cos(radians(latitude)) * Math.sin(radians(longitude));
+    z += Math.sin(radians(latitude));
+  }
+  const latitude = Math.atan2(z, Math.hypot(x, y)) / RADIANS_PER_DEGREE;
+  return {
+    longitude: Math.atan2(y, x) / RADIANS_PER_DEGREE,
+    latitude: Math.max(-LATITUDE_MAX, Math.min(latitude, LATITUDE_MAX)),
+  };
+}
+
+/** A point is inside if a ray from it to the east crosses an odd number of edges. */
+function isInside(corners: readonly Point[], { longitude, latitude }: Point): boolean {
+  let crossings = 0;
+  let to = corners.at(-1)!;
+  for (const from of corners) {
+    if (from.latitude > latitude !== to.latitude > latitude) {
+      const share = (latitude - from.latitude) / (to.latitude - from.latitude);
+      if (longitude < from.longitude + share * (to.longitude - from.longitude)) crossings++;
+    }
+    to = from;
+  }
+  return crossings % 2 === 1;
+}
+
 /** The degrees of longitude that a circle of this angular radius spans to each side. Infinite if it contains a pole. */
 function angleAtLatitude(angle: number, latitude: number): number {
   const sine = Math.sin(Math.min(angle, Math.PI / 2)) / Math.cos(radians(latitude));

@@ -2,6 +2,7 @@
 
 import { DEADLINE_MS_MAX } from "../../tree/deadlines.ts";
 import type { Args, Session } from "../command.ts";
+import { syntaxError } from "../errors.ts";
 import { CONDITIONS, type Expiry, parseExpiry, TIME_OPTIONS, type TimeForm } from "../expiry.ts";
 import { INT64_MAX, parseInt64, parseIntegerIn } from "../numbers.ts";
 import { OptionCursor } from "../options.ts";
@@ -14,6 +15,8 @@ export interface FieldOptions {
   /** In HSETEX each is followed by its value. */
   fields: Args;
   condition?: string | undefined;
+  /** NX or XX of HSETEX: a condition on the key. */
+  keyCondition?: string;
   /** The option that says what becomes of the TTLs. */
   ttl?: string;
   expiry?: Expiry;
@@ -70,6 +73,10 @@ export function parseAccessOptions(session: Session, args: Args, sets: boolean):
     if (sets && (name === "fnx" || name === "fxx")) {
       if (options.condition !== undefined) fail("Only one of FXX or FNX arguments can be specified");
       options.condition = name;
+      return true;
+    }
+    if (sets && (name === "nx" || name === "xx")) {
+      if ((options.keyCondition ??= name) !== name) throw syntaxError();
       return true;
     }
     if (form === undefined && name !== timeless) return false;

@@ -94,9 +94,10 @@ function hgetex(session: Session, args: Args): Steps<Reply> {
 }
 
 function* hsetex(session: Session, args: Args): Steps<Reply> {
-  const { fields: words, condition, ttl, expiry } = parseAccessOptions(session, args, true);
+  const { fields: words, condition, keyCondition, ttl, expiry } = parseAccessOptions(session, args, true);
   const fields = words.filter((_, i) => i % 2 === 0);
   const hash = Hash.at(session, args[1]!, fields);
+  if (keyCondition === (session.rows.head(session.db, args[1]!) === undefined ? "xx" : "nx")) return 0;
   if (
     condition !== undefined &&
     (yield* forEach(fields, (field) => hash.has(field))).includes(condition === "fnx")

@@ -30,16 +30,22 @@ export function parseCursor(text: string): number {
   return Number(BigInt.asUintN(64, BigInt(text)));
 }
 
-/** The words behind the cursor. */
-export function parseScanOptions(words: Args, allowsType: boolean, isHash = false): ScanOptions {
+/** The options that leave out values, with the one command that has each. */
+const OMISSIONS: ReadonlyMap<string, string> = new Map([["novalues", "HSCAN"], ["noscores", "ZSCAN"]]);
+
+/** The words behind the cursor. `command` is in upper case. */
+export function parseScanOptions(words: Args, allowsType: boolean, command = "SCAN"): ScanOptions {
   const options: ScanOptions = { count: DEFAULT_COUNT };
   for (const cursor = new OptionCursor(words); cursor.hasMore;) {
-    if (cursor.accept("novalues")) {
-      if (!isHash) throw new CommandError("ERR NOVALUES option can only be used in HSCAN");
+    const option = cursor.nextName();
+    const owner = OMISSIONS.get(option);
+    if (owner !== undefined) {
+      if (owner !== command) {
+        throw new CommandError(`ERR ${option.toUpperCase()} option can only be used in ${owner}`);
+      }
       options.omitsValues = true;
       continue;
     }
-    const option = cursor.nextName();
     const value = cursor.next();
     if (option === "match") options.pattern = value;
     else if (option === "type" && allowsType) options.type = value.toLowerCase();
@@ -49,7 +55,7 @@ export function parseScanOptions(words: Args, allowsType: boolean, isHash = fals
 }
 
 /**
- * Runs `COMMAND key cursor [MATCH pattern] [COUNT count] [NOVALUES]`.
+ * Runs `COMMAND key cursor [MATCH pattern] [COUNT count] [NOVALUES|NOSCORES]`.
  *
  * @param open reads the key; undefined if it does not exist
  * @param itemsOf what a member adds to the reply
@@ -67,7 +73,7 @@ export function scanMembers<M extends { readonly name: string }>(
   const { count, pattern = "*", omitsValues } = parseScanOptions(
     args.slice(3),
     false,
-    args[0]!.toLowerCase() === "hscan",
+    args[0]!.toUpperCase(),
   );
   const { cursor, members } = collection.scan(from, count);
   const matches = ({ name }: M) => {

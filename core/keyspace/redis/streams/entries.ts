@@ -1,6 +1,6 @@
 /** The commands that add, delete and list the entries of a stream. */
 
-import type { Steps } from "../../steps.ts";
+import { andThen, type Steps } from "../../steps.ts";
 import { checkElementBytes } from "../collection.ts";
 import type { Args, RedisCommand, Session } from "../command.ts";
 import { noSuchKey, syntaxError, wrongArity } from "../errors.ts";
@@ -19,7 +19,9 @@ import {
   partsOf,
 } from "./ids.ts";
 import { entryReplies, Stream } from "./stream.ts";
-import { Trim } from "./trim.ts";
+import { acceptSender, type Sender } from "./idempotence.ts";
+import { iidOf, Producers } from "./producers.ts";
+import { misuse, Trim } from "./trim.ts";
 import { encodeWords } from "./words.ts";
 import { OptionCursor } from "../options.ts";
 
@@ -49,39 +51,96 @@ function nextId({ lastId }: Stream, [lowest, highest]: Wanted): Id {
   return next > lowest ? next : lowest;
 }
 
-function xadd(session: Session, args: Args): Reply {
+interface Addition {
+  readonly trim: Trim;
+  readonly mayCreate: boolean;
+  readonly sender: Sender | undefined;
+  /** Its ID is `*`. */
+  readonly isAutomatic: boolean;
+  readonly wanted: Wanted;
+  readonly fields: Args;
+}
+
+function parseAddition(session: Session, args: Args): Addition {
   const trim = new Trim();
   const cursor = new OptionCursor(args, 2);
   let mayCreate = true;
+  let sender: Sender | undefined;
   while (cursor.hasMore) {
-    if (cursor.accept("nomkstream")) mayCreate = false;
+    const named = acceptSender(cursor, sender);
+    if (named !== undefined) sender = named;
+    else if (cursor.accept("nomkstream")) mayCreate = false;
     else if (!trim.accept(cursor)) break;
   }
-  const wanted = parseWanted(cursor.hasMore ? cursor.next() : "*", session.nowMs);
+  const idText = cursor.hasMore ? cursor.next() : "*";
+  const isAutomatic = idText === "*";
+  const wanted = parseWanted(idText, session.nowMs);
+  // A Redis tells its replicas which ID it has chosen.
+  if (sender !== undefined && !isAutomatic && !session.isReplay) {
+    throw misuse("IDMP/IDMPAUTO can be used only with auto-generated IDs");
+  }
   trim.check(false);
   const fields = cursor.rest();
   if (fields.length === 0 || fields.length % 2 !== 0) throw wrongArity("xadd");
   if (wanted[1] === ID_MIN) throw new CommandError("ERR The ID specified in XADD must be greater than 0-0");
+  return { trim, mayCreate, sender, isAutomatic, wanted, fields };
+}
+
+function xadd(session: Session, args: Args): Reply | Steps<Reply> {
+  const addition = parseAddition(session, args);
   const stream = new Stream(session, args[1]!);
-  if (!stream.exists && !mayCreate) return null;
-  checkElementBytes(session, fields.reduce((bytes, word) => bytes + word.length, 0));
+  if (!stream.exists && !addition.mayCreate) return null;
+  if (addition.sender !== undefined) return addOnce(stream, addition, addition.sender);
+  return trimAndSave(stream, addition.trim, append(stream, addition));
+}
+
+function append(stream: Stream, { wanted, fields }: Addition): Id {
+  checkElementBytes(stream.session, fields.reduce((bytes, word) => bytes + word.length, 0));
   const id = stream.lastId = nextId(stream, wanted);
   stream.entries.insertAt(stream.length, [{ key: id, value: encodeWords(fields) }]);
   stream.added++;
-  stream.save(...trim.apply(stream) > 0 ? ["xadd", "xtrim"] : ["xadd"]);
-  return formatId(id);
+  return id;
 }
 
-function xtrim(session: Session, args: Args): Reply {
+/** Adds the entry, unless it is a duplicate of a message that the stream remembers. */
+function addOnce(stream: Stream, addition: Addition, sender: Sender): Reply | Steps<Reply> {
+  const { session } = stream;
+  const { producer, iid = iidOf(session, addition.fields) } = sender;
+  const producers = new Producers(stream);
+  producers.check(producer, iid);
+  const known = producers.find(producer, iid);
+  // A Redis has decided by its own clock. It passes a duplicate on with `*`, and any other message with its ID.
+  const isDuplicate = session.isReplay ? addition.isAutomatic : known !== undefined;
+  if (!isDuplicate) {
+    const id = append(stream, addition);
+    producers.add({ producer, iid, id });
+    return trimAndSave(stream, addition.trim, id);
+  }
+  if (known === undefined) return null;
+  producers.duplicates++;
+  producers.store();
+  stream.save();
+  return formatId(known);
+}
+
+function trimAndSave(stream: Stream, trim: Trim, added: Id): Reply | Steps<Reply> {
+  return andThen(trim.apply(stream), (deleted) => {
+    stream.save(...deleted > 0 ? ["xadd", "xtrim"] : ["xadd"]);
+    return formatId(added);
+  });
+}
+
+function xtrim(session: Session, args: Args): Reply | Steps<Reply> {
   const trim = new Trim();
   for (const cursor = new OptionCursor(args, 2); cursor.hasMore;) {
     if (!trim.accept(cursor)) throw syntaxError();
   }
   trim.check(true);
   const stream = new Stream(session, args[1]!);
-  const deleted = trim.apply(stream);
-  if (deleted > 0) stream.save("xtrim");
-  return deleted;
+  return andThen(trim.apply(stream), (deleted) => {
+    if (deleted > 0) stream.save("xtrim");
+    return deleted;
+  });
 }
 
 function* xdel(session: Session, args: Args): Steps<Reply> {
@@ -90,9 +149,7 @@ function* xdel(session: Session, args: Args): Steps<Reply> {
   let deleted = 0;
   for (const id of args.slice(2).map((text) => parseId(text))) {
     yield;
-    if (stream.entries.delete(id) === undefined) continue;
-    deleted++;
-    if (id > stream.maxDeletedId) stream.maxDeletedId = id;
+    if (stream.deleteEntry(id)) deleted++;
   }
   if (deleted > 0) stream.save("xdel");
   return deleted;

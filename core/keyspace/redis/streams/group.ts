@@ -3,22 +3,28 @@
  * all of a group is one range of the index, and every count is a difference of two ranks.
  *
  *     key                                        value
- *     0, group name                              number, last delivered ID, entries read (-1: unknown), nothing
+ *     0, group name                              number, last delivered ID, entries read (-1: unknown), "t" if it has those
  *     group number, "c", consumer name           number, time last seen, and if it differs: time last active, nothing
  *     group number, "o", consumer number, ID     nothing: the pending entry belongs to this consumer
- *     group number, "p", ID                      consumer number, consumer name, time of delivery, deliveries
+ *     group number, "p", ID                      consumer number, consumer name, time of delivery, deliveries;
+ *                                                and if the group has "t" entries: their number, nothing
+ *     group number, "t", time, number            ID: the pending entries in the order in which they can be claimed
+ *
+ * A group gets its "t" entries with its first XNACK or XREADGROUP CLAIM, so other groups do not pay for them. Their time is
+ * that of the delivery plus 1, or 0 for a released entry.
  */
 
-import { Refusal } from "../../context.ts";
-import type { Steps } from "../../steps.ts";
+import { collected, type Steps } from "../../steps.ts";
 import { encodeUint, type Entry } from "../../tree/page.ts";
+import { INT64_MAX } from "../numbers.ts";
 import { CommandError } from "../reply.ts";
 import { type Id, ID_BYTES, ID_MAX, ID_MIN } from "./ids.ts";
 import type { Stream } from "./stream.ts";
 import { damaged, decodeWords, encodeWords, storedId, storedInteger } from "./words.ts";
 
 const NUMBER_BYTES = 6;
-const prefixOf = (number: number) => encodeUint(number, NUMBER_BYTES);
+/** A number as a part of a key of the index. */
+export const prefixOf = (number: number) => encodeUint(number, NUMBER_BYTES);
 const GROUPS = prefixOf(0);
 
 export interface Consumer {
@@ -33,6 +39,9 @@ export interface TimedConsumer extends Consumer {
   readonly activeMs: number;
 }
 
+/** The consumer of the pending entries that XNACK has released. Their time of delivery is 0. */
+export const NOBODY: Consumer = { number: 0, name: "" };
+
 export const NEVER = -1;
 /** Attempts that find nothing are logged this often, however fast a consumer polls. */
 const SEEN_STEP_MS = 1000;
@@ -43,6 +52,26 @@ export interface Pending {
   readonly consumer: Consumer;
   readonly deliveredMs: number;
   readonly deliveries: bigint;
+}
+
+/** Whether XNACK has given the entry back, so that any claim may take it. */
+export function isReleased({ consumer }: Pending): boolean {
+  return consumer.number === NOBODY.number;
+}
+
+/** The clock of the node that delivered the entry may have been ahead. */
+export function idleMs({ nowMs }: Stream, { deliveredMs }: Pending): number {
+  return Math.max(0, nowMs - deliveredMs);
+}
+
+/** How long it takes until the entry has been idle for so long that it can be claimed; 0 or less if it can now. */
+export function dueInMs(stream: Stream, pending: Pending, idleMsMin: number): number {
+  return isReleased(pending) ? 0 : idleMsMin - idleMs(stream, pending);
+}
+
+/** The count after one more delivery. The highest count marks a fatal entry, and stays. */
+export function oneMore(deliveries: bigint): bigint {
+  return deliveries < INT64_MAX ? deliveries + 1n : deliveries;
 }
 
 /** Its methods change the stream's index; the caller saves the stream. */
@@ -57,6 +86,8 @@ export class Group {
     public lastId: Id,
     /** How many of all entries ever added the group has passed; null if that is unknown. */
     public entriesRead: bigint | null,
+    /** Whether it has its "t" entries. */
+    public isOrderedByTime = false,
   ) {
     this.#prefix = prefixOf(number);
   }
@@ -82,13 +113,25 @@ export class Group {
   }
 
   static #decode(stream: Stream, name: string, value: string): Group {
-    const [number, lastId, read] = decodeWords(value);
+    const [number, lastId, read, order] = decodeWords(value);
     const entriesRead = read === "-1" ? null : storedInteger(read);
-    return new Group(stream, name, Number(storedInteger(number)), storedId(lastId), entriesRead);
+    return new Group(
+      stream,
+      name,
+      Number(storedInteger(number)),
+      storedId(lastId),
+      entriesRead,
+      order === "t",
+    );
   }
 
   store(): void {
-    const value = encodeWords([this.number, this.lastId, this.entriesRead ?? -1, ""]);
+    const value = encodeWords([
+      this.number,
+      this.lastId,
+      this.entriesRead ?? -1,
+      this.isOrderedByTime ? "t" : "",
+    ]);
     this.stream.index.set(GROUPS + this.name, value);
   }
 
@@ -147,6 +190,12 @@ export class Group {
   *deleteConsumer(consumer: Consumer): Steps<number> {
     const { index } = this.stream;
     const owned = this.#pendingRanks(consumer);
+    if (this.isOrderedByTime) {
+      const all = yield* collected(this.pendingRange(consumer));
+      for (const { id } of all) yield void this.acknowledge(id);
+      index.delete(`${this.#prefix}c${consumer.name}`);
+      return all.length;
+    }
     const ranks: number[] = [];
     for (const entry of index.ascending(...owned)) {
       ranks.push(index.rankOf(this.#pendingKey(idIn(entry))));
@@ -191,10 +240,17 @@ export class Group {
   }
 
   /** Adds a pending entry, or takes it from its former consumer. */
-  setPending({ id, consumer, deliveredMs, deliveries }: Pending): void {
+  setPending(pending: Pending): void {
+    const { id, consumer, deliveredMs, deliveries } = pending;
     const { index } = this.stream;
-    const value = encodeWords([consumer.number, consumer.name, deliveredMs, deliveries]);
-    const former = index.set(this.#pendingKey(id), value);
+    const words = [consumer.number, consumer.name, deliveredMs, deliveries];
+    if (this.isOrderedByTime) {
+      const number = ++this.stream.lastNumber;
+      words.push(number, "");
+      index.set(this.#timeKey(pending, number), id);
+    }
+    const former = index.set(this.#pendingKey(id), encodeWords(words));
+    if (former !== undefined) this.#deleteTime(id, former);
     const owner = former === undefined ? undefined : decodePending(id, former).consumer;
     if (owner?.number === consumer.number) return;
     if (owner !== undefined) index.delete(this.#pendingKey(id, owner));
@@ -205,8 +261,43 @@ export class Group {
   acknowledge(id: Id): boolean {
     const { index } = this.stream;
     const former = index.delete(this.#pendingKey(id));
-    if (former !== undefined) index.delete(this.#pendingKey(id, decodePending(id, former).consumer));
-    return former !== undefined;
+    if (former === undefined) return false;
+    index.delete(this.#pendingKey(id, decodePending(id, former).consumer));
+    this.#deleteTime(id, former);
+    return true;
+  }
+
+  /** Gives the group its "t" entries. Returns whether it lacked them, so that the stream has changed. */
+  *orderByTime(command: string): Steps<boolean> {
+    if (this.isOrderedByTime) return false;
+    this.stream.checkExtensible(command);
+    const all = yield* collected(this.pendingRange());
+    this.isOrderedByTime = true;
+    for (const pending of all) yield this.setPending(pending);
+    this.store();
+    return true;
+  }
+
+  /** The released entries, and then the others from the longest idle on. It needs {@link orderByTime}. Change nothing meanwhile. */
+  *pendingByTime(): Generator<Pending, void> {
+    for (
+      const { value } of this.stream.index.ascending(...this.#ranks(`${this.#prefix}t`, `${this.#prefix}u`))
+    ) {
+      yield this.pending(storedId(value)) ?? damaged("a group has the time of an entry that is not pending");
+    }
+  }
+
+  /** @param value what the pending entry has stored */
+  #deleteTime(id: Id, value: string): void {
+    const number = this.isOrderedByTime ? decodeWords(value)[4] : undefined;
+    if (number === undefined) return;
+    this.stream.index.delete(this.#timeKey(decodePending(id, value), Number(storedInteger(number))));
+  }
+
+  #timeKey(pending: Pending, number: number): string {
+    return `${this.#prefix}t${prefixOf(isReleased(pending) ? 0 : pending.deliveredMs + 1)}${
+      prefixOf(number)
+    }`;
   }
 
   #pendingKey(id: Id, consumer?: Consumer): string {
@@ -240,11 +331,9 @@ export function requireGroupOfKey(stream: Stream, name: string): Group {
   throw new CommandError(`NOGROUP No such consumer group '${name}' for key name '${stream.key}'`);
 }
 
-/** Names are keys of the index, and every pending entry repeats its consumer's, so they have the limit of keys. */
 function numberFor(stream: Stream, what: string, name: string): number {
-  const limit = stream.session.limits.keyBytesMax;
-  if (name.length <= limit) return ++stream.lastNumber;
-  throw new Refusal("too-large", `the ${what}'s name has ${name.length} bytes, over the limit of ${limit}`);
+  stream.checkName(`the ${what}'s name`, name);
+  return ++stream.lastNumber;
 }
 
 function idIn({ key }: Entry): Id {

@@ -1,4 +1,4 @@
-/** The commands on a group's pending entries: XACK, XPENDING, XCLAIM and XAUTOCLAIM. */
+/** The commands on a group's pending entries: XACK, XNACK, XPENDING, XCLAIM and XAUTOCLAIM. */
 
 import type { Steps } from "../../steps.ts";
 import type { Args, RedisCommand, Session } from "../command.ts";
@@ -6,7 +6,17 @@ import { syntaxError } from "../errors.ts";
 import { INT64_MAX, parseInt64, parseInteger, parseIntegerIn } from "../numbers.ts";
 import { CommandError, NULL_ARRAY, type Reply } from "../reply.ts";
 import { Allowance } from "./allowance.ts";
-import { type Consumer, Group, type Pending, requireGroup } from "./group.ts";
+import {
+  type Consumer,
+  dueInMs,
+  Group,
+  idleMs,
+  isReleased,
+  NOBODY,
+  oneMore,
+  type Pending,
+  requireGroup,
+} from "./group.ts";
 import { formatId, type Id, ID_MIN, idOf, parseEnd, parseId, parseStart } from "./ids.ts";
 import { entryReply, Stream } from "./stream.ts";
 import { OptionCursor } from "../options.ts";
@@ -28,9 +38,50 @@ function* xack(session: Session, args: Args): Steps<Reply> {
   return acknowledged;
 }
 
-/** The clock of the node that delivered the entry may have been ahead. */
-function idleMs({ nowMs }: Stream, { deliveredMs }: Pending): number {
-  return Math.max(0, nowMs - deliveredMs);
+/** The count of deliveries that each mode of XNACK leaves. */
+const RELEASE_MODES: ReadonlyMap<string, (deliveries: bigint) => bigint> = new Map([
+  ["silent", (deliveries: bigint) => deliveries > 0n ? deliveries - 1n : 0n],
+  ["fail", (deliveries: bigint) => deliveries],
+  ["fatal", () => INT64_MAX],
+]);
+
+function parseReleaseOptions(args: Args): { ids: Id[]; deliveries: bigint | undefined; isForced: boolean } {
+  let texts: Args | undefined;
+  let deliveries: bigint | undefined;
+  let isForced = false;
+  for (const cursor = new OptionCursor(args, 4); cursor.hasMore;) {
+    if (cursor.accept("force")) isForced = true;
+    else if (cursor.accept("ids", 1)) {
+      const count = parseIntegerIn(cursor.next(), 1, INT64_MAX, "ERR numids must be a positive integer");
+      if (count > cursor.left) throw new CommandError("ERR number of IDs doesn't match numids");
+      texts = cursor.take(count);
+    } else if (cursor.accept("retrycount", 1)) {
+      deliveries = parseInt64(cursor.next());
+      if (deliveries < 0n) throw new CommandError("ERR Invalid RETRYCOUNT value, must be >= 0");
+    } else throw new CommandError(`ERR Unrecognized XNACK option '${cursor.next()}'`);
+  }
+  if (texts === undefined) throw new CommandError("ERR syntax error, expected IDS keyword");
+  return { ids: texts.map((text) => parseId(text)), deliveries, isForced };
+}
+
+function* xnack(session: Session, args: Args): Steps<Reply> {
+  const stream = new Stream(session, args[1]!);
+  const group = requireGroup(stream, args[2]!);
+  const countAfter = RELEASE_MODES.get(args[3]!.toLowerCase());
+  if (countAfter === undefined) throw new CommandError("ERR mode must be SILENT, FAIL, or FATAL");
+  const options = parseReleaseOptions(args);
+  let released = 0;
+  for (const id of options.ids) {
+    yield;
+    const pending = group.pending(id);
+    if (pending === undefined && !(options.isForced && stream.entries.get(id) !== undefined)) continue;
+    yield* group.orderByTime("XNACK");
+    const deliveries = options.deliveries ?? countAfter(pending?.deliveries ?? 0n);
+    group.setPending({ id, consumer: NOBODY, deliveredMs: 0, deliveries });
+    released++;
+  }
+  if (released > 0) stream.save();
+  return released;
 }
 
 function summary(group: Group): Reply {
@@ -57,8 +108,8 @@ function* xpending(session: Session, args: Args): Steps<Reply> {
   if (count <= 0 || name !== undefined && consumer === undefined) return found;
   for (const pending of group.pendingRange(consumer, start, end)) {
     yield;
-    const idle = idleMs(group.stream, pending);
-    if (idle < idleMsMin) continue;
+    if (dueInMs(group.stream, pending, idleMsMin) > 0) continue;
+    const idle = isReleased(pending) ? -1 : idleMs(group.stream, pending);
     if (found.push([formatId(pending.id), pending.consumer.name, idle, pending.deliveries]) === count) break;
   }
   return found;
@@ -97,14 +148,15 @@ class Claim {
       return;
     }
     if (pending === undefined ? !this.isForced : !this.isDue(pending)) return;
-    const deliveries = this.deliveries ?? (pending?.deliveries ?? 1n) + (this.isJustId ? 0n : 1n);
+    const before = pending?.deliveries ?? 1n;
+    const deliveries = this.deliveries ?? (this.isJustId ? before : oneMore(before));
     const consumer = this.#consumer ??= group.meet(this.name, true);
     group.setPending({ id, consumer, deliveredMs: this.deliveredMs, deliveries });
     this.claimed.push(this.isJustId ? formatId(id) : entryReply({ key: id, value: fields }));
   }
 
   isDue(pending: Pending): boolean {
-    return idleMs(this.group.stream, pending) >= this.idleMsMin;
+    return dueInMs(this.group.stream, pending, this.idleMsMin) <= 0;
   }
 }
 
@@ -192,6 +244,7 @@ const spec = { keys: [1, 1, 1], group: "stream" } as const;
 
 export const STREAM_PENDING_COMMANDS: readonly RedisCommand[] = [
   { ...spec, name: "xack", arity: -4, flags: ["write", "fast"], run: xack },
+  { ...spec, name: "xnack", arity: -7, flags: ["write", "fast"], run: xnack },
   { ...spec, name: "xpending", arity: -3, flags: ["readonly"], run: xpending },
   { ...spec, name: "xclaim", arity: -6, flags: ["write", "fast"], run: xclaim },
   { ...spec, name: "xautoclaim", arity: -6, flags: ["write", "fast"], run: xautoclaim },

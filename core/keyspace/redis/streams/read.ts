@@ -10,17 +10,21 @@ import { syntaxError } from "../errors.ts";
 import { parseInteger } from "../numbers.ts";
 import { CommandError, NULL_ARRAY, type Reply } from "../reply.ts";
 import { Allowance } from "./allowance.ts";
-import { Group, requireGroup } from "./group.ts";
+import { dueInMs, type Group, idleMs, oneMore, type Pending, requireGroup } from "./group.ts";
 import { formatId, type Id, ID_MAX, idAfter, parseId } from "./ids.ts";
 import { Progress } from "./progress.ts";
 import { entryReplies, entryReply, Stream } from "./stream.ts";
+import { decodeWords } from "./words.ts";
 import { OptionCursor } from "../options.ts";
 
 /** The number of arguments of each option. */
-const OPTIONS: ReadonlyMap<string, number> = new Map([["block", 1], ["count", 1], ["group", 2], [
-  "noack",
-  0,
-]]);
+const OPTIONS: ReadonlyMap<string, number> = new Map([
+  ["block", 1],
+  ["claim", 1],
+  ["count", 1],
+  ["group", 2],
+  ["noack", 0],
+]);
 
 interface Request {
   count: number;
@@ -28,6 +32,8 @@ interface Request {
   timeoutMs?: number;
   reader?: readonly [group: string, consumer: string];
   isNoAck: boolean;
+  /** Of CLAIM: pending entries that have been idle for so long come before the new ones. */
+  idleMsMin?: number;
   keys: Args;
   ids: Args;
 }
@@ -46,6 +52,7 @@ function parseRequest(args: Args, isForGroup: boolean): Request {
         `ERR The ${option.toUpperCase()} option is only supported by XREADGROUP. You called XREAD instead.`,
       );
     } else if (option === "group") request.reader = [values[0]!, values[1]!];
+    else if (option === "claim") request.idleMsMin = parseIdleMs(values[0]!);
     else request.isNoAck = true;
   }
   const rest = cursor.rest();
@@ -62,6 +69,12 @@ function parseRequest(args: Args, isForGroup: boolean): Request {
 function parseTimeoutMs(text: string): number {
   const ms = parseInteger(text, "ERR timeout is not an integer or out of range");
   if (ms < 0) throw new CommandError("ERR timeout is negative");
+  return Math.min(ms, Number.MAX_SAFE_INTEGER);
+}
+
+function parseIdleMs(text: string): number {
+  const ms = parseInteger(text, "ERR min-idle-time is not an integer or out of range");
+  if (ms < 0) throw new CommandError("ERR min-idle-time must be a positive integer");
   return Math.min(ms, Number.MAX_SAFE_INTEGER);
 }
 
@@ -85,19 +98,22 @@ function opener(session: Session): (key: string) => Stream {
 /**
  * @param found by stream; undefined for one that has nothing to say
  * @param retry the words of further tries, before the options that both commands have
+ * @param dueInMs see {@link Blocked}
  */
 function outcome(
   { protocol }: Session,
   { keys, ids, count, timeoutMs }: Request,
   found: readonly (Reply[] | undefined)[],
   retry: Args,
+  dueInMs?: number,
 ): Reply | Blocked {
   const pairs = found.flatMap((entries, i) => entries === undefined ? [] : [[keys[i]!, entries]]);
   if (pairs.length > 0) return protocol === 3 ? { type: "map", items: pairs.flat() } : pairs;
   if (timeoutMs === undefined) return NULL_ARRAY;
   const most = String(Math.min(count, Number.MAX_SAFE_INTEGER));
   const options = ["count", most, "block", String(timeoutMs), "streams"];
-  return new Blocked([...new Set(keys)], timeoutMs, NULL_ARRAY, [...retry, ...options, ...keys, ...ids]);
+  const words = [...retry, ...options, ...keys, ...ids];
+  return new Blocked([...new Set(keys)], timeoutMs, NULL_ARRAY, words, NULL_ARRAY, dueInMs);
 }
 
 function* xread(session: Session, args: Args): Steps<Reply | Blocked> {
@@ -138,21 +154,22 @@ function* xreadgroup(session: Session, args: Args): Steps<Reply | Blocked> {
     requireGroup(stream, groupName, " in XREADGROUP with GROUP option");
     return { stream, after: parseGroupId(text) };
   });
-  const delivery = { ...request, consumerName, allowance: new Allowance(session, consumerName) };
+  const delivery: Delivery = { ...request, consumerName, allowance: new Allowance(session, consumerName) };
   const found: (Reply[] | undefined)[] = [];
   // A missing page leaves its stream half changed, so the trial must end if that is named again.
   const mayGoOn = new Set(request.keys).size === reads.length;
   for (const { stream, after } of reads) {
     const deliver = () => {
       const group = requireGroup(stream, groupName);
-      return after === ID_MAX ? deliverNew(group, delivery) : deliverAgain(group, after, delivery);
+      return after === ID_MAX ? deliverUnread(group, delivery) : deliverAgain(group, after, delivery);
     };
     const entries = yield* mayGoOn ? unlessPageMissing(deliver) : deliver();
     if (entries !== undefined) stream.save();
     found.push(entries);
   }
-  const retry = ["xreadgroup", "group", ...request.reader, ...request.isNoAck ? ["noack"] : []];
-  return outcome(session, request, found, retry);
+  const claim = request.idleMsMin === undefined ? [] : ["claim", `${request.idleMsMin}`];
+  const retry = ["xreadgroup", "group", ...request.reader, ...claim, ...request.isNoAck ? ["noack"] : []];
+  return outcome(session, request, found, retry, delivery.dueInMs);
 }
 
 /** `>` is the highest ID, as in Redis. */
@@ -167,13 +184,57 @@ function parseGroupId(text: string): Id {
 interface Delivery extends Request {
   readonly consumerName: string;
   readonly allowance: Allowance;
+  /** When CLAIM can take the next pending entry of any of the streams. */
+  dueInMs?: number;
 }
 
-/** The caller saves the stream, unless there is nothing new. */
+/** Takes over the pending entries that are due. Each comes with its idle time and its deliveries so far. */
+function* claimIdle(group: Group, delivery: Delivery, idleMsMin: number): Steps<Reply[]> {
+  const { stream } = group;
+  const { count, consumerName, allowance } = delivery;
+  const due: { pending: Pending; value: string }[] = [];
+  for (const pending of group.pendingByTime()) {
+    const waitMs = dueInMs(stream, pending, idleMsMin);
+    if (waitMs > 0) {
+      delivery.dueInMs = Math.min(waitMs, delivery.dueInMs ?? Infinity);
+      break;
+    }
+    yield;
+    const value = stream.entries.get(pending.id);
+    if (value === undefined) continue;
+    if (!allowance.take(value, PAGE_BYTES) || due.push({ pending, value }) === count) break;
+  }
+  if (due.length === 0) return [];
+  const consumer = group.meet(consumerName, true);
+  const replies: Reply[] = [];
+  for (const { pending, value } of due) {
+    const { id, deliveries } = pending;
+    replies.push([formatId(id), decodeWords(value), idleMs(stream, pending), deliveries]);
+    yield group.setPending({ id, consumer, deliveredMs: stream.nowMs, deliveries: oneMore(deliveries) });
+  }
+  return replies;
+}
+
+/** The caller saves the stream, unless there is nothing to deliver. */
+function* deliverUnread(group: Group, delivery: Delivery): Steps<Reply[] | undefined> {
+  const { count, consumerName, idleMsMin } = delivery;
+  const isReordered = idleMsMin !== undefined && (yield* group.orderByTime("XREADGROUP CLAIM"));
+  const claimed = idleMsMin === undefined ? [] : yield* claimIdle(group, delivery, idleMsMin);
+  const entries = yield* deliverNew(group, delivery, count - claimed.length);
+  if (claimed.length + entries.length === 0) {
+    if (group.meetIdle(consumerName) || isReordered) group.stream.save();
+    return undefined;
+  }
+  if (idleMsMin === undefined) return yield* entryReplies(entries);
+  return claimed.concat(entries.map(({ key, value }) => [formatId(key), decodeWords(value), 0, 0]));
+}
+
+/** Up to `count` entries that the group has not read. */
 function* deliverNew(
   group: Group,
-  { count, isNoAck, consumerName, allowance }: Delivery,
-): Steps<Reply[] | undefined> {
+  { isNoAck, consumerName, allowance }: Delivery,
+  count: number,
+): Steps<Entry[]> {
   const { stream } = group;
   const from = stream.rankAfter(group.lastId);
   const entries: Entry[] = [];
@@ -181,10 +242,7 @@ function* deliverNew(
     if (!allowance.take(entry.value)) break;
     entries.push(entry);
   }
-  if (entries.length === 0) {
-    if (group.meetIdle(consumerName)) stream.save();
-    return undefined;
-  }
+  if (entries.length === 0) return entries;
   const consumer = group.meet(consumerName, !isNoAck);
   const progress = new Progress(stream);
   for (const { key: id } of entries) {
@@ -193,7 +251,7 @@ function* deliverNew(
     yield;
   }
   group.store();
-  return yield* entryReplies(entries);
+  return entries;
 }
 
 /** The consumer's own pending entries. An empty reply means that there are no more, so each stream gives at least one. */
@@ -219,7 +277,7 @@ function* deliverAgain(
       value === undefined ? [formatId(pending.id), NULL_ARRAY] : entryReply({ key: pending.id, value }),
     );
     if (value === undefined) continue;
-    group.setPending({ ...pending, deliveredMs: stream.nowMs, deliveries: pending.deliveries + 1n });
+    group.setPending({ ...pending, deliveredMs: stream.nowMs, deliveries: oneMore(pending.deliveries) });
     yield;
   }
   return replies;
@@ -242,6 +300,7 @@ export const STREAM_READ_COMMANDS: readonly RedisCommand[] = [
     findKeys,
     group: "stream",
     run: xreadgroup,
-    blocking: { kind: ([, , group]) => `group ${group}` },
+    // A client with CLAIM learns only from a try of its own when the next entry is due.
+    blocking: { kind: (args) => args[4] === "claim" ? JSON.stringify(args) : `group ${args[2]}` },
   },
 ];

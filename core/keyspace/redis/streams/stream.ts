@@ -1,5 +1,6 @@
 /** A stream: a collection whose tree maps IDs to fields, with counters in its header. Its index has the groups. */
 
+import { notUpgraded, Refusal } from "../../context.ts";
 import { RowType } from "../../rows.ts";
 import type { Steps } from "../../steps.ts";
 import type { Entry } from "../../tree/page.ts";
@@ -34,7 +35,7 @@ export class Stream {
   maxDeletedId: Id = ID_MIN;
   /** The number of entries ever added. */
   added = 0n;
-  /** The last number given to a group or a consumer. */
+  /** The last number given to a group, a consumer or a producer, or to order the entries of the index. */
   lastNumber = 0;
   readonly entries: Tree;
   readonly index: Tree;
@@ -83,6 +84,26 @@ export class Stream {
     return isReverse
       ? this.entries.descending(Math.max(from, to - count), to)
       : this.entries.ascending(from, Math.min(to, from + count));
+  }
+
+  /** Deletes an entry, and returns whether it existed. It may stay pending. */
+  deleteEntry(id: Id): boolean {
+    if (this.entries.delete(id) === undefined) return false;
+    if (id > this.maxDeletedId) this.maxDeletedId = id;
+    return true;
+  }
+
+  /** Names are keys of the index, which repeats them for many entries, so they have the limit of keys. */
+  checkName(what: string, { length }: string): void {
+    const limit = this.session.limits.keyBytesMax;
+    if (length > limit) {
+      throw new Refusal("too-large", `${what} has ${length} bytes, over the limit of ${limit}`);
+    }
+  }
+
+  /** Refuses an addition to the index that the older servers of the cluster would not keep up. */
+  checkExtensible(what: string): void {
+    if (this.session.limits.lacksStreamExtensions) throw notUpgraded(what);
   }
 
   /** @param events keyspace notifications */

@@ -1,8 +1,10 @@
 /** The trimming options of XADD and XTRIM. */
 
+import { collected, type Steps } from "../../steps.ts";
 import { parseInteger } from "../numbers.ts";
 import { CommandError } from "../reply.ts";
-import { type Id, parseId } from "./ids.ts";
+import { type Id, ID_MIN, parseId } from "./ids.ts";
+import { acceptPolicy, type Policy, References } from "./references.ts";
 import type { Stream } from "./stream.ts";
 import type { OptionCursor } from "../options.ts";
 
@@ -18,6 +20,7 @@ export class Trim {
   #isApproximate = false;
   /** 0: none. */
   #limit: number | undefined;
+  #policy: Policy | undefined;
 
   /** Reads the next option, if it is one of trimming. */
   accept(cursor: OptionCursor): boolean {
@@ -25,6 +28,7 @@ export class Trim {
       this.#limit = parseNonNegative(cursor.next(), "LIMIT");
       return true;
     }
+    if (this.#policy === undefined && (this.#policy = acceptPolicy(cursor)) !== undefined) return true;
     const isByLength = cursor.accept("maxlen", 1);
     if (!isByLength && !cursor.accept("minid", 1)) return false;
     if (this.#keep !== undefined) {
@@ -51,11 +55,16 @@ export class Trim {
   }
 
   /** Returns the number of entries deleted. */
-  apply({ entries }: Stream): number {
+  apply(stream: Stream): number | Steps<number> {
+    const { entries } = stream;
     const keep = this.#keep;
     if (keep === undefined) return 0;
     let count = "length" in keep ? Math.max(0, entries.count - keep.length) : entries.rankOf(keep.fromId);
     if (this.#isApproximate) count = Math.min(count, (this.#limit ?? DEFAULT_LIMIT) || Infinity);
+    if (count > 0 && this.#policy === "delref") return trimWithReferences(stream, count);
+    if (count > 0 && this.#policy === "acked") {
+      return trimAcknowledged(stream, count, "fromId" in keep ? keep.fromId : undefined);
+    }
     if (this.#isApproximate && count > 0 && count < entries.count) {
       // The newest entry stands for all: its page is at hand, so most calls read nothing at the old end.
       const fitting = Math.floor(STEP_BYTES_MAX / entries.at(entries.count - 1)!.value.length);
@@ -66,12 +75,52 @@ export class Trim {
   }
 }
 
+/** Deletes the oldest entries, and ends their being pending. Entries that were deleted earlier stay pending. */
+function* trimWithReferences(stream: Stream, count: number): Steps<number> {
+  const { entries } = stream;
+  const lastId = entries.at(count - 1)!.key;
+  for (const group of new References(stream).groups) {
+    for (const { id } of yield* collected(group.pendingRange(undefined, ID_MIN, lastId))) {
+      if (entries.get(id) !== undefined) group.acknowledge(id);
+      yield;
+    }
+  }
+  entries.deleteRange(0, count);
+  return count;
+}
+
+/** Deletes up to `count` of the oldest entries that no group refers to. */
+function* trimAcknowledged(stream: Stream, count: number, beforeId: Id | undefined): Steps<number> {
+  const { entries } = stream;
+  const references = new References(stream);
+  const end = Math.min(
+    stream.rankAfter(references.readByAll),
+    beforeId === undefined ? stream.length : entries.rankOf(beforeId),
+  );
+  const runs: { from: number; to: number }[] = [];
+  let deleted = 0;
+  let rank = 0;
+  for (const { key: id } of entries.ascending(0, end)) {
+    if (!references.has(id)) {
+      if (runs.at(-1)?.to !== rank) runs.push({ from: rank, to: rank });
+      runs.at(-1)!.to++;
+      if (++deleted === count) break;
+    }
+    rank++;
+    yield;
+  }
+  // From the end, so that the remaining ranks stay true.
+  for (const { from, to } of runs.reverse()) yield entries.deleteRange(from, to);
+  return deleted;
+}
+
 function parseNonNegative(text: string, option: string): number {
   const value = parseInteger(text);
   if (value < 0) throw new CommandError(`ERR The ${option} argument must be >= 0.`);
   return value;
 }
 
-function misuse(what: string): CommandError {
+/** The error for options of XADD or XTRIM that do not go together. */
+export function misuse(what: string): CommandError {
   return new CommandError(`ERR syntax error, ${what}`);
 }

@@ -6,8 +6,9 @@ import { noSuchKey, subcommandSyntaxError } from "../errors.ts";
 import { parseInteger } from "../numbers.ts";
 import type { Reply } from "../reply.ts";
 import { withSubcommands } from "../subcommands.ts";
-import { type Consumer, Group, NEVER, requireGroupOfKey } from "./group.ts";
+import { type Consumer, Group, NEVER, NOBODY, requireGroupOfKey } from "./group.ts";
 import { formatId } from "./ids.ts";
+import { Producers } from "./producers.ts";
 import { Progress } from "./progress.ts";
 import { entryReplies, entryReply, Stream } from "./stream.ts";
 
@@ -71,6 +72,21 @@ function countersOf(stream: Stream): Record<string, Reply> {
   };
 }
 
+/** Older clients refuse a property that they do not know. So a stream has these only once it has used them. */
+function* producersOf(stream: Stream): Steps<Record<string, Reply>> {
+  const producers = new Producers(stream);
+  if (!producers.areUsed) return {};
+  const tracked = yield* producers.count();
+  return {
+    "idmp-duration": producers.window.seconds,
+    "idmp-maxsize": producers.window.count,
+    "pids-tracked": tracked.producers,
+    "iids-tracked": tracked.messages,
+    "iids-added": producers.added,
+    "iids-duplicates": producers.duplicates,
+  };
+}
+
 function* fullPending(
   group: Group,
   owner: Consumer | undefined,
@@ -82,7 +98,11 @@ function* fullPending(
     deliveredMs,
     deliveries,
   ]);
-  return { "pel-count": group.pendingCount(owner), "pending": yield* collected(replies) };
+  // As with the properties of producers, only a group that has used XNACK or CLAIM has this one.
+  const released = owner === undefined && group.isOrderedByTime
+    ? { "nacked-count": group.pendingCount(NOBODY) }
+    : {};
+  return { "pel-count": group.pendingCount(owner), ...released, "pending": yield* collected(replies) };
 }
 
 function* fullGroup(group: Group, progress: Progress, count: number): Steps<Reply> {
@@ -108,6 +128,7 @@ function* describe(session: Session, args: Args): Steps<Reply> {
     const last = stream.entries.at(stream.length - 1);
     return map({
       ...countersOf(stream),
+      ...yield* producersOf(stream),
       "groups": Group.count(stream),
       "first-entry": first === undefined ? null : entryReply(first),
       "last-entry": last === undefined ? null : entryReply(last),
@@ -121,7 +142,7 @@ function* describe(session: Session, args: Args): Steps<Reply> {
   const entries = yield* entryReplies(stream.entries.ascending(0, count));
   const groups: Reply[] = [];
   for (const group of Group.all(stream)) groups.push(yield* fullGroup(group, progress, count));
-  return map({ ...countersOf(stream), entries, groups });
+  return map({ ...countersOf(stream), ...yield* producersOf(stream), entries, groups });
 }
 
 export const XINFO_COMMAND: RedisCommand = withSubcommands<Session, Steps<Reply>>(

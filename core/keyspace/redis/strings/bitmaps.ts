@@ -1,12 +1,11 @@
 /** Strings as arrays of bits. Bit 0 is the highest bit of the first byte, and all bits behind the end are 0. */
 
 import type { Steps } from "../../steps.ts";
-import { deleteKey, readAll } from "../access.ts";
 import type { Args, RedisCommand, Session } from "../command.ts";
 import { syntaxError } from "../errors.ts";
 import { parseInteger, parseIntegerIn } from "../numbers.ts";
 import { CommandError, type Reply } from "../reply.ts";
-import { clampRange, openString, storeString, StringValue } from "./value.ts";
+import { clampRange, openString, type StringValue } from "./value.ts";
 
 const BAD_OFFSET = "ERR bit offset is not an integer or out of range";
 
@@ -63,13 +62,15 @@ function bitRange(value: StringValue, start: number, end: number, unit: number):
   return [from * unit, to * unit];
 }
 
-const ONES_IN_BYTE = Uint8Array.from(
-  { length: 256 },
-  (_, byte) => byte.toString(2).replaceAll("0", "").length,
-);
+/** The number of bits that are 1 in a word of 32 bits. */
+function onesIn(word: number): number {
+  const pairs = word - (word >>> 1 & 0x55555555);
+  const nibbles = (pairs & 0x33333333) + (pairs >>> 2 & 0x33333333);
+  return Math.imul(nibbles + (nibbles >>> 4) & 0x0f0f0f0f, 0x01010101) >>> 24;
+}
 
 function* bitcount(session: Session, args: Args): Steps<Reply> {
-  if (args.length === 3 || args.length > 5) throw syntaxError();
+  if (args.length > 5) throw syntaxError();
   const start = parseInteger(args[2] ?? "0");
   const end = parseInteger(args[3] ?? "-1");
   const unit = parseUnit(args[4]);
@@ -87,9 +88,10 @@ function* bitcount(session: Session, args: Args): Steps<Reply> {
 
 function countOnes(value: Uint8Array, at: number, to: number): number {
   let count = 0;
-  while (at < to && at % 8 !== 0) count += bitAt(value, at++);
-  while (at < to && to % 8 !== 0) count += bitAt(value, --to);
-  for (; at < to; at += 8) count += ONES_IN_BYTE[value[at >> 3]!]!;
+  while (at < to && at % 32 !== 0) count += bitAt(value, at++);
+  while (at < to && to % 32 !== 0) count += bitAt(value, --to);
+  const view = new DataView(value.buffer, value.byteOffset, value.length);
+  for (let byte = at >>> 3, end = to >>> 3; byte < end; byte += 4) count += onesIn(view.getInt32(byte, true));
   return count;
 }
 
@@ -118,56 +120,15 @@ function* bitpos(session: Session, args: Args): Steps<Reply> {
 }
 
 function findBit(value: Uint8Array, bit: number, from: number, to: number): number {
-  const byteWithout = bit === 1 ? 0 : 0xff;
+  const view = new DataView(value.buffer, value.byteOffset, value.length);
+  const wordWithout = bit === 1 ? 0 : -1;
   for (let at = from; at < to; at++) {
-    if (value[at >> 3] === byteWithout) at |= 7;
-    else if (bitAt(value, at) === bit) return at;
+    if (at % 32 === 0) {
+      while (at + 32 < to && view.getInt32(at >>> 3, true) === wordWithout) at += 32;
+    }
+    if (bitAt(value, at) === bit) return at;
   }
   return -1;
-}
-
-/** Each combines a byte of the result so far with that of the next source. */
-const OPERATIONS = new Map<string, (result: number, source: number) => number>([
-  ["and", (result, source) => result & source],
-  ["or", (result, source) => result | source],
-  ["xor", (result, source) => result ^ source],
-  ["not", (_, source) => ~source],
-]);
-
-function* bitop(session: Session, args: Args): Steps<Reply> {
-  const name = args[1]!.toLowerCase();
-  const key = args[2]!;
-  const combine = OPERATIONS.get(name);
-  if (combine === undefined) throw syntaxError();
-  if (name === "not" && args.length !== 4) {
-    throw new CommandError("ERR BITOP NOT must be called with a single source key.");
-  }
-  const sources = readAll(session, args.slice(2)).slice(1).map((row, i) =>
-    new StringValue(session, args[3 + i]!, row)
-  );
-  const length = sources.reduce((longest, source) => Math.max(longest, source.length), 0);
-  if (length === 0) {
-    deleteKey(session, key);
-    return 0;
-  }
-  session.spend(length >> 8, length);
-  const value = new Uint8Array(length).fill(name === "and" || name === "not" ? 0xff : 0);
-  for (const source of sources) {
-    let end = 0;
-    for (const { at, bytes } of source.extents()) {
-      session.spend(bytes.length >> 8);
-      if (name === "and") value.fill(0, end, at);
-      for (let i = 0; i < bytes.length; i++) value[at + i] = combine(value[at + i]!, bytes[i]!);
-      end = at + bytes.length;
-      yield;
-    }
-    if (name !== "and") continue;
-    session.spend(length >> 11);
-    value.fill(0, end);
-  }
-  storeString(session, key, value);
-  session.notify("$", "set", session.db, key);
-  return length;
 }
 
 const KEY = { keys: [1, 1, 1], group: "bitmap" } as const;
@@ -177,5 +138,4 @@ export const BITMAP_COMMANDS: readonly RedisCommand[] = [
   { name: "setbit", arity: 4, flags: ["write", "denyoom"], ...KEY, onlyStores: true, run: setbit },
   { name: "bitcount", arity: -2, flags: ["readonly"], ...KEY, run: bitcount },
   { name: "bitpos", arity: -3, flags: ["readonly"], ...KEY, run: bitpos },
-  { name: "bitop", arity: -4, flags: ["write", "denyoom"], keys: [2, -1, 1], group: "bitmap", run: bitop },
 ];

@@ -9,7 +9,8 @@ import { openString, updateString } from "./value.ts";
 /** No number is this long, so a large value need not be decoded in full. */
 const READ_BYTES_MAX = 8192;
 
-function readNumberText(session: Session, key: string): string {
+/** The value of a counter, which is "0" if the key does not exist. */
+export function readNumberText(session: Session, key: string): string {
   const value = openString(session, key);
   return value.exists ? readBinary(value.read(0, READ_BYTES_MAX)) : "0";
 }

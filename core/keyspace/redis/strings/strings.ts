@@ -18,14 +18,14 @@ import {
   type StringValue,
 } from "./value.ts";
 import { OptionCursor } from "../options.ts";
-import { readBinary } from "../../../platform/bytes.ts";
+import { COMPARISONS, holds } from "./conditions.ts";
 
 /** The options of SET, MSETEX and GETEX, in lower case. Those of one field exclude each other, but each may be repeated. */
 interface Options {
   condition?: string;
   ttl?: string;
   get?: string;
-  /** The argument of IFEQ or IFNE. */
+  /** The argument of IFEQ or another comparison. */
   compared?: string;
   /** The argument of EX, PX, EXAT or PXAT. */
   time?: { readonly text: string; readonly form: TimeForm };
@@ -41,10 +41,11 @@ const MSETEX_OPTIONS: OptionFields = new Map([
   ["nx", "condition"],
   ["xx", "condition"],
 ]);
-const SET_OPTIONS: OptionFields = new Map([...MSETEX_OPTIONS, ["ifeq", "condition"], ["ifne", "condition"], [
-  "get",
-  "get",
-]]);
+const SET_OPTIONS: OptionFields = new Map([
+  ...MSETEX_OPTIONS,
+  ...COMPARISONS.map((name) => [name, "condition"] as const),
+  ["get", "get"],
+]);
 
 function parseOptions(args: Args, from: number, fields: OptionFields): Options {
   const options: Options = {};
@@ -54,7 +55,7 @@ function parseOptions(args: Args, from: number, fields: OptionFields): Options {
     if (field === undefined || (options[field] ??= name) !== name) throw syntaxError();
     const form = TIME_OPTIONS.get(name);
     if (form !== undefined) options.time = { text: cursor.next(), form };
-    if (name === "ifeq" || name === "ifne") options.compared = cursor.next();
+    if (COMPARISONS.includes(name)) options.compared = cursor.next();
   }
   return options;
 }
@@ -82,8 +83,9 @@ function set(
   const old = session.rows.head(session.db, key);
   const applies = compared === undefined
     ? admits(condition, old)
-    : (oldValue?.length === compared.length && readBinary(oldValue) === compared) === (condition === "ifeq");
-  if (applies) {
+    : holds(session, condition!, oldValue, compared);
+  if (applies && expiry?.isPast) deleteKey(session, key);
+  else if (applies) {
     store(session, key, text, ttl === "keepttl" ? old?.expiresAtMs : expiry?.atMs);
     if (expiry !== undefined) session.notify("g", "expire", session.db, key);
   }

@@ -29,6 +29,8 @@ type Aggregate = (sofar: number, next: number) => number;
 interface Request {
   readonly inputs: readonly Input[];
   aggregate: Aggregate;
+  /** Every score counts as 1. */
+  ignoresScores: boolean;
   withScores: boolean;
   /** 0: none. */
   limit: number;
@@ -39,6 +41,7 @@ const orZero = (score: number) => Number.isNaN(score) ? 0 : score;
 
 const AGGREGATES = new Map<string, Aggregate>([
   ["sum", (sofar, next) => orZero(sofar + next)],
+  ["count", (sofar, next) => orZero(sofar + next)],
   ["min", (sofar, next) => next < sofar ? next : sofar],
   ["max", (sofar, next) => next > sofar ? next : sofar],
 ]);
@@ -67,7 +70,13 @@ function parseRequest(session: Session, args: Args, countAt: number, allowed: re
     source: sourceOf(session, keys[i]!, row),
     weight: 1,
   }));
-  const request: Request = { inputs, aggregate: AGGREGATES.get("sum")!, withScores: false, limit: 0 };
+  const request: Request = {
+    inputs,
+    aggregate: AGGREGATES.get("sum")!,
+    ignoresScores: false,
+    withScores: false,
+    limit: 0,
+  };
   for (const cursor = new OptionCursor(args, countAt + 1 + count); cursor.hasMore;) {
     const option = cursor.nextName();
     const needed = option === "weights" ? count : option === "withscores" ? 0 : 1;
@@ -88,6 +97,7 @@ function applyOption(request: Request, option: string, words: Args): void {
     const aggregate = AGGREGATES.get(words[0]!.toLowerCase());
     if (aggregate === undefined) throw syntaxError();
     request.aggregate = aggregate;
+    request.ignoresScores = aggregate === AGGREGATES.get("count");
   }
 }
 
@@ -96,12 +106,12 @@ function smallestFirst(inputs: readonly Input[]): Input[] {
   return inputs.toSorted((a, b) => a.source.size - b.source.size);
 }
 
-function* union(session: Session, { inputs, aggregate }: Request): Steps<Scored[]> {
+function* union(session: Session, { inputs, aggregate, ignoresScores }: Request): Steps<Scored[]> {
   const scores = new Map<string, number>();
   for (const { source, weight } of smallestFirst(inputs)) {
     for (const { name, score } of source) {
       const sofar = scores.get(name);
-      const next = orZero(score * weight);
+      const next = ignoresScores ? weight : orZero(score * weight);
       scores.set(name, sofar === undefined ? next : aggregate(sofar, next));
       session.spend(1);
       yield;
@@ -110,15 +120,18 @@ function* union(session: Session, { inputs, aggregate }: Request): Steps<Scored[
   return Array.from(scores, ([name, score]) => ({ name, score }));
 }
 
-function* intersection(session: Session, { inputs, aggregate, limit }: Request): Steps<Scored[]> {
+function* intersection(
+  session: Session,
+  { inputs, aggregate, ignoresScores, limit }: Request,
+): Steps<Scored[]> {
   const [first, ...others] = smallestFirst(inputs);
   const lookUps = yield* lookUpsIn(session, others, limit === 0 ? first!.source.size : limit);
   const found: Scored[] = [];
   for (const { name, score } of first!.source) {
-    let sofar = orZero(score * first!.weight);
+    let sofar = ignoresScores ? first!.weight : orZero(score * first!.weight);
     const isInAll = lookUps.every((lookUp, i) => {
       const next = lookUp(name);
-      if (next !== undefined) sofar = aggregate(sofar, next * others[i]!.weight);
+      if (next !== undefined) sofar = aggregate(sofar, (ignoresScores ? 1 : next) * others[i]!.weight);
       return next !== undefined;
     });
     if (isInAll && found.push({ name, score: sofar }) === limit) break;

@@ -394,6 +394,8 @@ export interface BlockedOn {
   timeoutMs: number;
   /** The command for further tries; empty: the same. */
   retry: Uint8Array[];
+  /** Try again after this time, even if no key is written. */
+  dueInMs?: number | undefined;
 }
 
 function createBaseRedisRequests(): RedisRequests {
@@ -2758,7 +2760,7 @@ export const ScriptLine = {
 };
 
 function createBaseBlockedOn(): BlockedOn {
-  return { keys: [], timeoutMs: 0, retry: [] };
+  return { keys: [], timeoutMs: 0, retry: [], dueInMs: undefined };
 }
 
 export const BlockedOn = {
@@ -2771,6 +2773,9 @@ export const BlockedOn = {
     }
     for (const v of message.retry) {
       writer.uint32(26).bytes(v!);
+    }
+    if (message.dueInMs !== undefined) {
+      writer.uint32(33).double(message.dueInMs);
     }
     return writer;
   },
@@ -2804,6 +2809,13 @@ export const BlockedOn = {
 
           reader.countElement();
           message.retry.push(reader.bytes());
+          continue;
+        case 4:
+          if (tag !== 33) {
+            break;
+          }
+
+          message.dueInMs = reader.double();
           continue;
       }
       reader.skip(tag);

@@ -1,0 +1,200 @@
+/**
+ * What XADD IDMP remembers to find duplicates. A _producer_ gives each of its messages an _idempotent ID_, here `iid`. The
+ * stream remembers a producer's latest ones, for a time that counts from the ID of the entry.
+ *
+ * They are in the stream's index, behind all groups. Each key begins with the highest number.
+ *
+ *     key                                   value
+ *     "c"                                   the window's seconds and count, messages added, duplicates
+ *     "i", producer number, iid             entry ID, message number
+ *     "o", producer number, message number  iid
+ *     "p", producer name                    producer number, nothing
+ *     "t", entry ID, message number         producer name, iid
+ *
+ * Nothing runs when a message expires. It no longer counts, and later messages delete it.
+ */
+
+import { littleEndian } from "../../../rdb/output.ts";
+import type { Context } from "../../context.ts";
+import type { Steps } from "../../steps.ts";
+import type { Args } from "../command.ts";
+import { xxh128 } from "../xxh3.ts";
+import { prefixOf } from "./group.ts";
+import { type Id, idFrom } from "./ids.ts";
+import type { Stream } from "./stream.ts";
+import { damaged, decodeWords, encodeWords, storedId, storedInteger } from "./words.ts";
+
+/** For how long a stream remembers messages, and how many of each producer. */
+export interface Window {
+  readonly seconds: number;
+  readonly count: number;
+}
+
+export const DEFAULT_WINDOW: Window = { seconds: 100, count: 100 };
+export const WINDOW_MAX: Window = { seconds: 86_400, count: 10_000 };
+
+export interface Message {
+  readonly producer: string;
+  readonly iid: string;
+  /** Of its entry, which may have been deleted. */
+  readonly id: Id;
+}
+
+const PREFIX = prefixOf(2 ** 48 - 1);
+/** Each new message deletes up to this many that have expired. */
+const SWEPT_MAX = 4;
+
+/** Its methods change the stream's index; the caller saves the stream. */
+export class Producers {
+  window: Window = DEFAULT_WINDOW;
+  /** Of all messages ever, with those that were not added because they were duplicates. */
+  added = 0;
+  duplicates = 0;
+  /** Whether the stream has ever had a producer or a window of its own. */
+  readonly areUsed: boolean;
+
+  constructor(private readonly stream: Stream) {
+    const value = stream.index.get(`${PREFIX}c`);
+    this.areUsed = value !== undefined;
+    if (value === undefined) return;
+    const [seconds = 0, count = 0, added = 0, duplicates = 0] = decodeWords(value).map(storedNumber);
+    this.window = { seconds, count };
+    this.added = added;
+    this.duplicates = duplicates;
+  }
+
+  /** The ID of the message's entry, unless the message is unknown or has expired. */
+  find(producer: string, iid: string): Id | undefined {
+    const id = this.#stored(this.#prefixOf(producer), iid)?.id;
+    return id !== undefined && id >= this.#oldestId ? id : undefined;
+  }
+
+  /** Refuses a message that {@link add} could not store. */
+  check(producer: string, iid: string): void {
+    this.stream.checkExtensible("a producer of a stream");
+    this.stream.checkName("the producer's ID", producer);
+    this.stream.checkName("the idempotent ID", iid);
+  }
+
+  /** Remembers the message, in place of any with the same iid. */
+  add({ producer, iid, id }: Message): void {
+    const { stream, stream: { index } } = this;
+    const expired = this.#messages(`${PREFIX}t`, `${PREFIX}t${this.#oldestId}`).take(SWEPT_MAX).toArray();
+    for (const each of [...expired, { producer, iid }]) this.#delete(each.producer, each.iid);
+    let own = this.#prefixOf(producer);
+    if (own === undefined) {
+      index.set(`${PREFIX}p${producer}`, encodeWords([++stream.lastNumber, ""]));
+      own = prefixOf(stream.lastNumber);
+    }
+    const number = ++stream.lastNumber;
+    index.set(`${PREFIX}i${own}${iid}`, encodeWords([id, number]));
+    index.set(`${PREFIX}o${own}${prefixOf(number)}`, iid);
+    index.set(`${PREFIX}t${id}${prefixOf(number)}`, encodeWords([producer, iid]));
+    const [from, to] = this.#ranksOf(own);
+    if (to - from > this.window.count) this.#delete(producer, index.at(from)!.value);
+    this.added++;
+    this.store();
+  }
+
+  /** Forgets all messages. */
+  setWindow(window: Window): void {
+    const { index } = this.stream;
+    this.stream.checkExtensible("XCFGSET");
+    index.deleteRange(index.rankOf(PREFIX), index.count);
+    this.window = window;
+    this.store();
+  }
+
+  /** Writes the window and the counters. */
+  store(): void {
+    const { window: { seconds, count }, added, duplicates } = this;
+    this.stream.index.set(`${PREFIX}c`, encodeWords([seconds, count, added, duplicates]));
+  }
+
+  /** The messages that have not expired, by the IDs of their entries. Change nothing meanwhile. */
+  messages(): IteratorObject<Message> {
+    return this.#messages(`${PREFIX}t${this.#oldestId}`, `${PREFIX}u`);
+  }
+
+  /** The messages that have not expired, and their producers. */
+  *count(): Steps<{ producers: number; messages: number }> {
+    const { index } = this.stream;
+    let producers = 0;
+    for (const { key } of index.ascending(index.rankOf(`${PREFIX}p`), index.rankOf(`${PREFIX}q`))) {
+      const producer = key.slice(PREFIX.length + 1);
+      const newest = index.at(this.#ranksOf(this.#prefixOf(producer)!)[1] - 1);
+      if (this.find(producer, newest?.value ?? damaged("a producer has no message")) !== undefined) {
+        producers++;
+      }
+      yield;
+    }
+    return { producers, messages: index.count - index.rankOf(`${PREFIX}t${this.#oldestId}`) };
+  }
+
+  /** Messages whose entry has a lower ID have expired. */
+  get #oldestId(): Id {
+    return idFrom(BigInt(Math.max(0, this.stream.nowMs - 1000 * this.window.seconds + 1)), 0n);
+  }
+
+  #messages(fromKey: string, beforeKey: string): IteratorObject<Message> {
+    const { index } = this.stream;
+    return index.ascending(index.rankOf(fromKey), index.rankOf(beforeKey)).map(({ key, value }) => {
+      const [producer = "", iid = ""] = decodeWords(value);
+      return { producer, iid, id: storedId(key.slice(PREFIX.length + 1, -PREFIX.length)) };
+    });
+  }
+
+  /** A producer goes with its last message. */
+  #delete(producer: string, iid: string): void {
+    const { index } = this.stream;
+    const own = this.#prefixOf(producer);
+    const stored = this.#stored(own, iid);
+    if (own === undefined || stored === undefined) return;
+    index.delete(`${PREFIX}i${own}${iid}`);
+    index.delete(`${PREFIX}o${own}${prefixOf(stored.number)}`);
+    index.delete(`${PREFIX}t${stored.id}${prefixOf(stored.number)}`);
+    const [from, to] = this.#ranksOf(own);
+    if (from === to) index.delete(`${PREFIX}p${producer}`);
+  }
+
+  /** The producer's number, as keys have it. */
+  #prefixOf(producer: string): string | undefined {
+    const value = this.stream.index.get(`${PREFIX}p${producer}`);
+    return value === undefined ? undefined : prefixOf(storedNumber(decodeWords(value)[0]));
+  }
+
+  #stored(own: string | undefined, iid: string): { readonly id: Id; readonly number: number } | undefined {
+    const value = own === undefined ? undefined : this.stream.index.get(`${PREFIX}i${own}${iid}`);
+    if (value === undefined) return undefined;
+    const [id, number] = decodeWords(value);
+    return { id: storedId(id), number: storedNumber(number) };
+  }
+
+  /** Of a producer's "o" entries. */
+  #ranksOf(own: string): [from: number, to: number] {
+    const { index } = this.stream;
+    return [index.rankOf(`${PREFIX}o${own}`), index.rankOf(`${PREFIX}o${own}${PREFIX}`)];
+  }
+}
+
+function storedNumber(word: string | undefined): number {
+  return Number(storedInteger(word));
+}
+
+/**
+ * The iid of IDMPAUTO: a hash of an entry's fields and values, whatever the order of the pairs. It equals that of Redis, so
+ * that a message which is sent again after a move to kv is still a duplicate.
+ */
+export function iidOf(context: Context, fields: Args): string {
+  const sums = { low: 0n, high: 0n };
+  let xor = 0n;
+  for (let i = 0; i < fields.length; i += 2) {
+    const hash = xxh128(context, [fields[i]!, littleEndian(fields[i]!.length, 8), fields[i + 1]!]);
+    sums.low += hash;
+    sums.high += hash >> 64n;
+    xor ^= hash;
+  }
+  const mixed = (sum: bigint, half: bigint) =>
+    littleEndian(BigInt.asUintN(64, sum ^ (half << 1n | half >> 63n)), 8);
+  return mixed(sums.low, xor >> 64n) + mixed(sums.high, BigInt.asUintN(64, xor));
+}

@@ -1,0 +1,136 @@
+/** What becomes of the groups' pending entries when an entry is deleted, and the commands that choose it: XDELEX and XACKDEL. */
+
+import type { Steps } from "../../steps.ts";
+import type { Args, RedisCommand, Session } from "../command.ts";
+import { syntaxError } from "../errors.ts";
+import { INT64_MAX, parseIntegerIn } from "../numbers.ts";
+import { OptionCursor } from "../options.ts";
+import { CommandError, type Reply } from "../reply.ts";
+import { Group } from "./group.ts";
+import { type Id, ID_MAX, parseId } from "./ids.ts";
+import { Stream } from "./stream.ts";
+
+/**
+ * - `keepref`: the entry stays pending.
+ * - `delref`: all groups forget the entry.
+ * - `acked`: the entry is deleted only if all groups have read and acknowledged it.
+ */
+export type Policy = typeof POLICIES[number];
+const POLICIES = ["keepref", "delref", "acked"] as const;
+
+/** The reply for one ID. */
+const Result = { Absent: -1, Deleted: 1, Referenced: 2 } as const;
+
+/** Reads the next option, if it is a policy. */
+export function acceptPolicy(cursor: OptionCursor): Policy | undefined {
+  return POLICIES.find((policy) => cursor.accept(policy));
+}
+
+/** The groups of a stream, as far as they refer to its entries. None of them may read meanwhile. */
+export class References {
+  readonly groups: readonly Group[];
+  /** Every group has read the entries up to this one. */
+  readonly readByAll: Id;
+
+  constructor(private readonly stream: Stream) {
+    this.groups = Group.all(stream);
+    this.readByAll = this.groups.reduce((least, { lastId }) => lastId < least ? lastId : least, ID_MAX);
+  }
+
+  /** Whether any group has yet to read or to acknowledge the entry. */
+  has(id: Id): boolean {
+    this.stream.session.spend(this.groups.length);
+    return id > this.readByAll || this.groups.some((group) => group.pending(id) !== undefined);
+  }
+
+  /** Returns whether the entry was pending in any group. */
+  forget(id: Id): boolean {
+    this.stream.session.spend(this.groups.length);
+    return this.groups.filter((group) => group.acknowledge(id)).length > 0;
+  }
+}
+
+function parseOptions(args: Args, from: number): { policy: Policy; texts: Args } {
+  let policy: Policy | undefined;
+  let texts: Args | undefined;
+  for (const cursor = new OptionCursor(args, from); cursor.hasMore;) {
+    if (cursor.accept("ids", 1)) {
+      const count = parseIntegerIn(
+        cursor.next(),
+        1,
+        INT64_MAX,
+        "ERR Number of IDs must be a positive integer",
+      );
+      if (count > cursor.left) {
+        throw new CommandError("ERR The `numids` parameter must match the number of arguments");
+      }
+      texts = cursor.take(count);
+    } else if (policy !== undefined || (policy = acceptPolicy(cursor)) === undefined) throw syntaxError();
+  }
+  if (texts === undefined) throw new CommandError("ERR IDS option is required");
+  return { policy: policy ?? "keepref", texts };
+}
+
+/** The deletions of one command. */
+class Deletion {
+  /** Whether the index has changed. */
+  hasAcknowledged = false;
+  #hasDeleted = false;
+  readonly #references: References | undefined;
+
+  constructor(private readonly stream: Stream, private readonly policy: Policy) {
+    this.#references = policy === "keepref" ? undefined : new References(stream);
+  }
+
+  attempt(id: Id): number {
+    if (this.policy === "acked" && this.#references!.has(id)) return Result.Referenced;
+    if (this.policy === "delref" && this.#references!.forget(id)) this.hasAcknowledged = true;
+    if (!this.stream.deleteEntry(id)) return Result.Absent;
+    this.#hasDeleted = true;
+    return Result.Deleted;
+  }
+
+  save(): void {
+    if (this.#hasDeleted) this.stream.save("xdel");
+    else if (this.hasAcknowledged) this.stream.save();
+  }
+}
+
+function* xdelex(session: Session, args: Args): Steps<Reply> {
+  const stream = new Stream(session, args[1]!);
+  const { policy, texts } = parseOptions(args, 2);
+  if (!stream.exists) return texts.map(() => Result.Absent);
+  const deletion = new Deletion(stream, policy);
+  const results: number[] = [];
+  for (const id of texts.map((text) => parseId(text))) yield void results.push(deletion.attempt(id));
+  deletion.save();
+  return results;
+}
+
+function* xackdel(session: Session, args: Args): Steps<Reply> {
+  const stream = new Stream(session, args[1]!);
+  const { policy, texts } = parseOptions(args, 3);
+  const group = Group.find(stream, args[2]!);
+  if (group === undefined) return texts.map(() => Result.Absent);
+  const deletion = new Deletion(stream, policy);
+  const results: number[] = [];
+  for (const id of texts.map((text) => parseId(text))) {
+    yield;
+    if (!group.acknowledge(id)) {
+      results.push(Result.Absent);
+      continue;
+    }
+    deletion.hasAcknowledged = true;
+    // An entry that was deleted while it was pending counts as deleted now.
+    results.push(Math.max(Result.Deleted, deletion.attempt(id)));
+  }
+  deletion.save();
+  return results;
+}
+
+const spec = { keys: [1, 1, 1], group: "stream", flags: ["write", "fast"] } as const;
+
+export const STREAM_REFERENCE_COMMANDS: readonly RedisCommand[] = [
+  { ...spec, name: "xdelex", arity: -5, run: xdelex },
+  { ...spec, name: "xackdel", arity: -6, run: xackdel },
+];

@@ -1,0 +1,22 @@
+/** What commands may store. That follows from the settings, and from what the oldest node of the cluster can read. */
+
+import type { Context } from "../../keyspace/context.ts";
+import type { Config } from "../../platform/config.ts";
+import { LARGE_LEVEL, type Ring, STREAM_EXTENSIONS_LEVEL } from "../../ring/ring.ts";
+
+export type WriteLimits = Omit<Context["limits"], "replyBytesMax" | "scriptBytesMax">;
+
+interface Parts {
+  readonly config: Pick<Config, "keyBytesMax" | "valueBytesMax" | "pieceBytes">;
+  readonly ownership: { readonly ring: Pick<Ring, "level"> | undefined };
+}
+
+export function writeLimitsOf({ config, ownership }: Parts): WriteLimits {
+  const level = ownership.ring?.level ?? 0;
+  return {
+    keyBytesMax: config.keyBytesMax,
+    valueBytesMax: config.valueBytesMax,
+    pieceBytes: level >= LARGE_LEVEL ? config.pieceBytes : undefined,
+    lacksStreamExtensions: level < STREAM_EXTENSIONS_LEVEL,
+  };
+}

@@ -1,0 +1,109 @@
+/** Producers, released entries and claims, where the comparison with Redis cannot look: clocks, replays and upgrades. */
+
+import { assert, assertEquals, assertThrows } from "@std/assert";
+import { Refusal } from "../../../core/keyspace/context.ts";
+import { Blocked } from "../../../core/keyspace/redis/command.ts";
+import { startReferenceRedis } from "../../differential/redis.ts";
+import { type Resp, show } from "../../differential/resp.ts";
+import type { Target } from "../../differential/run.ts";
+import { needs } from "../../runner/tools.ts";
+import { MemoryKeyspace, type Plain } from "./memory.ts";
+import { MemoryTarget } from "./memory_target.ts";
+
+function property(redis: MemoryKeyspace, name: string): Plain | undefined {
+  const words = redis.call("xinfo stream s") as Plain[];
+  return words.includes(name) ? words[words.indexOf(name) + 1] : undefined;
+}
+
+Deno.test("a message is a duplicate for its window, and later messages delete it", () => {
+  const redis = new MemoryKeyspace();
+  redis.call("xadd s 1 f v");
+  assertEquals(property(redis, "pids-tracked"), undefined);
+  const first = redis.call("xadd s idmp p a * f v");
+  for (let i = 0; i < 200; i++) redis.call(`xadd s maxlen 1 idmp gone${i} a * f v`);
+  redis.nowMs += 99_999;
+  assertEquals([redis.call("xadd s idmp p a * f v"), property(redis, "pids-tracked")], [first, 201]);
+  redis.nowMs += 1;
+  assertEquals([property(redis, "pids-tracked"), property(redis, "iids-tracked")], [0, 0]);
+  assert(redis.call("xadd s idmp p a * f v") !== first);
+  redis.collect();
+  const pages = redis.pages.size;
+  for (let i = 0; i < 60; i++) {
+    redis.nowMs += 100_000;
+    redis.call(`xadd s maxlen 1 idmp p ${i} * f v`);
+  }
+  redis.collect();
+  assert(redis.pages.size < pages / 3, `${redis.pages.size} of ${pages} pages are left`);
+  assertEquals(redis.audit(), []);
+});
+
+Deno.test("a replay follows the source's verdict on a duplicate, whatever kv's clock says", () => {
+  const redis = new MemoryKeyspace();
+  redis.session.isReplay = true;
+  // By kv's clock, the first message has long expired, and the second has not.
+  redis.call("xadd s idmp p a 5-0 f v");
+  redis.call("xadd s idmp p a * f v");
+  redis.call(`xadd s idmp p b ${redis.nowMs}-0 f v`);
+  redis.call(`xadd s idmp p b ${redis.nowMs}-1 f v`);
+  assertEquals(redis.call("xlen s"), 3);
+  redis.session.isReplay = false;
+  assertEquals(redis.call("xadd s idmp p b * f v"), `${redis.nowMs}-1`);
+});
+
+Deno.test("a claim that blocks says when the next entry is due, and costs the same behind a backlog", () => {
+  const redis = new MemoryKeyspace();
+  redis.call("xgroup create s g 0 mkstream");
+  for (let i = 1; i <= 3000; i++) redis.call(`xadd s ${i} f v`);
+  redis.call("xreadgroup group g ann streams s >");
+  redis.nowMs += 400;
+  const claim = () => redis.dispatch("xreadgroup group g bob block 0 claim 1000 streams s >".split(" "));
+  claim();
+  const result = claim();
+  assert(result instanceof Blocked);
+  assertEquals([result.dueInMs, result.retry?.slice(4, 6)], [600, ["claim", "1000"]]);
+  assert(redis.spent < 100, `${redis.spent}`);
+});
+
+Deno.test("older nodes get no stream that they would misread", () => {
+  const redis = new MemoryKeyspace();
+  Object.assign(redis.limits, { lacksStreamExtensions: true });
+  for (const call of ["xadd s 1 f v", "xgroup create s g 0", "xreadgroup group g c streams s >"]) {
+    redis.call(call);
+  }
+  for (
+    const call of [
+      "xnack s g fail ids 1 1",
+      "xreadgroup group g c claim 0 streams s >",
+      "xadd s idmp p a * f v",
+      "xidmprecord s p a 1",
+      "xcfgset s idmp-maxsize 5",
+    ]
+  ) assertThrows(() => redis.call(call), Refusal, "finish the upgrade");
+  assertEquals(redis.call("xackdel s g acked ids 1 1"), [1]);
+});
+
+Deno.test(
+  "producers and released entries pass between kv and Redis by DUMP and RESTORE",
+  needs("redis-8"),
+  async () => {
+    await using stack = new AsyncDisposableStack();
+    const sides = [new MemoryTarget(), await startReferenceRedis(stack)];
+    const say = (side: Target, text: string) => side.send(text.split("; ").map((call) => call.split(" ")));
+    const messages = `xadd s idmp p a * f ${"v".repeat(16_378)}; xadd s idmpauto p * a b c d`;
+    const claimed = ({ items }: Resp) =>
+      items![0]!.items![1]!.items!.map(({ items }) => show(items![0]!) + show(items![3]!));
+    for (const [from, to] of [sides, sides.toReversed()] as [Target, Target][]) {
+      await say(from, "del s; xadd s 9000000000000-0 f v; xcfgset s idmp-maxsize 7; xgroup create s g 0");
+      const ids = await say(from, messages);
+      await say(
+        from,
+        `xreadgroup group g ann streams s >; xnack s g fatal ids 2 ${ids[1]!.text} ${ids[0]!.text}`,
+      );
+      const [payload] = await say(from, "dump s");
+      await to.send([["restore", "s", "0", payload!.text!, "replace"]]);
+      assertEquals(await say(to, messages), ids);
+      const claim = "xreadgroup group g bob claim 3600000 streams s >";
+      assertEquals(claimed((await say(to, claim))[0]!), claimed((await say(from, claim))[0]!));
+    }
+  },
+);
