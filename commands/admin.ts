@@ -2,7 +2,9 @@
 
 import { bringBack } from "./admin/bring_back.ts";
 import { canStop } from "./admin/can_stop.ts";
-import { drain, rebalance } from "./admin/members.ts";
+import { drain, keepOnly } from "./admin/drain.ts";
+import { switchPrimary } from "./admin/primary.ts";
+import { rebalance } from "./admin/rebalance.ts";
 import { recover } from "./admin/recover.ts";
 import { acceptRing, forceOwner, salvage } from "./admin/rescue.ts";
 import {
@@ -26,6 +28,8 @@ interface Action {
 
 const ACTIONS: ReadonlyMap<string, Action> = new Map<string, Action>([
   ["drain", { words: ["NODE"], flags: ["no-wait"], run: drain }],
+  ["keep-only", { words: ["NODE"], flags: ["yes"], run: keepOnly }],
+  ["switch-primary", { words: ["[NODE]"], flags: ["no-wait"], run: switchPrimary }],
   ["can-stop", { words: ["NODE"], flags: [], run: canStop }],
   ["rebalance", { words: [], flags: ["yes", "undo", "no-wait"], run: rebalance }],
   ["force-owner", {
@@ -40,7 +44,7 @@ const ACTIONS: ReadonlyMap<string, Action> = new Map<string, Action>([
 ]);
 
 const actionFlags: readonly Flag[] = [
-  flag("no-wait", "drain, rebalance: do not wait until it is done"),
+  flag("no-wait", "drain, switch-primary, rebalance: do not wait until it is done"),
   flag("undo", "rebalance: return each slot to the nearest label"),
   flag(
     "accept-data-loss",
@@ -54,7 +58,7 @@ const actionFlags: readonly Flag[] = [
   flag("alone", "recover: the survivor becomes a lone server"),
   flag("dir DIR", "recover: the --dir of a stopped kv server, which becomes a lone server"),
   flag("absent", "bring-back: also write keys that do not exist now"),
-  flag("yes", "rebalance, force-owner, salvage, bring-back, accept-ring, recover: do not ask"),
+  flag("yes", "keep-only, rebalance, force-owner, salvage, bring-back, accept-ring, recover: do not ask"),
   flag(
     "by WHO",
     "force-owner, salvage, recover: your name, which kv records (default: the name of your home directory)",
@@ -67,7 +71,13 @@ export const adminCommand: Command = {
   description: `Changes and repairs a cluster. NODE is the address of a data node or standby, as in kv status.
 
 Routine:
-  drain NODE     removes the node, alive or dead: other nodes take over its data. Clients continue
+  drain NODE     removes the node, alive or dead: other nodes take over its data. Clients continue.
+                 A kv data or kv standby then exits. A kv server gives up its vote too, and stays
+                 idle; only an empty directory can join again
+  keep-only NODE drains all machines of kv server --peers but NODE. Then restart it without --peers
+  switch-primary [NODE]
+                 makes NODE, or any server that is in sync, the primary: the owner of slot 0, to
+                 which Sentinel clients are sent. Clients continue
   can-stop NODE  reports whether you may stop this node or master now, or which keys would be
                  unavailable without it. The exit code is 0 for yes and 1 for no
   rebalance      gives every data node the same number of slots, also when nodes join or leave later.
@@ -94,12 +104,13 @@ After data loss or corruption; kv status says which command helps:
                  With --dir DIR instead of NODE, it opens one machine's stopped directory, or a
                  snapshot of its volume, for a lone server
 
-All but drain and can-stop show what they will do, and ask first.
+All but drain, switch-primary and can-stop show what they will do, and ask first.
 Exit codes: 1 you did not confirm; 3 nothing was done; 4 started but unfinished (no progress for 30 s,
 or some keys of bring-back failed); 5 no reply, so the outcome is unknown; 6 refused, with the reason.`,
   examples: [
     "kv admin drain 127.0.0.1:9701",
     "kv admin can-stop 127.0.0.1:9701",
+    "kv admin switch-primary 10.0.0.2:9666",
     "kv admin rebalance --yes",
     "kv admin force-owner label:68 127.0.0.1:9801 --accept-data-loss --owner-is-dead --by alice",
     "kv admin salvage 7,12 --yes",

@@ -79,6 +79,7 @@ function leftToRecover({ ring, servers }: ClusterStatus, { survivors }: Recovery
 async function recoverStopped(context: Context, dir: string): Promise<number> {
   const directory = resolve(dir, "kv-server");
   const files = new MemberFiles(systemDisk, directory);
+  files.checkNotDrained();
   if (!files.isMember()) {
     const what = existsSync(directory)
       ? "is a lone server's, and needs no recovery"

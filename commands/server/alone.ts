@@ -23,12 +23,15 @@ export function loneMachine(plan: Plan): Machine {
   const { config, flags, typed, directory } = plan;
   refuseTyped(typed, ["advertise"], (flag) => `${flag} needs --peers`);
   const files = new MemberFiles(systemDisk, directory);
+  files.checkNotDrained();
   const recoveredBy = files.aloneBy();
   if (files.isMember() && recoveredBy === undefined) {
     throw new KvError(
       "invalid",
-      `${directory} is one of several replicas, and may lack writes: start it with its --peers. If the other ` +
-        `machines are gone for good, see kv admin recover --dir ${shellWord(plan.conf.dir)}`,
+      `${directory} is one of several replicas, and may lack writes: start it with its --peers. To go on with ` +
+        `this machine alone, see kv admin keep-only. If the other machines are gone for good, see kv admin recover --dir ${
+          shellWord(plan.conf.dir)
+        }`,
     );
   }
   const named = flags.text("addr");

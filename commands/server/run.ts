@@ -6,6 +6,7 @@ import { loneMachine } from "./alone.ts";
 import { noteKnown } from "./data_files.ts";
 import { RedisConfFile } from "./conf_file.ts";
 import { confFileIn } from "./conf_syntax.ts";
+import { idle, retireAfter } from "./drained.ts";
 import { launchOf } from "./launch.ts";
 import { firstAddress, serverSockets } from "./listeners.ts";
 import { hasPeers, type Machine } from "./machine.ts";
@@ -23,8 +24,10 @@ import { announcePage, openMonitor, realWorld, stopRequest } from "../servers.ts
 import { howToReach, Started } from "../up/cluster.ts";
 import type { ProcessFacts } from "../../core/frontend/session.ts";
 import { Master } from "../../core/master/master.ts";
+import { DrainedError, MemberFiles } from "../../core/membership/member_files.ts";
 import { DataNode } from "../../core/node/data_node.ts";
 import { joinAddress, splitAddress } from "../../core/platform/address.ts";
+import { systemDisk } from "../../core/platform/disk.ts";
 import type { Address, Log } from "../../core/platform/ports.ts";
 import { applyMaxmemory } from "./maxmemory.ts";
 
@@ -50,15 +53,20 @@ export async function runServer(context: Context): Promise<number> {
   const supervisor = new Supervisor(plan);
   supervisor.starting();
   cleanup.defer(() => supervisor.stopping());
-  await Promise.race([
-    stopRequest(plan),
-    shutdown.promise,
-    started.failed,
-    start(plan, machine, port, users, replica, started).then(() => {
-      supervisor.ready();
-      return started.failed;
-    }),
-  ]);
+  const ended = Promise.race([stopRequest(plan), shutdown.promise]);
+  const serving = start(plan, machine, port, users, replica, started).then(() => {
+    supervisor.ready();
+    return started.failed;
+  });
+  try {
+    await Promise.race([ended, started.failed, serving]);
+  } catch (error) {
+    if (!(error instanceof DrainedError)) throw error;
+    await started.stop();
+    await port.close();
+    supervisor.drained();
+    await idle(plan, error, ended);
+  }
   return ExitCode.done;
 }
 
@@ -72,6 +80,7 @@ async function start(
 ): Promise<void> {
   const { io, config, password } = plan;
   const directory = `${plan.directory}/node`;
+  new MemberFiles(systemDisk, plan.directory).checkNotDrained();
   const redisData = pendingRedisData(plan, machine.isAlone);
   if (redisData !== undefined) await port.listen();
   else if (!machine.isAlone || existsSync(directory)) port.listenSoon();
@@ -110,9 +119,11 @@ async function start(
     config,
     ...machine.master,
     isBesideOwner: () => node.ownsAll,
+    policy: machine.isAlone ? undefined : { hasVoters: peer !== undefined },
   });
   await started.start(master);
   await started.start(node);
+  if (!machine.isAlone && peer === undefined) retireAfter(node, plan, started);
   // Otherwise the master would see its only node fail.
   if (machine.isAlone) started.add(() => master.stop());
   started.nodes.set(node.address, world.transport);

@@ -34,6 +34,12 @@ export class Supervisor {
     this.#send("STATUS=Ready to accept connections\nREADY=1\n");
   }
 
+  /** The server will never serve. It still reports its start as over, so that the supervisor does not wait for that. */
+  drained(): void {
+    this.#stopExtending?.();
+    this.#send("STATUS=Drained\nREADY=1\n");
+  }
+
   stopping(): void {
     this.#stopExtending?.();
     this.#send("STOPPING=1\n");

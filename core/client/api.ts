@@ -329,6 +329,13 @@ export interface Admin {
   /** Starts the graceful removal of a data node or standby. The ring shows its progress. */
   drain(ref: NodeRef): Promise<void>;
   /**
+   * Makes the node the primary: the owner of slot 0, to whose machine Sentinel clients are sent. Resolves with the new
+   * ring, before the slot has moved.
+   */
+  switchPrimary(ref: NodeRef): Promise<Ring>;
+  /** Drains all machines of `kv server --peers` but this one, which must be in sync with all slots. */
+  keepOnly(ref: NodeRef): Promise<Ring>;
+  /**
    * Assigns equal shares of the slots to the data nodes; `undo` returns to placement by label. Resolves with the new
    * ring, before the slots have moved.
    */

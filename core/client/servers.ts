@@ -5,7 +5,7 @@ import type { RingSource } from "./ring_source.ts";
 import { KvError, messageOf, UnreachableError } from "../platform/errors.ts";
 import type { Address, Method } from "../platform/ports.ts";
 import { ringFromMessage } from "../ring/document.ts";
-import { addressOf, type NodeRef, type Ring, sameRef } from "../ring/ring.ts";
+import { addressOf, DEPARTURES_LEVEL, type NodeRef, type Ring, sameRef } from "../ring/ring.ts";
 import { admin, routing } from "../rpc/messages.ts";
 import type {
   ChangeUserRequest,
@@ -21,6 +21,7 @@ import type { StatusReply } from "../../proto/gen/kv/v1/kv.ts";
 /** A change of users waits this long for each server to enforce it. */
 const SPREAD_MS = 2000;
 const SPREAD_POLL_MS = 10;
+const MASTER_POLL_MS = 200;
 const RECOVER_TIMEOUT_MS = 15_000;
 
 /** A server before it was asked. */
@@ -74,11 +75,27 @@ export class Servers implements Admin {
   }
 
   async drain(node: NodeRef): Promise<void> {
+    if (!await this.#drainsItself(node)) await this.#insist(admin.drain, { node });
+  }
+
+  /** A live node leaves by itself, and then exits. The master removes a dead one, and any machine of `kv server --peers`. */
+  async #drainsItself(node: NodeRef): Promise<boolean> {
+    const ring = await this.source.wait(this.timeoutMs);
+    if (addressOf(ring, node) === undefined && ring.departed?.some(({ id }) => id === node.id)) return false;
     const address = await this.#addressOf(node);
-    const failure = await this.#call(address, routing.ping, {}).then(() => undefined, (error) => error);
-    // A live node leaves by itself, and then exits. Only the master can remove a dead one.
-    const server = failure instanceof UnreachableError ? await this.#activeMaster() : address;
-    await this.#change(server, admin.drain, { node });
+    const answer = await this.#call(address, routing.status, {}).catch((error: Error) => error);
+    if (answer instanceof UnreachableError) return false;
+    if ("machine" in answer && answer.machine !== undefined && ring.level >= DEPARTURES_LEVEL) return false;
+    await this.#change(address, admin.drain, { node });
+    return true;
+  }
+
+  async switchPrimary(node: NodeRef): Promise<Ring> {
+    return ringFromMessage(await this.#insist(admin.switchPrimary, { node }));
+  }
+
+  async keepOnly(node: NodeRef): Promise<Ring> {
+    return ringFromMessage(await this.#insist(admin.keepOnly, { node }));
   }
 
   async rebalance(undo: boolean): Promise<Ring> {
@@ -192,6 +209,27 @@ export class Servers implements Admin {
         error.fields,
         { cause: error },
       );
+    }
+  }
+
+  /**
+   * Requests a change that may be repeated, until a master decides it. The active master often changes right after a
+   * change of the members or of the primary.
+   */
+  async #insist<Request, Reply>(method: Method<Request, Reply>, request: Request): Promise<Reply> {
+    const { clock } = this.options;
+    const untilMs = clock.monotonicMs() + this.timeoutMs;
+    let unknown: KvError | undefined;
+    for (;; await clock.sleep(MASTER_POLL_MS)) {
+      try {
+        return await this.#change(await this.#activeMaster(), method, request);
+      } catch (error) {
+        if (!(error instanceof KvError) || !["outcome-unknown", "unavailable"].includes(error.code)) {
+          throw error;
+        }
+        if (error.code === "outcome-unknown") unknown = error;
+        if (clock.monotonicMs() >= untilMs) throw unknown ?? error;
+      }
     }
   }
 

@@ -33,9 +33,18 @@ import { passLaterEpochs } from "./later_epochs.ts";
 import { force, ringToAccept, withHigherVersions } from "./operator.ts";
 import { promote, toAskForPromotion } from "./promote.ts";
 import { applyProposals, type Judged, toAskForProposals } from "./proposals.ts";
+import { type Circumstances, withDrained, withOnly } from "./removal.ts";
 import { RingWriter } from "./ring_writer.ts";
 import { stepAside, toAskForSteppingAside } from "./step_aside.ts";
-import { type Inspections, newestById, type RingChange, slotStates, type View } from "./view.ts";
+import {
+  canHave,
+  type Inspections,
+  type MachinePolicy,
+  newestById,
+  type RingChange,
+  slotStates,
+  type View,
+} from "./view.ts";
 import { known } from "../platform/assert.ts";
 import { type Config, replicationFactor } from "../platform/config.ts";
 import { KvError, messageOf } from "../platform/errors.ts";
@@ -44,6 +53,7 @@ import type { Address, World } from "../platform/ports.ts";
 import { RPC_TIMEOUT_MS } from "../platform/timing.ts";
 import { contradiction, ringToMessage, tooLarge } from "../ring/document.ts";
 import { rebalanced, withoutMember } from "../ring/placement.ts";
+import { withPrimary } from "../ring/primary.ts";
 import {
   ACL_LEVEL,
   checkSameSettings,
@@ -82,13 +92,16 @@ interface LeaderOptions {
   readonly lockNode: string;
   /** Schedules another pass. */
   readonly wake: () => void;
+  readonly policy?: MachinePolicy | undefined;
 }
 
 /** A change to the ring that a node or an operator requests. */
 export type RingRequest =
   /** The decision fills `refused`. */
   | { readonly kind: "propose"; readonly request: ProposeRequest; readonly refused: RefusedProposal[] }
-  | { readonly kind: "leave"; readonly ref: NodeRef }
+  /** A node asks to leave by itself. An operator asks for a drain. */
+  | { readonly kind: "leave" | "drain"; readonly ref: NodeRef }
+  | { readonly kind: "primary" | "keep-only"; readonly ref: NodeRef }
   /** Evens out the nodes' shares of the slots, or with `undo` returns to the nearest-label rule. */
   | { readonly kind: "rebalance"; readonly undo: boolean }
   | { readonly kind: "user"; readonly request: ChangeUserRequest }
@@ -239,13 +252,17 @@ export class Leader {
 
   async #serve(ring: Ring, waiting: readonly Waiting[]): Promise<void> {
     const proposed = waiting.flatMap(({ request }) => request.kind === "propose" ? [request.request] : []);
-    const answers = await this.#watch.ask(toAskForProposals(proposed));
+    const chosen = waiting.flatMap(({ request }) =>
+      request.kind === "primary" || request.kind === "keep-only" ? [request.ref] : []
+    );
+    const answers = await this.#watch.ask([...toAskForProposals(proposed), ...chosen]);
     const registered = newestById(this.#registered.all);
     const lost = this.#watch.lost();
     const isLost = ({ id }: NodeRef) => lost.has(id);
+    const { policy, config: { minInSync } } = this.options;
     let next = ring;
     for (const { request, reject } of waiting) {
-      const changed = changedBy(request, { ring: next, registered, answers }, isLost);
+      const changed = changedBy(request, { ring: next, registered, answers, isLost, policy, minInSync });
       if (typeof changed === "string") reject(new KvError("refused", changed));
       else next = changed;
     }
@@ -329,6 +346,7 @@ export class Leader {
       silentMs: this.#watch.silentMs(),
       healAfterMs: this.options.config.healAfterMs,
       unfit: this.#fitness.judge(evidence, this.options.time.nowMs()),
+      policy: this.options.policy,
     };
   }
 
@@ -495,17 +513,22 @@ function tooManyCopies(ring: Ring, copies: number): string | undefined {
 }
 
 /** The ring after the request, or a string if it is refused. Forced owners are decided elsewhere. */
-function changedBy(
-  request: RingRequest,
-  judged: Judged,
-  isLost: (ref: NodeRef) => boolean,
-): Ring | string {
-  const { ring } = judged;
+function changedBy(request: RingRequest, judged: Judged & Circumstances): Ring | string {
+  const { ring, isLost } = judged;
   switch (request.kind) {
     case "propose":
       return applyProposals(judged, request.request, request.refused);
     case "leave":
       return withoutMember(ring, request.ref, isLost);
+    case "drain":
+      return withDrained(judged, request.ref);
+    case "keep-only":
+      return withOnly(judged, request.ref);
+    case "primary":
+      if (!canHave(judged.answers, request.ref, 0)) {
+        return "that node does not answer, or cannot write: see kv status";
+      }
+      return withPrimary(ring, request.ref, judged.policy !== undefined);
     case "rebalance":
       return rebalanced(ring, request.undo);
     case "following":

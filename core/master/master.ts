@@ -19,6 +19,7 @@ import type { Session } from "../coordination/coordinator.ts";
 import { breakLock, lockHolder, LockRequest } from "../coordination/lock.ts";
 import { HolderWatch } from "./holder_watch.ts";
 import { Leader, notInCharge, type RingRequest } from "./leader.ts";
+import type { MachinePolicy } from "./view.ts";
 import { advertisedFor } from "../platform/address.ts";
 import { KvError } from "../platform/errors.ts";
 import { Listeners } from "../platform/listeners.ts";
@@ -63,6 +64,8 @@ interface MasterOptions extends ServerOptions {
    * the next master. So the master then makes way for another.
    */
   readonly isBesideOwner?: () => boolean;
+  /** Only with `kv server --peers`. */
+  readonly policy?: MachinePolicy | undefined;
 }
 
 /**
@@ -232,12 +235,14 @@ export class Master implements SessionUser {
       const refused: RefusedProposal[] = [];
       return { ring: await this.#request({ kind: "propose", request, refused }), refused };
     });
-    const remove = (node: NodeRef | undefined) => {
+    const about = (kind: "leave" | "drain" | "primary" | "keep-only", node: NodeRef | undefined) => {
       if (node === undefined) throw new KvError("invalid", "the request names no node");
-      return this.#request({ kind: "leave", ref: node });
+      return this.#request({ kind, ref: node });
     };
-    services.unary(cluster.leave, ({ node }) => remove(node));
-    services.unary(admin.drain, ({ node }) => remove(node).then(() => ({})));
+    services.unary(cluster.leave, ({ node }) => about("leave", node));
+    services.unary(admin.drain, ({ node }) => about("drain", node).then(() => ({})));
+    services.unary(admin.switchPrimary, ({ node }) => about("primary", node));
+    services.unary(admin.keepOnly, ({ node }) => about("keep-only", node));
     services.unary(admin.rebalance, ({ undo }) => this.#request({ kind: "rebalance", undo }));
     services.unary(admin.forceOwner, (request) => this.#request({ kind: "force", request }));
     services.unary(admin.changeUser, (request, caller) => {
@@ -361,6 +366,7 @@ export class Master implements SessionUser {
       address: this.address,
       time: this.#time,
       wake: this.#loop.wake,
+      policy: this.options.policy,
     });
     this.#loop.wake();
   }

@@ -1,9 +1,12 @@
 /** Membership: decides which nodes join the ring, which are relisted after a restart, and which are removed. */
 
 import type { Registered } from "../cluster/registry.ts";
+import { recordsDepartures } from "./removal.ts";
 import { answerOf, type Inspections, isIn, newestById, type RingChange, type View } from "./view.ts";
+import { SINGLE_SLOT } from "../platform/limits.ts";
+import { departureOf, isDrained, withDepartures } from "../ring/departures.ts";
 import { tooLarge } from "../ring/document.ts";
-import { nextLabel, placementOf, takesOnlyStandbys, withNode } from "../ring/placement.ts";
+import { nextLabel, placementOf, rebalanced, takesOnlyStandbys, withNode } from "../ring/placement.ts";
 import {
   asMember,
   AUTOMATIC_LEVEL,
@@ -52,7 +55,14 @@ export function join(view: View, answers: Inspections): RingChange | Refusal | u
   }
   const joined = withNode(ring, { ...asMember(candidate), label });
   const reason = tooLarge(joined);
-  return reason === undefined ? joined : { candidate, reason };
+  if (reason !== undefined) return { candidate, reason };
+  return view.policy === undefined ? joined : withEvenShares(joined);
+}
+
+/** An operator who adds a machine expects it to take its share, without a further command. */
+function withEvenShares(ring: Ring): Ring {
+  const even = ring.slots.length === SINGLE_SLOT ? ring : rebalanced(ring, false);
+  return typeof even === "string" ? ring : even;
 }
 
 /** Finds a standby that holds a data node's label, preferably the candidate's former label. */
@@ -91,7 +101,9 @@ export function candidates({ ring, registered }: View): { data: Registered[]; st
   const labelled = new Set(ring.nodes.map(({ ref }) => ref.id));
   const listed = new Set(ring.standbys.map(({ ref }) => ref.id));
   // A standby may have registered as a data node, because the ring in its data directory gives it a label.
-  const unlabelled = [...newestById(registered).values()].filter(({ ref }) => !labelled.has(ref.id));
+  const unlabelled = [...newestById(registered).values()].filter(({ ref }) =>
+    !labelled.has(ref.id) && !isDrained(ring, ref.id) && ring.lastMember === undefined
+  );
   if (takesOnlyStandbys(ring)) {
     return {
       data: [],
@@ -160,7 +172,8 @@ export function relist(view: View, answers: Inspections): RingChange | Refusal |
   const back = new Map(answering.map((each) => [each.ref.id, each]));
   const renewed = <T extends RingMember>(listed: T): T => {
     const found = back.get(listed.ref.id);
-    return found === undefined ? listed : { ...listed, zone: undefined, ...asMember(found) };
+    if (found === undefined) return listed;
+    return { ...listed, zone: undefined, ...asMember(found), leaving: isDrained(ring, found.ref.id) };
   };
   return {
     ...ring,
@@ -198,13 +211,14 @@ function whyRefused(clone: Registered, { address }: RingNode): string {
 }
 
 /**
- * A registered process is not leaving: such a mark predates its restart, or it was given up while it was
- * unreachable.
+ * A registered process is not leaving, unless it is a drained machine: such a mark predates its restart, or it was
+ * given up while it was unreachable.
  */
 function isOutdated(ring: Ring, { ref, address }: Registered): boolean {
   const older = (other: NodeRef) => other.id === ref.id && other.incarnation < ref.incarnation;
+  const isBack = ({ leaving }: RingMember) => leaving && !isDrained(ring, ref.id);
   return [...ring.nodes, ...ring.standbys].some((listed) =>
-    older(listed.ref) || sameRef(listed.ref, ref) && (listed.leaving || listed.address !== address)
+    older(listed.ref) || sameRef(listed.ref, ref) && (isBack(listed) || listed.address !== address)
   ) || ring.slots.some(({ isr }) => isr.some(older));
 }
 
@@ -270,11 +284,14 @@ export function removeGone(view: View, answers: Inspections): RingChange | undef
   const marked = <T extends RingMember>(member: T): T =>
     isIn(givenUp, member.ref.id) ? { ...member, leaving: true } : member;
   const stays = ({ ref: { id }, leaving }: RingMember) =>
-    !leaving || registered.has(id) || ring.slots.some(({ isr }) => isIn(isr, id));
+    !leaving || registered.has(id) && !isDrained(ring, id) || ring.slots.some(({ isr }) => isIn(isr, id));
   const nodes = ring.nodes.map(marked).filter(stays);
   const listed = ring.standbys.map(marked).filter(stays);
   const isSame = givenUp.length === 0 && nodes.length + listed.length === membersOf(ring).length;
-  return isSame ? undefined : { ...ring, nodes, standbys: listed };
+  if (isSame) return undefined;
+  const removed = membersOf(ring).map(marked).filter((each) => !stays(each) && !isDrained(ring, each.ref.id));
+  const departures = recordsDepartures(view) ? removed.map((each) => departureOf(each, false)) : [];
+  return withDepartures({ ...ring, nodes, standbys: listed }, departures);
 }
 
 /** Whether the process has been silent for so long that its replicas should be rebuilt. */

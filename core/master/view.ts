@@ -37,6 +37,13 @@ export interface View {
   readonly known: Inspections;
   /** The live members that should own no slots, by node ID. The ring has the verdicts that were written last. */
   readonly unfit: ReadonlyMap<string, Unfitness>;
+  readonly policy?: MachinePolicy | undefined;
+}
+
+/** What a master does differently if the nodes are the machines of `kv server --peers`. */
+export interface MachinePolicy {
+  /** The machines run ZooKeeper themselves, so they are its voters. */
+  readonly hasVoters: boolean;
 }
 
 /** A process is lost if it does not reply ("dead"), or replies that it cannot write ("stuck"). */
@@ -89,7 +96,7 @@ export const NO_ANSWERS: Inspections = new Map();
 /** The parts of a ring that a decision changes. The ring writer adds the version, writer and nonce. */
 export type RingChange = Pick<
   Ring,
-  "nodes" | "standbys" | "copies" | "assigned" | "slots" | "forced" | "level" | "versionsAbove"
+  "nodes" | "standbys" | "copies" | "assigned" | "slots" | "forced" | "level" | "versionsAbove" | "departed"
 >;
 
 /** The reply of exactly this process, not of another incarnation of its node. */

@@ -64,6 +64,9 @@ export function firstRing(holders: readonly Holder[], founding: Founding): Ring 
   const ring: Ring = {
     ...newest,
     ...membersAmong(holders, newest),
+    // A drained machine that takes part may have the only replica of a slot, so it is a member again.
+    departed: (newest.departed ?? []).filter(({ id }) => !holders.some(({ ref }) => ref.id === id)),
+    lastMember: undefined,
     version: newest.version + SKIPPED_RING_VERSIONS,
     level: Math.max(newest.level, FINE_SKIPPING_LEVEL),
     slots,

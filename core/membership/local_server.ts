@@ -1,11 +1,12 @@
 /** Keeps this machine's ZooKeeper server running, with the right voters and only with data that it may use. */
 
+import { missingMembers } from "./decide.ts";
 import { isLegacy, isServed, present, type Survey } from "./greetings.ts";
 import { generationMates, isMajority, isVoter, newestVoters, ownVoterId } from "./voters.ts";
 import type { LocalZooKeeper, Setup } from "./zookeeper.ts";
 import type { Session } from "../coordination/coordinator.ts";
 import type { World } from "../platform/ports.ts";
-import { Origin } from "../../proto/gen/kv/v1/peers.ts";
+import { Origin, type Participant } from "../../proto/gen/kv/v1/peers.ts";
 
 /** After a power loss, a member waits this long for all its peers, so that the master sees the rings of all. */
 const PEERS_WAIT_MS = 10_000;
@@ -140,9 +141,13 @@ export class LocalServer {
       cause === "silent" && own.peers.includes(address)
     );
     const isAnyOlder = absent.some(({ cause }) => cause === "older");
+    const isUnanswered = ({ address }: Participant) =>
+      !present(survey).some((each) => each.address === address);
     // An empty machine needs a server only to join an ensemble of version 0.4. That server cannot vote.
     if (!own.isMember) return isAnyOlder || others.some(isLegacy) || isAnySilent && upMs >= SILENCE_WAIT_MS;
-    if (!isAnySilent || isAnyOlder || isServed(survey) || upMs >= PEERS_WAIT_MS) {
+    // The ring knows the members better than --peers does, which may name machines that have been replaced.
+    const isAnyMissing = own.ringVersion === 0 ? isAnySilent : missingMembers(survey).some(isUnanswered);
+    if (!isAnyMissing || isAnyOlder || isServed(survey) || upMs >= PEERS_WAIT_MS) {
       this.#isWaitingForPeers = false;
     }
     return !this.#isWaitingForPeers;

@@ -6,8 +6,9 @@ import type { LocalZooKeeper, VoterList } from "./zookeeper.ts";
 import type { Config } from "../platform/config.ts";
 import { KvError } from "../platform/errors.ts";
 import type { Address, World } from "../platform/ports.ts";
+import { SETTINGS } from "../platform/settings.ts";
 import { ringToMessage } from "../ring/document.ts";
-import { isBlank, membersOf, type NodeRef, type Ring } from "../ring/ring.ts";
+import { isBlank, membersOf, type NodeRef, type Ring, zoneOf } from "../ring/ring.ts";
 import type {
   Generation,
   Greeting,
@@ -32,6 +33,8 @@ export interface PeerOptions {
   readonly loneRing: Ring | undefined;
   /** Called if the machine must end. */
   readonly failed: (error: KvError) => void;
+  /** Called when the machine was drained, and the cluster no longer needs it. All its parts must then stop. */
+  readonly retired: () => void;
 }
 
 /** This machine's node, once its storage is open. */
@@ -41,6 +44,8 @@ export interface LocalNode {
   readonly clusterId: string | undefined;
   /** The newest ring that it has, in use or only saved. */
   readonly lastRing: Ring | undefined;
+  /** Resolves when its newest ring is on its disk. */
+  saveRing(): Promise<void>;
   /** Ends all epochs that it knows of. Resolves when its logs are durable, and can no longer grow in those epochs. */
   fence(): Promise<Pick<Holdings, "replicas" | "highestEpoch">>;
 }
@@ -51,6 +56,7 @@ export class LocalState {
   /** Both mirror the files. */
   #member: Member | undefined;
   #isMember: boolean;
+  #isLastMember = false;
 
   /** @throws KvError `damaged` */
   constructor(
@@ -71,6 +77,13 @@ export class LocalState {
     this.files.save(member);
     this.#member = member;
     this.#isMember = true;
+  }
+
+  /** After `kv admin keep-only`: lets the directory start without peers. */
+  async becomeLastMember(): Promise<void> {
+    await this.node.saveRing();
+    this.files.markAlone("kv admin keep-only");
+    this.#isLastMember = true;
   }
 
   greeting(): Greeting {
@@ -98,6 +111,9 @@ export class LocalState {
       voters: [...voters],
       votersVersion: version,
       mates: [],
+      departed: [...ring?.departed ?? []],
+      isLastMember: this.#isLastMember,
+      zone: zoneOf({ address, zone: config.zone === SETTINGS.zone.default ? undefined : config.zone }),
     };
   }
 

@@ -8,8 +8,10 @@ import { Generation } from "../../proto/gen/kv/v1/peers.ts";
 /** An empty file. The directory has been one of several replicas, so it must not start alone. Version 0.4 has only this. */
 const MARKER_NAME = "member";
 const MEMBER_NAME = "member.json";
-/** `kv admin recover --alone` has made the directory a lone server's. The file has the operator's name. */
+/** `kv admin recover --alone` or `keep-only` has made the directory a lone server's. The file says who did that. */
 const ALONE_NAME = "alone";
+/** An empty file. The machine was drained, and has left for good. */
+const DRAINED_NAME = "drained";
 
 /** The file has the key of the generation's certificate. */
 const OWNER_ONLY = 0o600;
@@ -18,6 +20,15 @@ export interface Member {
   /** Where the machine was when it joined. */
   readonly address: Address;
   readonly generation: Generation;
+}
+
+/** Ends the work of a machine that was drained, or keeps it from beginning. */
+export class DrainedError extends KvError {
+  override name = "DrainedError";
+  constructor(directory: string) {
+    const what = "this machine was drained, and is no longer part of its cluster";
+    super("refused", `${what}. Only an empty directory can join again: stop kv, and delete ${directory}`);
+  }
 }
 
 export class MemberFiles {
@@ -59,12 +70,29 @@ export class MemberFiles {
     this.#write(ALONE_NAME, by);
   }
 
+  isDrained(): boolean {
+    return this.#exists(DRAINED_NAME);
+  }
+
+  /** @throws DrainedError */
+  checkNotDrained(): void {
+    if (this.isDrained()) throw new DrainedError(this.directory);
+  }
+
+  /** The machine also forgets the generation, so that its disk no longer has the generation's key. */
+  markDrained(): void {
+    this.#write(DRAINED_NAME, "");
+    this.#remove(MEMBER_NAME);
+  }
+
   /** The mark of `recover --alone` goes last, so that a start after a crash repeats the conversion. */
   remove(): void {
-    for (const name of [MEMBER_NAME, MARKER_NAME, ALONE_NAME]) {
-      if (this.#exists(name)) this.disk.remove(`${this.directory}/${name}`);
-      this.disk.syncDirectoryNow(this.directory);
-    }
+    for (const name of [MEMBER_NAME, MARKER_NAME, ALONE_NAME]) this.#remove(name);
+  }
+
+  #remove(name: string): void {
+    if (this.#exists(name)) this.disk.remove(`${this.directory}/${name}`);
+    this.disk.syncDirectoryNow(this.directory);
   }
 
   #exists(name: string): boolean {

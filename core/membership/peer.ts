@@ -4,6 +4,7 @@ import { decide } from "./decide.ts";
 import { Founder } from "./founder.ts";
 import { Gate } from "./gate.ts";
 import { type Answers, greet, hasMoved, isLegacy, isLoneServer, type Survey, surveyOf } from "./greetings.ts";
+import { mayRetire } from "./leaving.ts";
 import { type LocalNode, LocalState, type PeerOptions } from "./local_state.ts";
 import { LocalServer } from "./local_server.ts";
 import { problemOf } from "./problems.ts";
@@ -12,6 +13,7 @@ import { generationMates, isVoter, newestVoters, VOTERS_MIN, wantedVoters } from
 import { pathsBelow } from "../cluster/registry.ts";
 import { known } from "../platform/assert.ts";
 import { KvError, messageOf } from "../platform/errors.ts";
+import { SINGLE_SLOT } from "../platform/limits.ts";
 import type { Address, Cancel, Services } from "../platform/ports.ts";
 import { admin } from "../rpc/messages.ts";
 import { peers } from "../rpc/server_messages.ts";
@@ -41,6 +43,8 @@ export class Peer {
   /** No further round begins. */
   #isHalted = false;
   #isToRunAlone = false;
+  /** The machine has started empty, and has yet to see itself in the ring. */
+  #isJoining = false;
   readonly #loggedMs = new Map<string, number>();
 
   constructor(private readonly options: PeerOptions) {
@@ -77,6 +81,7 @@ export class Peer {
     const state = new LocalState(this.options, node, this.#server);
     const founder = new Founder(this.options, state, this.#server);
     this.#attached = { state, founder };
+    this.#isJoining = node.clusterId === undefined;
     services.unary(peers.hello, ({ address }) => {
       if (address !== "") this.#callers.set(address, this.options.world.clock.monotonicMs());
       return this.#greeting();
@@ -89,12 +94,13 @@ export class Peer {
   status(): MachineStatus {
     const survey = this.#lastSurvey();
     const voters = newestVoters(survey).voters.map(({ address }) => address);
-    return { voters, serves: survey.own.serves, problem: this.#problem() };
+    const { serves, isLastMember } = survey.own;
+    return { voters, serves, problem: this.#problem(), isLastMember };
   }
 
   #problem(): MachineProblem | undefined {
     if (this.#isToRunAlone) {
-      const what = `${this.options.address} was recovered to run alone`;
+      const what = `${this.options.address} is the only machine that is left, and has no peers any more`;
       return { what, todo: "stop it, and start it without --peers", isWaiting: true };
     }
     return this.#answers && problemOf(this.#lastSurvey());
@@ -103,7 +109,7 @@ export class Peer {
   async stop(): Promise<void> {
     this.#halt();
     await this.#last;
-    await this.#server.stop();
+    await (this.#attached?.state.files.isDrained() ? this.#server.clear() : this.#server.stop());
   }
 
   get #state(): LocalState {
@@ -145,6 +151,10 @@ export class Peer {
     if (this.#isHalted) return;
     const survey = await this.#survey();
     if (this.#isHalted) return;
+    const { node } = this.#state;
+    if (node.lastRing?.lastMember === node.self.id) return await this.#becomeLastMember();
+    if (await mayRetire(survey, this.#server.session, this.options.config.root)) return this.#retire();
+    this.#noteJoined(survey);
     const problem = problemOf(survey);
     if (problem?.isWaiting) {
       this.#logRarely("info", "waiting for the other machines", { reason: problem.what, todo: problem.todo });
@@ -167,7 +177,17 @@ export class Peer {
 
   async #survey(): Promise<Survey> {
     const { world: { transport }, address } = this.options;
-    this.#answers = await greet(transport, address, this.#toGreet());
+    const expected = this.#toGreet();
+    // The flags may name only machines that have been replaced since. A machine that has moved has no saved voters.
+    const voters = this.#state.greeting().voters.map((voter) => voter.address).filter((each) =>
+      each !== address
+    );
+    const { others, absent } = await greet(transport, address, new Set([...expected, ...voters]));
+    // A saved voter that is silent may have moved, and answer at an address of --peers. `tallyOf` tells that.
+    this.#answers = {
+      others,
+      absent: absent.filter((each) => expected.has(each.address) || each.cause !== "silent"),
+    };
     return this.#lastSurvey();
   }
 
@@ -244,6 +264,30 @@ export class Peer {
     await this.options.zooKeeper.changeVoters(wanted, version);
     const addresses = wanted.map(({ address }) => address).join();
     this.options.world.log("info", "the voters of ZooKeeper have changed", { voters: addresses });
+  }
+
+  /** Its ZooKeeper keeps running, since the other machines may not have read the last ring yet. */
+  async #becomeLastMember(): Promise<void> {
+    await this.#state.becomeLastMember();
+    this.#isToRunAlone = true;
+    this.#halt();
+    this.options.world.log("warn", "only this machine is kept. Stop it, and start it without --peers");
+  }
+
+  #retire(): void {
+    this.#state.files.markDrained();
+    this.#halt();
+    this.options.retired();
+  }
+
+  #noteJoined({ own: { nodeId, ringMembers, msn } }: Survey): void {
+    if (!this.#isJoining || !ringMembers.some((member) => member.nodeId === nodeId)) return;
+    this.#isJoining = false;
+    const { world: { log }, config: { copies } } = this.options;
+    if (msn !== SINGLE_SLOT || ringMembers.length <= copies) return;
+    const message = `a single-slot cluster keeps ${copies} replicas, so further machines add no capacity. ` +
+      "They stand by to replace a machine that fails";
+    log("info", message, { machines: ringMembers.length });
   }
 
   async #recover({ isConfirmed, missing, isAlone, by }: RecoverRequest): Promise<RecoveryPlan> {

@@ -4,6 +4,7 @@ import { activeFounder, automaticOrigin, missingMembers } from "./decide.ts";
 import {
   type Absence,
   hasData,
+  hasMoved,
   hasSamePeers,
   isLegacy,
   isServed,
@@ -13,6 +14,7 @@ import {
 } from "./greetings.ts";
 import { whyNoRecovery } from "./recovery.ts";
 import {
+  drainedVoters,
   generationMates,
   goneVoters,
   isMajority,
@@ -20,6 +22,7 @@ import {
   newestVoters,
   tallyOf,
   VOTERS_MIN,
+  wantedVoters,
 } from "./voters.ts";
 import type { MachineProblem } from "../../proto/gen/kv/v1/kv.ts";
 
@@ -42,7 +45,7 @@ function whyWaiting(survey: Survey): Advice | undefined {
     present(survey).some((machine) => machine.address === address)
   );
   const reasons = [
-    ...survey.absent.map(describe),
+    ...absentMachines(survey).map(describe),
     ...lost.map(({ address }) => `${address} has lost its data`),
     ...differences(survey),
   ];
@@ -54,6 +57,22 @@ function whyWaiting(survey: Survey): Advice | undefined {
     what: reasons.length === 0 ? what : `${what}: ${reasons.join("; ")}`,
     todo: isNew ? "start every machine, with the same --peers" : wayOut(survey),
   };
+}
+
+/** The flags may name machines that have been drained, and lack those that have joined since. */
+function absentMachines(survey: Survey): Absence[] {
+  const { absent, own: { departed } } = survey;
+  const known = [...absent, ...present(survey)].map(({ address }) => address);
+  const members = missingMembers(survey).map(({ address }) => address);
+  const wasDrained = ({ address, cause }: Absence) =>
+    cause === "silent" && !members.includes(address) &&
+    departed.some((each) => each.address === address && each.isDrained);
+  // A machine that has moved never calls the addresses of its ring, so it knows nothing of their silence.
+  const unlisted = hasMoved(survey.own) ? [] : members.filter((address) => !known.includes(address));
+  return [
+    ...absent.filter((each) => !wasDrained(each)),
+    ...unlisted.map((address): Absence => ({ address, cause: "silent", detail: "" })),
+  ];
 }
 
 function describe({ address, cause, detail }: Absence): string {
@@ -101,11 +120,17 @@ function whyFragile(survey: Survey): Advice | undefined {
       todo: `wait until ${VOTERS_MIN} machines have joined. If there are fewer, ${addMachine}`,
     };
   }
-  const [gone] = goneVoters(survey);
+  // A change of the voters that is due takes only a moment.
+  const isChanging = wantedVoters(survey) !== undefined;
+  const [gone] = [...goneVoters(survey), ...drainedVoters(survey)];
   if (gone !== undefined) {
+    const canShrink = voters.length > VOTERS_MIN;
+    const way = canShrink
+      ? `${addMachine}. Or withdraw its vote: kv admin drain ${gone.address}`
+      : addMachine;
     return {
       what: `${gone.address} has left the cluster, but still counts as a voter`,
-      todo: addMachine,
+      todo: isChanging ? "wait a few seconds" : way,
     };
   }
   const idle = generationMates(survey).find(({ address, serves }) => !serves && isVoter(voters, address));

@@ -71,31 +71,80 @@ export function freeId(preferred: number, taken: readonly number[]): number {
   return id;
 }
 
-/** The voters that do not answer, and that the ring no longer keeps: they were drained or given up. */
+/** The voters that an operator has drained, alive or dead. */
+export function drainedVoters(survey: Survey): Voter[] {
+  return newestVoters(survey).voters.filter(({ address }) => isDrainedAt(survey, address));
+}
+
+/** An empty machine may have taken the address of a drained one, so the node that was there last counts. */
+function isDrainedAt(survey: Survey, address: Address): boolean {
+  const { ringMembers, departed } = survey.own;
+  const isThere = (each: { readonly address: Address }) => each.address === address;
+  const id = [...present(survey), ...ringMembers].find(isThere)?.nodeId ?? departed.findLast(isThere)?.id;
+  return departed.some((each) => each.id === id && each.isDrained);
+}
+
+/** The voters that do not answer, and that the master has given up. */
 export function goneVoters(survey: Survey): Voter[] {
-  const { own } = survey;
-  const kept = [...own.ringMembers, ...present(survey)].map(({ address }) => address);
-  return newestVoters(survey).voters.filter(({ address }) => !kept.includes(address));
+  const kept = [...survey.own.ringMembers, ...present(survey)].map(({ address }) => address);
+  return newestVoters(survey).voters.filter(({ address }) =>
+    !kept.includes(address) && !isDrainedAt(survey, address)
+  );
 }
 
 /**
  * The list that should replace the present one; undefined if that is right. The number of voters grows to three and to
- * five, and never falls. A spare machine replaces a voter that is gone.
+ * five. Only a drain lowers it, and never below three. A spare machine replaces a voter that is drained or gone.
  */
 export function wantedVoters(survey: Survey): Voter[] | undefined {
   const { voters } = newestVoters(survey);
+  const drained = drainedVoters(survey);
   const gone = goneVoters(survey);
-  const live = [...voters.filter((voter) => !gone.includes(voter)), ...sparesOf(survey, voters)];
-  const reachable = [VOTERS_MIN, VOTERS_MAX].filter((count) => count <= live.length);
-  const wanted = [...live, ...gone].slice(0, Math.max(voters.length, ...reachable));
-  return wanted.every((voter) => voters.includes(voter)) ? undefined : wanted;
+  const staying = voters.filter((voter) => !drained.includes(voter) && !gone.includes(voter));
+  const spares = sparesOf(survey, voters);
+  const reachable = [VOTERS_MIN, VOTERS_MAX].filter((count) => count <= staying.length + spares.length);
+  const least = drained.length > 0 ? Math.min(voters.length, VOTERS_MIN) : voters.length;
+  const count = Math.max(least, ...reachable);
+  const kept = bestOf(survey, staying, count, []);
+  const added = bestOf(survey, spares, count - kept.length, kept);
+  const lacking = count - kept.length - added.length;
+  const wanted = [...kept, ...added, ...bestOf(survey, [...gone, ...drained], lacking, [])];
+  return wanted.length === voters.length && added.length === 0 ? undefined : wanted;
 }
 
-/** ZooKeeper accepts a voter that does not exist, so a candidate must already follow the leader, under an ID of its own. */
+/** Picks up to `count` candidates. Those that serve come first, and among them those of the zone with the fewest votes. */
+function bestOf(
+  survey: Survey,
+  candidates: readonly Voter[],
+  count: number,
+  others: readonly Voter[],
+): Voter[] {
+  const mates = generationMates(survey);
+  const machineOf = (voter: Voter) => mates.find(({ address }) => address === voter.address);
+  const chosen: Voter[] = [];
+  const costOf = (voter: Voter): number => {
+    const machine = machineOf(voter);
+    if (!machine?.serves) return VOTER_ID_MAX;
+    return [...others, ...chosen].filter((other) => machineOf(other)?.zone === machine.zone).length;
+  };
+  while (chosen.length < Math.min(count, candidates.length)) {
+    const left = candidates.filter((voter) => !chosen.includes(voter));
+    chosen.push(left.toSorted((a, b) => costOf(a) - costOf(b))[0]!);
+  }
+  return chosen;
+}
+
+/**
+ * ZooKeeper accepts a voter that does not exist, so a candidate must already follow the leader, under an ID of its own.
+ * Once three machines vote, it must also be in the ring: the master refuses the copy of a node that is running.
+ */
 function sparesOf(survey: Survey, voters: readonly Voter[]): Voter[] {
   const others = generationMates(survey).filter(({ address }) => !isVoter(voters, address));
   const ids = [...voters.map(({ id }) => id), ...others.map(({ voterId }) => voterId)];
+  const isListed = ({ nodeId, address }: Greeting) =>
+    survey.own.ringMembers.some((member) => member.nodeId === nodeId && member.address === address);
   return others
     .filter(({ serves, voterId }) => serves && ids.indexOf(voterId) === ids.lastIndexOf(voterId))
+    .filter((other) => !isDrainedAt(survey, other.address) && (voters.length < VOTERS_MIN || isListed(other)))
     .map(({ voterId, address }) => ({ id: voterId, address }));
 }

@@ -28,14 +28,17 @@ import { Listeners } from "../platform/listeners.ts";
 import { type Metric } from "../platform/metrics.ts";
 import type { Address, Caller, Cancel, Listener, Services } from "../platform/ports.ts";
 import { type Ownership, whyUnusable } from "../replication/ownership.ts";
+import { hasLeft, remainingWithout, whyTooFew } from "../ring/departures.ts";
 import { checkSlots } from "../ring/keys.ts";
 import { placementOf, takesOnlyStandbys, withoutMember } from "../ring/placement.ts";
 import {
   checkMeant,
   checkSameSettings,
   clusterSettingsOf,
+  DEPARTURES_LEVEL,
   isBlank,
   membersOf,
+  minInSyncOf,
   type NodeRef,
   type Ring,
   sameRef,
@@ -233,6 +236,11 @@ export class DataNode {
     await this.stop();
   }
 
+  /** Resolves when its newest ring is on its disk. */
+  saveRing(): Promise<void> {
+    return this.#saved.idle();
+  }
+
   /** Ends all epochs that it knows of. Resolves with the ends of its logs, which can no longer grow in those. */
   async fence(): Promise<{ replicas: CopyState[]; highestEpoch: number }> {
     const { engine, ownership } = this.#slots;
@@ -291,7 +299,7 @@ export class DataNode {
   /** A machine's directory at another address may be a copy, which must not call the servers of the original. */
   #hasMoved(saved: Ring): boolean {
     const listed = membersOf(saved).find(({ ref }) => ref.id === this.self.id);
-    return this.options.peer !== undefined && listed !== undefined && listed.address !== this.address;
+    return this.options.peer !== undefined && listed?.address !== this.address;
   }
 
   #checkGoesOn(): void {
@@ -389,7 +397,7 @@ export class DataNode {
     this.#noteRole(ring);
     // A load balancer must not send clients to a node that is cut off.
     const { isCutOff } = this.#slots.peers;
-    if (this.#readyAs !== undefined) this.#health.set(!isCutOff);
+    if (this.#readyAs !== undefined) this.#health.set(!isCutOff && !hasLeft(ring, this.self.id));
     if (this.#listed === undefined || this.#listed.role === this.#readyAs) return;
     const { role, sinceMs } = this.#listed;
     if (role === "standby" && this.options.role !== "standby") {
@@ -485,7 +493,7 @@ export class DataNode {
       ...Number.isFinite(memory.bytesMax) &&
         { memoryBytes: memory.usedBytes, memoryBytesMax: memory.bytesMax },
       aside: this.#slots.engine.rescue.aside(),
-      minInSync,
+      minInSync: minInSyncOf(this.#rings.ring, minInSync),
       transferBytesPerSecond,
       longestPauseMs: replica.watch.time.longestPauseMs,
       traffic: this.#slots.senders.metrics.traffic.read(clock.monotonicMs(), STATUS_STEPS),
@@ -503,12 +511,19 @@ export class DataNode {
   }
 
   /** An operator drains the node. If it must keep its data, it continues to serve. */
-  #drain({ node }: DrainRequest): DrainReply {
+  async #drain({ node }: DrainRequest): Promise<DrainReply> {
     checkMeant(node, this.self);
     const { ring } = this.#rings;
     if (ring === undefined) throw new KvError("refused", "this node knows no ring yet");
+    if (this.options.peer !== undefined && ring.level >= DEPARTURES_LEVEL) {
+      // A machine keeps running until it has lost its vote too.
+      await known(this.#master, "the calls to the master").drain();
+      return {};
+    }
     const left = holdings(ring, this.self).unlisted ? UNLISTED : withoutMember(ring, this.self);
     if (typeof left === "string") throw new KvError("refused", left);
+    const shortage = whyTooFew(remainingWithout(ring, this.self.id), this.options.config.minInSync);
+    if (shortage !== undefined) throw new KvError("refused", shortage);
     this.#draining ??= this.#handAllOver().then((reason) => {
       if (reason === undefined) return this.stop();
       this.options.world.log("warn", "the node is not drained and goes on", { reason });

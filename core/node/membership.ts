@@ -13,14 +13,15 @@ import type { RingKeeper } from "../cluster/rings.ts";
 import { type ServerOptions, SessionLoop, type SessionUser } from "../cluster/session.ts";
 import type { Session, SessionState } from "../coordination/coordinator.ts";
 import { LockRequest } from "../coordination/lock.ts";
-import { KvError, messageOf } from "../platform/errors.ts";
+import { KvError, messageOf, UnreachableError } from "../platform/errors.ts";
 import type { Address, Transport } from "../platform/ports.ts";
 import { SETTINGS } from "../platform/settings.ts";
 import { RPC_TIMEOUT_MS } from "../platform/timing.ts";
+import { hasLeft } from "../ring/departures.ts";
 import { ringFromMessage } from "../ring/document.ts";
 import { takesOnlyStandbys } from "../ring/placement.ts";
 import { LEVEL, type NodeRef, type Ring, sameRef } from "../ring/ring.ts";
-import { routing } from "../rpc/messages.ts";
+import { admin, routing } from "../rpc/messages.ts";
 import { cluster } from "../rpc/server_messages.ts";
 import type { Proposal, RefusedProposal } from "../../proto/gen/kv/v1/cluster.ts";
 import type { Ring as RingMessage } from "../../proto/gen/kv/v1/ring.ts";
@@ -150,7 +151,9 @@ export class Membership implements SessionUser {
       session.children(this.#paths.masters, this.#loop.wake),
       this.#readRing(session),
     ]);
-    if (this.#withdrawing) await this.#removeAll(session);
+    const { rings: { ring }, self } = this.options;
+    const isOut = ring !== undefined && hasLeft(ring, self.id);
+    if (this.#withdrawing || isOut) await this.#removeAll(session);
     else await this.#register(session);
   }
 
@@ -308,6 +311,16 @@ export class MasterCalls {
   async leave(): Promise<void> {
     const request = { node: this.self };
     this.offer(await this.transport.call(this.#master, cluster.leave, request, RPC_TIMEOUT_MS));
+  }
+
+  /** Passes on an operator's request to drain this machine. Rejects with `unavailable` if the master does not reply. */
+  async drain(): Promise<void> {
+    try {
+      await this.transport.call(this.#master, admin.drain, { node: this.self }, RPC_TIMEOUT_MS);
+    } catch (error) {
+      if (!(error instanceof UnreachableError)) throw error;
+      throw new KvError("unavailable", `the active master does not answer: ${error.message}`);
+    }
   }
 
   get #master(): Address {

@@ -14,6 +14,7 @@ import { asTermMembers } from "./history.ts";
 import {
   HISTORY_LEVEL,
   lsnOfWrite,
+  minInSyncOf,
   type NodeRef,
   type Ring,
   type SlotEntry,
@@ -89,6 +90,7 @@ export class SlotOwner implements Owner {
   /** See `Ring.versionsAbove`. */
   #versionsAbove = 0;
   #level = 0;
+  #minInSync: number;
   /** Measures the followers' lag. */
   readonly due = new DueMarks();
   readonly #parts: OwnerParts;
@@ -120,6 +122,7 @@ export class SlotOwner implements Owner {
   /** @param lineage see `SlotEntry.lineage`; 0: none */
   constructor(parts: OwnerParts, readonly slot: number, readonly epoch: number, readonly lineage = 0) {
     this.#parts = parts;
+    this.#minInSync = parts.minInSync;
     this.#engine = parts.engine;
     this.#backlog = new Backlog(parts.engine.spool);
     this.appender = new Appender(parts, this);
@@ -184,7 +187,12 @@ export class SlotOwner implements Owner {
   }
 
   /** Adopts a newer ring of the same epoch. */
-  adopt(entry: SlotEntry, followers: readonly NodeRef[], ring?: Pick<Ring, "versionsAbove" | "level">): void {
+  adopt(
+    entry: SlotEntry,
+    followers: readonly NodeRef[],
+    ring?: Pick<Ring, "versionsAbove" | "level" | "lastMember">,
+  ): void {
+    this.#minInSync = minInSyncOf(ring, this.#parts.minInSync);
     this.#versionsAbove = ring?.versionsAbove ?? 0;
     this.#level = ring?.level ?? 0;
     this.election.recorded = entry.alone ?? [];
@@ -324,7 +332,7 @@ export class SlotOwner implements Owner {
 
   /** See {@link shortageAmong}. */
   get followerShortage(): string | undefined {
-    return shortageAmong(this.inSync.effective, this.#parts.minInSync);
+    return shortageAmong(this.inSync.effective, this.#minInSync);
   }
 
   /** Why nothing may be appended now; undefined: it may. */
@@ -523,7 +531,7 @@ export class SlotOwner implements Owner {
    */
   #startTerm(): void {
     // It could not commit, and the slot would never be idle.
-    if (this.inSync.ringMembers < this.#parts.minInSync) return;
+    if (this.inSync.ringMembers < this.#minInSync) return;
     try {
       const record = this.#appendTermStart();
       this.appender.pending.add(record, record.lsn, undefined, undefined);
@@ -542,7 +550,7 @@ export class SlotOwner implements Owner {
 
   #mayCommitLsn(): number {
     const lsn = this.#inSyncLsn();
-    if (lsn < this.#termLsn || this.inSync.ringMembers < this.#parts.minInSync) return 0;
+    if (lsn < this.#termLsn || this.inSync.ringMembers < this.#minInSync) return 0;
     return this.#joining?.phase === "streaming" ? Math.min(lsn, this.#joining.ackedLsn) : lsn;
   }
 
@@ -585,7 +593,7 @@ export class SlotOwner implements Owner {
     if (this.#state !== "serving" || !this.#leaseHolds(nowMs)) return this.#unavailable();
     if (this.held) return this.#notNow("it is being handed over");
     const { ringMembers, stalled } = this.inSync;
-    const { minInSync } = this.#parts;
+    const minInSync = this.#minInSync;
     if (stalled !== undefined) {
       return this.#notNow(
         `node ${stalled.ref.id} does not keep up, and minInSync requires ${minInSync} replicas`,

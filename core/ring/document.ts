@@ -101,6 +101,7 @@ export function ringToMessage(ring: Ring): RingMessage {
     assigned,
     slots: runs,
     forced,
+    departed: [...ring.departed ?? []],
     users: [...users],
     versionsAbove,
   };
@@ -129,6 +130,8 @@ export function ringFromMessage(message: RingMessage): Ring {
   const {
     settings,
     forced,
+    departed,
+    lastMember,
     users,
     versionsAbove,
     maxmemory,
@@ -157,6 +160,8 @@ export function ringFromMessage(message: RingMessage): Ring {
     assigned: expandRuns(message.assigned, settings.msn, ({ label }) => label),
     slots: expandRuns(message.slots, settings.msn, entryOf),
     ...(forced.length > 0 ? { forced: forced.map(forcedFromMessage) } : {}),
+    ...(departed.length > 0 ? { departed } : {}),
+    ...lastMember !== undefined && { lastMember },
     ...(users.length > 0 ? { users } : {}),
     ...(versionsAbove === 0 ? {} : { versionsAbove }),
     ...maxmemory && { maxmemory },

@@ -376,7 +376,6 @@ export function withoutMember(ring: Ring, ref: NodeRef, isLost = (_: NodeRef) =>
 
 /** No second data node can join a single slot first. So an in-sync standby gets the label, and its holder leaves as a standby. */
 function withLabelPassedOn(ring: Ring, isLost: (ref: NodeRef) => boolean): Ring | string {
-  const node = ring.nodes[0]!;
   const { isr } = ring.slots[0]!;
   const heir = ring.standbys.find(({ ref, leaving }) =>
     !leaving && !isLost(ref) && isr.some((each) => sameRef(each, ref))
@@ -384,10 +383,18 @@ function withLabelPassedOn(ring: Ring, isLost: (ref: NodeRef) => boolean): Ring 
   if (heir === undefined) {
     return "it is the data node of a single-slot cluster, and no standby is in sync: start one first";
   }
-  const standbys = ring.standbys.map((each) => each === heir ? { ...asMember(node), leaving: true } : each);
+  return withLabelAt({ ...ring, nodes: [{ ...ring.nodes[0]!, leaving: true }] }, heir);
+}
+
+/** Gives the label of a single-slot cluster to a standby, for good. Its former holder becomes a standby. */
+export function withLabelAt(ring: Ring, heir: RingMember): Ring {
+  const standbys = [
+    ...ring.standbys.filter(({ ref }) => ref.id !== heir.ref.id),
+    ...ring.nodes.map(asMember),
+  ];
   return {
     ...ring,
-    nodes: [{ ...heir, label: node.label }],
+    nodes: [{ ...asMember(heir), label: 0 }],
     standbys: standbys.sort((a, b) => a.ref.id < b.ref.id ? -1 : 1),
   };
 }

@@ -45,6 +45,8 @@ export const STREAM_EXTENSIONS_LEVEL = 5;
 export const LONG_KEYS_LEVEL = 5;
 /** From this level on, the ring may mark members as unfit. */
 export const UNFIT_LEVEL = 5;
+/** From this level on, the ring may have `departed` and `lastMember`. */
+export const DEPARTURES_LEVEL = 5;
 
 export interface Ring {
   /** Increases with every write. */
@@ -70,6 +72,10 @@ export interface Ring {
   readonly slots: readonly SlotEntry[];
   /** The latest {@link FORCED_MAX} forced owners, oldest first. */
   readonly forced?: readonly ForcedOwner[];
+  /** The latest machines that have left a cluster of `kv server --peers`, oldest first. See `departures.ts`. */
+  readonly departed?: readonly Departure[];
+  /** The ID of the node that `kv admin keep-only` has kept. It is the only member, and no other can join. */
+  readonly lastMember?: string | undefined;
   /** After a restore, new writes get versions above this one. It never decreases. Absent means 0. */
   readonly versionsAbove?: number;
   /** Absent until it is first set. */
@@ -116,6 +122,15 @@ export interface RingMember {
   readonly zone?: string | undefined;
   /** The member is alive, but owns only slots that no fit replica can take. It keeps its label and its replicas. */
   readonly unfit?: Unfitness | undefined;
+}
+
+/** A machine that has left the cluster, or is being drained. */
+export interface Departure {
+  /** Of its node. */
+  readonly id: string;
+  readonly address: string;
+  /** An operator has removed it for good. Otherwise the master has given it up, and it may come back. */
+  readonly isDrained: boolean;
 }
 
 /** The reasons for which the master marks a member as unfit. */
@@ -358,6 +373,11 @@ export function asMember(
   },
 ): RingMember {
   return { ref, address, leaving, ...(zone ? { zone } : {}), ...(unfit ? { unfit } : {}) };
+}
+
+/** The number of replicas that a write needs. An operator who has kept only one machine has accepted a single one. */
+export function minInSyncOf(ring: Pick<Ring, "lastMember"> | undefined, configured: number): number {
+  return ring?.lastMember === undefined ? configured : 1;
 }
 
 /** The member's failure domain: its host, unless the operator has named a zone, such as a rack. */

@@ -3,7 +3,7 @@ image: kv:latest
 imagePullPolicy: IfNotPresent
 imagePullSecrets: []
 
-# 1, 3 or 5. It may grow from 1.
+# 1, or at least 3. It may grow at any time. Before you lower it, drain the last pods with kv admin drain.
 replicas: 3
 # With true, no two replicas share a Kubernetes node. With false, they avoid it if they can.
 separateNodes: true

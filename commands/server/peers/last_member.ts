@@ -1,4 +1,4 @@
-/** Turns the directory of one machine of several into that of a lone server, after `kv admin recover --alone`. */
+/** Turns the directory of one machine of several into that of a lone server, after `kv admin keep-only` or `recover --alone`. */
 
 import { rmSync } from "node:fs";
 import type { Plan } from "../plan.ts";
@@ -18,7 +18,7 @@ import { clusterSettingsOf } from "../../../core/ring/ring.ts";
 const ANY_REPLICA = { lastEpoch: 0, lastLsn: 0, unusable: "" };
 
 /** The marks of membership go last, so that a start after a crash does all of it again. */
-export async function becomeLoneServer(plan: Plan, address: Address, recoveredBy: string): Promise<void> {
+export async function becomeLoneServer(plan: Plan, address: Address, by: string): Promise<void> {
   const { config, directory } = plan;
   const world = await realWorld(config, "recovery");
   const { clock, random, disk, log } = world;
@@ -40,7 +40,8 @@ export async function becomeLoneServer(plan: Plan, address: Address, recoveredBy
     writer: address,
     nonce: random.uuid(),
     nowMs: clock.wallMs(),
-    recoveredBy,
+    // `keep-only` has left this machine with every write, so no owner is forced.
+    recoveredBy: before.lastMember === ref.id ? undefined : by,
   });
   // A coordinator that is there has a ring from before the directory had peers.
   for (const name of ["coordinator", "zookeeper"]) {
@@ -56,5 +57,5 @@ export async function becomeLoneServer(plan: Plan, address: Address, recoveredBy
   saved.save(ring);
   await saved.idle();
   new MemberFiles(disk, directory).remove();
-  log("warn", "this directory was one of several replicas, and now runs alone", { by: recoveredBy });
+  log("warn", "this directory was one of several replicas, and now runs alone", { by });
 }

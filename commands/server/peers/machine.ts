@@ -12,8 +12,10 @@ import { found } from "../../../core/cluster/founding.ts";
 import { pathsBelow } from "../../../core/cluster/registry.ts";
 import { readSavedNode } from "../../../core/coordination/embedded.ts";
 import { boundHost } from "../../../core/frontend/config/values.ts";
-import { MemberFiles } from "../../../core/membership/member_files.ts";
+import { DrainedError, MemberFiles } from "../../../core/membership/member_files.ts";
 import { Peer } from "../../../core/membership/peer.ts";
+import { VOTERS_MIN } from "../../../core/membership/voters.ts";
+import { VOTER_ID_MAX } from "../../../core/membership/zookeeper.ts";
 import {
   addressEntries,
   isLoopback,
@@ -24,9 +26,6 @@ import {
 import { KvError } from "../../../core/platform/errors.ts";
 import type { Disk } from "../../../core/platform/ports.ts";
 import { SETTINGS } from "../../../core/platform/settings.ts";
-
-const MACHINES_MIN = 3;
-const MACHINES_MAX = 99;
 
 /** @throws KvError, UsageError */
 export function peerMachine(plan: Plan): Machine {
@@ -85,9 +84,9 @@ function peersOf(plan: Plan): Peers {
       `which of the machines is this one? Give --bind or --advertise its host, as --peers has it with port ${port}`,
     );
   }
-  if (hasOwnEnsemble(plan) && (all.length < MACHINES_MIN || all.length > MACHINES_MAX)) {
+  if (hasOwnEnsemble(plan) && (all.length < VOTERS_MIN || all.length > VOTER_ID_MAX)) {
     throw new UsageError(
-      `--peers needs ${MACHINES_MIN} to ${MACHINES_MAX} different machines, so that a majority survives one`,
+      `--peers needs ${VOTERS_MIN} to ${VOTER_ID_MAX} different machines, so that a majority survives one`,
     );
   }
   const { host } = splitAddress(self);
@@ -102,7 +101,7 @@ async function joinPeers(plan: Plan, peers: Peers, started: Started): Promise<Co
   if (files.aloneBy() !== undefined) {
     throw new KvError(
       "refused",
-      `${directory} was recovered to run alone. Start it once without --peers; after that it can have peers again`,
+      `${directory} is set to run alone, by kv admin keep-only or recover. Start it once without --peers; after that it can have peers again`,
     );
   }
   const loneRing = loneRingOf(plan, world.disk);
@@ -116,6 +115,7 @@ async function joinPeers(plan: Plan, peers: Peers, started: Started): Promise<Co
     zooKeeper: await JavaZooKeeper.prepare(plan, peers, await realWorld(config, "zookeeper")),
     loneRing: loneRing === undefined ? undefined : parseRing(loneRing),
     failed: started.fail,
+    retired: () => started.fail(new DrainedError(directory)),
   });
   started.add(() => peer.stop().finally(() => world.transport.close()));
   await peer.check();

@@ -1252,6 +1252,78 @@ var ForcedOwner = {
     return obj;
   }
 };
+function createBaseDeparture() {
+  return {
+    id: "",
+    address: "",
+    isDrained: false
+  };
+}
+var Departure = {
+  encode(message, writer = Writer.create()) {
+    if (message.id !== "") {
+      writer.uint32(10).string(message.id);
+    }
+    if (message.address !== "") {
+      writer.uint32(18).string(message.address);
+    }
+    if (message.isDrained !== false) {
+      writer.uint32(24).bool(message.isDrained);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseDeparture();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          message.id = reader.string();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+          message.address = reader.string();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+          message.isDrained = reader.bool();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  },
+  fromJSON(object) {
+    return {
+      id: isSet(object.id) ? globalThis.String(object.id) : "",
+      address: isSet(object.address) ? globalThis.String(object.address) : "",
+      isDrained: isSet(object.isDrained) ? globalThis.Boolean(object.isDrained) : false
+    };
+  },
+  toJSON(message) {
+    const obj = {};
+    if (message.id !== "") {
+      obj.id = message.id;
+    }
+    if (message.address !== "") {
+      obj.address = message.address;
+    }
+    if (message.isDrained !== false) {
+      obj.isDrained = message.isDrained;
+    }
+    return obj;
+  }
+};
 function createBaseAssignedRun() {
   return {
     first: 0,
@@ -1621,7 +1693,9 @@ function createBaseRing() {
     versionsAbove: 0,
     maxmemory: void 0,
     following: void 0,
-    keyspaceEvents: void 0
+    keyspaceEvents: void 0,
+    departed: [],
+    lastMember: void 0
   };
 }
 var Ring = {
@@ -1685,6 +1759,12 @@ var Ring = {
     }
     if (message.keyspaceEvents !== void 0) {
       writer.uint32(210).string(message.keyspaceEvents);
+    }
+    for (const v of message.departed) {
+      Departure.encode(v, writer.uint32(322).fork()).ldelim();
+    }
+    if (message.lastMember !== void 0) {
+      writer.uint32(330).string(message.lastMember);
     }
     return writer;
   },
@@ -1821,6 +1901,19 @@ var Ring = {
           }
           message.keyspaceEvents = reader.string();
           continue;
+        case 40:
+          if (tag !== 322) {
+            break;
+          }
+          reader.countElement();
+          message.departed.push(Departure.decode(reader, reader.uint32()));
+          continue;
+        case 41:
+          if (tag !== 330) {
+            break;
+          }
+          message.lastMember = reader.string();
+          continue;
       }
       reader.skip(tag);
     }
@@ -1848,7 +1941,9 @@ var Ring = {
       versionsAbove: isSet(object.versionsAbove) ? globalThis.Number(object.versionsAbove) : 0,
       maxmemory: isSet(object.maxmemory) ? Maxmemory.fromJSON(object.maxmemory) : void 0,
       following: isSet(object.following) ? Following.fromJSON(object.following) : void 0,
-      keyspaceEvents: isSet(object.keyspaceEvents) ? globalThis.String(object.keyspaceEvents) : void 0
+      keyspaceEvents: isSet(object.keyspaceEvents) ? globalThis.String(object.keyspaceEvents) : void 0,
+      departed: globalThis.Array.isArray(object?.departed) ? object.departed.map((e) => Departure.fromJSON(e)) : [],
+      lastMember: isSet(object.lastMember) ? globalThis.String(object.lastMember) : void 0
     };
   },
   toJSON(message) {
@@ -1912,6 +2007,12 @@ var Ring = {
     }
     if (message.keyspaceEvents !== void 0) {
       obj.keyspaceEvents = message.keyspaceEvents;
+    }
+    if (message.departed?.length) {
+      obj.departed = message.departed.map((e) => Departure.toJSON(e));
+    }
+    if (message.lastMember !== void 0) {
+      obj.lastMember = message.lastMember;
     }
     return obj;
   }
@@ -2148,6 +2249,38 @@ var DrainReply = {
     while (reader.pos < end2) {
       const tag = reader.tag();
       switch (tag >>> 3) {
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseMemberRequest() {
+  return {
+    node: void 0
+  };
+}
+var MemberRequest = {
+  encode(message, writer = Writer.create()) {
+    if (message.node !== void 0) {
+      NodeRef.encode(message.node, writer.uint32(10).fork()).ldelim();
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseMemberRequest();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          message.node = NodeRef.decode(reader, reader.uint32(), message.node);
+          continue;
       }
       reader.skip(tag);
     }
@@ -3205,13 +3338,31 @@ var AdminDefinition = {
   methods: {
     /**
      * To a data node or standby: hand over its slots, leave the cluster, then exit. Replies once the drain has begun.
-     * To the active master: remove a node that is dead, and replace its replicas.
+     * To the active master: remove a node that is dead, or any machine of `kv server --peers`, and replace its replicas.
      */
     drain: {
       name: "Drain",
       requestType: DrainRequest,
       requestStream: false,
       responseType: DrainReply,
+      responseStream: false,
+      options: {}
+    },
+    /** To the active master: move slot 0 to this node. Replies with the new ring, before the slot has moved. */
+    switchPrimary: {
+      name: "SwitchPrimary",
+      requestType: MemberRequest,
+      requestStream: false,
+      responseType: Ring,
+      responseStream: false,
+      options: {}
+    },
+    /** To the active master of `kv server --peers`: give all slots to this node, and drain all others at once. */
+    keepOnly: {
+      name: "KeepOnly",
+      requestType: MemberRequest,
+      requestStream: false,
+      responseType: Ring,
       responseStream: false,
       options: {}
     },
@@ -6969,7 +7120,8 @@ function createBaseMachineStatus() {
   return {
     voters: [],
     serves: false,
-    problem: void 0
+    problem: void 0,
+    isLastMember: void 0
   };
 }
 var MachineStatus = {
@@ -6982,6 +7134,9 @@ var MachineStatus = {
     }
     if (message.problem !== void 0) {
       MachineProblem.encode(message.problem, writer.uint32(26).fork()).ldelim();
+    }
+    if (message.isLastMember !== void 0) {
+      writer.uint32(80).bool(message.isLastMember);
     }
     return writer;
   },
@@ -7010,6 +7165,12 @@ var MachineStatus = {
             break;
           }
           message.problem = MachineProblem.decode(reader, reader.uint32(), message.problem);
+          continue;
+        case 10:
+          if (tag !== 80) {
+            break;
+          }
+          message.isLastMember = reader.bool();
           continue;
       }
       reader.skip(tag);
@@ -9811,6 +9972,7 @@ var TRANSACTIONS_LEVEL = 3;
 var LARGE_LEVEL = 4;
 var STORED_TIMES_LEVEL = 5;
 var STREAM_CUTS_LEVEL = 5;
+var DEPARTURES_LEVEL = 5;
 var UNFITNESSES = [
   "full-disk",
   "slow-disk",
@@ -11454,7 +11616,7 @@ function refuse(what) {
   throw new KvError("invalid", `ring: ${what}`);
 }
 function ringFromMessage(message) {
-  const { settings, forced, users, versionsAbove, maxmemory, following, keyspaceEvents, replicas: _, ...others } = message;
+  const { settings, forced, departed, lastMember, users, versionsAbove, maxmemory, following, keyspaceEvents, replicas: _, ...others } = message;
   if (settings === void 0) return refuse("settings are missing");
   checkSettings(settings);
   const nodes = message.nodes.map(({ ref, address, label, leaving, standIn, zone, unfit }, i) => {
@@ -11495,6 +11657,12 @@ function ringFromMessage(message) {
     ...forced.length > 0 ? {
       forced: forced.map(forcedFromMessage)
     } : {},
+    ...departed.length > 0 ? {
+      departed
+    } : {},
+    ...lastMember !== void 0 && {
+      lastMember
+    },
     ...users.length > 0 ? {
       users
     } : {},
@@ -11969,6 +12137,7 @@ var RingSource = class {
 // core/client/servers.ts
 var SPREAD_MS = 2e3;
 var SPREAD_POLL_MS = 10;
+var MASTER_POLL_MS = 200;
 var RECOVER_TIMEOUT_MS = 15e3;
 var Servers = class {
   options;
@@ -12023,12 +12192,32 @@ var Servers = class {
     };
   }
   async drain(node) {
-    const address = await this.#addressOf(node);
-    const failure = await this.#call(address, routing.ping, {}).then(() => void 0, (error) => error);
-    const server = failure instanceof UnreachableError ? await this.#activeMaster() : address;
-    await this.#change(server, admin.drain, {
+    if (!await this.#drainsItself(node)) await this.#insist(admin.drain, {
       node
     });
+  }
+  /** A live node leaves by itself, and then exits. The master removes a dead one, and any machine of `kv server --peers`. */
+  async #drainsItself(node) {
+    const ring = await this.source.wait(this.timeoutMs);
+    if (addressOf(ring, node) === void 0 && ring.departed?.some(({ id }) => id === node.id)) return false;
+    const address = await this.#addressOf(node);
+    const answer = await this.#call(address, routing.status, {}).catch((error) => error);
+    if (answer instanceof UnreachableError) return false;
+    if ("machine" in answer && answer.machine !== void 0 && ring.level >= DEPARTURES_LEVEL) return false;
+    await this.#change(address, admin.drain, {
+      node
+    });
+    return true;
+  }
+  async switchPrimary(node) {
+    return ringFromMessage(await this.#insist(admin.switchPrimary, {
+      node
+    }));
+  }
+  async keepOnly(node) {
+    return ringFromMessage(await this.#insist(admin.keepOnly, {
+      node
+    }));
   }
   async rebalance(undo) {
     const master = await this.#activeMaster();
@@ -12137,6 +12326,29 @@ var Servers = class {
       throw new KvError("outcome-unknown", `it is not known whether the change was made: ${error.message}. Check kv status, and repeat the command if it was not`, error.fields, {
         cause: error
       });
+    }
+  }
+  /**
+   * Requests a change that may be repeated, until a master decides it. The active master often changes right after a
+   * change of the members or of the primary.
+   */
+  async #insist(method, request) {
+    const { clock } = this.options;
+    const untilMs = clock.monotonicMs() + this.timeoutMs;
+    let unknown;
+    for (; ; await clock.sleep(MASTER_POLL_MS)) {
+      try {
+        return await this.#change(await this.#activeMaster(), method, request);
+      } catch (error) {
+        if (!(error instanceof KvError) || ![
+          "outcome-unknown",
+          "unavailable"
+        ].includes(error.code)) {
+          throw error;
+        }
+        if (error.code === "outcome-unknown") unknown = error;
+        if (clock.monotonicMs() >= untilMs) throw unknown ?? error;
+      }
     }
   }
   async #activeMaster() {

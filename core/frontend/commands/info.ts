@@ -10,6 +10,7 @@ import type { Args } from "../../keyspace/redis/command.ts";
 import type { Reply } from "../../keyspace/redis/reply.ts";
 import { splitAddress } from "../../platform/address.ts";
 import { BRIEFLY, maxmemoryOf, unlessUnavailable, usageOf } from "./maxmemory.ts";
+import { failoverState } from "./failover.ts";
 import { replicasOf } from "./replicas.ts";
 import { roleInfo } from "./replication.ts";
 import { rewriteFields } from "./rewrite.ts";
@@ -161,13 +162,17 @@ async function statsFields(
 }
 
 async function replicationFields(session: ClientSession): Promise<Fields> {
-  const [role, { count, listed }] = await Promise.all([roleInfo(session), replicasOf(session)]);
+  const [role, { count, listed }, failover] = await Promise.all([
+    roleInfo(session),
+    replicasOf(session),
+    failoverState(session),
+  ]);
   const inSync = `state=online,offset=${role.master_repl_offset},lag=0`;
   return {
     ...role,
     connected_slaves: count,
     ...Object.fromEntries(listed.map(([ip, port], i) => [`slave${i}`, `ip=${ip},port=${port},${inSync}`])),
-    master_failover_state: "no-failover",
+    master_failover_state: failover,
     second_repl_offset: -1,
     ...zeros("repl_backlog_active repl_backlog_size repl_backlog_histlen"),
   };

@@ -1,5 +1,6 @@
 /** Sentinel's discovery commands. They need no login, since clients send no password to a Sentinel by default. */
 
+import { sentinelFailover } from "./failover.ts";
 import { map, withSubcommands } from "./subcommands.ts";
 import { wordsOf } from "../sentinel.ts";
 import type { ClientSession, SessionCommand } from "../session.ts";
@@ -57,6 +58,7 @@ export const SENTINEL_COMMAND: SessionCommand = withSubcommands(
     masters: { arity: 2, run: async (session) => [await master(session)] },
     master: named(master),
     sentinels: named(sentinels),
+    failover: named(sentinelFailover),
     replicas,
     slaves: replicas,
   },

@@ -2,6 +2,7 @@
 
 import { timeoutOf } from "./client.ts";
 import { replicaCount } from "./replicas.ts";
+import { FAILOVER_COMMAND } from "./failover.ts";
 import { REWRITE_COMMAND } from "./rewrite.ts";
 import { save } from "./save.ts";
 import { NO_REPLICAS } from "./sync.ts";
@@ -119,7 +120,7 @@ export const SERVER_COMMANDS: readonly SessionCommand[] = [
   refused("asking", 1, NO_CLUSTER),
   refused("psync", -3, NO_REPLICAS),
   refused("migrate", -6, OWN_REPLICATION),
-  refused("failover", -1, "kv fails over by itself: use kv admin drain to take a node out"),
+  FAILOVER_COMMAND,
   refused("debug", -2, "kv has no DEBUG command"),
   { name: "shutdown", arity: -1, flags: ["admin", "noscript", "no_multi"], group, run: shutdown },
 ];

@@ -110,6 +110,7 @@ save 1.0.0 -- Write kv server's RDB file
 bgsave 1.0.0 [SCHEDULE] -- Begin to write kv server's RDB file
 sync 1.0.0 -- Get an RDB file, as redis-cli --rdb does
 replconf 3.0.0 [<option> <value>] ... -- Choose what SYNC sends
+failover 6.2.0 [TO host port [FORCE]] [ABORT] [TIMEOUT <milliseconds>] -- Switch the primary to another machine
 latency 2.8.13 -- Inspect how long commands take at this front end
 latency|doctor 2.8.13 -- Sum up spikes, costly commands and slow nodes
 latency|graph 2.8.13 -- Draw an event's spikes as bars
@@ -131,6 +132,7 @@ replicaof 5.0.0 host port -- Follow a Redis, or with NO ONE take writes again
 slaveof 1.0.0 host port -- Follow a Redis, as REPLICAOF does
 role 2.8.12 -- Tell whether the cluster takes writes, or follows a Redis
 sentinel 2.8.4 -- Find a front end, as Sentinel clients do
+sentinel|failover 2.8.4 -- Switch the primary, as FAILOVER does
 sentinel|get-master-addr-by-name 2.8.4 -- Tell which front end to use
 sentinel|master 2.8.4 -- Describe the front end to use
 sentinel|masters 2.8.4 -- The same as SENTINEL MASTER, in a list

@@ -1,4 +1,4 @@
-{{- if not (has (int .Values.replicas) (list 1 3 5)) }}{{ fail "replicas must be 1, 3 or 5" }}{{ end }}
+{{- if and (ne (int .Values.replicas) 1) (lt (int .Values.replicas) 3) }}{{ fail "replicas must be 1, or at least 3" }}{{ end }}
 {{- $scheme := ternary "HTTP" "HTTPS" (empty .Values.tlsSecret) }}
 apiVersion: apps/v1
 kind: StatefulSet

@@ -80,6 +80,8 @@ export class Elections {
   readonly #quorums = new Set<Quorum>();
   /** Called after each tick, so that sessions follow their servers. */
   readonly observers = new Set<() => void>();
+  /** The voters that were removed since the last write. ZooKeeper may still need them in an election. */
+  #justRemoved: readonly Voter[] = [];
   #sessions = 0;
 
   constructor(private readonly around: Pick<Surroundings, "scheduler" | "network" | "violated" | "trace">) {
@@ -99,6 +101,7 @@ export class Elections {
   commit(quorum: Quorum, session: string, operations: readonly TreeOperation[]): readonly OperationResult[] {
     const { results, changes, persistent } = quorum.tree.apply(session, operations);
     if (persistent) this.#replicate(quorum);
+    this.#justRemoved = [];
     quorum.notify(changes);
     return results;
   }
@@ -112,9 +115,16 @@ export class Elections {
       throw new CoordinatorError("connection-loss", "/zookeeper/config");
     }
     this.around.trace(`the voters are ${voters.map(({ address }) => address).join(" ")}`);
+    this.#justRemoved = quorum.list.voters.filter(({ id }) => !voters.some((voter) => voter.id === id));
     quorum.list = list;
     for (const member of quorum.members) member.list = list;
     this.#replicate(quorum);
+  }
+
+  /** The server at this address is about to stop for good. */
+  retire(address: string): void {
+    if (!this.#justRemoved.some((voter) => voter.address === address)) return;
+    this.around.violated(`${address} retires before a write has proved that it has lost its vote`);
   }
 
   endSession(quorum: Quorum, client: Client): void {

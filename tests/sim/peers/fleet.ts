@@ -37,6 +37,7 @@ export class Fleet {
   readonly violations: string[] = [];
   /** The keys whose writes were acknowledged. */
   readonly acknowledged: string[] = [];
+  failedWrites = 0;
   /** Called with each line that a machine logs. */
   onLine: (machine: string, text: string) => void = () => {};
   readonly #elections: Elections;
@@ -260,6 +261,7 @@ export class Fleet {
       this.acknowledged.push(key);
       return true;
     } catch (error) {
+      this.failedWrites++;
       this.around.trace(`${key} is not written: ${messageOf(error)}`);
       return false;
     }

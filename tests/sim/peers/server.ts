@@ -1,6 +1,7 @@
 /** The program of a simulated machine: the parts of `kv server --peers`, wired as commands/server does it. */
 
 import { Master } from "../../../core/master/master.ts";
+import { MemberFiles } from "../../../core/membership/member_files.ts";
 import { Peer } from "../../../core/membership/peer.ts";
 import { DataNode } from "../../../core/node/data_node.ts";
 import type { Config } from "../../../core/platform/config.ts";
@@ -29,7 +30,10 @@ export class SimServer implements Program {
   readonly peer: Peer;
   readonly node: DataNode;
   readonly master: Master;
+  /** The machine was drained, and is idle. */
+  isRetired = false;
   #hasStarted = false;
+  #isStopping = false;
 
   constructor(
     private readonly world: World,
@@ -50,6 +54,10 @@ export class SimServer implements Program {
       zooKeeper,
       loneRing: undefined,
       failed: this.#failed.resolve,
+      retired: () => {
+        zooKeeper.elections.retire(address);
+        void this.stop().then(() => this.isRetired = true);
+      },
     });
     const { peer, peer: { coordinator } } = this;
     const directory = `${SERVER_DIRECTORY}/node`;
@@ -62,8 +70,9 @@ export class SimServer implements Program {
       sentinelName: config.sentinelName,
     });
     this.node = new DataNode({ world, coordinator, config, address, directory, role: "data", launch, peer });
+    const policy = { hasVoters: true };
     const isBesideOwner = () => this.node.ownsAll;
-    this.master = new Master({ world, coordinator, config, address: masterAddress, isBesideOwner });
+    this.master = new Master({ world, coordinator, config, address: masterAddress, isBesideOwner, policy });
     for (const { stopped } of [this.node, this.master]) {
       stopped.then((error) => error && this.#failed.resolve(error));
     }
@@ -72,13 +81,17 @@ export class SimServer implements Program {
   async start(): Promise<void> {
     this.world.disk.makeDirectory(SERVER_DIRECTORY);
     this.world.disk.syncDirectoryNow("/");
+    this.isRetired = new MemberFiles(this.world.disk, SERVER_DIRECTORY).isDrained();
+    if (this.isRetired) return;
     await this.peer.check();
     await this.master.start();
-    await this.node.start();
+    // A machine that was drained while it was down retires before its node is ready.
+    await this.node.start().catch((error) => this.#isStopping || Promise.reject(error));
     this.#hasStarted = true;
   }
 
   async stop(): Promise<void> {
+    this.#isStopping = true;
     await this.node.stop();
     await this.master.stop();
     await this.peer.stop();

@@ -82,6 +82,8 @@ export class FakeClient implements Client {
   copyOf: (slot: number, ref: NodeRef) => CopyState = (slot) => ({ ...COPY, slot });
   readonly admin: Admin = {
     drain: (ref) => this.#ask(`drain ${ref.id}`),
+    switchPrimary: (ref) => this.#ask(`switch to ${ref.id}`).then(() => this.ring()),
+    keepOnly: (ref) => this.#ask(`keep only ${ref.id}`).then(() => this.ring()),
     rebalance: async (undo) => {
       await this.#ask(undo ? "rebalance undo" : "rebalance");
       return await this.ring();

@@ -16,6 +16,10 @@ export interface DrainRequest {
 export interface DrainReply {
 }
 
+export interface MemberRequest {
+  node: NodeRef | undefined;
+}
+
 export interface RebalanceRequest {
   /** Return to the default placement: each slot belongs to the nearest label. */
   undo: boolean;
@@ -225,6 +229,40 @@ export const DrainReply = {
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag >>> 3) {
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseMemberRequest(): MemberRequest {
+  return { node: undefined };
+}
+
+export const MemberRequest = {
+  encode(message: MemberRequest, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.node !== undefined) {
+      NodeRef.encode(message.node, writer.uint32(10).fork()).ldelim();
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: MemberRequest): MemberRequest {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseMemberRequest();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          message.node = NodeRef.decode(reader, reader.uint32(), message.node);
+          continue;
       }
       reader.skip(tag);
     }
@@ -1319,13 +1357,31 @@ export const AdminDefinition = {
   methods: {
     /**
      * To a data node or standby: hand over its slots, leave the cluster, then exit. Replies once the drain has begun.
-     * To the active master: remove a node that is dead, and replace its replicas.
+     * To the active master: remove a node that is dead, or any machine of `kv server --peers`, and replace its replicas.
      */
     drain: {
       name: "Drain",
       requestType: DrainRequest,
       requestStream: false,
       responseType: DrainReply,
+      responseStream: false,
+      options: {},
+    },
+    /** To the active master: move slot 0 to this node. Replies with the new ring, before the slot has moved. */
+    switchPrimary: {
+      name: "SwitchPrimary",
+      requestType: MemberRequest,
+      requestStream: false,
+      responseType: Ring,
+      responseStream: false,
+      options: {},
+    },
+    /** To the active master of `kv server --peers`: give all slots to this node, and drain all others at once. */
+    keepOnly: {
+      name: "KeepOnly",
+      requestType: MemberRequest,
+      requestStream: false,
+      responseType: Ring,
       responseStream: false,
       options: {},
     },

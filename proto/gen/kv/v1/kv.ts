@@ -739,7 +739,11 @@ export interface MachineStatus {
   voters: string[];
   /** This machine's ZooKeeper leads or follows a majority of them. */
   serves: boolean;
-  problem?: MachineProblem | undefined;
+  problem?:
+    | MachineProblem
+    | undefined;
+  /** `kv admin keep-only` has kept this machine, and it may now be started without --peers. */
+  isLastMember?: boolean | undefined;
 }
 
 /** What keeps a machine of `kv server --peers` from serving, or its ZooKeeper ensemble from surviving a failure. */
@@ -4664,7 +4668,7 @@ export const Launch = {
 };
 
 function createBaseMachineStatus(): MachineStatus {
-  return { voters: [], serves: false, problem: undefined };
+  return { voters: [], serves: false, problem: undefined, isLastMember: undefined };
 }
 
 export const MachineStatus = {
@@ -4677,6 +4681,9 @@ export const MachineStatus = {
     }
     if (message.problem !== undefined) {
       MachineProblem.encode(message.problem, writer.uint32(26).fork()).ldelim();
+    }
+    if (message.isLastMember !== undefined) {
+      writer.uint32(80).bool(message.isLastMember);
     }
     return writer;
   },
@@ -4709,6 +4716,13 @@ export const MachineStatus = {
           }
 
           message.problem = MachineProblem.decode(reader, reader.uint32(), message.problem);
+          continue;
+        case 10:
+          if (tag !== 80) {
+            break;
+          }
+
+          message.isLastMember = reader.bool();
           continue;
       }
       reader.skip(tag);

@@ -7,7 +7,7 @@
 /* eslint-disable */
 import * as _m0 from "../../../wire.ts";
 import { CopyState } from "./admin.ts";
-import { NodeRef, Ring } from "./ring.ts";
+import { Departure, NodeRef, Ring } from "./ring.ts";
 
 export enum Origin {
   ORIGIN_UNSPECIFIED = 0,
@@ -57,6 +57,12 @@ export interface Greeting {
   votersVersion: number;
   /** The other machines of its generation that have answered its last greetings. */
   mates: string[];
+  /** Those of its newest ring. */
+  departed: Departure[];
+  /** `kv admin keep-only` has kept this machine, and it has saved all that it needs to run alone. */
+  isLastMember: boolean;
+  /** Machines of one zone may fail together. */
+  zone: string;
 }
 
 /** One life of the ZooKeeper ensemble, from its founding on. */
@@ -162,6 +168,9 @@ function createBaseGreeting(): Greeting {
     voters: [],
     votersVersion: 0,
     mates: [],
+    departed: [],
+    isLastMember: false,
+    zone: "",
   };
 }
 
@@ -217,6 +226,15 @@ export const Greeting = {
     }
     for (const v of message.mates) {
       writer.uint32(138).string(v!);
+    }
+    for (const v of message.departed) {
+      Departure.encode(v!, writer.uint32(162).fork()).ldelim();
+    }
+    if (message.isLastMember !== false) {
+      writer.uint32(168).bool(message.isLastMember);
+    }
+    if (message.zone !== "") {
+      writer.uint32(178).string(message.zone);
     }
     return writer;
   },
@@ -350,6 +368,28 @@ export const Greeting = {
 
           reader.countElement();
           message.mates.push(reader.string());
+          continue;
+        case 20:
+          if (tag !== 162) {
+            break;
+          }
+
+          reader.countElement();
+          message.departed.push(Departure.decode(reader, reader.uint32()));
+          continue;
+        case 21:
+          if (tag !== 168) {
+            break;
+          }
+
+          message.isLastMember = reader.bool();
+          continue;
+        case 22:
+          if (tag !== 178) {
+            break;
+          }
+
+          message.zone = reader.string();
           continue;
       }
       reader.skip(tag);

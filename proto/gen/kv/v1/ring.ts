@@ -132,6 +132,15 @@ export interface ForcedOwner {
   ringVersion: number;
 }
 
+/** A machine that has left the cluster, or is being drained. */
+export interface Departure {
+  /** Of its node. */
+  id: string;
+  address: string;
+  /** An operator has removed it for good. Otherwise the master has given it up, and it may come back. */
+  isDrained: boolean;
+}
+
 /** A run of consecutive slots assigned to the same label. */
 export interface AssignedRun {
   first: number;
@@ -219,7 +228,13 @@ export interface Ring {
     | Following
     | undefined;
   /** From level 4 on: Redis' notify-keyspace-events, once CONFIG SET has changed it. */
-  keyspaceEvents?: string | undefined;
+  keyspaceEvents?:
+    | string
+    | undefined;
+  /** From level 5 on, with `kv server --peers`: the machines that have left, the newest last. The oldest are dropped. */
+  departed: Departure[];
+  /** From level 5 on: the ID of the node that `kv admin keep-only` has kept. No other node can join. */
+  lastMember?: string | undefined;
 }
 
 /** Redis' bound on the data of the whole cluster. */
@@ -904,6 +919,82 @@ export const ForcedOwner = {
   },
 };
 
+function createBaseDeparture(): Departure {
+  return { id: "", address: "", isDrained: false };
+}
+
+export const Departure = {
+  encode(message: Departure, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.id !== "") {
+      writer.uint32(10).string(message.id);
+    }
+    if (message.address !== "") {
+      writer.uint32(18).string(message.address);
+    }
+    if (message.isDrained !== false) {
+      writer.uint32(24).bool(message.isDrained);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: Departure): Departure {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseDeparture();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          message.id = reader.string();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+
+          message.address = reader.string();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+
+          message.isDrained = reader.bool();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+
+  fromJSON(object: any): Departure {
+    return {
+      id: isSet(object.id) ? globalThis.String(object.id) : "",
+      address: isSet(object.address) ? globalThis.String(object.address) : "",
+      isDrained: isSet(object.isDrained) ? globalThis.Boolean(object.isDrained) : false,
+    };
+  },
+
+  toJSON(message: Departure): unknown {
+    const obj: any = {};
+    if (message.id !== "") {
+      obj.id = message.id;
+    }
+    if (message.address !== "") {
+      obj.address = message.address;
+    }
+    if (message.isDrained !== false) {
+      obj.isDrained = message.isDrained;
+    }
+    return obj;
+  },
+};
+
 function createBaseAssignedRun(): AssignedRun {
   return { first: 0, last: 0, label: 0 };
 }
@@ -1292,6 +1383,8 @@ function createBaseRing(): Ring {
     maxmemory: undefined,
     following: undefined,
     keyspaceEvents: undefined,
+    departed: [],
+    lastMember: undefined,
   };
 }
 
@@ -1356,6 +1449,12 @@ export const Ring = {
     }
     if (message.keyspaceEvents !== undefined) {
       writer.uint32(210).string(message.keyspaceEvents);
+    }
+    for (const v of message.departed) {
+      Departure.encode(v!, writer.uint32(322).fork()).ldelim();
+    }
+    if (message.lastMember !== undefined) {
+      writer.uint32(330).string(message.lastMember);
     }
     return writer;
   },
@@ -1513,6 +1612,21 @@ export const Ring = {
 
           message.keyspaceEvents = reader.string();
           continue;
+        case 40:
+          if (tag !== 322) {
+            break;
+          }
+
+          reader.countElement();
+          message.departed.push(Departure.decode(reader, reader.uint32()));
+          continue;
+        case 41:
+          if (tag !== 330) {
+            break;
+          }
+
+          message.lastMember = reader.string();
+          continue;
       }
       reader.skip(tag);
     }
@@ -1546,6 +1660,10 @@ export const Ring = {
       maxmemory: isSet(object.maxmemory) ? Maxmemory.fromJSON(object.maxmemory) : undefined,
       following: isSet(object.following) ? Following.fromJSON(object.following) : undefined,
       keyspaceEvents: isSet(object.keyspaceEvents) ? globalThis.String(object.keyspaceEvents) : undefined,
+      departed: globalThis.Array.isArray(object?.departed)
+        ? object.departed.map((e: any) => Departure.fromJSON(e))
+        : [],
+      lastMember: isSet(object.lastMember) ? globalThis.String(object.lastMember) : undefined,
     };
   },
 
@@ -1610,6 +1728,12 @@ export const Ring = {
     }
     if (message.keyspaceEvents !== undefined) {
       obj.keyspaceEvents = message.keyspaceEvents;
+    }
+    if (message.departed?.length) {
+      obj.departed = message.departed.map((e) => Departure.toJSON(e));
+    }
+    if (message.lastMember !== undefined) {
+      obj.lastMember = message.lastMember;
     }
     return obj;
   },

@@ -1,0 +1,167 @@
+/** `kv admin drain` and `keep-only`: removing one server, or all machines but one. */
+
+import { switchTo } from "./primary.ts";
+import { confirmed, untilDone } from "./steps.ts";
+import { type Context, ExitCode, printOutcome } from "../framework/command.ts";
+import type { Io } from "../framework/io.ts";
+import { portBeside, redisPortBeside } from "../server/machine.ts";
+import type { Client, ClusterStatus } from "../../core/client/api.ts";
+import { countOf, type Member, memberNamed, viewOf } from "../../core/console/cluster_view.ts";
+import { VOTERS_MIN } from "../../core/membership/voters.ts";
+import { joinAddress, splitAddress } from "../../core/platform/address.ts";
+import { KvError } from "../../core/platform/errors.ts";
+import { SINGLE_SLOT } from "../../core/platform/limits.ts";
+import type { Address } from "../../core/platform/ports.ts";
+import { isDrained, remainingWithout } from "../../core/ring/departures.ts";
+import { membersOf, type Ring } from "../../core/ring/ring.ts";
+
+/** A node that is still not marked as leaving after this time will not drain: the master has refused. */
+const REFUSED_MS = 10_000;
+
+/** Drains a node, and waits until it has left the ring and, as a machine of `kv server --peers`, the vote. */
+export async function drain(context: Context): Promise<number> {
+  const { io, args: [name], flags, connect } = context;
+  const client = await connect();
+  const member = memberOrDeparted(await client.ring(), name!);
+  await client.admin.drain(member.ref);
+  const wait = !flags.boolean("no-wait");
+  if (wait) await untilDrained(client, member, io);
+  const { address } = member;
+  const state = wait ? "drained" : "draining";
+  printOutcome(context, { address, state }, `${state} ${address}\n`);
+  return ExitCode.done;
+}
+
+/** A machine that has been down for long is no member any more, but it may still have a vote. */
+function memberOrDeparted(ring: Ring, name: string): Member {
+  // Any incarnation will do, since the master finds such a machine by its ID.
+  const asMember = ({ id, address }: { id: string; address: Address }) => (
+    { ref: { id, incarnation: 1 }, address, leaving: true }
+  );
+  try {
+    return memberNamed(ring, name);
+  } catch (notListed) {
+    const latest = new Map(ring.departed?.map((each) => [each.address, asMember(each)]));
+    try {
+      return memberNamed({ ...ring, standbys: [...ring.standbys, ...latest.values()] }, name);
+    } catch {
+      throw notListed;
+    }
+  }
+}
+
+async function untilDrained(client: Client, member: Member, io: Io): Promise<void> {
+  const ring = await untilDone(
+    () => client.ring(),
+    (ring, sameForMs) => dataLeft(ring, member, sameForMs),
+    io,
+  );
+  if (!ring.departed?.some(({ id }) => id === member.ref.id)) return;
+  if (remainingWithout(ring, member.ref.id).length >= VOTERS_MIN) {
+    await untilDone(() => client.status(), (status) => voteLeft(status, member), io);
+    return;
+  }
+  io.err(
+    `warning: fewer than ${VOTERS_MIN} machines are left, so the cluster survives no further failure. Add a ` +
+      `machine: it takes over the vote of ${member.address}. If that still runs, leave it running until then`,
+  );
+}
+
+/** The remaining work; undefined once the node has left the ring and every in-sync set. */
+function dataLeft(ring: Ring, { ref: { id }, address }: Member, sameForMs: number): string | undefined {
+  const { slots } = ring;
+  const member = membersOf(ring).find(({ ref }) => ref.id === id);
+  const owned = slots.filter(({ owner }) => owner?.id === id).length;
+  const followed = slots.filter(({ isr }) => isr.some((ref) => ref.id === id)).length - owned;
+  if (member === undefined && owned + followed === 0) return undefined;
+  if (sameForMs >= REFUSED_MS && member !== undefined && !member.leaving) {
+    throw new KvError("refused", `${address} is not leaving; its log has the reason`);
+  }
+  const replicas = countOf(followed, "replica");
+  return `${address}: ${countOf(owned, "slot")} to hand over, ${replicas} to replace`;
+}
+
+/** Undefined once the machine has no vote and has stopped its work, so that it may be switched off. */
+function voteLeft(status: ClusterStatus, { address }: Member): string | undefined {
+  const { ring, servers } = status;
+  // Its vote belongs to the address, which an empty machine has taken over.
+  if (ring !== undefined && membersOf(ring).some((member) => member.address === address)) return undefined;
+  const serving = servers.flatMap(({ reply }) => reply?.machine?.serves ? [reply.machine] : []);
+  if (serving.length === 0 || serving.some(({ voters }) => voters.includes(address))) {
+    return `${address}: its vote has yet to be withdrawn`;
+  }
+  return isRunning(status, address) ? `${address}: stopping` : undefined;
+}
+
+/** The ring no longer lists the machine's node, but the status still asks its master. */
+function isRunning({ servers }: ClusterStatus, node: Address): boolean {
+  const { host, port } = splitAddress(node);
+  const master = joinAddress({ host, port: portBeside(redisPortBeside(port, "node"), "master") });
+  return servers.some(({ reply }) => reply?.address === node || reply?.address === master);
+}
+
+/** Makes one machine of `kv server --peers` the only one, and waits until it may start without its peers. */
+export async function keepOnly(context: Context): Promise<number> {
+  const { io, args: [name], connect } = context;
+  const client = await connect();
+  const view = await viewOf(client);
+  const kept = memberNamed(view.ring, name!);
+  const { ref, address } = kept;
+  const reply = view.replyOf(ref);
+  if (reply === undefined) {
+    throw new KvError("refused", `${address} does not answer. Start it, or keep another`);
+  }
+  if (reply.machine === undefined) {
+    throw new KvError("refused", `${address} is no machine of kv server --peers, or it uses --zk`);
+  }
+  if (isDrained(view.ring, ref.id)) throw new KvError("refused", `${address} is being drained. Keep another`);
+  const others = membersOf(view.ring).filter((member) => member.ref.id !== ref.id);
+  if (view.ring.lastMember !== ref.id) {
+    if (!await confirmed(context, explanationOf(kept, others))) return ExitCode.notFound;
+    await gatherAt(client, kept, io);
+    await client.admin.keepOnly(ref);
+  }
+  const running = others.filter((other) => view.isAlive(other.ref));
+  await untilDone(() => client.status(), (status) => leftToKeep(status, kept, running), io);
+  const next = "Stop this server, and start it without --peers";
+  printOutcome(context, { address, state: "kept" }, `kept only ${address}. ${next}\n`);
+  return ExitCode.done;
+}
+
+function explanationOf({ address }: Member, others: readonly Member[]): string {
+  return [
+    `${address} will be the only machine, and have the only replica of the data.`,
+    `These machines will be drained, and delete their data: ${
+      others.map((each) => each.address).join(", ")
+    }.`,
+    "From then on, the loss of that one disk loses all data.",
+  ].join("\n");
+}
+
+/** Among more machines than replicas, no machine is in sync with all slots by itself. */
+async function gatherAt(client: Client, kept: Member, io: Io): Promise<void> {
+  const ring = await client.ring();
+  if (ring.slots.length === SINGLE_SLOT) return await switchTo(client, kept, io);
+  const view = await viewOf(client);
+  const deadFirst = remainingWithout(ring, kept.ref.id)
+    .toSorted((a, b) => Number(view.isAlive(a.ref)) - Number(view.isAlive(b.ref)));
+  const surplus = Math.max(0, deadFirst.length + 1 - ring.copies);
+  for (const member of deadFirst.slice(0, surplus)) {
+    await client.admin.drain(member.ref);
+    await untilDone(() => client.ring(), (ring, sameForMs) => dataLeft(ring, member, sameForMs), io);
+  }
+  await untilDone(() => client.ring(), (ring) => leftToCatchUp(ring, kept), io);
+}
+
+function leftToCatchUp({ slots }: Ring, { ref: { id }, address }: Member): string | undefined {
+  const lacking = slots.filter(({ isr }) => !isr.some((ref) => ref.id === id)).length;
+  return lacking === 0 ? undefined : `${address}: ${countOf(lacking, "slot")} to catch up with`;
+}
+
+/** The other machines must have learned of the change before the one that is kept closes its port to them. */
+function leftToKeep(status: ClusterStatus, kept: Member, others: readonly Member[]): string | undefined {
+  const own = status.servers.find(({ reply }) => reply?.address === kept.address)?.reply;
+  if (!own?.machine?.isLastMember) return `${kept.address}: preparing to run alone`;
+  const running = others.find(({ address }) => isRunning(status, address));
+  return running && `${running.address}: stopping`;
+}

@@ -1,0 +1,68 @@
+/**
+ * The _primary_ is the owner of slot 0. Sentinel clients are sent to its machine. A planned switch changes only the
+ * placement: the owner then hands the slot over as in any other move, so no request fails.
+ */
+
+import { keptEven, placementOf, rebalanced, withLabelAt } from "./placement.ts";
+import { membersOf, NO_LABEL, type NodeRef, type Ring, type RingNode, sameRef } from "./ring.ts";
+import { SINGLE_SLOT } from "../platform/limits.ts";
+
+/** Undefined if the slot has never had an owner. */
+export function primaryOf(ring: Ring): RingNode | undefined {
+  return membersOf(ring).find(({ ref }) => sameRef(ref, ring.slots[0]!.owner));
+}
+
+/** The node that is about to become the primary; undefined if no switch is in progress. */
+export function comingPrimaryOf(ring: Ring): RingNode | undefined {
+  const [wanted] = placementOf(ring).wanted;
+  return sameRef(wanted?.ref, ring.slots[0]!.owner) ? undefined : wanted;
+}
+
+/** A node that can become the primary without copying any data; undefined if there is none. */
+export function successorOf(ring: Ring): RingNode | undefined {
+  const { owner, isr } = ring.slots[0]!;
+  return membersOf(ring).find((member) =>
+    !sameRef(member.ref, owner) && isr.some((ref) => sameRef(ref, member.ref)) &&
+    whyUnsuited(ring, member) === undefined
+  );
+}
+
+function whyUnsuited({ slots }: Ring, { address, leaving, unfit, label }: RingNode): string | undefined {
+  if (leaving) return `${address} is leaving the cluster`;
+  if (unfit !== undefined) return `${address} is unfit to own slots (${unfit}). See kv status`;
+  const isStandby = label === NO_LABEL && slots.length !== SINGLE_SLOT;
+  return isStandby
+    ? `${address} is a standby, and in a sharded cluster only data nodes own slots`
+    : undefined;
+}
+
+/**
+ * Places slot 0 at the node.
+ *
+ * @param mayRebalance whether the switch may give a sharded cluster even shares, if it has none yet
+ * @returns the same ring if nothing changes, or a string if the request is refused
+ */
+export function withPrimary(ring: Ring, ref: NodeRef, mayRebalance: boolean): Ring | string {
+  const target = membersOf(ring).find((member) => sameRef(member.ref, ref));
+  if (target === undefined) return "the node has left the cluster or has restarted meanwhile: see kv status";
+  const reason = whyUnsuited(ring, target);
+  if (reason !== undefined) return reason;
+  if (sameRef(placementOf(ring).wanted[0]?.ref, ref)) return ring;
+  if (ring.slots.length === SINGLE_SLOT) return withLabelAt(ring, target);
+  if (ring.assigned.length === 0 && !mayRebalance) {
+    return "each slot of this cluster belongs to the nearest label. Run kv admin rebalance first";
+  }
+  const even = rebalanced(ring, false);
+  return typeof even === "string" ? even : withFirstSlotAt(even, target);
+}
+
+/** The former primary gets one of the target's slots in return, so that the shares stay even. */
+function withFirstSlotAt(ring: Ring, target: RingNode): Ring {
+  const assigned = [...keptEven(ring)];
+  const former = ring.nodes.find(({ label }) => label === assigned[0])!;
+  const offered = [...assigned.keys()].filter((slot) => assigned[slot] === target.label);
+  const isInSync = (slot: number) => ring.slots[slot]!.isr.some((ref) => sameRef(ref, former.ref));
+  assigned[offered.find(isInSync) ?? offered[0]!] = former.label;
+  assigned[0] = target.label;
+  return { ...ring, assigned };
+}
