@@ -207,6 +207,23 @@
 # Integer from 1 to 1000000. Default 1000. For data, standby, up, server.
 #clientsMax: 1000
 
+# --- Archive ---
+
+# Where the active master stores every change, so that kv restore can go back to any moment: a
+# directory that exists, or s3://BUCKET/PREFIX. Give all masters the same, and each cluster its own.
+# Directory or s3://BUCKET/PREFIX, or off. Default off. For master, up, server.
+#archive: off
+
+# The file with the key that encrypts the archive. Make one with: openssl rand -hex 32
+# File, or off. Default off. For master, up, server.
+#archiveKey: off
+
+# How long the archive keeps a moment, such as 7d. A shorter period applies only to later moments,
+# and only once the longer one has passed.
+# Number of milliseconds from 60000 to 316224000000, or a duration with a unit, such as 1.5s.
+# Default 604800000. For master, up, server.
+#archiveKeep: 604800000
+
 # --- Clients ---
 
 # While operations wait for a new owner, a client pings its master this often, and moves to the next

@@ -25,22 +25,43 @@ const ACTIONS: Readonly<Record<string, Action>> = {
     flags: ["archive-key", "since"],
     run: async (context, url) => (await import("./archive/verify.ts")).verify(context, url),
   },
+  mark: {
+    flags: ["final"],
+    run: async (context, name) => (await import("./archive/requests.ts")).mark(context, name),
+  },
+  reopen: {
+    flags: [],
+    run: async (context, argument) => (await import("./archive/requests.ts")).reopen(context, argument),
+  },
+  "take-over": {
+    flags: [],
+    run: async (context, argument) => (await import("./archive/requests.ts")).takeOver(context, argument),
+  },
 };
 
 export const archiveCommand: Command = {
-  summary: "list the moments of a continuous archive, or verify it",
-  usage: `archive ${Object.keys(ACTIONS).join("|")} [URL] [flags]`,
+  summary: "list, mark or verify the moments of a continuous archive",
+  usage: `archive ${Object.keys(ACTIONS).join("|")} [URL|NAME] [flags]`,
   description: `A server that is started with --archive URL records every change there. URL is a directory, or
 s3://BUCKET/PREFIX. kv restore URL --at brings any moment back.
 
   list URL     shows moments, with the writes and deletes since the row above, and all marks and
                gaps. Rows lie closer where much has happened. --since and --until zoom in.
   verify URL   reads every object, replays each base up to the next, and walks all collections.
-               It names what is missing or damaged; the exit code is then 6.`,
+               It names what is missing or damaged; the exit code is then 6.
+
+The other actions go to the running cluster at --addr:
+
+  mark NAME    names the present moment, and waits until it is stored. With --final the cluster
+               first stops taking writes, so the mark has every write that was acknowledged.
+  reopen       makes the final mark void, and lets the cluster take writes again.
+  take-over    lets a cluster write to its archive although it lacks writes that the archive has,
+               as after all disks were restored from old images. The earlier moments stay.`,
   examples: [
     "kv archive list s3://backups/prod",
     "kv archive list /mnt/archive --since '14:00 UTC' --until '14:05 UTC'",
     "kv archive verify s3://backups/prod --archive-key archive.key --since 1d",
+    "kv archive mark before-deploy",
   ],
   arity: [1, 2],
   choices: Object.keys(ACTIONS),
@@ -54,6 +75,7 @@ s3://BUCKET/PREFIX. kv restore URL --at brings any moment back.
     ),
     untilFlag,
     flag("limit N", "list about N moments (default 20)", { min: 2, max: 1000 }),
+    flag("final", "make the cluster refuse writes before the mark, until kv archive reopen"),
   ],
   run(context) {
     const [name, argument] = context.args;

@@ -1,6 +1,7 @@
 /** `kv master`, `kv data` and `kv standby`: each runs one server until a signal stops it. */
 
 import type { NodeRole } from "../core/cluster/registry.ts";
+import { archiverOf } from "./archiver.ts";
 import {
   type Command,
   type Context,
@@ -46,7 +47,7 @@ has become the active one. SIGINT, SIGTERM or SIGHUP stops it.`,
   async run(context) {
     const { Master } = await import("../core/master/master.ts");
     const options = await serverOptions(context, "master");
-    const master = new Master(options);
+    const master = new Master({ ...options, archiver: await archiverOf(context.config, options.world) });
     return await serve(master, context, options.world, async () => {
       await master.start();
       announceMaster(master, ignoringOutputErrors(context.io));

@@ -16,6 +16,7 @@ import { loadRedisData, pendingRedisData } from "./redis_data.ts";
 import { PsyncReplica } from "./replica.ts";
 import { Supervisor } from "./supervisor.ts";
 import { DeclaredUsers } from "./users.ts";
+import { archiverOf } from "../archiver.ts";
 import { Directories } from "../directories.ts";
 import { type Context, ExitCode } from "../framework/command.ts";
 import { RedisPort } from "../redis/port.ts";
@@ -89,6 +90,8 @@ async function start(
     isAlone: machine.isAlone,
   });
   const world = await worldOf("node");
+  const masterWorld = await worldOf("master");
+  const archiver = await archiverOf(config, masterWorld, plan.directory);
   using directories = await Directories.check(world, config, [directory]);
   const monitor = await openMonitor(
     plan,
@@ -114,7 +117,8 @@ async function start(
     peer,
   });
   const master = new Master({
-    world: await worldOf("master"),
+    world: masterWorld,
+    archiver,
     coordinator,
     config,
     ...machine.master,
@@ -126,6 +130,7 @@ async function start(
   if (!machine.isAlone && peer === undefined) retireAfter(node, plan, started);
   // Otherwise the master would see its only node fail.
   if (machine.isAlone) started.add(() => master.stop());
+  else started.add(() => master.stopArchiver());
   started.nodes.set(node.address, world.transport);
   // The load must know the limit, to raise it if the data need that.
   started.add(await applyMaxmemory(plan, node, world, machine.isAlone));

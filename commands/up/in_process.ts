@@ -1,6 +1,7 @@
 /** `kv up` without ZooKeeper: all servers in this process, with real ports and real files. */
 
 import { parseRing } from "../directories.ts";
+import { archiverOf } from "../archiver.ts";
 import { announceMaster, announceNode, realWorld } from "../servers.ts";
 import { checkDirectories, type Checked, type Plan, type Started, startNodes } from "./cluster.ts";
 import { pathsBelow } from "../../core/cluster/registry.ts";
@@ -84,7 +85,8 @@ async function startMasters(
   const masters: Master[] = [];
   for (const [index, address] of plan.masters.entries()) {
     const world = await realWorld(plan.config, `master${index + 1}`);
-    const master = new Master({ world, coordinator, config: plan.config, address });
+    const archiver = await archiverOf(plan.config, world, plan.directory);
+    const master = new Master({ world, coordinator, config: plan.config, address, archiver });
     await started.start(master);
     announceMaster(master, plan.io);
     masters.push(master);

@@ -9,6 +9,7 @@ import type { KvError } from "../platform/errors.ts";
 import type { Address, World } from "../platform/ports.ts";
 import type { NodeRef, Ring, RingNode } from "../ring/ring.ts";
 import type {
+  ArchiveReply,
   ChangeUserRequest,
   CopyState,
   ForceOwnerRequest,
@@ -17,7 +18,7 @@ import type {
   SetFollowingRequest,
   SetMaxmemoryRequest,
 } from "../../proto/gen/kv/v1/admin.ts";
-import type { StatusReply } from "../../proto/gen/kv/v1/kv.ts";
+import type { ArchiveStatus, StatusReply } from "../../proto/gen/kv/v1/kv.ts";
 import type { ScanReply, ScanRequest, SizesRequest, UsageReply } from "../../proto/gen/kv/v1/databases.ts";
 
 /** 1 to 4096 bytes, or less if the cluster is configured so. A string stands for its UTF-8. */
@@ -132,6 +133,8 @@ export interface Cut {
   readonly skewMs: number;
   /** In all Redis databases. Older owners do not say. */
   readonly keys: number;
+  /** All owners refuse writes by this seal of the ring, and the cut has all that they have taken. */
+  readonly seal: number | undefined;
   /** How long writes were held for it. */
   readonly heldMs: number;
 }
@@ -321,6 +324,10 @@ export interface ClusterStatus {
   readonly servers: readonly ServerStatus[];
 }
 
+export type ArchiveAction =
+  | { readonly action: "mark" | "final"; readonly name: string }
+  | { readonly action: "reopen" | "take-over" };
+
 /**
  * Each call goes to the server that can carry it out, and rejects with that server's error. Without a reply it rejects
  * with "outcome-unknown".
@@ -357,6 +364,18 @@ export interface Admin {
   setKeyspaceEvents(classes: string): Promise<Ring>;
   /** Resolves with the new ring. */
   setFollowing(request: SetFollowingRequest): Promise<Ring>;
+  /**
+   * Resolves when the archive has stored the change, and with undefined if the cluster has no archive. A `final` mark
+   * first makes the cluster refuse writes, until `reopen`. It waits for a minute, or the client's timeout if that is longer.
+   */
+  archive(request: ArchiveAction): Promise<ArchiveReply | undefined>;
+  /**
+   * Marks the present moment as the one before a flush, if the archiver cuts it within two seconds. The caller must delete
+   * nothing before this resolves. It never rejects, and does not wait for the store.
+   */
+  markBeforeFlush(): Promise<void>;
+  /** What the master that has written the ring says of its archive. Undefined if the cluster has none. */
+  archiveStatus(timeoutMs: number): Promise<ArchiveStatus | undefined>;
   /**
    * For a coordinator that was restored from a backup: replaces its ring by that of `from`, or by the newest that any
    * node has. Resolves with the new ring.

@@ -1,13 +1,21 @@
 /** Requests to individual servers: their status, and administrative changes. */
 
-import type { Admin, ClientOptions, ClusterStatus, ServerStatus, SyncSummary } from "./api.ts";
+import type { Admin, ArchiveAction, ClientOptions, ClusterStatus, ServerStatus, SyncSummary } from "./api.ts";
 import type { RingSource } from "./ring_source.ts";
 import { KvError, messageOf, UnreachableError } from "../platform/errors.ts";
 import type { Address, Method } from "../platform/ports.ts";
 import { ringFromMessage } from "../ring/document.ts";
-import { addressOf, DEPARTURES_LEVEL, type NodeRef, type Ring, sameRef } from "../ring/ring.ts";
+import {
+  addressOf,
+  DEPARTURES_LEVEL,
+  HISTORY_LEVEL,
+  type NodeRef,
+  type Ring,
+  sameRef,
+} from "../ring/ring.ts";
 import { admin, routing } from "../rpc/messages.ts";
 import type {
+  ArchiveReply,
   ChangeUserRequest,
   CopyState,
   ForceOwnerRequest,
@@ -16,13 +24,18 @@ import type {
   SetFollowingRequest,
   SetMaxmemoryRequest,
 } from "../../proto/gen/kv/v1/admin.ts";
-import type { StatusReply } from "../../proto/gen/kv/v1/kv.ts";
+import type { ArchiveStatus, StatusReply } from "../../proto/gen/kv/v1/kv.ts";
 
 /** A change of users waits this long for each server to enforce it. */
 const SPREAD_MS = 2000;
 const SPREAD_POLL_MS = 10;
 const MASTER_POLL_MS = 200;
 const RECOVER_TIMEOUT_MS = 15_000;
+/** After a crash, an archiver waits for 30 s before it stores anything. */
+const ARCHIVE_TIMEOUT_MS = 60_000;
+/** A flush waits this long for its cut, and then for the cut's name to be accepted. */
+const FLUSH_CUT_MS = 2000;
+const FLUSH_NAME_MS = 500;
 
 /** A server before it was asked. */
 type Known = Omit<ServerStatus, "reply" | "error">;
@@ -33,7 +46,7 @@ type Answers = Map<Address, Promise<StatusReply>>;
 /** The servers of a cluster. */
 export class Servers implements Admin {
   constructor(
-    private readonly options: Pick<ClientOptions, "clock" | "masters" | "transport">,
+    private readonly options: Pick<ClientOptions, "clock" | "masters" | "transport" | "log">,
     private readonly source: RingSource,
     private readonly timeoutMs: number,
   ) {}
@@ -152,6 +165,39 @@ export class Servers implements Admin {
   async setFollowing(request: SetFollowingRequest): Promise<Ring> {
     const master = await this.#activeMaster();
     return ringFromMessage(await this.#change(master, admin.setFollowing, request));
+  }
+
+  async archive(request: ArchiveAction): Promise<ArchiveReply | undefined> {
+    const master = await this.#activeMaster();
+    const timeoutMs = Math.max(this.timeoutMs, ARCHIVE_TIMEOUT_MS);
+    const reply = await this.#change(master, admin.archive, { name: "", ...request }, timeoutMs).catch(
+      (error) => this.#unlessArchived(error),
+    );
+    return reply?.url ? reply : undefined;
+  }
+
+  /** An older master does not know the call. Its cluster cannot have an archive. */
+  #unlessArchived(error: unknown): undefined {
+    if (this.source.current!.level >= HISTORY_LEVEL) throw error;
+    return undefined;
+  }
+
+  async markBeforeFlush(): Promise<void> {
+    const { transport } = this.options;
+    const ring = this.source.current;
+    if (ring?.archiving === undefined) return;
+    try {
+      const cut = await transport.call(ring.writer, admin.markFlush, {}, FLUSH_CUT_MS);
+      // Only this process knows that the cut has come before its first delete.
+      if (cut.id !== undefined) await transport.call(ring.writer, admin.markFlush, cut, FLUSH_NAME_MS);
+    } catch (error) {
+      this.options.log("warn", "a flush gets no mark in the archive", { error: messageOf(error) });
+    }
+  }
+
+  async archiveStatus(timeoutMs: number): Promise<ArchiveStatus | undefined> {
+    const { archiving, writer } = await this.source.wait(timeoutMs);
+    return archiving && (await this.options.transport.call(writer, routing.status, {}, timeoutMs)).archive;
   }
 
   async acceptRing(from: NodeRef | undefined): Promise<Ring> {

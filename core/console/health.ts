@@ -1,6 +1,7 @@
 /** The verdict on a cluster: its problems, and what an operator can do about each. The checks are in `health/`. */
 
 import { ClusterView } from "./cluster_view.ts";
+import { archiveProblems } from "./health/archive.ts";
 import { commandsIn } from "./health/commands.ts";
 import { fullDisks, lowMemory, sickDisks } from "./health/disks.ts";
 import type { Finding } from "./health/finding.ts";
@@ -57,6 +58,7 @@ const CHECKS: readonly (readonly [kind: string, check: (view: ClusterView) => Fi
   ["replicas", missingReplicas],
   ["replicas", divergedReplicas],
   ["balance", overloadedOwners],
+  ["archive", archiveProblems],
 ];
 
 /** What a problem can be about. The metrics count the problems by these. */

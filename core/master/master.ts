@@ -17,6 +17,7 @@ import { VERSION } from "../platform/version.ts";
 import { type ServerOptions, SessionLoop, type SessionUser } from "../cluster/session.ts";
 import type { Session } from "../coordination/coordinator.ts";
 import { breakLock, lockHolder, LockRequest } from "../coordination/lock.ts";
+import { type ArchiverHost, Archiving, type HostedArchiver } from "./archiving.ts";
 import { HolderWatch } from "./holder_watch.ts";
 import { Leader, notInCharge, type RingRequest } from "./leader.ts";
 import type { MachinePolicy } from "./view.ts";
@@ -66,6 +67,8 @@ interface MasterOptions extends ServerOptions {
   readonly isBesideOwner?: () => boolean;
   /** Only with `kv server --peers`. */
   readonly policy?: MachinePolicy | undefined;
+  /** Makes the archiver, if the master has an archive. */
+  readonly archiver?: ((host: ArchiverHost) => HostedArchiver) | undefined;
 }
 
 /**
@@ -88,6 +91,7 @@ export class Master implements SessionUser {
   readonly #startedMs: number;
   readonly #time: OwnTime;
   readonly #holderWatch: HolderWatch;
+  readonly #archiving: Archiving;
   #listener: Listener | undefined;
   #lock: LockRequest | undefined;
   readonly #resignedMs = new Map<Resignation, number>();
@@ -111,6 +115,13 @@ export class Master implements SessionUser {
       rings: this.#rings,
       changed: this.#loop.wake,
     });
+    this.#archiving = new Archiving({
+      address: () => this.address,
+      ring: () => this.#rings.ring,
+      change: (change) =>
+        this.#leader?.request({ kind: "archiving", change }) ?? Promise.reject(notInCharge()),
+    }, options.archiver);
+    this.onActive(() => this.#archiving.wasActive = true);
     // Without a ring it can route no call, so a load balancer must not send it any.
     this.#rings.onRing(() => this.#health.set(this.#stopping === undefined));
   }
@@ -140,7 +151,7 @@ export class Master implements SessionUser {
   /** Only the active master reports `kv_cluster_slots`, so its absence means that no master is active. */
   metrics(): Metric[] {
     const slots = Object.entries(this.#leader?.slots ?? {});
-    return [eventLoopDelay(this.#time), {
+    return [eventLoopDelay(this.#time), ...this.#archiving.archiver?.metrics() ?? [], {
       name: "kv_cluster_slots",
       kind: "gauge",
       help: "Slots by state. Only the active master reports them.",
@@ -161,7 +172,13 @@ export class Master implements SessionUser {
       (services) => this.#bind(services),
       this.access,
     );
+    this.#archiving.archiver?.start();
     this.#loop.wake();
+  }
+
+  /** Stores a last cut, for which the nodes must still run. {@link stop} does that too. */
+  async stopArchiver(): Promise<void> {
+    await this.#archiving.archiver?.stop();
   }
 
   stop(): Promise<void> {
@@ -211,6 +228,7 @@ export class Master implements SessionUser {
 
   async #shutDown(): Promise<void> {
     this.#health.set(false);
+    if (this.#archiving.archiver !== undefined) await this.stopArchiver();
     this.#deposed();
     await this.#loop.stop();
     this.#holderWatch.follow(undefined);
@@ -231,6 +249,7 @@ export class Master implements SessionUser {
     bindHistory(services, this.#rings, this.options.world.clock);
     bindKeyCalls(services, this.#rings, this.options.world);
     this.#health.bind(services);
+    this.#archiving.bind(services);
     services.unary(cluster.propose, async (request) => {
       const refused: RefusedProposal[] = [];
       return { ring: await this.#request({ kind: "propose", request, refused }), refused };
@@ -394,6 +413,7 @@ export class Master implements SessionUser {
       halted: this.halted ?? "",
       longestPauseMs: this.#time.longestPauseMs,
       traffic: undefined,
+      archive: this.#archiving.archiver?.status(),
     };
   }
 }

@@ -32,7 +32,11 @@ export function termAt(owner: SlotOwner, lsn: number): string | undefined {
 
 /** What a cut says of a slot that stands at its committed LSN. */
 export function slotCutOf({ engine }: Pick<CutParts, "engine">, owner: SlotOwner): SlotCut {
-  return { term: termAt(owner, owner.committedLsn), keys: engine.slot(owner.slot).keys };
+  return {
+    term: termAt(owner, owner.committedLsn),
+    keys: engine.slot(owner.slot).keys,
+    seal: owner.idle ? owner.seal : undefined,
+  };
 }
 
 /** One request for a cut, at one owner. */

@@ -52,6 +52,7 @@ const KIB = 2 ** 10;
 const MIB = 2 ** 20;
 const GIB = 2 ** 30;
 const HOUR_MS = 3_600_000;
+const DAY_MS = 24 * HOUR_MS;
 
 /** A log record beyond its key and value, rounded up. */
 const RECORD_OVERHEAD_BYTES = 4 * KIB;
@@ -64,6 +65,7 @@ const coordinator = { section: "Coordinator", commands: SERVERS };
 const cluster = { section: "Cluster: fixed when the cluster is created", commands: SERVERS };
 const replication = { section: "Replication", commands: NODES };
 const storage = { section: "Data nodes", commands: NODES };
+const archive = { section: "Archive", commands: MASTERS };
 const client = { section: "Clients", commands: CLIENTS };
 
 export const SETTINGS = {
@@ -276,6 +278,22 @@ export const SETTINGS = {
       "applied at most once. It keeps the latest 4096 to 8192 results of each client. A single slot " +
       "keeps 16 times as many clients.",
   }, { default: 1000, min: 1, max: 1_000_000 }),
+
+  archive: orOff(text({
+    ...archive,
+    about: "Where the active master stores every change, so that kv restore can go back to any moment: a " +
+      "directory that exists, or s3://BUCKET/PREFIX. Give all masters the same, and each cluster its own.",
+  }, { default: "off", pattern: /^[^\0]+$/, form: "directory or s3://BUCKET/PREFIX" })),
+  archiveKey: orOff(text({
+    ...archive,
+    about: "The file with the key that encrypts the archive. Make one with: openssl rand -hex 32",
+  }, { default: "off", pattern: /^[^\0]+$/, form: "file" })),
+  archiveKeep: integer({
+    ...archive,
+    about:
+      "How long the archive keeps a moment, such as 7d. A shorter period applies only to later moments, " +
+      "and only once the longer one has passed.",
+  }, { default: 7 * DAY_MS, min: 60_000, max: 3660 * DAY_MS, unit: "ms" }),
 
   pingPeriodMs: integer({
     ...client,

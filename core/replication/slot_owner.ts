@@ -11,6 +11,7 @@ import { DueMarks, InSyncSet, type Owner, type OwnerState, type Progress } from 
 import type { CleanStop } from "./clean_stop.ts";
 import { Election } from "./election.ts";
 import { asTermMembers } from "./history.ts";
+import { sealedError } from "../ring/archiving.ts";
 import {
   HISTORY_LEVEL,
   lsnOfWrite,
@@ -91,6 +92,8 @@ export class SlotOwner implements Owner {
   #versionsAbove = 0;
   #level = 0;
   #minInSync: number;
+  /** While it is defined, a final mark of the archive makes the slot refuse the writes of clients. */
+  seal: number | undefined;
   /** Measures the followers' lag. */
   readonly due = new DueMarks();
   readonly #parts: OwnerParts;
@@ -190,11 +193,12 @@ export class SlotOwner implements Owner {
   adopt(
     entry: SlotEntry,
     followers: readonly NodeRef[],
-    ring?: Pick<Ring, "versionsAbove" | "level" | "lastMember">,
+    ring?: Pick<Ring, "versionsAbove" | "level" | "lastMember" | "archiving">,
   ): void {
     this.#minInSync = minInSyncOf(ring, this.#parts.minInSync);
     this.#versionsAbove = ring?.versionsAbove ?? 0;
     this.#level = ring?.level ?? 0;
+    this.seal = ring?.archiving?.seal;
     this.election.recorded = entry.alone ?? [];
     const inRing = entry.isr.map(({ id }) => id);
     const hasShrunk = this.#inRing.some((id) => !inRing.includes(id));
@@ -319,6 +323,7 @@ export class SlotOwner implements Owner {
       if (again === undefined || !this.#deferWrite(request, waiter, again)) waiter.failed(refusal);
       return;
     }
+    if (this.seal !== undefined) return waiter.failed(sealedError());
     // A write that waited for memory would hold still more of it.
     const shortage = this.#backpressure();
     if (shortage !== undefined) return waiter.failed(shortage);

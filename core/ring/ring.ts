@@ -4,7 +4,7 @@ import type { Config } from "../platform/config.ts";
 import { KvError } from "../platform/errors.ts";
 import { LEVELS_MAX, msnProblem } from "../platform/limits.ts";
 import type { User } from "../../proto/gen/kv/v1/ring.ts";
-import type { Following, Maxmemory } from "../../proto/gen/kv/v1/ring.ts";
+import type { Archiving, Following, Maxmemory } from "../../proto/gen/kv/v1/ring.ts";
 
 /**
  * The highest feature level that this version supports. Each change to messages, files or the ring that older
@@ -84,6 +84,8 @@ export interface Ring {
   readonly keyspaceEvents?: string;
   /** Present while the cluster is a replica of a Redis. */
   readonly following?: Following | undefined;
+  /** Present once the cluster has had an archive. */
+  readonly archiving?: Archiving | undefined;
   /** Sorted by name. Clients do not receive this field. */
   readonly users?: readonly User[];
   /** The master that wrote this version. */

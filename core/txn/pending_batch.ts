@@ -10,6 +10,7 @@ import type { Waiter } from "../replication/write.ts";
 import { asKvError, errorFromDetail, errorToDetail } from "../rpc/errors.ts";
 import { mix } from "../storage/entries/sessions.ts";
 import { Outcome } from "../storage/log/record.ts";
+import { sealedError } from "../ring/archiving.ts";
 import { fnv1a32Binary } from "../ring/keys.ts";
 import type { Claim, KeyAccess } from "./access.ts";
 import { readReply, writeAhead } from "./execution/ahead.ts";
@@ -349,6 +350,8 @@ export class PendingBatch implements Waiting {
     // Other batches were admitted before their run. To check again would fail every run that outlasts the lease.
     const refusal = run.isReadOnly && run.hasEffects ? owner.writeRefusal() : undefined;
     if (refusal !== undefined) return this.#waitUnless(nowMs - this.#arrivedMs >= UNSERVED_WAIT_MS, refusal);
+    // The effects of a read only delete what has expired.
+    if (owner.seal !== undefined && run.hasEffects && !run.isReadOnly) throw sealedError();
     this.#assertValid(run);
     const outcome = this.#outcomeOf(run.results);
     if (run.hasEffects) {

@@ -41,6 +41,10 @@ export interface Cut {
   readonly nextVersion: number;
   /** The period of retention that the archiver was given. */
   readonly keepMs: number;
+  /** This moment and all earlier ones may be deleted from then on, by the periods that they were stored with. */
+  readonly keptUntilMs?: number | undefined;
+  /** The archiver has stopped in order after this cut. */
+  readonly isLast?: boolean | undefined;
   /** The round has listed all values of all slots, so it needs nothing before it. The first round must be full. */
   readonly isFull?: boolean | undefined;
   /** The round does not continue the history of the cut before it, as after a take-over. It must be full. */

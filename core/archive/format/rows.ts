@@ -7,9 +7,6 @@ import { STORED_TYPE_NAMES } from "../../keyspace/rows.ts";
 import { ByteWriter, readNumber } from "../../platform/bytes.ts";
 import { KvError } from "../../platform/errors.ts";
 
-/** An object is closed when its rows take this much before compression. */
-export const OBJECT_BYTES = 8 << 20;
-
 /** Takes rows. Their bytes are views into a whole object: copy what is kept for long. */
 export interface RowSink extends Pick<SnapshotSink, "clear" | "put" | "delete"> {
   /**

@@ -1695,7 +1695,8 @@ function createBaseRing() {
     following: void 0,
     keyspaceEvents: void 0,
     departed: [],
-    lastMember: void 0
+    lastMember: void 0,
+    archiving: void 0
   };
 }
 var Ring = {
@@ -1765,6 +1766,9 @@ var Ring = {
     }
     if (message.lastMember !== void 0) {
       writer.uint32(330).string(message.lastMember);
+    }
+    if (message.archiving !== void 0) {
+      Archiving.encode(message.archiving, writer.uint32(482).fork()).ldelim();
     }
     return writer;
   },
@@ -1914,6 +1918,12 @@ var Ring = {
           }
           message.lastMember = reader.string();
           continue;
+        case 60:
+          if (tag !== 482) {
+            break;
+          }
+          message.archiving = Archiving.decode(reader, reader.uint32(), message.archiving);
+          continue;
       }
       reader.skip(tag);
     }
@@ -1943,7 +1953,8 @@ var Ring = {
       following: isSet(object.following) ? Following.fromJSON(object.following) : void 0,
       keyspaceEvents: isSet(object.keyspaceEvents) ? globalThis.String(object.keyspaceEvents) : void 0,
       departed: globalThis.Array.isArray(object?.departed) ? object.departed.map((e) => Departure.fromJSON(e)) : [],
-      lastMember: isSet(object.lastMember) ? globalThis.String(object.lastMember) : void 0
+      lastMember: isSet(object.lastMember) ? globalThis.String(object.lastMember) : void 0,
+      archiving: isSet(object.archiving) ? Archiving.fromJSON(object.archiving) : void 0
     };
   },
   toJSON(message) {
@@ -2013,6 +2024,9 @@ var Ring = {
     }
     if (message.lastMember !== void 0) {
       obj.lastMember = message.lastMember;
+    }
+    if (message.archiving !== void 0) {
+      obj.archiving = Archiving.toJSON(message.archiving);
     }
     return obj;
   }
@@ -2171,6 +2185,50 @@ var Following = {
     }
     if (message.runner !== "") {
       obj.runner = message.runner;
+    }
+    return obj;
+  }
+};
+function createBaseArchiving() {
+  return {
+    seal: void 0
+  };
+}
+var Archiving = {
+  encode(message, writer = Writer.create()) {
+    if (message.seal !== void 0) {
+      writer.uint32(8).uint64(message.seal);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseArchiving();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+          message.seal = reader.uint64();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  },
+  fromJSON(object) {
+    return {
+      seal: isSet(object.seal) ? globalThis.Number(object.seal) : void 0
+    };
+  },
+  toJSON(message) {
+    const obj = {};
+    if (message.seal !== void 0) {
+      obj.seal = Math.round(message.seal);
     }
     return obj;
   }
@@ -3332,6 +3390,132 @@ var SetFollowingRequest = {
     return message;
   }
 };
+function createBaseArchiveRequest() {
+  return {
+    action: "",
+    name: ""
+  };
+}
+var ArchiveRequest = {
+  encode(message, writer = Writer.create()) {
+    if (message.action !== "") {
+      writer.uint32(10).string(message.action);
+    }
+    if (message.name !== "") {
+      writer.uint32(18).string(message.name);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseArchiveRequest();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          message.action = reader.string();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+          message.name = reader.string();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseArchiveReply() {
+  return {
+    url: "",
+    cut: 0,
+    atMs: 0
+  };
+}
+var ArchiveReply = {
+  encode(message, writer = Writer.create()) {
+    if (message.url !== "") {
+      writer.uint32(10).string(message.url);
+    }
+    if (message.cut !== 0) {
+      writer.uint32(16).uint64(message.cut);
+    }
+    if (message.atMs !== 0) {
+      writer.uint32(25).double(message.atMs);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseArchiveReply();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          message.url = reader.string();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+          message.cut = reader.uint64();
+          continue;
+        case 3:
+          if (tag !== 25) {
+            break;
+          }
+          message.atMs = reader.double();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseFlushMark() {
+  return {
+    id: void 0
+  };
+}
+var FlushMark = {
+  encode(message, writer = Writer.create()) {
+    if (message.id !== void 0) {
+      writer.uint32(8).uint32(message.id);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseFlushMark();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+          message.id = reader.uint32();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
 var AdminDefinition = {
   name: "Admin",
   fullName: "kv.v1.Admin",
@@ -3432,6 +3616,24 @@ var AdminDefinition = {
       requestType: RaiseVersionsRequest,
       requestStream: false,
       responseType: Ring,
+      responseStream: false,
+      options: {}
+    },
+    /** To the active master: store a mark in the archive, allow writes again after a final one, or take the archive over. */
+    archive: {
+      name: "Archive",
+      requestType: ArchiveRequest,
+      requestStream: false,
+      responseType: ArchiveReply,
+      responseStream: false,
+      options: {}
+    },
+    /** To the active master, from a front end that is about to flush: first take a cut, and then name it "before-flush". */
+    markFlush: {
+      name: "MarkFlush",
+      requestType: FlushMark,
+      requestStream: false,
+      responseType: FlushMark,
       responseStream: false,
       options: {}
     },
@@ -5569,7 +5771,8 @@ var CutNote = {
 function createBaseSlotCut() {
   return {
     term: void 0,
-    keys: 0
+    keys: 0,
+    seal: void 0
   };
 }
 var SlotCut = {
@@ -5579,6 +5782,9 @@ var SlotCut = {
     }
     if (message.keys !== 0) {
       writer.uint32(16).uint64(message.keys);
+    }
+    if (message.seal !== void 0) {
+      writer.uint32(24).uint64(message.seal);
     }
     return writer;
   },
@@ -5600,6 +5806,12 @@ var SlotCut = {
             break;
           }
           message.keys = reader.uint64();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+          message.seal = reader.uint64();
           continue;
       }
       reader.skip(tag);
@@ -6688,6 +6900,7 @@ function createBaseStatusReply() {
     redis: void 0,
     memoryBytes: void 0,
     memoryBytesMax: void 0,
+    archive: void 0,
     links: void 0,
     syncMs: void 0,
     wallMs: void 0,
@@ -6787,6 +7000,9 @@ var StatusReply = {
     }
     if (message.memoryBytesMax !== void 0) {
       writer.uint32(304).uint64(message.memoryBytesMax);
+    }
+    if (message.archive !== void 0) {
+      ArchiveStatus.encode(message.archive, writer.uint32(642).fork()).ldelim();
     }
     if (message.links !== void 0) {
       Links.encode(message.links, writer.uint32(322).fork()).ldelim();
@@ -7002,6 +7218,12 @@ var StatusReply = {
             break;
           }
           message.memoryBytesMax = reader.uint64();
+          continue;
+        case 80:
+          if (tag !== 642) {
+            break;
+          }
+          message.archive = ArchiveStatus.decode(reader, reader.uint32(), message.archive);
           continue;
         case 40:
           if (tag !== 322) {
@@ -7609,6 +7831,139 @@ var Traffic = {
             break;
           }
           message.endedAgoMs = reader.double();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseArchiveStatus() {
+  return {
+    url: "",
+    isRunning: false,
+    cut: 0,
+    atMs: 0,
+    ageMs: 0,
+    trouble: "",
+    isRefused: false,
+    loss: "",
+    warnings: [],
+    queuedBytes: 0,
+    baseAtMs: 0
+  };
+}
+var ArchiveStatus = {
+  encode(message, writer = Writer.create()) {
+    if (message.url !== "") {
+      writer.uint32(10).string(message.url);
+    }
+    if (message.isRunning !== false) {
+      writer.uint32(16).bool(message.isRunning);
+    }
+    if (message.cut !== 0) {
+      writer.uint32(24).uint64(message.cut);
+    }
+    if (message.atMs !== 0) {
+      writer.uint32(33).double(message.atMs);
+    }
+    if (message.ageMs !== 0) {
+      writer.uint32(41).double(message.ageMs);
+    }
+    if (message.trouble !== "") {
+      writer.uint32(50).string(message.trouble);
+    }
+    if (message.isRefused !== false) {
+      writer.uint32(56).bool(message.isRefused);
+    }
+    if (message.loss !== "") {
+      writer.uint32(66).string(message.loss);
+    }
+    for (const v of message.warnings) {
+      writer.uint32(74).string(v);
+    }
+    if (message.queuedBytes !== 0) {
+      writer.uint32(80).uint64(message.queuedBytes);
+    }
+    if (message.baseAtMs !== 0) {
+      writer.uint32(89).double(message.baseAtMs);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseArchiveStatus();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          message.url = reader.string();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+          message.isRunning = reader.bool();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+          message.cut = reader.uint64();
+          continue;
+        case 4:
+          if (tag !== 33) {
+            break;
+          }
+          message.atMs = reader.double();
+          continue;
+        case 5:
+          if (tag !== 41) {
+            break;
+          }
+          message.ageMs = reader.double();
+          continue;
+        case 6:
+          if (tag !== 50) {
+            break;
+          }
+          message.trouble = reader.string();
+          continue;
+        case 7:
+          if (tag !== 56) {
+            break;
+          }
+          message.isRefused = reader.bool();
+          continue;
+        case 8:
+          if (tag !== 66) {
+            break;
+          }
+          message.loss = reader.string();
+          continue;
+        case 9:
+          if (tag !== 74) {
+            break;
+          }
+          reader.countElement();
+          message.warnings.push(reader.string());
+          continue;
+        case 10:
+          if (tag !== 80) {
+            break;
+          }
+          message.queuedBytes = reader.uint64();
+          continue;
+        case 11:
+          if (tag !== 89) {
+            break;
+          }
+          message.baseAtMs = reader.double();
           continue;
       }
       reader.skip(tag);
@@ -9971,6 +10326,7 @@ function backoffMs(failures, random) {
 var TRANSACTIONS_LEVEL = 3;
 var LARGE_LEVEL = 4;
 var STORED_TIMES_LEVEL = 5;
+var HISTORY_LEVEL = 5;
 var STREAM_CUTS_LEVEL = 5;
 var DEPARTURES_LEVEL = 5;
 var UNFITNESSES = [
@@ -11616,7 +11972,7 @@ function refuse(what) {
   throw new KvError("invalid", `ring: ${what}`);
 }
 function ringFromMessage(message) {
-  const { settings, forced, departed, lastMember, users, versionsAbove, maxmemory, following, keyspaceEvents, replicas: _, ...others } = message;
+  const { settings, forced, departed, lastMember, users, versionsAbove, archiving, maxmemory, following, keyspaceEvents, replicas: _, ...others } = message;
   if (settings === void 0) return refuse("settings are missing");
   checkSettings(settings);
   const nodes = message.nodes.map(({ ref, address, label, leaving, standIn, zone, unfit }, i) => {
@@ -11668,6 +12024,9 @@ function ringFromMessage(message) {
     } : {},
     ...versionsAbove === 0 ? {} : {
       versionsAbove
+    },
+    ...archiving && {
+      archiving: archiving.seal === void 0 ? {} : archiving
     },
     ...maxmemory && {
       maxmemory
@@ -12139,6 +12498,9 @@ var SPREAD_MS = 2e3;
 var SPREAD_POLL_MS = 10;
 var MASTER_POLL_MS = 200;
 var RECOVER_TIMEOUT_MS = 15e3;
+var ARCHIVE_TIMEOUT_MS = 6e4;
+var FLUSH_CUT_MS = 2e3;
+var FLUSH_NAME_MS = 500;
 var Servers = class {
   options;
   source;
@@ -12276,6 +12638,37 @@ var Servers = class {
   async setFollowing(request) {
     const master = await this.#activeMaster();
     return ringFromMessage(await this.#change(master, admin.setFollowing, request));
+  }
+  async archive(request) {
+    const master = await this.#activeMaster();
+    const timeoutMs = Math.max(this.timeoutMs, ARCHIVE_TIMEOUT_MS);
+    const reply = await this.#change(master, admin.archive, {
+      name: "",
+      ...request
+    }, timeoutMs).catch((error) => this.#unlessArchived(error));
+    return reply?.url ? reply : void 0;
+  }
+  /** An older master does not know the call. Its cluster cannot have an archive. */
+  #unlessArchived(error) {
+    if (this.source.current.level >= HISTORY_LEVEL) throw error;
+    return void 0;
+  }
+  async markBeforeFlush() {
+    const { transport } = this.options;
+    const ring = this.source.current;
+    if (ring?.archiving === void 0) return;
+    try {
+      const cut = await transport.call(ring.writer, admin.markFlush, {}, FLUSH_CUT_MS);
+      if (cut.id !== void 0) await transport.call(ring.writer, admin.markFlush, cut, FLUSH_NAME_MS);
+    } catch (error) {
+      this.options.log("warn", "a flush gets no mark in the archive", {
+        error: messageOf(error)
+      });
+    }
+  }
+  async archiveStatus(timeoutMs) {
+    const { archiving, writer } = await this.source.wait(timeoutMs);
+    return archiving && (await this.options.transport.call(writer, routing.status, {}, timeoutMs)).archive;
   }
   async acceptRing(from) {
     const master = await this.#master(({ halted }) => halted !== "") ?? raise("refused", "no master has stopped because of its ring: there is nothing to accept");
@@ -12436,6 +12829,7 @@ async function findCut({ clock, random, transport }, ring, holdMs, isPatient) {
     skewMs: 0
   };
   let keys = 0;
+  const seals = /* @__PURE__ */ new Set();
   const release = async ([address, slots]) => {
     const askedMs = clock.wallMs();
     const reply = await transport.call(address, databases.release, {
@@ -12456,6 +12850,7 @@ async function findCut({ clock, random, transport }, ring, holdMs, isPatient) {
         lsn: reply.lsns[i],
         term: reply.slots[i]?.term
       };
+      seals.add(reply.slots[i]?.seal);
       keys += reply.slots[i]?.keys ?? 0;
       aheadMs[slot] = skewMs + (reply.offsetsMs[i] ?? 0);
     }
@@ -12473,11 +12868,15 @@ async function findCut({ clock, random, transport }, ring, holdMs, isPatient) {
   await Promise.all([
     ...nodes
   ].map(release));
+  const seal = seals.size === 1 ? [
+    ...seals
+  ][0] : void 0;
   return {
     positions,
     aheadMs,
     ...time,
     keys,
+    seal,
     heldMs: clock.monotonicMs() - startMs
   };
 }
@@ -12814,6 +13213,7 @@ var Mirror = class {
       atMs: wallMs,
       skewMs,
       keys: slot.keys,
+      seal: slot.seal,
       heldMs: 0
     };
     this.freeze();

@@ -41,6 +41,7 @@ export async function findCut(
   const aheadMs: number[] = [];
   let time = { atMs: 0, skewMs: 0 };
   let keys = 0;
+  const seals = new Set<number | undefined>();
   const release = async ([address, slots]: [Address, number[]]) => {
     const askedMs = clock.wallMs();
     const reply = await transport.call(address, databases.release, { id }, SLACK_MS);
@@ -51,6 +52,7 @@ export async function findCut(
         throw new KvError("unavailable", `slot ${slot} has another owner now`, { slot });
       }
       positions[slot] = { lsn: reply.lsns[i]!, term: reply.slots[i]?.term };
+      seals.add(reply.slots[i]?.seal);
       keys += reply.slots[i]?.keys ?? 0;
       aheadMs[slot] = skewMs + (reply.offsetsMs[i] ?? 0);
     }
@@ -62,7 +64,8 @@ export async function findCut(
     throw error;
   }
   await Promise.all([...nodes].map(release));
-  return { positions, aheadMs, ...time, keys, heldMs: clock.monotonicMs() - startMs };
+  const seal = seals.size === 1 ? [...seals][0] : undefined;
+  return { positions, aheadMs, ...time, keys, seal, heldMs: clock.monotonicMs() - startMs };
 }
 
 /**

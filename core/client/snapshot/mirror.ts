@@ -347,6 +347,7 @@ export class Mirror {
       atMs: wallMs,
       skewMs,
       keys: slot!.keys,
+      seal: slot!.seal,
       heldMs: 0,
     };
     this.freeze();

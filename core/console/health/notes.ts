@@ -1,12 +1,18 @@
 /** What an operator should know about a cluster, although nothing is wrong. */
 
+import { archiveNotes } from "./archive.ts";
 import { indispensable } from "./survival.ts";
 import type { ClusterView } from "../cluster_view.ts";
 import { membersOf } from "../../ring/ring.ts";
 
 /** Whole sentences. `isAvailable` says that all keys can be read and written. */
 export function notesOn(view: ClusterView, isAvailable: boolean): string[] {
-  return [...isAvailable ? whatItSurvives(view) : [], ...drains(view), ...following(view)];
+  return [
+    ...isAvailable ? whatItSurvives(view) : [],
+    ...drains(view),
+    ...following(view),
+    ...archiveNotes(view),
+  ];
 }
 
 /** With separate processes, kv knows neither which of them share a machine, nor the state of ZooKeeper. */

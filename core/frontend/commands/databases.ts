@@ -10,6 +10,7 @@ import { parseCursor, parseScanOptions } from "../../keyspace/redis/members/scan
 import { CommandError, encodeReply, OK, type Reply } from "../../keyspace/redis/reply.ts";
 import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
 import { KvError, messageOf, readOnlyText } from "../../platform/errors.ts";
+import { sealedError } from "../../ring/archiving.ts";
 import { fnv1a32, slotOf } from "../../ring/keys.ts";
 import { type Ring, TRANSACTIONS_LEVEL } from "../../ring/ring.ts";
 import { refusal } from "../../router/errors.ts";
@@ -164,7 +165,9 @@ async function flush(context: CommandContext, args: Args, choose: () => Promise<
   if (ring.following !== undefined) {
     throw refusal(new KvError("refused", readOnlyText(ring.following.source)));
   }
+  if (ring.archiving?.seal !== undefined) throw refusal(sealedError());
   let hasBegun = false;
+  let marked: Promise<void> | undefined;
   let areCachesDropped = false;
   // Once a node has accepted the user's right, and before the deletes, which would invalidate key by key.
   const dropCaches = () => {
@@ -173,6 +176,8 @@ async function flush(context: CommandContext, args: Args, choose: () => Promise<
   };
   const deletePage = async (db: number, cursor: SlotCursor) => {
     const { keys } = await nextPage(context, cursor, { db, flush: true }, PAGE_KEYS);
+    // A flush of nothing gets no mark, which would hide that of the flush before.
+    if (keys.length > 0) await (marked ??= context.account.client.admin.markBeforeFlush());
     dropCaches();
     hasBegun ||= keys.length > 0;
     const deletes: Promise<void>[] = [];

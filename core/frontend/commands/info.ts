@@ -105,6 +105,8 @@ export async function memoryFields(session: ClientSession, usage: Usage): Promis
 }
 
 /** Every acknowledged write is on disk, so nothing is unsaved. */
+const SILENT_ARCHIVER = { cut: 0, ageMs: -1, trouble: "the active master does not answer", loss: "" };
+
 async function persistenceFields(session: ClientSession, usage: Usage): Promise<Fields> {
   return {
     ...zeros("loading async_loading rdb_changes_since_last_save"),
@@ -113,6 +115,23 @@ async function persistenceFields(session: ClientSession, usage: Usage): Promise<
     ...rewriteFields(session),
     ...zeros("aof_rewrite_scheduled aof_delayed_fsync"),
     aof_last_write_status: (await usage()).isDiskFull ? "err" : "ok",
+    ...await archiveFields(session),
+  };
+}
+
+/** A cluster without an archive has none. The age is -1 if the archiver does not answer. */
+async function archiveFields({ account: { client } }: ClientSession): Promise<Fields> {
+  const archive = await client.admin.archiveStatus(BRIEFLY.timeoutMs).catch(async (error) => {
+    unlessUnavailable(error);
+    return (await client.ring(BRIEFLY).catch(unlessUnavailable))?.archiving && SILENT_ARCHIVER;
+  });
+  if (archive === undefined) return {};
+  const { cut, ageMs, trouble, loss } = archive;
+  return {
+    kv_archive_last_cut: cut,
+    kv_archive_age_ms: Math.round(ageMs),
+    kv_archive_status: trouble === "" && loss === "" ? "ok" : "err",
+    kv_archive_trouble: (trouble || loss).replaceAll(/[^ -~]/g, "?"),
   };
 }
 

@@ -5,6 +5,7 @@ import type { Effect } from "../../keyspace/rows.ts";
 import type { Steps } from "../../keyspace/steps.ts";
 import { assert } from "../../platform/assert.ts";
 import { KvError } from "../../platform/errors.ts";
+import { sealedError } from "../../ring/archiving.ts";
 import type { Stamp } from "../../replication/appender.ts";
 import { asKvError, errorToDetail } from "../../rpc/errors.ts";
 import { splitReply } from "../execution/ahead.ts";
@@ -254,6 +255,7 @@ export class LargeRun {
     const latestMs = clock.monotonicMs() + DEFERRED_MS;
     while (clock.monotonicMs() < Math.min(latestMs, largeQueue.deferredUntilMs)) yield;
     while ((this.#obstacle = owner.writeRefusal()) !== undefined) yield;
+    if (owner.seal !== undefined) throw new Refused(sealedError());
   }
 
   *#settled<T>(promise: Promise<T>): Steps<T> {

@@ -356,7 +356,7 @@ function callsWith(error: KvError): Servers {
   } as unknown as Transport;
   const { ring } = new Told();
   const source = { wait: () => Promise.resolve({ ...ring, writer: MASTER }) } as unknown as RingSource;
-  return new Servers({ masters: [MASTER], transport, clock: systemClock }, source, 1000);
+  return new Servers({ masters: [MASTER], transport, clock: systemClock, log: () => {} }, source, 1000);
 }
 
 const CHANGES: Readonly<Record<string, (calls: Servers) => Promise<unknown>>> = {

@@ -104,6 +104,9 @@ export class FakeClient implements Client {
       return await this.ring();
     },
     setFollowing: () => this.ring(),
+    archive: () => Promise.resolve(undefined),
+    markBeforeFlush: () => Promise.resolve(),
+    archiveStatus: () => Promise.resolve(undefined),
     setKeyspaceEvents: () => this.ring(),
     setMaxmemory: () => this.ring(),
     recover: () => Promise.reject(new KvError("refused", "the cluster needs no recovery")),

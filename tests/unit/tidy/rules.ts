@@ -75,6 +75,7 @@ export const ALLOWED: Readonly<Record<string, readonly string[]>> = {
   ],
   "core/archive": [
     "core/bulk",
+    "core/master",
     "core/client",
     "core/keyspace",
     "core/rpc",

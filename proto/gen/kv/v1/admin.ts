@@ -179,6 +179,29 @@ export interface SetFollowingRequest {
   usedBytes?: number | undefined;
 }
 
+export interface ArchiveRequest {
+  /** "mark", "final", "reopen" or "take-over" */
+  action: string;
+  /** Of the mark. */
+  name: string;
+}
+
+export interface ArchiveReply {
+  /** Empty if nothing was stored, because the master has no archive. */
+  url: string;
+  /** The number and time of the cut that was stored; 0 for a take-over. */
+  cut: number;
+  atMs: number;
+}
+
+export interface FlushMark {
+  /**
+   * A request without it takes a cut, and the reply has its ID. A request with it names that cut. A reply without it
+   * says that this has failed.
+   */
+  id?: number | undefined;
+}
+
 function createBaseDrainRequest(): DrainRequest {
   return { node: undefined };
 }
@@ -1349,6 +1372,138 @@ export const SetFollowingRequest = {
   },
 };
 
+function createBaseArchiveRequest(): ArchiveRequest {
+  return { action: "", name: "" };
+}
+
+export const ArchiveRequest = {
+  encode(message: ArchiveRequest, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.action !== "") {
+      writer.uint32(10).string(message.action);
+    }
+    if (message.name !== "") {
+      writer.uint32(18).string(message.name);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: ArchiveRequest): ArchiveRequest {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseArchiveRequest();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          message.action = reader.string();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+
+          message.name = reader.string();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseArchiveReply(): ArchiveReply {
+  return { url: "", cut: 0, atMs: 0 };
+}
+
+export const ArchiveReply = {
+  encode(message: ArchiveReply, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.url !== "") {
+      writer.uint32(10).string(message.url);
+    }
+    if (message.cut !== 0) {
+      writer.uint32(16).uint64(message.cut);
+    }
+    if (message.atMs !== 0) {
+      writer.uint32(25).double(message.atMs);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: ArchiveReply): ArchiveReply {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseArchiveReply();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          message.url = reader.string();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+
+          message.cut = reader.uint64();
+          continue;
+        case 3:
+          if (tag !== 25) {
+            break;
+          }
+
+          message.atMs = reader.double();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseFlushMark(): FlushMark {
+  return { id: undefined };
+}
+
+export const FlushMark = {
+  encode(message: FlushMark, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.id !== undefined) {
+      writer.uint32(8).uint32(message.id);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: FlushMark): FlushMark {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseFlushMark();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+
+          message.id = reader.uint32();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
 /** Operator requests. One that cannot be carried out fails with REFUSED and the reason. */
 export type AdminDefinition = typeof AdminDefinition;
 export const AdminDefinition = {
@@ -1451,6 +1606,24 @@ export const AdminDefinition = {
       requestType: RaiseVersionsRequest,
       requestStream: false,
       responseType: Ring,
+      responseStream: false,
+      options: {},
+    },
+    /** To the active master: store a mark in the archive, allow writes again after a final one, or take the archive over. */
+    archive: {
+      name: "Archive",
+      requestType: ArchiveRequest,
+      requestStream: false,
+      responseType: ArchiveReply,
+      responseStream: false,
+      options: {},
+    },
+    /** To the active master, from a front end that is about to flush: first take a cut, and then name it "before-flush". */
+    markFlush: {
+      name: "MarkFlush",
+      requestType: FlushMark,
+      requestStream: false,
+      responseType: FlushMark,
       responseStream: false,
       options: {},
     },

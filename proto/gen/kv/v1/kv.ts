@@ -470,6 +470,8 @@ export interface SlotCut {
     | undefined;
   /** In all Redis databases. */
   keys: number;
+  /** The owner refuses writes by this seal of the ring, and has committed all that it had taken. */
+  seal?: number | undefined;
 }
 
 export interface Change {
@@ -703,6 +705,10 @@ export interface StatusReply {
   memoryBytesMax?:
     | number
     | undefined;
+  /** Only masters that were given an archive. */
+  archive?:
+    | ArchiveStatus
+    | undefined;
   /** Data nodes and standbys. Absent: an older server. */
   links?:
     | Links
@@ -800,6 +806,29 @@ export interface Traffic {
   errors: number[];
   /** Since the end of the last step. */
   endedAgoMs?: number | undefined;
+}
+
+export interface ArchiveStatus {
+  url: string;
+  /** This master writes the archive. Otherwise the other fields are empty. */
+  isRunning: boolean;
+  /** The number and time of the last stored cut; 0 if none is known. */
+  cut: number;
+  atMs: number;
+  /** The age of that cut. Without one: for how long the archiver has run. */
+  ageMs: number;
+  /** Why no moment is stored at present; empty if nothing is in the way. */
+  trouble: string;
+  /** The archive has a history that this cluster does not continue. `trouble` says more. */
+  isRefused: boolean;
+  /** What the last hourly check has found missing; empty if nothing. */
+  loss: string;
+  /** Troubles with bases, retention and clocks. */
+  warnings: string[];
+  /** The size of the objects that wait for the store. */
+  queuedBytes: number;
+  /** The time of the newest base; 0 if it is not known. */
+  baseAtMs: number;
 }
 
 function createBaseErrorDetail(): ErrorDetail {
@@ -3006,7 +3035,7 @@ export const CutNote = {
 };
 
 function createBaseSlotCut(): SlotCut {
-  return { term: undefined, keys: 0 };
+  return { term: undefined, keys: 0, seal: undefined };
 }
 
 export const SlotCut = {
@@ -3016,6 +3045,9 @@ export const SlotCut = {
     }
     if (message.keys !== 0) {
       writer.uint32(16).uint64(message.keys);
+    }
+    if (message.seal !== undefined) {
+      writer.uint32(24).uint64(message.seal);
     }
     return writer;
   },
@@ -3040,6 +3072,13 @@ export const SlotCut = {
           }
 
           message.keys = reader.uint64();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+
+          message.seal = reader.uint64();
           continue;
       }
       reader.skip(tag);
@@ -4197,6 +4236,7 @@ function createBaseStatusReply(): StatusReply {
     redis: undefined,
     memoryBytes: undefined,
     memoryBytesMax: undefined,
+    archive: undefined,
     links: undefined,
     syncMs: undefined,
     wallMs: undefined,
@@ -4297,6 +4337,9 @@ export const StatusReply = {
     }
     if (message.memoryBytesMax !== undefined) {
       writer.uint32(304).uint64(message.memoryBytesMax);
+    }
+    if (message.archive !== undefined) {
+      ArchiveStatus.encode(message.archive, writer.uint32(642).fork()).ldelim();
     }
     if (message.links !== undefined) {
       Links.encode(message.links, writer.uint32(322).fork()).ldelim();
@@ -4546,6 +4589,13 @@ export const StatusReply = {
           }
 
           message.memoryBytesMax = reader.uint64();
+          continue;
+        case 80:
+          if (tag !== 642) {
+            break;
+          }
+
+          message.archive = ArchiveStatus.decode(reader, reader.uint32(), message.archive);
           continue;
         case 40:
           if (tag !== 322) {
@@ -5194,6 +5244,153 @@ export const Traffic = {
           }
 
           message.endedAgoMs = reader.double();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseArchiveStatus(): ArchiveStatus {
+  return {
+    url: "",
+    isRunning: false,
+    cut: 0,
+    atMs: 0,
+    ageMs: 0,
+    trouble: "",
+    isRefused: false,
+    loss: "",
+    warnings: [],
+    queuedBytes: 0,
+    baseAtMs: 0,
+  };
+}
+
+export const ArchiveStatus = {
+  encode(message: ArchiveStatus, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.url !== "") {
+      writer.uint32(10).string(message.url);
+    }
+    if (message.isRunning !== false) {
+      writer.uint32(16).bool(message.isRunning);
+    }
+    if (message.cut !== 0) {
+      writer.uint32(24).uint64(message.cut);
+    }
+    if (message.atMs !== 0) {
+      writer.uint32(33).double(message.atMs);
+    }
+    if (message.ageMs !== 0) {
+      writer.uint32(41).double(message.ageMs);
+    }
+    if (message.trouble !== "") {
+      writer.uint32(50).string(message.trouble);
+    }
+    if (message.isRefused !== false) {
+      writer.uint32(56).bool(message.isRefused);
+    }
+    if (message.loss !== "") {
+      writer.uint32(66).string(message.loss);
+    }
+    for (const v of message.warnings) {
+      writer.uint32(74).string(v!);
+    }
+    if (message.queuedBytes !== 0) {
+      writer.uint32(80).uint64(message.queuedBytes);
+    }
+    if (message.baseAtMs !== 0) {
+      writer.uint32(89).double(message.baseAtMs);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: ArchiveStatus): ArchiveStatus {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseArchiveStatus();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          message.url = reader.string();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+
+          message.isRunning = reader.bool();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+
+          message.cut = reader.uint64();
+          continue;
+        case 4:
+          if (tag !== 33) {
+            break;
+          }
+
+          message.atMs = reader.double();
+          continue;
+        case 5:
+          if (tag !== 41) {
+            break;
+          }
+
+          message.ageMs = reader.double();
+          continue;
+        case 6:
+          if (tag !== 50) {
+            break;
+          }
+
+          message.trouble = reader.string();
+          continue;
+        case 7:
+          if (tag !== 56) {
+            break;
+          }
+
+          message.isRefused = reader.bool();
+          continue;
+        case 8:
+          if (tag !== 66) {
+            break;
+          }
+
+          message.loss = reader.string();
+          continue;
+        case 9:
+          if (tag !== 74) {
+            break;
+          }
+
+          reader.countElement();
+          message.warnings.push(reader.string());
+          continue;
+        case 10:
+          if (tag !== 80) {
+            break;
+          }
+
+          message.queuedBytes = reader.uint64();
+          continue;
+        case 11:
+          if (tag !== 89) {
+            break;
+          }
+
+          message.baseAtMs = reader.double();
           continue;
       }
       reader.skip(tag);

@@ -234,7 +234,11 @@ export interface Ring {
   /** From level 5 on, with `kv server --peers`: the machines that have left, the newest last. The oldest are dropped. */
   departed: Departure[];
   /** From level 5 on: the ID of the node that `kv admin keep-only` has kept. No other node can join. */
-  lastMember?: string | undefined;
+  lastMember?:
+    | string
+    | undefined;
+  /** From level 5 on, once a master with an archive has been active. */
+  archiving?: Archiving | undefined;
 }
 
 /** Redis' bound on the data of the whole cluster. */
@@ -262,6 +266,11 @@ export interface Following {
   writer: string;
   /** Who writes. "import": a `kv import`. "server": the `kv server` that owns slot 0. "none": it is being ended. */
   runner: string;
+}
+
+export interface Archiving {
+  /** Present while a final mark makes all owners refuse writes. Each sealing has another number. */
+  seal?: number | undefined;
 }
 
 function createBaseNodeRef(): NodeRef {
@@ -1385,6 +1394,7 @@ function createBaseRing(): Ring {
     keyspaceEvents: undefined,
     departed: [],
     lastMember: undefined,
+    archiving: undefined,
   };
 }
 
@@ -1455,6 +1465,9 @@ export const Ring = {
     }
     if (message.lastMember !== undefined) {
       writer.uint32(330).string(message.lastMember);
+    }
+    if (message.archiving !== undefined) {
+      Archiving.encode(message.archiving, writer.uint32(482).fork()).ldelim();
     }
     return writer;
   },
@@ -1627,6 +1640,13 @@ export const Ring = {
 
           message.lastMember = reader.string();
           continue;
+        case 60:
+          if (tag !== 482) {
+            break;
+          }
+
+          message.archiving = Archiving.decode(reader, reader.uint32(), message.archiving);
+          continue;
       }
       reader.skip(tag);
     }
@@ -1664,6 +1684,7 @@ export const Ring = {
         ? object.departed.map((e: any) => Departure.fromJSON(e))
         : [],
       lastMember: isSet(object.lastMember) ? globalThis.String(object.lastMember) : undefined,
+      archiving: isSet(object.archiving) ? Archiving.fromJSON(object.archiving) : undefined,
     };
   },
 
@@ -1734,6 +1755,9 @@ export const Ring = {
     }
     if (message.lastMember !== undefined) {
       obj.lastMember = message.lastMember;
+    }
+    if (message.archiving !== undefined) {
+      obj.archiving = Archiving.toJSON(message.archiving);
     }
     return obj;
   },
@@ -1900,6 +1924,52 @@ export const Following = {
     }
     if (message.runner !== "") {
       obj.runner = message.runner;
+    }
+    return obj;
+  },
+};
+
+function createBaseArchiving(): Archiving {
+  return { seal: undefined };
+}
+
+export const Archiving = {
+  encode(message: Archiving, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.seal !== undefined) {
+      writer.uint32(8).uint64(message.seal);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: Archiving): Archiving {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseArchiving();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+
+          message.seal = reader.uint64();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+
+  fromJSON(object: any): Archiving {
+    return { seal: isSet(object.seal) ? globalThis.Number(object.seal) : undefined };
+  },
+
+  toJSON(message: Archiving): unknown {
+    const obj: any = {};
+    if (message.seal !== undefined) {
+      obj.seal = Math.round(message.seal);
     }
     return obj;
   },

@@ -1,0 +1,46 @@
+/** Gives a master its archiver, on the real store and disk. */
+
+import { resolve } from "node:path";
+import type { ArchiverHost, HostedArchiver } from "../core/master/archiving.ts";
+import type { Config } from "../core/platform/config.ts";
+import type { World } from "../core/platform/ports.ts";
+
+/**
+ * Undefined without --archive. It reads the key file, but does not contact the store.
+ *
+ * @param directory where objects wait while the store is down; by default TMPDIR
+ * @throws KvError `invalid`
+ */
+export async function archiverOf(
+  config: Config,
+  world: World,
+  directory?: string,
+): Promise<((host: ArchiverHost) => HostedArchiver) | undefined> {
+  if (config.archive === "off") return undefined;
+  const [
+    { Archiver },
+    { ARCHIVER_LIMITS },
+    { openArchive },
+    { hasScheme },
+    { openNameless },
+    { environment },
+  ] = await Promise.all([
+    import("../core/archive/archiver/archiver.ts"),
+    import("../core/archive/archiver/parts.ts"),
+    import("../core/archive/open.ts"),
+    import("../core/archive/store/location.ts"),
+    import("../core/platform/disk.ts"),
+    import("../core/platform/system.ts"),
+  ]);
+  // The status shows the URL to commands that run in other directories.
+  const isPath = !hasScheme(config.archive) && !/^s3:/i.test(config.archive);
+  const url = isPath ? resolve(config.archive) : config.archive;
+  const archive = openArchive(url, config.archiveKey === "off" ? undefined : config.archiveKey);
+  const scratch = {
+    open: () => openNameless(directory),
+    spareBytes: () =>
+      world.disk.freeBytes(directory ?? environment("TMPDIR") ?? "/tmp") - 2 * config.reserveBytes,
+  };
+  const parts = { ...world, archive, scratch, keepMs: config.archiveKeep, limits: ARCHIVER_LIMITS };
+  return (host) => new Archiver(parts, host);
+}

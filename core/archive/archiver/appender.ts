@@ -1,0 +1,124 @@
+/** Appends the queued objects to the log, one at a time. */
+
+import { MovedHead, retryDelayMs, type SessionContext } from "./context.ts";
+import { ObjectQueue } from "./queue.ts";
+import type { Sealed } from "../format/envelope.ts";
+import { type Draft, type LogHeader, sealLogObject } from "../format/log.ts";
+import { createOnce } from "../store/store.ts";
+import { KvError } from "../../platform/errors.ts";
+
+/** Estimates of the memory that an object takes in the queue beside its rows, and that each place of its cut takes. */
+const ITEM_BYTES = 600;
+const PLACE_BYTES = 120;
+
+/** An object that has no number yet. */
+export interface Queued {
+  /** It is called when the object's turn comes, so it may refer to the numbers of earlier objects. */
+  readonly draft: () => Draft;
+  /** It has only rows, which count for nothing unless their round gets a cut. */
+  readonly hasOnlyRows: boolean;
+  readonly stored?: (header: LogHeader) => void;
+}
+
+/** Queues objects from its start, and stores them once it runs. */
+export class Appender implements Disposable {
+  /** The newest object that this session has tried to store. */
+  attempted: LogHeader | undefined;
+  /** The size of all objects that it has stored. */
+  storedBytes = 0;
+  /** How long the store took for the last object that it has taken. */
+  latencyMs = 0;
+  readonly #queue: ObjectQueue<Queued>;
+  /** When `head` was last known to be the head, by both clocks: the monotonic one stands still during a suspend. */
+  #confirmed = { monotonicMs: -Infinity, wallMs: -Infinity };
+
+  constructor(private readonly context: SessionContext, public head: LogHeader | undefined) {
+    this.#queue = new ObjectQueue(context);
+  }
+
+  get isFull(): boolean {
+    return this.#queue.isFull;
+  }
+
+  get isEmpty(): boolean {
+    return this.#queue.length === 0;
+  }
+
+  push(object: Queued, rows: Uint8Array): void {
+    const places = object.hasOnlyRows ? 0 : this.context.ring().slots.length;
+    this.#queue.push(object, ITEM_BYTES + places * PLACE_BYTES, rows);
+    this.#queueChanged();
+  }
+
+  /** The open round will get no cut, so its objects need not be stored. */
+  abandonRound(): void {
+    this.#queue.dropNewest(({ hasOnlyRows }) => hasOnlyRows);
+    this.#queueChanged();
+  }
+
+  /** @throws MovedHead */
+  async run(): Promise<never> {
+    const { archive, life, report, ring } = this.context;
+    for (;;) {
+      await life.until(() => !this.isEmpty);
+      const { item, rows } = this.#queue.first();
+      const sealed = sealLogObject(archive.keys, ring().clusterId, this.head, item.draft(), rows);
+      await this.#store(sealed);
+      life.signal.throwIfAborted();
+      this.head = sealed.header;
+      this.storedBytes += sealed.content.length;
+      report.storedBytes += sealed.content.length;
+      report.storedObjects++;
+      report.clear("store");
+      this.#queue.shift();
+      item.stored?.(sealed.header);
+      this.#queueChanged();
+    }
+  }
+
+  [Symbol.dispose](): void {
+    this.#queue[Symbol.dispose]();
+    this.context.report.queuedBytes = 0;
+  }
+
+  #queueChanged(): void {
+    this.context.report.queuedBytes = this.#queue.bytes;
+    this.context.life.changed();
+  }
+
+  /** Repeats the same bytes until the store has them. */
+  async #store({ name, content, header }: Sealed & { readonly header: LogHeader }): Promise<void> {
+    const { archive, clock, life, report } = this.context;
+    for (let failures = 0;; failures++) {
+      try {
+        await this.#checkHead(header.number);
+        life.signal.throwIfAborted();
+        const startMs = clock.monotonicMs();
+        this.attempted = header;
+        if (!await createOnce(archive.store, name, content)) throw new MovedHead();
+        this.latencyMs = clock.monotonicMs() - startMs;
+        return this.#confirm();
+      } catch (error) {
+        if (!(error instanceof KvError) || error instanceof MovedHead || life.signal.aborted) throw error;
+        report.set("store", error.message);
+        await life.sleep(retryDelayMs(failures));
+      }
+    }
+  }
+
+  /** After a long pause the next number may be free although others have written: retention may have deleted it. */
+  async #checkHead(next: number): Promise<void> {
+    const { archive, clock, limits } = this.context;
+    const { monotonicMs, wallMs } = this.#confirmed;
+    if (Math.max(clock.monotonicMs() - monotonicMs, clock.wallMs() - wallMs) < limits.stillMs) return;
+    const number = await archive.headNumber() ?? 0;
+    // The head is `next` if an earlier attempt has stored it.
+    if (number !== next - 1 && number !== next) throw new MovedHead();
+    this.#confirm();
+  }
+
+  #confirm(): void {
+    const { clock } = this.context;
+    this.#confirmed = { monotonicMs: clock.monotonicMs(), wallMs: clock.wallMs() };
+  }
+}

@@ -1,0 +1,258 @@
+/** The archiver of one master. It runs one session after another while that master is the last to have been active. */
+
+import { MovedHead, Refusal, retryDelayMs } from "./context.ts";
+import { Lifetime } from "./lifetime.ts";
+import type { ArchiverParts } from "./parts.ts";
+import type { Wish } from "./recorder.ts";
+import { Report } from "./report.ts";
+import { Experience, Session } from "./session.ts";
+import { StoreClock } from "./store_clock.ts";
+import { markNameProblem } from "../reading/at.ts";
+import type { Client } from "../../client/api.ts";
+import { createClient } from "../../client/client.ts";
+import type { ArchiverHost, HostedArchiver } from "../../master/archiving.ts";
+import { KvError } from "../../platform/errors.ts";
+import type { Metric } from "../../platform/metrics.ts";
+import { BEFORE_FLUSH } from "../../ring/archiving.ts";
+import { HISTORY_LEVEL, isBlank, type Ring } from "../../ring/ring.ts";
+import { asKvError } from "../../rpc/errors.ts";
+import type { ArchiveReply } from "../../../proto/gen/kv/v1/admin.ts";
+import type { ArchiveStatus } from "../../../proto/gen/kv/v1/kv.ts";
+
+const POLL_MS = 100;
+/** An archiver that stops tries for this long to store a last cut. */
+const LAST_CUT_MS = 5000;
+
+/** See core/archive/README.md. */
+export class Archiver implements HostedArchiver {
+  readonly #life: Lifetime;
+  readonly #report: Report;
+  readonly #storeClock: StoreClock;
+  readonly #experience = new Experience();
+  /** Defined while it is this master's turn. */
+  #client: Client | undefined;
+  /** The newest ring that the client has seen. A master that is cut off from the coordinator gets none. */
+  #seenRing: Ring | undefined;
+  #session: Session | undefined;
+  /** Why the last session has ended. */
+  #failure: KvError | undefined;
+  /** An operator wants the next session to take over. */
+  #takesOver = false;
+  #running: Promise<void> | undefined;
+  #stopping: Promise<void> | undefined;
+
+  constructor(private readonly parts: ArchiverParts, private readonly host: ArchiverHost) {
+    this.#life = new Lifetime(parts.clock);
+    this.#report = new Report(parts);
+    this.#storeClock = new StoreClock(parts.clock, parts.archive.store);
+  }
+
+  start(): void {
+    this.#running = this.#run().catch((error) => {
+      if (!this.#life.signal.aborted) throw error;
+    });
+  }
+
+  stop(): Promise<void> {
+    return this.#stopping ??= this.#storeLastCut({ isLast: true }).then(() => {
+      this.#life.end(new KvError("unavailable", "the master is stopping"));
+      return this.#running;
+    });
+  }
+
+  status(): ArchiveStatus {
+    return this.#report.status();
+  }
+
+  metrics(): Metric[] {
+    return this.#report.metrics();
+  }
+
+  checkMark(name: string): void {
+    const problem = markNameProblem(name);
+    if (problem !== undefined) throw new KvError("invalid", problem);
+    this.#checkNotRefused();
+  }
+
+  mark(name: string, seal: number | undefined, timeoutMs: number): Promise<ArchiveReply> {
+    return this.#store({ mark: name, seal }, timeoutMs);
+  }
+
+  async reopen(timeoutMs: number): Promise<ArchiveReply | undefined> {
+    // The archive's final marks are then not about this cluster.
+    if (this.#report.refusal !== undefined) return undefined;
+    return await this.#store({ reopens: true }, timeoutMs);
+  }
+
+  async takeOver(timeoutMs: number): Promise<ArchiveReply> {
+    const { clock, archive } = this.parts;
+    const untilMs = clock.monotonicMs() + timeoutMs;
+    const refusal = this.#failure;
+    if (!(refusal instanceof Refusal) || this.#report.refusal === undefined) {
+      throw new KvError(
+        "refused",
+        "this cluster is not kept out of its archive, so there is nothing to take over",
+      );
+    }
+    if (!refusal.mayTakeOver) throw refusal;
+    await this.#life.until(() => this.#session === undefined, timeoutMs);
+    this.#takesOver = true;
+    this.#life.changed();
+    const before = this.#failure;
+    const hasBegun = () => !this.#takesOver && (this.#session !== undefined || this.#failure !== before);
+    await this.#life.until(hasBegun, untilMs - clock.monotonicMs());
+    this.#takesOver = false;
+    if (await this.#session?.untilAppended(untilMs - clock.monotonicMs())) {
+      return { url: archive.store.url, cut: 0, atMs: 0 };
+    }
+    throw this.#late();
+  }
+
+  async cutBeforeFlush(timeoutMs: number): Promise<number | undefined> {
+    return (await this.#session?.cut({}, timeoutMs))?.id;
+  }
+
+  nameBeforeFlush(id: number): boolean {
+    return this.#session?.markEarlier(id, BEFORE_FLUSH) ?? false;
+  }
+
+  async #store(wish: Wish, timeoutMs: number): Promise<ArchiveReply> {
+    const { clock, archive } = this.parts;
+    const untilMs = clock.monotonicMs() + timeoutMs;
+    // A session that ends drops its queue, so the next one must be asked again.
+    let ended: Session | undefined;
+    while (clock.monotonicMs() < untilMs) {
+      const isNew = () => this.#session !== undefined && this.#session !== ended;
+      const isFutile = () => this.#report.refusal !== undefined || !this.#isOnDuty;
+      await this.#life.until(() => isNew() || isFutile(), untilMs - clock.monotonicMs());
+      this.#checkNotRefused();
+      if (!isNew()) break;
+      ended = this.#session!;
+      const header = await ended.store(wish, untilMs - clock.monotonicMs()).catch(() => undefined);
+      if (header !== undefined) return { url: archive.store.url, cut: header.number, atMs: header.cut!.atMs };
+    }
+    throw this.#late();
+  }
+
+  #checkNotRefused(): void {
+    const { refusal } = this.#report;
+    if (refusal !== undefined) throw new KvError("refused", refusal);
+  }
+
+  #late(): KvError {
+    const why = this.#isOnDuty
+      ? this.#report.trouble ?? "it has a backlog"
+      : "another master has become active";
+    return new KvError("unavailable", `the archiver has not done it in time: ${why}`);
+  }
+
+  async #storeLastCut(wish: Wish): Promise<void> {
+    if (!this.#session?.isAppending) return;
+    const header = await this.#session.store(wish, LAST_CUT_MS).catch(() => undefined);
+    if (header === undefined && wish.isLast) {
+      this.parts.log("warn", "the archive lacks the last writes until an archiver runs again", {
+        cause: this.#report.trouble ?? "no cut was stored in time",
+      });
+    }
+  }
+
+  async #run(): Promise<never> {
+    for (;;) {
+      while (!this.#isOnDuty) await this.#life.sleep(POLL_MS);
+      const client = this.#client = createClient({ ...this.parts, masters: [this.host.address] });
+      const stopWatching = this.parts.clock.every(POLL_MS, () => void this.#look(client));
+      this.#report.setRunning(true);
+      try {
+        await this.#serve();
+      } finally {
+        stopWatching();
+        client.close();
+        this.#client = undefined;
+        this.#report.setRunning(false);
+        this.#life.changed();
+      }
+    }
+  }
+
+  async #look(client: Client): Promise<void> {
+    this.host.announce();
+    this.#seenRing = await client.ring({ timeoutMs: POLL_MS }).catch(() => this.#seenRing);
+    this.#life.changed();
+  }
+
+  /** It does not end with the master's session, so the archive goes on while the coordinator is down. */
+  get #isOnDuty(): boolean {
+    const { ring, address, wasActive } = this.host;
+    if (ring === undefined || !wasActive) return false;
+    const seen = this.#seenRing;
+    return (seen?.clusterId === ring.clusterId && seen.version > ring.version ? seen : ring).writer ===
+      address;
+  }
+
+  async #serve(): Promise<void> {
+    const report = this.#report;
+    for (let failures = 0; this.#isOnDuty;) {
+      const obstacle = obstacleIn(this.host.ring!);
+      if (obstacle !== undefined) {
+        report.set("waiting", obstacle);
+        await this.#life.sleep(POLL_MS);
+        continue;
+      }
+      const storedBefore = report.storedObjects;
+      const failure = this.#failure = await this.#runSession();
+      if (!this.#isOnDuty || this.#life.signal.aborted) break;
+      failures = report.storedObjects > storedBefore ? 0 : failures + 1;
+      const isRefused = failure instanceof Refusal;
+      report.set(isRefused ? "refusal" : failure instanceof MovedHead ? "waiting" : "store", failure.message);
+      this.#life.changed();
+      const delayMs = isRefused ? this.parts.limits.stillMs : retryDelayMs(failures);
+      await this.#life.until(() => this.#takesOver || !this.#isOnDuty, delayMs);
+    }
+    this.#life.signal.throwIfAborted();
+  }
+
+  /** Resolves with the reason for its end. */
+  async #runSession(): Promise<KvError> {
+    const life = new Lifetime(this.parts.clock);
+    const context = {
+      ...this.parts,
+      client: this.#client!,
+      ring: () => this.host.ring!,
+      life,
+      report: this.#report,
+      storeClock: this.#storeClock,
+    };
+    const takesOver = this.#takesOver;
+    const relieved = this.#untilRelieved(life);
+    try {
+      this.#session = await Promise.race([Session.open(context, this.#experience, takesOver), relieved]);
+      this.#report.clear("store");
+      if (takesOver) this.#takesOver = false;
+      this.#life.changed();
+      return await Promise.race([this.#session.run(), relieved]);
+    } catch (error) {
+      life.end(asKvError(error));
+      return life.signal.reason;
+    } finally {
+      this.#session?.[Symbol.dispose]();
+      this.#session = undefined;
+      if (takesOver) this.#takesOver = false;
+    }
+  }
+
+  /** Rejects when the session must end. */
+  async #untilRelieved(session: Lifetime): Promise<never> {
+    const isHindered = () => obstacleIn(this.host.ring!) !== undefined;
+    await this.#life.until(() => session.signal.aborted || !this.#isOnDuty || isHindered());
+    // A cut in the present epochs spares the successor the wait for a still head.
+    if (!session.signal.aborted && !isHindered()) await this.#storeLastCut({});
+    throw new KvError("unavailable", "another master has become active");
+  }
+}
+
+/** Why the cluster cannot be archived yet. */
+function obstacleIn(ring: Ring): string | undefined {
+  if (isBlank(ring)) return "it waits for the first data node";
+  if (ring.level < HISTORY_LEVEL) return "it waits until every server runs this version";
+  return undefined;
+}

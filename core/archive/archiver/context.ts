@@ -1,0 +1,43 @@
+/** What the parts of one session share. */
+
+import type { Lifetime } from "./lifetime.ts";
+import type { ArchiverParts } from "./parts.ts";
+import type { Report } from "./report.ts";
+import type { StoreClock } from "./store_clock.ts";
+import type { Client } from "../../client/api.ts";
+import { KvError } from "../../platform/errors.ts";
+import type { Ring } from "../../ring/ring.ts";
+
+export interface SessionContext extends ArchiverParts {
+  readonly client: Client;
+  /** The newest one, with the users. */
+  readonly ring: () => Ring;
+  readonly life: Lifetime;
+  readonly report: Report;
+  readonly storeClock: StoreClock;
+}
+
+/** The archive has a history that this cluster does not continue. */
+export class Refusal extends KvError {
+  constructor(why: string, readonly mayTakeOver: boolean) {
+    const ways = mayTakeOver
+      ? "Restore from the archive, give --archive a new URL, or run kv archive take-over"
+      : "Give --archive a new URL";
+    super("refused", `${why}, so nothing is archived. ${ways}`);
+  }
+}
+
+/** The head is not the object that the session has read or written last. */
+export class MovedHead extends KvError {
+  constructor() {
+    super("unavailable", "another process is writing to the archive");
+  }
+}
+
+/** The wait after so many consecutive failures. */
+export function retryDelayMs(failures: number): number {
+  return Math.min(2000, 100 * 2 ** failures);
+}
+
+/** A snapshot that gets nothing of a slot for this long fails, and so names the cause. */
+export const SNAPSHOT_TIMEOUT_MS = 30_000;

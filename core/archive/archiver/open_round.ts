@@ -1,0 +1,63 @@
+/** The rows since the last cut, on their way into objects. */
+
+import type { Appender, Queued } from "./appender.ts";
+import type { Draft } from "../format/log.ts";
+import { type RowSink, RowWriter } from "../format/rows.ts";
+import type { SavedRow } from "../../client/api.ts";
+import { DATABASES } from "../../keyspace/rows.ts";
+
+/** Queues an object whenever it has enough rows for one. */
+export class OpenRound implements RowSink {
+  /** The keys that have been written and deleted. The writes of a listed slot cannot be told from its listing. */
+  writes = 0;
+  deletes = 0;
+  /** The slots that have been listed. */
+  readonly listed = new Set<number>();
+  hasKeptRows = false;
+  /** How many of its objects have been queued. */
+  objects = 0;
+  readonly #rows = new RowWriter();
+
+  constructor(private readonly appender: Appender, private readonly objectBytes: number) {}
+
+  get isEmpty(): boolean {
+    return this.objects === 0 && this.#rows.bytes === 0;
+  }
+
+  clear(slot: number): void {
+    this.listed.add(slot);
+    this.#rows.clear(slot);
+  }
+
+  put(slot: number, row: SavedRow): void {
+    if (row.space < DATABASES && !this.listed.has(slot)) this.writes++;
+    this.#rows.put(slot, row);
+    this.#queueIfFull();
+  }
+
+  delete(slot: number, space: number, key: Uint8Array, hasExpired?: boolean): void {
+    if (space < DATABASES && !hasExpired) this.deletes++;
+    this.#rows.delete(slot, space, key, hasExpired);
+    this.#queueIfFull();
+  }
+
+  keep(slot: number, space: number, key: Uint8Array, version: number): void {
+    this.hasKeptRows = true;
+    this.#rows.keep(slot, space, key, version);
+    this.#queueIfFull();
+  }
+
+  /** Queues the rows so far as an object with these fields. If they include a cut, the round has ended. */
+  queue(fields?: () => Omit<Draft, "isFirst">, stored?: Queued["stored"]): void {
+    const isFirst = this.objects++ === 0;
+    const draft = () => ({ ...fields?.(), isFirst });
+    this.appender.push(
+      { draft, hasOnlyRows: fields === undefined, ...stored && { stored } },
+      this.#rows.take(),
+    );
+  }
+
+  #queueIfFull(): void {
+    if (this.#rows.bytes >= this.objectBytes) this.queue();
+  }
+}

@@ -1,0 +1,44 @@
+/** What an archiver is made of, and its limits. */
+
+import type { Archive } from "../reading/archive.ts";
+import type { DiskFile, World } from "../../platform/ports.ts";
+
+const MIB = 2 ** 20;
+const HOUR_MS = 3_600_000;
+
+/** Only the simulation changes them. */
+export const ARCHIVER_LIMITS = {
+  /** An object is closed when its rows take this much. Sealing it blocks the master's process for 12 ms a MiB. */
+  objectBytes: MIB,
+  /** Objects that wait for the store are kept in memory up to this size, and then on the disk. */
+  queueMemoryBytes: 16 * MIB,
+  queueDiskBytes: 1024 * MIB,
+  /** The time between two cuts of a single slot. */
+  cutEveryMs: 900,
+  /** The same for a sharded cluster, which holds its writes for each cut. Also between two empty rounds. */
+  slowCutEveryMs: 10_000,
+  /** A head that has not moved for this long has no writer. It exceeds the longest time between two cuts. */
+  stillMs: 30_000,
+  checkEveryMs: HOUR_MS,
+  baseEveryMs: 24 * HOUR_MS,
+  /** A base is due early if the log since the last one exceeds both this size and four times the size of that base. */
+  baseAfterLogBytes: 256 * MIB,
+};
+
+export type ArchiverLimits = typeof ARCHIVER_LIMITS;
+
+/** Where objects wait while the store is down. */
+export interface Scratch {
+  /** A new file, which vanishes when it is closed. */
+  open(): DiskFile;
+  /** How much more may be written without endangering a node that shares the disk. */
+  spareBytes(): number;
+}
+
+export interface ArchiverParts extends Pick<World, "clock" | "random" | "transport" | "log"> {
+  readonly archive: Archive;
+  /** The period of retention. */
+  readonly keepMs: number;
+  readonly scratch: Scratch;
+  readonly limits: ArchiverLimits;
+}

@@ -1,0 +1,308 @@
+/** Follows the cluster with one snapshot after another, and queues a round at each cut. */
+
+import type { Appender } from "./appender.ts";
+import { Refusal, retryDelayMs, type SessionContext, SNAPSHOT_TIMEOUT_MS } from "./context.ts";
+import { OpenRound } from "./open_round.ts";
+import type { Cut, LogHeader, Place } from "../format/log.ts";
+import { Scope } from "../../client/abort.ts";
+import type { Cut as ClusterCut, SnapshotSink } from "../../client/api.ts";
+import { ForkedHistory } from "../../client/snapshot/mirror.ts";
+import { KvError } from "../../platform/errors.ts";
+import { duration } from "../../platform/quantities.ts";
+import { lsnOfWrite } from "../../ring/ring.ts";
+import type { User } from "../../../proto/gen/kv/v1/ring.ts";
+
+/** A sharded cluster runs this many times as long as it was held for the last cut. */
+const HOLD_FACTOR = 40;
+/** The rounds that are remembered for bases, and for marks that are named after their cut. */
+const RECENT_ROUNDS = 64;
+/** After an attempt whose objects were stored in vain, the next one waits this many times as long as it took. */
+const WASTE_FACTOR = 4;
+const WASTE_DELAY_MS_MAX = 600_000;
+
+/** A round that has been queued. */
+export interface QueuedRound {
+  /** Identifies it to a caller outside the process. */
+  readonly id: number;
+  /** The cut before it. Undefined if the round has a listing, and so is not made of changes alone. */
+  readonly from: readonly Place[] | undefined;
+  readonly places: readonly Place[];
+  readonly users: readonly User[];
+  /** That of its last object, once that is stored. */
+  header?: LogHeader;
+}
+
+/** A request for a cut that has all writes acknowledged before it. */
+export interface Wish {
+  readonly mark?: string;
+  /** The mark is final, so the cut must wait until all owners refuse writes by this seal of the ring. */
+  readonly seal?: number | undefined;
+  readonly reopens?: boolean;
+  /** The archiver stops after it. */
+  readonly isLast?: boolean;
+}
+
+interface PendingWish extends Wish {
+  /** The cluster has been asked for a cut since it came. */
+  isAsked: boolean;
+  round?: QueuedRound;
+}
+
+/** Where a session's recording begins. */
+export interface Beginning {
+  /** The newest cut of the archive, if it has one. */
+  readonly last: Pick<Cut, "atMs" | "nextVersion" | "keptUntilMs"> | undefined;
+  /** Its places, unless the session lists all values. */
+  readonly places: readonly Place[] | undefined;
+}
+
+/** Only a refusal ends it. After any other error it resumes from the last cut that it has queued. */
+export class Recorder {
+  /** Defined once the cluster is known to contain the beginning: whether one of that cut's epochs still runs. */
+  isSameEpoch: boolean | undefined;
+  /** Oldest first. */
+  readonly recent: QueuedRound[] = [];
+  readonly #wishes = new Set<PendingWish>();
+  #last: Beginning["last"];
+  #places: Beginning["places"];
+  /** The users in the last cut that had them, as JSON. */
+  #users: string | undefined;
+  /** Defined while a snapshot runs. */
+  #round: OpenRound | undefined;
+  #queuedMs = -Infinity;
+  #askedMs = -Infinity;
+  #failures = 0;
+
+  constructor(
+    private readonly context: SessionContext,
+    private readonly appender: Appender,
+    from: Beginning,
+  ) {
+    this.#last = from.last;
+    this.#places = from.places;
+    if (from.places === undefined) this.isSameEpoch = false;
+  }
+
+  /** Resolves when the round is queued, or with undefined at the timeout. */
+  async cut(wish: Wish, timeoutMs: number): Promise<QueuedRound | undefined> {
+    const { life } = this.context;
+    const pending: PendingWish = { ...wish, isAsked: false };
+    this.#wishes.add(pending);
+    life.changed();
+    await life.until(() => pending.round !== undefined, timeoutMs).finally(() =>
+      this.#wishes.delete(pending)
+    );
+    return pending.round;
+  }
+
+  /** Queues a mark for a recent round. Returns false if that is not possible. */
+  markEarlier(id: number, name: string): boolean {
+    const round = this.recent.find((each) => each.id === id);
+    if (round === undefined || this.#round === undefined) return false;
+    this.#round.queue(() => ({ marks: [{ name, cut: round.header!.number }] }));
+    return true;
+  }
+
+  /** Resolves after a cut that is the last. @throws Refusal */
+  async run(): Promise<void> {
+    const { clock, life, report } = this.context;
+    for (;;) {
+      const startMs = clock.monotonicMs();
+      let isResumed = this.#places === undefined;
+      try {
+        return await this.#follow(() => isResumed = true);
+      } catch (error) {
+        if (!(error instanceof KvError) || life.signal.aborted) throw error;
+        const wasFull = this.appender.isFull;
+        const hasWasted = this.#round!.objects > 1 && !wasFull;
+        this.#round = undefined;
+        this.appender.abandonRound();
+        // A fork after the last cut is harmless. The next attempt tells which it is.
+        if (error instanceof ForkedHistory && !isResumed) {
+          throw new Refusal(
+            "this cluster lacks writes that the archive has: it is a copy, or has lost them",
+            true,
+          );
+        }
+        report.set("cluster", error.message);
+        const wastedMs = hasWasted ? clock.monotonicMs() - Math.max(startMs, this.#queuedMs) : 0;
+        const wasteDelayMs = this.#failures > 0 ? Math.min(WASTE_DELAY_MS_MAX, WASTE_FACTOR * wastedMs) : 0;
+        await life.sleep(retryDelayMs(this.#failures++) + wasteDelayMs);
+        if (wasFull) await life.until(() => this.appender.isEmpty);
+      }
+    }
+  }
+
+  async #follow(onResumed: () => void): Promise<void> {
+    const { client, life, report } = this.context;
+    if (this.#places === undefined) report.set("waiting", "it is making its first copy of all keys");
+    this.#openRound();
+    this.#ask();
+    const scope = new Scope(life.signal);
+    const sink: SnapshotSink = {
+      clear: (slot) => this.#round!.clear(slot),
+      put: (slot, row) => this.#round!.put(slot, row),
+      delete: (slot, space, key, hasExpired) => this.#round!.delete(slot, space, key, hasExpired),
+      setClocks: () => {},
+      hasRoom: () => !this.appender.isFull,
+      atCut: (cut) => this.#atCut(cut, scope.signal),
+      continuity: {
+        from: this.#places,
+        keep: (slot, space, key, version) => this.#round!.keep(slot, space, key, version),
+        resumed: (isSameEpoch) => {
+          onResumed();
+          this.isSameEpoch ??= isSameEpoch;
+          life.changed();
+        },
+      },
+    };
+    const stopWatching = this.#endIfStalled(scope);
+    try {
+      await client.snapshot(sink, { timeoutMs: SNAPSHOT_TIMEOUT_MS, signal: scope.signal });
+    } finally {
+      stopWatching();
+      scope.abort(new KvError("unavailable", "the snapshot has ended"));
+      scope.close();
+      life.changed();
+    }
+  }
+
+  /** The owners keep their records for a stream that waits, so it must not wait for long. */
+  #endIfStalled(scope: Scope): () => void {
+    const { clock, limits } = this.context;
+    let stalledAt: number | undefined;
+    return clock.every(limits.stillMs, () => {
+      const { isFull, storedBytes } = this.appender;
+      if (isFull && stalledAt === storedBytes) {
+        scope.abort(new KvError("unavailable", "its queue is full, so the archive will have a gap"));
+      }
+      stalledAt = isFull ? storedBytes : undefined;
+    });
+  }
+
+  #openRound(): void {
+    this.#round = new OpenRound(this.appender, this.context.limits.objectBytes);
+  }
+
+  #ask(): void {
+    this.#askedMs = this.context.clock.monotonicMs();
+    for (const wish of this.#wishes) wish.isAsked = true;
+  }
+
+  /** It must queue the round before it returns, since later changes follow at once. */
+  #atCut(cut: ClusterCut, signal: AbortSignal): Promise<boolean> {
+    const { report } = this.context;
+    const wishes = [...this.#wishes].filter(({ isAsked, seal }) =>
+      isAsked && (seal ?? cut.seal) === cut.seal
+    );
+    if (wishes.length > 0 || this.#isWorthStoring(cut)) this.#queueRound(cut, wishes);
+    this.#failures = 0;
+    report.clear("cluster");
+    return wishes.some(({ isLast }) => isLast) ? Promise.resolve(false) : this.#untilNextCut(cut, signal);
+  }
+
+  async #untilNextCut({ heldMs, positions }: ClusterCut, signal: AbortSignal): Promise<boolean> {
+    const { clock, life, limits: { cutEveryMs, slowCutEveryMs } } = this.context;
+    // With a slow store, more cuts would only lengthen the queue.
+    const periodMs = positions.length === 1
+      ? Math.min(slowCutEveryMs, Math.max(cutEveryMs, 1.5 * this.appender.latencyMs))
+      : Math.min(2 * slowCutEveryMs, Math.max(slowCutEveryMs, HOLD_FACTOR * heldMs));
+    await life.until(
+      () => signal.aborted || this.#wishes.size > 0,
+      this.#askedMs + periodMs - clock.monotonicMs(),
+    );
+    await life.until(() => signal.aborted || !this.appender.isFull);
+    this.#ask();
+    return true;
+  }
+
+  /** An idle cluster stores few rounds, because each costs a request. They show that the archiver is alive. */
+  #isWorthStoring({ positions }: ClusterCut): boolean {
+    const { clock, limits, ring } = this.context;
+    return !this.#round!.isEmpty || positions.length > 1 ||
+      positions[0]!.term !== this.#places?.[0]?.term ||
+      JSON.stringify(ring().users ?? []) !== this.#users ||
+      clock.monotonicMs() - this.#queuedMs >= limits.slowCutEveryMs - limits.cutEveryMs;
+  }
+
+  #queueRound(found: ClusterCut, wishes: readonly PendingWish[]): void {
+    const { clock, life, random, report, ring } = this.context;
+    const open = this.#round!;
+    const cut = this.#cutOf(found, open, wishes.some(({ isLast }) => isLast));
+    const round: QueuedRound = {
+      id: random.below(2 ** 32),
+      from: open.listed.size === 0 ? this.#places : undefined,
+      places: cut.places,
+      users: ring().users ?? [],
+    };
+    const marks = wishes.flatMap(({ mark, seal }) =>
+      mark === undefined ? [] : [{ name: mark, ...seal !== undefined && { isFinal: true } }]
+    );
+    const reopens = wishes.some(({ reopens }) => reopens) || undefined;
+    const lagMs = Math.max(0, clock.wallMs() + found.skewMs - found.atMs);
+    const takenMs = clock.monotonicMs() - lagMs;
+    open.queue(() => ({ cut, marks, reopens }), (header) => {
+      round.header = header;
+      report.setLast(header.moment!, takenMs);
+      report.clear("waiting");
+    });
+    this.#last = cut;
+    this.#places = cut.places;
+    this.#users = JSON.stringify(round.users);
+    this.#queuedMs = clock.monotonicMs();
+    if (this.recent.push(round) > RECENT_ROUNDS) this.recent.shift();
+    this.#openRound();
+    for (const wish of wishes) {
+      wish.round = round;
+      this.#wishes.delete(wish);
+    }
+    life.changed();
+  }
+
+  #cutOf(found: ClusterCut, open: OpenRound, isLast: boolean): Cut {
+    const { keepMs, ring } = this.context;
+    const { users = [], versionsAbove = 0, level } = ring();
+    const last = this.#last;
+    const errorMs = this.#clockErrorMs(found);
+    const atMs = Math.max(last?.atMs ?? 0, Math.ceil(found.atMs) - errorMs);
+    const places = found.positions.map(({ lsn, term }, slot) => {
+      if (term === undefined) {
+        throw new KvError("unavailable", `slot ${slot} has not finished its upgrade`, { slot });
+      }
+      return { lsn, term, aheadMs: found.aheadMs[slot]! - found.skewMs + errorMs };
+    });
+    const isFull = open.listed.size === places.length && !open.hasKeptRows;
+    return {
+      atMs,
+      places,
+      keys: found.keys,
+      writes: open.writes,
+      deletes: open.deletes,
+      nextVersion: Math.max(
+        last?.nextVersion ?? 0,
+        ...places.map(({ lsn }) => lsnOfWrite(lsn, versionsAbove, level)),
+      ),
+      keepMs,
+      keptUntilMs: Math.max(last?.keptUntilMs ?? 0, atMs + keepMs),
+      isFull: isFull || undefined,
+      isBreak: last !== undefined && this.#places === undefined || undefined,
+      isLast: isLast || undefined,
+      users: isFull || JSON.stringify(users) !== this.#users ? users : undefined,
+    };
+  }
+
+  /** How far the clock that has timed the cut is ahead of the store's, if that is too far. */
+  #clockErrorMs({ skewMs }: ClusterCut): number {
+    const { clock, report, storeClock } = this.context;
+    const errorMs = storeClock.errorMs(clock.wallMs() + skewMs);
+    if (errorMs === 0) report.clear("clock");
+    else {
+      const how = `${duration(Math.abs(errorMs))} ${errorMs > 0 ? "ahead of" : "behind"}`;
+      report.set(
+        "clock",
+        `the owner's clock is ${how} the store's, so moments get the store's time. Set it right`,
+      );
+    }
+    return errorMs;
+  }
+}

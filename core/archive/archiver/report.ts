@@ -1,0 +1,111 @@
+/** What an archiver tells the status, the metrics and the log. */
+
+import type { ArchiverParts } from "./parts.ts";
+import type { Moment } from "../format/log.ts";
+import { counter, gauge, type Metric } from "../../platform/metrics.ts";
+import type { ArchiveStatus } from "../../../proto/gen/kv/v1/kv.ts";
+
+/**
+ * What keeps new moments from being stored, in the order of importance. `refusal`: this cluster may not write to the
+ * archive. `waiting`: nothing is wrong.
+ */
+const TROUBLES = ["refusal", "store", "cluster", "waiting"] as const;
+/** What needs attention although moments are stored. */
+const WARNINGS = ["upkeep", "retention", "clock"] as const;
+
+/** `loss`: the last check has missed an object. */
+type Subject = typeof TROUBLES[number] | typeof WARNINGS[number] | "loss";
+
+/** It outlasts the archiver's sessions. */
+export class Report {
+  queuedBytes = 0;
+  storedBytes = 0;
+  storedObjects = 0;
+  /** The time of the newest base. */
+  baseAtMs: number | undefined;
+  readonly #texts = new Map<Subject, string>();
+  /** By the monotonic clock; undefined while another master is in charge. */
+  #runningSinceMs: number | undefined;
+  #last: { readonly moment: Moment; readonly monotonicMs: number } | undefined;
+
+  constructor(private readonly parts: Pick<ArchiverParts, "archive" | "clock" | "log">) {}
+
+  /** Forgets what it knew, since another archiver has written or will write. */
+  setRunning(isRunning: boolean): void {
+    this.#runningSinceMs = isRunning ? this.parts.clock.monotonicMs() : undefined;
+    this.#texts.clear();
+    this.#last = undefined;
+    this.baseAtMs = undefined;
+  }
+
+  /** @param monotonicMs when the cluster was in that state */
+  setLast(moment: Moment, monotonicMs: number): void {
+    this.#last = { moment, monotonicMs };
+  }
+
+  /** Logs when the subject begins to have a text. */
+  set(subject: Subject, text: string): void {
+    const { archive, log } = this.parts;
+    const isNew = !this.#texts.has(subject);
+    this.#texts.set(subject, text);
+    if (!isNew) return;
+    const level = subject === "waiting"
+      ? "info"
+      : subject === "refusal" || subject === "loss"
+      ? "error"
+      : "warn";
+    log(level, `the archiver: ${text}`, { archive: archive.store.url });
+  }
+
+  clear(subject: Subject): void {
+    this.#texts.delete(subject);
+  }
+
+  get refusal(): string | undefined {
+    return this.#texts.get("refusal");
+  }
+
+  /** Why no moment is stored at present. */
+  get trouble(): string | undefined {
+    return TROUBLES.map((subject) => this.#texts.get(subject)).find((text) => text !== undefined);
+  }
+
+  status(): ArchiveStatus {
+    const { archive, clock } = this.parts;
+    const sinceMs = this.#last?.monotonicMs ?? this.#runningSinceMs;
+    return {
+      url: archive.store.url,
+      isRunning: this.#runningSinceMs !== undefined,
+      cut: this.#last?.moment.cut ?? 0,
+      atMs: this.#last?.moment.atMs ?? 0,
+      ageMs: sinceMs === undefined ? 0 : Math.max(0, clock.monotonicMs() - sinceMs),
+      trouble: this.trouble ?? "",
+      isRefused: this.refusal !== undefined,
+      loss: this.#texts.get("loss") ?? "",
+      warnings: WARNINGS.flatMap((subject) => this.#texts.get(subject) ?? []),
+      queuedBytes: this.queuedBytes,
+      baseAtMs: this.baseAtMs ?? 0,
+    };
+  }
+
+  /** A master that waits reports only that it would archive. */
+  metrics(): Metric[] {
+    const { isRunning, ageMs, isRefused, loss, warnings, queuedBytes } = this.status();
+    const running = gauge(
+      "kv_archive_running",
+      "1 at the master that writes the archive, 0 at others.",
+      +isRunning,
+    );
+    if (!isRunning) return [running];
+    return [
+      running,
+      gauge("kv_archive_age_seconds", "Age of the last stored moment.", ageMs / 1000),
+      gauge("kv_archive_refused", "1 if the archive has another cluster's history.", +isRefused),
+      gauge("kv_archive_damaged", "1 if the last hourly check has missed an object.", +(loss !== "")),
+      gauge("kv_archive_warnings", "Troubles with bases, retention and clocks.", warnings.length),
+      gauge("kv_archive_queued_bytes", "Bytes that wait for the archive's store.", queuedBytes),
+      counter("kv_archive_stored_bytes_total", "Bytes written to the archive.", this.storedBytes),
+      counter("kv_archive_stored_objects_total", "Objects written to the archive.", this.storedObjects),
+    ];
+  }
+}

@@ -1,0 +1,139 @@
+/** The master's side of the archive: it hosts the archiver, and serves the requests that concern both it and the ring. */
+
+import { KvError } from "../platform/errors.ts";
+import type { Metric } from "../platform/metrics.ts";
+import type { Address, Call, Services } from "../platform/ports.ts";
+import type { ArchivingChange } from "../ring/archiving.ts";
+import { HISTORY_LEVEL, type Ring } from "../ring/ring.ts";
+import { admin } from "../rpc/messages.ts";
+import type { ArchiveReply, ArchiveRequest } from "../../proto/gen/kv/v1/admin.ts";
+import type { ArchiveStatus } from "../../proto/gen/kv/v1/kv.ts";
+
+/** A request ends this long before its caller's deadline, so that the caller learns why it has failed. */
+const REPLY_MS = 250;
+const WAIT_MS_MAX = 600_000;
+const NO_CUT: ArchiveReply = { url: "", cut: 0, atMs: 0 };
+
+/** The master, as its archiver sees it. */
+export interface ArchiverHost {
+  readonly address: Address;
+  /** The newest that the master knows. */
+  readonly ring: Ring | undefined;
+  /** The master has been active at some time. */
+  readonly wasActive: boolean;
+  /** Has the ring note that there is an archive, unless it does. A failure is ignored, so call it periodically. */
+  announce(): void;
+}
+
+/** See `archive/archiver/archiver.ts`. Its requests reject with `unavailable` at the timeout. */
+export interface HostedArchiver {
+  start(): void;
+  /** Tries for a few seconds to store a last cut. */
+  stop(): Promise<void>;
+  status(): ArchiveStatus;
+  metrics(): Metric[];
+  /** Throws if {@link mark} is sure to fail. */
+  checkMark(name: string): void;
+  /** Names a fresh cut, and resolves when that is stored. With a `seal` of the ring, the mark is final. */
+  mark(name: string, seal: number | undefined, timeoutMs: number): Promise<ArchiveReply>;
+  /** Stores that all final marks are void. Undefined: this cluster may not write to the archive. */
+  reopen(timeoutMs: number): Promise<ArchiveReply | undefined>;
+  /** Resolves when the first object after the break is stored. */
+  takeOver(timeoutMs: number): Promise<ArchiveReply>;
+  /** Resolves with the ID of a fresh cut, without waiting for the store. Undefined: there is none in time. */
+  cutBeforeFlush(timeoutMs: number): Promise<number | undefined>;
+  /** Returns whether that cut will get the mark. */
+  nameBeforeFlush(id: number): boolean;
+}
+
+interface ArchivingMaster {
+  address(): Address;
+  ring(): Ring | undefined;
+  /** Rejects unless the master is active. */
+  change(change: ArchivingChange): Promise<Ring>;
+}
+
+/** Every master has one. Without an archiver it can still reopen a sealed cluster. */
+export class Archiving implements ArchiverHost {
+  readonly archiver: HostedArchiver | undefined;
+  wasActive = false;
+  #isAnnouncing = false;
+  /** A final mark or a reopening is under way. Each takes two steps, which must not interleave. */
+  #isChangingSeal = false;
+
+  constructor(
+    private readonly master: ArchivingMaster,
+    make: ((host: ArchiverHost) => HostedArchiver) | undefined,
+  ) {
+    this.archiver = make?.(this);
+  }
+
+  get address(): Address {
+    return this.master.address();
+  }
+
+  get ring(): Ring | undefined {
+    return this.master.ring();
+  }
+
+  announce(): void {
+    const { ring } = this;
+    if (this.#isAnnouncing || ring === undefined || ring.archiving !== undefined) return;
+    if (ring.level < HISTORY_LEVEL) return;
+    this.#isAnnouncing = true;
+    void this.master.change("announce").catch(() => {}).then(() => this.#isAnnouncing = false);
+  }
+
+  bind(services: Services): void {
+    services.unary(admin.archive, (request, _, call) => this.#serve(request, timeLeftMs(call)));
+    services.unary(admin.markFlush, async ({ id }, _, call) => {
+      if (id === undefined) return { id: await this.archiver?.cutBeforeFlush(timeLeftMs(call)) };
+      return this.archiver?.nameBeforeFlush(id) ? { id } : {};
+    });
+  }
+
+  async #serve({ action, name }: ArchiveRequest, timeoutMs: number): Promise<ArchiveReply> {
+    const { archiver } = this;
+    if (action === "reopen") return await this.#changingSeal(() => this.#reopen(timeoutMs));
+    if (archiver === undefined) return NO_CUT;
+    if (action === "take-over") return await archiver.takeOver(timeoutMs);
+    if (action !== "mark" && action !== "final") {
+      throw new KvError("invalid", "the archive has no such action");
+    }
+    archiver.checkMark(name);
+    if (action === "mark") return await archiver.mark(name, undefined, timeoutMs);
+    return await this.#changingSeal(async () => {
+      const { archiving } = await this.master.change("seal");
+      return await archiver.mark(name, archiving!.seal!, timeoutMs);
+    });
+  }
+
+  /** The archive must know that its final mark is void before any write is acknowledged. */
+  async #reopen(timeoutMs: number): Promise<ArchiveReply> {
+    if (this.ring?.archiving?.seal === undefined) {
+      throw new KvError(
+        "refused",
+        "the cluster is not sealed by a final mark, so there is nothing to reopen",
+      );
+    }
+    const reply = await this.archiver?.reopen(timeoutMs);
+    await this.master.change("reopen");
+    return reply ?? NO_CUT;
+  }
+
+  async #changingSeal(work: () => Promise<ArchiveReply>): Promise<ArchiveReply> {
+    if (this.#isChangingSeal) {
+      throw new KvError("refused", "another final mark or reopen is under way: try again");
+    }
+    this.#isChangingSeal = true;
+    try {
+      return await work();
+    } finally {
+      this.#isChangingSeal = false;
+    }
+  }
+}
+
+function timeLeftMs(call: Call): number {
+  return Math.min(WAIT_MS_MAX, call.timeLeftMs() - REPLY_MS);
+}

@@ -1,0 +1,26 @@
+/** What the ring says of the archive: that there is one, and whether a final mark has sealed the cluster. */
+
+import { HISTORY_LEVEL, type Ring } from "./ring.ts";
+import { KvError, READ_ONLY } from "../platform/errors.ts";
+
+/** The mark of the last moment before FLUSHALL or FLUSHDB. */
+export const BEFORE_FLUSH = "before-flush";
+
+/** `announce` only notes that the cluster has an archive. */
+export type ArchivingChange = "announce" | "seal" | "reopen";
+
+/** Returns a string if the change is refused. A repeated request changes nothing. */
+export function withArchiving(ring: Ring, change: ArchivingChange): Ring | string {
+  if (ring.level < HISTORY_LEVEL) {
+    return "an archive needs every server to run this version: finish the upgrade (see kv status)";
+  }
+  const before = ring.archiving?.seal;
+  const seal = change === "announce" ? before : change === "seal" ? before ?? ring.version : undefined;
+  if (ring.archiving !== undefined && seal === before) return ring;
+  return { ...ring, archiving: seal === undefined ? {} : { seal } };
+}
+
+/** The error for a write to a sealed cluster. Redis clients get it as `READONLY`. */
+export function sealedError(): KvError {
+  return new KvError("refused", `${READ_ONLY} The archive has a final mark, until kv archive reopen`);
+}

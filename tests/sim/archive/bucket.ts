@@ -1,0 +1,125 @@
+/** The simulated store. It delays requests, fails them and loses replies, and checks each write and delete. */
+
+import { type Manifest, type ManifestFields, manifestOf } from "../../../core/archive/format/base.ts";
+import { open } from "../../../core/archive/format/envelope.ts";
+import type { Keys } from "../../../core/archive/format/keys.ts";
+import { type LogFields, type LogHeader, logHeaderOf } from "../../../core/archive/format/log.ts";
+import { LOG, logName, MANIFESTS, partName, PARTS, partsOf } from "../../../core/archive/format/names.ts";
+import { MemoryStore } from "../../../core/archive/store/memory.ts";
+import type { Store } from "../../../core/archive/store/store.ts";
+import { KvError } from "../../../core/platform/errors.ts";
+import { WALL_START_MS } from "../world/clock.ts";
+import type { SeededRandom } from "../world/random.ts";
+import type { Scheduler, SimProcess } from "../world/scheduler.ts";
+
+type Method = "create" | "get" | "list" | "delete" | "time";
+
+export class Bucket {
+  /** What it has now, and all that it has ever had. Neither has faults. */
+  readonly present: MemoryStore;
+  readonly ever: MemoryStore;
+  /** By name, also of deleted objects. */
+  readonly headers = new Map<string, LogHeader>();
+  readonly manifests = new Map<string, Manifest>();
+  readonly faults = {
+    /** The mean delay of a request, and of its reply. */
+    delayMs: 3,
+    /** The chances that a request fails without effect, and that its reply is lost. */
+    refusal: 0,
+    lostReply: 0,
+    /** These requests all fail. */
+    down: new Set<Method>(),
+    /** It says that it has created an object that it had already. */
+    ignoresConditions: false,
+  };
+  /** Every request that has had its effect. */
+  readonly requests: { readonly by: string; readonly method: Method; readonly name: string }[] = [];
+
+  constructor(
+    private readonly scheduler: Scheduler,
+    private readonly random: SeededRandom,
+    private readonly keys: Keys,
+    private readonly violated: (what: string) => void,
+  ) {
+    const clock = { wallMs: () => this.nowMs };
+    this.present = new MemoryStore(clock);
+    this.ever = new MemoryStore(clock);
+  }
+
+  get nowMs(): number {
+    return WALL_START_MS + this.scheduler.nowMs;
+  }
+
+  setDown(isDown: boolean): void {
+    this.faults.down = new Set(isDown ? ["create", "get", "list", "delete", "time"] : []);
+  }
+
+  /** The store as one process reaches it. A request that is on its way has its effect even if the process dies. */
+  storeFor(process: SimProcess, by: string): Store {
+    const { present, faults, random, scheduler } = this;
+    const request = <T>(method: Method, name: string, act: () => Promise<T>) =>
+      new Promise<T>((resolve, reject) => {
+        const reply = (settle: () => void) =>
+          scheduler.after(random.exponential(faults.delayMs), settle, process);
+        const fail = () => reply(() => reject(new KvError("unavailable", "the store does not answer")));
+        scheduler.after(random.exponential(faults.delayMs), async () => {
+          if (faults.down.has(method) || random.chance(faults.refusal)) return void fail();
+          this.requests.push({ by, method, name });
+          const result = await act();
+          if (random.chance(faults.lostReply)) fail();
+          else reply(() => resolve(result));
+        });
+      });
+    return {
+      url: present.url,
+      create: (name, content) => request("create", name, () => this.#create(name, content)),
+      get: (name, bytesMax) => request("get", name, () => present.get(name, bytesMax)),
+      list: (prefix, after, limit) => request("list", prefix, () => present.list(prefix, after, limit)),
+      delete: (name) => request("delete", name, () => this.#delete(name)),
+      nowMs: () => request("time", "", () => present.nowMs()),
+    };
+  }
+
+  async #create(name: string, content: Uint8Array): Promise<boolean> {
+    if (!await this.present.create(name, content)) return this.faults.ignoresConditions;
+    if (!await this.ever.create(name, content)) this.violated(`${name} is created a second time`);
+    if (name.startsWith(LOG)) this.headers.set(name, logHeaderOf(open<LogFields>(this.keys, name, content)));
+    if (!name.startsWith(MANIFESTS)) return true;
+    const manifest = manifestOf(open<ManifestFields>(this.keys, name, content));
+    this.manifests.set(name, manifest);
+    const needed = [logName(manifest.cut), ...manifest.parts.map((_, index) => partName(manifest.id, index))];
+    const lacking = needed.find((each) => !this.ever.objects.has(each));
+    if (lacking !== undefined) this.violated(`${name} is stored before ${lacking}`);
+    return true;
+  }
+
+  #delete(name: string): Promise<void> {
+    const objection = this.present.objects.has(name) ? this.#objectionToDeleting(name) : undefined;
+    if (objection !== undefined) this.violated(`${name} is deleted, although ${objection}`);
+    return this.present.delete(name);
+  }
+
+  #objectionToDeleting(name: string): string | undefined {
+    const { objects } = this.present;
+    const manifests = [...this.manifests].flatMap(([name, manifest]) => objects.has(name) ? [manifest] : []);
+    if (name.startsWith(PARTS)) {
+      return manifests.some(({ id }) => name.startsWith(partsOf(id))) ? "a manifest names it" : undefined;
+    }
+    const fullRounds = [...this.headers.values()].flatMap(({ cut, first, number }) =>
+      cut?.isFull && objects.has(logName(first)) ? [{ first, cut: number }] : []
+    );
+    const header = this.headers.get(name);
+    const number = header?.number ?? this.manifests.get(name)!.cut;
+    const isNeeded = manifests.some(({ first }) => first <= number) ||
+      fullRounds.some(({ first }) => first < number);
+    if (header !== undefined && isNeeded) return "a base before it is still listed";
+    const later = [...manifests, ...fullRounds].map(({ cut }) => cut).filter((cut) => cut > number);
+    if (later.length < 2) return "fewer than two bases follow it";
+    // No moment before the next base can be restored any more.
+    const kept = [...this.headers.values()].find((each) =>
+      each.number < Math.min(...later) && each.cut !== undefined &&
+      each.cut.atMs + each.cut.keepMs > this.nowMs
+    );
+    return kept && `the period of cut ${kept.number} has not passed`;
+  }
+}

@@ -1,0 +1,83 @@
+/** Bases, retention and the hourly check. The simulated store fails a test at any delete that comes too early. */
+
+import { assert, assertEquals, assertMatch } from "@std/assert";
+import { logName, manifestName } from "../../../core/archive/format/names.ts";
+import { audit, catalogOf, restoreLast } from "../../sim/archive/audit.ts";
+import { Load } from "../../sim/archive/load.ts";
+import { archived, NO_UPKEEP } from "./scenes.ts";
+
+const OFTEN = { baseEveryMs: 1000, checkEveryMs: 500 };
+
+Deno.test("bases under load are true, and retention keeps the whole period, and no more", async () => {
+  const { scene, production, bucket } = await archived({ limits: OFTEN, keepMs: 3000 });
+  new Load(production, scene.random.fork("load")).start();
+  await scene.pass(9000);
+  await audit(scene);
+  const ageMs = bucket.nowMs - (await (await catalogOf(scene, bucket.present)).first()).atMs;
+  assert(ageMs >= 3000 && ageMs < 6000, `the first moment is ${ageMs} ms old`);
+  const [first] = bucket.manifests.values();
+  const left = [...bucket.present.objects.keys()].filter((name) =>
+    name.includes(first!.id) || name === logName(1)
+  );
+  assertEquals([left, production.status!.warnings], [[], []]);
+});
+
+Deno.test("a base is never paired with a round that lists a slot", async () => {
+  const { scene, production, put } = await archived({
+    limits: { ...OFTEN, baseEveryMs: 0, cutEveryMs: 800 },
+  });
+  // Each raise makes the log skip, after which a watch must list the slot again.
+  for (let i = 1; i <= 12; i++) {
+    await scene.finish(production.client.admin.raiseVersions(i * 1e11));
+    await put(`key${i}`, "");
+    await scene.finish(production.client.delete(`key${i - 2}`));
+    await scene.pass(scene.random.between(0, 250));
+  }
+  await audit(scene);
+});
+
+Deno.test("a shorter period takes effect only after the longer one has passed", async () => {
+  const { scene, production, bucket, restart } = await archived({ limits: OFTEN, keepMs: 9000 });
+  await scene.pass(3000);
+  production.keepMs = 1000;
+  await restart("stop");
+  await scene.pass(3000);
+  assert(bucket.present.objects.has(logName(1)));
+  await scene.pass(10_000);
+  assert(bucket.nowMs - (await (await catalogOf(scene, bucket.present)).first()).atMs < 5000);
+});
+
+Deno.test("a store that refuses deletes goes on archiving, with a warning", async () => {
+  const { scene, production, bucket } = await archived({ limits: OFTEN, keepMs: 1000 });
+  bucket.faults.down.add("delete");
+  await scene.until("it warns", () => /old moments are not deleted/.test(production.status!.warnings.join()));
+  await scene.mark();
+  bucket.setDown(false);
+  await scene.until("the warning ends", () => production.status!.warnings.length === 0);
+  await audit(scene);
+});
+
+Deno.test("a hole in the log is found before a restore needs it, and a base closes it", async () => {
+  const { scene, production, bucket, put } = await archived({ limits: { ...NO_UPKEEP, checkEveryMs: 1000 } });
+  await put("key", "in the lost object");
+  const lost = logName((await scene.mark()).number);
+  await scene.mark();
+  bucket.present.objects.delete(lost);
+  await scene.until("it is noticed", () => production.status!.loss !== "");
+  assertMatch(production.status!.loss, new RegExp(`${lost} is missing`));
+  await scene.until("there is a base", () => bucket.manifests.size > 0);
+  assertEquals((await restoreLast(scene)).get("0 key")!.value, "in the lost object");
+  await scene.until("the alarm ends", () => production.status!.loss === "");
+});
+
+Deno.test("a lifecycle rule that deletes old objects is named", async () => {
+  const { scene, production, bucket } = await archived({ limits: OFTEN, keepMs: 60_000 });
+  await scene.until("there are two bases", () => bucket.manifests.size >= 2);
+  const [first] = bucket.manifests.values();
+  for (let number = 1; number <= first!.cut; number++) bucket.present.objects.delete(logName(number));
+  await scene.until("it warns", () => production.status!.warnings.length > 0);
+  assertMatch(
+    production.status!.warnings[0]!,
+    new RegExp(`${manifestName(first!.cut)} has lost .* lifecycle rule`),
+  );
+});

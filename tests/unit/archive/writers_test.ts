@@ -1,0 +1,117 @@
+/** Who may write to an archive. A copy that writes into the original's archive is a known way to lose both. */
+
+import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
+import { KvError } from "../../../core/platform/errors.ts";
+import { audit, catalogOf } from "../../sim/archive/audit.ts";
+import { Load } from "../../sim/archive/load.ts";
+import { cutOffOwnerAndArchiver, expectNoWrites, heal } from "../../sim/archive/run.ts";
+import { archived, NO_UPKEEP } from "./scenes.ts";
+
+Deno.test("another cluster writes nothing to the archive, and cannot take it over", async () => {
+  const { scene } = await archived();
+  const other = await scene.startSite("other");
+  await scene.until("it is refused", () => other.status!.isRefused);
+  assertMatch(other.status!.trouble, /belongs to another cluster/);
+  const takeOver = scene.finish(other.client.admin.archive({ action: "take-over" }));
+  await assertRejects(() => takeOver, KvError, "belongs to another cluster");
+  await assertRejects(() => scene.mark(other), KvError, "belongs to another cluster");
+  expectNoWrites(scene, "other");
+});
+
+Deno.test("a copy of an idle cluster stays out, also while production restarts or is down", async () => {
+  const { scene, production, restart } = await archived({ limits: NO_UPKEEP });
+  const copy = await scene.startSite("staging", production.image());
+  await scene.pass(1500);
+  await scene.finish(production.activeMaster.program!.stopArchiver());
+  await scene.pass(1500);
+  await scene.finish(production.activeMaster.program!.stop());
+  await scene.until("the copy knows what it is", () => copy.status!.isRefused);
+  const takeOver = scene.finish(copy.client.admin.archive({ action: "take-over" }));
+  await assertRejects(() => takeOver, KvError, "another process is writing");
+  await scene.until("it is refused again", () => copy.status!.isRefused);
+  await restart("kill");
+  await scene.mark();
+  expectNoWrites(scene, "staging");
+});
+
+Deno.test("old disks that have counted up to the same epochs and positions are refused, until a take-over", async () => {
+  const { scene, production, bucket, put, restart } = await archived({ limits: NO_UPKEEP });
+  const image = production.image();
+  await restart("stop");
+  await put("key", "first history");
+  const before = await scene.mark();
+  production.destroy();
+  bucket.setDown(true);
+  const old = await scene.startSite("old", image);
+  for (let i = 0; i < 5; i++) await put("key", "second history", old);
+  bucket.setDown(false);
+  await scene.until("it is refused", () => old.status!.isRefused || old.status!.cut > before.number + 1);
+  assertMatch(old.status!.trouble, /lacks writes that the archive has/);
+  expectNoWrites(scene, "old");
+  await scene.finish(old.client.admin.archive({ action: "take-over" }));
+  const after = await scene.mark(old);
+  const moments = await audit(scene);
+  assertEquals(
+    [before, after].map(({ number }) => moments.get(number)!.get("0 key")!.value),
+    ["first history", "second history"],
+  );
+  const catalog = await catalogOf(scene, bucket.present);
+  assertEquals((await catalog.events(await catalog.first())).gaps.map(({ isBreak }) => isBreak), [true]);
+});
+
+Deno.test("after an orderly stop the archive has the last write, and goes on at once; after a crash it waits", async () => {
+  const { scene, put, cuts, restart } = await archived({ limits: { ...NO_UPKEEP, stillMs: 20_000 } });
+  const delayMs = async (how: "stop" | "kill") => {
+    const startMs = scene.scheduler.nowMs;
+    await restart(how);
+    await scene.mark();
+    return scene.scheduler.nowMs - startMs;
+  };
+  await put("key", "last");
+  assert(await delayMs("stop") < 10_000);
+  assertEquals(
+    (await audit(scene)).get(cuts().find(({ cut }) => cut!.isLast)!.number)!.get("0 key")!.value,
+    "last",
+  );
+  assert(await delayMs("kill") > 19_000);
+});
+
+Deno.test("a deposed owner gives no cuts, and two archivers keep one chain", async () => {
+  const { scene, production, bucket } = await archived({ nodes: 3, limits: NO_UPKEEP });
+  new Load(production, scene.random.fork("load")).start();
+  cutOffOwnerAndArchiver(production);
+  await scene.pass(6000);
+  await heal(scene);
+  await scene.mark();
+  // The objects of a paused archiver wait in its queue, while its successor takes their numbers.
+  bucket.setDown(true);
+  await scene.pass(500);
+  const paused = production.activeMaster;
+  paused.pause();
+  await scene.until("another master is active", () => production.activeMaster !== paused);
+  bucket.setDown(false);
+  bucket.faults.delayMs = 100;
+  production.network.cut(production.activeMaster.name, paused.name);
+  for (const { name } of production.nodes) production.network.cut(name, paused.name);
+  production.ensemble.cut(paused.name, true);
+  paused.resume();
+  await scene.pass(3000);
+  await heal(scene);
+  await scene.mark();
+  await audit(scene);
+});
+
+Deno.test("a store that fails is not taken for an empty one, and one that overwrites is not used", async () => {
+  const { scene, production, bucket, cuts, restart } = await archived({ limits: NO_UPKEEP });
+  bucket.faults.down.add("list");
+  await restart("stop");
+  const stored = cuts().length;
+  const creates = () => bucket.requests.filter(({ method }) => method === "create").length;
+  const before = creates();
+  await scene.pass(4000);
+  assertEquals([creates(), production.status!.trouble], [before, "the store does not answer"]);
+  bucket.faults.ignoresConditions = true;
+  bucket.setDown(false);
+  await scene.until("it has tried", () => /If-None-Match/.test(production.status!.trouble));
+  assertEquals(cuts().length, stored);
+});
