@@ -1,7 +1,7 @@
 /** The state of a cluster as the commands report it, and the names of nodes and slots in their input and output. */
 
 import type { Client, ServerStatus } from "../client/api.ts";
-import { splitAddress } from "../platform/address.ts";
+import { joinAddress, splitAddress } from "../platform/address.ts";
 import { known } from "../platform/assert.ts";
 import { KvError } from "../platform/errors.ts";
 import { addressOf, type NodeRef, type Ring, sameRef, slotRuns } from "../ring/ring.ts";
@@ -143,8 +143,8 @@ export interface Member {
 }
 
 /**
- * The member with this address or id, or the only one on this host; `:9701` is 127.0.0.1:9701. Throws `invalid`, which
- * lists the members.
+ * The member with this address or id; `:9701` is 127.0.0.1:9701. A machine also goes by its Redis address, or by its host
+ * if no other is there. Throws `invalid`, which lists the members.
  */
 export function memberNamed(ring: Ring, text: string): Member {
   const members: readonly Member[] = [...ring.nodes, ...ring.standbys];
@@ -153,8 +153,19 @@ export function memberNamed(ring: Ring, text: string): Member {
   if (found !== undefined) return found;
   const onHost = members.filter((each) => splitAddress(each.address).host === text);
   if (onHost.length === 1) return onHost[0]!;
-  const names = members.map(({ ref }) => nameOf(ring, ref)).join(", ") || "none";
+  const machine = members.find((each) => redisAddressBeside(each.address) === address);
+  if (machine !== undefined) return machine;
+  const names = members.map((each) => each.address).join(", ") || "none";
   throw new KvError("invalid", `the cluster has no node "${text}". Its nodes are: ${names}`);
+}
+
+/** The ports of `kv server` keep the distance that their defaults have. */
+const NODE_PORT_ABOVE_REDIS = 9666 - 6379;
+
+/** The Redis address that a machine of `kv server --peers` has if its node has this address. */
+export function redisAddressBeside(node: string): string {
+  const { host, port } = splitAddress(node);
+  return joinAddress({ host, port: port - NODE_PORT_ABOVE_REDIS });
 }
 
 const RANGE = /^(\d+)(?:\.\.(\d+))?$/;

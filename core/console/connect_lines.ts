@@ -2,6 +2,7 @@
 
 import type { Overview } from "./api.ts";
 import { areMachines, startedAs } from "./cluster_view.ts";
+import { machineFactsOf } from "./rows.ts";
 import type { ServerStatus } from "../client/api.ts";
 import { splitAddress, withHost } from "../platform/address.ts";
 import type { Address } from "../platform/ports.ts";
@@ -77,9 +78,9 @@ function redisLine(servers: readonly ServerStatus[], addresses: string, reach: R
 
 function sentinelLine(servers: readonly ServerStatus[], { hasTls }: Reach): Line {
   const name = servers.find(({ reply }) => reply?.launch !== undefined)?.reply?.launch?.sentinelName;
-  const sentinels = redisAddressesOf(servers).toSorted().join();
+  const sentinels = entriesOf(servers).flatMap(({ address }) => machineFactsOf(servers, address).redis ?? []);
   return {
     title: `Redis clients in Sentinel mode, which follow a failover${hasTls ? ", with TLS" : ""}`,
-    text: `sentinels: ${sentinels}\nmaster name: ${name}`,
+    text: `sentinels: ${sentinels.toSorted().join()}\nmaster name: ${name}`,
   };
 }

@@ -1,7 +1,7 @@
 /** The state and the role of each node, as the console and the table of `kv status` show them. */
 
 import type { MachineFacts, ServerRow } from "./api.ts";
-import type { ClusterView } from "./cluster_view.ts";
+import { type ClusterView, redisAddressBeside } from "./cluster_view.ts";
 import { isLoginProblem } from "./health/servers.ts";
 import { isVoting, voterLists } from "./health/voters.ts";
 import type { ServerStatus } from "../client/api.ts";
@@ -53,7 +53,7 @@ export function machineFactsOf(servers: readonly ServerStatus[], address: string
   const [voters] = voterLists(servers);
   const vote = !voters?.includes(address) ? "no" : isVoting(servers, address) ? "yes" : "missing";
   return {
-    redis: redis ?? launch?.redis,
+    redis: redis ?? launch?.redis ?? guessedRedisAddress(servers, address),
     vote: voters && vote,
     failovers: master && (master.active ? "active" : "ready"),
   };
@@ -76,6 +76,14 @@ export function unlistedMachines(ring: Ring | undefined, servers: readonly Serve
     version: reply?.version,
     uptimeMs: reply?.uptimeMs,
   }));
+}
+
+/** For a machine that does not answer. The guess is good if it would be right for the others. */
+function guessedRedisAddress(servers: readonly ServerStatus[], node: string): string | undefined {
+  const told = servers.filter(({ reply }) => reply?.redis !== undefined);
+  const isRegular = told.every(({ address, reply }) => reply?.redis === redisAddressBeside(address));
+  const isMember = servers.some(({ address, sync }) => address === node && sync !== undefined);
+  return isMember && told.length > 0 && isRegular ? redisAddressBeside(node) : undefined;
 }
 
 function owns({ slots }: Ring, node: NodeRef): boolean {

@@ -52,7 +52,7 @@ function whyWaiting(survey: Survey): Advice | undefined {
   const isNew = !present(survey).some((machine) => hasData(machine) || machine.isMember);
   const what = isNew
     ? "no machine that answers has data, and a new cluster needs all its machines"
-    : "the machines that have their data are no majority";
+    : "too few machines are running with their data";
   return {
     what: reasons.length === 0 ? what : `${what}: ${reasons.join("; ")}`,
     todo: isNew ? "start every machine, with the same --peers" : wayOut(survey),

@@ -43,23 +43,33 @@ function forProcesses({ ring }: ClusterView): Remedies {
 }
 
 function forPeers(view: ClusterView): Remedies {
-  const running = view.servers.flatMap(({ reply }) => reply?.launch?.redis ?? []).toSorted();
-  const peers = `--peers ${[...running, "NEW"].join()}`;
-  const addMachine =
-    `start an empty machine at a further address NEW, with the flags of the others and ${peers}`;
-  const hasEnough = membersOf(view.ring).filter(({ ref }) => view.isAlive(ref)).length >= view.ring.copies;
   const reconnect = "start the machines that are down, and check that all can reach each other";
+  // Without a master, no machine can join or leave.
+  const canChange = view.hasActiveMaster;
   return {
     startNode: "wait a few seconds; if this lasts, check the logs of the machines",
     startMaster: reconnect,
-    addReplica: addMachine,
-    revive({ address }) {
-      const replace = hasEnough ? "" : `${addMachine}. Then `;
-      return "start it again on its directory, or an empty machine with the same command. If its address is gone for " +
-        `good, ${replace}remove it with kv admin drain ${address}`;
-    },
+    addReplica: canChange ? addMachine(view) : reconnect,
+    revive: (member) => canChange ? reviveMachine(view, member) : "start it again on its directory",
     reachCoordinator: view.hasOwnEnsemble ? reconnect : "check that a majority of the servers of --zk run",
   };
+}
+
+function addMachine({ servers }: ClusterView): string {
+  const running = servers.flatMap(({ reply }) => reply?.launch?.redis ?? []).toSorted();
+  // A list of peers has at least three machines.
+  if (running.length < 2) {
+    return "start further machines on empty directories, each with this one in its --peers";
+  }
+  const command = `kv server --bind NEW --peers ${running.join()},NEW`;
+  return `start an empty machine at a new address NEW, as ${command} with the other flags of the cluster`;
+}
+
+function reviveMachine(view: ClusterView, { address }: RingMember): string {
+  const hasEnough = membersOf(view.ring).filter(({ ref }) => view.isAlive(ref)).length >= view.ring.copies;
+  const replace = hasEnough ? "" : `${addMachine(view)}. Then `;
+  return "start it again on its directory, or an empty machine with the same command. If its address is gone for " +
+    `good, ${replace}remove the dead machine with kv admin drain ${address}`;
 }
 
 function forOneProcess(command: string, addReplica: string): Remedies {

@@ -52,7 +52,7 @@ function whyUnserved(view: ClusterView, slot: number): Cause | undefined {
   }
   const name = view.nameOf(owner);
   const others = isr.filter((ref) => !sameRef(ref, owner));
-  if (view.isAlive(owner)) return whyOwnerDoesNotServe(view, slot, name, others);
+  if (view.isAlive(owner)) return whyOwnerDoesNotServe(view, slot, owner, others);
   const successor = [owner, ...others].find((ref) => view.answers(ref));
   if (successor === undefined) return whyNoReplica(view, slot, [owner, ...others]);
   return {
@@ -87,12 +87,15 @@ function whyNoReplica(view: ClusterView, slot: number, inSync: readonly NodeRef[
 function whyOwnerDoesNotServe(
   view: ClusterView,
   slot: number,
-  name: string,
+  owner: NodeRef,
   others: readonly NodeRef[],
 ): Cause {
   const report = view.reportOn(slot);
-  const what = `not served by ${name}: ${report?.reason || "it has not taken over yet"}`;
+  const what = `not served by ${view.nameOf(owner)}: ${report?.reason || "it has not taken over yet"}`;
   if (report?.forceable !== undefined) return whyOwnerWaits(view, slot, what, report.forceable);
+  if (view.replyOf(owner)?.links?.isCutOff) {
+    return { what, todo: "start the servers that are down, and check that all can reach each other" };
+  }
   if (!report?.damaged) {
     return { what, todo: "wait a few seconds; if this lasts, check the log of that node" };
   }

@@ -154,6 +154,17 @@ export class Peers<P extends Place = Place> implements AsyncDisposable {
     return { verdict, servers };
   }
 
+  async canStop({ place }: Peer<P>): Promise<boolean> {
+    const { code } = await this.kv(
+      "admin",
+      "can-stop",
+      place.address,
+      "--timeout-ms",
+      `${STATUS_TIMEOUT_MS}`,
+    );
+    return code === 0;
+  }
+
   /** Whether the status is healthy, every slot has three replicas in sync, and every Redis port is open. */
   isWhole({ verdict, servers }: Status): boolean {
     const owners = servers.filter(({ sync }) => sync !== undefined && sync.owned > 0);

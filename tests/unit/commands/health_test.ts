@@ -132,7 +132,7 @@ Deno.test("nodes are found by address, port and id", () => {
   assertThrows(
     () => memberNamed(local, "b"),
     KvError,
-    'the cluster has no node "b". Its nodes are: data node 127.0.0.1:9701, standby s:1',
+    'the cluster has no node "b". Its nodes are: 127.0.0.1:9701, s:1',
   );
 });
 

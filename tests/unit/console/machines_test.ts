@@ -132,27 +132,34 @@ Deno.test("machines: the status has one row for each, and leaves out an address 
     "The cluster survives the loss of any one machine.",
     "",
   ]);
-  assertEquals(memberNamed(machines.ring, "db3").address, "db3:9666");
+  for (const name of ["db3", "db3:6379"]) assertEquals(memberNamed(machines.ring, name).address, "db3:9666");
 });
 
 Deno.test("machines: a dead one is one problem, whose command can be copied", async () => {
   const machines = new Machines();
   machines.lose("db3");
   const { problems, notes } = machines.health;
+  const start = "kv server --bind NEW --peers db1:6379,db2:6379,NEW";
   assertEquals(problems.map(({ what, kind, commands }) => [what, kind, commands]), [
-    ["machine db3:9666 does not answer", "servers", ["kv admin drain db3:9666"]],
+    ["machine db3:9666 does not answer", "servers", [start, "kv admin drain db3:9666"]],
   ]);
-  assertStringIncludes(problems[0]!.todo, "--peers db1:6379,db2:6379,NEW");
   assertEquals(notes, ["The cluster would not survive the loss of db1:9666 or db2:9666 now."]);
   const printed = await machines.printed(50, "--addr", "db1,db2");
   assertMatch(printed, / kv admin drain db3:9666 --addr db1,db2\n/);
-  assertMatch(await machines.printed(undefined), /^replica +db3:9666 +- +no answer +missing /m);
+  assertMatch(await machines.printed(undefined), /^replica +db3:9666 +db3:6379 +no answer +missing /m);
   const metrics = textOf(healthMetrics(machines));
   for (
     const line of ['verdict{state="degraded"} 1', 'problems{kind="servers"} 1', 'voters{state="missing"} 1']
   ) {
     assertStringIncludes(metrics, `kv_cluster_${line}\n`);
   }
+});
+
+Deno.test("machines: without a master, the advice names no command that needs one", () => {
+  const machines = new Machines();
+  machines.replies.delete("db2");
+  machines.lose("db3");
+  assertEquals(machines.health.problems.flatMap(({ commands }) => commands), []);
 });
 
 Deno.test("machines: the verdict is healthy only if any one may fail, whatever the cause", () => {

@@ -13,6 +13,7 @@ import {
   takeSnapshot,
   unplug,
 } from "./steps.ts";
+import { takeAtItsWord } from "./verdict.ts";
 
 export interface Episode {
   /** How often it comes in a round. */
@@ -25,6 +26,7 @@ export interface Episode {
 
 export const EPISODES: Readonly<Record<string, Episode>> = {
   "overlap": { weight: 4, play: overlappingFaults },
+  "verdict": { weight: 3, play: takeAtItsWord },
   "restart": { weight: 3, play: restartAll },
   "power-loss": { weight: 1, play: losePower },
   "empty-and-stale": { weight: 1, play: emptyBesideStale },

@@ -35,6 +35,11 @@ const FAULTS: readonly Fault[] = [
   (stage, a, b) => partition(stage, [[a, b], [b, a]]),
 ];
 
+/** Begins one random fault, in a cluster that has none. */
+export function anyFault(stage: Stage): Promise<Repair> {
+  return stage.random.pick(FAULTS)(stage, ...stage.shuffled())!;
+}
+
 export async function overlappingFaults(stage: Stage): Promise<void> {
   const { random } = stage;
   const repairs: Repair[] = [];

@@ -67,8 +67,8 @@ export class Stage {
     if (mustServe(this.machines)) await this.served();
   }
 
-  /** Waits until the application is served, and runs the commands that the status names meanwhile. */
-  async served(): Promise<void> {
+  /** Waits until the application is served. Unless it is `unaided`, the operator runs what the status names meanwhile. */
+  async served(how?: "unaided"): Promise<void> {
     const startMs = performance.now();
     const unserved = this.jobs.watchService();
     for (let lookedMs = startMs; unserved().length > 0; await pause(SERVICE_POLL_MS)) {
@@ -78,12 +78,26 @@ export class Stage {
           `liveness: BullMQ (${unserved().join(", ")}) was not served in ${seconds(PATIENCE_MS)}`,
         );
       }
-      if (performance.now() - lookedMs < LOOK_EVERY_MS) continue;
+      if (how === "unaided" || performance.now() - lookedMs < LOOK_EVERY_MS) continue;
       await this.#operator.look().catch(() => {});
       lookedMs = performance.now();
     }
     this.journal.say(`    served after ${seconds(performance.now() - startMs)}`);
     this.journal.count("checks of liveness");
+  }
+
+  async isHealthy(): Promise<boolean> {
+    return (await this.peers.status()).verdict.state === "healthy";
+  }
+
+  /** Returns at the first healthy verdict. */
+  async untilHealthy(): Promise<void> {
+    await eventually("recovery: the verdict is healthy", () => this.isHealthy());
+  }
+
+  /** The answer of `kv admin can-stop`. */
+  canStop({ peer }: Machine): Promise<boolean> {
+    return this.peers.canStop(peer);
   }
 
   /**
