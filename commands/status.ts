@@ -19,12 +19,12 @@ export const statusCommand: Command = {
   summary: "show the health of the cluster and its servers",
   usage: "status [flags]",
   description: `Prints a verdict on the cluster, each problem, and what to do about it:
-  healthy      the cluster survives the failures that it is built for, such as any one of three machines
+  healthy      the cluster survives the failures that it is built for
   degraded     all keys can be read and written, but something needs repair
   unavailable  some keys cannot be read or written; the exit code is 3
 A table follows, with a row for each machine of kv server, or else for each server:
-  ROLE         of a machine: the primary, to which Sentinel clients are sent; the owner of other slots;
-               a replica; or a spare, which has no data
+  ROLE         of a machine: the primary, to which Sentinel clients are sent; the owner of other
+               slots; a replica; or a spare, which has no data
   ADDRESS      what kv admin and --addr take. REDIS is the address for Redis clients
   VOTE         whether the machine has a vote. A failover needs a majority of the votes
   FAILOVERS    whether the machine is the one that runs them, or is ready to
