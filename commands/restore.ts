@@ -1,41 +1,67 @@
-/** `kv restore`: writes the keys and users of a backup into a cluster. Its steps are in `restore/`. */
+/** `kv restore`: writes the keys and users of a backup or an archive into a cluster. Its steps are in `restore/`. */
 
+import { archiveKeyFlag, openCatalog } from "./archive/source.ts";
 import { lowerPriority } from "./backup/priority.ts";
 import { BackupFile } from "./backup/file.ts";
 import { loadOptionsOf, verboseFlag } from "./bulk/options.ts";
 import { withProgressLines } from "./bulk/progress.ts";
-import { clientFlags, type Command, type Context, ExitCode, flag, UsageError } from "./framework/command.ts";
+import {
+  clientFlags,
+  type Command,
+  type Context,
+  ExitCode,
+  flag,
+  refuseTyped,
+  UsageError,
+} from "./framework/command.ts";
+import { quietly } from "./framework/io.ts";
 import { databaseOf } from "./keyspace/stored.ts";
+import { downloadMoment } from "./restore/archive.ts";
 import { printDryRun } from "./restore/dry_run.ts";
-import { checkSaved, Restore, type RestoreOptions } from "./restore/keys.ts";
+import { checkSaved, Restore, type RestoreOptions, servedSlots } from "./restore/keys.ts";
 import { restoreUsers, type UserOptions } from "./restore/users.ts";
+import { parseAt } from "../core/archive/reading/at.ts";
+import { findMoment } from "../core/archive/reading/find.ts";
+import { hasScheme } from "../core/archive/store/location.ts";
 import type { SavedData } from "../core/bulk/backup/saved_data.ts";
 import { isEverything, keysIn } from "../core/bulk/listing.ts";
+import { Pacer } from "../core/bulk/pacer.ts";
+import { ScratchFile } from "../core/bulk/scratch_file.ts";
+import { openNameless } from "../core/platform/disk.ts";
 import { bytesOf } from "../core/platform/escapes.ts";
+import { systemClock } from "../core/platform/system.ts";
+
+/** The progress bar and the client's connections are served between two slices of work. */
+const SLICE_MS = 50;
 
 export const restoreCommand: Command = {
-  summary: "write the keys and users of a backup into a cluster",
-  usage: "restore FILE [flags]",
+  summary: "write the keys of a backup, or of a moment in an archive, into a cluster",
+  usage: "restore FILE | ARCHIVE [flags]",
   description:
-    `Verifies the whole backup and checks it against the cluster's size limits. Then it writes the keys and
-users into a cluster that has no keys. With --into-existing the cluster may have keys: they stay as
-they are, and only missing ones are written. That also finishes an interrupted restore.
-With --replace the keys and function libraries become those of the backup: all others are deleted.
+    `FILE is a backup, or - for standard input. ARCHIVE is the directory or s3://BUCKET/PREFIX that a server's
+--archive names. kv first reads and checks all of it, for which it may need space in $TMPDIR.
+Then it writes the keys and missing users into a cluster that has no keys.
+With --into-existing the cluster may have keys: they stay as they are, and only missing ones are
+written. That also finishes an interrupted restore.
+With --replace the keys and function libraries become those that were saved: all others are deleted.
 With --only or --db, no other key is written or deleted, and libraries and users stay as they are.
-A collection appears whole or not at all. Keys expire when they would have expired.
-Existing users stay as they are.
-All new versions are higher than those of the lost cluster, so no old --if-version matches.
-A restore that fails after its first write prints a count and exits with 5.
-If FILE is -, the backup comes from standard input. kv copies it into $TMPDIR, to verify it first.`,
+Each key appears whole, but not all at once: stop their writers first. Keys expire when they would
+have expired. All new versions are higher than those of a lost cluster, so no old --if-version matches.
+A restore that fails after its first write prints a count and exits with 5.`,
   examples: [
     "kv restore monday.kv",
-    "kv restore monday.kv --into-existing",
-    "kv restore monday.kv --only user: --replace --dry-run",
+    "kv restore s3://bucket/prod --at before-flush --replace",
+    'kv restore s3://bucket/prod --at "10m ago" --only user: --replace --dry-run',
     "ssh vault cat monday.kv | kv restore -",
   ],
   arity: [1, 1],
   flags: [
     ...clientFlags,
+    flag(
+      "at MOMENT",
+      'of an archive: a time such as "10m ago", a mark, or the number of a cut (default: latest)',
+    ),
+    archiveKeyFlag,
     flag("into-existing", "write only the keys that do not exist now"),
     flag("replace", "overwrite the keys that exist, and delete those that the source does not have"),
     flag("only PREFIX", "restore only the keys that begin with this"),
@@ -46,13 +72,15 @@ If FILE is -, the backup comes from standard input. kv copies it into $TMPDIR, t
     }),
     flag("skip", "leave out keys that are damaged, or exceed this cluster's size limits"),
     flag("users yes|no", "add missing users. Default: yes, unless they are of this same cluster"),
+    flag("force", "let --replace overwrite keys with the archive of another cluster", { isRare: true }),
     verboseFlag,
   ],
   async run(context) {
     const options = restoreOptionsOf(context);
     lowerPriority();
-    using file = await BackupFile.named(context.args[0]!, context.io);
-    await restoreFrom(context, options, file.asSavedData());
+    using cleanup = new DisposableStack();
+    const open = isArchive(context.args[0]!) ? openMoment : openBackup;
+    await restoreFrom(context, options, await open(context, options, cleanup));
     return ExitCode.done;
   },
 };
@@ -77,6 +105,39 @@ function restoreOptionsOf(context: Context): RestoreOptions {
     scope,
     keepsRemainingTtls: flags.text("ttl") === "remaining",
   };
+}
+
+function isArchive(word: string): boolean {
+  return hasScheme(word) || /^s3:/i.test(word) || quietly(() => Deno.statSync(word).isDirectory) === true;
+}
+
+async function openBackup({ args, typed }: Context, { io }: RestoreOptions, cleanup: DisposableStack) {
+  const file = cleanup.use(await BackupFile.named(args[0]!, io));
+  refuseTyped(typed, ["at", "archive-key"], (flag) => `${flag} is for an archive, and ${args[0]} is a file`);
+  return file.asSavedData();
+}
+
+async function openMoment(context: Context, { io }: RestoreOptions, cleanup: DisposableStack) {
+  const { args, flags } = context;
+  const at = parseAt(flags.text("at") ?? "latest", systemClock.wallMs());
+  const catalog = await openCatalog(context, args[0]);
+  const moment = await findMoment(catalog, at);
+  // The download may take minutes, so what can refuse the restore without it comes first.
+  await checkOrigin(context, catalog.head.clusterId);
+  const scratch = cleanup.use(new ScratchFile(openNameless));
+  return await downloadMoment(io, catalog, moment, { scratch, pacer: new Pacer(systemClock, SLICE_MS) });
+}
+
+/** With a wrong URL or --addr, --replace would overwrite one cluster with the keys of another. */
+async function checkOrigin({ io, flags, connect }: Context, origin: string): Promise<void> {
+  const client = await connect();
+  const { clusterId } = await client.ring();
+  if (clusterId === origin) return;
+  const fact = `the archive is of the cluster ${origin}, and this is another one, ${clusterId}`;
+  const overwrites = flags.boolean("replace") && !flags.boolean("dry-run") && !flags.boolean("force") &&
+    (await servedSlots(client)).some(({ keys }) => keys > 0);
+  if (!overwrites) return io.err(fact);
+  throw new UsageError(`${fact}. Nothing was restored. If both are right, add --force`);
 }
 
 async function restoreFrom(context: Context, options: RestoreOptions, saved: SavedData): Promise<void> {

@@ -3,7 +3,8 @@
 import type { Source, SourceKey } from "../../core/bulk/source.ts";
 import { quietly } from "../framework/io.ts";
 import { sourceKeyOf } from "../../core/bulk/load.ts";
-import { inBatches, sizeOf } from "../../core/bulk/put.ts";
+import { sizeOf } from "../../core/bulk/entry.ts";
+import { inBatches } from "../../core/bulk/put.ts";
 import { type RdbFile, RdbReader, type Warnings } from "../../core/bulk/rdb/reader.ts";
 import { RDB_SIGNATURE, REDIS_SIGNATURE_BYTES } from "../../core/bulk/redis_files.ts";
 import { readBinary } from "../../core/platform/bytes.ts";

@@ -1,6 +1,6 @@
 /** What import and restore write: strings, and the parts of collections. */
 
-import { largestElement, longestName, type Part } from "../keyspace/serial/parts.ts";
+import { bytesOfItems, largestElement, longestName, type Part } from "../keyspace/serial/parts.ts";
 import type { Sizes } from "./limits.ts";
 import { TTL_MS_MAX } from "../platform/limits.ts";
 import type { Clock } from "../platform/ports.ts";
@@ -43,6 +43,11 @@ export function dateWord(expiresMs: number): string {
 }
 
 export const NO_VALUE = new Uint8Array();
+
+/** About the bytes that it takes in a request. */
+export function sizeOf({ key, value, part }: Entry): number {
+  return key.length + value.length + (part === undefined ? 0 : bytesOfItems(part.items));
+}
 
 export function sizesOf({ key, value, part }: Entry): Sizes {
   if (part === undefined) return { keyBytes: key.length, valueBytes: value.length };

@@ -1,16 +1,20 @@
 /** Puts a stream of keys with bounded memory, and counts what was written, for import and restore. */
 
-import { bytesOfItems } from "../keyspace/serial/parts.ts";
+import { inBundles, putBundle } from "./bundles.ts";
 import { PageOrder } from "./collections/page_order.ts";
 import { CollectionWriter, putString, runIf } from "./collections/write.ts";
 import { type Destination, isDated } from "./destination.ts";
-import { type Entry, ttlOf } from "./entry.ts";
+import { type Entry, sizeOf, ttlOf } from "./entry.ts";
 import { type KeyList, keyName } from "./key_list.ts";
 import { rowName } from "../keyspace/rows.ts";
 import { readBinary } from "../platform/bytes.ts";
 import { KvError, messageOf } from "../platform/errors.ts";
+import { ReplyError } from "../router/calls.ts";
+import { isOutage } from "../router/replay.ts";
 
 const BATCH_KEYS_MAX = 128;
+/** Keys that share transactions cost the nodes far less, so a batch of the same weight has more of them. */
+const BUNDLED_BATCH_KEYS_MAX = 512;
 /** Keeps the bytes in flight far below the limit at which the client refuses calls. */
 const BATCH_BYTES_MAX = 4 * 2 ** 20;
 /** About two batches are in flight: a node works on one while the other waits for the disks. More would delay other clients. */
@@ -23,12 +27,13 @@ export function* inBatches<T>(
   items: Iterable<T>,
   bytesOf: (item: T) => number,
   bytesMax: number = BATCH_BYTES_MAX,
+  itemsMax: number = BATCH_KEYS_MAX,
 ): Generator<T[]> {
   let batch = [] as T[];
   let bytes = 0;
   for (const item of items) {
     const more = bytesOf(item);
-    if (batch.length === BATCH_KEYS_MAX || batch.length > 0 && bytes + more > bytesMax) {
+    if (batch.length === itemsMax || batch.length > 0 && bytes + more > bytesMax) {
       yield batch;
       batch = [];
       bytes = 0;
@@ -146,7 +151,8 @@ export class BulkPut {
 
   /** Resolves when the last of these puts is in flight. */
   async #start(whole: readonly Entry[], inFlight: Batch[]): Promise<void> {
-    for (const batch of inBatches(whole, sizeOf)) {
+    const keysMax = this.to.sharesClock ? BUNDLED_BATCH_KEYS_MAX : BATCH_KEYS_MAX;
+    for (const batch of inBatches(whole, sizeOf, BATCH_BYTES_MAX, keysMax)) {
       const entries = new Map(
         batch.map((entry) => [rowName(entry.space ?? 0, readBinary(entry.key)), entry]),
       );
@@ -157,16 +163,31 @@ export class BulkPut {
         await inFlight.shift()!.settled;
       }
       if (this.#failure !== undefined) return;
-      const puts = Promise.all(entries.values().map((entry) => this.#count(entry, this.#put(entry))));
+      const puts = Promise.all(inBundles(this.to, entries.values()).map((bundle) => this.#putAll(bundle)));
       const settled = puts.then(() => {
         if (this.#failure === undefined) this.written += batch.length - entries.size;
         const done = this.written + (this.kept?.count ?? 0);
         this.progress.show(done, done);
       });
       const bytes = batch.reduce((sum, entry) => sum + sizeOf(entry), 0);
-      const load = Math.max(batch.length / BATCH_KEYS_MAX, bytes / BATCH_BYTES_MAX);
+      const load = Math.max(batch.length / keysMax, bytes / BATCH_BYTES_MAX);
       inFlight.push({ entries, settled, load });
     }
+  }
+
+  /** Never rejects. */
+  async #putAll(bundle: readonly Entry[]): Promise<void> {
+    if (bundle.length > 1) {
+      try {
+        const areWritten = await putBundle(this.to, bundle, this.#condition);
+        return bundle.forEach((entry, i) => this.#note(entry, areWritten[i]!));
+      } catch (cause) {
+        const isRefused = cause instanceof ReplyError && !isOutage(cause);
+        if (!isRefused) return bundle.forEach(({ key, space }) => this.#fail(keyName(key, space), cause));
+        // One by one, the keys show which of them is refused, and why.
+      }
+    }
+    await Promise.all(bundle.map((entry) => this.#count(entry, this.#put(entry))));
   }
 
   /** Resolves with whether the condition held. */
@@ -213,14 +234,18 @@ export class BulkPut {
     const startMs = clock.monotonicMs();
     try {
       const isWritten = await put;
-      if (isWritten === false) this.kept?.add(keyName(key, space), "it exists, and stays as it is");
+      if (isWritten !== undefined) this.#note(entry, isWritten);
       if (!isWritten) return;
-      this.written++;
       const tookMs = clock.monotonicMs() - startMs;
       if (tookMs > LATE_MS_MAX) await correctTtl(this.to, entry, tookMs);
     } catch (cause) {
       this.#fail(keyName(key, space), cause);
     }
+  }
+
+  #note({ key, space }: Entry, isWritten: boolean): void {
+    if (isWritten) this.written++;
+    else this.kept?.add(keyName(key, space), "it exists, and stays as it is");
   }
 
   #fail(name: string, cause: unknown): void {
@@ -249,8 +274,4 @@ async function correctTtl(
   const name = readBinary(key);
   const call = ["PEXPIRE", name, `${ttlOf(expiresMs, to.clock)}`, "LT"];
   await runIf(to.redis, space, name, { unchangedSince: found.version }, [call]);
-}
-
-export function sizeOf({ key, value, part }: Entry): number {
-  return key.length + value.length + (part === undefined ? 0 : bytesOfItems(part.items));
 }

@@ -163,7 +163,7 @@ function expiryCall(to: Destination, key: string, expiresMs: number | undefined)
 }
 
 /** It lies in the key's slot, so that RENAME copies no page. It begins like the key, so that the same rights cover it. */
-function temporaryKey(key: string, { slots, keyBytesMax, random }: Destination): string {
+export function temporaryKey(key: string, { slots, keyBytesMax, random }: Destination): string {
   const slot = slotOf(fnv1a32Binary(key), slots);
   const stem = `${key}${MARKER}`.slice(0, Math.max(0, keyBytesMax - RANDOM_CHARS));
   for (let number = Math.floor(random.number() * 2 ** 48);; number++) {

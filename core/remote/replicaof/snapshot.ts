@@ -4,11 +4,11 @@
  */
 
 import { PageOrder } from "../../bulk/collections/page_order.ts";
-import { dateWord, type Entry } from "../../bulk/entry.ts";
+import { dateWord, type Entry, sizeOf } from "../../bulk/entry.ts";
 import { KeyList } from "../../bulk/key_list.ts";
 import { clusterLimits } from "../../bulk/limits.ts";
 import { Admission, sourceKeyOf } from "../../bulk/load.ts";
-import { inBatches, sizeOf } from "../../bulk/put.ts";
+import { inBatches } from "../../bulk/put.ts";
 import { type RdbFile, RdbReader } from "../../bulk/rdb/reader.ts";
 import type { Client } from "../../client/api.ts";
 import { atEveryOwner } from "../../client/owners.ts";

@@ -165,3 +165,37 @@ Deno.test("import: a collection whose date passes on its way still replaces the 
   const { code, err } = await target.kv(["import"], line);
   assertEquals([code, target.keyspace.keys.size], [0, 0], err);
 });
+
+Deno.test("restore: small keys share transactions, and each is still counted, kept or refused by itself", async () => {
+  const source = new MemoryCluster();
+  for (let i = 0; i < 200; i++) {
+    source.redis(1, "SET", `string ${i}`, "saved");
+    source.redis(2, "SET", `expiring ${i}`, "saved", "PX", `${HOUR_MS}`);
+    source.redis(2, "HSET", `hash ${i}`, "field", "saved");
+  }
+  await using backup = await backupOf(source);
+  const target = clusterWithClock(0);
+  target.redis(1, "SET", "string 7", "present");
+  target.redis(2, "MSET", "expiring 7", "present", "hash 7", "present");
+  let units = 0;
+  target.onUnit = () => units++;
+  assertMatch(
+    (await backup.restore(target, "--into-existing")).err,
+    /^597 keys were restored; 3 had a value/,
+  );
+  assert(units < 100, `${units} transactions`);
+  assertEquals(target.redis(2, "MGET", "expiring 7", "hash 7", "expiring 8"), [
+    "present",
+    "present",
+    "saved",
+  ]);
+  assertEquals([target.redis(1, "GET", "string 7"), target.keyspace.keys.size], ["present", 600]);
+
+  assertMatch((await backup.restore(target, "--replace")).err, /^600 keys were restored/);
+  assertEquals([target.redis(2, "HGET", "hash 7", "field"), target.keyspace.keys.size], ["saved", 600]);
+
+  target.onUnit = (calls) => assert(!calls.flat().includes("hash 9"), "NOPERM not this key");
+  const { code, err } = await backup.restore(target, "--replace");
+  assertEquals(code, 5);
+  assertStringIncludes(err, "hash 9 (database 2): not this key");
+});

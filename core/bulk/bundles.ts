@@ -1,0 +1,93 @@
+/**
+ * Writes small keys of one slot and database in one transaction, a _bundle_. They then share a record and a reply, which
+ * are most of what a small write costs.
+ */
+
+import { type Condition, temporaryKey } from "./collections/write.ts";
+import type { Destination } from "./destination.ts";
+import { dateWord, type Entry, sizeOf } from "./entry.ts";
+import type { Args } from "../keyspace/redis/command.ts";
+import { DATABASES } from "../keyspace/rows.ts";
+import { addingCalls } from "../keyspace/serial/calls.ts";
+import { readBinary } from "../platform/bytes.ts";
+import { fnv1a32, slotOf } from "../ring/keys.ts";
+
+/** A bundle stays well below what counts as a large command. */
+const BUNDLE_KEYS_MAX = 128;
+const BUNDLE_BYTES_MAX = 128 << 10;
+const BUNDLED_BYTES_MAX = 8 << 10;
+
+/** Each entry is a whole key, and comes in one bundle. One that cannot share a transaction is alone in its bundle. */
+export function inBundles(to: Destination, entries: Iterable<Entry>): Entry[][] {
+  const bundles: Entry[][] = [];
+  const open = new Map<number, { readonly entries: Entry[]; bytes: number }>();
+  const soonMs = to.clock.wallMs() + 2 * to.timeoutMs;
+  for (const entry of entries) {
+    const bytes = sizeOf(entry);
+    // A TTL may have to be corrected by the time that its write took, which needs a write of its own.
+    if (!to.sharesClock || bytes > BUNDLED_BYTES_MAX || !isSimple(entry, soonMs)) {
+      bundles.push([entry]);
+      continue;
+    }
+    const place = slotOf(fnv1a32(entry.key), to.slots) * DATABASES + (entry.space ?? 0);
+    let bundle = open.get(place);
+    if (
+      bundle === undefined || bundle.entries.length === BUNDLE_KEYS_MAX || bundle.bytes > BUNDLE_BYTES_MAX
+    ) {
+      bundle = { entries: [], bytes: 0 };
+      open.set(place, bundle);
+      bundles.push(bundle.entries);
+    }
+    bundle.entries.push(entry);
+    bundle.bytes += bytes;
+  }
+  return bundles;
+}
+
+/**
+ * Whether one command builds it, so that a failure leaves no half of it. A collection must also outlast its write, since
+ * one that has expired cannot be renamed.
+ */
+function isSimple({ part, expiresMs = Infinity }: Entry, soonMs: number): boolean {
+  if (part === undefined) return true;
+  return part.type !== "stream" && expiresMs > soonMs &&
+    part.items.every((item) => item.expiresMs === undefined);
+}
+
+/** Resolves with whether the condition held, for each entry. */
+export async function putBundle(
+  to: Destination,
+  bundle: readonly Entry[],
+  { ifAbsent = false }: Pick<Condition, "ifAbsent">,
+): Promise<boolean[]> {
+  const db = bundle[0]!.space ?? 0;
+  if (bundle.every(({ part, expiresMs }) => part === undefined && expiresMs === undefined)) {
+    const words = [ifAbsent ? "MSETNX" : "MSET"];
+    for (const { key, value } of bundle) words.push(readBinary(key), readBinary(value));
+    const [reply] = (await to.redis.multi(db, [words]))!;
+    // MSETNX writes none if any of the keys exists.
+    if (reply !== 0) return bundle.map(() => true);
+  }
+  const calls: Args[] = [];
+  const deciding = bundle.map((entry) => addCalls(calls, to, entry, ifAbsent));
+  const replies = (await to.redis.multi(db, calls))!;
+  return deciding.map((at) => replies[at] === "OK" || replies[at] === 1);
+}
+
+/** Returns the index of the call whose reply tells whether the key was written. */
+function addCalls(calls: Args[], to: Destination, entry: Entry, ifAbsent: boolean): number {
+  const { part, expiresMs } = entry;
+  const key = readBinary(entry.key);
+  if (part === undefined) {
+    const call = ["SET", key, readBinary(entry.value)];
+    if (ifAbsent) call.push("NX");
+    if (expiresMs !== undefined) call.push("PXAT", dateWord(expiresMs));
+    return calls.push(call) - 1;
+  }
+  const temporary = temporaryKey(key, to);
+  calls.push(...addingCalls(temporary, part.type, part.items, true));
+  if (expiresMs !== undefined) calls.push(["PEXPIREAT", temporary, dateWord(expiresMs)]);
+  const deciding = calls.push([ifAbsent ? "RENAMENX" : "RENAME", temporary, key]) - 1;
+  if (ifAbsent) calls.push(["DEL", temporary]);
+  return deciding;
+}
