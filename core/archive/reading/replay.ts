@@ -12,6 +12,7 @@ import { listAll, PAGE_OBJECTS } from "../store/store.ts";
 /** Limits on the objects that are downloaded ahead. Most rounds are small, so the store's latency dominates. */
 const AHEAD_OBJECTS_MAX = 32;
 const AHEAD_BYTES_MAX = 32 << 20;
+const LISTINGS_AT_ONCE = 8;
 
 /** The rows of one object. Play each piece before asking for the next. */
 export interface Piece extends Rows {
@@ -122,11 +123,20 @@ export const ABSENT = -1;
 /** The stored sizes of the log objects from `first` through `last`, by listing them. */
 export async function logSizes(archive: Archive, first: number, last: number): Promise<number[]> {
   const sizes = new Array<number>(last - first + 1).fill(ABSENT);
-  if (sizes.length === 0) return sizes;
-  for await (const { number, bytes } of archive.logFrom(last, Math.min(sizes.length, PAGE_OBJECTS))) {
-    if (number >= first) sizes[number - first] = bytes;
-    if (number <= first) break;
-  }
+  // The names are known, so a page need not wait for the one before it.
+  let unlisted = last;
+  const listPages = async () => {
+    while (unlisted >= first) {
+      const high = unlisted;
+      const low = Math.max(first, high - PAGE_OBJECTS + 1);
+      unlisted = low - 1;
+      for await (const { number, bytes } of archive.logFrom(high, high - low + 1)) {
+        if (number >= low) sizes[number - first] = bytes;
+        if (number <= low) break;
+      }
+    }
+  };
+  await Promise.all(Array.from({ length: LISTINGS_AT_ONCE }, listPages));
   return sizes;
 }
 

@@ -7,6 +7,7 @@ import { Archive } from "../../../core/archive/reading/archive.ts";
 import { Catalog } from "../../../core/archive/reading/catalog.ts";
 import { findMoment } from "../../../core/archive/reading/find.ts";
 import { parseAt } from "../../../core/archive/reading/at.ts";
+import { logSizes } from "../../../core/archive/reading/replay.ts";
 import { bytesFromText, readBinary } from "../../../core/platform/bytes.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 import { systemRandom } from "../../../core/platform/system.ts";
@@ -103,6 +104,15 @@ Deno.test("archive: a hole is not taken for the end, and spoils only the moments
   assertEquals(await cutAt(written, "2026-03-01T14:00:02Z"), 2);
   await written.store.delete(partName("b", 0));
   await assertRejects(() => stringsAt(written.archive, 7), ObjectError, `${partName("b", 0)} is missing`);
+});
+
+Deno.test("archive: a listing finds the holes at the edges of its pages", async () => {
+  const { archive, store } = new Written();
+  const holes = [1, 500, 501, 1500, 2500];
+  for (let n = 1; n <= 2600; n++) if (!holes.includes(n)) await store.create(logName(n), new Uint8Array(1));
+  await store.create("log/", new Uint8Array(0));
+  const sizes = await logSizes(archive, 1, 2500);
+  assertEquals(sizes.flatMap((bytes, i) => bytes === 1 ? [] : [i + 1]), holes);
 });
 
 Deno.test("archive: a damaged head is never passed over in silence", async () => {
