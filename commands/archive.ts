@@ -50,6 +50,8 @@ s3://BUCKET/PREFIX. kv restore URL --at brings any moment back.
   verify URL   reads every object, replays each base up to the next, and walks all collections.
                It names what is missing or damaged; the exit code is then 6.
 
+Without a URL, these two read the archive of cfg.yaml, or else that of the cluster at --addr.
+
 The other actions go to the running cluster at --addr:
 
   mark NAME    names the present moment, and waits until it is stored. With --final the cluster

@@ -25,7 +25,7 @@ before it. The line "was" has the state at the start, if that is quick to find.
 Writes that the server has run together may appear as one. There is no index, so a long period
 takes as long as reading all of its changes. The exit code is 1 if the key does not appear.`,
   examples: [
-    "kv history user:42 --archive s3://backups/prod",
+    "kv history user:42",
     "kv history queue:mail --archive /mnt/archive --db 1 --since 2d --output json",
   ],
   arity: [1, 1],
@@ -33,7 +33,10 @@ takes as long as reading all of its changes. The exit code is 1 if the key does 
     ...clientFlags,
     outputFlag,
     databaseFlag,
-    flag("archive URL", "the archive: a directory, or s3://BUCKET/PREFIX"),
+    flag(
+      "archive URL",
+      "a directory, or s3://BUCKET/PREFIX (default: the archive of cfg.yaml, or of the cluster)",
+    ),
     archiveKeyFlag,
     flag(
       "since TIME",

@@ -6,16 +6,35 @@ import { openArchive } from "../../core/archive/open.ts";
 import { parseAt } from "../../core/archive/reading/at.ts";
 import { Catalog } from "../../core/archive/reading/catalog.ts";
 import { findMoment } from "../../core/archive/reading/find.ts";
+import { viewOf } from "../../core/console/cluster_view.ts";
+import { runningArchive } from "../../core/console/health/archive.ts";
+import { KvError } from "../../core/platform/errors.ts";
 import { parseDuration } from "../../core/platform/quantities.ts";
 import { systemClock } from "../../core/platform/system.ts";
 
 export const archiveKeyFlag = flag("archive-key FILE", "the keys of an encrypted archive");
 export const untilFlag = flag("until TIME", "end at this time, mark or cut (default: the last moment)");
 
-/** Opens the archive at `url`. */
+/** Opens the archive at `url`. Without one, it is that of the settings, or else that of the running cluster. */
 export async function openCatalog(context: Context, url: string | undefined): Promise<Catalog> {
-  if (url === undefined) throw new UsageError("name the archive: a directory, or s3://BUCKET/PREFIX");
-  return await Catalog.open(openArchive(url, context.flags.text("archive-key")));
+  const { config, flags } = context;
+  if (url === undefined && config.archive !== "off" && flags.text("addr") === undefined) url = config.archive;
+  url ??= await archiveOfCluster(context);
+  const configuredKey = url === config.archive && config.archiveKey !== "off" ? config.archiveKey : undefined;
+  return await Catalog.open(openArchive(url, flags.text("archive-key") ?? configuredKey));
+}
+
+async function archiveOfCluster({ connect }: Context): Promise<string> {
+  const view = await viewOf(await connect()).catch((error) => {
+    if (!(error instanceof KvError)) throw error;
+    throw new KvError(
+      error.code,
+      `no archive is named, and the cluster cannot be asked for its own: ${error.message}`,
+    );
+  });
+  const archive = runningArchive(view) ?? view.masters.find(({ reply }) => reply?.archive)?.reply?.archive;
+  if (archive !== undefined) return archive.url;
+  throw new UsageError("the cluster has no archive: name one, or start its servers with --archive URL");
 }
 
 /** The period between --since and --until. `lengthMs` is its length without --since. */
