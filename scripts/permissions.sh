@@ -2,13 +2,16 @@
 # so file and network access cannot be narrowed. Only the listed environment variables are visible; the others read
 # as unset. kv reads the runtime's CA certificates, which Deno allows only together with all other system information.
 # shellcheck shell=bash disable=SC2034
+kv_aws=AWS_ACCESS_KEY_ID,AWS_SECRET_ACCESS_KEY,AWS_SESSION_TOKEN,AWS_PROFILE,AWS_SHARED_CREDENTIALS_FILE,AWS_CONFIG_FILE
+kv_aws+=,AWS_WEB_IDENTITY_TOKEN_FILE,AWS_ROLE_ARN,AWS_ROLE_SESSION_NAME,AWS_REGION,AWS_DEFAULT_REGION,AWS_CA_BUNDLE
+kv_aws+=,AWS_ENDPOINT_URL,AWS_ENDPOINT_URL_S3,AWS_ENDPOINT_URL_STS
 kv_permissions=(
   --no-prompt
   --allow-net
   --allow-read
   --allow-write
   --allow-sys
-  --allow-env=KV_ADDR,KV_TLS,KV_TOKEN,KV_REDIS_PASSWORD,KV_SELF,KV_OPEN_FILES,KV_MEMORY_LIMITS,HOME,XDG_STATE_HOME,JAVA_HOME,ZOOKEEPER_HOME,NOTIFY_SOCKET
+  "--allow-env=KV_ADDR,KV_TLS,KV_TOKEN,KV_REDIS_PASSWORD,KV_SELF,KV_OPEN_FILES,KV_MEMORY_LIMITS,HOME,XDG_STATE_HOME,JAVA_HOME,ZOOKEEPER_HOME,NOTIFY_SOCKET,$kv_aws"
   --ignore-env
 )
 

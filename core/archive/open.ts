@@ -4,22 +4,36 @@ import { Keys } from "./format/keys.ts";
 import { Archive } from "./reading/archive.ts";
 import { DirectoryStore } from "./store/directory.ts";
 import { parseLocation } from "./store/location.ts";
+import { S3Store } from "./store/s3/s3.ts";
+import { AwsSettings } from "./store/s3/settings.ts";
 import type { Store } from "./store/store.ts";
-import { KvError } from "../platform/errors.ts";
+import { systemHttpClient } from "../platform/http_client.ts";
 import { systemSharedFiles } from "../platform/shared_files.ts";
-import { systemClock, systemRandom } from "../platform/system.ts";
-import { readTextFile } from "../platform/text_input.ts";
+import { environment, systemClock, systemRandom } from "../platform/system.ts";
+import { isMissingFile, readTextFile } from "../platform/text_input.ts";
 
-/** It does not contact the store yet. @throws KvError `invalid` */
-export function openStore(url: string): Store {
+/** It does not contact the store yet. `variable` reads the environment. @throws KvError `invalid` */
+export function openStore(url: string, variable = environment): Store {
   const location = parseLocation(url);
-  if (location.kind === "s3") throw new KvError("invalid", "an archive must be a directory");
-  const world = { clock: systemClock, random: systemRandom, files: systemSharedFiles };
-  return new DirectoryStore(world, location.url);
+  const world = { clock: systemClock, random: systemRandom };
+  if (location.kind === "directory") {
+    return new DirectoryStore({ ...world, files: systemSharedFiles }, location.url);
+  }
+  const settings = new AwsSettings({ variable, readText });
+  return new S3Store({ ...world, settings, http: systemHttpClient(settings.caCertificates()) }, location);
 }
 
 /** Reads the key file, if one is named. It does not contact the store yet. @throws KvError `invalid` */
 export function openArchive(url: string, keyFile: string | undefined): Archive {
   const keys = keyFile ? Keys.parse(readTextFile(keyFile), keyFile, systemRandom) : Keys.NONE;
   return new Archive(openStore(url), keys);
+}
+
+function readText(path: string): string | undefined {
+  try {
+    return readTextFile(path);
+  } catch (error) {
+    if (isMissingFile(error)) return undefined;
+    throw error;
+  }
 }

@@ -25,6 +25,8 @@ const REDIS_8 = Deno.env.get("KV_REDIS_8") || resolve(import.meta.dirname!, "../
 export const REFERENCE_REDIS = `${REDIS_8}/bin/redis-server`;
 const VALKEY_9 = Deno.env.get("KV_VALKEY") || resolve(import.meta.dirname!, "../../.tools/valkey");
 export const VALKEY = `${VALKEY_9}/bin/valkey-server`;
+const MINIO_DIRECTORY = Deno.env.get("KV_MINIO") || resolve(import.meta.dirname!, "../../.tools/minio");
+export const MINIO = `${MINIO_DIRECTORY}/bin/minio`;
 
 const PRIVILEGED = "run the tests as root; a container must be privileged";
 
@@ -71,6 +73,14 @@ const TABLE = {
     conda: { package: "valkey-server=9.1.0", directory: VALKEY_9 },
     advice:
       "install micromamba, with which scripts/test gets it; or name a directory with bin/valkey-server in KV_VALKEY",
+  },
+  minio: {
+    title: "MinIO",
+    probe: `"${MINIO}" --version`,
+    conda: { package: "minio-server=2025.01.20.14.49.07", directory: MINIO_DIRECTORY },
+    advice:
+      "install micromamba, with which scripts/test gets it; or name a directory with bin/minio in KV_MINIO",
+    use: /\bMinio\.start\(/,
   },
   "redis-py": { title: "redis-py", probe: `${PYTHON} -c 'import redis'`, packages: ["python3-redis"] },
   celery: { title: "Celery", probe: `${PYTHON} -c 'import celery'`, packages: ["python3-celery"] },

@@ -1,0 +1,156 @@
+/** A store in a bucket of S3, or of anything with its API and conditional writes. */
+
+import { Bucket, type BucketRequest, type S3World } from "./bucket.ts";
+import { codeOf, describeReply, elements, textOf, xmlOf } from "./xml.ts";
+import type { Location } from "../location.ts";
+import { PAGE_OBJECTS, type Store, type StoredObject } from "../store.ts";
+import { KvError } from "../../../platform/errors.ts";
+import { contentMd5, type HttpReply } from "../../../platform/http_client.ts";
+
+/** The way out, by the code of S3's error. */
+const ADVICE: Readonly<Record<string, string>> = {
+  NoSuchBucket: "Create the bucket, or correct the URL",
+  InvalidAccessKeyId: "Check AWS_ACCESS_KEY_ID",
+  SignatureDoesNotMatch: "Check AWS_SECRET_ACCESS_KEY",
+  ExpiredToken: "Renew the credentials; kv reads a file of credentials again by itself",
+  InvalidObjectState: "A lifecycle rule has moved the object to cold storage: restore it there first",
+  NotImplemented: "The store must support conditional writes, with If-None-Match",
+  PermanentRedirect: "Set AWS_REGION or AWS_ENDPOINT_URL to the bucket's own",
+};
+
+/** The right that each call needs, as a policy names it. */
+const RIGHTS = {
+  create: "s3:PutObject",
+  read: "s3:GetObject",
+  list: "s3:ListBucket",
+  delete: "s3:DeleteObject",
+};
+type Action = keyof typeof RIGHTS;
+
+export class S3Store implements Store {
+  readonly url: string;
+  readonly #prefix: string;
+  readonly #bucket: Bucket;
+
+  /** @throws KvError `invalid` */
+  constructor(world: S3World, { url, bucket, prefix }: Location & { kind: "s3" }) {
+    this.url = url;
+    this.#prefix = prefix;
+    this.#bucket = new Bucket(world, bucket);
+  }
+
+  async create(name: string, content: Uint8Array): Promise<boolean> {
+    const headers = {
+      "if-none-match": "*",
+      "content-md5": contentMd5(content),
+      "content-type": "application/octet-stream",
+    };
+    const reply = await this.#send({ method: "PUT", key: this.#prefix + name, headers, body: content });
+    if (reply.status === 412) return false;
+    // Any web server might answer 200.
+    if (reply.status === 200 && reply.headers.has("etag")) return true;
+    throw this.#refusal("create", name, reply);
+  }
+
+  async get(name: string, bytesMax = Infinity): Promise<Uint8Array | undefined> {
+    const headers = bytesMax === Infinity ? {} : { range: `bytes=0-${bytesMax - 1}` };
+    const reply = await this.#send({ method: "GET", key: this.#prefix + name, headers });
+    if (reply.status === 200 || reply.status === 206) return reply.body.subarray(0, bytesMax);
+    // An empty object has no byte 0.
+    if (reply.status === 416) return new Uint8Array(0);
+    if (codeOf(reply) === "NoSuchKey") return undefined;
+    throw this.#refusal("read", name, reply);
+  }
+
+  /** A page may be short, or even empty, and yet not be the last. */
+  async list(prefix: string, after: string, limit: number): Promise<StoredObject[]> {
+    const found: StoredObject[] = [];
+    let start: Record<string, string> = after === "" ? {} : { "start-after": this.#prefix + after };
+    for (;;) {
+      const { xml } = await this.#page(prefix, Math.min(PAGE_OBJECTS, limit - found.length), start);
+      for (const entry of elements(xml, "Contents")) {
+        found.push(this.#objectOf(entry, prefix, found.at(-1)?.name ?? after));
+      }
+      if (found.length >= limit || textOf(xml, "IsTruncated") === "false") return found.slice(0, limit);
+      const token = textOf(xml, "NextContinuationToken");
+      if (!token || token === start["continuation-token"]) {
+        throw this.#badListing("does not say where it continues");
+      }
+      start = { "continuation-token": token };
+    }
+  }
+
+  async delete(name: string): Promise<void> {
+    const reply = await this.#send({ method: "DELETE", key: this.#prefix + name });
+    if (reply.status >= 300 && codeOf(reply) !== "NoSuchKey") throw this.#refusal("delete", name, reply);
+  }
+
+  async nowMs(): Promise<number> {
+    const { date } = await this.#page("", 1, {});
+    if (Number.isNaN(date)) throw this.#badListing("has no date");
+    return date;
+  }
+
+  async #page(
+    prefix: string,
+    objects: number,
+    start: Record<string, string>,
+  ): Promise<{ xml: string; date: number }> {
+    const query = { "list-type": "2", prefix: this.#prefix + prefix, "max-keys": String(objects), ...start };
+    const reply = await this.#send({ method: "GET", key: "", query });
+    const [xml] = elements(xmlOf(reply), "ListBucketResult");
+    if (reply.status !== 200 || xml === undefined) throw this.#refusal("list", prefix, reply);
+    return { xml, date: Date.parse(reply.headers.get("date") ?? "") };
+  }
+
+  #objectOf(entry: string, prefix: string, previous: string): StoredObject {
+    const key = textOf(entry, "Key");
+    const bytes = Number(textOf(entry, "Size"));
+    const storedMs = Date.parse(textOf(entry, "LastModified") ?? "");
+    if (!key?.startsWith(this.#prefix + prefix) || Number.isNaN(bytes + storedMs)) {
+      throw this.#badListing("is malformed");
+    }
+    const name = key.slice(this.#prefix.length);
+    // The head is found by the order of names.
+    if (previous !== "" && name <= previous) throw this.#badListing("is not sorted by name");
+    return { name, bytes, storedMs };
+  }
+
+  async #send(request: BucketRequest): Promise<HttpReply> {
+    try {
+      return await this.#bucket.send(request);
+    } catch (error) {
+      if (!(error instanceof KvError)) throw error;
+      const code = error.code === "unavailable" ? "unavailable" : "forbidden";
+      throw new KvError(code, `the archive ${this.url} cannot be used: ${error.message}`, {}, {
+        cause: error,
+      });
+    }
+  }
+
+  #refusal(action: Action, name: string, reply: HttpReply): KvError {
+    const { status } = reply;
+    const code = codeOf(reply);
+    const isForbidden = status === 401 || status === 403 || code.includes("Token");
+    const advice = Object.hasOwn(ADVICE, code)
+      ? ADVICE[code]
+      : code === "AccessDenied"
+      ? `The credentials need the right ${RIGHTS[action]}`
+      : status >= 300 && status < 400
+      ? "kv follows no redirect to another host: set AWS_ENDPOINT_URL to the store itself"
+      : code === "" && status < 500
+      ? "That is no reply of S3: check AWS_ENDPOINT_URL"
+      : undefined;
+    const problem = `cannot ${action} ${this.url}/${name}: ${this.#bucket.urlOf("").host} answers ${
+      describeReply(reply)
+    }`;
+    return new KvError(
+      isForbidden ? "forbidden" : "unavailable",
+      advice === undefined ? problem : `${problem}. ${advice}`,
+    );
+  }
+
+  #badListing(why: string): KvError {
+    return new KvError("unavailable", `the archive ${this.url} cannot be used: the store's listing ${why}`);
+  }
+}

@@ -1,0 +1,119 @@
+/** Reads the variables and files by which AWS' own tools are configured. */
+
+import { KvError } from "../../../platform/errors.ts";
+import { excerpt } from "../../../platform/text.ts";
+
+/** The process' surroundings. A variable must be listed in scripts/permissions.sh, or it reads as unset. */
+export interface Surroundings {
+  variable(name: string): string | undefined;
+  /** Undefined if there is no such file. @throws KvError */
+  readText(path: string): string | undefined;
+}
+
+/** The settings of a profile, by their names in lower case. */
+export type Profile = ReadonlyMap<string, string>;
+
+/** Stores other than AWS mostly accept any region, and expect this one. */
+const USUAL_REGION = "us-east-1";
+
+/** Whether the text can be a region. It becomes a part of host names. */
+export function isRegion(text: string): boolean {
+  return /^[\w-]{1,63}$/.test(text);
+}
+
+/** A variable overrides the profile. kv turns to AWS itself only if a region is given, and no endpoint. */
+export class AwsSettings {
+  constructor(readonly surroundings: Surroundings) {}
+
+  get profileName(): string {
+    return this.surroundings.variable("AWS_PROFILE") ?? "default";
+  }
+
+  get credentialsPath(): string | undefined {
+    return this.#path("AWS_SHARED_CREDENTIALS_FILE", "credentials");
+  }
+
+  /** Reads both files anew. The file of credentials overrides the configuration. */
+  profile(): Profile {
+    const name = this.profileName;
+    const configured = this.#section(
+      this.#path("AWS_CONFIG_FILE", "config"),
+      name === "default" ? [name, `profile ${name}`] : [`profile ${name}`],
+    );
+    return new Map([...configured, ...this.#section(this.credentialsPath, [name])]);
+  }
+
+  /** The region for which requests are signed at first. @throws KvError `invalid` */
+  region(): string {
+    return this.#givenRegion() ?? USUAL_REGION;
+  }
+
+  /** The URL of a service. Undefined: AWS' own, in the region. @throws KvError `invalid` */
+  endpoint(service: "S3" | "STS"): URL | undefined {
+    const name = [`AWS_ENDPOINT_URL_${service}`, "AWS_ENDPOINT_URL"].find((name) =>
+      this.surroundings.variable(name)
+    );
+    const text = name === undefined ? this.profile().get("endpoint_url") : this.surroundings.variable(name);
+    if (text === undefined) {
+      if (this.#givenRegion() !== undefined) return undefined;
+      throw new KvError(
+        "invalid",
+        `the address of ${service} is not known: set AWS_REGION for AWS, or AWS_ENDPOINT_URL for another store`,
+      );
+    }
+    const url = URL.parse(text);
+    if (
+      url !== null && /^https?:$/.test(url.protocol) &&
+      url.username + url.password + url.search + url.hash === ""
+    ) return url;
+    const form = "a URL such as https://minio.example.com:9000, without credentials or a query";
+    throw new KvError("invalid", `${name ?? "endpoint_url in the AWS profile"} must be ${form}`);
+  }
+
+  /** Further CA certificates, in PEM. @throws KvError `invalid` */
+  caCertificates(): string | undefined {
+    const path = this.surroundings.variable("AWS_CA_BUNDLE") ?? this.profile().get("ca_bundle");
+    if (path === undefined) return undefined;
+    const text = this.surroundings.readText(path);
+    if (text?.includes("-----BEGIN CERTIFICATE-----")) return text;
+    throw new KvError(
+      "invalid",
+      `AWS_CA_BUNDLE names ${path}, which ${
+        text === undefined ? "does not exist" : "has no certificate in PEM"
+      }`,
+    );
+  }
+
+  #givenRegion(): string | undefined {
+    const { variable } = this.surroundings;
+    const region = variable("AWS_REGION") ?? variable("AWS_DEFAULT_REGION") ?? this.profile().get("region");
+    if (region === undefined || isRegion(region)) return region;
+    throw new KvError(
+      "invalid",
+      `"${excerpt(region)}" is not a region: set AWS_REGION to a name such as eu-west-1`,
+    );
+  }
+
+  #path(variable: string, file: string): string | undefined {
+    const home = this.surroundings.variable("HOME");
+    return this.surroundings.variable(variable) ?? (home && `${home}/.aws/${file}`);
+  }
+
+  /** Reads an INI file. Nested settings, such as those below `s3 =`, count as the section's own. */
+  #section(path: string | undefined, titles: readonly string[]): [string, string][] {
+    const settings: [string, string][] = [];
+    let isInside = false;
+    for (const line of (path && this.surroundings.readText(path) || "").split("\n")) {
+      const title = /^\s*\[([^\]]*)\]/.exec(line)?.[1];
+      if (title !== undefined) isInside = titles.includes(title.trim().replace(/\s+/, " "));
+      const [, name, value] = /^\s*(\w+)\s*=\s*(\S.*)/.exec(line.replace(/\s[#;].*/, "").trimEnd()) ?? [];
+      if (isInside && name !== undefined) settings.push([name.toLowerCase(), value!]);
+    }
+    return settings;
+  }
+}
+
+/** The URL of one of AWS' own services. */
+export function awsUrl(service: "s3" | "sts", region: string): URL {
+  return new URL(`https://${service}.${region}.amazonaws.com${region.startsWith("cn-") ? ".cn" : ""}`);
+}
