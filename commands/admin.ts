@@ -7,6 +7,7 @@ import { switchPrimary } from "./admin/primary.ts";
 import { rebalance } from "./admin/rebalance.ts";
 import { recover } from "./admin/recover.ts";
 import { acceptRing, forceOwner, salvage } from "./admin/rescue.ts";
+import { rotateSecret } from "./admin/rotate_secret.ts";
 import {
   clientFlags,
   type Command,
@@ -32,6 +33,7 @@ const ACTIONS: ReadonlyMap<string, Action> = new Map<string, Action>([
   ["switch-primary", { words: ["[NODE]"], flags: ["no-wait"], run: switchPrimary }],
   ["can-stop", { words: ["NODE"], flags: [], run: canStop }],
   ["rebalance", { words: [], flags: ["yes", "undo", "no-wait"], run: rebalance }],
+  ["rotate-secret", { words: [], flags: [], run: rotateSecret }],
   ["force-owner", {
     words: ["SLOTS|label:LABEL", "NODE"],
     flags: ["accept-data-loss", "owner-is-dead", "accept-empty", "yes", "by"],
@@ -82,6 +84,8 @@ Routine:
                  unavailable without it. The exit code is 0 for yes and 1 for no
   rebalance      gives every data node the same number of slots, also when nodes join or leave later.
                  kv plan rebalance shows what will move; --undo reverts it
+  rotate-secret  gives the machines of kv server --peers a new secret. Run it after you have revoked
+                 a leaked password of a cluster without TLS. Clients continue
 
 After data loss or corruption; kv status says which command helps:
   force-owner SLOTS NODE
@@ -104,7 +108,7 @@ After data loss or corruption; kv status says which command helps:
                  With --dir DIR instead of NODE, it opens one machine's stopped directory, or a
                  snapshot of its volume, for a lone server
 
-All but drain, switch-primary and can-stop show what they will do, and ask first.
+All but drain, switch-primary, can-stop and rotate-secret show what they will do, and ask first.
 Exit codes: 1 you did not confirm; 3 nothing was done; 4 started but unfinished (no progress for 30 s,
 or some keys of bring-back failed); 5 no reply, so the outcome is unknown; 6 refused, with the reason.`,
   examples: [

@@ -1,5 +1,6 @@
 /** `kv master`, `kv data` and `kv standby`: each runs one server until a signal stops it. */
 
+import type { Credentials } from "../core/cluster/credentials.ts";
 import type { NodeRole } from "../core/cluster/registry.ts";
 import { archiverOf } from "./archiver.ts";
 import {
@@ -13,7 +14,7 @@ import {
   serverFlags,
 } from "./framework/command.ts";
 import { ignoringOutputErrors, type Io, stopSignal } from "./framework/io.ts";
-import type { Monitor } from "./monitor/http.ts";
+import type { Monitor, ServerLogin } from "./monitor/http.ts";
 import type { LocalServer, Monitored } from "./monitor/sources.ts";
 import { redisAddress } from "./redis/address.ts";
 import type { RedisPort } from "./redis/port.ts";
@@ -24,7 +25,6 @@ import { isLoopback, listenAddress, parseAddress } from "../core/platform/addres
 import type { Certificates } from "../core/platform/certificates.ts";
 import type { Config } from "../core/platform/config.ts";
 import { KvError } from "../core/platform/errors.ts";
-import { tokenOfPassword } from "../core/platform/password.ts";
 import type { Address, World } from "../core/platform/ports.ts";
 import type { ServerTransport } from "../core/rpc/transport.ts";
 
@@ -173,7 +173,7 @@ export interface ServerWorld extends World {
 export async function realWorld(
   { logLevel, tls, memoryBytesMax }: Pick<Config, "logLevel" | "tls" | "memoryBytesMax">,
   name: string,
-  password?: string,
+  credentials?: Credentials,
 ): Promise<ServerWorld> {
   const [
     { stderrLog, systemClock, systemRandom },
@@ -191,13 +191,12 @@ export async function realWorld(
   const { systemMemoryGuard } = await import("../core/platform/memory/system.ts");
   const certificates = certificatesIn(tls, { clock: systemClock, log });
   certificates?.checkServer();
-  const token = tokenOfPassword(password);
   const transport = grpcTransport({
     clock: systemClock,
     log,
     certificates,
-    token,
-    requiresToken: token !== undefined,
+    token: credentials?.token,
+    checksTokens: credentials !== undefined,
   });
   return {
     clock: systemClock,
@@ -303,16 +302,16 @@ export async function openMonitor(
   servers: readonly Monitored[],
   cluster: () => readonly Address[],
   certificates?: Certificates,
-  password?: string,
+  server?: ServerLogin,
 ): Promise<Monitor | undefined> {
   const text = flags.text("http");
   if (text === undefined) return undefined;
   const isEncrypted = config.tls !== "off";
   // No other server is told this address, so it may be a wildcard.
   const address = parseAddress(text, { defaultPort: HTTP_PORT, isEncrypted });
-  checkProtected(address, flags, isEncrypted || password !== undefined);
+  checkProtected(address, flags, isEncrypted || server?.password !== undefined);
   const { Monitor } = await import("./monitor/http.ts");
-  return await Monitor.open({ address, servers, cluster, tls: config.tls, certificates, password });
+  return await Monitor.open({ address, servers, cluster, tls: config.tls, certificates, server });
 }
 
 export function announcePage(monitor: Monitor | undefined, io: Io): void {
@@ -350,7 +349,7 @@ export function announceNode(node: DataNode, io: Io): void {
 export async function zookeeper(
   config: Config,
   { clock, random, log, certificates }: ServerWorld,
-  login?: string,
+  login?: () => string | undefined,
 ): Promise<Coordinator> {
   const { zookeeperCoordinator } = await import("../core/coordination/zookeeper.ts");
   const { zk: servers, sessionTimeoutMs, callTimeoutMs } = config;

@@ -12,6 +12,7 @@ import {
   UsageError,
 } from "./framework/command.ts";
 import { bytesOf, oneLine } from "./framework/io.ts";
+import { defaultUserOf, impliedPasswords, passwordsIn } from "../core/acl/passwords.ts";
 import { OPEN_DEFAULT, userWith } from "../core/acl/rules.ts";
 import { editing, nameFault } from "../core/acl/users.ts";
 import { binaryFromText, bytesFromBinary } from "../core/platform/bytes.ts";
@@ -119,22 +120,23 @@ function rightsOf({ admin, rules, acl }: User): string[] {
 
 async function set(context: Context, name: string, words: readonly string[]): Promise<number> {
   const { rulesFor } = await import("./user/declarations.ts");
-  const { users = [] } = await (await context.connect()).ring();
-  const initial = name === DEFAULT_USER && context.config.tls === "off" ? OPEN_DEFAULT : userWith(name);
+  const ring = await (await context.connect()).ring();
+  const hasImplied = name === DEFAULT_USER && impliedPasswords(ring).length > 0;
+  const isOpen = hasImplied || name === DEFAULT_USER && context.config.tls === "off";
+  const initial = isOpen ? OPEN_DEFAULT : userWith(name);
+  const present = hasImplied ? defaultUserOf(ring) : ring.users?.find((user) => user.name === name);
   const values = words.length === 1 ? words[0]!.split(" ") : words;
-  const rules = rulesFor(users.find((user) => user.name === name) ?? initial, {
-    values,
-    place: "nothing was changed",
-  });
-  return await send(context, { ...editing([{ name, rules, initial }]), name });
+  const rules = rulesFor(present ?? initial, { values, place: "nothing was changed" });
+  const passwords = { added: passwordsIn(name, values.map(binaryFromText)) };
+  return await send(context, { ...editing([{ name, rules, initial }]), name, passwords });
 }
 
 async function load(context: Context, path: string): Promise<number> {
-  const { declarationsOf, userLinesIn } = await import("./user/declarations.ts");
+  const { declarationsOf, requestFor, userLinesIn } = await import("./user/declarations.ts");
   const declared = declarationsOf(userLinesIn(fileLines(path)));
   const names = declared.map(({ name }) => shown(name));
   if (declared.length === 0) throw new UsageError(`${path} declares no user`);
-  await (await context.connect()).admin.changeUser(editing(declared));
+  await (await context.connect()).admin.changeUser(requestFor(declared));
   printOutcome(context, { names }, `${names.join("\n")}\n`, "the users were loaded");
   return ExitCode.done;
 }

@@ -3,8 +3,9 @@
 import type { Endpoint } from "../../core/remote/endpoint.ts";
 import { RedisConnection } from "../../core/remote/redis/connection.ts";
 import type { Context } from "../framework/command.ts";
-import { declarationsOf } from "../user/declarations.ts";
-import { editing } from "../../core/acl/users.ts";
+import { declarationsOf, requestFor } from "../user/declarations.ts";
+import { defaultUserOf } from "../../core/acl/passwords.ts";
+import { Acl } from "../../core/acl/rules.ts";
 import { KvError } from "../../core/platform/errors.ts";
 import { DEFAULT_USER } from "../../core/platform/password.ts";
 import { excerpt, utf8 } from "../../core/platform/text.ts";
@@ -22,6 +23,12 @@ export async function importUsers(context: Context, endpoint: Endpoint): Promise
     !(name === DEFAULT_USER && values.includes("on") && values.includes("nopass"))
   );
   if (lines.length === 0) return context.io.err("the source has no users to copy");
-  await (await context.connect()).admin.changeUser(editing(declarationsOf(lines)));
+  const client = await context.connect();
+  // Those who use the cluster already keep their password.
+  const kept = [...new Acl(defaultUserOf(await client.ring())).passwords].map((hash) => `#${hash}`);
+  const declared = declarationsOf(lines).map((each) =>
+    each.name === DEFAULT_USER ? { ...each, rules: [...each.rules, ...kept] } : each
+  );
+  await client.admin.changeUser(requestFor(declared));
   context.io.err(`the users were copied: ${lines.map(({ name }) => name).join(", ")}`);
 }

@@ -1,6 +1,7 @@
 /** The HTTP port of a server: metrics for Prometheus, health checks for load balancers, and the console. */
 
 import process from "node:process";
+import type { Credentials } from "../../core/cluster/credentials.ts";
 import { ConsoleRoutes } from "../../core/console/routes.ts";
 import type { HttpReply, HttpRequest } from "../../core/console/http.ts";
 import { HttpListener } from "./listener.ts";
@@ -10,10 +11,16 @@ import { type Certificates, certificatesIn } from "../../core/platform/certifica
 import { messageOf } from "../../core/platform/errors.ts";
 import { counter, gauge, mergeTexts, type Metric, textOf } from "../../core/platform/metrics.ts";
 import type { Address } from "../../core/platform/ports.ts";
-import { isPassword, passwordOfEnvironment } from "../../core/platform/password.ts";
+import { loginToken, passwordOfEnvironment } from "../../core/platform/password.ts";
 import { stderrLog, systemClock, systemRandom } from "../../core/platform/system.ts";
 
 export type { Monitored };
+
+/** That of `kv server`. If its cluster has a password, everything but the health checks needs a login. */
+export interface ServerLogin {
+  readonly password: string | undefined;
+  readonly credentials: Credentials;
+}
 
 interface MonitorOptions {
   readonly address: Address;
@@ -24,8 +31,7 @@ interface MonitorOptions {
   readonly tls: string;
   /** Those of the only server, so that both ports switch to new files together. Absent: the monitor reads `tls` itself. */
   readonly certificates?: Certificates | undefined;
-  /** That of `kv server`. Everything but the health checks needs it. */
-  readonly password?: string | undefined;
+  readonly server?: ServerLogin | undefined;
 }
 
 /** Serves until it is closed. With TLS, everything but the health checks needs a user's token. */
@@ -40,7 +46,9 @@ export class Monitor {
     this.#certificates?.checkServer();
     this.#console = new ConsoleRoutes({
       world: { clock: systemClock, random: systemRandom, log: stderrLog("error", "console") },
-      password: options.password ?? (this.#certificates === undefined ? passwordOfEnvironment() : undefined),
+      credentials: options.server?.credentials,
+      password: options.server?.password ??
+        (this.#certificates === undefined ? passwordOfEnvironment() : undefined),
       cluster: options.cluster,
       ownAddresses: () => [options.address, ...this.#sources.map(({ address }) => address)],
       redis: () => this.#sources.find(({ redis }) => redis !== undefined)?.redis,
@@ -91,12 +99,12 @@ export class Monitor {
           body: "not ready: the server is starting, catching up or stopping, or cannot reach the cluster\n",
         };
     }
-    const token = tokenIn(authorization);
-    if (!await this.#admits(token)) {
+    const token = await this.#admittedAmong(tokensIn(authorization));
+    if (token === undefined) {
       const headers = { "www-authenticate": 'Basic realm="kv: any user name, and a token as the password"' };
-      const body = this.options.password === undefined
-        ? "a token is needed: kv user add NAME --token\n"
-        : "the server's password is needed\n";
+      const body = this.options.server?.credentials.hasPassword
+        ? "the server's password is needed, or a user's NAME:PASSWORD\n"
+        : "a token is needed: kv user add NAME --token\n";
       return { status: 401, body, headers };
     }
     if (path === "/metrics") return found("text/plain; version=0.0.4", await this.#metrics(token));
@@ -104,9 +112,16 @@ export class Monitor {
       { status: 404, body: "not found; the paths are /, /cluster.json, /metrics, /livez and /readyz\n" };
   }
 
+  async #admittedAmong(tokens: readonly string[]): Promise<string | undefined> {
+    for (const token of tokens) {
+      if (await this.#admits(token)) return token;
+    }
+  }
+
   /** The first server that responds decides. Without any, nobody is admitted. */
   async #admits(token: string): Promise<boolean> {
-    if (this.options.password !== undefined) return isPassword(token, this.options.password);
+    const credentials = this.options.server?.credentials;
+    if (credentials?.hasPassword) return credentials.admitsLogin(token);
     if (this.#certificates === undefined) return true;
     for (const source of this.#sources) {
       const isAdmitted = await source.admits(token);
@@ -162,15 +177,17 @@ function processMetrics(): Metric[] {
   ];
 }
 
-/** Prometheus sends a bearer token. A browser sends it as the password of basic authentication. */
-function tokenIn(authorization: string): string {
+/** Prometheus sends a bearer token. In basic authentication, the password is a token, or belongs to the name. */
+function tokensIn(authorization: string): string[] {
   const [, scheme = "", credentials = ""] = /^([^ ]+) +(.*)$/.exec(authorization) ?? [];
-  if (scheme.toLowerCase() !== "basic") return credentials;
+  if (scheme.toLowerCase() !== "basic") return [credentials];
   try {
     // These are bytes: `trim` would take the last one of "à" for a space.
-    return /^(?:[^:]*:)?[ \t\r\n]*(.*[^ \t\r\n])?/s.exec(atob(credentials))?.[1] ?? "";
+    const [, name = "", password = ""] = /^(?:([^:]*):)?[ \t\r\n]*(.*[^ \t\r\n])?/s.exec(atob(credentials)) ??
+      [];
+    return name === "" ? [password] : [password, loginToken(name, password)];
   } catch {
-    return "";
+    return [""];
   }
 }
 

@@ -5,6 +5,7 @@ import { followLogLevel } from "./log_level.ts";
 import { fitMaxClients } from "./max_clients.ts";
 import { temporarySnapshot } from "./snapshots.ts";
 import type { Source } from "../monitor/sources.ts";
+import type { Credentials } from "../../core/cluster/credentials.ts";
 import { VERSION } from "../../core/platform/version.ts";
 import { joinAddress, splitAddress } from "../../core/platform/address.ts";
 import { type Certificates, certificatesIn } from "../../core/platform/certificates.ts";
@@ -28,6 +29,7 @@ import type { SentinelOptions } from "../../core/frontend/sentinel.ts";
 import type { ProcessFacts } from "../../core/frontend/session.ts";
 import { startFrontEnd, type StartOptions } from "../../core/frontend/start.ts";
 import { clientTransport } from "../../core/rpc/client.ts";
+import { presentToken, type Token } from "../../core/rpc/options.ts";
 import { redis } from "../../core/rpc/server_messages.ts";
 import { KEEPALIVE_MS, type SocketOptions, tcpSockets } from "../../core/rpc/sockets.ts";
 import type { ServerTransport } from "../../core/rpc/transport.ts";
@@ -56,6 +58,7 @@ interface ServerPort extends Pick<StartOptions, "events"> {
   readonly parameters: ParameterStore;
   /** The nodes take it too, so it works with TLS. */
   readonly password: string | undefined;
+  readonly credentials: Credentials;
   readonly process: Pick<
     ProcessFacts,
     "aclFile" | "checkpoint" | "confFile" | "dumpFile" | "snapshot" | "shutdown"
@@ -108,10 +111,12 @@ export class RedisPort {
       refusal: encodeError("ERR max number of clients reached (the server is short of file descriptors)"),
     }, () => this.#listening && this.#listening.accounts.anonymous === undefined);
     const password = this.#password;
+    const isOwnPassword = (given: string) =>
+      server?.credentials.isDefaultPassword(given) ?? (password !== undefined && isPassword(given, password));
     this.#lobby = new Lobby(systemClock, {
       isNeeded: password !== undefined || server?.declared.isNeeded === true,
       accepts: (user, given) =>
-        user === DEFAULT_USER && password !== undefined && isPassword(given, password) ||
+        user === DEFAULT_USER && isOwnPassword(given) ||
         server?.declared.accepts(user, given) === true,
     });
   }
@@ -196,7 +201,7 @@ export class RedisPort {
       : discoverNodes(...node, this.#world.clock);
   }
 
-  #transportOf(token: string | undefined): Transport {
+  #transportOf(token: Token): Transport {
     return clientTransport({ ...this.#world, certificates: this.certificates?.withoutIdentity(), token });
   }
 
@@ -235,6 +240,10 @@ export class RedisPort {
       hasUsers: certificates !== undefined && this.#password === undefined,
       password: this.#password,
       transportOf: (token) => withShortcut(this.#transportOf(token), local, token),
+      serverTransportOf: server && ((user) => {
+        const token = server.credentials.tokenFor(user);
+        return withShortcut(this.#transportOf(token), local, token);
+      }),
       process: {
         snapshot: temporarySnapshot,
         ...server?.process,
@@ -251,12 +260,12 @@ export class RedisPort {
 }
 
 /** Commands for a node of this process need no socket and no encoding. */
-function withShortcut(transport: Transport, local: LocalNodes, token: string | undefined): Transport {
+function withShortcut(transport: Transport, local: LocalNodes, token: Token): Transport {
   return {
     ...transport,
     stream(to, method, replies) {
       const node = method.path === redis.run.path ? local.get(to) : undefined;
-      return node?.localStream(method, replies, token) ?? transport.stream(to, method, replies);
+      return node?.localStream(method, replies, presentToken(token)) ?? transport.stream(to, method, replies);
     },
   };
 }

@@ -29,15 +29,10 @@ interface Edit {
 export class RedisConfFile implements ConfFile {
   constructor(
     private readonly path: string,
-    private readonly atStart: Conf,
     private readonly declaredUsers: Pick<DeclaredUsers, "replacementOf" | "rewritten">,
-    private readonly isAlone: boolean,
   ) {}
 
-  rewrite(given: Partial<Conf>, users: readonly User[]): void {
-    // The machines of a cluster log in to each other with the password of their files, so one file must not change
-    // alone. The cluster itself stores the password that CONFIG SET gives to clients.
-    const values = this.isAlone ? given : { ...given, requirepass: this.atStart.requirepass };
+  rewrite(values: Partial<Conf>, users: readonly User[]): void {
     const editsOf = (directives: readonly Directive[]) => [
       ...parameterEdits(directives, values),
       ...this.#userEdits(directives, users),
@@ -65,8 +60,11 @@ function isUserLine({ name }: Directive): boolean {
   return name === "user";
 }
 
-/** A file's `daemonize` does not count, and kv starts its own background process with `--daemonize no`. */
-const REWRITTEN = PARAMETER_NAMES.filter((name) => name !== "daemonize");
+/**
+ * A file's `daemonize` does not count, and kv starts its own background process with `--daemonize no`. A `rename-command`
+ * of the command line would come twice at the next start.
+ */
+const REWRITTEN = PARAMETER_NAMES.filter((name) => name !== "daemonize" && name !== "rename-command");
 
 function parameterEdits(directives: readonly Directive[], values: Partial<Conf>): Edit[] {
   const inFile = valuesOf(directives).given;

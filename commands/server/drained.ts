@@ -26,7 +26,7 @@ export function retireAfter(node: DataNode, { directory }: Plan, started: Starte
 export async function idle(plan: Plan, reason: DrainedError, ended: Promise<unknown>): Promise<void> {
   const log = stderrLog(plan.config.logLevel, "server");
   const remind = () => log("warn", reason.message);
-  const monitor = await openMonitor(plan, [], () => [], undefined, plan.password);
+  const monitor = await openMonitor(plan, [], () => [], undefined, plan);
   const cancel = systemClock.every(REMINDER_PERIOD_MS, remind);
   remind();
   await ended;

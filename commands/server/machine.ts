@@ -3,7 +3,7 @@
 import type { Started } from "../up/cluster.ts";
 import type { Coordinator } from "../../core/coordination/coordinator.ts";
 import type { Peer } from "../../core/membership/peer.ts";
-import type { Address } from "../../core/platform/ports.ts";
+import type { Address, Call } from "../../core/platform/ports.ts";
 
 export interface Machine {
   readonly isAlone: boolean;
@@ -19,6 +19,7 @@ export interface Machine {
 export interface Coordination {
   readonly coordinator: Coordinator;
   readonly peer?: Peer;
+  readonly rotateSecret?: (call: Call) => Promise<void>;
 }
 
 export interface Listening {

@@ -1,6 +1,6 @@
 /** Puts the directives `maxmemory` and `maxmemory-policy` into the ring, where they hold for the whole cluster. */
 
-import type { Plan } from "./plan.ts";
+import { clientOptionsOf, type Plan } from "./plan.ts";
 import type { DataNode } from "../../core/node/data_node.ts";
 import { known } from "../../core/platform/assert.ts";
 import { bytesFromText } from "../../core/platform/bytes.ts";
@@ -35,14 +35,14 @@ export function applyMaxmemory(
   world: World,
   isAlone: boolean,
 ): Promise<() => Promise<void>> {
-  const { conf, places, config, password, directory } = plan;
+  const { conf, places, directory } = plan;
   const declared = {
     bytes: places.has("maxmemory") ? conf.maxmemory : undefined,
     policy: places.has("maxmemory-policy") ? conf["maxmemory-policy"] : undefined,
   };
   const set = async (change: SetMaxmemoryRequest) => {
     const { connect } = await import("../../core/client/connect.ts");
-    const client = connect(node.address, { ...config, password });
+    const client = connect(node.address, clientOptionsOf(plan));
     await client.admin.setMaxmemory(change).finally(() => client.close());
   };
   return new MaxmemoryDirectives(declared, { ...world, node, directory, isAlone, set }).start();

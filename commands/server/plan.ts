@@ -3,19 +3,27 @@
 import { resolve } from "node:path";
 import { confOf, type ReadConf } from "./conf.ts";
 import { readDirectives } from "./conf_syntax.ts";
+import { hasPeers } from "./machine.ts";
 import type { Context } from "../framework/command.ts";
 import { ignoringOutputErrors } from "../framework/io.ts";
 import { LOG_LEVELS } from "../redis/log_level.ts";
+import type { ConnectOptions } from "../../core/client/connect.ts";
+import { Credentials } from "../../core/cluster/credentials.ts";
+import { SECRET_BYTES } from "../../core/cluster/secrets.ts";
 import { ParameterStore } from "../../core/frontend/config/store.ts";
 import type { Conf, ParameterName } from "../../core/frontend/parameters.ts";
+import { renamesOf } from "../../core/frontend/renames.ts";
 import { settingFlags } from "../../core/platform/config.ts";
-import { KvError } from "../../core/platform/errors.ts";
+import { KvError, messageOf } from "../../core/platform/errors.ts";
 import { passwordOfEnvironment } from "../../core/platform/password.ts";
+import { systemRandom } from "../../core/platform/system.ts";
 
 export interface Plan extends Context, ReadConf {
   /** kv's own, within `dir`. That may have Redis' files, or be a project's directory. */
   readonly directory: string;
+  /** It may have been revoked since, so the server's own connections use {@link credentials}. */
   readonly password: string | undefined;
+  readonly credentials: Credentials;
   /** It begins with the values of `conf`, and CONFIG SET changes it. */
   readonly parameters: ParameterStore;
 }
@@ -30,17 +38,32 @@ export async function planOf(context: Context): Promise<Plan> {
   const logLevel = places.has("loglevel") && !("log-level" in typed)
     ? LOG_LEVELS[conf.loglevel]
     : config.logLevel;
+  try {
+    renamesOf(conf["rename-command"]);
+  } catch (error) {
+    throw wrongDirective(read, "rename-command", messageOf(error));
+  }
   const parameters = new ParameterStore(read.given);
   parameters.assume({ dir: resolve(".") });
+  const password = conf.requirepass || passwordOfEnvironment();
+  const loneSecret = hasPeers(typed) ? undefined : systemRandom.bytes(SECRET_BYTES).toHex();
   return {
     ...context,
     ...read,
     io: ignoringOutputErrors(io),
     config: { ...config, logLevel, minInSync, copies: Math.max(config.copies, minInSync) },
     directory: resolve(conf.dir, "kv-server"),
-    password: conf.requirepass || passwordOfEnvironment(),
+    password,
+    credentials: new Credentials(password, config.tls !== "off", loneSecret),
     parameters,
   };
+}
+
+/** For a client by which the server itself uses the cluster. */
+export function clientOptionsOf(
+  { config, credentials }: Pick<Plan, "config" | "credentials">,
+): ConnectOptions {
+  return { ...config, serverToken: credentials.token };
 }
 
 /** The directives, with what CONFIG SET has changed since. */

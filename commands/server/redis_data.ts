@@ -2,7 +2,7 @@
 
 import { existsSync } from "@std/fs";
 import { nameUnloadedFiles, noteKnown } from "./data_files.ts";
-import { pathOf, type Plan } from "./plan.ts";
+import { clientOptionsOf, pathOf, type Plan } from "./plan.ts";
 import { ifExists } from "../framework/io.ts";
 import { systemDisk } from "../../core/platform/disk.ts";
 import { KvError, messageOf } from "../../core/platform/errors.ts";
@@ -81,9 +81,9 @@ export async function loadRedisData(
   { path, isLog, whole }: RedisData,
   node: Address,
 ): Promise<void> {
-  const { io, config, directory, password } = plan;
+  const { io, directory } = plan;
   const { connect } = await import("../../core/client/connect.ts");
-  const client = connect(node, { ...config, password });
+  const client = connect(node, clientOptionsOf(plan));
   io.err(`loading ${path}`);
   try {
     await (await import("./load.ts")).loadFile(plan, client, path, isLog);

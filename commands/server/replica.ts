@@ -1,6 +1,7 @@
 /** `kv server` as the replica of a Redis. The ring names the source, and the machine that owns slot 0 follows it. */
 
-import { pathOf, type Plan, presentConf } from "./plan.ts";
+import { readCaDirectory } from "./ca_files.ts";
+import { clientOptionsOf, pathOf, type Plan, presentConf } from "./plan.ts";
 import type { Endpoint, EndpointTls } from "../../core/remote/endpoint.ts";
 import type { Client } from "../../core/client/api.ts";
 import { sourceAddress } from "../../core/frontend/config/values.ts";
@@ -8,6 +9,7 @@ import type { Conf } from "../../core/frontend/parameters.ts";
 import type { DataNode } from "../../core/node/data_node.ts";
 import { splitAddress } from "../../core/platform/address.ts";
 import { hasSpareDescriptors } from "../../core/platform/descriptors.ts";
+import { certificatesToPem } from "../../core/platform/certificates/pem.ts";
 import { KvError, messageOf } from "../../core/platform/errors.ts";
 import type { World } from "../../core/platform/ports.ts";
 import { readTextFile } from "../../core/platform/text_input.ts";
@@ -115,8 +117,7 @@ export class PsyncReplica {
 
   async #connect(node: DataNode, cleanup: DisposableStack): Promise<Client> {
     const { connect } = await import("../../core/client/connect.ts");
-    const { config, password } = this.plan;
-    return cleanup.adopt(connect(node.address, { ...config, password }), (client) => client.close());
+    return cleanup.adopt(connect(node.address, clientOptionsOf(this.plan)), (client) => client.close());
   }
 
   #endpointOf(source: string): Endpoint {
@@ -149,7 +150,16 @@ function replicationTls(conf: Conf): EndpointTls | undefined {
     key: pathOf({ conf }, "tls-client-key-file") ?? pathOf({ conf }, "tls-key-file"),
   });
   try {
-    return Object.fromEntries(paths.flatMap(([name, path]) => path ? [[name, readTextFile(path)]] : []));
+    const files: EndpointTls = Object.fromEntries(
+      paths.flatMap(([name, path]) => path ? [[name, readTextFile(path)]] : []),
+    );
+    const directory = pathOf({ conf }, "tls-ca-cert-dir");
+    if (directory === undefined) return files;
+    const ca = [files.ca, certificatesToPem(readCaDirectory(directory))].filter(Boolean).join("\n");
+    if (ca === "") {
+      throw new Error(`${directory} has no certificate under a hashed name: run openssl rehash on it`);
+    }
+    return { ...files, ca };
   } catch (cause) {
     throw new KvError("unavailable", messageOf(cause), {}, { cause });
   }

@@ -10,7 +10,7 @@ import { idle, retireAfter } from "./drained.ts";
 import { launchOf } from "./launch.ts";
 import { firstAddress, serverSockets } from "./listeners.ts";
 import { hasPeers, type Machine } from "./machine.ts";
-import { pathOf, type Plan, planOf } from "./plan.ts";
+import { clientOptionsOf, pathOf, type Plan, planOf } from "./plan.ts";
 import { holdDirectory, isDaemon, openLog, startDaemon, writePid } from "./process.ts";
 import { loadRedisData, pendingRedisData } from "./redis_data.ts";
 import { PsyncReplica } from "./replica.ts";
@@ -79,14 +79,14 @@ async function start(
   replica: PsyncReplica,
   started: Started,
 ): Promise<void> {
-  const { io, config, password } = plan;
+  const { io, config, credentials } = plan;
   const directory = `${plan.directory}/node`;
   new MemberFiles(systemDisk, plan.directory).checkNotDrained();
   const redisData = pendingRedisData(plan, machine.isAlone);
   if (redisData !== undefined) await port.listen();
   else if (!machine.isAlone || existsSync(directory)) port.listenSoon();
   const worldOf = async (name: string) => ({
-    ...await realWorld(config, name, password),
+    ...await realWorld(config, name, credentials),
     isAlone: machine.isAlone,
   });
   const world = await worldOf("node");
@@ -98,29 +98,32 @@ async function start(
     started.servers,
     () => port.isOpen ? [...started.nodes.keys()] : [],
     undefined,
-    password,
+    plan,
   );
   started.add(async () => await monitor?.close());
   announcePage(monitor, io);
-  const { coordinator, peer } = await machine.coordinate(started);
+  const { coordinator, peer, rotateSecret } = await machine.coordinate(started);
   await directories.join(coordinator);
   const redisAddress = () => port.isOpen ? announced(plan, machine) : undefined;
   const node: DataNode = new DataNode({
     world,
     coordinator,
     config,
+    credentials,
     ...machine.node,
     directory,
     role: "data",
     redisAddress,
     launch: () => launchOf(plan, machine, port, master.address),
     peer,
+    rotateSecret,
   });
   const master = new Master({
     world: masterWorld,
     archiver,
     coordinator,
     config,
+    credentials,
     ...machine.master,
     isBesideOwner: () => node.ownsAll,
     policy: machine.isAlone ? undefined : { hasVoters: peer !== undefined },
@@ -135,10 +138,8 @@ async function start(
   // The load must know the limit, to raise it if the data need that.
   started.add(await applyMaxmemory(plan, node, world, machine.isAlone));
   if (redisData !== undefined) await loadRedisData(plan, redisData, node.address);
-  await users.apply(node.address, machine.isAlone);
-  if (users.leavesOwnPortOpen) {
-    io.err(`warning: kv's own port, ${node.address}, asks for no user. Guard it with requirepass or --tls`);
-  }
+  const stopAnnouncing = await users.apply(node, world);
+  started.add(() => Promise.resolve(stopAnnouncing()));
   started.add(await replica.start(node, world));
   started.add(() => port.close());
   await port.open([node.address], started.nodes);
@@ -148,10 +149,10 @@ async function start(
 }
 
 function announceReady(plan: Plan, port: RedisPort, nodeAddress: Address, log: Log): void {
-  const { io, config, password } = plan;
+  const { io, config, credentials } = plan;
   io.err(
     howToReach([nodeAddress], config.tls) +
-      (password && config.tls === "off" ? "  # with KV_REDIS_PASSWORD" : ""),
+      (credentials.hasPassword && config.tls === "off" ? "  # with KV_REDIS_PASSWORD" : ""),
   );
   const address = splitAddress(port.address).port > 0 ? port.address : pathOf(plan, "unixsocket");
   // Test containers and scripts wait for Redis' words.
@@ -166,7 +167,7 @@ function redisPortOf(
   started: Started,
   shutdown: () => void,
 ): RedisPort {
-  const { conf, config, password, parameters } = plan;
+  const { conf, config, password, credentials, parameters } = plan;
   const file = confFileIn(plan.args);
   return new RedisPort({
     address: firstAddress(plan),
@@ -174,6 +175,7 @@ function redisPortOf(
     sentinel: { greetsAnybody: !isAlone, shedsClients: !isAlone },
     server: {
       password,
+      credentials,
       parameters,
       declared: users.logins,
       // Without the directive, a peer goes by the others.
@@ -183,7 +185,7 @@ function redisPortOf(
         checkpoint: () => started.servers.find((each) => each instanceof DataNode)!.storage.checkpoint(),
         shutdown,
         aclFile: users.aclFile,
-        confFile: file === undefined ? undefined : new RedisConfFile(resolve(file), conf, users, isAlone),
+        confFile: file === undefined ? undefined : new RedisConfFile(resolve(file), users),
       },
       socketsOf: (options, needsLogin) => serverSockets(plan, options, needsLogin),
     },
@@ -191,10 +193,10 @@ function redisPortOf(
 }
 
 function rdbFilesOf(plan: Plan, { nodes }: Started): Pick<ProcessFacts, "dumpFile" | "snapshot"> {
-  const { config, password, directory } = plan;
+  const { directory } = plan;
   const path = pathOf(plan, "dbfilename");
   const connect = async () =>
-    (await import("../../core/client/connect.ts")).connect([...nodes.keys()].join(), { ...config, password });
+    (await import("../../core/client/connect.ts")).connect([...nodes.keys()].join(), clientOptionsOf(plan));
   return {
     dumpFile: path === undefined ? undefined : new OwnDumpFile(path, connect, () => noteKnown(plan, path)),
     snapshot: (request) => temporarySnapshot(request, directory),

@@ -1,6 +1,7 @@
 /** The certificates and the policy of `tls-port`. They follow CONFIG SET, and the files on disk. */
 
 import { createPrivateKey, X509Certificate } from "node:crypto";
+import { readCaDirectory } from "./ca_files.ts";
 import { pathOf, type Plan, presentConf, wrongDirective } from "./plan.ts";
 import { quietly } from "../framework/io.ts";
 import type { Objection } from "../../core/frontend/config/store.ts";
@@ -17,6 +18,7 @@ const NAMES = [
   "tls-cert-file",
   "tls-key-file",
   "tls-ca-cert-file",
+  "tls-ca-cert-dir",
   "tls-auth-clients",
   "tls-protocols",
 ] as const;
@@ -117,7 +119,7 @@ export class TlsFiles implements ServerCertificates {
   /** @throws WrongParameter */
   #read(changes: Partial<Conf> = {}): Setup {
     const conf = { ...presentConf(this.plan), ...changes };
-    const namesNone = conf["tls-cert-file"] === "" && conf["tls-ca-cert-file"] === "";
+    const namesNone = !conf["tls-cert-file"] && !conf["tls-ca-cert-file"] && !conf["tls-ca-cert-dir"];
     const policy = policyOf(conf);
     return { policy, pems: namesNone && this.cluster !== undefined ? this.cluster.pems : pemsOf(conf) };
   }
@@ -146,17 +148,31 @@ function pemsOf(conf: Conf): Pems {
     throw new WrongParameter("tls-key-file", "it does not match the first certificate of tls-cert-file");
   }
   if (conf["tls-auth-clients"] === "no") return { cert, key, ca: cert };
-  return { cert, key, ca: certificatesToPem(readFile(conf, "tls-ca-cert-file", readCertificates)) };
+  return { cert, key, ca: authoritiesOf(conf) };
+}
+
+function authoritiesOf(conf: Conf): string {
+  const hasDirectory = conf["tls-ca-cert-dir"] !== "";
+  const needsFile = conf["tls-ca-cert-file"] !== "" || !hasDirectory;
+  const all = [
+    ...needsFile ? readFile(conf, "tls-ca-cert-file", readCertificates) : [],
+    ...hasDirectory ? readFile(conf, "tls-ca-cert-dir", readCaDirectory) : [],
+  ];
+  if (all.length > 0) return certificatesToPem(all);
+  throw new WrongParameter(
+    "tls-ca-cert-dir",
+    "it has no certificate under a hashed name: run openssl rehash on it",
+  );
 }
 
 function readFile<T>(
   conf: Conf,
-  name: `tls-${"cert" | "key" | "ca-cert"}-file`,
+  name: `tls-${"cert" | "key" | "ca-cert"}-file` | "tls-ca-cert-dir",
   read: (path: string) => T,
 ): T {
   const path = pathOf({ conf }, name);
   if (path === undefined) {
-    const alternative = name === "tls-ca-cert-file" ? ", or tls-auth-clients no" : "";
+    const alternative = name === "tls-ca-cert-file" ? ", tls-ca-cert-dir, or tls-auth-clients no" : "";
     throw new WrongParameter("tls-port", `it needs ${name}${alternative}`);
   }
   try {

@@ -1,23 +1,31 @@
 /** Brings the `user` lines or the `aclfile` of `kv server` into the cluster, which stores the users. */
 
 import { dirname } from "node:path";
-import { pathOf, type Plan, wrongDirective } from "./plan.ts";
-import { type Declaration, declarationsOf, type UserLine, userLinesIn } from "../user/declarations.ts";
+import { needsAnnouncement, PasswordAnnouncer } from "./password.ts";
+import { clientOptionsOf, pathOf, type Plan, wrongDirective } from "./plan.ts";
+import {
+  type Declaration,
+  declarationsOf,
+  requestFor,
+  type UserLine,
+  userLinesIn,
+} from "../user/declarations.ts";
 import { Acl, lineOf, userWith } from "../../core/acl/rules.ts";
-import { editing } from "../../core/acl/users.ts";
-import type { Client } from "../../core/client/api.ts";
 import type { AclFile } from "../../core/frontend/accounts.ts";
 import type { EarlyLogins } from "../../core/frontend/lobby.ts";
+import type { DataNode } from "../../core/node/data_node.ts";
+import { known } from "../../core/platform/assert.ts";
 import { bytesFromBinary, bytesFromText } from "../../core/platform/bytes.ts";
 import { hashOfToken } from "../../core/platform/certificates.ts";
 import { systemDisk } from "../../core/platform/disk.ts";
 import { KvError, messageOf } from "../../core/platform/errors.ts";
 import { DEFAULT_USER } from "../../core/platform/password.ts";
-import type { Address } from "../../core/platform/ports.ts";
+import type { Address, Cancel, World } from "../../core/platform/ports.ts";
 import { readWhole, replaceFileNow } from "../../core/platform/replace_file.ts";
 import { systemClock } from "../../core/platform/system.ts";
 import { utf8 } from "../../core/platform/text.ts";
 import { fileLines } from "../../core/platform/text_input.ts";
+import type { ConfiguredPassword } from "../../proto/gen/kv/v1/admin.ts";
 import type { User } from "../../proto/gen/kv/v1/ring.ts";
 
 /** Has a line for each user that this machine has last declared: a digest of its rules, and its name. */
@@ -61,40 +69,60 @@ export class DeclaredUsers implements AclFile {
     };
   }
 
-  /** The default user is guarded, while kv's own port admits anybody. */
-  get leavesOwnPortOpen(): boolean {
-    const own = this.#atStart.find(({ name }) => name === DEFAULT_USER);
-    const user = own && userWith(own.name, own.rules);
-    return user !== undefined && !(user.admin && new Acl(user).accepts("")) &&
-      this.plan.password === undefined &&
-      this.plan.config.tls === "off";
-  }
-
   /**
    * A lone server sets all that it declares, as Redis does. One of several sets only what has changed since its last
    * start, so that its restart does not undo what was done through the others. Waits for a master if it needs one.
+   * Resolves with what stops the announcements of the password.
    */
-  async apply(node: Address, isAlone: boolean): Promise<void> {
-    const { config, password, io } = this.plan;
+  async apply(node: DataNode, world: World): Promise<Cancel> {
     const before = this.#recorded();
     const now = this.#digests(this.#atStart);
     const isNew = (name: string) => before.get(name) !== now.get(name);
-    const declared = this.#atStart.filter(({ name }) => isAlone || isNew(name));
+    const declared = this.#atStart.filter(({ name }) => world.isAlone || isNew(name));
     const dropped = [...before.keys()].filter((name) => name !== PASSWORD && !now.has(name));
-    if (declared.length + dropped.length === 0 && !isNew(PASSWORD)) return;
-    const hasNewPassword = password !== undefined && isNew(PASSWORD) && (isAlone || before.has(PASSWORD)) &&
-      !now.has(DEFAULT_USER) && !before.has(DEFAULT_USER);
-    const client = (await import("../../core/client/connect.ts")).connect(node, { ...config, password });
+    const hasRecord = systemDisk.exists(`${this.plan.directory}/${RECORD}`);
+    const configured = {
+      machine: node.self.id,
+      password: this.plan.credentials.configured,
+      // A machine that joins may have an old file.
+      isChanged: isNew(PASSWORD) && (world.isAlone === true || hasRecord),
+      declaresDefault: now.has(DEFAULT_USER),
+    };
+    const ring = known(node.ring, "the ring of a node that is ready");
+    // The password must be valid before the Redis port opens. Anything else can follow in the background.
+    const isUrgent = (configured.password !== undefined || configured.isChanged) &&
+      needsAnnouncement(ring, configured);
+    if (declared.length + dropped.length > 0 || isUrgent) {
+      await this.#store(node.address, declared, dropped, isUrgent ? configured : undefined);
+    }
+    const isPending = configured.isChanged && !isUrgent;
+    const record = () => this.#record(this.#atStart);
+    if (!isPending && ([...before.keys(), ...now.keys()].some(isNew) || !hasRecord && !world.isAlone)) {
+      record();
+    }
+    return new PasswordAnnouncer(this.plan, node, world, { ...configured, isChanged: isPending }, record)
+      .start();
+  }
+
+  async #store(
+    node: Address,
+    declared: readonly Declaration[],
+    dropped: readonly string[],
+    configured: ConfiguredPassword | undefined,
+  ): Promise<void> {
+    const client = (await import("../../core/client/connect.ts")).connect(node, clientOptionsOf(this.plan));
     using _ = { [Symbol.dispose]: () => client.close() };
     for (let tries = 1;; tries++) {
       try {
-        await store(client, declared, dropped, hasNewPassword);
-        return this.#record(this.#atStart);
+        const changed = changedAmong(declared, (await client.ring()).users ?? []);
+        if (changed.length + dropped.length === 0 && configured === undefined) return;
+        await client.admin.changeUser(requestFor(changed, dropped, configured));
+        return;
       } catch (error) {
         if (!(error instanceof KvError && ["unavailable", "outcome-unknown"].includes(error.code))) {
           throw error;
         }
-        if (tries === 10) io.err(`waiting to store the users: ${error.message}`);
+        if (tries === 10) this.plan.io.err(`waiting to store the users: ${error.message}`);
         await systemClock.sleep(RETRY_MS);
       }
     }
@@ -108,7 +136,7 @@ export class DeclaredUsers implements AclFile {
     const dropped = users.filter(({ name, acl }) =>
       !now.has(name) && (acl !== undefined || before.has(name))
     );
-    await account.changeUsers(editing(editsOf(users, declared, dropped.map(({ name }) => name))));
+    await account.changeUsers(requestFor(changedAmong(declared, users), dropped.map(({ name }) => name)));
     this.#record(declared);
   }
 
@@ -183,25 +211,7 @@ export class DeclaredUsers implements AclFile {
 }
 
 /** A user whose line is the same stays as it is: a line shows the grants of `kv user allow` only as patterns. */
-function editsOf(users: readonly User[], declared: readonly Declaration[], dropped: readonly string[]) {
+function changedAmong(declared: readonly Declaration[], users: readonly User[]): Declaration[] {
   const present = new Set(users.map(lineOf));
-  return [
-    ...declared.filter((each) => !present.has(lineFor(each))),
-    ...dropped.map((name) => ({ name, remove: true })),
-  ];
-}
-
-async function store(
-  client: Client,
-  declared: readonly Declaration[],
-  dropped: readonly string[],
-  hasNewPassword: boolean,
-): Promise<void> {
-  const { users = [] } = await client.ring();
-  const edits = editsOf(users, declared, dropped);
-  // Without passwords of its own, the default user has that of the server.
-  if (hasNewPassword && users.some(({ name, acl }) => name === DEFAULT_USER && acl !== undefined)) {
-    edits.push({ name: DEFAULT_USER, rules: ["nopass"] });
-  }
-  if (edits.length > 0) await client.admin.changeUser(editing(edits));
+  return declared.filter((each) => !present.has(lineFor(each)));
 }

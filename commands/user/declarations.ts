@@ -1,14 +1,16 @@
 /** Users as files and command lines declare them, in Redis' ACL rules. No error quotes what may be a password. */
 
+import { passwordsIn } from "../../core/acl/passwords.ts";
 import { RuleError, UNKNOWN_NAME, userWith } from "../../core/acl/rules.ts";
-import { nameFault } from "../../core/acl/users.ts";
+import { editing, nameFault } from "../../core/acl/users.ts";
 import { checkedRules } from "../../core/frontend/acl/given_rules.ts";
 import { ALL_COMMANDS } from "../../core/frontend/catalog.ts";
 import { binaryFromText } from "../../core/platform/bytes.ts";
 import { KvError } from "../../core/platform/errors.ts";
 import { excerpt } from "../../core/platform/text.ts";
 import type { Line } from "../../core/platform/text_input.ts";
-import type { User } from "../../proto/gen/kv/v1/ring.ts";
+import type { ChangeUserRequest, ConfiguredPassword } from "../../proto/gen/kv/v1/admin.ts";
+import type { Password, User } from "../../proto/gen/kv/v1/ring.ts";
 
 /** The words behind `user`. */
 export interface UserLine {
@@ -20,6 +22,8 @@ export interface UserLine {
 export interface Declaration {
   readonly name: string;
   readonly rules: string[];
+  /** For the default user: those that the line gives in clear. */
+  readonly passwords?: readonly Password[];
 }
 
 /** @throws KvError `invalid` */
@@ -49,8 +53,25 @@ export function declarationsOf(lines: readonly UserLine[], opensChannels = false
     const fault = names.has(name) ? "this user is declared twice" : nameFault(name);
     if (fault !== undefined) throw new KvError("invalid", `${place}: ${fault}`);
     names.add(name);
-    return { name, rules: [...reset, ...rulesFor(userWith(name, reset), { values, place }, opensChannels)] };
+    const rules = [...reset, ...rulesFor(userWith(name, reset), { values, place }, opensChannels)];
+    return { name, rules, passwords: passwordsIn(name, values.map(binaryFromText)) };
   });
+}
+
+/** The request that sets the declared users, and removes the dropped ones. */
+export function requestFor(
+  declared: readonly Declaration[],
+  dropped: readonly string[] = [],
+  configured?: ConfiguredPassword,
+): ChangeUserRequest {
+  const edits = [
+    ...declared.map(({ name, rules }) => ({ name, rules })),
+    ...dropped.map((name) => ({ name, remove: true })),
+  ];
+  return {
+    ...editing(edits),
+    passwords: { added: declared.flatMap(({ passwords = [] }) => passwords), configured },
+  };
 }
 
 /** The lines of an ACL file. As in Redis, quotes have no meaning there. */

@@ -8,6 +8,11 @@ export const CATEGORIES = words(`
   dangerous connection transaction scripting
 `);
 
+/** Those of Redis 8, Valkey and their modules in which kv has no command. Rules may name them. */
+export const EMPTY_CATEGORIES = words(
+  "array json search timeseries bloom cuckoo cms topk tdigest vectorset ratelimit",
+);
+
 /** The part of a row that its categories depend on. */
 export type Categorized = Pick<CommandSpec, "name" | "flags" | "group">;
 
@@ -20,7 +25,7 @@ const OF_GROUP: Readonly<Record<string, string>> = {
 /** A subcommand that is not listed has the categories of its command. */
 const EXCEPTIONS = byCommand({
   "": "acl|whoami acl|cat acl|genpass cluster memory|doctor memory|malloc-stats memory|purge memory|stats",
-  "admin": "acl config latency module monitor slowlog",
+  "admin": "acl config latency module monitor slowlog sync",
   "admin connection": "client|kill client|list client|no-evict client|pause client|unblock client|unpause",
   "admin fast": "lastsave role",
   "blocking connection": "wait waitaof",

@@ -14,13 +14,17 @@ function mayRunAny(caller: Caller, titles: readonly string[]): boolean {
   return permissionsOf(caller)?.mayRunAny(titles) ?? true;
 }
 
-function withoutHashes({ acl, ...user }: User): User {
+export function withoutHashes({ acl, ...user }: User): User {
   return { ...user, tokenHash: "", acl: acl && { rules: acl.rules.filter((rule) => rule[0] !== "#") } };
+}
+
+export function maySeeHashes(caller: Caller): boolean {
+  return mayRunAny(caller, [...SETTING, "acl|list", "acl|getuser", "acl|save"]);
 }
 
 /** As much as the caller's ACL commands need. */
 export function usersShownTo(caller: Caller, users: readonly User[]): User[] {
-  if (mayRunAny(caller, [...SETTING, "acl|list", "acl|getuser", "acl|save"])) return [...users];
+  if (maySeeHashes(caller)) return [...users];
   return mayRunAny(caller, ["acl|users", "acl|dryrun", "acl|deluser"]) ? users.map(withoutHashes) : [];
 }
 
@@ -37,8 +41,8 @@ export function identify(caller: Caller, { knowsAcl }: IdentifyRequest, ringVers
 }
 
 /** For a caller who may at least remove users. @throws KvError `forbidden` */
-export function checkUserChange(caller: Caller, { change }: ChangeUserRequest): void {
-  const onlyRemoves = change?.$case === "edits"
+export function checkUserChange(caller: Caller, { change, passwords }: ChangeUserRequest): void {
+  const onlyRemoves = change?.$case === "edits" && passwords === undefined
     ? change.edits.edits.every(({ name, remove }) => remove && name !== DEFAULT_USER)
     : false;
   if (onlyRemoves || mayRunAny(caller, SETTING)) return;

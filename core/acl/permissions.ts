@@ -4,6 +4,7 @@ import { categoriesOf, type Categorized } from "./categories.ts";
 import { Grants, type Span } from "./grants.ts";
 import { channelNeeds, type ChannelUse, keyNeeds, Right } from "./needs.ts";
 import { Acl, type Selector } from "./rules.ts";
+import type { ServerWideTitle } from "./server_wide.ts";
 import type { Args, CallRights, CommandSpec } from "../keyspace/redis/command.ts";
 import type { Denial } from "../keyspace/redis/denial.ts";
 import { matchesGlob } from "../keyspace/redis/glob.ts";
@@ -151,7 +152,15 @@ export class Permissions implements CallRights {
   /** And at those of other users, since it can read their keys anyway. */
   get seesAllCommands(): boolean {
     return this.#seesAllCommands ??= this.isAdmin ||
-      this.mayDiagnose && this.readsAllKeys;
+      this.mayDiagnose && this.readsAllKeys ||
+      this.seesWholeServer("slowlog|get") || this.seesWholeServer("monitor");
+  }
+
+  /** Whether the command shows it what concerns other users and their keys. Patterns for only some keys confine it. */
+  seesWholeServer(title: ServerWideTitle): boolean {
+    if (!this.user.serverWide?.split(" ").includes(title) || !this.mayRunAny([title])) return false;
+    return this.readsAllKeys ||
+      this.user.rules.length === 0 && this.acl.selectors.every(({ keys }) => keys.size === 0);
   }
 
   mayRun(command: CommandSpec, first?: string): boolean {

@@ -4,6 +4,7 @@ import { words } from "./categories.ts";
 import type { Span } from "./grants.ts";
 import { type ChannelUse, Right } from "./needs.ts";
 import { Permissions, type Scope } from "./permissions.ts";
+import { userWith } from "./rules.ts";
 import { denialText } from "../keyspace/redis/denial.ts";
 import { assert } from "../platform/assert.ts";
 import { readBinary } from "../platform/bytes.ts";
@@ -21,6 +22,8 @@ const NATIVE_COMMANDS = {
   write: words("get set del incrby pexpire"),
 };
 
+const READS_ALL = new Permissions(userWith("", ["%R~*"]));
+
 export class UserRights implements Caller {
   readonly name: string;
   readonly isAdmin: boolean;
@@ -33,9 +36,11 @@ export class UserRights implements Caller {
     this.name = user.name;
     this.isAdmin = user.admin;
     const { scopes } = this.permissions = new Permissions(user);
+    // A snapshot has all keys, and the front end reads them by kv's own operations.
+    const readers = !isForRedis && this.permissions.seesWholeServer("sync") ? READS_ALL.scopes : undefined;
     const scopesFor = (kind: Kind) =>
       scopes.filter((scope) => isForRedis || NATIVE_COMMANDS[kind].every((name) => scope.mayRunNamed(name)));
-    this.#scopes = { read: scopesFor("read"), write: scopesFor("write") };
+    this.#scopes = { read: readers ?? scopesFor("read"), write: scopesFor("write") };
     this.#needs = isForRedis
       ? { read: Right.Any, write: Right.Write }
       : { read: Right.Read, write: Right.Both };

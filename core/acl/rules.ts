@@ -1,6 +1,6 @@
 /** Redis' language of ACL rules: applies rules to a user, and describes a user by rules. All are binary strings. */
 
-import { CATEGORIES, words } from "./categories.ts";
+import { CATEGORIES, EMPTY_CATEGORIES, words } from "./categories.ts";
 import { Grants, isWord } from "./grants.ts";
 import { Right } from "./needs.ts";
 import { DEFAULT_USER, hashOfPassword } from "../platform/password.ts";
@@ -22,6 +22,7 @@ const PASSWORD_HASH = /^[0-9a-f]{64}$/;
 const ALIASES = new Map(
   Object.entries({ allkeys: "~*", allchannels: "&*", allcommands: "+@all", nocommands: "-@all" }),
 );
+const ALL_CATEGORIES = [...CATEGORIES, ...EMPTY_CATEGORIES];
 const KEY_SIGNS = ["", "%R~", "%W~", "~"];
 
 /** Why a rule such as `+get`, in lower case, names no command; undefined if it names one. */
@@ -90,7 +91,7 @@ export class Selector {
     const name = rule.slice(1);
     const isCategory = name[0] === "@";
     if (name === "@all") return void (this.commands = [rule]);
-    if (!isWord(name) || isCategory && !CATEGORIES.includes(name.slice(1))) return UNKNOWN_NAME;
+    if (!isWord(name) || isCategory && !ALL_CATEGORIES.includes(name.slice(1))) return UNKNOWN_NAME;
     const fault = isCategory ? undefined : check?.(rule);
     if (fault !== undefined) return fault;
     if (name.endsWith("|")) return SYNTAX_ERROR;
@@ -144,13 +145,14 @@ export class Acl {
   }
 
   toUser(): User {
-    const { name, tokenHash } = this.user;
+    const { name, tokenHash, serverWide } = this.user;
     return {
       name,
       tokenHash: this.passwords.has(tokenHash) ? tokenHash : "",
       admin: this.selectors.some(({ allowsEverything }) => allowsEverything),
       rules: this.grants,
       acl: { rules: this.rules },
+      ...serverWide !== undefined && { serverWide },
     };
   }
 

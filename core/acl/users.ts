@@ -1,8 +1,10 @@
 /** Changes of the users. They are stored in the ring, so every server can check them locally. */
 
+import { EMPTY_CATEGORIES } from "./categories.ts";
 import { isWord } from "./grants.ts";
 import { Right } from "./needs.ts";
 import { Acl, ADMIN_DENIALS, ALL_RIGHTS, RuleError, userWith } from "./rules.ts";
+import { serverWideAfter } from "./server_wide.ts";
 import { readBinary } from "../platform/bytes.ts";
 import { KEY_BYTES_MAX } from "../platform/limits.ts";
 import type { ChangeUserRequest, UserEdit } from "../../proto/gen/kv/v1/admin.ts";
@@ -31,6 +33,14 @@ export function certificateNameFault(name: string): string | undefined {
 /** Whether a version of kv without ACL rules would misread the user. */
 export function needsAcl({ name, acl }: User): boolean {
   return acl !== undefined || !DNS_LABEL.test(name);
+}
+
+/** The users as version 0.4 can read them, or a string if it would refuse their rules. */
+export function forOlderServers(users: readonly User[]): User[] | string {
+  const words = users.flatMap(({ acl }) => acl?.rules ?? []).flatMap((rule) => rule.split(/[() ]/));
+  const newer = words.find((word) => /^[+-]@/.test(word) && EMPTY_CATEGORIES.includes(word.slice(2)));
+  if (newer === undefined) return users.map(({ serverWide: _, ...user }) => user);
+  return `${newer} needs every server to run this version: finish the upgrade (see kv status)`;
 }
 
 /** A request for all of the edits, or none. */
@@ -62,9 +72,10 @@ function edited(
   if ([...initial?.acl?.rules ?? [], ...rules].join(" ").length > RULE_BYTES_MAX) return tooLong;
   try {
     const acl = new Acl({ ...user ?? initial ?? userWith(name), name }).apply(rules);
-    return acl.rules.join(" ").length > RULE_BYTES_MAX || acl.grants.length > GRANTS_MAX
-      ? tooLong
-      : acl.toUser();
+    if (acl.rules.join(" ").length > RULE_BYTES_MAX || acl.grants.length > GRANTS_MAX) return tooLong;
+    const { serverWide: before, ...edited } = acl.toUser();
+    const serverWide = serverWideAfter(before, rules, acl);
+    return serverWide === undefined ? edited : { ...edited, serverWide };
   } catch (error) {
     if (error instanceof RuleError) return `a rule for ${name} is refused: ${error.message}`;
     throw error;

@@ -356,6 +356,8 @@ export interface Admin {
   forceOwner(request: ForceOwnerRequest): Promise<Ring>;
   /** Adds or removes a user, or changes its rights. Resolves with the new ring. */
   changeUser(request: ChangeUserRequest): Promise<Ring>;
+  /** Gives the machines of `kv server --peers` a new secret. Resolves when none accepts the former one. */
+  rotateSecret(): Promise<void>;
   /** Resolves with a ring. An owner that has this ring gives every write a version greater than `above`. */
   raiseVersions(above: number): Promise<Ring>;
   /** Resolves with the new ring. */

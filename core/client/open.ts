@@ -16,13 +16,22 @@ export interface OpenOptions
   readonly token?: string | undefined;
   /** That of a `kv server` without TLS. Default: the environment variable KV_REDIS_PASSWORD. */
   readonly password?: string | undefined;
+  /** For a client within `kv server`: what the server shows, in place of a password. */
+  readonly serverToken?: (() => string | undefined) | undefined;
 }
 
 /** Opens a client with the given transport, see `connect`. */
 export function openClient(
   addresses: string | undefined,
-  { clock = systemClock, log, certificates, token: given = environment("KV_TOKEN"), password, ...others }:
-    OpenOptions,
+  {
+    clock = systemClock,
+    log,
+    certificates,
+    token: given = environment("KV_TOKEN"),
+    password,
+    serverToken,
+    ...others
+  }: OpenOptions,
   transportWith: (options: TransportOptions) => Transport,
 ): Client {
   const token = given === undefined ? undefined : parseToken(given);
@@ -32,9 +41,8 @@ export function openClient(
       "a token needs encryption: set KV_TLS to the directory with ca.crt, or unset KV_TOKEN",
     );
   }
-  const shown = certificates === undefined
-    ? tokenOfPassword(password ?? passwordOfEnvironment()) || NO_PASSWORD
-    : token;
+  const passwordToken = tokenOfPassword(password ?? passwordOfEnvironment()) || NO_PASSWORD;
+  const shown = certificates === undefined ? () => serverToken?.() ?? passwordToken : token;
   const transport = transportWith({ clock, log, certificates, token: shown });
   return createClient({
     ...others,

@@ -36,6 +36,8 @@ const ARCHIVE_TIMEOUT_MS = 60_000;
 /** A flush waits this long for its cut, and then for the cut's name to be accepted. */
 const FLUSH_CUT_MS = 2000;
 const FLUSH_NAME_MS = 500;
+/** All ZooKeeper servers restart meanwhile. */
+const ROTATION_TIMEOUT_MS = 120_000;
 
 /** A server before it was asked. */
 type Known = Omit<ServerStatus, "reply" | "error">;
@@ -136,6 +138,15 @@ export class Servers implements Admin {
     ]);
     await Promise.allSettled(Array.from(servers, (address) => this.#awaitRing(address, ring.version)));
     return ring;
+  }
+
+  async rotateSecret(): Promise<void> {
+    const { servers } = await this.status();
+    const node = servers.find(({ reply }) => reply !== undefined && reply.role !== "master");
+    if (node === undefined) {
+      throw servers[0]?.error ?? new KvError("unavailable", "no node answers. See kv status");
+    }
+    await this.#change(node.address, admin.rotateSecret, {}, Math.max(this.timeoutMs, ROTATION_TIMEOUT_MS));
   }
 
   async #awaitRing(address: Address, version: number): Promise<void> {

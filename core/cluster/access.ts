@@ -1,14 +1,19 @@
 /** Authentication and authorization of callers, by the users in the newest ring. */
 
+import type { Credentials } from "./credentials.ts";
 import type { RingKeeper } from "./rings.ts";
+import { withoutHashes } from "../acl/disclosure.ts";
+import { Logins } from "../acl/logins.ts";
+import { defaultUserOf, storedDefault } from "../acl/passwords.ts";
 import { UserRights } from "../acl/rights.ts";
-import { hashOfToken } from "../platform/certificates.ts";
+import { Acl } from "../acl/rules.ts";
 import { KvError } from "../platform/errors.ts";
 import { Listeners } from "../platform/listeners.ts";
-import { DEFAULT_USER, parseLoginToken } from "../platform/password.ts";
+import { DEFAULT_USER, NO_PASSWORD, parseActingToken, trustedPeer } from "../platform/password.ts";
 import { type Access, type Caller, type Cancel, MEMBER, type Peer } from "../platform/ports.ts";
 import type { Ring } from "../ring/ring.ts";
 import { UnauthenticatedError } from "../rpc/errors.ts";
+import type { User } from "../../proto/gen/kv/v1/ring.ts";
 
 /** The callers that each service admits. A service that is not listed is for the servers of the cluster only. */
 const AUDIENCES: Readonly<Record<string, "anybody" | "users" | "admins">> = {
@@ -32,15 +37,49 @@ const COMMANDS: Readonly<Record<string, readonly string[]>> = {
   "/kv.v1.Admin/ChangeUser": ["acl|setuser", "acl|load", "acl|deluser"],
 };
 
-/** A user as a caller, of kv's own services and of those for Redis commands. */
-interface Callers {
-  readonly native: UserRights;
-  readonly redis: UserRights;
+/** Its replies have the machines' secret. */
+const PEERS_SERVICE = "kv.v1.Peers";
+const STATUS_PATH = "/kv.v1.Routing/Status";
+
+/** A user as a caller, of kv's own services and of those for Redis commands. It outlasts changes of the passwords. */
+class Callers {
+  /** The user without its passwords, as JSON. */
+  readonly #rights: string;
+  #native: UserRights | undefined;
+  #redis: UserRights | undefined;
+
+  private constructor(private readonly user: User) {
+    this.#rights = JSON.stringify(user);
+  }
+
+  /** The same object as before if the rights are the same, so that the user's streams stay open. */
+  static of(user: User, before: Callers | undefined): Callers {
+    const callers = new Callers(withoutHashes(user));
+    return before !== undefined && before.#rights === callers.#rights ? before : callers;
+  }
+
+  get native(): UserRights {
+    return this.#native ??= new UserRights(this.user);
+  }
+
+  get redis(): UserRights {
+    return this.#redis ??= new UserRights(this.user, true);
+  }
 }
 
-/** Whoever shows the password of `kv server`. It has a name, since front ends admit no client as a server. */
-const KNOWS_PASSWORD: Caller = { ...MEMBER, name: DEFAULT_USER };
-/** The default user behind a trusted front end. A write's ID includes its caller's name, which is that of `MEMBER`. */
+/** What one ring says about the users. */
+interface Users {
+  readonly logins: Logins;
+  readonly byName: ReadonlyMap<string, Callers>;
+  /** The default user of `kv server`, with the passwords that apply. */
+  readonly serverDefault: { readonly user: User; readonly callers: Callers } | undefined;
+  /** The default user behind a trusted front end; undefined while no rule restricts it. */
+  readonly actingDefault: Callers | undefined;
+  /** The default user needs no login, and may do everything. */
+  readonly isDefaultOpen: boolean;
+}
+
+/** A write's ID includes its caller's name, so the default user behind a trusted front end keeps that of `MEMBER`. */
 const NAMELESS = "";
 
 /** The caller of a public service. It has no rights. */
@@ -50,29 +89,46 @@ const ADD_USERS = "An admin adds users with kv user add";
 
 /** Admits the users of the newest ring, without asking a master or the coordinator. */
 export class RingAccess implements Access {
-  /** By name. Undefined until the first ring arrives. */
-  #users: ReadonlyMap<string, Callers> | undefined;
+  /** Undefined until the first ring arrives. */
+  #users: Users | undefined;
+  /** The users and passwords of that ring, as JSON. */
+  #adopted = "";
   readonly #changed = new Listeners<[]>();
 
-  /** @param isCurrent false while the server may lack the newest ring, because it is starting or cut off */
-  constructor(rings: RingKeeper, private readonly isCurrent = () => true) {
+  /**
+   * @param isCurrent false while the server may lack the newest ring, because it is starting or cut off
+   * @param credentials those of `kv server`
+   */
+  constructor(
+    rings: RingKeeper,
+    private readonly isCurrent = () => true,
+    private readonly credentials?: Credentials,
+  ) {
     rings.onRing((ring) => this.#adopt(ring));
+    credentials?.onChange(() => this.#changed.emit());
   }
 
   onChange(listener: () => void): Cancel {
     return this.#changed.add(listener);
   }
 
-  admit(peer: Peer, path: string): Caller {
+  trusts(token: string | undefined): boolean {
+    return this.credentials?.trusts(parseActingToken(token)?.own ?? token) ?? false;
+  }
+
+  admit(shown: Peer, path: string): Caller {
     const service = path.split("/")[1]!;
     const audience = AUDIENCES[service];
+    const needsCertificate = service === PEERS_SERVICE && this.credentials?.hasTls;
+    const peer = !needsCertificate && this.trusts(shown.token) ? trustedPeer(shown.token) : shown;
     const commands = COMMANDS[path];
     const isForRedis = service === "kv.v1.Redis" || audience === "users" && commands !== undefined;
     if (peer.isUnnamed && isForRedis) this.#checkDefaultIsOpen();
     if (peer.isMember && peer.actsAs === undefined) return MEMBER;
     if (audience === "anybody") return ANONYMOUS;
+    if (!peer.isMember && this.credentials?.hasTls === false) throw this.#wrongPassword(peer, path, audience);
     const user = this.#userOf(peer)?.[isForRedis ? "redis" : "native"];
-    if (user === undefined) return peer.isMember ? MEMBER : KNOWS_PASSWORD;
+    if (user === undefined) return MEMBER;
     const { permissions } = user;
     const isMeant = audience === "users" || audience === "admins" && user.isAdmin;
     if (commands === undefined ? isMeant : permissions.mayRunAny(commands)) return user;
@@ -85,35 +141,41 @@ export class RingAccess implements Access {
   }
 
   /** Clients give up at `forbidden`, so a server that is still starting must not send that to a valid user. */
-  get #known(): ReadonlyMap<string, Callers> {
+  get #known(): Users {
     if (this.#users !== undefined) return this.#users;
     throw new KvError("unavailable", "this server has no ring yet, so it cannot check users; try again");
   }
 
   /** Without TLS, a front end of 0.3 gives its clients all rights. */
   #checkDefaultIsOpen(): void {
-    const user = this.#users?.get(NAMELESS)?.native;
-    if (user === undefined || user.isAdmin && user.permissions.acl.accepts("")) return;
+    if (this.#users?.isDefaultOpen ?? true) return;
     throw new KvError(
       "forbidden",
       "the default user has ACL rules, which this version of kv ignores: upgrade it",
     );
   }
 
-  /** Undefined: the default user, while it has no rules. */
-  #userOf({ user: certified, token, actsAs, knowsPassword }: Peer): Callers | undefined {
-    if (actsAs === DEFAULT_USER) return this.#users?.get(NAMELESS);
+  /** The password may be in a newer ring. Then a client must try another server; an operator needs the plain reason. */
+  #wrongPassword({ token = NO_PASSWORD }: Peer, path: string, audience: string | undefined): KvError {
+    const what = `the server's password is ${
+      token === NO_PASSWORD ? "needed" : "another"
+    }: set KV_REDIS_PASSWORD`;
+    const mayBeNew = token !== NO_PASSWORD && audience === "users" && path !== STATUS_PATH &&
+      !this.isCurrent();
+    if (!mayBeNew) return new UnauthenticatedError(what);
+    return new KvError("unavailable", `this server is starting or cut off. As far as it knows, ${what}`);
+  }
+
+  /** Undefined: the default user behind a trusted front end, while no rule restricts it. */
+  #userOf({ user: certified, token, actsAs }: Peer): Callers | undefined {
+    if (actsAs === DEFAULT_USER) return this.#users?.actingDefault;
     if (actsAs !== undefined) return this.#named(actsAs);
-    if (knowsPassword && !this.#known.has(NAMELESS)) return undefined;
     if (certified === undefined && token === undefined) {
       throw new UnauthenticatedError(
         `not authenticated: use a user's certificate (--tls) or a token (KV_TOKEN). ${ADD_USERS}`,
       );
     }
-    const found = token === undefined ? this.#named(certified!) : this.#holderOf(token, knowsPassword);
-    if (found === undefined) {
-      throw this.#unknown(new UnauthenticatedError(`no user has this token. ${ADD_USERS}`));
-    }
+    const found = token === undefined ? this.#named(certified!) : this.#holderOf(token);
     if (found.native.permissions.acl.isOn) return found;
     throw new KvError(
       "forbidden",
@@ -122,9 +184,18 @@ export class RingAccess implements Access {
   }
 
   #named(name: string): Callers {
-    const found = this.#known.get(name);
-    if (found !== undefined && name !== NAMELESS) return found;
+    const found = this.#known.byName.get(name);
+    if (found !== undefined) return found;
     throw this.#unknown(new KvError("forbidden", `there is no user ${name}. ${ADD_USERS}`));
+  }
+
+  #holderOf(token: string): Callers {
+    const { logins, serverDefault } = this.#known;
+    const user = logins.holderOf(token);
+    if (user === undefined) {
+      throw this.#unknown(new UnauthenticatedError(`no user has this token. ${ADD_USERS}`));
+    }
+    return user === serverDefault?.user ? serverDefault.callers : this.#named(user.name);
   }
 
   /** The user may be in a newer ring. The client then has to try another server, and must not give up. */
@@ -134,32 +205,33 @@ export class RingAccess implements Access {
     return new KvError("unavailable", `${what}; try another one`);
   }
 
-  #holderOf(token: string, knowsPassword = false): Callers | undefined {
-    const hash = hashOfToken(token);
-    const holder = this.#known.values().find(({ native }) => native.user.tokenHash === hash);
-    const login = knowsPassword ? { name: DEFAULT_USER, password: token } : parseLoginToken(token);
-    if (holder !== undefined || login === undefined || login.name === NAMELESS) return holder;
-    const found = this.#known.get(login.name);
-    const acl = found?.native.permissions.acl;
-    // A default user without passwords has that of the server.
-    if (login.name === DEFAULT_USER && acl?.takesAnyPassword && !knowsPassword) return undefined;
-    return acl?.accepts(login.password) ? found : undefined;
+  #adopt(ring: Ring): void {
+    const { users = [], passwords } = ring;
+    const text = JSON.stringify([users, passwords]);
+    const hasChanged = text !== this.#adopted;
+    this.#adopted = text;
+    if (hasChanged) this.#users = this.#usersOf(ring, this.#users);
+    this.credentials?.rings.offer(ring);
+    if (hasChanged) this.#changed.emit();
   }
 
-  #adopt({ users: stored = [] }: Ring): void {
-    const before = this.#users ?? new Map<string, Callers>();
-    const own = stored.find(({ name, acl }) => name === DEFAULT_USER && acl !== undefined);
-    const users = own === undefined ? stored : [...stored, { ...own, name: NAMELESS }];
-    const after = this.#users = new Map(users.map((user) => {
-      const known = before.get(user.name);
-      const isSame = known !== undefined && JSON.stringify(known.native.user) === JSON.stringify(user);
-      return [
-        user.name,
-        isSame ? known : { native: new UserRights(user), redis: new UserRights(user, true) },
-      ];
-    }));
-    const isSame = before.size === users.length &&
-      users.every(({ name }) => before.get(name) === after.get(name));
-    if (!isSame) this.#changed.emit();
+  #usersOf(ring: Ring, before: Users | undefined): Users {
+    const { users = [] } = ring;
+    const stored = storedDefault(ring);
+    const user = this.credentials && defaultUserOf(ring, this.credentials.configured);
+    return {
+      logins: new Logins(users, user),
+      byName: new Map(users.map((each) => [each.name, Callers.of(each, before?.byName.get(each.name))])),
+      serverDefault: user && { user, callers: Callers.of(user, before?.serverDefault?.callers) },
+      actingDefault: stored === undefined || stored.admin
+        ? undefined
+        : Callers.of(withoutLogin({ ...stored, name: NAMELESS }), before?.actingDefault),
+      isDefaultOpen: stored === undefined || stored.admin && new Acl(stored).accepts(""),
+    };
   }
+}
+
+/** The rules of `default` say `nopass` until a second password joins that of the server. Its rights stay the same. */
+function withoutLogin(user: User): User {
+  return new Acl(user).apply(["resetpass"]).toUser();
 }

@@ -1,6 +1,6 @@
 /** The newest ring that a process knows: kept in memory, saved to disk by nodes, and served to clients. */
 
-import { identify, usersShownTo } from "../acl/disclosure.ts";
+import { identify, maySeeHashes, usersShownTo } from "../acl/disclosure.ts";
 import { known } from "../platform/assert.ts";
 import { KvError, messageOf } from "../platform/errors.ts";
 import { Listeners } from "../platform/listeners.ts";
@@ -146,7 +146,8 @@ export function bindRouting(
 
 /** The ring, with as much of the users as the caller may see. */
 export function messageFor(caller: Caller, ring: Ring): RingMessage {
-  return { ...ringToMessage(ring), users: usersShownTo(caller, ring.users ?? []) };
+  const passwords = maySeeHashes(caller) ? ring.passwords : undefined;
+  return { ...ringToMessage(ring), users: usersShownTo(caller, ring.users ?? []), passwords };
 }
 
 const HEARTBEAT_MS = 10_000;

@@ -1,5 +1,6 @@
 /** A server's session at the coordinator, and the reconciliation loop that runs on it. */
 
+import type { Credentials } from "./credentials.ts";
 import { ensurePaths, pathsBelow } from "./registry.ts";
 import {
   type Coordinator,
@@ -27,6 +28,8 @@ export interface ServerOptions {
   readonly address: Address;
   /** The address that clients and other servers use; undefined: the one it listens on. */
   readonly advertised?: Address | undefined;
+  /** Those of `kv server`. Without them and without TLS, every caller has all rights. */
+  readonly credentials?: Credentials | undefined;
 }
 
 /** A server's work at the coordinator. */

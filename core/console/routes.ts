@@ -14,6 +14,7 @@ import type { HttpReply, HttpRequest } from "./http.ts";
 import { statusDocuments } from "./status_documents.ts";
 import type { ClusterStatus } from "../client/api.ts";
 import { openClient } from "../client/open.ts";
+import type { Credentials } from "../cluster/credentials.ts";
 import { CheckedAccounts } from "../frontend/acl/checked_accounts.ts";
 import { TrustedAccounts } from "../frontend/acl/trusted_accounts.ts";
 import { known } from "../platform/assert.ts";
@@ -27,6 +28,7 @@ import type { Account } from "../frontend/command.ts";
 import { createRouter } from "../router/router.ts";
 import { ringToMessage } from "../ring/document.ts";
 import { clientTransport } from "../rpc/client.ts";
+import type { Token } from "../rpc/options.ts";
 
 export interface ConsoleOptions {
   readonly world: Pick<World, "clock" | "random" | "log">;
@@ -38,6 +40,8 @@ export interface ConsoleOptions {
   readonly certificates: Certificates | undefined;
   /** Guards the keys, in place of users' tokens. */
   readonly password: string | undefined;
+  /** Those of `kv server`, with which the console reaches the cluster. */
+  readonly credentials?: Credentials | undefined;
 }
 
 /** The page waits this long for an unavailable slot, and then shows the other keys. */
@@ -101,7 +105,7 @@ export class ConsoleRoutes {
         return {
           ...verdict as object,
           servers,
-          ring: status.ring && ringToMessage({ ...status.ring, users: [] }),
+          ring: status.ring && ringToMessage({ ...status.ring, users: [], passwords: undefined }),
         };
       }
       case "/console/overview.json": {
@@ -151,20 +155,23 @@ export class ConsoleRoutes {
     const accounts = this.#accounts ??= this.#openAccounts();
     const login = parseLoginToken(token);
     const account = (login && await accounts.login(login.name, login.password)) ??
-      await accounts.login(DEFAULT_USER, token);
+      await accounts.login(DEFAULT_USER, token) ??
+      await loginByToken(accounts, token);
     if (account === undefined) throw NO_LOGIN;
     return account;
   }
 
   /** As those of a Redis port: with TLS, a user's connections show that user's token, and not the server's certificate. */
   #openAccounts(): Accounts {
-    const { certificates, world } = this.options;
+    const { certificates, credentials, world } = this.options;
+    const transportOf = (token: Token) =>
+      clientTransport({ ...world, certificates: certificates?.withoutIdentity(), token });
     const options: AccountOptions = {
       ...world,
       masters: this.#cluster(),
       timeoutMs: KEYS_TIMEOUT_MS,
-      transportOf: (token) =>
-        clientTransport({ ...world, certificates: certificates?.withoutIdentity(), token }),
+      transportOf,
+      serverTransportOf: credentials && ((user) => transportOf(credentials.tokenFor(user))),
       backendOf: createRouter,
     };
     if (certificates !== undefined && this.options.password === undefined) {
@@ -180,9 +187,9 @@ export class ConsoleRoutes {
   }
 
   #connect(): Connection {
-    const { certificates, world } = this.options;
+    const { certificates, credentials, password, world } = this.options;
     let transport: Transport | undefined;
-    const options = { log: world.log, certificates, password: this.options.password };
+    const options = { log: world.log, certificates, password, serverToken: credentials?.token };
     const client = openClient(
       this.#cluster().join(),
       options,
@@ -192,7 +199,13 @@ export class ConsoleRoutes {
   }
 }
 
+/** A token of `kv user add` says who the user is. The other kind of accounts has asked the servers already. */
+async function loginByToken(accounts: Accounts, token: string): Promise<Account | undefined> {
+  const name = accounts instanceof TrustedAccounts ? accounts.holderOf(token) : undefined;
+  return name === undefined ? undefined : await accounts.login(name, token);
+}
+
 const NO_LOGIN = new KvError(
   "forbidden",
-  "keys need a password: a user's token or NAME:PASSWORD, or without TLS that of KV_REDIS_PASSWORD",
+  "keys need a password: a user's token or NAME:PASSWORD, or the server's password",
 );

@@ -32,8 +32,8 @@ export interface ZooKeeperOptions extends Pick<World, "clock" | "random" | "log"
   readonly callTimeoutMs: number;
   /** With these, connections use TLS, and ACLs restrict the nodes to the cluster's servers. */
   readonly certificates?: Certificates | undefined;
-  /** `USER:PASSWORD`. Without TLS, the ACLs then name this digest login. */
-  readonly login?: string | undefined;
+  /** Gives each new connection its `USER:PASSWORD`. Without TLS, the ACLs then name this digest login. */
+  readonly login?: (() => string | undefined) | undefined;
 }
 
 /** A ZooKeeper server that has just started is slow on its first TLS handshake. */
@@ -120,7 +120,7 @@ class ZooKeeperSession extends SessionBase {
 
   get #acls(): Acls {
     const { OPEN_ACL_UNSAFE, CREATOR_ALL_ACL } = zookeeper.ACL;
-    return (this.options.certificates ?? this.options.login) === undefined
+    return (this.options.certificates ?? this.options.login?.()) === undefined
       ? OPEN_ACL_UNSAFE
       : CREATOR_ALL_ACL;
   }

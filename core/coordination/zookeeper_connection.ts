@@ -50,7 +50,7 @@ interface ConnectionOptions {
   readonly session?: Credentials | undefined;
   /** Absent: the connection is not encrypted. */
   readonly certificates?: Certificates | undefined;
-  readonly login?: string | undefined;
+  readonly login?: (() => string | undefined) | undefined;
   readonly clock: Clock;
   /** Called when the server refuses a request for a reason that only an operator can remove. */
   readonly onRefusal: (reason: string) => void;
@@ -168,7 +168,7 @@ export class ZooKeeperConnection {
 
   /** Replaces the library's `connect`, which has no TLS and no IPv6, and drops the socket's error. */
   #attach(manager: ConnectionManager): void {
-    const { login } = this.options;
+    const login = this.options.login?.();
     if (login !== undefined) this.#client.addAuthInfo("digest", Buffer.from(login));
     manager.setState(CONNECTING);
     const socket = manager.socket = this.#openSocket().setNoDelay();

@@ -5,7 +5,7 @@ import type { Account } from "./command.ts";
 import type { ClientOptions } from "../client/api.ts";
 import type { Cancel, Transport } from "../platform/ports.ts";
 import type { Ring } from "../ring/ring.ts";
-import type { User } from "../../proto/gen/kv/v1/ring.ts";
+import type { Password, User } from "../../proto/gen/kv/v1/ring.ts";
 
 /** Decides who a connection is. */
 export interface Accounts {
@@ -15,8 +15,8 @@ export interface Accounts {
   readonly trouble?: (() => string) | undefined;
   /** Whatever the rules of the default user say. */
   readonly needsLogin: boolean;
-  /** Of the password that this front end was started with. */
-  readonly passwordHash?: string | undefined;
+  /** The passwords that the default user has here, although its stored rules do not name them. */
+  readonly impliedPasswords?: readonly Password[];
   /**
    * Takes binary strings, with one character for each byte. Resolves with undefined if the password is wrong. Rejects
    * if that cannot be told now.
@@ -41,6 +41,8 @@ export interface Accounts {
 export interface AccountOptions extends Omit<ClientOptions, "transport" | "closed"> {
   /** A new transport, which presents this token and no certificate. The accounts close it. */
   transportOf(token: string | undefined): Transport;
+  /** Only within `kv server`: the same with the server's own token, confined to the rights of the user if one is named. */
+  readonly serverTransportOf?: ((user?: string) => Transport) | undefined;
   backendOf(options: ClientOptions): Backend;
 }
 

@@ -1,5 +1,6 @@
 /** Every command that a client can send, and where it runs. COMMAND and the manual's table derive from this. */
 
+import { audited } from "./audit.ts";
 import { ACL_COMMAND } from "./commands/acl.ts";
 import { CLIENT_COMMAND } from "./commands/client.ts";
 import { CONFIG_COMMAND } from "./commands/config.ts";
@@ -52,7 +53,7 @@ const LOCAL_COMMANDS = [
 const ROWS: readonly CommandRow[] = [
   ...REDIS_COMMANDS.values().map((command): CommandRow => ({ where: "owner", command })),
   ...LOCAL_COMMANDS.map((command): CommandRow =>
-    "prepare" in command ? { where: "prepared", command } : { where: "here", command }
+    "prepare" in command ? { where: "prepared", command } : { where: "here", command: audited(command) }
   ),
 ];
 

@@ -27,6 +27,7 @@ import {
 import { MASTER_DOWN, readsData, SourceLink } from "./stale_reads.ts";
 import { UnreadLimit } from "./unread_limit.ts";
 import { type Args, mayWrite } from "../keyspace/redis/command.ts";
+import { realName } from "../keyspace/redis/renames.ts";
 import { CommandError, encodeReply, type Reply } from "../keyspace/redis/reply.ts";
 import { bytesFromBinary } from "../platform/bytes.ts";
 import type { Address, Cancel } from "../platform/ports.ts";
@@ -295,13 +296,18 @@ export class Connection implements ByteReceiver, ClientConnection {
   /** False if the request must wait. */
   #start(request: Request): boolean {
     const { session, server } = this;
-    const { args = [], bytes } = request;
+    const { bytes } = request;
+    let { args = [] } = request;
     if (args.length > 0 && isHttp(args)) {
       server.world.log("debug", "closing a Redis connection that sent HTTP", { client: this.remote });
       this.#close();
       return true;
     }
     const named = this.#rowNamed(args[0] ?? "");
+    if (server.renames !== undefined && named !== undefined) {
+      args = args.with(0, realName(server.renames, args[0]!));
+      request = { ...request, args };
+    }
     const row = named?.command.rowFor?.(args) ?? named;
     const joins = this.#subscribing > 0 && joinsSubscribing(session, row, args);
     if (this.#subscribing > 0 && !joins) return false;
@@ -335,7 +341,7 @@ export class Connection implements ByteReceiver, ClientConnection {
 
   #rowNamed(name: string): CommandRow | undefined {
     if (name === this.#name) return this.#named;
-    this.#named = this.server.commands.get(name.toLowerCase());
+    this.#named = this.server.commands.get(realName(this.server.renames, name).toLowerCase());
     this.#name = this.#named === undefined ? "" : name;
     return this.#named;
   }
@@ -476,6 +482,7 @@ export class Connection implements ByteReceiver, ClientConnection {
       isNoTouch,
       isMonitored,
       stringBytesMax,
+      renames: flight.row.where === "prepared" ? this.server.renames : undefined,
     };
     this.run(unit, (result) => {
       if (result === INTERRUPTED) return this.#finish(flight, NO_BYTES);

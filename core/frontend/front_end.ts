@@ -18,6 +18,7 @@ import type { Conf } from "./parameters.ts";
 import { Sentinel, type SentinelOptions } from "./sentinel.ts";
 import type { ClientSession, EventSetting, ProcessFacts, Server } from "./session.ts";
 import { Refusals } from "./refusals.ts";
+import { renamesOf } from "./renames.ts";
 import { Stats } from "./stats.ts";
 import { splitAddress } from "../platform/address.ts";
 import { known } from "../platform/assert.ts";
@@ -59,6 +60,7 @@ export interface FrontEndOptions extends Pick<World, "clock" | "random" | "log" 
 /** To its clients it is a standalone Redis. To the cluster it is a client. */
 export class FrontEnd implements Server {
   readonly commands = ALL_COMMANDS;
+  readonly renames: Server["renames"];
   readonly sessions = new Map<number, ClientSession>();
   readonly totals = { requestBytes: 0, unreadBytes: 0 };
   readonly parameters: ParameterStore;
@@ -84,6 +86,7 @@ export class FrontEnd implements Server {
 
   private constructor(readonly world: FrontEndOptions) {
     this.parameters = world.parameters ?? new ParameterStore();
+    this.renames = renamesOf(this.parameters.get("rename-command"));
     this.#ownLimits = { ...limitsFor(world.memoryGuard), ...world.limits };
     this.limits = withParameters(this.#ownLimits, this.parameters);
     this.trackingBudget = new TrackingBudget(this.limits.trackedKeys, this.limits.trackedBytes, world);

@@ -16,6 +16,7 @@ import {
   OFF,
   PERCENTILES,
   port,
+  RENAMES,
   SAVE_POINTS,
   size,
   SOURCE,
@@ -103,6 +104,7 @@ export const PARAMETERS = {
   "tls-cert-file": { value: text(), scope: "process" },
   "tls-key-file": { value: text(), scope: "process" },
   "tls-ca-cert-file": { value: text(), scope: "process" },
+  "tls-ca-cert-dir": { value: text(), scope: "process" },
   "tls-auth-clients": { value: choice("yes", ["yes", "no", "optional"]), scope: "process" },
   "tls-protocols": { value: TLS_VERSIONS, scope: "process" },
   "tls-replication": { value: yesOrNo("no"), scope: "process" },
@@ -131,11 +133,6 @@ export const PARAMETERS = {
     isUnlisted: true,
     advice: "remove the passphrase with openssl pkey",
   },
-  "tls-ca-cert-dir": {
-    value: anything(),
-    scope: "refused",
-    advice: "put its certificates into one file, and name that in tls-ca-cert-file",
-  },
   "tls-auth-clients-user": {
     value: anything("off"),
     scope: "refused",
@@ -153,12 +150,7 @@ export const PARAMETERS = {
   "enable-debug-command": { value: anything("no"), scope: "ignored" },
   "enable-module-command": { value: anything("no"), scope: "ignored" },
   "enable-protected-configs": { value: anything("no"), scope: "ignored" },
-  "rename-command": {
-    value: anything(),
-    scope: "refused",
-    isUnlisted: true,
-    advice: "kv cannot rename commands. To deny one, use a user line with -COMMAND",
-  },
+  "rename-command": { value: RENAMES, scope: "start", isUnlisted: true },
 
   // Data.
   "maxmemory": { value: size(NO_MAXMEMORY.bytes), scope: "cluster" },

@@ -14,7 +14,7 @@ import type { Args, CommandSpec, RedisCommand } from "../keyspace/redis/command.
 import { CommandError, type Protocol, type Reply } from "../keyspace/redis/reply.ts";
 import { known } from "../platform/assert.ts";
 import type { Address, DiskFile } from "../platform/ports.ts";
-import type { Completion, KeyPosition } from "../../proto/gen/kv/v1/redis.ts";
+import type { Completion, KeyPosition, Renames } from "../../proto/gen/kv/v1/redis.ts";
 import type { User } from "../../proto/gen/kv/v1/ring.ts";
 import type { Texts } from "./script_texts.ts";
 import type { Ring } from "../ring/ring.ts";
@@ -88,6 +88,8 @@ export interface Server {
   readonly accounts: Accounts;
   /** By name, in lower case. */
   readonly commands: ReadonlyMap<string, CommandRow>;
+  /** Undefined without `rename-command`. */
+  readonly renames: Renames | undefined;
   /** By id. */
   readonly sessions: Map<number, ClientSession>;
   /** The memory that all connections hold. */

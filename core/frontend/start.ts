@@ -24,11 +24,12 @@ export interface StartOptions
 /** Resolves when the front end listens. Rejects with `refused` if its address cannot be bound. */
 export function startFrontEnd(options: StartOptions): Promise<FrontEnd> {
   const keyspaceEvents = new KeyspaceEvents();
-  const { order } = options;
+  const { order, parameters } = options;
+  const waitsForReplicas = (parameters?.get("min-replicas-to-write") ?? 0) === 0;
   if (options.events !== undefined) void keyspaceEvents.set(options.events);
   const access: AccountOptions = {
     ...options,
-    backendOf: (client) => createRouter({ ...client, order, keyspaceEvents }),
+    backendOf: (client) => createRouter({ ...client, order, keyspaceEvents, waitsForReplicas }),
   };
   const accounts = options.hasUsers
     ? new CheckedAccounts(access)

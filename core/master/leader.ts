@@ -1,6 +1,7 @@
 /** The control loop of the active master. */
 
-import { needsAcl, withUserChange } from "../acl/users.ts";
+import { withLoginChange } from "../acl/passwords.ts";
+import { needsAcl } from "../acl/users.ts";
 import {
   formatRegistration,
   type Paths,
@@ -553,12 +554,11 @@ function changedBy(request: RingRequest, judged: Judged & Circumstances): Ring |
 }
 
 function withUser(ring: Ring, request: ChangeUserRequest): Ring | string {
-  const users = withUserChange(ring.users ?? [], request);
-  if (typeof users === "string") return users;
-  if (ring.level < ACL_LEVEL && users.some(needsAcl)) {
+  const changed = withLoginChange(ring, request);
+  if (typeof changed === "string") return changed;
+  if (ring.level < ACL_LEVEL && changed.users?.some(needsAcl)) {
     return "ACL rules and such names need every server to run this version: finish the upgrade (see kv status)";
   }
-  const changed = { ...ring, users };
   return tooLarge(changed) ?? changed;
 }
 

@@ -2,6 +2,7 @@
 
 import { checkUserChange } from "../acl/disclosure.ts";
 import { RingAccess } from "../cluster/access.ts";
+import { audited } from "../cluster/audit.ts";
 import { bindHistory } from "../cluster/history.ts";
 import { bindKeyCalls } from "../cluster/key_calls.ts";
 import {
@@ -82,7 +83,7 @@ export class Master implements SessionUser {
 
   readonly #paths: Paths;
   readonly #rings = new RingKeeper();
-  readonly access = new RingAccess(this.#rings);
+  readonly access: RingAccess;
   readonly #health = new Health();
   readonly #loop: SessionLoop;
   readonly #activeListeners = new Listeners<[]>();
@@ -104,6 +105,7 @@ export class Master implements SessionUser {
 
   constructor(private readonly options: MasterOptions) {
     const { world, config } = options;
+    this.access = new RingAccess(this.#rings, () => true, options.credentials);
     this.#paths = pathsBelow(config.root);
     this.#id = world.random.uuid();
     this.#startedMs = world.clock.monotonicMs();
@@ -169,7 +171,7 @@ export class Master implements SessionUser {
     const { world, address } = this.options;
     this.#listener = await world.transport.listen(
       address,
-      (services) => this.#bind(services),
+      (services) => this.#bind(audited(services, this.#rings, world.log)),
       this.access,
     );
     this.#archiving.archiver?.start();

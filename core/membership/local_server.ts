@@ -2,11 +2,12 @@
 
 import { missingMembers } from "./decide.ts";
 import { isLegacy, isServed, present, type Survey } from "./greetings.ts";
+import { isSwitched } from "./secret_switch.ts";
 import { generationMates, isMajority, isVoter, newestVoters, ownVoterId } from "./voters.ts";
 import type { LocalZooKeeper, Setup } from "./zookeeper.ts";
 import type { Session } from "../coordination/coordinator.ts";
 import type { World } from "../platform/ports.ts";
-import { Origin, type Participant } from "../../proto/gen/kv/v1/peers.ts";
+import type { Participant } from "../../proto/gen/kv/v1/peers.ts";
 
 /** After a power loss, a member waits this long for all its peers, so that the master sees the rings of all. */
 const PEERS_WAIT_MS = 10_000;
@@ -185,7 +186,7 @@ export class LocalServer {
   #hasOwnList({ own: { generation } }: Survey): boolean {
     const hasSavedList = this.zooKeeper.savedVoters() !== undefined;
     if (generation === undefined) return !hasSavedList;
-    return hasSavedList || generation.origin === Origin.UPGRADE;
+    return hasSavedList || isSwitched(generation);
   }
 
   /** ZooKeeper starts only with a list that names it. If the leader's list does not, it follows without a vote. */

@@ -2,7 +2,9 @@
 
 import type { LocalServer } from "./local_server.ts";
 import { type Member, MemberFiles } from "./member_files.ts";
+import { secretOf } from "./secret_switch.ts";
 import type { LocalZooKeeper, VoterList } from "./zookeeper.ts";
+import type { Secrets } from "../cluster/secrets.ts";
 import type { Config } from "../platform/config.ts";
 import { KvError } from "../platform/errors.ts";
 import type { Address, World } from "../platform/ports.ts";
@@ -29,6 +31,8 @@ export interface PeerOptions {
   /** The machines of --peers, with the IDs that they have in an ensemble of version 0.4. */
   readonly listedVoters: readonly Voter[];
   readonly zooKeeper: LocalZooKeeper;
+  /** Those that this machine shows and accepts. They follow its generation. */
+  readonly secrets: Secrets;
   /** The ring in the embedded coordinator, if the directory has ever run alone. */
   readonly loneRing: Ring | undefined;
   /** Called if the machine must end. */
@@ -69,11 +73,13 @@ export class LocalState {
     this.#process = world.random.uuid();
     this.#member = this.files.member();
     this.#isMember = this.files.isMember();
+    if (this.#member !== undefined) options.secrets.adopt(secretOf(this.#member.generation));
   }
 
   /** Makes the machine a member at its present address. Without a generation, its ensemble is of version 0.4. */
   save(generation: Generation | undefined): void {
     const member = generation && { address: this.options.address, generation };
+    if (generation !== undefined) this.options.secrets.adopt(secretOf(generation));
     this.files.save(member);
     this.#member = member;
     this.#isMember = true;
@@ -108,6 +114,7 @@ export class LocalState {
       voterId: this.server.id,
       canVote: generation?.isOpen !== false && this.server.canVote,
       serves: hasJoined && this.server.session !== undefined,
+      isSwitching: this.options.secrets.isSwitching,
       voters: [...voters],
       votersVersion: version,
       mates: [],

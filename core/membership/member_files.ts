@@ -1,5 +1,6 @@
 /** The files in the directory of `kv server` that say which ensemble it belongs to. */
 
+import { SECRETS_NAME } from "../cluster/secrets.ts";
 import { KvError, messageOf } from "../platform/errors.ts";
 import type { Address, Disk } from "../platform/ports.ts";
 import { readWhole, replaceFileNow } from "../platform/replace_file.ts";
@@ -83,11 +84,12 @@ export class MemberFiles {
   markDrained(): void {
     this.#write(DRAINED_NAME, "");
     this.#remove(MEMBER_NAME);
+    this.#remove(SECRETS_NAME);
   }
 
   /** The mark of `recover --alone` goes last, so that a start after a crash repeats the conversion. */
   remove(): void {
-    for (const name of [MEMBER_NAME, MARKER_NAME, ALONE_NAME]) this.#remove(name);
+    for (const name of [SECRETS_NAME, MEMBER_NAME, MARKER_NAME, ALONE_NAME]) this.#remove(name);
   }
 
   #remove(name: string): void {

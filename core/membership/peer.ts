@@ -3,18 +3,19 @@
 import { decide } from "./decide.ts";
 import { Founder } from "./founder.ts";
 import { Gate } from "./gate.ts";
-import { type Answers, greet, hasMoved, isLegacy, isLoneServer, type Survey, surveyOf } from "./greetings.ts";
+import { type Answers, greet, hasMoved, isLoneServer, type Survey, surveyOf } from "./greetings.ts";
 import { mayRetire } from "./leaving.ts";
 import { type LocalNode, LocalState, type PeerOptions } from "./local_state.ts";
 import { LocalServer } from "./local_server.ts";
 import { problemOf } from "./problems.ts";
 import { planRecovery } from "./recovery.ts";
+import { isRotated, keepsData, rotationOf, SecretSwitch } from "./secret_switch.ts";
 import { generationMates, isVoter, newestVoters, VOTERS_MIN, wantedVoters } from "./voters.ts";
 import { pathsBelow } from "../cluster/registry.ts";
 import { known } from "../platform/assert.ts";
 import { KvError, messageOf } from "../platform/errors.ts";
 import { SINGLE_SLOT } from "../platform/limits.ts";
-import type { Address, Cancel, Services } from "../platform/ports.ts";
+import type { Address, Call, Cancel, Services } from "../platform/ports.ts";
 import { admin } from "../rpc/messages.ts";
 import { peers } from "../rpc/server_messages.ts";
 import type { RecoverRequest, RecoveryPlan } from "../../proto/gen/kv/v1/admin.ts";
@@ -32,6 +33,7 @@ export class Peer {
   /** The coordinator of this machine's master and node. */
   readonly coordinator: Gate;
   readonly #server: LocalServer;
+  readonly #secretSwitch: SecretSwitch;
   #attached: { readonly state: LocalState; readonly founder: Founder } | undefined;
   /** The answers of the last round. Undefined before the first one. */
   #answers: Answers | undefined;
@@ -55,6 +57,7 @@ export class Peer {
     );
     this.coordinator = new Gate(zooKeeper.coordinator);
     this.#server = new LocalServer(world, zooKeeper, listed.id);
+    this.#secretSwitch = new SecretSwitch(options.secrets, options.config.root);
   }
 
   /**
@@ -104,6 +107,27 @@ export class Peer {
       return { what, todo: "stop it, and start it without --peers", isWaiting: true };
     }
     return this.#answers && problemOf(this.#lastSurvey());
+  }
+
+  /** Resolves when all members have a new secret, and accept no other. */
+  async rotateSecret(call: Call): Promise<void> {
+    const { clock, log } = this.options.world;
+    const generation = await this.#inTurn(async () => {
+      if (this.#isHalted) {
+        throw new KvError("refused", "this machine is stopping, or has been told to run alone");
+      }
+      const survey = await this.#survey();
+      const rotation = rotationOf(survey, this.#founder.newGeneration(survey, Origin.ROTATION));
+      await this.#join(rotation, survey);
+      log("info", "the machines change to a new secret, and restart their ZooKeepers");
+      return rotation;
+    });
+    while (!isRotated(this.#lastSurvey(), generation)) {
+      if (this.#isHalted || call.timeLeftMs() === 0) {
+        throw new KvError("outcome-unknown", "the machines are still changing their secret. See kv status");
+      }
+      await clock.sleep(BUSY_PAUSE_MS);
+    }
   }
 
   async stop(): Promise<void> {
@@ -220,7 +244,7 @@ export class Peer {
 
   /** ZooKeeper's data goes before the generation is saved, so that it can never be taken for the new one's. */
   async #join(generation: Generation, { own }: Survey): Promise<void> {
-    if (generation.origin === Origin.UPGRADE && isLegacy(own)) {
+    if (keepsData(own, generation)) {
       await this.#server.stop();
     } else {
       this.coordinator.shut();
@@ -243,6 +267,7 @@ export class Peer {
     if (generation.origin !== Origin.NEW_CLUSTER || own.voters.length >= VOTERS_MIN || own.clusterId !== "") {
       this.coordinator.admit();
     }
+    await this.#secretSwitch.advance(survey, this.#server.session);
     await this.#changeVoters(survey);
   }
 

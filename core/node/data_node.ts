@@ -1,6 +1,7 @@
 /** The life cycle of a data node or standby, and the services that it binds. */
 
 import { RingAccess } from "../cluster/access.ts";
+import { audited } from "../cluster/audit.ts";
 import { bindHistory } from "../cluster/history.ts";
 import { bindKeyCalls } from "../cluster/key_calls.ts";
 import type { NodeRole } from "../cluster/registry.ts";
@@ -26,7 +27,7 @@ import { known } from "../platform/assert.ts";
 import { KvError } from "../platform/errors.ts";
 import { Listeners } from "../platform/listeners.ts";
 import { type Metric } from "../platform/metrics.ts";
-import type { Address, Caller, Cancel, Listener, Services } from "../platform/ports.ts";
+import type { Address, Call, Caller, Cancel, Listener, Services } from "../platform/ports.ts";
 import { type Ownership, whyUnusable } from "../replication/ownership.ts";
 import { hasLeft, remainingWithout, whyTooFew } from "../ring/departures.ts";
 import { checkSlots } from "../ring/keys.ts";
@@ -70,6 +71,8 @@ interface DataNodeOptions extends ServerOptions {
   /** Other nodes run in this process. Blocking syncs would then run one after the other. */
   readonly sharesProcess?: boolean;
   readonly peer?: Peer | undefined;
+  /** With `kv server --peers`: gives the machines a new secret. */
+  readonly rotateSecret?: ((call: Call) => Promise<void>) | undefined;
 }
 
 /** With `kv server --peers`: the part that deals with the other machines, through the node's port. */
@@ -96,7 +99,7 @@ export class DataNode {
 
   readonly #startedMs: number;
   readonly #rings = new RingKeeper();
-  readonly access = new RingAccess(this.#rings, () => this.isReady);
+  readonly access: RingAccess;
   readonly #saved: SavedRing;
   readonly #health = new Health();
   readonly #ready = Promise.withResolvers<void>();
@@ -121,6 +124,7 @@ export class DataNode {
 
   constructor(private readonly options: DataNodeOptions) {
     const { clock, disk, log } = options.world;
+    this.access = new RingAccess(this.#rings, () => this.isReady, options.credentials);
     this.#startedMs = clock.monotonicMs();
     this.#saved = new SavedRing(clock, disk, options.directory, log);
     this.#ready.promise.catch(() => {});
@@ -276,7 +280,7 @@ export class DataNode {
     if (saved !== undefined && !this.#hasMoved(saved)) this.#rings.offer(saved);
     this.#listener = await world.transport.listen(
       address,
-      (services) => this.#bind(services),
+      (services) => this.#bind(audited(services, this.#rings, world.log)),
       this.access,
     );
     this.#checkGoesOn();
@@ -355,6 +359,14 @@ export class DataNode {
       return { copies: this.#slots.states(slots) };
     });
     services.unary(admin.drain, (request) => this.#drain(request));
+    services.unary(admin.rotateSecret, async (_, __, call) => {
+      const { rotateSecret } = this.options;
+      if (rotateSecret === undefined) {
+        throw new KvError("refused", "only the machines of kv server --peers share a secret");
+      }
+      await rotateSecret(call);
+      return {};
+    });
     this.options.peer?.attach(services, this);
   }
 

@@ -87,7 +87,7 @@ export class Databases {
     const { engine } = this;
     checkSlots(slots, engine.options.settings.msn);
     if (flush) checkFlush(caller, ["flushall"]);
-    else checkAll(caller, "read");
+    else if (!countsAll(caller)) checkAll(caller, "read");
     const settle = (slot: number) =>
       estimate ? undefined : this.settle(slot, {}, patienceOf(call, engine.options.clock));
     const ready = await this.#ready(slots, settle);
@@ -158,6 +158,11 @@ function checkFlush(caller: Caller, commands: readonly string[]): void {
     throw new KvError("forbidden", denialText(rights.name, { reason: "command", object: commands[0]! }));
   }
   checkAll(caller, "write");
+}
+
+function countsAll(caller: Caller): boolean {
+  const rights = permissionsOf(caller);
+  return rights === undefined || rights.seesWholeServer("dbsize") || rights.seesWholeServer("info");
 }
 
 function checkAll(caller: Caller, kind: "read" | "write"): void {

@@ -74,3 +74,6 @@ export const READ_ONLY = "You can't write against a read only replica.";
 export function readOnlyText(source: string): string {
   return `${READ_ONLY} kv follows ${source} until REPLICAOF NO ONE or kv import --unfollow`;
 }
+
+/** Part of the message of an owner that refuses writes, because too few replicas are in sync. */
+export const TOO_FEW_REPLICAS = "of its replicas are in sync, and minInSync requires";

@@ -1,6 +1,7 @@
 /** Passwords, and the tokens that stand for them in kv's own protocols. */
 
 import { binaryFromText } from "./bytes.ts";
+import type { Peer } from "./ports.ts";
 import { newSha256 } from "./sha256.ts";
 import { environment } from "./system.ts";
 
@@ -17,6 +18,11 @@ export function passwordOfEnvironment(): string | undefined {
 export function tokenOfPassword(password: string | undefined): string | undefined {
   // Not its plain hash, which ACL LIST shows.
   return password && newSha256().update(`kv token ${password}`).digest("hex");
+}
+
+/** What a server compares that token with. The password is a binary string. */
+export function tokenHashOfPassword(password: string): string {
+  return hashOfPassword(hashOfPassword(`kv token ${password}`));
 }
 
 /** Of a binary string, as Redis stores it. */
@@ -47,6 +53,12 @@ export function actingToken(name: string, own = ""): string {
 export function parseActingToken(token = ""): { name: string; own: string } | undefined {
   const [, name, own = ""] = /^@([^@]+)@(.*)$/.exec(token) ?? [];
   return name === undefined ? undefined : { name: decoded(name), own };
+}
+
+/** A caller who has all rights, and may confine itself by its token. */
+export function trustedPeer(token: string | undefined): Peer {
+  const actsAs = parseActingToken(token)?.name;
+  return { isMember: true, user: undefined, token, actsAs, isUnnamed: token === undefined };
 }
 
 function encoded(binary: string): string {

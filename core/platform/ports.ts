@@ -213,8 +213,6 @@ export interface Peer {
   readonly token: string | undefined;
   /** It has all rights, and confines itself to those of this user. */
   readonly actsAs?: string | undefined;
-  /** Its token is the server's password. */
-  readonly knowsPassword?: boolean;
   /** It has shown nothing, and is a member only because the server asks for nothing. */
   readonly isUnnamed?: boolean;
 }
@@ -247,14 +245,27 @@ export interface Access {
    * @throws KvError `forbidden`, or `unavailable` while the users are not known yet
    */
   admit(peer: Peer, path: string): Caller;
+  /** Whether the token alone gives the rights of a server. */
+  trusts?(token: string | undefined): boolean;
   /** Calls the listener when rights have changed. */
   onChange(listener: () => void): Cancel;
+}
+
+/** Who has asked for a change. */
+export interface Actor {
+  /** A binary string. */
+  readonly user: string;
+  readonly client: Address;
+  /** A Redis port; kv's own port; or kv's own port, where the client is a front end that acts for the user. */
+  readonly via: "redis" | "kv" | "front-end";
 }
 
 /** A unary call in progress, as its handler sees it. */
 export interface Call {
   /** The time until the caller's deadline: Infinity if it has none, 0 once it has passed or the call is cancelled. */
   timeLeftMs(): number;
+  /** Absent if the transport knows no more than the caller's rights. */
+  actor?(caller: Caller): Actor;
 }
 
 export type UnaryHandler<Q, A> = (request: Q, caller: Caller, call: Call) => Promise<A> | A;

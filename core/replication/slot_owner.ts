@@ -1,6 +1,6 @@
 /** The owner of one slot in one epoch: when it may serve, and when its records commit. */
 
-import { KvError } from "../platform/errors.ts";
+import { KvError, TOO_FEW_REPLICAS } from "../platform/errors.ts";
 import type { Cancel, Clock } from "../platform/ports.ts";
 import { LEASE_SHARE } from "../platform/timing.ts";
 import { Appender, type AppenderParts, type CommitWaiter } from "./appender.ts";
@@ -605,7 +605,7 @@ export class SlotOwner implements Owner {
       );
     }
     if (ringMembers >= minInSync) return undefined;
-    return this.#notNow(`${ringMembers} of its replicas are in sync, and minInSync requires ${minInSync}`);
+    return this.#notNow(`${ringMembers} ${TOO_FEW_REPLICAS} ${minInSync}`);
   }
 
   #backpressure(): KvError | undefined {

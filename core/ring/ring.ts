@@ -3,7 +3,7 @@
 import type { Config } from "../platform/config.ts";
 import { KvError } from "../platform/errors.ts";
 import { LEVELS_MAX, msnProblem } from "../platform/limits.ts";
-import type { User } from "../../proto/gen/kv/v1/ring.ts";
+import type { Passwords, User } from "../../proto/gen/kv/v1/ring.ts";
 import type { Archiving, Following, Maxmemory } from "../../proto/gen/kv/v1/ring.ts";
 
 /**
@@ -29,6 +29,8 @@ export const LARGE_LEVEL = 4;
 export const PEEKS_LEVEL = 4;
 /** From this level on, users may have ACL rules, and nodes enforce rights without TLS too. */
 export const ACL_LEVEL = 4;
+/** From this level on, the ring has the passwords of `kv server`, and machines have a secret of their own. */
+export const PASSWORDS_LEVEL = 5;
 /** From this level on, a ring remembers the `maxmemory` that kv has raised. */
 export const RAISED_MAXMEMORY_LEVEL = 5;
 /** From this level on, a node invalidates a tracked key that it has no room for, and does not break the stream. */
@@ -88,6 +90,8 @@ export interface Ring {
   readonly archiving?: Archiving | undefined;
   /** Sorted by name. Clients do not receive this field. */
   readonly users?: readonly User[];
+  /** See `acl/passwords.ts`. Clients do not receive this field either. */
+  readonly passwords?: Passwords | undefined;
   /** The master that wrote this version. */
   readonly writer: string;
   /** A master that got no reply to its write recognizes its ring by this random value. */

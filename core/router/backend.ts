@@ -9,6 +9,7 @@ import type {
   Completion,
   KeyPosition,
   NamedClient,
+  Renames,
   Replay,
   UnitTracking,
 } from "../../proto/gen/kv/v1/redis.ts";
@@ -24,6 +25,8 @@ export interface Unit {
   readonly isNoTouch?: boolean | undefined;
   /** See `RedisUnit.stringBytesMax`. */
   readonly stringBytesMax?: number;
+  /** For its scripts. */
+  readonly renames?: Renames | undefined;
   /** See `RedisUnit.isFlush`. */
   readonly isFlush?: true;
   readonly replay?: Replay | undefined;

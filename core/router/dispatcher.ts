@@ -1,6 +1,6 @@
 /** Gathers the units of all connections into batches by slot, and sends each unit again until it has run or is out of time. */
 
-import { KvError } from "../platform/errors.ts";
+import { KvError, TOO_FEW_REPLICAS } from "../platform/errors.ts";
 import type { Cancel, World } from "../platform/ports.ts";
 import { backoffMs } from "../platform/system.ts";
 import { errorFromDetail } from "../rpc/errors.ts";
@@ -67,7 +67,7 @@ export class Dispatcher implements BatchesListener {
   constructor(
     private readonly upstreams: Upstreams,
     private readonly routes: Routes,
-    private readonly ports: Pick<World, "clock" | "random">,
+    private readonly ports: Pick<World, "clock" | "random"> & { readonly waitsForReplicas?: boolean },
   ) {
     this.#writers = new Writers(upstreams, ports);
     upstreams.onRing(() => this.#ringChanged());
@@ -394,7 +394,7 @@ export class Dispatcher implements BatchesListener {
       // A read that ran again might see the writes behind it.
       if (writes && error.code === "outcome-unknown") {
         lane.fail(unit, (unit.writes ? unknown : tryAgain)(error.message));
-      } else if (isTransient(error)) {
+      } else if (isTransient(error) && !this.#lacksReplicas(error)) {
         unit.failures++;
         // The upstream has a backoff of its own.
         delayMs ??= error.code === "unreachable" || unit.failures === 1
@@ -409,6 +409,10 @@ export class Dispatcher implements BatchesListener {
         lane.requeue(unit, error.message);
       }
     }
+  }
+
+  #lacksReplicas({ message }: KvError): boolean {
+    return this.ports.waitsForReplicas === false && message.includes(TOO_FEW_REPLICAS);
   }
 
   /** The reason for a backoff may be gone with the old ring. */

@@ -2,10 +2,18 @@
 
 import { CommandError } from "../keyspace/redis/reply.ts";
 import { bytesFromText, readBinary } from "../platform/bytes.ts";
-import { type ErrorCode, type KvError, OUT_OF_MEMORY, READ_ONLY } from "../platform/errors.ts";
+import {
+  type ErrorCode,
+  type KvError,
+  OUT_OF_MEMORY,
+  READ_ONLY,
+  TOO_FEW_REPLICAS,
+} from "../platform/errors.ts";
 
 /** Some libraries look for the whole sentence. */
 const OOM = "OOM command not allowed when used memory > 'maxmemory'.";
+
+const NO_REPLICAS = "NOREPLICAS Not enough good replicas to write.";
 
 /** A {@link refusal}, with the code of its cause. */
 export class Refused extends CommandError {
@@ -17,6 +25,7 @@ export class Refused extends CommandError {
 /** Nothing was done, and a retry would be refused too. */
 export function refusal({ code, message }: KvError): CommandError {
   if (message.startsWith(READ_ONLY)) return new Refused(code, textOf("READONLY", message));
+  if (message.includes(TOO_FEW_REPLICAS)) return new Refused(code, NO_REPLICAS);
   const word = code === "forbidden" ? "NOPERM" : message.startsWith(OUT_OF_MEMORY) ? OOM : "ERR";
   return new Refused(code, textOf(word, message));
 }

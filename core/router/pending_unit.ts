@@ -210,6 +210,7 @@ export function toRedisUnit(content: Unit, connection: number): RedisUnit {
     relayed: undefined,
     isNoTouch: content.isNoTouch || undefined,
     stringBytesMax: content.stringBytesMax === STRING_BYTES_MAX ? undefined : content.stringBytesMax,
+    renames: content.renames,
     isFlush: content.isFlush,
     replay: content.replay,
     tracking: content.tracking,

@@ -59,6 +59,8 @@ export interface RouterOptions extends ClientOptions {
   readonly order?: Order | undefined;
   /** The same for all routers of a front end. Default: no notifications. */
   readonly keyspaceEvents?: KeyspaceEvents | undefined;
+  /** False: a write gets `-NOREPLICAS` at once if too few replicas are in sync. By default it waits for them. */
+  readonly waitsForReplicas?: boolean;
 }
 
 /** The transport carries the user's credentials. The router does not close it. */

@@ -21,7 +21,7 @@ import { DirectOrGrpc } from "./direct_client.ts";
 import { DETAILS_KEY, errorFromStatus, Status, transportClosed } from "./errors.ts";
 import { DIRECT_PATHS } from "./frames.ts";
 import { asBytes, OPEN_TIMEOUT_MS, routing } from "./messages.ts";
-import { type CallerOptions, channelOptions, SLOW_KEEPALIVE } from "./options.ts";
+import { type CallerOptions, channelOptions, presentToken, SLOW_KEEPALIVE } from "./options.ts";
 import { type ClientListener, grpcSender, type Wire } from "./wire.ts";
 
 /** A client reconnects within half a second of the server's return, shares no connection, and retries no call. */
@@ -45,7 +45,6 @@ const same = (bytes: Buffer): Buffer => bytes;
 export class Channel {
   readonly #client: Client;
   readonly #calls = new Set<Pick<Wire, "cancel">>();
-  readonly #metadata = new Metadata();
   readonly #options: CallerOptions;
   readonly clock: Clock;
   /** When the oldest request since the last reply was sent; undefined if there is none. */
@@ -55,10 +54,9 @@ export class Channel {
   #closing = false;
 
   constructor(readonly address: Address, options: CallerOptions) {
-    const { clock, keepalive = SLOW_KEEPALIVE, certificates, token } = options;
+    const { clock, keepalive = SLOW_KEEPALIVE, certificates } = options;
     this.#options = options;
     this.clock = clock;
-    if (token !== undefined) this.#metadata.set("authorization", `Bearer ${token}`);
     const settings = { ...channelOptions(keepalive), ...CLIENT_OPTIONS };
     this.#client = new Client(grpcTarget(address), guarded(credentialsOf(certificates)), settings);
   }
@@ -82,7 +80,7 @@ export class Channel {
         same,
         same,
         request,
-        this.#metadata,
+        this.#metadata(),
         options,
         (error, reply) => {
           this.#ended(call);
@@ -104,7 +102,7 @@ export class Channel {
     };
     const listener = { ...outer, closed };
     const { address, clock } = this;
-    const { certificates, token, directStreams = true } = this.#options;
+    const { certificates, directStreams = true } = this.#options;
     const open = () => {
       if (DIRECT_PATHS.has(path)) queueMicrotask(fellBack);
       return this.#grpcStream(path, listener);
@@ -114,7 +112,7 @@ export class Channel {
       ? new DirectOrGrpc(
         connectTo(address, certificates),
         clock,
-        { address, path, token },
+        { address, path, token: presentToken(this.#options.token) },
         fallback,
         listener,
       )
@@ -145,8 +143,15 @@ export class Channel {
   }
 
   /** On the wire, a method that takes one request is a stream of one request. */
+  #metadata(): Metadata {
+    const metadata = new Metadata();
+    const token = presentToken(this.#options.token);
+    if (token !== undefined) metadata.set("authorization", `Bearer ${token}`);
+    return metadata;
+  }
+
   #grpcStream(path: string, listener: ClientListener): Wire {
-    const call = this.#client.makeBidiStreamRequest<Buffer, Buffer>(path, same, same, this.#metadata);
+    const call = this.#client.makeBidiStreamRequest<Buffer, Buffer>(path, same, same, this.#metadata());
     this.#waitingSinceMs ??= this.clock.monotonicMs();
     call.on("metadata", () => {
       this.#replied();

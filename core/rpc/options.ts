@@ -17,16 +17,19 @@ export interface Keepalive {
  */
 export const SLOW_KEEPALIVE: Keepalive = { periodMs: 30_000, timeoutMs: 20_000 };
 
+/** A function is asked at each call. */
+export type Token = string | (() => string | undefined) | undefined;
+
 /** Options of either kind of transport. */
 export interface TransportOptions extends Pick<World, "clock" | "log"> {
   /** For outgoing connections. The default depends on the kind of transport. */
   readonly keepalive?: Keepalive;
   /** Without certificates nothing is encrypted, and every caller has all rights. */
   readonly certificates?: Certificates | undefined;
-  /** Authenticates a user who has no certificate. */
-  readonly token?: string | undefined;
-  /** Of a server: a caller with its `token` has all rights, and without TLS no other caller has any. */
-  readonly requiresToken?: boolean;
+  /** Authenticates a caller who has no certificate. */
+  readonly token?: Token;
+  /** Of a server: its `Access` judges the tokens, so a caller has no rights by default, even without TLS. */
+  readonly checksTokens?: boolean;
   /** False: use gRPC for all streams. */
   readonly directStreams?: boolean;
   /** A server closes a gRPC connection that has had no call for this long. */
@@ -36,6 +39,10 @@ export interface TransportOptions extends Pick<World, "clock" | "log"> {
 /** Options of a transport that only makes calls. */
 export interface CallerOptions extends Omit<TransportOptions, "certificates"> {
   readonly certificates?: ClientCertificates | undefined;
+}
+
+export function presentToken(token: Token): string | undefined {
+  return typeof token === "function" ? token() : token;
 }
 
 /** The settings of grpc-js for either end of a connection. */

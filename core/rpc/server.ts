@@ -13,10 +13,11 @@ import type { Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
 import { joinAddress } from "../platform/address.ts";
 import { assert, known } from "../platform/assert.ts";
-import { hashOfToken, identityOf, type PeerCertificate } from "../platform/certificates.ts";
+import { identityOf, type PeerCertificate } from "../platform/certificates.ts";
 import { KvError, UnreachableError } from "../platform/errors.ts";
 import {
   type Access,
+  type Actor,
   type Address,
   type Call,
   type Caller,
@@ -51,7 +52,7 @@ import {
   type StreamHooks,
 } from "./server_stream.ts";
 import type { ServerWire } from "./wire.ts";
-import { NO_PASSWORD, parseActingToken, tokenOfPassword } from "../platform/password.ts";
+import { DEFAULT_USER, parseActingToken, trustedPeer } from "../platform/password.ts";
 
 /** An idle connection takes memory, so the server closes it. kv's own clients close theirs earlier. */
 const IDLE_CONNECTION_MS = 120_000;
@@ -103,7 +104,7 @@ export class RpcServer implements Services {
     this.#grpc = new Server({
       ...channelOptions(SLOW_KEEPALIVE),
       "grpc.max_connection_idle_ms": options.idleConnectionMs ?? IDLE_CONNECTION_MS,
-      interceptors: options.certificates === undefined && !options.requiresToken ? [] : [this.#refuseEarly],
+      interceptors: options.certificates === undefined && !options.checksTokens ? [] : [this.#refuseEarly],
     });
     this.#unsubscribe = access.onChange(() => this.#checkRights());
   }
@@ -192,10 +193,10 @@ export class RpcServer implements Services {
     });
     try {
       if (this.#stopping) throw stopping();
-      const caller = this.#admit(peer, method.path);
-      release = this.#admission.admitStream(connection, !peer.isMember);
+      const caller = this.access.admit(peer, method.path);
+      release = this.#admission.admitStream(connection, !this.#isTrusted(peer));
       this.#streams.set(stream, () => {
-        if (this.#admit(peer, method.path) === caller) return;
+        if (this.access.admit(peer, method.path) === caller) return;
         throw new UnreachableError("the user's rights have changed");
       });
       stream.start(handler, caller);
@@ -209,11 +210,14 @@ export class RpcServer implements Services {
   #serveCall<Q, A>(method: Method<Q, A>, handler: UnaryHandler<Q, A>, call: UnaryCall): Cancel {
     const { clock } = this.options;
     let deadlineMs = clock.monotonicMs() + call.timeoutMs;
-    const context: Call = { timeLeftMs: () => Math.max(0, deadlineMs - clock.monotonicMs()) };
+    const context: Call = {
+      timeLeftMs: () => Math.max(0, deadlineMs - clock.monotonicMs()),
+      actor: (caller) => this.#actorOf(call, caller),
+    };
     const run = async () => {
       if (this.#stopping) throw new KvError("unavailable", "the server is stopping; nothing was done");
       if (context.timeLeftMs() === 0) throw new PlainStatus(Status.DEADLINE_EXCEEDED, "Deadline exceeded");
-      const caller = this.#admit(call.peer, method.path);
+      const caller = this.access.admit(call.peer, method.path);
       const reply = await handler(decodeRequest(method, call.request), caller, context);
       return encodeMessage(method.encodeReply, reply);
     };
@@ -252,7 +256,7 @@ export class RpcServer implements Services {
   readonly #refuseEarly: ServerInterceptor = ({ path }, call) => {
     const onReceiveMetadata = (metadata: Metadata, next: (metadata: Metadata) => void) => {
       try {
-        this.#admit(this.#peerOf({ metadata, getAuthContext: () => call.getAuthContext() }), path);
+        this.access.admit(this.#peerOf({ metadata, getAuthContext: () => call.getAuthContext() }), path);
       } catch (error) {
         return call.sendStatus(statusOf(error));
       }
@@ -270,16 +274,22 @@ export class RpcServer implements Services {
   }
 
   #peerWith(token: string | undefined, certificate: () => PeerCertificate): Peer {
-    const { certificates, requiresToken, token: own = "" } = this.options;
-    // Hashes are compared, so that the time of a comparison tells nothing.
-    const isOwn = (word: string | undefined) => word !== undefined && hashOfToken(word) === hashOfToken(own);
-    const acting = parseActingToken(token);
-    if (requiresToken ? isOwn(acting?.own ?? token) : !certificates) {
-      return { isMember: true, user: undefined, token, actsAs: acting?.name, isUnnamed: token === undefined };
+    const { certificates, checksTokens } = this.options;
+    if (certificates !== undefined || checksTokens) {
+      return { ...identityOf(certificates && certificate()), token };
     }
-    // With TLS, kv redis passes on the password itself, as it does the token of a user.
-    const knowsPassword = requiresToken === true && isOwn(tokenOfPassword(token));
-    return { ...identityOf(certificates && certificate()), token, knowsPassword };
+    return trustedPeer(token);
+  }
+
+  /** Without TLS, whoever gets in has the rights of the default user. */
+  #actorOf({ connection: client, peer }: Origin, { name }: Caller): Actor {
+    const actsAs = parseActingToken(peer.token)?.name;
+    const nameless = this.options.certificates === undefined ? DEFAULT_USER : "(server)";
+    return { user: name || (actsAs ?? nameless), client, via: actsAs === undefined ? "kv" : "front-end" };
+  }
+
+  #isTrusted(peer: Peer): boolean {
+    return peer.isMember || this.access.trusts?.(peer.token) === true;
   }
 
   #isUser(authorization: string): boolean {
@@ -291,28 +301,15 @@ export class RpcServer implements Services {
     }
   }
 
-  /** @throws KvError as `Access.admit` does */
-  #admit(peer: Peer, path: string): Caller {
-    if (
-      peer.isMember || peer.knowsPassword || this.options.certificates !== undefined ||
-      path.startsWith(HEALTH_SERVICE)
-    ) {
-      return this.access.admit(peer, path);
-    }
-    throw new UnauthenticatedError(
-      `the server's password is ${
-        (peer.token ?? NO_PASSWORD) !== NO_PASSWORD ? "another" : "needed"
-      }: set KV_REDIS_PASSWORD`,
-    );
-  }
-
   /** Ends the streams of callers whose rights have changed. A caller that still has access reconnects at once. */
   #checkRights(): void {
     for (const [stream, check] of this.#streams) {
       try {
         check();
       } catch (error) {
-        stream.cancel(asKvError(error));
+        // A machine may have opened the stream with a former secret, and must not give up.
+        const mayHaveNewToken = this.options.checksTokens && error instanceof UnauthenticatedError;
+        stream.cancel(mayHaveNewToken ? new UnreachableError(error.message) : asKvError(error));
       }
     }
   }
@@ -373,8 +370,6 @@ function bearerToken(authorization: string): string | undefined {
 function trustedCertificate(socket: TLSSocket): PeerCertificate {
   return socket.authorized ? socket.getPeerCertificate() : undefined;
 }
-
-const HEALTH_SERVICE = "/grpc.health.v1.Health/";
 
 function stopping(): UnreachableError {
   return new UnreachableError("the server is stopping");

@@ -76,7 +76,7 @@ serverTest(
   "each wrong or refused directive is named with its line, and nothing is created",
   async (dir, _, flags) => {
     const lines = [
-      'rename-command FLUSHALL ""',
+      "loadmodule json.so",
       "replicaof 127.0.0.1",
       "tls-auth-clients-user CN",
       "timeout soon",
@@ -87,7 +87,7 @@ serverTest(
     const { code, err } = await runKv(["server", `${dir}/redis.conf`, ...flags]);
     assertEquals([code, err.includes("hunter2"), existsSync(`${dir}/kv-server`)], [2, false, false], err);
     const problems = [
-      "rename-command",
+      "no modules",
       "replicaof",
       "user",
       "an integer",

@@ -5,36 +5,11 @@ import { existsSync } from "node:fs";
 import { Connection } from "./connection.ts";
 import { describeServer, type ServerDescription, writeServerData } from "./server_data.ts";
 import { checkOut } from "./sources.ts";
+import { Counter } from "../e2e/harness/counter.ts";
 import { Jobs } from "../e2e/harness/jobs.ts";
 import { loopbackPlaces, type Peer, Peers } from "../e2e/harness/peers.ts";
-import { CLIENT_TIMEOUT_MS, eventually, pause, TempDirectory } from "../e2e/harness/process.ts";
-import { messageOf } from "../../core/platform/errors.ts";
+import { CLIENT_TIMEOUT_MS, eventually, TempDirectory } from "../e2e/harness/process.ts";
 import { needs } from "../runner/tools.ts";
-
-const INCREMENT_PAUSE_MS = 20;
-
-/** Increments one key through `kv redis`. Every error, and every reply but the next number, is a failure. */
-class Counter implements AsyncDisposable {
-  readonly failures: string[] = [];
-  readonly #running: Promise<void>;
-  #isStopping = false;
-
-  constructor(redis: Connection) {
-    this.#running = this.#run(redis).catch((error) => void this.failures.push(messageOf(error)));
-  }
-
-  async [Symbol.asyncDispose](): Promise<void> {
-    this.#isStopping = true;
-    await this.#running;
-  }
-
-  async #run(redis: Connection): Promise<void> {
-    for (let count = 1; !this.#isStopping; count++) {
-      assertEquals(await redis.send("INCR", "counter"), count);
-      await pause(INCREMENT_PAUSE_MS);
-    }
-  }
-}
 
 async function connect(address: string, { password }: Peers): Promise<Connection> {
   const redis = new Connection(address);

@@ -14,6 +14,7 @@ import { type EnsembleMember, type Properties, writeConfiguration } from "../../
 import { type JavaCommand, javaCommand } from "../../zookeeper/java.ts";
 import type { Coordinator } from "../../../core/coordination/coordinator.ts";
 import { reconfigure } from "../../../core/coordination/zookeeper_reconfig.ts";
+import { secretOf } from "../../../core/membership/secret_switch.ts";
 import type {
   LocalZooKeeper,
   QuorumCertificate,
@@ -57,7 +58,8 @@ interface Prepared {
   readonly coordinator: Coordinator;
   /** With the host at which kv connects to it. */
   readonly own: EnsembleMember;
-  readonly login: string | undefined;
+  /** That of the server's latest start. Undefined with TLS, and in an ensemble of 0.4 without a password. */
+  readonly login: { current: string | undefined };
   readonly listensEverywhere: boolean;
 }
 
@@ -80,14 +82,17 @@ export class JavaZooKeeper implements LocalZooKeeper {
 
   /** Checks that a server can run, and starts none yet. */
   static async prepare(plan: Plan, peers: Peers, world: ServerWorld): Promise<JavaZooKeeper> {
-    const { config, password } = plan;
+    const { config } = plan;
     const command = await javaCommand(directoryOf(plan));
     const member = ensembleMemberOf({ id: 0, address: addressBeside(peers.self, "node") });
     await awaitFreePorts(peers.listenHost, member.ports, world.clock);
     const own = { ...member, host: peers.listenHost === member.host ? member.host : "127.0.0.1" };
-    const needsLogin = world.certificates === undefined && password !== undefined;
-    const login = needsLogin ? `kv:${tokenOfPassword(password)}` : undefined;
-    const coordinator = await zookeeper({ ...config, zk: [clientAddressOf(own)] }, world, login);
+    const login: Prepared["login"] = { current: undefined };
+    const coordinator = await zookeeper(
+      { ...config, zk: [clientAddressOf(own)] },
+      world,
+      () => login.current,
+    );
     const listensEverywhere = await mustListenEverywhere(plan, peers);
     return new JavaZooKeeper(plan, peers, world, { command, coordinator, own, login, listensEverywhere });
   }
@@ -121,6 +126,8 @@ export class JavaZooKeeper implements LocalZooKeeper {
     const directory = this.#directory;
     // A server that has waited without data leaves files behind with which it cannot start again.
     if (!this.hasData()) rmSync(directory, { recursive: true, force: true });
+    const secret = certificate === undefined ? tokenOfPassword(plan.password) : secretOf(certificate);
+    login.current = certificates === undefined && secret !== undefined ? `kv:${secret}` : undefined;
     const isSaved = list.version > 0;
     const local = {
       ...own,
@@ -131,7 +138,7 @@ export class JavaZooKeeper implements LocalZooKeeper {
     };
     const path = writeConfiguration(local, isSaved ? [] : list.voters.map(ensembleMemberOf), {
       ...TIMING,
-      ...superuser(certificates?.subject, login),
+      ...superuser(certificates?.subject, login.current),
       ...certificate && RECONFIGURABLE,
       ...isSaved && { dynamicConfigFile: this.#listPath(list.version) },
       "quorumListenOnAllIPs": listensEverywhere,
@@ -174,7 +181,11 @@ export class JavaZooKeeper implements LocalZooKeeper {
 
   changeVoters(voters: readonly Voter[], version: number): Promise<void> {
     const { own, login } = this.prepared;
-    const options = { ...this.world, sessionTimeoutMs: this.plan.config.sessionTimeoutMs, login };
+    const options = {
+      ...this.world,
+      sessionTimeoutMs: this.plan.config.sessionTimeoutMs,
+      login: () => login.current,
+    };
     return reconfigure(options, clientAddressOf(own), voters.map(lineOf), version);
   }
 
@@ -232,7 +243,7 @@ async function mustListenEverywhere({ io }: Plan, { self, listenHost }: Peers): 
   return true;
 }
 
-/** kv is let in whatever the ACLs say, so that its password or certificate can change. */
+/** kv is let in whatever the ACLs say, so that its secret or certificate can change. */
 function superuser(subject: string | undefined, login: string | undefined): Properties {
   if (subject !== undefined) {
     return { "X509AuthenticationProvider.superUser": subject.split(", ").reverse().join() };

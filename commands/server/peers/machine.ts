@@ -10,6 +10,7 @@ import { realWorld, zookeeper } from "../../servers.ts";
 import type { Started } from "../../up/cluster.ts";
 import { found } from "../../../core/cluster/founding.ts";
 import { pathsBelow } from "../../../core/cluster/registry.ts";
+import { SharedSecret } from "../../../core/cluster/shared_secret.ts";
 import { readSavedNode } from "../../../core/coordination/embedded.ts";
 import { boundHost } from "../../../core/frontend/config/values.ts";
 import { DrainedError, MemberFiles } from "../../../core/membership/member_files.ts";
@@ -58,7 +59,7 @@ export function peerMachine(plan: Plan): Machine {
     about:
       `a write needs ${config.minInSync} machines. Clients in Sentinel mode ask any of them for ${config.sentinelName}`,
     coordinate: (started) =>
-      hasOwnEnsemble(plan) ? joinPeers(plan, peers, started) : joinEnsemble(plan, peers),
+      hasOwnEnsemble(plan) ? joinPeers(plan, peers, started) : joinEnsemble(plan, peers, started),
   };
 }
 
@@ -95,8 +96,8 @@ function peersOf(plan: Plan): Peers {
 
 /** The machines make an ensemble among themselves. */
 async function joinPeers(plan: Plan, peers: Peers, started: Started): Promise<Coordination> {
-  const { config, directory, password } = plan;
-  const world = await realWorld(config, "peers", password);
+  const { config, directory, credentials } = plan;
+  const world = await realWorld(config, "peers", credentials);
   const files = new MemberFiles(world.disk, directory);
   if (files.aloneBy() !== undefined) {
     throw new KvError(
@@ -104,6 +105,8 @@ async function joinPeers(plan: Plan, peers: Peers, started: Started): Promise<Co
       `${directory} is set to run alone, by kv admin keep-only or recover. Start it once without --peers; after that it can have peers again`,
     );
   }
+  const { secrets } = credentials;
+  secrets.keepIn(world.disk, directory, files.isMember());
   const loneRing = loneRingOf(plan, world.disk);
   const peer = new Peer({
     world,
@@ -111,6 +114,7 @@ async function joinPeers(plan: Plan, peers: Peers, started: Started): Promise<Co
     directory,
     address: addressBeside(peers.self, "node"),
     masterAddress: addressBeside(peers.self, "master"),
+    secrets,
     listedVoters: listedVotersOf(peers.all),
     zooKeeper: await JavaZooKeeper.prepare(plan, peers, await realWorld(config, "zookeeper")),
     loneRing: loneRing === undefined ? undefined : parseRing(loneRing),
@@ -119,22 +123,27 @@ async function joinPeers(plan: Plan, peers: Peers, started: Started): Promise<Co
   });
   started.add(() => peer.stop().finally(() => world.transport.close()));
   await peer.check();
-  return { coordinator: peer.coordinator, peer };
+  return { coordinator: peer.coordinator, peer, rotateSecret: (call) => peer.rotateSecret(call) };
 }
 
 /** The machines use the operator's ensemble. */
-async function joinEnsemble(plan: Plan, peers: Peers): Promise<Coordination> {
-  const { config, directory } = plan;
+async function joinEnsemble(plan: Plan, peers: Peers, started: Started): Promise<Coordination> {
+  const { config, directory, credentials: { secrets, rings } } = plan;
   const world = await realWorld(config, "zookeeper");
   const coordinator = await zookeeper(config, world);
   const files = new MemberFiles(world.disk, directory);
-  if (files.isMember()) return { coordinator };
+  secrets.keepIn(world.disk, directory, files.isMember());
+  const shared = new SharedSecret({ ...world, coordinator, root: config.root, secrets, rings });
+  started.add(() => shared.stop());
+  void shared.run();
+  const coordination = { coordinator, rotateSecret: () => shared.rotate() };
+  if (files.isMember()) return coordination;
   await found(coordinator, { ...peers, root: config.root, ring: loneRingOf(plan, world.disk) }, world);
   // A lone server that the cluster refuses, for having other data, can still start alone.
   using directories = await Directories.check(world, config, [`${directory}/node`]);
   await directories.join(coordinator);
   files.save();
-  return { coordinator };
+  return coordination;
 }
 
 /** The ring document that the directory had when it ran alone. */

@@ -31,7 +31,9 @@ export async function usersOf(client: Client, ring: Ring): Promise<readonly User
 }
 
 /** Older servers stored any hash and any access level. The JSON has what these amount to. */
-export function userToJson({ name, tokenHash, admin, rules, acl }: User): Readonly<Record<string, unknown>> {
+export function userToJson(
+  { name, tokenHash, admin, rules, acl, serverWide }: User,
+): Readonly<Record<string, unknown>> {
   return {
     name,
     tokenHash: TOKEN_HASH.test(tokenHash) ? tokenHash : "",
@@ -41,6 +43,7 @@ export function userToJson({ name, tokenHash, admin, rules, acl }: User): Readon
       access: ACCESS_WORDS[Math.max(KeyAccess.NONE, Math.min(KeyAccess.WRITE, access))],
     })),
     ...acl && { acl: acl.rules },
+    ...serverWide !== undefined && { serverWide },
   };
 }
 
@@ -53,14 +56,21 @@ export function usersFromJson(json: unknown): User[] {
 }
 
 function userFromJson(json: unknown): User {
-  const { name, tokenHash, admin, rules, acl } = objectOf(json, "a user");
+  const { name, tokenHash, admin, rules, acl, serverWide } = objectOf(json, "a user");
   const isWellFormed = typeof name === "string" && typeof tokenHash === "string" &&
     TOKEN_HASH.test(tokenHash) && typeof admin === "boolean" && Array.isArray(rules);
   if (!isWellFormed) throw new FieldError('a user needs "name", "tokenHash", "admin" and "rules"');
   if (acl !== undefined && !(Array.isArray(acl) && acl.every((rule) => typeof rule === "string"))) {
     throw new FieldError('"acl" is not an array of strings');
   }
-  const user = { name, tokenHash, admin, rules: rules.map(ruleFromJson), ...acl && { acl: { rules: acl } } };
+  const user = {
+    name,
+    tokenHash,
+    admin,
+    rules: rules.map(ruleFromJson),
+    ...acl && { acl: { rules: acl } },
+    ...typeof serverWide === "string" && { serverWide },
+  };
   let users: readonly User[] | string = [];
   for (const change of changesFor(user, [])) {
     users = withUserChange(users, { name, change });

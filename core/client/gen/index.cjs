@@ -1532,7 +1532,8 @@ function createBaseUser() {
     tokenHash: "",
     admin: false,
     rules: [],
-    acl: void 0
+    acl: void 0,
+    serverWide: void 0
   };
 }
 var User = {
@@ -1551,6 +1552,9 @@ var User = {
     }
     if (message.acl !== void 0) {
       Acl.encode(message.acl, writer.uint32(42).fork()).ldelim();
+    }
+    if (message.serverWide !== void 0) {
+      writer.uint32(50).string(message.serverWide);
     }
     return writer;
   },
@@ -1592,6 +1596,12 @@ var User = {
           }
           message.acl = Acl.decode(reader, reader.uint32(), message.acl);
           continue;
+        case 6:
+          if (tag !== 50) {
+            break;
+          }
+          message.serverWide = reader.string();
+          continue;
       }
       reader.skip(tag);
     }
@@ -1604,7 +1614,8 @@ var User = {
       tokenHash: isSet(object.tokenHash) ? globalThis.String(object.tokenHash) : "",
       admin: isSet(object.admin) ? globalThis.Boolean(object.admin) : false,
       rules: globalThis.Array.isArray(object?.rules) ? object.rules.map((e) => Rule.fromJSON(e)) : [],
-      acl: isSet(object.acl) ? Acl.fromJSON(object.acl) : void 0
+      acl: isSet(object.acl) ? Acl.fromJSON(object.acl) : void 0,
+      serverWide: isSet(object.serverWide) ? globalThis.String(object.serverWide) : void 0
     };
   },
   toJSON(message) {
@@ -1623,6 +1634,141 @@ var User = {
     }
     if (message.acl !== void 0) {
       obj.acl = Acl.toJSON(message.acl);
+    }
+    if (message.serverWide !== void 0) {
+      obj.serverWide = message.serverWide;
+    }
+    return obj;
+  }
+};
+function createBasePassword() {
+  return {
+    hash: "",
+    tokenHash: "",
+    machines: []
+  };
+}
+var Password = {
+  encode(message, writer = Writer.create()) {
+    if (message.hash !== "") {
+      writer.uint32(10).string(message.hash);
+    }
+    if (message.tokenHash !== "") {
+      writer.uint32(18).string(message.tokenHash);
+    }
+    for (const v of message.machines) {
+      writer.uint32(26).string(v);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBasePassword();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          message.hash = reader.string();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+          message.tokenHash = reader.string();
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+          reader.countElement();
+          message.machines.push(reader.string());
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  },
+  fromJSON(object) {
+    return {
+      hash: isSet(object.hash) ? globalThis.String(object.hash) : "",
+      tokenHash: isSet(object.tokenHash) ? globalThis.String(object.tokenHash) : "",
+      machines: globalThis.Array.isArray(object?.machines) ? object.machines.map((e) => globalThis.String(e)) : []
+    };
+  },
+  toJSON(message) {
+    const obj = {};
+    if (message.hash !== "") {
+      obj.hash = message.hash;
+    }
+    if (message.tokenHash !== "") {
+      obj.tokenHash = message.tokenHash;
+    }
+    if (message.machines?.length) {
+      obj.machines = message.machines;
+    }
+    return obj;
+  }
+};
+function createBasePasswords() {
+  return {
+    isRequired: false,
+    known: []
+  };
+}
+var Passwords = {
+  encode(message, writer = Writer.create()) {
+    if (message.isRequired !== false) {
+      writer.uint32(8).bool(message.isRequired);
+    }
+    for (const v of message.known) {
+      Password.encode(v, writer.uint32(18).fork()).ldelim();
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBasePasswords();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+          message.isRequired = reader.bool();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+          reader.countElement();
+          message.known.push(Password.decode(reader, reader.uint32()));
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  },
+  fromJSON(object) {
+    return {
+      isRequired: isSet(object.isRequired) ? globalThis.Boolean(object.isRequired) : false,
+      known: globalThis.Array.isArray(object?.known) ? object.known.map((e) => Password.fromJSON(e)) : []
+    };
+  },
+  toJSON(message) {
+    const obj = {};
+    if (message.isRequired !== false) {
+      obj.isRequired = message.isRequired;
+    }
+    if (message.known?.length) {
+      obj.known = message.known.map((e) => Password.toJSON(e));
     }
     return obj;
   }
@@ -1694,6 +1840,7 @@ function createBaseRing() {
     maxmemory: void 0,
     following: void 0,
     keyspaceEvents: void 0,
+    passwords: void 0,
     departed: [],
     lastMember: void 0,
     archiving: void 0
@@ -1760,6 +1907,9 @@ var Ring = {
     }
     if (message.keyspaceEvents !== void 0) {
       writer.uint32(210).string(message.keyspaceEvents);
+    }
+    if (message.passwords !== void 0) {
+      Passwords.encode(message.passwords, writer.uint32(242).fork()).ldelim();
     }
     for (const v of message.departed) {
       Departure.encode(v, writer.uint32(322).fork()).ldelim();
@@ -1905,6 +2055,12 @@ var Ring = {
           }
           message.keyspaceEvents = reader.string();
           continue;
+        case 30:
+          if (tag !== 242) {
+            break;
+          }
+          message.passwords = Passwords.decode(reader, reader.uint32(), message.passwords);
+          continue;
         case 40:
           if (tag !== 322) {
             break;
@@ -1952,6 +2108,7 @@ var Ring = {
       maxmemory: isSet(object.maxmemory) ? Maxmemory.fromJSON(object.maxmemory) : void 0,
       following: isSet(object.following) ? Following.fromJSON(object.following) : void 0,
       keyspaceEvents: isSet(object.keyspaceEvents) ? globalThis.String(object.keyspaceEvents) : void 0,
+      passwords: isSet(object.passwords) ? Passwords.fromJSON(object.passwords) : void 0,
       departed: globalThis.Array.isArray(object?.departed) ? object.departed.map((e) => Departure.fromJSON(e)) : [],
       lastMember: isSet(object.lastMember) ? globalThis.String(object.lastMember) : void 0,
       archiving: isSet(object.archiving) ? Archiving.fromJSON(object.archiving) : void 0
@@ -2018,6 +2175,9 @@ var Ring = {
     }
     if (message.keyspaceEvents !== void 0) {
       obj.keyspaceEvents = message.keyspaceEvents;
+    }
+    if (message.passwords !== void 0) {
+      obj.passwords = Passwords.toJSON(message.passwords);
     }
     if (message.departed?.length) {
       obj.departed = message.departed.map((e) => Departure.toJSON(e));
@@ -2917,7 +3077,8 @@ var RaiseVersionsRequest = {
 function createBaseChangeUserRequest() {
   return {
     name: "",
-    change: void 0
+    change: void 0,
+    passwords: void 0
   };
 }
 var ChangeUserRequest = {
@@ -2941,6 +3102,9 @@ var ChangeUserRequest = {
       case "edits":
         UserEdits.encode(message.change.edits, writer.uint32(50).fork()).ldelim();
         break;
+    }
+    if (message.passwords !== void 0) {
+      PasswordChange.encode(message.passwords, writer.uint32(58).fork()).ldelim();
     }
     return writer;
   },
@@ -3002,6 +3166,169 @@ var ChangeUserRequest = {
             edits: UserEdits.decode(reader, reader.uint32(), message.change?.$case === "edits" ? message.change.edits : void 0)
           };
           continue;
+        case 7:
+          if (tag !== 58) {
+            break;
+          }
+          message.passwords = PasswordChange.decode(reader, reader.uint32(), message.passwords);
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBasePasswordChange() {
+  return {
+    added: [],
+    requirepass: void 0,
+    configured: void 0
+  };
+}
+var PasswordChange = {
+  encode(message, writer = Writer.create()) {
+    for (const v of message.added) {
+      Password.encode(v, writer.uint32(10).fork()).ldelim();
+    }
+    if (message.requirepass !== void 0) {
+      Password.encode(message.requirepass, writer.uint32(18).fork()).ldelim();
+    }
+    if (message.configured !== void 0) {
+      ConfiguredPassword.encode(message.configured, writer.uint32(26).fork()).ldelim();
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBasePasswordChange();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          reader.countElement();
+          message.added.push(Password.decode(reader, reader.uint32()));
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+          message.requirepass = Password.decode(reader, reader.uint32(), message.requirepass);
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+          message.configured = ConfiguredPassword.decode(reader, reader.uint32(), message.configured);
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseConfiguredPassword() {
+  return {
+    machine: "",
+    password: void 0,
+    isChanged: false,
+    declaresDefault: false
+  };
+}
+var ConfiguredPassword = {
+  encode(message, writer = Writer.create()) {
+    if (message.machine !== "") {
+      writer.uint32(10).string(message.machine);
+    }
+    if (message.password !== void 0) {
+      Password.encode(message.password, writer.uint32(18).fork()).ldelim();
+    }
+    if (message.isChanged !== false) {
+      writer.uint32(24).bool(message.isChanged);
+    }
+    if (message.declaresDefault !== false) {
+      writer.uint32(32).bool(message.declaresDefault);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseConfiguredPassword();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          message.machine = reader.string();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+          message.password = Password.decode(reader, reader.uint32(), message.password);
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+          message.isChanged = reader.bool();
+          continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+          message.declaresDefault = reader.bool();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseRotateSecretRequest() {
+  return {};
+}
+var RotateSecretRequest = {
+  encode(_, writer = Writer.create()) {
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseRotateSecretRequest();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseRotateSecretReply() {
+  return {};
+}
+var RotateSecretReply = {
+  encode(_, writer = Writer.create()) {
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseRotateSecretReply();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
       }
       reader.skip(tag);
     }
@@ -3604,6 +3931,15 @@ var AdminDefinition = {
       requestType: ChangeUserRequest,
       requestStream: false,
       responseType: Ring,
+      responseStream: false,
+      options: {}
+    },
+    /** To a node of `kv server --peers`: give the machines a new secret. Replies when none accepts the former one. */
+    rotateSecret: {
+      name: "RotateSecret",
+      requestType: RotateSecretRequest,
+      requestStream: false,
+      responseType: RotateSecretReply,
       responseStream: false,
       options: {}
     },
@@ -11972,7 +12308,7 @@ function refuse(what) {
   throw new KvError("invalid", `ring: ${what}`);
 }
 function ringFromMessage(message) {
-  const { settings, forced, departed, lastMember, users, versionsAbove, archiving, maxmemory, following, keyspaceEvents, replicas: _, ...others } = message;
+  const { settings, forced, departed, lastMember, users, passwords, versionsAbove, archiving, maxmemory, following, keyspaceEvents, replicas: _, ...others } = message;
   if (settings === void 0) return refuse("settings are missing");
   checkSettings(settings);
   const nodes = message.nodes.map(({ ref, address, label, leaving, standIn, zone, unfit }, i) => {
@@ -12022,6 +12358,9 @@ function ringFromMessage(message) {
     ...users.length > 0 ? {
       users
     } : {},
+    ...passwords && {
+      passwords
+    },
     ...versionsAbove === 0 ? {} : {
       versionsAbove
     },
@@ -12501,6 +12840,7 @@ var RECOVER_TIMEOUT_MS = 15e3;
 var ARCHIVE_TIMEOUT_MS = 6e4;
 var FLUSH_CUT_MS = 2e3;
 var FLUSH_NAME_MS = 500;
+var ROTATION_TIMEOUT_MS = 12e4;
 var Servers = class {
   options;
   source;
@@ -12610,6 +12950,14 @@ var Servers = class {
     ]);
     await Promise.allSettled(Array.from(servers, (address) => this.#awaitRing(address, ring.version)));
     return ring;
+  }
+  async rotateSecret() {
+    const { servers } = await this.status();
+    const node = servers.find(({ reply }) => reply !== void 0 && reply.role !== "master");
+    if (node === void 0) {
+      throw servers[0]?.error ?? new KvError("unavailable", "no node answers. See kv status");
+    }
+    await this.#change(node.address, admin.rotateSecret, {}, Math.max(this.timeoutMs, ROTATION_TIMEOUT_MS));
   }
   async #awaitRing(address, version) {
     const { clock, transport } = this.options;
@@ -14388,12 +14736,13 @@ function tokenOfPassword(password) {
 }
 
 // core/client/open.ts
-function openClient(addresses, { clock = systemClock, log, certificates, token: given = environment("KV_TOKEN"), password, ...others }, transportWith) {
+function openClient(addresses, { clock = systemClock, log, certificates, token: given = environment("KV_TOKEN"), password, serverToken, ...others }, transportWith) {
   const token = given === void 0 ? void 0 : parseToken(given);
   if (token !== void 0 && certificates === void 0) {
     throw new KvError("invalid", "a token needs encryption: set KV_TLS to the directory with ca.crt, or unset KV_TOKEN");
   }
-  const shown = certificates === void 0 ? tokenOfPassword(password ?? passwordOfEnvironment()) || NO_PASSWORD : token;
+  const passwordToken = tokenOfPassword(password ?? passwordOfEnvironment()) || NO_PASSWORD;
+  const shown = certificates === void 0 ? () => serverToken?.() ?? passwordToken : token;
   const transport = transportWith({
     clock,
     log,
@@ -15968,6 +16317,9 @@ var SLOW_KEEPALIVE = {
   periodMs: 3e4,
   timeoutMs: 2e4
 };
+function presentToken(token) {
+  return typeof token === "function" ? token() : token;
+}
 function channelOptions({ periodMs, timeoutMs }) {
   return {
     "grpc.keepalive_time_ms": periodMs,
@@ -15999,7 +16351,6 @@ var Channel = class {
   address;
   #client;
   #calls;
-  #metadata;
   #options;
   clock;
   /** When the oldest request since the last reply was sent; undefined if there is none. */
@@ -16010,13 +16361,11 @@ var Channel = class {
   constructor(address, options) {
     this.address = address;
     this.#calls = /* @__PURE__ */ new Set();
-    this.#metadata = new import_grpc_js2.Metadata();
     this.#repliedAtMs = -Infinity;
     this.#closing = false;
-    const { clock, keepalive = SLOW_KEEPALIVE, certificates, token } = options;
+    const { clock, keepalive = SLOW_KEEPALIVE, certificates } = options;
     this.#options = options;
     this.clock = clock;
-    if (token !== void 0) this.#metadata.set("authorization", `Bearer ${token}`);
     const settings = {
       ...channelOptions(keepalive),
       ...CLIENT_OPTIONS
@@ -16037,7 +16386,7 @@ var Channel = class {
     };
     this.#waitingSinceMs ??= this.clock.monotonicMs();
     return new Promise((resolve, reject) => {
-      const call = this.#client.makeUnaryRequest(path, same, same, request, this.#metadata, options, (error, reply) => {
+      const call = this.#client.makeUnaryRequest(path, same, same, request, this.#metadata(), options, (error, reply) => {
         this.#ended(call);
         if (!error) this.#replied();
         else if (error.code !== Status2.DEADLINE_EXCEEDED) this.#waitingSinceMs = void 0;
@@ -16058,7 +16407,7 @@ var Channel = class {
       closed
     };
     const { address, clock } = this;
-    const { certificates, token, directStreams = true } = this.#options;
+    const { certificates, directStreams = true } = this.#options;
     const open = () => {
       if (DIRECT_PATHS.has(path)) queueMicrotask(fellBack);
       return this.#grpcStream(path, listener);
@@ -16070,7 +16419,7 @@ var Channel = class {
     const wire = DIRECT_PATHS.has(path) && directStreams ? new DirectOrGrpc(connectTo(address, certificates), clock, {
       address,
       path,
-      token
+      token: presentToken(this.#options.token)
     }, fallback, listener) : open();
     this.#calls.add(wire);
     return wire;
@@ -16092,8 +16441,14 @@ var Channel = class {
     return this.call(routing.ping.path, Buffer.alloc(0), OPEN_TIMEOUT_MS).then(() => true, (error) => !(error instanceof UnreachableError));
   }
   /** On the wire, a method that takes one request is a stream of one request. */
+  #metadata() {
+    const metadata = new import_grpc_js2.Metadata();
+    const token = presentToken(this.#options.token);
+    if (token !== void 0) metadata.set("authorization", `Bearer ${token}`);
+    return metadata;
+  }
   #grpcStream(path, listener) {
-    const call = this.#client.makeBidiStreamRequest(path, same, same, this.#metadata);
+    const call = this.#client.makeBidiStreamRequest(path, same, same, this.#metadata());
     this.#waitingSinceMs ??= this.clock.monotonicMs();
     call.on("metadata", () => {
       this.#replied();

@@ -3,6 +3,7 @@
 import { OpenAccount } from "./open_account.ts";
 import type { AccountOptions, Accounts } from "../accounts.ts";
 import type { Account } from "../command.ts";
+import { defaultUserOf, impliedPasswords } from "../../acl/passwords.ts";
 import { Acl, userWith } from "../../acl/rules.ts";
 import { CommandError } from "../../keyspace/redis/reply.ts";
 import { hashOfToken } from "../../platform/certificates.ts";
@@ -12,7 +13,7 @@ import { DEFAULT_USER, loginToken } from "../../platform/password.ts";
 import type { Address, Cancel, Method, Transport } from "../../platform/ports.ts";
 import { membersOf, type Ring } from "../../ring/ring.ts";
 import { routing } from "../../rpc/messages.ts";
-import type { User } from "../../../proto/gen/kv/v1/ring.ts";
+import type { Password, User } from "../../../proto/gen/kv/v1/ring.ts";
 
 const CALL_TIMEOUT_MS = 2000;
 /** How often the tokens in use are checked again, in case that the end of a stream was missed. */
@@ -30,6 +31,8 @@ interface Login {
 export class CheckedAccounts implements Accounts {
   readonly anonymous = undefined;
   readonly needsLogin = true;
+  /** As of the last call of {@link users}. */
+  impliedPasswords: readonly Password[] = [];
   /** By the hash of the token. */
   readonly #logins = new Map<string, Login>();
   readonly #checks = new Map<string, Promise<OpenAccount | undefined>>();
@@ -63,9 +66,12 @@ export class CheckedAccounts implements Accounts {
 
   async users(asker: Account): Promise<readonly User[]> {
     const login = this.#logins.values().find(({ account }) => account === asker);
-    const users = login && (await this.#ask(login.account.transport, routing.getRing, {}))?.users;
-    if (users === undefined) throw new CommandError("NOPERM the user or its password has been removed");
-    return users.some(({ name }) => name === DEFAULT_USER) ? users : [...users, userWith(DEFAULT_USER)];
+    const ring = login && await this.#ask(login.account.transport, routing.getRing, {});
+    if (ring === undefined) throw new CommandError("NOPERM the user or its password has been removed");
+    this.impliedPasswords = impliedPasswords(ring);
+    const isDefault = ({ name }: User) => name === DEFAULT_USER;
+    const own = this.impliedPasswords.length > 0 ? defaultUserOf(ring) : ring.users.find(isDefault);
+    return [...ring.users.filter((user) => !isDefault(user)), own ?? userWith(DEFAULT_USER)];
   }
 
   async refresh(): Promise<void> {

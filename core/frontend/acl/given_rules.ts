@@ -1,17 +1,11 @@
 /** Checks the rules that a person has given, against the commands that a front end has. */
 
+import { isAbsentCommand } from "./absent_commands.ts";
 import type { CommandRow } from "../session.ts";
-import { words } from "../../acl/categories.ts";
 import { Acl, hashed, RuleError, rulesIn, UNKNOWN_NAME } from "../../acl/rules.ts";
 import { RULE_BYTES_MAX } from "../../acl/users.ts";
 import type { User } from "../../../proto/gen/kv/v1/ring.ts";
 
-/** Rules may name these commands of Redis and Valkey, which nobody can run in kv. */
-const ABSENT = new Set(words(`
-  pfdebug pfselftest restore-asking commandlog hotkeys client|capa client|import-source
-  module|load module|loadex module|unload script|show
-  stralgo post host: delex digest increx trimslots xackdel xcfgset xdelex xidmprecord xnack
-`));
 /** Redis has more subcommands of these than kv's rows list. */
 const OPEN_ENDED = ["cluster", "sentinel"];
 
@@ -24,7 +18,7 @@ export interface Vocabulary {
 function nameFault({ commands }: Vocabulary, rule: string): string | undefined {
   const [name = "", first, ...more] = rule.slice(1).split("|");
   const command = commands.get(name)?.command;
-  if (ABSENT.has(rule.slice(1))) return undefined;
+  if (isAbsentCommand(rule.slice(1))) return undefined;
   if (command === undefined) return UNKNOWN_NAME;
   if (first === undefined) return undefined;
   const isSubcommand = OPEN_ENDED.includes(name) || command.subcommands?.has(first) === true;

@@ -3,14 +3,20 @@
 import { checkedRules } from "./given_rules.ts";
 import { quotable } from "../errors.ts";
 import type { ClientSession } from "../session.ts";
+import { passwordOf, passwordsIn } from "../../acl/passwords.ts";
 import { Acl, RuleError, UNMATCHED, userWith } from "../../acl/rules.ts";
 import { editing, nameFault } from "../../acl/users.ts";
 import { CommandError } from "../../keyspace/redis/reply.ts";
 import { DEFAULT_USER } from "../../platform/password.ts";
-import type { User } from "../../../proto/gen/kv/v1/ring.ts";
+import type { Password, User } from "../../../proto/gen/kv/v1/ring.ts";
 
 /** Resolves when the rules apply at this front end, and at all servers that reply. */
-export async function setUser(session: ClientSession, name: string, given: readonly string[]): Promise<void> {
+export async function setUser(
+  session: ClientSession,
+  name: string,
+  given: readonly string[],
+  requirepass?: Password,
+): Promise<void> {
   const { account, server: { accounts, commands } } = session;
   const fault = nameFault(name);
   if (fault !== undefined) throw new CommandError(`ERR ${fault}`);
@@ -20,7 +26,12 @@ export async function setUser(session: ClientSession, name: string, given: reado
   try {
     const rules = checkedRules(user, given, { commands, opensChannels });
     const edit = name === DEFAULT_USER ? editOfDefault(session, user, rules) : { rules, initial: blank };
-    await account.changeUsers(editing([{ name, ...edit }]));
+    const added = name === DEFAULT_USER
+      ? [...accounts.impliedPasswords ?? [], ...passwordsIn(name, given)]
+      : [];
+    const isForPasswords = requirepass !== undefined || rules.some((rule) => rule[0] === "#");
+    const passwords = isForPasswords && added.length > 0 ? { added, requirepass } : undefined;
+    await account.changeUsers({ ...editing([{ name, ...edit }]), passwords });
   } catch (error) {
     if (!(error instanceof RuleError)) throw error;
     const { message } = error;
@@ -36,12 +47,13 @@ export async function setUser(session: ClientSession, name: string, given: reado
 
 /** CONFIG SET requirepass. An empty password admits everybody. */
 export function setPassword(session: ClientSession, password: string): Promise<void> {
-  return setUser(session, DEFAULT_USER, password === "" ? ["nopass"] : ["resetpass", `>${password}`]);
+  if (password === "") return setUser(session, DEFAULT_USER, ["nopass"]);
+  return setUser(session, DEFAULT_USER, ["resetpass", `>${password}`], passwordOf(password));
 }
 
-/** The password of a front end enters the ring only with a change of the passwords. Until then a restart can change it. */
+/** Implied passwords enter the rules only with a change of the passwords, so that backups do not carry them along. */
 function editOfDefault({ server: { accounts } }: ClientSession, user: User, rules: string[]) {
-  const { passwordHash = "", needsLogin } = accounts;
+  const { impliedPasswords = [], needsLogin } = accounts;
   const acl = new Acl(user);
   if (needsLogin && !acl.takesAnyPassword && new Acl(user).apply(rules).takesAnyPassword) {
     throw new RuleError(
@@ -49,7 +61,7 @@ function editOfDefault({ server: { accounts } }: ClientSession, user: User, rule
       "A server that was started with a password or with --tls always asks for a login",
     );
   }
-  if (!acl.passwords.has(passwordHash)) return { rules, initial: user };
-  const own = rules.some((rule) => /^[#!]/.test(rule)) ? [`#${passwordHash}`] : [];
+  if (impliedPasswords.length === 0) return { rules, initial: user };
+  const own = rules.some((rule) => /^[#!]/.test(rule)) ? impliedPasswords.map(({ hash }) => `#${hash}`) : [];
   return { rules: [...own, ...rules], initial: acl.apply(["nopass"]).toUser() };
 }

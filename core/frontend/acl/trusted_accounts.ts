@@ -3,43 +3,50 @@
 import { OpenAccount } from "./open_account.ts";
 import type { AccountOptions, Accounts } from "../accounts.ts";
 import type { Account } from "../command.ts";
-import { Acl, OPEN_DEFAULT } from "../../acl/rules.ts";
+import { defaultUserOf, impliedPasswords, type LoginState, passwordOf } from "../../acl/passwords.ts";
+import { Acl } from "../../acl/rules.ts";
+import { editing } from "../../acl/users.ts";
 import { type RingListener, RingSource } from "../../client/ring_source.ts";
 import { binaryFromText } from "../../platform/bytes.ts";
+import { hashOfToken } from "../../platform/certificates.ts";
 import { Listeners } from "../../platform/listeners.ts";
-import { actingToken, DEFAULT_USER, hashOfPassword, tokenOfPassword } from "../../platform/password.ts";
+import { actingToken, DEFAULT_USER, tokenOfPassword } from "../../platform/password.ts";
 import type { Transport } from "../../platform/ports.ts";
 import { ACL_LEVEL, type Ring } from "../../ring/ring.ts";
-import type { User } from "../../../proto/gen/kv/v1/ring.ts";
+import type { Password, User } from "../../../proto/gen/kv/v1/ring.ts";
 
 const TIMEOUT_MS = 5000;
 
 /** Follows the ring, checks passwords itself, and tells the nodes for whom it acts. */
 export class TrustedAccounts implements Accounts, RingListener {
   readonly needsRing = false;
-  readonly passwordHash: string | undefined;
+  impliedPasswords: readonly Password[] = [];
   trouble: (() => string) | undefined = () => this.#source.trouble;
   readonly #revoked = new Listeners<[Account]>();
   readonly onRevoked = this.#revoked.add;
   readonly #changed = new Listeners<[]>();
   readonly onChange = this.#changed.add;
   /** By name. Both always have the default user. */
-  #users: ReadonlyMap<string, User>;
+  #users: ReadonlyMap<string, User> = new Map();
   readonly #accounts = new Map<string, OpenAccount>();
   readonly #transport: Transport;
   readonly #source: RingSource;
+  /** The hashes of the passwords that are on their way to the master. */
+  readonly #beingAdded = new Set<string>();
+  /** The one that this front end was started with. */
+  readonly #own: Password | undefined;
 
   constructor(private readonly options: AccountOptions, private readonly password?: string) {
-    this.passwordHash = password === undefined ? undefined : hashOfPassword(binaryFromText(password));
-    this.#users = this.#withDefault([]);
+    this.#own = password === undefined ? undefined : passwordOf(binaryFromText(password));
+    this.#adopt({});
     this.#accountOf(DEFAULT_USER);
-    this.#transport = options.transportOf(tokenOfPassword(password));
+    this.#transport = options.serverTransportOf?.() ?? options.transportOf(tokenOfPassword(password));
     this.#source = new RingSource({ ...options, transport: this.#transport });
     this.#source.start(this);
   }
 
   get needsLogin(): boolean {
-    return this.password !== undefined;
+    return this.password !== undefined || this.impliedPasswords.length > 0;
   }
 
   get anonymous(): Account | undefined {
@@ -52,7 +59,15 @@ export class TrustedAccounts implements Accounts, RingListener {
     await this.ring();
     // Another front end may just have changed the user.
     if (!this.#accepts(name, password)) await this.refresh();
-    return this.#accepts(name, password) ? this.#accountOf(name) : undefined;
+    if (!this.#accepts(name, password)) return undefined;
+    if (name === DEFAULT_USER) this.#makeKnown(password);
+    return this.#accountOf(name);
+  }
+
+  /** The name of the user who has this token of `kv user add`. */
+  holderOf(token: string): string | undefined {
+    const hash = hashOfToken(token);
+    return this.#users.values().find(({ tokenHash }) => tokenHash === hash)?.name;
   }
 
   async users(): Promise<readonly User[]> {
@@ -70,9 +85,9 @@ export class TrustedAccounts implements Accounts, RingListener {
     return this.#source.wait(timeoutMs);
   }
 
-  ringChanged({ level, users = [] }: Ring): void {
-    // An older node would give each of them all rights.
-    this.#users = this.#withDefault(level >= ACL_LEVEL ? users : []);
+  ringChanged(ring: Ring): void {
+    // An older node would give each of the users all rights.
+    this.#adopt(ring.level >= ACL_LEVEL ? ring : {});
     let hasChanged = this.trouble !== undefined;
     this.trouble = undefined;
     for (const [name, account] of this.#accounts) {
@@ -107,18 +122,33 @@ export class TrustedAccounts implements Accounts, RingListener {
   #accountOf(name: string): OpenAccount {
     let account = this.#accounts.get(name);
     if (account === undefined) {
-      const transport = this.options.transportOf(actingToken(name, tokenOfPassword(this.password)));
+      const transport = this.options.serverTransportOf?.(name) ??
+        this.options.transportOf(actingToken(name, tokenOfPassword(this.password)));
       this.#accounts.set(name, account = new OpenAccount(this.#users.get(name)!, transport, this.options));
     }
     return account;
   }
 
-  /** A default user who needs no password needs that of this front end, if it has one. */
-  #withDefault(users: readonly User[]): Map<string, User> {
-    const acl = new Acl(
-      users.find(({ name, acl }) => name === DEFAULT_USER && acl !== undefined) ?? OPEN_DEFAULT,
-    );
-    if (acl.takesAnyPassword && this.passwordHash !== undefined) acl.apply([`#${this.passwordHash}`]);
-    return new Map([...users, acl.toUser()].map((user) => [user.name, user]));
+  #adopt(state: LoginState): void {
+    this.impliedPasswords = impliedPasswords(state, this.#own);
+    const users = [...state.users ?? [], defaultUserOf(state, this.#own)];
+    this.#users = new Map(users.map((user) => [user.name, user]));
+  }
+
+  /**
+   * kv's own port gets a token that is made from the password. If the password was given only as a hash, the ring cannot
+   * recognize that token until somebody logs in with the password here.
+   */
+  #makeKnown(password: string): void {
+    const passwords = this.#source.current?.passwords;
+    const account = this.#accountOf(DEFAULT_USER);
+    if (!passwords?.isRequired || !account.rights.isUnrestricted || this.impliedPasswords.length > 0) return;
+    const added = passwordOf(password);
+    if (this.#beingAdded.has(added.hash) || passwords.known.some(({ hash }) => hash === added.hash)) return;
+    this.#beingAdded.add(added.hash);
+    // A login needs no master. The next one tries again.
+    account.changeUsers({ ...editing([]), passwords: { added: [added] } })
+      .catch(() => {})
+      .finally(() => this.#beingAdded.delete(added.hash));
   }
 }

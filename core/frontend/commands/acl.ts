@@ -6,7 +6,7 @@ import { AclLog } from "../acl/log.ts";
 import { setUser } from "../acl/set_user.ts";
 import { quotable } from "../errors.ts";
 import type { ClientSession, SessionCommand } from "../session.ts";
-import { CATEGORIES, categoriesOf } from "../../acl/categories.ts";
+import { CATEGORIES, categoriesOf, EMPTY_CATEGORIES } from "../../acl/categories.ts";
 import { Permissions } from "../../acl/permissions.ts";
 import { Acl, lineOf, type Selector } from "../../acl/rules.ts";
 import { editing } from "../../acl/users.ts";
@@ -68,6 +68,7 @@ function optionIn(args: Args): string | undefined {
 function categories({ server }: ClientSession, args: Args): Reply {
   const category = optionIn(args);
   if (category === undefined) return CATEGORIES;
+  if (EMPTY_CATEGORIES.includes(category)) return [];
   if (!CATEGORIES.includes(category)) throw new CommandError(`ERR Unknown category '${quotable(args[2]!)}'`);
   return [...server.commands.values()].flatMap(({ command }) =>
     [...command.subcommands?.keys() ?? [""]].filter((each) => categoriesOf(command, each).includes(category))

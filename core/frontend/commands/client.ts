@@ -93,7 +93,8 @@ async function list(session: ClientSession, args: Args): Promise<Reply> {
     option === "id" ? args.slice(3).map((word) => parseInteger(word, "ERR Invalid client ID")) : [],
   );
   if (option !== undefined && type.length + ids.size === 0) throw syntaxError();
-  const own = linesOf(visibleTo(session), type);
+  const seesAll = session.account.rights.seesWholeServer("client|list");
+  const own = linesOf(seesAll ? [...session.server.sessions.values()] : visibleTo(session), type);
   const peers = await askPeers(session, "client|list", type);
   const others = peers.flatMap(({ items }) => items).filter((line) => /^id=\d+ [^\r\n]*\n$/.test(line));
   const named = option === undefined ? await session.account.backend.namedClients(session.server.id) : [];

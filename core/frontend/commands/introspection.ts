@@ -8,15 +8,19 @@ import { categoriesOf } from "../../acl/categories.ts";
 import { type Args, type CommandSpec, hasArity, keysOf } from "../../keyspace/redis/command.ts";
 import { matchesGlob } from "../../keyspace/redis/glob.ts";
 import { syntaxError } from "../../keyspace/redis/errors.ts";
+import { realName } from "../../keyspace/redis/renames.ts";
 import { CommandError, type Reply } from "../../keyspace/redis/reply.ts";
 import { flaggedKeys, type KeySpec, keySpecsOf } from "../../acl/key_specs.ts";
 
 function specsOf({ server }: ClientSession): CommandSpec[] {
-  return [...server.commands.values()].map(({ command }) => command);
+  const { commands, renames } = server;
+  const isOn = ({ name }: CommandSpec) =>
+    renames === undefined || !renames.sent.includes(name) || renames.real.includes(name);
+  return [...commands.values()].map(({ command }) => command).filter(isOn);
 }
 
 function named({ server }: ClientSession, name: string): CommandSpec | undefined {
-  return server.commands.get(name.toLowerCase())?.command;
+  return server.commands.get(realName(server.renames, name).toLowerCase())?.command;
 }
 
 function words(texts: readonly string[]): Reply {
@@ -100,8 +104,10 @@ function infoOf(command: CommandSpec, subcommand?: string): Reply {
 }
 
 /** The titles that the arguments name, such as `get` or `client|list`; all commands if they name none. */
-function chosen({ server }: ClientSession, args: Args): string[] {
-  return args.length > 2 ? args.slice(2).map((word) => word.toLowerCase()) : [...server.commands.keys()];
+function chosen(session: ClientSession, args: Args): string[] {
+  return args.length > 2
+    ? args.slice(2).map((word) => word.toLowerCase())
+    : specsOf(session).map(({ name }) => name);
 }
 
 function info(session: ClientSession, args: Args): Reply {
@@ -165,7 +171,7 @@ export const COMMAND_COMMAND: SessionCommand = withSubcommands(
   { name: "command", arity: -1, flags: [], group: "server" },
   {
     "": { arity: 1, run: info },
-    "count": { arity: 2, run: ({ server }) => server.commands.size },
+    "count": { arity: 2, run: (session) => specsOf(session).length },
     "info": { arity: -2, usage: "[<name> ...]", run: info },
     "docs": { arity: -2, usage: "[<name> ...]", run: docs },
     "list": { arity: -2, usage: "[FILTERBY MODULE|ACLCAT|PATTERN <value>]", run: list },

@@ -51,8 +51,11 @@ function sync(session: ClientSession): Encoded {
   const { snapshot } = server.process;
   const syncs = server.shared(Syncs);
   if (snapshot === undefined || syncs.replicas.has(session)) throw new CommandError(`ERR ${NO_REPLICAS}`);
-  if (!session.account.rights.readsAllKeys) {
-    throw new CommandError("NOPERM a snapshot needs the right to read all keys");
+  const { rights } = session.account;
+  if (!rights.readsAllKeys && !rights.seesWholeServer("sync")) {
+    throw new CommandError(
+      "NOPERM a snapshot needs the right to read all keys, or the rule +sync without key patterns",
+    );
   }
   session.takesSnapshot = true;
   const waiting = new AbortController();

@@ -104,6 +104,7 @@ async function exec(session: ClientSession): Promise<Reply | Encoded> {
       watched,
       isNoTouch: session.isNoTouch,
       stringBytesMax: session.server.limits.bulkBytes,
+      renames: session.server.renames,
       isMonitored: session.shared(Observer).feed.isWanted,
       scripts,
     };

@@ -190,3 +190,11 @@ export const SAVE_POINTS: Value<readonly string[]> = {
   complaint: () => "Invalid save parameters",
   accumulates: true,
 };
+
+/** Each line adds a command and its new name. */
+export const RENAMES: Value<readonly (readonly [string, string])[]> = {
+  default: [],
+  form: 'a command and its new name, or "" to turn it off',
+  read: (words, before) => words.length === 2 ? [...before, [words[0]!, words[1]!]] : undefined,
+  text: (pairs) => pairs.map((pair) => JSON.stringify(pair)).join(" "),
+};

@@ -8,9 +8,11 @@ import { Settings } from "./settings.ts";
 import { SlowLog } from "./slow_log.ts";
 import { Spikes } from "./spikes.ts";
 import { logDenial } from "../acl/log.ts";
+import { actorOf } from "../audit.ts";
 import { ParameterStore } from "../config/store.ts";
 import { countError } from "../refusals.ts";
 import type { Executed } from "../session.ts";
+import { logChange } from "../../platform/audit.ts";
 
 /** One for a front end. */
 export class Observer {
@@ -47,6 +49,8 @@ export class Observer {
       if (completion.script !== undefined) {
         this.#scriptLog.write(session, completion.script);
         for (const denial of completion.script.denials) logDenial(session, denial, "lua");
+        const { flushes } = completion.script;
+        if (flushes !== undefined) logChange(session.world.log, actorOf(session), [flushes]);
       }
     }
     if (isShownLate(command)) this.feed.finished(call, executed);

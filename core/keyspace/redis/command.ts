@@ -6,7 +6,7 @@ import type { RowType } from "../rows.ts";
 import type { Steps } from "../steps.ts";
 import type { Protocol, Reply } from "./reply.ts";
 import type { Trace } from "./trace.ts";
-import type { Relayed } from "../../../proto/gen/kv/v1/redis.ts";
+import type { Relayed, Renames } from "../../../proto/gen/kv/v1/redis.ts";
 
 /** A command's name and arguments, as binary strings. */
 export type Args = readonly string[];
@@ -26,6 +26,8 @@ export interface Session extends Context {
   isReplay: boolean;
   /** No command extends a string beyond this. */
   stringBytesMax: number;
+  /** The names by which scripts call commands. */
+  renames: Renames | undefined;
   /** Undefined until it is needed. */
   trace: Trace | undefined;
   /** Runs another command without a pause, as scripts do. An error becomes its reply, and a command that would block times out. */

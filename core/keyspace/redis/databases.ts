@@ -10,6 +10,7 @@ import { parseCursor, parseScanOptions } from "./members/scan.ts";
 import { OK, type Reply } from "./reply.ts";
 import { summaryOf } from "../tree/deadlines.ts";
 import { parseIntegerIn } from "./numbers.ts";
+import { Trace } from "./trace.ts";
 import { parseDatabase } from "./connection.ts";
 
 /** A cursor is `slot * POSITIONS + position`. It stays a safe integer, which some clients need. */
@@ -136,10 +137,16 @@ function swapdb(session: Session, args: Args): Reply {
     put(a, key, inB, inA);
     put(b, key, inA, inB);
   }
+  noteFlush(session, `SWAPDB ${a} ${b}`);
   return OK;
 }
 
-function flush(session: Session, args: Args, dbs: Iterable<number>): Reply {
+/** The front end logs it, with the client's name. */
+function noteFlush(session: Session, change: string): void {
+  (session.trace ??= new Trace(false)).flushed(change);
+}
+
+function flush(session: Session, args: Args, dbs: readonly number[]): Reply {
   checkFlushMode(args);
   const databases = writableDatabases(session);
   for (const db of dbs) {
@@ -147,6 +154,7 @@ function flush(session: Session, args: Args, dbs: Iterable<number>): Reply {
       if (discardPages(session, key, db)) session.rows.write(db, key, undefined);
     }
   }
+  noteFlush(session, dbs.length === 1 ? `FLUSHDB ${dbs[0]}` : "FLUSHALL");
   return OK;
 }
 
@@ -157,5 +165,5 @@ export const WHOLE_DATABASE_COMMANDS: readonly RedisCommand[] = [
   { ...DATABASE_SPECS.randomkey, run: randomkey },
   { ...DATABASE_SPECS.dbsize, run: dbsize },
   { ...DATABASE_SPECS.flushdb, run: (session, args) => flush(session, args, [session.db]) },
-  { ...DATABASE_SPECS.flushall, run: (session, args) => flush(session, args, Array(DATABASES).keys()) },
+  { ...DATABASE_SPECS.flushall, run: (session, args) => flush(session, args, [...Array(DATABASES).keys()]) },
 ];

@@ -48,6 +48,7 @@ export function openSession(
     isInScript: false,
     scripts,
     relayed: undefined,
+    renames: undefined,
     isWoken: false,
     isReplay: false,
     stringBytesMax: STRING_BYTES_MAX,
@@ -138,6 +139,7 @@ export function runUnit(
   const session = openSession(context, unit.db, protocol, scripts);
   session.rights = rights;
   session.relayed = unit.relayed;
+  session.renames = unit.renames;
   session.isWoken = unit.awaited !== undefined;
   session.isReplay = unit.replay !== undefined;
   session.stringBytesMax = Math.min(unit.stringBytesMax ?? Infinity, STRING_BYTES_MAX);

@@ -67,6 +67,13 @@ export class Trace {
     if (denials.length < LOGS_MAX) denials.push({ reason, object: object.slice(0, LOG_BYTES_MAX) });
   }
 
+  /** `change` is such as `FLUSHDB 3`. */
+  flushed(change: string): void {
+    const trace = this.#opened;
+    const all = new Set([...trace.flushes?.split(", ") ?? [], change]);
+    trace.flushes = [...all].join(", ");
+  }
+
   get #opened(): ScriptTrace {
     return this.message ??= { calls: [], logs: [], denials: [], omittedCalls: 0, omittedLogs: 0 };
   }

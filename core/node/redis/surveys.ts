@@ -63,6 +63,7 @@ function onlyUserFor(caller: Caller, question: Uint8Array): string | undefined {
   if (!rights.mayRunAny([title])) {
     throw new KvError("forbidden", `the user ${rights.name} may not run this command`);
   }
+  if (title === "client|list" && rights.seesWholeServer(title)) return undefined;
   // All users share the script cache, the settings and a pause.
   return rights.isAdmin || !/^client\|(?!(un)?pause$)/.test(title) ? undefined : rights.name;
 }

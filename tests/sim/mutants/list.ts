@@ -38,6 +38,7 @@ import { FEATURE_MUTANTS } from "./features.ts";
 import { BACKUP_MUTANTS } from "./backups.ts";
 import { EVICTION_MUTANTS } from "./eviction.ts";
 import { DIRECT_MUTANTS } from "./direct.ts";
+import { SECRET_MUTANTS } from "./secrets.ts";
 import { SHORTAGE_MUTANTS } from "./shortages.ts";
 import { TLS_MUTANTS } from "./tls.ts";
 import { VERDICT_MUTANTS } from "./verdict.ts";
@@ -62,6 +63,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...FEATURE_MUTANTS,
   ...MEMORY_MUTANTS,
   ...MEMBERSHIP_MUTANTS,
+  ...SECRET_MUTANTS,
   ...ROW_MUTANTS,
   ...FOLLOWING_MUTANTS,
   ...TLS_MUTANTS,

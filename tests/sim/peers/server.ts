@@ -1,11 +1,12 @@
 /** The program of a simulated machine: the parts of `kv server --peers`, wired as commands/server does it. */
 
+import { NO_SECRET, Secrets } from "../../../core/cluster/secrets.ts";
 import { Master } from "../../../core/master/master.ts";
 import { MemberFiles } from "../../../core/membership/member_files.ts";
 import { Peer } from "../../../core/membership/peer.ts";
 import { DataNode } from "../../../core/node/data_node.ts";
 import type { Config } from "../../../core/platform/config.ts";
-import type { World } from "../../../core/platform/ports.ts";
+import type { Call, World } from "../../../core/platform/ports.ts";
 import type { Program } from "../machine.ts";
 import { SERVER_DIRECTORY, type SimZooKeeper } from "./zookeeper.ts";
 
@@ -27,6 +28,7 @@ function listedVoters(hosts: readonly string[]) {
 export class SimServer implements Program {
   readonly #failed = Promise.withResolvers<Error | undefined>();
   readonly stopped = this.#failed.promise;
+  readonly secrets = new Secrets(NO_SECRET);
   readonly peer: Peer;
   readonly node: DataNode;
   readonly master: Master;
@@ -52,6 +54,7 @@ export class SimServer implements Program {
       masterAddress,
       listedVoters: listedVoters(peers),
       zooKeeper,
+      secrets: this.secrets,
       loneRing: undefined,
       failed: this.#failed.resolve,
       retired: () => {
@@ -69,7 +72,18 @@ export class SimServer implements Program {
       isRedisOpen: this.#hasStarted,
       sentinelName: config.sentinelName,
     });
-    this.node = new DataNode({ world, coordinator, config, address, directory, role: "data", launch, peer });
+    const rotateSecret = (call: Call) => peer.rotateSecret(call);
+    this.node = new DataNode({
+      world,
+      coordinator,
+      config,
+      address,
+      directory,
+      role: "data",
+      launch,
+      peer,
+      rotateSecret,
+    });
     const policy = { hasVoters: true };
     const isBesideOwner = () => this.node.ownsAll;
     this.master = new Master({ world, coordinator, config, address: masterAddress, isBesideOwner, policy });
@@ -81,8 +95,10 @@ export class SimServer implements Program {
   async start(): Promise<void> {
     this.world.disk.makeDirectory(SERVER_DIRECTORY);
     this.world.disk.syncDirectoryNow("/");
-    this.isRetired = new MemberFiles(this.world.disk, SERVER_DIRECTORY).isDrained();
+    const files = new MemberFiles(this.world.disk, SERVER_DIRECTORY);
+    this.isRetired = files.isDrained();
     if (this.isRetired) return;
+    this.secrets.keepIn(this.world.disk, SERVER_DIRECTORY, files.isMember());
     await this.peer.check();
     await this.master.start();
     // A machine that was drained while it was down retires before its node is ready.

@@ -105,7 +105,8 @@ export class SimZooKeeper implements LocalZooKeeper {
   }
 
   newCertificate(): QuorumCertificate {
-    return { certificate: this.world.random.uuid(), key: "key" };
+    const certificate = this.world.random.uuid();
+    return { certificate, key: `key of ${certificate}` };
   }
 
   async #open(): Promise<Session> {

@@ -106,3 +106,21 @@ Deno.test("hashes and changes of users are only for those with the command", () 
     KvError,
   );
 });
+
+Deno.test("a user of version 0.4 sees the whole server only after a rule names the command again", () => {
+  const edit = (before: User, rules: string) =>
+    (withUserChange([before], editing([{ name: "u", rules: rules.split(" ") }])) as User[])[0]!;
+  const takesSnapshots = (each: User) =>
+    new UserRights(each).refusal("read", bytesFromBinary("key")) === undefined;
+  const released = user("on >pw +sync +replconf");
+  const named = edit(released, "+SYNC");
+  assertEquals([released, edit(released, ">new +ping"), edit(released, "+@all")].map(takesSnapshots), [
+    false,
+    false,
+    false,
+  ]);
+  assertEquals([named, edit(named, ">new"), edit(named, "%R~*")].map(takesSnapshots), [true, true, true]);
+  for (const rules of ["-sync", "-@dangerous", "+@all", "~own:*"]) {
+    assert(!takesSnapshots(edit(named, rules)), rules);
+  }
+});

@@ -93,6 +93,7 @@ export class FakeClient implements Client {
       await this.#ask(`force ${JSON.stringify(request)}`);
       return await this.ring();
     },
+    rotateSecret: () => Promise.resolve(),
     changeUser: async (request) => {
       const users = withUserChange((await this.ring()).users ?? [], request);
       if (typeof users === "string") throw new KvError("refused", users);

@@ -1,9 +1,11 @@
 /** Redis' parameters on all their routes: redis.conf, flags, CONFIG GET, CONFIG SET and CONFIG REWRITE. */
 
-import { assert, assertEquals, assertMatch, assertThrows } from "@std/assert";
+import { assert, assertEquals, assertMatch, assertRejects, assertThrows } from "@std/assert";
 import { TempDirectory } from "../../e2e/harness/process.ts";
 import { FrontWorld, wire } from "../frontend/front_world.ts";
 import { confOf } from "../../../commands/server/conf.ts";
+import { renamesOf } from "../../../core/frontend/renames.ts";
+import { realName } from "../../../core/keyspace/redis/renames.ts";
 import { RedisConfFile } from "../../../commands/server/conf_file.ts";
 import { lineOfWords, readDirectives } from "../../../commands/server/conf_syntax.ts";
 import { ParameterStore } from "../../../core/frontend/config/store.ts";
@@ -23,10 +25,10 @@ async function read(...args: string[]) {
 
 /** A front end as `kv server` makes it from these arguments. */
 async function started(path: string, ...flags: string[]) {
-  const { given, conf } = await read(path, ...flags);
+  const { given } = await read(path, ...flags);
   const world = await FrontWorld.start({}, false, {
     parameters: new ParameterStore(given),
-    process: { isServer: true, confFile: new RedisConfFile(path, conf, NO_USERS, true) },
+    process: { isServer: true, confFile: new RedisConfFile(path, NO_USERS) },
   });
   const client = world.connect();
   const config = (...words: string[]) => client.send(wire("config", ...words.map(binaryFromText)));
@@ -60,6 +62,8 @@ Deno.test("parameters: each one, under each name, goes through file, GET, SET an
   await using directory = await TempDirectory.make();
   const path = `${directory.path}/redis.conf`;
   for (const [spelling, name] of SPELLINGS) {
+    // It has no value that one word could give.
+    if (name === "rename-command") continue;
     const { scope, fact, isUnlisted, value } = parameterOf(name);
     const sample = name === "dir" ? directory.path : sampleOf(name);
     Deno.writeTextFileSync(path, `${spelling} ${sample}\n`);
@@ -93,6 +97,28 @@ Deno.test("parameters: each one, under each name, goes through file, GET, SET an
     assertEquals(await config("rewrite"), "+OK", spelling);
     assertEquals((await read(path)).given, { [name]: value.read([sample], value.default) }, spelling);
   }
+});
+
+Deno.test("parameters: rename-command applies line by line, and its errors quote no new name", async () => {
+  const renames = async (...pairs: string[]) =>
+    renamesOf(
+      (await read(...pairs.flatMap((pair) => ["--rename-command", ...pair.split(" ")])))
+        .conf["rename-command"],
+    );
+  const swapped = await renames("GET spare", "set get", "Spare SET", "keys ");
+  assertEquals(["GET", "set", "spare", "keys", "del"].map((name) => realName(swapped, name)), [
+    "set",
+    "get",
+    "",
+    "",
+    "del",
+  ]);
+  await assertRejects(
+    () => renames("get hidden", "set hidden"),
+    Error,
+    "number 2 is that of another command",
+  );
+  await assertRejects(() => renames("keys ", "keys hidden"), Error, "number 2 names no command");
 });
 
 Deno.test("parameters: the file and CONFIG SET find the same values wrong", async () => {

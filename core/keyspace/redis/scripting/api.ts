@@ -5,6 +5,7 @@ import { GLOBALS, type Lua, REGISTRY, Type } from "../../../lua/state.ts";
 import { sha1Hex } from "../../../platform/sha1.ts";
 import { type Args, mayWrite, type Session } from "../command.ts";
 import { formatDouble } from "../numbers.ts";
+import { realName } from "../renames.ts";
 import type { Reply } from "../reply.ts";
 import { LOG_BYTES_MAX, Trace } from "../trace.ts";
 import { lineAt, pushReply, pushSingleField, trimLineEnds } from "./convert.ts";
@@ -106,7 +107,7 @@ export class RedisApi {
 
   #call(lua: Lua, raisesErrors: boolean): number {
     const { session, isReadOnly, trial } = this.#invocation(lua, "call/pcall");
-    const args = argumentsOf(lua);
+    const args = callOf(lua, session);
     const fuelBefore = session.spent();
     const missesBefore = session.rows.missCount();
     const early = typeof args === "string"
@@ -126,7 +127,7 @@ export class RedisApi {
 
   #checkRights(lua: Lua): number {
     const { session } = this.#invocation(lua, "acl_check_cmd");
-    const args = argumentsOf(lua);
+    const args = callOf(lua, session);
     if (typeof args === "string") raise(lua, args);
     const command = session.commandNamed(args[0]!);
     const reply = arityIn(command, args) === undefined && session.relayed !== undefined
@@ -211,6 +212,12 @@ function replyAhead(
   }
   if (!isReadOnly || !mayWrite(command)) return undefined;
   return errorOf("ERR Write commands are not allowed from read-only scripts.");
+}
+
+/** The arguments with the command's real name, or an error. No command has the empty name of one that is turned off. */
+function callOf(lua: Lua, { renames }: Session): Args | string {
+  const args = argumentsOf(lua);
+  return typeof args === "string" || renames === undefined ? args : args.with(0, realName(renames, args[0]!));
 }
 
 /** An error of `redis.call` is a table. For scripts that predate Redis 7, `pcall` returns its text. */

@@ -6,7 +6,7 @@
 
 /* eslint-disable */
 import * as _m0 from "../../../wire.ts";
-import { Following, NodeRef, Ring, Rule, User } from "./ring.ts";
+import { Following, NodeRef, Password, Ring, Rule, User } from "./ring.ts";
 
 export interface DrainRequest {
   /** The intended process. Another process on the same port must refuse. */
@@ -110,6 +110,37 @@ export interface ChangeUserRequest {
     | { $case: "allow"; allow: Rule }
     | { $case: "edits"; edits: UserEdits }
     | undefined;
+  /** Applied after the change. Ignored below level 5. */
+  passwords?: PasswordChange | undefined;
+}
+
+/** What the ring must know about the passwords of the default user, beyond its rules. */
+export interface PasswordChange {
+  /** Passwords that the default user has after the change. */
+  added: Password[];
+  /** From CONFIG SET: it becomes the requirepass of all machines. */
+  requirepass?: Password | undefined;
+  configured?: ConfiguredPassword | undefined;
+}
+
+/** What a machine of `kv server` was started with. */
+export interface ConfiguredPassword {
+  /** The ID of its node. */
+  machine: string;
+  /** Absent: none. */
+  password?:
+    | Password
+    | undefined;
+  /** It differs from that of the machine's last start. */
+  isChanged: boolean;
+  /** The machine's files declare the default user, so the password is only for kv's own port. */
+  declaresDefault: boolean;
+}
+
+export interface RotateSecretRequest {
+}
+
+export interface RotateSecretReply {
 }
 
 export interface UserEdits {
@@ -890,7 +921,7 @@ export const RaiseVersionsRequest = {
 };
 
 function createBaseChangeUserRequest(): ChangeUserRequest {
-  return { name: "", change: undefined };
+  return { name: "", change: undefined, passwords: undefined };
 }
 
 export const ChangeUserRequest = {
@@ -914,6 +945,9 @@ export const ChangeUserRequest = {
       case "edits":
         UserEdits.encode(message.change.edits, writer.uint32(50).fork()).ldelim();
         break;
+    }
+    if (message.passwords !== undefined) {
+      PasswordChange.encode(message.passwords, writer.uint32(58).fork()).ldelim();
     }
     return writer;
   },
@@ -967,6 +1001,180 @@ export const ChangeUserRequest = {
 
           message.change = { $case: "edits", edits: UserEdits.decode(reader, reader.uint32(), message.change?.$case === "edits" ? message.change.edits : undefined) };
           continue;
+        case 7:
+          if (tag !== 58) {
+            break;
+          }
+
+          message.passwords = PasswordChange.decode(reader, reader.uint32(), message.passwords);
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBasePasswordChange(): PasswordChange {
+  return { added: [], requirepass: undefined, configured: undefined };
+}
+
+export const PasswordChange = {
+  encode(message: PasswordChange, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    for (const v of message.added) {
+      Password.encode(v!, writer.uint32(10).fork()).ldelim();
+    }
+    if (message.requirepass !== undefined) {
+      Password.encode(message.requirepass, writer.uint32(18).fork()).ldelim();
+    }
+    if (message.configured !== undefined) {
+      ConfiguredPassword.encode(message.configured, writer.uint32(26).fork()).ldelim();
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: PasswordChange): PasswordChange {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBasePasswordChange();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          reader.countElement();
+          message.added.push(Password.decode(reader, reader.uint32()));
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+
+          message.requirepass = Password.decode(reader, reader.uint32(), message.requirepass);
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+
+          message.configured = ConfiguredPassword.decode(reader, reader.uint32(), message.configured);
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseConfiguredPassword(): ConfiguredPassword {
+  return { machine: "", password: undefined, isChanged: false, declaresDefault: false };
+}
+
+export const ConfiguredPassword = {
+  encode(message: ConfiguredPassword, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.machine !== "") {
+      writer.uint32(10).string(message.machine);
+    }
+    if (message.password !== undefined) {
+      Password.encode(message.password, writer.uint32(18).fork()).ldelim();
+    }
+    if (message.isChanged !== false) {
+      writer.uint32(24).bool(message.isChanged);
+    }
+    if (message.declaresDefault !== false) {
+      writer.uint32(32).bool(message.declaresDefault);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: ConfiguredPassword): ConfiguredPassword {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseConfiguredPassword();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          message.machine = reader.string();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+
+          message.password = Password.decode(reader, reader.uint32(), message.password);
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+
+          message.isChanged = reader.bool();
+          continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+
+          message.declaresDefault = reader.bool();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseRotateSecretRequest(): RotateSecretRequest {
+  return {};
+}
+
+export const RotateSecretRequest = {
+  encode(_: RotateSecretRequest, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: RotateSecretRequest): RotateSecretRequest {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseRotateSecretRequest();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseRotateSecretReply(): RotateSecretReply {
+  return {};
+}
+
+export const RotateSecretReply = {
+  encode(_: RotateSecretReply, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: RotateSecretReply): RotateSecretReply {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseRotateSecretReply();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
       }
       reader.skip(tag);
     }
@@ -1594,6 +1802,15 @@ export const AdminDefinition = {
       requestType: ChangeUserRequest,
       requestStream: false,
       responseType: Ring,
+      responseStream: false,
+      options: {},
+    },
+    /** To a node of `kv server --peers`: give the machines a new secret. Replies when none accepts the former one. */
+    rotateSecret: {
+      name: "RotateSecret",
+      requestType: RotateSecretRequest,
+      requestStream: false,
+      responseType: RotateSecretReply,
       responseStream: false,
       options: {},
     },

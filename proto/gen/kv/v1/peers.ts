@@ -19,6 +19,8 @@ export enum Origin {
   RECOVERY = 3,
   /** UPGRADE - The ensemble of version 0.4 goes on, with its data. */
   UPGRADE = 4,
+  /** ROTATION - The ensemble goes on with its data, because an operator has asked for a new secret. */
+  ROTATION = 5,
 }
 
 export interface HelloRequest {
@@ -52,6 +54,10 @@ export interface Greeting {
   canVote: boolean;
   /** Its ZooKeeper leads or follows a majority of the voters. */
   serves: boolean;
+  /** It still accepts a former secret. */
+  isSwitching?:
+    | boolean
+    | undefined;
   /** The newest list of voters that it has saved, and ZooKeeper's version of that list. */
   voters: Voter[];
   votersVersion: number;
@@ -84,6 +90,8 @@ export interface Generation {
   key: string;
   /** With RECOVERY: the operator's name. */
   recoveredBy: string;
+  /** With ROTATION: the ID of the generation in which ZooKeeper's data began. */
+  ensembleId?: string | undefined;
 }
 
 export interface Participant {
@@ -165,6 +173,7 @@ function createBaseGreeting(): Greeting {
     voterId: 0,
     canVote: false,
     serves: false,
+    isSwitching: undefined,
     voters: [],
     votersVersion: 0,
     mates: [],
@@ -217,6 +226,9 @@ export const Greeting = {
     }
     if (message.serves !== false) {
       writer.uint32(112).bool(message.serves);
+    }
+    if (message.isSwitching !== undefined) {
+      writer.uint32(240).bool(message.isSwitching);
     }
     for (const v of message.voters) {
       Voter.encode(v!, writer.uint32(122).fork()).ldelim();
@@ -346,6 +358,13 @@ export const Greeting = {
 
           message.serves = reader.bool();
           continue;
+        case 30:
+          if (tag !== 240) {
+            break;
+          }
+
+          message.isSwitching = reader.bool();
+          continue;
         case 15:
           if (tag !== 122) {
             break;
@@ -412,6 +431,7 @@ function createBaseGeneration(): Generation {
     certificate: "",
     key: "",
     recoveredBy: "",
+    ensembleId: undefined,
   };
 }
 
@@ -449,6 +469,9 @@ export const Generation = {
     }
     if (message.recoveredBy !== "") {
       writer.uint32(90).string(message.recoveredBy);
+    }
+    if (message.ensembleId !== undefined) {
+      writer.uint32(98).string(message.ensembleId);
     }
     return writer;
   },
@@ -538,6 +561,13 @@ export const Generation = {
           }
 
           message.recoveredBy = reader.string();
+          continue;
+        case 12:
+          if (tag !== 98) {
+            break;
+          }
+
+          message.ensembleId = reader.string();
           continue;
       }
       reader.skip(tag);

@@ -239,7 +239,18 @@ export interface RedisUnit {
     | Relayed
     | undefined;
   /** The front end's `proto-max-bulk-len`, if it is below 512 MiB. No command extends a string beyond it. */
-  stringBytesMax?: number | undefined;
+  stringBytesMax?:
+    | number
+    | undefined;
+  /** The front end's `rename-command`, for the calls of scripts. The unit's own calls have the real names. */
+  renames?: Renames | undefined;
+}
+
+/** All names are in lower case. */
+export interface Renames {
+  sent: string[];
+  /** One for each name that is sent: the command's real name, or empty if that name is turned off. */
+  real: string[];
 }
 
 /** The calls of a unit's scripts that the front end has answered, such as INFO. See NotDone.needs_reply. */
@@ -372,6 +383,8 @@ export interface ScriptTrace {
   omittedLogs: number;
   /** The calls that the user's rules have denied, for ACL LOG. */
   denials: Denial[];
+  /** For the log: how the unit has flushed or swapped databases, such as "FLUSHDB 3, FLUSHDB 4". */
+  flushes?: string | undefined;
 }
 
 export interface ScriptCall {
@@ -1600,6 +1613,7 @@ function createBaseRedisUnit(): RedisUnit {
     replay: undefined,
     relayed: undefined,
     stringBytesMax: undefined,
+    renames: undefined,
   };
 }
 
@@ -1658,6 +1672,9 @@ export const RedisUnit = {
     }
     if (message.stringBytesMax !== undefined) {
       writer.uint32(264).uint32(message.stringBytesMax);
+    }
+    if (message.renames !== undefined) {
+      Renames.encode(message.renames, writer.uint32(362).fork()).ldelim();
     }
     return writer;
   },
@@ -1797,6 +1814,59 @@ export const RedisUnit = {
           }
 
           message.stringBytesMax = reader.uint32();
+          continue;
+        case 45:
+          if (tag !== 362) {
+            break;
+          }
+
+          message.renames = Renames.decode(reader, reader.uint32(), message.renames);
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseRenames(): Renames {
+  return { sent: [], real: [] };
+}
+
+export const Renames = {
+  encode(message: Renames, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    for (const v of message.sent) {
+      writer.uint32(10).string(v!);
+    }
+    for (const v of message.real) {
+      writer.uint32(18).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: Renames): Renames {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseRenames();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          reader.countElement();
+          message.sent.push(reader.string());
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+
+          reader.countElement();
+          message.real.push(reader.string());
           continue;
       }
       reader.skip(tag);
@@ -2585,7 +2655,7 @@ export const Denial = {
 };
 
 function createBaseScriptTrace(): ScriptTrace {
-  return { calls: [], logs: [], omittedCalls: 0, omittedLogs: 0, denials: [] };
+  return { calls: [], logs: [], omittedCalls: 0, omittedLogs: 0, denials: [], flushes: undefined };
 }
 
 export const ScriptTrace = {
@@ -2604,6 +2674,9 @@ export const ScriptTrace = {
     }
     for (const v of message.denials) {
       Denial.encode(v!, writer.uint32(42).fork()).ldelim();
+    }
+    if (message.flushes !== undefined) {
+      writer.uint32(50).string(message.flushes);
     }
     return writer;
   },
@@ -2652,6 +2725,13 @@ export const ScriptTrace = {
 
           reader.countElement();
           message.denials.push(Denial.decode(reader, reader.uint32()));
+          continue;
+        case 6:
+          if (tag !== 50) {
+            break;
+          }
+
+          message.flushes = reader.string();
           continue;
       }
       reader.skip(tag);

@@ -173,7 +173,27 @@ export interface User {
   admin: boolean;
   rules: Rule[];
   /** From level 4 on. Absent: the other fields imply it. Otherwise `admin` says whether it allows everything. */
-  acl?: Acl | undefined;
+  acl?:
+    | Acl
+    | undefined;
+  /** From level 5 on: the commands that show this user the whole server, separated by spaces, such as "sync client|list". */
+  serverWide?: string | undefined;
+}
+
+/** A password of the default user. Both hashes are SHA-256 in hex. */
+export interface Password {
+  hash: string;
+  /** Of the token that a client without TLS makes from the password. */
+  tokenHash: string;
+  /** The IDs of the nodes that have it as their requirepass. */
+  machines: string[];
+}
+
+export interface Passwords {
+  /** kv's own port asks for a password, even if none is known. */
+  isRequired: boolean;
+  /** Those that were given in clear. One that became a requirepass later comes later. */
+  known: Password[];
 }
 
 /** Rules of Redis' ACL, as ACL LIST shows them. A selector is one rule. */
@@ -230,6 +250,10 @@ export interface Ring {
   /** From level 4 on: Redis' notify-keyspace-events, once CONFIG SET has changed it. */
   keyspaceEvents?:
     | string
+    | undefined;
+  /** From level 5 on. Absent: each machine goes by the password that it was started with. Sent as the users' hashes are. */
+  passwords?:
+    | Passwords
     | undefined;
   /** From level 5 on, with `kv server --peers`: the machines that have left, the newest last. The oldest are dropped. */
   departed: Departure[];
@@ -1219,7 +1243,7 @@ export const Rule = {
 };
 
 function createBaseUser(): User {
-  return { name: "", tokenHash: "", admin: false, rules: [], acl: undefined };
+  return { name: "", tokenHash: "", admin: false, rules: [], acl: undefined, serverWide: undefined };
 }
 
 export const User = {
@@ -1238,6 +1262,9 @@ export const User = {
     }
     if (message.acl !== undefined) {
       Acl.encode(message.acl, writer.uint32(42).fork()).ldelim();
+    }
+    if (message.serverWide !== undefined) {
+      writer.uint32(50).string(message.serverWide);
     }
     return writer;
   },
@@ -1285,6 +1312,13 @@ export const User = {
 
           message.acl = Acl.decode(reader, reader.uint32(), message.acl);
           continue;
+        case 6:
+          if (tag !== 50) {
+            break;
+          }
+
+          message.serverWide = reader.string();
+          continue;
       }
       reader.skip(tag);
     }
@@ -1299,6 +1333,7 @@ export const User = {
       admin: isSet(object.admin) ? globalThis.Boolean(object.admin) : false,
       rules: globalThis.Array.isArray(object?.rules) ? object.rules.map((e: any) => Rule.fromJSON(e)) : [],
       acl: isSet(object.acl) ? Acl.fromJSON(object.acl) : undefined,
+      serverWide: isSet(object.serverWide) ? globalThis.String(object.serverWide) : undefined,
     };
   },
 
@@ -1318,6 +1353,149 @@ export const User = {
     }
     if (message.acl !== undefined) {
       obj.acl = Acl.toJSON(message.acl);
+    }
+    if (message.serverWide !== undefined) {
+      obj.serverWide = message.serverWide;
+    }
+    return obj;
+  },
+};
+
+function createBasePassword(): Password {
+  return { hash: "", tokenHash: "", machines: [] };
+}
+
+export const Password = {
+  encode(message: Password, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.hash !== "") {
+      writer.uint32(10).string(message.hash);
+    }
+    if (message.tokenHash !== "") {
+      writer.uint32(18).string(message.tokenHash);
+    }
+    for (const v of message.machines) {
+      writer.uint32(26).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: Password): Password {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBasePassword();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          message.hash = reader.string();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+
+          message.tokenHash = reader.string();
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+
+          reader.countElement();
+          message.machines.push(reader.string());
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+
+  fromJSON(object: any): Password {
+    return {
+      hash: isSet(object.hash) ? globalThis.String(object.hash) : "",
+      tokenHash: isSet(object.tokenHash) ? globalThis.String(object.tokenHash) : "",
+      machines: globalThis.Array.isArray(object?.machines) ? object.machines.map((e: any) => globalThis.String(e)) : [],
+    };
+  },
+
+  toJSON(message: Password): unknown {
+    const obj: any = {};
+    if (message.hash !== "") {
+      obj.hash = message.hash;
+    }
+    if (message.tokenHash !== "") {
+      obj.tokenHash = message.tokenHash;
+    }
+    if (message.machines?.length) {
+      obj.machines = message.machines;
+    }
+    return obj;
+  },
+};
+
+function createBasePasswords(): Passwords {
+  return { isRequired: false, known: [] };
+}
+
+export const Passwords = {
+  encode(message: Passwords, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.isRequired !== false) {
+      writer.uint32(8).bool(message.isRequired);
+    }
+    for (const v of message.known) {
+      Password.encode(v!, writer.uint32(18).fork()).ldelim();
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: Passwords): Passwords {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBasePasswords();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+
+          message.isRequired = reader.bool();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+
+          reader.countElement();
+          message.known.push(Password.decode(reader, reader.uint32()));
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+
+  fromJSON(object: any): Passwords {
+    return {
+      isRequired: isSet(object.isRequired) ? globalThis.Boolean(object.isRequired) : false,
+      known: globalThis.Array.isArray(object?.known) ? object.known.map((e: any) => Password.fromJSON(e)) : [],
+    };
+  },
+
+  toJSON(message: Passwords): unknown {
+    const obj: any = {};
+    if (message.isRequired !== false) {
+      obj.isRequired = message.isRequired;
+    }
+    if (message.known?.length) {
+      obj.known = message.known.map((e) => Password.toJSON(e));
     }
     return obj;
   },
@@ -1392,6 +1570,7 @@ function createBaseRing(): Ring {
     maxmemory: undefined,
     following: undefined,
     keyspaceEvents: undefined,
+    passwords: undefined,
     departed: [],
     lastMember: undefined,
     archiving: undefined,
@@ -1459,6 +1638,9 @@ export const Ring = {
     }
     if (message.keyspaceEvents !== undefined) {
       writer.uint32(210).string(message.keyspaceEvents);
+    }
+    if (message.passwords !== undefined) {
+      Passwords.encode(message.passwords, writer.uint32(242).fork()).ldelim();
     }
     for (const v of message.departed) {
       Departure.encode(v!, writer.uint32(322).fork()).ldelim();
@@ -1625,6 +1807,13 @@ export const Ring = {
 
           message.keyspaceEvents = reader.string();
           continue;
+        case 30:
+          if (tag !== 242) {
+            break;
+          }
+
+          message.passwords = Passwords.decode(reader, reader.uint32(), message.passwords);
+          continue;
         case 40:
           if (tag !== 322) {
             break;
@@ -1680,6 +1869,7 @@ export const Ring = {
       maxmemory: isSet(object.maxmemory) ? Maxmemory.fromJSON(object.maxmemory) : undefined,
       following: isSet(object.following) ? Following.fromJSON(object.following) : undefined,
       keyspaceEvents: isSet(object.keyspaceEvents) ? globalThis.String(object.keyspaceEvents) : undefined,
+      passwords: isSet(object.passwords) ? Passwords.fromJSON(object.passwords) : undefined,
       departed: globalThis.Array.isArray(object?.departed)
         ? object.departed.map((e: any) => Departure.fromJSON(e))
         : [],
@@ -1749,6 +1939,9 @@ export const Ring = {
     }
     if (message.keyspaceEvents !== undefined) {
       obj.keyspaceEvents = message.keyspaceEvents;
+    }
+    if (message.passwords !== undefined) {
+      obj.passwords = Passwords.toJSON(message.passwords);
     }
     if (message.departed?.length) {
       obj.departed = message.departed.map((e) => Departure.toJSON(e));

@@ -1,0 +1,33 @@
+/**
+ * The commands of backup and monitoring tools. In Redis they show the whole server, whatever a user's key patterns
+ * say. In kv they do so only if a rule has named them, since `+@all` must not open one tenant's data to another.
+ *
+ * Version 0.4 confined them in any case. So a user records which ones were named since, and an upgrade widens no rights.
+ */
+
+import type { Acl } from "./rules.ts";
+
+const TITLES = ["sync", "dbsize", "info", "slowlog|get", "monitor", "client|list"] as const;
+export type ServerWideTitle = typeof TITLES[number];
+
+function isNamedIn(rules: readonly string[], title: string): boolean {
+  const names = [`+${title}`, `+${title.split("|")[0]}`];
+  return rules.flatMap((rule) => rule.toLowerCase().split(/[() ]/)).some((word) => names.includes(word));
+}
+
+/**
+ * The value of `User.serverWide` after an edit.
+ *
+ * @param rules those of the edit, which has led to `acl`
+ */
+export function serverWideAfter(
+  before: string | undefined,
+  rules: readonly string[],
+  acl: Acl,
+): string | undefined {
+  const present = acl.selectors.flatMap(({ commands }) => commands);
+  const titles = TITLES.filter((title) =>
+    (before?.split(" ").includes(title) || isNamedIn(rules, title)) && isNamedIn(present, title)
+  );
+  return titles.join(" ") || undefined;
+}

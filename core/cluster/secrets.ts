@@ -1,0 +1,80 @@
+/** The secret by which the machines of `kv server` know each other, whatever becomes of the passwords. */
+
+import { bytesFromText } from "../platform/bytes.ts";
+import { hashOfToken } from "../platform/certificates.ts";
+import { Listeners } from "../platform/listeners.ts";
+import type { Disk } from "../platform/ports.ts";
+import { readWhole, replaceFileNow } from "../platform/replace_file.ts";
+
+/** One secret a line, the present one first. */
+export const SECRETS_NAME = "secrets";
+const OWNER_ONLY = 0o600;
+export const SECRET_BYTES = 32;
+/** Foundings that fail one after the other each bring a secret. */
+export const SECRETS_MAX = 4;
+
+/** Stands for the secret of a machine that has neither one nor a password. Anybody can show it. */
+export const NO_SECRET = "";
+
+/** While machines change from one secret to the next, they show and accept both. */
+export class Secrets {
+  /** The present one comes first. There is at least one. */
+  #all: readonly string[];
+  #place: { readonly disk: Disk; readonly directory: string } | undefined;
+  readonly #changed = new Listeners<[]>();
+  readonly onChange = this.#changed.add;
+
+  /** @param first it applies until the machine adopts one. Version 0.4 uses the token of its password */
+  constructor(first: string) {
+    this.#all = [first];
+  }
+
+  get all(): readonly string[] {
+    return this.#all;
+  }
+
+  /** Whether a former secret is still valid. */
+  get isSwitching(): boolean {
+    return this.#all.length > 1;
+  }
+
+  /**
+   * From now on the secrets survive a restart.
+   *
+   * @param isMember otherwise a file in the directory is a leftover of an earlier cluster
+   */
+  keepIn(disk: Disk, directory: string, isMember: boolean): void {
+    this.#place = { disk, directory };
+    const content = isMember ? readWhole(disk, `${directory}/${SECRETS_NAME}`) : undefined;
+    const text = new TextDecoder().decode(content);
+    // A corrupt file counts as none. The machine gets its secret again when it joins.
+    if (/^[0-9a-f]{64}\n(([0-9a-f]{64})?\n)*$/.test(text)) this.#all = text.split("\n").slice(0, -1);
+  }
+
+  /** Hashes are compared, so that the time of a comparison tells nothing. */
+  includes(word: string): boolean {
+    const hash = hashOfToken(word);
+    return this.#all.some((secret) => hashOfToken(secret) === hash);
+  }
+
+  /** Makes this the present secret, and keeps the former ones valid. */
+  adopt(secret: string): void {
+    if (secret === this.#all[0]) return;
+    const former = this.#all.filter((each) => each !== secret);
+    // The oldest is the one that all machines have.
+    this.#set([secret, ...former.slice(1 - SECRETS_MAX)]);
+  }
+
+  retireFormer(): void {
+    if (this.isSwitching) this.#set(this.#all.slice(0, 1));
+  }
+
+  #set(all: readonly string[]): void {
+    if (this.#place !== undefined) {
+      const content = bytesFromText(all.map((secret) => `${secret}\n`).join(""));
+      replaceFileNow(this.#place.disk, this.#place.directory, SECRETS_NAME, content, OWNER_ONLY);
+    }
+    this.#all = all;
+    this.#changed.emit();
+  }
+}

@@ -1,0 +1,87 @@
+/** The secret of machines that use an ensemble of the operator's (`--zk`). They have no generation, so a znode has it. */
+
+import type { RingKeeper } from "./rings.ts";
+import { SECRET_BYTES, type Secrets } from "./secrets.ts";
+import { type Coordinator, hasFault, type Session } from "../coordination/coordinator.ts";
+import { KvError, messageOf } from "../platform/errors.ts";
+import type { World } from "../platform/ports.ts";
+import { PASSWORDS_LEVEL } from "../ring/ring.ts";
+
+const POLL_MS = 1000;
+/** A former secret stays valid this long, so that every machine that reaches the coordinator has the new one. */
+const OVERLAP_MS = 3 * POLL_MS;
+
+export interface SharedSecretOptions extends Pick<World, "clock" | "random" | "log"> {
+  readonly coordinator: Coordinator;
+  readonly root: string;
+  readonly secrets: Secrets;
+  readonly rings: Pick<RingKeeper, "ring">;
+}
+
+export class SharedSecret {
+  readonly #path: string;
+  #session: Session | undefined;
+  /** When this process first read the present secret. */
+  #read: { readonly secret: string; readonly atMs: number } | undefined;
+  #isStopped = false;
+
+  constructor(private readonly options: SharedSecretOptions) {
+    this.#path = `${options.root}/secret`;
+  }
+
+  /** Follows the secret until {@link stop}. */
+  async run(): Promise<void> {
+    const { clock, log } = this.options;
+    while (!this.#isStopped) {
+      await this.#step().catch((error) =>
+        log("debug", "the secret was not read", { error: messageOf(error) })
+      );
+      await clock.sleep(POLL_MS);
+    }
+    await this.#session?.close();
+  }
+
+  async stop(): Promise<void> {
+    this.#isStopped = true;
+    await this.#session?.close();
+  }
+
+  /** Resolves when the machines that reach the coordinator no longer accept the former secret. */
+  async rotate(): Promise<void> {
+    const session = this.#session;
+    const stored = session?.state === "connected" ? await session.get(this.#path) : undefined;
+    if (session === undefined || stored === undefined) {
+      const why = "ZooKeeper is out of reach, or not all machines run this version";
+      throw new KvError("refused", `the secret cannot change now: ${why}. See kv status`);
+    }
+    await session.set(this.#path, this.#newSecret(), stored.stat.version);
+    await this.options.clock.sleep(OVERLAP_MS + 3 * POLL_MS);
+  }
+
+  async #step(): Promise<void> {
+    const { coordinator, secrets, clock } = this.options;
+    if (this.#session === undefined || this.#session.state === "expired") {
+      this.#session = await coordinator.open();
+    }
+    const secret = (await this.#session.get(this.#path))?.data ?? await this.#create(this.#session);
+    if (secret === undefined || this.#isStopped) return;
+    secrets.adopt(secret);
+    if (this.#read?.secret !== secret) this.#read = { secret, atMs: clock.monotonicMs() };
+    if (clock.monotonicMs() - this.#read.atMs >= OVERLAP_MS) secrets.retireFormer();
+  }
+
+  /** A machine of version 0.4 takes no token but its password's, so there is no secret until all are upgraded. */
+  async #create(session: Session): Promise<string | undefined> {
+    if ((this.options.rings.ring?.level ?? 0) < PASSWORDS_LEVEL) return undefined;
+    try {
+      await session.create(this.#path, this.#newSecret(), "persistent");
+    } catch (error) {
+      if (!hasFault(error, "node-exists")) throw error;
+    }
+    return (await session.get(this.#path))?.data;
+  }
+
+  #newSecret(): string {
+    return this.options.random.bytes(SECRET_BYTES).toHex();
+  }
+}

@@ -1,0 +1,106 @@
+/** A running ensemble changes to a new certificate and secret, and keeps its data: at an upgrade, and at a rotation. */
+
+import { hasMoved, isLegacy, present, type Survey } from "./greetings.ts";
+import { generationMates, newestVoters } from "./voters.ts";
+import type { QuorumCertificate } from "./zookeeper.ts";
+import type { Secrets } from "../cluster/secrets.ts";
+import { hasFault, type Session } from "../coordination/coordinator.ts";
+import { hashOfToken } from "../platform/certificates.ts";
+import { KvError } from "../platform/errors.ts";
+import { type Generation, type Greeting, Origin } from "../../proto/gen/kv/v1/peers.ts";
+
+/** What the machines of a generation show each other and their ZooKeepers. It is as secret as the key. */
+export function secretOf({ key }: Pick<QuorumCertificate, "key">): string {
+  return hashOfToken(`kv secret ${key}`);
+}
+
+/** Whether the generation took over a running ensemble, instead of beginning with an empty one. */
+export function isSwitched({ origin }: Generation): boolean {
+  return origin === Origin.UPGRADE || origin === Origin.ROTATION;
+}
+
+/** The ID of the generation in which the ensemble's data began. */
+function ensembleOf({ ensembleId, id }: Generation): string {
+  return ensembleId ?? id;
+}
+
+/** Whether this machine's ZooKeeper takes its data along into the generation. */
+export function keepsData(own: Greeting, generation: Generation): boolean {
+  if (generation.origin === Origin.UPGRADE) return isLegacy(own);
+  if (generation.origin !== Origin.ROTATION || hasMoved(own) || own.generation?.isOpen !== true) return false;
+  return ensembleOf(own.generation) === ensembleOf(generation);
+}
+
+/**
+ * Turns a new generation into the successor of the present one.
+ *
+ * @throws KvError `refused` unless every member can follow at once
+ */
+export function rotationOf(survey: Survey, fresh: Generation): Generation {
+  const { generation, ringMembers, serves } = survey.own;
+  const mates = generationMates(survey);
+  const refuse = (why: string) => new KvError("refused", `the secret cannot change now: ${why}`);
+  if (generation === undefined) throw refuse("not all machines run this version. Finish the upgrade first");
+  if (!serves) throw refuse("ZooKeeper does not serve on this machine. See kv status");
+  const missing = ringMembers.find(({ nodeId }) => !mates.some((mate) => mate.nodeId === nodeId));
+  if (missing !== undefined) {
+    throw refuse(`${missing.address} does not answer. Start it, or remove it with kv admin drain`);
+  }
+  if (mates.some(({ isSwitching }) => isSwitching)) throw refuse("it is changing already. Try again later");
+  return {
+    ...fresh,
+    isOpen: true,
+    ensembleId: ensembleOf(generation),
+    participants: mates.map(({ nodeId, address }) => ({ nodeId, address })),
+    firstVoters: [...newestVoters(survey).voters],
+  };
+}
+
+/** Whether every participant has the generation, accepts no former secret, and has a ZooKeeper that serves again. */
+export function isRotated(survey: Survey, { id, participants }: Generation): boolean {
+  const { voters } = newestVoters(survey);
+  const isDone = ({ generation, isSwitching, serves, address }: Greeting) =>
+    generation?.id === id && !isSwitching && (serves || !voters.some((voter) => voter.address === address));
+  return participants.every(({ nodeId }) =>
+    present(survey).some((each) => each.nodeId === nodeId && isDone(each))
+  );
+}
+
+/** Ends the former secrets of this machine, once no member needs them. */
+export class SecretSwitch {
+  /** The nodes that have been seen in a generation, as its ID and theirs. */
+  readonly #seen = new Set<string>();
+
+  /** @param root of kv's tree in ZooKeeper */
+  constructor(private readonly secrets: Secrets, private readonly root: string) {}
+
+  /** Is called in each round. `session` is undefined unless this machine's ZooKeeper serves. */
+  async advance(survey: Survey, session: Session | undefined): Promise<void> {
+    const { own } = survey;
+    const { generation } = own;
+    if (!this.secrets.isSwitching || generation?.isOpen !== true) return;
+    // Any other generation opens only after all its participants have saved it.
+    if (isSwitched(generation) && generation.participants.some(({ nodeId }) => nodeId === own.nodeId)) {
+      if (!this.#haveAllSwitched(survey, generation) || session === undefined) return;
+      await protectTree(session, this.root);
+    }
+    this.secrets.retireFormer();
+    this.#seen.clear();
+  }
+
+  #haveAllSwitched(survey: Survey, { id, participants }: Generation): boolean {
+    for (const { nodeId } of generationMates(survey)) this.#seen.add(`${id} ${nodeId}`);
+    const isMember = (nodeId: string) => survey.own.ringMembers.some((member) => member.nodeId === nodeId);
+    return participants.every(({ nodeId }) => this.#seen.has(`${id} ${nodeId}`) || !isMember(nodeId));
+  }
+}
+
+/** The ACL of each znode names the login that has created it, also if that was made from a former secret. */
+async function protectTree(session: Session, path: string): Promise<void> {
+  await session.protect(path);
+  const children = await session.children(path).catch((error) => {
+    if (hasFault(error, "no-node")) return [];
+    throw error;
+  });
+  await Promise.all(children.map((name) => protectTree(session, `${path}/${name}`)));
+}

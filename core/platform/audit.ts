@@ -1,0 +1,38 @@
+/** The one form in which a log says who has flushed data, or changed users, settings or members. */
+
+import type { Actor, Log } from "./ports.ts";
+
+/** A longer description is cut off. */
+const CHANGE_LENGTH_MAX = 1000;
+
+export const REDACTED = "(redacted)";
+
+/**
+ * @param change its words are binary strings, and have no secret
+ * @param isCertain false if the change has failed, but may have taken effect
+ */
+export function logChange(
+  log: Log,
+  { user, client, via }: Actor,
+  change: readonly string[],
+  isCertain = true,
+): void {
+  const text = textOf(change.join(" "));
+  log("info", "audit", {
+    user: textOf(user),
+    client,
+    via,
+    change: text,
+    ...!isCertain && { outcome: "unknown" },
+  });
+}
+
+/** An ACL rule without its password or hash. */
+export function shownRule(rule: string): string {
+  return /^[<>#!]/.test(rule) ? rule[0] + REDACTED : rule;
+}
+
+function textOf(binary: string): string {
+  const bytes = Uint8Array.from(binary.slice(0, CHANGE_LENGTH_MAX), (character) => character.charCodeAt(0));
+  return new TextDecoder().decode(bytes) + (binary.length > CHANGE_LENGTH_MAX ? "..." : "");
+}

@@ -1,0 +1,39 @@
+/** Bugs in passwords and in the machines' secret. */
+
+import { type Mutant, mutantsOf } from "./mutant.ts";
+
+export const SECRET_MUTANTS: readonly Mutant[] = [
+  ...mutantsOf("core", { test: "tests/unit/acl/passwords_test.ts" }, [[
+    "a restart revives a password",
+    "acl/passwords.ts",
+    "const moves = isChanged || isFirst || isValid && !holdsOne;",
+    "const moves = isChanged || isFirst || isValid || !holdsOne;",
+    "a leaked password opens kv's own port again",
+  ], [
+    "a restricted default user opens the own port",
+    "acl/passwords.ts",
+    "(each) => mayDoAll || isRequirepass(each)",
+    "(each) => mayDoAll || each.hash !== undefined",
+    "its password gives all rights there",
+  ], [
+    "a further password ends a user's streams",
+    "cluster/access.ts",
+    "new Callers(withoutHashes(user))",
+    "new Callers({ ...withoutHashes(user), acl: user.acl })",
+    "the first step of a rotation closes subscribers",
+  ]]),
+  ...mutantsOf("core", { test: "tests/unit/membership/secret_test.ts" }, [[
+    "a machine ends the former secret before all have the new one",
+    "membership/secret_switch.ts",
+    "!this.#haveAllSwitched(survey, generation) || session === undefined",
+    "session === undefined",
+    "a machine that was down can never learn the new secret",
+  ]]),
+  ...mutantsOf("core", { test: "tests/e2e/long/passwords_test.ts", filter: "opens a znode" }, [[
+    "the old password still opens a znode",
+    "membership/secret_switch.ts",
+    "await protectTree(session, this.root);",
+    "await protectTree(session, `${this.root}/none`);",
+    "whoever had the former login can still change the ring",
+  ]]),
+];

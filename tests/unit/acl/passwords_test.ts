@@ -1,0 +1,207 @@
+/** Which passwords the ring has after each event, and which ports they open. */
+
+import { assert, assertEquals, assertThrows } from "@std/assert";
+import {
+  defaultUserOf,
+  passwordOf,
+  passwordsIn,
+  withConfigured,
+  withLoginChange,
+} from "../../../core/acl/passwords.ts";
+import { Acl, hashed, OPEN_DEFAULT } from "../../../core/acl/rules.ts";
+import { editing } from "../../../core/acl/users.ts";
+import { RingAccess } from "../../../core/cluster/access.ts";
+import { Credentials } from "../../../core/cluster/credentials.ts";
+import { messageFor, RingKeeper } from "../../../core/cluster/rings.ts";
+import { KvError } from "../../../core/platform/errors.ts";
+import { actingToken, tokenOfPassword } from "../../../core/platform/password.ts";
+import { ringFromJson, ringToJson } from "../../../core/ring/document.ts";
+import { asMember, createRing, type Ring } from "../../../core/ring/ring.ts";
+import type { ChangeUserRequest } from "../../../proto/gen/kv/v1/admin.ts";
+
+const PASSWORDS = ["old", "new", "other"];
+const SECRET = "5".repeat(64);
+
+/** The ring of machines a, b and c, and the ports of a machine that was started with `configured`. */
+class Cluster {
+  ring: Ring = createRing({ msn: 1, hash: "fnv1a32", levels: 1 }, "cluster", "master", "nonce", {
+    copies: 3,
+    promiseMs: 600,
+  });
+  readonly credentials: Credentials;
+  readonly access: RingAccess;
+  readonly #rings = new RingKeeper();
+
+  constructor(configured: string | undefined, hasTls = false) {
+    this.credentials = new Credentials(configured, hasTls, SECRET);
+    this.access = new RingAccess(this.#rings, () => true, this.credentials);
+    this.setMembers("a", "b", "c");
+    for (const machine of ["a", "b", "c"]) this.start(machine, configured, false);
+  }
+
+  setMembers(...ids: string[]): void {
+    const standbys = ids.map((id) => asMember({ ref: { id, incarnation: 1 }, address: `${id}:9666` }));
+    this.#adopt({ ...this.ring, standbys });
+  }
+
+  start(machine: string, password: string | undefined, isChanged: boolean): void {
+    const own = password === undefined ? undefined : passwordOf(password);
+    this.#adopt(withConfigured(this.ring, { machine, password: own, isChanged, declaresDefault: false }));
+  }
+
+  setUser(text: string, name = "default"): void {
+    const rules = text.split(" ");
+    const edit = { name, rules: rules.map(hashed), initial: name === "default" ? OPEN_DEFAULT : undefined };
+    this.#change({ ...editing([edit]), passwords: { added: passwordsIn(name, rules) } });
+  }
+
+  setRequirepass(password: string): void {
+    const edit = { name: "default", rules: ["resetpass", hashed(`>${password}`)], initial: OPEN_DEFAULT };
+    this.#change({ ...editing([edit]), passwords: { added: [], requirepass: passwordOf(password) } });
+  }
+
+  /** The passwords that work at the Redis port, at kv's own, and at the HTTP port. */
+  get valid(): string[] {
+    const acl = new Acl(defaultUserOf(this.ring, this.credentials.configured));
+    return [
+      (password: string) => acl.accepts(password),
+      (password: string) => this.admits(this.credentials.hasTls ? password : tokenOfPassword(password)),
+      (password: string) => this.credentials.admitsLogin(password),
+    ].map((opens) => PASSWORDS.filter(opens).join());
+  }
+
+  caller(token: string | undefined, path = "/kv.v1.Redis/Run") {
+    return this.access.admit({ isMember: false, user: undefined, token }, path);
+  }
+
+  admits(token: string | undefined, path?: string): boolean {
+    try {
+      this.caller(token, path);
+      return true;
+    } catch (error) {
+      if (error instanceof KvError && error.code === "forbidden") return false;
+      throw error;
+    }
+  }
+
+  #change(request: ChangeUserRequest): void {
+    const ring = withLoginChange(this.ring, request);
+    if (typeof ring === "string") throw new Error(ring);
+    this.#adopt(ring);
+  }
+
+  #adopt(ring: Ring): void {
+    this.ring = ringFromJson(ringToJson({ ...ring, version: ring.version + 1, previousNonce: ring.nonce }));
+    this.#rings.offer(this.ring);
+  }
+}
+
+const everywhere = (passwords: string) => [passwords, passwords, passwords];
+
+for (const hasTls of [false, true]) {
+  Deno.test(`passwords: both work until the last machine has the new one, ${hasTls ? "with" : "without"} TLS`, () => {
+    for (const isAddedFirst of [true, false]) {
+      const cluster = new Cluster("old", hasTls);
+      assertEquals(cluster.valid, everywhere("old"));
+      if (isAddedFirst) cluster.setUser(">new");
+      for (const machine of ["a", "b"]) {
+        cluster.start(machine, "new", true);
+        assertEquals(cluster.valid, everywhere("old,new"));
+      }
+      cluster.start("c", "new", true);
+      assertEquals(cluster.valid, everywhere("new"));
+      assert(
+        cluster.admits(cluster.credentials.token()),
+        "the machine that has the old password is still a member",
+      );
+    }
+  });
+}
+
+Deno.test("passwords: no restart and no joiner revives one", () => {
+  const revocations = [
+    (cluster: Cluster) => cluster.setRequirepass("new"),
+    (cluster: Cluster) => cluster.setUser(">new <old"),
+    (cluster: Cluster) => cluster.setUser("resetpass >new"),
+    (cluster: Cluster) => cluster.setUser("reset on >new ~* &* +@all"),
+  ];
+  for (const revoke of revocations) {
+    const cluster = new Cluster("old");
+    revoke(cluster);
+    cluster.setMembers("a", "b", "c", "d");
+    cluster.start("a", "old", false);
+    cluster.start("d", "other", false);
+    assertEquals(cluster.valid, everywhere("new"));
+  }
+});
+
+Deno.test("passwords: a changed setting leaves those that a client has added", () => {
+  const cluster = new Cluster("old");
+  cluster.setUser(">other");
+  for (const machine of ["a", "b", "c"]) cluster.start(machine, "new", true);
+  assertEquals(cluster.valid, everywhere("new,other"));
+});
+
+Deno.test("passwords: that of a machine which has left ends only in favor of a later one", () => {
+  const cluster = new Cluster("old");
+  cluster.start("a", "new", true);
+  cluster.setMembers("b", "c");
+  cluster.start("b", "old", false);
+  assertEquals(cluster.valid, everywhere("old,new"));
+  cluster.start("b", "new", true);
+  cluster.setMembers("b");
+  cluster.start("b", "new", false);
+  assertEquals(cluster.valid, everywhere("new"));
+  cluster.setMembers("d");
+  cluster.start("d", undefined, false);
+  assertEquals(cluster.valid, everywhere("new"));
+});
+
+Deno.test("passwords: only the requirepass opens the own port for a restricted default user", () => {
+  const cluster = new Cluster("old");
+  cluster.setUser(">new -flushall");
+  assertEquals(cluster.valid, ["old,new", "old", "old,new"]);
+  cluster.setUser("off +@all");
+  assertEquals(cluster.valid, ["", "old", "old"]);
+});
+
+Deno.test("passwords: a replaced default user does not shut the tools out", () => {
+  const cluster = new Cluster("old");
+  cluster.setUser(`reset on ${hashed(">new")} ~* &* +@all`);
+  assertEquals(cluster.valid, ["new", "old", "old,new"]);
+});
+
+Deno.test("passwords: a first one closes the own port, until the default user needs none again", () => {
+  const cluster = new Cluster(undefined);
+  assert(cluster.admits(undefined));
+  cluster.setUser(">new");
+  assertEquals([cluster.admits(undefined), cluster.valid], [false, everywhere("new")]);
+  cluster.setUser(`resetpass ${hashed(">other")}`);
+  assert(!cluster.admits("-"));
+  cluster.setUser("nopass");
+  assert(cluster.admits(undefined));
+});
+
+Deno.test("passwords: a further one leaves every caller as it is, so that no stream ends", () => {
+  for (const rights of ["+@all", "-flushall"]) {
+    const cluster = new Cluster("old", true);
+    cluster.setUser(rights);
+    cluster.setUser("on >one ~app:* +@all", "app");
+    const tokens = ["old", "app:one", actingToken("default", SECRET), actingToken("app", SECRET)];
+    const before = tokens.map((token) => cluster.caller(token));
+    cluster.setUser(">new");
+    cluster.setUser(">two", "app");
+    assertEquals(tokens.filter((token, i) => cluster.caller(token) !== before[i]), []);
+    cluster.setUser("<one", "app");
+    assertEquals([cluster.admits("app:one"), cluster.admits("app:two")], [false, true]);
+  }
+});
+
+Deno.test("passwords: with TLS none gives the machines' secret, and a user sees no hash", () => {
+  const cluster = new Cluster("old", true);
+  for (const token of ["old", tokenOfPassword("old"), SECRET]) {
+    assertThrows(() => cluster.caller(token, "/kv.v1.Peers/Hello"), KvError);
+  }
+  cluster.setUser("on >one +get", "app");
+  assertEquals(messageFor(cluster.caller("app:one"), cluster.ring).passwords, undefined);
+});
