@@ -1,6 +1,6 @@
 /** Finds the objects that an archive needs and lacks, by listings alone. */
 
-import { isLoss, missing, ObjectError } from "../format/errors.ts";
+import { missing, ObjectError } from "../format/errors.ts";
 import { logName } from "../format/names.ts";
 import type { Catalog } from "../reading/catalog.ts";
 import { describeMoment } from "../reading/describe.ts";
@@ -77,8 +77,9 @@ async function earlyLoss(catalog: Catalog): Promise<ObjectError | undefined> {
   const keepMs = Math.min((await catalog.cutOf(oldest)).keepMs, (await catalog.cutOf(catalog.last)).keepMs);
   if (oldest.first === 1 || catalog.last.atMs - oldest.atMs >= NEARLY * keepMs) return undefined;
   const previous = await catalog.header(oldest.first - 1).catch((error) =>
-    isLoss(error) ? error : Promise.reject(error)
+    error instanceof ObjectError ? error : Promise.reject(error)
   );
+  if (previous instanceof ObjectError && previous.flaw !== "missing") return previous;
   const first = previous instanceof ObjectError ? oldest.first - 1 : previous.fullRound?.first;
   if (first === undefined) return undefined;
   const predicate =

@@ -27,7 +27,7 @@ export interface Gap {
 export interface Events {
   readonly marks: readonly MarkedMoment[];
   readonly gaps: readonly Gap[];
-  /** Objects that had events, and cannot be read. */
+  /** Objects that cannot be read, and may have had events. */
   readonly losses: readonly ObjectError[];
 }
 
@@ -172,7 +172,14 @@ export class Catalog {
         });
       }
       isReopened ||= header?.reopens === true;
-      number = (await this.headerFrom(number - 1, from.cut - 1))?.eventAt ?? 0;
+      const previous = await readableFrom(
+        this.archive,
+        number - 1,
+        from.cut - 1,
+        (each) => this.header(each),
+      );
+      if (previous.loss !== undefined) losses.push(previous.loss);
+      number = previous.header?.eventAt ?? 0;
     }
     return {
       marks: marks.reverse().sort((a, b) => a.cut - b.cut),
@@ -184,11 +191,11 @@ export class Catalog {
   async #findBases(): Promise<Base[]> {
     const candidates: Base[] = [...await this.#readManifests()];
     for (let round = this.head.fullRound; round !== undefined;) {
-      const end = await this.header(round.cut).catch(ignoreLoss);
+      const end = await this.header(round.cut).catch(ignoreFlaw);
       if (end !== undefined && !candidates.some(({ cut }) => cut === end.number)) {
         candidates.push(baseAt(end));
       }
-      round = (await this.headerFrom(round.first - 1))?.fullRound;
+      round = (await this.headerFrom(round.first - 1).catch(ignoreFlaw))?.fullRound;
     }
     const bases: Base[] = [];
     for (const base of candidates.sort((a, b) => a.cut - b.cut)) {
@@ -212,7 +219,7 @@ export class Catalog {
           this.checkCluster(name, manifest.clusterId);
           manifests.unshift(manifest);
         } catch (error) {
-          if (!isLoss(error)) throw error;
+          if (!(error instanceof ObjectError)) throw error;
           // Retention may have deleted it since the listing.
           if (error.flaw !== "missing") this.lostManifests.push(error);
         }
@@ -224,7 +231,7 @@ export class Catalog {
   #lossAt(number: number): Promise<ObjectError | undefined> {
     return this.header(number).then(
       () => undefined,
-      (error) => isLoss(error) ? error : Promise.reject(error),
+      (error) => error instanceof ObjectError ? error : Promise.reject(error),
     );
   }
 }
@@ -250,7 +257,8 @@ async function readableFrom(
   return { header: undefined, loss };
 }
 
-function ignoreLoss(error: unknown): undefined {
-  if (!isLoss(error)) throw error;
+/** An old object that needs a key which is gone must not keep the newer moments from being restored. */
+function ignoreFlaw(error: unknown): undefined {
+  if (!(error instanceof ObjectError)) throw error;
   return undefined;
 }

@@ -17,11 +17,15 @@ export class Minio implements AsyncDisposable {
   readonly #consoleAddress = `127.0.0.1:${freePort()}`;
   #process: KvProcess | undefined;
 
-  private constructor(private readonly directory: TempDirectory, private readonly hasTls: boolean) {}
+  private constructor(
+    private readonly directory: TempDirectory,
+    private readonly hasTls: boolean,
+    private readonly settings: readonly string[],
+  ) {}
 
-  /** With `tls`, it has a certificate of a CA of its own. */
-  static async start({ tls = false } = {}): Promise<Minio> {
-    const minio = new Minio(await TempDirectory.make(), tls);
+  /** With `tls`, it has a certificate of a CA of its own. `settings` are further variables for MinIO. */
+  static async start({ tls = false, settings = [] as readonly string[] } = {}): Promise<Minio> {
+    const minio = new Minio(await TempDirectory.make(), tls, settings);
     try {
       Deno.mkdirSync(`${minio.directory.path}/data/${BUCKET}`, { recursive: true });
       if (tls) writeCertificates(minio.directory.path);
@@ -90,7 +94,7 @@ export class Minio implements AsyncDisposable {
       ...addresses,
     ], {
       program: MINIO,
-      via: ["env", `HOME=${path}`, "GOMEMLIMIT=256MiB", ...variables],
+      via: ["env", `HOME=${path}`, "GOMEMLIMIT=256MiB", ...variables, ...this.settings],
     });
     const store = this.store(this.url("probe"));
     await eventually("MinIO serves", () => store.nowMs());

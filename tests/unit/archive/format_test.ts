@@ -165,6 +165,9 @@ Deno.test("archive: keys can be rotated, and a wrong or missing key is named", a
   assertEquals(await stringsAt(rotated.archive, 2), { secret: "value", n: "2" });
   const read = (written: Written, keys: Keys) => stringsAt(new Archive(written.store, keys), 2);
   await assertRejects(() => read(old, keysOf("b")), ObjectError, `key ${keysOf("a").id}, but keys has only`);
+  rotated.strings.set("secret", "value");
+  await rotated.base("new");
+  assertEquals(await read(old, keysOf("b")), { secret: "value", n: "2" });
   await assertRejects(() => read(old, Keys.NONE), ObjectError, "--archive-key");
   await assertRejects(async () => read(await counting(2), keysOf("a")), ObjectError, "is not encrypted");
   const error = assertThrows(
@@ -207,5 +210,7 @@ Deno.test("archive: a mark must name one cut, and not be void", async () => {
   await assertRejects(() => cutAt(written, "before-flush"), KvError, "14:00:02Z, 1 key), cut 5 ");
   await assertRejects(() => cutAt(written, "moving"), KvError, "is void");
   await assertRejects(() => cutAt(written, "other"), KvError, "has no mark other");
+  await written.store.delete(logName(3));
+  await assertRejects(() => cutAt(written, "before-flush"), KvError, "may have a mark before-flush");
   await assertRejects(() => Catalog.open(new Written().archive), KvError, "there is no archive");
 });

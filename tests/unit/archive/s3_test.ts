@@ -130,6 +130,8 @@ Deno.test("s3: throttling, conflicts and lost replies are met with the same requ
   );
   s3.replies = [new HttpError("connection reset"), failure(412, "PreconditionFailed"), reply(200, "content")];
   assert(await createOnce(s3.store, "log/1", CONTENT));
+  s3.replies = [...Array.from({ length: 6 }, () => new HttpError("broken pipe")), reply(206, "c")];
+  assertEquals(await s3.store.create("log/1", new Uint8Array(1 << 20)), false);
 
   const throttled = new Scripted();
   const error = await assertRejects(

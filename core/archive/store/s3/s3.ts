@@ -27,6 +27,9 @@ const RIGHTS = {
 };
 type Action = keyof typeof RIGHTS;
 
+/** A shorter request fits into the buffers of its connection. */
+const LONG_REQUEST_BYTES = 16 << 10;
+
 export class S3Store implements Store {
   readonly url: string;
   readonly #prefix: string;
@@ -45,7 +48,14 @@ export class S3Store implements Store {
       "content-md5": contentMd5(content),
       "content-type": "application/octet-stream",
     };
-    const reply = await this.#send({ method: "PUT", key: this.#prefix + name, headers, body: content });
+    let reply: HttpReply;
+    try {
+      reply = await this.#send({ method: "PUT", key: this.#prefix + name, headers, body: content });
+    } catch (error) {
+      // A store may refuse a long request and hang up before all of it is sent. Its reply is then lost each time.
+      if (content.length > LONG_REQUEST_BYTES && await this.get(name, 1).catch(() => undefined)) return false;
+      throw error;
+    }
     if (reply.status === 412) return false;
     // Any web server might answer 200.
     if (reply.status === 200 && reply.headers.has("etag")) return true;
