@@ -13,7 +13,7 @@ import { KvError } from "../../core/platform/errors.ts";
 import { SINGLE_SLOT } from "../../core/platform/limits.ts";
 import type { Address } from "../../core/platform/ports.ts";
 import { isDrained, remainingWithout } from "../../core/ring/departures.ts";
-import { membersOf, type Ring } from "../../core/ring/ring.ts";
+import { membersOf, type Ring, type RingMember } from "../../core/ring/ring.ts";
 
 /** A node that is still not marked as leaving after this time will not drain: the master has refused. */
 const REFUSED_MS = 10_000;
@@ -34,20 +34,26 @@ export async function drain(context: Context): Promise<number> {
 
 /** A machine that has been down for long is no member any more, but it may still have a vote. */
 function memberOrDeparted(ring: Ring, name: string): Member {
-  // Any incarnation will do, since the master finds such a machine by its ID.
-  const asMember = ({ id, address }: { id: string; address: Address }) => (
-    { ref: { id, incarnation: 1 }, address, leaving: true }
-  );
   try {
     return memberNamed(ring, name);
   } catch (notListed) {
-    const latest = new Map(ring.departed?.map((each) => [each.address, asMember(each)]));
     try {
-      return memberNamed({ ...ring, standbys: [...ring.standbys, ...latest.values()] }, name);
+      return memberNamed({ ...ring, standbys: [...ring.standbys, ...formerMembers(ring)] }, name);
     } catch {
       throw notListed;
     }
   }
+}
+
+/** The machine that has left each address last. Any incarnation will do, since the master finds it by its ID. */
+function formerMembers(ring: Ring): RingMember[] {
+  // One that has come back at another address must not be drained under its old one.
+  const absent = (ring.departed ?? []).filter(({ id }) => !membersOf(ring).some(({ ref }) => ref.id === id));
+  const idByAddress = new Map(absent.map(({ id, address }) => [address, id]));
+  return Array.from(
+    idByAddress,
+    ([address, id]) => ({ ref: { id, incarnation: 1 }, address, leaving: true }),
+  );
 }
 
 async function untilDrained(client: Client, member: Member, io: Io): Promise<void> {

@@ -45,6 +45,7 @@ function whyUnsuited({ slots }: Ring, { address, leaving, unfit, label }: RingNo
 export function withPrimary(ring: Ring, ref: NodeRef, mayRebalance: boolean): Ring | string {
   const target = membersOf(ring).find((member) => sameRef(member.ref, ref));
   if (target === undefined) return "the node has left the cluster or has restarted meanwhile: see kv status";
+  if (ring.slots[0]!.owner === undefined) return "no data node has joined yet, so there is no primary";
   const reason = whyUnsuited(ring, target);
   if (reason !== undefined) return reason;
   if (sameRef(placementOf(ring).wanted[0]?.ref, ref)) return ring;

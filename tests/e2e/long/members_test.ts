@@ -2,11 +2,13 @@
 
 import { assert, assertEquals, assertMatch, assertNotEquals } from "@std/assert";
 import net from "node:net";
+import type { Client } from "../../../core/client/api.ts";
 import { connect } from "../../../core/client/connect.ts";
 import { membersOf } from "../../../core/ring/ring.ts";
-import { KvProcess, pause, runKv, settles, TempDirectory } from "../harness/process.ts";
-import { ownHost, ServerMachine } from "../harness/servers.ts";
+import { CLIENT_TIMEOUT_MS, KvProcess, pause, runKv, settles, TempDirectory } from "../harness/process.ts";
+import { ownHost, ServerMachine, settledOwner } from "../harness/servers.ts";
 import { redisReplies } from "../redis/inline.ts";
+import { Ensemble } from "../harness/zookeepers.ts";
 import { needs } from "../../runner/tools.ts";
 
 const HOSTS = [1, 2, 3, 4, 5].map(ownHost);
@@ -187,3 +189,62 @@ for (const msn of [1, 137]) {
     },
   );
 }
+
+Deno.test("members: keep-only gathers the slots of four machines, with TLS", needs("zookeeper"), async () => {
+  await using stack = new AsyncDisposableStack();
+  Deno.env.delete("KV_REDIS_PASSWORD");
+  const { path } = stack.use(await TempDirectory.make());
+  for (const kind of ["ca", "node"]) await runKv(["cert", kind, "--dir", path]);
+  const hosts = HOSTS.slice(0, 4);
+  const tls = ["--tls", `${path}/node`];
+  const argsOf = (host: string) => ["--bind", host, "--dir", `${path}/${host}`, "--msn", "13", ...tls];
+  const machines = hosts.map((host) =>
+    stack.use(new ServerMachine([...argsOf(host), "--peers", hosts.join()]))
+  );
+  for (const { process } of machines) await process.ready("redis");
+  const kv = (...words: string[]) => runKv([...words, "--addr", hosts.join(), ...tls]);
+  await settles(
+    "it is healthy",
+    async () => assertMatch((await kv("status")).out, /^verdict: healthy/),
+    1000,
+  );
+  const keys = Array.from({ length: 100 }, (_, i) => `key${i}`);
+  const withClient = async <T>(work: (client: Client) => Promise<T>) => {
+    const client = connect(`${hosts[3]}:9666`, { tls: `${path}/node`, timeoutMs: CLIENT_TIMEOUT_MS });
+    return await work(client).finally(() => client.close());
+  };
+  await withClient((client) => Promise.all(keys.map((key) => client.put(key, key))));
+
+  const { code, err } = await kv("admin", "keep-only", hosts[3]!, "--yes");
+  assertEquals(code, 0, err);
+  for (const { process } of machines.slice(0, 3)) await process.errorLine(DRAINED);
+  assertMatch((await kv("status")).out, /start it without --peers/);
+  await machines[3]!.process.kill();
+  const lone = stack.use(new ServerMachine([...argsOf(hosts[3]!), "--addr", `${hosts[3]}:9666`]));
+  await lone.process.ready("redis");
+  await withClient(async (client) => {
+    for (const key of keys) assertNotEquals(await client.get(key), undefined, key);
+    assertEquals((await client.ring()).forced, undefined);
+  });
+});
+
+Deno.test("members: with --zk, a drained machine stays idle too", needs("zookeeper"), async () => {
+  await using stack = new AsyncDisposableStack();
+  Deno.env.delete("KV_REDIS_PASSWORD");
+  const { path } = stack.use(await TempDirectory.make());
+  const hosts = HOSTS.slice(0, 3);
+  const shared = ["--peers", hosts.join(), "--zk", `${stack.use(await Ensemble.start(path, 1)).addresses}`];
+  const machines = hosts.map((host) =>
+    stack.use(new ServerMachine(["--bind", host, "--dir", `${path}/${host}`, ...shared]))
+  );
+  const drain = (host: string) => runKv(["admin", "drain", host, "--addr", hosts.join()]);
+  const primary = hosts.indexOf(await settledOwner(hosts));
+  const other = (primary + 1) % hosts.length;
+  await machines[other]!.replies("SET a 1", /^\+OK$/);
+  assertEquals((await drain(hosts[primary]!)).code, 0);
+  await machines[primary]!.process.errorLine(DRAINED);
+  const refused = await drain(hosts[other]!);
+  assertEquals(refused.code, 6);
+  assertMatch(refused.err, /a write needs 2 servers/);
+  await machines[other]!.replies("INCR a", /^:2$/);
+});

@@ -108,26 +108,26 @@ export const MEMBERSHIP_MUTANTS: readonly Mutant[] = [
     "drained.length > 0 ? Math.min(voters.length, VOTERS_MIN) : voters.length",
     "voters.length",
     "a machine that is gone counts as a voter for good",
-  ], [
+  ]),
+  ...mutantsOf("core", { test: "tests/unit/master/removal_test.ts" }, [[
     "a drained machine joins again",
     "master/members.ts",
     " && !isDrained(ring, ref.id) && ring.lastMember",
     " && ring.lastMember",
     "a machine that was removed gets data again",
-  ]),
-  ...foundBy("members", "copy of a running machine", [
-    "a machine outside the ring gets a vote",
-    "membership/voters.ts",
-    "voters.length < VOTERS_MIN || isListed(other)",
-    "voters.length < VOTER_ID_MAX || isListed(other)",
-    "a copy of a volume votes in the original cluster",
-  ]),
-  ...foundBy("members", "may lack writes", [
+  ], [
     "keep-only keeps a machine that is not in sync",
     "master/removal.ts",
     "return isInSync && canHave(",
     "return canHave(",
     "acknowledged writes are lost",
+  ]]),
+  ...foundBy("voters", "a spare must be in the ring", [
+    "a machine outside the ring gets a vote",
+    "membership/voters.ts",
+    "voters.length < VOTERS_MIN || isListed(other)",
+    "voters.length < VOTER_ID_MAX || isListed(other)",
+    "a copy of a volume votes in the original cluster",
   ]),
   ...mutantsOf("core", { test: "tests/e2e/long/recover_test.ts", filter: "names the version" }, [[
     "a change of the voters names no version",

@@ -71,6 +71,18 @@ Deno.test("drain: asks the node and waits until it has gone", async () => {
   ]);
 });
 
+Deno.test("drain: finds a machine that was given up, unless it has come back at another address", async () => {
+  const client = clientOf(new Told());
+  const departed = [
+    { id: "gone", address: "gone:1", isDrained: false },
+    { id: "b", address: "former:1", isDrained: false },
+  ];
+  client.ringChanges = { ...client.ringChanges, departed };
+  assertEquals((await run(client, "admin", "drain", "former:1", "--no-wait"))[0], 2);
+  assertEquals(await run(client, "admin", "drain", "gone:1", "--no-wait"), [0, "draining gone:1\n", ""]);
+  assertEquals(client.asked, ["drain gone"]);
+});
+
 Deno.test("drain: the node's refusal is reported", async () => {
   const client = clientOf(new Told());
   client.onAsked = () => {

@@ -111,20 +111,6 @@ Deno.test("members: a drain goes on after the machine has restarted", async () =
   assertEquals(fleet.violations, []);
 });
 
-Deno.test("members: the copy of a running machine gets no vote", async () => {
-  const fleet = new Fleet(17);
-  const operator = await Operator.found(fleet);
-  const [fourth] = operator.add(1) as [Host];
-  await operator.settle();
-  await fleet.pass(2000);
-  const [copy] = fleet.add(["10.0.2.9"], operator.members) as [Host];
-  copy.machine.disk!.putBack(fourth.machine.disk!.copy());
-  start(copy);
-  await fleet.pass(10_000);
-  assertEquals(votersOf(fourth).length, 3);
-  await operator.settle();
-});
-
 Deno.test("keep-only: a machine that may lack writes is refused, and only the one that is kept may start alone", async () => {
   const fleet = new Fleet(18);
   const operator = await Operator.found(fleet);

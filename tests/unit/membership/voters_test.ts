@@ -97,6 +97,20 @@ Deno.test("voters: only a machine that follows the leader, under an ID of its ow
   assertEquals(wanted(second, greeting("c:1", { voterId: 3, serves: true }))?.map(({ id }) => id), [1, 2, 3]);
 });
 
+Deno.test("voters: a spare must be in the ring, and is taken from the zone with the fewest votes", () => {
+  const voters = PEERS.map((address, i) => ({ id: i + 1, address }));
+  const machine = (address: string, voterId: number, zone: string) =>
+    greeting(address, { voters, votersVersion: 1, voterId, serves: true, zone });
+  const members = [machine("b:1", 2, "west"), machine("d:1", 4, "west"), machine("e:1", 5, "north")];
+  const ringMembers = ["a:1", "b:1", "d:1", "e:1"].map((address) => ({ nodeId: address, address }));
+  const own = { ...machine("a:1", 1, "east"), ringMembers };
+  const wanted = (...others: Greeting[]) =>
+    wantedVoters(surveyOf(own, { others, absent: [] }))?.map(({ address }) => address);
+  // The voter c:1 was given up.
+  assertEquals(wanted(...members), ["a:1", "b:1", "e:1"]);
+  assertEquals(wanted(members[0]!, { ...machine("copy:1", 6, "south"), nodeId: "b:1" }), undefined);
+});
+
 Deno.test("voters: a disk from when the machine was the only voter does not elect itself", async () => {
   const fleet = new Fleet(4);
   const [survivor, second, third] = await fleet.found();
