@@ -199,8 +199,11 @@ export class Servers implements Admin {
     if (ring?.archiving === undefined) return;
     try {
       const cut = await transport.call(ring.writer, admin.markFlush, {}, FLUSH_CUT_MS);
+      if (cut.isOff) return;
+      if (cut.id === undefined) raise("unavailable", "the archiver has not cut the moment in time");
       // Only this process knows that the cut has come before its first delete.
-      if (cut.id !== undefined) await transport.call(ring.writer, admin.markFlush, cut, FLUSH_NAME_MS);
+      const named = await transport.call(ring.writer, admin.markFlush, cut, FLUSH_NAME_MS);
+      if (named.id === undefined) raise("unavailable", "the archiver was interrupted");
     } catch (error) {
       this.options.log("warn", "a flush gets no mark in the archive", { error: messageOf(error) });
     }

@@ -49,6 +49,7 @@ export interface HostedArchiver {
 interface ArchivingMaster {
   address(): Address;
   ring(): Ring | undefined;
+  isActive(): boolean;
   /** Rejects unless the master is active. */
   change(change: ArchivingChange): Promise<Ring>;
 }
@@ -56,7 +57,7 @@ interface ArchivingMaster {
 /** Every master has one. Without an archiver it can still reopen a sealed cluster. */
 export class Archiving implements ArchiverHost {
   readonly archiver: HostedArchiver | undefined;
-  wasActive = false;
+  #wasActive = false;
   #isAnnouncing = false;
   /** A final mark or a reopening is under way. Each takes two steps, which must not interleave. */
   #isChangingSeal = false;
@@ -76,6 +77,11 @@ export class Archiving implements ArchiverHost {
     return this.master.ring();
   }
 
+  /** The archiver polls it. */
+  get wasActive(): boolean {
+    return this.#wasActive ||= this.master.isActive();
+  }
+
   announce(): void {
     const { ring } = this;
     if (this.#isAnnouncing || ring === undefined || ring.archiving !== undefined) return;
@@ -87,8 +93,11 @@ export class Archiving implements ArchiverHost {
   bind(services: Services): void {
     services.unary(admin.archive, (request, _, call) => this.#serve(request, timeLeftMs(call)));
     services.unary(admin.markFlush, async ({ id }, _, call) => {
-      if (id === undefined) return { id: await this.archiver?.cutBeforeFlush(timeLeftMs(call)) };
-      return this.archiver?.nameBeforeFlush(id) ? { id } : {};
+      const { archiver } = this;
+      // The ring still says that there is an archive, although it has been turned off.
+      if (archiver === undefined) return { isOff: true };
+      if (id === undefined) return { id: await archiver.cutBeforeFlush(timeLeftMs(call)) };
+      return archiver.nameBeforeFlush(id) ? { id } : {};
     });
   }
 

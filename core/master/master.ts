@@ -120,10 +120,10 @@ export class Master implements SessionUser {
     this.#archiving = new Archiving({
       address: () => this.address,
       ring: () => this.#rings.ring,
+      isActive: () => this.active,
       change: (change) =>
         this.#leader?.request({ kind: "archiving", change }) ?? Promise.reject(notInCharge()),
     }, options.archiver);
-    this.onActive(() => this.#archiving.wasActive = true);
     // Without a ring it can route no call, so a load balancer must not send it any.
     this.#rings.onRing(() => this.#health.set(this.#stopping === undefined));
   }

@@ -115,6 +115,23 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "The certificate or CA of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
+      - alert: KvArchiveBehind
+        expr: min(kv_archive_age_seconds) > 60
+        for: 2m
+        labels: { severity: page }
+        annotations:
+          summary: "The last moment in the archive is {{ $value | humanizeDuration }} old. kv status says why"
+      - alert: KvArchiveStopped
+        expr: max(kv_archive_running) == 0 or max(kv_archive_refused) == 1
+        for: 2m
+        labels: { severity: page }
+        annotations:
+          summary: "Nothing is archived: no master with an archive is active, or the archive has another history"
+      - alert: KvArchiveDamaged
+        expr: max(kv_archive_damaged) == 1
+        labels: { severity: ticket }
+        annotations:
+          summary: "The archive has lost an object. kv archive verify names the moments that are gone"
       # The backup job of commands/manual/deployment.md exports this metric. Remove the rule if you monitor backups another way.
       - alert: KvBackupMissing
         expr: count(kv_info) unless on() (time() - max_over_time(kv_backup_last_success_seconds[26h]) < 26 * 3600)

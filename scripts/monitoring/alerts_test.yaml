@@ -195,3 +195,31 @@ tests:
         exp_alerts:
           - exp_labels: { severity: ticket, instance: a, limit: value }
             exp_annotations: { summary: "a has refused Redis commands at its value limit" }
+  - name: an archive that falls behind, loses an object, and then has no archiver
+    interval: 1m
+    input_series:
+      - { series: 'kv_archive_age_seconds{instance="a"}', values: "1x5 60+60x5 stale" }
+      - { series: 'kv_archive_damaged{instance="a"}', values: "0x5 1x5 stale" }
+      - { series: 'kv_archive_running{instance="a"}', values: "1x11 stale" }
+      - { series: 'kv_archive_running{instance="b"}', values: "0x20" }
+    alert_rule_test:
+      - { eval_time: 5m, alertname: KvArchiveBehind, exp_alerts: [] }
+      - { eval_time: 5m, alertname: KvArchiveDamaged, exp_alerts: [] }
+      - { eval_time: 10m, alertname: KvArchiveStopped, exp_alerts: [] }
+      - eval_time: 10m
+        alertname: KvArchiveBehind
+        exp_alerts:
+          - exp_labels: { severity: page }
+            exp_annotations: { summary: "The last moment in the archive is 5m 0s old. kv status says why" }
+      - eval_time: 10m
+        alertname: KvArchiveDamaged
+        exp_alerts:
+          - exp_labels: { severity: ticket }
+            exp_annotations:
+              summary: "The archive has lost an object. kv archive verify names the moments that are gone"
+      - eval_time: 16m
+        alertname: KvArchiveStopped
+        exp_alerts:
+          - exp_labels: { severity: page }
+            exp_annotations:
+              summary: "Nothing is archived: no master with an archive is active, or the archive has another history"

@@ -81,7 +81,8 @@ Deno.test("HTTP: health, metrics, and the console's data", async (t) => {
         known.add("kv_certificate_expires_seconds").add("kv_backup_last_success_seconds").add(
           "kv_cluster_voters",
         );
-        assertEquals(asked.filter((name) => !known.has(name)), []);
+        // This cluster has no archive. tests/e2e/archiver_test.ts checks those names.
+        assertEquals(asked.filter((name) => !known.has(name) && !name.startsWith("kv_archive_")), []);
         // A fixed window is empty if Prometheus scrapes less often.
         assertEquals(Deno.readTextFileSync(files[1]!).match(/\[\d+\w\]/g), null);
       },

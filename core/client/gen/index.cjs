@@ -3813,13 +3813,17 @@ var ArchiveReply = {
 };
 function createBaseFlushMark() {
   return {
-    id: void 0
+    id: void 0,
+    isOff: void 0
   };
 }
 var FlushMark = {
   encode(message, writer = Writer.create()) {
     if (message.id !== void 0) {
       writer.uint32(8).uint32(message.id);
+    }
+    if (message.isOff !== void 0) {
+      writer.uint32(16).bool(message.isOff);
     }
     return writer;
   },
@@ -3835,6 +3839,12 @@ var FlushMark = {
             break;
           }
           message.id = reader.uint32();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+          message.isOff = reader.bool();
           continue;
       }
       reader.skip(tag);
@@ -13007,7 +13017,10 @@ var Servers = class {
     if (ring?.archiving === void 0) return;
     try {
       const cut = await transport.call(ring.writer, admin.markFlush, {}, FLUSH_CUT_MS);
-      if (cut.id !== void 0) await transport.call(ring.writer, admin.markFlush, cut, FLUSH_NAME_MS);
+      if (cut.isOff) return;
+      if (cut.id === void 0) raise("unavailable", "the archiver has not cut the moment in time");
+      const named = await transport.call(ring.writer, admin.markFlush, cut, FLUSH_NAME_MS);
+      if (named.id === void 0) raise("unavailable", "the archiver was interrupted");
     } catch (error) {
       this.options.log("warn", "a flush gets no mark in the archive", {
         error: messageOf(error)

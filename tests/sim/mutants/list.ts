@@ -35,6 +35,7 @@ import { ROUTER_MUTANTS } from "./router.ts";
 import { SICK_MUTANTS } from "./sick.ts";
 import { TRANSACTION_MUTANTS } from "./transactions.ts";
 import { FEATURE_MUTANTS } from "./features.ts";
+import { ARCHIVER_MUTANTS } from "./archiver.ts";
 import { BACKUP_MUTANTS } from "./backups.ts";
 import { EVICTION_MUTANTS } from "./eviction.ts";
 import { DIRECT_MUTANTS } from "./direct.ts";
@@ -60,6 +61,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...LARGE_MUTANTS,
   ...EVICTION_MUTANTS,
   ...BACKUP_MUTANTS,
+  ...ARCHIVER_MUTANTS,
   ...FEATURE_MUTANTS,
   ...MEMORY_MUTANTS,
   ...MEMBERSHIP_MUTANTS,

@@ -81,6 +81,8 @@ Deno.test("large commands are whole at each cut of a single slot, also when the 
   const keys = Array.from({ length: 16 }, (_, i) => `wide${i}`);
   production.nodes[0]!.disk!.delaySyncs(20);
   for (let i = 0; i < 25; i++) {
+    // The owner then waits for the archiver's acknowledgements, while the next command begins.
+    if (i === 5) production.network.slow(production.owner.name, production.activeMaster.name, 300);
     await scene.finish(calls.callIn(0)("MSET", ...keys.flatMap((key) => [key, `${i}`])));
   }
   assert((await audit(scene)).size > 8);
@@ -133,15 +135,17 @@ for (const msn of [1, 13]) {
       config: { msn, largeRows: 4 },
       limits: NO_UPKEEP,
     });
-    const { client, ensemble } = production;
+    const { client } = production;
     const call = new RedisCalls(client).callIn(0);
     const load = new Load(production, scene.random.fork("load"));
     load.start();
     await scene.finish(client.put("expiring", "", { ttlMs: 1500 }));
     await scene.pass(500);
     // The owners hear of the seal late.
-    for (const { name } of production.nodes) ensemble.cut(name, true);
-    scene.scheduler.after(1200, () => production.nodes.forEach(({ name }) => ensemble.cut(name, false)));
+    for (const owner of production.owner.program!.ownership.owners.values()) {
+      const adopt = owner.adopt.bind(owner);
+      owner.adopt = (...ring) => void production.owner.clock!.after(800, () => adopt(...ring));
+    }
     const final = await scene.finish(client.admin.archive({ action: "final", name: "end" }));
     await scene.pass(1500);
     await assertRejects(() => put("key", ""), KvError, "until kv archive reopen");

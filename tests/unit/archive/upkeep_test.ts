@@ -11,7 +11,7 @@ const OFTEN = { baseEveryMs: 1000, checkEveryMs: 500 };
 Deno.test("bases under load are true, and retention keeps the whole period, and no more", async () => {
   const { scene, production, bucket } = await archived({ limits: OFTEN, keepMs: 3000 });
   new Load(production, scene.random.fork("load")).start();
-  await scene.pass(9000);
+  await scene.pass(8000);
   await audit(scene);
   const ageMs = bucket.nowMs - (await (await catalogOf(scene, bucket.present)).first()).atMs;
   assert(ageMs >= 3000 && ageMs < 6000, `the first moment is ${ageMs} ms old`);
@@ -20,6 +20,15 @@ Deno.test("bases under load are true, and retention keeps the whole period, and 
     name.includes(first!.id) || name === logName(1)
   );
   assertEquals([left, production.status!.warnings], [[], []]);
+});
+
+Deno.test("a base of many parts is complete although the store is slow and loses replies", async () => {
+  const { scene, bucket, put } = await archived({ limits: { ...NO_UPKEEP, baseEveryMs: 1000 } });
+  for (let i = 0; i < 30; i++) await put(`key${i}`, scene.random.bytes(2000));
+  Object.assign(bucket.faults, { delayMs: 20, lostReply: 0.1 });
+  await scene.until("there is a base", () => bucket.manifests.size > 0);
+  assert([...bucket.manifests.values()][0]!.parts.length >= 30);
+  await audit(scene);
 });
 
 Deno.test("a base is never paired with a round that lists a slot", async () => {

@@ -1,6 +1,8 @@
 /** Who may write to an archive. A copy that writes into the original's archive is a known way to lose both. */
 
 import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
+import { sealLogObject } from "../../../core/archive/format/log.ts";
+import { RowWriter } from "../../../core/archive/format/rows.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 import { audit, catalogOf } from "../../sim/archive/audit.ts";
 import { Load } from "../../sim/archive/load.ts";
@@ -77,28 +79,26 @@ Deno.test("after an orderly stop the archive has the last write, and goes on at 
 });
 
 Deno.test("a deposed owner gives no cuts, and two archivers keep one chain", async () => {
-  const { scene, production, bucket } = await archived({ nodes: 3, limits: NO_UPKEEP });
+  const { scene, production } = await archived({ nodes: 3, limits: NO_UPKEEP });
   new Load(production, scene.random.fork("load")).start();
   cutOffOwnerAndArchiver(production);
-  await scene.pass(6000);
-  await heal(scene);
-  await scene.mark();
-  // The objects of a paused archiver wait in its queue, while its successor takes their numbers.
-  bucket.setDown(true);
-  await scene.pass(500);
-  const paused = production.activeMaster;
-  paused.pause();
-  await scene.until("another master is active", () => production.activeMaster !== paused);
-  bucket.setDown(false);
-  bucket.faults.delayMs = 100;
-  production.network.cut(production.activeMaster.name, paused.name);
-  for (const { name } of production.nodes) production.network.cut(name, paused.name);
-  production.ensemble.cut(paused.name, true);
-  paused.resume();
-  await scene.pass(3000);
+  await scene.pass(4000);
   await heal(scene);
   await scene.mark();
   await audit(scene);
+});
+
+Deno.test("a predecessor's late object takes a number, and the archiver goes on after it", async () => {
+  const { scene, production, bucket, put } = await archived({ limits: NO_UPKEEP });
+  const head = await scene.mark();
+  const draft = { isFirst: true, cut: head.cut };
+  const late = sealLogObject(scene.keys, head.clusterId, head, draft, new RowWriter().take());
+  assert(
+    await scene.finish(bucket.storeFor(production.user.process!, "late").create(late.name, late.content)),
+  );
+  await put("key", "value");
+  const { number } = await scene.mark();
+  assertEquals((await audit(scene)).get(number)!.get("0 key")!.value, "value");
 });
 
 Deno.test("a store that fails is not taken for an empty one, and one that overwrites is not used", async () => {

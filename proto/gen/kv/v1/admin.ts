@@ -230,7 +230,11 @@ export interface FlushMark {
    * A request without it takes a cut, and the reply has its ID. A request with it names that cut. A reply without it
    * says that this has failed.
    */
-  id?: number | undefined;
+  id?:
+    | number
+    | undefined;
+  /** In a reply: the master has no archive. */
+  isOff?: boolean | undefined;
 }
 
 function createBaseDrainRequest(): DrainRequest {
@@ -1679,13 +1683,16 @@ export const ArchiveReply = {
 };
 
 function createBaseFlushMark(): FlushMark {
-  return { id: undefined };
+  return { id: undefined, isOff: undefined };
 }
 
 export const FlushMark = {
   encode(message: FlushMark, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
     if (message.id !== undefined) {
       writer.uint32(8).uint32(message.id);
+    }
+    if (message.isOff !== undefined) {
+      writer.uint32(16).bool(message.isOff);
     }
     return writer;
   },
@@ -1703,6 +1710,13 @@ export const FlushMark = {
           }
 
           message.id = reader.uint32();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+
+          message.isOff = reader.bool();
           continue;
       }
       reader.skip(tag);

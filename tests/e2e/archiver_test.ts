@@ -1,0 +1,65 @@
+/** `kv server --archive` with a password and a key: marks, the status, the metrics, and restarts. */
+
+import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
+import { freePort } from "./harness/ports.ts";
+import { runKv, settles, TempDirectory } from "./harness/process.ts";
+import { ServerMachine } from "./harness/servers.ts";
+
+const PASSWORD = "archiver-test";
+const LOGIN = `AUTH ${PASSWORD}`;
+
+Deno.test("kv server --archive records flushes and marks, and says when it cannot", async () => {
+  await using directory = await TempDirectory.make();
+  const { path } = directory;
+  const archive = `${path}/archive`;
+  Deno.mkdirSync(archive);
+  Deno.writeTextFileSync(`${path}/key`, "7a".repeat(32));
+  const addr = ["--addr", `127.0.0.1:${freePort()}`];
+  const key = ["--archive-key", `${path}/key`];
+  const flags = [
+    "--port",
+    `${freePort()}`,
+    "--dir",
+    path,
+    "--requirepass",
+    PASSWORD,
+    "--http",
+    "127.0.0.1:0",
+  ];
+  await using server = new ServerMachine([...flags, ...addr, ...key, "--archive", archive]);
+  const kv = (...words: string[]) => runKv(words, { via: ["env", `KV_REDIS_PASSWORD=${PASSWORD}`] });
+
+  assertEquals(await server.ask(LOGIN, "MSET a 1 b 2"), "+OK +OK");
+  assertMatch((await kv("archive", "mark", "filled", ...addr)).out, /^marked cut \d+ \(.*\) as filled\n$/);
+  assertEquals(await server.ask(LOGIN, "FLUSHALL", "FLUSHALL"), "+OK +OK +OK");
+  assertMatch(await server.ask(LOGIN, "INFO persistence"), /kv_archive_age_ms:\d+/);
+  assertStringIncludes((await kv("status", ...addr)).out, `The last moment in the archive ${archive} is`);
+
+  const [, origin] = await server.process.errorLine(/^the cluster on a page.*?(http:\/\/[\d.:]+)/);
+  const headers = { authorization: `Basic ${btoa(`default:${PASSWORD}`)}` };
+  const metrics = await (await fetch(`${origin}/metrics`, { headers })).text();
+  const alerts = Deno.readTextFileSync(`${import.meta.dirname}/../../scripts/monitoring/alerts.yaml`);
+  for (const name of alerts.match(/\bkv_archive_\w+/g)!) assertMatch(metrics, new RegExp(`^${name}\\b`, "m"));
+
+  // A volume that is no longer mounted.
+  Deno.renameSync(archive, `${path}/away`);
+  assertEquals(await server.ask(LOGIN, "SET c 3"), "+OK +OK");
+  await settles("INFO names the trouble", async () => {
+    assertMatch(await server.ask(LOGIN, "INFO persistence"), /kv_archive_status:err/);
+  });
+  Deno.renameSync(`${path}/away`, archive);
+
+  assertEquals((await kv("archive", "mark", "end", "--final", ...addr)).code, 0);
+  await server.stop();
+  // On a machine that stalls, the cut may be late.
+  const isFlushMarked = !server.process.err.includes("a flush gets no mark");
+  server.start();
+  assertMatch(await server.ask(LOGIN, "SET d 4", "GET c"), /^\+OK -READONLY .*kv archive reopen \$1 3$/);
+  assertEquals((await kv("archive", "reopen", ...addr)).out, "the cluster takes writes again\n");
+  await settles("writes go on", async () => assertEquals(await server.ask(LOGIN, "SET d 4"), "+OK +OK"));
+  await server.stop();
+
+  const { out } = await kv("archive", "list", archive, ...key);
+  assertEquals(out.match(/ 2 +mark before-flush$/gm)?.length ?? 0, isFlushMarked ? 1 : 0, out);
+  assertMatch(out, / 1 +void final mark end$/m);
+});

@@ -1,0 +1,238 @@
+/** Bugs by which an archive has a moment that never was, loses one, or is written by the wrong cluster. */
+
+import { type Mutant, mutantsOf, type Row } from "./mutant.ts";
+
+/** The mutants that one test of tests/unit/archive finds. */
+function foundBy(file: string, filter: string, rows: readonly Row[]): Mutant[] {
+  const mutants = mutantsOf("core", { test: `tests/unit/archive/${file}_test.ts`, filter }, rows);
+  return mutants.map((mutant) => ({ ...mutant, name: `archive: ${mutant.name}` }));
+}
+
+const CUTS = [
+  ...foundBy("recording", "large commands are whole", [
+    [
+      "a cut falls within a large command",
+      "node/stream_cut.ts",
+      "if (ofSlot?.isDelivered) return true;",
+      "if (ofSlot !== undefined) return true;",
+      "a moment has half of an MSET",
+    ],
+    [
+      "a cut is sent where the stream is, not where it was noted",
+      "node/watches.ts",
+      "const throughLsn = watch.cut?.note?.lsn ?? committedLsn;",
+      "const throughLsn = committedLsn;\n    if (watch.cut?.note) watch.cut.note.lsn = committedLsn;",
+      "a moment has half of an MSET",
+    ],
+  ]),
+  ...foundBy("simulation", "seed 13", [[
+    "a cut ignores undelivered writes to other slots",
+    "node/holds.ts",
+    " || !this.transactions.of(owner)?.isDelivered",
+    "",
+    "a moment has half of a transfer",
+  ]]),
+  ...foundBy("writers", "a deposed owner", [[
+    "a cut needs no lease",
+    "node/stream_cut.ts",
+    "this.owner.canServe && this.#isWhole()",
+    "this.#isWhole()",
+    "a moment lacks writes from before its time",
+  ]]),
+  ...foundBy("recording", "before-flush", [[
+    "a late cut is named before-flush",
+    "master/archiving.ts",
+    "return { id: await archiver.cutBeforeFlush(timeLeftMs(call)) };",
+    "return void archiver.nameBeforeFlush((await archiver.cutBeforeFlush(60_000))!) ?? {};",
+    "the mark lacks the flushed keys",
+  ]]),
+  ...foundBy("recording", "void: 1 slots", [
+    [
+      "a final mark precedes the refusal",
+      "archive/archiver/recorder.ts",
+      "isAsked && (seal ?? cut.seal) === cut.seal",
+      "isAsked",
+      "later writes are acknowledged",
+    ],
+    [
+      "writes go on before the final mark is void",
+      "master/archiving.ts",
+      "const reply = await this.archiver?.reopen(timeoutMs);",
+      'await this.master.change("reopen");\n    const reply = await this.archiver?.reopen(timeoutMs);',
+      "the archive promises that no write is missing",
+    ],
+  ]),
+  ...foundBy("recording", "a clock that is a day ahead", [[
+    "cuts take their time from a wrong clock",
+    "archive/archiver/store_clock.ts",
+    "Math.abs(aheadMs) > TOLERANCE_MS ? aheadMs : 0",
+    "0",
+    "all later times are wrong",
+  ]]),
+];
+
+const RESUMING = [
+  ...foundBy("writers", "a predecessor's late object", [[
+    "a stream resumes beyond the last stored cut",
+    "archive/archiver/recorder.ts",
+    "from: this.#places,",
+    "from: this.#places?.map((place) => ({ ...place, lsn: place.lsn + 1 })),",
+    "the changes of the dropped round are missing",
+  ]]),
+  ...foundBy("recording", "while the store is down", [
+    [
+      "a listing by names keeps rows that it does not name",
+      "archive/archiver/open_round.ts",
+      "this.#rows.clear(slot);",
+      "if (this.appender.head === undefined) this.#rows.clear(slot);",
+      "deleted keys come back",
+    ],
+    [
+      "a listing names rows that are newer than the last cut",
+      "node/watches.ts",
+      "version <= namesThrough",
+      "version <= watch.lsn",
+      "the archive does not have them",
+    ],
+    [
+      "a listing sends all values again",
+      "client/snapshot/mirror.ts",
+      "namesThrough: each.namesThrough,",
+      "namesThrough: 0,",
+      "each restart costs a base",
+    ],
+    [
+      "the queue has no bound",
+      "archive/archiver/recorder.ts",
+      "hasRoom: () => !this.appender.isFull,",
+      "",
+      "an outage of the store fills the memory",
+    ],
+  ]),
+  ...foundBy("writers", "old disks", [
+    [
+      "histories are compared by their LSNs",
+      "node/watches.ts",
+      "lsn <= owner.committedLsn && termAt(owner, lsn) === term",
+      "lsn <= owner.committedLsn",
+      "two histories are joined",
+    ],
+    [
+      "an unknown history is listed and appended",
+      "client/snapshot/mirror.ts",
+      "if (!isContained) throw new ForkedHistory(slot);",
+      "",
+      "old disks replace the newest moment",
+    ],
+  ]),
+];
+
+const CHAIN = [
+  ...foundBy("writers", "a predecessor's late object", [
+    [
+      "another's object counts as one's own",
+      "archive/archiver/appender.ts",
+      "if (!await createOnce(archive.store, name, content)) throw new MovedHead();",
+      "await createOnce(archive.store, name, content);",
+      "the chain has objects of two writers",
+    ],
+    [
+      "a successor ends at its predecessor's last object",
+      "archive/archiver/archiver.ts",
+      "isRefused ? this.parts.limits.stillMs :",
+      "failure instanceof MovedHead ? Infinity : isRefused ? this.parts.limits.stillMs :",
+      "nothing is archived after a failover",
+    ],
+  ]),
+  ...foundBy("writers", "a store that fails", [
+    [
+      "a store need not refuse a second create",
+      "archive/archiver/session.ts",
+      "await this.#probe();",
+      "",
+      "two writers overwrite each other",
+    ],
+    [
+      "an error counts as an empty store",
+      "archive/archiver/session.ts",
+      "await archive.head();",
+      "await archive.head().catch(() => undefined);",
+      "a second chain begins",
+    ],
+  ]),
+  ...foundBy("writers", "a copy of an idle cluster", [
+    [
+      "a copy does not wait for a still head",
+      "archive/archiver/session.ts",
+      "if (this.#recorder.isSameEpoch) return true;",
+      "if (this.#recorder.isSameEpoch !== undefined) return true;",
+      "staging locks production out",
+    ],
+    [
+      "a copy takes its chance at production's orderly stop",
+      "archive/archiver/session.ts",
+      " && head.hash === experience.firstHead",
+      "",
+      "a rolling restart loses the archive",
+    ],
+  ]),
+];
+
+const BASES = [
+  ...foundBy("upkeep", "bases under load", [
+    [
+      "a base is replayed from a round too late",
+      "archive/archiver/base_writer.ts",
+      "from[slot]!.lsn <= lsn && ",
+      "",
+      "the writes in between are missing",
+    ],
+    [
+      "retention deletes the base before the period",
+      "archive/archiver/retention.ts",
+      "      return base;",
+      "      return bases[bases.indexOf(base) + 1];",
+      "the oldest moments of the period are lost",
+    ],
+    [
+      "retention deletes the log before the manifests",
+      "archive/archiver/retention.ts",
+      "for (const { name } of manifests.reverse()) await deleteAll(context, [name]);",
+      "",
+      "a listed moment cannot be restored",
+    ],
+  ]),
+  ...foundBy("upkeep", "a base of many parts", [[
+    "a manifest goes before its parts",
+    "archive/archiver/base_writer.ts",
+    "await this.#uploads;\n    signal.throwIfAborted();",
+    "",
+    "a base is listed that cannot be read",
+  ]]).map((mutant) => ({
+    ...mutant,
+    also: [{ file: mutant.file, find: "of parts.keys()", replace: "of []" }],
+  })),
+  ...foundBy("upkeep", "a round that lists", [[
+    "a base ends within a listing",
+    "archive/archiver/recorder.ts",
+    "open.listed.size === 0 ? this.#places : undefined",
+    "this.#places",
+    "the listing names rows that the base lacks",
+  ]]),
+  ...foundBy("upkeep", "a shorter period", [[
+    "a shorter period is obeyed at once",
+    "archive/archiver/retention.ts",
+    "Math.max(keepMs, keptUntilMs - atMs)",
+    "keepMs",
+    "a typing error deletes the past",
+  ]]),
+  ...foundBy("upkeep", "a hole in the log", [[
+    "the check does not look for holes",
+    "archive/archiver/upkeep.ts",
+    "if (sizes.includes(ABSENT))",
+    "if (false)",
+    "the hole is found at the restore",
+  ]]),
+];
+
+export const ARCHIVER_MUTANTS: readonly Mutant[] = [...CUTS, ...RESUMING, ...CHAIN, ...BASES];
