@@ -214,7 +214,7 @@
 # Directory or s3://BUCKET/PREFIX, or off. Default off. For master, up, server.
 #archive: off
 
-# The file with the key that encrypts the archive. Make one with: openssl rand -hex 32
+# The file with the key that encrypts the archive, as openssl rand -hex 32 prints one.
 # File, or off. Default off. For master, up, server.
 #archiveKey: off
 

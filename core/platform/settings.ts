@@ -286,7 +286,7 @@ export const SETTINGS = {
   }, { default: "off", pattern: /^[^\0]+$/, form: "directory or s3://BUCKET/PREFIX" })),
   archiveKey: orOff(text({
     ...archive,
-    about: "The file with the key that encrypts the archive. Make one with: openssl rand -hex 32",
+    about: "The file with the key that encrypts the archive, as openssl rand -hex 32 prints one.",
   }, { default: "off", pattern: /^[^\0]+$/, form: "file" })),
   archiveKeep: integer({
     ...archive,

@@ -25,7 +25,7 @@ const CUTS = [
       "a moment has half of an MSET",
     ],
   ]),
-  ...foundBy("simulation", "seed 13", [[
+  ...foundBy("simulation", "whatever fails", [[
     "a cut ignores undelivered writes to other slots",
     "node/holds.ts",
     " || !this.transactions.of(owner)?.isDelivered",
@@ -46,7 +46,7 @@ const CUTS = [
     "return void archiver.nameBeforeFlush((await archiver.cutBeforeFlush(60_000))!) ?? {};",
     "the mark lacks the flushed keys",
   ]]),
-  ...foundBy("recording", "void: 1 slots", [
+  ...foundBy("recording", "a final mark", [
     [
       "a final mark precedes the refusal",
       "archive/archiver/recorder.ts",

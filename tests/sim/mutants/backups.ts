@@ -21,6 +21,13 @@ const TTLS = mutantsOf("core/client/snapshot", {
     "a step of the clock moves all expiry times",
   ],
   [
+    "a snapshot ignores the clock of a single slot",
+    "mirror.ts",
+    "[skewMs + offsetMs]",
+    "[skewMs]",
+    "a step of the clock moves all expiry times",
+  ],
+  [
     "a snapshot ignores the reader's clock",
     "cut.ts",
     "mayAgree ? 0 :",

@@ -127,9 +127,15 @@ Deno.test("one snapshot after another: each is of one moment, also after a failo
 });
 
 /** How far the wall clocks of the reader and of the owner are set forward, once the key is written. */
-for (const [readerMs, ownerMs] of [[0, 0], [60_000, 0], [60_000, 60_000]] as const) {
-  Deno.test(`a stalled reader lengthens no TTL in a snapshot: clocks set by ${readerMs} and ${ownerMs}`, async () => {
-    const { stage, client, run } = await cluster({ msn: 1 });
+for (
+  const [readerMs, ownerMs, msn] of [[0, 0, 1], [60_000, 0, 1], [60_000, 60_000, 1], [
+    60_000,
+    60_000,
+    13,
+  ]] as const
+) {
+  Deno.test(`a stalled reader lengthens no TTL in a snapshot: clocks set by ${readerMs} and ${ownerMs}, ${msn} slots`, async () => {
+    const { stage, client, run } = await cluster({ msn });
     const reader = stage.cluster.clients[0]!;
     const owner = stage.ownerOf("key");
     await run(client.put("key", "value", { ttlMs: 600_000 }));
@@ -144,7 +150,7 @@ for (const [readerMs, ownerMs] of [[0, 0], [60_000, 0], [60_000, 60_000]] as con
     await stage.pass(500);
     stage.cluster.network.slow(owner.name, reader.name, 0);
     await run(snapshot);
-    const [{ expiresMs }] = [...finished(spool.rowsOf(0)).keys()] as [SavedRow];
+    const [{ expiresMs }] = [...finished(spool.rowsOf(stage.cluster.slotOf("key"))).keys()] as [SavedRow];
     assert(Math.abs(expiresMs! - wantedMs) < 100, `the key expires ${expiresMs! - wantedMs} ms late`);
   });
 }
