@@ -3,7 +3,11 @@
 import { degraded, type Finding } from "./finding.ts";
 import type { ClusterView } from "../cluster_view.ts";
 import type { Address } from "../../platform/ports.ts";
+import { duration } from "../../platform/quantities.ts";
 import { addressOf, membersOf } from "../../ring/ring.ts";
+
+/** A process that stalls for this long takes its peers for silent, although the network may be well. */
+const OVERLOAD_PAUSE_MS = 1000;
 
 /** The nodes that answer the status, but reach few of the others, although those answer too. */
 export function cutOffNodes(view: ClusterView): Finding[] {
@@ -12,12 +16,15 @@ export function cutOffNodes(view: ClusterView): Finding[] {
   // Otherwise the others are down, which is a problem of its own.
   if (2 * (answering.length - 1) < members.length - 1) return [];
   const noun = view.isMachines ? "machine" : "node";
-  return view.servers.filter(({ reply }) => reply?.links?.isCutOff).map(({ address }) =>
-    degraded(
-      `the ${noun} ${address} is cut off: it cannot reach most other ${noun}s`,
-      "repair the network or the firewall of that machine",
-    )
-  );
+  return view.servers.flatMap(({ address, reply }) => {
+    if (!reply?.links?.isCutOff) return [];
+    const todo = reply.longestPauseMs < OVERLOAD_PAUSE_MS
+      ? "repair the network or the firewall of that machine"
+      : `check its CPU and memory, since it has stalled for ${
+        duration(reply.longestPauseMs)
+      }, and then its network`;
+    return degraded(`the ${noun} ${address} is cut off: it cannot reach most other ${noun}s`, todo);
+  });
 }
 
 /** Describes each link once, whether one end reports it or both. */

@@ -36,7 +36,8 @@ export function missingReplicas(view: ClusterView): Finding[] {
     },
   );
   const staying = members.filter(({ ref, leaving }) => !leaving || !view.isAlive(ref)).length;
-  if (staying >= ring.copies) return behind;
+  // After `kv admin keep-only`, no machine can join until the last one has restarted.
+  if (staying >= ring.copies || ring.lastMember !== undefined) return behind;
   const noun = view.isMachines ? "machine" : "node";
   const count = `${staying === 1 ? "is" : "are"} only ${countOf(staying, noun)}`;
   const what = `there should be ${ring.copies} replicas of each key, but there ${count}`;

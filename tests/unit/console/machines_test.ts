@@ -162,6 +162,15 @@ Deno.test("machines: without a master, the advice names no command that needs on
   assertEquals(machines.health.problems.flatMap(({ commands }) => commands), []);
 });
 
+Deno.test("machines: after keep-only, the only advice is to restart the last one", () => {
+  const machines = new Machines(["db1"]);
+  machines.ring = { ...machines.ring, lastMember: "db1" };
+  const problem = { what: "it is alone", todo: "start it without --peers", isWaiting: true };
+  const machine = { voters: [], serves: true, isLastMember: true, problem };
+  Object.assign(machines.replies.get("db1")!, { minInSync: 1, machine });
+  assertEquals(machines.health.problems.map(({ todo }) => todo), [problem.todo]);
+});
+
 Deno.test("machines: the verdict is healthy only if any one may fail, whatever the cause", () => {
   const causes: Record<string, (reply: StatusReply) => Partial<StatusReply>> = {
     "no majority would be left": ({ machine }) => ({
