@@ -70,7 +70,9 @@ const actionFlags: readonly Flag[] = [
 export const adminCommand: Command = {
   summary: "remove a server, balance the load, or repair a cluster",
   usage: "admin ACTION [WORDS] [flags]",
-  description: `Changes and repairs a cluster. NODE is the address of a data node or standby, as in kv status.
+  description:
+    `Changes and repairs a cluster. NODE is the ADDRESS of a machine, data node or standby in kv status.
+A machine also goes by its Redis address, or by its host alone.
 
 Routine:
   drain NODE     removes the node, alive or dead: other nodes take over its data. Clients continue.
@@ -80,8 +82,8 @@ Routine:
   switch-primary [NODE]
                  makes NODE, or any server that is in sync, the primary: the owner of slot 0, to
                  which Sentinel clients are sent. Clients continue
-  can-stop NODE  reports whether you may stop this node or master now, or which keys would be
-                 unavailable without it. The exit code is 0 for yes and 1 for no
+  can-stop NODE  reports whether you may stop this machine, node or master now, or what would stop
+                 without it. The exit code is 0 for yes and 1 for no
   rebalance      gives every data node the same number of slots, also when nodes join or leave later.
                  kv plan rebalance shows what will move; --undo reverts it
   rotate-secret  gives the machines of kv server --peers a new secret. Run it after you have revoked
