@@ -35,6 +35,11 @@ export class Directories implements Disposable {
     return directories;
   }
 
+  /** Whether no node has ever run in them. */
+  get areNew(): boolean {
+    return this.#identities.size === 0;
+  }
+
   /** Throws KvError `refused` unless the settings and all directories belong to this ring's cluster. */
   checkRing(ring: Ring): void {
     const settings = clusterSettingsOf(this.config);

@@ -19,8 +19,10 @@ import { databaseOf } from "./keyspace/stored.ts";
 import { downloadMoment } from "./restore/archive.ts";
 import { printDryRun } from "./restore/dry_run.ts";
 import { checkSaved, Restore, type RestoreOptions, servedSlots } from "./restore/keys.ts";
+import { markForUndo } from "./restore/undo.ts";
 import { restoreUsers, type UserOptions } from "./restore/users.ts";
 import { parseAt } from "../core/archive/reading/at.ts";
+import { Catalog } from "../core/archive/reading/catalog.ts";
 import { findMoment } from "../core/archive/reading/find.ts";
 import { hasScheme } from "../core/archive/store/location.ts";
 import type { SavedData } from "../core/bulk/backup/saved_data.ts";
@@ -33,6 +35,12 @@ import { systemClock } from "../core/platform/system.ts";
 
 /** The progress bar and the client's connections are served between two slices of work. */
 const SLICE_MS = 50;
+
+interface Opened {
+  readonly saved: SavedData;
+  /** Rejects if the user's words have come to mean other data. */
+  confirm?(): Promise<void>;
+}
 
 export const restoreCommand: Command = {
   summary: "write the keys of a backup, or of a moment in an archive, into a cluster",
@@ -47,6 +55,7 @@ With --replace the keys and function libraries become those that were saved: all
 With --only or --db, no other key is written or deleted, and libraries and users stay as they are.
 Each key appears whole, but not all at once: stop their writers first. Keys expire when they would
 have expired. All new versions are higher than those of a lost cluster, so no old --if-version matches.
+If the cluster has an archive, the restore first prints the command that undoes it.
 A restore that fails after its first write prints a count and exits with 5.`,
   examples: [
     "kv restore monday.kv",
@@ -72,6 +81,9 @@ A restore that fails after its first write prints a count and exits with 5.`,
     }),
     flag("skip", "leave out keys that are damaged, or exceed this cluster's size limits"),
     flag("users yes|no", "add missing users. Default: yes, unless they are of this same cluster"),
+    flag("mark yes|no", "first store a mark in the cluster's archive, to undo the restore by", {
+      default: "yes",
+    }),
     flag("force", "let --replace overwrite keys with the archive of another cluster", { isRare: true }),
     verboseFlag,
   ],
@@ -111,13 +123,21 @@ function isArchive(word: string): boolean {
   return hasScheme(word) || /^s3:/i.test(word) || quietly(() => Deno.statSync(word).isDirectory) === true;
 }
 
-async function openBackup({ args, typed }: Context, { io }: RestoreOptions, cleanup: DisposableStack) {
+async function openBackup(
+  { args, typed }: Context,
+  { io }: RestoreOptions,
+  cleanup: DisposableStack,
+): Promise<Opened> {
   const file = cleanup.use(await BackupFile.named(args[0]!, io));
   refuseTyped(typed, ["at", "archive-key"], (flag) => `${flag} is for an archive, and ${args[0]} is a file`);
-  return file.asSavedData();
+  return { saved: file.asSavedData() };
 }
 
-async function openMoment(context: Context, { io }: RestoreOptions, cleanup: DisposableStack) {
+async function openMoment(
+  context: Context,
+  { io }: RestoreOptions,
+  cleanup: DisposableStack,
+): Promise<Opened> {
   const { args, flags } = context;
   const at = parseAt(flags.text("at") ?? "latest", systemClock.wallMs());
   const catalog = await openCatalog(context, args[0]);
@@ -125,7 +145,13 @@ async function openMoment(context: Context, { io }: RestoreOptions, cleanup: Dis
   // The download may take minutes, so what can refuse the restore without it comes first.
   await checkOrigin(context, catalog.head.clusterId);
   const scratch = cleanup.use(new ScratchFile(openNameless));
-  return await downloadMoment(io, catalog, moment, { scratch, pacer: new Pacer(systemClock, SLICE_MS) });
+  return {
+    saved: await downloadMoment(io, catalog, moment, { scratch, pacer: new Pacer(systemClock, SLICE_MS) }),
+    // The mark of a flush that has just happened may have been on its way to the store, so that an older one was found.
+    async confirm() {
+      if (at.kind === "mark") await findMoment(await Catalog.open(catalog.archive), at);
+    },
+  };
 }
 
 /** With a wrong URL or --addr, --replace would overwrite one cluster with the keys of another. */
@@ -140,7 +166,11 @@ async function checkOrigin({ io, flags, connect }: Context, origin: string): Pro
   throw new UsageError(`${fact}. Nothing was restored. If both are right, add --force`);
 }
 
-async function restoreFrom(context: Context, options: RestoreOptions, saved: SavedData): Promise<void> {
+async function restoreFrom(
+  context: Context,
+  options: RestoreOptions,
+  { saved, confirm }: Opened,
+): Promise<void> {
   const { io, flags, config } = context;
   const summary = await checkSaved(options, saved);
   if (summary.keys === 0 && flags.text("only")?.includes("*")) {
@@ -170,6 +200,8 @@ async function restoreFrom(context: Context, options: RestoreOptions, saved: Sav
         "or --replace to overwrite and delete them",
     );
   }
+  await markForUndo(context, restore);
+  await confirm?.();
   await restore.write(async () => {
     if (isEverything(options.scope)) await restoreUsers(users, client, summary);
   });

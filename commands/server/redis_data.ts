@@ -36,8 +36,8 @@ function dataToLoad(plan: Plan, isAlone: boolean): RedisData | undefined {
   const { directory, conf } = plan;
   const isResumed = existsSync(`${directory}/${MARKER}`);
   if (existsSync(`${directory}/node`) && !isResumed) return undefined;
-  // A replica gets its keys from its source.
-  const data = conf.replicaof.length > 0 && !isResumed ? undefined : redisData(plan);
+  const hasOtherSource = conf.replicaof.length > 0 || "restore-from" in plan.typed;
+  const data = hasOtherSource && !isResumed ? undefined : redisData(plan);
   if (data === undefined) {
     if (!isResumed) return undefined;
     throw new KvError(

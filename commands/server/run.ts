@@ -7,6 +7,7 @@ import { noteKnown } from "./data_files.ts";
 import { RedisConfFile } from "./conf_file.ts";
 import { confFileIn } from "./conf_syntax.ts";
 import { idle, retireAfter } from "./drained.ts";
+import { checkRestoreFlags, foundUnlessPresent } from "./founding.ts";
 import { launchOf } from "./launch.ts";
 import { firstAddress, serverSockets } from "./listeners.ts";
 import { hasPeers, type Machine } from "./machine.ts";
@@ -34,6 +35,7 @@ import { applyMaxmemory } from "./maxmemory.ts";
 
 export async function runServer(context: Context): Promise<number> {
   const plan = await planOf(context);
+  checkRestoreFlags(plan);
   const users = new DeclaredUsers(plan);
   const replica = new PsyncReplica(plan);
   if (isDaemon(plan)) return await startDaemon(plan);
@@ -104,6 +106,9 @@ async function start(
   announcePage(monitor, io);
   const { coordinator, peer, rotateSecret } = await machine.coordinate(started);
   await directories.join(coordinator);
+  if (directories.areNew && peer === undefined) {
+    await foundUnlessPresent(plan, coordinator, machine.master.address);
+  }
   const redisAddress = () => port.isOpen ? announced(plan, machine) : undefined;
   const node: DataNode = new DataNode({
     world,
@@ -138,6 +143,10 @@ async function start(
   // The load must know the limit, to raise it if the data need that.
   started.add(await applyMaxmemory(plan, node, world, machine.isAlone));
   if (redisData !== undefined) await loadRedisData(plan, redisData, node.address);
+  else if (node.ring?.loading !== undefined) {
+    await port.listen();
+    await (await import("./restore.ts")).finishRestore(plan, node, started);
+  }
   const stopAnnouncing = await users.apply(node, world);
   started.add(() => Promise.resolve(stopAnnouncing()));
   started.add(await replica.start(node, world));

@@ -16,6 +16,7 @@ import type {
   RecoverRequest,
   RecoveryPlan,
   SetFollowingRequest,
+  SetLoaderRequest,
   SetMaxmemoryRequest,
 } from "../../proto/gen/kv/v1/admin.ts";
 import type { ArchiveStatus, StatusReply } from "../../proto/gen/kv/v1/kv.ts";
@@ -366,6 +367,8 @@ export interface Admin {
   setKeyspaceEvents(classes: string): Promise<Ring>;
   /** Resolves with the new ring. */
   setFollowing(request: SetFollowingRequest): Promise<Ring>;
+  /** Resolves with the new ring. */
+  setLoader(request: SetLoaderRequest): Promise<Ring>;
   /**
    * Resolves when the archive has stored the change, and with undefined if the cluster has no archive. A `final` mark
    * first makes the cluster refuse writes, until `reopen`. It waits for a minute, or the client's timeout if that is longer.

@@ -4,7 +4,7 @@ import type { Client, ClientOptions } from "./api.ts";
 import { createClient } from "./client.ts";
 import { clusterAddresses } from "../platform/address.ts";
 import { KvError } from "../platform/errors.ts";
-import { NO_PASSWORD, passwordOfEnvironment, tokenOfPassword } from "../platform/password.ts";
+import { loaderToken, NO_PASSWORD, passwordOfEnvironment, tokenOfPassword } from "../platform/password.ts";
 import type { Clock, Transport } from "../platform/ports.ts";
 import { environment, systemClock, systemRandom } from "../platform/system.ts";
 import type { TransportOptions } from "../rpc/options.ts";
@@ -18,6 +18,8 @@ export interface OpenOptions
   readonly password?: string | undefined;
   /** For a client within `kv server`: what the server shows, in place of a password. */
   readonly serverToken?: (() => string | undefined) | undefined;
+  /** For the loader of a new cluster: its ID in the ring. */
+  readonly loader?: string | undefined;
 }
 
 /** Opens a client with the given transport, see `connect`. */
@@ -30,6 +32,7 @@ export function openClient(
     token: given = environment("KV_TOKEN"),
     password,
     serverToken,
+    loader,
     ...others
   }: OpenOptions,
   transportWith: (options: TransportOptions) => Transport,
@@ -42,7 +45,8 @@ export function openClient(
     );
   }
   const passwordToken = tokenOfPassword(password ?? passwordOfEnvironment()) || NO_PASSWORD;
-  const shown = certificates === undefined ? () => serverToken?.() ?? passwordToken : token;
+  const own = () => certificates === undefined ? serverToken?.() ?? passwordToken : token;
+  const shown = loader === undefined ? own : () => loaderToken(loader, own());
   const transport = transportWith({ clock, log, certificates, token: shown });
   return createClient({
     ...others,

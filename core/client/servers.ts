@@ -22,6 +22,7 @@ import type {
   RecoverRequest,
   RecoveryPlan,
   SetFollowingRequest,
+  SetLoaderRequest,
   SetMaxmemoryRequest,
 } from "../../proto/gen/kv/v1/admin.ts";
 import type { ArchiveStatus, StatusReply } from "../../proto/gen/kv/v1/kv.ts";
@@ -176,6 +177,11 @@ export class Servers implements Admin {
   async setFollowing(request: SetFollowingRequest): Promise<Ring> {
     const master = await this.#activeMaster();
     return ringFromMessage(await this.#change(master, admin.setFollowing, request));
+  }
+
+  async setLoader(request: SetLoaderRequest): Promise<Ring> {
+    const master = await this.#activeMaster();
+    return ringFromMessage(await this.#change(master, admin.setLoader, request));
   }
 
   async archive(request: ArchiveAction): Promise<ArchiveReply | undefined> {

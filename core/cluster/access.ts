@@ -11,6 +11,7 @@ import { KvError } from "../platform/errors.ts";
 import { Listeners } from "../platform/listeners.ts";
 import { DEFAULT_USER, NO_PASSWORD, parseActingToken, trustedPeer } from "../platform/password.ts";
 import { type Access, type Caller, type Cancel, MEMBER, type Peer } from "../platform/ports.ts";
+import { loadingRefusal } from "../ring/loading.ts";
 import type { Ring } from "../ring/ring.ts";
 import { UnauthenticatedError } from "../rpc/errors.ts";
 import type { User } from "../../proto/gen/kv/v1/ring.ts";
@@ -93,6 +94,7 @@ export class RingAccess implements Access {
   #users: Users | undefined;
   /** The users and passwords of that ring, as JSON. */
   #adopted = "";
+  #loading: Ring["loading"];
   readonly #changed = new Listeners<[]>();
 
   /**
@@ -117,6 +119,13 @@ export class RingAccess implements Access {
   }
 
   admit(shown: Peer, path: string): Caller {
+    const caller = this.#callerOf(shown, path);
+    const refusal = loadingRefusal(this.#loading, shown.loader, path);
+    if (refusal !== undefined) throw refusal;
+    return caller;
+  }
+
+  #callerOf(shown: Peer, path: string): Caller {
     const service = path.split("/")[1]!;
     const audience = AUDIENCES[service];
     const needsCertificate = service === PEERS_SERVICE && this.credentials?.hasTls;
@@ -211,8 +220,10 @@ export class RingAccess implements Access {
     const hasChanged = text !== this.#adopted;
     this.#adopted = text;
     if (hasChanged) this.#users = this.#usersOf(ring, this.#users);
+    const hasOtherLoader = ring.loading?.loader !== this.#loading?.loader;
+    this.#loading = ring.loading;
     this.credentials?.rings.offer(ring);
-    if (hasChanged) this.#changed.emit();
+    if (hasChanged || hasOtherLoader) this.#changed.emit();
   }
 
   #usersOf(ring: Ring, before: Users | undefined): Users {

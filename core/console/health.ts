@@ -6,6 +6,7 @@ import { commandsIn } from "./health/commands.ts";
 import { fullDisks, lowMemory, sickDisks } from "./health/disks.ts";
 import type { Finding } from "./health/finding.ts";
 import { brokenLinks, cutOffNodes } from "./health/links.ts";
+import { unfinishedLoad } from "./health/loading.ts";
 import { notesOn } from "./health/notes.ts";
 import {
   divergedReplicas,
@@ -45,6 +46,7 @@ interface Problem extends Finding {
 const CHECKS: readonly (readonly [kind: string, check: (view: ClusterView) => Finding[]])[] = [
   ["voters", ({ servers }) => machineProblems(servers)],
   ["coordinator", oldRing],
+  ["keys", unfinishedLoad],
   ["keys", unavailableKeys],
   ["disks", fullDisks],
   ["disks", sickDisks],

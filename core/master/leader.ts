@@ -71,11 +71,13 @@ import type {
   ChangeUserRequest,
   ForceOwnerRequest,
   SetFollowingRequest,
+  SetLoaderRequest,
   SetMaxmemoryRequest,
 } from "../../proto/gen/kv/v1/admin.ts";
 import type { ProposeRequest, RefusedProposal, SuspectRequest } from "../../proto/gen/kv/v1/cluster.ts";
 import { type ArchivingChange, withArchiving } from "../ring/archiving.ts";
 import { withFollowing } from "../ring/following.ts";
+import { withLoader } from "../ring/loading.ts";
 import { withMaxmemory } from "../ring/maxmemory.ts";
 import { withKeyspaceEvents } from "../ring/keyspace_events.ts";
 
@@ -108,6 +110,7 @@ export type RingRequest =
   | { readonly kind: "rebalance"; readonly undo: boolean }
   | { readonly kind: "user"; readonly request: ChangeUserRequest }
   | { readonly kind: "following"; readonly request: SetFollowingRequest }
+  | { readonly kind: "loader"; readonly request: SetLoaderRequest }
   | { readonly kind: "archiving"; readonly change: ArchivingChange }
   | { readonly kind: "events"; readonly classes: string }
   | { readonly kind: "maxmemory"; readonly request: SetMaxmemoryRequest }
@@ -536,6 +539,8 @@ function changedBy(request: RingRequest, judged: Judged & Circumstances): Ring |
       return rebalanced(ring, request.undo);
     case "following":
       return withFollowing(ring, request.request);
+    case "loader":
+      return withLoader(ring, request.request);
     case "archiving":
       return withArchiving(ring, request.change);
     case "events":

@@ -280,6 +280,7 @@ export class Master implements SessionUser {
       ({ classes }, caller) => this.#request({ kind: "events", classes }, caller),
     );
     services.unary(admin.setFollowing, (request) => this.#request({ kind: "following", request }));
+    services.unary(admin.setLoader, (request) => this.#request({ kind: "loader", request }));
     services.unary(admin.acceptRing, ({ from }) => this.#request({ kind: "accept", from }));
     services.unary(cluster.suspect, (request) => {
       if (!this.active) throw notInCharge();

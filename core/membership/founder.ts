@@ -52,7 +52,7 @@ export class Founder {
       const committed = present(survey).filter((machine) => machine.generation?.id === generation.id);
       const hasCommitted = (id: string) => committed.some(({ nodeId }) => nodeId === id);
       if (!generation.participants.every(({ nodeId }) => hasCommitted(nodeId))) return;
-      const ring = this.#ringOf(generation, await this.#collect(generation));
+      const ring = await this.#ringOf(generation, await this.#collect(generation));
       await this.server.found(survey);
       this.#pending = { generationId: generation.id, ring };
     }
@@ -73,11 +73,15 @@ export class Founder {
     }));
   }
 
-  #ringOf({ origin, clusterId, recoveredBy }: Generation, reports: readonly Holdings[]): Ring {
+  async #ringOf({ origin, clusterId, recoveredBy }: Generation, reports: readonly Holdings[]): Promise<Ring> {
     const { world: { clock, random }, config, masterAddress: writer } = this.options;
     const nonce = random.uuid();
     if (origin === Origin.NEW_CLUSTER) {
-      return createRing(clusterSettingsOf(config), clusterId, writer, nonce, config);
+      const loading = await this.options.checkFounding?.();
+      return {
+        ...createRing(clusterSettingsOf(config), clusterId, writer, nonce, config),
+        ...loading && { loading },
+      };
     }
     return firstRing(reports.filter(({ replicas }) => replicas.length > 0).map(holderOf), {
       writer,

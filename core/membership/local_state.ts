@@ -35,6 +35,8 @@ export interface PeerOptions {
   readonly secrets: Secrets;
   /** The ring in the embedded coordinator, if the directory has ever run alone. */
   readonly loneRing: Ring | undefined;
+  /** Is asked before this machine founds a cluster without data. Resolves with what that must load, or rejects. */
+  readonly checkFounding?: () => Promise<Ring["loading"]>;
   /** Called if the machine must end. */
   readonly failed: (error: KvError) => void;
   /** Called when the machine was drained, and the cluster no longer needs it. All its parts must then stop. */

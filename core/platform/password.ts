@@ -61,6 +61,17 @@ export function trustedPeer(token: string | undefined): Peer {
   return { isMember: true, user: undefined, token, actsAs, isUnnamed: token === undefined };
 }
 
+/** The token of a new cluster's loader: its ID, and then what it would show anyway. */
+export function loaderToken(loader: string, own = ""): string {
+  return `!${loader}!${own}`;
+}
+
+/** `loader` is undefined for any other token. */
+export function parseLoaderToken(token: string | undefined): { loader?: string; own: string | undefined } {
+  const [, loader, own] = /^!([\w-]+)!(.*)$/.exec(token ?? "") ?? [];
+  return loader === undefined ? { own: token } : { loader, own: own || undefined };
+}
+
 function encoded(binary: string): string {
   return binary.replace(/[^\w.-]/g, (byte) => `%${byte.charCodeAt(0).toString(16).padStart(2, "0")}`);
 }

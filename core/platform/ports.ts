@@ -215,6 +215,8 @@ export interface Peer {
   readonly actsAs?: string | undefined;
   /** It has shown nothing, and is a member only because the server asks for nothing. */
   readonly isUnnamed?: boolean;
+  /** It claims to be the loader with this ID. That gives it no rights that it lacks otherwise. */
+  readonly loader?: string | undefined;
 }
 
 /** The authenticated caller of a method, with its rights. */

@@ -4,7 +4,7 @@ import type { Config } from "../platform/config.ts";
 import { KvError } from "../platform/errors.ts";
 import { LEVELS_MAX, msnProblem } from "../platform/limits.ts";
 import type { Passwords, User } from "../../proto/gen/kv/v1/ring.ts";
-import type { Archiving, Following, Maxmemory } from "../../proto/gen/kv/v1/ring.ts";
+import type { Archiving, Following, Loading, Maxmemory } from "../../proto/gen/kv/v1/ring.ts";
 
 /**
  * The highest feature level that this version supports. Each change to messages, files or the ring that older
@@ -88,6 +88,8 @@ export interface Ring {
   readonly following?: Following | undefined;
   /** Present once the cluster has had an archive. */
   readonly archiving?: Archiving | undefined;
+  /** The cluster serves only its loader. See `loading.ts`. */
+  readonly loading?: Loading | undefined;
   /** Sorted by name. Clients do not receive this field. */
   readonly users?: readonly User[];
   /** See `acl/passwords.ts`. Clients do not receive this field either. */

@@ -52,7 +52,7 @@ import {
   type StreamHooks,
 } from "./server_stream.ts";
 import type { ServerWire } from "./wire.ts";
-import { DEFAULT_USER, parseActingToken, trustedPeer } from "../platform/password.ts";
+import { DEFAULT_USER, parseActingToken, parseLoaderToken, trustedPeer } from "../platform/password.ts";
 
 /** An idle connection takes memory, so the server closes it. kv's own clients close theirs earlier. */
 const IDLE_CONNECTION_MS = 120_000;
@@ -273,12 +273,13 @@ export class RpcServer implements Services {
     );
   }
 
-  #peerWith(token: string | undefined, certificate: () => PeerCertificate): Peer {
+  #peerWith(shown: string | undefined, certificate: () => PeerCertificate): Peer {
+    const { loader, own: token } = parseLoaderToken(shown);
     const { certificates, checksTokens } = this.options;
     if (certificates !== undefined || checksTokens) {
-      return { ...identityOf(certificates && certificate()), token };
+      return { ...identityOf(certificates && certificate()), token, loader };
     }
-    return trustedPeer(token);
+    return { ...trustedPeer(token), loader };
   }
 
   /** Without TLS, whoever gets in has the rights of the default user. */

@@ -2,6 +2,7 @@
 
 import { addressBeside, listedVotersOf, type Peers } from "./addresses.ts";
 import { JavaZooKeeper } from "./ensemble.ts";
+import { checkFounding } from "../founding.ts";
 import { type Coordination, type Machine, portBeside } from "../machine.ts";
 import type { Plan } from "../plan.ts";
 import { Directories, parseRing } from "../../directories.ts";
@@ -118,6 +119,11 @@ async function joinPeers(plan: Plan, peers: Peers, started: Started): Promise<Co
     listedVoters: listedVotersOf(peers.all),
     zooKeeper: await JavaZooKeeper.prepare(plan, peers, await realWorld(config, "zookeeper")),
     loneRing: loneRing === undefined ? undefined : parseRing(loneRing),
+    checkFounding: () =>
+      checkFounding(plan).catch((error) => {
+        started.fail(error);
+        throw error;
+      }),
     failed: started.fail,
     retired: () => started.fail(new DrainedError(directory)),
   });

@@ -253,6 +253,7 @@ export class Archiver implements HostedArchiver {
 /** Why the cluster cannot be archived yet. */
 function obstacleIn(ring: Ring): string | undefined {
   if (isBlank(ring)) return "it waits for the first data node";
+  if (ring.loading !== undefined) return "it waits until the cluster has loaded its data";
   if (ring.level < HISTORY_LEVEL) return "it waits until every server runs this version";
   return undefined;
 }

@@ -1843,7 +1843,8 @@ function createBaseRing() {
     passwords: void 0,
     departed: [],
     lastMember: void 0,
-    archiving: void 0
+    archiving: void 0,
+    loading: void 0
   };
 }
 var Ring = {
@@ -1919,6 +1920,9 @@ var Ring = {
     }
     if (message.archiving !== void 0) {
       Archiving.encode(message.archiving, writer.uint32(482).fork()).ldelim();
+    }
+    if (message.loading !== void 0) {
+      Loading.encode(message.loading, writer.uint32(562).fork()).ldelim();
     }
     return writer;
   },
@@ -2080,6 +2084,12 @@ var Ring = {
           }
           message.archiving = Archiving.decode(reader, reader.uint32(), message.archiving);
           continue;
+        case 70:
+          if (tag !== 562) {
+            break;
+          }
+          message.loading = Loading.decode(reader, reader.uint32(), message.loading);
+          continue;
       }
       reader.skip(tag);
     }
@@ -2111,7 +2121,8 @@ var Ring = {
       passwords: isSet(object.passwords) ? Passwords.fromJSON(object.passwords) : void 0,
       departed: globalThis.Array.isArray(object?.departed) ? object.departed.map((e) => Departure.fromJSON(e)) : [],
       lastMember: isSet(object.lastMember) ? globalThis.String(object.lastMember) : void 0,
-      archiving: isSet(object.archiving) ? Archiving.fromJSON(object.archiving) : void 0
+      archiving: isSet(object.archiving) ? Archiving.fromJSON(object.archiving) : void 0,
+      loading: isSet(object.loading) ? Loading.fromJSON(object.loading) : void 0
     };
   },
   toJSON(message) {
@@ -2187,6 +2198,9 @@ var Ring = {
     }
     if (message.archiving !== void 0) {
       obj.archiving = Archiving.toJSON(message.archiving);
+    }
+    if (message.loading !== void 0) {
+      obj.loading = Loading.toJSON(message.loading);
     }
     return obj;
   }
@@ -2345,6 +2359,92 @@ var Following = {
     }
     if (message.runner !== "") {
       obj.runner = message.runner;
+    }
+    return obj;
+  }
+};
+function createBaseLoading() {
+  return {
+    source: "",
+    cut: 0,
+    cutHash: "",
+    loader: ""
+  };
+}
+var Loading = {
+  encode(message, writer = Writer.create()) {
+    if (message.source !== "") {
+      writer.uint32(10).string(message.source);
+    }
+    if (message.cut !== 0) {
+      writer.uint32(16).uint64(message.cut);
+    }
+    if (message.cutHash !== "") {
+      writer.uint32(26).string(message.cutHash);
+    }
+    if (message.loader !== "") {
+      writer.uint32(34).string(message.loader);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseLoading();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          message.source = reader.string();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+          message.cut = reader.uint64();
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+          message.cutHash = reader.string();
+          continue;
+        case 4:
+          if (tag !== 34) {
+            break;
+          }
+          message.loader = reader.string();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  },
+  fromJSON(object) {
+    return {
+      source: isSet(object.source) ? globalThis.String(object.source) : "",
+      cut: isSet(object.cut) ? globalThis.Number(object.cut) : 0,
+      cutHash: isSet(object.cutHash) ? globalThis.String(object.cutHash) : "",
+      loader: isSet(object.loader) ? globalThis.String(object.loader) : ""
+    };
+  },
+  toJSON(message) {
+    const obj = {};
+    if (message.source !== "") {
+      obj.source = message.source;
+    }
+    if (message.cut !== 0) {
+      obj.cut = Math.round(message.cut);
+    }
+    if (message.cutHash !== "") {
+      obj.cutHash = message.cutHash;
+    }
+    if (message.loader !== "") {
+      obj.loader = message.loader;
     }
     return obj;
   }
@@ -3665,6 +3765,48 @@ var SetKeyspaceEventsRequest = {
     return message;
   }
 };
+function createBaseSetLoaderRequest() {
+  return {
+    loader: void 0,
+    replaces: ""
+  };
+}
+var SetLoaderRequest = {
+  encode(message, writer = Writer.create()) {
+    if (message.loader !== void 0) {
+      writer.uint32(10).string(message.loader);
+    }
+    if (message.replaces !== "") {
+      writer.uint32(18).string(message.replaces);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseSetLoaderRequest();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          message.loader = reader.string();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+          message.replaces = reader.string();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
 function createBaseSetFollowingRequest() {
   return {
     following: void 0,
@@ -4005,6 +4147,15 @@ var AdminDefinition = {
     setFollowing: {
       name: "SetFollowing",
       requestType: SetFollowingRequest,
+      requestStream: false,
+      responseType: Ring,
+      responseStream: false,
+      options: {}
+    },
+    /** To the active master: take over the load of a new cluster, or end it. */
+    setLoader: {
+      name: "SetLoader",
+      requestType: SetLoaderRequest,
       requestStream: false,
       responseType: Ring,
       responseStream: false,
@@ -12318,7 +12469,7 @@ function refuse(what) {
   throw new KvError("invalid", `ring: ${what}`);
 }
 function ringFromMessage(message) {
-  const { settings, forced, departed, lastMember, users, passwords, versionsAbove, archiving, maxmemory, following, keyspaceEvents, replicas: _, ...others } = message;
+  const { settings, forced, departed, lastMember, users, passwords, versionsAbove, archiving, loading, maxmemory, following, keyspaceEvents, replicas: _, ...others } = message;
   if (settings === void 0) return refuse("settings are missing");
   checkSettings(settings);
   const nodes = message.nodes.map(({ ref, address, label, leaving, standIn, zone, unfit }, i) => {
@@ -12376,6 +12527,9 @@ function ringFromMessage(message) {
     },
     ...archiving && {
       archiving: archiving.seal === void 0 ? {} : archiving
+    },
+    ...loading && {
+      loading
     },
     ...maxmemory && {
       maxmemory
@@ -12996,6 +13150,10 @@ var Servers = class {
   async setFollowing(request) {
     const master = await this.#activeMaster();
     return ringFromMessage(await this.#change(master, admin.setFollowing, request));
+  }
+  async setLoader(request) {
+    const master = await this.#activeMaster();
+    return ringFromMessage(await this.#change(master, admin.setLoader, request));
   }
   async archive(request) {
     const master = await this.#activeMaster();
@@ -14747,15 +14905,19 @@ function passwordOfEnvironment() {
 function tokenOfPassword(password) {
   return password && newSha256().update(`kv token ${password}`).digest("hex");
 }
+function loaderToken(loader, own = "") {
+  return `!${loader}!${own}`;
+}
 
 // core/client/open.ts
-function openClient(addresses, { clock = systemClock, log, certificates, token: given = environment("KV_TOKEN"), password, serverToken, ...others }, transportWith) {
+function openClient(addresses, { clock = systemClock, log, certificates, token: given = environment("KV_TOKEN"), password, serverToken, loader, ...others }, transportWith) {
   const token = given === void 0 ? void 0 : parseToken(given);
   if (token !== void 0 && certificates === void 0) {
     throw new KvError("invalid", "a token needs encryption: set KV_TLS to the directory with ca.crt, or unset KV_TOKEN");
   }
   const passwordToken = tokenOfPassword(password ?? passwordOfEnvironment()) || NO_PASSWORD;
-  const shown = certificates === void 0 ? () => serverToken?.() ?? passwordToken : token;
+  const own = () => certificates === void 0 ? serverToken?.() ?? passwordToken : token;
+  const shown = loader === void 0 ? own : () => loaderToken(loader, own());
   const transport = transportWith({
     clock,
     log,

@@ -68,9 +68,11 @@ export class Eviction {
     services.unary(databases.usage, () => this.#usage());
   }
 
-  adopt({ maxmemory = NO_MAXMEMORY, following }: Pick<Ring, "maxmemory" | "following">): void {
-    // Later commands of the source may depend on any key.
-    if (following !== undefined) maxmemory = NO_MAXMEMORY;
+  adopt(
+    { maxmemory = NO_MAXMEMORY, following, loading }: Pick<Ring, "maxmemory" | "following" | "loading">,
+  ): void {
+    // Later commands of the source may depend on any key, and a load raises the limit only at its end.
+    if (following !== undefined || loading !== undefined) maxmemory = NO_MAXMEMORY;
     if (maxmemory.bytes !== this.#setting.bytes || maxmemory.policy !== this.#setting.policy) {
       this.#setting = maxmemory;
       this.#fallsShort = false;

@@ -37,6 +37,7 @@ import { TRANSACTION_MUTANTS } from "./transactions.ts";
 import { FEATURE_MUTANTS } from "./features.ts";
 import { ARCHIVER_MUTANTS } from "./archiver.ts";
 import { BACKUP_MUTANTS } from "./backups.ts";
+import { RESTORE_MUTANTS } from "./restores.ts";
 import { EVICTION_MUTANTS } from "./eviction.ts";
 import { DIRECT_MUTANTS } from "./direct.ts";
 import { SECRET_MUTANTS } from "./secrets.ts";
@@ -62,6 +63,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...EVICTION_MUTANTS,
   ...BACKUP_MUTANTS,
   ...ARCHIVER_MUTANTS,
+  ...RESTORE_MUTANTS,
   ...FEATURE_MUTANTS,
   ...MEMORY_MUTANTS,
   ...MEMBERSHIP_MUTANTS,

@@ -105,6 +105,7 @@ export class FakeClient implements Client {
       return await this.ring();
     },
     setFollowing: () => this.ring(),
+    setLoader: () => this.ring(),
     archive: () => Promise.resolve(undefined),
     markBeforeFlush: () => Promise.resolve(),
     archiveStatus: () => Promise.resolve(undefined),

@@ -199,6 +199,15 @@ export interface SetKeyspaceEventsRequest {
   classes: string;
 }
 
+export interface SetLoaderRequest {
+  /** Absent: the load is complete. */
+  loader?:
+    | string
+    | undefined;
+  /** The change is refused unless this is the ring's loader. */
+  replaces: string;
+}
+
 export interface SetFollowingRequest {
   /** Absent: the cluster takes writes again. */
   following?:
@@ -1530,6 +1539,50 @@ export const SetKeyspaceEventsRequest = {
   },
 };
 
+function createBaseSetLoaderRequest(): SetLoaderRequest {
+  return { loader: undefined, replaces: "" };
+}
+
+export const SetLoaderRequest = {
+  encode(message: SetLoaderRequest, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.loader !== undefined) {
+      writer.uint32(10).string(message.loader);
+    }
+    if (message.replaces !== "") {
+      writer.uint32(18).string(message.replaces);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: SetLoaderRequest): SetLoaderRequest {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseSetLoaderRequest();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          message.loader = reader.string();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+
+          message.replaces = reader.string();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
 function createBaseSetFollowingRequest(): SetFollowingRequest {
   return { following: undefined, replaces: "", usedBytes: undefined };
 }
@@ -1880,6 +1933,15 @@ export const AdminDefinition = {
     setFollowing: {
       name: "SetFollowing",
       requestType: SetFollowingRequest,
+      requestStream: false,
+      responseType: Ring,
+      responseStream: false,
+      options: {},
+    },
+    /** To the active master: take over the load of a new cluster, or end it. */
+    setLoader: {
+      name: "SetLoader",
+      requestType: SetLoaderRequest,
       requestStream: false,
       responseType: Ring,
       responseStream: false,

@@ -262,7 +262,11 @@ export interface Ring {
     | string
     | undefined;
   /** From level 5 on, once a master with an archive has been active. */
-  archiving?: Archiving | undefined;
+  archiving?:
+    | Archiving
+    | undefined;
+  /** From the first ring of a cluster that begins with saved data, until those are loaded. */
+  loading?: Loading | undefined;
 }
 
 /** Redis' bound on the data of the whole cluster. */
@@ -290,6 +294,20 @@ export interface Following {
   writer: string;
   /** Who writes. "import": a `kv import`. "server": the `kv server` that owns slot 0. "none": it is being ended. */
   runner: string;
+}
+
+/** The cluster serves only its loader, and neither evicts nor archives. */
+export interface Loading {
+  /**
+   * The URL of an archive, or the path of a file of Redis. It is only for messages: a machine reads what its own
+   * configuration names.
+   */
+  source: string;
+  /** The archive's cut, and the hash of its object. 0 and empty for a file. */
+  cut: number;
+  cutHash: string;
+  /** A random ID, which the loader shows with each call. Empty until the first loader begins. */
+  loader: string;
 }
 
 export interface Archiving {
@@ -1574,6 +1592,7 @@ function createBaseRing(): Ring {
     departed: [],
     lastMember: undefined,
     archiving: undefined,
+    loading: undefined,
   };
 }
 
@@ -1650,6 +1669,9 @@ export const Ring = {
     }
     if (message.archiving !== undefined) {
       Archiving.encode(message.archiving, writer.uint32(482).fork()).ldelim();
+    }
+    if (message.loading !== undefined) {
+      Loading.encode(message.loading, writer.uint32(562).fork()).ldelim();
     }
     return writer;
   },
@@ -1836,6 +1858,13 @@ export const Ring = {
 
           message.archiving = Archiving.decode(reader, reader.uint32(), message.archiving);
           continue;
+        case 70:
+          if (tag !== 562) {
+            break;
+          }
+
+          message.loading = Loading.decode(reader, reader.uint32(), message.loading);
+          continue;
       }
       reader.skip(tag);
     }
@@ -1875,6 +1904,7 @@ export const Ring = {
         : [],
       lastMember: isSet(object.lastMember) ? globalThis.String(object.lastMember) : undefined,
       archiving: isSet(object.archiving) ? Archiving.fromJSON(object.archiving) : undefined,
+      loading: isSet(object.loading) ? Loading.fromJSON(object.loading) : undefined,
     };
   },
 
@@ -1951,6 +1981,9 @@ export const Ring = {
     }
     if (message.archiving !== undefined) {
       obj.archiving = Archiving.toJSON(message.archiving);
+    }
+    if (message.loading !== undefined) {
+      obj.loading = Loading.toJSON(message.loading);
     }
     return obj;
   },
@@ -2117,6 +2150,96 @@ export const Following = {
     }
     if (message.runner !== "") {
       obj.runner = message.runner;
+    }
+    return obj;
+  },
+};
+
+function createBaseLoading(): Loading {
+  return { source: "", cut: 0, cutHash: "", loader: "" };
+}
+
+export const Loading = {
+  encode(message: Loading, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.source !== "") {
+      writer.uint32(10).string(message.source);
+    }
+    if (message.cut !== 0) {
+      writer.uint32(16).uint64(message.cut);
+    }
+    if (message.cutHash !== "") {
+      writer.uint32(26).string(message.cutHash);
+    }
+    if (message.loader !== "") {
+      writer.uint32(34).string(message.loader);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: Loading): Loading {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseLoading();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          message.source = reader.string();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+
+          message.cut = reader.uint64();
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+
+          message.cutHash = reader.string();
+          continue;
+        case 4:
+          if (tag !== 34) {
+            break;
+          }
+
+          message.loader = reader.string();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+
+  fromJSON(object: any): Loading {
+    return {
+      source: isSet(object.source) ? globalThis.String(object.source) : "",
+      cut: isSet(object.cut) ? globalThis.Number(object.cut) : 0,
+      cutHash: isSet(object.cutHash) ? globalThis.String(object.cutHash) : "",
+      loader: isSet(object.loader) ? globalThis.String(object.loader) : "",
+    };
+  },
+
+  toJSON(message: Loading): unknown {
+    const obj: any = {};
+    if (message.source !== "") {
+      obj.source = message.source;
+    }
+    if (message.cut !== 0) {
+      obj.cut = Math.round(message.cut);
+    }
+    if (message.cutHash !== "") {
+      obj.cutHash = message.cutHash;
+    }
+    if (message.loader !== "") {
+      obj.loader = message.loader;
     }
     return obj;
   },

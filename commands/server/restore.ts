@@ -1,0 +1,123 @@
+/** `kv server --restore-from`: the machine that owns slot 0 loads the cut that the ring names, and the others wait. */
+
+import { openSource } from "./founding.ts";
+import { clientOptionsOf, type Plan } from "./plan.ts";
+import { copyTimeoutMs } from "../bulk/options.ts";
+import { withProgressLines } from "../bulk/progress.ts";
+import { downloadMoment } from "../restore/archive.ts";
+import { checkSaved, Restore, type RestoreOptions, servedSlots } from "../restore/keys.ts";
+import { restoreUsers } from "../restore/users.ts";
+import type { Started } from "../up/cluster.ts";
+import type { Archive } from "../../core/archive/reading/archive.ts";
+import { Catalog } from "../../core/archive/reading/catalog.ts";
+import { momentToLoad } from "../../core/archive/restore/founding.ts";
+import { AS_THEY_ARE } from "../../core/bulk/load.ts";
+import { Pacer } from "../../core/bulk/pacer.ts";
+import { ScratchFile } from "../../core/bulk/scratch_file.ts";
+import { connect } from "../../core/client/connect.ts";
+import type { DataNode } from "../../core/node/data_node.ts";
+import { known } from "../../core/platform/assert.ts";
+import { openNameless } from "../../core/platform/disk.ts";
+import { KvError, messageOf } from "../../core/platform/errors.ts";
+import { shellWord } from "../../core/platform/shell_word.ts";
+import { systemClock, systemRandom } from "../../core/platform/system.ts";
+import { OTHER_LOADER } from "../../core/ring/loading.ts";
+import { LEVEL, ownerAddress, type Ring } from "../../core/ring/ring.ts";
+import { isOutage } from "../../core/router/replay.ts";
+import type { Loading } from "../../proto/gen/kv/v1/ring.ts";
+
+const POLL_MS = 50;
+const RETRY_MS = 2000;
+/** The node in this thread must answer its peers meanwhile. */
+const SLICE_MS = 10;
+
+/**
+ * Resolves when the cluster is no longer loading.
+ *
+ * @throws KvError `refused` if this machine cannot load, and waiting would not help
+ */
+export async function finishRestore(plan: Plan, node: DataNode, started: Started): Promise<void> {
+  const { io, directory } = plan;
+  const ringNow = (): Ring => known(node.ring, "the ring of a node that is ready");
+  const url = ringNow().loading?.source;
+  if (url === undefined) return;
+  const archive = await openSource(plan);
+  if (archive === undefined) {
+    throw new KvError(
+      "refused",
+      `the cluster has not finished its restore: start this machine with --restore-from ${shellWord(url)}`,
+    );
+  }
+  const stopping = new AbortController();
+  const { signal } = stopping;
+  started.add(() => Promise.resolve(stopping.abort()));
+  io.err(`the cluster refuses clients until it has loaded ${url}`);
+  for (;; await systemClock.sleep(POLL_MS)) {
+    const ring = ringNow();
+    signal.throwIfAborted();
+    if (ring.loading === undefined) return;
+    // A new cluster stores all types only once its level has risen.
+    if (ring.level < LEVEL || ownerAddress(ring, 0) !== node.address) continue;
+    try {
+      await load(plan, node, archive, ring.loading, signal);
+      while (ringNow().loading !== undefined) await systemClock.sleep(POLL_MS);
+    } catch (error) {
+      signal.throwIfAborted();
+      const cause = causeOf(error);
+      if (!isOutage(cause) && !messageOf(cause).includes(OTHER_LOADER)) {
+        const way =
+          `Start again to retry. To choose another moment, first delete ${directory} on all machines`;
+        throw new KvError("refused", `${url} was not loaded: ${messageOf(cause)}. ${way}`, {}, { cause });
+      }
+      io.err(`warning: the load was interrupted, and begins again: ${messageOf(cause)}`);
+      await systemClock.sleep(RETRY_MS);
+    }
+  }
+}
+
+/** One attempt. It shuts out every earlier loader, and overwrites what those have written. */
+async function load(
+  plan: Plan,
+  node: DataNode,
+  archive: Archive,
+  loading: Loading,
+  signal: AbortSignal,
+): Promise<void> {
+  const loader = systemRandom.uuid();
+  const options: RestoreOptions = {
+    io: withProgressLines(plan.io),
+    skips: false,
+    skipAdvice: "kv restore --skip, into a cluster that was started empty,",
+    replaces: loading.loader !== "",
+    isVerbose: false,
+    timeoutMs: copyTimeoutMs(plan),
+    scope: AS_THEY_ARE,
+    keepsRemainingTtls: false,
+  };
+  const { io } = options;
+  using scratch = new ScratchFile(() => openNameless(plan.directory));
+  const pacer = new Pacer(systemClock, SLICE_MS, signal);
+  const catalog = await Catalog.open(archive);
+  const saved = await downloadMoment(io, catalog, await momentToLoad(catalog, loading), { scratch, pacer });
+  const summary = await checkSaved(options, saved);
+  if (ownerAddress(node.ring!, 0) !== node.address) throw new KvError("refused", OTHER_LOADER);
+  const client = connect(node.address, { ...clientOptionsOf(plan), loader });
+  try {
+    const { version } = await client.admin.setLoader({ loader, replaces: loading.loader });
+    await servedSlots(client, version);
+    using restore = await Restore.prepare(options, client, saved, summary);
+    await restore.write(() =>
+      restoreUsers({ io, noun: saved.noun, addsMissing: true, hasTls: false }, client, summary)
+    );
+    await client.admin.setLoader({ replaces: loader });
+  } finally {
+    client.close();
+  }
+}
+
+/** What has stopped a load partway. The error around it has advice for `kv restore`. */
+function causeOf(error: unknown): unknown {
+  return error instanceof KvError && error.code === "outcome-unknown" && error.cause instanceof KvError
+    ? error.cause
+    : error;
+}

@@ -1,0 +1,42 @@
+/**
+ * A new cluster that is still loading its data. Only its first ring can begin that state, and the loader ends it. It is in
+ * the ring, since every owner acts on it, and since it must outlast any one machine.
+ */
+
+import type { Ring } from "./ring.ts";
+import { KvError } from "../platform/errors.ts";
+import type { SetLoaderRequest } from "../../proto/gen/kv/v1/admin.ts";
+
+export const OTHER_LOADER = "another machine has taken over the load";
+
+/** The services that reach keys, and those of their calls that do not. */
+const KEY_SERVICES = ["/kv.v1.KV/", "/kv.v1.Redis/", "/kv.v1.Databases/"];
+const CALLS_WITHOUT_KEYS = ["/kv.v1.Databases/Usage"];
+
+/** Returns a string if the change is refused. A repeated request changes nothing. */
+export function withLoader(ring: Ring, { loader, replaces }: SetLoaderRequest): Ring | string {
+  const { loading } = ring;
+  if (loading === undefined) return loader === undefined ? ring : OTHER_LOADER;
+  if (loader === "") return "the loader has no ID";
+  if (loader === loading.loader) return ring;
+  if (replaces !== loading.loader) return OTHER_LOADER;
+  return { ...ring, loading: loader === undefined ? undefined : { ...loading, loader } };
+}
+
+/** Why a caller who shows this loader's ID, or none, may not make the call now. Undefined if it may. */
+export function loadingRefusal(
+  loading: Ring["loading"],
+  loader: string | undefined,
+  path: string,
+): KvError | undefined {
+  if (loader === loading?.loader) return undefined;
+  if (!KEY_SERVICES.some((service) => path.startsWith(service)) || CALLS_WITHOUT_KEYS.includes(path)) {
+    return undefined;
+  }
+  // A former loader stays out when the load has ended, too: it would overwrite what clients have written since.
+  if (loader !== undefined) return new KvError("refused", OTHER_LOADER);
+  return new KvError(
+    "unavailable",
+    `the cluster is loading its data from ${loading!.source}; nothing was done`,
+  );
+}

@@ -1,0 +1,80 @@
+/** Bugs by which a restore brings back other data than was asked for, or destroys what it should leave alone. */
+
+import { type Mutant, mutantsOf } from "./mutant.ts";
+
+const LOADING = mutantsOf("core", { test: "tests/unit/archive/loading_test.ts" }, [
+  [
+    "a client writes during a load",
+    "ring/loading.ts",
+    "if (loader === loading?.loader) return undefined;",
+    "if (loader === undefined || loader === loading?.loader) return undefined;",
+    "the next loader erases its writes",
+  ],
+  [
+    "a deposed loader writes",
+    "ring/loading.ts",
+    'if (loader !== undefined) return new KvError("refused", OTHER_LOADER);',
+    "if (loader !== undefined) return undefined;",
+    "it overwrites what clients have written since",
+  ],
+  [
+    "a load is archived",
+    "archive/archiver/archiver.ts",
+    "ring.loading !== undefined",
+    "false",
+    "the archive has moments with half of the keys",
+  ],
+]);
+
+const PARTS = mutantsOf("commands", { test: "tests/unit/commands/restore_test.ts" }, [
+  [
+    "--only --replace deletes other keys",
+    "restore/keys.ts",
+    "AS_THEY_ARE, scope)",
+    "AS_THEY_ARE)",
+    "the restore of one prefix empties the cluster",
+  ],
+  [
+    "--only --replace touches a library",
+    "restore/keys.ts",
+    "isWhole && (this.hasLibraries",
+    "(this.hasLibraries",
+    "all functions are deleted",
+  ],
+  [
+    "--replace deletes a key that was saved damaged",
+    "restore/keys.ts",
+    "this.target.extraKeys.exclude(place);",
+    "",
+    "its last good copy is lost",
+  ],
+]);
+
+const HEAD = mutantsOf("core/archive/restore", { test: "tests/unit/commands/restore_archive_test.ts" }, [
+  [
+    "a revoked user returns",
+    "moment.ts",
+    "await catalog.users()",
+    "(await catalog.cutOf({ cut: (await catalog.header(moment.cut)).usersAt! })).users",
+    "a leaked password works again",
+  ],
+  [
+    "versions go on from the chosen cut",
+    "moment.ts",
+    "catalog.cutOf(catalog.last)",
+    "catalog.cutOf(moment)",
+    "fencing tokens repeat",
+  ],
+]);
+
+const KEPT_ROWS = mutantsOf("core/archive/restore", { test: "tests/unit/archive/rebuilt_test.ts" }, [
+  [
+    "a listing by names keeps from its own first half",
+    "rebuilt.ts",
+    "header.first === header.number && ",
+    "",
+    "rows of the last cut cannot be found",
+  ],
+]);
+
+export const RESTORE_MUTANTS: readonly Mutant[] = [...LOADING, ...PARTS, ...HEAD, ...KEPT_ROWS];
