@@ -23,7 +23,7 @@ export class Jobs implements AsyncDisposable {
    * @param proxy the address of `kv redis`
    * @param name begins the names of the queues
    */
-  constructor(private readonly peers: Peers, private readonly proxy: string, private readonly name: string) {
+  constructor(private readonly peers: Peers, public proxy: string, private readonly name: string) {
     const { password, tls, addresses } = peers;
     const options = { name, password, caFile: tls && `${tls}/ca.crt`, proxyPort: Number(portOf(proxy)) };
     this.#application = startLibraries("bullmq_jobs.mjs", JSON.stringify(options), ...addresses);

@@ -29,6 +29,8 @@ export interface PeersOptions {
   readonly timeoutMs?: number;
   /** Another version of kv, for the first start. */
   readonly program?: string;
+  /** A prefix for the machines and for kv's commands, such as one that sets variables. */
+  readonly via?: readonly string[];
 }
 
 /** The part of `kv status --output json` that tests read. */
@@ -46,6 +48,8 @@ const MEMORY_BYTES_MAX = "1GiB";
 export class Peer<P extends Place = Place> {
   #process: KvProcess | undefined;
   #earlierLogs = "";
+  /** A change counts from the next start on. */
+  moreFlags: readonly string[] = [];
 
   constructor(
     readonly place: P,
@@ -70,7 +74,15 @@ export class Peer<P extends Place = Place> {
 
   start(): void {
     this.#earlierLogs = `${this.log}--- started at ${new Date().toISOString()}\n`;
-    const args = ["server", "--bind", this.place.address, "--dir", this.directory, ...this.flags];
+    const args = [
+      "server",
+      "--bind",
+      this.place.address,
+      "--dir",
+      this.directory,
+      ...this.flags,
+      ...this.moreFlags,
+    ];
     const via = [...this.place.enter, ...this.environment];
     this.#process = new KvProcess(args, { program: this.program, via });
   }
@@ -94,10 +106,12 @@ export class Peers<P extends Place = Place> implements AsyncDisposable {
   /** The servers' certificate directory; undefined without TLS. */
   readonly tls: string | undefined;
 
-  readonly #environment = ["env", `KV_REDIS_PASSWORD=${this.password}`];
+  readonly #environment: readonly string[];
   readonly #timeoutFlags: readonly string[];
 
-  private constructor(places: readonly P[], { directory, tls, msn = 1, timeoutMs, program }: PeersOptions) {
+  private constructor(places: readonly P[], options: PeersOptions) {
+    const { directory, tls, msn = 1, timeoutMs, program, via = [] } = options;
+    this.#environment = [...via, "env", `KV_REDIS_PASSWORD=${this.password}`];
     this.addresses = places.map(({ address }) => address);
     this.tls = tls ? `${directory}/certs/node` : undefined;
     this.#timeoutFlags = timeoutMs === undefined ? [] : ["--timeout-ms", `${timeoutMs}`];
