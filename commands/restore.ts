@@ -46,21 +46,22 @@ export const restoreCommand: Command = {
   summary: "write the keys of a backup, or of a moment in an archive, into a cluster",
   usage: "restore FILE | ARCHIVE [flags]",
   description:
-    `FILE is a backup, or - for standard input. ARCHIVE is the directory or s3://BUCKET/PREFIX that a server's
---archive names. kv first reads and checks all of it, for which it may need space in $TMPDIR.
+    `FILE is a backup, or - for standard input. ARCHIVE is the directory or s3://BUCKET/PREFIX that a
+server's --archive names. kv first reads and checks all of it, which may need space in $TMPDIR.
 Then it writes the keys and missing users into a cluster that has no keys.
 With --into-existing the cluster may have keys: they stay as they are, and only missing ones are
 written. That also finishes an interrupted restore.
 With --replace the keys and function libraries become those that were saved: all others are deleted.
 With --only or --db, no other key is written or deleted, and libraries and users stay as they are.
-Each key appears whole, but not all at once: stop their writers first. Keys expire when they would
-have expired. All new versions are higher than those of a lost cluster, so no old --if-version matches.
+Each key appears whole, but not all at once: stop their writers first.
+Keys expire when they would have expired.
+All new versions are higher than those of a lost cluster, so no old --if-version matches.
 If the cluster has an archive, the restore first prints the command that undoes it.
 A restore that fails after its first write prints a count and exits with 5.`,
   examples: [
     "kv restore monday.kv",
     "kv restore s3://bucket/prod --at before-flush --replace",
-    'kv restore s3://bucket/prod --at "10m ago" --only user: --replace --dry-run',
+    "kv restore s3://bucket/prod --at 2026-03-01T14:02:00Z --only user: --replace --dry-run",
     "ssh vault cat monday.kv | kv restore -",
   ],
   arity: [1, 1],

@@ -33,7 +33,8 @@ Deno.test("loading: only the ring's loader reaches keys, and a former one never 
       throw error;
     }
   };
-  const served = () => [undefined, "first", "second"].filter((who) => KEY_CALLS.some((call) => admits(who, call)));
+  const served = () =>
+    [undefined, "first", "second"].filter((who) => KEY_CALLS.some((call) => admits(who, call)));
   let ring = ringFromJson(ringToJson(FIRST_RING));
   const change = (replaces: string, loader?: string) => {
     const before = rechecks;
@@ -61,7 +62,10 @@ Deno.test("loading: a cluster archives nothing until the load has ended", async 
   const blank = createRing(clusterSettingsOf(config), "new", "master:1", "nonce", config);
   await production.start({ disks: [], ring: ringToJson({ ...blank, loading: FIRST_RING.loading }) });
   await scene.pass(15_000);
-  assertEquals([bucket.headers.size, production.status?.trouble], [0, "it waits until the cluster has loaded its data"]);
+  assertEquals([bucket.headers.size, production.status?.trouble], [
+    0,
+    "it waits until the cluster has loaded its data",
+  ]);
   await scene.finish(client.admin.setLoader({ replaces: "" }));
   await scene.finish(client.put("a", "1"));
   assertEquals((await scene.mark()).moment!.keys, 1);
