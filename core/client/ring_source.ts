@@ -146,6 +146,19 @@ export class RingSource {
     await asking;
   }
 
+  /** Gets the followed server's ring if that is newer. A ring with many users is large, so it pings first. Never rejects. */
+  async catchUp(): Promise<void> {
+    const address = this.#followed?.address;
+    if (address === undefined || this.#closed) return;
+    const reply = await this.options.transport.call(address, routing.ping, {}, RPC_TIMEOUT_MS).catch(() =>
+      undefined
+    );
+    const isBehind = () => (reply?.ringVersion ?? 0) > (this.#current?.version ?? 0);
+    // The first may join a request that is older than the ping.
+    if (isBehind()) await this.ask(address);
+    if (isBehind()) await this.ask(address);
+  }
+
   async #fetch(address: Address, timeoutMs: number): Promise<void> {
     try {
       this.#offer(await this.options.transport.call(address, routing.getRing, {}, timeoutMs), address);

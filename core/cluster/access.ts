@@ -9,7 +9,7 @@ import { UserRights } from "../acl/rights.ts";
 import { Acl } from "../acl/rules.ts";
 import { KvError } from "../platform/errors.ts";
 import { Listeners } from "../platform/listeners.ts";
-import { DEFAULT_USER, NO_PASSWORD, parseActingToken, trustedPeer } from "../platform/password.ts";
+import { DEFAULT_USER, NO_PASSWORD, trustedPeer } from "../platform/password.ts";
 import { type Access, type Caller, type Cancel, MEMBER, type Peer } from "../platform/ports.ts";
 import { loadingRefusal } from "../ring/loading.ts";
 import type { Ring } from "../ring/ring.ts";
@@ -104,7 +104,7 @@ export class RingAccess implements Access {
   constructor(
     rings: RingKeeper,
     private readonly isCurrent = () => true,
-    private readonly credentials?: Credentials,
+    readonly credentials?: Credentials,
   ) {
     rings.onRing((ring) => this.#adopt(ring));
     credentials?.onChange(() => this.#changed.emit());
@@ -112,10 +112,6 @@ export class RingAccess implements Access {
 
   onChange(listener: () => void): Cancel {
     return this.#changed.add(listener);
-  }
-
-  trusts(token: string | undefined): boolean {
-    return this.credentials?.trusts(parseActingToken(token)?.own ?? token) ?? false;
   }
 
   admit(shown: Peer, path: string): Caller {
@@ -129,7 +125,9 @@ export class RingAccess implements Access {
     const service = path.split("/")[1]!;
     const audience = AUDIENCES[service];
     const needsCertificate = service === PEERS_SERVICE && this.credentials?.hasTls;
-    const peer = !needsCertificate && this.trusts(shown.token) ? trustedPeer(shown.token) : shown;
+    const peer = !needsCertificate && this.credentials?.trusts(shown.token)
+      ? trustedPeer(shown.token)
+      : shown;
     const commands = COMMANDS[path];
     const isForRedis = service === "kv.v1.Redis" || audience === "users" && commands !== undefined;
     if (peer.isUnnamed && isForRedis) this.#checkDefaultIsOpen();

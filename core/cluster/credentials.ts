@@ -1,21 +1,26 @@
 /** What a `kv server` shows to other machines, and whom it lets in at kv's own port and its HTTP port. */
 
 import { RingKeeper } from "./rings.ts";
-import { NO_SECRET, Secrets, SECRETS_MAX } from "./secrets.ts";
+import { NO_SECRET, Secrets } from "./secrets.ts";
 import { Logins } from "../acl/logins.ts";
 import { defaultUserOf, type LoginState, ownPortPasswords, passwordOf } from "../acl/passwords.ts";
 import { Acl } from "../acl/rules.ts";
 import { binaryFromText } from "../platform/bytes.ts";
 import { hashOfToken } from "../platform/certificates.ts";
 import { Listeners } from "../platform/listeners.ts";
-import { actingToken, hashOfPassword, tokenOfPassword } from "../platform/password.ts";
+import {
+  actingToken,
+  hashOfPassword,
+  parseActingToken,
+  TOKEN_SEPARATOR,
+  TOKEN_WORDS_MAX,
+  tokenOfPassword,
+} from "../platform/password.ts";
+import type { TokenJudge } from "../platform/ports.ts";
 import type { Password } from "../../proto/gen/kv/v1/ring.ts";
 
-/** Joins the words of a machine's token. One of them must be valid. */
-const SEPARATOR = "+";
-
 /** The master, the node, the front end and the console of one process share it. */
-export class Credentials {
+export class Credentials implements TokenJudge {
   readonly secrets: Secrets;
   /** The password that the process was started with. */
   readonly configured: Password | undefined;
@@ -46,7 +51,7 @@ export class Credentials {
   readonly token = (): string | undefined => {
     const words = new Set([...this.secrets.all, this.#passwordToken ?? NO_SECRET]);
     words.delete(NO_SECRET);
-    return [...words].join(SEPARATOR) || undefined;
+    return [...words].join(TOKEN_SEPARATOR) || undefined;
   };
 
   /** The same, confined to the rights of the user if one is named. */
@@ -60,13 +65,21 @@ export class Credentials {
   }
 
   /** Whether a caller with this token has the rights of a server. With TLS, no password gives those. */
-  trusts(token = ""): boolean {
-    const words = token.split(SEPARATOR, SECRETS_MAX + 1);
+  trusts(token: string | undefined): boolean {
+    const words = wordsOf(token);
     if (words.some((word) => word !== NO_SECRET && this.secrets.includes(word))) return true;
     if (this.hasTls) return false;
     const passwords = this.#ownPortPasswords;
     if (passwords === undefined || this.secrets.all.includes(NO_SECRET)) return true;
     return words.map(hashOfToken).some((hash) => passwords.some(({ tokenHash }) => tokenHash === hash));
+  }
+
+  /** Whether the token is that of a machine, and not merely made from a password. */
+  isMachine(token: string | undefined): boolean {
+    const words = wordsOf(token);
+    return words.some((word) =>
+      word !== NO_SECRET && word !== this.#passwordToken && this.secrets.includes(word)
+    );
   }
 
   /** Whether the binary string is a password of the default user. Before there is a ring, only the configured one is. */
@@ -95,4 +108,8 @@ export class Credentials {
     this.#logins = undefined;
     if (JSON.stringify(this.#ownPortPasswords) !== before) this.#changed.emit();
   }
+}
+
+function wordsOf(token = ""): string[] {
+  return (parseActingToken(token)?.own ?? token).split(TOKEN_SEPARATOR, TOKEN_WORDS_MAX);
 }

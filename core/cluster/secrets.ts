@@ -3,6 +3,7 @@
 import { bytesFromText } from "../platform/bytes.ts";
 import { hashOfToken } from "../platform/certificates.ts";
 import { Listeners } from "../platform/listeners.ts";
+import { TOKEN_WORDS_MAX } from "../platform/password.ts";
 import type { Disk } from "../platform/ports.ts";
 import { readWhole, replaceFileNow } from "../platform/replace_file.ts";
 
@@ -10,8 +11,8 @@ import { readWhole, replaceFileNow } from "../platform/replace_file.ts";
 export const SECRETS_NAME = "secrets";
 const OWNER_ONLY = 0o600;
 export const SECRET_BYTES = 32;
-/** Foundings that fail one after the other each bring a secret. */
-export const SECRETS_MAX = 4;
+/** Foundings that fail one after the other each bring a secret. A token has room for these, and for a password. */
+const SECRETS_MAX = TOKEN_WORDS_MAX - 1;
 
 /** Stands for the secret of a machine that has neither one nor a password. Anybody can show it. */
 export const NO_SECRET = "";

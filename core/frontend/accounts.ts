@@ -5,6 +5,7 @@ import type { Account } from "./command.ts";
 import type { ClientOptions } from "../client/api.ts";
 import type { Cancel, Transport } from "../platform/ports.ts";
 import type { Ring } from "../ring/ring.ts";
+import type { Token } from "../rpc/options.ts";
 import type { Password, User } from "../../proto/gen/kv/v1/ring.ts";
 
 /** Decides who a connection is. */
@@ -22,6 +23,8 @@ export interface Accounts {
    * if that cannot be told now.
    */
   login(name: string, password: string): Promise<Account | undefined>;
+  /** The default user has this password, or is about to get it. The front end may need it to stay admitted. */
+  expect?(password: string): void;
   /** All users, as they apply at this front end, the default user among them. The account may list them. */
   users(asker: Account): Promise<readonly User[]>;
   /** Brings the accounts up to the ring that the servers have. Never rejects. */
@@ -40,7 +43,7 @@ export interface Accounts {
 /** How accounts reach the cluster. */
 export interface AccountOptions extends Omit<ClientOptions, "transport" | "closed"> {
   /** A new transport, which presents this token and no certificate. The accounts close it. */
-  transportOf(token: string | undefined): Transport;
+  transportOf(token: Token): Transport;
   /** Only within `kv server`: the same with the server's own token, confined to the rights of the user if one is named. */
   readonly serverTransportOf?: ((user?: string) => Transport) | undefined;
   backendOf(options: ClientOptions): Backend;

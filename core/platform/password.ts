@@ -10,19 +10,27 @@ export const DEFAULT_USER = "default";
 /** A client shows this if it has neither TLS nor a password. It tells the client from a front end of 0.3. */
 export const NO_PASSWORD = "-";
 
+/** A trusted caller may show several tokens as one. Any valid one admits it. */
+export const TOKEN_SEPARATOR = "+";
+export const TOKEN_WORDS_MAX = 5;
+
 export function passwordOfEnvironment(): string | undefined {
   return environment("KV_REDIS_PASSWORD");
 }
 
 /** What stands for the password in kv's own protocols, where a token is one word of ASCII. */
 export function tokenOfPassword(password: string | undefined): string | undefined {
+  return password && tokenOfBinaryPassword(binaryFromText(password));
+}
+
+export function tokenOfBinaryPassword(password: string): string {
   // Not its plain hash, which ACL LIST shows.
-  return password && newSha256().update(`kv token ${password}`).digest("hex");
+  return hashOfPassword(`kv token ${password}`);
 }
 
 /** What a server compares that token with. The password is a binary string. */
 export function tokenHashOfPassword(password: string): string {
-  return hashOfPassword(hashOfPassword(`kv token ${password}`));
+  return hashOfPassword(tokenOfBinaryPassword(password));
 }
 
 /** Of a binary string, as Redis stores it. */

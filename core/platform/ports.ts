@@ -239,6 +239,13 @@ export const MEMBER: Caller = {
   refusalOfAll: () => undefined,
 };
 
+export interface TokenJudge {
+  /** Whether the token gives the rights of a server. */
+  trusts(token: string | undefined): boolean;
+  /** Whether it has the machines' secret. */
+  isMachine(token: string | undefined): boolean;
+}
+
 /** Decides who may call what. */
 export interface Access {
   /**
@@ -247,8 +254,8 @@ export interface Access {
    * @throws KvError `forbidden`, or `unavailable` while the users are not known yet
    */
   admit(peer: Peer, path: string): Caller;
-  /** Whether the token alone gives the rights of a server. */
-  trusts?(token: string | undefined): boolean;
+  /** Present if a token alone can give the rights of a server. */
+  readonly credentials?: TokenJudge | undefined;
   /** Calls the listener when rights have changed. */
   onChange(listener: () => void): Cancel;
 }

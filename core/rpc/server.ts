@@ -282,15 +282,17 @@ export class RpcServer implements Services {
     return { ...trustedPeer(token), loader };
   }
 
-  /** Without TLS, whoever gets in has the rights of the default user. */
+  /** Without TLS, whoever is not a machine has got in as the default user. */
   #actorOf({ connection: client, peer }: Origin, { name }: Caller): Actor {
     const actsAs = parseActingToken(peer.token)?.name;
-    const nameless = this.options.certificates === undefined ? DEFAULT_USER : "(server)";
+    const isServer = this.options.certificates !== undefined ||
+      this.access.credentials?.isMachine(peer.token);
+    const nameless = isServer ? "(server)" : DEFAULT_USER;
     return { user: name || (actsAs ?? nameless), client, via: actsAs === undefined ? "kv" : "front-end" };
   }
 
   #isTrusted(peer: Peer): boolean {
-    return peer.isMember || this.access.trusts?.(peer.token) === true;
+    return peer.isMember || this.access.credentials?.trusts(peer.token) === true;
   }
 
   #isUser(authorization: string): boolean {

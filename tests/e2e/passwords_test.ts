@@ -2,8 +2,10 @@
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { freePort } from "./harness/ports.ts";
-import { runKv, TempDirectory } from "./harness/process.ts";
+import { KvProcess, runKv, settles, TempDirectory } from "./harness/process.ts";
 import { ServerMachine } from "./harness/servers.ts";
+import { redisReplies } from "./redis/inline.ts";
+import { Connection } from "../releases/connection.ts";
 
 Deno.test("passwords: every port follows the cluster's, and changes are logged without them", async (t) => {
   await using directory = await TempDirectory.make();
@@ -44,10 +46,26 @@ Deno.test("passwords: every port follows the cluster's, and changes are logged w
     assertMatch(await keys("support:guess"), /^401/);
   });
 
+  await t.step("a kv redis outlasts the password that it was started with", async () => {
+    const via = ["env", "KV_REDIS_PASSWORD=second-pw"];
+    await using proxy = new KvProcess(["redis", "--listen", "127.0.0.1:", "--addr", node], { via });
+    const address = await proxy.ready("redis");
+    await server.ask("AUTH second-pw", "ACL SETUSER default >third-pw");
+    using redis = new Connection(address);
+    await redis.send("AUTH", "third-pw");
+    assertEquals(await redis.send("INCR", "counter"), 1);
+    await server.ask("AUTH third-pw", "ACL SETUSER default <second-pw");
+    assertEquals(await redis.send("INCR", "counter"), 2);
+    await settles(
+      "the revocation",
+      async () => assertMatch(await redisReplies(address, "AUTH second-pw"), /^-WRONGPASS/),
+    );
+  });
+
   await t.step("the log names the user and the client", async () => {
     const script = `EVAL "return redis.call('flushdb')" 0`;
     await server.ask(
-      "AUTH second-pw",
+      "AUTH third-pw",
       "FLUSHALL",
       "SELECT 3",
       script,

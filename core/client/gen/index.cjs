@@ -224,6 +224,9 @@ function bytesFromText(text) {
   }
   return bytes;
 }
+function binaryFromText(text) {
+  return readBinary(bytesFromText(text));
+}
 
 // core/platform/limits.ts
 var SINGLE_SLOT = 1;
@@ -12816,6 +12819,15 @@ var RingSource = class {
     this.#asking.set(address, asking);
     await asking;
   }
+  /** Gets the followed server's ring if that is newer. A ring with many users is large, so it pings first. Never rejects. */
+  async catchUp() {
+    const address = this.#followed?.address;
+    if (address === void 0 || this.#closed) return;
+    const reply = await this.options.transport.call(address, routing.ping, {}, RPC_TIMEOUT_MS).catch(() => void 0);
+    const isBehind = () => (reply?.ringVersion ?? 0) > (this.#current?.version ?? 0);
+    if (isBehind()) await this.ask(address);
+    if (isBehind()) await this.ask(address);
+  }
   async #fetch(address, timeoutMs) {
     try {
       this.#offer(await this.options.transport.call(address, routing.getRing, {}, timeoutMs), address);
@@ -14903,7 +14915,13 @@ function passwordOfEnvironment() {
   return environment("KV_REDIS_PASSWORD");
 }
 function tokenOfPassword(password) {
-  return password && newSha256().update(`kv token ${password}`).digest("hex");
+  return password && tokenOfBinaryPassword(binaryFromText(password));
+}
+function tokenOfBinaryPassword(password) {
+  return hashOfPassword(`kv token ${password}`);
+}
+function hashOfPassword(password) {
+  return newSha256().update(password, "latin1").digest("hex");
 }
 function loaderToken(loader, own = "") {
   return `!${loader}!${own}`;

@@ -31,6 +31,9 @@ export async function setUser(
       : [];
     const isForPasswords = requirepass !== undefined || rules.some((rule) => rule[0] === "#");
     const passwords = isForPasswords && added.length > 0 ? { added, requirepass } : undefined;
+    for (const rule of name === DEFAULT_USER ? given : []) {
+      if (rule[0] === ">") accounts.expect?.(rule.slice(1));
+    }
     await account.changeUsers({ ...editing([{ name, ...edit }]), passwords });
   } catch (error) {
     if (!(error instanceof RuleError)) throw error;

@@ -1,6 +1,7 @@
 /** The accounts of a front end that has all rights itself: the cluster has no TLS, or it knows the servers' password. */
 
 import { OpenAccount } from "./open_account.ts";
+import { OwnToken } from "./own_token.ts";
 import type { AccountOptions, Accounts } from "../accounts.ts";
 import type { Account } from "../command.ts";
 import { defaultUserOf, impliedPasswords, type LoginState, passwordOf } from "../../acl/passwords.ts";
@@ -10,9 +11,9 @@ import { type RingListener, RingSource } from "../../client/ring_source.ts";
 import { binaryFromText } from "../../platform/bytes.ts";
 import { hashOfToken } from "../../platform/certificates.ts";
 import { Listeners } from "../../platform/listeners.ts";
-import { actingToken, DEFAULT_USER, tokenOfPassword } from "../../platform/password.ts";
+import { DEFAULT_USER } from "../../platform/password.ts";
 import type { Transport } from "../../platform/ports.ts";
-import { ACL_LEVEL, type Ring } from "../../ring/ring.ts";
+import { ACL_LEVEL, PASSWORDS_LEVEL, type Ring } from "../../ring/ring.ts";
 import type { Password, User } from "../../../proto/gen/kv/v1/ring.ts";
 
 const TIMEOUT_MS = 5000;
@@ -35,12 +36,14 @@ export class TrustedAccounts implements Accounts, RingListener {
   readonly #beingAdded = new Set<string>();
   /** The one that this front end was started with. */
   readonly #own: Password | undefined;
+  readonly #token: OwnToken;
 
   constructor(private readonly options: AccountOptions, private readonly password?: string) {
     this.#own = password === undefined ? undefined : passwordOf(binaryFromText(password));
+    this.#token = new OwnToken(password);
     this.#adopt({});
     this.#accountOf(DEFAULT_USER);
-    this.#transport = options.serverTransportOf?.() ?? options.transportOf(tokenOfPassword(password));
+    this.#transport = this.#transportOf(undefined);
     this.#source = new RingSource({ ...options, transport: this.#transport });
     this.#source.start(this);
   }
@@ -60,8 +63,19 @@ export class TrustedAccounts implements Accounts, RingListener {
     // Another front end may just have changed the user.
     if (!this.#accepts(name, password)) await this.refresh();
     if (!this.#accepts(name, password)) return undefined;
-    if (name === DEFAULT_USER) this.#makeKnown(password);
+    if (name === DEFAULT_USER && this.anonymous === undefined) {
+      this.expect(password);
+      this.#makeKnown(password);
+    }
     return this.#accountOf(name);
+  }
+
+  expect(password: string): void {
+    const ring = this.#source.current;
+    // A server of 0.4 takes only the token of its own password.
+    if (ring === undefined || ring.level < PASSWORDS_LEVEL) return;
+    const known = ring.passwords?.known ?? [];
+    this.#token.add(password, (token) => known.some(({ tokenHash }) => tokenHash === hashOfToken(token)));
   }
 
   /** The name of the user who has this token of `kv user add`. */
@@ -75,10 +89,8 @@ export class TrustedAccounts implements Accounts, RingListener {
     return [...this.#users.values()];
   }
 
-  async refresh(): Promise<void> {
-    // The first may join a request that is older than the change.
-    await this.#source.ask();
-    await this.#source.ask();
+  refresh(): Promise<void> {
+    return this.#source.catchUp();
   }
 
   ring(timeoutMs = this.options.timeoutMs ?? TIMEOUT_MS): Promise<Ring> {
@@ -122,11 +134,14 @@ export class TrustedAccounts implements Accounts, RingListener {
   #accountOf(name: string): OpenAccount {
     let account = this.#accounts.get(name);
     if (account === undefined) {
-      const transport = this.options.serverTransportOf?.(name) ??
-        this.options.transportOf(actingToken(name, tokenOfPassword(this.password)));
+      const transport = this.#transportOf(name);
       this.#accounts.set(name, account = new OpenAccount(this.#users.get(name)!, transport, this.options));
     }
     return account;
+  }
+
+  #transportOf(user: string | undefined): Transport {
+    return this.options.serverTransportOf?.(user) ?? this.options.transportOf(this.#token.of(user));
   }
 
   #adopt(state: LoginState): void {

@@ -1,5 +1,6 @@
 /** A Redis front end as the program of a simulated machine. */
 
+import { presentToken } from "../../../core/rpc/options.ts";
 import type { Address, Transport, World } from "../../../core/platform/ports.ts";
 import type { FrontEnd } from "../../../core/frontend/front_end.ts";
 import type { SentinelOptions } from "../../../core/frontend/sentinel.ts";
@@ -37,7 +38,7 @@ export class SimFrontEnd implements Program {
       masters,
       order,
       ...sentinel && { sentinel },
-      transportOf: (token) => transportFor(token, transport),
+      transportOf: (token) => transportFor(presentToken(token), transport),
     });
   }
 
