@@ -211,9 +211,10 @@ export class FrontWorld {
   #account(name: string, isAdmin: boolean): Account {
     const open = (listener: LaneListener) =>
       this.lanes[this.lanes.push(new TestLane(this, name, listener)) - 1]!;
+    const ring = { nodes: [], standbys: [], assigned: [], copies: 3, settings: { msn: 2 } };
     const client = {
       databases: { usage: () => Promise.resolve(this.usage), killScripts: () => Promise.resolve(0) },
-      ring: () => Promise.resolve({ slots: [{ isr: [1, 2, 3] }, { isr: [1, 2] }] }),
+      ring: () => Promise.resolve({ ...ring, slots: [{ isr: [1, 2, 3] }, { isr: [1, 2] }] }),
     };
     return {
       name,
