@@ -132,9 +132,9 @@
 # --- Data nodes ---
 
 # Puts of longer keys are refused.
-# Number of bytes from 1 to 4096 (4 KiB), or a size with a unit, such as 64MiB or 64MB. Default
-# 4096. For data, standby, up, server.
-#keyBytesMax: 4096
+# Number of bytes from 1 to 61440 (60 KiB), or a size with a unit, such as 64MiB or 64MB. Default
+# 61440. For data, standby, up, server.
+#keyBytesMax: 61440
 
 # Puts of longer values are refused. Redis commands store them in pages.
 # Number of bytes from 1 to 2097152 (2 MiB), or a size with a unit, such as 64MiB or 64MB. Default

@@ -1,6 +1,12 @@
 /** What import and restore write: strings, and the parts of collections. */
 
-import { bytesOfItems, largestElement, longestName, type Part } from "../keyspace/serial/parts.ts";
+import {
+  bytesOfItems,
+  isStreamExtension,
+  largestElement,
+  longestName,
+  type Part,
+} from "../keyspace/serial/parts.ts";
 import type { Sizes } from "./limits.ts";
 import { TTL_MS_MAX } from "../platform/limits.ts";
 import type { Clock } from "../platform/ports.ts";
@@ -57,6 +63,7 @@ export function sizesOf({ key, value, part }: Entry): Sizes {
     isCollection: true,
     nameBytes: longestName(part),
     hasFieldTtls: part.items.some(({ expiresMs }) => expiresMs !== undefined),
+    hasStreamExtensions: part.items.some(isStreamExtension),
   };
 }
 

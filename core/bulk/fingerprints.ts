@@ -151,7 +151,9 @@ function plainSketch(sketch: Uint8Array): Uint8Array {
 }
 
 function hashOf(words: readonly string[]): bigint {
-  return BigInt(`0x${sha256(JSON.stringify(words))}`);
+  const hash = newSha256();
+  for (const word of words) hash.update(`${word.length}:${word}`);
+  return BigInt(`0x${hash.digest("hex")}`);
 }
 
 function sha256(data: string | Uint8Array): string {

@@ -1,16 +1,25 @@
 /** Finds the limits of the target cluster, so that import and restore can refuse a key before they write any. */
 
 import type { Client } from "../client/api.ts";
-import { ELEMENT_BYTES_MAX, WHOLE_ELEMENT_BYTES_MAX } from "../keyspace/redis/collection.ts";
+import {
+  EARLY_ELEMENT_BYTES_MAX,
+  ELEMENT_BYTES_MAX,
+  NAME_BYTES,
+  WHOLE_ELEMENT_BYTES_MAX,
+} from "../keyspace/redis/collection.ts";
 import { KvError } from "../platform/errors.ts";
-import { KEY_BYTES_MAX, STRING_BYTES_MAX, VALUE_BYTES_MAX } from "../platform/limits.ts";
-import { LARGE_LEVEL } from "../ring/ring.ts";
+import { EARLY_KEY_BYTES_MAX, KEY_BYTES_MAX, STRING_BYTES_MAX, VALUE_BYTES_MAX } from "../platform/limits.ts";
+import { keyBytesMaxAt } from "../ring/key_limit.ts";
+import { LARGE_LEVEL, LONG_KEYS_LEVEL, STREAM_EXTENSIONS_LEVEL } from "../ring/ring.ts";
 
 export interface Limits {
   readonly keyBytesMax: number;
   readonly valueBytesMax: number;
   /** Then `valueBytesMax` binds only native puts; fields may have TTLs, and a key may be empty. */
   readonly hasLongValues: boolean;
+  /** These two are as in the limits of a `Context`. */
+  readonly lacksLongKeys?: boolean;
+  readonly lacksStreamExtensions?: boolean;
 }
 
 export interface Sizes {
@@ -21,6 +30,7 @@ export interface Sizes {
   /** The longest name of a stream's group or consumer. */
   readonly nameBytes?: number;
   readonly hasFieldTtls?: boolean;
+  readonly hasStreamExtensions?: boolean;
 }
 
 /** No cluster can be configured to accept more. */
@@ -30,18 +40,24 @@ export const HIGHEST_LIMITS: Limits = {
   hasLongValues: true,
 };
 
-type Settings = Omit<Limits, "hasLongValues">;
+type Settings = Pick<Limits, "keyBytesMax" | "valueBytesMax">;
 
 /** The lowest limits of the nodes that reply. `prefix` is one under which the caller may write. */
 export async function clusterLimits(client: Client, prefix: Uint8Array = new Uint8Array()): Promise<Limits> {
-  const hasLongValues = (await client.ring()).level >= LARGE_LEVEL;
+  const { level } = await client.ring();
   const { servers } = await client.status();
   const nodes = servers.flatMap(({ reply }) => reply === undefined || reply.role === "master" ? [] : [reply]);
   const areAllReported = nodes.every(({ valueBytesMax }) => valueBytesMax !== undefined);
   const others = areAllReported ? HIGHEST_LIMITS : await probeLimits(client, prefix);
   const lowest = (name: keyof Settings) =>
     Math.min(others[name], ...nodes.flatMap((node) => node[name] ?? []));
-  return { keyBytesMax: lowest("keyBytesMax"), valueBytesMax: lowest("valueBytesMax"), hasLongValues };
+  return {
+    keyBytesMax: Math.min(lowest("keyBytesMax"), keyBytesMaxAt(level)),
+    valueBytesMax: lowest("valueBytesMax"),
+    hasLongValues: level >= LARGE_LEVEL,
+    lacksLongKeys: level < LONG_KEYS_LEVEL,
+    lacksStreamExtensions: level < STREAM_EXTENSIONS_LEVEL,
+  };
 }
 
 /**
@@ -71,24 +87,30 @@ async function probeLimits(client: Client, prefix: Uint8Array): Promise<Settings
 /** Why a cluster with these limits refuses the put; undefined if it accepts it. */
 export function limitViolation(
   limits: Limits,
-  { keyBytes, valueBytes, isCollection, nameBytes = 0, hasFieldTtls }: Sizes,
+  { keyBytes, valueBytes, isCollection, nameBytes = 0, hasFieldTtls, hasStreamExtensions }: Sizes,
 ): string | undefined {
   if (keyBytes === 0 && !limits.hasLongValues) return "the key is empty, which older servers refuse";
   if (hasFieldTtls && !limits.hasLongValues) return "a field has a TTL, which older servers cannot store";
+  if (hasStreamExtensions && limits.lacksStreamExtensions) {
+    return "the stream has used XNACK, XADD IDMP or XCFGSET, which older servers lack";
+  }
   if (keyBytes > limits.keyBytesMax) {
-    return `the key has ${keyBytes} bytes, over the limit of ${limits.keyBytesMax} (keyBytesMax)`;
+    const isEarly = limits.lacksLongKeys && limits.keyBytesMax === EARLY_KEY_BYTES_MAX;
+    const cause = isEarly ? "until all servers are upgraded" : "(keyBytesMax)";
+    return `the key has ${keyBytes} bytes, over the limit of ${limits.keyBytesMax} ${cause}`;
   }
   if (nameBytes > limits.keyBytesMax) {
     return `a group or consumer has a name of ${nameBytes} bytes, over the limit of ${limits.keyBytesMax} (keyBytesMax)`;
   }
   const over = (max: number) =>
     `${isCollection ? "an element" : "the value"} has ${valueBytes} bytes, over the limit of ${max}`;
+  const inPieces = limits.lacksLongKeys ? EARLY_ELEMENT_BYTES_MAX : ELEMENT_BYTES_MAX;
   const fixedMax = !isCollection
     ? STRING_BYTES_MAX
     : limits.hasLongValues
-    ? ELEMENT_BYTES_MAX
+    ? inPieces
     : WHOLE_ELEMENT_BYTES_MAX;
-  if (valueBytes > fixedMax) return over(fixedMax);
+  if (valueBytes > fixedMax + (isCollection && limits.hasLongValues ? NAME_BYTES : 0)) return over(fixedMax);
   if (!limits.hasLongValues && valueBytes > limits.valueBytesMax) {
     return `${over(limits.valueBytesMax)} (valueBytesMax)`;
   }

@@ -8,7 +8,7 @@ import type { Steps } from "../keyspace/steps.ts";
 
 /** A record is the lengths of its name (u16) and of its content (u32), and then those two. */
 const HEAD_BYTES = 6;
-/** A merge keeps this much of each run in memory. It exceeds the head and the longest name. */
+/** A merge keeps this much of each run in memory. A longer name widens the window while it is read. */
 const WINDOW_BYTES = 16 << 10;
 const INDEX_BLOCK_NAMES = 128;
 const INDEX_CACHE_BYTES = 16 << 20;
@@ -42,8 +42,9 @@ export function writeRun(file: ScratchFile, contents: ReadonlyMap<string, string
 
 function* readRun(file: ScratchFile, run: Extent): Generator<RunRecord, undefined> {
   const end = run.position + run.length;
+  let windowBytes = WINDOW_BYTES;
   for (let position = run.position; position < end;) {
-    const window = file.read({ position, length: Math.min(WINDOW_BYTES, end - position) });
+    const window = file.read({ position, length: Math.min(windowBytes, end - position) });
     const view = new DataView(window.buffer);
     let at = 0;
     while (at + HEAD_BYTES <= window.length) {
@@ -55,6 +56,7 @@ function* readRun(file: ScratchFile, run: Extent): Generator<RunRecord, undefine
       const content = at <= window.length ? window.subarray(contentAt, at) : undefined;
       yield { name, position: position + contentAt, length, content };
     }
+    windowBytes = WINDOW_BYTES + (at === 0 ? view.getUint16(0) : 0);
     position += at;
   }
 }

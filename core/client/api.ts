@@ -22,7 +22,7 @@ import type {
 import type { ArchiveStatus, StatusReply } from "../../proto/gen/kv/v1/kv.ts";
 import type { ScanReply, ScanRequest, SizesRequest, UsageReply } from "../../proto/gen/kv/v1/databases.ts";
 
-/** 1 to 4096 bytes, or less if the cluster is configured so. A string stands for its UTF-8. */
+/** 1 byte to 60 KiB, or less if the cluster is configured so. A string stands for its UTF-8. */
 export type Key = string | Uint8Array;
 export type Value = string | Uint8Array;
 

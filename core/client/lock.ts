@@ -16,7 +16,7 @@ import { Ticket } from "./lock/ticket.ts";
 import { TICKET_EXTRA_BYTES } from "../ring/tickets.ts";
 import { bytesFromText } from "../platform/bytes.ts";
 import { KvError } from "../platform/errors.ts";
-import { KEY_BYTES_MAX } from "../platform/limits.ts";
+import { EARLY_KEY_BYTES_MAX } from "../platform/limits.ts";
 
 const DEFAULT_TTL_MS = 10_000;
 /** A waiter polls this often if the server has no room for another watch. */
@@ -72,7 +72,8 @@ class Waiter {
     this.#ticket = new Ticket(context, claim);
     this.#call = new Scope(context.closing, signal);
     this.#waiting = new Scope(this.#call.signal);
-    this.#canQueue = bytesFromText(claim.name).length + TICKET_EXTRA_BYTES <= KEY_BYTES_MAX;
+    // The servers may be of release 0.4. So the waiters for a lock with a longer name have no tickets.
+    this.#canQueue = bytesFromText(claim.name).length + TICKET_EXTRA_BYTES <= EARLY_KEY_BYTES_MAX;
   }
 
   /** @param local this client's waiters for the same lock, this one included */

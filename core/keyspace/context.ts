@@ -123,6 +123,8 @@ export interface Context {
     readonly valueBytesMax: number;
     /** See `thresholds.ts`. Undefined while the cluster has nodes that know neither paged strings nor stubs. */
     readonly pieceBytes?: number | undefined;
+    /** The cluster has nodes with the lower limits of release 0.4 on keys and elements. `keyBytesMax` allows for that. */
+    readonly lacksLongKeys?: boolean | undefined;
     /** The cluster has nodes that know neither producers of streams, nor released entries, nor an index by time. */
     readonly lacksStreamExtensions?: boolean | undefined;
     /** Undefined: {@link REPLY_BYTES_MAX}. */

@@ -8,6 +8,7 @@ import { matchesGlob } from "../keyspace/redis/glob.ts";
 import { DATABASES, RowType, TYPE_NAMES } from "../keyspace/rows.ts";
 import { bytesFromBinary, readBinary } from "../platform/bytes.ts";
 import { KvError } from "../platform/errors.ts";
+import { KEYS_PER_SIZE_CHECK } from "../platform/limits.ts";
 import type { Call, Caller, Clock, Services } from "../platform/ports.ts";
 import type { SlotClocks } from "../replication/slot_clocks.ts";
 import type { SlotOwner } from "../replication/slot_owner.ts";
@@ -21,8 +22,6 @@ const SETTLE_WAIT_MS = 2500;
 /** A page ends when it has this many bytes of keys, or has taken this long. */
 const PAGE_BYTES = 256 << 10;
 const PAGE_MS = 8;
-/** Keys looked at between two checks of these limits. With the longest keys, a page still fits into a message. */
-const STEP_KEYS = 64;
 /** The keys of a database that are looked at for its mean TTL. */
 const TTL_SAMPLES = 512;
 const EMPTY = new Uint8Array(0);
@@ -67,7 +66,7 @@ export class Databases {
         slot,
         db,
         page.position,
-        Math.min(STEP_KEYS, count - page.visited),
+        Math.min(KEYS_PER_SIZE_CHECK, count - page.visited),
       );
       const nowMs = this.slots.clocks.now(slot);
       for (const { key, type, expiresAtMs, valueBytes } of rows) {

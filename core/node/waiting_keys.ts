@@ -8,8 +8,9 @@ import { isGroup, isPrefix, type Name, spaceOf } from "../txn/delegation/names.t
 import type { Transactions } from "../txn/transactions.ts";
 import type { WaitingKeys } from "../../proto/gen/kv/v1/kv.ts";
 
-/** With keys of 4 KiB, a status stays far below the message limit. */
+/** With these limits a status stays far below that of a message. A longer key is given as a prefix. */
 const NAMED_MAX = 100;
+const NAME_BYTES_MAX = 4096;
 
 /** Counts them all, and names the ones that the caller may read, the longest wait first. Undefined if there are none. */
 export function waitingKeys(
@@ -25,8 +26,8 @@ export function waitingKeys(
     slots: [...new Set(overdue.map(({ slot }) => slot))],
     holders: [...new Set(overdue.map(({ holder }) => holder))],
     named: named.map(({ name, wantedSinceMs }) => ({
-      key: bytesFromBinary(name.slice(1)),
-      isPrefix: isGroup(name) || isPrefix(name),
+      key: bytesFromBinary(name.slice(1, 1 + NAME_BYTES_MAX)),
+      isPrefix: isGroup(name) || isPrefix(name) || name.length > 1 + NAME_BYTES_MAX,
       database: spaceOf(name),
       waitedMs: nowMs - wantedSinceMs,
     })),

@@ -13,8 +13,16 @@ export const MSN_MAX = 1021;
 export const COORDINATOR_BYTES_MAX = 1_000_000;
 /** Levels of the largest data directory: 3 x 5 x 7 x 11 = 1155 files. */
 export const LEVELS_MAX = 4;
-/** Bytes of the longest key that a cluster can be set to take. */
-export const KEY_BYTES_MAX = 2 ** 12;
+/** Bytes of the longest key that a cluster can be set to take. Records have 16 bits for the length. */
+export const KEY_BYTES_MAX = 60 << 10;
+/** The same for release 0.4. Its nodes fail at a longer key, so none may reach them. */
+export const EARLY_KEY_BYTES_MAX = 4 << 10;
+/** Bytes of the longest channel, and of the longest pattern of channels. */
+export const CHANNEL_NAME_BYTES_MAX = 4 << 10;
+/** Whoever fills a message with keys checks its size after so many. Even the longest then leave it far below its limit. */
+export const KEYS_PER_SIZE_CHECK = 32;
+/** Bytes of the longest string that V8 has. */
+export const TEXT_BYTES_MAX = 2 ** 29 - 24;
 /** Bytes of the longest string that Redis commands can make. */
 export const STRING_BYTES_MAX = 2 ** 29;
 /** Bytes of the longest value that native calls can read, and can be set to write. */

@@ -4,6 +4,7 @@
  */
 
 import {
+  EARLY_KEY_BYTES_MAX,
   KEY_BYTES_MAX,
   LEVELS_MAX,
   MSN_MAX,
@@ -368,9 +369,11 @@ export const RELATIONS: readonly Relation[] = [
   {
     larger: "segmentBytes",
     smaller: ["keyBytesMax", "valueBytesMax"],
-    formula: `keyBytesMax + valueBytesMax + ${RECORD_OVERHEAD_BYTES}`,
-    least: (config) => config.keyBytesMax + config.valueBytesMax + RECORD_OVERHEAD_BYTES,
-    why: "because a record must fit into one log segment",
+    // A record may overrun its segment, so the settings of release 0.4 stay valid with longer keys.
+    formula: `min(keyBytesMax, ${EARLY_KEY_BYTES_MAX}) + valueBytesMax + ${RECORD_OVERHEAD_BYTES}`,
+    least: (config) =>
+      Math.min(config.keyBytesMax, EARLY_KEY_BYTES_MAX) + config.valueBytesMax + RECORD_OVERHEAD_BYTES,
+    why: "because a usual record must fit into one log segment",
   },
   {
     larger: "reserveBytes",

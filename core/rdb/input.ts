@@ -2,6 +2,7 @@
 
 import { damaged, Prefix, RdbError } from "./format.ts";
 import { bytesFromBinary, readBinary } from "../platform/bytes.ts";
+import { TEXT_BYTES_MAX } from "../platform/limits.ts";
 
 /** Returns `length` bytes from `position` on. They must not change afterwards. */
 export type ReadAt = (position: number, length: number) => Uint8Array;
@@ -9,8 +10,6 @@ export type ReadAt = (position: number, length: number) => Uint8Array;
 const WINDOW_BYTES = 1 << 18;
 /** Redis' own limit. */
 const STRING_BYTES_MAX = 512 << 20;
-/** V8 has no string of that length. */
-const TEXT_BYTES_MAX = 500 << 20;
 /** A reference of 3 bytes copies 264. */
 const LZF_RATIO_MAX = 88;
 

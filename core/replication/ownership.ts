@@ -296,6 +296,7 @@ export function whyUnusable({ damage, busy }: SlotView): string {
 
 /** At most this many lost keys are reported by name. */
 const REPORTED_MAX = 1000;
+const REPORTED_BYTES_MAX = 256 << 10;
 const RETRY_MS = 1000;
 
 /**
@@ -336,9 +337,8 @@ class Salvages {
       const unusable = whyUnusable(before);
       const { kept, lost, damaged } = await this.engine.rescue.salvage(slot, lineage, startsTerm);
       const keysOf = (names: readonly string[]) =>
-        names.slice(0, REPORTED_MAX).map((name) => bytesFromBinary(name.slice(1)));
-      const dbsOf = (names: readonly string[]) =>
-        names.slice(0, REPORTED_MAX).map((name) => name.charCodeAt(0));
+        reported(names).map((name) => bytesFromBinary(name.slice(1)));
+      const dbsOf = (names: readonly string[]) => reported(names).map((name) => name.charCodeAt(0));
       const report = {
         lineage,
         lastEpoch,
@@ -395,4 +395,10 @@ class Salvages {
     });
     this.#retries.add(cancel);
   }
+}
+
+/** The first of the names that a salvage has lost, as far as a message has room for them. */
+function reported(names: readonly string[]): string[] {
+  let bytes = 0;
+  return names.slice(0, REPORTED_MAX).filter(({ length }) => (bytes += length) <= REPORTED_BYTES_MAX);
 }

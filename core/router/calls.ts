@@ -2,9 +2,15 @@
 
 import type { Client } from "../client/api.ts";
 import type { Args } from "../keyspace/redis/command.ts";
-import { CommandError, type Decoded, decodeReply } from "../keyspace/redis/reply.ts";
+import {
+  CommandError,
+  type Decoded,
+  decodeReply,
+  type ReplyText,
+  replyTextOf,
+} from "../keyspace/redis/reply.ts";
 import { known } from "../platform/assert.ts";
-import { bytesFromBinary, readBinary } from "../platform/bytes.ts";
+import { bytesFromBinary } from "../platform/bytes.ts";
 import { type ErrorCode, KvError } from "../platform/errors.ts";
 import type { Backend, Unit } from "./backend.ts";
 import { createRouter } from "./router.ts";
@@ -78,10 +84,10 @@ export class RedisCalls {
     } as const;
     this.#router ??= this.client.attach(createRouter);
     const lane = this.#router.open({ message: () => {}, gap: () => {} });
-    const replies = await new Promise<string[] | undefined>((resolve, reject) =>
+    const replies = await new Promise<ReplyText[] | undefined>((resolve, reject) =>
       lane.run(unit, (result) => {
         if (result instanceof CommandError) reject(new ReplyError(result.message));
-        else resolve(result.aborted ? undefined : result.replies.map((reply) => readBinary(reply)));
+        else resolve(result.aborted ? undefined : result.replies.map(replyTextOf));
       })
     ).finally(() => lane.close());
     return replies?.map(valueOf);
@@ -89,7 +95,7 @@ export class RedisCalls {
 }
 
 /** Decodes one reply of kv. Throws {@link ReplyError} for an error. */
-export function valueOf(reply: string): Value {
+export function valueOf(reply: ReplyText): Value {
   const decoded = decodeReply(reply, (message) => {
     throw new ReplyError(message);
   });

@@ -8,18 +8,17 @@ import { type Call, valueOf } from "../../router/calls.ts";
 import { type Context, NO_SKEW, type Rows } from "../../keyspace/context.ts";
 import { producerItems } from "../../keyspace/redis/dump.ts";
 import { Stream } from "../../keyspace/redis/streams/stream.ts";
-import { encodeReply } from "../../keyspace/redis/reply.ts";
+import { encodeInSteps, replyTextOf } from "../../keyspace/redis/reply.ts";
 import { openSession } from "../../keyspace/redis/session.ts";
 import { LONG_STRING, type Row, type RowType, STORED_TYPE_NAMES } from "../../keyspace/rows.ts";
 import { DamagedCollection } from "../../keyspace/tree/page.ts";
 import { PagedString } from "../../keyspace/tree/paged_string.ts";
 import { walkPages } from "../../keyspace/tree/walk.ts";
-import { readBinary } from "../../platform/bytes.ts";
 import { KvError } from "../../platform/errors.ts";
 import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from "../../platform/limits.ts";
 import { hasDeadlines } from "../../keyspace/tree/deadlines.ts";
 import type { Session } from "../../keyspace/redis/command.ts";
-import type { Steps } from "../../keyspace/steps.ts";
+import { finished, type Steps } from "../../keyspace/steps.ts";
 
 /** A command that reads more is repeated for fewer items. */
 const READ_BYTES_MAX = 16 << 20;
@@ -61,7 +60,7 @@ export async function* readStored({ type, root, page }: Stored, nowMs: number): 
       bytes = 0;
       const reply = session.call(words);
       bytesMax = Infinity;
-      return valueOf(readBinary(encodeReply(reply, 2)));
+      return valueOf(replyTextOf(finished(encodeInSteps(reply, 2, session, 0))));
     });
   const asksFor = (items: number) => void (bytesMax = items > 1 ? READ_BYTES_MAX : Infinity);
   const askFieldTimes = hasDeadlines(rowOf({ type, root, page })) ? call : undefined;
@@ -94,7 +93,7 @@ export function sessionOver(stored: Stored, nowMs: number): Session {
       readDraft: () => row,
       readPage: (_space, _key, name) => stored.page(name),
     },
-    limits: { keyBytesMax: KEY_BYTES_MAX, valueBytesMax: VALUE_BYTES_MAX },
+    limits: { keyBytesMax: KEY_BYTES_MAX, valueBytesMax: VALUE_BYTES_MAX, replyBytesMax: Infinity },
     ...{
       nowMs,
       random: () => 0,

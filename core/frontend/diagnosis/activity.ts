@@ -3,9 +3,10 @@
 import { accountOf, type Call } from "./call.ts";
 import { keysOf, mayWrite } from "../../keyspace/redis/command.ts";
 import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
-import { KEY_BYTES_MAX } from "../../platform/limits.ts";
 import type { HotKey } from "../../../proto/gen/kv/v1/survey.ts";
 
+/** Longer keys are not counted, so that the hot keys take little memory. */
+const NAME_BYTES_MAX = 4096;
 /** Rates are of this window and the one before it. */
 const WINDOW_MS = 15_000;
 /** A window begins by taking every command. The mean gap grows by one with each so many samples. */
@@ -109,7 +110,7 @@ export class Activity {
     for (const { row: { command }, args } of call.queued?.slice(0, WIDTH) ?? [call]) {
       if (command.selectsDatabase) db = Number(args[1]) >>> 0;
       for (const key of keysOf(command, args).slice(0, WIDTH)) {
-        if (key.length <= KEY_BYTES_MAX) {
+        if (key.length <= NAME_BYTES_MAX) {
           window.add(user, db, key, mayWrite(command) ? "writes" : "reads", weight);
         }
       }

@@ -11,12 +11,14 @@ import type { Session } from "./command.ts";
 
 export type CollectionType = Exclude<RowType, typeof RowType.String>;
 
-/** The longest element, or member with its value. */
-export const ELEMENT_BYTES_MAX = 64 << 20;
+/** The longest element, or member with its value. Its page, and its reply, must fit into a string of V8. */
+export const ELEMENT_BYTES_MAX = 511 << 20;
+/** The limit in a cluster with nodes of release 0.4. */
+export const EARLY_ELEMENT_BYTES_MAX = 64 << 20;
 /** The limit in a cluster that cannot store pieces yet: such an element can be moved and returned in one record. */
 export const WHOLE_ELEMENT_BYTES_MAX = 1 << 20;
 /** So that a value of the full length still has room for the name of its field. */
-const NAME_BYTES = 4096;
+export const NAME_BYTES = 4096;
 
 /** Redis' classes of keyspace notifications. */
 const EVENT_KINDS = {
@@ -40,11 +42,13 @@ export function newCollection(session: Session, key: string, type: CollectionTyp
 
 /** Refuses an element, or a member with its value, of more than the limit. */
 export function checkElementBytes(session: Session, bytes: number): void {
-  const { pieceBytes, valueBytesMax } = session.limits;
+  const { pieceBytes, valueBytesMax, lacksLongKeys } = session.limits;
   const isWhole = pieceBytes === undefined;
-  const limit = isWhole ? Math.min(valueBytesMax, WHOLE_ELEMENT_BYTES_MAX) : ELEMENT_BYTES_MAX;
+  const inPieces = lacksLongKeys ? EARLY_ELEMENT_BYTES_MAX : ELEMENT_BYTES_MAX;
+  const limit = isWhole ? Math.min(valueBytesMax, WHOLE_ELEMENT_BYTES_MAX) : inPieces;
   if (bytes > limit + (isWhole ? 0 : NAME_BYTES)) {
-    throw new Refusal("too-large", `the element has ${bytes} bytes, over the limit of ${limit}`);
+    const advice = lacksLongKeys ? " until all servers are upgraded" : "";
+    throw new Refusal("too-large", `the element has ${bytes} bytes, over the limit of ${limit}${advice}`);
   }
   if (bytes > WHOLE_ELEMENT_BYTES_MAX) session.spend(bytes >> 8);
 }

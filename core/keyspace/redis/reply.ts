@@ -1,6 +1,7 @@
 /** The replies of Redis commands as values, and their encoding in RESP2 and RESP3. */
 
 import { bytesFromBinary, newBytes, readBinary, writeBinary } from "../../platform/bytes.ts";
+import { TEXT_BYTES_MAX } from "../../platform/limits.ts";
 import { checkReplyBytes, type Context } from "../context.ts";
 import type { Steps } from "../steps.ts";
 
@@ -98,6 +99,20 @@ function writeBulk(content: string | Uint8Array, into: Uint8Array, at: number): 
   return to + 2;
 }
 
+/** A binary string, or what stands for one that would be too long. */
+export type ReplyText = Pick<string, "length" | "indexOf" | "slice">;
+
+/** The bytes as a text for {@link decodeReply}, however many they are. */
+export function replyTextOf(bytes: Uint8Array): ReplyText {
+  if (bytes.length <= TEXT_BYTES_MAX) return readBinary(bytes);
+  const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+  return {
+    length: bytes.length,
+    indexOf: (part, from = 0) => buffer.indexOf(part, from, "latin1"),
+    slice: (from, to) => readBinary(bytes, from, to),
+  };
+}
+
 /** A reply as a client sees it. Strings are binary, any aggregate is an array, and `E` stands for an error. */
 export type Decoded<E = never> = string | number | null | E | readonly Decoded<E>[];
 
@@ -106,13 +121,13 @@ export type Decoded<E = never> = string | number | null | E | readonly Decoded<E
  * of RESP2. Undefined if the reply is incomplete.
  */
 export function decodeReply<E>(
-  text: string,
+  text: ReplyText,
   errorOf: (message: string) => E,
   at = 0,
 ): [reply: Decoded<E>, end: number] | undefined {
   const lineEnd = text.indexOf("\r\n", at);
   if (lineEnd < 0) return undefined;
-  const mark = text[at]!;
+  const mark = text.slice(at, at + 1);
   const line = text.slice(at + 1, lineEnd);
   let end = lineEnd + 2;
   if ("+,(".includes(mark)) return [line, end];

@@ -11,7 +11,8 @@ export const NUMBER_BYTES = 6;
 export const KEY_START_BYTES = 254;
 const COUNT_BYTES = 4;
 const CHILD_BYTES = COUNT_BYTES + NUMBER_BYTES;
-const VARINT_BYTES_MAX = 4;
+/** A varint has up to 29 bits: four bytes of 7, and a fifth that is 1. */
+const SHORT_VARINT_BYTES = 4;
 /** Copying more than this pays for a view. */
 const BYTE_BY_BYTE_MAX = 32;
 const NO_BYTES = new Uint8Array(0);
@@ -86,7 +87,8 @@ export function writeEntry({ key, value }: Entry, into: Uint8Array, at: number):
 
 /** Where the varint at `at` ends, which must be by `end`. */
 function skipVarint(bytes: Uint8Array, at: number, end: number): number {
-  for (const limit = Math.min(end, at + VARINT_BYTES_MAX); at < limit;) if (bytes[at++]! < 128) return at;
+  for (const limit = Math.min(end, at + SHORT_VARINT_BYTES); at < limit;) if (bytes[at++]! < 128) return at;
+  if (at < end && bytes[at] === 1) return at + 1;
   throw malformed();
 }
 

@@ -11,7 +11,7 @@ export type PageReader = (name: string, upcoming?: () => Iterable<string>) => Va
 /** Writes or deletes such a row. `hasNewId` is as for `Rows.writePage`. */
 export type PageWriter = (name: string, value: Value | undefined, hasNewId: boolean) => void;
 
-/** No page begins so: it is too long for a varint. */
+/** No page begins so: the length of its first key would be over the limit of an element. */
 const MARK = "\xff\xff\xff\xff";
 const SIZE_AT = MARK.length + ID_BYTES;
 const PIECES_AT = SIZE_AT + 4;

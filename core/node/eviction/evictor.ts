@@ -20,6 +20,8 @@ const ROUND_KEYS = 8192;
 const ROUND_PAGES = 8192;
 /** With the longest keys, and their garbage rows, a record still fits into a message. */
 const RECORD_KEYS = 256;
+/** The names in one record. */
+const RECORD_KEY_BYTES = 1 << 20;
 /** Rows of the index that are looked at in one turn. */
 const TURN_VISITS = 65_536;
 const TURN_SCANNED = 4 * TURN_VISITS;
@@ -128,7 +130,9 @@ export class Evictor {
         })
       )
     );
-    while (free.length > 0) commits.push(this.#log(owner, free.splice(0, RECORD_KEYS)));
+    const longest = free.reduce((most, { key }) => Math.max(most, key.length), 1);
+    const count = Math.min(RECORD_KEYS, Math.floor(RECORD_KEY_BYTES / longest));
+    while (free.length > 0) commits.push(this.#log(owner, free.splice(0, count)));
     return commits;
   }
 

@@ -23,6 +23,7 @@ import type { Entry } from "../../storage/entries/entries.ts";
 import type { SlotTransactions } from "../../txn/slot_transactions.ts";
 import type { Transactions } from "../../txn/transactions.ts";
 import { type IncomingTransaction, NativeTransactions } from "./transactions.ts";
+import { keyBytesMaxAt } from "../../ring/key_limit.ts";
 import { LARGE_LEVEL } from "../../ring/ring.ts";
 import { WriteIdValidator } from "../write_ids.ts";
 import type { TxnReply } from "../../../proto/gen/kv/v1/kv.ts";
@@ -122,7 +123,8 @@ export class Executor {
   writeFault(write: IncomingWrite): KvError | undefined {
     const following = this.ownership.ring?.following;
     if (following !== undefined) return new KvError("refused", readOnlyText(following.source));
-    const keyBytesMax = write.command.removesOnly ? KEY_BYTES_MAX : this.limits.keyBytesMax;
+    const storable = keyBytesMaxAt(this.ownership.ring?.level ?? 0);
+    const keyBytesMax = write.command.removesOnly ? storable : Math.min(storable, this.limits.keyBytesMax);
     return keyFault(write.key, keyBytesMax) ?? valueFault(write.value, this.limits.valueBytesMax) ??
       ttlFault(write.ttlMs) ??
       this.#writeIds.fault(write);

@@ -4,7 +4,7 @@ import { channelRefusal, permissionsOf } from "../../acl/rights.ts";
 import { matchesGlob } from "../../keyspace/redis/glob.ts";
 import { bytesFromBinary } from "../../platform/bytes.ts";
 import { KvError } from "../../platform/errors.ts";
-import { KEY_BYTES_MAX } from "../../platform/limits.ts";
+import { CHANNEL_NAME_BYTES_MAX } from "../../platform/limits.ts";
 import type { Caller } from "../../platform/ports.ts";
 import type { Subscribers } from "../../txn/batch.ts";
 import { PatternIndex } from "./pattern_index.ts";
@@ -166,8 +166,11 @@ function refusalOf(
   topic: Topic,
   name: string,
 ): KvError | undefined {
-  if (name.length > KEY_BYTES_MAX) {
-    return new KvError("too-large", `the name has ${name.length} bytes, over the limit of ${KEY_BYTES_MAX}`);
+  if (name.length > CHANNEL_NAME_BYTES_MAX) {
+    return new KvError(
+      "too-large",
+      `the name has ${name.length} bytes, over the limit of ${CHANNEL_NAME_BYTES_MAX}`,
+    );
   }
   const isPattern = topic === Topic.PATTERN;
   const isLong = isLongPattern(topic, name);

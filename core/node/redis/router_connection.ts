@@ -4,7 +4,7 @@ import { DirectPath, type Moment, type OpenBatch } from "../../keyspace/redis/di
 import { UNITS_MAX } from "../../keyspace/redis/unit.ts";
 import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
 import { KvError } from "../../platform/errors.ts";
-import { KEY_BYTES_MAX } from "../../platform/limits.ts";
+import { CHANNEL_NAME_BYTES_MAX, KEY_BYTES_MAX } from "../../platform/limits.ts";
 import type { Caller, Cancel, Clock, Incoming, Replies } from "../../platform/ports.ts";
 import { NO_IDENTITY, type WriteIdentity } from "../../replication/write.ts";
 import { checkSlots } from "../../ring/keys.ts";
@@ -407,8 +407,8 @@ export class RouterConnection extends DirectPath implements Incoming<RedisReques
   }
 
   #census(id: number, { topic, names, pattern }: Census): void {
-    if ((pattern?.length ?? 0) > KEY_BYTES_MAX) {
-      throw new KvError("too-large", `the pattern is over the limit of ${KEY_BYTES_MAX} bytes`);
+    if ((pattern?.length ?? 0) > CHANNEL_NAME_BYTES_MAX) {
+      throw new KvError("too-large", `the pattern is over the limit of ${CHANNEL_NAME_BYTES_MAX} bytes`);
     }
     const given = [...new Set(names.map((name) => readBinary(name)))];
     const subscriptions = this.parts.channels.census(

@@ -6,7 +6,7 @@
 import { CommandError } from "../../keyspace/redis/reply.ts";
 import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
 import { KvError } from "../../platform/errors.ts";
-import { KEY_BYTES_MAX } from "../../platform/limits.ts";
+import { CHANNEL_NAME_BYTES_MAX } from "../../platform/limits.ts";
 import type { Cancel, Clock } from "../../platform/ports.ts";
 import { errorFromDetail } from "../../rpc/errors.ts";
 import type { Done, LaneListener, Topic } from "../backend.ts";
@@ -334,9 +334,9 @@ function mayBeNotified(name: Name): boolean {
 }
 
 function lengthFault({ length }: string): KvError | undefined {
-  if (length <= KEY_BYTES_MAX) return undefined;
+  if (length <= CHANNEL_NAME_BYTES_MAX) return undefined;
   return new KvError(
     "too-large",
-    `the channel or pattern has ${length} bytes, over the limit of ${KEY_BYTES_MAX}`,
+    `the channel or pattern has ${length} bytes, over the limit of ${CHANNEL_NAME_BYTES_MAX}`,
   );
 }

@@ -2,7 +2,6 @@
 
 import { readBinary, writeBinary } from "../../platform/bytes.ts";
 import { crc32Within, placeSeed } from "../../platform/checksum.ts";
-import { KEY_BYTES_MAX } from "../../platform/limits.ts";
 import { BLOCK_BYTES, type DataFile } from "./data_file.ts";
 import { type Buffer, bufferOf } from "../log/record.ts";
 
@@ -22,6 +21,7 @@ import { type Buffer, bufferOf } from "../log/record.ts";
  */
 export const DATA_HEAD_BYTES = 36;
 const KIND_AT = 8;
+const KEY_BYTES_AT = 12;
 
 export const PUT = 1;
 /** Deletes earlier puts of the key, in this file and in its older generation. */
@@ -98,7 +98,7 @@ function writeHead({ bytes, view }: Buffer, at: number, record: DataRecord, head
   view.setUint8(at + KIND_AT, record.kind);
   view.setUint8(at + 9, record.tag);
   view.setUint16(at + 10, record.slot, true);
-  view.setUint16(at + 12, key.length, true);
+  view.setUint16(at + KEY_BYTES_AT, key.length, true);
   view.setUint16(at + 14, 0, true);
   view.setUint32(at + 16, value.length, true);
   view.setFloat64(at + 20, record.version, true);
@@ -121,7 +121,7 @@ export function settled(record: Uint8Array, keyEnd: number, seed: number, offset
 export function readDataHead({ bytes, view }: Buffer, at: number): DataHead | undefined {
   if (at + DATA_HEAD_BYTES > bytes.length) return undefined;
   const kind = view.getUint8(at + KIND_AT);
-  const keyBytes = view.getUint16(at + 12, true);
+  const keyBytes = view.getUint16(at + KEY_BYTES_AT, true);
   const keyEnd = at + DATA_HEAD_BYTES + keyBytes;
   if (kind < PUT || kind > RESULTS || keyEnd > bytes.length) return undefined;
   return {
@@ -146,6 +146,8 @@ export function seedOf(salt: number, fileIndex: number, generation: number): num
   return (salt ^ Math.imul(fileIndex + 1, 0x85ebca6b) ^ Math.imul(generation + 1, 0xc2b2ae35)) >>> 0;
 }
 
+/** A header is read with so much of what follows it. A longer key takes a second read. */
+const USUAL_KEY_BYTES_MAX = 4 << 10;
 const WINDOW_BYTES = 1 << 20;
 /**
  * A scan does not verify longer values, because startup must not read all data. They are verified when they are read.
@@ -252,7 +254,10 @@ export class DataScan {
 
   /** The header of the record at `offset`; undefined if no valid one is there. */
   #headAt(offset: number): DataHead | undefined {
-    this.#load(offset, DATA_HEAD_BYTES + KEY_BYTES_MAX);
+    this.#load(offset, DATA_HEAD_BYTES + USUAL_KEY_BYTES_MAX);
+    const lengthAt = offset - this.#start + KEY_BYTES_AT;
+    if (lengthAt + 2 > this.#window.bytes.length) return undefined;
+    this.#load(offset, DATA_HEAD_BYTES + this.#window.view.getUint16(lengthAt, true));
     const { bytes, view } = this.#window;
     const at = offset - this.#start;
     const head = readDataHead(this.#window, at);

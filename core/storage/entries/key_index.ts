@@ -261,9 +261,13 @@ const VALUE_BYTES = 6;
 const CHECKSUM = 7;
 const FILE = 8;
 const SLOT_AND_KEY_BYTES = 9;
-/** The last column has 10 bits for the slot, 8 for the tag (see `tagOf`), and 14 for the key's length. */
+/** The last column has 10 bits for the slot, 8 for the tag (see `tagOf`), and the low 14 of the key's length. */
 const SLOT_SHIFT = 22;
 const TAG_SHIFT = 14;
+const LOW_KEY_MASK = (1 << TAG_SHIFT) - 1;
+/** The high 2 bits of the key's length stand above those of the value's length. */
+const HIGH_KEY_SHIFT = 30;
+const VALUE_MASK = (1 << HIGH_KEY_SHIFT) - 1;
 /** The slot of a free row. MSN_MAX <= NO_SLOT */
 const NO_SLOT = 0x3ff;
 /** The memory of a row without its key: with an expiry time, its last use, its cells in a hash table, and a place in a sorted index. */
@@ -310,7 +314,9 @@ export class Places {
     this.uses.added(row);
     const { f64, u32 } = this.#chunks[row >> CHUNK_BITS]!;
     f64[F64 * (row & ROW_MASK) + KEY_AT] = this.#keys.add(key);
-    u32[U32 * (row & ROW_MASK) + SLOT_AND_KEY_BYTES] = slot << SLOT_SHIFT | tag << TAG_SHIFT | key.length;
+    u32[U32 * (row & ROW_MASK) + SLOT_AND_KEY_BYTES] = slot << SLOT_SHIFT | tag << TAG_SHIFT |
+      key.length & LOW_KEY_MASK;
+    u32[U32 * (row & ROW_MASK) + VALUE_BYTES] = key.length >> TAG_SHIFT << HIGH_KEY_SHIFT;
     return row;
   }
 
@@ -336,7 +342,7 @@ export class Places {
     const i = row & ROW_MASK;
     f64[F64 * i + VERSION] = version;
     f64[F64 * i + OFFSET] = offset;
-    u32[U32 * i + VALUE_BYTES] = valueBytes;
+    u32[U32 * i + VALUE_BYTES] = u32[U32 * i + VALUE_BYTES]! & ~VALUE_MASK | valueBytes;
     u32[U32 * i + CHECKSUM] = checksum;
     u32[U32 * i + FILE] = file;
     this.#setExpiry(row, expiresAtMs);
@@ -413,7 +419,7 @@ export class Places {
   }
 
   valueBytes(row: number): number {
-    return this.#u32(row, VALUE_BYTES);
+    return this.#u32(row, VALUE_BYTES) & VALUE_MASK;
   }
 
   checksum(row: number): number {
@@ -425,7 +431,10 @@ export class Places {
   }
 
   keyBytes(row: number): number {
-    return this.#u32(row, SLOT_AND_KEY_BYTES) & (1 << TAG_SHIFT) - 1;
+    const { u32 } = this.#chunks[row >> CHUNK_BITS]!;
+    const at = U32 * (row & ROW_MASK);
+    return u32[at + VALUE_BYTES]! >>> HIGH_KEY_SHIFT << TAG_SHIFT |
+      u32[at + SLOT_AND_KEY_BYTES]! & LOW_KEY_MASK;
   }
 
   /** The row's space and type. */

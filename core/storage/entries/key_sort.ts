@@ -35,8 +35,8 @@ interface KeyCopies {
  */
 export function* sortRows(places: Places, rows: Uint32Array): Steps<Uint32Array> {
   const addresses = new Float64Array(rows.length);
-  // Integer offsets are faster, but reach only 4 GiB.
-  const starts = new (rows.length * KEY_BYTES_MAX < 2 ** 32 ? Uint32Array : Float64Array)(rows.length + 1);
+  // Integer offsets are faster, but reach only 4 GiB. Half of that is left for keys that are written between the steps.
+  const starts = new (places.liveBytes < 2 ** 31 ? Uint32Array : Float64Array)(rows.length + 1);
   const order = new Uint32Array(rows.length);
   yield* inSteps(0, rows.length, (start, end) => {
     for (let i = start; i < end; i++) {

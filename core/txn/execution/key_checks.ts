@@ -1,11 +1,11 @@
 /** The rights and limits that every run checks, large or not. Each check throws a `Refusal`. */
 
 import { channelRefusal, permissionsOf } from "../../acl/rights.ts";
-import { checkUpgraded, type Context, Refusal } from "../../keyspace/context.ts";
+import { checkUpgraded, type Context, notUpgraded, Refusal } from "../../keyspace/context.ts";
 import type { Value } from "../../keyspace/drafts.ts";
 import { isKeySpace, type Row, RowType, Space } from "../../keyspace/rows.ts";
 import { bytesFromBinary } from "../../platform/bytes.ts";
-import { KEY_BYTES_MAX } from "../../platform/limits.ts";
+import { CHANNEL_NAME_BYTES_MAX, EARLY_KEY_BYTES_MAX, KEY_BYTES_MAX } from "../../platform/limits.ts";
 import type { Caller } from "../../platform/ports.ts";
 import { fnv1a32Binary } from "../../ring/keys.ts";
 import { SCAN_END, scanPositionOf } from "../../storage/entries/key_index.ts";
@@ -20,6 +20,19 @@ const NO_BOUND = new Uint8Array(0);
 /** Whether such a key can exist. */
 export function isValid(key: string): boolean {
   return key.length <= KEY_BYTES_MAX;
+}
+
+/** Whether the key's name must stay out of records and messages, because the cluster has nodes that fail at it. */
+export function isTooNew({ lacksLongKeys }: Context["limits"], key: string): boolean {
+  return lacksLongKeys === true && key.length > EARLY_KEY_BYTES_MAX;
+}
+
+/**
+ * The refusal of such a key where it would have to be asked for. It cannot count as absent: this node's ring may be out of date, and another node may
+ * have written the key.
+ */
+export function tooNew(): Refusal {
+  return notUpgraded(`a key of over ${EARLY_KEY_BYTES_MAX} bytes`);
 }
 
 /** For keys that are left out, not refused. */
@@ -74,7 +87,11 @@ export function checkLimits(
   }
   if (key === "") checkUpgraded(limits, "the empty key");
   if (key.length > keyBytesMax) {
-    throw new Refusal("too-large", `the key has ${key.length} bytes, over the limit of ${keyBytesMax}`);
+    const advice = isTooNew(limits, key) ? " until all servers are upgraded" : "";
+    throw new Refusal(
+      "too-large",
+      `the key has ${key.length} bytes, over the limit of ${keyBytesMax}${advice}`,
+    );
   }
   if (type === RowType.String && space !== Space.System && value.byteLength > valueBytesMax) {
     throw new Refusal(
@@ -87,10 +104,10 @@ export function checkLimits(
 /** Of a message that a command publishes. */
 export function checkChannel({ caller, isReadOnly }: Rights, channel: string): void {
   if (isReadOnly) throw new Refusal("invalid", "the command publishes, but was sent as a read");
-  if (channel.length > KEY_BYTES_MAX) {
+  if (channel.length > CHANNEL_NAME_BYTES_MAX) {
     throw new Refusal(
       "too-large",
-      `the channel has ${channel.length} bytes, over the limit of ${KEY_BYTES_MAX}`,
+      `the channel has ${channel.length} bytes, over the limit of ${CHANNEL_NAME_BYTES_MAX}`,
     );
   }
   const refusal = channelRefusal(caller, "publish", channel);

@@ -28,11 +28,14 @@ const WAIT_MS_MAX = 20_000;
 export function limitsOf(parts: SlotParts): Context["limits"] & { readonly replyBytesMax: number } {
   const { memoryGuard } = parts;
   // Spelled out: a spread would cost as much as a short command.
-  const { keyBytesMax, valueBytesMax, pieceBytes, lacksStreamExtensions } = writeLimitsOf(parts);
+  const { keyBytesMax, valueBytesMax, pieceBytes, lacksLongKeys, lacksStreamExtensions } = writeLimitsOf(
+    parts,
+  );
   return {
     keyBytesMax,
     valueBytesMax,
     pieceBytes,
+    lacksLongKeys,
     lacksStreamExtensions,
     replyBytesMax: Math.min(REPLY_BYTES_MAX, requestBytesMax(memoryGuard) + FRAMING_BYTES),
     scriptBytesMax: scaled(SCRIPT_BYTES_MAX, memoryGuard),

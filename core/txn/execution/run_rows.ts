@@ -20,7 +20,7 @@ import { ColdReads } from "./cold_reads.ts";
 import { Fetches, type Wanted } from "../delegation/fetches.ts";
 import type { ForeignRows, Need } from "../delegation/foreign_rows.ts";
 import { readingOf } from "../delegation/grantor_clock.ts";
-import { checkRight, isValid } from "./key_checks.ts";
+import { checkRight, isTooNew, isValid, tooNew } from "./key_checks.ts";
 import { isGroup, type Name, slotOfName } from "../delegation/names.ts";
 import { Overlay } from "./overlay.ts";
 import type { Peeker } from "../peeks/peeker.ts";
@@ -181,7 +181,8 @@ export class RunRows extends UnitRows {
   #prefetchKey(name: RowName): KeyClaim | undefined {
     const space = name.charCodeAt(0);
     const key = name.slice(1);
-    if (!isValid(key) || this.claims.find(space, key) !== undefined) return undefined;
+    if (!isValid(key) || isTooNew(this.run.limits, key)) return undefined;
+    if (this.claims.find(space, key) !== undefined) return undefined;
     if (this.run.caller.refusal("read", bytesFromBinary(key)) !== undefined) return undefined;
     const claim = this.#newClaim(space, key, fnv1a32Binary(key), false, undefined);
     if (this.access.isStuck(claim, this.parts.clock.monotonicMs())) return undefined;
@@ -458,6 +459,7 @@ export class RunRows extends UnitRows {
     if (known !== undefined && (!writes || known.writes && !this.run.isReadOnly)) return known;
     checkRight(this.run, space, key, writes);
     if (known === undefined) this.run.spend(2);
+    if (isTooNew(this.run.limits, key) && this.slotOf(key) !== this.parts.owner.slot) throw tooNew();
     writes ||= this.run.reserves && this.run.caller.refusal("write", bytesFromBinary(key)) === undefined;
     const claim = this.#newClaim(space, key, hash, writes, known);
     claim.holds = claim.peek !== undefined || this.#acquire(claim);

@@ -2,7 +2,8 @@
 
 import type { Context } from "../../keyspace/context.ts";
 import type { Config } from "../../platform/config.ts";
-import { LARGE_LEVEL, type Ring, STREAM_EXTENSIONS_LEVEL } from "../../ring/ring.ts";
+import { keyBytesMaxAt } from "../../ring/key_limit.ts";
+import { LARGE_LEVEL, LONG_KEYS_LEVEL, type Ring, STREAM_EXTENSIONS_LEVEL } from "../../ring/ring.ts";
 
 export type WriteLimits = Omit<Context["limits"], "replyBytesMax" | "scriptBytesMax">;
 
@@ -14,9 +15,10 @@ interface Parts {
 export function writeLimitsOf({ config, ownership }: Parts): WriteLimits {
   const level = ownership.ring?.level ?? 0;
   return {
-    keyBytesMax: config.keyBytesMax,
+    keyBytesMax: Math.min(config.keyBytesMax, keyBytesMaxAt(level)),
     valueBytesMax: config.valueBytesMax,
     pieceBytes: level >= LARGE_LEVEL ? config.pieceBytes : undefined,
+    lacksLongKeys: level < LONG_KEYS_LEVEL,
     lacksStreamExtensions: level < STREAM_EXTENSIONS_LEVEL,
   };
 }

@@ -2,12 +2,13 @@
 
 import type { RowName } from "../../keyspace/rows.ts";
 import { bytesFromBinary } from "../../platform/bytes.ts";
+import { EARLY_KEY_BYTES_MAX } from "../../platform/limits.ts";
 import { PEEKS_LEVEL } from "../../ring/ring.ts";
 import type { KeyAccess } from "../access.ts";
 import type { Batch } from "../batch.ts";
 import type { KeyClaim, Peek } from "../execution/claims.ts";
 import type { ForeignRows } from "../delegation/foreign_rows.ts";
-import { isValid, mayRead } from "../execution/key_checks.ts";
+import { mayRead } from "../execution/key_checks.ts";
 import { slotOfName } from "../delegation/names.ts";
 import { isWhole, type SlotParts } from "../slot.ts";
 import { FetchedKeys } from "./fetched_keys.ts";
@@ -98,10 +99,11 @@ export class BatchPeeker implements Peeker {
     return this.#preloading === 0;
   }
 
+  /** A long key is left to its run, which knows whether all nodes can take its name. */
   #mayPreload(key: RowName, slot: number): boolean {
     const bareKey = key.slice(1);
     return !this.#hasReplica(slot) && !this.#borrowed?.has(key) && this.#mayValidate(key, slot) &&
-      isValid(bareKey) && mayRead(this.batch.caller, bareKey) &&
+      bareKey.length <= EARLY_KEY_BYTES_MAX && mayRead(this.batch.caller, bareKey) &&
       this.parts.readers.fetchedBytes <= FETCHED_BYTES_MAX;
   }
 

@@ -1,6 +1,7 @@
 /** Answers a large run from the committed rows of a slot. */
 
 import { type RowName, rowName } from "../../keyspace/rows.ts";
+import { KEYS_PER_SIZE_CHECK } from "../../platform/limits.ts";
 import { LostValue } from "../../storage/entries/corrupt_row.ts";
 import { timesOf } from "../delegation/grantor_clock.ts";
 import { isFileFree, type SlotParts } from "../slot.ts";
@@ -11,7 +12,6 @@ const VALUES_BYTES_MAX = 1 << 20;
 const GUESSED_BYTES_MAX = 16 << 10;
 /** A scan ends after the step that takes its keys to this size. */
 const SCANNED_BYTES = 256 << 10;
-const STEP_KEYS = 64;
 
 /** The query's names must be locked. Undefined: a file is busy, so try again soon. Throws KvError or `StillLoading`. */
 export function answerQuery(parts: SlotParts, body: Uint8Array): Uint8Array | undefined {
@@ -71,8 +71,8 @@ function scanOf({ engine, owner: { slot } }: SlotParts, scan: Question["scan"]) 
   const prefix = scan.prefix.slice(1);
   let next = scan.from;
   let visited = 0;
-  for (let left = scan.count, bytes = 0; left > 0 && bytes < SCANNED_BYTES; left -= STEP_KEYS) {
-    const step = engine.scanRows(slot, space, next, Math.min(left, STEP_KEYS));
+  for (let left = scan.count, bytes = 0; left > 0 && bytes < SCANNED_BYTES; left -= KEYS_PER_SIZE_CHECK) {
+    const step = engine.scanRows(slot, space, next, Math.min(left, KEYS_PER_SIZE_CHECK));
     for (const { key } of step.rows.filter(({ key }) => key.startsWith(prefix))) {
       found.push(rowName(space, key));
       bytes += key.length;

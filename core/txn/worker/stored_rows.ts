@@ -8,7 +8,7 @@ import { LruCache } from "../../platform/lru_cache.ts";
 import type { Caller } from "../../platform/ports.ts";
 import { fnv1a32Binary } from "../../ring/keys.ts";
 import { SCAN_END, scanPositionOf } from "../../storage/entries/key_index.ts";
-import { isValid, mayRead } from "../execution/key_checks.ts";
+import { isTooNew, isValid, mayRead, tooNew } from "../execution/key_checks.ts";
 import { slotOfName } from "../delegation/names.ts";
 import type { Query } from "./port.ts";
 import { Prefixes } from "./prefixes.ts";
@@ -78,6 +78,7 @@ export class StoredRows {
 
   /** `lsn`: the caller needs the `changedLsn` of an absent key too. */
   key(slot: number, name: RowName, need: "head" | "value" | "lsn"): StoredRow {
+    if (isTooNew(this.task.config, name.slice(1))) throw tooNew();
     let row = this.#known(slot, name);
     if (row === undefined && this.#fetchDeclared()) row = this.#known(slot, name);
     const lacksValue = need === "value" && row?.type !== undefined && row.value === undefined;
@@ -186,7 +187,7 @@ export class StoredRows {
     for (let bytes = 0; this.#declaredAt < this.declared.length && bytes < DECLARED_BYTES;) {
       const name = this.declared[this.#declaredAt++]!;
       const key = name.slice(1);
-      if (!isValid(key) || !mayRead(this.caller, key)) continue;
+      if (!isValid(key) || isTooNew(this.task.config, key) || !mayRead(this.caller, key)) continue;
       const slot = slotOfName(name, this.task.config.msn);
       const prefix = this.#prefixes.lockFor(name, true);
       const id = rowName(slot, prefix ?? "");

@@ -14,7 +14,7 @@ const FILL = [
   `SET never v EXAT ${NEVER}`,
   'SET "" empty',
   'SET "\\xff\\x00\\r\\n" "\\x00"',
-  `SET ${"k".repeat(4096)} longest EX 100000`,
+  `SET ${"k".repeat(61_440)} longest EX 100000`,
   "SETRANGE sparse 3000000 x",
   `EXPIREAT sparse ${NEVER}`,
   `EVAL "for i = 1, 30000 do redis.call('hset', 'hash', 'f' .. i, i) redis.call('sadd', 'set', 'm' .. i) end" 0`,
@@ -96,7 +96,7 @@ Deno.test("routes: every way into kv gives the same keys", needs("redis"), async
     await kv("import", `${dir}/lines`);
     assertMatch(await server.ask("EXPIRETIME never"), /^:25340230\d{4}$/);
     for (const address of [await server.process.ready("redis"), `127.0.0.1:${port}`]) {
-      const expiring = ["never", "sparse", "hash", "k".repeat(4096)].map((key) => `PERSIST ${key}`);
+      const expiring = ["never", "sparse", "hash", "k".repeat(61_440)].map((key) => `PERSIST ${key}`);
       assertEquals(
         await redisReplies(address, ...expiring, "SELECT 15", "PERSIST never"),
         ":1 :1 :1 :1 +OK :1",

@@ -21,7 +21,7 @@ export async function startSource(
   const { path } = stack.use(await TempDirectory.make());
   const words =
     `--bind 127.0.0.1 --port ${port} --repl-diskless-sync-delay 0 --repl-backlog-size 64mb ${flags}`;
-  const via = ["sh", "-c", 'ulimit -d 2000000; LC_ALL=C exec "$0" "$@"'];
+  const via = ["sh", "-c", 'ulimit -d 6000000; LC_ALL=C exec "$0" "$@"'];
   const process = stack.use(
     new KvProcess([...words.trim().split(" "), "--save", ""], { program, cwd: path, via }),
   );

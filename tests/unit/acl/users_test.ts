@@ -78,7 +78,7 @@ Deno.test("users: valid changes are applied, and invalid ones refused", () => {
   assertEquals(change("bob", allow("a", NONE)), "alice0 bob1");
   assertEquals(change("bob", { $case: "admin", admin: true }), "alice0 bob!1");
   assertEquals(change("bob", allow("", NONE)), "alice0 bob0");
-  assertMatch(change("bob", allow("x".repeat(5000), READ)), /more than a key can have/);
+  assertMatch(change("bob", allow("x".repeat(5000), READ)), /over the limit of 4096/);
   for (let i = 0; i < 64; i++) change("bob", allow(`${i}`, READ));
   assertMatch(change("bob", allow("more", READ)), /has 64 rules already/);
   assertMatch(change("carol", { $case: "remove", remove: true }), /there is no user carol/);

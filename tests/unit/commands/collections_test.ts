@@ -205,7 +205,7 @@ Deno.test("verify and import refuse a collection that could not be written, and 
       [[{ ...stream, entries: [["1-0", "f"]] }], /an entry is not/],
       [[{ ...stream, entries: [["1-0", "f", "v"]], state: { ...state, entriesAdded: 0 } }], /"entriesAdded"/],
       [[{ ...stream, groups: [...stream.groups, ...stream.groups] }], /occurs twice/],
-      [[{ ...stream, groups: [{ name: "g".repeat(4097), lastId: "0-0" }] }], /a name of 4097 bytes/],
+      [[{ ...stream, groups: [{ name: "g".repeat(61_441), lastId: "0-0" }] }], /a name of 61441 bytes/],
       [[{ ...stream, pending: [{ ...pending, group: "other" }] }], /unknown group/],
       [[{ ...stream, pending: [pending, pending] }], /do not ascend/],
       [

@@ -1,6 +1,7 @@
 /** Paged strings and long elements: what they cost, and that no piece leaks. */
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
+import { checkElementBytes } from "../../../core/keyspace/redis/collection.ts";
 import { Refusal } from "../../../core/keyspace/context.ts";
 import { rowName } from "../../../core/keyspace/rows.ts";
 import { seeded } from "../storage/world.ts";
@@ -153,7 +154,9 @@ Deno.test("members that differ near the end of what a stub has of them keep thei
 
 Deno.test("an element over the limit is refused, and a missing piece is an error", () => {
   const keyspace = new MemoryKeyspace();
-  assertThrows(() => keyspace.call("RPUSH", "l", "x".repeat(65 << 20)), Refusal, "limit of 67108864");
+  assertThrows(() => checkElementBytes(keyspace.session, (511 << 20) + 4097), Refusal, "limit of 535822336");
+  Object.assign(keyspace.limits, { lacksLongKeys: true });
+  assertThrows(() => keyspace.call("RPUSH", "l", "x".repeat(65 << 20)), Refusal, "limit of 67108864 until");
   keyspace.call("RPUSH", "l", LONG);
   keyspace.pages.delete(keyspace.pages.keys().next().value!);
   assertThrows(() => keyspace.call("LPOP l"), Refusal, "piece 0 of a long element is missing");

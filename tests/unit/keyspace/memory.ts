@@ -26,7 +26,7 @@ export class MemoryKeyspace {
   /** By key: how far the clock of its slot is ahead. */
   readonly skewMs = new Map<string, number>();
   readonly limits = {
-    keyBytesMax: 4096,
+    keyBytesMax: 60 << 10,
     valueBytesMax: 1 << 20,
     pieceBytes: (256 << 10) as number | undefined,
   };

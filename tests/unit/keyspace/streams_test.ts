@@ -232,9 +232,9 @@ Deno.test("streams: an entry or a name over its limit is refused, and nothing ch
   Object.assign(redis.limits, { valueBytesMax: 16, pieceBytes: undefined });
   redis.call("xgroup create s g 0");
   const before = redis.call("xinfo stream s full");
-  const name = "n".repeat(4097);
+  const name = "n".repeat(61_441);
   assertThrows(() => redis.call("xadd s * field 123456 other 1"), Refusal, "limit of 16");
-  assertThrows(() => redis.call(`xgroup create s ${name} 0`), Refusal, "limit of 4096");
-  assertThrows(() => redis.call(`xreadgroup group g ${name} streams s >`), Refusal, "limit of 4096");
+  assertThrows(() => redis.call(`xgroup create s ${name} 0`), Refusal, "limit of 61440");
+  assertThrows(() => redis.call(`xreadgroup group g ${name} streams s >`), Refusal, "limit of 61440");
   assertEquals(redis.call("xinfo stream s full"), before);
 });

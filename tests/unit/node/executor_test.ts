@@ -454,7 +454,7 @@ Deno.test("executor: keys from before the limit was lowered can be read and dele
   };
   assertEquals([get(long), write({ command: COMMANDS.delete, key: long })], ["not found", "done"]);
   assert(write({ key: long }).startsWith("too-large: "));
-  const tooLong = new Uint8Array(4097);
+  const tooLong = new Uint8Array(61_441);
   assertEquals(get(tooLong), "too-large");
   assert(write({ command: COMMANDS.delete, key: tooLong }).startsWith("too-large: "));
   await engine.close();

@@ -82,7 +82,7 @@ Deno.test("Txn: a malformed request is refused, whether or not its conditions ho
     [{ writes: [...writes, put("b", "x".repeat(2 ** 21 + 1))] }, "over the limit"],
     [{ writes: [{ ...put("a", "1"), delete: true }] }, "a delete takes no value"],
     [{ writes, conditions: [{ key: bytesOf("b"), condition: undefined }] }, "neither a version"],
-    [{ reads: [bytesOf("k".repeat(4097))] }, "over the limit"],
+    [{ reads: [bytesOf("k".repeat(61_441))] }, "over the limit"],
     [{ reads: Array(10_001).fill(bytesOf("a")) }, "limit of 10000"],
   ];
   for (const [fields, message] of cases) {

@@ -51,7 +51,7 @@ Deno.test("watches: a position below the range lists nothing outside it", async 
 
 Deno.test("watches: a bound longer than any key is refused", async () => {
   const world = await settled();
-  const long = "k".repeat(5000);
+  const long = "k".repeat(62_000);
   for (const [prefix, below] of [[long, ""], ["k", long]] as const) {
     const watch = rawWatch(world, "k");
     watch.send(prefix, { lsn: 1, below });

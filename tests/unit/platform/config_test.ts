@@ -228,8 +228,8 @@ Deno.test("config: a good flag does not hide errors in the file, and all errors 
 
 Deno.test("config: a broken relation names place, values, bound and the way out", () => {
   assertEquals(problemsOf("levels: 2\nsegmentBytes: 65536\n"), [
-    "cfg.yaml:2: segmentBytes 65536 is below 1056768, which is keyBytesMax + valueBytesMax + 4096 (keyBytesMax 4096 by " +
-    "default, valueBytesMax 1048576 by default), because a record must fit into one log segment: raise " +
+    "cfg.yaml:2: segmentBytes 65536 is below 1056768, which is min(keyBytesMax, 4096) + valueBytesMax + 4096 (keyBytesMax 61440 by " +
+    "default, valueBytesMax 1048576 by default), because a usual record must fit into one log segment: raise " +
     "segmentBytes to 1056768 or more, or lower keyBytesMax or valueBytesMax",
   ]);
   assertStringIncludes(

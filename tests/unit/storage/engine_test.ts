@@ -91,16 +91,16 @@ Deno.test("storage: binary keys, empty values, and values longer than blocks and
   await written(engine, () => {
     engine.append(recordFor(engine, 1, { key, value: long }));
     put(engine, 1, "", "");
-    put(engine, 1, "k".repeat(4096), "after the long one");
+    put(engine, 1, "k".repeat(61_440), "after the long one");
   });
   for (let i = 0; i < 2; i++) {
     assertEquals(engine.read(1, key, 0)!.value, long);
     assertEquals(engine.read(1, "", 0)!.value, new Uint8Array(0));
-    assertEquals(textOf(engine.read(1, "k".repeat(4096), 0)!.value), "after the long one");
+    assertEquals(textOf(engine.read(1, "k".repeat(61_440), 0)!.value), "after the long one");
     await engine.close();
     engine = await openOn(disk);
   }
-  assertThrows(() => put(engine, 1, "k".repeat(4097), ""), RangeError, "exceeds 4096");
+  assertThrows(() => put(engine, 1, "k".repeat(61_441), ""), RangeError, "exceeds 61440");
   await engine.close();
 });
 

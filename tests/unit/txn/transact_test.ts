@@ -159,7 +159,7 @@ Deno.test("transact: bad arguments, limits and collections are refused, and noth
   const putMany = (count: number, bytes: number) => (tx: Transaction) => {
     for (let i = 0; i < count; i++) tx.put(`k${i}`, new Uint8Array(bytes));
   };
-  assertEquals(await refused((tx) => tx.put("k".repeat(5000), 1), "over the limit"), tooLarge);
+  assertEquals(await refused((tx) => tx.put("k".repeat(61_441), 1), "over the limit"), tooLarge);
   assertEquals(await refused(putMany(10_000, 1), "limit of 10000"), tooLarge);
   assertEquals(await refused(putMany(90, 50_000), "the transaction has"), tooLarge);
 

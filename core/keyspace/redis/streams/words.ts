@@ -38,6 +38,8 @@ export function decodeWords(text: string): string[] {
       const byte = byteAt(text, at++);
       value |= (byte & 127) << shift;
       if (byte < 128) return value;
+      // As in a page, a fifth byte can only be 1.
+      if (shift === 21 && text[at++] === "\x01") return value | 1 << 28;
     }
     return damaged(MALFORMED);
   };

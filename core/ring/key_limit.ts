@@ -1,0 +1,9 @@
+/** The longest key that all nodes of a cluster can store. */
+
+import { EARLY_KEY_BYTES_MAX, KEY_BYTES_MAX } from "../platform/limits.ts";
+import { LONG_KEYS_LEVEL } from "./ring.ts";
+
+/** By the level of the ring. The setting `keyBytesMax` may be lower. */
+export function keyBytesMaxAt(level: number): number {
+  return level >= LONG_KEYS_LEVEL ? KEY_BYTES_MAX : EARLY_KEY_BYTES_MAX;
+}
