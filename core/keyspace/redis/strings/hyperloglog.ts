@@ -4,16 +4,21 @@ import { readAll } from "../access.ts";
 import type { Args, RedisCommand, Session } from "../command.ts";
 import { CommandError, OK, type Reply } from "../reply.ts";
 import {
-  addElement,
   describeRuns,
   encodeSketch,
   estimate,
+  type Hit,
+  hitOf,
   isDense,
   isSketch,
   mergeSketch,
+  raise,
+  raisedDense,
+  ranksIn,
+  ranksInSketch,
   REGISTERS,
 } from "./sketch.ts";
-import { stringIn, updateString } from "./value.ts";
+import { EMPTY, readString, stringIn, updateString } from "./value.ts";
 import type { Steps } from "../../steps.ts";
 
 /** The cost of one pass over all registers. */
@@ -27,45 +32,83 @@ interface Union {
   readonly hasDense: boolean;
 }
 
+/** Passes on the value of a key, if that is a sketch or absent. */
+function checked(sketch: Uint8Array | undefined): Uint8Array | undefined {
+  if (sketch === undefined || isSketch(sketch)) return sketch;
+  throw new CommandError("WRONGTYPE Key is not a valid HyperLogLog string value.");
+}
+
+function corrupted(): never {
+  throw new CommandError("INVALIDOBJ Corrupted HLL object detected");
+}
+
+function spendOnPass(session: Session, sketch: Uint8Array): void {
+  session.spend(Math.min(PASS_FUEL, sketch.length >> 7));
+}
+
 function readUnion(session: Session, keys: Args): Union {
   const registers = new Uint8Array(REGISTERS);
   let hasDense = false;
   for (const [i, row] of readAll(session, keys).entries()) {
-    const sketch = row && stringIn(session, keys[i]!, row);
+    const sketch = checked(row && stringIn(session, keys[i]!, row));
     if (sketch === undefined) continue;
-    if (!isSketch(sketch)) throw new CommandError("WRONGTYPE Key is not a valid HyperLogLog string value.");
-    session.spend(Math.min(PASS_FUEL, sketch.length >> 7));
-    if (!mergeSketch(registers, sketch)) throw new CommandError("INVALIDOBJ Corrupted HLL object detected");
+    spendOnPass(session, sketch);
+    if (!mergeSketch(registers, sketch)) corrupted();
     hasDense ||= isDense(sketch);
   }
   return { registers, hasDense };
 }
 
-function store(session: Session, key: string, { registers, hasDense }: Union): void {
-  session.spend(PASS_FUEL);
-  updateString(session, key, encodeSketch(registers, hasDense));
+function store(session: Session, key: string, sketch: Uint8Array): void {
+  updateString(session, key, sketch);
   session.notify("$", "pfadd", session.db, key);
+}
+
+function encodeUnion(session: Session, { registers, hasDense }: Union): Uint8Array {
+  session.spend(PASS_FUEL);
+  return encodeSketch(registers, hasDense);
+}
+
+/** The sketch of a key that is sparse or absent, with these hits. Undefined if it stays as it is. */
+function raisedSparse(
+  session: Session,
+  sketch: Uint8Array | undefined,
+  hits: readonly Hit[],
+): Uint8Array | undefined {
+  const registers = new Uint8Array(REGISTERS);
+  spendOnPass(session, sketch ?? EMPTY);
+  if (sketch !== undefined && !mergeSketch(registers, sketch)) corrupted();
+  const isChanged = hits.filter((hit) => raise(registers, hit)).length > 0 || sketch === undefined;
+  return isChanged ? encodeUnion(session, { registers, hasDense: false }) : undefined;
 }
 
 function pfadd(session: Session, args: Args): Reply {
   const key = args[1]!;
-  const union = readUnion(session, [key]);
-  let changed = session.rows.head(session.db, key) === undefined;
-  for (const element of args.slice(2)) {
+  const sketch = checked(readString(session, key));
+  const hits = args.slice(2).map((element) => {
     session.spend(1 + (element.length >> 4));
-    if (addElement(union.registers, element)) changed = true;
-  }
-  if (changed) store(session, key, union);
-  return Number(changed);
+    return hitOf(element);
+  });
+  const raised = sketch !== undefined && isDense(sketch)
+    ? raisedDense(sketch, hits)
+    : raisedSparse(session, sketch, hits);
+  if (raised !== undefined) store(session, key, raised);
+  return Number(raised !== undefined);
 }
 
 function pfcount(session: Session, args: Args): Reply {
-  session.spend(PASS_FUEL);
-  return estimate(readUnion(session, args.slice(1)).registers);
+  if (args.length > 2) {
+    session.spend(PASS_FUEL);
+    return estimate(ranksIn(readUnion(session, args.slice(1)).registers));
+  }
+  const sketch = checked(readString(session, args[1]!));
+  if (sketch === undefined) return 0;
+  spendOnPass(session, sketch);
+  return estimate(ranksInSketch(sketch) ?? corrupted());
 }
 
 function pfmerge(session: Session, args: Args): Reply {
-  store(session, args[1]!, readUnion(session, args.slice(1)));
+  store(session, args[1]!, encodeUnion(session, readUnion(session, args.slice(1))));
   return OK;
 }
 
@@ -94,13 +137,14 @@ function* pfselftest(session: Session): Steps<Reply> {
   const registers = new Uint8Array(REGISTERS);
   let added = 0;
   for (const count of TESTED.counts) {
-    for (; added < count; yield session.spend(1)) addElement(registers, `${added++}`);
+    for (; added < count; yield session.spend(1)) raise(registers, hitOf(`${added++}`));
     const decoded = new Uint8Array(REGISTERS);
     if (!mergeSketch(decoded, encodeSketch(registers)) || decoded.some((rank, i) => rank !== registers[i])) {
       throw new CommandError(`TESTFAILED the registers of ${count} elements change when they are stored`);
     }
-    if (Math.abs(estimate(decoded) - count) > count * TESTED.error) {
-      throw new CommandError(`TESTFAILED ${count} elements are counted as ${estimate(decoded)}`);
+    const counted = estimate(ranksIn(decoded));
+    if (Math.abs(counted - count) > count * TESTED.error) {
+      throw new CommandError(`TESTFAILED ${count} elements are counted as ${counted}`);
     }
   }
   return OK;

@@ -17,8 +17,13 @@ export const REGISTERS = 1 << INDEX_BITS;
 /** The bits of a hash that remain for the rank. */
 const RANK_BITS = 64 - INDEX_BITS;
 
+/** A register has 6 bits. */
+const RANKS = 64;
+
 const MAGIC = "HYLL";
 const HEADER_BYTES = 16;
+/** In the last byte of the header: the cached count is out of date. */
+const STALE = 0x80;
 const DENSE = 0;
 const SPARSE = 1;
 const DENSE_BYTES = HEADER_BYTES + REGISTERS * 6 / 8;
@@ -47,30 +52,89 @@ export function describeRuns(sketch: Uint8Array): string {
   return runs.join(" ");
 }
 
-/** Raises each register to that of the sketch. Returns false if the sketch's runs do not cover exactly all registers. */
-export function mergeSketch(registers: Uint8Array, sketch: Uint8Array): boolean {
-  const raise = (index: number, rank: number) => registers[index] = Math.max(registers[index]!, rank);
+/** Calls `visit` for each run of a sparse sketch. Returns false if the runs do not cover exactly all registers. */
+function visitRuns(sketch: Uint8Array, visit: (first: number, count: number, rank: number) => void): boolean {
   let index = 0;
   for (let at = HEADER_BYTES; at < sketch.length;) {
-    if (index >= REGISTERS) return false;
     const byte = sketch[at++]!;
-    if (sketch[4] === DENSE) {
-      const four = byte | sketch[at++]! << 8 | sketch[at++]! << 16;
-      for (let shift = 0; shift < 24; shift += 6) raise(index++, four >> shift & 63);
-    } else if (byte >= 0x80) {
-      for (let left = byte & 3; left >= 0; left--) raise(index++, (byte >> 2 & 31) + 1);
-    } else if (byte < 0x40) index += byte + 1;
-    else if (at === sketch.length) return false;
-    else index += ((byte & 63) << 8 | sketch[at++]!) + 1;
+    const isLong = byte >= 0x40 && byte < 0x80;
+    if (isLong && at === sketch.length) return false;
+    const count = (byte >= 0x80 ? byte & 3 : isLong ? (byte & 63) << 8 | sketch[at++]! : byte) + 1;
+    if (index + count > REGISTERS) return false;
+    visit(index, count, byte >= 0x80 ? (byte >> 2 & 31) + 1 : 0);
+    index += count;
   }
   return index === REGISTERS;
+}
+
+/** Four registers of a dense sketch, from the byte `at` on. */
+function fourAt(sketch: Uint8Array, at: number): number {
+  return sketch[at]! | sketch[at + 1]! << 8 | sketch[at + 2]! << 16;
+}
+
+/** Raises each register to that of the sketch. Returns false if the sketch is unsound. */
+export function mergeSketch(registers: Uint8Array, sketch: Uint8Array): boolean {
+  if (!isDense(sketch)) {
+    return visitRuns(sketch, (first, count, rank) => {
+      if (rank === 0) return;
+      for (let index = first; index < first + count; index++) {
+        registers[index] = Math.max(registers[index]!, rank);
+      }
+    });
+  }
+  for (let index = 0, at = HEADER_BYTES; index < REGISTERS; at += 3) {
+    const four = fourAt(sketch, at);
+    for (let shift = 0; shift < 24; shift += 6, index++) {
+      registers[index] = Math.max(registers[index]!, four >> shift & 63);
+    }
+  }
+  return true;
+}
+
+/** By rank: how many registers have it. Undefined if the sketch is unsound. */
+export function ranksInSketch(sketch: Uint8Array): Uint32Array | undefined {
+  const counts = new Uint32Array(RANKS);
+  if (!isDense(sketch)) {
+    return visitRuns(sketch, (_, count, rank) => counts[rank]! += count) ? counts : undefined;
+  }
+  for (let at = HEADER_BYTES; at < DENSE_BYTES; at += 3) {
+    const four = fourAt(sketch, at);
+    counts[four & 63]!++;
+    counts[four >> 6 & 63]!++;
+    counts[four >> 12 & 63]!++;
+    counts[four >> 18]!++;
+  }
+  return counts;
+}
+
+/** The same for registers that have been unpacked. */
+export function ranksIn(registers: Uint8Array): Uint32Array {
+  const counts = new Uint32Array(RANKS);
+  for (let index = 0; index < REGISTERS; index++) counts[registers[index]!]!++;
+  return counts;
+}
+
+/** A dense sketch with these hits, in a copy. Undefined if none of them raises a register. */
+export function raisedDense(sketch: Uint8Array, hits: readonly Hit[]): Uint8Array | undefined {
+  let raised: Uint8Array | undefined;
+  for (const { index, rank } of hits) {
+    const at = HEADER_BYTES + 3 * (index >> 2);
+    const shift = 6 * (index & 3);
+    const before = fourAt(raised ?? sketch, at);
+    if (rank <= (before >> shift & 63)) continue;
+    const four = before & ~(63 << shift) | rank << shift;
+    raised ??= new Uint8Array(sketch);
+    for (let byte = 0; byte < 3; byte++) raised[at + byte] = four >> 8 * byte;
+    raised[HEADER_BYTES - 1]! |= STALE;
+  }
+  return raised;
 }
 
 /** Sparse if that is allowed, possible and short enough. */
 export function encodeSketch(registers: Uint8Array, mustBeDense = false): Uint8Array {
   const sketch = new Uint8Array(DENSE_BYTES);
   writeBinary(MAGIC, sketch, 0);
-  sketch[HEADER_BYTES - 1] = 0x80;
+  sketch[HEADER_BYTES - 1] = STALE;
   const sparseBytes = mustBeDense ? undefined : writeRuns(registers, sketch);
   sketch[4] = sparseBytes === undefined ? DENSE : SPARSE;
   if (sparseBytes !== undefined) return sketch.slice(0, sparseBytes);
@@ -101,12 +165,22 @@ function writeRuns(registers: Uint8Array, sketch: Uint8Array): number | undefine
   return at;
 }
 
-/** Adds a binary string. Returns whether a register has changed. */
-export function addElement(registers: Uint8Array, element: string): boolean {
+/** What an element does to a sketch: it raises one register to at least this rank. */
+export interface Hit {
+  readonly index: number;
+  readonly rank: number;
+}
+
+/** Of a binary string. */
+export function hitOf(element: string): Hit {
   const hash = murmur64(element);
-  const index = Number(hash & BigInt(REGISTERS - 1));
   let rank = 1;
   for (let rest = Number(hash >> BigInt(INDEX_BITS)); rank <= RANK_BITS && rest % 2 === 0; rest /= 2) rank++;
+  return { index: Number(hash & BigInt(REGISTERS - 1)), rank };
+}
+
+/** Returns whether the register has changed. */
+export function raise(registers: Uint8Array, { index, rank }: Hit): boolean {
   if (rank <= registers[index]!) return false;
   registers[index] = rank;
   return true;
@@ -130,10 +204,8 @@ function murmur64(text: string): bigint {
   return fold(multiply(fold(hash)));
 }
 
-/** The number of distinct elements, by Otmar Ertl's improved estimator. Its standard error is 0.81 %. */
-export function estimate(registers: Uint8Array): number {
-  const counts = new Uint32Array(64);
-  for (let index = 0; index < REGISTERS; index++) counts[registers[index]!]!++;
+/** The number of distinct elements, by Otmar Ertl's improved estimator. Its standard error is 0.81 %. `counts` has the number of registers by rank. */
+export function estimate(counts: Uint32Array): number {
   let sum = REGISTERS * tau(1 - counts[RANK_BITS + 1]! / REGISTERS);
   for (let rank = RANK_BITS; rank >= 1; rank--) sum = (sum + counts[rank]!) / 2;
   sum += REGISTERS * sigma(counts[0]! / REGISTERS);
