@@ -34,8 +34,13 @@ export function* readStream(
   const [_firstId, maxDeletedId, added] = hasCounters
     ? [readId(input), readId(input), input.length()]
     : [0n, 0n, length];
+  const estimateRead = (id: Id) => {
+    if (length === 0 || id === lastId) return BigInt(length);
+    const firstId = id < lastId ? firstIdAt(input, entriesAt) : undefined;
+    return firstId === undefined || id > firstId ? UNKNOWN_COUNT : BigInt(id === firstId);
+  };
   const groups: Item[][] = [];
-  for (let left = input.length(); left > 0; left--) groups.push(readGroup(input, type, times));
+  for (let left = input.length(); left > 0; left--) groups.push(readGroup(input, type, estimateRead, times));
   if (new Set(groups.map(([group]) => group!.words[0])).size < groups.length) damaged("a group occurs twice");
   const producers = type >= ValueType.StreamWithProducers ? readProducers(input) : [];
   for (const section of ["groups", "consumers", "pending"]) {
@@ -46,13 +51,11 @@ export function* readStream(
   input.position = entriesAt;
   let found = 0;
   let highest = 0n;
-  for (let nodes = input.length(); nodes > 0; nodes--) {
-    for (const { id, words } of readNode(rawId(Input.of(input.string())), input.string())) {
-      if (id <= highest) damaged("the IDs of a stream do not ascend");
-      found = found + 1;
-      highest = id;
-      yield { section: "entries", words: [textOf(id), ...words] };
-    }
+  for (const { id, words } of readEntries(input)) {
+    if (id <= highest) damaged("the IDs of a stream do not ascend");
+    found = found + 1;
+    highest = id;
+    yield { section: "entries", words: [textOf(id), ...words] };
   }
   if (found !== length || added < length || lastId < highest || lastId < maxDeletedId) {
     damaged("the entries of a stream contradict its counters");
@@ -62,6 +65,21 @@ export function* readStream(
     section: "state",
     words: [textOf(lastId), wordOf(added), hasCounters ? textOf(maxDeletedId) : ""],
   };
+}
+
+function* readEntries(input: Input): Generator<{ id: Id; words: string[] }, undefined> {
+  for (let nodes = input.length(); nodes > 0; nodes--) {
+    yield* readNode(rawId(Input.of(input.string())), input.string());
+  }
+}
+
+/** It leaves the input where it was. */
+function firstIdAt(input: Input, entriesAt: number): Id | undefined {
+  const { position } = input;
+  input.position = entriesAt;
+  const id = readEntries(input).next().value?.id;
+  input.position = position;
+  return id;
 }
 
 /** A node begins with two counts and the fields that its entries may share. Their IDs are offsets from `base`. */
@@ -91,14 +109,23 @@ function* readNode(base: Id, bytes: Uint8Array): Generator<{ id: Id; words: stri
   if (!words.next().done) damaged("a node of a stream has more entries than it counts");
 }
 
-/** The group's own item comes first. */
-function readGroup(input: Input, type: number, times?: ConsumerTimes[]): Item[] {
+/**
+ * The group's own item comes first.
+ *
+ * @param estimateRead for a file from before Redis 7, which does not count the entries that a group has read
+ */
+function readGroup(
+  input: Input,
+  type: number,
+  estimateRead: (lastId: Id) => bigint,
+  times?: ConsumerTimes[],
+): Item[] {
   const name = input.word();
-  const lastId = textOf(readId(input));
-  const read = type >= ValueType.StreamWithCounters ? input.uint64() : UNKNOWN_COUNT;
+  const lastId = readId(input);
+  const read = type >= ValueType.StreamWithCounters ? input.uint64() : estimateRead(lastId);
   const items: Item[] = [{
     section: "groups",
-    words: [name, lastId, read === UNKNOWN_COUNT ? "" : wordOf(Number(read))],
+    words: [name, textOf(lastId), read === UNKNOWN_COUNT ? "" : wordOf(Number(read))],
   }];
   const pending = new Map<string, { readonly atMs: number; readonly deliveries: number }>();
   for (let left = input.length(); left > 0; left--) {
