@@ -233,7 +233,10 @@ var SINGLE_SLOT = 1;
 var MSN_MIN = 13;
 var MSN_MAX = 1021;
 var LEVELS_MAX = 4;
-var KEY_BYTES_MAX = 2 ** 12;
+var KEY_BYTES_MAX = 60 << 10;
+var EARLY_KEY_BYTES_MAX = 4 << 10;
+var CHANNEL_NAME_BYTES_MAX = 4 << 10;
+var TEXT_BYTES_MAX = 2 ** 29 - 24;
 var STRING_BYTES_MAX = 2 ** 29;
 var VALUE_BYTES_MAX = 2 ** 21;
 var TRANSACTION_BYTES_MAX = 3 * 2 ** 20;
@@ -12131,7 +12134,7 @@ var Waiter = class {
     this.#ticket = new Ticket(context, claim);
     this.#call = new Scope(context.closing, signal);
     this.#waiting = new Scope(this.#call.signal);
-    this.#canQueue = bytesFromText(claim.name).length + TICKET_EXTRA_BYTES <= KEY_BYTES_MAX;
+    this.#canQueue = bytesFromText(claim.name).length + TICKET_EXTRA_BYTES <= EARLY_KEY_BYTES_MAX;
   }
   /** @param local this client's waiters for the same lock, this one included */
   async run(local) {

@@ -36,7 +36,7 @@ export interface ConnectOptions {
   readonly logLevel?: "debug" | "info" | "warn" | "error";
 }
 
-/** 1 to 4096 bytes. A string stands for its UTF-8. */
+/** 1 byte to 60 KiB. A string stands for its UTF-8. */
 export type Key = string | Uint8Array;
 
 /**
