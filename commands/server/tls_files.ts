@@ -1,7 +1,7 @@
 /** The certificates and the policy of `tls-port`. They follow CONFIG SET, and the files on disk. */
 
 import { createPrivateKey, X509Certificate } from "node:crypto";
-import { readCaDirectory } from "./ca_files.ts";
+import { fittingHandshake, readCaDirectory } from "./ca_files.ts";
 import { pathOf, type Plan, presentConf, wrongDirective } from "./plan.ts";
 import { quietly } from "../framework/io.ts";
 import type { Objection } from "../../core/frontend/config/store.ts";
@@ -9,6 +9,7 @@ import type { Conf, ParameterName } from "../../core/frontend/parameters.ts";
 import { type Pems, RELOAD_PERIOD_MS, type ServerCertificates } from "../../core/platform/certificates.ts";
 import { unsupportedIn } from "../../core/platform/certificates/chain.ts";
 import { certificatesToPem, readCertificates, readPrivateKey } from "../../core/platform/certificates/pem.ts";
+import type { Certificate } from "../../core/platform/certificates/x509.ts";
 import { messageOf } from "../../core/platform/errors.ts";
 import { Listeners } from "../../core/platform/listeners.ts";
 import type { Cancel, World } from "../../core/platform/ports.ts";
@@ -148,17 +149,17 @@ function pemsOf(conf: Conf): Pems {
     throw new WrongParameter("tls-key-file", "it does not match the first certificate of tls-cert-file");
   }
   if (conf["tls-auth-clients"] === "no") return { cert, key, ca: cert };
-  return { cert, key, ca: authoritiesOf(conf) };
+  return { cert, key, ca: authoritiesOf(conf, own) };
 }
 
-function authoritiesOf(conf: Conf): string {
+function authoritiesOf(conf: Conf, own: readonly Certificate[]): string {
   const hasDirectory = conf["tls-ca-cert-dir"] !== "";
   const needsFile = conf["tls-ca-cert-file"] !== "" || !hasDirectory;
   const all = [
     ...needsFile ? readFile(conf, "tls-ca-cert-file", readCertificates) : [],
     ...hasDirectory ? readFile(conf, "tls-ca-cert-dir", readCaDirectory) : [],
   ];
-  if (all.length > 0) return certificatesToPem(all);
+  if (all.length > 0) return certificatesToPem(fittingHandshake(all, own));
   throw new WrongParameter(
     "tls-ca-cert-dir",
     "it has no certificate under a hashed name: run openssl rehash on it",

@@ -58,9 +58,10 @@ Deno.test("tls-port: new certificates take effect, by CONFIG SET or in place", n
 
   assertEquals(await server.ask("CONFIG SET tls-ca-cert-file next-ca.crt"), "+OK");
   assertEquals([await served(port, client), await served(port, nextClient)], ["refused", "third"]);
-  // As in OpenSSL, only a hashed name counts in the directory.
+  // As in OpenSSL, only a hashed name counts in the directory. The public roots would not fit into a handshake.
   Deno.mkdirSync(`${ssl.path}/cas`);
   ssl.write("cas/ca.crt", ssl.read("ca.crt"));
+  ssl.write("cas/aaaaaaaa.0", tls.rootCertificates.join("\n"));
   ssl.write("cas/0123abcd.0", ssl.read("next-ca.crt"));
   assertEquals(await server.ask('CONFIG SET tls-ca-cert-file "" tls-ca-cert-dir cas'), "+OK");
   assertEquals([await served(port, client), await served(port, nextClient)], ["refused", "third"]);

@@ -14,6 +14,7 @@ import { ownHost, ServerMachine } from "../harness/servers.ts";
 import { redisReplies } from "../redis/inline.ts";
 import { Connection } from "../../releases/connection.ts";
 import { needs } from "../../runner/tools.ts";
+import type { Session } from "../../../core/coordination/coordinator.ts";
 import { zookeeperCoordinator } from "../../../core/coordination/zookeeper.ts";
 import { systemClock, systemRandom } from "../../../core/platform/system.ts";
 
@@ -110,14 +111,19 @@ for (const hasTls of [false, true]) {
   );
 }
 
-/** Reads the ring, and the registration of a master. */
-async function readZnodes(secret: string): Promise<PromiseSettledResult<unknown>[]> {
+/** No server creates this znode anew, as it does its own when its session has expired. */
+const OTHER_ZNODE = "/kv/other";
+
+function sessionWith(secret: string): Promise<Session> {
   const ports = { clock: systemClock, random: systemRandom, log: () => {} };
   const options = { servers: [`${HOSTS[0]}:11666`], sessionTimeoutMs: 10_000, callTimeoutMs: 10_000 };
-  const session = await zookeeperCoordinator({ ...ports, ...options, login: () => `kv:${secret}` }).open();
-  const paths = ["/kv/ring", `/kv/master/${HOSTS[0]}:10666`];
+  return zookeeperCoordinator({ ...ports, ...options, login: () => `kv:${secret}` }).open();
+}
+
+async function readZnodes(secret: string): Promise<PromiseSettledResult<unknown>[]> {
+  const session = await sessionWith(secret);
   const read = async (path: string) => assert(await session.get(path), path);
-  return await Promise.allSettled(paths.map(read)).finally(() => session.close());
+  return await Promise.allSettled(["/kv/ring", OTHER_ZNODE].map(read)).finally(() => session.close());
 }
 
 Deno.test(
@@ -131,6 +137,8 @@ Deno.test(
     const secret = () => Deno.readTextFileSync(`${path}/${HOSTS[0]}/kv-server/secrets`).split("\n")[0]!;
     const outcomes = async (secret: string) => (await readZnodes(secret)).map(({ status }) => status).join();
     const leaked = secret();
+    const session = await sessionWith(leaked);
+    await session.create(OTHER_ZNODE, "", "persistent").finally(() => session.close());
     assertEquals(await outcomes(leaked), "fulfilled,fulfilled");
 
     assertEquals(await machines.ask(0, "AUTH old", "CONFIG SET requirepass new"), "+OK +OK");
