@@ -144,7 +144,12 @@ async function operateUntil(script: Script, isDone: () => boolean): Promise<bool
 function operate(cluster: Cluster): boolean {
   const { admin } = cluster.clients[0]!.program!.client;
   if (cluster.masters.some(({ program }) => program?.halted !== undefined)) {
-    admin.acceptRing(undefined).then(() => cluster.count("ring accepted after a rollback"), () => {});
+    // If two nodes have different rings of one version, the operator must name one.
+    const nodes = cluster.nodes.flatMap(({ ready, program }) => ready ? [program!] : []);
+    const [newest] = nodes.sort((a, b) => (b.ring?.version ?? 0) - (a.ring?.version ?? 0));
+    admin.acceptRing(undefined)
+      .catch(() => admin.acceptRing(newest?.self))
+      .then(() => cluster.count("ring accepted after a rollback"), () => {});
     return true;
   }
   const owners = cluster.nodes.flatMap(({ ready, program }) =>
