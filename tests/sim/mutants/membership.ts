@@ -7,7 +7,7 @@ function foundBy(test: string, filter: string, ...rows: Row[]): Mutant[] {
 }
 
 export const MEMBERSHIP_MUTANTS: readonly Mutant[] = [
-  ...foundBy("start", "an empty machine and a stale one", [
+  ...foundBy("start", "has begun to join", [
     "an empty ZooKeeper votes",
     "membership/local_server.ts",
     "certificate: generation, isFounder: false",

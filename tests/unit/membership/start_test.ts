@@ -25,6 +25,23 @@ Deno.test("start: an empty machine and a stale one wait for the third, which has
   await assertWhole(fleet);
 });
 
+Deno.test("start: an empty machine that has begun to join does not vote", async () => {
+  const fleet = new Fleet(1);
+  const [remaining, killed, replaced] = await fleet.found();
+  fleet.wipe(replaced);
+  fleet.onLine = (_, text) => {
+    if (!text.startsWith("joining the ensemble")) return;
+    fleet.around.scheduler.after(0, () => killed.machine.kill("power"));
+    fleet.onLine = () => {};
+  };
+  start(replaced);
+  await fleet.write([replaced], 30_000);
+  assert(replaced.machine.program!.zooKeeper.isRunning);
+  assertEquals(remaining.machine.program!.zooKeeper.server!.quorum, undefined);
+  start(killed);
+  await assertWhole(fleet);
+});
+
 Deno.test("start: two empty machines found nothing while the third is silent", async () => {
   const fleet = new Fleet(2);
   const [first, second, survivor] = await fleet.found();

@@ -77,6 +77,17 @@ for (const msn of [1, 13]) {
     assertEquals([await left("kept", 60), await left("soon", 300)], [60, 0]);
   });
 
+  Deno.test(`eviction: among many keys with a TTL, the oldest key stays if it has none: ${msn} slots`, async () => {
+    const { call, fill, left, limit, stage, usedBytes } = await cache(msn, "volatile-lru", 0);
+    await fill("kept", 200);
+    await stage.pass(5000);
+    await fill("cached", 2000, " EX 1000");
+    await limit(await usedBytes() - 3000);
+    await stage.pass(3000);
+    assert(Number(await call("DBSIZE")) < 2200);
+    assertEquals(await left("kept", 200), 200);
+  });
+
   Deno.test(`eviction: nothing goes below the limit, and the first eviction is logged: ${msn} slots`, async () => {
     const { call, fill, limit, stage, usedBytes } = await cache(msn, "volatile-lru", 0);
     const logged = () =>
