@@ -44,11 +44,12 @@ interface Opened {
 
 export const restoreCommand: Command = {
   summary: "write the keys of a backup, or of a moment in an archive, into a cluster",
-  usage: "restore FILE | ARCHIVE [flags]",
+  usage: "restore [FILE | ARCHIVE] [flags]",
   description:
     `FILE is a backup, or - for standard input. ARCHIVE is the directory or s3://BUCKET/PREFIX that a
-server's --archive names. kv first reads and checks all of it, which may need space in $TMPDIR.
-Then it writes the keys and missing users into a cluster that has no keys.
+server's --archive names. With --at and no argument, it is the archive of the cluster itself.
+kv first reads and checks all of the source, which may need space in $TMPDIR.
+It then writes the keys and missing users into a cluster that has no keys.
 With --into-existing the cluster may have keys: they stay as they are, and only missing ones are
 written. That also finishes an interrupted restore.
 With --replace the keys and function libraries become those that were saved: all others are deleted.
@@ -60,11 +61,11 @@ If the cluster has an archive, the restore first prints the command that undoes 
 A restore that fails after its first write prints a count and exits with 5.`,
   examples: [
     "kv restore monday.kv",
-    "kv restore s3://bucket/prod --at before-flush --replace",
+    "kv restore --at before-flush --replace",
     "kv restore s3://bucket/prod --at 2026-03-01T14:02:00Z --only user: --replace --dry-run",
     "ssh vault cat monday.kv | kv restore -",
   ],
-  arity: [1, 1],
+  arity: [0, 1],
   flags: [
     ...clientFlags,
     flag(
@@ -92,7 +93,13 @@ A restore that fails after its first write prints a count and exits with 5.`,
     const options = restoreOptionsOf(context);
     lowerPriority();
     using cleanup = new DisposableStack();
-    const open = isArchive(context.args[0]!) ? openMoment : openBackup;
+    const [source] = context.args;
+    if (source === undefined && context.flags.text("at") === undefined) {
+      throw new UsageError(
+        "name a backup or an archive, or give --at for a moment of this cluster's own archive",
+      );
+    }
+    const open = source === undefined || isArchive(source) ? openMoment : openBackup;
     await restoreFrom(context, options, await open(context, options, cleanup));
     return ExitCode.done;
   },

@@ -1,4 +1,4 @@
-/** Decides how a cluster without data begins: empty, by loading an archive, or not at all. */
+/** Decides how a cluster without data begins: empty, by loading an archive or a file of Redis, or not at all. */
 
 import type { Plan } from "./plan.ts";
 import { refuseTyped } from "../framework/command.ts";
@@ -64,18 +64,27 @@ export async function checkFounding(plan: Plan): Promise<Loading | undefined> {
   return source && await loadingOf(source, atOf(plan.flags));
 }
 
-/** For a machine without data whose master would otherwise write the first ring: one that runs no ZooKeeper. */
+/**
+ * For a machine without data whose master would otherwise write the first ring: one that runs no ZooKeeper.
+ *
+ * @param redisFile a file of Redis that the server is going to load
+ */
 export async function foundUnlessPresent(
   plan: Plan,
   coordinator: Coordinator,
   master: string,
+  redisFile: string | undefined,
 ): Promise<void> {
-  if (!namesArchive(plan)) return;
+  if (!namesArchive(plan) && redisFile === undefined) return;
   const { config } = plan;
   const paths = pathsBelow(config.root);
   const session = await coordinator.open();
   try {
-    const loading = await session.get(paths.ring) === undefined ? await checkFounding(plan) : undefined;
+    if (await session.get(paths.ring) !== undefined) return;
+    const ofFile = redisFile === undefined
+      ? undefined
+      : { source: redisFile, cut: 0, cutHash: "", loader: "" };
+    const loading = await checkFounding(plan) ?? ofFile;
     if (loading === undefined) return;
     const ring = createRing(
       clusterSettingsOf(config),

@@ -2,14 +2,16 @@
 
 import { existsSync } from "@std/fs";
 import { nameUnloadedFiles, noteKnown } from "./data_files.ts";
-import { clientOptionsOf, pathOf, type Plan } from "./plan.ts";
-import { ifExists } from "../framework/io.ts";
+import { pathOf, type Plan } from "./plan.ts";
+import { ifExists, quietly } from "../framework/io.ts";
+import { pathsBelow } from "../../core/cluster/registry.ts";
+import { readSavedNode } from "../../core/coordination/embedded.ts";
+import type { DataNode } from "../../core/node/data_node.ts";
 import { systemDisk } from "../../core/platform/disk.ts";
 import { KvError, messageOf } from "../../core/platform/errors.ts";
-import type { Address } from "../../core/platform/ports.ts";
-import { replaceFileNow } from "../../core/platform/replace_file.ts";
+import { ringFromJson } from "../../core/ring/document.ts";
 
-/** It exists from before the node's first start until the last key is in. */
+/** Release 0.4 marked an unfinished load by this file, and not in the ring. */
 const MARKER = "loading";
 
 interface RedisData {
@@ -34,7 +36,7 @@ export function pendingRedisData(plan: Plan, isAlone: boolean): RedisData | unde
 
 function dataToLoad(plan: Plan, isAlone: boolean): RedisData | undefined {
   const { directory, conf } = plan;
-  const isResumed = existsSync(`${directory}/${MARKER}`);
+  const isResumed = isLoadingFile(plan);
   if (existsSync(`${directory}/node`) && !isResumed) return undefined;
   const hasOtherSource = conf.replicaof.length > 0 || "restore-from" in plan.typed;
   const data = hasOtherSource && !isResumed ? undefined : redisData(plan);
@@ -52,7 +54,6 @@ function dataToLoad(plan: Plan, isAlone: boolean): RedisData | undefined {
         'On the others, move it away, or add --dbfilename "" --appendonly no',
     );
   }
-  replaceFileNow(systemDisk, directory, MARKER, new Uint8Array());
   return data;
 }
 
@@ -79,22 +80,29 @@ function redisData(plan: Plan): RedisData | undefined {
 export async function loadRedisData(
   plan: Plan,
   { path, isLog, whole }: RedisData,
-  node: Address,
+  node: DataNode,
 ): Promise<void> {
   const { io, directory } = plan;
-  const { connect } = await import("../../core/client/connect.ts");
-  const client = connect(node, clientOptionsOf(plan));
+  const [{ asLoader }, { loadFile }] = await Promise.all([import("./loader.ts"), import("./load.ts")]);
   io.err(`loading ${path}`);
   try {
-    await (await import("./load.ts")).loadFile(plan, client, path, isLog);
+    await asLoader(plan, node, node.ring?.loading?.loader, async (client) => {
+      await loadFile(plan, client, path, isLog);
+      noteKnown(plan, whole);
+    });
   } catch (cause) {
     const way =
       `Start again to retry. Or delete ${directory}, start with --dbfilename "" --appendonly no, and use kv import`;
     throw new KvError("refused", `${path} was not loaded: ${messageOf(cause)}. ${way}`, {}, { cause });
-  } finally {
-    client.close();
   }
-  noteKnown(plan, whole);
+  if (!existsSync(`${directory}/${MARKER}`)) return;
   systemDisk.remove(`${directory}/${MARKER}`);
   systemDisk.syncDirectoryNow(directory);
+}
+
+/** Whether an earlier start has left such a load unfinished. The servers report a ring that cannot be read. */
+function isLoadingFile({ directory, config }: Plan): boolean {
+  const saved = readSavedNode(systemDisk, `${directory}/coordinator`, pathsBelow(config.root).ring);
+  const loading = saved && quietly(() => ringFromJson(saved.data).loading);
+  return loading?.cut === 0 || existsSync(`${directory}/${MARKER}`);
 }

@@ -1,11 +1,12 @@
 /** `kv server --restore-from`: the machine that owns slot 0 loads the cut that the ring names, and the others wait. */
 
 import { openSource } from "./founding.ts";
-import { clientOptionsOf, type Plan } from "./plan.ts";
+import { asLoader } from "./loader.ts";
+import type { Plan } from "./plan.ts";
 import { copyTimeoutMs } from "../bulk/options.ts";
 import { withProgressLines } from "../bulk/progress.ts";
 import { downloadMoment } from "../restore/archive.ts";
-import { checkSaved, Restore, type RestoreOptions, servedSlots } from "../restore/keys.ts";
+import { checkSaved, Restore, type RestoreOptions } from "../restore/keys.ts";
 import { restoreUsers } from "../restore/users.ts";
 import type { Started } from "../up/cluster.ts";
 import type { Archive } from "../../core/archive/reading/archive.ts";
@@ -14,15 +15,14 @@ import { momentToLoad } from "../../core/archive/restore/founding.ts";
 import { AS_THEY_ARE } from "../../core/bulk/load.ts";
 import { Pacer } from "../../core/bulk/pacer.ts";
 import { ScratchFile } from "../../core/bulk/scratch_file.ts";
-import { connect } from "../../core/client/connect.ts";
 import type { DataNode } from "../../core/node/data_node.ts";
 import { known } from "../../core/platform/assert.ts";
 import { openNameless } from "../../core/platform/disk.ts";
 import { KvError, messageOf } from "../../core/platform/errors.ts";
 import { shellWord } from "../../core/platform/shell_word.ts";
-import { systemClock, systemRandom } from "../../core/platform/system.ts";
+import { systemClock } from "../../core/platform/system.ts";
 import { OTHER_LOADER } from "../../core/ring/loading.ts";
-import { LEVEL, ownerAddress, type Ring } from "../../core/ring/ring.ts";
+import { ownerAddress, type Ring } from "../../core/ring/ring.ts";
 import { isOutage } from "../../core/router/replay.ts";
 import type { Loading } from "../../proto/gen/kv/v1/ring.ts";
 
@@ -56,11 +56,9 @@ export async function finishRestore(plan: Plan, node: DataNode, started: Started
     const ring = ringNow();
     signal.throwIfAborted();
     if (ring.loading === undefined) return;
-    // A new cluster stores all types only once its level has risen.
-    if (ring.level < LEVEL || ownerAddress(ring, 0) !== node.address) continue;
+    if (ownerAddress(ring, 0) !== node.address) continue;
     try {
       await load(plan, node, archive, ring.loading, signal);
-      while (ringNow().loading !== undefined) await systemClock.sleep(POLL_MS);
     } catch (error) {
       signal.throwIfAborted();
       const cause = causeOf(error);
@@ -75,7 +73,7 @@ export async function finishRestore(plan: Plan, node: DataNode, started: Started
   }
 }
 
-/** One attempt. It shuts out every earlier loader, and overwrites what those have written. */
+/** One attempt. It overwrites what earlier loaders have written. */
 async function load(
   plan: Plan,
   node: DataNode,
@@ -83,7 +81,6 @@ async function load(
   loading: Loading,
   signal: AbortSignal,
 ): Promise<void> {
-  const loader = systemRandom.uuid();
   const options: RestoreOptions = {
     io: withProgressLines(plan.io),
     skips: false,
@@ -101,18 +98,11 @@ async function load(
   const saved = await downloadMoment(io, catalog, await momentToLoad(catalog, loading), { scratch, pacer });
   const summary = await checkSaved(options, saved);
   if (ownerAddress(node.ring!, 0) !== node.address) throw new KvError("refused", OTHER_LOADER);
-  const client = connect(node.address, { ...clientOptionsOf(plan), loader });
-  try {
-    const { version } = await client.admin.setLoader({ loader, replaces: loading.loader });
-    await servedSlots(client, version);
+  await asLoader(plan, node, loading.loader, async (client) => {
+    const users = { io, noun: saved.noun, addsMissing: true, hasTls: false };
     using restore = await Restore.prepare(options, client, saved, summary);
-    await restore.write(() =>
-      restoreUsers({ io, noun: saved.noun, addsMissing: true, hasTls: false }, client, summary)
-    );
-    await client.admin.setLoader({ replaces: loader });
-  } finally {
-    client.close();
-  }
+    await restore.write(() => restoreUsers(users, client, summary));
+  });
 }
 
 /** What has stopped a load partway. The error around it has advice for `kv restore`. */

@@ -107,7 +107,7 @@ async function start(
   const { coordinator, peer, rotateSecret } = await machine.coordinate(started);
   await directories.join(coordinator);
   if (directories.areNew && peer === undefined) {
-    await foundUnlessPresent(plan, coordinator, machine.master.address);
+    await foundUnlessPresent(plan, coordinator, machine.master.address, redisData?.path);
   }
   const redisAddress = () => port.isOpen ? announced(plan, machine) : undefined;
   const node: DataNode = new DataNode({
@@ -142,7 +142,7 @@ async function start(
   started.nodes.set(node.address, world.transport);
   // The load must know the limit, to raise it if the data need that.
   started.add(await applyMaxmemory(plan, node, world, machine.isAlone));
-  if (redisData !== undefined) await loadRedisData(plan, redisData, node.address);
+  if (redisData !== undefined) await loadRedisData(plan, redisData, node);
   else if (node.ring?.loading !== undefined) {
     await port.listen();
     await (await import("./restore.ts")).finishRestore(plan, node, started);

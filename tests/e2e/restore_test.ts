@@ -28,7 +28,7 @@ Deno.test("archive: a flush and its restore are undone, and a new server starts 
   // The archiver has two seconds for the cut before a flush, which a stalled machine may miss.
   const { out: marks } = await runKv(["archive", "list", archive]);
   const moment = marks.includes("before-flush") ? "before-flush" : "filled";
-  const said = await kv("restore", archive, "--at", moment, "--replace");
+  const said = await kv("restore", "--at", moment, "--replace");
   assertEquals(await server.ask(...reads), `$3 ada :${expiresMs} *2 $1 a $1 b $-1`);
   await kv(.../to undo this restore: kv (.*) --addr/.exec(said)![1]!.split(" "));
   assertEquals(await server.ask(...reads), "$-1 :-2 *0 $1 1");

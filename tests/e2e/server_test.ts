@@ -196,6 +196,20 @@ serverTest(
   },
 );
 
+serverTest("an unfinished load of Redis' files is never served, and begins again", async (dir, _, flags) => {
+  const log = `${dir}/appendonly.aof`;
+  Deno.writeTextFileSync(log, "no log of Redis");
+  await using server = new ServerMachine([...flags, "--appendonly", "yes"]);
+  assertEquals(await server.process.ended(), 6);
+  Deno.removeSync(log);
+  server.start();
+  assertEquals(await server.process.ended(), 6);
+  assertMatch(server.process.err, /the load of Redis' files is unfinished/);
+  Deno.writeTextFileSync(log, "*3\r\n$3\r\nSET\r\n$1\r\na\r\n$1\r\n1\r\n");
+  server.start();
+  assertEquals(await server.ask("INCR a"), ":2");
+});
+
 serverTest("SAVE, BGSAVE, redis-cli --rdb and an export give a Redis its keys", async (dir, port, flags) => {
   const node = `127.0.0.1:${freePort()}`;
   const other = `${freePort()}`;
