@@ -1,4 +1,4 @@
-/** Today's `kv server` on what that of 218f556b has left: a lone server's directory, its backup, and three machines. */
+/** Today's `kv server` on what earlier ones have left: a lone server's directory, a backup, an archive, and three machines. */
 
 import { assertAlmostEquals, assertEquals } from "@std/assert";
 import { systemDisk } from "../../core/platform/disk.ts";
@@ -44,8 +44,8 @@ async function assertWhole(server: ServerMachine, { notes }: Fixture, slackMs = 
   await assertUser(address, 1);
 }
 
-function startAlone(directory: string): ServerMachine {
-  return new ServerMachine(["--bind", ownHost(1), "--addr", "127.0.0.1:", "--dir", directory]);
+function startAlone(directory: string, ...flags: string[]): ServerMachine {
+  return new ServerMachine(["--bind", ownHost(1), "--addr", "127.0.0.1:", "--dir", directory, ...flags]);
 }
 
 Deno.test("a lone server of 218f556b has all its data after kill -9", async () => {
@@ -53,6 +53,28 @@ Deno.test("a lone server of 218f556b has all its data after kill -9", async () =
   await using directory = await TempDirectory.make();
   unpack(fixture, systemDisk, directory.path);
   await using server = startAlone(directory.path);
+  await assertWhole(server, fixture);
+});
+
+Deno.test("an archive of format 1 is verified, and restored whole", async () => {
+  const fixture = loadFixture("archive-1");
+  await using directory = await TempDirectory.make();
+  const archive = `${directory.path}/archive`;
+  const keys = `${directory.path}/keys`;
+  unpack(fixture, systemDisk, archive);
+  Deno.writeTextFileSync(keys, fixture.notes["keys"]!);
+  const { out, err } = await runKv(["archive", "verify", archive, "--archive-key", keys, "--output", "json"]);
+  const { complete, bases } = JSON.parse(out);
+  assertEquals([complete, bases], [true, 2], err);
+  await using server = startAlone(
+    `${directory.path}/data`,
+    "--restore-from",
+    archive,
+    "--restore-key",
+    keys,
+    "--at",
+    "round-1",
+  );
   await assertWhole(server, fixture);
 });
 

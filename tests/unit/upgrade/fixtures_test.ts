@@ -3,6 +3,8 @@
 import { assert, assertEquals } from "@std/assert";
 import { Buffer } from "node:buffer";
 import { gunzipSync } from "node:zlib";
+import { ARCHIVE_FORMAT } from "../../../core/archive/format/envelope.ts";
+import { logName } from "../../../core/archive/format/names.ts";
 import { Space } from "../../../core/keyspace/rows.ts";
 import { Engine } from "../../../core/storage/engine.ts";
 import { bytesOf, loadFixture, unpack } from "../../releases/fixtures.ts";
@@ -31,6 +33,11 @@ Deno.test("fixtures: each released format of directory, ring and backup has one"
     ];
     assertEquals(found, [...formats], name);
   }
+});
+
+Deno.test("fixtures: the archive's present format has one", () => {
+  const [, start] = loadFixture(`archive-${ARCHIVE_FORMAT}`).files[logName(1)]!;
+  assertEquals(start.slice(0, 9), `kvArchiv${String.fromCharCode(ARCHIVE_FORMAT)}`);
 });
 
 for (
