@@ -8,7 +8,10 @@ import { loopbackPlaces, type Peer, Peers } from "../harness/peers.ts";
 import { eventually, TempDirectory } from "../harness/process.ts";
 import { ownHost, ServerMachine } from "../harness/servers.ts";
 import { redisReplies } from "../redis/inline.ts";
+import { range } from "../../releases/connection.ts";
 import { needs } from "../../runner/tools.ts";
+import { Written } from "../../unit/archive/written.ts";
+import { openStore } from "../../../core/archive/open.ts";
 
 /** Three archiving machines, with a bank and BullMQ at `kv redis`. */
 class Production {
@@ -90,6 +93,25 @@ async function undoFlush(production: Production): Promise<void> {
   await production.audit();
 }
 
+/** The machines are empty, and still have the flags of the lost cluster. Their first loader is killed. */
+async function restartFrom(peers: Peers, url: string, nextUrl: string): Promise<void> {
+  for (const machine of peers.machines) machine.start();
+  const founder = peers.machines[0]!.process;
+  assertEquals(await founder.ended(), 6);
+  assertStringIncludes(founder.err, `--restore-from ${url}`);
+  await Promise.all(peers.machines.map((machine) => machine.kill()));
+
+  for (const machine of peers.machines) {
+    machine.moreFlags = ["--restore-from", url, "--archive", nextUrl];
+    machine.start();
+  }
+  const isLoading = ({ process }: Peer) => process.err.includes("reading cut");
+  const loader = await eventually("a machine begins to load", () => peers.machines.find(isLoading));
+  await loader.kill();
+  loader.start();
+  await peers.whole();
+}
+
 async function loseAllMachines(production: Production, stack: AsyncDisposableStack): Promise<void> {
   const { peers, minio, bank, jobs, url } = production;
   bank.open(jobs.proxy);
@@ -99,21 +121,7 @@ async function loseAllMachines(production: Production, stack: AsyncDisposableSta
   await Promise.all(peers.machines.map((machine) => machine.kill()));
   for (const { directory } of peers.machines) Deno.removeSync(directory, { recursive: true });
 
-  for (const machine of peers.machines) machine.start();
-  const founder = peers.machines[0]!.process;
-  assertEquals(await founder.ended(), 6);
-  assertStringIncludes(founder.err, `--restore-from ${url}`);
-  await Promise.all(peers.machines.map((machine) => machine.kill()));
-
-  for (const machine of peers.machines) {
-    machine.moreFlags = ["--restore-from", url, "--archive", minio.url("second")];
-    machine.start();
-  }
-  const isLoading = ({ process }: Peer) => process.err.includes("reading cut");
-  const loader = await eventually("a machine begins to load", () => peers.machines.find(isLoading));
-  await loader.kill();
-  loader.start();
-  await peers.whole();
+  await restartFrom(peers, url, minio.url("second"));
   jobs.proxy = await stack.use(peers.startProxy()).ready("redis");
   await production.audit();
   await production.kv("archive", "mark", "restored");
@@ -132,6 +140,27 @@ async function auditMomentUnderLoad(
   await bank.audit(await copy.process.ready("redis"), transfers);
   assertMatch(copy.process.err, /\d+ keys were restored/);
 }
+
+Deno.test(
+  "archive: three sharded machines load the directory of a single slot",
+  needs("zookeeper"),
+  async () => {
+    await using source = await TempDirectory.make();
+    await using next = await TempDirectory.make();
+    await using directory = await TempDirectory.make();
+    await new Written(openStore(source.path)).round(Object.fromEntries(range(2000).map((i) => [i, `${i}`])));
+    await using peers = await Peers.prepare(loopbackPlaces(), { directory: directory.path, msn: 137 });
+    for (const machine of peers.machines) machine.moreFlags = ["--archive", source.path];
+    await restartFrom(peers, source.path, next.path);
+    const replies = await redisReplies(
+      `${peers.addresses[0]}:6379`,
+      `AUTH ${peers.password}`,
+      "DBSIZE",
+      "GET 77",
+    );
+    assertEquals(replies, "+OK :2000 $2 77");
+  },
+);
 
 for (const [layout, msn] of [["a single slot", 1], ["sharded", 137]] as const) {
   Deno.test(
