@@ -11,6 +11,7 @@ import {
 } from "./framework/command.ts";
 import { ignoringOutputErrors } from "./framework/io.ts";
 import { REDIS_PORT, redisAddress } from "./redis/address.ts";
+import { clientKindsOf, clusterEnabledFlag, sentinelPortFlag } from "./redis/flags.ts";
 import { announcePage, openMonitor, stopRequest } from "./servers.ts";
 import { clusterAddresses } from "../core/platform/address.ts";
 
@@ -41,6 +42,8 @@ the environment variable KV_REDIS_PASSWORD can set a password.`,
       "plain",
       "no TLS between Redis clients and this process; then the directory of --tls needs only ca.crt",
     ),
+    sentinelPortFlag,
+    clusterEnabledFlag,
     httpFlag,
     insecureFlag,
     ...serverFlags.filter(({ name }) => name === "end-with-stdin"),
@@ -52,7 +55,7 @@ the environment variable KV_REDIS_PASSWORD can set a password.`,
     const address = redisAddress(flags.required("listen"), flags, hasTls && !isPlain);
     const servers = clusterAddresses(flags.text("addr"), hasTls);
     const { RedisPort } = await import("./redis/port.ts");
-    const port = new RedisPort({ address, config, isPlain });
+    const port = new RedisPort({ address, config, isPlain, ...clientKindsOf(flags) });
     await using cleanup = new AsyncDisposableStack();
     cleanup.defer(() => port.close());
     const stop = stopRequest(context);

@@ -1,6 +1,7 @@
 /** `kv server`: in the place of redis-server, on one machine or on several. Its parts are in `server/`. */
 
 import { cfgFlag, type Command, flag, httpFlag, serverFlags } from "./framework/command.ts";
+import { sentinelPortFlag } from "./redis/flags.ts";
 import { hasPeers } from "./server/machine.ts";
 import { SINGLE_SLOT } from "../core/platform/limits.ts";
 
@@ -18,7 +19,7 @@ of them, and any one may fail. They need Java, and --tls with the directory that
   examples: [
     "kv server",
     "kv server /etc/redis/redis.conf --port 6380",
-    "kv server --bind 10.0.0.1 --peers 10.0.0.1,10.0.0.2,10.0.0.3 --tls certs/node",
+    "kv server --bind 10.0.0.1 --peers 10.0.0.1,10.0.0.2,10.0.0.3 --tls certs/node --sentinel-port 26379",
   ],
   arity: [0, Infinity],
   takesDirectives: true,
@@ -28,6 +29,7 @@ of them, and any one may fail. They need Java, and --tls with the directory that
       "all machines, this one included, separated by commas; HOST:PORT if their Redis ports differ",
     ),
     flag("advertise HOST", "this machine's name in --peers, if --bind does not have it, as in a container"),
+    sentinelPortFlag,
     flag(
       "addr ADDR",
       "of a lone server: the address for kv's own commands and client (default :9666 beside port 6379)",
@@ -40,6 +42,11 @@ of them, and any one may fail. They need Java, and --tls with the directory that
     }),
     httpFlag,
     flag("insecure", "allow connections between machines without TLS, and clients without a password"),
+    flag(
+      "redis-defaults",
+      "take the defaults of Redis' container image: no protected mode, and --sentinel-port 0",
+      { isRare: true },
+    ),
     { ...cfgFlag, isRare: true },
     ...serverFlags.filter(({ name }) => name === "end-with-stdin"),
   ],

@@ -11,12 +11,14 @@ import {
   type Flag,
   flag,
   type FlagValues,
+  refuseTyped,
   serverFlags,
 } from "./framework/command.ts";
 import { ignoringOutputErrors, type Io, stopSignal } from "./framework/io.ts";
 import type { Monitor, ServerLogin } from "./monitor/http.ts";
 import type { LocalServer, Monitored } from "./monitor/sources.ts";
 import { redisAddress } from "./redis/address.ts";
+import { clientKindsOf, clusterEnabledFlag, sentinelPortFlag } from "./redis/flags.ts";
 import type { RedisPort } from "./redis/port.ts";
 import type { Coordinator } from "../core/coordination/coordinator.ts";
 import type { Master } from "../core/master/master.ts";
@@ -66,6 +68,8 @@ const nodeFlags: readonly Flag[] = [
     "redis ADDR",
     "also serve Redis clients at this address, for all keys of the cluster; see kv help redis",
   ),
+  { ...sentinelPortFlag, isRare: true },
+  clusterEnabledFlag,
   ...serverFlags,
 ];
 
@@ -114,6 +118,7 @@ async function runNode(context: Context, role: NodeRole): Promise<number> {
     directory,
     role,
     redisAddress: () => redis?.isOpen ? redis.address : undefined,
+    announcement: () => redis?.isOpen ? redis.announcement : undefined,
   });
   const io = ignoringOutputErrors(context.io);
   announceNode(node, io);
@@ -130,14 +135,20 @@ async function runNode(context: Context, role: NodeRole): Promise<number> {
 }
 
 /** The port that --redis asks for, not yet open. */
-async function redisPortOf({ flags, config }: Context): Promise<RedisPort | undefined> {
+async function redisPortOf({ flags, config, typed }: Context): Promise<RedisPort | undefined> {
   const text = flags.text("redis");
-  if (text === undefined) return undefined;
+  if (text === undefined) {
+    refuseTyped(typed, [sentinelPortFlag.name, clusterEnabledFlag.name], (flag) => `${flag} needs --redis`);
+    return undefined;
+  }
+  const kinds = clientKindsOf(flags);
   const address = redisAddress(text, flags, config.tls !== "off");
   return new (await import("./redis/port.ts")).RedisPort({
     address,
     config,
-    sentinel: { greetsAnybody: true },
+    ...kinds,
+    // Only with one of these flags is it known that clients can find another node.
+    hasOthers: kinds.isCluster || Boolean(kinds.sentinelPort),
   });
 }
 

@@ -68,6 +68,13 @@ installed_by_root() {
 complete || unpack
 own
 
+# The entry point of the image replaces itself by another program, which only a shell can do.
+if [ "${1:-}" = entrypoint ]; then
+  shift
+  export KV_SELF="$self"
+  exec /bin/sh "$unpacked/entrypoint.sh" "$@"
+fi
+
 run=
 if [ "${1:-}" = up ]; then
   for argument in "$@"; do

@@ -25,7 +25,7 @@ import { encodeError } from "../../core/frontend/errors.ts";
 import type { FrontEnd } from "../../core/frontend/front_end.ts";
 import { type EarlyLogins, Lobby } from "../../core/frontend/lobby.ts";
 import { Readiness } from "../../core/frontend/readiness.ts";
-import type { SentinelOptions } from "../../core/frontend/sentinel.ts";
+import { startSentinelPort } from "../../core/frontend/sentinel_port.ts";
 import type { ProcessFacts } from "../../core/frontend/session.ts";
 import { startFrontEnd, type StartOptions } from "../../core/frontend/start.ts";
 import { clientTransport } from "../../core/rpc/client.ts";
@@ -33,6 +33,7 @@ import { presentToken, type Token } from "../../core/rpc/options.ts";
 import { redis } from "../../core/rpc/server_messages.ts";
 import { KEEPALIVE_MS, type SocketOptions, tcpSockets } from "../../core/rpc/sockets.ts";
 import type { ServerTransport } from "../../core/rpc/transport.ts";
+import type { Announcement } from "../../proto/gen/kv/v1/kv.ts";
 
 /** The search for a free port gives up after this many. */
 const PORTS_TRIED_MAX = 1000;
@@ -49,7 +50,12 @@ export interface PortOptions {
   readonly isPlain?: boolean;
   /** If the port is taken, use the next free one. */
   readonly mayMove?: boolean;
-  readonly sentinel?: Omit<SentinelOptions, "name" | "discover">;
+  /** The flag `--sentinel-port`. Undefined: the Redis port also answers as a Sentinel. */
+  readonly sentinelPort?: number | undefined;
+  /** `cluster-enabled`, for a process without directives. */
+  readonly isCluster?: boolean;
+  /** Other machines have front ends too, so its clients can go elsewhere. */
+  readonly hasOthers?: boolean;
   readonly server?: ServerPort;
 }
 
@@ -65,8 +71,20 @@ interface ServerPort extends Pick<StartOptions, "events"> {
   >;
   /** The logins that the server's own files declare. */
   readonly declared: EarlyLogins;
+  /** In place of `address`. */
+  readonly endpoints: Pick<Announcement, "data" | "cluster">;
   /** In place of the one listener at `address`. */
-  socketsOf(options: SocketOptions, needsLogin: () => boolean | undefined): Sockets;
+  socketsOf(options: SocketOptions, needsLogin: () => boolean | undefined): PortSockets;
+}
+
+export interface PortSockets {
+  readonly redis: Sockets;
+  readonly sentinel: Sockets;
+}
+
+function sameSockets(options: SocketOptions): PortSockets {
+  const sockets = tcpSockets(options);
+  return { redis: sockets, sentinel: sockets };
 }
 
 /** A front end with its ports. It is made before the cluster is known, so that bad input is refused early. */
@@ -81,6 +99,7 @@ export class RedisPort {
   #cancelListening: Cancel | undefined;
   #frontEnd: Promise<FrontEnd> | undefined;
   #listening: FrontEnd | undefined;
+  #sentinel: Promise<FrontEnd> | undefined;
   #readiness: Readiness | undefined;
   #isStopped = false;
 
@@ -102,8 +121,9 @@ export class RedisPort {
     this.certificates = certificatesIn(tls, this.#world);
     this.#parameters = server?.parameters ?? new ParameterStore();
     if (server === undefined) this.#parameters.assume({ "tcp-keepalive": KEEPALIVE_MS / 1000 });
+    if (options.isCluster) this.#parameters.assume({ "cluster-enabled": "yes" });
     followLogLevel(this.#parameters, logLevel);
-    const socketsOf: ServerPort["socketsOf"] = server?.socketsOf ?? tcpSockets;
+    const socketsOf: ServerPort["socketsOf"] = server?.socketsOf ?? sameSockets;
     this.#sockets = socketsOf({
       ...this.#world,
       certificates: options.isPlain ? undefined : this.certificates,
@@ -118,7 +138,7 @@ export class RedisPort {
       accepts: (user, given) =>
         user === DEFAULT_USER && isOwnPassword(given) ||
         server?.declared.accepts(user, given) === true,
-    });
+    }, this.#isCluster ? "cluster" : "standalone");
   }
 
   /** With the port that was really taken, once it is open. */
@@ -128,8 +148,12 @@ export class RedisPort {
 
   /** Rejects as `open` would if the address cannot be bound. A node checks that before it joins the cluster. */
   async checkAddress(): Promise<void> {
-    const listener = await this.#sockets.listen(this.address, () => ({ data() {}, closed() {} }));
-    await listener.close();
+    const ignore = () => ({ data() {}, closed() {} });
+    await using listeners = new AsyncDisposableStack();
+    listeners.adopt(await this.#sockets.redis.listen(this.address, ignore), (each) => each.close());
+    const address = this.#sentinelAddress;
+    if (address === undefined) return;
+    listeners.adopt(await this.#sockets.sentinel.listen(address, ignore), (each) => each.close());
   }
 
   /** Opens the port ahead of the front end. Until `open`, clients get `-LOADING`. */
@@ -148,6 +172,27 @@ export class RedisPort {
     this.#listening = await (this.#frontEnd = this.#start(servers, local));
     this.#lobby.open(this.#listening);
     this.#readiness = new Readiness(this.#listening.accounts, servers, this.#transportOf(undefined));
+    const address = this.#sentinelAddress;
+    if (address === undefined || this.#isStopped) return;
+    await (this.#sentinel = startSentinelPort(this.#listening, this.#sockets.sentinel, address));
+  }
+
+  /** What the other front ends tell their clients about this one. */
+  get announcement(): Announcement {
+    const { server, sentinelPort } = this.options;
+    const { host, port } = splitAddress(this.address);
+    const own = { host, hostname: "", port, tlsPort: port };
+    const { data, cluster } = server?.endpoints ?? { data: own, cluster: own };
+    return { data, cluster: this.#isCluster ? cluster : undefined, sentinelPort };
+  }
+
+  get #isCluster(): boolean {
+    return this.#parameters.get("cluster-enabled") === "yes";
+  }
+
+  get #sentinelAddress(): Address | undefined {
+    const port = this.options.sentinelPort;
+    return port ? joinAddress({ ...splitAddress(this.address), port }) : undefined;
   }
 
   get isOpen(): boolean {
@@ -184,9 +229,11 @@ export class RedisPort {
     this.#isStopped = true;
     this.#cancelListening?.();
     const frontEnd = await this.#frontEnd?.catch(() => undefined);
-    // A front end closes the listener itself.
-    if (frontEnd !== undefined) await frontEnd.stop();
-    else await this.#listener?.then((listener) => listener.close(), () => {});
+    await Promise.all([
+      // A front end closes the listener itself.
+      frontEnd?.stop() ?? this.#listener?.then((listener) => listener.close(), () => {}),
+      this.#sentinel?.then((sentinel) => sentinel.stop(), () => {}),
+    ]);
     this.#readiness?.close();
     this.certificates?.close();
   }
@@ -196,9 +243,13 @@ export class RedisPort {
   }
 
   #discovery([node]: LocalNodes): Discover {
-    return node === undefined
-      ? discoverSelf(() => this.#isReady())
-      : discoverNodes(...node, this.#world.clock);
+    if (node !== undefined) return discoverNodes(...node, this.#world.clock);
+    // Without a host, clients are sent to the one at which they have asked.
+    const data = () => ({ ...this.announcement.data!, host: "" });
+    return discoverSelf(
+      () => this.#isReady(),
+      () => ({ data: data(), sentinelPort: this.options.sentinelPort }),
+    );
   }
 
   #transportOf(token: Token): Transport {
@@ -209,7 +260,7 @@ export class RedisPort {
     const { host, port: first } = splitAddress(this.address);
     for (let port = first;; port++) {
       try {
-        return await this.#sockets.listen(
+        return await this.#sockets.redis.listen(
           joinAddress({ host, port }),
           (stream) => this.#lobby.accept(stream),
         );
@@ -221,20 +272,28 @@ export class RedisPort {
   }
 
   async #start(masters: readonly Address[], local: LocalNodes): Promise<FrontEnd> {
-    const { config: { timeoutMs, pingPeriodMs, redisOrder, sentinelName }, sentinel, server } = this.options;
+    const { config: { timeoutMs, pingPeriodMs, redisOrder, sentinelName }, sentinelPort, hasOthers, server } =
+      this.options;
     const { certificates } = this;
     const world = this.#world;
     fitMaxClients(this.#parameters, descriptors(), world.log);
     return await startFrontEnd({
       ...world,
-      sockets: { ...this.#sockets, listen: () => this.#listener ??= this.#bind() },
+      sockets: { ...this.#sockets.redis, listen: () => this.#listener ??= this.#bind() },
       address: this.address,
       masters,
       timeoutMs,
       pingPeriodMs,
       order: redisOrder,
       answersSurveys: true,
-      sentinel: { name: sentinelName, discover: this.#discovery(local), ...sentinel },
+      sentinel: {
+        name: sentinelName,
+        discover: this.#discovery(local),
+        identity: sentinelPort === undefined ? "both" : "redis",
+        hasOwnPort: this.#sentinelAddress !== undefined,
+        hasOthers,
+        needsPrimary: this.#isCluster,
+      },
       parameters: this.#parameters,
       events: server?.events,
       hasUsers: certificates !== undefined && this.#password === undefined,

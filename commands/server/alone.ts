@@ -58,8 +58,9 @@ export function loneMachine(plan: Plan): Machine {
   };
 }
 
-function usualAddress({ conf }: Plan): Address {
-  const port = conf.port || conf["tls-port"] || REDIS_PORT;
+function usualAddress({ conf, hasRedisDefaults }: Plan): Address {
+  // The image's health check asks the port beside 6379.
+  const port = hasRedisDefaults ? REDIS_PORT : conf.port || conf["tls-port"] || REDIS_PORT;
   const usual = `127.0.0.1:${portBeside(port, "node")}`;
   return port >= REDIS_PORT && port < REDIS_PORT + USUAL_PORTS && isFree(usual) ? usual : "127.0.0.1:0";
 }

@@ -3,6 +3,7 @@
 import { pathOf, type Plan, wrongDirective } from "./plan.ts";
 import { TlsFiles } from "./tls_files.ts";
 import { quietly } from "../framework/io.ts";
+import type { PortSockets } from "../redis/port.ts";
 import { boundHost } from "../../core/frontend/config/values.ts";
 import { encodeError } from "../../core/frontend/errors.ts";
 import { isLoopback, joinAddress, splitAddress } from "../../core/platform/address.ts";
@@ -40,7 +41,7 @@ export function serverSockets(
   plan: Plan,
   given: SocketOptions,
   needsLogin: () => boolean | undefined,
-): Sockets {
+): PortSockets {
   const { conf, password, flags } = plan;
   const file = pathOf(plan, "unixsocket");
   const options = { ...given, backlog: conf["tcp-backlog"] };
@@ -50,31 +51,48 @@ export function serverSockets(
     : [[conf.port, plain], [conf["tls-port"], tlsSockets(plan, options)]];
   const isProtected = conf["protected-mode"] === "yes" && !flags.boolean("insecure") &&
     password === undefined && given.certificates === undefined;
-  const listen = async (address: Address, accept: Accept): Promise<Listener> => {
-    await using opened = new AsyncDisposableStack();
-    const listeners = opened.adopt(
-      [] as Listener[],
-      async (all) => void await Promise.all(all.map((each) => each.close())),
-    );
-    for (const [port, sockets] of ports.filter(([port]) => port > 0)) {
-      await listenAtHosts(
-        sockets,
-        conf.bind,
-        port,
-        isProtected ? onlyLocal(accept, needsLogin) : accept,
-        listeners,
-      );
-    }
-    if (file !== undefined) {
-      listeners.push(await listenAtFile(plain, file, parseInt(conf.unixsocketperm, 8), accept));
-    }
-    if (listeners.length === 0) {
-      throw wrongDirective(plan, "port", "nothing is left to listen on: set port, tls-port or unixsocket");
-    }
-    const kept = opened.move();
-    return { address, close: () => kept.disposeAsync() };
-  };
-  return { ...plain, listen };
+  const guarded = (accept: Accept) => isProtected ? onlyLocal(accept, needsLogin) : accept;
+  const listen = (address: Address, accept: Accept) =>
+    asOne(address, async (listeners) => {
+      for (const [port, sockets] of ports.filter(([port]) => port > 0)) {
+        await listenAtHosts(
+          sockets,
+          conf.bind,
+          port,
+          guarded(accept),
+          listeners,
+        );
+      }
+      if (file !== undefined) {
+        listeners.push(await listenAtFile(plain, file, parseInt(conf.unixsocketperm, 8), accept));
+      }
+      if (listeners.length === 0) {
+        throw wrongDirective(plan, "port", "nothing is left to listen on: set port, tls-port or unixsocket");
+      }
+    });
+  // With both kinds of port, `tls-replication` decides, as it does for the addresses that a Redis Sentinel names.
+  const [, ofSentinel] = conf.port === 0 || conf["tls-replication"] === "yes" ? ports.at(-1)! : ports[0]!;
+  const listenAsSentinel = (address: Address, accept: Accept) =>
+    asOne(address, async (listeners) => {
+      if (conf.port === 0 && conf["tls-port"] === 0) {
+        throw wrongDirective(plan, "port", "--sentinel-port needs a port or tls-port to send clients to");
+      }
+      await listenAtHosts(ofSentinel, conf.bind, splitAddress(address).port, guarded(accept), listeners);
+    });
+  return { redis: { ...plain, listen }, sentinel: { ...plain, listen: listenAsSentinel } };
+}
+
+/** One listener for all that `open` adds. If that fails, they are closed. */
+async function asOne(address: Address, open: (listeners: Listener[]) => Promise<void>): Promise<Listener> {
+  const listeners: Listener[] = [];
+  const close = async () => void await Promise.all(listeners.map((each) => each.close()));
+  try {
+    await open(listeners);
+  } catch (error) {
+    await close();
+    throw error;
+  }
+  return { address, close };
 }
 
 function tlsSockets(plan: Plan, options: SocketOptions): Sockets {

@@ -24,6 +24,10 @@ export interface Plan extends Context, ReadConf {
   /** It may have been revoked since, so the server's own connections use {@link credentials}. */
   readonly password: string | undefined;
   readonly credentials: Credentials;
+  /** It was started as `redis-server` in the image. */
+  readonly hasRedisDefaults: boolean;
+  /** Undefined: the Redis port also answers as a Sentinel. */
+  readonly sentinelPort: number | undefined;
   /** It begins with the values of `conf`, and CONFIG SET changes it. */
   readonly parameters: ParameterStore;
 }
@@ -33,7 +37,10 @@ export async function planOf(context: Context): Promise<Plan> {
   const { args, io, config, typed, commands } = context;
   const flags = [...(await commands.load("server")).flags.map(({ name }) => name), ...settingFlags("server")];
   const read = confOf(await readDirectives(args, io), flags);
-  const { conf, places } = read;
+  const hasRedisDefaults = context.flags.boolean("redis-defaults");
+  const defaults: Partial<Conf> = hasRedisDefaults ? { "protected-mode": "no" } : {};
+  const conf = { ...read.conf, ...defaults, ...read.given };
+  const { places } = read;
   const minInSync = Math.max(config.minInSync, conf["min-replicas-to-write"] + 1);
   const logLevel = places.has("loglevel") && !("log-level" in typed)
     ? LOG_LEVELS[conf.loglevel]
@@ -44,12 +51,15 @@ export async function planOf(context: Context): Promise<Plan> {
     throw wrongDirective(read, "rename-command", messageOf(error));
   }
   const parameters = new ParameterStore(read.given);
-  parameters.assume({ dir: resolve(".") });
+  parameters.assume({ ...defaults, dir: resolve(".") });
   const password = conf.requirepass || passwordOfEnvironment();
   const loneSecret = hasPeers(typed) ? undefined : systemRandom.bytes(SECRET_BYTES).toHex();
   return {
     ...context,
     ...read,
+    conf,
+    hasRedisDefaults,
+    sentinelPort: context.flags.integer("sentinel-port") ?? (hasRedisDefaults ? 0 : undefined),
     io: ignoringOutputErrors(io),
     config: { ...config, logLevel, minInSync, copies: Math.max(config.copies, minInSync) },
     directory: resolve(conf.dir, "kv-server"),

@@ -38,6 +38,7 @@ function dataToLoad(plan: Plan, isAlone: boolean): RedisData | undefined {
   const { directory, conf } = plan;
   const isResumed = isLoadingFile(plan);
   if (existsSync(`${directory}/node`) && !isResumed) return undefined;
+  refuseClusterNode(plan);
   const hasOtherSource = conf.replicaof.length > 0 || "restore-from" in plan.typed;
   const data = hasOtherSource && !isResumed ? undefined : redisData(plan);
   if (data === undefined) {
@@ -57,6 +58,17 @@ function dataToLoad(plan: Plan, isAlone: boolean): RedisData | undefined {
   return data;
 }
 
+/** Each node of a Redis Cluster would load its part of the keys, and then tell clients that it has all of them. */
+function refuseClusterNode(plan: Plan): void {
+  const path = pathOf(plan, "cluster-config-file");
+  if (plan.conf["cluster-enabled"] === "no" || path === undefined || !existsSync(path)) return;
+  throw new KvError(
+    "refused",
+    `${path} shows that this was a node of a Redis Cluster, which has only a part of the keys. Start kv in another ` +
+      "directory, and copy all keys with kv import redis://NODE. If this was the only shard, move that file away",
+  );
+}
+
 /** As in Redis, `appendonly` decides between the log and the RDB file. */
 function redisData(plan: Plan): RedisData | undefined {
   const { conf, places } = plan;
@@ -71,6 +83,8 @@ function redisData(plan: Plan): RedisData | undefined {
   if (log === undefined) return rdb === undefined ? undefined : { path: rdb, isLog: false, whole: rdb };
   const whole = log.startsWith(`${logs}/`) ? logs! : log;
   if (rdb === undefined || conf.appendonly === "yes") return { path: log, isLog: true, whole };
+  // The Redis that was started by the same command has loaded the RDB file.
+  if (plan.hasRedisDefaults) return { path: rdb, isLog: false, whole: rdb };
   throw new KvError(
     "refused",
     `either of ${log} and ${rdb} may be stale. Add --appendonly yes to load the first, or --appendonly no`,

@@ -3,6 +3,7 @@
 import { existsSync } from "@std/fs";
 import { resolve } from "node:path";
 import { loneMachine } from "./alone.ts";
+import { announcedAddress, clusterEndpoint, dataEndpoint } from "./announcement.ts";
 import { noteKnown } from "./data_files.ts";
 import { RedisConfFile } from "./conf_file.ts";
 import { confFileIn } from "./conf_syntax.ts";
@@ -28,7 +29,7 @@ import type { ProcessFacts } from "../../core/frontend/session.ts";
 import { Master } from "../../core/master/master.ts";
 import { DrainedError, MemberFiles } from "../../core/membership/member_files.ts";
 import { DataNode } from "../../core/node/data_node.ts";
-import { joinAddress, splitAddress } from "../../core/platform/address.ts";
+import { splitAddress } from "../../core/platform/address.ts";
 import { systemDisk } from "../../core/platform/disk.ts";
 import type { Address, Log } from "../../core/platform/ports.ts";
 import { applyMaxmemory } from "./maxmemory.ts";
@@ -109,7 +110,7 @@ async function start(
   if (directories.areNew && peer === undefined) {
     await foundUnlessPresent(plan, coordinator, machine.master.address, redisData?.path);
   }
-  const redisAddress = () => port.isOpen ? announced(plan, machine) : undefined;
+  const redisAddress = () => port.isOpen ? announcedAddress(plan, machine) : undefined;
   const node: DataNode = new DataNode({
     world,
     coordinator,
@@ -119,6 +120,7 @@ async function start(
     directory,
     role: "data",
     redisAddress,
+    announcement: () => port.isOpen ? port.announcement : undefined,
     launch: () => launchOf(plan, machine, port, master.address),
     peer,
     rotateSecret,
@@ -149,12 +151,22 @@ async function start(
   }
   const stopAnnouncing = await users.apply(node, world);
   started.add(() => Promise.resolve(stopAnnouncing()));
+  if (plan.hasRedisDefaults && isOpenToAll(plan, users)) {
+    io.err(
+      "warning: this server has no password, and serves everybody who reaches its port. Set --requirepass",
+    );
+  }
   started.add(await replica.start(node, world));
   started.add(() => port.close());
   await port.open([node.address], started.nodes);
   started.servers.push(port.source);
   io.err(machine.about);
   announceReady(plan, port, node.address, world.log);
+}
+
+function isOpenToAll({ conf, config, password }: Plan, users: DeclaredUsers): boolean {
+  return conf["protected-mode"] === "no" && password === undefined && config.tls === "off" &&
+    !users.logins.isNeeded;
 }
 
 function announceReady(plan: Plan, port: RedisPort, nodeAddress: Address, log: Log): void {
@@ -171,21 +183,24 @@ function announceReady(plan: Plan, port: RedisPort, nodeAddress: Address, log: L
 
 function redisPortOf(
   plan: Plan,
-  { isAlone }: Machine,
+  machine: Machine,
   users: DeclaredUsers,
   started: Started,
   shutdown: () => void,
 ): RedisPort {
   const { conf, config, password, credentials, parameters } = plan;
+  const { isAlone } = machine;
   const file = confFileIn(plan.args);
   return new RedisPort({
     address: firstAddress(plan),
     config,
-    sentinel: { greetsAnybody: !isAlone, shedsClients: !isAlone },
+    sentinelPort: plan.sentinelPort,
+    hasOthers: !isAlone,
     server: {
       password,
       credentials,
       parameters,
+      endpoints: { data: dataEndpoint(plan, machine), cluster: clusterEndpoint(plan, machine) },
       declared: users.logins,
       // Without the directive, a peer goes by the others.
       events: conf["notify-keyspace-events"] ?? (isAlone ? "" : undefined),
@@ -210,15 +225,4 @@ function rdbFilesOf(plan: Plan, { nodes }: Started): Pick<ProcessFacts, "dumpFil
     dumpFile: path === undefined ? undefined : new OwnDumpFile(path, connect, () => noteKnown(plan, path)),
     snapshot: (request) => temporarySnapshot(request, directory),
   };
-}
-
-/** Where Sentinel clients are sent. Undefined: to the address at which they have asked. */
-function announced({ conf }: Plan, { isAlone, node }: Machine): Address | undefined {
-  const host = conf["replica-announce-ip"];
-  const port = conf["replica-announce-port"];
-  if (isAlone && host === "" && port === 0) return undefined;
-  return joinAddress({
-    host: host || splitAddress(node.advertised ?? node.address).host,
-    port: port || conf.port || conf["tls-port"],
-  });
 }

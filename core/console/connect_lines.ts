@@ -4,7 +4,7 @@ import type { Overview } from "./api.ts";
 import { areMachines, startedAs } from "./cluster_view.ts";
 import { machineFactsOf } from "./rows.ts";
 import type { ServerStatus } from "../client/api.ts";
-import { splitAddress, withHost } from "../platform/address.ts";
+import { joinAddress, splitAddress, withHost } from "../platform/address.ts";
 import type { Address } from "../platform/ports.ts";
 import { shellWord } from "../platform/shell_word.ts";
 
@@ -39,7 +39,7 @@ export function connectLines(servers: readonly ServerStatus[], reach: Reach): Li
   const connect = `connect(${JSON.stringify(addresses)}${login.options})`;
   return [
     redisLine(servers, addresses, reach),
-    ...startedAs(servers) === "peers" ? [sentinelLine(servers, reach)] : [],
+    ...startedAs(servers) === "peers" ? sentinelLines(servers, reach) : [],
     { title: "The kv command", text: `export KV_ADDR=${shellWord(addresses)}${login.variables}` },
     {
       title: "JavaScript and TypeScript",
@@ -76,11 +76,19 @@ function redisLine(servers: readonly ServerStatus[], addresses: string, reach: R
   return { title: "Redis clients", text: `redis-cli -h ${shellWord(host)} -p ${port}${tls}${login}` };
 }
 
-function sentinelLine(servers: readonly ServerStatus[], { hasTls }: Reach): Line {
+function sentinelLines(servers: readonly ServerStatus[], { hasTls }: Reach): Line[] {
   const name = servers.find(({ reply }) => reply?.launch !== undefined)?.reply?.launch?.sentinelName;
-  const sentinels = entriesOf(servers).flatMap(({ address }) => machineFactsOf(servers, address).redis ?? []);
-  return {
+  // A machine that is down most likely has the flag of the others.
+  const usual = servers.find(({ reply }) => reply?.announcement !== undefined)?.reply?.announcement;
+  const sentinels = entriesOf(servers).flatMap(({ address, reply }) => {
+    const { redis } = machineFactsOf(servers, address);
+    const port = (reply?.announcement ?? usual)?.sentinelPort;
+    if (redis === undefined || port === 0) return [];
+    return port === undefined ? redis : joinAddress({ ...splitAddress(redis), port });
+  });
+  if (sentinels.length === 0) return [];
+  return [{
     title: `Redis clients in Sentinel mode, which follow a failover${hasTls ? ", with TLS" : ""}`,
     text: `sentinels: ${sentinels.toSorted().join()}\nmaster name: ${name}`,
-  };
+  }];
 }

@@ -3,6 +3,7 @@
 import { audited } from "./audit.ts";
 import { ACL_COMMAND } from "./commands/acl.ts";
 import { CLIENT_COMMAND } from "./commands/client.ts";
+import { CLUSTER_COMMANDS } from "./commands/cluster.ts";
 import { CONFIG_COMMAND } from "./commands/config.ts";
 import { SESSION_COMMANDS } from "./commands/connection.ts";
 import { DATABASE_COMMANDS } from "./commands/databases.ts";
@@ -35,6 +36,7 @@ const LOCAL_COMMANDS = [
   ...SAVE_COMMANDS,
   ...SYNC_COMMANDS,
   SENTINEL_COMMAND,
+  ...CLUSTER_COMMANDS,
   ACL_COMMAND,
   CLIENT_COMMAND,
   COMMAND_COMMAND,

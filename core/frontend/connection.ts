@@ -72,6 +72,7 @@ export class Connection implements ByteReceiver, ClientConnection {
   readonly session: ClientSession;
   readonly local: Address;
   readonly remote: Address;
+  readonly isEncrypted: boolean;
   isEnded = false;
   /** Its part of `server.totals.requestBytes`. */
   requestBytes = 0;
@@ -120,6 +121,7 @@ export class Connection implements ByteReceiver, ClientConnection {
   ) {
     this.local = stream.local;
     this.remote = stream.remote;
+    this.isEncrypted = stream.isEncrypted === true;
     this.session = new ClientSession(id, server, this);
     this.#overdraft = server.shared(Overdraft);
     this.#observer = server.shared(Observer);
@@ -134,7 +136,8 @@ export class Connection implements ByteReceiver, ClientConnection {
     this.#unreadLimit = new UnreadLimit(this.session, this.#output);
     this.#clientEviction = server.shared(ClientEviction);
     const { authenticationMs } = server.limits;
-    this.#cancelLoginTimer = this.session.isAuthenticated ? undefined : server.world.clock.after(
+    const needsNoLogin = this.session.isAuthenticated || server.sentinel.identity === "sentinel";
+    this.#cancelLoginTimer = needsNoLogin ? undefined : server.world.clock.after(
       authenticationMs,
       () =>
         this.session.isAuthenticated || this.session.isSubscribed ||

@@ -1,56 +1,79 @@
 /**
- * Finds the _primary_: the front end that Sentinel clients are sent to. Any front end serves all keys, so two that
- * disagree do no harm. That of slot 0's owner is the fastest, and it changes only when the master says so.
+ * Finds the cluster's front ends, and among them the _primary_: the one that Sentinel and cluster clients are sent to.
+ * Any front end serves all keys, so two that disagree do no harm. That of slot 0's owner is the fastest, and it changes
+ * only when the master says so.
  */
 
 import { splitAddress, withHost } from "../platform/address.ts";
 import type { Address, Clock, Transport } from "../platform/ports.ts";
 import { ringFromMessage } from "../ring/document.ts";
-import { membersOf, ownerAddress } from "../ring/ring.ts";
+import { membersOf, ownerAddress, type Ring, sameRef } from "../ring/ring.ts";
 import { routing } from "../rpc/messages.ts";
+import type { Announcement, Endpoint, StatusReply } from "../../proto/gen/kv/v1/kv.ts";
 
 const CALL_TIMEOUT_MS = 3000;
 /** A lookup waits so long for an owner, which outlasts a failover. */
 const OWNER_WAIT_MS = 3000;
 const ROUND_MS = 100;
+/** A node that has not answered for so long counts as failed, even if the ring still relies on it. */
+const SILENT_MS = 5000;
 
-/** What a front end knows of the others. */
+/** A front end, as another one knows it. */
+export interface KnownFrontEnd {
+  /** The ID and the address of its node. Both are empty for a front end outside a node. */
+  readonly nodeId: string;
+  readonly node: Address;
+  readonly isSelf: boolean;
+  /** Its last one. Only the own front end may lack it. */
+  readonly announcement: Announcement | undefined;
+  readonly isFailed: boolean;
+}
+
+/** What a front end knows of all of them. */
 export interface Topology {
-  /** "self": this one, at the address by which the client has reached it. Undefined: none can serve now. */
-  readonly primary: Address | "self" | undefined;
-  /** The other front ends that have answered. */
-  readonly others: readonly Address[];
-  /** The same, by the addresses of their nodes. */
-  readonly byNode?: ReadonlyMap<Address, Address | undefined>;
+  /** It has exactly one that `isSelf`. */
+  readonly frontEnds: readonly KnownFrontEnd[];
+  /** One of `frontEnds`. Undefined: none can serve now. */
+  readonly primary: KnownFrontEnd | undefined;
   /** Most other nodes are silent, and none of those that answer serves a slot. */
   readonly isCutOff: boolean;
 }
 
-const CUT_OFF: Topology = { primary: undefined, others: [], byNode: new Map(), isCutOff: true };
-
 export type Discover = () => Promise<Topology>;
 
 /** For a front end outside a node. It does not send clients to a node's port, which may have another password. */
-export function discoverSelf(isReady: () => Promise<boolean>): Discover {
-  return async () => ({ primary: await isReady() ? "self" : undefined, others: [], isCutOff: false });
-}
-
-interface Answer {
-  readonly node: Address;
-  readonly frontEnd: Address | undefined;
-  readonly isServing: boolean;
-  readonly isCutOff: boolean;
+export function discoverSelf(isReady: () => Promise<boolean>, announce?: () => Announcement): Discover {
+  return async () => {
+    const self = { nodeId: "", node: "", isSelf: true, announcement: announce?.(), isFailed: false };
+    return { frontEnds: [self], primary: await isReady() ? self : undefined, isCutOff: false };
+  };
 }
 
 /** For the front end of `node`, whose transport it uses. Concurrent lookups are one, because they need no login. */
 export function discoverNodes(node: Address, transport: Transport, clock: Clock): Discover {
+  const memory = new Map<Address, Remembered>();
   let running: Promise<Topology> | undefined;
-  return () => running ??= new Lookup(node, transport, clock).run().finally(() => running = undefined);
+  return () =>
+    running ??= new Lookup(node, transport, clock, memory).run().finally(() => running = undefined);
+}
+
+/** What lasts from one lookup to the next. An answer that is too late for its own lookup still gets here. */
+interface Remembered {
+  readonly nodeId: string;
+  readonly announcement: Announcement | undefined;
+  /** When its front end was last known to be open. -Infinity: it is known not to be. */
+  openMs: number;
+}
+
+interface Answer {
+  readonly isServing: boolean;
+  readonly isCutOff: boolean;
 }
 
 class Lookup {
   readonly #answers = new Map<Address, Answer>();
   readonly #asking = new Map<Address, Promise<void>>();
+  #ring: Ring | undefined;
   #members: readonly Address[] = [];
   #owner: Address | undefined;
 
@@ -58,31 +81,22 @@ class Lookup {
     private readonly node: Address,
     private readonly transport: Transport,
     private readonly clock: Clock,
+    private readonly memory: Map<Address, Remembered>,
   ) {}
 
   async run(): Promise<Topology> {
-    const { clock, node } = this;
+    const { clock } = this;
     const untilMs = clock.monotonicMs() + OWNER_WAIT_MS;
     do {
       await this.#readRing();
       const round = clock.sleep(ROUND_MS);
       await Promise.race([round, Promise.all(this.#members.map((member) => this.#ask(member)))]);
       if (this.#answers.get(this.#owner ?? "")?.isServing) break;
-      if (this.#isCutOff) return CUT_OFF;
+      if (this.#isCutOff) return { frontEnds: this.#frontEnds(), primary: undefined, isCutOff: true };
       await round;
     } while (clock.monotonicMs() < untilMs);
-    const answers = this.#members.flatMap((member) => this.#answers.get(member) ?? []);
-    const others = answers.filter((each) => each.node !== node);
-    const serving = answers.filter((each) => each.isServing);
-    const preferred = [...serving.filter((each) => each.node === this.#owner), ...serving, ...answers];
-    return {
-      primary: serving.length === 0
-        ? undefined
-        : preferred.find(({ frontEnd }) => frontEnd)?.frontEnd ?? "self",
-      others: others.flatMap(({ frontEnd }) => frontEnd ?? []),
-      byNode: new Map(others.map(({ node, frontEnd }) => [node, frontEnd])),
-      isCutOff: false,
-    };
+    const frontEnds = this.#frontEnds();
+    return { frontEnds, primary: this.#primaryAmong(frontEnds), isCutOff: false };
   }
 
   get #isCutOff(): boolean {
@@ -90,32 +104,85 @@ class Lookup {
     return !isServed && this.#answers.get(this.node)?.isCutOff === true;
   }
 
+  #primaryAmong(frontEnds: readonly KnownFrontEnd[]): KnownFrontEnd | undefined {
+    if (!this.#answers.values().some(({ isServing }) => isServing)) return undefined;
+    const open = frontEnds.filter(({ node, announcement, isFailed }) =>
+      announcement !== undefined && !isFailed && this.#answers.has(node)
+    );
+    const serving = open.filter(({ node }) => this.#answers.get(node)!.isServing);
+    return serving.find(({ node }) => node === this.#owner) ?? serving[0] ?? open[0] ??
+      frontEnds.find(({ isSelf }) => isSelf);
+  }
+
+  #frontEnds(): KnownFrontEnd[] {
+    return [...new Set([...this.#members, this.node])].flatMap((node) => {
+      const isSelf = node === this.node;
+      const { nodeId = "", announcement, openMs = -Infinity } = this.memory.get(node) ?? {};
+      if (!isSelf && announcement === undefined) return [];
+      const isSilent = this.clock.monotonicMs() - openMs > SILENT_MS;
+      // A node that hangs is out of the in-sync sets long before it has been silent for that time.
+      const isLost = !this.#answers.has(node) && !this.#isInSync(node);
+      return { nodeId, node, isSelf, announcement, isFailed: !isSelf && (isSilent || isLost) };
+    });
+  }
+
+  #isInSync(node: Address): boolean {
+    const ring = this.#ring;
+    const member = ring && membersOf(ring).find(({ address }) => address === node);
+    return ring?.slots.some(({ isr }) => isr.some((ref) => sameRef(ref, member?.ref))) === true;
+  }
+
   async #readRing(): Promise<void> {
     const message = await this.transport.call(this.node, routing.getRing, {}, CALL_TIMEOUT_MS).catch(() =>
       undefined
     );
     if (message === undefined) return;
-    const ring = ringFromMessage(message);
+    const ring = this.#ring = ringFromMessage(message);
     this.#members = [...new Set(membersOf(ring).map(({ address }) => address))];
     this.#owner = ownerAddress(ring, 0);
+    for (const node of this.memory.keys()) {
+      if (node !== this.node && !this.#members.includes(node)) this.memory.delete(node);
+    }
   }
 
   /** A node that is silent has one call in flight, and holds up no round. */
   #ask(node: Address): Promise<void> {
+    const askedMs = this.clock.monotonicMs();
     const asking = this.#asking.get(node) ??
       this.transport.call(node, routing.status, {}, CALL_TIMEOUT_MS).then(
-        ({ links, redis, slots }) => {
-          const isServing = slots.some(({ serving, lacksLease }) => serving && !lacksLease);
-          this.#answers.set(node, {
-            node,
-            frontEnd: redis && withHost(redis, splitAddress(node).host),
-            isServing,
-            isCutOff: links?.isCutOff ?? false,
-          });
+        (reply) => this.#note(node, reply),
+        () => {
+          this.#answers.delete(node);
+          const known = this.memory.get(node);
+          // A later call may have been answered while this one waited for its timeout.
+          if (known !== undefined && known.openMs <= askedMs) known.openMs = -Infinity;
         },
-        () => void this.#answers.delete(node),
       ).finally(() => this.#asking.delete(node));
     this.#asking.set(node, asking);
     return asking;
   }
+
+  #note(node: Address, reply: StatusReply): void {
+    const isServing = reply.slots.some(({ serving, lacksLease }) => serving && !lacksLease);
+    this.#answers.set(node, { isServing, isCutOff: reply.links?.isCutOff ?? false });
+    const announcement = announcementIn(reply, splitAddress(node).host);
+    this.memory.set(node, {
+      nodeId: reply.node?.id ?? node,
+      announcement: announcement ?? this.memory.get(node)?.announcement,
+      openMs: announcement === undefined ? -Infinity : this.clock.monotonicMs(),
+    });
+  }
+}
+
+/** A front end that listens at a wildcard is announced at the host of its node. */
+function announcementIn({ announcement, redis }: StatusReply, nodeHost: string): Announcement | undefined {
+  if (announcement !== undefined) {
+    const placed = (endpoint: Endpoint | undefined) =>
+      endpoint && /^[0:.]+$/.test(endpoint.host) ? { ...endpoint, host: nodeHost } : endpoint;
+    return { ...announcement, data: placed(announcement.data), cluster: placed(announcement.cluster) };
+  }
+  if (redis === undefined) return undefined;
+  // A node of release 0.4 names only one address.
+  const { host, port } = splitAddress(withHost(redis, nodeHost));
+  return { data: { host, hostname: "", port, tlsPort: port } };
 }

@@ -16,7 +16,7 @@ import { CLIENT_IDS, DELAY_MS_MAX, type Limits, limitsFor } from "./limits.ts";
 import { Texts } from "./script_texts.ts";
 import type { Conf } from "./parameters.ts";
 import { Sentinel, type SentinelOptions } from "./sentinel.ts";
-import type { ClientSession, EventSetting, ProcessFacts, Server } from "./session.ts";
+import type { ClientSession, CommandRow, EventSetting, ProcessFacts, Server } from "./session.ts";
 import { Refusals } from "./refusals.ts";
 import { renamesOf } from "./renames.ts";
 import { Stats } from "./stats.ts";
@@ -44,11 +44,13 @@ const IDLE_PERIOD_MS = 250;
 export interface FrontEndOptions extends Pick<World, "clock" | "random" | "log" | "memoryGuard"> {
   readonly sockets: Sockets;
   readonly address: Address;
-  /** The front end closes them when it stops, or fails to start. */
+  /** The front end closes them when it stops, or fails to start. A Sentinel port only borrows them. */
   readonly accounts: Accounts;
   readonly keyspaceEvents: EventSetting;
   readonly parameters?: ParameterStore;
-  /** For tests. The parameters that are set override them. */
+  /** By default it has all. */
+  readonly commands?: ReadonlyMap<string, CommandRow>;
+  /** The parameters that are set override them. */
   readonly limits?: Partial<Limits>;
   readonly process?: ProcessFacts;
   /** The console, and monitors at other front ends, can ask it. */
@@ -59,7 +61,7 @@ export interface FrontEndOptions extends Pick<World, "clock" | "random" | "log" 
 
 /** To its clients it is a standalone Redis. To the cluster it is a client. */
 export class FrontEnd implements Server {
-  readonly commands = ALL_COMMANDS;
+  readonly commands: ReadonlyMap<string, CommandRow>;
   readonly renames: Server["renames"];
   readonly sessions = new Map<number, ClientSession>();
   readonly totals = { requestBytes: 0, unreadBytes: 0 };
@@ -85,6 +87,7 @@ export class FrontEnd implements Server {
   #stopping: Promise<void> | undefined = undefined;
 
   private constructor(readonly world: FrontEndOptions) {
+    this.commands = world.commands ?? ALL_COMMANDS;
     this.parameters = world.parameters ?? new ParameterStore();
     this.renames = renamesOf(this.parameters.get("rename-command"));
     this.#ownLimits = { ...limitsFor(world.memoryGuard), ...world.limits };
@@ -112,13 +115,13 @@ export class FrontEnd implements Server {
         (stream) => frontEnd.accept(stream),
       );
     } catch (error) {
-      options.accounts.close();
+      frontEnd.#closeAccounts();
       throw error;
     }
     const admitAnonymous = () => options.accounts.anonymous && frontEnd.admitted(options.accounts.anonymous);
     admitAnonymous();
     options.accounts.onChange(admitAnonymous);
-    if (options.sentinel?.shedsClients) frontEnd.sentinel.follow();
+    if (options.sentinel?.hasOthers) frontEnd.sentinel.follow();
     if (!frontEnd.process.isServer) {
       const { host, port } = splitAddress(frontEnd.address);
       frontEnd.parameters.assume({ bind: [host], port });
@@ -218,7 +221,11 @@ export class FrontEnd implements Server {
     this.#pause?.cancel();
     await this.#listener?.close();
     this.#respondents.close();
-    this.accounts.close();
+    this.#closeAccounts();
+  }
+
+  #closeAccounts(): void {
+    if (this.sentinel.identity !== "sentinel") this.accounts.close();
   }
 
   /** How long a stop may take for what is left now. */

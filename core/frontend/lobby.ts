@@ -43,11 +43,21 @@ export class Lobby {
   readonly #guests = new Set<Guest>();
   #frontEnd: FrontEnd | undefined;
 
-  constructor(private readonly clock: Clock, private readonly logins: EarlyLogins) {}
+  constructor(
+    private readonly clock: Clock,
+    private readonly logins: EarlyLogins,
+    private readonly mode = "standalone",
+  ) {}
 
   accept(stream: ByteStream): ByteReceiver {
     if (this.#frontEnd !== undefined) return this.#frontEnd.accept(stream);
-    const guest: Guest = new Guest(stream, this.clock, this.logins, () => this.#guests.delete(guest));
+    const guest: Guest = new Guest(
+      stream,
+      this.clock,
+      this.logins,
+      this.mode,
+      () => this.#guests.delete(guest),
+    );
     this.#guests.add(guest);
     return guest;
   }
@@ -81,6 +91,7 @@ class Guest implements ByteReceiver {
     private readonly stream: ByteStream,
     private readonly clock: Clock,
     private readonly logins: EarlyLogins,
+    private readonly mode: string,
     private readonly left: () => void,
   ) {}
 
@@ -194,7 +205,7 @@ class Guest implements ByteReceiver {
     this.#login = login ?? this.#login;
     this.#protocol = protocol;
     this.#name = name;
-    return helloReply({ proto: protocol, id: 0, mode: "standalone", role: "master" });
+    return helloReply({ proto: protocol, id: 0, mode: this.mode, role: "master" });
   }
 
   #client([, subcommand = "", ...words]: Args): Reply | undefined {

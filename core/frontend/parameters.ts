@@ -214,12 +214,23 @@ export const PARAMETERS = {
     value: anything(),
     scope: "refused",
     isUnlisted: true,
-    advice: "every Redis port of kv answers as a Sentinel. See --peers and --sentinel-name",
+    advice: "kv server is its own Sentinel. See --peers and --sentinel-port",
   },
-  "cluster-enabled": {
-    value: anything("no"),
-    scope: "refused",
-    advice: "kv does not speak Redis Cluster's protocol. To shard, see --msn",
+
+  // Clients of Redis Cluster.
+  "cluster-enabled": { value: yesOrNo("no"), scope: "start" },
+  "cluster-config-file": { value: text("nodes.conf"), scope: "start" },
+  "cluster-announce-ip": { value: HOST, scope: "start" },
+  "cluster-announce-hostname": { value: HOST, scope: "start" },
+  "cluster-announce-port": { value: port(), scope: "start" },
+  "cluster-announce-tls-port": { value: port(), scope: "start" },
+  "cluster-announce-client-ipv4": { value: HOST, scope: "start" },
+  "cluster-announce-client-ipv6": { value: HOST, scope: "start" },
+  "cluster-announce-client-port": { value: port(), scope: "start" },
+  "cluster-announce-client-tls-port": { value: port(), scope: "start" },
+  "cluster-preferred-endpoint-type": {
+    value: choice("ip", ["ip", "hostname", "unknown-endpoint"]),
+    scope: "front-end",
   },
 
   // The slow log and the latency monitor.
@@ -384,18 +395,9 @@ export const PARAMETERS = {
   "cluster-allow-reads-when-down": { value: yesOrNo("no"), scope: "no-effect" },
   "cluster-allow-replica-migration": { value: yesOrNo("yes"), scope: "no-effect" },
   "cluster-announce-bus-port": { value: integer(0, 0, 65_535), scope: "no-effect" },
-  "cluster-announce-client-ipv4": { value: anything(), scope: "no-effect" },
-  "cluster-announce-client-ipv6": { value: anything(), scope: "no-effect" },
-  "cluster-announce-client-port": { value: integer(0, 0, 65_535), scope: "no-effect" },
-  "cluster-announce-client-tls-port": { value: integer(0, 0, 65_535), scope: "no-effect" },
-  "cluster-announce-hostname": { value: anything(), scope: "no-effect" },
   "cluster-announce-human-nodename": { value: anything(), scope: "no-effect" },
-  "cluster-announce-ip": { value: anything(), scope: "no-effect" },
-  "cluster-announce-port": { value: integer(0, 0, 65_535), scope: "no-effect" },
-  "cluster-announce-tls-port": { value: integer(0, 0, 65_535), scope: "no-effect" },
   "cluster-blacklist-ttl": { value: anything("60"), scope: "no-effect" },
   "cluster-compatibility-sample-ratio": { value: integer(0, 0, 100), scope: "no-effect" },
-  "cluster-config-file": { value: anything("nodes.conf"), scope: "no-effect" },
   "cluster-config-save-behavior": { value: choice("sync", ["sync", "best-effort"]), scope: "no-effect" },
   "cluster-databases": { value: anything("1"), scope: "no-effect" },
   "cluster-link-sendbuf-limit": { value: size(0), scope: "no-effect" },
@@ -403,10 +405,6 @@ export const PARAMETERS = {
   "cluster-migration-barrier": { value: integer(1), scope: "no-effect" },
   "cluster-node-timeout": { value: integer(15_000), scope: "no-effect" },
   "cluster-port": { value: anything("0"), scope: "no-effect" },
-  "cluster-preferred-endpoint-type": {
-    value: choice("ip", ["ip", "hostname", "unknown-endpoint"]),
-    scope: "no-effect",
-  },
   "cluster-replica-no-failover": {
     value: yesOrNo("no"),
     scope: "no-effect",

@@ -157,6 +157,7 @@ export type Behind = "begun" | "completed";
 export interface ClientConnection extends LaneListener {
   readonly local: Address;
   readonly remote: Address;
+  readonly isEncrypted: boolean;
   readonly requestBytes: number;
   readonly unreadBytes: number;
   /** The client sends no more. */
@@ -227,6 +228,8 @@ export class ClientSession implements CommandContext {
   transaction: Transaction | undefined = undefined;
   watches: Watches | undefined = undefined;
   tracking: SessionTracking | undefined = undefined;
+  /** Carries out a CLIENT TRACKING that has come before the login. */
+  startTracking: (() => Promise<unknown>) | undefined = undefined;
   /** What CLIENT SETINFO has said. */
   readonly library = { "lib-name": "", "lib-ver": "" };
   /** CLIENT NO-EVICT: the limits for all connections together do not close it. */
@@ -317,11 +320,15 @@ export class ClientSession implements CommandContext {
     if (!this.#isClosed) this.tracking?.renew();
     if (account !== undefined) this.server.admitted(account);
     if (this.name !== "") this.rename(this.name);
+    if (account === undefined || this.startTracking === undefined) return;
+    // The client has been told that its reads are tracked, so it must not go on without that.
+    this.link.hold(this.startTracking().catch(() => this.link.kill()));
+    this.startTracking = undefined;
   }
 
   endTracking(): void {
     this.tracking?.tracker.close();
-    this.tracking = undefined;
+    this.tracking = this.startTracking = undefined;
   }
 
   invalidateCaches(): void {
@@ -334,6 +341,7 @@ export class ClientSession implements CommandContext {
     const wasNamed = this.name !== "";
     this.name = name;
     if (this.#isClosed || !this.isAuthenticated || !wasNamed && name === "") return;
+    if (this.server.sentinel.identity === "sentinel") return;
     this.lane.announce({ frontEnd: this.server.id, id, name, addr, laddr, user: "" });
   }
 

@@ -66,6 +66,7 @@ interface DataNodeOptions extends ServerOptions {
   readonly role: NodeRole;
   /** The address of the Redis port in the same process, for the status. */
   readonly redisAddress?: () => Address | undefined;
+  readonly announcement?: () => StatusReply["announcement"];
   /** How the process was started, for the status. */
   readonly launch?: () => StatusReply["launch"];
   /** Other nodes run in this process. Blocking syncs would then run one after the other. */
@@ -514,6 +515,7 @@ export class DataNode {
       syncMs: this.#slots.disk.syncMs,
       storedBytes: this.#slots.storedBytes(),
       redis: this.options.redisAddress?.(),
+      announcement: this.options.announcement?.(),
       machine: this.options.peer?.status(),
       launch: this.options.launch?.(),
       masters: [...this.#membership?.masters ?? []],

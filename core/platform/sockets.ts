@@ -6,6 +6,8 @@ import type { Address, Listener } from "./ports.ts";
 export interface ByteStream {
   readonly local: Address;
   readonly remote: Address;
+  /** A listener has accepted it with TLS. */
+  readonly isEncrypted?: boolean;
   /** Bytes that were written, and that the network has not taken yet. */
   readonly unsentBytes: number;
   /** Queues the bytes, which must not change afterwards. False: much is unsent, and `drained` follows. */

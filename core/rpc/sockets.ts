@@ -63,7 +63,7 @@ async function listen(
     const remote = isSocketFile(address)
       ? `${address}:0`
       : addressOf(socket.remoteAddress, socket.remotePort);
-    const stream = new TcpStream(socket, clock, remote);
+    const stream = new TcpStream(socket, clock, remote, certificates !== undefined);
     open.set(socket, stream);
     socket.once("close", () => open.delete(socket));
     stream.start(accept(stream));
@@ -99,7 +99,12 @@ class TcpStream implements ByteStream {
   /** Read since it last let the event loop turn. From TURN_BYTES on, the socket is paused. */
   #turnBytes = 0;
 
-  constructor(private readonly socket: Socket, private readonly clock: Clock, readonly remote: Address) {}
+  constructor(
+    private readonly socket: Socket,
+    private readonly clock: Clock,
+    readonly remote: Address,
+    readonly isEncrypted = false,
+  ) {}
 
   start(receiver: ByteReceiver): this {
     let failure: Error | undefined;

@@ -1,4 +1,5 @@
 # Three servers, and a front end that is the application's one address: redis:6379, or 127.0.0.1:6379 on the host.
+# Sentinel clients can do without it, and ask kv1, kv2 and kv3 at port 26379.
 # scripts/build packed && KV_REDIS_PASSWORD=... docker compose -f scripts/container/compose.yaml up
 name: kv
 
@@ -12,16 +13,16 @@ x-common: &common
 services:
   kv1:
     <<: *common
-    command: server --advertise kv1 --peers kv1,kv2,kv3 --http 0.0.0.0:9780 --insecure
+    command: server --advertise kv1 --peers kv1,kv2,kv3 --sentinel-port 26379 --http 0.0.0.0:9780 --insecure
     volumes: ["kv1:/data"]
     ports: ["127.0.0.1:9780:9780"]
   kv2:
     <<: *common
-    command: server --advertise kv2 --peers kv1,kv2,kv3 --http 0.0.0.0:9780 --insecure
+    command: server --advertise kv2 --peers kv1,kv2,kv3 --sentinel-port 26379 --http 0.0.0.0:9780 --insecure
     volumes: ["kv2:/data"]
   kv3:
     <<: *common
-    command: server --advertise kv3 --peers kv1,kv2,kv3 --http 0.0.0.0:9780 --insecure
+    command: server --advertise kv3 --peers kv1,kv2,kv3 --sentinel-port 26379 --http 0.0.0.0:9780 --insecure
     volumes: ["kv3:/data"]
   redis:
     <<: *common

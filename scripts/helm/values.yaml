@@ -14,6 +14,10 @@ passwordSecret: ""
 # A Secret with ca.crt, tls.crt and tls.key, as kv cert node writes them. Without one, traffic is not encrypted.
 tlsSecret: ""
 
+# Sentinel clients ask at this port. All pods but the primary then call themselves replicas, although they take writes.
+# 0: no Sentinel. null: the Redis port also answers as a Sentinel.
+sentinelPort: 26379
+
 # More directives and flags of kv server, such as [--notify-keyspace-events, Ex].
 args: []
 

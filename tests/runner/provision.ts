@@ -23,13 +23,12 @@ export function provision(jobs: readonly Job[]): ToolName[] {
   // The stage "build" provides "packed".
   const missing = toolsOf(jobs).filter((name) => name !== "packed" && !isAvailable(name));
   for (const conda of missing.flatMap((name) => TOOLS[name].conda ?? [])) {
-    const create =
-      'micromamba create --quiet --yes --override-channels --channel conda-forge --prefix "$1" "$2"';
+    const create = 'micromamba create --quiet --yes --override-channels --channel conda-forge --prefix "$@"';
     // It would replace an environment that the user has named.
     shell(
       `command -v micromamba >/dev/null && test ! -e "$1/bin" && ${create}`,
       conda.directory,
-      conda.package,
+      ...conda.packages,
     );
   }
   if (Deno.uid() !== 0 || !shell("command -v apt-get >/dev/null")) {

@@ -10,7 +10,7 @@ interface Tool {
   /** Of Debian 12. */
   readonly packages?: readonly string[];
   /** Of conda-forge, for what Debian lacks. */
-  readonly conda?: { readonly package: string; readonly directory: string };
+  readonly conda?: { readonly packages: readonly string[]; readonly directory: string };
   /** How to get it, where the packages are not enough. */
   readonly advice?: string;
   /** Matches a test file that uses the tool, and so must declare it. */
@@ -27,6 +27,12 @@ const VALKEY_9 = Deno.env.get("KV_VALKEY") || resolve(import.meta.dirname!, "../
 export const VALKEY = `${VALKEY_9}/bin/valkey-server`;
 const MINIO_DIRECTORY = Deno.env.get("KV_MINIO") || resolve(import.meta.dirname!, "../../.tools/minio");
 export const MINIO = `${MINIO_DIRECTORY}/bin/minio`;
+
+/** The Python with current libraries. Debian's redis-py is too old to send today's handshake. */
+const PYTHON_CLIENTS = resolve(import.meta.dirname!, "../../.tools/python-clients");
+export const CURRENT_PYTHON = `${PYTHON_CLIENTS}/bin/python`;
+/** Where Debian installs Go's libraries. */
+export const GO_PATH = "/usr/share/gocode";
 
 const PRIVILEGED = "run the tests as root; a container must be privileged";
 
@@ -62,7 +68,7 @@ const TABLE = {
   "redis-8": {
     title: "Redis 8.8",
     probe: `"${REFERENCE_REDIS}" --version | grep -F ' v=8.8.'`,
-    conda: { package: "redis-server=8.8.0", directory: REDIS_8 },
+    conda: { packages: ["redis-server=8.8.0"], directory: REDIS_8 },
     advice:
       "install micromamba, with which scripts/test gets it; or name a directory with bin/redis-server in KV_REDIS_8",
     use: /\bstartReferenceRedis\(/,
@@ -70,19 +76,36 @@ const TABLE = {
   valkey: {
     title: "Valkey 9",
     probe: `"${VALKEY}" --version | grep -F ' v=9.'`,
-    conda: { package: "valkey-server=9.1.0", directory: VALKEY_9 },
+    conda: { packages: ["valkey-server=9.1.0"], directory: VALKEY_9 },
     advice:
       "install micromamba, with which scripts/test gets it; or name a directory with bin/valkey-server in KV_VALKEY",
   },
   minio: {
     title: "MinIO",
     probe: `"${MINIO}" --version`,
-    conda: { package: "minio-server=2025.01.20.14.49.07", directory: MINIO_DIRECTORY },
+    conda: { packages: ["minio-server=2025.01.20.14.49.07"], directory: MINIO_DIRECTORY },
     advice:
       "install micromamba, with which scripts/test gets it; or name a directory with bin/minio in KV_MINIO",
     use: /\bMinio\.start\(/,
   },
   "redis-py": { title: "redis-py", probe: `${PYTHON} -c 'import redis'`, packages: ["python3-redis"] },
+  "python-clients": {
+    title: "current redis-py and kombu",
+    probe: `"${CURRENT_PYTHON}" -c 'import redis, kombu'`,
+    conda: { packages: ["python=3.13", "redis-py=7.4", "kombu=5.6"], directory: PYTHON_CLIENTS },
+    advice: "install micromamba, with which scripts/test gets them",
+  },
+  "redis-rb": { title: "redis-rb", probe: "ruby -r redis -e ''", packages: ["ruby-redis"] },
+  redigo: {
+    title: "Go and redigo",
+    probe: `command -v go && cd ${GO_PATH}/src/github.com && ls gomodule/redigo FZambia/sentinel mna/redisc`,
+    packages: [
+      "golang-go",
+      "golang-github-gomodule-redigo-dev",
+      "golang-github-fzambia-sentinel-dev",
+      "golang-github-mna-redisc-dev",
+    ],
+  },
   celery: { title: "Celery", probe: `${PYTHON} -c 'import celery'`, packages: ["python3-celery"] },
   rq: { title: "RQ", probe: "command -v rq", packages: ["python3-rq"] },
   sidekiq: { title: "Sidekiq", probe: "command -v sidekiq", packages: ["ruby-sidekiq"] },
@@ -140,6 +163,12 @@ const TABLE = {
   mount: {
     title: "the right to mount",
     probe: `d=$(mktemp -d) && trap 'rmdir "$d"' EXIT && mount -t tmpfs tmpfs "$d" && umount "$d"`,
+    advice: PRIVILEGED,
+  },
+  mmdebstrap: {
+    title: "mmdebstrap, and the right to use chroot",
+    probe: "command -v mmdebstrap && unshare --mount chroot / true",
+    packages: ["mmdebstrap"],
     advice: PRIVILEGED,
   },
   volumes: {

@@ -57,11 +57,16 @@ export function peerMachine(plan: Plan): Machine {
     isAlone: false,
     node: listening("node"),
     master: listening("master"),
-    about:
-      `a write needs ${config.minInSync} machines. Clients in Sentinel mode ask any of them for ${config.sentinelName}`,
+    about: `a write needs ${config.minInSync} machines${sentinelHint(plan)}`,
     coordinate: (started) =>
       hasOwnEnsemble(plan) ? joinPeers(plan, peers, started) : joinEnsemble(plan, peers, started),
   };
+}
+
+function sentinelHint({ config, sentinelPort }: Plan): string {
+  if (sentinelPort === 0) return "";
+  const where = sentinelPort === undefined ? "" : `, at port ${sentinelPort}`;
+  return `. Clients in Sentinel mode ask any of them for ${config.sentinelName}${where}`;
 }
 
 function hasOwnEnsemble({ config }: Plan): boolean {

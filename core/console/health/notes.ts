@@ -11,6 +11,7 @@ export function notesOn(view: ClusterView, isAvailable: boolean): string[] {
     ...isAvailable ? whatItSurvives(view) : [],
     ...drains(view),
     ...following(view),
+    ...mixedClusterMode(view),
     ...archiveNotes(view),
   ];
 }
@@ -34,6 +35,17 @@ function drains(view: ClusterView): string[] {
       view.nameOf(ref)
     } is in progress. It leaves the cluster as soon as the others have its data.`
   );
+}
+
+/** It is only a note, because it holds while the machines restart one by one to get the directive. */
+function mixedClusterMode({ servers }: ClusterView): string[] {
+  const open = servers.filter(({ reply }) => reply?.announcement !== undefined);
+  const without = open.filter(({ reply }) => reply?.announcement?.cluster === undefined);
+  if (without.length === 0 || without.length === open.length) return [];
+  const names = without.map(({ address }) => address).toSorted().join(" and ");
+  return [
+    `Only some machines have cluster-enabled, so clients of Redis Cluster may fail. Set it on ${names} too.`,
+  ];
 }
 
 function following({ ring: { following } }: ClusterView): string[] {

@@ -1,7 +1,6 @@
 /** Holds a front end's sessions to the rules of their users. */
 
 import { logDenial } from "./log.ts";
-import { isSentinelEvent } from "../sentinel.ts";
 import type { ClientSession, CommandRow, Server } from "../session.ts";
 import type { Args } from "../../keyspace/redis/command.ts";
 import { denialText } from "../../keyspace/redis/denial.ts";
@@ -64,11 +63,11 @@ export function followUsers({ accounts, sessions }: Pick<Server, "accounts" | "s
   });
 }
 
-function maySubscribe({ account: { rights }, subscriptions }: ClientSession): boolean {
+function maySubscribe({ account: { rights }, subscriptions, server }: ClientSession): boolean {
   return rights.hasOnlyGrants ||
     (["channel", "pattern", "shard"] as const).every((topic) =>
       subscriptions[topic].values().every((name) =>
-        isSentinelEvent(topic, name) ||
+        server.sentinel.isEvent(topic, name) ||
         rights.mayUseChannel(topic === "pattern" ? "psubscribe" : "subscribe", name)
       )
     );

@@ -252,6 +252,12 @@ export function timeoutOf(word: string): number {
   return ms;
 }
 
+/** What libraries send first on every connection, also to a Sentinel, for which they have no password. */
+function isHandshake({ server: { sentinel }, isAuthenticated }: ClientSession, args: Args): boolean {
+  const isOpen = sentinel.identity === "sentinel" || sentinel.identity === "both" && !isAuthenticated;
+  return isOpen && /^(setinfo|setname|getname|id|tracking|no-evict|no-touch)$/i.test(args[1]!);
+}
+
 /** The row. */
 export const CLIENT_COMMAND: SessionCommand = {
   ...withSubcommands(
@@ -278,6 +284,7 @@ export const CLIENT_COMMAND: SessionCommand = {
     },
   ),
   ignoresPause: (args) => /^unpause$/i.test(args[1]!),
+  isDiscovery: isHandshake,
   keepsCaching: true,
   // Libraries send it before each read of a pipeline.
   isPipelined: (_, args) => /^caching$/i.test(args[1]!),

@@ -1,6 +1,8 @@
 /** HELLO, AUTH, SELECT, PING, ECHO, QUIT and RESET. */
 
 import { checkedName } from "./client.ts";
+import { modeOf } from "./cluster.ts";
+import { primaryAbove } from "./replicas.ts";
 import { resubscribing } from "./subscriptions.ts";
 import { always, map } from "./subcommands.ts";
 import { logDenial } from "../acl/log.ts";
@@ -68,7 +70,9 @@ export function helloReply(facts: Readonly<Record<string, Reply>>): Reply {
 async function hello(session: ClientSession, args: Args): Promise<Reply> {
   const { protocol = session.protocol, name = session.name, login: credentials } = parseHello(args);
   if (credentials !== undefined) await login(session, args[0]!, credentials[0]!, credentials[1]!);
-  if (!session.isAuthenticated && !(protocol === 3 && session.server.sentinel.options.greetsAnybody)) {
+  // RESP3 clients send HELLO 3 to a Sentinel before their questions.
+  const { identity } = session.server.sentinel;
+  if (!session.isAuthenticated && identity !== "sentinel" && !(identity === "both" && protocol === 3)) {
     throw new CommandError(
       "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO AUTH <user> <pass> " +
         "option can be used to authenticate the client and select the RESP protocol version at the same time",
@@ -76,7 +80,9 @@ async function hello(session: ClientSession, args: Args): Promise<Reply> {
   }
   session.rename(name);
   session.protocol = protocol;
-  return helloReply({ proto: protocol, id: session.id, mode: "standalone", role: "master" });
+  const role = primaryAbove(session, session.server.sentinel.latest) === undefined ? "master" : "replica";
+  const facts = { proto: protocol, id: session.id, mode: modeOf(session.server) };
+  return helloReply(identity === "sentinel" ? facts : { ...facts, role });
 }
 
 /** A wrong call may have its password anywhere. */

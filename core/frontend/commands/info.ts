@@ -1,5 +1,6 @@
 /** INFO. Figures on keys are of the cluster, and all others of this front end. */
 
+import { modeOf } from "./cluster.ts";
 import { keyspaceInfo } from "./databases.ts";
 import { REDIS_VERSION } from "../../keyspace/redis/version.ts";
 import { verbatim } from "./subcommands.ts";
@@ -15,6 +16,7 @@ import { replicasOf } from "./replicas.ts";
 import { roleInfo } from "./replication.ts";
 import { rewriteFields } from "./rewrite.ts";
 import { saveFields } from "./save.ts";
+import { sentinelFields } from "./sentinel.ts";
 
 type Fields = Readonly<Record<string, string | number>>;
 /** Asks the cluster once for all sections. */
@@ -48,7 +50,7 @@ function serverFields(session: ClientSession): Fields {
   return {
     redis_version: REDIS_VERSION,
     kv_version: server.process.version,
-    redis_mode: "standalone",
+    redis_mode: modeOf(server),
     ...server.process.about,
     arch_bits: 64,
     process_id: server.process.id,
@@ -135,9 +137,9 @@ async function archiveFields({ account: { client } }: ClientSession): Promise<Fi
   };
 }
 
-async function clusterFields({ account }: ClientSession): Promise<Fields> {
+async function clusterFields({ account, server }: ClientSession): Promise<Fields> {
   const ring = await account.client.ring(BRIEFLY).catch(unlessUnavailable);
-  return { cluster_enabled: 0, kv_slots: ring?.slots.length ?? 0 };
+  return { cluster_enabled: Number(modeOf(server) === "cluster"), kv_slots: ring?.slots.length ?? 0 };
 }
 
 async function statsFields(
@@ -231,25 +233,34 @@ function latencyFields(session: ClientSession): Fields {
   ]));
 }
 
-/** In Redis' order. */
-const SECTIONS: Readonly<Record<string, (session: ClientSession, usage: Usage) => Fields | Promise<Fields>>> =
-  {
-    Server: serverFields,
-    Clients: clientFields,
-    Memory: memoryFields,
-    Persistence: persistenceFields,
-    Stats: statsFields,
-    Replication: replicationFields,
-    CPU: cpuFields,
-    Modules: () => ({}),
-    Commandstats: commandFields,
-    Errorstats: errorFields,
-    Latencystats: latencyFields,
-    Cluster: clusterFields,
-    Keyspace: keyspaceInfo,
-  };
+type Sections = Readonly<Record<string, (session: ClientSession, usage: Usage) => Fields | Promise<Fields>>>;
 
-async function info(session: ClientSession, args: Args): Promise<Reply> {
+/** In Redis' order. */
+const SECTIONS: Sections = {
+  Server: serverFields,
+  Clients: clientFields,
+  Memory: memoryFields,
+  Persistence: persistenceFields,
+  Stats: statsFields,
+  Replication: replicationFields,
+  CPU: cpuFields,
+  Modules: () => ({}),
+  Commandstats: commandFields,
+  Errorstats: errorFields,
+  Latencystats: latencyFields,
+  Cluster: clusterFields,
+  Keyspace: keyspaceInfo,
+};
+
+/** None of them needs a login. */
+const SENTINEL_SECTIONS: Sections = {
+  Server: serverFields,
+  Clients: clientFields,
+  CPU: cpuFields,
+  Sentinel: sentinelFields,
+};
+
+async function info(session: ClientSession, args: Args, sections: Sections): Promise<Reply> {
   const asked = new Set(args.length > 1 ? args.slice(1).map((word) => word.toLowerCase()) : ["default"]);
   const isAsked = (title: string) =>
     asked.has(title.toLowerCase()) || asked.has("all") || asked.has("everything") ||
@@ -257,7 +268,7 @@ async function info(session: ClientSession, args: Args): Promise<Reply> {
   let known: ReturnType<Usage> | undefined;
   const usage = () => known ??= usageOf(session);
   const texts: string[] = [];
-  for (const [title, fieldsOf] of Object.entries(SECTIONS)) {
+  for (const [title, fieldsOf] of Object.entries(sections)) {
     if (!isAsked(title)) continue;
     const lines = Object.entries(await fieldsOf(session, usage))
       .map(([name, value]) => `${name}:${value}\r\n`);
@@ -272,5 +283,11 @@ export const INFO_COMMAND: SessionCommand = {
   arity: -1,
   flags: [],
   group: "server",
-  run: info,
+  run: (session, args) => info(session, args, SECTIONS),
+};
+
+/** The row of a Sentinel port. */
+export const SENTINEL_INFO_COMMAND: SessionCommand = {
+  ...INFO_COMMAND,
+  run: (session, args) => info(session, args, SENTINEL_SECTIONS),
 };

@@ -1,6 +1,6 @@
 /** REPLICAOF, ROLE and INFO's section `replication`. They change and read the ring; `kv server` acts on it. */
 
-import { replicasOf } from "./replicas.ts";
+import { presentPrimaryAbove, replicasOf } from "./replicas.ts";
 import { sourceAddress } from "../config/values.ts";
 import type { ClientSession, SessionCommand } from "../session.ts";
 import type { Args } from "../../keyspace/redis/command.ts";
@@ -69,7 +69,7 @@ function ignoreKvError(error: unknown): undefined {
 /** The first fields of INFO's section. */
 export async function roleInfo(session: ClientSession): Promise<Record<string, string | number>> {
   const link = await linkOf(session);
-  if (link === undefined) return { role: "master", master_repl_offset: 0 };
+  if (link === undefined) return await ownRoleInfo(session);
   const offset = Math.max(0, link.offset);
   const isUp = link.state === "connected";
   return {
@@ -89,9 +89,30 @@ export async function roleInfo(session: ClientSession): Promise<Record<string, s
   };
 }
 
+async function ownRoleInfo(session: ClientSession): Promise<Record<string, string | number>> {
+  const primary = await presentPrimaryAbove(session);
+  if (primary === undefined) return { role: "master", master_repl_offset: 0 };
+  return {
+    role: "slave",
+    master_host: primary[0],
+    master_port: primary[1],
+    master_link_status: "up",
+    master_last_io_seconds_ago: 0,
+    master_sync_in_progress: 0,
+    slave_read_repl_offset: 0,
+    slave_repl_offset: 0,
+    slave_priority: 100,
+    slave_read_only: 0,
+    replica_announced: 1,
+    master_repl_offset: 0,
+  };
+}
+
 async function role(session: ClientSession): Promise<Reply> {
   const link = await linkOf(session);
   if (link !== undefined) return ["slave", link.host, link.port, link.state, link.offset];
+  const primary = await presentPrimaryAbove(session);
+  if (primary !== undefined) return ["slave", ...primary, "connected", 0];
   return ["master", 0, (await replicasOf(session)).listed.map((address) => [...address, "0"])];
 }
 

@@ -2,45 +2,149 @@
 
 import { sentinelFailover } from "./failover.ts";
 import { map, withSubcommands } from "./subcommands.ts";
-import { wordsOf } from "../sentinel.ts";
-import type { ClientSession, SessionCommand } from "../session.ts";
+import { dataAddress, type HostAndPort, sentinelAddress, wordsOf } from "../addresses.ts";
+import type { Topology } from "../discovery.ts";
+import { unknownCommand } from "../errors.ts";
+import { NO_BYTES } from "../output.ts";
+import { replicasIn } from "../sentinel.ts";
+import { type ClientSession, Encoded, type Outcome, type SessionCommand } from "../session.ts";
 import type { Args } from "../../keyspace/redis/command.ts";
 import { CommandError, NULL_ARRAY, type Reply } from "../../keyspace/redis/reply.ts";
-import type { Address } from "../../platform/ports.ts";
 import { sha1Hex } from "../../platform/sha1.ts";
 
-async function topologyOf({ server, link }: ClientSession) {
-  const { primary, others } = await server.sentinel.options.discover();
-  return { primary: primary === "self" ? link.local : primary, others };
+type Fields = Readonly<Record<string, string | number>>;
+
+const DOWN = "s_down,o_down,master,disconnected";
+
+/** Libraries and exporters parse these fields of a Sentinel's own monitoring, which kv does not need. */
+const MONITORING = {
+  "link-pending-commands": 0,
+  "link-refcount": 1,
+  "last-ping-sent": 0,
+  "last-ok-ping-reply": 0,
+  "last-ping-reply": 0,
+  "down-after-milliseconds": 5000,
+};
+
+function instance(name: string, address: HostAndPort, flags: string, more: Fields = {}): Reply {
+  const [ip, port] = address;
+  const fields = { name, ip, port, runid: runId(address), flags, ...MONITORING, ...more };
+  return map(...Object.entries(fields).flat().map(String));
 }
 
-function instance(name: string, address: Address, flags: string, more: Record<string, string> = {}): Reply {
-  const [ip, port] = wordsOf(address);
-  return map(...Object.entries({ name, ip, port, runid: sha1Hex(address), flags, ...more }).flat());
+function runId(address: HostAndPort): string {
+  return sha1Hex(address.join(":"));
 }
 
-async function master(session: ClientSession): Promise<Reply> {
-  const { primary, others } = await topologyOf(session);
-  const flags = primary === undefined ? "s_down,o_down,master,disconnected" : "master";
-  return instance(session.server.sentinel.options.name, primary ?? session.link.local, flags, {
-    "role-reported": "master",
-    "num-slaves": "0",
-    "num-other-sentinels": `${others.length}`,
-    "quorum": "1",
+function otherSentinels({ link }: ClientSession, { frontEnds }: Topology) {
+  return frontEnds.flatMap((frontEnd) => {
+    const address = frontEnd.isSelf ? undefined : sentinelAddress(frontEnd, link);
+    return address === undefined ? [] : { address, isFailed: frontEnd.isFailed };
   });
 }
 
-async function masterAddress(session: ClientSession, args: Args): Promise<Reply> {
-  if (args[2] !== session.server.sentinel.options.name) return NULL_ARRAY;
-  const { primary } = await topologyOf(session);
-  return primary === undefined ? NULL_ARRAY : wordsOf(primary);
+/** A Redis port that also answers as a Sentinel names no replica, and no Sentinel that has failed. */
+async function viewOf(session: ClientSession, known?: Topology) {
+  const { sentinel } = session.server;
+  const topology = known ?? await sentinel.lookUp();
+  const isOwnPort = sentinel.identity === "sentinel";
+  const { primary, frontEnds } = topology;
+  return {
+    isDown: primary === undefined,
+    master: dataAddress(primary ?? frontEnds.find(({ isSelf }) => isSelf)!, session.link),
+    replicas: isOwnPort && primary !== undefined ? replicasIn(topology) : [],
+    sentinels: otherSentinels(session, topology).filter(({ isFailed }) => isOwnPort || !isFailed),
+  };
+}
+
+function majorityOf(count: number): number {
+  return Math.floor(count / 2) + 1;
+}
+
+async function master(session: ClientSession): Promise<Reply> {
+  const { sentinel } = session.server;
+  const { isDown, master, replicas, sentinels } = await viewOf(session);
+  return instance(sentinel.options.name, master, isDown ? DOWN : "master", {
+    "role-reported": "master",
+    "config-epoch": 0,
+    "num-slaves": replicas.length,
+    "num-other-sentinels": sentinels.length,
+    "quorum": sentinel.identity === "sentinel" ? majorityOf(sentinels.length + 1) : 1,
+    "failover-timeout": 180_000,
+    "parallel-syncs": 1,
+  });
+}
+
+async function masterAddress(session: ClientSession, args: Args): Promise<Reply | Encoded> {
+  const { sentinel } = session.server;
+  if (args[2] !== sentinel.options.name) return NULL_ARRAY;
+  const { isDown, master } = await viewOf(session);
+  if (!isDown) return wordsOf(master);
+  if (sentinel.identity !== "sentinel") return NULL_ARRAY;
+  // Some libraries take a null for a wrong name, and others an error for final. After a close, all ask the next Sentinel.
+  session.link.quit();
+  return new Encoded(NO_BYTES);
+}
+
+async function replicas(session: ClientSession): Promise<Reply> {
+  const { master: [masterHost, masterPort], replicas } = await viewOf(session);
+  return replicas.map((replica) => {
+    const address = dataAddress(replica, session.link);
+    return instance(address.join(":"), address, replica.isFailed ? "s_down,slave,disconnected" : "slave", {
+      "role-reported": "slave",
+      "master-link-down-time": 0,
+      "master-link-status": replica.isFailed ? "err" : "ok",
+      "master-host": masterHost,
+      "master-port": masterPort,
+      "slave-priority": 100,
+      "slave-repl-offset": 0,
+      "replica-announced": 1,
+    });
+  });
 }
 
 async function sentinels(session: ClientSession): Promise<Reply> {
-  return (await topologyOf(session)).others.map((address) => instance(sha1Hex(address), address, "sentinel"));
+  return (await viewOf(session)).sentinels.map(({ address, isFailed }) =>
+    instance(runId(address), address, isFailed ? "s_down,sentinel,disconnected" : "sentinel")
+  );
 }
 
-function named(reply: (session: ClientSession) => Reply | Promise<Reply>) {
+async function checkQuorum(session: ClientSession): Promise<Reply> {
+  const { isDown, sentinels } = await viewOf(session);
+  const usable = 1 + sentinels.filter(({ isFailed }) => !isFailed).length;
+  if (isDown || usable < majorityOf(sentinels.length + 1)) {
+    throw new CommandError(
+      `NOQUORUM ${usable} usable Sentinels. Too few machines are reached: see kv status`,
+    );
+  }
+  const text = `OK ${usable} usable Sentinels. Quorum and failover authorization can be reached`;
+  return { type: "status", text };
+}
+
+async function myId({ server, link }: ClientSession): Promise<Reply> {
+  const { frontEnds } = await server.sentinel.lookUp();
+  return runId(sentinelAddress(frontEnds.find(({ isSelf }) => isSelf)!, link)!);
+}
+
+/** The section `sentinel` of INFO. */
+export async function sentinelFields(session: ClientSession): Promise<Fields> {
+  const { isDown, master, replicas, sentinels } = await viewOf(
+    session,
+    await session.server.sentinel.recent(),
+  );
+  return {
+    sentinel_masters: 1,
+    sentinel_tilt: 0,
+    sentinel_tilt_since_seconds: -1,
+    sentinel_running_scripts: 0,
+    sentinel_scripts_queue_length: 0,
+    sentinel_simulate_failure_flags: 0,
+    master0: `name=${session.server.sentinel.options.name},status=${isDown ? "odown" : "ok"},` +
+      `address=${master.join(":")},slaves=${replicas.length},sentinels=${sentinels.length + 1}`,
+  };
+}
+
+function named(reply: (session: ClientSession) => Outcome) {
   const run = (session: ClientSession, args: Args) => {
     if (args[2] === session.server.sentinel.options.name) return reply(session);
     throw new CommandError("ERR No such master with that name");
@@ -48,18 +152,33 @@ function named(reply: (session: ClientSession) => Reply | Promise<Reply>) {
   return { arity: 3, usage: "<master-name>", run };
 }
 
-/** No front end is a replica: all take writes, and none has stale reads. */
-const replicas = named(() => []);
+const MASTER_ADDRESS = { arity: 3, usage: "<master-name>", run: masterAddress };
+const MASTERS = { arity: 2, run: async (session: ClientSession) => [await master(session)] };
 
-export const SENTINEL_COMMAND: SessionCommand = withSubcommands(
+/** The names with "primary" are Valkey's. */
+const ANSWERED = withSubcommands(
   { name: "sentinel", arity: -2, flags: ["noscript", "no_auth", "no_multi"], group: "sentinel" },
   {
-    "get-master-addr-by-name": { arity: 3, usage: "<master-name>", run: masterAddress },
-    masters: { arity: 2, run: async (session) => [await master(session)] },
+    "get-master-addr-by-name": MASTER_ADDRESS,
+    "get-primary-addr-by-name": MASTER_ADDRESS,
+    masters: MASTERS,
+    primaries: MASTERS,
     master: named(master),
+    primary: named(master),
     sentinels: named(sentinels),
+    replicas: named(replicas),
+    slaves: named(replicas),
     failover: named(sentinelFailover),
-    replicas,
-    slaves: replicas,
+    ckquorum: named(checkQuorum),
+    myid: { arity: 2, run: myId },
   },
 );
+
+/** The row. Tools send it to any server, and take a reply as proof of a Sentinel. */
+export const SENTINEL_COMMAND: SessionCommand = {
+  ...ANSWERED,
+  run(session, args) {
+    if (session.server.sentinel.identity === "redis") throw new CommandError(unknownCommand(args));
+    return ANSWERED.run(session, args);
+  },
+};

@@ -101,7 +101,6 @@ function refused(name: string, arity: number, error: string): SessionCommand {
   return { name, arity, flags: ["admin", "noscript"], group: "refused", run, isSecret: always };
 }
 
-const NO_CLUSTER = "This instance has cluster support disabled";
 const OWN_REPLICATION = "kv replicates by itself: use kv import and kv export to move data";
 const container = (name: string) => ({ name, arity: -2, flags: ["noscript"], group }) as const;
 const nothing = () => [];
@@ -114,10 +113,6 @@ export const SERVER_COMMANDS: readonly SessionCommand[] = [
   { name: "lolwut", arity: -1, flags: ["readonly", "fast"], group, run: versions },
   REWRITE_COMMAND,
   withSubcommands(container("module"), { list: { arity: 2, run: nothing } }),
-  refused("cluster", -2, NO_CLUSTER),
-  refused("readonly", 1, NO_CLUSTER),
-  refused("readwrite", 1, NO_CLUSTER),
-  refused("asking", 1, NO_CLUSTER),
   refused("psync", -3, NO_REPLICAS),
   refused("migrate", -6, OWN_REPLICATION),
   FAILOVER_COMMAND,

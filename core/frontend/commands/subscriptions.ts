@@ -3,7 +3,6 @@
 import type { Topic } from "../../router/backend.ts";
 import { sizeText } from "../limits.ts";
 import { joined } from "../output.ts";
-import { isSentinelEvent } from "../sentinel.ts";
 import { type ClientSession, completed, Encoded, type SessionCommand } from "../session.ts";
 import type { Args } from "../../keyspace/redis/command.ts";
 import { CommandError, encodeReply } from "../../keyspace/redis/reply.ts";
@@ -15,6 +14,10 @@ const OVERHEAD_BYTES = 64;
 
 function bytesOf(names: readonly string[]): number {
   return names.reduce((sum, name) => sum + name.length + OVERHEAD_BYTES, 0);
+}
+
+function isEvent({ server }: ClientSession, topic: Topic, name: string): boolean {
+  return server.sentinel.isEvent(topic, name);
 }
 
 /** Shard channels are counted apart from the others. */
@@ -36,7 +39,7 @@ async function add(session: ClientSession, topic: Topic, names: readonly string[
   // A message may follow the lane's confirmation at once, so the session must know the names before.
   for (const name of names) session.subscriptions[topic].add(name);
   session.subscriptionBytes += bytesOf(names);
-  const routed = names.filter((name) => !isSentinelEvent(topic, name));
+  const routed = names.filter((name) => !isEvent(session, topic, name));
   if (routed.length < names.length) session.server.sentinel.follow();
   try {
     if (routed.length > 0) await completed((done) => session.lane.subscribe(topic, routed, done));
@@ -67,7 +70,7 @@ function unsubscribe(session: ClientSession, topic: Topic, given: Args): Encoded
   const names = given.length > 0 ? given : [...session.subscriptions[topic]];
   const removed: string[] = [];
   const replies = (names.length > 0 ? names : [null]).map((name) => {
-    if (name !== null && forget(session, topic, name) && !isSentinelEvent(topic, name)) removed.push(name);
+    if (name !== null && forget(session, topic, name) && !isEvent(session, topic, name)) removed.push(name);
     return confirmation(session, `${PREFIXES[topic]}unsubscribe`, name, countOf(session, topic));
   });
   if (removed.length > 0) session.lane.unsubscribe(topic, removed);
@@ -95,7 +98,7 @@ export const SUBSCRIPTION_COMMANDS: readonly SessionCommand[] = TOPICS.flatMap((
       name: `${prefix}subscribe`,
       arity: -2,
       subscriptions: "adds",
-      isDiscovery: (_, args) => args.slice(1).every((name) => isSentinelEvent(topic, name)),
+      isDiscovery: (s, args) => args.slice(1).every((name) => isEvent(s, topic, name)),
       run: (s, args) => subscribe(s, topic, args.slice(1)),
     },
     {

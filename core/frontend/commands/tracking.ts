@@ -142,6 +142,12 @@ async function tracking(session: ClientSession, args: Args): Promise<Reply> {
     return OK;
   }
   const mode = modeOf(request, before?.mode);
+  // Some libraries ask a Sentinel for it too. A Sentinel has no keys to track.
+  if (session.server.sentinel.identity === "sentinel") return OK;
+  if (!session.isAuthenticated) {
+    session.startTracking = () => tracking(session, args);
+    return OK;
+  }
   const existing = before?.tracker.prefixes ?? [];
   checkOverlaps(request.prefixes, existing);
   const wantsAll = mode === "bcast" && request.prefixes.length === 0 && !existing.includes("");

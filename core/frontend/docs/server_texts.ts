@@ -131,11 +131,29 @@ monitor 1.0.0 -- Follow the commands of all front ends
 replicaof 5.0.0 host port -- Follow a Redis, or with NO ONE take writes again
 slaveof 1.0.0 host port -- Follow a Redis, as REPLICAOF does
 role 2.8.12 -- Tell whether the cluster takes writes, or follows a Redis
+asking 3.0.0 -- Accepted from cluster clients, and without effect
+readonly 3.0.0 -- Accepted from cluster clients: every front end serves reads
+readwrite 3.0.0 -- Accepted from cluster clients: every front end serves writes
+cluster 3.0.0 -- Describe the front ends as one shard of a Redis Cluster
+cluster|info 3.0.0 -- Tell whether the shard is served
+cluster|keyslot 3.0.0 -- Return the hash slot that Redis Cluster gives a key
+cluster|myid 3.0.0 -- Return the ID of this front end
+cluster|myshardid 7.2.0 -- Return the ID of the shard
+cluster|nodes 3.0.0 -- List the front ends, a line for each
+cluster|replicas 5.0.0 -- List the front ends other than the primary
+cluster|shards 7.0.0 -- Describe the shard and its front ends
+cluster|slaves 3.0.0 -- An old name of CLUSTER REPLICAS
+cluster|slots 3.0.0 -- List the front ends that serve the hash slots
 sentinel 2.8.4 -- Find a front end, as Sentinel clients do
 sentinel|failover 2.8.4 -- Switch the primary, as FAILOVER does
+sentinel|ckquorum 2.8.4 -- Check that enough machines are reached for a failover
 sentinel|get-master-addr-by-name 2.8.4 -- Tell which front end to use
+sentinel|get-primary-addr-by-name 8.0.0 -- Valkey's name of SENTINEL GET-MASTER-ADDR-BY-NAME
 sentinel|master 2.8.4 -- Describe the front end to use
 sentinel|masters 2.8.4 -- The same as SENTINEL MASTER, in a list
+sentinel|myid 6.2.0 -- Return the ID of this Sentinel
+sentinel|primaries 8.0.0 -- Valkey's name of SENTINEL MASTERS
+sentinel|primary 8.0.0 -- Valkey's name of SENTINEL MASTER
 sentinel|replicas 5.0.0 -- List replicas for reading
 sentinel|sentinels 2.8.4 -- List the other front ends to ask
 sentinel|slaves 2.8.4 -- An old name of SENTINEL REPLICAS

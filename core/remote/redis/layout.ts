@@ -3,10 +3,9 @@
 import type { Endpoint, HostPort } from "../endpoint.ts";
 import type { RedisConnection } from "./connection.ts";
 import { RedisError } from "./error.ts";
+import { HASH_SLOTS } from "../../keyspace/redis/hash_slot.ts";
 import { KvError } from "../../platform/errors.ts";
 
-/** The number of hash slots of a Redis Cluster. */
-const CLUSTER_SLOTS = 16_384;
 /** Bounds the search for databases where INFO is not allowed. */
 const DATABASES_PROBED_MAX = 1024;
 
@@ -26,9 +25,13 @@ export async function serverFacts(redis: RedisConnection): Promise<ReadonlyMap<s
   return new Map(hello.length === 0 ? [] : [["redis_mode", field("mode")], ["role", field("role")]]);
 }
 
-/** Valkey has renamed the field. */
+/** Another kv has all keys and all databases at each address, also if it serves the clients of Redis Cluster. */
 export function modeOf(facts: ReadonlyMap<string, string>): string | undefined {
-  return facts.get("redis_mode") ?? facts.get("server_mode");
+  // Valkey has renamed the field.
+  const mode = facts.get("redis_mode") ?? facts.get("server_mode");
+  if (mode === "sentinel") return mode;
+  if (facts.has("kv_version")) return "standalone";
+  return facts.get("cluster_enabled") === "1" ? "cluster" : mode;
 }
 
 /** @throws KvError `unavailable` for a replica that may lack keys of its master */
@@ -103,9 +106,9 @@ export async function shardsOf(seed: RedisConnection, endpoint: Endpoint): Promi
     const [, first, last = first] = /^(\d+)(?:-(\d+))?$/.exec(range) ?? [];
     return first === undefined ? sum : sum + Number(last) - Number(first) + 1;
   }, 0);
-  if (covered < CLUSTER_SLOTS) {
+  if (covered < HASH_SLOTS) {
     const what =
-      `the Redis Cluster at ${seed.address} has masters for only ${covered} of ${CLUSTER_SLOTS} slots`;
+      `the Redis Cluster at ${seed.address} has masters for only ${covered} of ${HASH_SLOTS} slots`;
     throw new KvError("unavailable", `${what}. Check it with redis-cli --cluster check`);
   }
   // The address in the URL is known to work; the one that the seed announces may be internal, or empty.

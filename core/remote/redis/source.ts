@@ -56,7 +56,7 @@ async function layoutOf(endpoint: Endpoint, connect: Connect, options: SourceOpt
   if (modeOf(facts) === "sentinel") {
     throw new KvError("invalid", `${seed.address} is a Redis Sentinel, which has no keys. Name its master`);
   }
-  const isCluster = modeOf(facts) === "cluster" || facts.get("cluster_enabled") === "1";
+  const isCluster = modeOf(facts) === "cluster";
   const servers: Layout[] = [];
   for (const shard of isCluster ? await shardsOf(seed, endpoint) : [undefined]) {
     servers.push(await serverLayout(() => connect(shard ?? endpoint), shard, endpoint.database, options));

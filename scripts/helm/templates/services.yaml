@@ -1,4 +1,4 @@
-# Every ready pod serves all keys, so clients need no Sentinel mode.
+# Every ready pod serves all keys, so most clients need no Sentinel mode.
 apiVersion: v1
 kind: Service
 metadata:
@@ -9,6 +9,9 @@ spec:
   ports:
     - { name: redis, port: 6379 }
     - { name: http, port: 9780 }
+    {{- with .Values.sentinelPort }}
+    - { name: sentinel, port: {{ int . }} }
+    {{- end }}
 ---
 apiVersion: v1
 kind: Service

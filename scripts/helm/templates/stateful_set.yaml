@@ -25,6 +25,8 @@ spec:
       tolerations: {{ toJson .Values.tolerations }}
       securityContext:
         runAsNonRoot: true
+        runAsUser: 65534
+        runAsGroup: 65534
         fsGroup: 65534
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile: { type: RuntimeDefault }
@@ -48,6 +50,9 @@ spec:
             - --advertise=$(POD).{{ include "kv.domain" . }}
             - --peers={{ include "kv.peers" . }}
             {{- end }}
+            {{- if not (kindIs "invalid" .Values.sentinelPort) }}
+            - --sentinel-port={{ int .Values.sentinelPort }}
+            {{- end }}
             {{- range .Values.args }}
             - {{ kindIs "float64" . | ternary (toJson .) . | quote }}
             {{- end }}
@@ -62,6 +67,9 @@ spec:
           ports:
             - { name: redis, containerPort: 6379 }
             - { name: http, containerPort: 9780 }
+            {{- with .Values.sentinelPort }}
+            - { name: sentinel, containerPort: {{ int . }} }
+            {{- end }}
           startupProbe:
             httpGet: { path: /livez, port: http, scheme: {{ $scheme }} }
             periodSeconds: 2

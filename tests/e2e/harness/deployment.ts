@@ -104,19 +104,20 @@ export function startContainer(
   const line = (name: string) => new RegExp(`^${name} (.*)$`, "m").exec(file)![1]!;
 
   assertEquals([line("WORKDIR"), line("EXPOSE").split(" ")], [line("VOLUME"), Object.keys(ports)]);
-  const [program, ...args] = ["ENTRYPOINT", "CMD"].flatMap((name) => JSON.parse(line(name)) as string[]).map((
-    word,
-  ) =>
-    word.replaceAll(/(?<=:)\d+/g, (port) => `${ports[port]}`)
-      // A container has the default ports to itself, and a test has not.
-      .replace(
-        'exec kv "$@"',
-        `exec "$KV" "$@" --addr 127.0.0.1: $([ $1 = up ] || echo --port ${ports[6379]})`,
-      )
+  assertEquals(JSON.parse(line("ENTRYPOINT")), ["kv", "entrypoint"]);
+  const words = (JSON.parse(line("CMD")) as string[]).map((word) =>
+    word.replace(/(?<=:)\d+/, (port) => `${ports[port]}`)
   );
-  return new KvProcess(args, {
-    program,
+  const script = Deno.readTextFileSync(`${SCRIPTS}/container/entrypoint.sh`)
+    .replaceAll(/(?<=0\.0\.0\.0:)\d+/g, (port) => `${ports[port]}`)
+    // A container has the default ports to itself, and a test has not.
+    .replace(
+      'exec "$KV_SELF" "$@"',
+      (start) => `${start} --addr 127.0.0.1: $([ $1 = up ] || echo --port ${ports[6379]})`,
+    );
+  return new KvProcess(["-c", script, "sh", ...words], {
+    program: "sh",
     cwd: volume,
-    via: ["env", `KV=${kvProgram}`, `KV_REDIS_PASSWORD=${password}`],
+    via: ["env", `KV_SELF=${kvProgram}`, `KV_REDIS_PASSWORD=${password}`],
   });
 }

@@ -27,6 +27,8 @@ export interface PeersOptions {
   readonly msn?: number;
   /** The timeout of a command at the Redis ports, also of `kv redis`. Default: that of the harness. */
   readonly timeoutMs?: number;
+  /** Further flags and directives of every machine. */
+  readonly flags?: readonly string[];
   /** Another version of kv, for the first start. */
   readonly program?: string;
   /** A prefix for the machines and for kv's commands, such as one that sets variables. */
@@ -121,6 +123,7 @@ export class Peers<P extends Place = Place> implements AsyncDisposable {
       ...["--memory-bytes-max", MEMORY_BYTES_MAX],
       ...this.tls === undefined ? ["--insecure"] : ["--tls", this.tls],
       ...this.#timeoutFlags,
+      ...options.flags ?? [],
     ];
     this.machines = places.map((place) =>
       new Peer(place, `${directory}/${place.name}`, flags, this.#environment, program)

@@ -10,7 +10,7 @@ import { range, runInRounds } from "./rounds.mjs";
 const [caFile, ...hosts] = process.argv.slice(2);
 const tls = { ca: readFileSync(caFile) };
 const connection = {
-  sentinels: hosts.map((host) => ({ host, port: 6379 })),
+  sentinels: hosts.map((host) => ({ host, port: 26379 })),
   name: "mymaster",
   password: process.env.KV_REDIS_PASSWORD,
   failoverDetector: true,

@@ -17,6 +17,7 @@
 
 import { CATCH_UP_MUTANTS } from "./catch_up.ts";
 import { LARGE_MUTANTS } from "./large.ts";
+import { CLIENT_MUTANTS } from "./clients.ts";
 import { CLOCK_MUTANTS } from "./clocks.ts";
 import { CLUSTER_MUTANTS } from "./cluster.ts";
 import { COLLECTION_MUTANTS } from "./collections.ts";
@@ -71,6 +72,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...ROW_MUTANTS,
   ...FOLLOWING_MUTANTS,
   ...TLS_MUTANTS,
+  ...CLIENT_MUTANTS,
   ...SHORTAGE_MUTANTS,
   ...CLOCK_MUTANTS,
   ...SICK_MUTANTS,

@@ -118,7 +118,7 @@ export class Site {
     const node = addressOf(host);
     this.#run(portName(host.node), (world) => {
       const discover = discoverNodes(node, world.transport, world.clock);
-      const sentinel = { name: "mymaster", discover, shedsClients: true };
+      const sentinel = { name: "mymaster", discover, hasOthers: true };
       return new SimFrontEnd(world, host.redisAddress, [node], undefined, sentinel);
     });
   }

@@ -238,6 +238,19 @@ Deno.test("machines: the console has one row for each, and lines that connect", 
   ]);
 });
 
+Deno.test("machines: the console names the Sentinel ports, and the status a machine without cluster-enabled", () => {
+  const machines = new Machines();
+  for (const [host, reply] of machines.replies) {
+    const data = { host, hostname: "", port: 6379, tlsPort: 6379 };
+    const announcement = { data, cluster: host === "db3" ? undefined : data, sentinelPort: 26379 };
+    machines.replies.set(host, { ...reply, announcement });
+  }
+  const reach = { hasTls: false, hasPassword: true, redis: undefined, host: "db1" };
+  const { connect } = overviewOf(machines, new Past(), reach, 0);
+  assertEquals(connect[1]!.text, "sentinels: db1:26379,db2:26379,db3:26379\nmaster name: m");
+  assertMatch(healthOf(machines.ring, machines.servers).notes.join(), /cluster-enabled.* on db3:9666 too/);
+});
+
 Deno.test("advice: each command of kv admin has all its arguments, and the command line accepts it", async () => {
   const quarantine = new Machines();
   quarantine.replies.get("db3")!.aside = [0];

@@ -22,9 +22,9 @@ Deno.test("every command that kv runs succeeds in a transcript", () => {
       .map(({ args }) => args[0]!.toLowerCase()),
   );
   const missing = [...ALL_COMMANDS].flatMap(([name, { command }]) =>
-    // A Redis server has no SENTINEL, and gives no reply to SHUTDOWN, and many to MONITOR. RDB files need a real process.
+    // A standalone Redis has no SENTINEL or CLUSTER, and gives no reply to SHUTDOWN, and many to MONITOR. RDB files need a real process.
     covered.has(name) || /^(shutdown|monitor|save|bgsave|sync|replconf)$/.test(name) ||
-      ["refused", "sentinel"].includes(command.group)
+      ["refused", "sentinel", "cluster"].includes(command.group)
       ? []
       : [name]
   );

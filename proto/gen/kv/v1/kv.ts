@@ -700,6 +700,10 @@ export interface StatusReply {
   redis?:
     | string
     | undefined;
+  /** More about that port, while it is open. Absent for an older server. */
+  announcement?:
+    | Announcement
+    | undefined;
   /** Data nodes and standbys: what counts against the memory budget, and that budget. */
   memoryBytes?: number | undefined;
   memoryBytesMax?:
@@ -738,6 +742,28 @@ export interface Launch {
   isRedisOpen: boolean;
   /** The name for which clients in Sentinel mode ask. */
   sentinelName: string;
+}
+
+/** How clients reach a node's front end. The other front ends pass this on to Sentinel and cluster clients. */
+export interface Announcement {
+  data:
+    | Endpoint
+    | undefined;
+  /** Absent without `cluster-enabled`. */
+  cluster?:
+    | Endpoint
+    | undefined;
+  /** The flag --sentinel-port. Absent: the Redis port also answers as a Sentinel. */
+  sentinelPort?: number | undefined;
+}
+
+export interface Endpoint {
+  /** Empty: the host at which a client has reached this front end. */
+  host: string;
+  hostname: string;
+  /** For clients that have come without TLS, and with it. They are equal if the front end has only one port. */
+  port: number;
+  tlsPort: number;
 }
 
 export interface MachineStatus {
@@ -4234,6 +4260,7 @@ function createBaseStatusReply(): StatusReply {
     freeBytes: undefined,
     storedBytes: undefined,
     redis: undefined,
+    announcement: undefined,
     memoryBytes: undefined,
     memoryBytesMax: undefined,
     archive: undefined,
@@ -4331,6 +4358,9 @@ export const StatusReply = {
     }
     if (message.redis !== undefined) {
       writer.uint32(290).string(message.redis);
+    }
+    if (message.announcement !== undefined) {
+      Announcement.encode(message.announcement, writer.uint32(762).fork()).ldelim();
     }
     if (message.memoryBytes !== undefined) {
       writer.uint32(296).uint64(message.memoryBytes);
@@ -4576,6 +4606,13 @@ export const StatusReply = {
 
           message.redis = reader.string();
           continue;
+        case 95:
+          if (tag !== 762) {
+            break;
+          }
+
+          message.announcement = Announcement.decode(reader, reader.uint32(), message.announcement);
+          continue;
         case 37:
           if (tag !== 296) {
             break;
@@ -4708,6 +4745,124 @@ export const Launch = {
           }
 
           message.sentinelName = reader.string();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseAnnouncement(): Announcement {
+  return { data: undefined, cluster: undefined, sentinelPort: undefined };
+}
+
+export const Announcement = {
+  encode(message: Announcement, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.data !== undefined) {
+      Endpoint.encode(message.data, writer.uint32(10).fork()).ldelim();
+    }
+    if (message.cluster !== undefined) {
+      Endpoint.encode(message.cluster, writer.uint32(18).fork()).ldelim();
+    }
+    if (message.sentinelPort !== undefined) {
+      writer.uint32(24).uint32(message.sentinelPort);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: Announcement): Announcement {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseAnnouncement();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          message.data = Endpoint.decode(reader, reader.uint32(), message.data);
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+
+          message.cluster = Endpoint.decode(reader, reader.uint32(), message.cluster);
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+
+          message.sentinelPort = reader.uint32();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseEndpoint(): Endpoint {
+  return { host: "", hostname: "", port: 0, tlsPort: 0 };
+}
+
+export const Endpoint = {
+  encode(message: Endpoint, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.host !== "") {
+      writer.uint32(10).string(message.host);
+    }
+    if (message.hostname !== "") {
+      writer.uint32(18).string(message.hostname);
+    }
+    if (message.port !== 0) {
+      writer.uint32(24).uint32(message.port);
+    }
+    if (message.tlsPort !== 0) {
+      writer.uint32(32).uint32(message.tlsPort);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: Endpoint): Endpoint {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseEndpoint();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          message.host = reader.string();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+
+          message.hostname = reader.string();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+
+          message.port = reader.uint32();
+          continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+
+          message.tlsPort = reader.uint32();
           continue;
       }
       reader.skip(tag);

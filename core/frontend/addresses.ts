@@ -1,0 +1,44 @@
+/** The address of a front end that a client is told. It depends on the way by which the client has come. */
+
+import type { KnownFrontEnd } from "./discovery.ts";
+import { splitAddress } from "../platform/address.ts";
+import type { Address } from "../platform/ports.ts";
+import type { Endpoint } from "../../proto/gen/kv/v1/kv.ts";
+
+/** The connection of the client that is told. */
+export interface Way {
+  readonly local: Address;
+  readonly isEncrypted: boolean;
+}
+
+export type HostAndPort = readonly [host: string, port: number];
+
+/** Without an endpoint, or without its host, the client is sent to where it has arrived. */
+export function addressAt(endpoint: Endpoint | undefined, { local, isEncrypted }: Way): HostAndPort {
+  // A Unix socket has its path in the place of a host.
+  const arrived = local.startsWith("/") ? { host: "127.0.0.1", port: 0 } : splitAddress(local);
+  if (endpoint === undefined) return [arrived.host, arrived.port];
+  return [endpoint.host || arrived.host, isEncrypted ? endpoint.tlsPort : endpoint.port];
+}
+
+/** The address of its Redis port, as Sentinel and ROLE name it. */
+export function dataAddress({ announcement }: KnownFrontEnd, way: Way): HostAndPort {
+  return addressAt(announcement?.data, way);
+}
+
+/** Where it answers as a Sentinel. Undefined if it does not. */
+export function sentinelAddress(frontEnd: KnownFrontEnd, way: Way): HostAndPort | undefined {
+  const [host, dataPort] = dataAddress(frontEnd, way);
+  const port = frontEnd.announcement?.sentinelPort ?? dataPort;
+  return port === 0 ? undefined : [host, port];
+}
+
+/** With a Sentinel port, a front end calls itself a replica unless it is the primary. Readers check that. */
+export function hasSentinelPort({ announcement }: KnownFrontEnd): boolean {
+  return (announcement?.sentinelPort ?? 0) > 0;
+}
+
+/** Redis sends most ports as text. */
+export function wordsOf([host, port]: HostAndPort): [host: string, port: string] {
+  return [host, `${port}`];
+}

@@ -1,0 +1,60 @@
+/** The port of `--sentinel-port`: a second front end that has only the commands of a Redis Sentinel. */
+
+import { ALL_COMMANDS } from "./catalog.ts";
+import { CLIENT_COMMAND } from "./commands/client.ts";
+import { SENTINEL_INFO_COMMAND } from "./commands/info.ts";
+import { always } from "./commands/subcommands.ts";
+import { FrontEnd } from "./front_end.ts";
+import { SMALL_BYTES } from "./limits.ts";
+import type { CommandRow, SessionCommand } from "./session.ts";
+import type { Address } from "../platform/ports.ts";
+import type { Sockets } from "../platform/sockets.ts";
+
+/** None of them shows or changes a key, so none needs a login. SENTINEL FAILOVER asks for one itself. */
+const OPEN_COMMANDS =
+  "auth command hello ping psubscribe punsubscribe quit reset sentinel subscribe unsubscribe".split(" ");
+
+const ROLE_COMMAND: SessionCommand = {
+  name: "role",
+  arity: 1,
+  flags: ["noscript", "fast"],
+  group: "server",
+  run: ({ server }) => ["sentinel", [server.sentinel.options.name]],
+};
+
+function opened(row: CommandRow): CommandRow {
+  return { ...row, command: { ...row.command, isDiscovery: always } } as CommandRow;
+}
+
+const COMMANDS: ReadonlyMap<string, CommandRow> = new Map([
+  ...OPEN_COMMANDS.map((name) => opened(ALL_COMMANDS.get(name)!)),
+  ...[SENTINEL_INFO_COMMAND, ROLE_COMMAND].map((command) => opened({ where: "here", command })),
+  // Its subcommands that reach other connections need a login.
+  { where: "here", command: CLIENT_COMMAND } as const,
+].map((row) => [row.command.name, row]));
+
+/** Anybody may connect, so a connection gets little memory. */
+const LIMITS = {
+  requestBytes: 4 * SMALL_BYTES,
+  subscriptionBytes: SMALL_BYTES,
+  unreadBytes: 64 * SMALL_BYTES,
+};
+
+/** It has the users of the Redis port, and connections of its own. Stop it before that port. */
+export function startSentinelPort(redis: FrontEnd, sockets: Sockets, address: Address): Promise<FrontEnd> {
+  const { clock, random, log } = redis.world;
+  const { name, discover, hasOthers } = redis.sentinel.options;
+  return FrontEnd.start({
+    clock,
+    random,
+    log,
+    sockets,
+    address,
+    accounts: redis.accounts,
+    keyspaceEvents: redis.keyspaceEvents,
+    process: redis.process,
+    commands: COMMANDS,
+    limits: { ...LIMITS, connections: redis.limits.connections },
+    sentinel: { name, discover, hasOthers, identity: "sentinel" },
+  });
+}

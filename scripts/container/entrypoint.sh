@@ -1,0 +1,85 @@
+#!/bin/sh
+# The image's entry point, which `kv entrypoint` runs. It takes kv's commands, and those of the images of Redis and Valkey.
+#
+#   kv entrypoint [--same-user] WORDS...
+#
+# KV_SELF is the path of kv. KV_VOLUME is the image's volume, and is unset outside the image.
+set -eu
+
+# The images of Redis and Valkey run their servers as this user, so their volumes and mounted files belong to it.
+redis_user=999
+kv_user=65534
+
+may_change_user=${KV_VOLUME:+yes}
+if [ "${1:-}" = --same-user ]; then
+  may_change_user=
+  shift
+fi
+# A container may have been started as another user, or without the capability to change it.
+if [ -n "$may_change_user" ]; then
+  [ "$(id -u)" = 0 ] && setpriv --reuid=$kv_user --regid=$kv_user --clear-groups true 2>/dev/null || may_change_user=
+fi
+
+# give USER PATH TESTS...: what `find` selects goes to the user. A file that is mounted read-only stays as it is.
+give() {
+  user=$1
+  path=$2
+  shift 2
+  [ -z "$may_change_user" ] || find "$path" -xdev "$@" -exec chown -h "$user:$user" {} + 2>/dev/null || true
+}
+
+# run_as USER ARGUMENTS...: replaces this shell by kv. It keeps the groups that the container was given.
+run_as() {
+  user=$1
+  shift
+  [ -n "$may_change_user" ] || exec "$KV_SELF" "$@"
+  groups=$(id -G | tr ' ' '\n' | sed "s/^0$/$user/" | paste -s -d ,)
+  exec setpriv --reuid="$user" --regid="$user" --groups="$groups" "$KV_SELF" "$@"
+}
+
+run_as_redis() {
+  case ${1:-} in
+    -v | --version) exec "$KV_SELF" --version ;;
+  esac
+  give $redis_user "${KV_VOLUME:-}" ! -user $redis_user
+  # Valkey's image splits this variable into words, too.
+  # shellcheck disable=SC2086
+  run_as $redis_user server --redis-defaults "$@" ${VALKEY_EXTRA_FLAGS:-}
+}
+
+run_as_kv() {
+  # The default command of earlier images was kv up. It stays that for a volume which has its data.
+  if [ "$*" = 'server --http 0.0.0.0:9780 --insecure' ] && [ -d kv-data ]; then
+    shift
+    set -- up --redis 0.0.0.0:6379 "$@"
+  fi
+  user=$kv_user
+  if [ -n "$may_change_user" ]; then
+    owner=$(stat -c %u "$KV_VOLUME/kv-server" 2>/dev/null || stat -c %u "$KV_VOLUME")
+    [ "$owner" != $redis_user ] || user=$redis_user
+  fi
+  # Root owns a directory that the engine has made for a bind mount, and the files of a server that a shell has started.
+  if [ "${1:-}" = server ]; then
+    give $user "${KV_VOLUME:-}" -user 0 '(' -path "${KV_VOLUME:-}" -o -name '*.rdb' -o -name '*.aof' \
+      -o -path '*/appendonlydir*' -o -path '*/kv-server*' ')'
+  fi
+  run_as $user "$@"
+}
+
+case ${1:-} in
+  redis-server | valkey-server)
+    shift
+    run_as_redis "$@"
+    ;;
+  redis-sentinel | valkey-sentinel)
+    echo "kv: kv server is its own Sentinel. Remove this service, and give the servers --peers and --sentinel-port 26379" >&2
+    exit 2
+    ;;
+  # kv's own flags may stand before its command. Any other flag begins a command line of Redis.
+  -h | --help* | --version | --addr* | --cfg* | --tls | --tls=* | --output* | --timeout-ms* | --log-level* | --insecure)
+    run_as_kv "$@"
+    ;;
+  -* | *.conf) run_as_redis "$@" ;;
+  */* | sh | bash | env | sleep | tail | chown | kv | redis-* | valkey-* | docker-entrypoint.sh) exec "$@" ;;
+  *) run_as_kv "$@" ;;
+esac

@@ -1,0 +1,41 @@
+/** A lone `kv server` for the clients of Sentinel and of Redis Cluster. long/clients_test.ts has real libraries. */
+
+import { assertEquals, assertMatch } from "@std/assert";
+import { freePort } from "./harness/ports.ts";
+import { runKv, TempDirectory } from "./harness/process.ts";
+import { ServerMachine } from "./harness/servers.ts";
+import { redisReplies } from "./redis/inline.ts";
+
+Deno.test("clients: a lone server names itself, with the port for the client's kind of connection", async () => {
+  await using directory = await TempDirectory.make();
+  const certs = `${directory.path}/certs`;
+  for (const kind of ["ca", "node"]) assertEquals((await runKv(["cert", kind, "--dir", certs])).code, 0);
+  const [port, tlsPort, sentinelPort] = [1, 2, 3].map(() => freePort());
+  await using server = new ServerMachine([
+    ...["--dir", directory.path, "--bind", "127.0.0.1", "--port", `${port}`, "--requirepass", "secret"],
+    ...["--tls-port", `${tlsPort}`, "--tls-auth-clients", "no"],
+    ...["--tls-cert-file", `${certs}/node/tls.crt`, "--tls-key-file", `${certs}/node/tls.key`],
+    ...["--sentinel-port", `${sentinelPort}`, "--cluster-enabled", "yes"],
+  ]);
+  assertMatch(await server.ask("AUTH secret", "CLUSTER SLOTS"), new RegExp(` 127.0.0.1 :${port} `));
+  const overTls = { address: `127.0.0.1:${tlsPort}`, ca: Deno.readTextFileSync(`${certs}/ca.crt`) };
+  assertMatch(
+    await redisReplies(overTls, "AUTH secret", "CLUSTER SLOTS"),
+    new RegExp(` 127.0.0.1 :${tlsPort} `),
+  );
+  assertMatch(
+    await redisReplies(`127.0.0.1:${sentinelPort}`, "PING", "SENTINEL get-master-addr-by-name mymaster"),
+    new RegExp(`^\\+PONG .* 127.0.0.1 \\S+ ${port}$`),
+  );
+  assertMatch(await server.ask("AUTH secret", "SENTINEL masters"), /^\+OK -ERR unknown command/);
+  await server.stop();
+});
+
+Deno.test("clients: a node of a Redis Cluster does not start as kv, nor a Sentinel port that is the Redis port", async () => {
+  await using directory = await TempDirectory.make();
+  const port = `${freePort()}`;
+  const command = ["server", "--dir", directory.path, "--port", port];
+  Deno.writeTextFileSync(`${directory.path}/nodes.conf`, "vars currentEpoch 3 lastVoteEpoch 0\n");
+  assertMatch((await runKv([...command, "--cluster-enabled", "yes"])).err, /nodes\.conf .* kv import/);
+  assertMatch((await runKv([...command, "--sentinel-port", port])).err, new RegExp(`:${port}\\b`));
+});
