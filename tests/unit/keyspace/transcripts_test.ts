@@ -23,7 +23,8 @@ Deno.test("every command that kv runs succeeds in a transcript", () => {
   );
   const missing = [...ALL_COMMANDS].flatMap(([name, { command }]) =>
     // A standalone Redis has no SENTINEL or CLUSTER, and gives no reply to SHUTDOWN, and many to MONITOR. RDB files need a real process.
-    covered.has(name) || /^(shutdown|monitor|save|bgsave|sync|replconf)$/.test(name) ||
+    // FAILOVER succeeds only with replicas.
+    covered.has(name) || /^(shutdown|monitor|save|bgsave|sync|replconf|failover)$/.test(name) ||
       ["refused", "sentinel", "cluster"].includes(command.group)
       ? []
       : [name]
