@@ -1,6 +1,7 @@
-/** Gives a master its archiver, on the real store and disk. */
+/** Opens a server's archive, and gives a master its archiver, on the real store and disk. */
 
 import { resolve } from "node:path";
+import type { ConsoleArchive } from "../core/console/archive_timeline.ts";
 import type { ArchiverHost, HostedArchiver } from "../core/master/archiving.ts";
 import type { Config } from "../core/platform/config.ts";
 import type { World } from "../core/platform/ports.ts";
@@ -16,26 +17,15 @@ export async function archiverOf(
   world: World,
   directory?: string,
 ): Promise<((host: ArchiverHost) => HostedArchiver) | undefined> {
-  if (config.archive === "off") return undefined;
-  const [
-    { Archiver },
-    { ARCHIVER_LIMITS },
-    { openArchive },
-    { hasScheme },
-    { openNameless },
-    { environment },
-  ] = await Promise.all([
+  const configured = await archiveOf(config);
+  if (configured === undefined) return undefined;
+  const { archive } = configured;
+  const [{ Archiver }, { ARCHIVER_LIMITS }, { openNameless }, { environment }] = await Promise.all([
     import("../core/archive/archiver/archiver.ts"),
     import("../core/archive/archiver/parts.ts"),
-    import("../core/archive/open.ts"),
-    import("../core/archive/store/location.ts"),
     import("../core/platform/disk.ts"),
     import("../core/platform/system.ts"),
   ]);
-  // The status shows the URL to commands that run in other directories.
-  const isPath = !hasScheme(config.archive) && !/^s3:/i.test(config.archive);
-  const url = isPath ? resolve(config.archive) : config.archive;
-  const archive = openArchive(url, config.archiveKey === "off" ? undefined : config.archiveKey);
   const scratch = {
     open: () => openNameless(directory),
     spareBytes: () =>
@@ -43,4 +33,17 @@ export async function archiverOf(
   };
   const parts = { ...world, archive, scratch, keepMs: config.archiveKeep, limits: ARCHIVER_LIMITS };
   return (host) => new Archiver(parts, host);
+}
+
+/** The archive of the settings, if they have one. It reads the key file, but does not contact the store. */
+export async function archiveOf(config: Config): Promise<ConsoleArchive | undefined> {
+  if (config.archive === "off") return undefined;
+  const [{ openArchive }, { hasScheme }] = await Promise.all([
+    import("../core/archive/open.ts"),
+    import("../core/archive/store/location.ts"),
+  ]);
+  // The status and the console show these paths to commands that run in other directories.
+  const isPath = !hasScheme(config.archive) && !/^s3:/i.test(config.archive);
+  const keyFile = config.archiveKey === "off" ? undefined : resolve(config.archiveKey);
+  return { archive: openArchive(isPath ? resolve(config.archive) : config.archive, keyFile), keyFile };
 }

@@ -2,7 +2,7 @@
 
 import type { Credentials } from "../core/cluster/credentials.ts";
 import type { NodeRole } from "../core/cluster/registry.ts";
-import { archiverOf } from "./archiver.ts";
+import { archiveOf, archiverOf } from "./archiver.ts";
 import {
   type Command,
   type Context,
@@ -322,7 +322,8 @@ export async function openMonitor(
   const address = parseAddress(text, { defaultPort: HTTP_PORT, isEncrypted });
   checkProtected(address, flags, isEncrypted || server?.password !== undefined);
   const { Monitor } = await import("./monitor/http.ts");
-  return await Monitor.open({ address, servers, cluster, tls: config.tls, certificates, server });
+  const archive = () => archiveOf(config);
+  return await Monitor.open({ address, servers, cluster, tls: config.tls, certificates, server, archive });
 }
 
 export function announcePage(monitor: Monitor | undefined, io: Io): void {

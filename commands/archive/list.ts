@@ -12,15 +12,14 @@ import { systemClock } from "../../core/platform/system.ts";
 import { printable } from "../../core/platform/text.ts";
 
 const ROWS = 20;
+/** A listing of so many objects takes some seconds. */
+const CHECKED_OBJECTS_MAX = 20_000;
 
 export async function list(context: Context, url: string | undefined): Promise<number> {
   const { io, flags } = context;
   const catalog = await openCatalog(context, url);
-  const timeline = await timelineOf(
-    catalog,
-    await windowOf(context, catalog),
-    flags.integer("limit") ?? ROWS,
-  );
+  const detail = { pointsMax: flags.integer("limit") ?? ROWS, checkedObjectsMax: CHECKED_OBJECTS_MAX };
+  const timeline = await timelineOf(catalog, await windowOf(context, catalog), detail);
   const command = restoreCommand(timeline.url, "CUT", flags.text("archive-key"));
   printResult(
     context,

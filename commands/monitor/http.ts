@@ -2,7 +2,7 @@
 
 import process from "node:process";
 import type { Credentials } from "../../core/cluster/credentials.ts";
-import { ConsoleRoutes } from "../../core/console/routes.ts";
+import { type ConsoleOptions, ConsoleRoutes } from "../../core/console/routes.ts";
 import type { HttpReply, HttpRequest } from "../../core/console/http.ts";
 import { HttpListener } from "./listener.ts";
 import { type Monitored, type Source, sourceOf } from "./sources.ts";
@@ -32,6 +32,7 @@ interface MonitorOptions {
   /** Those of the only server, so that both ports switch to new files together. Absent: the monitor reads `tls` itself. */
   readonly certificates?: Certificates | undefined;
   readonly server?: ServerLogin | undefined;
+  readonly archive?: ConsoleOptions["archive"];
 }
 
 /** Serves until it is closed. With TLS, everything but the health checks needs a user's token. */
@@ -50,6 +51,7 @@ export class Monitor {
       password: options.server?.password ??
         (this.#certificates === undefined ? passwordOfEnvironment() : undefined),
       cluster: options.cluster,
+      archive: options.archive,
       ownAddresses: () => [options.address, ...this.#sources.map(({ address }) => address)],
       redis: () => this.#sources.find(({ redis }) => redis !== undefined)?.redis,
       certificates: this.#certificates,

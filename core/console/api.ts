@@ -215,3 +215,35 @@ export interface LargeKeys {
   /** Absent at the end. */
   readonly next?: { readonly db: number; readonly slot: number; readonly position: number } | undefined;
 }
+
+/** A cut of the archive. `writes` and `deletes` are running sums. */
+export interface ArchiveMoment {
+  readonly cut: number;
+  readonly atMs: number;
+  readonly keys: number;
+  readonly writes: number;
+  readonly deletes: number;
+}
+
+/**
+ * `/console/archive.json?length=MS&end=MS&cut=N`, or null if the server has no archive. By default the timeline ends at
+ * the last moment, and begins at the first.
+ */
+export interface ArchiveTimeline {
+  readonly url: string;
+  readonly nowMs: number;
+  /** Of the whole archive. */
+  readonly first: ArchiveMoment;
+  readonly last: ArchiveMoment;
+  /** Oldest first. */
+  readonly points: readonly ArchiveMoment[];
+  readonly marks: readonly { readonly name: string; readonly moment: ArchiveMoment }[];
+  readonly gaps: readonly {
+    readonly before: ArchiveMoment;
+    readonly after: ArchiveMoment;
+    readonly isBreak: boolean;
+  }[];
+  readonly problems: readonly string[];
+  /** The moment that `cut` names. */
+  readonly chosen?: { readonly moment: ArchiveMoment; readonly command: string } | undefined;
+}

@@ -8,6 +8,8 @@ import style from "./page/style.css" with { type: "text" };
 import overviewStyle from "./page/overview.css" with { type: "text" };
 import keysStyle from "./page/keys.css" with { type: "text" };
 import diagnosisStyle from "./page/diagnosis.css" with { type: "text" };
+import archiveStyle from "./page/archive.css" with { type: "text" };
+import archive from "./page/archive.js" with { type: "text" };
 import bytes from "./page/bytes.js" with { type: "text" };
 import chart from "./page/chart.js" with { type: "text" };
 import charts from "./page/charts.js" with { type: "text" };
@@ -25,10 +27,12 @@ import poll from "./page/poll.js" with { type: "text" };
 import ring from "./page/ring.js" with { type: "text" };
 import servers from "./page/servers.js" with { type: "text" };
 import table from "./page/table.js" with { type: "text" };
+import timeline from "./page/timeline.js" with { type: "text" };
 import value from "./page/value.js" with { type: "text" };
 import type { HttpReply } from "./http.ts";
 
 const SCRIPTS = {
+  archive,
   bytes,
   chart,
   charts,
@@ -46,6 +50,7 @@ const SCRIPTS = {
   ring,
   servers,
   table,
+  timeline,
   value,
   uplot: uplotScript,
 };
@@ -60,7 +65,10 @@ export const ASSETS: ReadonlyMap<string, HttpReply> = new Map([
   ["/console/icon.svg", fileOf("image/svg+xml", icon)],
   [
     "/console/style.css",
-    fileOf("text/css", [uplotStyle, style, overviewStyle, keysStyle, diagnosisStyle].join("\n")),
+    fileOf(
+      "text/css",
+      [uplotStyle, style, overviewStyle, keysStyle, diagnosisStyle, archiveStyle].join("\n"),
+    ),
   ],
   ...Object.entries(SCRIPTS).map(([name, text]) =>
     [`/console/${name}.js`, fileOf("text/javascript", text)] as const

@@ -1,5 +1,6 @@
 /** The console's routes: its page, the state of the cluster, and keys. None of them changes anything. */
 
+import { ArchiveTimelines, type OpenArchive } from "./archive_timeline.ts";
 import { ASSETS } from "./assets.ts";
 import type { RedisEndpoint } from "./connect_lines.ts";
 import { diagnosisOf } from "./diagnosis.ts";
@@ -38,6 +39,7 @@ export interface ConsoleOptions {
   readonly ownAddresses: () => readonly Address[];
   readonly redis: () => RedisEndpoint | undefined;
   readonly certificates: Certificates | undefined;
+  readonly archive?: OpenArchive | undefined;
   /** Guards the keys, in place of users' tokens. */
   readonly password: string | undefined;
   /** Those of `kv server`, with which the console reaches the cluster. */
@@ -54,11 +56,13 @@ const STATUSES: { readonly [Code in ErrorCode]?: number } = {
 
 export class ConsoleRoutes {
   readonly #recorder: Recorder;
+  readonly #timelines: ArchiveTimelines;
   /** Made when a page first asks for keys. */
   #accounts: Accounts | undefined;
 
   constructor(private readonly options: ConsoleOptions) {
     this.#recorder = new Recorder(options.world.clock, () => this.#connect());
+    this.#timelines = new ArchiveTimelines(options.world.clock, options.archive);
   }
 
   /** Undefined: the path is not the console's. With TLS, the caller has checked that the token is a user's. */
@@ -94,7 +98,7 @@ export class ConsoleRoutes {
     this.#accounts?.close();
   }
 
-  async #document(request: HttpRequest, token: string): Promise<object | undefined> {
+  async #document(request: HttpRequest, token: string): Promise<object | null | undefined> {
     const { past } = this.#recorder;
     const { clock } = this.options.world;
     const query = new Query(request.search);
@@ -123,6 +127,8 @@ export class ConsoleRoutes {
         // A page that opens asks for the overview at the same time, so this costs no further status.
         if (query.text("from") === "0") await this.#recorder.status();
         return past.history(query.number("from", Number.MAX_SAFE_INTEGER), clock.wallMs());
+      case "/console/archive.json":
+        return await this.#timelines.read(query);
       case "/console/diagnosis.json":
         return await diagnosisOf(await this.#account(request, token));
       case "/console/large.json":

@@ -4,8 +4,6 @@ import { holesIn, lostEnds, lostParts } from "./holes.ts";
 import type { Moment } from "../format/log.ts";
 import type { Catalog, Gap, MarkedMoment } from "../reading/catalog.ts";
 
-/** A listing of so many objects takes some seconds. */
-const CHECKED_OBJECTS_MAX = 20_000;
 /** So many headers are read for each point that is shown, and so many at once. */
 const PROBES_PER_POINT = 3;
 const PROBES_AT_ONCE = 8;
@@ -32,6 +30,14 @@ export interface Window {
   readonly untilMs: number;
 }
 
+/** Bounds the work. */
+export interface Detail {
+  /** Marks and gaps may add more. */
+  readonly pointsMax: number;
+  /** So many of the window's newest log objects are looked for. */
+  readonly checkedObjectsMax: number;
+}
+
 /** The moments at which the window begins and ends, or the nearest ones outside it. */
 export async function momentsAround(
   catalog: Catalog,
@@ -43,7 +49,11 @@ export async function momentsAround(
 }
 
 /** The points lie closer where much was written or deleted, so that a burst stands out with the cut before it. */
-export async function timelineOf(catalog: Catalog, window: Window, pointsMax: number): Promise<Timeline> {
+export async function timelineOf(
+  catalog: Catalog,
+  window: Window,
+  { pointsMax, checkedObjectsMax }: Detail,
+): Promise<Timeline> {
   const [from, to] = await momentsAround(catalog, window);
   const events = await catalog.events(from);
   const marks = events.marks.filter(({ cut }) => cut <= to.cut);
@@ -56,7 +66,7 @@ export async function timelineOf(catalog: Catalog, window: Window, pointsMax: nu
   ];
   const weight = weightWithin(from, to);
   const probed = await probe(catalog, inOrder(pinned), weight, PROBES_PER_POINT * pointsMax);
-  const checkedFrom = Math.max(from.cut, to.cut - CHECKED_OBJECTS_MAX);
+  const checkedFrom = Math.max(from.cut, to.cut - checkedObjectsMax);
   const holes = await holesIn(catalog, checkedFrom, to.cut);
   const others = events.losses.filter((loss) => !holes.some(({ object }) => object === loss.object));
   return {

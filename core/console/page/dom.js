@@ -102,6 +102,25 @@ export function onButton(parent, act) {
   });
 }
 
+/** A line to copy, for an element with {@link copyOnClick}. @param {string} title @param {string} text */
+export function snippet(title, text) {
+  const button = html("button", { type: "button", "aria-label": `Copy: ${title}` }, "Copy");
+  return html("div.snippet", {}, html("h3", {}, title), button, html("pre", {}, text));
+}
+
+/** Without TLS, only localhost has the clipboard. Elsewhere the line is selected, for the user to copy. @param {Element} parent */
+export function copyOnClick(parent) {
+  onButton(parent, async (button) => {
+    const line = /** @type {Element} */ (button.nextElementSibling);
+    try {
+      await navigator.clipboard.writeText(line.textContent ?? "");
+      button.textContent = "Copied";
+    } catch {
+      getSelection()?.selectAllChildren(line);
+    }
+  });
+}
+
 const COLORS = 10;
 
 /** The class that sets `--color` to a node's colour. @param {number} color */

@@ -62,3 +62,8 @@ export function duration(ms) {
 export function clock(atMs) {
   return new Date(atMs).toTimeString().slice(0, 8);
 }
+
+/** `Mar 1, 14:02:07`, in the browser's zone. @param {number} atMs */
+export function dayAndClock(atMs) {
+  return `${new Date(atMs).toLocaleDateString("en", { month: "short", day: "numeric" })}, ${clock(atMs)}`;
+}

@@ -1,6 +1,7 @@
 /** The console's page: switches between its views, and runs the polls that the visible one needs. */
 
 /** @import { Overview } from "../api.ts" */
+import { archivePoll } from "./archive.js";
 import { chartsPoll, markEvents } from "./charts.js";
 import { diagnosisPoll } from "./diagnosis.js";
 import { find } from "./dom.js";
@@ -50,6 +51,7 @@ function route() {
   chartsPoll.restart(isVisible && atOverview);
   diagnosisPoll.restart(isVisible && view() === "diagnosis");
   wantScan(isVisible && view() === "diagnosis");
+  archivePoll.restart(isVisible && view() === "archive");
   listPoll.restart(isVisible && atKeys);
   keyPoll.restart(isVisible && atKeys && here().key !== "");
 }

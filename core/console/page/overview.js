@@ -1,7 +1,7 @@
 /** The first view, without its charts: the verdict, the totals, the events, and how to connect. */
 
 /** @import { Overview } from "../api.ts" */
-import { find, html, onButton, update } from "./dom.js";
+import { copyOnClick, find, html, snippet, update } from "./dom.js";
 import { clock, compact, count, integer, latency } from "./format.js";
 import { showRing } from "./ring.js";
 import { showServers } from "./servers.js";
@@ -29,18 +29,7 @@ export function showOverview(overview) {
   showServers(overview);
   showRing(overview);
   showEvents(overview);
-  update(
-    find("#connect"),
-    ...overview.connect.map(({ title, text }) =>
-      html(
-        "div.snippet",
-        {},
-        html("h3", {}, title),
-        html("button", { type: "button", "aria-label": `Copy: ${title}` }, "Copy"),
-        html("pre", {}, text),
-      )
-    ),
-  );
+  update(find("#connect"), ...overview.connect.map(({ title, text }) => snippet(title, text)));
   update(find("#version"), `kv ${overview.version}`);
 }
 
@@ -101,13 +90,4 @@ function showEvents({ events, nowMs }) {
   );
 }
 
-// Without TLS, only localhost has the clipboard. Elsewhere the line is selected, for the user to copy.
-onButton(find("#connect"), async (button) => {
-  const line = /** @type {Element} */ (button.nextElementSibling);
-  try {
-    await navigator.clipboard.writeText(line.textContent ?? "");
-    button.textContent = "Copied";
-  } catch {
-    getSelection()?.selectAllChildren(line);
-  }
-});
+copyOnClick(find("#connect"));

@@ -8,6 +8,8 @@ export const PERIODS_MS = {
   list: 5000,
   key: 1000,
   diagnosis: 3000,
+  /** Each of these reads up to 200 headers from the store. */
+  archive: 15_000,
   /** Between two steps of the one scan for large keys. */
   scan: 20,
 };

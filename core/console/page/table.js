@@ -1,4 +1,4 @@
-/** The tables of the third view. At phone width the style sheet turns their rows into cards, which use `data-label`. */
+/** The tables of the diagnosis and the archive. At phone width the style sheet turns their rows into cards, which use `data-label`. */
 
 import { inline } from "./bytes.js";
 import { find, html, update } from "./dom.js";

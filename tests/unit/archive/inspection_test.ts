@@ -49,7 +49,7 @@ Deno.test("timeline: a burst of deletes stands out with the cut before it, after
   const { points, problems } = await timelineOf(
     await written.catalog(),
     { fromMs: 0, untilMs: Infinity },
-    20,
+    { pointsMax: 20, checkedObjectsMax: 2000 },
   );
   const cuts = points.map(({ cut }) => cut);
   assertEquals([cuts.length, cuts[0], cuts.at(-1), cuts[cuts.indexOf(1077) - 1], problems], [
