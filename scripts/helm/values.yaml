@@ -18,6 +18,27 @@ tlsSecret: ""
 # 0: no Sentinel. null: the Redis port also answers as a Sentinel.
 sentinelPort: 26379
 
+# The continuous archive, from which any second can be restored. commands/manual/archive.md explains it.
+archive:
+  # s3://BUCKET/PREFIX, of this cluster alone. Empty: no archive.
+  url: ""
+  keep: 7d
+  # A Secret with the key "archive.key". Without one, the archive is not encrypted.
+  keySecret: ""
+  # Set the region for AWS, or the endpoint for another store.
+  region: ""
+  endpoint: ""
+  # A Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY; or a role that trusts the pods' service account.
+  credentialsSecret: ""
+  roleArn: ""
+  # A ConfigMap with ca.crt, if the store has a CA of its own.
+  caConfigMap: ""
+  # The archive from which a new cluster gets its data. It is ignored if the volumes have data.
+  restoreFrom: ""
+
+# Empty: the namespace's default.
+serviceAccountName: ""
+
 # More directives and flags of kv server, such as [--notify-keyspace-events, Ex].
 args: []
 

@@ -1,5 +1,11 @@
 {{- if and (ne (int .Values.replicas) 1) (lt (int .Values.replicas) 3) }}{{ fail "replicas must be 1, or at least 3" }}{{ end }}
 {{- $scheme := ternary "HTTP" "HTTPS" (empty .Values.tlsSecret) }}
+{{- $archive := .Values.archive | default dict }}
+{{- range compact (list $archive.url $archive.restoreFrom) }}
+{{- if not (hasPrefix "s3://" .) }}{{ fail "archive.url and archive.restoreFrom must be s3://BUCKET/PREFIX" }}{{ end }}
+{{- if not (or $archive.region $archive.endpoint) }}{{ fail "set archive.region for AWS, or archive.endpoint" }}{{ end }}
+{{- if not (or $archive.credentialsSecret $archive.roleArn) }}{{ fail "set archive.credentialsSecret or archive.roleArn" }}{{ end }}
+{{- end }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -18,6 +24,9 @@ spec:
       labels: {{- include "kv.labels" . | nindent 8 }}
     spec:
       terminationGracePeriodSeconds: 60
+      {{- with .Values.serviceAccountName }}
+      serviceAccountName: {{ quote . }}
+      {{- end }}
       automountServiceAccountToken: false
       enableServiceLinks: false
       imagePullSecrets: {{ toJson .Values.imagePullSecrets }}
@@ -53,6 +62,16 @@ spec:
             {{- if not (kindIs "invalid" .Values.sentinelPort) }}
             - --sentinel-port={{ int .Values.sentinelPort }}
             {{- end }}
+            {{- with $archive.url }}
+            - {{ print "--archive=" . | quote }}
+            - {{ print "--archive-keep=" ($archive.keep | default "7d") | quote }}
+            {{- end }}
+            {{- if $archive.keySecret }}
+            - --archive-key=/archive-key/archive.key
+            {{- end }}
+            {{- with $archive.restoreFrom }}
+            - {{ print "--restore-from=" . | quote }}
+            {{- end }}
             {{- range .Values.args }}
             - {{ kindIs "float64" . | ternary (toJson .) . | quote }}
             {{- end }}
@@ -64,6 +83,22 @@ spec:
             {{- if .Values.tlsSecret }}
             - { name: KV_TLS, value: /tls }
             {{- end }}
+            {{- with $archive.region }}
+            - { name: AWS_REGION, value: {{ quote . }} }
+            {{- end }}
+            {{- with $archive.endpoint }}
+            - { name: AWS_ENDPOINT_URL, value: {{ quote . }} }
+            {{- end }}
+            {{- with $archive.roleArn }}
+            - { name: AWS_ROLE_ARN, value: {{ quote . }} }
+            - { name: AWS_WEB_IDENTITY_TOKEN_FILE, value: /archive-identity/token }
+            {{- end }}
+            {{- if $archive.caConfigMap }}
+            - { name: AWS_CA_BUNDLE, value: /archive-ca/ca.crt }
+            {{- end }}
+          {{- with $archive.credentialsSecret }}
+          envFrom: [{ secretRef: { name: {{ quote . }} } }]
+          {{- end }}
           ports:
             - { name: redis, containerPort: 6379 }
             - { name: http, containerPort: 9780 }
@@ -93,10 +128,29 @@ spec:
             {{- if .Values.tlsSecret }}
             - { name: tls, mountPath: /tls, readOnly: true }
             {{- end }}
+            {{- if $archive.keySecret }}
+            - { name: archive-key, mountPath: /archive-key, readOnly: true }
+            {{- end }}
+            {{- if $archive.roleArn }}
+            - { name: archive-identity, mountPath: /archive-identity, readOnly: true }
+            {{- end }}
+            {{- if $archive.caConfigMap }}
+            - { name: archive-ca, mountPath: /archive-ca, readOnly: true }
+            {{- end }}
       volumes:
         - { name: tmp, emptyDir: {} }
         {{- with .Values.tlsSecret }}
         - { name: tls, secret: { secretName: {{ quote . }} } }
+        {{- end }}
+        {{- with $archive.keySecret }}
+        - { name: archive-key, secret: { secretName: {{ quote . }} } }
+        {{- end }}
+        {{- if $archive.roleArn }}
+        - name: archive-identity
+          projected: { sources: [{ serviceAccountToken: { audience: sts.amazonaws.com, path: token } }] }
+        {{- end }}
+        {{- with $archive.caConfigMap }}
+        - { name: archive-ca, configMap: { name: {{ quote . }} } }
         {{- end }}
   volumeClaimTemplates:
     - metadata: { name: data }

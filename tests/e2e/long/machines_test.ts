@@ -112,10 +112,12 @@ networkTest("machines: the services of the compose file", import.meta.url, async
     'mount --bind "$0" /etc/hosts && exec "$@"',
     hostsFile,
   ];
+  const archive = stack.use(await TempDirectory.make()).path;
   const containers: KvProcess[] = [];
   for (const [name, { command }] of Object.entries(services)) {
     const cwd = stack.use(await TempDirectory.make()).path;
-    containers.push(stack.use(new KvProcess(command.split(" "), { cwd, via: inside(name) })));
+    const words = command.replace("${KV_ARCHIVE:-/archive}", archive).split(" ");
+    containers.push(stack.use(new KvProcess(words, { cwd, via: inside(name) })));
   }
   const replies = (command: string, wanted: string) =>
     settles(
@@ -135,6 +137,10 @@ networkTest("machines: the services of the compose file", import.meta.url, async
   );
   await containers[0]!.kill();
   await replies("GET a", "$1 7");
+  await replies("SET a 8", "+OK");
+  await settles("the archive has the write", async () => {
+    assertMatch((await runKv(["history", "a"], { via: inside("kv2") })).out, /\t8\n$/);
+  }, 2000);
 });
 
 networkTest("machines: protected mode", import.meta.url, async (network) => {
