@@ -36,6 +36,7 @@ import { ROUTER_MUTANTS } from "./router.ts";
 import { SICK_MUTANTS } from "./sick.ts";
 import { TRANSACTION_MUTANTS } from "./transactions.ts";
 import { FEATURE_MUTANTS } from "./features.ts";
+import { ARCHIVE_READING_MUTANTS } from "./archive_reading.ts";
 import { ARCHIVER_MUTANTS } from "./archiver.ts";
 import { BACKUP_MUTANTS } from "./backups.ts";
 import { RESTORE_MUTANTS } from "./restores.ts";
@@ -64,6 +65,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...EVICTION_MUTANTS,
   ...BACKUP_MUTANTS,
   ...ARCHIVER_MUTANTS,
+  ...ARCHIVE_READING_MUTANTS,
   ...RESTORE_MUTANTS,
   ...FEATURE_MUTANTS,
   ...MEMORY_MUTANTS,
