@@ -8,7 +8,7 @@ const PROJECT = `${import.meta.dirname}/../../../`;
 const BINARY = Deno.env.get("KV_BIN");
 const CACHE = Deno.env.get("KV_BIN_CACHE");
 /** The packed executable unpacks itself once per test run, and not into the user's cache. */
-const BINARY_ENV: Record<string, string> = CACHE === undefined ? {} : { XDG_CACHE_HOME: CACHE };
+export const BINARY_ENV: Record<string, string> = CACHE === undefined ? {} : { XDG_CACHE_HOME: CACHE };
 
 export const kvProgram = BINARY ?? `${PROJECT}scripts/kv`;
 
