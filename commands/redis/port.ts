@@ -30,6 +30,7 @@ import type { ProcessFacts } from "../../core/frontend/session.ts";
 import { startFrontEnd, type StartOptions } from "../../core/frontend/start.ts";
 import { clientTransport } from "../../core/rpc/client.ts";
 import { presentToken, type Token } from "../../core/rpc/options.ts";
+import { databases } from "../../core/rpc/messages.ts";
 import { redis } from "../../core/rpc/server_messages.ts";
 import { KEEPALIVE_MS, type SocketOptions, tcpSockets } from "../../core/rpc/sockets.ts";
 import type { ServerTransport } from "../../core/rpc/transport.ts";
@@ -318,10 +319,18 @@ export class RedisPort {
   }
 }
 
+/** What INFO, DBSIZE, SCAN and their relatives ask. */
+const LOCAL_CALLS = [databases.scan, databases.sizes, databases.usage].map(({ path }) => path);
+
 /** Commands for a node of this process need no socket and no encoding. */
 function withShortcut(transport: Transport, local: LocalNodes, token: Token): Transport {
   return {
     ...transport,
+    call(to, method, request, timeoutMs) {
+      const node = LOCAL_CALLS.includes(method.path) ? local.get(to) : undefined;
+      return node?.localCall(method, request, timeoutMs, presentToken(token)) ??
+        transport.call(to, method, request, timeoutMs);
+    },
     stream(to, method, replies) {
       const node = method.path === redis.run.path ? local.get(to) : undefined;
       return node?.localStream(method, replies, presentToken(token)) ?? transport.stream(to, method, replies);

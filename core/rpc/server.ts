@@ -35,7 +35,15 @@ import {
 import { Admission } from "./admission.ts";
 import { acceptConnections, type Connections, DRAIN_TIMEOUT_MS } from "./connections.ts";
 import { DirectServer } from "./direct_server.ts";
-import { asKvError, PlainStatus, Status, UnauthenticatedError, unknownMethod } from "./errors.ts";
+import {
+  asKvError,
+  connectionLost,
+  PlainStatus,
+  Status,
+  TIMED_OUT,
+  UnauthenticatedError,
+  unknownMethod,
+} from "./errors.ts";
 import { DIRECT_PATHS } from "./frames.ts";
 import { http2Entrance } from "./http2_server.ts";
 import { LocalStream } from "./local_stream.ts";
@@ -92,6 +100,7 @@ export class RpcServer implements Services {
   readonly #direct = new Map<string, (wire: ServerWire, origin: Origin) => void>();
   /** By path. */
   readonly #streamHandlers = new Map<string, unknown>();
+  readonly #unaryHandlers = new Map<string, unknown>();
   #localStreams = 0;
   /** Calls and streams whose reply has not been sent completely. */
   #openCalls = 0;
@@ -122,6 +131,7 @@ export class RpcServer implements Services {
       if (call.cancelled) ended();
       else call.once(ENDED, ended);
     };
+    this.#unaryHandlers.set(method.path, handler);
     this.#register(method.path, byGrpc, "unary");
     this.#direct.set(method.path, (wire, origin) => {
       let ended: Cancel | undefined;
@@ -161,6 +171,35 @@ export class RpcServer implements Services {
     const peer = this.#peerWith(token, () => undefined);
     const origin = { connection: `local stream ${++this.#localStreams}`, peer };
     return this.#begin(method, handler, origin, (hooks) => new LocalStream<Q, A>(replies, hooks)).client;
+  }
+
+  /** Like {@link localStream}, for a call. It gets the same checks as one by gRPC, and its messages are copied. */
+  async localCall<Q, A>(
+    method: Method<Q, A>,
+    request: Q,
+    timeoutMs: number,
+    token: string | undefined,
+  ): Promise<A> {
+    const handler = known(this.#unaryHandlers.get(method.path), "the method is bound") as UnaryHandler<Q, A>;
+    const { promise, resolve, reject } = Promise.withResolvers<Uint8Array>();
+    const ended = this.#serveCall(method, handler, {
+      connection: "local calls",
+      peer: this.#peerWith(token, () => undefined),
+      request: encodeMessage(method.encodeRequest, request),
+      timeoutMs,
+      reply: resolve,
+      fail: (error) => reject(asKvError(error)),
+    });
+    const cancelTimer = this.options.clock.after(
+      timeoutMs,
+      () => reject(connectionLost("the node of this process", TIMED_OUT)),
+    );
+    try {
+      return method.decodeReply(await promise);
+    } finally {
+      cancelTimer();
+      ended();
+    }
   }
 
   /** Call this after all methods are bound. */

@@ -13,6 +13,7 @@ const SERVER_KEEPALIVE: Keepalive = { periodMs: 2000, timeoutMs: 1000 };
 export interface ServerTransport extends Transport {
   /** Only after `listen` has resolved. */
   readonly localStream: RpcServer["localStream"];
+  readonly localCall: RpcServer["localCall"];
 }
 
 /** gRPC and direct streams, with TLS if there are certificates. */
@@ -29,5 +30,6 @@ export function grpcTransport(options: TransportOptions): ServerTransport {
       return listener;
     },
     localStream: (...args) => known(listening, "the transport listens").localStream(...args),
+    localCall: (...args) => known(listening, "the transport listens").localCall(...args),
   };
 }
