@@ -1,5 +1,6 @@
 /** One client connection: takes its requests in order, starts each when it may run, and bounds what it holds. */
 
+import { isReadOnlyScript } from "./commands/scripting.ts";
 import { isHttp, isQueued, refusalOf } from "./admission.ts";
 import { type Done, INTERRUPTED, type Topic, type Unit } from "../router/backend.ts";
 import { behindFailure } from "../router/errors.ts";
@@ -26,7 +27,7 @@ import {
 } from "./session.ts";
 import { MASTER_DOWN, readsData, SourceLink } from "./stale_reads.ts";
 import { UnreadLimit } from "./unread_limit.ts";
-import { type Args, mayWrite } from "../keyspace/redis/command.ts";
+import { type Args, canBlock, type CommandSpec, mayWrite } from "../keyspace/redis/command.ts";
 import { realName } from "../keyspace/redis/renames.ts";
 import { CommandError, encodeReply, type Reply } from "../keyspace/redis/reply.ts";
 import { bytesFromBinary } from "../platform/bytes.ts";
@@ -314,6 +315,7 @@ export class Connection implements ByteReceiver, ClientConnection {
     const row = named?.command.rowFor?.(args) ?? named;
     const joins = this.#subscribing > 0 && joinsSubscribing(session, row, args);
     if (this.#subscribing > 0 && !joins) return false;
+    if (row !== undefined) this.#note(row.command, args);
     let refusal = refusalOf(session, request, row);
     if (server.limits.refusesStaleReads && refusal === undefined && readsData(row!)) {
       const link = server.shared(SourceLink);
@@ -342,6 +344,14 @@ export class Connection implements ByteReceiver, ClientConnection {
     return true;
   }
 
+  /** As in Redis, a command counts as the connection's last one even if it is refused or queued. */
+  #note(command: CommandSpec, args: Args): void {
+    const { session } = this;
+    if (session.lastCommand !== command.name) session.lookups = undefined;
+    session.lastCommand = command.name;
+    session.lastSubcommand = command.subcommands && args[1]?.toLowerCase();
+  }
+
   #rowNamed(name: string): CommandRow | undefined {
     if (name === this.#name) return this.#named;
     this.#named = this.server.commands.get(realName(this.server.renames, name).toLowerCase());
@@ -355,12 +365,21 @@ export class Connection implements ByteReceiver, ClientConnection {
       (where !== "here" || mayWrite(command) || command.runsTransaction === true);
   }
 
+  /** Whether its next command waits for the end of CLIENT PAUSE. */
+  get isHeldByPause(): boolean {
+    const { args = [] } = this.#next ?? {};
+    const row = this.server.paused === "none" ? undefined : this.#rowNamed(args[0] ?? "");
+    return row !== undefined && this.#isPausedFor(row, args);
+  }
+
   #isPausedFor({ command }: CommandRow, args: Args): boolean {
     const { paused } = this.server;
     if (paused === "none" || command.ignoresPause?.(args)) return false;
-    if (paused === "all" || mayWrite(command)) return true;
+    const writes = (each: CommandSpec, words: Args) =>
+      mayWrite(each) && !isReadOnlyScript(this.session, each, words);
+    if (paused === "all" || writes(command, args)) return true;
     return command.runsTransaction === true &&
-      this.session.transaction?.queued.some(({ row }) => mayWrite(row.command)) === true;
+      this.session.transaction?.queued.some(({ row, args }) => writes(row.command, args)) === true;
   }
 
   #refuse(row: CommandRow | undefined, args: Args, text: string): void {
@@ -393,12 +412,9 @@ export class Connection implements ByteReceiver, ClientConnection {
     const { session } = this;
     const { command } = row;
     const replies = this.#takeReplyMode();
-    const mayBlock = command.flags.includes("blocking");
+    const mayBlock = canBlock(command, args);
     const slot = this.#output.reserve();
     const startMs = session.activeMs = this.#arrival.nowMs;
-    if (session.lastCommand !== command.name) session.lookups = undefined;
-    session.lastCommand = command.name;
-    session.lastSubcommand = command.subcommands && args[1]?.toLowerCase();
     session.tracking?.begin(command);
     this.#newest = session.tracking && slot;
     this.#inFlight++;
@@ -423,6 +439,7 @@ export class Connection implements ByteReceiver, ClientConnection {
     this.#observer.finished(flight, mayBlock ? undefined : nowMs, reply, executed);
     // CLIENT REPLY ON is answered, and so is what subscribes or unsubscribes. Writing resumes the connection.
     const isHeard = replies === "on" || command.subscriptions !== undefined ||
+      command.name === "client" && /^reply on$/i.test(flight.args.slice(1).join(" ")) ||
       replies === "off" && !command.runsTransaction && this.session.replies === "on";
     this.#output.fill(slot, isHeard ? reply : NO_BYTES);
     if (this.#output.isScheduled && !this.#isAdvancing) this.#repliedMs = nowMs;

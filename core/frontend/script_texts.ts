@@ -19,6 +19,11 @@ export class Texts {
     this.evaluated = new LruCache(scaled(TEXT_BYTES_MAX, budgeted), (text) => text.length);
   }
 
+  /** A script that has been both loaded and evaluated may count twice. */
+  get count(): number {
+    return this.loaded.count + this.evaluated.count;
+  }
+
   flush(): void {
     this.loaded.clear();
     this.evaluated.clear();

@@ -162,6 +162,7 @@ export interface ClientConnection extends LaneListener {
   readonly unreadBytes: number;
   /** The client sends no more. */
   readonly isEnded: boolean;
+  readonly isHeldByPause: boolean;
   /** Runs a unit for the command that began last. */
   run(unit: Unit, done: Done<Completion>): void;
   /** Sends a push message, by default behind the commands that have begun. */

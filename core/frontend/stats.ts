@@ -1,7 +1,8 @@
 /** What a front end counts, for its metrics and for INFO. */
 
 import { Durations } from "./diagnosis/durations.ts";
-import type { Args, CommandSpec } from "../keyspace/redis/command.ts";
+import { type Args, type CommandSpec, titleOf } from "../keyspace/redis/command.ts";
+import type { ScriptTrace } from "../../proto/gen/kv/v1/redis.ts";
 import { readBinary } from "../platform/bytes.ts";
 import { counter, gauge, Histogram, histogram, type Metric } from "../platform/metrics.ts";
 
@@ -16,7 +17,9 @@ type Traffic = Pick<Stats, "calls" | "inputBytes" | "outputBytes">;
 
 /** The calls of one command or subcommand. */
 export class CommandStats {
+  /** Those of clients. */
   calls = 0;
+  scriptCalls = 0;
   totalMs = 0;
   /** Refused before they ran; not part of `calls`. */
   rejected = 0;
@@ -58,11 +61,18 @@ export class Stats {
     return count < this.before[counter] ? count : count - this.before[counter];
   }
 
-  of({ name, subcommands }: CommandSpec, args: Args): CommandStats {
-    const subcommand = subcommands && args[1]?.toLowerCase();
-    const title = subcommand && subcommands?.has(subcommand) ? `${name}|${subcommand}` : name;
+  of(command: CommandSpec, args: Args): CommandStats {
+    return this.#titled(titleOf(command, args));
+  }
+
+  /** Only INFO commandstats shows these. Their time counts as the script's. */
+  calledByScript({ commands, counts }: ScriptTrace): void {
+    for (const [i, title] of commands.entries()) this.#titled(title).scriptCalls += counts[i]!;
+  }
+
+  #titled(title: string): CommandStats {
     let stats = this.commands.get(title);
-    if (stats === undefined) this.commands.set(title, stats = new CommandStats(name));
+    if (stats === undefined) this.commands.set(title, stats = new CommandStats(title.split("|")[0]!));
     return stats;
   }
 

@@ -21,6 +21,10 @@ export class LruCache<V> {
   /** @param bytesOf must always return the same size for a value */
   constructor(private readonly bytesMax: number, private readonly bytesOf: (value: V) => number) {}
 
+  get count(): number {
+    return this.#entries.size;
+  }
+
   get(key: string): V | undefined {
     const entry = this.#entries.get(key);
     if (entry === undefined) return undefined;

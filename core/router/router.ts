@@ -1,7 +1,7 @@
 /** The {@link Backend} of one user: takes the units of that user's connections to the slots' owners. */
 
 import type { ClientOptions } from "../client/api.ts";
-import { keysOf, mayWrite, type RedisCommand } from "../keyspace/redis/command.ts";
+import { canBlock, keysOf, mayWrite, type RedisCommand } from "../keyspace/redis/command.ts";
 import { CommandError } from "../keyspace/redis/reply.ts";
 import { commandNamed } from "../keyspace/redis/table.ts";
 import { decodeCompletion, decodeCompletionInSteps, TURN_COMMANDS } from "../keyspace/redis/unit.ts";
@@ -225,7 +225,7 @@ class RouterLane implements Lane {
 
   #submit(content: Unit, done: Done<Completion>, arrival: Arrival | undefined): void {
     const command = content.multi ? undefined : commandNamed(content.calls[0]![0]);
-    if (command?.blocking !== undefined) {
+    if (command?.blocking !== undefined && canBlock(command, content.calls[0]!)) {
       this.#blocker = this.router.blocking.start(this.#queue, content, done);
       return;
     }

@@ -2,6 +2,7 @@
 
 import { modeOf } from "./cluster.ts";
 import { keyspaceInfo } from "./databases.ts";
+import { Texts } from "../script_texts.ts";
 import { REDIS_VERSION } from "../../keyspace/redis/version.ts";
 import { verbatim } from "./subcommands.ts";
 import { Observer } from "../diagnosis/observer.ts";
@@ -64,20 +65,28 @@ function serverFields(session: ClientSession): Fields {
 }
 
 function clientFields({ server: { sessions, limits, paused } }: ClientSession): Fields {
-  const all = [...sessions.values()];
-  const largest = (field: "requestBytes" | "unreadBytes") =>
-    all.reduce((max, { link }) => Math.max(max, link[field]), 0);
+  const most = { input: 0, output: 0 };
+  const counts = { subscribed: 0, watching: 0, blocked: 0, tracking: 0 };
+  // One pass, since many clients send INFO when they connect.
+  for (const { link, isSubscribed, watches, isBlocked, tracking } of sessions.values()) {
+    most.input = Math.max(most.input, link.requestBytes);
+    most.output = Math.max(most.output, link.unreadBytes);
+    if (isSubscribed) counts.subscribed++;
+    if (watches !== undefined) counts.watching++;
+    if (isBlocked || link.isHeldByPause) counts.blocked++;
+    if (tracking !== undefined) counts.tracking++;
+  }
   return {
     connected_clients: sessions.size,
     cluster_connections: 0,
-    client_recent_max_input_buffer: largest("requestBytes"),
-    client_recent_max_output_buffer: largest("unreadBytes"),
-    pubsub_clients: all.filter((each) => each.isSubscribed).length,
-    watching_clients: all.filter((each) => each.watches !== undefined).length,
+    client_recent_max_input_buffer: most.input,
+    client_recent_max_output_buffer: most.output,
+    pubsub_clients: counts.subscribed,
+    watching_clients: counts.watching,
     paused_actions: paused,
     maxclients: limits.connections,
-    blocked_clients: all.filter((each) => each.isBlocked).length,
-    tracking_clients: all.filter((each) => each.tracking !== undefined).length,
+    blocked_clients: counts.blocked,
+    tracking_clients: counts.tracking,
   };
 }
 
@@ -96,6 +105,7 @@ export async function memoryFields(session: ClientSession, usage: Usage): Promis
     ...sized("used_memory_peak", memo.peakBytes),
     used_memory_peak_perc: `${(100 * used / memo.peakBytes).toFixed(2)}%`,
     ...sized("total_system_memory", session.server.process.totalMemoryBytes ?? 0),
+    number_of_cached_scripts: session.shared(Texts).count,
     ...sized("maxmemory", limit.bytes),
     maxmemory_policy: limit.policy,
     mem_fragmentation_ratio: (resident / used).toFixed(2),
@@ -209,12 +219,14 @@ function cpuFields({ server }: ClientSession): Fields {
 }
 
 function commandFields({ server: { stats } }: ClientSession): Fields {
-  return Object.fromEntries([...stats.commands].map(([name, { calls, totalMs, rejected, failed }]) => [
-    `cmdstat_${name}`,
-    `calls=${calls},usec=${Math.round(totalMs * 1000)},` +
-    `usec_per_call=${(totalMs * 1000 / Math.max(1, calls)).toFixed(2)},` +
-    `rejected_calls=${rejected},failed_calls=${failed}`,
-  ]));
+  return Object.fromEntries(
+    [...stats.commands].map(([name, { calls, scriptCalls, totalMs, rejected, failed }]) => [
+      `cmdstat_${name}`,
+      `calls=${calls + scriptCalls},usec=${Math.round(totalMs * 1000)},` +
+      `usec_per_call=${(totalMs * 1000 / Math.max(1, calls + scriptCalls)).toFixed(2)},` +
+      `rejected_calls=${rejected},failed_calls=${failed}`,
+    ]),
+  );
 }
 
 function errorFields({ server: { stats } }: ClientSession): Fields {

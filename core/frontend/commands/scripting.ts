@@ -9,12 +9,13 @@ import type { CommandContext, Prepared, RunsAtOwner } from "../command.ts";
 import { decodePayload, encodePayload } from "../function_payload.ts";
 import { Texts } from "../script_texts.ts";
 import type { ClientSession, SessionCommand } from "../session.ts";
-import type { Args } from "../../keyspace/redis/command.ts";
+import type { Args, CommandSpec } from "../../keyspace/redis/command.ts";
 import { unknownSubcommand } from "../../keyspace/redis/errors.ts";
 import { matchesGlob } from "../../keyspace/redis/glob.ts";
 import { CommandError, encodeReply, OK, type Reply } from "../../keyspace/redis/reply.ts";
 import { INVOKING_COMMANDS, splitArguments } from "../../keyspace/redis/scripting/commands.ts";
 import { CATALOG_KEY, functionKey, type LibraryInfo } from "../../keyspace/redis/scripting/libraries.ts";
+import { hasNoWritesFlag } from "../../keyspace/redis/scripting/shebang.ts";
 import { readBinary } from "../../platform/bytes.ts";
 import { sha1Hex } from "../../platform/sha1.ts";
 
@@ -99,6 +100,20 @@ async function prepareFcall(
   }
   lookups.set(key, sha);
   return { args: args.with(1, `${sha}:${args[1]}`), scripts: [text] };
+}
+
+/** Whether the call runs a script that has the flag `no-writes`. Only an owner knows the flags of a function. */
+export function isReadOnlyScript(
+  session: ClientSession,
+  { name }: CommandSpec,
+  [, word = ""]: Args,
+): boolean {
+  const text = name === "eval"
+    ? word
+    : name === "evalsha"
+    ? textsOf(session).script(word.toLowerCase())
+    : undefined;
+  return text !== undefined && hasNoWritesFlag(text);
 }
 
 const PREPARE: Readonly<Record<string, Prepare>> = {

@@ -47,6 +47,7 @@ export class Observer {
       stats.hits += completion.hits ?? 0;
       stats.misses += completion.misses ?? 0;
       if (completion.script !== undefined) {
+        stats.calledByScript(completion.script);
         this.#scriptLog.write(session, completion.script);
         for (const denial of completion.script.denials) logDenial(session, denial, "lua");
         const { flushes } = completion.script;

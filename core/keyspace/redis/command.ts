@@ -98,6 +98,8 @@ export interface CommandSpec {
   readonly onlyInspects?: true;
   /** It counts towards the hit rate, although it writes. */
   readonly looksUp?: true;
+  /** A blocking command that never blocks without this option, in lower case. Other calls need not hold up a pipeline. */
+  readonly blocksOnlyBy?: string;
   /** Its first argument is the database of the calls behind it. */
   readonly selectsDatabase?: true;
   /** Its section in Redis' documentation, such as `string`. No behaviour may depend on it. */
@@ -171,6 +173,19 @@ export function keysOf({ keys, findKeys }: CommandSpec, args: Args): readonly st
   const found: string[] = [];
   for (let i = first; i <= end; i += step) found.push(args[i]!);
   return found;
+}
+
+/** The name of the call in statistics: `get`, or with a subcommand `client|list`. */
+export function titleOf({ name, subcommands }: CommandSpec, args: Args): string {
+  const subcommand = subcommands && args[1]?.toLowerCase();
+  return subcommand && subcommands?.has(subcommand) ? `${name}|${subcommand}` : name;
+}
+
+/** Whether this call may have to wait for other clients. */
+export function canBlock({ flags, blocksOnlyBy }: CommandSpec, args: Args): boolean {
+  if (!flags.includes("blocking")) return false;
+  return blocksOnlyBy === undefined ||
+    args.some((word) => word.length === blocksOnlyBy.length && word.toLowerCase() === blocksOnlyBy);
 }
 
 /** Whether the command has an acceptable number of words. */

@@ -13,6 +13,7 @@ import {
   hasArity,
   keysOf,
   type Session,
+  titleOf,
 } from "./command.ts";
 import { CommandError, encodeInSteps, encodePlain, type Protocol, type Reply } from "./reply.ts";
 import { commandNamed } from "./table.ts";
@@ -91,6 +92,7 @@ function begin(session: Session, args: Args, replyTo: typeof errorReply): Begun 
   }
   session.spend(1 + (args.length >> 2));
   session.onCall?.(session.db, args);
+  if (session.isInScript) (session.trace ??= new Trace(false)).count(titleOf(command, args));
   const lookups = session.rows.lookups?.();
   if (lookups !== undefined) lookups.left = lookupsOf(command, args);
   try {

@@ -56,6 +56,15 @@ export class Trace {
     this.#opened.calls.push({ index: this.index, db, call: { args: shown } });
   }
 
+  /** For the statistics of commands. A script calls few different ones. */
+  count(title: string): void {
+    const { commands, counts } = this.#opened;
+    const known = commands.indexOf(title);
+    if (known >= 0) return void counts[known]!++;
+    commands.push(title);
+    counts.push(1);
+  }
+
   logged(level: number, text: string): void {
     const trace = this.#opened;
     if (trace.logs.length === LOGS_MAX) trace.omittedLogs++;
@@ -75,6 +84,14 @@ export class Trace {
   }
 
   get #opened(): ScriptTrace {
-    return this.message ??= { calls: [], logs: [], denials: [], omittedCalls: 0, omittedLogs: 0 };
+    return this.message ??= {
+      calls: [],
+      logs: [],
+      denials: [],
+      commands: [],
+      counts: [],
+      omittedCalls: 0,
+      omittedLogs: 0,
+    };
   }
 }

@@ -69,6 +69,15 @@ Deno.test("a blocking command holds back the next ones, and ends with its client
   assertEquals([lane.isClosed, client.isClosed, world.units.length], [true, true, 1]);
 });
 
+Deno.test("XREAD and XREADGROUP hold back the next commands only with BLOCK", async () => {
+  const world = await FrontWorld.start();
+  for (const [option, started] of [["", 3], ["Block 5 ", 1]] as const) {
+    const held: (() => void)[] = world.held = [];
+    await world.connect().ask(`XREADGROUP GROUP g c ${option}STREAMS s >`, "XREAD STREAMS s 0", "GET a");
+    assertEquals(held.length, started);
+  }
+});
+
 Deno.test("a transaction is one unit, and the front end's commands take their places in its reply", async () => {
   const world = await FrontWorld.start();
   const client = world.connect();

@@ -135,6 +135,21 @@ Deno.test("redis.log: reaches the log, also from a script that fails, and cannot
   ]);
 });
 
+Deno.test("INFO and CLIENT: count a script's commands, and paused clients; a no-writes script is not paused", async () => {
+  const world = await withScripts();
+  const admin = world.connect();
+  const client = world.connect();
+  const evaluate = (script: string) => client.send(wire("EVAL", script, "0"));
+  await evaluate("redis.call('set', 'a', 1) redis.call('SET', 'b', 1) redis.pcall('xinfo', 'groups', 'a')");
+  assertMatch(await admin.ask("INFO commandstats"), /cmdstat_set:calls=2,.*cmdstat_xinfo\|groups:calls=1,/s);
+  assertEquals(await client.ask("CLIENT REPLY SKIP", "CLIENT REPLY ON"), "+OK");
+  await admin.ask("CLIENT PAUSE 1000 WRITE");
+  assertEquals([await evaluate("#!lua flags=no-writes\nreturn 7"), await evaluate("return 8")], [":7", ""]);
+  assertMatch(await admin.ask("INFO clients"), /blocked_clients:1\b/);
+  await admin.ask("CLIENT UNPAUSE");
+  assertEquals(await client.ask(), ":8");
+});
+
 Deno.test("LATENCY: keeps the worst spike of each second, and a histogram of each command", async () => {
   const world = await FrontWorld.start();
   const client = world.connect();

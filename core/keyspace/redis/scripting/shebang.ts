@@ -29,6 +29,16 @@ export function parseScript(text: string): { source: string; flags: readonly str
   return { source, flags };
 }
 
+/** Whether the script promises not to write. One with a faulty shebang does not. */
+export function hasNoWritesFlag(text: string): boolean {
+  try {
+    return parseScript(text).flags?.includes("no-writes") === true;
+  } catch (error) {
+    if (error instanceof CommandError) return false;
+    throw error;
+  }
+}
+
 /** A library must begin with `#!lua name=NAME`. */
 export function parseLibrary(text: string): { source: string; name: string } {
   if (!text.startsWith("#!")) throw new CommandError("ERR Missing library metadata");

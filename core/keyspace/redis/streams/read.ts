@@ -290,6 +290,7 @@ export const STREAM_READ_COMMANDS: readonly RedisCommand[] = [
     flags: ["readonly", "blocking"],
     findKeys,
     group: "stream",
+    blocksOnlyBy: "block",
     run: xread,
     blocking: { awaits: RowType.Stream, kind: (args) => JSON.stringify(args) },
   },
@@ -299,6 +300,7 @@ export const STREAM_READ_COMMANDS: readonly RedisCommand[] = [
     flags: ["write", "blocking"],
     findKeys,
     group: "stream",
+    blocksOnlyBy: "block",
     run: xreadgroup,
     // A client with CLAIM learns only from a try of its own when the next entry is due.
     blocking: { kind: (args) => args[4] === "claim" ? JSON.stringify(args) : `group ${args[2]}` },

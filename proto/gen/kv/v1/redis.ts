@@ -384,7 +384,12 @@ export interface ScriptTrace {
   /** The calls that the user's rules have denied, for ACL LOG. */
   denials: Denial[];
   /** For the log: how the unit has flushed or swapped databases, such as "FLUSHDB 3, FLUSHDB 4". */
-  flushes?: string | undefined;
+  flushes?:
+    | string
+    | undefined;
+  /** The commands that the scripts have called, such as `get` or `xinfo|stream`, and how often each. */
+  commands: string[];
+  counts: number[];
 }
 
 export interface ScriptCall {
@@ -2655,7 +2660,16 @@ export const Denial = {
 };
 
 function createBaseScriptTrace(): ScriptTrace {
-  return { calls: [], logs: [], omittedCalls: 0, omittedLogs: 0, denials: [], flushes: undefined };
+  return {
+    calls: [],
+    logs: [],
+    omittedCalls: 0,
+    omittedLogs: 0,
+    denials: [],
+    flushes: undefined,
+    commands: [],
+    counts: [],
+  };
 }
 
 export const ScriptTrace = {
@@ -2678,6 +2692,14 @@ export const ScriptTrace = {
     if (message.flushes !== undefined) {
       writer.uint32(50).string(message.flushes);
     }
+    for (const v of message.commands) {
+      writer.uint32(58).string(v!);
+    }
+    writer.uint32(66).fork();
+    for (const v of message.counts) {
+      writer.uint32(v);
+    }
+    writer.ldelim();
     return writer;
   },
 
@@ -2733,6 +2755,34 @@ export const ScriptTrace = {
 
           message.flushes = reader.string();
           continue;
+        case 7:
+          if (tag !== 58) {
+            break;
+          }
+
+          reader.countElement();
+          message.commands.push(reader.string());
+          continue;
+        case 8:
+          if (tag === 64) {
+            reader.countElement();
+            message.counts.push(reader.uint32());
+
+            continue;
+          }
+
+          if (tag === 66) {
+            const end2 = reader.uint32() + reader.pos;
+            while (reader.pos < end2) {
+              reader.countElement();
+              message.counts.push(reader.uint32());
+            }
+            reader.expectEnd(end2);
+
+            continue;
+          }
+
+          break;
       }
       reader.skip(tag);
     }
