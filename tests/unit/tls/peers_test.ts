@@ -1,6 +1,7 @@
 /** One table of good and bad certificates, on every outgoing and incoming TLS connection. */
 
 import { assert, assertEquals } from "@std/assert";
+import { Buffer } from "node:buffer";
 import { generateKeyPairSync } from "node:crypto";
 import { once } from "node:events";
 import type { AddressInfo } from "node:net";
@@ -11,6 +12,7 @@ import { type Identity, makeTable, type Row } from "./table.ts";
 import { OpenSsl, SERVER } from "../platform/openssl.ts";
 import { splitAddress } from "../../../core/platform/address.ts";
 import { Certificates } from "../../../core/platform/certificates.ts";
+import { verifiedServer } from "../../../core/platform/certificates/peers.ts";
 import { systemClock } from "../../../core/platform/system.ts";
 import { readLines } from "../../../core/platform/text_input.ts";
 import { needs } from "../../runner/tools.ts";
@@ -52,6 +54,18 @@ Deno.test(
     }
   },
 );
+
+// Over a real connection, the TLS library may refuse such a certificate before kv sees it.
+Deno.test("TLS: kv itself refuses a certificate that is encoded anew", needs("openssl"), () => {
+  using ssl = new OpenSsl();
+  const { ca, rows } = makeTable(ssl);
+  const { checkServerIdentity } = verifiedServer(ca, () => undefined);
+  const verdicts = rows.filter(({ isMalformed }) => isMalformed).map(({ cert }) => {
+    const raw = Buffer.from(cert.replaceAll(/-----.*-----/g, ""), "base64");
+    return checkServerIdentity("localhost", { raw } as tls.PeerCertificate)?.message;
+  });
+  assertEquals(verdicts, Array(2).fill("the server's certificate is not encoded as its CA has issued it"));
+});
 
 /** Whether a server with this identity gets anything after the handshake. */
 async function getsBytes(identity: Identity, attempt: (port: number) => Promise<unknown>): Promise<boolean> {
