@@ -1,9 +1,9 @@
 /** `kv export URL`: copies the cluster into a server of Redis' protocol, once or until a signal. */
 
 import { RedisTarget, type TargetOptions } from "../../core/remote/redis/target.ts";
-import { CopyReport, withProgressLines } from "./report.ts";
+import { CopyReport } from "./report.ts";
 import { copyTimeoutMs } from "../bulk/options.ts";
-import { keysExpected } from "../bulk/progress.ts";
+import { keysExpected, withProgressLines } from "../bulk/progress.ts";
 import { type Context, ExitCode, UsageError } from "../framework/command.ts";
 import { stopSignal } from "../framework/io.ts";
 import { endpointOf } from "../import/endpoint_flags.ts";

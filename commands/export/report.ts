@@ -6,19 +6,6 @@ import type { Applied, Progress } from "../../core/bulk/outbound/copier.ts";
 import type { CopyListener } from "../../core/bulk/outbound/follow.ts";
 import { duration } from "../../core/platform/quantities.ts";
 
-const LINE_EVERY_MS = 10_000;
-
-/** Without a terminal, progress is a line now and then. */
-export function withProgressLines(io: Io): Io {
-  let shownMs = performance.now();
-  const progress = (text: string) => {
-    if (text === "" || performance.now() - shownMs < LINE_EVERY_MS) return;
-    shownMs = performance.now();
-    io.err(text);
-  };
-  return { progress, ...io };
-}
-
 export class CopyReport implements CopyListener, Disposable {
   readonly #reading: Bar;
   #pass: Bar | undefined;

@@ -79,7 +79,7 @@ Deno.test("restore: a cluster that has keys stays healthy, and each slot gets hi
   await load.line(/./);
   assertMatch(
     (await run(["restore", file, "--into-existing"])).err,
-    new RegExp(`^${KEYS} keys were restored`),
+    new RegExp(`^${KEYS} keys were restored`, "m"),
   );
   assertEquals(load.hasEnded, false);
   await settles("healthy", async () => assertMatch((await run(["status"])).out, /^verdict: healthy/));

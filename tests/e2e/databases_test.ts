@@ -105,7 +105,7 @@ Deno.test("databases: scanned, counted, saved, restored and flushed", async () =
     ":0",
     "+OK",
   ]);
-  assertEquals((await kv("restore", file)).err, "202 keys were restored\n");
+  assertMatch((await kv("restore", file)).err, /^202 keys were restored$/m);
 });
 
 Deno.test("all types go from Redis through import, backup, restore and export unchanged", {

@@ -233,13 +233,16 @@ export class MemoryCluster extends FakeClient {
     const io: Io = {
       stdinIsTerminal: false,
       out: (text) => void (out += typeof text === "string" ? text : decode(text)),
-      err: (line) => void (err += `${line}\n`),
+      err: (line) => void (err += PROGRESS_LINE.test(line) ? "" : `${line}\n`),
       stdin: () => stdin,
     };
     const code = await program(words, io, () => Promise.resolve(this));
     return { code, out, err };
   }
 }
+
+/** How many of these a command prints depends on the machine's speed. */
+const PROGRESS_LINE = /^(\[.*\] +\d+ % +)?\d+ keys.*, \d+\/s/;
 
 /** Text that JSON, line readers and UTF-8 decoders tend to change. */
 const AWKWARD = [
