@@ -44,6 +44,8 @@ export function buildJob(binary: Binary): Job {
 
 const SEEDS = 200;
 const FUZZ_SECONDS = "60";
+/** It puts a packed bin/kv into the image. */
+const IMAGE_TEST = "tests/e2e/long/image_test.ts";
 /** The files whose load is not that of their directory. */
 const LOADS: Readonly<Record<string, Job["load"]>> = {
   "tests/e2e/transactions_test.ts": "contention",
@@ -60,7 +62,10 @@ export function stages(binary: Binary = "packed"): Stage[] {
   const tables = TABLES.map((_, i) => TABLES[(hash + i * 7) % TABLES.length]!.name)
     .map((name) => command(name, DENO, "task", "--quiet", "sim:transfers", name));
   const unit = testFiles("tests/unit", "cpu");
-  const queues = testFiles("tests/e2e/long", "servers");
+  const queues = testFiles("tests/e2e/long", "servers").flatMap((job) => {
+    if (job.name !== IMAGE_TEST) return job;
+    return binary === "packed" ? { ...job, needsBuild: true } : [];
+  });
   const e2e = testFiles("tests/e2e", "servers").filter(({ name }) => !name.startsWith("tests/e2e/long/"));
   const unpacked = e2e.filter(({ name }) => name !== "tests/e2e/packed_test.ts");
   const check = [DENO, "check", "--quiet", "--frozen"];
