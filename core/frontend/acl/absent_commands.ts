@@ -8,8 +8,7 @@ const TITLES = new Set(words(`
   commandlog commandlog|get commandlog|help commandlog|len commandlog|reset
   hotkeys hotkeys|get hotkeys|help hotkeys|reset hotkeys|start hotkeys|stop
   client|capa client|import-source module|load module|loadex module|unload script|show
-  clusterscan pfdebug pfselftest restore-asking trimslots gcra stralgo post host:
-  delex delifeq digest increx xackdel xcfgset xdelex xidmprecord xnack
+  clusterscan restore-asking trimslots gcra stralgo post host:
 `));
 
 /** A module names its commands after itself, as in JSON.GET. Those that begin with an underscore are internal. */
