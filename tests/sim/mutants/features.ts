@@ -41,8 +41,8 @@ export const FEATURE_MUTANTS: readonly Mutant[] = mutantsOf("core", { profile: "
   [
     "features: a front end forgets no user",
     "frontend/acl/trusted_accounts.ts",
-    "level >= ACL_LEVEL ? users : []",
-    "level >= ACL_LEVEL ? [...this.#users.values(), ...users] : []",
+    "[...state.users ?? [], ",
+    "[...this.#users.values(), ...state.users ?? [], ",
     "a deleted user logs in",
   ],
   [

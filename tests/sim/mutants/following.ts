@@ -50,8 +50,8 @@ export const FOLLOWING_MUTANTS: readonly Mutant[] = [
   ], [
     "following: owners evict",
     "node/eviction/eviction.ts",
-    "if (following !== undefined) maxmemory = NO_MAXMEMORY;",
-    "",
+    "following !== undefined || loading !== undefined",
+    "loading !== undefined",
     "later commands miss their keys",
   ]]),
   ...mutantsOf("core/remote/replicaof", { test, filter: "stream:" }, [[

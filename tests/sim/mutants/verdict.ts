@@ -7,14 +7,14 @@ function foundBy(test: string, filter: string, ...rows: Row[]): Mutant[] {
 }
 
 export const VERDICT_MUTANTS: readonly Mutant[] = [
-  ...foundBy("survival", "a broken link, can-stop rightly says no", [
+  ...foundBy("survival", "a broken link", [
     "can-stop ignores broken links",
     "console/health/links.ts",
     "a === b || !misses(a, b) && !misses(b, a)",
     "a === b || !misses(a, b) || true",
     "the only machine that reaches both others is stopped",
   ]),
-  ...foundBy("survival", "cannot vote, can-stop rightly says no", [
+  ...foundBy("survival", "a voter that cannot vote", [
     "can-stop counts a voter that does not vote",
     "console/health/survival.ts",
     "voter !== lost && isVoting(view.servers, voter)",
