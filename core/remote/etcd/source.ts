@@ -21,6 +21,7 @@ import {
 } from "./messages.ts";
 import type { Source, SourceKey, SourceOptions } from "../../bulk/source.ts";
 import { KvError, messageOf } from "../../platform/errors.ts";
+import { systemClock } from "../../platform/system.ts";
 import { guarded } from "../../rpc/credentials.ts";
 
 const RANGE = "/etcdserverpb.KV/Range";
@@ -133,7 +134,7 @@ class EtcdSource implements Source {
   #call<Reply>(path: string, request: Uint8Array, decode: (bytes: Uint8Array) => Reply): Promise<Reply> {
     const metadata = new Metadata();
     if (this.#token) metadata.set("token", this.#token);
-    const options = { deadline: Date.now() + this.options.timeoutMs };
+    const options = { deadline: systemClock.wallMs() + this.options.timeoutMs };
     const encode = (bytes: Uint8Array) => Buffer.from(bytes);
     return new Promise((resolve, reject) => {
       this.#client.makeUnaryRequest(path, encode, decode, request, metadata, options, (error, reply) => {
