@@ -7401,6 +7401,7 @@ function createBaseStatusReply() {
     freeBytes: void 0,
     storedBytes: void 0,
     redis: void 0,
+    announcement: void 0,
     memoryBytes: void 0,
     memoryBytesMax: void 0,
     archive: void 0,
@@ -7497,6 +7498,9 @@ var StatusReply = {
     }
     if (message.redis !== void 0) {
       writer.uint32(290).string(message.redis);
+    }
+    if (message.announcement !== void 0) {
+      Announcement.encode(message.announcement, writer.uint32(762).fork()).ldelim();
     }
     if (message.memoryBytes !== void 0) {
       writer.uint32(296).uint64(message.memoryBytes);
@@ -7710,6 +7714,12 @@ var StatusReply = {
           }
           message.redis = reader.string();
           continue;
+        case 95:
+          if (tag !== 762) {
+            break;
+          }
+          message.announcement = Announcement.decode(reader, reader.uint32(), message.announcement);
+          continue;
         case 37:
           if (tag !== 296) {
             break;
@@ -7833,6 +7843,120 @@ var Launch = {
             break;
           }
           message.sentinelName = reader.string();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseAnnouncement() {
+  return {
+    data: void 0,
+    cluster: void 0,
+    sentinelPort: void 0
+  };
+}
+var Announcement = {
+  encode(message, writer = Writer.create()) {
+    if (message.data !== void 0) {
+      Endpoint.encode(message.data, writer.uint32(10).fork()).ldelim();
+    }
+    if (message.cluster !== void 0) {
+      Endpoint.encode(message.cluster, writer.uint32(18).fork()).ldelim();
+    }
+    if (message.sentinelPort !== void 0) {
+      writer.uint32(24).uint32(message.sentinelPort);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseAnnouncement();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          message.data = Endpoint.decode(reader, reader.uint32(), message.data);
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+          message.cluster = Endpoint.decode(reader, reader.uint32(), message.cluster);
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+          message.sentinelPort = reader.uint32();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseEndpoint() {
+  return {
+    host: "",
+    hostname: "",
+    port: 0,
+    tlsPort: 0
+  };
+}
+var Endpoint = {
+  encode(message, writer = Writer.create()) {
+    if (message.host !== "") {
+      writer.uint32(10).string(message.host);
+    }
+    if (message.hostname !== "") {
+      writer.uint32(18).string(message.hostname);
+    }
+    if (message.port !== 0) {
+      writer.uint32(24).uint32(message.port);
+    }
+    if (message.tlsPort !== 0) {
+      writer.uint32(32).uint32(message.tlsPort);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseEndpoint();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          message.host = reader.string();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+          message.hostname = reader.string();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+          message.port = reader.uint32();
+          continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+          message.tlsPort = reader.uint32();
           continue;
       }
       reader.skip(tag);
@@ -15979,6 +16103,9 @@ var LruCache = class {
     this.bytesOf = bytesOf2;
     this.#entries = /* @__PURE__ */ new Map();
     this.#bytes = 0;
+  }
+  get count() {
+    return this.#entries.size;
   }
   get(key) {
     const entry = this.#entries.get(key);
