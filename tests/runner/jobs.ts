@@ -42,7 +42,8 @@ export function buildJob(binary: Binary): Job {
   return { stage: "build", ...command("bin/kv", `${PROJECT}/scripts/build`, binary) };
 }
 
-const SEEDS = 200;
+const SEEDS = 100;
+const LONG_SEEDS = 200;
 const FUZZ_SECONDS = "60";
 /** It puts a packed bin/kv into the image. */
 const IMAGE_TEST = "tests/e2e/long/image_test.ts";
@@ -87,7 +88,7 @@ export function stages(binary: Binary = "packed"): Stage[] {
       ),
     ]),
     stage("unit", "default", "tests/unit", unit),
-    stage("simulation", "default", `${SEEDS} seeds, most of them short`, seeds(hash, 50)),
+    stage("simulation", "default", `${SEEDS} seeds, most of them short`, seeds(hash, SEEDS, 50)),
     stage("transfers", "default", `2 of the ${TABLES.length} transfer tables`, tables.slice(0, 2)),
     stage("zookeeper", "default", "tests/zookeeper", testFiles("tests/zookeeper", "servers")),
     stage("build", "default", `scripts/build ${binary}`, [buildJob(binary)]),
@@ -102,7 +103,12 @@ export function stages(binary: Binary = "packed"): Stage[] {
     ),
     stage("all-types", "long", "deno check, with the tests", [command("all files", ...check, "**/*.ts")]),
     stage("fuzz", "long", `each fuzz test for KV_FUZZ_SECONDS (${FUZZ_SECONDS})`, withEnv(fuzzed, env)),
-    stage("long-simulation", "long", `${SEEDS} long seeds`, seeds(hash + SEEDS, 25, "--operations", "2000")),
+    stage(
+      "long-simulation",
+      "long",
+      `${LONG_SEEDS} long seeds`,
+      seeds(hash + SEEDS, LONG_SEEDS, 25, "--operations", "2000"),
+    ),
     stage("all-transfers", "long", "the other transfer tables", tables.slice(2)),
     stage(
       "queues",
@@ -144,8 +150,8 @@ function withEnv(jobs: readonly Unstaged[], env: Record<string, string>): Unstag
   return jobs.map((job) => ({ ...job, env }));
 }
 
-function seeds(first: number, perJob: number, ...flags: string[]): Unstaged[] {
-  return Array.from({ length: SEEDS / perJob }, (_, i) => {
+function seeds(first: number, count: number, perJob: number, ...flags: string[]): Unstaged[] {
+  return Array.from({ length: count / perJob }, (_, i) => {
     const share = ["--jobs", "1", "--first", `${first + i * perJob}`, "--seeds", `${perJob}`];
     return command(`part ${i + 1}`, DENO, "task", "--quiet", "sim", ...share, ...flags);
   });

@@ -4,12 +4,12 @@
  */
 
 import { assertEquals } from "@std/assert";
-import { Cluster } from "./harness/cluster.ts";
-import { inSync } from "./harness/health.ts";
-import { NumberedKeys, openObserver, readsOf, SteadyLoad } from "./harness/load.ts";
-import { eventually, KvProcess, runKv, TempDirectory } from "./harness/process.ts";
-import { Ensemble } from "./harness/zookeepers.ts";
-import { needs } from "../runner/tools.ts";
+import { Cluster } from "../harness/cluster.ts";
+import { inSync } from "../harness/health.ts";
+import { NumberedKeys, openObserver, readsOf, SteadyLoad } from "../harness/load.ts";
+import { eventually, KvProcess, runKv, TempDirectory } from "../harness/process.ts";
+import { Ensemble } from "../harness/zookeepers.ts";
+import { needs } from "../../runner/tools.ts";
 
 /** More of them, as in KV_TEST_KEYS=200000, are for measuring. */
 const KEYS = Number(Deno.env.get("KV_TEST_KEYS") ?? 20_000);

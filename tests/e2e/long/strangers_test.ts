@@ -5,18 +5,18 @@
 
 import { assertEquals, assertMatch } from "@std/assert";
 import http2 from "node:http2";
-import { eventually, KvProcess, runKv, TempDirectory } from "./harness/process.ts";
-import { splitAddress } from "../../core/platform/address.ts";
-import { Certificates } from "../../core/platform/certificates.ts";
-import { KvError } from "../../core/platform/errors.ts";
-import type { Address, Method, Transport } from "../../core/platform/ports.ts";
-import { systemClock } from "../../core/platform/system.ts";
-import { NOTHING } from "../../core/replication/link.ts";
-import { deferClose } from "../../core/rpc/defer_close.ts";
-import { admin, kv, routing } from "../../core/rpc/messages.ts";
-import { SLOW_KEEPALIVE } from "../../core/rpc/options.ts";
-import { cluster } from "../../core/rpc/server_messages.ts";
-import { grpcTransport } from "../../core/rpc/transport.ts";
+import { eventually, KvProcess, runKv, TempDirectory } from "../harness/process.ts";
+import { splitAddress } from "../../../core/platform/address.ts";
+import { Certificates } from "../../../core/platform/certificates.ts";
+import { KvError } from "../../../core/platform/errors.ts";
+import type { Address, Method, Transport } from "../../../core/platform/ports.ts";
+import { systemClock } from "../../../core/platform/system.ts";
+import { NOTHING } from "../../../core/replication/link.ts";
+import { deferClose } from "../../../core/rpc/defer_close.ts";
+import { admin, kv, routing } from "../../../core/rpc/messages.ts";
+import { SLOW_KEEPALIVE } from "../../../core/rpc/options.ts";
+import { cluster } from "../../../core/rpc/server_messages.ts";
+import { grpcTransport } from "../../../core/rpc/transport.ts";
 
 const encoder = new TextEncoder();
 const KEYS = 50;

@@ -2,15 +2,15 @@
 
 import { assertEquals, assertMatch } from "@std/assert";
 import { cpSync, existsSync, symlinkSync } from "node:fs";
-import { Cluster } from "./harness/cluster.ts";
-import { Load, openClient } from "./harness/load.ts";
-import { eventually, runKv, settles, TempDirectory } from "./harness/process.ts";
-import { Ensemble } from "./harness/zookeepers.ts";
-import { ExitCode } from "../../commands/framework/command.ts";
-import { AUTOMATIC_LEVEL, LEVEL } from "../../core/ring/ring.ts";
-import { needs } from "../runner/tools.ts";
+import { Cluster } from "../harness/cluster.ts";
+import { Load, openClient } from "../harness/load.ts";
+import { eventually, runKv, settles, TempDirectory } from "../harness/process.ts";
+import { Ensemble } from "../harness/zookeepers.ts";
+import { ExitCode } from "../../../commands/framework/command.ts";
+import { AUTOMATIC_LEVEL, LEVEL } from "../../../core/ring/ring.ts";
+import { needs } from "../../runner/tools.ts";
 
-const PROJECT = `${import.meta.dirname}/../..`;
+const PROJECT = `${import.meta.dirname}/../../..`;
 const SOURCES = ["main.ts", "deno.json", "deno.lock", "package.json", "commands", "core", "proto", "scripts"];
 const SOME = 300;
 
