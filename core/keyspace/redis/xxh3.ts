@@ -14,7 +14,9 @@ let failure: string | undefined;
 /** Never rejects. A test calls it ahead, so that no command must run again. */
 export async function loadXxh3(): Promise<void> {
   try {
-    const library = (await import("hash-wasm")).default;
+    const imported = await import("hash-wasm");
+    // Deno loads the library's CommonJS build, but the bundler takes its ES module, which has no default export.
+    const library = imported.default ?? imported;
     hashers = { bits64: await library.createXXHash3(), bits128: await library.createXXHash128() };
   } catch (error) {
     failure = messageOf(error);
