@@ -167,7 +167,7 @@ Deno.test("an endless line is not read without bound", async () => {
   const io = { ...recordingIo(), stdin: () => endless() };
   const code = await program(["shell"], io, () => Promise.resolve(new FakeClient()));
   assertEquals(code, 2);
-  assertMatch(io.stderr(), /line 1 has more than 12608512 bytes/);
+  assertMatch(io.stderr(), /line 1 has more than 12952576 bytes/);
 });
 
 async function* endless(): AsyncGenerator<Uint8Array> {

@@ -4,6 +4,7 @@ import { assert, assertEquals, assertThrows } from "@std/assert";
 import { openClient } from "../../../core/client/open.ts";
 import type { Certificates } from "../../../core/platform/certificates.ts";
 import { KvError } from "../../../core/platform/errors.ts";
+import { presentToken } from "../../../core/rpc/options.ts";
 import { withServer } from "./fixture.ts";
 
 const ROOT = new URL("../../../", import.meta.url);
@@ -77,7 +78,7 @@ Deno.test("token: surrounding whitespace is stripped, and an error never shows t
     const stop = new RangeError("opened");
     try {
       openClient(":1", options, ({ token }) => {
-        result = token;
+        result = presentToken(token);
         throw stop;
       });
     } catch (error) {

@@ -82,7 +82,9 @@ for (const config of [{ msn: 1 }, {}, { largeRows: 2 }]) {
     await run(subscriber.subscribe("channel", "__keyspace@0__:h"));
     await call("HSETEX h PX 500 FIELDS 1 f v; HSETEX h PX 2000 FIELDS 1 g v");
     await stage.pass(3000);
-    await call("SET h v PXAT 1; MSET h w a 1 b 2");
+    await call("SET h v PX 1");
+    await stage.pass(2);
+    await call("MSET h w a 1 b 2");
     await stage.pass(500);
     assertEquals(
       subscriber.messages.map((text) => text.split(" ")[1]).join(" "),
