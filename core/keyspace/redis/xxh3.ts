@@ -11,7 +11,7 @@ let hashers: { readonly bits64: IHasher; readonly bits128: IHasher } | undefined
 /** Why the last load has failed, until a command has been told. The cause may be a shortage that passes. */
 let failure: string | undefined;
 
-/** Never rejects. A test calls it ahead, so that no command must run again. */
+/** Never rejects. A worker thread calls it ahead, and so does a test in which no command may run again. */
 export async function loadXxh3(): Promise<void> {
   try {
     const imported = await import("hash-wasm");

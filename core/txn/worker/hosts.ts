@@ -1,6 +1,7 @@
 /** The two places where a large unit runs: a thread, and the event loop of a world that has no threads. */
 
 import { loadForLargeUnits, scriptMemoryBytes } from "../../keyspace/redis/scripting/runtime.ts";
+import { loadXxh3 } from "../../keyspace/redis/xxh3.ts";
 import { youngBytesMax } from "../../platform/memory/sizes.ts";
 import type { Clock, Thread } from "../../platform/ports.ts";
 import type { Parent } from "../../platform/threads.ts";
@@ -9,9 +10,16 @@ import { Execution, Interrupted } from "./execution.ts";
 import type { Output } from "./port.ts";
 import type { Ask, FromRun, Parse, ToRun } from "./protocol.ts";
 
+const LIBRARY_MISSING = {
+  kind: "refused",
+  code: "internal",
+  message: "a worker thread could not load a library that this command needs; restart the node",
+} as const;
+
 /** The life of a thread. A request blocks it until the response is here. */
 export async function serve(parent: Parent<ToRun, FromRun>, parse: Parse): Promise<void> {
-  await loadForLargeUnits();
+  // A run in a thread cannot wait for a library: it blocks the thread's event loop, and gets each response only once.
+  await Promise.all([loadForLargeUnits(), loadXxh3()]);
   const resting = parent.heap(Infinity);
   resting.collect("all");
   const restingBytes = resting.usedBytes();
@@ -38,8 +46,9 @@ function runInThread(
   const allowance = task.memory && new Allowance(heap, heldBytes, task.memory.grantedBytes, ask);
   const execution = new Execution(task, ask, parent.hasMessage, allowance);
   const conclusion = execution.run(parse);
-  if (conclusion instanceof Interrupted) return;
-  parent.post({ id, kind: "concluded", conclusion });
+  const isInterrupted = conclusion instanceof Interrupted;
+  if (isInterrupted && conclusion.ready === undefined) return;
+  parent.post({ id, kind: "concluded", conclusion: isInterrupted ? LIBRARY_MISSING : conclusion });
   const outputs = execution.outputs();
   while (parent.receive()?.kind === "next") parent.post({ id, kind: "output", output: outputs.next().value });
 }
