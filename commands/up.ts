@@ -39,7 +39,7 @@ All servers run in this process. With --zookeeper each has its own process, and 
 coordinates them, as on several machines. kv up prints their process IDs: kill one, and watch the
 failover in kv status. It then prints the command that starts that server again.
 If no ZooKeeper is running, kv starts one in DIR/zookeeper; that needs Java and ZooKeeper. If kv up
-is killed, that ZooKeeper keeps running: scripts/zk stop --dir DIR/zookeeper stops it.`,
+is killed, that ZooKeeper keeps running. The next kv up --zookeeper uses it, and stops it.`,
   examples: ["kv up", "kv up --data 3 --dir /var/tmp/kv --addr :7000 --auto-port", "kv up --zookeeper"],
   flags: [
     cfgFlag,

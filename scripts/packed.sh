@@ -78,7 +78,7 @@ fi
 run=
 if [ "${1:-}" = up ]; then
   for argument in "$@"; do
-    case $argument in --zookeeper | --zookeeper=*) run=--allow-run=$self ;; esac
+    case $argument in --zookeeper | --zookeeper=*) run=--allow-run ;; esac
   done
 elif [ "${1:-}" = server ]; then
   run=--allow-run

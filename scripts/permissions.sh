@@ -33,8 +33,9 @@ kv_runtime=("--v8-flags=$kv_young,$kv_old,$kv_marking,$kv_helpers,$kv_idle,--exp
 # systemd takes its notifications as datagrams, which Deno counts as unstable.
 kv_runtime+=(--unstable-net)
 
-# True for `up ... --zookeeper`, which starts kv itself, by the path in KV_SELF, and scripts/zk.
+# True for `server` and `up ... --zookeeper`. They start kv itself, by the path in KV_SELF, and Java wherever that is.
 kv_starts_processes() {
+  [[ ${1:-} != server ]] || return 0
   # Flags may come before the command.
   [[ ${1:-} == up || (${1:-} == -* && " $* " == *" up "*) ]] || return 1
   local argument

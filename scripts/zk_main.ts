@@ -1,7 +1,7 @@
 /** The command line of `scripts/zk`. */
 
 import { parseArgs } from "@std/cli";
-import { Ensemble, EnsembleError, type EnsembleShape } from "./zk_ensemble.ts";
+import { Ensemble, EnsembleError, type EnsembleShape } from "../commands/zookeeper/ensemble.ts";
 import { MissingError } from "../commands/zookeeper/java.ts";
 import { KvError } from "../core/platform/errors.ts";
 

@@ -5,6 +5,8 @@ import { resolve } from "node:path";
 import { type Io, quietly } from "../framework/io.ts";
 import type { ChildServer } from "../monitor/sources.ts";
 import { INPUT_ENDED, PAGE_LINE, realWorld, zookeeper } from "../servers.ts";
+import { Ensemble, EnsembleError } from "../zookeeper/ensemble.ts";
+import { MissingError } from "../zookeeper/java.ts";
 import { checkDirectories, type Checked, ownName, type Plan, type Started, startNodes } from "./cluster.ts";
 import { type Config, settingFlags } from "../../core/platform/config.ts";
 import { KvError, messageOf } from "../../core/platform/errors.ts";
@@ -18,9 +20,7 @@ import { shellWord } from "../../core/platform/shell_word.ts";
 export async function startProcesses(plan: Plan, started: Started, checked: Checked): Promise<Address[]> {
   using directories = await checkDirectories(plan);
   await checked();
-  const ensemble = openEnsemble(plan);
-  started.add(() => ensemble.then((stop) => stop(), () => {}));
-  await ensemble;
+  await openEnsemble(plan, started);
   await directories.join(await zookeeper(plan.config, await realWorld(plan.config, "up")));
   const children: Child[] = [];
   const masters: Address[] = [];
@@ -189,28 +189,39 @@ async function forEachLine(stream: ReadableStream<Uint8Array>, visit: (line: str
 }
 
 /**
- * Ensures that ZooKeeper is reachable. If it is not, and `zk` has its default, starts it with `scripts/zk`. Resolves with
- * a function that stops it again, unless it was already running.
+ * Ensures that ZooKeeper is reachable. If it is not, and `zk` has its default, starts an ensemble in the cluster's directory.
+ * That ensemble stops with the cluster, also if a killed `kv up` has left it running.
  */
-export async function openEnsemble({ config, directory, io }: Plan): Promise<() => Promise<void>> {
-  const why = await unreachable(config);
-  if (why === undefined) return () => Promise.resolve();
-  const script = zkScript();
-  if (script === undefined || config.zk.join() !== SETTINGS.zk.default.join()) {
+export async function openEnsemble(plan: Plan, started: Started): Promise<void> {
+  const { config } = plan;
+  if (config.zk.join() !== SETTINGS.zk.default.join()) {
+    const why = await unreachable(config);
+    if (why === undefined) return;
     throw new KvError(
       "unavailable",
-      `ZooKeeper does not answer at ${config.zk.join(",")} (${why}). Start it, or name another with --zk` +
-        (script === undefined ? ". This kv has no scripts/zk beside it, which could start one" : ""),
+      `ZooKeeper does not answer at ${config.zk.join(",")} (${why}). Start it, or name another with --zk`,
     );
   }
-  const place = ["--dir", `${directory}/zookeeper`];
-  const encrypted = config.tls === "off" ? [] : ["--tls", config.tls];
-  await run(script, ["start", ...place, ...encrypted], io);
-  const still = await unreachable(config);
-  if (still !== undefined) {
-    throw new KvError("unavailable", `ZooKeeper was started, but does not answer: ${still}`);
+  const tls = config.tls === "off" ? undefined : config.tls;
+  const ensemble = Ensemble.findOrMake(`${plan.directory}/zookeeper`, { tls });
+  const starting = startUnlessReachable(ensemble, plan);
+  started.add(() => starting.catch(() => {}).then(() => ensemble.stop()));
+  await starting;
+}
+
+async function startUnlessReachable(ensemble: Ensemble, { config, io }: Plan): Promise<void> {
+  if (await unreachable(config) === undefined) return;
+  try {
+    await ensemble.start();
+  } catch (error) {
+    if (!(error instanceof EnsembleError || error instanceof MissingError)) throw error;
+    throw new KvError("unavailable", `cannot start ZooKeeper: ${error.message}`);
   }
-  return () => run(script, ["stop", ...place], io);
+  io.err(`[zookeeper] ${ensemble.addresses}`);
+  const why = await unreachable(config);
+  if (why !== undefined) {
+    throw new KvError("unavailable", `ZooKeeper was started, but does not answer: ${why}`);
+  }
 }
 
 /** Why no session can be opened; undefined when one can. */
@@ -222,31 +233,5 @@ async function unreachable(config: Config): Promise<string | undefined> {
     return undefined;
   } catch (error) {
     return messageOf(error);
-  }
-}
-
-/** `scripts/zk`, beside the script that started this program or below `main.ts`; `bin/kv` has none. */
-function zkScript(): string | undefined {
-  const self = environment("KV_SELF");
-  const main = new URL("./scripts/zk", Deno.mainModule);
-  const path = self
-    ? self.replace(/[^/]*$/, "zk")
-    : main.protocol === "file:"
-    ? decodeURIComponent(main.pathname)
-    : "";
-  return quietly(() => Deno.statSync(path).isFile) ? path : undefined;
-}
-
-async function run(script: string, args: readonly string[], io: Io): Promise<void> {
-  const process = new Deno.Command(script, {
-    args: [...args],
-    stdin: "null",
-    stdout: "piped",
-    stderr: "inherit",
-  }).spawn();
-  await forEachLine(process.stdout, (line) => io.err(`[zookeeper] ${line}`));
-  const { code } = await process.status;
-  if (code !== 0) {
-    throw new KvError("unavailable", `${script} ${args.join(" ")} failed; see its messages above`);
   }
 }

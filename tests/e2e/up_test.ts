@@ -3,6 +3,7 @@
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { cpSync } from "node:fs";
 import { eventually, KvProcess, runKv, settles, TempDirectory } from "./harness/process.ts";
+import { networkTest } from "./harness/network.ts";
 import { Ensemble } from "./harness/zookeepers.ts";
 import { needs } from "../runner/tools.ts";
 
@@ -215,6 +216,27 @@ Deno.test(
     });
   },
 );
+
+// ZooKeeper's default ports are free only in a network of the test's own.
+networkTest("kv up --zookeeper starts an ensemble if none runs, and stops it", import.meta.url, async () => {
+  await using directory = await TempDirectory.make();
+  const args = [
+    "up",
+    "--zookeeper",
+    "--dir",
+    directory.path,
+    "--masters",
+    "1",
+    "--data",
+    "1",
+    "--standbys",
+    "0",
+  ];
+  const { code, out, err } = await runKv(args, { stdin: "put a hello\nget a\n" });
+  assertEquals(code, 0, err);
+  assertMatch(out, /hello/);
+  assertEquals(await running(`${directory.path}/zookeeper`), []);
+});
 
 /**
  * The processes, below /proc, that have this text among their arguments. By grep, which any machine has and may

@@ -6,7 +6,7 @@
  * range, where the kernel hands out no ports by itself.
  */
 
-import { isFree } from "../../../scripts/zk_ensemble.ts";
+import { isFree } from "../../../commands/zookeeper/ensemble.ts";
 
 const FIRST_PORT = 10_000;
 const BLOCKS = 75;

@@ -134,19 +134,12 @@ Deno.test("a second kv up on a directory reports that, and not that ports are ta
   Deno.removeSync(directory, { recursive: true });
 });
 
-Deno.test("kv up --zookeeper of a program without scripts/zk says that it cannot start an ensemble", async () => {
-  const self = Deno.env.get("KV_SELF");
-  Deno.env.set("KV_SELF", "/nonexistent/bin/kv");
-  try {
-    const { plan: planned } = plan(["--dir", "/nonexistent/kv-data"]);
-    const config = { ...defaultConfig(), zk: ["127.0.0.1:1"], callTimeoutMs: 100 };
-    const error = await assertRejects(() => openEnsemble({ ...planned, config }), KvError);
-    assertEquals(error.code, "unavailable");
-    assertStringIncludes(error.message, "This kv has no scripts/zk beside it, which could start one");
-  } finally {
-    if (self === undefined) Deno.env.delete("KV_SELF");
-    else Deno.env.set("KV_SELF", self);
-  }
+Deno.test("kv up --zookeeper starts no ensemble in the place of one that --zk names", async () => {
+  const { plan: planned } = plan(["--dir", "/nonexistent/kv-data"]);
+  const config = { ...defaultConfig(), zk: ["127.0.0.1:1"], callTimeoutMs: 100 };
+  const error = await assertRejects(() => openEnsemble({ ...planned, config }, new Started()), KvError);
+  assertEquals(error.code, "unavailable");
+  assertStringIncludes(error.message, "Start it, or name another with --zk");
 });
 
 Deno.test("the hint for another terminal is quoted for sh", () => {

@@ -1,8 +1,8 @@
 /** A ZooKeeper server on this machine: a process that outlives its starter. */
 
 import { existsSync } from "@std/fs";
-import { pemsIn, writeConfiguration } from "../commands/zookeeper/configuration.ts";
-import { type JavaCommand, MissingError } from "../commands/zookeeper/java.ts";
+import { pemsIn, writeConfiguration } from "./configuration.ts";
+import { type JavaCommand, MissingError } from "./java.ts";
 
 /** The state that a server reports; undefined if it does not serve. */
 export type ServerMode = "leader" | "follower" | "standalone" | undefined;
@@ -47,7 +47,7 @@ export class ZooKeeperServer {
   start(command: JavaCommand, peers: readonly ZooKeeperServer[]): void {
     if (Deno.build.os !== "linux") {
       throw new MissingError(
-        "scripts/zk needs Linux, because it finds its servers in /proc. Start ZooKeeper yourself, and name it with --zk.",
+        "kv starts ZooKeeper only on Linux, because it finds the servers in /proc. Start ZooKeeper yourself, and name it with --zk.",
       );
     }
     if (this.process) return;

@@ -1,9 +1,9 @@
-/** A ZooKeeper ensemble on this machine, for `scripts/zk` and the tests. */
+/** A ZooKeeper ensemble on this machine, for `kv up --zookeeper`, `scripts/zk` and the tests. */
 
 import { ensureDirSync, existsSync } from "@std/fs";
 import { resolve } from "node:path";
-import { poll, type ServerMode, ZooKeeperServer } from "./zk_server.ts";
-import { javaCommand } from "../commands/zookeeper/java.ts";
+import { poll, type ServerMode, ZooKeeperServer } from "./server.ts";
+import { javaCommand } from "./java.ts";
 
 const QUORUM_MS = 90_000;
 
@@ -111,7 +111,7 @@ export class Ensemble {
     const taken = server.ports.find((port) => !isFree(port));
     if (taken === undefined) return;
     throw new EnsembleError(
-      `port ${taken} of server ${server.id} is taken by another process; choose others with --base-port and --dir`,
+      `port ${taken} of server ${server.id} is taken by another process; stop that, or choose others with --base-port and --dir of scripts/zk`,
     );
   }
 }
