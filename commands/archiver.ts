@@ -4,7 +4,9 @@ import { resolve } from "node:path";
 import type { ConsoleArchive } from "../core/console/archive_timeline.ts";
 import type { ArchiverHost, HostedArchiver } from "../core/master/archiving.ts";
 import type { Config } from "../core/platform/config.ts";
+import { KvError } from "../core/platform/errors.ts";
 import type { World } from "../core/platform/ports.ts";
+import { shellWord } from "../core/platform/shell_word.ts";
 
 /**
  * Undefined without --archive. It reads the key file, but does not contact the store.
@@ -46,4 +48,32 @@ export async function archiveOf(config: Config): Promise<ConsoleArchive | undefi
   const isPath = !hasScheme(config.archive) && !/^s3:/i.test(config.archive);
   const keyFile = config.archiveKey === "off" ? undefined : resolve(config.archiveKey);
   return { archive: openArchive(isPath ? resolve(config.archive) : config.archive, keyFile), keyFile };
+}
+
+/**
+ * To be asked before the first ring of a cluster without data is written.
+ *
+ * @throws KvError unless the settings have no archive, or one that is known to be empty
+ */
+export async function checkArchiveIsEmpty(
+  config: Config,
+  command: "server" | "up" | "master",
+): Promise<void> {
+  const configured = await archiveOf(config);
+  if (configured === undefined) return;
+  const { isInUse } = await import("../core/archive/restore/founding.ts");
+  if (!await isInUse(configured.archive)) return;
+  const url = shellWord(config.archive);
+  const finding = command === "master"
+    ? "check --zk and --root. If only ZooKeeper lacks them, start with --archive off for kv admin accept-ring"
+    : "check --dir";
+  const restoring = command === "server"
+    ? `--restore-from ${url} --archive NEW_URL`
+    : `--archive NEW_URL and run kv restore ${url}`;
+  throw new KvError(
+    "refused",
+    `this would be a new cluster, but ${config.archive} has the archive of an earlier one. If that cluster's ` +
+      `data are not lost, ${finding}. To restore them, start with ${restoring}, since each cluster needs an ` +
+      "archive of its own. To start empty, only change --archive",
+  );
 }

@@ -2,7 +2,7 @@
 
 import type { Credentials } from "../core/cluster/credentials.ts";
 import type { NodeRole } from "../core/cluster/registry.ts";
-import { archiveOf, archiverOf } from "./archiver.ts";
+import { archiveOf, archiverOf, checkArchiveIsEmpty } from "./archiver.ts";
 import {
   type Command,
   type Context,
@@ -49,7 +49,11 @@ has become the active one. SIGINT, SIGTERM or SIGHUP stops it.`,
   async run(context) {
     const { Master } = await import("../core/master/master.ts");
     const options = await serverOptions(context, "master");
-    const master = new Master({ ...options, archiver: await archiverOf(context.config, options.world) });
+    const master = new Master({
+      ...options,
+      archiver: await archiverOf(context.config, options.world),
+      checkFounding: () => checkArchiveIsEmpty(context.config, "master"),
+    });
     return await serve(master, context, options.world, async () => {
       await master.start();
       announceMaster(master, ignoringOutputErrors(context.io));

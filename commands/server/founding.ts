@@ -1,14 +1,13 @@
 /** Decides how a cluster without data begins: empty, by loading an archive or a file of Redis, or not at all. */
 
 import type { Plan } from "./plan.ts";
+import { checkArchiveIsEmpty } from "../archiver.ts";
 import { refuseTyped } from "../framework/command.ts";
 import type { Archive } from "../../core/archive/reading/archive.ts";
 import { type At, parseAt } from "../../core/archive/reading/at.ts";
 import { parseLocation } from "../../core/archive/store/location.ts";
 import { createRingUnlessPresent, pathsBelow } from "../../core/cluster/registry.ts";
 import type { Coordinator } from "../../core/coordination/coordinator.ts";
-import { KvError } from "../../core/platform/errors.ts";
-import { shellWord } from "../../core/platform/shell_word.ts";
 import { systemClock, systemRandom } from "../../core/platform/system.ts";
 import { ringToJson } from "../../core/ring/document.ts";
 import { clusterSettingsOf, createRing } from "../../core/ring/ring.ts";
@@ -27,10 +26,8 @@ export function checkRestoreFlags({ flags, typed }: Plan): void {
 /** The archive of `--restore-from`. Only a founding and a load read its key file, so that may be gone afterwards. */
 export async function openSource({ flags, config }: Plan): Promise<Archive | undefined> {
   const url = flags.text("restore-from");
-  return url === undefined ? undefined : await open(url, flags.text("restore-key") ?? config.archiveKey);
-}
-
-async function open(url: string, keyFile: string): Promise<Archive> {
+  if (url === undefined) return undefined;
+  const keyFile = flags.text("restore-key") ?? config.archiveKey;
   const { openArchive } = await import("../../core/archive/open.ts");
   return openArchive(url, keyFile === "off" ? undefined : keyFile);
 }
@@ -50,16 +47,8 @@ function namesArchive({ config, typed }: Plan): boolean {
  */
 export async function checkFounding(plan: Plan): Promise<Loading | undefined> {
   if (!namesArchive(plan)) return undefined;
-  const { isInUse, loadingOf } = await import("../../core/archive/restore/founding.ts");
-  const { archive, archiveKey } = plan.config;
-  if (archive !== "off" && await isInUse(await open(archive, archiveKey))) {
-    throw new KvError(
-      "refused",
-      `this would be a new cluster, but ${archive} has the archive of an earlier one. If that cluster's data ` +
-        `are not lost, check --dir. To restore them, start with --restore-from ${shellWord(archive)} ` +
-        "--archive NEW_URL, since each cluster needs an archive of its own. To start empty, only change --archive",
-    );
-  }
+  await checkArchiveIsEmpty(plan.config, "server");
+  const { loadingOf } = await import("../../core/archive/restore/founding.ts");
   const source = await openSource(plan);
   return source && await loadingOf(source, atOf(plan.flags));
 }

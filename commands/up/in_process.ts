@@ -1,7 +1,7 @@
 /** `kv up` without ZooKeeper: all servers in this process, with real ports and real files. */
 
 import { parseRing } from "../directories.ts";
-import { archiverOf } from "../archiver.ts";
+import { archiverOf, checkArchiveIsEmpty } from "../archiver.ts";
 import { announceMaster, announceNode, realWorld } from "../servers.ts";
 import { checkDirectories, type Checked, type Plan, type Started, startNodes } from "./cluster.ts";
 import { pathsBelow } from "../../core/cluster/registry.ts";
@@ -26,6 +26,7 @@ export async function startInProcess(plan: Plan, started: Started, checked: Chec
   const ring = saved && parseRing(saved.data);
   using directories = await checkDirectories(plan, ring);
   if (ring !== undefined) await refuseRunningCopy(plan, ring);
+  else if (directories.areNew) await checkArchiveIsEmpty(plan.config, "up");
   await checked();
   const { disk, log } = await realWorld(plan.config, "coordinator");
   const coordinator = new EmbeddedCoordinator({ disk, log, directory, failed: started.fail });

@@ -10,6 +10,7 @@ import {
   type Paths,
   pathsBelow,
   readRing,
+  type Registrations,
   type StoredRing,
   UnreadableRing,
 } from "../cluster/registry.ts";
@@ -70,6 +71,8 @@ interface MasterOptions extends ServerOptions {
   readonly policy?: MachinePolicy | undefined;
   /** Makes the archiver, if the master has an archive. */
   readonly archiver?: ((host: ArchiverHost) => HostedArchiver) | undefined;
+  /** Is asked before this master creates a cluster. If it rejects with a KvError, the master stops. */
+  readonly checkFounding?: () => Promise<void>;
 }
 
 /**
@@ -204,6 +207,10 @@ export class Master implements SessionUser {
       this.#lock ??= this.#enterLock(session);
       if (leader === undefined || registered === undefined || leader !== this.#leader) return;
       if (stored instanceof UnreadableRing) return await leader.halt(stored, registered);
+      if (stored === undefined && this.options.checkFounding !== undefined) {
+        await this.#checkFounding(registered);
+        if (leader !== this.#leader) return;
+      }
       const wasActive = leader.inCharge;
       await leader.pass(stored, registered);
       if (leader.inCharge && !wasActive) {
@@ -355,6 +362,17 @@ export class Master implements SessionUser {
       return stored;
     } catch (error) {
       if (error instanceof UnreadableRing) return error;
+      if (error instanceof KvError) this.#fail(error);
+      throw error;
+    }
+  }
+
+  /** A cluster whose coordinator has lost the ring is not new, and needs a master for `kv admin accept-ring`. */
+  async #checkFounding({ all }: Registrations): Promise<void> {
+    if (this.#rings.ring !== undefined || all.some(({ formerLabel }) => formerLabel !== undefined)) return;
+    try {
+      await this.options.checkFounding?.();
+    } catch (error) {
       if (error instanceof KvError) this.#fail(error);
       throw error;
     }

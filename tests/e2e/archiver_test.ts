@@ -1,9 +1,11 @@
-/** `kv server --archive` with a password and a key: marks, the status, the metrics, and restarts. */
+/** `--archive` on `kv server`, `kv up` and `kv master`: marks, the status, the metrics, restarts and foundings. */
 
 import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { freePort } from "./harness/ports.ts";
-import { runKv, settles, TempDirectory } from "./harness/process.ts";
+import { KvProcess, runKv, settles, TempDirectory } from "./harness/process.ts";
 import { ServerMachine } from "./harness/servers.ts";
+import { Ensemble } from "./harness/zookeepers.ts";
+import { needs } from "../runner/tools.ts";
 
 const PASSWORD = "archiver-test";
 const LOGIN = `AUTH ${PASSWORD}`;
@@ -63,3 +65,61 @@ Deno.test("kv server --archive records flushes and marks, and says when it canno
   assertEquals(out.match(/ 2 +mark before-flush$/gm)?.length ?? 0, isFlushMarked ? 1 : 0, out);
   assertMatch(out, / 1 +void final mark end$/m);
 });
+
+/** Starts a small cluster, puts a value, and stops it. That last write must be in the archive. */
+async function archiveOneWrite(archive: string, flags: readonly string[], value: string): Promise<void> {
+  const size = ["--msn", "13", "--data", "1", "--standbys", "0", "--redis", "off"];
+  await using up = new KvProcess(["up", "--addr", "127.0.0.1:", "--archive", archive, ...size, ...flags]);
+  const addr = ["--addr", await up.ready("master")];
+  await up.errorLine(/^kv is ready/);
+  for (const words of [["archive", "mark", value], ["put", "a", value]]) {
+    const { code, err } = await runKv([...words, ...addr]);
+    assertEquals(code, 0, err);
+  }
+  up.signal("SIGTERM");
+  assertEquals(await up.ended(), 0, up.err);
+  assertStringIncludes((await runKv(["history", "a", "--archive", archive])).out, `set\t${value}`, up.err);
+}
+
+async function assertFoundingRefused(archive: string, ...args: string[]): Promise<void> {
+  const { code, err } = await runKv([...args, "--addr", "127.0.0.1:", "--archive", archive]);
+  assertEquals(code, 6, err);
+  assertStringIncludes(err, `--archive NEW_URL and run kv restore ${archive}`);
+}
+
+Deno.test("a filled archive: kv up continues it after a restart, and founds no cluster beside it", async () => {
+  await using directory = await TempDirectory.make();
+  await using archive = await TempDirectory.make();
+  for (const value of ["first", "second"]) {
+    await archiveOneWrite(archive.path, ["--dir", `${directory.path}/old`], value);
+    await assertFoundingRefused(archive.path, "up", "--dir", `${directory.path}/new`);
+  }
+});
+
+Deno.test(
+  "a filled archive: kv master founds no cluster, but serves one that lost its ring",
+  needs("zookeeper"),
+  async () => {
+    await using directory = await TempDirectory.make();
+    await using archive = await TempDirectory.make();
+    await using ensemble = await Ensemble.start(directory.path, 1);
+    const zk = ["--zk", ensemble.addresses];
+    const old = `${directory.path}/old`;
+    await archiveOneWrite(archive.path, ["--zookeeper", ...zk, "--masters", "1", "--dir", old], "first");
+    const empty = [...zk, "--root", "/empty", "--msn", "13"];
+    await assertFoundingRefused(archive.path, "master", ...empty);
+
+    await using _node = new KvProcess(["data", "--data", `${old}/data1`, ...empty]);
+    await settles("the node has registered, and a master stays", async () => {
+      await using master = new KvProcess([
+        "master",
+        "--addr",
+        "127.0.0.1:",
+        "--archive",
+        archive.path,
+        ...empty,
+      ]);
+      await master.errorLine(/writes nothing until kv admin accept-ring/);
+    });
+  },
+);
