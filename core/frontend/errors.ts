@@ -5,6 +5,7 @@ import { CommandError, encodeReply } from "../keyspace/redis/reply.ts";
 import { bytesFromText, readBinary } from "../platform/bytes.ts";
 import { type ErrorCode, KvError, messageOf } from "../platform/errors.ts";
 import type { Log } from "../platform/ports.ts";
+import { isLoadingRefusal } from "../ring/loading.ts";
 
 /** `TRYAGAIN` promises that nothing was done. `UNKNOWN` does not. All other codes become `ERR`. */
 const CODES: Partial<Record<ErrorCode, string>> = {
@@ -29,6 +30,7 @@ export function encodeError(text: string): Uint8Array {
 export function errorText(error: unknown, log: Log): string {
   if (error instanceof CommandError) return error.message;
   const message = readBinary(bytesFromText(messageOf(error)));
+  if (error instanceof KvError && isLoadingRefusal(error)) return `LOADING ${message}`;
   if (error instanceof KvError) return `${CODES[error.code] ?? "ERR"} ${message}`;
   log("error", "a Redis command failed unexpectedly", { error: message, stack: (error as Error)?.stack });
   return `ERR internal error: ${message}`;

@@ -9,6 +9,8 @@ import type { SetLoaderRequest } from "../../proto/gen/kv/v1/admin.ts";
 
 export const OTHER_LOADER = "another machine has taken over the load";
 
+const LOADING = "the cluster is loading its data from";
+
 /** The services that reach keys, and those of their calls that do not. */
 const KEY_SERVICES = ["/kv.v1.KV/", "/kv.v1.Redis/", "/kv.v1.Databases/"];
 const CALLS_WITHOUT_KEYS = ["/kv.v1.Databases/Usage"];
@@ -37,6 +39,11 @@ export function loadingRefusal(
   if (loader !== undefined) return new KvError("refused", OTHER_LOADER);
   return new KvError(
     "unavailable",
-    `the cluster is loading its data from ${loading!.source}; nothing was done`,
+    `${LOADING} ${loading!.source}; nothing was done`,
   );
+}
+
+/** Whether the error is, or quotes, a client's {@link loadingRefusal}. Redis clients get it as `-LOADING`. */
+export function isLoadingRefusal({ code, message }: Pick<KvError, "code" | "message">): boolean {
+  return code === "unavailable" && message.includes(LOADING);
 }

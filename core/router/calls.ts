@@ -43,6 +43,7 @@ export class ReplyError extends KvError {
 
 const CODES: Readonly<Record<string, ErrorCode>> = {
   NOPERM: "forbidden",
+  LOADING: "unavailable",
   TRYAGAIN: "unavailable",
   UNKNOWN: "outcome-unknown",
 };

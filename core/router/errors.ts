@@ -9,6 +9,7 @@ import {
   READ_ONLY,
   TOO_FEW_REPLICAS,
 } from "../platform/errors.ts";
+import { isLoadingRefusal } from "../ring/loading.ts";
 
 /** Some libraries look for the whole sentence. */
 const OOM = "OOM command not allowed when used memory > 'maxmemory'.";
@@ -25,6 +26,7 @@ export class Refused extends CommandError {
 /** Nothing was done, and a retry would be refused too. */
 export function refusal({ code, message }: KvError): CommandError {
   if (message.startsWith(READ_ONLY)) return new Refused(code, textOf("READONLY", message));
+  if (isLoadingRefusal({ code, message })) return new Refused(code, textOf("LOADING", message));
   if (message.includes(TOO_FEW_REPLICAS)) return new Refused(code, NO_REPLICAS);
   const word = code === "forbidden" ? "NOPERM" : message.startsWith(OUT_OF_MEMORY) ? OOM : "ERR";
   return new Refused(code, textOf(word, message));

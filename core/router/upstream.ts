@@ -6,6 +6,7 @@ import { REQUEST_BYTES_MAX } from "../keyspace/redis/unit.ts";
 import { known } from "../platform/assert.ts";
 import { KvError, UnreachableError } from "../platform/errors.ts";
 import { NumberMap } from "../platform/number_map.ts";
+import { isLoadingRefusal } from "../ring/loading.ts";
 import type { RingNode } from "../ring/ring.ts";
 import { errorFromDetail } from "../rpc/errors.ts";
 import { redis } from "../rpc/server_messages.ts";
@@ -59,6 +60,8 @@ interface Pending {
 
 /** It takes requests only while it is open, and fails them all when its stream ends. */
 export class Upstream {
+  /** The node has just said that the cluster is loading. That holds only for the backoff, since the load may end. */
+  loadingRefusal: KvError | undefined = undefined;
   readonly #stream: NodeStream<RedisRequests, RedisEvents>;
   #queue: { readonly request: RedisRequest; readonly bytes: number }[] = [];
   #pending = new NumberMap<Pending>();
@@ -86,9 +89,13 @@ export class Upstream {
       },
       failed: (error, wasOpen) => {
         this.#ended(error, wasOpen);
-        if (error.code === "forbidden") listener.changed();
+        if (isLoadingRefusal(error)) this.loadingRefusal = error;
+        if (error.code === "forbidden" || this.loadingRefusal !== undefined) listener.changed();
       },
-      mayOpen: () => listener.changed(),
+      mayOpen: () => {
+        this.loadingRefusal = undefined;
+        listener.changed();
+      },
       awaitsReply: () => this.#owed > 0,
     });
   }

@@ -126,7 +126,7 @@ export class Upstreams implements RingListener, UpstreamListener {
     if (ring === undefined) return this.#denial;
     if (ring.level < TRANSACTIONS_LEVEL) return UPGRADE_FIRST;
     const upstream = slot === undefined ? undefined : this.#owners[slot];
-    if (upstream?.lastError?.code !== "forbidden") return undefined;
+    if (upstream?.lastError?.code !== "forbidden") return upstream?.loadingRefusal;
     // The user may have been added again.
     upstream.open();
     return upstream.lastError;

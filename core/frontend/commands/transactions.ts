@@ -166,7 +166,9 @@ async function prepareAll(session: ClientSession, queued: readonly Queued[]): Pr
     } catch (error) {
       const text = errorText(error, session.world.log);
       // An outage must not commit the transaction without one of its commands.
-      if (/^(TRYAGAIN|UNKNOWN) /.test(text)) throw new CommandError(text.replace(/^UNKNOWN/, "TRYAGAIN"));
+      if (/^(TRYAGAIN|UNKNOWN|LOADING) /.test(text)) {
+        throw new CommandError(text.replace(/^UNKNOWN/, "TRYAGAIN"));
+      }
       steps.push({ row, args, early: encodeError(text) });
     }
   }

@@ -198,7 +198,9 @@ export class Subscriptions {
     if (this.#byName.size === 0) return;
     const closed = [...this.upstreams.all].filter((upstream) => !upstream.isOpen);
     const error = this.upstreams.refusal() ??
-      closed.find((upstream) => upstream.lastError?.code === "forbidden")?.lastError;
+      closed.find((upstream) => upstream.lastError?.code === "forbidden")?.lastError ??
+      closed.find((upstream) => upstream.loadingRefusal && this.upstreams.owners.has(upstream))
+        ?.loadingRefusal;
     for (const upstream of closed) upstream.open();
     if (closed.length > 0 || this.upstreams.owners.size === 0) this.upstreams.afterChange(this.#connect);
     if (error === undefined) return;

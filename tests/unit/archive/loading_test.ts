@@ -4,15 +4,19 @@ import { assert, assertEquals, assertRejects } from "@std/assert";
 import { Written } from "./written.ts";
 import { logName } from "../../../core/archive/format/names.ts";
 import { isInUse, loadingOf, momentToLoad } from "../../../core/archive/restore/founding.ts";
+import { createClient } from "../../../core/client/client.ts";
 import { RingAccess } from "../../../core/cluster/access.ts";
 import { RingKeeper } from "../../../core/cluster/rings.ts";
 import { healthOf } from "../../../core/console/health.ts";
+import { errorText } from "../../../core/frontend/errors.ts";
 import { defaultConfig } from "../../../core/platform/config.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 import { ringFromJson, ringToJson } from "../../../core/ring/document.ts";
 import { withLoader } from "../../../core/ring/loading.ts";
 import { clusterSettingsOf, createRing, type Ring } from "../../../core/ring/ring.ts";
+import { RedisCalls, ReplyError } from "../../../core/router/calls.ts";
 import { Scene } from "../../sim/archive/scene.ts";
+import { SimTransport } from "../../sim/world/transport.ts";
 
 const FIRST_RING: Ring = {
   ...createRing(clusterSettingsOf(defaultConfig()), "new", "master:1", "nonce"),
@@ -56,11 +60,41 @@ Deno.test("loading: only the ring's loader reaches keys, and a former one never 
   assertEquals(typeof withLoader(ring, { replaces: "", loader: "late" }), "string");
 });
 
-Deno.test("loading: a cluster archives nothing until the load has ended", async () => {
+async function loadingScene(): Promise<Scene> {
   const scene = new Scene({ nodes: 1 });
-  const { production, production: { client }, bucket, config } = scene;
+  const { production, config } = scene;
   const blank = createRing(clusterSettingsOf(config), "new", "master:1", "nonce", config);
   await production.start({ disks: [], ring: ringToJson({ ...blank, loading: FIRST_RING.loading }) });
+  return scene;
+}
+
+Deno.test("loading: a separate front end replies LOADING, and no longer once the load has ended", async () => {
+  const scene = await loadingScene();
+  const { network, user, ring } = scene.production;
+  // The simulation checks a caller only if its transport names one.
+  const transport = new SimTransport(network, user.process!, {
+    isMember: true,
+    user: undefined,
+    token: undefined,
+  });
+  const client = createClient({ ...user.world!, transport, masters: [ring!.writer] });
+  const call = new RedisCalls(client).callIn(0);
+  for (const words of [["SET", "a", "1"], ["GET", "a"], ["BLPOP", "list", "0"]]) {
+    const { kind, code } = await assertRejects(() => scene.finish(call(...words)), ReplyError);
+    assertEquals([kind, code], ["LOADING", "unavailable"]);
+  }
+  const error = await assertRejects(() =>
+    scene.finish(client.databases.sizes({ estimate: false, flush: false }))
+  );
+  assertEquals(errorText(error, () => {}).split(" ")[0], "LOADING");
+  await scene.finish(client.admin.setLoader({ replaces: "" }));
+  await scene.pass(1000);
+  assertEquals(await scene.finish(call("EXISTS", "a")), 0);
+});
+
+Deno.test("loading: a cluster archives nothing until the load has ended", async () => {
+  const scene = await loadingScene();
+  const { production, production: { client }, bucket } = scene;
   await scene.pass(15_000);
   assertEquals([bucket.headers.size, production.status?.trouble], [
     0,
