@@ -21,6 +21,7 @@ import { Replay } from "../../core/archive/reading/replay.ts";
 import { Rebuilt } from "../../core/archive/restore/rebuilt.ts";
 import { Pacer } from "../../core/bulk/pacer.ts";
 import { ScratchFile } from "../../core/bulk/scratch_file.ts";
+import { finished } from "../../core/keyspace/steps.ts";
 import { openNameless } from "../../core/platform/disk.ts";
 import { systemClock } from "../../core/platform/system.ts";
 
@@ -39,7 +40,7 @@ async function addBase(archive: Archive): Promise<void> {
     setClocks() {},
   });
   const id = `${end.number}-fixture`;
-  const part = sealPart(archive.keys, id, 0, rows.take());
+  const part = finished(sealPart(archive.keys, id, 0, rows.take()));
   const manifest = {
     ...baseAt(end, id, [part.part]),
     clusterId: end.clusterId,

@@ -2,7 +2,7 @@
 
 import { MovedHead, retryDelayMs, type SessionContext } from "./context.ts";
 import { ObjectQueue } from "./queue.ts";
-import type { Sealed } from "../format/envelope.ts";
+import { compress, type Sealed } from "../format/envelope.ts";
 import { type Draft, type LogHeader, sealLogObject } from "../format/log.ts";
 import { createOnce } from "../store/store.ts";
 import { KvError } from "../../platform/errors.ts";
@@ -28,6 +28,8 @@ export class Appender implements Disposable {
   storedBytes = 0;
   /** How long the store took for the last object that it has taken. */
   latencyMs = 0;
+  /** The objects that have yet to be compressed. They are newer than those in the queue. */
+  readonly #plain: { readonly object: Queued; readonly rows: Uint8Array }[] = [];
   readonly #queue: ObjectQueue<Queued>;
   /** When `head` was last known to be the head, by both clocks: the monotonic one stands still during a suspend. */
   #confirmed = { monotonicMs: -Infinity, wallMs: -Infinity };
@@ -37,32 +39,51 @@ export class Appender implements Disposable {
   }
 
   get isFull(): boolean {
-    return this.#queue.isFull;
+    return this.#queue.isFull || this.#plainBytes >= this.context.limits.queueMemoryBytes / 2;
   }
 
   get isEmpty(): boolean {
-    return this.#queue.length === 0;
+    return this.#queue.length === 0 && this.#plain.length === 0;
   }
 
   push(object: Queued, rows: Uint8Array): void {
-    const places = object.hasOnlyRows ? 0 : this.context.ring().slots.length;
-    this.#queue.push(object, ITEM_BYTES + places * PLACE_BYTES, rows);
+    this.#plain.push({ object, rows });
     this.#queueChanged();
   }
 
   /** The open round will get no cut, so its objects need not be stored. */
   abandonRound(): void {
-    this.#queue.dropNewest(({ hasOnlyRows }) => hasOnlyRows);
+    while (this.#plain.at(-1)?.object.hasOnlyRows) this.#plain.pop();
+    if (this.#plain.length === 0) this.#queue.dropNewest(({ hasOnlyRows }) => hasOnlyRows);
     this.#queueChanged();
+  }
+
+  /** Moves the pushed objects into the queue. It runs from the start, and also while the store is down. */
+  async compress(): Promise<never> {
+    const { life, pacer, ring } = this.context;
+    for (;;) {
+      while (this.#plain.length === 0) await life.until(() => this.#plain.length > 0);
+      const first = this.#plain[0]!;
+      const rows = await pacer.run(compress(first.rows));
+      life.signal.throwIfAborted();
+      // Its round may have been abandoned meanwhile.
+      if (this.#plain[0] !== first) continue;
+      this.#plain.shift();
+      const places = first.object.hasOnlyRows ? 0 : ring().slots.length;
+      this.#queue.push(first.object, ITEM_BYTES + places * PLACE_BYTES, rows);
+      this.#queueChanged();
+    }
   }
 
   /** @throws MovedHead */
   async run(): Promise<never> {
-    const { archive, life, report, ring } = this.context;
+    const { archive, life, pacer, report, ring } = this.context;
     for (;;) {
-      await life.until(() => !this.isEmpty);
+      await life.until(() => this.#queue.length > 0);
       const { item, rows } = this.#queue.first();
-      const sealed = sealLogObject(archive.keys, ring().clusterId, this.head, item.draft(), rows);
+      const sealed = await pacer.run(
+        sealLogObject(archive.keys, ring().clusterId, this.head, item.draft(), rows),
+      );
       await this.#store(sealed);
       life.signal.throwIfAborted();
       this.head = sealed.header;
@@ -81,8 +102,12 @@ export class Appender implements Disposable {
     this.context.report.queuedBytes = 0;
   }
 
+  get #plainBytes(): number {
+    return this.#plain.reduce((sum, { rows }) => sum + rows.length, 0);
+  }
+
   #queueChanged(): void {
-    this.context.report.queuedBytes = this.#queue.bytes;
+    this.context.report.queuedBytes = this.#queue.bytes + this.#plainBytes;
     this.context.life.changed();
   }
 

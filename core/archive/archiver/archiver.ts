@@ -8,6 +8,7 @@ import { Report } from "./report.ts";
 import { Experience, Session } from "./session.ts";
 import { StoreClock } from "./store_clock.ts";
 import { markNameProblem } from "../reading/at.ts";
+import { Pacer } from "../../bulk/pacer.ts";
 import type { Client } from "../../client/api.ts";
 import { createClient } from "../../client/client.ts";
 import type { ArchiverHost, HostedArchiver } from "../../master/archiving.ts";
@@ -217,6 +218,7 @@ export class Archiver implements HostedArchiver {
     const context = {
       ...this.parts,
       client: this.#client!,
+      pacer: new Pacer(this.parts.clock, this.parts.limits.sliceMs, life.signal),
       ring: () => this.host.ring!,
       life,
       report: this.#report,

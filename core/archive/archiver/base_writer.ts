@@ -5,7 +5,7 @@ import type { QueuedRound, Recorder } from "./recorder.ts";
 import { type Base, baseAt, type Part, sealManifest, sealPart } from "../format/base.ts";
 import type { Sealed } from "../format/envelope.ts";
 import { partName } from "../format/names.ts";
-import { type RowSink, RowWriter } from "../format/rows.ts";
+import { playRows, type RowSink, RowWriter } from "../format/rows.ts";
 import { createOnce } from "../store/store.ts";
 import { Scope } from "../../client/abort.ts";
 import type { Cut, SnapshotSink } from "../../client/api.ts";
@@ -36,8 +36,9 @@ function contains({ from, places }: QueuedRound, { positions }: Cut): boolean {
 export class BaseWriter {
   readonly #id: string;
   readonly #rows = new RowWriter();
+  /** Those that are stored. */
   readonly #parts: Part[] = [];
-  #storedParts = 0;
+  #closedParts = 0;
   #uploads: Promise<void> = Promise.resolve();
   readonly #scope: Scope;
 
@@ -56,7 +57,7 @@ export class BaseWriter {
   }
 
   async #write(): Promise<Base> {
-    const { archive, life, ring } = this.context;
+    const { archive, life, pacer, ring } = this.context;
     const { round, parts } = await this.#copy().catch(async (error) => {
       await this.#discard(asKvError(error));
       throw error;
@@ -64,7 +65,10 @@ export class BaseWriter {
     await life.until(() => round.header !== undefined);
     const base = baseAt(round.header!, this.#id, parts);
     // A base replaces the log before it, so it must be known to be readable.
-    for (const index of parts.keys()) (await this.#retrying(() => archive.part(base, index))).play(NO_ROWS);
+    for (const index of parts.keys()) {
+      const { name, body } = await this.#retrying(() => archive.openPart(base, index));
+      playRows(name, await pacer.run(body()), NO_ROWS);
+    }
     await this.#store(
       sealManifest(archive.keys, { ...base, clusterId: ring().clusterId, users: round.users }),
     );
@@ -75,7 +79,7 @@ export class BaseWriter {
   async #copy(): Promise<{ readonly round: QueuedRound; readonly parts: readonly Part[] }> {
     const { client, limits } = this.context;
     const { signal } = this.#scope;
-    let found: { readonly round: QueuedRound; readonly parts: readonly Part[] } | undefined;
+    let found: { readonly round: QueuedRound; readonly parts: number } | undefined;
     const added = () => {
       if (this.#rows.bytes >= limits.objectBytes) this.#closePart();
     };
@@ -90,10 +94,10 @@ export class BaseWriter {
         added();
       },
       setClocks: () => {},
-      hasRoom: () => this.#parts.length - this.#storedParts < WAITING_PARTS_MAX,
+      hasRoom: () => this.#closedParts - this.#parts.length < WAITING_PARTS_MAX,
       atCut: async (cut) => {
         this.#closePart();
-        const parts = [...this.#parts];
+        const parts = this.#closedParts;
         // The round that contains the cut may not have ended yet.
         if (await this.recorder.cut({}, SNAPSHOT_TIMEOUT_MS) === undefined) {
           throw new KvError("unavailable", "the log gets no cuts");
@@ -106,15 +110,17 @@ export class BaseWriter {
     await client.snapshot(sink, { timeoutMs: SNAPSHOT_TIMEOUT_MS, signal });
     await this.#uploads;
     signal.throwIfAborted();
-    return found!;
+    return { round: found!.round, parts: this.#parts.slice(0, found!.parts) };
   }
 
   #closePart(): void {
-    const sealed = sealPart(this.context.archive.keys, this.#id, this.#parts.length, this.#rows.take());
-    this.#parts.push(sealed.part);
-    this.#uploads = this.#uploads
-      .then(() => this.#store(sealed))
-      .then(() => void this.#storedParts++, (error) => this.#scope.abort(asKvError(error)));
+    const { archive, pacer } = this.context;
+    const sealing = sealPart(archive.keys, this.#id, this.#closedParts++, this.#rows.take());
+    this.#uploads = this.#uploads.then(async () => {
+      const sealed = await pacer.run(sealing);
+      await this.#store(sealed);
+      this.#parts.push(sealed.part);
+    }).catch((error) => this.#scope.abort(asKvError(error)));
   }
 
   async #store({ name, content }: Sealed): Promise<void> {
@@ -144,7 +150,7 @@ export class BaseWriter {
     this.#scope.abort(reason);
     await this.#uploads;
     try {
-      for (let index = 0; index < this.#storedParts && !life.signal.aborted; index++) {
+      for (let index = 0; index < this.#parts.length && !life.signal.aborted; index++) {
         await store.delete(partName(this.#id, index));
       }
     } catch (error) {

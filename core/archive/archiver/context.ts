@@ -4,6 +4,7 @@ import type { Lifetime } from "./lifetime.ts";
 import type { ArchiverParts } from "./parts.ts";
 import type { Report } from "./report.ts";
 import type { StoreClock } from "./store_clock.ts";
+import type { Pacer } from "../../bulk/pacer.ts";
 import type { Client } from "../../client/api.ts";
 import { KvError } from "../../platform/errors.ts";
 import type { Ring } from "../../ring/ring.ts";
@@ -13,6 +14,8 @@ export interface SessionContext extends ArchiverParts {
   /** The newest one, with the users. */
   readonly ring: () => Ring;
   readonly life: Lifetime;
+  /** Runs all work on the bytes of objects. It ends with the lifetime. */
+  readonly pacer: Pacer;
   readonly report: Report;
   readonly storeClock: StoreClock;
 }

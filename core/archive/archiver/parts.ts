@@ -8,8 +8,10 @@ const HOUR_MS = 3_600_000;
 
 /** Only the simulation changes them. */
 export const ARCHIVER_LIMITS = {
-  /** An object is closed when its rows take this much. Sealing it blocks the master's process for 12 ms a MiB. */
+  /** An object is closed when its rows take this much. */
   objectBytes: MIB,
+  /** Work on objects pauses after this long, since a node may share the event loop. */
+  sliceMs: 2,
   /** Objects that wait for the store are kept in memory up to this size, and then on the disk. */
   queueMemoryBytes: 16 * MIB,
   queueDiskBytes: 1024 * MIB,

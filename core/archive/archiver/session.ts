@@ -79,7 +79,7 @@ export class Session implements Disposable {
   /** Its caller ends the lifetime when it rejects. */
   run(): Promise<never> {
     const upkeep = new Upkeep(this.context, this.#appender, this.#recorder);
-    return Promise.race([this.#record(), this.#append(), upkeep.run()]);
+    return Promise.race([this.#record(), this.#appender.compress(), this.#append(), upkeep.run()]);
   }
 
   /** See {@link Recorder.cut}. */

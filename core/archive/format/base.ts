@@ -5,6 +5,7 @@ import type { Keys } from "./keys.ts";
 import type { LogHeader, Round } from "./log.ts";
 import { manifestName, partName } from "./names.ts";
 import { usersFromJson, userToJson } from "../../bulk/backup/users.ts";
+import { finished, type Steps } from "../../keyspace/steps.ts";
 import { known } from "../../platform/assert.ts";
 import type { User } from "../../../proto/gen/kv/v1/ring.ts";
 
@@ -34,13 +35,13 @@ export interface Manifest extends Base {
 export type ManifestFields = Omit<Manifest, "users"> & { readonly users: unknown };
 
 /** Makes a part of the base `id`. `rows` come from `RowWriter.take`. */
-export function sealPart(
+export function* sealPart(
   keys: Keys,
   id: string,
   index: number,
   rows: Uint8Array,
-): Sealed & { readonly part: Part } {
-  const sealed = seal(keys, partName(id, index), {}, rows);
+): Steps<Sealed & { readonly part: Part }> {
+  const sealed = yield* seal(keys, partName(id, index), {}, yield* compress(rows));
   return { ...sealed, part: { hash: sealed.hash, bytes: sealed.content.length } };
 }
 
@@ -53,11 +54,11 @@ export function baseAt(end: LogHeader, id = "", parts: readonly Part[] = []): Ba
 /** Store it only when its parts and its round are stored. */
 export function sealManifest(keys: Keys, manifest: Manifest): Sealed {
   const fields: ManifestFields = { ...manifest, users: manifest.users.map(userToJson) };
-  return seal(keys, manifestName(manifest.cut), fields, compress(new Uint8Array(0)));
+  return finished(seal(keys, manifestName(manifest.cut), fields, finished(compress(new Uint8Array(0)))));
 }
 
 /** Checks the whole object. @throws ObjectError */
 export function manifestOf({ name, fields, body }: Opened<ManifestFields>): Manifest {
-  body();
+  finished(body());
   return decoding(name, () => ({ ...fields, users: usersFromJson(fields.users) }));
 }

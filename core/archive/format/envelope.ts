@@ -7,7 +7,9 @@ import { Buffer } from "node:buffer";
 import { zstdCompressSync, zstdDecompressSync } from "node:zlib";
 import { damaged, ObjectError } from "./errors.ts";
 import { KEY_ID_BYTES, type Keys } from "./keys.ts";
+import { finished, type Steps } from "../../keyspace/steps.ts";
 import { newSha256 } from "../../platform/sha256.ts";
+import { slicesOf } from "../../platform/slices.ts";
 
 /** Readers ignore fields of a header that they do not know. Any other change needs a new format. */
 export const ARCHIVE_FORMAT = 1;
@@ -36,7 +38,7 @@ export interface Opened<Fields> {
   readonly hash: string;
   readonly fields: Fields;
   /** Checks and decompresses the body. The whole object must have been given. @throws ObjectError */
-  body(): Uint8Array;
+  body(): Steps<Uint8Array>;
 }
 
 interface Header<Fields> {
@@ -44,22 +46,47 @@ interface Header<Fields> {
   readonly bodyHash: string;
 }
 
-/** Compresses a body for {@link seal}. That is a step of its own, so that a body can wait in a queue without a name. */
-export function compress(plain: Uint8Array): Uint8Array {
-  return zstdCompressSync(plain);
+/** Compresses a body for {@link seal}. That is separate, so that a body can wait in a queue without a name. */
+export function* compress(plain: Uint8Array): Steps<Uint8Array> {
+  const frames: Uint8Array[] = [];
+  for (const slice of slicesOf(plain)) {
+    frames.push(zstdCompressSync(slice));
+    yield;
+  }
+  return Buffer.concat(frames);
+}
+
+/** What zlib returns with the option `info`. It decodes only the first frame, and counts the bytes of that. */
+interface DecodedFrame {
+  readonly buffer: Uint8Array;
+  readonly engine: { readonly bytesWritten: number };
+}
+
+function* decompress(name: string, frames: Uint8Array): Steps<Buffer> {
+  const slices: Uint8Array[] = [];
+  for (let at = 0, room = SECTION_BYTES_MAX; at < frames.length;) {
+    const options = { info: true, maxOutputLength: room };
+    const decoded: unknown = decoding(name, () => zstdDecompressSync(frames.subarray(at), options));
+    const { buffer, engine } = decoded as DecodedFrame;
+    slices.push(buffer);
+    at += engine.bytesWritten;
+    room -= buffer.length;
+    yield;
+  }
+  return Buffer.concat(slices);
 }
 
 /** Each call gives other bytes if there is a key. So repeat an upload with the same result, not with a new one. */
-export function seal(keys: Keys, name: string, fields: unknown, compressedBody: Uint8Array): Sealed {
-  const body = keys.seal(name, "body", compressedBody);
-  const json: Header<unknown> = { fields, bodyHash: hashOf(name, body) };
-  const header = keys.seal(name, "header", compress(Buffer.from(JSON.stringify(json))));
+export function* seal(keys: Keys, name: string, fields: unknown, compressedBody: Uint8Array): Steps<Sealed> {
+  const body = yield* keys.seal(name, "body", compressedBody);
+  const json: Header<unknown> = { fields, bodyHash: yield* hashOf(name, body) };
+  const header = yield* keys.seal(name, "header", yield* compress(Buffer.from(JSON.stringify(json))));
   const prelude = Buffer.alloc(HEADER_AT);
   prelude.set(SIGNATURE);
   prelude[FORMAT_AT] = ARCHIVE_FORMAT;
   prelude.write(keys.id, KEY_ID_AT, "hex");
   prelude.writeUInt32LE(header.length, HEADER_LENGTH_AT);
-  const hash = hashOf(name, Buffer.concat([prelude, header]));
+  const hash = yield* hashOf(name, Buffer.concat([prelude, header]));
   return { name, content: Buffer.concat([prelude, header, Buffer.from(hash, "hex"), body]), hash };
 }
 
@@ -78,7 +105,7 @@ export function open<Fields>(keys: Keys, name: string, content: Uint8Array): Ope
   const bodyAt = headerBytes(bytes);
   if (bytes.length < bodyAt) throw damaged(name, "it ends within its header");
   const hashAt = bodyAt - HASH_BYTES;
-  const hash = hashOf(name, bytes.subarray(0, hashAt));
+  const hash = finished(hashOf(name, bytes.subarray(0, hashAt)));
   if (hash !== bytes.toString("hex", hashAt, bodyAt)) {
     throw damaged(name, "its header does not match its checksum");
   }
@@ -86,17 +113,18 @@ export function open<Fields>(keys: Keys, name: string, content: Uint8Array): Ope
     throw new ObjectError("newer", name, `has format ${bytes[FORMAT_AT]}, which only a newer kv can read`);
   }
   const keyId = bytes.toString("hex", KEY_ID_AT, HEADER_LENGTH_AT);
-  const unpack = (section: string, sealed: Uint8Array) => {
-    const compressed = keys.open(name, section, sealed, keyId);
-    return decoding(name, () => zstdDecompressSync(compressed, { maxOutputLength: SECTION_BYTES_MAX }));
-  };
-  const text = unpack("header", bytes.subarray(HEADER_AT, hashAt)).toString();
+  function* unpack(section: string, sealed: Uint8Array): Steps<Buffer> {
+    return yield* decompress(name, yield* keys.open(name, section, sealed, keyId));
+  }
+  const text = finished(unpack("header", bytes.subarray(HEADER_AT, hashAt))).toString();
   const { fields, bodyHash } = decoding(name, () => JSON.parse(text) as Header<Fields>);
-  const body = () => {
+  function* body(): Steps<Uint8Array> {
     const sealed = bytes.subarray(bodyAt);
-    if (hashOf(name, sealed) !== bodyHash) throw damaged(name, "its rows do not match their checksum");
-    return unpack("body", sealed);
-  };
+    if ((yield* hashOf(name, sealed)) !== bodyHash) {
+      throw damaged(name, "its rows do not match their checksum");
+    }
+    return yield* unpack("body", sealed);
+  }
   return { name, hash, fields, body };
 }
 
@@ -109,8 +137,13 @@ export function decoding<T>(name: string, decode: () => T): T {
   }
 }
 
-function hashOf(name: string, bytes: Uint8Array): string {
-  return newSha256().update(`${name}\n`).update(bytes).digest("hex");
+function* hashOf(name: string, bytes: Uint8Array): Steps<string> {
+  const hash = newSha256().update(`${name}\n`);
+  for (const slice of slicesOf(bytes)) {
+    hash.update(slice);
+    yield;
+  }
+  return hash.digest("hex");
 }
 
 function bufferOf(bytes: Uint8Array): Buffer {

@@ -2,6 +2,7 @@
 
 import { Buffer } from "node:buffer";
 import { damaged, ObjectError } from "./errors.ts";
+import type { Steps } from "../../keyspace/steps.ts";
 import { CIPHER_KEY_BYTES, decrypt, encrypt } from "../../platform/cipher.ts";
 import { KvError } from "../../platform/errors.ts";
 import type { Random } from "../../platform/ports.ts";
@@ -63,17 +64,19 @@ export class Keys {
   }
 
   /** Encrypts one section of an object, if there is a key. The result is valid only there. */
-  seal(object: string, section: string, plain: Uint8Array): Uint8Array {
+  *seal(object: string, section: string, plain: Uint8Array): Steps<Uint8Array> {
     const [key] = this.#keys;
-    return key === undefined ? plain : encrypt(key.secret, plain, `${object} ${section}`, this.random!);
+    return key === undefined
+      ? plain
+      : yield* encrypt(key.secret, plain, `${object} ${section}`, this.random!);
   }
 
   /** The reverse of {@link seal}. @throws ObjectError */
-  open(object: string, section: string, sealed: Uint8Array, keyId: string): Uint8Array {
+  *open(object: string, section: string, sealed: Uint8Array, keyId: string): Steps<Uint8Array> {
     if (keyId === PLAIN && !this.isEncrypted) return sealed;
     const key = this.#keys.find(({ id }) => id === keyId);
     if (key === undefined) throw new ObjectError("key", object, this.#mismatch(keyId));
-    const plain = decrypt(key.secret, sealed, `${object} ${section}`);
+    const plain = yield* decrypt(key.secret, sealed, `${object} ${section}`);
     if (plain === undefined) throw damaged(object, "it was changed after it had been encrypted");
     return plain;
   }

@@ -11,6 +11,7 @@ import { damaged } from "./errors.ts";
 import type { Keys } from "./keys.ts";
 import { logName, numberOf } from "./names.ts";
 import { usersFromJson, userToJson } from "../../bulk/backup/users.ts";
+import type { Steps } from "../../keyspace/steps.ts";
 import { assert } from "../../platform/assert.ts";
 import type { User } from "../../../proto/gen/kv/v1/ring.ts";
 
@@ -117,18 +118,18 @@ export type LogFields = Omit<LogHeader, "hash" | "cut"> & {
   readonly cut?: Omit<Cut, "users"> & { readonly users?: unknown } | undefined;
 };
 
-/** Makes the object that follows `previous`, or else begins the log. `rows` come from `RowWriter.take`. */
-export function sealLogObject(
+/** Makes the object that follows `previous`, or else begins the log. `rows` come from `compress`. */
+export function* sealLogObject(
   keys: Keys,
   clusterId: string,
   previous: LogHeader | undefined,
   draft: Draft,
   rows: Uint8Array,
-): Sealed & { readonly header: LogHeader } {
+): Steps<Sealed & { readonly header: LogHeader }> {
   const header = headerAfter(clusterId, previous, draft);
   const { cut } = header;
   const fields: LogFields = { ...header, cut: cut && { ...cut, users: cut.users?.map(userToJson) } };
-  const sealed = seal(keys, logName(header.number), fields, rows);
+  const sealed = yield* seal(keys, logName(header.number), fields, rows);
   return { ...sealed, header: { ...header, hash: sealed.hash } };
 }
 

@@ -1,6 +1,5 @@
 /** The body of a log object or of a part: the calls that a snapshot has made to its sink, in order. */
 
-import { compress } from "./envelope.ts";
 import { damaged, ObjectError } from "./errors.ts";
 import type { SavedRow, SnapshotSink } from "../../client/api.ts";
 import { STORED_TYPE_NAMES } from "../../keyspace/rows.ts";
@@ -54,11 +53,11 @@ export class RowWriter implements RowSink {
     this.#writer.f64(version);
   }
 
-  /** Returns the compressed rows, and begins anew. */
+  /** Returns the rows, and begins anew. */
   take(): Uint8Array {
     const plain = this.#writer.take();
     this.#writer = new ByteWriter();
-    return compress(plain);
+    return plain;
   }
 
   #begin(entry: number, slot: number, space: number, key: Uint8Array): void {

@@ -1,13 +1,14 @@
 /** Reads and checks single objects of an archive. */
 
 import { type Base, type Manifest, type ManifestFields, manifestOf } from "../format/base.ts";
-import { headerBytes, open } from "../format/envelope.ts";
+import { headerBytes, open, type Opened } from "../format/envelope.ts";
 import { damaged, missing } from "../format/errors.ts";
 import type { Keys } from "../format/keys.ts";
 import { type LogFields, type LogHeader, logHeaderOf } from "../format/log.ts";
 import { LOG, logName, manifestName, MANIFESTS, numberOf, partName } from "../format/names.ts";
 import { playRows, type RowSink } from "../format/rows.ts";
 import { listAll, PAGE_OBJECTS, type Store, type StoredObject } from "../store/store.ts";
+import { finished } from "../../keyspace/steps.ts";
 import { KvError } from "../../platform/errors.ts";
 
 /** Enough for most headers. */
@@ -74,7 +75,7 @@ export class Archive {
   async logObject(number: number): Promise<Rows & { readonly header: LogHeader }> {
     const name = logName(number);
     const opened = open<LogFields>(this.keys, name, await this.#get(name));
-    return { header: logHeaderOf(opened), play: (sink) => playRows(name, opened.body(), sink) };
+    return { header: logHeaderOf(opened), play: (sink) => playRows(name, finished(opened.body()), sink) };
   }
 
   async manifest(cut: number): Promise<Manifest> {
@@ -82,11 +83,17 @@ export class Archive {
     return manifestOf(open<ManifestFields>(this.keys, name, await this.#get(name)));
   }
 
-  async part({ id, parts }: Pick<Base, "id" | "parts">, index: number): Promise<Rows> {
+  async part(base: Pick<Base, "id" | "parts">, index: number): Promise<Rows> {
+    const { name, body } = await this.openPart(base, index);
+    return { play: (sink) => playRows(name, finished(body()), sink) };
+  }
+
+  /** Checks only its header. */
+  async openPart({ id, parts }: Pick<Base, "id" | "parts">, index: number): Promise<Opened<unknown>> {
     const name = partName(id, index);
     const opened = open(this.keys, name, await this.#get(name));
     if (opened.hash !== parts[index]!.hash) throw damaged(name, "it is not the part that its manifest names");
-    return { play: (sink) => playRows(name, opened.body(), sink) };
+    return opened;
   }
 
   async #get(name: string, bytesMax?: number): Promise<Uint8Array> {

@@ -15,6 +15,7 @@ const WITHIN_MS = 90_000;
 
 const LIMITS: ArchiverLimits = {
   objectBytes: 1500,
+  sliceMs: 0,
   queueMemoryBytes: 8000,
   queueDiskBytes: 8000,
   cutEveryMs: 200,

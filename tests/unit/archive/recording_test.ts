@@ -2,6 +2,7 @@
 
 import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
 import { KvError } from "../../../core/platform/errors.ts";
+import { SLICE_BYTES } from "../../../core/platform/slices.ts";
 import { RedisCalls, ReplyError } from "../../../core/router/calls.ts";
 import { audit, catalogOf } from "../../sim/archive/audit.ts";
 import { Load } from "../../sim/archive/load.ts";
@@ -170,3 +171,23 @@ for (const msn of [1, 13]) {
     assertEquals((await catalog.events(await catalog.first())).marks.at(-1)!.isVoid, true);
   });
 }
+
+Deno.test("the event loop turns between the slices of an object, as it is compressed, encrypted and hashed", async () => {
+  const { scene, production, put } = await archived({ isEncrypted: true, limits: NO_UPKEEP });
+  const clock = production.activeMaster.clock!;
+  const sleep = clock.sleep.bind(clock);
+  let pauses = 0;
+  clock.sleep = (delayMs) => {
+    if (delayMs === 0) pauses++;
+    return sleep(delayMs);
+  };
+  const pausesFor = async (slices: number) => {
+    pauses = 0;
+    await put("key", scene.random.bytes(slices * SLICE_BYTES));
+    await scene.mark();
+    return pauses;
+  };
+  const few = await pausesFor(1);
+  assertEquals(await pausesFor(9) - few, 3 * 8);
+  await audit(scene);
+});

@@ -1,8 +1,10 @@
 /** Who may write to an archive. A copy that writes into the original's archive is a known way to lose both. */
 
 import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
+import { compress } from "../../../core/archive/format/envelope.ts";
 import { sealLogObject } from "../../../core/archive/format/log.ts";
 import { RowWriter } from "../../../core/archive/format/rows.ts";
+import { finished } from "../../../core/keyspace/steps.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 import { audit, catalogOf } from "../../sim/archive/audit.ts";
 import { Load } from "../../sim/archive/load.ts";
@@ -92,7 +94,8 @@ Deno.test("a predecessor's late object takes a number, and the archiver goes on 
   const { scene, production, bucket, put } = await archived({ limits: NO_UPKEEP });
   const head = await scene.mark();
   const draft = { isFirst: true, cut: head.cut };
-  const late = sealLogObject(scene.keys, head.clusterId, head, draft, new RowWriter().take());
+  const rows = finished(compress(new RowWriter().take()));
+  const late = finished(sealLogObject(scene.keys, head.clusterId, head, draft, rows));
   assert(
     await scene.finish(bucket.storeFor(production.user.process!, "late").create(late.name, late.content)),
   );

@@ -1,6 +1,7 @@
 /** Writes archives by hand, for the tests of what reads them. */
 
 import { baseAt, sealManifest, sealPart } from "../../../core/archive/format/base.ts";
+import { compress } from "../../../core/archive/format/envelope.ts";
 import { Keys } from "../../../core/archive/format/keys.ts";
 import { type Cut, type Draft, type LogHeader, sealLogObject } from "../../../core/archive/format/log.ts";
 import { type RowSink, RowWriter } from "../../../core/archive/format/rows.ts";
@@ -10,6 +11,7 @@ import { Replay } from "../../../core/archive/reading/replay.ts";
 import { MemoryStore } from "../../../core/archive/store/memory.ts";
 import type { Store } from "../../../core/archive/store/store.ts";
 import type { SavedRow } from "../../../core/client/api.ts";
+import { finished } from "../../../core/keyspace/steps.ts";
 import { bytesFromText, readBinary } from "../../../core/platform/bytes.ts";
 
 export const START_MS = Date.UTC(2026, 2, 1, 14);
@@ -41,7 +43,10 @@ export class Written {
   async append(draft: Draft, write: (rows: RowSink) => void = () => {}): Promise<number> {
     const rows = new RowWriter();
     write(rows);
-    const { name, content, header } = sealLogObject(this.keys, this.clusterId, this.head, draft, rows.take());
+    const body = finished(compress(rows.take()));
+    const { name, content, header } = finished(
+      sealLogObject(this.keys, this.clusterId, this.head, draft, body),
+    );
     await this.store.create(name, content);
     this.head = header;
     return header.number;
@@ -81,7 +86,7 @@ export class Written {
   async base(id: string): Promise<void> {
     const rows = new RowWriter();
     for (const [key, value] of this.strings) rows.put(0, stringRow(key, value, this.#versions.get(key)));
-    const { name, content, part } = sealPart(this.keys, id, 0, rows.take());
+    const { name, content, part } = finished(sealPart(this.keys, id, 0, rows.take()));
     await this.store.create(name, content);
     const manifest = sealManifest(this.keys, {
       ...baseAt(this.head!, id, [part]),
