@@ -8,8 +8,8 @@ import type { Steps } from "../keyspace/steps.ts";
 
 /** A record is the lengths of its name (u16) and of its content (u32), and then those two. */
 const HEAD_BYTES = 6;
-/** A merge keeps this much of each run in memory. A longer name widens the window while it is read. */
-const WINDOW_BYTES = 16 << 10;
+/** A merge keeps a window of each run in memory, and many runs share the total. A longer name widens its window. */
+const WINDOW_BYTES = { max: 16 << 10, min: 512, total: 4 << 20 };
 const INDEX_BLOCK_NAMES = 128;
 const INDEX_CACHE_BYTES = 16 << 20;
 /** What a name takes in a cached block of the index. */
@@ -40,9 +40,13 @@ export function writeRun(file: ScratchFile, contents: ReadonlyMap<string, string
   return file.append(bytes);
 }
 
-function* readRun(file: ScratchFile, run: Extent): Generator<RunRecord, undefined> {
+function* readRun(
+  file: ScratchFile,
+  run: Extent,
+  usualBytes = WINDOW_BYTES.max,
+): Generator<RunRecord, undefined> {
   const end = run.position + run.length;
-  let windowBytes = WINDOW_BYTES;
+  let windowBytes = usualBytes;
   for (let position = run.position; position < end;) {
     const window = file.read({ position, length: Math.min(windowBytes, end - position) });
     const view = new DataView(window.buffer);
@@ -56,18 +60,27 @@ function* readRun(file: ScratchFile, run: Extent): Generator<RunRecord, undefine
       const content = at <= window.length ? window.subarray(contentAt, at) : undefined;
       yield { name, position: position + contentAt, length, content };
     }
-    windowBytes = WINDOW_BYTES + (at === 0 ? view.getUint16(0) : 0);
+    windowBytes = usualBytes + (at === 0 ? view.getUint16(0) : 0);
     position += at;
   }
 }
 
 /** The records of all runs, sorted by name. Of equal names, only that of the last run. */
-export function* mergeRuns(file: ScratchFile, runs: readonly Extent[]): Generator<RunRecord, undefined> {
-  if (runs.length <= 1) return runs.length === 0 ? undefined : yield* readRun(file, runs[0]!);
+export function mergeRuns(file: ScratchFile, runs: readonly Extent[]): Generator<RunRecord, undefined> {
+  const { max, min, total } = WINDOW_BYTES;
+  return merged(file, runs, Math.max(min, Math.min(max, Math.floor(total / runs.length))));
+}
+
+function* merged(
+  file: ScratchFile,
+  runs: readonly Extent[],
+  windowBytes: number,
+): Generator<RunRecord, undefined> {
+  if (runs.length <= 1) return runs.length === 0 ? undefined : yield* readRun(file, runs[0]!, windowBytes);
   const half = runs.length >> 1;
-  const older = mergeRuns(file, runs.slice(0, half));
+  const older = merged(file, runs.slice(0, half), windowBytes);
   let old = older.next().value;
-  for (const record of mergeRuns(file, runs.slice(half))) {
+  for (const record of merged(file, runs.slice(half), windowBytes)) {
     for (; old !== undefined && old.name <= record.name; old = older.next().value) {
       if (old.name !== record.name) yield old;
     }

@@ -11,6 +11,20 @@ function foundIn(file: string, rows: readonly Row[]): Mutant[] {
 export const ARCHIVE_READING_MUTANTS: readonly Mutant[] = [
   ...foundIn("format", [
     [
+      "the head is probed across a hole",
+      "reading/archive.ts",
+      "return newest?.number;",
+      "let head = 0;\n    while (await this.store.get(logName(head + 1))) head++;\n    return head || newest?.number;",
+      "an old state passes for the newest",
+    ],
+    [
+      "an unfinished round is applied",
+      "reading/replay.ts",
+      "if (isFinished) yield",
+      "yield",
+      "a moment has writes that no cut has covered",
+    ],
+    [
       "the chain of hashes is not checked",
       "reading/replay.ts",
       "header.previousHash !== previous.hash",
@@ -30,6 +44,22 @@ export const ARCHIVE_READING_MUTANTS: readonly Mutant[] = [
       "keyId === PLAIN && !this.isEncrypted",
       "keyId === PLAIN",
       "whoever can write to the store can forge a moment",
+    ],
+  ]),
+  ...foundIn("rebuilt", [
+    [
+      "a restore downloads all objects at once",
+      "reading/replay.ts",
+      "ahead.length < AHEAD_OBJECTS_MAX && ",
+      "",
+      "a long log exhausts the connections",
+    ],
+    [
+      "a restore downloads any number of bytes ahead",
+      "reading/replay.ts",
+      " && aheadBytes < AHEAD_BYTES_MAX",
+      "",
+      "it runs out of memory",
     ],
   ]),
   ...foundIn("inspection", [
