@@ -51,6 +51,11 @@ const RESIGNATIONS = {
     level: "warn",
     text: "this master is at one end of a broken link; resigning",
   },
+  unreachedNewcomer: {
+    periodMs: 30_000,
+    level: "warn",
+    text: "this master cannot reach a node that has registered; resigning",
+  },
   besideOwner: {
     periodMs: 3000,
     level: "info",
@@ -99,6 +104,8 @@ export class Master implements SessionUser {
   #listener: Listener | undefined;
   #lock: LockRequest | undefined;
   readonly #resignedMs = new Map<Resignation, number>();
+  /** The unreached newcomers for which it has resigned. It does so only once, because perhaps no master reaches them. */
+  #leftToOthers: readonly string[] = [];
   /** The addresses of all registered masters, as last read. */
   #masters: readonly Address[] = [];
   /** Defined while the lock is held. */
@@ -323,6 +330,9 @@ export class Master implements SessionUser {
     if (leader.cutOff) return "cutOff";
     if (this.#masters.length < 2) return undefined;
     if (leader.isAtBrokenLink) return "brokenLink";
+    if (leader.unreachedNewcomers.some((key) => !this.#leftToOthers.includes(key))) {
+      return "unreachedNewcomer";
+    }
     if (!this.options.isBesideOwner?.()) return undefined;
     if (this.#time.nowMs() - this.#inChargeSinceMs < FIRST_DUTIES_MS) return undefined;
     // While a link is broken, the owner's machine may be the only one that reaches all nodes.
@@ -340,6 +350,7 @@ export class Master implements SessionUser {
     const lock = this.#lock;
     if (others.length < 2 || lock === undefined) return;
     this.#resignedMs.set(reason, nowMs);
+    if (reason === "unreachedNewcomer") this.#leftToOthers = this.#leader?.unreachedNewcomers ?? [];
     this.options.world.log(level, text);
     this.#lock = undefined;
     this.#deposed();

@@ -166,6 +166,14 @@ export class NodeWatch {
     return since !== undefined && this.#time.nowMs() - since >= CUT_OFF_MS;
   }
 
+  /** The processes that wait to be listed in the ring, and have been silent for so long, by `keyOf`. */
+  unreachedNewcomers(forMs: number): string[] {
+    const nowMs = this.#time.nowMs();
+    return [...this.#watched].flatMap(([key, { inRing, failingSinceMs = nowMs }]) =>
+      !inRing && nowMs - failingSinceMs >= forMs ? [key] : []
+    );
+  }
+
   /** Inspects every watched process once. */
   async askAll(): Promise<void> {
     await Promise.all([...this.#watched.values()].map((each) => this.#inspect(each)));

@@ -23,6 +23,8 @@ export const KINDS = [
   "one-way link",
   /** A broken link, and the second machine has ZooKeeper's leader. So the first loses ZooKeeper. */
   "broken link to the leader",
+  /** A broken link, and the first machine restarts. So no ring lists the process that the second cannot reach. */
+  "broken link and a restart",
 ] as const;
 export type Kind = typeof KINDS[number];
 
@@ -60,8 +62,14 @@ export function cut(site: Site, kind: Kind, first: Host, second: Host): End {
     })
   );
   const heal = cutAll(site.cluster, pairs);
-  const withoutCoordinator = kind === "broken link" || kind === "one-way link" ? [] : names;
+  const withoutCoordinator = isOfOneLink(kind) && kind !== "broken link to the leader" ? [] : names;
   for (const name of withoutCoordinator) ensemble.cut(name, true);
+  if (kind === "broken link and a restart") {
+    for (const machine of [first.master, first.node]) {
+      machine.kill("process");
+      machine.start();
+    }
+  }
   return () => {
     heal();
     for (const name of withoutCoordinator) ensemble.cut(name, false);

@@ -20,7 +20,10 @@ const THINK_MS = 300;
 const WARM_UP_MS = 2000;
 /** From then on no slot changes its owner, although the partition lasts. */
 const SETTLED_MS = 10_000;
-const LASTS_MS = 30_000;
+/** A link to a process that has just started takes longer to prove broken. */
+const SETTLED_MS_AFTER_RESTART = 25_000;
+/** The partition goes on for this long after it has settled. */
+const QUIET_MS = 20_000;
 const RECOVERY_MS_MAX = 60_000;
 
 export interface Report {
@@ -87,23 +90,27 @@ export async function runPartition(
   const roles = rolesOf(site);
   const first = roles[partition.first];
   const second = roles[partition.second];
-  const users = startUsers(site, first, second);
+  const users = startUsers(site, kind, first, second);
   const operator = startOperator(site, kind === "silent" ? second : first);
   await site.pass(WARM_UP_MS + random.below(1000));
 
   cluster.trace("the partition begins");
   const heal = cut(site, kind, first, second);
-  await site.pass(SETTLED_MS);
+  const settlingMs = kind === "broken link and a restart" ? SETTLED_MS_AFTER_RESTART : SETTLED_MS;
+  await site.pass(settlingMs);
   const settled = known(cluster.rings.ring, "the ring");
   const settledMs = site.nowMs;
   await checkStatus(site, operator, faultOf(kind, first, second));
-  await site.pass(settledMs + LASTS_MS - SETTLED_MS - site.nowMs);
+  await site.pass(settledMs + QUIET_MS - site.nowMs);
   const ring = known(cluster.rings.ring, "the ring");
   if (ring.slots.some(({ epoch }, slot) => epoch !== settled.slots[slot]!.epoch)) {
-    cluster.violated(`slots still changed owners after ${SETTLED_MS} ms`);
+    cluster.violated(`slots still changed owners after ${settlingMs} ms`);
   }
   if (isOfOneLink(kind) && ring.version !== settled.version) {
-    cluster.violated(`the ring still changed after ${SETTLED_MS} ms`);
+    cluster.violated(`the ring still changed after ${settlingMs} ms`);
+  }
+  if (isOfOneLink(kind) && ring.slots.some(({ isr }) => isr.length < site.hosts.length)) {
+    cluster.violated("a replica is not in sync, although its node reaches another one");
   }
 
   cluster.trace("the partition ends");
@@ -126,7 +133,7 @@ function rolesOf(site: Site): Record<Role, Host> {
 }
 
 /** They all name `first` first. Each machine also has a Sentinel client. */
-function startUsers(site: Site, first: Host, second: Host): Map<string, User> {
+function startUsers(site: Site, kind: Kind, first: Host, second: Host): Map<string, User> {
   const { cluster } = site;
   const beginningWith = (host: Host) => [...new Set([host, second, ...site.hosts])];
   const keyIn = (slots: readonly number[], prefix: string) => {
@@ -145,7 +152,9 @@ function startUsers(site: Site, first: Host, second: Host): Map<string, User> {
     users.set(name, site.launch(name, (world) => new User(world, roundOf({ ...setting, world }))));
   };
   for (const [name, roundOf] of Object.entries(USERS)) start(name, roundOf, first);
-  for (const host of site.hosts) start(`a Sentinel client at ${host.node.name}`, sentinelUser, host);
+  // A real machine that restarts takes no clients until it has rejoined, but the simulated port would.
+  const open = site.hosts.filter((host) => host !== first || kind !== "broken link and a restart");
+  for (const host of open) start(`a Sentinel client at ${host.node.name}`, sentinelUser, host);
   return users;
 }
 

@@ -9,6 +9,7 @@ const PARTITIONS: readonly Partition[] = [
   { kind: "minority", first: "owner", second: "third", msn: 1 },
   { kind: "one-way link", first: "owner", second: "third", msn: 13 },
   { kind: "broken link to the leader", first: "owner", second: "master", msn: 1 },
+  { kind: "broken link and a restart", first: "third", second: "master", msn: 1 },
 ];
 
 for (const partition of PARTITIONS) {
