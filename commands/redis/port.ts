@@ -132,13 +132,11 @@ export class RedisPort {
       refusal: encodeError("ERR max number of clients reached (the server is short of file descriptors)"),
     }, () => this.#listening && this.#listening.accounts.anonymous === undefined);
     const password = this.#password;
-    const isOwnPassword = (given: string) =>
-      server?.credentials.isDefaultPassword(given) ?? (password !== undefined && isPassword(given, password));
     this.#lobby = new Lobby(systemClock, {
       isNeeded: password !== undefined || server?.declared.isNeeded === true,
       accepts: (user, given) =>
-        user === DEFAULT_USER && isOwnPassword(given) ||
-        server?.declared.accepts(user, given) === true,
+        server?.declared.accepts(user, given) ??
+          (user === DEFAULT_USER && password !== undefined && isPassword(given, password)),
     }, this.#isCluster ? "cluster" : "standalone");
   }
 

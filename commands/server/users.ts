@@ -1,8 +1,10 @@
 /** Brings the `user` lines or the `aclfile` of `kv server` into the cluster, which stores the users. */
 
 import { dirname } from "node:path";
+import { hasPeers } from "./machine.ts";
 import { needsAnnouncement, PasswordAnnouncer } from "./password.ts";
 import { clientOptionsOf, pathOf, type Plan, wrongDirective } from "./plan.ts";
+import { quietly } from "../framework/io.ts";
 import {
   type Declaration,
   declarationsOf,
@@ -10,7 +12,9 @@ import {
   type UserLine,
   userLinesIn,
 } from "../user/declarations.ts";
+import { defaultUserOf, type LoginState } from "../../core/acl/passwords.ts";
 import { Acl, lineOf, userWith } from "../../core/acl/rules.ts";
+import { readSavedRing } from "../../core/cluster/rings.ts";
 import type { AclFile } from "../../core/frontend/accounts.ts";
 import type { EarlyLogins } from "../../core/frontend/lobby.ts";
 import type { DataNode } from "../../core/node/data_node.ts";
@@ -19,7 +23,7 @@ import { bytesFromBinary, bytesFromText } from "../../core/platform/bytes.ts";
 import { hashOfToken } from "../../core/platform/certificates.ts";
 import { systemDisk } from "../../core/platform/disk.ts";
 import { KvError, messageOf } from "../../core/platform/errors.ts";
-import { DEFAULT_USER } from "../../core/platform/password.ts";
+import { DEFAULT_USER, hashOfPassword } from "../../core/platform/password.ts";
 import type { Address, Cancel, World } from "../../core/platform/ports.ts";
 import { readWhole, replaceFileNow } from "../../core/platform/replace_file.ts";
 import { systemClock } from "../../core/platform/system.ts";
@@ -36,11 +40,20 @@ const RETRY_MS = 200;
 
 const lineFor = ({ name, rules }: Declaration) => lineOf(userWith(name, rules));
 
+/** What the logins of a starting server depend on. It is read at the first of them. */
+interface EarlyState {
+  readonly saved: LoginState | undefined;
+  /** The digests of the last start, and of this one. */
+  readonly before: ReadonlyMap<string, string> | undefined;
+  readonly now: ReadonlyMap<string, string>;
+}
+
 export class DeclaredUsers implements AclFile {
   readonly #path: string | undefined;
   readonly #atStart: readonly Declaration[];
   /** The password that the next start will have. */
   #password: string | undefined;
+  #early: EarlyState | undefined;
 
   /** @throws KvError `invalid` */
   constructor(private readonly plan: Plan) {
@@ -60,13 +73,38 @@ export class DeclaredUsers implements AclFile {
     return this.#path === undefined ? undefined : this;
   }
 
-  /** For the time before the cluster has these users. */
+  /** For the time before the Redis port serves. */
   get logins(): EarlyLogins {
-    const rules = new Map(this.#atStart.map(({ name, rules }) => [name, new Acl(userWith(name, rules))]));
+    const declared = this.#atStart.find(({ name }) => name === DEFAULT_USER);
     return {
-      isNeeded: rules.get(DEFAULT_USER)?.accepts("") === false,
-      accepts: (user, password) => rules.get(user)?.accepts(password) === true,
+      isNeeded: declared !== undefined && !new Acl(userWith(DEFAULT_USER, declared.rules)).accepts(""),
+      accepts: (user, password) => this.#acceptsEarly(user, password),
     };
+  }
+
+  /** What this start will store is valid. For the rest the newest known ring decides, since it may have revoked it. */
+  #acceptsEarly(name: string, password: string): boolean {
+    const { credentials: { rings, configured }, directory, typed } = this.plan;
+    const { saved, before, now } = this.#early ??= {
+      saved: quietly(() => readSavedRing(systemDisk, `${directory}/node`)),
+      before: quietly(() => this.#recorded()),
+      now: this.#digests(this.#atStart),
+    };
+    const isNew = (name: string) => before?.get(name) !== now.get(name);
+    if (name === DEFAULT_USER && isNew(PASSWORD) && hashOfPassword(password) === configured?.hash) {
+      return true;
+    }
+    const declared = this.#atStart.find((each) => each.name === name);
+    const state: LoginState = rings.ring ?? saved ?? {};
+    const users = declared !== undefined && (!hasPeers(typed) || isNew(name))
+      ? [userWith(name, declared.rules)]
+      : state.users ?? [];
+    if (name !== DEFAULT_USER) {
+      return declared !== undefined &&
+        users.some((user) => user.name === name && new Acl(user).accepts(password));
+    }
+    const acl = new Acl(defaultUserOf({ ...state, users }, configured));
+    return (declared !== undefined || !acl.takesAnyPassword) && acl.accepts(password);
   }
 
   /**

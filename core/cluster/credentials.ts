@@ -4,7 +4,6 @@ import { RingKeeper } from "./rings.ts";
 import { NO_SECRET, Secrets } from "./secrets.ts";
 import { Logins } from "../acl/logins.ts";
 import { defaultUserOf, type LoginState, ownPortPasswords, passwordOf } from "../acl/passwords.ts";
-import { Acl } from "../acl/rules.ts";
 import { binaryFromText } from "../platform/bytes.ts";
 import { hashOfToken } from "../platform/certificates.ts";
 import { Listeners } from "../platform/listeners.ts";
@@ -80,12 +79,6 @@ export class Credentials implements TokenJudge {
     return words.some((word) =>
       word !== NO_SECRET && word !== this.#passwordToken && this.secrets.includes(word)
     );
-  }
-
-  /** Whether the binary string is a password of the default user. Before there is a ring, only the configured one is. */
-  isDefaultPassword(password: string): boolean {
-    const acl = new Acl(defaultUserOf(this.#state, this.configured));
-    return !acl.takesAnyPassword && acl.accepts(password);
   }
 
   /** For the HTTP port: whether the binary string is a password of the server, a user's token, or `NAME:PASSWORD`. */

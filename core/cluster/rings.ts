@@ -47,6 +47,12 @@ const SAVED_NAME = "ring.json";
 /** Saving costs two fsyncs, and clients' writes wait for them, so it is rate-limited. */
 const SAVE_PERIOD_MS = 1000;
 
+/** The ring in a node's directory; undefined if it has none. Throws if the file cannot be read. */
+export function readSavedRing(disk: Disk, directory: string): Ring | undefined {
+  const content = readWhole(disk, `${directory}/${SAVED_NAME}`);
+  return content && ringFromJson(new TextDecoder().decode(content));
+}
+
 /**
  * The newest ring on a node's disk. It reveals a coordinator that was rolled back, and can then replace the ring there.
  * If a save fails, the previous ring serves that purpose nearly as well.
@@ -67,8 +73,7 @@ export class SavedRing {
   /** Returns the ring of this cluster that was saved last, if there is one that can be read. */
   load(clusterId: string | undefined): Ring | undefined {
     try {
-      const content = readWhole(this.disk, `${this.directory}/${SAVED_NAME}`);
-      const ring = content && ringFromJson(new TextDecoder().decode(content));
+      const ring = readSavedRing(this.disk, this.directory);
       return ring?.clusterId === clusterId ? ring : undefined;
     } catch (error) {
       this.log("warn", "the saved ring cannot be read", { error: messageOf(error) });
