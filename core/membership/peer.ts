@@ -7,6 +7,7 @@ import { type Answers, greet, hasMoved, isLoneServer, type Survey, surveyOf } fr
 import { mayRetire } from "./leaving.ts";
 import { type LocalNode, LocalState, type PeerOptions } from "./local_state.ts";
 import { LocalServer } from "./local_server.ts";
+import { PortWatch } from "./port_watch.ts";
 import { problemOf } from "./problems.ts";
 import { planRecovery } from "./recovery.ts";
 import { isRotated, keepsData, rotationOf, SecretSwitch } from "./secret_switch.ts";
@@ -34,6 +35,7 @@ export class Peer {
   readonly coordinator: Gate;
   readonly #server: LocalServer;
   readonly #secretSwitch: SecretSwitch;
+  readonly #portWatch: PortWatch;
   #attached: { readonly state: LocalState; readonly founder: Founder } | undefined;
   /** The answers of the last round. Undefined before the first one. */
   #answers: Answers | undefined;
@@ -57,6 +59,7 @@ export class Peer {
     );
     this.coordinator = new Gate(zooKeeper.coordinator);
     this.#server = new LocalServer(world, zooKeeper, listed.id);
+    this.#portWatch = new PortWatch(world.clock, zooKeeper);
     this.#secretSwitch = new SecretSwitch(options.secrets, options.config.root);
   }
 
@@ -98,7 +101,8 @@ export class Peer {
     const survey = this.#lastSurvey();
     const voters = newestVoters(survey).voters.map(({ address }) => address);
     const { serves, isLastMember } = survey.own;
-    return { voters, serves, problem: this.#problem(), isLastMember };
+    const problem = this.#problem() ?? this.#portWatch.problemAt(this.options.address);
+    return { voters, serves, problem, isLastMember, blockedVoters: this.#portWatch.blocked };
   }
 
   #problem(): MachineProblem | undefined {
@@ -179,6 +183,7 @@ export class Peer {
     if (node.lastRing?.lastMember === node.self.id) return await this.#becomeLastMember();
     if (await mayRetire(survey, this.#server.session, this.options.config.root)) return this.#retire();
     this.#noteJoined(survey);
+    this.#portWatch.advance(survey);
     const problem = problemOf(survey);
     if (problem?.isWaiting) {
       this.#logRarely("info", "waiting for the other machines", { reason: problem.what, todo: problem.todo });

@@ -42,5 +42,7 @@ export interface LocalZooKeeper {
   setAside(): void;
   /** Replaces the voters. Rejects unless `version` is that of the present list. */
   changeVoters(voters: readonly Voter[], version: number): Promise<void>;
+  /** Tries the ports of another voter that an election needs, and resolves with those that are blocked. Never rejects. */
+  blockedPorts(voter: Voter): Promise<number[]>;
   newCertificate(): QuorumCertificate;
 }

@@ -6,6 +6,7 @@ import { readdirSync, rmSync, statSync } from "node:fs";
 import { resolve } from "node:path";
 import { addressBeside, ensembleMemberOf, lineOf, parseVoters, type Peers } from "./addresses.ts";
 import { JavaProcess } from "./java_process.ts";
+import { probePort } from "./port_probe.ts";
 import type { Plan } from "../plan.ts";
 import { newKeyPair, selfIssuer, signCertificate } from "../../cert/sign.ts";
 import { type ServerWorld, zookeeper } from "../../servers.ts";
@@ -187,6 +188,16 @@ export class JavaZooKeeper implements LocalZooKeeper {
       login: () => login.current,
     };
     return reconfigure(options, clientAddressOf(own), voters.map(lineOf), version);
+  }
+
+  async blockedPorts(voter: Voter): Promise<number[]> {
+    const { host, ports: [, quorumPort, electionPort] } = ensembleMemberOf(voter);
+    const ports = [quorumPort!, electionPort!];
+    const states = await Promise.all(ports.map((port) => probePort(host, port, this.world.clock)));
+    // Only the leader listens at its quorum port.
+    return ports.filter((port, i) =>
+      states[i] === "blocked" || states[i] === "refused" && port === electionPort
+    );
   }
 
   newCertificate(): QuorumCertificate {

@@ -50,9 +50,14 @@ export function brokenLinks(view: ClusterView): Finding[] {
 }
 
 /** The most of these nodes that one of them reaches, itself included. An owner needs no more, and neither does a leader. */
-export function largestGroup(view: ClusterView, nodes: readonly Address[]): number {
+export function largestGroup(
+  view: ClusterView,
+  nodes: readonly Address[],
+  purpose: "data" | "votes",
+): number {
   const misses = (from: Address, to: Address) => {
-    const links = view.replyAt(from)?.links;
+    const { links, machine } = view.replyAt(from) ?? {};
+    if (purpose === "votes" && machine?.blockedVoters.includes(to)) return true;
     return links?.isCutOff || links?.broken.some((link) => link.to && addressOf(view.ring, link.to) === to);
   };
   const areLinked = (a: Address, b: Address) => a === b || !misses(a, b) && !misses(b, a);

@@ -88,7 +88,7 @@ function whySlotNeeds(view: ClusterView, slot: number, lost: NodeRef, inSyncMin:
     const full = others.filter((ref) => !withRoom.includes(ref));
     return `writes would stop: the disk of ${full.map((ref) => view.nameOf(ref)).join(" and ")} is full`;
   }
-  if (largestGroup(view, withRoom.map((ref) => addressOf(view.ring, ref) ?? "")) < minInSync) {
+  if (largestGroup(view, withRoom.map((ref) => addressOf(view.ring, ref) ?? ""), "data") < minInSync) {
     return "writes would stop: the other replicas cannot reach each other";
   }
   return others.length < inSyncMin
@@ -110,6 +110,7 @@ function whyVoteIsNeeded(view: ClusterView, lost: Address): string[] {
     const left = largestGroup(
       view,
       voters.filter((voter) => voter !== lost && isVoting(view.servers, voter)),
+      "votes",
     );
     if (2 * left > voters.length) continue;
     return [`no majority would be left: only ${left} of the ${voters.length} voters would be connected`];

@@ -28,6 +28,8 @@ const PATH = `${SERVER_DIRECTORY}/${ZOOKEEPER_NAME}`;
 export class SimZooKeeper implements LocalZooKeeper {
   readonly coordinator: Coordinator = { open: () => this.#open() };
   readonly output = "";
+  /** By voter: the ports that probes find blocked. Elections take no notice. */
+  readonly firewall = new Map<string, number[]>();
   isRunning = false;
   /** Undefined: a random time of about a second. */
   javaStartMs: number | undefined;
@@ -102,6 +104,10 @@ export class SimZooKeeper implements LocalZooKeeper {
   async changeVoters(voters: readonly Voter[], version: number): Promise<void> {
     await this.world.clock.sleep(this.world.random.below(50));
     this.elections.changeVoters(this.#quorum(), voters, version);
+  }
+
+  blockedPorts({ address }: Voter): Promise<number[]> {
+    return Promise.resolve(this.firewall.get(address) ?? []);
   }
 
   newCertificate(): QuorumCertificate {

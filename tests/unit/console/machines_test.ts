@@ -58,7 +58,7 @@ class Machines implements ClusterStatus {
         slots: host === "db1" ? [SLOT] : [],
         minInSync: 2,
         redis,
-        machine: { voters, serves: true },
+        machine: { voters, serves: true, blockedVoters: [] },
         launch: {
           kind: "peers",
           master: `${host}:10666`,
@@ -166,7 +166,7 @@ Deno.test("machines: after keep-only, the only advice is to restart the last one
   const machines = new Machines(["db1"]);
   machines.ring = { ...machines.ring, lastMember: "db1" };
   const problem = { what: "it is alone", todo: "start it without --peers", isWaiting: true };
-  const machine = { voters: [], serves: true, isLastMember: true, problem };
+  const machine = { voters: [], serves: true, isLastMember: true, blockedVoters: [], problem };
   Object.assign(machines.replies.get("db1")!, { minInSync: 1, machine });
   assertEquals(machines.health.problems.map(({ todo }) => todo), [problem.todo]);
 });

@@ -193,3 +193,19 @@ Deno.test("greetings: silence, a refused login and an older version never count 
   assertEquals(await plan(errors[0]!), { survivors: ["a:1"], missing: ["c:1"] });
   for (const error of errors.slice(1)) await assertRejects(() => plan(error), KvError, "c:1 is running");
 });
+
+Deno.test("voters: a firewall between two ZooKeepers is reported, and the third machine may not stop", async () => {
+  const fleet = new Fleet(1);
+  const hosts = await fleet.found();
+  const { firewall } = hosts[0].machine.program!.zooKeeper;
+  firewall.set("10.0.0.2:9666", [3888]);
+  const { problems } = await fleet.untilStatus(hosts, "degraded", ({ state }) => state === "degraded");
+  assertMatch(problems[0]!.what, /^10.0.0.1:9666 cannot reach port 3888 of the machine 10.0.0.2:9666/);
+  const view = await fleet.withClient(hosts, viewOf);
+  const mayStop = hosts.map(({ machine }) =>
+    reasonsAgainstStop(view, machine.program!.node.self).length === 0
+  );
+  assertEquals(mayStop, [true, true, false]);
+  firewall.clear();
+  await assertWhole(fleet);
+});

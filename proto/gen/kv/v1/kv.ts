@@ -775,7 +775,11 @@ export interface MachineStatus {
     | MachineProblem
     | undefined;
   /** `kv admin keep-only` has kept this machine, and it may now be started without --peers. */
-  isLastMember?: boolean | undefined;
+  isLastMember?:
+    | boolean
+    | undefined;
+  /** The voters that answer this machine at their nodes' ports, but not at the ports of their ZooKeepers. */
+  blockedVoters: string[];
 }
 
 /** What keeps a machine of `kv server --peers` from serving, or its ZooKeeper ensemble from surviving a failure. */
@@ -4873,7 +4877,7 @@ export const Endpoint = {
 };
 
 function createBaseMachineStatus(): MachineStatus {
-  return { voters: [], serves: false, problem: undefined, isLastMember: undefined };
+  return { voters: [], serves: false, problem: undefined, isLastMember: undefined, blockedVoters: [] };
 }
 
 export const MachineStatus = {
@@ -4889,6 +4893,9 @@ export const MachineStatus = {
     }
     if (message.isLastMember !== undefined) {
       writer.uint32(80).bool(message.isLastMember);
+    }
+    for (const v of message.blockedVoters) {
+      writer.uint32(90).string(v!);
     }
     return writer;
   },
@@ -4928,6 +4935,14 @@ export const MachineStatus = {
           }
 
           message.isLastMember = reader.bool();
+          continue;
+        case 11:
+          if (tag !== 90) {
+            break;
+          }
+
+          reader.countElement();
+          message.blockedVoters.push(reader.string());
           continue;
       }
       reader.skip(tag);
