@@ -289,7 +289,8 @@ export class RedisPort {
         name: sentinelName,
         discover: this.#discovery(local),
         identity: sentinelPort === undefined ? "both" : "redis",
-        hasOwnPort: this.#sentinelAddress !== undefined,
+        announcesReplicas: this.#sentinelAddress !== undefined &&
+          this.#parameters.get("replica-announced") === "yes",
         hasOthers,
         needsPrimary: this.#isCluster,
       },

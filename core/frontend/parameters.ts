@@ -206,7 +206,7 @@ export const PARAMETERS = {
     advice: "kv refuses writes while it follows a Redis",
   },
   "replica-ignore-maxmemory": { value: yesOrNo("yes"), scope: "ignored", alias: "slave-ignore-maxmemory" },
-  "replica-announced": { value: yesOrNo("yes"), scope: "ignored" },
+  "replica-announced": { value: yesOrNo("yes"), scope: "start" },
   "replica-full-sync-buffer-limit": { value: anything("0"), scope: "ignored" },
   "repl-mptcp": { value: anything("no"), scope: "ignored" },
   "availability-zone": { value: anything(), scope: "ignored", advice: "see --zone" },

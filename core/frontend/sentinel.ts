@@ -28,8 +28,8 @@ export interface SentinelOptions {
   readonly discover: Discover;
   /** The default is "both". */
   readonly identity?: Identity | undefined;
-  /** Beside this Redis port there is a Sentinel port. */
-  readonly hasOwnPort?: boolean | undefined;
+  /** The Sentinel port lists the machines beside the primary as replicas, and their Redis ports call themselves so. */
+  readonly announcesReplicas?: boolean | undefined;
   /**
    * Clients can go to other machines, so it follows the primary for good. While it is cut off from its cluster, a Redis
    * port closes its connections, so that their clients ask for the primary again.

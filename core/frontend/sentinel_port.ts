@@ -43,7 +43,7 @@ const LIMITS = {
 /** It has the users of the Redis port, and connections of its own. Stop it before that port. */
 export function startSentinelPort(redis: FrontEnd, sockets: Sockets, address: Address): Promise<FrontEnd> {
   const { clock, random, log } = redis.world;
-  const { name, discover, hasOthers } = redis.sentinel.options;
+  const { name, discover, hasOthers, announcesReplicas } = redis.sentinel.options;
   return FrontEnd.start({
     clock,
     random,
@@ -55,6 +55,6 @@ export function startSentinelPort(redis: FrontEnd, sockets: Sockets, address: Ad
     process: redis.process,
     commands: COMMANDS,
     limits: { ...LIMITS, connections: redis.limits.connections },
-    sentinel: { name, discover, hasOthers, identity: "sentinel" },
+    sentinel: { name, discover, hasOthers, announcesReplicas, identity: "sentinel" },
   });
 }

@@ -14,9 +14,11 @@ passwordSecret: ""
 # A Secret with ca.crt, tls.crt and tls.key, as kv cert node writes them. Without one, traffic is not encrypted.
 tlsSecret: ""
 
-# Sentinel clients ask at this port. All pods but the primary then call themselves replicas, although they take writes.
-# 0: no Sentinel. null: the Redis port also answers as a Sentinel.
+# Sentinel clients ask at this port. 0: no Sentinel. null: the Redis port also answers as a Sentinel.
 sentinelPort: 26379
+# Lets Sentinel clients read from replicas. All pods but the primary then call themselves replicas, so a client that
+# checks the role, such as StackExchange.Redis, can no longer write through the Service without Sentinel mode.
+announceReplicas: false
 
 # The continuous archive, from which any second can be restored. commands/manual/archive.md explains it.
 archive:

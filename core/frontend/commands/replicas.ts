@@ -19,7 +19,7 @@ export function replicaCount(ring: Ring): number {
 }
 
 /**
- * The primary's address, if this front end calls itself its replica. Only a server with a Sentinel port does so, because
+ * The primary's address, if this front end calls itself its replica. It does so if the Sentinel port lists it, because
  * clients that read from replicas check their role. It still takes writes.
  */
 export function primaryAbove(
@@ -27,14 +27,14 @@ export function primaryAbove(
   topology: Topology | undefined,
 ): HostAndPort | undefined {
   const primary = topology?.primary;
-  if (!server.sentinel.options.hasOwnPort || primary === undefined || primary.isSelf) return undefined;
+  if (!server.sentinel.options.announcesReplicas || primary === undefined || primary.isSelf) return undefined;
   return dataAddress(primary, link);
 }
 
 /** The same after a lookup: a client that a Sentinel has just sent here must find a master. */
 export async function presentPrimaryAbove(session: ClientSession): Promise<HostAndPort | undefined> {
   const { sentinel } = session.server;
-  return sentinel.options.hasOwnPort ? primaryAbove(session, await sentinel.recent()) : undefined;
+  return sentinel.options.announcesReplicas ? primaryAbove(session, await sentinel.recent()) : undefined;
 }
 
 /** Libraries connect to the replicas that are listed, so those without a known Redis port are only counted. */

@@ -52,7 +52,7 @@ async function viewOf(session: ClientSession, known?: Topology) {
   return {
     isDown: primary === undefined,
     master: dataAddress(primary ?? frontEnds.find(({ isSelf }) => isSelf)!, session.link),
-    replicas: isOwnPort && primary !== undefined ? replicasIn(topology) : [],
+    replicas: sentinel.options.announcesReplicas && primary !== undefined ? replicasIn(topology) : [],
     sentinels: otherSentinels(session, topology).filter(({ isFailed }) => isOwnPort || !isFailed),
   };
 }

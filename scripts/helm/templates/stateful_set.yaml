@@ -62,6 +62,10 @@ spec:
             {{- if not (kindIs "invalid" .Values.sentinelPort) }}
             - --sentinel-port={{ int .Values.sentinelPort }}
             {{- end }}
+            {{- if and .Values.sentinelPort (not .Values.announceReplicas) }}
+            - --replica-announced
+            - "no"
+            {{- end }}
             {{- with $archive.url }}
             - {{ print "--archive=" . | quote }}
             - {{ print "--archive-keep=" ($archive.keep | default "7d") | quote }}

@@ -47,6 +47,7 @@ class Port {
 
 interface Options {
   readonly sentinelPort?: number;
+  readonly announcesReplicas?: boolean;
   readonly isCluster?: boolean;
   readonly hasUsers?: boolean;
 }
@@ -79,7 +80,7 @@ export class Machines {
         name: "mymaster",
         discover: discoverNodes(`10.0.0.${n}:9666`, transport, this.clock),
         identity: sentinelPort === undefined ? "both" : "redis",
-        hasOwnPort: Boolean(sentinelPort),
+        announcesReplicas: this.options.announcesReplicas ?? Boolean(sentinelPort),
         hasOthers: true,
         needsPrimary: isCluster,
       },

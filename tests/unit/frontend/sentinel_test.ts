@@ -109,3 +109,11 @@ Deno.test("Redis port: without the flag it takes a handshake before the login, a
   assertMatch(await ask("AUTH root", "CLIENT TRACKINGINFO", "ROLE"), / on optin .* master/);
   assert(!client.isClosed);
 });
+
+Deno.test("Sentinel port: with replica-announced no, it lists no replica, and every machine is a master", async () => {
+  const machines = new Machines({ sentinelPort: 26379, announcesReplicas: false });
+  const { sentinel, redis } = await machines.start(2);
+  assertEquals(await machines.ask(sentinel.connect(), ADDRESS), "*2 10.0.0.1 6379");
+  assertEquals(await machines.ask(sentinel.connect(), "SENTINEL replicas mymaster"), "*0");
+  assertMatch(await machines.ask(redis.connect(), "INFO replication"), /role:master/);
+});
