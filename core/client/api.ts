@@ -279,6 +279,8 @@ export interface Databases {
   usage(options?: CallOptions): Promise<UsageReply[]>;
   /** Ends the long scripts that have not committed, and returns their number. Only an admin ends those of others. */
   killScripts(options?: CallOptions): Promise<number>;
+  /** For so long, the owners that reply delete only those expired keys that a command touches. 0 ends the pause. */
+  pauseExpiry(durationMs: number, options?: CallOptions): Promise<void>;
   /** As `Client.watch`. Every write of a collection is a put. Older servers, too, serve database 0. */
   watch(db: number, what: Key | { readonly prefix: Key }, options?: CallOptions): AsyncIterable<Change>;
 }
@@ -289,6 +291,8 @@ export interface DatabaseSize {
   expiring: number;
   /** With `estimate`: the sum of their TTLs, from samples. */
   ttlSumMs: number;
+  /** With `estimate`: about how many hashes have a field with a TTL. */
+  expiringHashes: number;
 }
 
 /** A server's replicas, according to the ring. */

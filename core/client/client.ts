@@ -26,7 +26,16 @@ import type {
 } from "./api.ts";
 import { bytesOf, checkedTtlMs, checkSizes } from "./arguments.ts";
 import { deleteAll, putAll } from "./bulk.ts";
-import { browse, describe, killScripts, ringWithDatabases, scan, sizes, usage } from "./databases.ts";
+import {
+  browse,
+  describe,
+  killScripts,
+  pauseExpiry,
+  ringWithDatabases,
+  scan,
+  sizes,
+  usage,
+} from "./databases.ts";
 import { Dispatcher } from "./dispatcher.ts";
 import { fill } from "./fill.ts";
 import { count, list } from "./listing.ts";
@@ -87,6 +96,8 @@ class KvClient implements Client {
     sizes: (request, options) => this.#scoped(options, (context) => sizes(context, request)),
     usage: (options) => this.#scoped(options, usage),
     killScripts: (options) => this.#scoped(options, killScripts),
+    pauseExpiry: (durationMs, options) =>
+      this.#scoped(options, (context) => pauseExpiry(context, durationMs)),
     describe: (db, key, options = {}) =>
       this.#scoped(
         options,

@@ -11,7 +11,7 @@ import {
 } from "./owners.ts";
 import { KvError } from "../platform/errors.ts";
 import { fnv1a32, slotOf } from "../ring/keys.ts";
-import { LARGE_LEVEL, type Ring, TRANSACTIONS_LEVEL } from "../ring/ring.ts";
+import { EXPIRY_PAUSE_LEVEL, LARGE_LEVEL, type Ring, TRANSACTIONS_LEVEL } from "../ring/ring.ts";
 import { databases } from "../rpc/messages.ts";
 import type {
   BrowsedEntry,
@@ -49,10 +49,11 @@ export async function sizes(
     const reply = await askFirstOwner(context, databases.sizes, request, cursor.slots);
     cursor.slots = cursor.slots.slice(reply.slotsDone);
     for (const [db, keys] of reply.keys.entries()) {
-      const total = totals[db] ??= { keys: 0, expiring: 0, ttlSumMs: 0 };
+      const total = totals[db] ??= { keys: 0, expiring: 0, ttlSumMs: 0, expiringHashes: 0 };
       total.keys += keys;
       total.expiring += reply.expiring[db]!;
       total.ttlSumMs += reply.ttlSumsMs[db] ?? 0;
+      total.expiringHashes += reply.expiringHashes[db] ?? 0;
     }
   });
   return totals;
@@ -82,6 +83,16 @@ export async function killScripts(context: CallContext): Promise<number> {
   const killed = parts.reduce((sum, { reply }) => sum + reply.killed, 0);
   if (killed === 0 && failure !== undefined) throw failure;
   return killed;
+}
+
+/** See `Databases.pauseExpiry`. */
+export async function pauseExpiry(context: CallContext, durationMs: number): Promise<void> {
+  const deadlineMs = deadlineOf(context);
+  const { level, slots } = await waitForRing(context);
+  if (level < EXPIRY_PAUSE_LEVEL) return;
+  const all = [...slots.keys()];
+  if (durationMs === 0) await askOwners(context, databases.resumeExpiry, () => ({}), all, deadlineMs);
+  else await askOwners(context, databases.pauseExpiry, () => ({ durationMs }), all, deadlineMs);
 }
 
 /** See `Databases.browse`. */

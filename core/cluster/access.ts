@@ -32,6 +32,8 @@ const COMMANDS: Readonly<Record<string, readonly string[]>> = {
   "/kv.v1.Databases/Scan": ["scan", "keys", "randomkey", "dbsize", "flushdb", "flushall"],
   "/kv.v1.Databases/Sizes": ["dbsize", "info", "flushall"],
   "/kv.v1.Databases/KillScripts": ["script|kill", "function|kill"],
+  "/kv.v1.Databases/PauseExpiry": ["client|pause"],
+  "/kv.v1.Databases/ResumeExpiry": ["client|unpause"],
   "/kv.v1.Admin/MarkFlush": ["flushdb", "flushall"],
   "/kv.v1.Admin/SetMaxmemory": ["config|set"],
   "/kv.v1.Admin/SetKeyspaceEvents": ["config|set"],

@@ -1,6 +1,5 @@
 /** One client connection: takes its requests in order, starts each when it may run, and bounds what it holds. */
 
-import { isReadOnlyScript } from "./commands/scripting.ts";
 import { isHttp, isQueued, refusalOf } from "./admission.ts";
 import { type Done, INTERRUPTED, type Topic, type Unit } from "../router/backend.ts";
 import { behindFailure } from "../router/errors.ts";
@@ -15,6 +14,7 @@ import { Overdraft } from "./overdraft.ts";
 import { countError } from "./refusals.ts";
 import { withinBudget } from "./reply_room.ts";
 import { ProtocolError, type Request, RequestParser } from "./parser.ts";
+import { WritePause } from "./pause.ts";
 import {
   type Behind,
   type ClientConnection,
@@ -376,7 +376,7 @@ export class Connection implements ByteReceiver, ClientConnection {
     const { paused } = this.server;
     if (paused === "none" || command.ignoresPause?.(args)) return false;
     const writes = (each: CommandSpec, words: Args) =>
-      mayWrite(each) && !isReadOnlyScript(this.session, each, words);
+      this.server.shared(WritePause).holds(this.session, each, words);
     if (paused === "all" || writes(command, args)) return true;
     return command.runsTransaction === true &&
       this.session.transaction?.queued.some(({ row, args }) => writes(row.command, args)) === true;

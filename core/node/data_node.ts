@@ -331,6 +331,7 @@ export class DataNode {
     this.#expiry = new Expiry(engine, ownership, executor, fieldExpiry, clock, this.options.world.isAlone);
     const { settle } = this.#slots;
     new Lists(engine, ownership, config.msn, settle).bind(services);
+    this.#expiry.bind(services);
     new Databases(engine, ownership, settle).bind(services);
     bindFill(services, transactions, clock, config.msn);
     new Holds(engine, ownership, transactions, clock, config.msn).bind(services);

@@ -5,7 +5,7 @@ import { permissionsOf } from "../acl/rights.ts";
 import { garbageOf } from "../keyspace/garbage.ts";
 import { denialText } from "../keyspace/redis/denial.ts";
 import { matchesGlob } from "../keyspace/redis/glob.ts";
-import { DATABASES, RowType, TYPE_NAMES } from "../keyspace/rows.ts";
+import { DATABASES, RowType, Space, TYPE_NAMES } from "../keyspace/rows.ts";
 import { bytesFromBinary, readBinary } from "../platform/bytes.ts";
 import { KvError } from "../platform/errors.ts";
 import { KEYS_PER_SIZE_CHECK } from "../platform/limits.ts";
@@ -24,6 +24,8 @@ const PAGE_BYTES = 256 << 10;
 const PAGE_MS = 8;
 /** The keys of a database that are looked at for its mean TTL. */
 const TTL_SAMPLES = 512;
+/** The timers that are read to tell their databases. */
+const TIMER_SAMPLES = 256;
 const EMPTY = new Uint8Array(0);
 
 /** The part of `Ownership` that these calls need. */
@@ -97,8 +99,9 @@ export class Databases {
     const ttlSumsMs = expiring.map((count, db) =>
       estimate && count > 0 ? count * this.#meanTtlMs(ready, db) : 0
     );
+    const expiringHashes = estimate ? this.#expiringHashes(ready, keys) : [];
     for (const slot of ready) this.slots.ownerAt(slot).checkLease();
-    return { keys, expiring, ttlSumsMs, slotsDone: ready.length };
+    return { keys, expiring, ttlSumsMs, expiringHashes, slotsDone: ready.length };
   }
 
   #hasPages(slot: number, db: number, key: string): boolean {
@@ -115,6 +118,24 @@ export class Databases {
       return rows.map(({ expiresAtMs }) => expiresAtMs - nowMs).filter((ms) => ms > 0);
     });
     return ttls.reduce((sum, ms) => sum + ms, 0) / Math.max(1, ttls.length);
+  }
+
+  /** By database. Each such hash has one timer, but only the timer's value names the database. */
+  #expiringHashes(slots: readonly number[], keys: readonly number[]): number[] {
+    const { engine } = this;
+    const total = slots.reduce((sum, slot) => sum + engine.rowCount(slot, Space.Timers), 0);
+    if (keys.filter((count) => count > 0).length <= 1) return keys.map((count) => Math.min(count, total));
+    const counts = keys.map(() => 0);
+    for (const slot of slots) {
+      const timers = engine.rowCount(slot, Space.Timers);
+      if (timers === 0) continue;
+      const sample = [...engine.rowKeys(slot, Space.Timers).take(Math.ceil(TIMER_SAMPLES * timers / total))];
+      for (const key of sample) {
+        const db = engine.readUncached(slot, key, Space.Timers)?.value[0];
+        if (db !== undefined) counts[db]! += timers / sample.length;
+      }
+    }
+    return counts.map((count, db) => Math.min(count, keys[db]!));
   }
 
   /** The first slots that together have `count` keys. The others would have their delegations recalled in vain. */

@@ -1,9 +1,10 @@
 /** Deletes expired rows that no operation touches. */
 
-import type { Cancel, Clock } from "../platform/ports.ts";
+import type { Cancel, Clock, Services } from "../platform/ports.ts";
 import type { Executor } from "./native/executor.ts";
 import type { FieldExpiry } from "./field_expiry.ts";
 import type { Ownership } from "../replication/ownership.ts";
+import { databases } from "../rpc/messages.ts";
 import type { Engine } from "../storage/engine.ts";
 import { Space } from "../keyspace/rows.ts";
 
@@ -20,6 +21,8 @@ export class Expiry {
   #isStopped = false;
   /** Where the next sweep continues. */
   #row = 0;
+  /** The end of CLIENT PAUSE. */
+  #pausedUntilMs = -Infinity;
 
   constructor(
     private readonly engine: Engine,
@@ -32,6 +35,18 @@ export class Expiry {
   ) {
     this.#resume();
     if (isAlone) engine.onDurable(() => this.#resume());
+  }
+
+  bind(services: Services): void {
+    services.unary(databases.pauseExpiry, ({ durationMs }) => {
+      this.#pausedUntilMs = Math.max(this.#pausedUntilMs, this.clock.monotonicMs() + durationMs);
+      this.fieldExpiry.clear();
+      return {};
+    });
+    services.unary(databases.resumeExpiry, () => {
+      this.#pausedUntilMs = -Infinity;
+      return {};
+    });
   }
 
   stop(): void {
@@ -56,7 +71,7 @@ export class Expiry {
     const latestMs = Math.max(...owners.keys().map((slot) => clocks.now(slot)));
     // TTLs depend on the offsets, so followers save them here too.
     clocks.save();
-    if (clocks.isExpirySuspended) return;
+    if (clocks.isExpirySuspended || startMs < this.#pausedUntilMs) return;
     do {
       const { keys, next } = this.engine.expiredKeys(this.#row, STEP_ROWS, latestMs);
       this.#row = next;

@@ -29,6 +29,7 @@ const UNFINISHED = new Uint8Array(1);
 export class FieldExpiry {
   /** By slot, while it is being reaped: the timers that wait, in order. */
   readonly #waiting = new Map<number, Set<string>>();
+  #clearings = 0;
 
   constructor(
     private readonly engine: Engine,
@@ -44,10 +45,16 @@ export class FieldExpiry {
     else if (timers.size < WAITING_MAX) timers.add(timer);
   }
 
+  /** Stops after the batches in flight. A later sweep finds the timers again. */
+  clear(): void {
+    this.#clearings++;
+  }
+
   async #drain(slot: number, timers: Set<string>): Promise<void> {
     this.#waiting.set(slot, timers);
+    const clearings = this.#clearings;
     try {
-      while (timers.size > 0) {
+      while (timers.size > 0 && clearings === this.#clearings) {
         await this.clock.sleep(0);
         await this.#step(slot, timers);
       }

@@ -49,6 +49,8 @@ export const LONG_KEYS_LEVEL = 5;
 export const UNFIT_LEVEL = 5;
 /** From this level on, the ring may have `departed` and `lastMember`. */
 export const DEPARTURES_LEVEL = 5;
+/** From this level on, nodes can pause their search for expired keys. */
+export const EXPIRY_PAUSE_LEVEL = 5;
 
 export interface Ring {
   /** Increases with every write. */

@@ -52,6 +52,24 @@ async function pauses(here: string, there: string): Promise<void> {
   });
 }
 
+async function functionsInPause(address: string): Promise<void> {
+  using writer = await connect(address);
+  using loader = await connect(address);
+  const code = `#!lua name=paused
+    redis.register_function{function_name='Reads', callback=function() return 1 end, flags={'no-writes'}}
+    redis.register_function('writes', function() return 2 end)`;
+  await writer.send([["FUNCTION", "LOAD", code], ["CLIENT", "PAUSE", "600000", "WRITE"]]);
+  const held = [
+    writer.send([["FCALL", "writes", "0"]]),
+    loader.send([["FUNCTION", "LOAD", "REPLACE", code]]),
+  ];
+  assertEquals(await ask(address, "AUTH ann pw", "FCALL reads 0"), "+OK :1");
+  assertEquals(await ask(address, "MULTI", "FCALL READS 0", "EXEC"), "+OK +QUEUED *1 :1");
+  await replies(address, "INFO clients", /blocked_clients:2\b/);
+  await ask(address, "CLIENT UNPAUSE");
+  await Promise.all(held);
+}
+
 async function settings(here: string, there: string): Promise<void> {
   await settles("the other has the changes", async () => {
     await ask(there, "ECHO counted");
@@ -87,6 +105,7 @@ Deno.test("front ends act as one Redis", async (t) => {
 
   await t.step("CLIENT LIST, UNBLOCK and KILL", () => clients(first, second));
   await t.step("CLIENT PAUSE and UNPAUSE", () => pauses(first, second));
+  await t.step("only functions that may write wait for a pause", () => functionsInPause(first));
   await t.step("CONFIG SET and RESETSTAT", () => settings(first, second));
   await t.step("the script cache", () => scripts(first, second));
   await t.step("a script that asks its front end writes once, and in order", () => serverCalls(second));

@@ -11,7 +11,9 @@ import { parseInteger } from "../../keyspace/redis/numbers.ts";
 import { CommandError, OK, type Reply } from "../../keyspace/redis/reply.ts";
 import { DEFAULT_USER } from "../../platform/password.ts";
 import type { NamedClient } from "../../../proto/gen/kv/v1/redis.ts";
-import { CLIENT_IDS } from "../limits.ts";
+import { CLIENT_IDS, DELAY_MS_MAX } from "../limits.ts";
+import { BRIEFLY, unlessUnavailable } from "./maxmemory.ts";
+import { WritePause } from "../pause.ts";
 import { askPeers, type PeerPart } from "../peers.ts";
 
 type Filter = (other: ClientSession) => boolean;
@@ -207,22 +209,33 @@ function reply(session: ClientSession, args: Args): Reply | Encoded {
   return mode === "on" ? OK : new Encoded(NO_BYTES);
 }
 
-function pauseAt(server: Server, [timeout = "", mode = "all"]: Args): void {
+/** Returns the duration. */
+function pauseAt(server: Server, [timeout = "", mode = "all"]: Args): number {
   const which = choice(mode, ["write", "all"], "ERR CLIENT PAUSE mode must be WRITE or ALL");
   const durationMs = timeoutOf(timeout);
+  server.shared(WritePause).begin();
   if (durationMs > 0) server.pause(which, durationMs);
+  return Math.min(durationMs, DELAY_MS_MAX);
+}
+
+/** The clients are paused even if no owner answers. */
+function pauseExpiry({ account }: ClientSession, durationMs: number): Promise<void> {
+  return account.client.databases.pauseExpiry(durationMs, BRIEFLY).catch(unlessUnavailable);
 }
 
 async function pause(session: ClientSession, [, , ...words]: Args): Promise<Reply> {
   if (words.length > 2) throw syntaxError();
-  pauseAt(session.server, words);
-  await askPeers(session, "client|pause", words);
+  const durationMs = pauseAt(session.server, words);
+  await Promise.all([
+    askPeers(session, "client|pause", words),
+    durationMs > 0 && pauseExpiry(session, durationMs),
+  ]);
   return OK;
 }
 
 async function unpause(session: ClientSession): Promise<Reply> {
   session.server.unpause();
-  await askPeers(session, "client|unpause", []);
+  await Promise.all([askPeers(session, "client|unpause", []), pauseExpiry(session, 0)]);
   return OK;
 }
 

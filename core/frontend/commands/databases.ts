@@ -217,11 +217,14 @@ export async function estimatedSizes(context: CommandContext): ReturnType<typeof
 /** The fields of INFO's section `keyspace`. */
 export async function keyspaceInfo(context: CommandContext): Promise<Record<string, string>> {
   return Object.fromEntries(
-    (await estimatedSizes(context)).flatMap(({ keys, expiring, ttlSumMs }, db) =>
-      keys > 0
-        ? [[`db${db}`, `keys=${keys},expires=${expiring},avg_ttl=${Math.round(ttlSumMs / (expiring || 1))}`]]
-        : []
-    ),
+    (await estimatedSizes(context)).flatMap(({ keys, expiring, ttlSumMs, expiringHashes }, db) => {
+      if (keys === 0) return [];
+      const ttlMs = Math.round(ttlSumMs / (expiring || 1));
+      return [[
+        `db${db}`,
+        `keys=${keys},expires=${expiring},avg_ttl=${ttlMs},subexpiry=${Math.round(expiringHashes)}`,
+      ]];
+    }),
   );
 }
 

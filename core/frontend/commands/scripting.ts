@@ -102,7 +102,7 @@ async function prepareFcall(
   return { args: args.with(1, `${sha}:${args[1]}`), scripts: [text] };
 }
 
-/** Whether the call runs a script that has the flag `no-writes`. Only an owner knows the flags of a function. */
+/** Whether the call runs a script that has the flag `no-writes`. */
 export function isReadOnlyScript(
   session: ClientSession,
   { name }: CommandSpec,
@@ -114,6 +114,19 @@ export function isReadOnlyScript(
     ? textsOf(session).script(word.toLowerCase())
     : undefined;
   return text !== undefined && hasNoWritesFlag(text);
+}
+
+/** The names of the functions that have the flag `no-writes`, in lower case. */
+export async function readOnlyFunctions(context: CommandContext): Promise<string[]> {
+  const libraries: Libraries = JSON.parse(await ask(context, "script", CATALOG_KEY, "list"));
+  return libraries.flatMap(({ functions }) => functions)
+    .filter(({ flags }) => flags.includes("no-writes"))
+    .map(({ name }) => name.toLowerCase());
+}
+
+/** Whether this call of FUNCTION writes. */
+export function changesLibraries([, subcommand = ""]: Args): boolean {
+  return /^(load|delete|flush|restore)$/i.test(subcommand);
 }
 
 const PREPARE: Readonly<Record<string, Prepare>> = {

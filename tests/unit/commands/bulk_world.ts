@@ -51,6 +51,7 @@ export class MemoryCluster extends FakeClient {
   override readonly databases: Client["databases"] = {
     usage: () => Promise.resolve([]),
     killScripts: () => Promise.resolve(0),
+    pauseExpiry: () => Promise.resolve(),
     scan: () => Promise.reject(new Error("only a front end scans")),
     sizes: () => Promise.reject(new Error("only a front end asks for sizes")),
     browse: (db, prefix) =>

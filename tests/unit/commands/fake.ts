@@ -120,6 +120,7 @@ export class FakeClient implements Client {
   readonly databases: Client["databases"] = {
     usage: () => Promise.resolve([]),
     killScripts: () => Promise.resolve(0),
+    pauseExpiry: () => Promise.resolve(),
     scan: () => Promise.reject(new Error("only a front end scans")),
     sizes: () => Promise.reject(new Error("only a front end asks for sizes")),
     browse: () => Promise.resolve({ entries: [], next: undefined, failure: undefined }),

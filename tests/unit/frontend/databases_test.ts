@@ -137,12 +137,12 @@ Deno.test("the commands on a database see its keys of all types, and a flush del
     }
     assert(drawn.size > 10);
     const lines = await info();
-    const ttlMs = Number(lines["db5"]!.split("=").at(-1));
+    const ttlMs = Number(/avg_ttl=(\d+)/.exec(lines["db5"]!)![1]);
     assertAlmostEquals(ttlMs, 2.5e12 - clock.wallMs(), 60_000);
     assertEquals(lines, {
-      db0: "keys=301,expires=0,avg_ttl=0",
-      db5: `keys=2,expires=1,avg_ttl=${ttlMs}`,
-      db9: "keys=1,expires=0,avg_ttl=0",
+      db0: "keys=301,expires=0,avg_ttl=0,subexpiry=0",
+      db5: `keys=2,expires=1,avg_ttl=${ttlMs},subexpiry=0`,
+      db9: "keys=1,expires=0,avg_ttl=0,subexpiry=0",
     });
   });
 
@@ -169,7 +169,7 @@ Deno.test("the commands on a database see its keys of all types, and a flush del
     deletes.fail = false;
     assertEquals([await call("flushdb ASYNC", 5), Object.keys(await info())], [OK, ["db0", "db9"]]);
     await set(5, "five", RowType.String);
-    assertEquals((await info())["db5"], "keys=1,expires=0,avg_ttl=0");
+    assertEquals((await info())["db5"], "keys=1,expires=0,avg_ttl=0,subexpiry=0");
     assertEquals([await call("flushall"), await info(), await run(client.count(""))], [OK, {}, 0]);
   });
 });

@@ -213,7 +213,11 @@ export class FrontWorld {
       this.lanes[this.lanes.push(new TestLane(this, name, listener)) - 1]!;
     const ring = { nodes: [], standbys: [], assigned: [], copies: 3, settings: { msn: 2 } };
     const client = {
-      databases: { usage: () => Promise.resolve(this.usage), killScripts: () => Promise.resolve(0) },
+      databases: {
+        usage: () => Promise.resolve(this.usage),
+        killScripts: () => Promise.resolve(0),
+        pauseExpiry: () => Promise.resolve(),
+      },
       ring: () => Promise.resolve({ ...ring, slots: [{ isr: [1, 2, 3] }, { isr: [1, 2] }] }),
     };
     return {

@@ -174,3 +174,21 @@ Deno.test("no field gets a TTL while older servers would misread it", () => {
   assertThrows(() => keyspace.call("HSETEX h EX 9 FIELDS 1 f v"), Error, "finish the upgrade");
   assertEquals(keyspace.call("HSETEX h FNX FIELDS 1 f v"), 1);
 });
+
+Deno.test("hashes with TTLs are counted by database, and nothing expires unasked during a pause", async () => {
+  const { call, client: { databases }, run, stage, rows } = await timedWorld();
+  const counted = async () => {
+    const sizes = await run(databases.sizes({ estimate: true, flush: false }));
+    return sizes.slice(0, 2).map(({ expiringHashes }) => expiringHashes);
+  };
+  await run(databases.pauseExpiry(60_000));
+  await run(databases.pauseExpiry(1));
+  for (const key of KEYS) await call(`HSETEX ${key} PX 1000 ${pairs(2)}`);
+  assertEquals(await counted(), [8, 0]);
+  await call("MOVE key0 1; SET plain v PX 10");
+  await stage.pass(3000);
+  assertEquals([await counted(), rows(0)], [[7, 1], 8]);
+  await run(databases.pauseExpiry(0));
+  await stage.pass(1000);
+  assertEquals([await counted(), rows(0)], [[0, 0], 0]);
+});

@@ -8,6 +8,16 @@
 import * as _m0 from "../../../wire.ts";
 import { ErrorDetail, SlotCut } from "./kv.ts";
 
+export interface PauseExpiryRequest {
+  durationMs: number;
+}
+
+export interface ResumeExpiryRequest {
+}
+
+export interface ExpiryReply {
+}
+
 export interface KillScriptsRequest {
 }
 
@@ -59,6 +69,8 @@ export interface SizesReply {
   expiring: number[];
   /** With `estimate`: the sum of those TTLs, from samples. */
   ttlSumsMs: number[];
+  /** With `estimate`: the hashes that have a field with a TTL. Samples tell how they are spread over the databases. */
+  expiringHashes: number[];
   slotsDone: number;
 }
 
@@ -172,6 +184,88 @@ export interface ReleaseReply {
   /** For each slot. Older nodes send none. */
   slots: SlotCut[];
 }
+
+function createBasePauseExpiryRequest(): PauseExpiryRequest {
+  return { durationMs: 0 };
+}
+
+export const PauseExpiryRequest = {
+  encode(message: PauseExpiryRequest, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.durationMs !== 0) {
+      writer.uint32(8).uint64(message.durationMs);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: PauseExpiryRequest): PauseExpiryRequest {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBasePauseExpiryRequest();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+
+          message.durationMs = reader.uint64();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseResumeExpiryRequest(): ResumeExpiryRequest {
+  return {};
+}
+
+export const ResumeExpiryRequest = {
+  encode(_: ResumeExpiryRequest, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: ResumeExpiryRequest): ResumeExpiryRequest {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseResumeExpiryRequest();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseExpiryReply(): ExpiryReply {
+  return {};
+}
+
+export const ExpiryReply = {
+  encode(_: ExpiryReply, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: ExpiryReply): ExpiryReply {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseExpiryReply();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
 
 function createBaseKillScriptsRequest(): KillScriptsRequest {
   return {};
@@ -494,7 +588,7 @@ export const SizesRequest = {
 };
 
 function createBaseSizesReply(): SizesReply {
-  return { keys: [], expiring: [], ttlSumsMs: [], slotsDone: 0 };
+  return { keys: [], expiring: [], ttlSumsMs: [], expiringHashes: [], slotsDone: 0 };
 }
 
 export const SizesReply = {
@@ -511,6 +605,11 @@ export const SizesReply = {
     writer.ldelim();
     writer.uint32(34).fork();
     for (const v of message.ttlSumsMs) {
+      writer.double(v);
+    }
+    writer.ldelim();
+    writer.uint32(42).fork();
+    for (const v of message.expiringHashes) {
       writer.double(v);
     }
     writer.ldelim();
@@ -580,6 +679,26 @@ export const SizesReply = {
             while (reader.pos < end2) {
               reader.countElement();
               message.ttlSumsMs.push(reader.double());
+            }
+            reader.expectEnd(end2);
+
+            continue;
+          }
+
+          break;
+        case 5:
+          if (tag === 41) {
+            reader.countElement();
+            message.expiringHashes.push(reader.double());
+
+            continue;
+          }
+
+          if (tag === 42) {
+            const end2 = reader.uint32() + reader.pos;
+            while (reader.pos < end2) {
+              reader.countElement();
+              message.expiringHashes.push(reader.double());
             }
             reader.expectEnd(end2);
 
@@ -1573,6 +1692,24 @@ export const DatabasesDefinition = {
       requestType: KillScriptsRequest,
       requestStream: false,
       responseType: KillScriptsReply,
+      responseStream: false,
+      options: {},
+    },
+    /** For CLIENT PAUSE: the node stops its search for expired keys and fields. A further call never shortens the pause. */
+    pauseExpiry: {
+      name: "PauseExpiry",
+      requestType: PauseExpiryRequest,
+      requestStream: false,
+      responseType: ExpiryReply,
+      responseStream: false,
+      options: {},
+    },
+    /** Ends that pause early. */
+    resumeExpiry: {
+      name: "ResumeExpiry",
+      requestType: ResumeExpiryRequest,
+      requestStream: false,
+      responseType: ExpiryReply,
       responseStream: false,
       options: {},
     },
