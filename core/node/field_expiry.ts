@@ -111,7 +111,7 @@ function stepUnit(name: RowName, connection: number): RunnableUnit {
   return { keys: [name], connection, age: 0, stay: true, onlyInspects: () => true, run };
 }
 
-/** For fields so long that a step needs a worker, which runs only commands. HLEN deletes all that have expired. */
+/** For fields so long that a step needs a worker, which runs only commands. HLEN deletes more than a step does. */
 function wholeUnit(name: RowName): RunnableUnit {
   const calls = [{ args: ["hlen", name.slice(1)] }];
   return new RunnableRedisUnit({

@@ -113,7 +113,7 @@ export const HASH_COMMANDS: readonly RedisCommand[] = [
   { name: "hget", arity: 3, ...READ, run: (session, args) => open(session, args).get(args[2]!) ?? null },
   { name: "hmget", arity: -3, ...READ, run: hmget },
   { name: "hexists", arity: 3, ...READ, run: (session, args) => Number(open(session, args).has(args[2]!)) },
-  { name: "hlen", arity: 2, ...READ, run: (session, args) => openWhole(session, args).size },
+  { name: "hlen", arity: 2, ...READ, run: (session, args) => Hash.count(session, args[1]!) },
   {
     name: "hstrlen",
     arity: 3,

@@ -11,8 +11,10 @@ import { MemberMap } from "../members/collection.ts";
 
 /** Spent ahead for each expired field, so that a run which cannot delete them all gives up at once. */
 const FUEL_PER_EXPIRY = 25;
+/** The most expired fields that a count deletes. */
+const PURGED_BY_COUNT_MAX = 1000;
 
-/** An expired field is deleted, never hidden: the clock of the slot's next owner may be behind. Setting a value keeps its TTL. */
+/** A command deletes the expired fields that it would show: the clock of the slot's next owner may be behind. Setting a value keeps its TTL. */
 export class Hash extends MemberMap {
   readonly #deadlines: Deadlines;
   /** The first deadline when it was read or saved, which is the time of its timer. */
@@ -37,6 +39,15 @@ export class Hash extends MemberMap {
     if (due.length === 0) return hash;
     Hash.#purge(session, key, due);
     return new Hash(session, key);
+  }
+
+  /** The number of fields that have not expired. If many have, it leaves most of them to the sweep. Throws WRONGTYPE. */
+  static count(session: Session, key: string): number {
+    const hash = new Hash(session, key);
+    if (!hash.#isDue(hash.#timerMs)) return hash.size;
+    const count = hash.size - hash.#dueCount;
+    Hash.#purge(session, key, hash.#due(PURGED_BY_COUNT_MAX));
+    return count;
   }
 
   /** For a key whose timer is due: deletes up to `max` expired fields. Returns whether there may be more. */
@@ -102,10 +113,14 @@ export class Hash extends MemberMap {
     return atMs < Infinity && atMs <= dueThroughMs(session.rows, session.db, key);
   }
 
-  #due(max: number): string[] {
+  get #dueCount(): number {
     const { session, key } = this.stored;
-    const count = Math.min(max, this.#deadlines.countDue(dueThroughMs(session.rows, session.db, key)));
-    session.spend(FUEL_PER_EXPIRY * count);
+    return this.#deadlines.countDue(dueThroughMs(session.rows, session.db, key));
+  }
+
+  #due(max: number): string[] {
+    const count = Math.min(max, this.#dueCount);
+    this.stored.session.spend(FUEL_PER_EXPIRY * count);
     return this.#deadlines.earliest(count);
   }
 }
