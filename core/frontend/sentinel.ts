@@ -146,7 +146,7 @@ export class Sentinel {
   #publish(now: Served): void {
     const before = this.#published ?? now;
     this.#published = now;
-    const events = this.identity === "redis" ? [] : eventsBetween(before, now, this.options.name);
+    const events = this.identity === "redis" ? [] : eventsBetween(before, now, this.options);
     for (const { channel, textFor } of events) {
       for (const { link, subscriptions } of this.clients.values()) {
         if (subscriptions.channel.has(channel)) link.message("channel", channel, channel, textFor(link));
@@ -172,7 +172,11 @@ interface SentinelEvent {
 }
 
 /** The messages that a Sentinel publishes about such a change, in its words. */
-function eventsBetween(before: Served, now: Served, name: string): SentinelEvent[] {
+function eventsBetween(
+  before: Served,
+  now: Served,
+  { name, announcesReplicas }: SentinelOptions,
+): SentinelEvent[] {
   const at = (frontEnd: KnownFrontEnd, way: Way) => dataAddress(frontEnd, way).join(" ");
   const events: SentinelEvent[] = [];
   if (before.primary.node !== now.primary.node) {
@@ -188,6 +192,7 @@ function eventsBetween(before: Served, now: Served, name: string): SentinelEvent
       textFor: (way) => `${name} ${at(before.primary, way)} ${at(now.primary, way)}`,
     });
   }
+  if (!announcesReplicas) return events;
   const former = replicasIn(before);
   for (const replica of replicasIn(now)) {
     const was = former.find(({ node }) => node === replica.node);
