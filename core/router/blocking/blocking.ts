@@ -312,7 +312,7 @@ export class Blocking {
     for (const list of lists) {
       (blocker.pops ? list.poppers : list.readers).left();
       list.count(blocker.kind, -1);
-      if (list.isEmpty) this.#lists.release(list);
+      if (list.isEmpty) this.#lists.release(list, lists.length >= MANY_KEYS);
     }
     this.#serveAll(lists.concat(written));
     if (reply !== undefined) done?.(reply);
@@ -320,7 +320,8 @@ export class Blocking {
 
   #markWritten(keys: readonly RowName[]): List[] {
     const lists = keys.map((key) => this.#lists.find(key)).filter((list) => list !== undefined);
-    for (const list of lists) list.isWritten = true;
+    // Any other client that comes to an empty list has made a try of its own.
+    for (const list of lists) list.isWritten = !list.isEmpty || list.knows(ABSENT);
     return lists;
   }
 

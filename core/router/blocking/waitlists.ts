@@ -10,7 +10,7 @@ import type { Upstreams } from "../upstreams.ts";
 /** The kind of the clients whose tries find nothing only if their keys do not exist, with any type. */
 export const ABSENT = "absent";
 
-/** A list that such clients have left stays for one or two of these periods, since workers call again. */
+/** A list that a client of many keys has left stays for one or two of these periods, since workers call again. */
 const LINGER_MS = 2000;
 const LINGERING_MAX = 10_000;
 /** Below all positions. */
@@ -130,10 +130,15 @@ export class Waitlists<Client extends Queued> {
     return this.#lists.get(name) ?? this.#create(name, db, key);
   }
 
-  /** The list has no clients. */
-  release(list: Waitlist<Client>): void {
+  /**
+   * The list has no clients.
+   *
+   * @param isOneOfMany its last client has waited for many keys, and would have to send all those waits again
+   */
+  release(list: Waitlist<Client>, isOneOfMany = false): void {
     if (this.#lists.get(list.name) !== list) return;
-    if (!list.knows(ABSENT) || this.#lingering.size >= LINGERING_MAX) return this.#drop(list);
+    const lingers = isOneOfMany || list.knows(ABSENT);
+    if (!lingers || this.#lingering.size >= LINGERING_MAX) return this.#drop(list);
     this.#lingering.set(list, true);
     this.#cancelSweep ??= this.ports.clock.every(LINGER_MS, () => this.#sweep());
   }

@@ -13,6 +13,7 @@ import { resetScripting } from "../../../core/keyspace/redis/scripting/runtime.t
 import { REDIS_COMMANDS } from "../../../core/keyspace/redis/table.ts";
 import { readBinary } from "../../../core/platform/bytes.ts";
 import { pushBackOf } from "../../../core/router/blocking/push_back.ts";
+import { Upstream } from "../../../core/router/upstream.ts";
 import { BatchKind } from "../../../proto/gen/kv/v1/redis.ts";
 import { world } from "./world.ts";
 
@@ -182,4 +183,23 @@ Deno.test("a reply decodes alike in both protocols, and only when it is whole", 
       assertEquals(decodeReply(text.slice(0, end), String), undefined);
     }
   }
+});
+
+Deno.test("a reader of many streams that calls again renews only the wait that has fired", async () => {
+  const { block, call, run, stage } = await blockingWorld();
+  const keys = Array.from({ length: 20 }, (_, i) => `s${i}`);
+  const { request } = Upstream.prototype;
+  using _ = { [Symbol.dispose]: () => void (Upstream.prototype.request = request) };
+  let waits = 0;
+  Upstream.prototype.request = function (...args) {
+    if (args[0]?.$case === "wait") waits++;
+    return request.apply(this, args);
+  };
+  for (const key of ["s3", "s7", "s3"]) {
+    const { reply } = await block(`xread block 0 streams ${keys.join(" ")}${" $".repeat(keys.length)}`);
+    await stage.pass(100);
+    const id = await call(`xadd ${key} * f v`);
+    assertEquals(await run(reply), `${key} ${id} f v`);
+  }
+  assert(waits >= keys.length && waits < 2 * keys.length, `${waits} waits`);
 });

@@ -1,5 +1,6 @@
 /** XREAD and XREADGROUP. */
 
+import { sha1Hex } from "../../../platform/sha1.ts";
 import { unlessPageMissing } from "../../context.ts";
 import { RowType } from "../../rows.ts";
 import type { Steps } from "../../steps.ts";
@@ -25,6 +26,8 @@ const OPTIONS: ReadonlyMap<string, number> = new Map([
   ["group", 2],
   ["noack", 0],
 ]);
+
+const KIND_LENGTH_MAX = 1024;
 
 interface Request {
   count: number;
@@ -134,13 +137,18 @@ function* xread(session: Session, args: Args): Steps<Reply | Blocked> {
   });
   const found: (Reply[] | undefined)[] = [];
   for (const { stream, after, wantsLast } of reads) {
+    if (!wantsLast && after >= stream.lastId) {
+      found.push(undefined);
+      continue;
+    }
     const entries = yield* unlessPageMissing(() => {
       const from = wantsLast ? stream.length - 1 : stream.rankAfter(after);
       return entryReplies(stream.entries.ascending(from, from + request.count));
     });
     found.push(entries?.length === 0 ? undefined : entries);
   }
-  return outcome(session, { ...request, ids: reads.map(({ after }) => formatId(after)) }, found, ["xread"]);
+  const ids = request.ids.map((text, i) => text === "$" || text === "+" ? formatId(reads[i]!.after) : text);
+  return outcome(session, { ...request, ids }, found, ["xread"]);
 }
 
 function* xreadgroup(session: Session, args: Args): Steps<Reply | Blocked> {
@@ -283,6 +291,12 @@ function* deliverAgain(
   return replies;
 }
 
+/** The router compares kinds for each key, so a kind must not grow with the number of keys. */
+function kindOfCall(args: Args): string {
+  const text = JSON.stringify(args);
+  return text.length > KIND_LENGTH_MAX ? sha1Hex(text) : text;
+}
+
 export const STREAM_READ_COMMANDS: readonly RedisCommand[] = [
   {
     name: "xread",
@@ -292,7 +306,7 @@ export const STREAM_READ_COMMANDS: readonly RedisCommand[] = [
     group: "stream",
     blocksOnlyBy: "block",
     run: xread,
-    blocking: { awaits: RowType.Stream, kind: (args) => JSON.stringify(args) },
+    blocking: { awaits: RowType.Stream, kind: kindOfCall },
   },
   {
     name: "xreadgroup",
@@ -303,6 +317,6 @@ export const STREAM_READ_COMMANDS: readonly RedisCommand[] = [
     blocksOnlyBy: "block",
     run: xreadgroup,
     // A client with CLAIM learns only from a try of its own when the next entry is due.
-    blocking: { kind: (args) => args[4] === "claim" ? JSON.stringify(args) : `group ${args[2]}` },
+    blocking: { kind: (args) => args[4] === "claim" ? kindOfCall(args) : `group ${args[2]}` },
   },
 ];
