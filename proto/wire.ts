@@ -146,6 +146,11 @@ export class Writer {
     return this;
   }
 
+  /** What has been written of the innermost nested message. */
+  copyOfNested(): Uint8Array {
+    return this.#bytes.slice(this.#start + this.#forks.at(-2)! + this.#forks.at(-1)!, this.#at);
+  }
+
   /** Ends a nested message, and writes its length prefix. */
   ldelim(): this {
     this.#reserve(VARINT_BYTES_MAX);
@@ -240,6 +245,15 @@ export class Reader {
 
   static create(bytes: Uint8Array): Reader {
     return new Reader(bytes);
+  }
+
+  /** Decodes a nested message from other bytes than this reader's. Its elements count here. */
+  decodeApart<M>(bytes: Uint8Array, codec: Codec<M>): M {
+    const reader = new Reader(bytes, this.elementsMax);
+    reader.#elements = this.#elements;
+    const message = codec.decode(reader);
+    this.#elements = reader.#elements;
+    return message;
   }
 
   /** Reads the tag of the next field: its number times 8, plus its wire type. */
@@ -394,4 +408,66 @@ function textOf(bytes: Uint8Array): string {
   } catch {
     throw new RangeError("a string is not valid UTF-8");
   }
+}
+
+interface Codec<M> {
+  encode(message: M, writer: Writer): Writer;
+  decode(reader: Reader): M;
+}
+
+/** Where an element was in the last list: at the same place, or one off after an insertion or a removal. */
+const SHIFTS = [0, -1, 1];
+
+/**
+ * The codec of a long repeated field that hardly changes from one message to the next. It encodes and decodes only the
+ * elements that are new. Messages then share their elements, so nobody may change one.
+ */
+export class StableList<M extends object> {
+  readonly #encoded = new WeakMap<M, Uint8Array>();
+  /** The list that is being decoded, and the one before it. */
+  #latest: M[] = [];
+  #before: readonly M[] = [];
+
+  constructor(private readonly codec: Codec<M>) {}
+
+  /** Writes the element after its tag. */
+  write(writer: Writer, element: M): void {
+    const bytes = this.#encoded.get(element);
+    if (bytes !== undefined) return void writer.bytes(bytes);
+    this.codec.encode(element, writer.fork());
+    this.#encoded.set(element, writer.copyOfNested());
+    writer.ldelim();
+  }
+
+  /** Reads the element that has this index in its list. */
+  read(reader: Reader, index: number): M {
+    if (index === 0) {
+      this.#before = this.#latest;
+      this.#latest = [];
+    }
+    const bytes = reader.bytes();
+    let element = this.#find(bytes, index);
+    if (element === undefined) {
+      // A view would keep the whole message in memory.
+      const copy = new Uint8Array(bytes);
+      element = reader.decodeApart(copy, this.codec);
+      this.#encoded.set(element, copy);
+    }
+    this.#latest.push(element);
+    return element;
+  }
+
+  #find(bytes: Uint8Array, index: number): M | undefined {
+    for (const shift of SHIFTS) {
+      const element = this.#before.at(index + shift);
+      if (element !== undefined && areEqual(this.#encoded.get(element)!, bytes)) return element;
+    }
+    return undefined;
+  }
+}
+
+function areEqual(a: Uint8Array, b: Uint8Array): boolean {
+  if (a.length !== b.length) return false;
+  for (let i = 0; i < a.length; i++) if (a[i] !== b[i]) return false;
+  return true;
 }

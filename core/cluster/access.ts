@@ -11,6 +11,7 @@ import { KvError } from "../platform/errors.ts";
 import { Listeners } from "../platform/listeners.ts";
 import { DEFAULT_USER, NO_PASSWORD, trustedPeer } from "../platform/password.ts";
 import { type Access, type Caller, type Cancel, MEMBER, type Peer } from "../platform/ports.ts";
+import { userToJson } from "../ring/document.ts";
 import { loadingRefusal } from "../ring/loading.ts";
 import type { Ring } from "../ring/ring.ts";
 import { UnauthenticatedError } from "../rpc/errors.ts";
@@ -51,13 +52,16 @@ class Callers {
   #native: UserRights | undefined;
   #redis: UserRights | undefined;
 
-  private constructor(private readonly user: User) {
+  /** @param source the user from which it was made, as JSON with the passwords */
+  private constructor(private readonly user: User, private readonly source: string) {
     this.#rights = JSON.stringify(user);
   }
 
   /** The same object as before if the rights are the same, so that the user's streams stay open. */
   static of(user: User, before: Callers | undefined): Callers {
-    const callers = new Callers(withoutHashes(user));
+    const source = userToJson(user);
+    if (before?.source === source) return before;
+    const callers = new Callers(withoutHashes(user), source);
     return before !== undefined && before.#rights === callers.#rights ? before : callers;
   }
 
@@ -95,7 +99,8 @@ export class RingAccess implements Access {
   /** Undefined until the first ring arrives. */
   #users: Users | undefined;
   /** The users and passwords of that ring, as JSON. */
-  #adopted = "";
+  /** The passwords and each user, as JSON. */
+  #adopted: readonly string[] = [];
   #loading: Ring["loading"];
   readonly #changed = new Listeners<[]>();
 
@@ -216,9 +221,10 @@ export class RingAccess implements Access {
 
   #adopt(ring: Ring): void {
     const { users = [], passwords } = ring;
-    const text = JSON.stringify([users, passwords]);
-    const hasChanged = text !== this.#adopted;
-    this.#adopted = text;
+    const texts = [JSON.stringify(passwords ?? null), ...users.map(userToJson)];
+    const hasChanged = texts.length !== this.#adopted.length ||
+      texts.some((text, i) => text !== this.#adopted[i]);
+    this.#adopted = texts;
     if (hasChanged) this.#users = this.#usersOf(ring, this.#users);
     const hasOtherLoader = ring.loading?.loader !== this.#loading?.loader;
     this.#loading = ring.loading;

@@ -24,6 +24,7 @@ import {
   type ForcedOwner as ForcedMessage,
   Ring as RingMessage,
   type SlotRun,
+  User,
 } from "../../proto/gen/kv/v1/ring.ts";
 
 function refuse(what: string): never {
@@ -32,7 +33,21 @@ function refuse(what: string): never {
 
 /** One line of JSON: the protobuf JSON form of the message. */
 export function ringToJson(ring: Ring): string {
-  return JSON.stringify(RingMessage.toJSON({ ...ringToMessage(ring), replicas: undefined }));
+  const { users, ...message } = ringToMessage(ring);
+  const text = JSON.stringify(RingMessage.toJSON({ ...message, users: [], replicas: undefined }));
+  return users.length === 0 ? text : `${text.slice(0, -1)},"users":[${users.map(userToJson).join()}]}`;
+}
+
+const USER_TEXTS = new WeakMap<User, string>();
+
+/** Equal users have equal texts. Successive rings share most of their users, so each text is made only once. */
+export function userToJson(user: User): string {
+  let text = USER_TEXTS.get(user);
+  if (text === undefined) {
+    text = JSON.stringify(User.toJSON(user));
+    USER_TEXTS.set(user, text);
+  }
+  return text;
 }
 
 /** A server polls the document, and mostly finds the same text. */
@@ -45,8 +60,19 @@ let lastRead: { readonly text: string; readonly ring: Ring } | undefined;
  * @throws KvError `invalid`
  */
 export function ringFromJson(text: string): Ring {
-  if (lastRead?.text !== text) lastRead = { text, ring: parseRing(text) };
+  if (lastRead?.text !== text) lastRead = { text, ring: sharingUsers(parseRing(text), lastRead?.ring) };
   return lastRead.ring;
+}
+
+/** Unchanged users stay the same objects, so that what is cached for them remains valid. */
+function sharingUsers(ring: Ring, before: Ring | undefined): Ring {
+  if (ring.users === undefined || before?.users === undefined) return ring;
+  const byName = new Map(before.users.map((user) => [user.name, user]));
+  const users = ring.users.map((user) => {
+    const former = byName.get(user.name);
+    return former !== undefined && userToJson(former) === userToJson(user) ? former : user;
+  });
+  return { ...ring, users };
 }
 
 function parseRing(text: string): Ring {

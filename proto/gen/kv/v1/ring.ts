@@ -1641,7 +1641,7 @@ export const Ring = {
       ForcedOwner.encode(v!, writer.uint32(122).fork()).ldelim();
     }
     for (const v of message.users) {
-      User.encode(v!, writer.uint32(138).fork()).ldelim();
+      USERS.write(writer.uint32(138), v);
     }
     if (message.level !== 0) {
       writer.uint32(144).uint32(message.level);
@@ -1792,7 +1792,7 @@ export const Ring = {
           }
 
           reader.countElement();
-          message.users.push(User.decode(reader, reader.uint32()));
+          message.users.push(USERS.read(reader, message.users.length));
           continue;
         case 18:
           if (tag !== 144) {
@@ -2319,3 +2319,5 @@ function base64FromBytes(arr: Uint8Array): string {
 function isSet(value: any): boolean {
   return value !== null && value !== undefined;
 }
+
+const USERS: _m0.StableList<User> = new _m0.StableList(User);
