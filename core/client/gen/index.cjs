@@ -387,6 +387,10 @@ var Writer = class _Writer {
     this.#at += this.#lengthBytes;
     return this;
   }
+  /** What has been written of the innermost nested message. */
+  copyOfNested() {
+    return this.#bytes.slice(this.#start + this.#forks.at(-2) + this.#forks.at(-1), this.#at);
+  }
   /** Ends a nested message, and writes its length prefix. */
   ldelim() {
     this.#reserve(VARINT_BYTES_MAX);
@@ -462,6 +466,14 @@ var Reader = class _Reader {
   }
   static create(bytes) {
     return new _Reader(bytes);
+  }
+  /** Decodes a nested message from other bytes than this reader's. Its elements count here. */
+  decodeApart(bytes, codec) {
+    const reader = new _Reader(bytes, this.elementsMax);
+    reader.#elements = this.#elements;
+    const message = codec.decode(reader);
+    this.#elements = reader.#elements;
+    return message;
   }
   /** Reads the tag of the next field: its number times 8, plus its wire type. */
   tag() {
@@ -594,6 +606,60 @@ function textOf(bytes) {
   } catch {
     throw new RangeError("a string is not valid UTF-8");
   }
+}
+var SHIFTS = [
+  0,
+  -1,
+  1
+];
+var StableList = class {
+  codec;
+  #encoded;
+  /** The list that is being decoded, and the one before it. */
+  #latest;
+  #before;
+  constructor(codec) {
+    this.codec = codec;
+    this.#encoded = /* @__PURE__ */ new WeakMap();
+    this.#latest = [];
+    this.#before = [];
+  }
+  /** Writes the element after its tag. */
+  write(writer, element) {
+    const bytes = this.#encoded.get(element);
+    if (bytes !== void 0) return void writer.bytes(bytes);
+    this.codec.encode(element, writer.fork());
+    this.#encoded.set(element, writer.copyOfNested());
+    writer.ldelim();
+  }
+  /** Reads the element that has this index in its list. */
+  read(reader, index) {
+    if (index === 0) {
+      this.#before = this.#latest;
+      this.#latest = [];
+    }
+    const bytes = reader.bytes();
+    let element = this.#find(bytes, index);
+    if (element === void 0) {
+      const copy = new Uint8Array(bytes);
+      element = reader.decodeApart(copy, this.codec);
+      this.#encoded.set(element, copy);
+    }
+    this.#latest.push(element);
+    return element;
+  }
+  #find(bytes, index) {
+    for (const shift of SHIFTS) {
+      const element = this.#before.at(index + shift);
+      if (element !== void 0 && areEqual(this.#encoded.get(element), bytes)) return element;
+    }
+    return void 0;
+  }
+};
+function areEqual(a, b) {
+  if (a.length !== b.length) return false;
+  for (let i = 0; i < a.length; i++) if (a[i] !== b[i]) return false;
+  return true;
 }
 
 // proto/gen/kv/v1/ring.ts
@@ -1898,7 +1964,7 @@ var Ring = {
       ForcedOwner.encode(v, writer.uint32(122).fork()).ldelim();
     }
     for (const v of message.users) {
-      User.encode(v, writer.uint32(138).fork()).ldelim();
+      USERS.write(writer.uint32(138), v);
     }
     if (message.level !== 0) {
       writer.uint32(144).uint32(message.level);
@@ -2033,7 +2099,7 @@ var Ring = {
             break;
           }
           reader.countElement();
-          message.users.push(User.decode(reader, reader.uint32()));
+          message.users.push(USERS.read(reader, message.users.length));
           continue;
         case 18:
           if (tag !== 144) {
@@ -2525,6 +2591,7 @@ function base64FromBytes(arr) {
 function isSet(value) {
   return value !== null && value !== void 0;
 }
+var USERS = new StableList(User);
 
 // proto/gen/kv/v1/admin.ts
 function createBaseDrainRequest() {
@@ -7970,7 +8037,8 @@ function createBaseMachineStatus() {
     voters: [],
     serves: false,
     problem: void 0,
-    isLastMember: void 0
+    isLastMember: void 0,
+    blockedVoters: []
   };
 }
 var MachineStatus = {
@@ -7986,6 +8054,9 @@ var MachineStatus = {
     }
     if (message.isLastMember !== void 0) {
       writer.uint32(80).bool(message.isLastMember);
+    }
+    for (const v of message.blockedVoters) {
+      writer.uint32(90).string(v);
     }
     return writer;
   },
@@ -8020,6 +8091,13 @@ var MachineStatus = {
             break;
           }
           message.isLastMember = reader.bool();
+          continue;
+        case 11:
+          if (tag !== 90) {
+            break;
+          }
+          reader.countElement();
+          message.blockedVoters.push(reader.string());
           continue;
       }
       reader.skip(tag);
@@ -8760,6 +8838,80 @@ var RoutingDefinition = {
 };
 
 // proto/gen/kv/v1/databases.ts
+function createBasePauseExpiryRequest() {
+  return {
+    durationMs: 0
+  };
+}
+var PauseExpiryRequest = {
+  encode(message, writer = Writer.create()) {
+    if (message.durationMs !== 0) {
+      writer.uint32(8).uint64(message.durationMs);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBasePauseExpiryRequest();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+          message.durationMs = reader.uint64();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseResumeExpiryRequest() {
+  return {};
+}
+var ResumeExpiryRequest = {
+  encode(_, writer = Writer.create()) {
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseResumeExpiryRequest();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseExpiryReply() {
+  return {};
+}
+var ExpiryReply = {
+  encode(_, writer = Writer.create()) {
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseExpiryReply();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
 function createBaseKillScriptsRequest() {
   return {};
 }
@@ -9059,6 +9211,7 @@ function createBaseSizesReply() {
     keys: [],
     expiring: [],
     ttlSumsMs: [],
+    expiringHashes: [],
     slotsDone: 0
   };
 }
@@ -9076,6 +9229,11 @@ var SizesReply = {
     writer.ldelim();
     writer.uint32(34).fork();
     for (const v of message.ttlSumsMs) {
+      writer.double(v);
+    }
+    writer.ldelim();
+    writer.uint32(42).fork();
+    for (const v of message.expiringHashes) {
       writer.double(v);
     }
     writer.ldelim();
@@ -9134,6 +9292,22 @@ var SizesReply = {
             while (reader.pos < end22) {
               reader.countElement();
               message.ttlSumsMs.push(reader.double());
+            }
+            reader.expectEnd(end22);
+            continue;
+          }
+          break;
+        case 5:
+          if (tag === 41) {
+            reader.countElement();
+            message.expiringHashes.push(reader.double());
+            continue;
+          }
+          if (tag === 42) {
+            const end22 = reader.uint32() + reader.pos;
+            while (reader.pos < end22) {
+              reader.countElement();
+              message.expiringHashes.push(reader.double());
             }
             reader.expectEnd(end22);
             continue;
@@ -10054,6 +10228,24 @@ var DatabasesDefinition = {
       responseType: KillScriptsReply,
       responseStream: false,
       options: {}
+    },
+    /** For CLIENT PAUSE: the node stops its search for expired keys and fields. A further call never shortens the pause. */
+    pauseExpiry: {
+      name: "PauseExpiry",
+      requestType: PauseExpiryRequest,
+      requestStream: false,
+      responseType: ExpiryReply,
+      responseStream: false,
+      options: {}
+    },
+    /** Ends that pause early. */
+    resumeExpiry: {
+      name: "ResumeExpiry",
+      requestType: ResumeExpiryRequest,
+      requestStream: false,
+      responseType: ExpiryReply,
+      responseStream: false,
+      options: {}
     }
   }
 };
@@ -10956,6 +11148,7 @@ var STORED_TIMES_LEVEL = 5;
 var HISTORY_LEVEL = 5;
 var STREAM_CUTS_LEVEL = 5;
 var DEPARTURES_LEVEL = 5;
+var EXPIRY_PAUSE_LEVEL = 5;
 var UNFITNESSES = [
   "full-disk",
   "slow-disk",
@@ -11205,11 +11398,13 @@ async function sizes(context, query) {
       const total = totals[db] ??= {
         keys: 0,
         expiring: 0,
-        ttlSumMs: 0
+        ttlSumMs: 0,
+        expiringHashes: 0
       };
       total.keys += keys;
       total.expiring += reply.expiring[db];
       total.ttlSumMs += reply.ttlSumsMs[db] ?? 0;
+      total.expiringHashes += reply.expiringHashes[db] ?? 0;
     }
   });
   return totals;
@@ -11233,6 +11428,18 @@ async function killScripts(context) {
   const killed = parts.reduce((sum, { reply }) => sum + reply.killed, 0);
   if (killed === 0 && failure !== void 0) throw failure;
   return killed;
+}
+async function pauseExpiry(context, durationMs) {
+  const deadlineMs = deadlineOf(context);
+  const { level, slots } = await waitForRing(context);
+  if (level < EXPIRY_PAUSE_LEVEL) return;
+  const all = [
+    ...slots.keys()
+  ];
+  if (durationMs === 0) await askOwners(context, databases.resumeExpiry, () => ({}), all, deadlineMs);
+  else await askOwners(context, databases.pauseExpiry, () => ({
+    durationMs
+  }), all, deadlineMs);
 }
 async function browse(context, db, prefix, options) {
   const { limit = LIMIT, values = false, partial = false } = options;
@@ -14697,6 +14904,7 @@ var KvClient = class {
       sizes: (request, options2) => this.#scoped(options2, (context) => sizes(context, request)),
       usage: (options2) => this.#scoped(options2, usage),
       killScripts: (options2) => this.#scoped(options2, killScripts),
+      pauseExpiry: (durationMs, options2) => this.#scoped(options2, (context) => pauseExpiry(context, durationMs)),
       describe: (db, key, options2 = {}) => this.#scoped(options2, (context) => describe(context, checkedDatabase(db), boundOf(key, "the key"), options2)),
       watch: (db, what, options2) => this.#watchDatabase(checkedDatabase(db), what, options2)
     };
