@@ -168,9 +168,9 @@ export class Leader {
     return isAtBrokenLink(this.#view());
   }
 
-  /** The unlisted processes that this master cannot reach. They are alive, or their sessions would have expired. */
-  get unreachedNewcomers(): string[] {
-    return this.#watch.unreachedNewcomers(2 * this.options.config.sessionTimeoutMs);
+  /** The restarted nodes that this master cannot reach. They are alive, or their sessions would have expired. */
+  get unreachedRestarts(): string[] {
+    return this.#watch.unreachedRestarts(2 * this.options.config.sessionTimeoutMs);
   }
 
   /** Stops all work, because another master may be active by now. */

@@ -51,10 +51,10 @@ const RESIGNATIONS = {
     level: "warn",
     text: "this master is at one end of a broken link; resigning",
   },
-  unreachedNewcomer: {
+  unreachedRestart: {
     periodMs: 30_000,
     level: "warn",
-    text: "this master cannot reach a node that has registered; resigning",
+    text: "this master cannot reach a node that has restarted; resigning",
   },
   besideOwner: {
     periodMs: 3000,
@@ -104,7 +104,7 @@ export class Master implements SessionUser {
   #listener: Listener | undefined;
   #lock: LockRequest | undefined;
   readonly #resignedMs = new Map<Resignation, number>();
-  /** The unreached newcomers for which it has resigned. It does so only once, because perhaps no master reaches them. */
+  /** The restarted nodes for which it has resigned. It does so only once, because perhaps no master reaches them. */
   #leftToOthers: readonly string[] = [];
   /** The addresses of all registered masters, as last read. */
   #masters: readonly Address[] = [];
@@ -330,8 +330,8 @@ export class Master implements SessionUser {
     if (leader.cutOff) return "cutOff";
     if (this.#masters.length < 2) return undefined;
     if (leader.isAtBrokenLink) return "brokenLink";
-    if (leader.unreachedNewcomers.some((key) => !this.#leftToOthers.includes(key))) {
-      return "unreachedNewcomer";
+    if (leader.unreachedRestarts.some((key) => !this.#leftToOthers.includes(key))) {
+      return "unreachedRestart";
     }
     if (!this.options.isBesideOwner?.()) return undefined;
     if (this.#time.nowMs() - this.#inChargeSinceMs < FIRST_DUTIES_MS) return undefined;
@@ -350,7 +350,7 @@ export class Master implements SessionUser {
     const lock = this.#lock;
     if (others.length < 2 || lock === undefined) return;
     this.#resignedMs.set(reason, nowMs);
-    if (reason === "unreachedNewcomer") this.#leftToOthers = this.#leader?.unreachedNewcomers ?? [];
+    if (reason === "unreachedRestart") this.#leftToOthers = this.#leader?.unreachedRestarts ?? [];
     this.options.world.log(level, text);
     this.#lock = undefined;
     this.#deposed();

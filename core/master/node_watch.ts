@@ -166,11 +166,15 @@ export class NodeWatch {
     return since !== undefined && this.#time.nowMs() - since >= CUT_OFF_MS;
   }
 
-  /** The processes that wait to be listed in the ring, and have been silent for so long, by `keyOf`. */
-  unreachedNewcomers(forMs: number): string[] {
+  /** The unlisted processes of present or former members that have been silent for so long, by `keyOf`. */
+  unreachedRestarts(forMs: number): string[] {
     const nowMs = this.#time.nowMs();
-    return [...this.#watched].flatMap(([key, { inRing, failingSinceMs = nowMs }]) =>
-      !inRing && nowMs - failingSinceMs >= forMs ? [key] : []
+    const ring = this.#ring;
+    if (ring === undefined) return [];
+    const isKnown = ({ id }: NodeRef) =>
+      membersOf(ring).some(({ ref }) => ref.id === id) || ring.departed?.some((each) => each.id === id);
+    return [...this.#watched].flatMap(([key, { ref, inRing, failingSinceMs = nowMs }]) =>
+      !inRing && nowMs - failingSinceMs >= forMs && isKnown(ref) ? [key] : []
     );
   }
 
