@@ -18,8 +18,8 @@ export const SECRET_MUTANTS: readonly Mutant[] = [
   ], [
     "a further password ends a user's streams",
     "cluster/access.ts",
-    "new Callers(withoutHashes(user))",
-    "new Callers({ ...withoutHashes(user), acl: user.acl })",
+    "new Callers(withoutHashes(user), source)",
+    "new Callers({ ...withoutHashes(user), acl: user.acl }, source)",
     "the first step of a rotation closes subscribers",
   ]]),
   ...mutantsOf("core", { test: "tests/unit/membership/secret_test.ts" }, [[
