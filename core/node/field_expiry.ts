@@ -111,9 +111,9 @@ function stepUnit(name: RowName, connection: number): RunnableUnit {
   return { keys: [name], connection, age: 0, stay: true, onlyInspects: () => true, run };
 }
 
-/** For fields so long that a step needs a worker, which runs only commands. HLEN deletes more than a step does. */
+/** For fields so long that a step needs a worker, which runs only commands. This one deletes all that have expired. */
 function wholeUnit(name: RowName): RunnableUnit {
-  const calls = [{ args: ["hlen", name.slice(1)] }];
+  const calls = [{ args: ["hrandfield", name.slice(1), "0"] }];
   return new RunnableRedisUnit({
     ...RedisUnit.decode(new Uint8Array(0)),
     db: name.charCodeAt(0),

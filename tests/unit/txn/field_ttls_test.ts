@@ -129,7 +129,7 @@ Deno.test("a step of a node's clock changes no TTL of a field, also in a copy or
   for (const key of KEYS) assertEquals(await call(`HKEYS ${key}`), "kept");
 });
 
-Deno.test("a command on one field and HLEN leave most expired fields, and HVALS deletes any number", async () => {
+Deno.test("a command on one field and HLEN leave most expired fields, and HRANDFIELD deletes any number", async () => {
   using _ = withoutFieldExpiry();
   const { call, stage, rows, assertSound } = await timedWorld({ msn: 1 });
   await call(`HSET h kept v; HSETEX h PX 5000 ${pairs(13_000)}`);
@@ -137,8 +137,9 @@ Deno.test("a command on one field and HLEN leave most expired fields, and HVALS 
   assertEquals(await call("HSETNX h f7 new; HINCRBY h f8 1; HTTL h FIELDS 3 f7 f8 f9"), "1; 1; -1 -1 -2");
   assertEquals(await call("HLEN h; HLEN h"), "3; 3");
   assert(rows(Space.Pages) > 100);
-  assertEquals((await call("HVALS h")).split(" ").sort(), ["1", "new", "v"]);
+  await call("HRANDFIELD h 0");
   await assertSound();
+  assertEquals([rows(Space.Timers), await call("HLEN h")], [0, "3"]);
 });
 
 Deno.test("a user who may only read deletes expired fields, and gains no right by that", async () => {

@@ -12,7 +12,7 @@ import { MemberMap } from "../members/collection.ts";
 /** Spent ahead for each expired field, so that a run which cannot delete them all gives up at once. */
 const FUEL_PER_EXPIRY = 25;
 /** The most expired fields that a count deletes. */
-const PURGED_BY_COUNT_MAX = 1000;
+const PURGED_BY_COUNT_MAX = 256;
 
 /** A command deletes the expired fields that it would show: the clock of the slot's next owner may be behind. Setting a value keeps its TTL. */
 export class Hash extends MemberMap {
@@ -41,13 +41,12 @@ export class Hash extends MemberMap {
     return new Hash(session, key);
   }
 
-  /** The number of fields that have not expired. If many have, it leaves most of them to the sweep. Throws WRONGTYPE. */
+  /** The number of fields that have not expired. If many have, it leaves them to the sweep. Throws WRONGTYPE. */
   static count(session: Session, key: string): number {
     const hash = new Hash(session, key);
     if (!hash.#isDue(hash.#timerMs)) return hash.size;
-    const count = hash.size - hash.#dueCount;
-    Hash.#purge(session, key, hash.#due(PURGED_BY_COUNT_MAX));
-    return count;
+    const due = hash.#dueCount;
+    return due > PURGED_BY_COUNT_MAX ? hash.size - due : Hash.at(session, key).size;
   }
 
   /** For a key whose timer is due: deletes up to `max` expired fields. Returns whether there may be more. */
