@@ -7,6 +7,7 @@ import { type Destination, destinationOf } from "../../core/bulk/destination.ts"
 import type { Limits } from "../../core/bulk/limits.ts";
 import type { Client } from "../../core/client/api.ts";
 import { openNameless } from "../../core/platform/disk.ts";
+import { processBudgetBytes } from "../../core/platform/memory/system.ts";
 import { systemClock, systemRandom } from "../../core/platform/system.ts";
 
 /** Of millions of writes, some meet a stall or a failover, and a copy that stops must start over. */
@@ -63,5 +64,6 @@ export function destinationFor(
     clock: systemClock,
     random: systemRandom,
     openScratch: openNameless,
+    budgetBytes: processBudgetBytes(),
   });
 }

@@ -14,6 +14,7 @@ import type { Client } from "../../core/client/api.ts";
 import { readBinary } from "../../core/platform/bytes.ts";
 import { openNameless } from "../../core/platform/disk.ts";
 import { KvError, messageOf } from "../../core/platform/errors.ts";
+import { processBudgetBytes } from "../../core/platform/memory/system.ts";
 import { systemClock } from "../../core/platform/system.ts";
 import { raiseText } from "../../core/ring/maxmemory.ts";
 
@@ -55,7 +56,7 @@ export async function importAof(
     await loadSnapshot(
       replayer,
       snapshot,
-      openNameless,
+      { openScratch: openNameless, budgetBytes: processBudgetBytes() },
       (keys) => status.show("loading", keys, snapshot!.keys, "keys"),
     );
     for (const each of all) {

@@ -14,6 +14,8 @@ interface Options extends Pick<World, "clock" | "random">, Limits {
   readonly timeoutMs: number;
   /** Opens a temporary file. */
   readonly openScratch: () => DiskFile;
+  /** The memory budget of this process. */
+  readonly budgetBytes: number;
 }
 
 /** It ends with its client. */

@@ -3,6 +3,7 @@
 import {
   bytesOfItems,
   isStreamExtension,
+  type Item,
   largestElement,
   longestName,
   type Part,
@@ -53,6 +54,14 @@ export const NO_VALUE = new Uint8Array();
 /** About the bytes that it takes in a request. */
 export function sizeOf({ key, value, part }: Entry): number {
   return key.length + value.length + (part === undefined ? 0 : bytesOfItems(part.items));
+}
+
+/** What an item takes in memory beside its words. */
+const ITEM_BYTES = 48;
+
+/** About the bytes that they take in memory. */
+export function heapBytesOfItems(items: readonly Item[]): number {
+  return bytesOfItems(items) + ITEM_BYTES * items.length;
 }
 
 export function sizesOf({ key, value, part }: Entry): Sizes {

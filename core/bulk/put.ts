@@ -1,6 +1,7 @@
 /** Puts a stream of keys with bounded memory, and counts what was written, for import and restore. */
 
 import { inBundles, putBundle } from "./bundles.ts";
+import { writeOrSplit } from "./collections/joined_parts.ts";
 import { PageOrder } from "./collections/page_order.ts";
 import { CollectionWriter, putString, runIf } from "./collections/write.ts";
 import { type Destination, isDated } from "./destination.ts";
@@ -128,7 +129,7 @@ export class BulkPut {
   }
 
   async #feed(groups: AsyncIterable<readonly Entry[]>, inFlight: Batch[]): Promise<void> {
-    using order = new PageOrder(this.to.openScratch);
+    using order = new PageOrder(this.to);
     for await (const group of groups) {
       let whole: Entry[] = [];
       for (const entry of group) {
@@ -140,7 +141,7 @@ export class BulkPut {
           for (const { settled } of inFlight.splice(0)) await settled;
           for (const sorted of order.take(entry)) {
             if (this.#failure !== undefined) return;
-            await this.#count(sorted, this.#putPart(sorted));
+            await this.#count(sorted, writeOrSplit(sorted, (each) => this.#putPart(each)));
           }
         }
       }
@@ -215,7 +216,7 @@ export class BulkPut {
 
   /** As {@link #put}; undefined before the last part. */
   async #putPart({ space = 0, key, expiresMs, part }: Entry): Promise<boolean | undefined> {
-    const { type, items, isFirst, isLast, isAppended } = part!;
+    const { type, items, isFirst, isLast } = part!;
     if (isFirst) {
       await this.#unfinished?.discard();
       const stays = this.#condition.ifAbsent &&
@@ -223,9 +224,10 @@ export class BulkPut {
       this.#unfinished = stays ? undefined : new CollectionWriter(this.to, space, key, type);
     }
     const writer = this.#unfinished;
-    if (!isLast) return void await writer?.add(items, isAppended);
+    await writer?.add(items, part);
+    if (!isLast) return undefined;
     this.#unfinished = undefined;
-    return writer !== undefined && await writer.write(items, expiresMs, this.#condition);
+    return writer !== undefined && await writer.write([], expiresMs, this.#condition);
   }
 
   async #count(entry: Entry, put: Promise<boolean | undefined>): Promise<void> {

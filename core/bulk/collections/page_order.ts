@@ -1,24 +1,27 @@
 /**
  * Sorts the members of a large hash or set into the order in which kv stores them. A load then only appends to the tree,
- * and writes each page once. In any other order, nearly every member would rewrite a page.
+ * and writes each page once. In any other order, nearly every member would rewrite a page. A sorted set has no
+ * such order, so its parts are joined instead.
  */
 
-import type { Entry } from "../entry.ts";
+import { JoinedParts } from "./joined_parts.ts";
+import type { Destination } from "../destination.ts";
+import { type Entry, heapBytesOfItems } from "../entry.ts";
 import { mergeRuns, writeRun } from "../runs.ts";
 import { type Extent, ScratchFile } from "../scratch_file.ts";
-import { bytesOfItems, inRuns, type Item } from "../../keyspace/serial/parts.ts";
+import { inRuns, type Item } from "../../keyspace/serial/parts.ts";
 import { keyOf } from "../../keyspace/tree/member_map.ts";
 import { decodeUint, encodeUint } from "../../keyspace/tree/page.ts";
 import { readBinary } from "../../platform/bytes.ts";
-import { DiskError, type DiskFile } from "../../platform/ports.ts";
+import { DiskError } from "../../platform/ports.ts";
 
 /** So much is sorted in memory. That takes a few tens of milliseconds, which a node in this process can spare. */
 const RUN_BYTES = 2 << 20;
-/** What an item takes in memory beside its words. */
-const ITEM_BYTES = 48;
 const HASH_BYTES = 4;
 const NUMBER_BYTES = 6;
 const LENGTH_BYTES = 4;
+
+export type SortingRoom = Pick<Destination, "openScratch" | "budgetBytes">;
 
 /** An external merge sort between a source of entries and their writer. */
 export class PageOrder implements Disposable {
@@ -34,9 +37,11 @@ export class PageOrder implements Disposable {
   #count = 0;
   #runs: Extent[] = [];
   #file: ScratchFile;
+  readonly #joined: JoinedParts;
 
-  constructor(private readonly openScratch: () => DiskFile, private readonly runBytes = RUN_BYTES) {
-    this.#file = new ScratchFile(openScratch);
+  constructor(private readonly room: SortingRoom, private readonly runBytes = RUN_BYTES) {
+    this.#file = new ScratchFile(room.openScratch);
+    this.#joined = new JoinedParts(room.budgetBytes);
   }
 
   /**
@@ -45,11 +50,12 @@ export class PageOrder implements Disposable {
    */
   *take(entry: Entry): Generator<Entry> {
     const { part } = entry;
-    const isHashed = part?.type === "hash" || part?.type === "set";
-    if (!isHashed || part.isFirst && part.isLast) return yield entry;
+    if (part === undefined || part.isFirst && part.isLast) return yield entry;
+    if (part.type === "zset") return yield* this.#joined.take(entry);
+    if (part.type !== "hash" && part.type !== "set") return yield entry;
     if (part.isFirst) this.#begin();
     for (const item of part.items) this.#hold(item);
-    this.#heldBytes += bytesOfItems(part.items) + ITEM_BYTES * part.items.length;
+    this.#heldBytes += heapBytesOfItems(part.items);
     const isFull = this.#heldBytes >= this.runBytes;
     const goesOn = !part.isLast && (!isFull || !this.#isInOrder && this.#spill());
     if (!goesOn) yield* this.#release(entry);
@@ -119,7 +125,7 @@ export class PageOrder implements Disposable {
     this.#heldBytes = 0;
     this.#runs = [];
     this.#file[Symbol.dispose]();
-    this.#file = new ScratchFile(this.openScratch);
+    this.#file = new ScratchFile(this.room.openScratch);
   }
 }
 

@@ -1,6 +1,6 @@
 /** Writes keys by Redis commands. A collection appears whole or not at all: it is built under a temporary key, and renamed. */
 
-import { type CollectionType, inRuns, type Item } from "../../keyspace/serial/parts.ts";
+import { type CollectionType, inRuns, type Item, type Part } from "../../keyspace/serial/parts.ts";
 import { type Destination, isDated } from "../destination.ts";
 import { dateWord, type Entry, ttlOf } from "../entry.ts";
 import { type RedisCalls, ReplyError } from "../../router/calls.ts";
@@ -90,11 +90,10 @@ export class CollectionWriter {
     this.#temporary = temporaryKey(this.#key, to);
   }
 
-  /** @param isAppended see `Part` */
-  async add(items: Iterable<Item>, isAppended = false): Promise<void> {
+  async add(items: Iterable<Item>, manner: Pick<Part, "isAppended" | "isJoined"> = {}): Promise<void> {
     const key = this.#temporary;
     const { type } = this;
-    for (const run of inRuns(items, isAppended)) {
+    for (const run of manner.isJoined ? [[...items]] : inRuns(items, manner.isAppended)) {
       const isFirst = !this.#hasBegun;
       this.#hasBegun = true;
       const adds = addingCalls(key, type, run, isFirst);

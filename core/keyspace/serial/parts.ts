@@ -51,6 +51,8 @@ export interface Part {
   readonly isLast: boolean;
   /** Its items go to the end of the collection's tree, so that they change few pages. Such a part has more items. */
   readonly isAppended?: boolean;
+  /** It is made of several parts, and one command is to add it, however large that is. */
+  readonly isJoined?: boolean;
 }
 
 /** One command can add a part to a collection of any size, although each item may change two pages. */

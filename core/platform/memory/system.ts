@@ -19,10 +19,15 @@ let guard: MemoryGuard | undefined;
  */
 export function systemMemoryGuard(memoryBytesMax: number, world: Pick<World, "clock" | "log">): MemoryGuard {
   if (guard !== undefined) return guard;
-  const givenBytes = memoryBytesMax || Math.floor(DEFAULT_BUDGET_SHARE * containerBytes());
+  const givenBytes = memoryBytesMax || processBudgetBytes();
   const budgetBytes = Math.max(BUDGET_BYTES_MIN, givenBytes);
   const made = new HeapGuard(budgetBytes, systemHeap(youngBytesMax({ budgetBytes })), world);
   const periodMs = Math.min(PERIOD_MS_MAX, budgetBytes / BUDGET_BYTES_PER_MS);
   Deno.unrefTimer(setInterval(() => made.tidy(), periodMs));
   return guard = made;
+}
+
+/** The budget of this process's guard. In a command that has none, the default budget. */
+export function processBudgetBytes(): number {
+  return guard?.budgetBytes ?? Math.floor(DEFAULT_BUDGET_SHARE * containerBytes());
 }

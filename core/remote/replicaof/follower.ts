@@ -117,7 +117,7 @@ export class PsyncFollower {
           `so kv keeps its ${held} keys. To drop them, end the following, and begin anew`,
       );
     }
-    await loadSnapshot(replayer, snapshot, ports.openScratch, pulseOf("loading", snapshot.keys));
+    await loadSnapshot(replayer, snapshot, ports, pulseOf("loading", snapshot.keys));
     status.say(`${snapshot.keys} keys were loaded`);
     await this.#fitMaxmemory(snapshot.reader.redisBytes);
     return { ...position, db: snapshot.reader.streamDb };

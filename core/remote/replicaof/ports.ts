@@ -11,6 +11,8 @@ export interface PsyncPorts {
   readonly clock: Clock;
   /** Opens an empty temporary file, which is gone when it is closed or the process dies. */
   readonly openScratch: () => DiskFile;
+  /** The memory budget of this process. */
+  readonly budgetBytes: number;
   /** Rejects if the source cannot be reached, or has no single stream with all its keys. */
   checkSource(endpoint: Endpoint): Promise<void>;
   /** The stream takes writes at once. A failure to connect is reported by `closed`. */

@@ -3,7 +3,8 @@
  * renew, and builds collections in place.
  */
 
-import { PageOrder } from "../../bulk/collections/page_order.ts";
+import { writeOrSplit } from "../../bulk/collections/joined_parts.ts";
+import { PageOrder, type SortingRoom } from "../../bulk/collections/page_order.ts";
 import { dateWord, type Entry, sizeOf } from "../../bulk/entry.ts";
 import { KeyList } from "../../bulk/key_list.ts";
 import { clusterLimits } from "../../bulk/limits.ts";
@@ -17,7 +18,6 @@ import { CATALOG_KEY } from "../../keyspace/redis/scripting/libraries.ts";
 import { addingCalls, fieldTtlCalls } from "../../keyspace/serial/calls.ts";
 import { readBinary } from "../../platform/bytes.ts";
 import { KvError } from "../../platform/errors.ts";
-import type { DiskFile } from "../../platform/ports.ts";
 import { fnv1a32, slotOf } from "../../ring/keys.ts";
 import type { Replayer, ReplayParts } from "../../router/replay.ts";
 
@@ -78,7 +78,7 @@ export async function checkSnapshot(
 export async function loadSnapshot(
   replayer: Replayer,
   snapshot: Snapshot | undefined,
-  openScratch: () => DiskFile,
+  room: SortingRoom,
   pulse: Pulse,
 ): Promise<void> {
   const libraries = ["function", CATALOG_KEY, "flush", ...snapshot?.reader.libraries ?? []];
@@ -90,9 +90,11 @@ export async function loadSnapshot(
   const reader = new RdbReader(snapshot.file, { warn: () => {}, warnOfMissedKeys: () => {} });
   let inFlight = Promise.resolve();
   try {
-    for (const { units, keys } of inRounds(inPageOrder(reader.keys(), openScratch), slots.length)) {
+    for (const { units, joined, keys } of inRounds(inPageOrder(reader.keys(), room), slots.length)) {
       await inFlight;
-      inFlight = writeAll(replayer, units);
+      inFlight = joined === undefined
+        ? writeAll(replayer, units)
+        : writeOrSplit(joined, (each) => replayer.write(each.space ?? 0, callsOf(each)));
       inFlight.catch(() => {});
       await Promise.all([pulse(keys), clock.sleep(0)]);
     }
@@ -143,8 +145,8 @@ async function writeAll(replayer: Replayer, units: readonly Unit[]): Promise<voi
 }
 
 /** Yields undefined for each part that is held back, so that the caller can pause. */
-function* inPageOrder(found: Iterable<Entry>, openScratch: () => DiskFile): Generator<Entry | undefined> {
-  using order = new PageOrder(openScratch);
+function* inPageOrder(found: Iterable<Entry>, room: SortingRoom): Generator<Entry | undefined> {
+  using order = new PageOrder(room);
   for (const entry of found) {
     let isHeld = true;
     for (const sorted of order.take(entry)) {
@@ -155,11 +157,11 @@ function* inPageOrder(found: Iterable<Entry>, openScratch: () => DiskFile): Gene
   }
 }
 
-/** Each unit keeps to one slot. Those of a round share no key, so they may run in any order. */
+/** Each unit keeps to one slot. Those of a round share no key, so they may run in any order. A joined part is a round. */
 function* inRounds(
   found: Iterable<Entry | undefined>,
   slots: number,
-): Generator<{ units: Unit[]; keys: number }> {
+): Generator<{ units: Unit[]; joined?: Entry; keys: number }> {
   const open = new Map<number, Unit & { weight: number }>();
   const units: Unit[] = [];
   let keys = 0;
@@ -167,6 +169,11 @@ function* inRounds(
   for (const each of found) {
     if (each === undefined) {
       yield { units: [], keys };
+      continue;
+    }
+    if (each.part?.isJoined) {
+      if (each.part.isLast) keys++;
+      yield { units: [], joined: each, keys };
       continue;
     }
     const db = each.space ?? 0;

@@ -9,6 +9,7 @@ import { tlsOptionsOf } from "../endpoint_tls.ts";
 import { RedisConnection } from "../redis/connection.ts";
 import { modeOf, serverFacts } from "../redis/layout.ts";
 import { openNameless } from "../../platform/disk.ts";
+import { processBudgetBytes } from "../../platform/memory/system.ts";
 import { KvError } from "../../platform/errors.ts";
 import type { ByteReceiver } from "../../platform/sockets.ts";
 import { systemClock } from "../../platform/system.ts";
@@ -18,6 +19,7 @@ export function systemPsyncPorts(timeoutMs: number): PsyncPorts {
   return {
     clock: systemClock,
     openScratch: openNameless,
+    budgetBytes: processBudgetBytes(),
     async checkSource(endpoint) {
       using redis = await RedisConnection.open(endpoint, endpoint, timeoutMs);
       await checkSource(redis);

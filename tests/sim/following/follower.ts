@@ -62,6 +62,7 @@ function portsOf(world: World): PsyncPorts {
   return {
     clock: world.clock,
     // A disk of its own, so that the file is gone with its process.
+    budgetBytes: Infinity,
     openScratch: () => new SimDisk(world.clock, world.random).open("/scratch", "new"),
     // The model is neither a Sentinel nor in a Redis Cluster.
     checkSource: () => Promise.resolve(),

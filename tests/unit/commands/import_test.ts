@@ -135,6 +135,7 @@ Deno.test("bulk put: large values never exceed what the client may have in fligh
     clock: systemClock,
     random: systemRandom,
     timeoutMs: 1000,
+    budgetBytes: Infinity,
     openScratch: openNameless,
   };
   const puts = new BulkPut(await destinationOf(cluster, options), new Bar({} as Io, 0));

@@ -1,0 +1,70 @@
+/**
+ * Joins the parts of a sorted set. It has two trees in different orders, so no order of its members only appends, and in
+ * small commands nearly every member rewrites a page. One command builds both trees, and writes each page once.
+ */
+
+import { type Entry, heapBytesOfItems } from "../entry.ts";
+import { inRuns, type Item } from "../../keyspace/serial/parts.ts";
+import { ReplyError } from "../../router/calls.ts";
+import { isOutage } from "../../router/replay.ts";
+
+/** A joined part ends at this size in memory: some 170,000 short members. */
+const JOINED_BYTES = 16 << 20;
+/** With a smaller memory budget nothing is joined: a node in the same process would have no room for the command. */
+const BUDGET_BYTES_MIN = 768 << 20;
+/** Each further part has the node hold and rewrite a whole tree. Beyond so many, that takes too much memory. */
+const JOINED_PARTS_MAX = 8;
+
+/** Takes the parts of one sorted set after another. */
+export class JoinedParts {
+  #held: (readonly Item[])[] = [];
+  #heldBytes = 0;
+  /** The joined parts of the present set so far. */
+  #count = 0;
+
+  constructor(private readonly budgetBytes: number, private readonly joinedBytes = JOINED_BYTES) {}
+
+  /** As `PageOrder.take`. */
+  *take(entry: Entry): Generator<Entry> {
+    const part = entry.part!;
+    if (part.isFirst) {
+      this.#clear();
+      this.#count = 0;
+    }
+    if (this.#count === JOINED_PARTS_MAX || this.budgetBytes < BUDGET_BYTES_MIN) return yield entry;
+    this.#held.push(part.items);
+    this.#heldBytes += heapBytesOfItems(part.items);
+    if (!part.isLast && this.#heldBytes < this.joinedBytes) return;
+    const items = this.#held.flat();
+    this.#clear();
+    yield { ...entry, part: { ...part, items, isFirst: this.#count++ === 0, isJoined: true } };
+  }
+
+  #clear(): void {
+    this.#held = [];
+    this.#heldBytes = 0;
+  }
+}
+
+/**
+ * Writes a part. A node may refuse a joined one, if it is short of memory or of an older release. That goes in ordinary
+ * parts then, and the result is that of the last.
+ */
+export async function writeOrSplit<T>(
+  entry: Entry,
+  write: (entry: Entry) => Promise<T>,
+): Promise<T | undefined> {
+  const { type, items, isFirst, isLast, isJoined } = entry.part!;
+  try {
+    return await write(entry);
+  } catch (error) {
+    if (!isJoined || !(error instanceof ReplyError) || isOutage(error)) throw error;
+  }
+  const runs = [...inRuns(items)];
+  let result: T | undefined;
+  for (const [i, run] of runs.entries()) {
+    const part = { type, items: run, isFirst: isFirst && i === 0, isLast: isLast && i === runs.length - 1 };
+    result = await write({ ...entry, part });
+  }
+  return result;
+}
