@@ -1,11 +1,13 @@
 /**
- * `kv server`: how a lone one starts and idles, and how long three pause when the owner's machine dies. It needs root.
+ * `kv server`: how a lone one starts and idles, and how long three pause when the owner's machine dies. That needs root.
+ * The part `archive` does not: it measures what an archive costs three machines, and the age of its last moment.
  *
- *     deno task bench:server [--runs 5] [--only lone,failover]
+ *     deno task bench:server [--runs 5] [--only lone,failover,archive] [--seconds 12]
  */
 
 import { parseArgs } from "@std/cli";
-import { countFlag, hardware, listFlag, markdownTable, rounded } from "./report.ts";
+import { writeToPeers } from "./archiving.ts";
+import { countFlag, hardware, listFlag, markdownTable, rounded, secondsFlag } from "./report.ts";
 import { enterNetwork } from "../e2e/harness/network.ts";
 import { pause, runKv, TempDirectory } from "../e2e/harness/process.ts";
 import { ServerMachine, settledOwner } from "../e2e/harness/servers.ts";
@@ -13,14 +15,16 @@ import { ServerMachine, settledOwner } from "../e2e/harness/servers.ts";
 const SETTLE_MS = 15_000;
 const IDLE_MS = 60_000;
 
-const args = parseArgs(Deno.args, { string: ["runs", "only"] });
+const args = parseArgs(Deno.args, { string: ["runs", "only", "seconds"] });
 const runs = countFlag("runs", args.runs, 5);
-const parts = listFlag("only", args.only, ["lone", "failover"]);
-const network = await enterNetwork();
+const parts = listFlag("only", args.only, ["lone", "failover", "archive"]);
+const seconds = secondsFlag("seconds", args.seconds, 12);
+const network = parts.every((part) => part === "archive") ? undefined : await enterNetwork();
 await using directory = await TempDirectory.make();
 const figures = new Map<string, number[]>();
 if (parts.includes("lone")) await lone();
 if (parts.includes("failover")) await failover();
+if (parts.includes("archive")) await archive();
 const rows = [...figures].map((
   [name, all],
 ) => [name, ...[all.sort((a, b) => a - b)[all.length >> 1]!, all.at(-1)!].map(rounded)]);
@@ -62,7 +66,7 @@ async function idle(server: ServerMachine): Promise<void> {
 /** The machine is unplugged first, so that no connection is closed. */
 async function failover(): Promise<void> {
   await using stack = new AsyncDisposableStack();
-  const hosts = ["db1", "db2", "db3"].map((name) => network.addHost(name));
+  const hosts = ["db1", "db2", "db3"].map((name) => network!.addHost(name));
   const addresses = hosts.map(({ address }) => address);
   const machines = hosts.map(({ name, address, enter }) =>
     stack.use(
@@ -90,5 +94,19 @@ async function failover(): Promise<void> {
     ]);
     hosts[owner]!.join();
     machines[owner]!.start();
+  }
+}
+
+async function archive(): Promise<void> {
+  for (const [layout, msn] of [["single slot", 1], ["sharded", 137]] as const) {
+    for (let run = 0; run < runs; run++) {
+      const plain = await writeToPeers({ msn, seconds, hasArchive: false });
+      const archived = await writeToPeers({ msn, seconds, hasArchive: true });
+      note(`${layout}: SET/s without an archive`, plain.perSecond);
+      note(`${layout}: rate with an archive, % of that`, 100 * archived.perSecond / plain.perSecond);
+      note(`${layout}: servers' CPU per SET without, us`, plain.cpuUs);
+      note(`${layout}: servers' CPU per SET with, us`, archived.cpuUs);
+      for (const ageMs of archived.agesMs) note(`${layout}: age of the last stored moment, ms`, ageMs);
+    }
   }
 }
