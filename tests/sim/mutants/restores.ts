@@ -18,6 +18,13 @@ const LOADING = mutantsOf("core", { test: "tests/unit/archive/loading_test.ts" }
     "it overwrites what clients have written since",
   ],
   [
+    "a proxy does not say LOADING",
+    "router/upstreams.ts",
+    "upstream?.loadingRefusal",
+    "undefined",
+    "clients wait for a timeout",
+  ],
+  [
     "a load is archived",
     "archive/archiver/archiver.ts",
     "ring.loading !== undefined",
@@ -77,4 +84,21 @@ const KEPT_ROWS = mutantsOf("core/archive/restore", { test: "tests/unit/archive/
   ],
 ]);
 
-export const RESTORE_MUTANTS: readonly Mutant[] = [...LOADING, ...PARTS, ...HEAD, ...KEPT_ROWS];
+const COSTS = [
+  ...mutantsOf("core/bulk", { test: "tests/unit/archive/rebuilt_test.ts", filter: "rows wait" }, [[
+    "each run of a merge has a whole window",
+    "runs.ts",
+    "total / runs.length",
+    "total",
+    "the memory of a restore grows with its rounds",
+  ]]),
+  ...mutantsOf("core/bulk", { test: "tests/unit/commands/page_order_test.ts", filter: "zset" }, [[
+    "a sorted set is loaded by small commands",
+    "collections/page_order.ts",
+    "yield* this.#joined.take(entry)",
+    "yield entry",
+    "most members rewrite a page",
+  ]]),
+];
+
+export const RESTORE_MUTANTS: readonly Mutant[] = [...LOADING, ...PARTS, ...HEAD, ...KEPT_ROWS, ...COSTS];
