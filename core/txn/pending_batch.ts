@@ -13,10 +13,10 @@ import { Outcome } from "../storage/log/record.ts";
 import { sealedError } from "../ring/archiving.ts";
 import { fnv1a32Binary } from "../ring/keys.ts";
 import type { Claim, KeyAccess } from "./access.ts";
-import { readReply, writeAhead } from "./execution/ahead.ts";
+import { readReply, writeOverflow } from "./execution/overflow.ts";
 import type { Batch, BatchWaiter, RunnableUnit } from "./batch.ts";
-import type { LargeHolders } from "./large/holders.ts";
-import { LargeRun } from "./large/run.ts";
+import type { StagingHolders } from "./staged/holders.ts";
+import { StagedRun } from "./staged/run.ts";
 import { messagesRow } from "./messages.ts";
 import { BatchPeeker } from "./peeks/batch_peeker.ts";
 import { ageOf, priorityOf } from "./pins.ts";
@@ -60,7 +60,7 @@ const NO_EFFECTS: ReadonlyMap<number, Effect[]> = new Map();
 export interface BatchParts extends SlotParts {
   readonly access: KeyAccess;
   readonly waiters: Waiters;
-  readonly largeHolders: LargeHolders;
+  readonly stagingHolders: StagingHolders;
 }
 
 /** The batch has the age of its oldest unit: units of one batch must not wait for each other through other slots. */
@@ -75,7 +75,7 @@ export class PendingBatch implements Waiting {
   /** The run of a long unit, from its first slice until it is logged or dropped. */
   #sliced: SlicedRun | undefined;
   /** Defined once its one unit has turned out large. Then it has no sliced run, and no pins. */
-  #large: LargeRun | undefined;
+  #large: StagedRun | undefined;
   /** Defined once a run of its long unit has found no room in the memory budget. */
   #memoryWait: MemoryWait | undefined;
   /** When it arrived, or last reported progress. */
@@ -294,7 +294,7 @@ export class PendingBatch implements Waiting {
     this.#dropSliced();
     this.#peeker?.close();
     parts.pins.release(this);
-    this.#large = new LargeRun(parts, parts.largeHolders, {
+    this.#large = new StagedRun(parts, parts.stagingHolders, {
       batch,
       priority,
       isSettled: () => hasId && parts.owner.appender.replyToRetry(batch.identity, this.#hash, replayer),
@@ -306,7 +306,7 @@ export class PendingBatch implements Waiting {
     return this.#pollLarge(this.#large, nowMs);
   }
 
-  #pollLarge(large: LargeRun, nowMs: number): boolean {
+  #pollLarge(large: StagedRun, nowMs: number): boolean {
     if (this.batch.isAbandoned()) throw this.#timedOut();
     if (large.poll(nowMs)) {
       large.close();
@@ -430,7 +430,7 @@ export class PendingBatch implements Waiting {
     );
     assert(
       this.#sliced?.isAbandoned !== true,
-      "no key of a long run has changed since the run first touched it",
+      "no key of a sliced run has changed since the run first touched it",
     );
     for (const claim of claims) assert(this.parts.access.holds(claim), "a slot uses only keys that it holds");
   }
@@ -454,7 +454,7 @@ export class PendingBatch implements Waiting {
     const published = run.messages.published.length > 0
       ? messagesRow(this.parts, run.messages.published)
       : undefined;
-    own = writeAhead(this.parts, run.rows.overlay, own, reply, published ? bytesOf(published) : 0);
+    own = writeOverflow(this.parts, run.rows.overlay, own, reply, published ? bytesOf(published) : 0);
     if (published !== undefined) own.push(published);
     const all = (
       number: number,

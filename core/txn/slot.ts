@@ -13,10 +13,10 @@ import { fnv1a32Binary } from "../ring/keys.ts";
 import type { Engine } from "../storage/engine.ts";
 import type { RowInfo } from "../storage/entries/entries.ts";
 import type { Subscribers } from "./batch.ts";
-import type { LargeQueue } from "./large/queue.ts";
-import type { Reruns } from "./large/reruns.ts";
+import type { LargeQueue } from "./staged/queue.ts";
+import type { Reruns } from "./staged/reruns.ts";
 import type { Pace } from "./pace.ts";
-import type { LongRuns, Turns } from "./execution/long_runs.ts";
+import type { PausedRuns, Turns } from "./execution/slices.ts";
 import type { Readers } from "./peeks/readers.ts";
 import type { Ages, Pins } from "./pins.ts";
 import type { Workers } from "./worker/port.ts";
@@ -54,7 +54,7 @@ export interface SlotParts extends NodeParts {
   readonly owner: SlotOwner;
   readonly pins: Pins;
   readonly reruns: Reruns;
-  readonly longRuns: LongRuns;
+  readonly pausedRuns: PausedRuns;
   /** Something has changed that a waiting unit or an exchange may depend on. Takes effect in a microtask. */
   readonly wake: () => void;
 }

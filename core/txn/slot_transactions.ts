@@ -10,10 +10,10 @@ import type { Batch, BatchWaiter, RunnableUnit } from "./batch.ts";
 import { type BatchParts, PendingBatch } from "./pending_batch.ts";
 import { type Delegation, Grantor, isAtLargeUnit, isOverdue } from "./delegation/grantor.ts";
 import { Holder } from "./delegation/holder.ts";
-import { replyToQuery } from "./large/answers.ts";
-import { LargeHolders } from "./large/holders.ts";
-import { Reruns } from "./large/reruns.ts";
-import { LongRuns } from "./execution/long_runs.ts";
+import { replyToQuery } from "./staged/answers.ts";
+import { StagingHolders } from "./staged/holders.ts";
+import { Reruns } from "./staged/reruns.ts";
+import { PausedRuns } from "./execution/slices.ts";
 import type { KeyRange } from "./delegation/names.ts";
 import { OpenSlotBatch } from "./open_batch.ts";
 import { ageOf, Pins, priorityOf } from "./pins.ts";
@@ -60,13 +60,13 @@ export class SlotTransactions {
     readonly owner: SlotOwner,
     private readonly activate: (slot: SlotTransactions) => void,
   ) {
-    const longRuns = new LongRuns(node.turns, owner.slot, owner.appender.pending);
+    const pausedRuns = new PausedRuns(node.turns, owner.slot, owner.appender.pending);
     const parts = {
       ...node,
       owner,
       pins: new Pins(),
       reruns: new Reruns(),
-      longRuns,
+      pausedRuns,
       wake: () => this.#wake(),
     };
     const access = new KeyAccess(parts, new Grantor(parts), new Holder(parts));
@@ -74,7 +74,7 @@ export class SlotTransactions {
       ...parts,
       access,
       waiters: new Waiters(parts.pins),
-      largeHolders: new LargeHolders(parts),
+      stagingHolders: new StagingHolders(parts),
     };
     if (!this.#isIdle) this.#wake();
   }
@@ -91,12 +91,12 @@ export class SlotTransactions {
   /** Other slots have committed all effects of this slot's records. */
   get isDelivered(): boolean {
     return Iterator.from(this.#parts.access.holder.holdings).every(({ isDelivered }) => isDelivered) &&
-      this.#parts.largeHolders.isDelivered;
+      this.#parts.stagingHolders.isDelivered;
   }
 
   /** It will not be so for a while. */
   get deliversMuch(): boolean {
-    return this.#parts.largeHolders.deliversMuch;
+    return this.#parts.stagingHolders.deliversMuch;
   }
 
   /** The memory that rows from other nodes take. */
@@ -189,9 +189,9 @@ export class SlotTransactions {
     this.#wake();
   }
 
-  /** Whether the key's TTL may be acted on here. Its holder may have renewed it, and a long run would begin again. */
+  /** Whether the key's TTL may be acted on here. Its holder may have renewed it, and a sliced run would begin again. */
   mayExpire(key: RowName): boolean {
-    if (this.#parts.longRuns.use(key, this.owner.slot)) return false;
+    if (this.#parts.pausedRuns.use(key, this.owner.slot)) return false;
     const { grantor } = this.#parts.access;
     const delegation = grantor.delegationOf(key);
     if (delegation !== undefined) grantor.recall(delegation, Infinity, EXPIRY_RECALL_MS);
@@ -241,11 +241,11 @@ export class SlotTransactions {
   }
 
   receive(message: SlotMessage): void {
-    const { access: { grantor, holder }, clock, waiters, largeHolders } = this.#parts;
+    const { access: { grantor, holder }, clock, waiters, stagingHolders } = this.#parts;
     const { from, to, body } = message;
     this.#open?.close();
     if (to !== this.owner.slot) {
-      largeHolders.of(to).receive(message, clock.monotonicMs());
+      stagingHolders.of(to).receive(message, clock.monotonicMs());
       return this.#wake();
     }
     switch (body?.$case) {
@@ -281,7 +281,7 @@ export class SlotTransactions {
   /** The log has lost its records from `fromLsn` on. */
   rejected(fromLsn: number): void {
     const { grantor, holder } = this.#parts.access;
-    this.#parts.longRuns.abandonAll();
+    this.#parts.pausedRuns.abandonAll();
     this.#open?.abandonRun();
     grantor.rejected(fromLsn);
     for (const holding of holder.holdings) holding.rejected(fromLsn);
@@ -325,7 +325,7 @@ export class SlotTransactions {
   }
 
   get #holdsNothing(): boolean {
-    return this.#parts.access.holder.isIdle && this.#parts.largeHolders.isIdle;
+    return this.#parts.access.holder.isIdle && this.#parts.stagingHolders.isIdle;
   }
 
   /** Commits call back in the middle of the owner's bookkeeping, so nothing runs before the next microtask. */
@@ -350,6 +350,6 @@ export class SlotTransactions {
     waiters.poll(nowMs);
     access.grantor.offerFreeNames(nowMs);
     for (const holding of access.holder.holdings) holding.flush(nowMs);
-    this.#parts.largeHolders.advance(nowMs);
+    this.#parts.stagingHolders.advance(nowMs);
   }
 }

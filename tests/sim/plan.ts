@@ -221,7 +221,7 @@ export function drawProfile(seed: SeededRandom, random = seed.fork("plan")): str
 }
 
 const SINGLE_SLOT_SHARE = 0.25;
-/** In these runs ordinary values are paged, stored in pieces and written ahead. */
+/** In these runs ordinary values are paged, stored in pieces and put into overflow records. */
 const SMALL_PIECES_SHARE = 0.25;
 /** In these, ordinary Redis commands are large, and staged in parts of a row each. */
 const SMALL_PARTS_SHARE = 0.25;

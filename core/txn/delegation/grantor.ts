@@ -352,7 +352,7 @@ export class Grantor {
 
   #add(name: Name, holder: number, startLsn: number): void {
     assert(this.#rivals(name, holder).length === 0, "a key has one holder at a time");
-    this.parts.longRuns.changed(name, this.parts.owner.slot);
+    this.parts.pausedRuns.changed(name, this.parts.owner.slot);
     const delegation = {
       name,
       holder,

@@ -164,7 +164,7 @@ export class Holding {
   /**
    * The grantor's clock as Unix time; undefined if the last reading is too old, so that one is fetched.
    *
-   * @param beganMs when the run began. A long run must not lose a reading by its own duration.
+   * @param beganMs when the run began. A sliced run must not lose a reading by its own duration.
    */
   clock(nowMs: number, beganMs = nowMs): ClockReading | undefined {
     if (!this.grantorClock.isFresh(beganMs) && !this.grantorClock.readLocally(nowMs)) {
@@ -200,7 +200,7 @@ export class Holding {
       const key = rowName(effect.space, effect.key);
       const use = this.#inUse.get(key);
       if (use !== undefined) use.isUnwritten = false;
-      this.parts.longRuns.changed(key, this.grantor);
+      this.parts.pausedRuns.changed(key, this.grantor);
     }
     this.rows.wrote(record.effects, record.position.number);
     if (this.#awaited.size > 0) this.#hurryIfAwaited(record);
@@ -374,7 +374,7 @@ export class Holding {
   /** The grantor has lost data, by a forced owner or an unclean election. What was written under its grants is void. */
   #lose(): void {
     const dropped = this.#deliver(this.#unsent.length).flatMap(({ effects }) => effects);
-    this.parts.longRuns.abandonAll();
+    this.parts.pausedRuns.abandonAll();
     this.#inUse.clear();
     this.#leaving.clear();
     this.rows.forgetWrites();
@@ -410,7 +410,7 @@ export class Holding {
   #leave(name: Name): void {
     const { owner: { appender }, wake } = this.parts;
     this.#inUse.delete(name);
-    this.parts.longRuns.changed(name, this.grantor);
+    this.parts.pausedRuns.changed(name, this.grantor);
     // Records that only read it count too: they must not commit after another slot has changed it.
     this.#leaving.set(name, appender.pendingLsn);
     appender.whenCommitted(appender.pendingLsn, { done: wake, failed: wake });

@@ -12,7 +12,7 @@ import type { Claim, KeyAccess } from "../access.ts";
 import type { Batch, RunnableUnit } from "../batch.ts";
 import type { KeyClaim } from "./claims.ts";
 import { checkChannel } from "./key_checks.ts";
-import { isLargeWork } from "../large/thresholds.ts";
+import { isLargeWork } from "../staged/thresholds.ts";
 import type { Name } from "../delegation/names.ts";
 import { CurrentPeeker, type Moment, SHORT_KEYS_MAX } from "../peeks/peeker.ts";
 import { BATCH_FUEL, RunFuel, TOO_LONG } from "./run_fuel.ts";

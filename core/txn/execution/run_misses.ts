@@ -4,8 +4,8 @@ import type { Claim, KeyAccess } from "../access.ts";
 import type { RunnableUnit } from "../batch.ts";
 import type { KeyClaim } from "./claims.ts";
 import { NAME_BYTES_MAX } from "../delegation/holding.ts";
-import { TRIALS } from "../large/reruns.ts";
-import { isLargeClaim } from "../large/thresholds.ts";
+import { TRIALS } from "../staged/reruns.ts";
+import { isLargeClaim } from "../staged/thresholds.ts";
 import { partOf } from "../delegation/names.ts";
 import { mayBeLarge, type RunMode } from "./run_mode.ts";
 import { type Attempted, refused } from "./run_results.ts";
@@ -118,11 +118,11 @@ export class RunMisses {
   }
 
   #sharesKeyWithLong(claims: readonly KeyClaim[]): boolean {
-    const { clock, longRuns } = this.parts;
+    const { clock, pausedRuns } = this.parts;
     const nowMs = clock.monotonicMs();
     return claims.some((claim) =>
       claim.peek === undefined &&
-      (longRuns.use(claim.key, claim.slot) || this.access.isBehindLarge(claim, nowMs))
+      (pausedRuns.use(claim.key, claim.slot) || this.access.isBehindLarge(claim, nowMs))
     );
   }
 }

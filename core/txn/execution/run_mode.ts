@@ -1,6 +1,6 @@
 /** The ways in which a unit can run. core/txn/README.md has them in one table. */
 
-import { allowsLongValues } from "./ahead.ts";
+import { allowsLongValues } from "./overflow.ts";
 import type { Batch, RunnableUnit } from "../batch.ts";
 import type { SlotParts } from "../slot.ts";
 

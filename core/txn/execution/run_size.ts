@@ -1,6 +1,6 @@
 /** How much an ordinary run may change and reply. Beyond that a unit is large, or is refused. */
 
-import { AHEAD_BYTES_MAX, bytesAhead } from "./ahead.ts";
+import { OVERFLOW_BYTES_MAX, overflowBytes } from "./overflow.ts";
 import type { Overlay } from "./overlay.ts";
 import type { SlotParts } from "../slot.ts";
 
@@ -8,7 +8,7 @@ import type { SlotParts } from "../slot.ts";
 export const RECORD_BYTES_MAX = 3 << 20;
 export const RECORD_ROWS_MAX = 16_384;
 /** What a run's rows may take before its end. */
-const OVERLAY_BYTES_MAX = AHEAD_BYTES_MAX + RECORD_BYTES_MAX;
+const OVERLAY_BYTES_MAX = OVERFLOW_BYTES_MAX + RECORD_BYTES_MAX;
 
 /** Whether a run has outgrown all that a record could take, so that it need not go on. */
 export function isHopeless({ size, bytes }: Overlay, publishedBytes: number): boolean {
@@ -30,6 +30,6 @@ export function recordOverflow(
     return `the command changes more than ${RECORD_ROWS_MAX} rows (keys and pages)`;
   }
   const excess = overlay.bytes + publishedBytes + replyBytes - RECORD_BYTES_MAX;
-  if (excess <= 0 || excess <= bytesAhead(parts, overlay, replyBytes)) return undefined;
+  if (excess <= 0 || excess <= overflowBytes(parts, overlay, replyBytes)) return undefined;
   return `the command's changes and reply exceed the limit of ${RECORD_BYTES_MAX} bytes`;
 }

@@ -1,13 +1,13 @@
 /** One run of a long unit, slice by slice. It pins each key before the event loop turns. */
 
-import type { LongRun } from "./long_runs.ts";
+import type { PausedRun } from "./slices.ts";
 import type { Pinner } from "../pins.ts";
 import type { Run } from "./run.ts";
 import type { SlotParts } from "../slot.ts";
 
 /** It must be closed. Until then it notices every change of a key that it has used. */
 export class SlicedRun {
-  readonly #state: LongRun;
+  readonly #state: PausedRun;
   #run: Run | undefined;
   /** So many of the run's claims are pinned. */
   #pinned = 0;
@@ -17,7 +17,7 @@ export class SlicedRun {
     private readonly pinner: Pinner,
     private readonly newRun: () => Run,
   ) {
-    this.#state = parts.longRuns.begin(parts.wake);
+    this.#state = parts.pausedRuns.begin(parts.wake);
   }
 
   get hasTurn(): boolean {
@@ -43,6 +43,6 @@ export class SlicedRun {
   }
 
   close(): void {
-    this.parts.longRuns.end(this.#state);
+    this.parts.pausedRuns.end(this.#state);
   }
 }

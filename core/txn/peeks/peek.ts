@@ -27,7 +27,7 @@ abstract class StoredPeek {
   read(claim: KeyClaim, space: number, key: string, need: Need): AppendedRow | undefined {
     const { parts: { engine }, slot } = this;
     const hash = space === claim.space ? claim.hash : fnv1a32Binary(key);
-    // A long run reads over many turns.
+    // A sliced run reads over many turns.
     this.isLost ||= !isWhole(engine, slot, this.lsn) ||
       engine.slot(slot).committedLsn > this.lsn &&
         engine.changedLsn(slot, claim.space, claim.bareKey, claim.hash) > this.lsn;

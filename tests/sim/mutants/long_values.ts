@@ -1,4 +1,4 @@
-/** Mutants of paged strings, long elements and writing ahead. */
+/** Mutants of paged strings, long elements and overflow records. */
 
 import { type Mutant, mutantsOf } from "./mutant.ts";
 
@@ -47,24 +47,24 @@ export const LONG_VALUE_MUTANTS: readonly Mutant[] = [
       "its pieces leak",
     ],
   ]),
-  ...mutantsOf("core", { test: "tests/unit/txn/ahead_test.ts" }, [
+  ...mutantsOf("core", { test: "tests/unit/txn/overflow_test.ts" }, [
     [
-      "pages are written ahead without a garbage row",
-      "txn/execution/ahead.ts",
+      "pages overflow without a garbage row",
+      "txn/execution/overflow.ts",
       "[...pages, ...intents]",
       "pages",
       "they leak if the run's record is lost",
     ],
     [
-      "the garbage rows of pages written ahead stay",
-      "txn/execution/ahead.ts",
+      "the garbage rows of overflow records stay",
+      "txn/execution/overflow.ts",
       "rest.push({ ...intent, row: undefined })",
       "void intent",
       "live pages are collected",
     ],
     [
-      "a reply written ahead loses its last part",
-      "txn/execution/ahead.ts",
+      "a reply in overflow records loses its last part",
+      "txn/execution/overflow.ts",
       "Math.ceil(row.value.length / partBytes)",
       "Math.floor(row.value.length / partBytes)",
       "a popped job is lost with its connection",

@@ -270,7 +270,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
   ...mutantsOf("core/txn", { test: "tests/unit/txn/long_test.ts" }, [
     [
       "a long run survives a write to its key",
-      "execution/long_runs.ts",
+      "execution/slices.ts",
       "this.pending.onWrite ??= ",
       "",
       "an update is lost",
@@ -278,21 +278,21 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     [
       "a long run survives a write to a key that it holds",
       "delegation/holding.ts",
-      "this.parts.longRuns.changed(key, this.grantor);",
+      "this.parts.pausedRuns.changed(key, this.grantor);",
       ";",
       "an update is lost",
     ],
     [
       "a long run survives the return of a name",
       "delegation/holding.ts",
-      "this.parts.longRuns.changed(name, this.grantor);",
+      "this.parts.pausedRuns.changed(name, this.grantor);",
       "",
       "it commits a stale read",
     ],
     [
       "a long run survives a grant of its key",
       "delegation/grantor.ts",
-      "this.parts.longRuns.changed(name, this.parts.owner.slot);",
+      "this.parts.pausedRuns.changed(name, this.parts.owner.slot);",
       "",
       "it commits a stale read",
     ],

@@ -4,9 +4,9 @@ import { assert } from "../../platform/assert.ts";
 import { readBinary } from "../../platform/bytes.ts";
 import { KvError } from "../../platform/errors.ts";
 import type { SlotParts } from "../slot.ts";
-import { LargeHolding } from "./holding.ts";
+import { StagingHolding } from "./holding.ts";
 import { Queries } from "./queries.ts";
-import { Staged } from "./staged.ts";
+import { Staged } from "./parts.ts";
 import { PARTS_IN_FLIGHT } from "./thresholds.ts";
 import type { SlotMessage } from "../../../proto/gen/kv/v1/txn.ts";
 
@@ -20,14 +20,14 @@ import type { SlotMessage } from "../../../proto/gen/kv/v1/txn.ts";
 type State = "free" | "taken" | "ending" | "delivering" | "clearing";
 
 /** After its unit has ended it goes by the slot's rows alone, so a new owner does just what its predecessor would have. */
-export class LargeHolder {
+export class StagingHolder {
   readonly staged: Staged;
   /** While it is taken: when another unit last asked for one of its names. */
   recalledMs = -Infinity;
   /** While it delivers: how many parts its unit had. */
   partCount = 0;
   #state: State = "ending";
-  readonly #holdings = new Map<number, LargeHolding>();
+  readonly #holdings = new Map<number, StagingHolding>();
   /** Defined while it is taken. */
   #queries: Queries | undefined;
   #isWounded = false;
@@ -77,10 +77,10 @@ export class LargeHolder {
     this.parts.wake();
   }
 
-  of(grantor: number): LargeHolding {
+  of(grantor: number): StagingHolding {
     let holding = this.#holdings.get(grantor);
     if (holding === undefined) {
-      this.#holdings.set(grantor, holding = new LargeHolding(this.parts, this.staged, grantor));
+      this.#holdings.set(grantor, holding = new StagingHolding(this.parts, this.staged, grantor));
     }
     return holding;
   }
@@ -99,7 +99,7 @@ export class LargeHolder {
   }
 
   /** A unit that waits for no name is in no deadlock, so even older ones wait for it. */
-  #recalled(holding: LargeHolding, name: string, priority: number, nowMs: number): void {
+  #recalled(holding: StagingHolding, name: string, priority: number, nowMs: number): void {
     holding.recalled(name, nowMs);
     if (this.#queries === undefined || !holding.holds(name)) return;
     this.recalledMs = nowMs;

@@ -1,8 +1,8 @@
 /** The holder numbers of one slot: `slot + i * msn`, for `i` from 1 on. */
 
 import type { SlotParts } from "../slot.ts";
-import { LargeHolder } from "./holder.ts";
-import { Staged } from "./staged.ts";
+import { StagingHolder } from "./holder.ts";
+import { Staged } from "./parts.ts";
 import { PARTS_IN_FLIGHT } from "./thresholds.ts";
 
 export const HOLDERS_PER_SLOT = 4;
@@ -10,9 +10,9 @@ export const HOLDERS_PER_SLOT = 4;
 const FEW_PARTS = 4 * PARTS_IN_FLIGHT;
 
 /** Reads the slot's staged rows when it is made, which may throw KvError. */
-export class LargeHolders {
+export class StagingHolders {
   /** An idle holder is dropped. */
-  readonly #holders = new Map<number, LargeHolder>();
+  readonly #holders = new Map<number, StagingHolder>();
 
   constructor(private readonly parts: SlotParts) {
     for (const number of Staged.holdersIn(parts)) this.of(number);
@@ -40,7 +40,7 @@ export class LargeHolders {
   }
 
   /** Valid in this turn. */
-  free(): LargeHolder | undefined {
+  free(): StagingHolder | undefined {
     for (let i = 1; i <= HOLDERS_PER_SLOT; i++) {
       const holder = this.of(this.parts.owner.slot + i * this.parts.config.msn);
       if (holder.isFree) return holder;
@@ -48,9 +48,9 @@ export class LargeHolders {
     return undefined;
   }
 
-  of(number: number): LargeHolder {
+  of(number: number): StagingHolder {
     let holder = this.#holders.get(number);
-    if (holder === undefined) this.#holders.set(number, holder = new LargeHolder(this.parts, number));
+    if (holder === undefined) this.#holders.set(number, holder = new StagingHolder(this.parts, number));
     return holder;
   }
 

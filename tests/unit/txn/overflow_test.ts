@@ -1,4 +1,4 @@
-/** Long values in a cluster: writing ahead, and what native calls see of paged strings. */
+/** Long values in a cluster: overflow records, and what native calls see of paged strings. */
 
 import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
 import type { Context } from "../../../core/keyspace/context.ts";

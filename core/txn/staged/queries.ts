@@ -4,7 +4,7 @@ import { errorFromDetail } from "../../rpc/errors.ts";
 import { type Name, prefixName } from "../delegation/names.ts";
 import { type SlotParts, STUCK_MS } from "../slot.ts";
 import type { Query } from "../worker/port.ts";
-import type { LargeHolding } from "./holding.ts";
+import type { StagingHolding } from "./holding.ts";
 import type { QueryReply } from "../../../proto/gen/kv/v1/txn.ts";
 
 /** So many are in flight. It also bounds what this node's own slots answer in one turn. */
@@ -17,7 +17,7 @@ const SPREAD_WAITS = 4;
 
 interface Open {
   readonly query: Query;
-  readonly holding: LargeHolding;
+  readonly holding: StagingHolding;
   readonly answer: PromiseWithResolvers<Uint8Array>;
   /** Those that are not known to be held. */
   readonly names: Name[];
@@ -37,7 +37,7 @@ export class Queries {
   constructor(
     private readonly parts: SlotParts,
     readonly priority: number,
-    private readonly holdingOf: (grantor: number) => LargeHolding,
+    private readonly holdingOf: (grantor: number) => StagingHolding,
   ) {}
 
   /** See `RowSource.query`. */

@@ -8,14 +8,14 @@ import { KvError } from "../../platform/errors.ts";
 import { sealedError } from "../../ring/archiving.ts";
 import type { Stamp } from "../../replication/appender.ts";
 import { asKvError, errorToDetail } from "../../rpc/errors.ts";
-import { splitReply } from "../execution/ahead.ts";
+import { splitReply } from "../execution/overflow.ts";
 import type { Batch } from "../batch.ts";
 import { largeMessagesRow } from "../messages.ts";
 import { ageOf } from "../pins.ts";
 import { bytesOf, notDone, type SlotParts } from "../slot.ts";
 import type { Done, Query, Worker } from "../worker/port.ts";
-import type { LargeHolder } from "./holder.ts";
-import type { LargeHolders } from "./holders.ts";
+import type { StagingHolder } from "./holder.ts";
+import type { StagingHolders } from "./holders.ts";
 import type { Queries } from "./queries.ts";
 import { DEFERRED_MS } from "./queue.ts";
 import { LargeResult } from "./result.ts";
@@ -48,17 +48,17 @@ export interface LargeBatch {
 }
 
 /** Each `yield` waits for the next poll, which checks the write ID and the names before it goes on. It must be closed. */
-export class LargeRun {
+export class StagedRun {
   #steps = this.#attempt();
   #worker: Worker | undefined;
-  #taken: { readonly holder: LargeHolder; readonly queries: Queries } | undefined;
+  #taken: { readonly holder: StagingHolder; readonly queries: Queries } | undefined;
   /** Set by a step that waits for an unavailable slot, for this poll. */
   #obstacle: KvError | undefined;
   #stalledSinceMs: number | undefined;
 
   constructor(
     private readonly parts: SlotParts,
-    private readonly holders: LargeHolders,
+    private readonly holders: StagingHolders,
     private readonly pending: LargeBatch,
   ) {}
 
@@ -144,7 +144,7 @@ export class LargeRun {
     this.close();
   }
 
-  *#admit(needsWorker: boolean): Steps<{ holder: LargeHolder; queries: Queries }> {
+  *#admit(needsWorker: boolean): Steps<{ holder: StagingHolder; queries: Queries }> {
     const { parts: { largeQueue, workers, wake, clock, owner }, holders, pending } = this;
     for (;; yield) {
       const holder = holders.free();
@@ -160,7 +160,7 @@ export class LargeRun {
   }
 
   /** Stages what the worker has made, and commits it. */
-  *#finish(holder: LargeHolder, { slots, replyBytes, messageCount }: Done): Steps<void> {
+  *#finish(holder: StagingHolder, { slots, replyBytes, messageCount }: Done): Steps<void> {
     const result = new LargeResult(replyBytes);
     const mayUseReserve = slots.values().reduce((sum, { growth }) => sum + growth, 0) <= 0;
     checkRoom(holder, slots);
@@ -183,14 +183,14 @@ export class LargeRun {
   }
 
   /** Returns the effects for the commit record. */
-  *#stageReply(holder: LargeHolder, { encoded }: LargeResult, mayUseReserve: boolean): Steps<Effect[]> {
+  *#stageReply(holder: StagingHolder, { encoded }: LargeResult, mayUseReserve: boolean): Steps<Effect[]> {
     const { owner: { appender }, config } = this.parts;
-    const { ahead, rest } = splitReply(
+    const { overflow, rest } = splitReply(
       this.parts,
       this.pending.replyRow(encoded),
       partSizeOf(config).partBytes,
     );
-    for (const part of ahead) {
+    for (const part of overflow) {
       yield* this.#untilStageable(holder);
       holder.staged.track(appender.appendEffects(() => [part], mayUseReserve), bytesOf(part));
     }
@@ -198,7 +198,7 @@ export class LargeRun {
   }
 
   /** Staging has taken time, and room. */
-  *#recheckRoom(holder: LargeHolder, slots: Done["slots"]): Steps<void> {
+  *#recheckRoom(holder: StagingHolder, slots: Done["slots"]): Steps<void> {
     const holdings = [...slots.keys()].map((slot) => holder.of(slot));
     for (const holding of holdings) holding.refresh();
     for (const holding of holdings) {
@@ -207,7 +207,7 @@ export class LargeRun {
     checkRoom(holder, slots);
   }
 
-  #commit({ staged }: LargeHolder, result: LargeResult, replyRows: Effect[], mayUseReserve: boolean): void {
+  #commit({ staged }: StagingHolder, result: LargeResult, replyRows: Effect[], mayUseReserve: boolean): void {
     const { parts: { owner: { appender, slot, epoch }, subscribers, clock }, pending } = this;
     assert(
       staged.pendingRecords === 0 && staged.failure === undefined,
@@ -243,7 +243,7 @@ export class LargeRun {
     return PARTS_IN_FLIGHT * partSizeOf(this.parts.config).partBytes;
   }
 
-  *#untilStageable({ staged }: LargeHolder): Steps<void> {
+  *#untilStageable({ staged }: StagingHolder): Steps<void> {
     while (
       (this.#obstacle = this.parts.owner.writeRefusal()) !== undefined ||
       staged.pendingBytes >= this.#windowBytes

@@ -2,11 +2,11 @@
 
 import { KvError } from "../../platform/errors.ts";
 import type { Done } from "../worker/port.ts";
-import type { LargeHolder } from "./holder.ts";
+import type { StagingHolder } from "./holder.ts";
 import { memoryFull } from "../../storage/memory_budget.ts";
 
 /** Goes by the grantors' last replies. Throws KvError `disk-full`. */
-export function checkRoom(holder: LargeHolder, slots: Done["slots"]): void {
+export function checkRoom(holder: StagingHolder, slots: Done["slots"]): void {
   // A node may replicate all slots, and writes each byte to its log and to a data file.
   const neededBytes = 2 * stagedBytes(slots);
   const grows = slots.values().reduce((sum, { growth }) => sum + growth, 0) > 0;

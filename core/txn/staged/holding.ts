@@ -5,7 +5,7 @@ import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
 import { NAME_BYTES_MAX } from "../delegation/holding.ts";
 import { commonPrefixes, isPrefix, type Name, NameMap } from "../delegation/names.ts";
 import { compareMarks, type MessageBody, NO_MARK, type SlotParts, STUCK_MS } from "../slot.ts";
-import type { Part, Staged } from "./staged.ts";
+import type { Part, Staged } from "./parts.ts";
 import type { Exchange, ExchangeReply } from "../../../proto/gen/kv/v1/txn.ts";
 
 /** An exchange without a reply is sent again after this time. */
@@ -27,7 +27,7 @@ interface InFlight {
 }
 
 /** In memory only. Names are gained one by one, and end together. */
-export class LargeHolding {
+export class StagingHolding {
   /** The grantor's last reply. */
   reply: ExchangeReply | undefined;
   /** The grantor has lost data since names were last released. */

@@ -1,5 +1,5 @@
 /**
- * Writing ahead lets an ordinary run store and return long values, though a record stays small. What nothing stored leads to
+ * Overflow records let an ordinary run store and return long values, though a record stays small. What nothing stored leads to
  * yet goes into records of its own, in the same turn and just before the run's record: pages under new IDs, and the reply.
  *
  * A log loses only its end. If that has the run's record, the pages are collected, since each record lists its own in a
@@ -17,9 +17,9 @@ import { LARGE_LEVEL } from "../../ring/ring.ts";
 import type { Overlay } from "./overlay.ts";
 import { bytesOf, type SlotParts } from "../slot.ts";
 
-/** What a run may write ahead: 32 MiB of values, and their rows' overhead. */
-export const AHEAD_BYTES_MAX = 33 << 20;
-/** A record ahead ends after this many times `pieceBytes`. A run of up to twice as much writes none. */
+/** What a run's overflow records may hold: 32 MiB of values, and their rows' overhead. */
+export const OVERFLOW_BYTES_MAX = 33 << 20;
+/** An overflow record ends after this many times `pieceBytes`. A run of up to twice as much writes none. */
 const RECORD_PIECES = 4;
 /** However small `pieceBytes` is. */
 const RECORDS_MAX = 64;
@@ -29,28 +29,28 @@ const REPLY_PARTS_MAX = 1024;
 /** Beyond this, each part of a reply is read in a step of its own. */
 const READ_AT_ONCE_BYTES = 4 << 20;
 
-/** Whether all nodes can read paged strings, stubs, and what is written ahead. */
+/** Whether all nodes can read paged strings, stubs, and overflow records. */
 export function allowsLongValues({ ownership }: SlotParts): boolean {
   return (ownership.ring?.level ?? 0) >= LARGE_LEVEL;
 }
 
 /** How many bytes of the overlay and of the logged replies need no room in the run's record. */
-export function bytesAhead(parts: SlotParts, overlay: Overlay, replyBytes: number): number {
+export function overflowBytes(parts: SlotParts, overlay: Overlay, replyBytes: number): number {
   if (!allowsLongValues(parts)) return 0;
   const pages = overlay.split(parts.owner.slot).own.filter((effect) => overlay.isUnlinked(effect));
   const bytes = pages.reduce((sum, page) => sum + bytesOf(page), replyBytes);
-  return bytes <= AHEAD_BYTES_MAX ? bytes : 0;
+  return bytes <= OVERFLOW_BYTES_MAX ? bytes : 0;
 }
 
 /**
- * Appends what must go ahead of the run's record, and returns the effects of that record. The caller appends it next, or fails
+ * Appends the overflow records, and returns the effects of the run's own record. The caller appends it next, or fails
  * the batch: a further run would repeat the IDs.
  *
  * @param own the overlay's effects on this slot
  * @param reply the reply row
  * @param otherBytes what else the record will hold
  */
-export function writeAhead(
+export function writeOverflow(
   parts: SlotParts,
   overlay: Overlay,
   own: Effect[],
@@ -73,7 +73,7 @@ export function writeAhead(
   }
   if (reply !== undefined) {
     const split = splitReply(parts, reply, recordBytes);
-    records.push(...split.ahead.map((part) => [part]));
+    records.push(...split.overflow.map((part) => [part]));
     rest.push(...split.rest);
   }
   const mayUseReserve = !overlay.grows();
@@ -82,18 +82,18 @@ export function writeAhead(
   return rest;
 }
 
-/** The rows of a reply: its parts, each for a record ahead, and the effects for the unit's own record. */
+/** The rows of a reply: its parts, each for an overflow record, and the effects for the unit's own record. */
 export function splitReply(
   parts: SlotParts,
   reply: Effect,
   partBytes: number,
-): { ahead: Effect[]; rest: Effect[] } {
+): { overflow: Effect[]; rest: Effect[] } {
   const bytes = bytesOf(reply);
   const isLong = bytes > Math.min(partBytes, parts.config.pieceBytes) >> 4;
-  const ahead = isLong ? partsOf(reply, Math.max(partBytes, Math.ceil(bytes / REPLY_PARTS_MAX))) : [];
-  const value = Uint8Array.of(IN_PARTS, ahead.length & 0xff, ahead.length >> 8);
+  const overflow = isLong ? partsOf(reply, Math.max(partBytes, Math.ceil(bytes / REPLY_PARTS_MAX))) : [];
+  const value = Uint8Array.of(IN_PARTS, overflow.length & 0xff, overflow.length >> 8);
   const head = isLong ? { ...reply, row: { ...reply.row!, value } } : reply;
-  return { ahead, rest: [head, ...staleParts(parts, reply.key, ahead.length)] };
+  return { overflow, rest: [head, ...staleParts(parts, reply.key, overflow.length)] };
 }
 
 /** The value of a client's committed reply row, whole. Undefined if it is no longer kept. */

@@ -11,7 +11,7 @@ import { isGroup, isPrefix, type Name, partOf, startOf } from "../delegation/nam
 const RUNNING_MAX = 4;
 
 /** A run between its slices. */
-export class LongRun {
+export class PausedRun {
   /** Its next slice may run now. */
   hasTurn = false;
   /** What it has read may be stale, so it must begin again. */
@@ -37,12 +37,12 @@ export class LongRun {
   }
 }
 
-/** Gives the long runs of a node their slices in rotation, so that together they take no more of a turn than one. */
+/** Gives the sliced runs of a node their slices in rotation, so that together they take no more of a turn than one. */
 export class Turns {
   /** In the order of their arrival. The first `#runningMax` get slices. */
-  readonly #runs = new Set<LongRun>();
+  readonly #runs = new Set<PausedRun>();
   /** Those that wait for a slice, in the order of their requests. */
-  readonly #waiting = new Set<LongRun>();
+  readonly #waiting = new Set<PausedRun>();
   #isScheduled = false;
   readonly #runningMax: number;
 
@@ -50,14 +50,14 @@ export class Turns {
     this.#runningMax = Math.max(1, scaled(RUNNING_MAX, budgeted));
   }
 
-  request(run: LongRun): void {
+  request(run: PausedRun): void {
     run.hasTurn = false;
     this.#runs.add(run);
     this.#waiting.add(run);
     this.#schedule();
   }
 
-  end(run: LongRun): void {
+  end(run: PausedRun): void {
     this.#runs.delete(run);
     this.#waiting.delete(run);
     this.#schedule();
@@ -79,9 +79,9 @@ export class Turns {
   }
 }
 
-/** The long runs of one slot. Their pins keep younger units away; this class makes them safe from all others. */
-export class LongRuns {
-  readonly #runs = new Set<LongRun>();
+/** The sliced runs of one slot. Their pins keep younger units away; this class makes them safe from all others. */
+export class PausedRuns {
+  readonly #runs = new Set<PausedRun>();
 
   constructor(
     private readonly turns: Turns,
@@ -90,15 +90,15 @@ export class LongRuns {
   ) {}
 
   /** The run must be ended with {@link end}. */
-  begin(wake: () => void): LongRun {
-    const run = new LongRun(wake);
+  begin(wake: () => void): PausedRun {
+    const run = new PausedRun(wake);
     this.#runs.add(run);
     this.pending.onWrite ??= (space, key) => this.changed(rowName(space, key), this.slot);
     this.turns.request(run);
     return run;
   }
 
-  end(run: LongRun): void {
+  end(run: PausedRun): void {
     this.#runs.delete(run);
     this.turns.end(run);
     if (this.#runs.size === 0) this.pending.onWrite = undefined;
