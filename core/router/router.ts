@@ -1,7 +1,7 @@
 /** The {@link Backend} of one user: takes the units of that user's connections to the slots' owners. */
 
 import type { ClientOptions } from "../client/api.ts";
-import { canBlock, keysOf, mayWrite, type RedisCommand } from "../keyspace/redis/command.ts";
+import { canBlock, keysOf, mayWrite } from "../keyspace/redis/command.ts";
 import { CommandError } from "../keyspace/redis/reply.ts";
 import { commandNamed } from "../keyspace/redis/table.ts";
 import { decodeCompletion, decodeCompletionInSteps, TURN_COMMANDS } from "../keyspace/redis/unit.ts";
@@ -229,20 +229,28 @@ class RouterLane implements Lane {
       this.#blocker = this.router.blocking.start(this.#queue, content, done);
       return;
     }
-    const completion = arrival && command && this.#readDirectly(command, content, arrival);
+    const completion = arrival && this.#readDirectly(content, arrival);
     if (completion === undefined) this.#enqueue(content, done, arrival);
     else done(completion);
   }
 
-  #readDirectly(command: RedisCommand, content: Unit, arrival: Arrival): Completion | undefined {
+  #readDirectly(content: Unit, arrival: Arrival): Completion | undefined {
     const { upstreams, blocking } = this.router;
-    const args = content.calls[0]!;
-    if (this.#queue.units.length > 0 || mayWrite(command) || args.length > DIRECT_WORDS_MAX) return undefined;
-    // It may need a relay.
-    if (command.isScripted) return undefined;
-    const keys = keysOf(command, args);
-    const slot = upstreams.slotOf(keys[0] ?? "");
-    if (slot === undefined || blocking.isTrying(content.db, keys)) return undefined;
+    if (this.#queue.units.length > 0 || content.watched?.length || content.replay) return undefined;
+    let words = 0;
+    let firstKey: string | undefined;
+    for (const args of content.calls) {
+      const command = commandNamed(args[0]);
+      words += args.length;
+      if (command === undefined || mayWrite(command) || words > DIRECT_WORDS_MAX) return undefined;
+      // A script may need a relay, and after SELECT the keys are those of another database.
+      if (command.isScripted || command.selectsDatabase) return undefined;
+      const keys = keysOf(command, args);
+      if (blocking.isTrying(content.db, keys)) return undefined;
+      firstKey ??= keys[0];
+    }
+    const slot = upstreams.slotOf(firstKey ?? "");
+    if (slot === undefined) return undefined;
     return upstreams.ownerOf(slot)?.direct?.read(slot, toRedisUnit(content, this.#queue.id), arrival);
   }
 
@@ -268,17 +276,29 @@ class RouterLane implements Lane {
     let left: number = keys.length;
     let error: CommandError | undefined = undefined;
     if (left === 0) return done(positions);
-    // The keys are one command, and need no order among themselves.
-    const lane = this.router.dispatcher.newLaneQueue("keys");
+    const take = (result: Uint8Array | CommandError) => {
+      if (result instanceof CommandError) error ??= result;
+      else positions.push(...KeyPositions.decode(copyOf(result)).keys);
+      if (--left === 0 && !this.#isClosed) done(error ?? positions);
+    };
+    const { upstreams, dispatcher, clock } = this.router;
+    const moment = { nowMs: clock.monotonicMs() };
+    let lane: LaneQueue | undefined;
     for (const key of keys) {
       const watched = [{ db, key: bytesFromBinary(key), position: 0 }];
-      const unit = new PendingUnit({ calls: [], multi: false, db, protocol: 2, watched }, (result) => {
-        if (result instanceof CommandError) error ??= result;
-        else positions.push(...KeyPositions.decode(copyOf(result)).keys);
-        if (--left === 0 && !this.#isClosed) done(error ?? positions);
-      });
+      const content: Unit = { calls: [], multi: false, db, protocol: 2, watched };
+      const slot = upstreams.slotOf(key);
+      const direct = slot === undefined ? undefined : upstreams.ownerOf(slot)?.direct;
+      const result = direct?.positions(slot!, toRedisUnit(content, this.#queue.id), moment);
+      if (result !== undefined) {
+        take(result);
+        continue;
+      }
+      const unit = new PendingUnit(content, take);
       unit.stay = true;
-      this.router.dispatcher.add(lane, unit);
+      // The keys are one command, and need no order among themselves.
+      lane ??= dispatcher.newLaneQueue("keys");
+      dispatcher.add(lane, unit);
     }
   }
 

@@ -25,11 +25,6 @@ export class KeyAccess {
     return this.#isHere(claim, priority) && this.#isUnopposed(claim, priority);
   }
 
-  /** As {@link acquire}, but it sets nothing in motion. */
-  allows(claim: Claim, priority: number): boolean {
-    return this.holds(claim) && this.#isUnopposed(claim, priority);
-  }
-
   #isUnopposed({ key, slot, writes }: Claim, priority: number): boolean {
     return !writes || !this.parts.pins.defends(key, slot, priority) && !this.holder.find(slot)?.isBacklogged;
   }

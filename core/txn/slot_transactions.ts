@@ -17,7 +17,8 @@ import { PausedRuns } from "./execution/slices.ts";
 import type { KeyRange } from "./delegation/names.ts";
 import { OpenSlotBatch } from "./open_batch.ts";
 import { ageOf, Pins, priorityOf } from "./pins.ts";
-import { Run } from "./execution/run.ts";
+import { DirectReader } from "./direct/reader.ts";
+import type { Run } from "./execution/run.ts";
 import { CONTENDED_MS_MAX, type NodeParts, STUCK_MS } from "./slot.ts";
 import { Waiters, type Waiting } from "./waiters.ts";
 import type { SlotMessage } from "../../proto/gen/kv/v1/txn.ts";
@@ -47,8 +48,7 @@ export class SlotTransactions {
   readonly #parts: BatchParts;
   /** It is closed before another batch runs, and before any name is granted or returned. */
   #open: OpenSlotBatch | undefined;
-  /** Serves the reads without a batch. None of them has left anything in it. */
-  #reader: Run | undefined;
+  #reader: DirectReader | undefined;
   #isAwake = false;
   #auditedMs = -Infinity;
   /** It has only delegations, so nothing but their audit is due until it is woken. A busy group leaves all slots so. */
@@ -127,15 +127,10 @@ export class SlotTransactions {
   }
 
   /** See `Transactions.read`. */
-  read(caller: Caller, unit: RunnableUnit, nowMs: number): boolean {
-    const { owner } = this;
+  read(caller: Caller, unit: RunnableUnit, nowMs: number): Uint8Array | undefined {
     const parts = this.#parts;
-    const wallMs = parts.clock.wallMs();
-    if (!owner.canServeAt(nowMs, wallMs) || owner.mustConfirm) return false;
-    if (!this.#reader?.serves(caller)) this.#reader = Run.reader(parts, parts.access, caller);
-    if (this.#reader.read(unit, nowMs, wallMs)) return true;
-    this.#reader = undefined;
-    return false;
+    if (!this.#reader?.serves(caller)) this.#reader = new DirectReader(parts, parts.access.grantor, caller);
+    return this.#reader.read(unit, nowMs);
   }
 
   /** @param run of all its units, on the slot as it is now */

@@ -127,9 +127,9 @@ export class Transactions {
     return slot === undefined ? void this.run(batch, waiter) : slot.open(batch, waiter);
   }
 
-  /** Runs a unit that only reads, without a batch. Its result is valid only if this returns true. */
-  read(slot: number, caller: Caller, unit: RunnableUnit, nowMs: number): boolean {
-    return this.#inUse(slot)?.read(caller, unit, nowMs) === true;
+  /** Runs a unit that only reads, without a batch. Undefined: nothing was done, and it needs one. */
+  read(slot: number, caller: Caller, unit: RunnableUnit, nowMs: number): Uint8Array | undefined {
+    return this.#inUse(slot)?.read(caller, unit, nowMs);
   }
 
   #inUse(slot: number): SlotTransactions | undefined {

@@ -21,10 +21,12 @@ export interface OpenBatch<Unit> {
 
 /** The node's end of a stream. Its calls have the rights and limits of that stream's requests. */
 export abstract class DirectPath {
-  /** Whether the other two may be called. */
+  /** Whether the methods may be called. */
   abstract readonly isFree: boolean;
   /** Undefined, and nothing was done, unless the unit is short and all that it reads is committed and at hand. */
   abstract read(slot: number, unit: RedisUnit, moment: Moment): Completion | undefined;
+  /** Like {@link read}, for the unit of a WATCH. Its result is an encoded `KeyPositions`. */
+  abstract positions(slot: number, unit: RedisUnit, moment: Moment): Uint8Array | undefined;
   /** Starts the request with this ID. Undefined: it takes no further units. */
   abstract open(id: number, batch: RedisBatch, moment: Moment): OpenBatch<RedisUnit> | undefined;
 }

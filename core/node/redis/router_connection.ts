@@ -112,13 +112,21 @@ export class RouterConnection extends DirectPath implements Incoming<RedisReques
   }
 
   read(slot: number, message: RedisUnit, moment: Moment): Completion | undefined {
-    const { transactions, metrics } = this.parts;
     const unit = new DirectRead(message);
+    return this.#read(slot, unit, moment) && unit.completion;
+  }
+
+  positions(slot: number, message: RedisUnit, moment: Moment): Uint8Array | undefined {
+    return this.#read(slot, new RunnableRedisUnit(message), moment);
+  }
+
+  #read(slot: number, unit: RunnableRedisUnit, moment: Moment): Uint8Array | undefined {
+    const { transactions, metrics } = this.parts;
     const startMs = moment.nowMs;
-    const isDone = transactions.read(slot, this.caller, unit, startMs);
+    const result = transactions.read(slot, this.caller, unit, startMs);
     this.#workedSince(moment);
-    if (isDone) metrics.addRedis("read", undefined, startMs, moment.nowMs);
-    return isDone ? unit.completion : undefined;
+    if (result !== undefined) metrics.addRedis("read", undefined, startMs, moment.nowMs);
+    return result;
   }
 
   open(id: number, request: RedisBatch, moment: Moment): OpenBatch<RedisUnit> | undefined {

@@ -103,13 +103,14 @@ export class RunnableRedisUnit implements RunnableUnit {
   }
 }
 
-/** A command whose completion is neither logged nor sent, and so need not be encoded. */
+/** A read whose completion is neither logged nor sent, and so need not be encoded. */
 export class DirectRead extends RunnableRedisUnit {
   completion: Completion | undefined = undefined;
 
   protected override resultOf(completion: Completion): Uint8Array {
     this.completion = completion;
-    return completion.replies[0]!;
+    // The size of the result counts towards the limits.
+    return completion.replies.length === 1 ? completion.replies[0]! : super.resultOf(completion);
   }
 }
 

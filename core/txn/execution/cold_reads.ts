@@ -15,8 +15,8 @@ const BLOCKING_FUEL = 100;
 const UPCOMING_PAGES = 32;
 
 interface ColdRun {
-  /** Of its unit; undefined if nobody will wait for the misses. */
-  readonly age: number | undefined;
+  /** Of its unit. */
+  readonly age: number;
   spend(fuel: number): void;
 }
 
@@ -30,7 +30,7 @@ export class ColdReads {
   readonly #awaited = new Set<Load>();
 
   constructor(private readonly parts: SlotParts, private readonly run: ColdRun) {
-    this.#trials = run.age === undefined ? 0 : parts.reruns.coldTrials(run.age);
+    this.#trials = parts.reruns.coldTrials(run.age);
   }
 
   /** Undefined: the row is to be read now. */
@@ -45,7 +45,6 @@ export class ColdReads {
       return undefined;
     }
     this.misses++;
-    if (this.run.age === undefined) return () => true;
     const loads = new Set([this.#await(row)]);
     for (const page of Iterator.from(upcoming?.() ?? []).take(UPCOMING_PAGES << this.#trials)) {
       const next = cold.find(slot, Space.Pages, page);
@@ -67,7 +66,7 @@ export class ColdReads {
     const { engine: { cold }, reruns, wake } = this.parts;
     let load = cold.loadOf(row);
     if (load === undefined) {
-      if (this.#load === undefined) reruns.countCold(this.run.age!);
+      if (this.#load === undefined) reruns.countCold(this.run.age);
       load = this.#load = cold.load(row, this.#load);
     }
     if (!this.#awaited.has(load)) void load.done.then(wake);

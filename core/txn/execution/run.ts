@@ -5,7 +5,6 @@ import { ScriptMissing } from "../../keyspace/redis/command.ts";
 import type { RowName } from "../../keyspace/rows.ts";
 import { finished, isSteps, type Steps } from "../../keyspace/steps.ts";
 import { KvError, messageOf } from "../../platform/errors.ts";
-import type { Ring } from "../../ring/ring.ts";
 import { LostValue } from "../../storage/entries/corrupt_row.ts";
 import { MEMORY_FULL } from "../../storage/memory_budget.ts";
 import type { Claim, KeyAccess } from "../access.ts";
@@ -14,7 +13,7 @@ import type { KeyClaim } from "./claims.ts";
 import { checkChannel } from "./key_checks.ts";
 import { isLargeWork } from "../staged/thresholds.ts";
 import type { Name } from "../delegation/names.ts";
-import { CurrentPeeker, type Moment, SHORT_KEYS_MAX } from "../peeks/peeker.ts";
+import { SHORT_KEYS_MAX } from "../peeks/peeker.ts";
 import { BATCH_FUEL, RunFuel, TOO_LONG } from "./run_fuel.ts";
 import { growsFullIndex, limitsOf, RunMemory, SMALL_REPLY_BYTES } from "./run_memory.ts";
 import { RunMessages } from "./run_messages.ts";
@@ -54,12 +53,9 @@ export class Run implements RunHooks {
   isLarge = false;
   readonly #fuel: RunFuel;
   readonly #placement: RunPlacement;
-  readonly #ring: Ring | undefined;
   readonly #context: Context & { nowMs: number };
   /** Of a sliced run. */
   #steps: Steps<void> | undefined;
-  /** Of a direct read: when its current unit had arrived. */
-  #readAt: Moment | undefined;
   /** A unit that is not done holds back the later ones of its connection. */
   #heldBack: Set<number> | undefined;
   /** Of the units that are done. */
@@ -89,8 +85,7 @@ export class Run implements RunHooks {
   ) {
     this.isReadOnly = batch.kind === "read" || batch.kind === "reserve";
     this.reserves = batch.kind === "reserve";
-    this.#ring = parts.ownership.ring;
-    this.following = this.#ring?.following;
+    this.following = parts.ownership.ring?.following;
     this.beganMs = mode === "sliced" ? parts.clock.monotonicMs() : undefined;
     this.limits = limitsOf(parts);
     this.rows = new RunRows(parts, access, this);
@@ -102,23 +97,6 @@ export class Run implements RunHooks {
     parts.engine.victims.tick();
   }
 
-  /** A run for {@link read}. It has no age, so it wins no conflict. */
-  static reader(parts: SlotParts, access: KeyAccess, caller: Batch["caller"]): Run {
-    const run = new Run(
-      parts,
-      access,
-      "direct-read",
-      { kind: "read", caller, units: [] },
-      [],
-      [],
-      Infinity,
-      0,
-    );
-    run.#readAt = { nowMs: Infinity, wallMs: Infinity };
-    run.rows.peeker = new CurrentPeeker(parts, run.#readAt);
-    return run;
-  }
-
   get nowMs(): number {
     return this.#context.nowMs;
   }
@@ -128,8 +106,8 @@ export class Run implements RunHooks {
     return this.#fuel.spent <= BATCH_FUEL && !this.#isFull;
   }
 
-  get age(): number | undefined {
-    return this.ages[this.#index];
+  get age(): number {
+    return this.ages[this.#index]!;
   }
 
   get caller(): Batch["caller"] {
@@ -170,35 +148,6 @@ export class Run implements RunHooks {
   renew(wallMs: number): void {
     this.#context.nowMs = Math.floor(wallMs);
     this.rows.renew();
-  }
-
-  /** Whether it has this caller's rights, and the present limits. */
-  serves(caller: Batch["caller"]): boolean {
-    return caller === this.caller && this.#ring === this.parts.ownership.ring;
-  }
-
-  /** Runs a unit outside the batch. True if its result may be returned at once. Otherwise the run must be dropped. */
-  read(unit: RunnableUnit, nowMs: number, wallMs: number): boolean {
-    const { rows } = this;
-    this.#fuel.spent = 0;
-    this.#readAt!.nowMs = nowMs;
-    this.#readAt!.wallMs = wallMs;
-    this.drawn.pop();
-    this.renew(wallMs);
-    try {
-      const result = this.#begin(unit, 0);
-      const reply = isSteps(result) ? finished(this.#inSlices(result)) : result;
-      if (!this.memory.admitsReply(reply.length, 0)) return false;
-    } catch {
-      // In a batch it will get its refusal, or what it lacks.
-      return false;
-    }
-    if (!rows.isSettled || !this.messages.isEmpty) return false;
-    this.parts.engine.victims.tick(nowMs);
-    if (unit.onlyInspects?.() !== true) rows.touch();
-    rows.next(false);
-    this.#unit = undefined;
-    return true;
   }
 
   *#executeSliced(): Steps<void> {

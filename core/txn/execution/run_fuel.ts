@@ -9,13 +9,11 @@ const UNIT_FUEL_MAX = 2_000_000;
 const STEP_FUEL_MAX = 300_000;
 /** A unit that a worker can take over goes there after a step of this much work, since all clients wait for the step. */
 const MOVABLE_STEP_FUEL_MAX = 50_000;
-/** A direct read gives up after this much. */
-const READER_FUEL_MAX = 2000;
 /** A unit that needs more is long: it is not done, and comes again alone. */
 const SHORT_FUEL_MAX = 20_000;
 /** A long unit lets the event loop turn after this much work. */
 const SLICE_FUEL = 5000;
-const FUEL_PER_STEP = 0.125;
+export const FUEL_PER_STEP = 0.125;
 /** After this much work the rest of a batch is not done, so that other clients get their turn. */
 export const BATCH_FUEL = 10_000;
 
@@ -41,8 +39,7 @@ export class RunFuel {
   /** @param isMovable a worker can take the unit over */
   beginUnit(isMovable: boolean): void {
     this.#unitStart = this.#sliceStart = this.#stepStart = this.spent;
-    if (this.mode === "direct-read") this.#stepFuelMax = READER_FUEL_MAX;
-    else this.#stepFuelMax = isMovable ? MOVABLE_STEP_FUEL_MAX : STEP_FUEL_MAX;
+    this.#stepFuelMax = isMovable ? MOVABLE_STEP_FUEL_MAX : STEP_FUEL_MAX;
   }
 
   /** Throws a Refusal at a limit. */

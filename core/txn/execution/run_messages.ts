@@ -18,10 +18,6 @@ export class RunMessages {
   #keyMisses = 0;
   readonly #saved = { sends: 0, keyMisses: 0, published: 0, publishedBytes: 0 };
 
-  get isEmpty(): boolean {
-    return this.#sends.length === 0;
-  }
-
   /** A `keymiss` notification is no effect, and has no place in the log. */
   get needRecord(): boolean {
     return this.#sends.length > this.#keyMisses;

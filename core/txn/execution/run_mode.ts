@@ -5,11 +5,10 @@ import type { Batch, RunnableUnit } from "../batch.ts";
 import type { SlotParts } from "../slot.ts";
 
 /**
- * - `direct-read`: one read after another, outside any batch. It gives up at whatever it would have to wait for.
  * - `batch`: all units of a batch, in one turn.
  * - `sliced`: one long unit, which pauses between its slices.
  */
-export type RunMode = "direct-read" | "batch" | "sliced";
+export type RunMode = "batch" | "sliced";
 
 /** Whether the batch is one long unit, whose runs are sliced. */
 export function isLong({ units }: Pick<Batch, "units">): boolean {

@@ -66,7 +66,7 @@ export class RunPlacement {
   /** A script that touches an undeclared key of its first key's group runs at the group's home, which asks for all of it. */
   nameFor(key: RowName, unit: RunnableUnit): Name {
     const { owner, config: { msn }, clock } = this.parts;
-    const group = msn === 1 || this.mode === "direct-read" ? undefined : groupOf(key);
+    const group = msn === 1 ? undefined : groupOf(key);
     if (group === undefined) return key;
     const { keys, stay } = unit;
     if (group === this.#heated && keys[0] !== undefined && groupOf(keys[0]) === group) return group;

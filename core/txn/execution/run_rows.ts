@@ -45,8 +45,8 @@ export interface RunHooks {
   readonly caller: Caller;
   readonly mode: RunMode;
   readonly priority: number;
-  /** Of the current unit; undefined outside a batch. */
-  readonly age: number | undefined;
+  /** Of the current unit. */
+  readonly age: number;
   /** By the monotonic clock; undefined unless the run is sliced. */
   readonly beganMs: number | undefined;
   /** The run has no effects but expiries. */
@@ -95,17 +95,6 @@ export class RunRows extends UnitRows {
     super(run);
   }
 
-  /** The current unit has missed nothing, and the run has neither effects nor read anything uncommitted. */
-  get isSettled(): boolean {
-    return this.misses.length === 0 && this.overlay.size === 0 &&
-      (this.pendingLsn === 0 || this.pendingLsn <= this.parts.owner.committedLsn);
-  }
-
-  /** Its misses send no ask, recall or fetch, since nobody will wait for them. */
-  get #isQuiet(): boolean {
-    return this.run.mode === "direct-read";
-  }
-
   missCount(): number {
     return this.misses.length;
   }
@@ -137,7 +126,6 @@ export class RunRows extends UnitRows {
    * has not reached, and returns their claims. If it goes from one collection to the next, their pages are guessed too.
    */
   prefetch(declared: readonly RowName[]): KeyClaim[] {
-    if (this.#isQuiet) return [];
     const ahead = declared.flatMap((name) => this.#prefetchKey(name) ?? []);
     const missed = this.#pagesMissed;
     if (missed === undefined || declared.length < KEYS_PER_PAGE_MISS * missed.size) return ahead;
@@ -220,7 +208,7 @@ export class RunRows extends UnitRows {
   override asExpiry(space: number, key: string, work: () => void): void {
     // It waits for older pins as a write does. Otherwise a long read of a hash whose fields keep expiring would never end.
     const claim = { ...this.#claim(space, key, false), writes: true };
-    const isResolved = () => this.#acquire(claim);
+    const isResolved = () => this.access.acquire(claim, this.run.priority);
     if (claim.peek !== undefined) this.#borrow(claim);
     else if (!isResolved()) this.misses.push(isResolved);
     // The overlay must learn the sizes of the rows, or a full node would take the change for growth.
@@ -402,7 +390,7 @@ export class RunRows extends UnitRows {
       return fetches.poll(access.holder.of(claim.slot).rows, wanted);
     };
     this.misses.push(isResolved);
-    if (claim.holds && !this.#isQuiet) isResolved();
+    if (claim.holds) isResolved();
   }
 
   #missRemote(claim: KeyClaim, pollRows?: (rows: ForeignRows) => boolean): void {
@@ -422,11 +410,6 @@ export class RunRows extends UnitRows {
       return undefined;
     }
     return this.#claim(space, key, false).peek;
-  }
-
-  #acquire(claim: Claim): boolean {
-    const { access, run: { priority } } = this;
-    return this.#isQuiet ? access.allows(claim, priority) : access.acquire(claim, priority);
   }
 
   #tryRead(claim: KeyClaim, space: number, key: string, need: Need): AppendedRow | undefined {
@@ -462,7 +445,7 @@ export class RunRows extends UnitRows {
     if (isTooNew(this.run.limits, key) && this.slotOf(key) !== this.parts.owner.slot) throw tooNew();
     writes ||= this.run.reserves && this.run.caller.refusal("write", bytesFromBinary(key)) === undefined;
     const claim = this.#newClaim(space, key, hash, writes, known);
-    claim.holds = claim.peek !== undefined || this.#acquire(claim);
+    claim.holds = claim.peek !== undefined || this.access.acquire(claim, this.run.priority);
     if (known === undefined) this.claims.add(claim);
     else this.claims.replace(claim);
     this.#last = claim;

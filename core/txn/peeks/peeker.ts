@@ -1,11 +1,9 @@
 /** What a run needs in order to peek, and the peeks that need no validation. */
 
-import { Abort } from "../../keyspace/context.ts";
 import type { RowName } from "../../keyspace/rows.ts";
 import type { KeyClaim, Peek } from "../execution/claims.ts";
 import type { ForeignRows } from "../delegation/foreign_rows.ts";
-import type { NodeParts, SlotParts } from "../slot.ts";
-import { LocalPeek } from "./peek.ts";
+import type { NodeParts } from "../slot.ts";
 
 /** Decides which keys a run peeks at, and gets what its peeks miss. */
 export interface Peeker {
@@ -22,9 +20,6 @@ export interface Peeker {
 /** A read of more keys is long. It is not tried first, which would load them twice. */
 export const SHORT_KEYS_MAX = 4096;
 
-/** One instance: it is thrown often, and never shown. */
-const NOT_AT_HAND = new Abort("a key is not at hand");
-
 /** A reading of both clocks, made after the request had arrived. */
 export interface Moment {
   nowMs: number;
@@ -36,26 +31,4 @@ export function isCurrent(parts: NodeParts, key: RowName, slot: number, { nowMs,
   const owner = parts.ownership.owners.get(slot);
   return owner !== undefined && owner.canServeAt(nowMs, wallMs) && !owner.mustConfirm &&
     parts.isHome(owner, key);
-}
-
-/** For a unit that replies in its turn or not at all. It ends the unit at the first key that would make it wait. */
-export class CurrentPeeker implements Peeker {
-  /** @param at to be kept up to date by the caller */
-  constructor(private readonly parts: SlotParts, private readonly at: Moment) {}
-
-  peek(key: RowName, slot: number): Peek | undefined {
-    if (slot === this.parts.owner.slot) return undefined;
-    if (!isCurrent(this.parts, key, slot, this.at)) throw NOT_AT_HAND;
-    return new LocalPeek(this.parts, slot, true);
-  }
-
-  borrow(): void {}
-
-  carries(): boolean {
-    return false;
-  }
-
-  poll(): boolean {
-    return false;
-  }
 }

@@ -2,7 +2,8 @@
 
 import { type Mutant, mutantsOf } from "./mutant.ts";
 
-const SLOT = "txn/slot_transactions.ts";
+const READER = "txn/direct/reader.ts";
+const ROWS = "txn/direct/rows.ts";
 const STREAM = "node/redis/router_connection.ts";
 const STALE = "a deposed owner returns a stale value";
 const FORBIDDEN = "a user gets a key without the right to it";
@@ -10,8 +11,8 @@ const FORBIDDEN = "a user gets a key without the right to it";
 export const DIRECT_MUTANTS: readonly Mutant[] = mutantsOf("core", {
   test: "tests/unit/router/direct_test.ts",
 }, [
-  ["direct: a read needs no lease", SLOT, "!owner.canServeAt(nowMs, wallMs) || ", "", STALE],
-  ["direct: a read is not confirmed", SLOT, " || owner.mustConfirm", "", STALE],
+  ["direct: a read needs no lease", READER, "!owner.canServeAt(nowMs, wallMs) || ", "", STALE],
+  ["direct: a read is not confirmed", READER, " || owner.mustConfirm", "", STALE],
   [
     "direct: an open batch needs no lease",
     "txn/pending_batch.ts",
@@ -20,15 +21,31 @@ export const DIRECT_MUTANTS: readonly Mutant[] = mutantsOf("core", {
     STALE,
   ],
   [
-    "direct: a read shows what has not committed",
-    "txn/execution/run.ts",
-    "!rows.isSettled || !this.messages",
-    "!this.messages",
-    "a failover takes back what was read",
+    "direct: a read overtakes a write that has not committed",
+    ROWS,
+    "owner.appender.pending.lastOfRow(space, key, hash) !== undefined",
+    "false",
+    "a client misses a write that arrived before its read",
+  ],
+  [
+    "direct: an expiry is not logged",
+    ROWS,
+    "set = giveUp",
+    "set = () => {}",
+    "a key comes back after a failover",
+  ],
+  ["direct: a read needs no right", ROWS, "checkRight(reader, space, key, false);", "", FORBIDDEN],
+  ["direct: a read relies on the checks of the one before", ROWS, "this.#key = undefined;", "", STALE],
+  [
+    "direct: a read takes a delegated key",
+    ROWS,
+    "grantor.isEmpty ||",
+    "true ||",
+    "it misses the holder's write",
   ],
   [
     "direct: a read has the rights of the one before",
-    "txn/execution/run.ts",
+    READER,
     "caller === this.caller && ",
     "",
     FORBIDDEN,
@@ -77,8 +94,8 @@ export const DIRECT_MUTANTS: readonly Mutant[] = mutantsOf("core", {
   ],
   [
     "direct: the clock stands still",
-    "txn/execution/run.ts",
-    "this.rows.renew();",
+    ROWS,
+    "this.#clocks = undefined;",
     "",
     "an expired key is returned",
   ],

@@ -40,15 +40,18 @@ async function atOwner(config: Parameters<typeof world>[0] = { msn: 1 }) {
       return (text: string) => {
         const { promise, resolve } = Promise.withResolvers<string>();
         let reply: string | undefined;
-        lane.run({ calls: [text.split(" ")], multi: false, db: 0, protocol: 2 }, (result) => {
-          resolve(reply = result instanceof CommandError ? result.message : plain(result.replies[0]!));
+        const calls = text.split("; ").map((call) => call.split(" "));
+        lane.run({ calls, multi: calls.length > 1, db: 0, protocol: 2 }, (result) => {
+          resolve(
+            reply = result instanceof CommandError ? result.message : result.replies.map(plain).join(" "),
+          );
         }, { nowMs: ports.clock.monotonicMs(), isFollowed: false });
         return Object.assign(promise, { atOnce: reply });
       };
     };
     const send = connect();
     await base.run(send("get k"));
-    return { user, connect, send };
+    return { user, connect, send, lane: base.connect(router).lane };
   };
   await base.call("set k 1");
   const owner = node.program!.ownership.ownerAt(base.stage.cluster.slotOf("k"));
@@ -79,6 +82,35 @@ for (const msn of [1, 13]) {
     assertEquals([reads, owner.lastLsn - lastLsn], [1, 1]);
   });
 }
+
+Deno.test("a MULTI of reads and a WATCH complete at once", async () => {
+  const { send, lane, owner } = await atOwner();
+  assertEquals(send("get k; ttl k; exists none").atOnce, "1 -1 0");
+  assertEquals(send("get k; dbsize").atOnce, undefined);
+  let positions: number[] = [];
+  lane.watch(0, ["k", "none"], (result) => {
+    assert(!(result instanceof CommandError));
+    positions = result.map(({ position }) => position);
+  });
+  assertEquals(positions, [owner.committedLsn, owner.committedLsn]);
+});
+
+Deno.test("a read of a delegated key sees the holder's write", async () => {
+  const { send, run, call, stage } = await atOwner({ msn: 13 });
+  const { cluster } = stage;
+  const lower = [..."abcdefghijlmnopqrstuvwxyz"].find((key) => cluster.slotOf(key) < cluster.slotOf("k"))!;
+  for (let value = 2; value < 6; value++) await call(`mset ${lower} 0 k ${value}`);
+  assertEquals(await run(send("get k")), "5");
+});
+
+Deno.test("a read does not show a key gone before its expiry is logged", async () => {
+  const { send, run, owner } = await atOwner();
+  const row = { type: RowType.String, value: bytesFromBinary("old"), expiresAtMs: 1 };
+  const lsn = owner.appender.appendEffects(() => [{ space: 0, key: "k", row, expired: false }], false);
+  await run(new Promise<void>((done, failed) => owner.appender.whenCommitted(lsn, { done, failed })));
+  const reply = send("get k");
+  assertEquals([reply.atOnce, await run(reply)], [undefined, "nil"]);
+});
 
 Deno.test("a read shows no write that has not committed", async () => {
   const { send, connect, stage, isolate } = await atOwner();

@@ -1,0 +1,98 @@
+/** Runs short reads as they are parsed, without a batch. See "The direct path" in core/router/README.md. */
+
+import type { Context } from "../../keyspace/context.ts";
+import { isSteps, type Steps } from "../../keyspace/steps.ts";
+import type { Caller } from "../../platform/ports.ts";
+import type { Ring } from "../../ring/ring.ts";
+import type { RunnableUnit } from "../batch.ts";
+import type { Grantor } from "../delegation/grantor.ts";
+import { BATCH_FUEL, FUEL_PER_STEP } from "../execution/run_fuel.ts";
+import { limitsOf, RunMemory } from "../execution/run_memory.ts";
+import type { SlotParts } from "../slot.ts";
+import { DirectRows, giveUp } from "./rows.ts";
+
+/** Serves one user at one slot, under one ring. A read leaves nothing in it for the next one. */
+export class DirectReader {
+  readonly #ring: Ring | undefined;
+  readonly #rows: DirectRows;
+  readonly #memory: RunMemory;
+  readonly #context: Context & { nowMs: number };
+  readonly #replyBytesMax: number;
+  /** Of the current unit. */
+  #fuel = 0;
+
+  constructor(private readonly parts: SlotParts, grantor: Grantor, private readonly caller: Caller) {
+    this.#ring = parts.ownership.ring;
+    const following = this.#ring?.following;
+    const limits = limitsOf(parts);
+    const spend = (fuel: number, bytes = 0) => this.#spend(fuel, bytes);
+    const notify = (kind: string) => {
+      if (parts.subscribers().wants(kind)) giveUp();
+    };
+    this.#replyBytesMax = limits.replyBytesMax;
+    this.#memory = new RunMemory(parts.memoryGuard, limits.replyBytesMax);
+    this.#rows = new DirectRows(parts, grantor, {
+      caller,
+      isReadOnly: true,
+      limits,
+      following,
+      notify,
+      spend,
+    });
+    this.#context = {
+      rows: this.#rows,
+      limits,
+      following,
+      nowMs: 0,
+      random: () => parts.random.number(),
+      spend,
+      spent: () => this.#fuel,
+      publish: giveUp,
+      notify,
+      retryAfter: giveUp,
+    };
+  }
+
+  /** Whether it has this caller's rights, and the present limits. */
+  serves(caller: Caller): boolean {
+    return caller === this.caller && this.#ring === this.parts.ownership.ring;
+  }
+
+  /**
+   * The unit's result, if that may be returned at once. Otherwise nothing was done.
+   *
+   * @param nowMs by the monotonic clock, read after the unit had arrived
+   */
+  read(unit: RunnableUnit, nowMs: number): Uint8Array | undefined {
+    const { owner, clock, engine } = this.parts;
+    const wallMs = clock.wallMs();
+    if (!owner.canServeAt(nowMs, wallMs) || owner.mustConfirm) return undefined;
+    this.#fuel = 0;
+    this.#context.nowMs = Math.floor(wallMs);
+    this.#memory.beginUnit(unit);
+    this.#rows.beginUnit(nowMs, wallMs, unit.onlyInspects?.() !== true);
+    engine.victims.tick(nowMs);
+    try {
+      const result = unit.run(this.#context, this.caller);
+      const reply = isSteps(result) ? this.#finish(result) : result;
+      const fits = reply.length <= this.#replyBytesMax && this.#memory.admitsReply(reply.length, 0);
+      return fits ? reply : undefined;
+    } catch {
+      // In a batch it will get its refusal, or what it lacks.
+      return undefined;
+    }
+  }
+
+  #finish(steps: Steps<Uint8Array>): Uint8Array {
+    for (;;) {
+      const step = steps.next();
+      if (step.done) return step.value;
+      this.#spend(FUEL_PER_STEP, 0);
+    }
+  }
+
+  #spend(fuel: number, bytes: number): void {
+    this.#fuel += fuel;
+    if (this.#fuel > BATCH_FUEL || !this.#memory.admitsWork(this.#fuel, bytes)) giveUp();
+  }
+}

@@ -1,0 +1,155 @@
+/** The committed rows of the slots that this node serves, for a read that replies in its turn or not at all. */
+
+import { Abort, type ClockReading, type Context } from "../../keyspace/context.ts";
+import { type KeyUse, rowName, RowType, Space } from "../../keyspace/rows.ts";
+import type { Caller } from "../../platform/ports.ts";
+import { fnv1a32Binary, slotOf } from "../../ring/keys.ts";
+import type { Entry } from "../../storage/entries/entries.ts";
+import type { Grantor } from "../delegation/grantor.ts";
+import { readingOf } from "../delegation/grantor_clock.ts";
+import { checkRight, isTooNew, isValid } from "../execution/key_checks.ts";
+import { isCurrent, type Moment } from "../peeks/peeker.ts";
+import { isFileFree, type SlotParts } from "../slot.ts";
+import { type FoundRow, type RowPart, UnitRows } from "../unit_rows.ts";
+
+/** One instance: it is thrown often, and never shown. */
+const NEEDS_BATCH = new Abort("the read needs a batch");
+const NO_BYTES = new Uint8Array(0);
+
+/** Ends a direct read. It has done nothing, and its front end sends it in a batch. */
+export function giveUp(): never {
+  throw NEEDS_BATCH;
+}
+
+/** What the rows need of their reader. */
+export interface Reading extends Pick<Context, "limits" | "following" | "notify" | "spend"> {
+  readonly caller: Caller;
+  readonly isReadOnly: true;
+}
+
+/** It has no claims, no overlay and no misses. It gives up at any effect, such as an expiry, and wherever it would have to wait. */
+export class DirectRows extends UnitRows {
+  /** When the current unit had arrived. */
+  readonly #at: Moment = { nowMs: Infinity, wallMs: Infinity };
+  /** Whether the current unit counts as a use of its keys. */
+  #isUse = false;
+  /** The key that the current unit has checked last. Most accesses repeat it. */
+  #key: string | undefined;
+  #space = 0;
+  #hash = 0;
+  #slot = 0;
+  /** By slot. A clock stands still during a unit. */
+  #clocks: Map<number, { readonly offsetMs: number; readonly reading: ClockReading }> | undefined;
+
+  constructor(
+    private readonly parts: SlotParts,
+    private readonly grantor: Grantor,
+    private readonly reader: Reading,
+  ) {
+    super(reader);
+  }
+
+  /** The caller has checked the lease of its own slot at this time. */
+  beginUnit(nowMs: number, wallMs: number, isUse: boolean): void {
+    this.#at.nowMs = nowMs;
+    this.#at.wallMs = wallMs;
+    this.#isUse = isUse;
+    this.#key = undefined;
+    this.#clocks = undefined;
+  }
+
+  missCount(): number {
+    return 0;
+  }
+
+  readPage(space: number, key: string, page: string): Uint8Array | undefined {
+    this.#check(space, key);
+    return this.#entry(Space.Pages, page, fnv1a32Binary(page))?.value;
+  }
+
+  position(space: number, key: string): number {
+    this.keyRow(space, key, "head");
+    return isValid(key) ? this.parts.engine.slot(this.slotOf(key)).committedLsn : 0;
+  }
+
+  isUnchangedSince(space: number, key: string, position: number): boolean {
+    return this.keyRow(space, key, "head").changedLsn <= position;
+  }
+
+  readonly databases = giveUp;
+  readonly version = giveUp;
+  protected readonly slotToWrite = giveUp;
+  protected readonly written = giveUp;
+  protected readonly set = giveUp;
+
+  protected find(space: number, key: string, part: RowPart): FoundRow {
+    const { engine } = this.parts;
+    this.#check(space, key);
+    const info = part === "head" ? engine.rowInfo(this.#slot, space, key, this.#hash) : undefined;
+    const entry = info?.type === RowType.String
+      ? { value: NO_BYTES, version: info.version, expiresAtMs: info.expiresAtMs, type: info.type }
+      : this.#entry(space, key, this.#hash);
+    const row = entry && { type: entry.type, value: entry.value, expiresAtMs: entry.expiresAtMs };
+    return { row, changedLsn: entry?.version ?? engine.changedLsn(this.#slot, space, key, this.#hash) };
+  }
+
+  protected slotOf(key: string): number {
+    return key === this.#key ? this.#slot : slotOf(fnv1a32Binary(key), this.parts.config.msn);
+  }
+
+  protected reading(space: number, key: string): ClockReading {
+    this.#check(space, key);
+    return this.#clockOf(this.#slot).reading;
+  }
+
+  protected offsetMs(slot: number): number {
+    return this.#clockOf(slot).offsetMs;
+  }
+
+  protected storedUse(space: number, key: string): KeyUse | undefined {
+    return this.parts.engine.victims.useOf(this.slotOf(key), space, key);
+  }
+
+  #clockOf(slot: number): { readonly offsetMs: number; readonly reading: ClockReading } {
+    const known = this.#clocks?.get(slot);
+    if (known !== undefined) return known;
+    const offsetMs = this.parts.ownership.clocks.offsetMs(slot);
+    const clock = { offsetMs, reading: readingOf(this.parts, slot, offsetMs) };
+    (this.#clocks ??= new Map()).set(slot, clock);
+    return clock;
+  }
+
+  /** Checks the user's right, and that this node has the key's latest state. */
+  #check(space: number, key: string): void {
+    if (key === this.#key && space === this.#space) return;
+    const { parts, reader } = this;
+    const hash = fnv1a32Binary(key);
+    const slot = slotOf(hash, parts.config.msn);
+    checkRight(reader, space, key, false);
+    const isAtHand = slot === parts.owner.slot
+      ? this.#isSettledHere(space, key, hash)
+      : isCurrent(parts, rowName(space, key), slot, this.#at);
+    if (!isAtHand || isTooNew(reader.limits, key)) giveUp();
+    if (this.#isUse) parts.engine.victims.touch(slot, space, key, hash);
+    this.#key = key;
+    this.#space = space;
+    this.#hash = hash;
+    this.#slot = slot;
+  }
+
+  /** As in Redis, a read sees a write that has arrived before it, even if that has no reply yet. So it waits for the commit. */
+  #isSettledHere(space: number, key: string, hash: number): boolean {
+    const { grantor, parts: { owner } } = this;
+    if (owner.appender.pending.lastOfRow(space, key, hash) !== undefined) return false;
+    return grantor.isEmpty || grantor.delegationOf(rowName(space, key)) === undefined;
+  }
+
+  /** A row in the slot of the key that was checked last. */
+  #entry(space: number, key: string, hash: number): Entry | undefined {
+    const { engine } = this.parts;
+    if (engine.cold.find(this.#slot, space, key) >= 0 || !isFileFree(engine, key, "read", hash)) giveUp();
+    const entry = engine.readRow(this.#slot, space, key, hash);
+    this.reader.spend(2 + ((entry?.value.length ?? 0) >> 11));
+    return entry;
+  }
+}
