@@ -1,6 +1,6 @@
 /** The replies of one connection: put in the order of its requests, and written as fast as the client reads. */
 
-import { newBytes } from "../platform/bytes.ts";
+import { joined } from "../platform/bytes.ts";
 import type { ByteStream } from "../platform/sockets.ts";
 
 /** Small replies are joined into writes of this size, and large ones are cut. So `drained` shows a client's progress. */
@@ -180,14 +180,3 @@ export class Output {
 
 /** The reply of a command that has none. */
 export const NO_BYTES: Uint8Array = new Uint8Array(0);
-
-/** The parts, one after the other. */
-export function joined(parts: readonly Uint8Array[]): Uint8Array {
-  const whole = newBytes(parts.reduce((sum, part) => sum + part.length, 0));
-  let at = 0;
-  for (const part of parts) {
-    whole.set(part, at);
-    at += part.length;
-  }
-  return whole;
-}

@@ -91,6 +91,17 @@ export function copyOf(bytes: Uint8Array): Uint8Array {
   return copy;
 }
 
+/** The parts, one after the other. */
+export function joined(parts: readonly Uint8Array[]): Uint8Array {
+  const whole = newBytes(parts.reduce((sum, part) => sum + part.length, 0));
+  let at = 0;
+  for (const part of parts) {
+    whole.set(part, at);
+    at += part.length;
+  }
+  return whole;
+}
+
 /** The text in UTF-8. Most text is ASCII, and so takes one byte per character. */
 export function bytesFromText(text: string): Uint8Array {
   const { length } = text;

@@ -1,14 +1,13 @@
 /** The commands on whole databases. They go slot by slot, so they do not see or change the keys of one moment. */
 
 import type { CommandContext } from "../command.ts";
-import { joined } from "../output.ts";
 import { Encoded, type SessionCommand } from "../session.ts";
 import { atEveryOwner, type SlotCursor } from "../../client/owners.ts";
 import type { Args } from "../../keyspace/redis/command.ts";
 import { checkFlushMode, DATABASE_SPECS, POSITIONS, SAMPLE_KEYS } from "../../keyspace/redis/databases.ts";
 import { parseCursor, parseScanOptions } from "../../keyspace/redis/members/scan.ts";
 import { CommandError, encodeReply, OK, type Reply } from "../../keyspace/redis/reply.ts";
-import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
+import { bytesFromBinary, joined, readBinary } from "../../platform/bytes.ts";
 import { KvError, messageOf, readOnlyText } from "../../platform/errors.ts";
 import { sealedError } from "../../ring/archiving.ts";
 import { fnv1a32, slotOf } from "../../ring/keys.ts";

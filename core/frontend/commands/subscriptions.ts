@@ -2,7 +2,7 @@
 
 import type { Topic } from "../../router/backend.ts";
 import { sizeText } from "../limits.ts";
-import { joined } from "../output.ts";
+import { joined } from "../../platform/bytes.ts";
 import { type ClientSession, completed, Encoded, type SessionCommand } from "../session.ts";
 import type { Args } from "../../keyspace/redis/command.ts";
 import { CommandError, encodeReply } from "../../keyspace/redis/reply.ts";

@@ -8,7 +8,6 @@ import type { Prepared } from "../command.ts";
 import { Observer } from "../diagnosis/observer.ts";
 import { encodeError, errorText } from "../errors.ts";
 import { sizeText } from "../limits.ts";
-import { joined } from "../output.ts";
 import { countError } from "../refusals.ts";
 import { Texts } from "../script_texts.ts";
 import {
@@ -21,7 +20,7 @@ import {
 } from "../session.ts";
 import type { Args } from "../../keyspace/redis/command.ts";
 import { CommandError, encodeReply, NULL_ARRAY, OK, type Reply } from "../../keyspace/redis/reply.ts";
-import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
+import { bytesFromBinary, joined, readBinary } from "../../platform/bytes.ts";
 import type { KeyPosition } from "../../../proto/gen/kv/v1/redis.ts";
 import { TURN_COMMANDS } from "../../keyspace/redis/unit.ts";
 

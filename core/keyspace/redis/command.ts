@@ -4,6 +4,7 @@ import type { Denial } from "./denial.ts";
 import { Abort, type Context } from "../context.ts";
 import type { RowType } from "../rows.ts";
 import type { Steps } from "../steps.ts";
+import type { RangeReply } from "./range_reply.ts";
 import type { Protocol, Reply } from "./reply.ts";
 import type { Trace } from "./trace.ts";
 import type { Relayed, Renames } from "../../../proto/gen/kv/v1/redis.ts";
@@ -110,9 +111,12 @@ export interface CommandSpec {
   readonly subcommands?: ReadonlyMap<string, { readonly arity: number; readonly usage?: string }>;
 }
 
+/** What the function of a command returns. */
+export type Begun = Reply | RangeReply | Blocked | Steps<Reply | Blocked>;
+
 export interface RedisCommand extends CommandSpec {
   /** The arity has been checked. Throws `CommandError` for an error reply. One that may take long returns steps. */
-  readonly run: (session: Session, args: Args) => Reply | Blocked | Steps<Reply | Blocked>;
+  readonly run: (session: Session, args: Args) => Begun;
   /** Whether the script that this call has just run declares `allow-oom`. */
   readonly allowsOom?: (args: Args) => boolean;
   /** Defined exactly if it has the flag `blocking`. */

@@ -2,6 +2,9 @@
 
 import { CommandError } from "./reply.ts";
 
+/** One instance: some programs probe types by it, and making an error costs several commands. */
+const WRONG_TYPE = new CommandError("WRONGTYPE Operation against a key holding the wrong kind of value");
+
 /** An unknown option, or options that exclude each other. */
 export function syntaxError(): CommandError {
   return new CommandError("ERR syntax error");
@@ -9,7 +12,7 @@ export function syntaxError(): CommandError {
 
 /** The key has another type than the command works on. */
 export function wrongType(): CommandError {
-  return new CommandError("WRONGTYPE Operation against a key holding the wrong kind of value");
+  return WRONG_TYPE;
 }
 
 /** The command needs a key that does not exist. */

@@ -92,6 +92,9 @@ export function formatDouble(value: number): string {
   if (value < 0) return `-${formatDouble(-value)}`;
   if (value === Infinity) return "inf";
   if (Number.isInteger(value) && value <= 2 ** 62) return String(BigInt(value));
+  const plain = String(value);
+  // Most scores have few decimals, and then the notations agree.
+  if (value >= 1e-3 && value < 2 ** 53 && plain.length - plain.indexOf(".") <= 7) return plain;
   const scientific = value.toExponential();
   const [mantissa = "", power] = scientific.split("e");
   const digits = mantissa.replace(".", "");

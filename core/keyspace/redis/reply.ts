@@ -1,6 +1,6 @@
 /** The replies of Redis commands as values, and their encoding in RESP2 and RESP3. */
 
-import { bytesFromBinary, newBytes, readBinary, writeBinary } from "../../platform/bytes.ts";
+import { bytesFromBinary, copyOf, joined, newBytes, readBinary, writeBinary } from "../../platform/bytes.ts";
 import { TEXT_BYTES_MAX } from "../../platform/limits.ts";
 import { checkReplyBytes, type Context } from "../context.ts";
 import type { Steps } from "../steps.ts";
@@ -19,9 +19,11 @@ export type Tagged =
   | { readonly type: "map" | "set" | "push"; readonly items: readonly Reply[] }
   | { readonly type: "null-array" };
 
-/** One step of encoding ends after so many items or bytes. */
-const PART_ITEMS = 1024;
-const PART_BYTES = 64 << 10;
+/** One step of encoding ends after so many items, or when this buffer is full. It holds nothing between steps. */
+const PART_ITEMS = 4096;
+const part = new Uint8Array(128 << 10);
+/** The position after a reply that does not fit into `part`. */
+const OVERFLOW = part.length + 1;
 
 const CR = 13;
 const LF = 10;
@@ -45,34 +47,45 @@ export class CommandError extends Error {
 /** The reply in the protocol's bytes. */
 export function encodeReply(reply: Reply, protocol: Protocol): Uint8Array {
   if (reply === OK) return OK_BYTES;
-  if (!(reply instanceof Uint8Array)) return bytesFromBinary(textOf(reply, protocol));
-  const bytes = newBytes(bulkBytes(reply.length));
-  writeBulk(reply, bytes, 0);
-  return bytes;
+  if (isBulk(reply)) {
+    const bytes = newBytes(bulkBytes(reply.length));
+    writeBulk(reply, bytes, 0);
+    return bytes;
+  }
+  if (itemsOf(reply) === undefined) return bytesFromBinary(textOf(reply, protocol));
+  return encodePlain(reply, protocol) ?? joined([...partsOf(reply, protocol)].map(({ bytes }) => bytes));
 }
 
-/** Like {@link encodeReply}; undefined for an aggregate, unless that is short and has only bulk strings and nulls. */
+/** Like {@link encodeReply}; undefined for an aggregate that takes several steps. */
 export function encodePlain(reply: Reply, protocol: Protocol): Uint8Array | undefined {
   const items = itemsOf(reply);
   if (items === undefined) return encodeReply(reply, protocol);
-  if (items.length > PART_ITEMS || !items.every(isBulk)) return undefined;
-  const head = headOf(reply, protocol);
-  const nil = textOf(null, protocol);
-  let length = head.length;
-  let at = head.length;
-  for (const item of items) length += item === null ? nil.length : bulkBytes(item.length);
-  if (length > PART_BYTES) return undefined;
-  const bytes = newBytes(length);
-  writeBinary(head, bytes, 0);
-  for (const item of items) {
-    if (item === null) writeBinary(nil, bytes, at);
-    at = item === null ? at + nil.length : writeBulk(item, bytes, at);
-  }
-  return bytes;
+  const end = items.length > PART_ITEMS ? OVERFLOW : writeWhole(reply, protocol, 0);
+  return end === OVERFLOW ? undefined : copyOf(part.subarray(0, end));
 }
 
-function isBulk(reply: Reply): reply is string | Uint8Array | null {
-  return reply === null || typeof reply === "string" || reply instanceof Uint8Array;
+/** Writes to `part`, and returns the end. */
+function writeWhole(reply: Reply, protocol: Protocol, at: number): number {
+  at = writeOwn(reply, protocol, at);
+  const items = itemsOf(reply);
+  if (items === undefined) return at;
+  for (let i = 0; i < items.length && at !== OVERFLOW; i++) at = writeWhole(items[i]!, protocol, at);
+  return at;
+}
+
+/** Like {@link writeWhole}, without the items of an aggregate. */
+function writeOwn(reply: Reply, protocol: Protocol, at: number): number {
+  if (isBulk(reply)) {
+    return at + bulkBytes(reply.length) > part.length ? OVERFLOW : writeBulk(reply, part, at);
+  }
+  const text = textOf(reply, protocol);
+  if (at + text.length > part.length) return OVERFLOW;
+  writeBinary(text, part, at);
+  return at + text.length;
+}
+
+function isBulk(reply: Reply): reply is string | Uint8Array {
+  return typeof reply === "string" || reply instanceof Uint8Array;
 }
 
 function digitsOf(length: number): number {
@@ -81,22 +94,29 @@ function digitsOf(length: number): number {
   return digits;
 }
 
-function bulkBytes(length: number): number {
+/** What a bulk string of this length takes. */
+export function bulkBytes(length: number): number {
   return "$\r\n\r\n".length + digitsOf(length) + length;
 }
 
-/** Returns its end. */
-function writeBulk(content: string | Uint8Array, into: Uint8Array, at: number): number {
-  const { length } = content;
+/** Writes all of a bulk string but its content. Returns where that belongs; the string ends two bytes behind it. */
+export function frameBulk(length: number, into: Uint8Array, at: number): number {
   const from = at + digitsOf(length) + 3;
   const to = from + length;
   into[at] = DOLLAR;
   for (let i = from - 3, rest = length; i > at; i--, rest = rest / 10 | 0) into[i] = ZERO + rest % 10;
   into[from - 2] = into[to] = CR;
   into[from - 1] = into[to + 1] = LF;
+  return from;
+}
+
+/** Returns its end. */
+function writeBulk(content: string | Uint8Array, into: Uint8Array, at: number): number {
+  const { length } = content;
+  const from = frameBulk(length, into, at);
   if (typeof content === "string") writeBinary(content, into, from);
   else into.set(content, from);
-  return to + 2;
+  return from + length + 2;
 }
 
 /** A binary string, or what stands for one that would be too long. */
@@ -160,41 +180,57 @@ export function* encodeInSteps(
   bytesBefore: number,
 ): Steps<Uint8Array> {
   const parts: Uint8Array[] = [];
-  const open: Iterator<Reply>[] = [[reply].values()];
-  let text = "";
-  let count = 0;
-  let bytes = 0;
-  while (open.length > 0) {
-    const next = open.at(-1)!.next();
-    const items = next.done ? void open.pop() : itemsOf(next.value);
-    if (items !== undefined) open.push(items.values());
-    if (!next.done) text += items === undefined ? textOf(next.value, protocol) : headOf(next.value, protocol);
-    if (++count < PART_ITEMS && text.length < PART_BYTES) continue;
-    checkReplyBytes(context, bytesBefore + (bytes += text.length));
-    context.spend((count >> 3) + (text.length >> 9));
-    parts.push(bytesFromBinary(text));
-    text = "";
-    count = 0;
+  let total = bytesBefore;
+  for (const { bytes, items } of partsOf(reply, protocol)) {
+    total += bytes.length;
+    checkReplyBytes(context, total);
+    context.spend((items >> 3) + (bytes.length >> 9));
+    parts.push(bytes);
     yield;
   }
-  if (parts.length === 0) return bytesFromBinary(text);
-  const whole = new Uint8Array(bytes + text.length);
-  [...parts, bytesFromBinary(text)].reduce((at, part) => {
-    whole.set(part, at);
-    return at + part.length;
-  }, 0);
-  return whole;
+  return joined(parts);
 }
 
-function textOf(reply: Reply, protocol: Protocol): string {
+/** The encoded reply in parts, each with the number of its items. */
+function* partsOf(reply: Reply, protocol: Protocol): Generator<{ bytes: Uint8Array; items: number }, void> {
+  const open: { readonly items: readonly Reply[]; next: number }[] = [{ items: [reply], next: 0 }];
+  let at = 0;
+  let count = 0;
+  while (open.length > 0) {
+    const aggregate = open.at(-1)!;
+    if (aggregate.next === aggregate.items.length) {
+      open.pop();
+      continue;
+    }
+    const item = aggregate.items[aggregate.next]!;
+    const end = count === PART_ITEMS ? OVERFLOW : writeOwn(item, protocol, at);
+    if (end !== OVERFLOW) {
+      const items = itemsOf(item);
+      if (items !== undefined) open.push({ items, next: 0 });
+      aggregate.next++;
+      at = end;
+      count++;
+    } else if (at > 0) {
+      yield { bytes: part.slice(0, at), items: count };
+      at = 0;
+      count = 0;
+    } else {
+      yield { bytes: encodeReply(item, protocol), items: 1 };
+      aggregate.next++;
+    }
+  }
+  yield { bytes: part.slice(0, at), items: count };
+}
+
+/** Of an aggregate, only the first line. */
+function textOf(reply: Exclude<Reply, Uint8Array>, protocol: Protocol): string {
   if (typeof reply === "string") return `$${reply.length}\r\n${reply}\r\n`;
   if (typeof reply === "number" || typeof reply === "bigint") return `:${reply}\r\n`;
   if (typeof reply === "boolean") {
     return protocol === 3 ? `#${reply ? "t" : "f"}\r\n` : `:${Number(reply)}\r\n`;
   }
   if (reply === null) return protocol === 3 ? "_\r\n" : "$-1\r\n";
-  if (reply instanceof Uint8Array) return textOf(readBinary(reply), protocol);
-  if (!("type" in reply)) return aggregate(reply, reply, protocol);
+  if (!("type" in reply)) return headOf("array", reply.length, protocol);
   switch (reply.type) {
     case "status":
     case "error":
@@ -212,27 +248,20 @@ function textOf(reply: Reply, protocol: Protocol): string {
     case "null-array":
       return protocol === 3 ? "_\r\n" : "*-1\r\n";
     default:
-      return aggregate(reply, reply.items, protocol);
+      return headOf(reply.type, reply.items.length, protocol);
   }
 }
 
-const MARKS = { map: "%", set: "~", push: ">" } as const;
-
-function aggregate(reply: Reply, items: readonly Reply[], protocol: Protocol): string {
-  let text = headOf(reply, protocol);
-  for (const item of items) text += textOf(item, protocol);
-  return text;
-}
+const MARKS = { array: "*", map: "%", set: "~", push: ">" } as const;
 
 /** Undefined unless the reply is an aggregate. */
 function itemsOf(reply: Reply): readonly Reply[] | undefined {
-  if (typeof reply !== "object" || reply === null) return undefined;
+  if (typeof reply !== "object" || reply === null || reply instanceof Uint8Array) return undefined;
   return Array.isArray(reply) ? reply : "items" in reply ? reply.items : undefined;
 }
 
 /** The first line of an aggregate. */
-function headOf(reply: Reply, protocol: Protocol): string {
-  if (protocol === 2 || Array.isArray(reply)) return `*${itemsOf(reply)!.length}\r\n`;
-  const { type, items } = reply as Extract<Tagged, { items: unknown }>;
-  return `${MARKS[type]}${type === "map" ? items.length / 2 : items.length}\r\n`;
+export function headOf(type: keyof typeof MARKS, items: number, protocol: Protocol): string {
+  if (protocol === 2) return `*${items}\r\n`;
+  return `${MARKS[type]}${type === "map" ? items / 2 : items}\r\n`;
 }

@@ -3,10 +3,18 @@
 import { denialText } from "./denial.ts";
 import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
 import { STRING_BYTES_MAX } from "../../platform/limits.ts";
-import { checkReplyBytes, type Context, PageMissing, Refusal, type Rows } from "../context.ts";
+import {
+  checkReplyBytes,
+  type Context,
+  PageMissing,
+  Refusal,
+  type Rows,
+  unlessPageMissing,
+} from "../context.ts";
 import { finished, isSteps, type Steps } from "../steps.ts";
 import {
   type Args,
+  type Begun,
   Blocked,
   type CallRights,
   type CommandSpec,
@@ -15,13 +23,14 @@ import {
   type Session,
   titleOf,
 } from "./command.ts";
+import { RangeReply } from "./range_reply.ts";
 import { CommandError, encodeInSteps, encodePlain, type Protocol, type Reply } from "./reply.ts";
 import { commandNamed } from "./table.ts";
 import { Trace } from "./trace.ts";
 import type { Completion, RedisUnit } from "../../../proto/gen/kv/v1/redis.ts";
 
-type Begun = Reply | Blocked | Steps<Reply | Blocked>;
-
+/** The reply of a trial, which nobody sees. */
+const TRIAL_BYTES = new Uint8Array(0);
 const NO_SCRIPTS: readonly string[] = [];
 
 /** The session of one run. */
@@ -71,7 +80,7 @@ function callNested(session: Session, args: Args): Reply {
   } catch (error) {
     if (!(error instanceof PageMissing)) throw error;
     error.hideKey();
-    return nested(finished(begin(session, args, errorOrTrialReply))) ?? "0";
+    return nested(runWhole(session, args, errorOrTrialReply)) ?? "0";
   }
 }
 
@@ -81,7 +90,17 @@ function nested(result: Reply | Blocked): Reply {
 
 /** Runs one command without a pause. An error of the command becomes its reply. */
 export function dispatch(session: Session, args: Args): Reply | Blocked {
-  return finished(begin(session, args, errorReply));
+  return runWhole(session, args, errorReply);
+}
+
+function runWhole(session: Session, args: Args, replyTo: typeof errorReply): Reply | Blocked {
+  const begun = begin(session, args, replyTo);
+  if (!(begun instanceof RangeReply)) return finished(begun);
+  try {
+    return begun.toReply();
+  } catch (error) {
+    return replyTo(error);
+  }
 }
 
 function begin(session: Session, args: Args, replyTo: typeof errorReply): Begun {
@@ -152,7 +171,8 @@ export function runUnit(
   }
   if (calls.length === 0) return completionOf(session, []);
   const first = begin(session, calls[0]!, errorOrTrialReply);
-  const isOnly = calls.length === 1 && !isSteps(first) && !(first instanceof Blocked);
+  const isOnly = calls.length === 1 && !isSteps(first) && !(first instanceof Blocked) &&
+    !(first instanceof RangeReply);
   const plain = isOnly ? encodePlain(first, protocol) : undefined;
   return plain === undefined ? completeCalls(session, unit, calls, first) : completionOf(session, [plain]);
 }
@@ -200,7 +220,7 @@ function* completeCalls(
     if (session.trace !== undefined) session.trace.index = i;
     const begun = i === 0 ? first : begin(session, calls[i]!, errorOrTrialReply);
     const result = isSteps(begun) ? yield* begun : begun;
-    const reply = unit.multi ? nested(result) : result;
+    const reply = unit.multi && result instanceof Blocked ? result.nestedReply : result;
     if (reply instanceof Blocked) {
       const keys = reply.keys.map((key) => (
         { db: session.db, key: bytesFromBinary(key), position: rows.position(session.db, key) }
@@ -213,8 +233,10 @@ function* completeCalls(
       };
     }
     const sent = reply instanceof Blocked ? reply.timeoutReply : reply;
-    const encoded = encodePlain(sent, protocol) ??
-      (yield* encodeInSteps(sent, protocol, session, replyBytes));
+    const encoded = sent instanceof RangeReply
+      ? (yield* unlessPageMissing(() => sent.encode(protocol, session, replyBytes))) ?? TRIAL_BYTES
+      : encodePlain(sent, protocol) ??
+        (yield* encodeInSteps(sent, protocol, session, replyBytes));
     replies.push(encoded);
     session.spend(encoded.length >> 11);
     checkReplyBytes(session, replyBytes += encoded.length);

@@ -7,6 +7,7 @@ import type { Args, RedisCommand, Session } from "./command.ts";
 import { syntaxError } from "./errors.ts";
 import { countedKeys } from "./multi_pop.ts";
 import { INT64_MAX, int64Of, parseCount, parseIntegerIn } from "./numbers.ts";
+import { RangeReply } from "./range_reply.ts";
 import { CommandError, type Reply } from "./reply.ts";
 import { MemberMap } from "./members/collection.ts";
 import { distinctRanks, randomMembers } from "./members/random.ts";
@@ -15,6 +16,8 @@ import { OptionCursor } from "./options.ts";
 
 /** Redis keeps a set of up to this many integers in ascending order, and programs have come to rely on that. */
 const ORDERED_INTEGERS_MAX = 512;
+/** Looking one member up costs about as much as walking past so many. */
+const LOOKUP_COST = 6;
 
 const asMembers = (names: readonly string[]) => names.map((name) => ({ name, value: "" }));
 const open = (session: Session, key: string) => MemberMap.open(session, key, RowType.Set);
@@ -32,7 +35,13 @@ export function isIntegerSet(size: number, names: Iterable<string>): boolean {
 /** The members in the order of a reply. */
 export function inReplyOrder(names: string[]): string[] {
   if (!isIntegerSet(names.length, names)) return names;
-  return names.sort((a, b) => Number(a) - Number(b) || Number(BigInt(a) - BigInt(b)));
+  // A typed array sorts without a callback, and each integer has only one spelling.
+  const numbers = new Float64Array(names.map(Number));
+  if (!numbers.every(Number.isSafeInteger)) {
+    return Array.from(BigInt64Array.from(names, BigInt).sort(), String);
+  }
+  numbers.sort();
+  return names.map((_, i) => String(numbers[i]));
 }
 
 function setReply(names: string[]): Reply {
@@ -70,8 +79,16 @@ function smismember(session: Session, args: Args): Steps<Reply> {
   return collected(args.values().drop(2).map((name) => Number(set.has(name))));
 }
 
-function* smembers(session: Session, args: Args): Steps<Reply> {
-  return setReply(yield* open(session, args[1]!).names());
+function smembers(session: Session, args: Args): RangeReply | Steps<Reply> {
+  const set = open(session, args[1]!);
+  const mayNeedSorting = set.size > 1 && set.size <= ORDERED_INTEGERS_MAX &&
+    int64Of(set.at(0).name) !== undefined;
+  if (mayNeedSorting) return sortedMembers(set);
+  return new RangeReply("set", set.leafRanges(), { keyFrom: set.nameFrom, hasValue: false });
+}
+
+function* sortedMembers(set: MemberMap): Steps<Reply> {
+  return setReply(yield* set.names());
 }
 
 function* spop(session: Session, args: Args): Steps<Reply> {
@@ -88,42 +105,60 @@ function* spop(session: Session, args: Args): Steps<Reply> {
   return args.length === 3 ? setReply(names) : names[0] ?? null;
 }
 
-/** Walks the smallest set, so the sizes of the others hardly count. */
-function* intersection(sets: readonly MemberMap[], limit = Infinity): Steps<string[]> {
-  const [smallest, ...others] = sets.toSorted((a, b) => a.size - b.size);
-  const names: string[] = [];
-  for (const { name } of smallest!) {
-    if (others.every((set) => set.has(name)) && names.push(name) >= limit) break;
+/** Calls `take` with each of the names that the set has. It walks the set or looks the names up, whichever is cheaper. */
+function* forEachCommon(
+  names: ReadonlySet<string>,
+  set: MemberMap,
+  take: (name: string) => void,
+): Steps<void> {
+  if (set.size <= LOOKUP_COST * names.size) {
+    return yield* set.forEachName((name) => names.has(name) && take(name));
+  }
+  for (const name of names) {
+    if (set.has(name)) take(name);
     yield;
   }
+}
+
+function* namesOfAll(sets: readonly MemberMap[]): Steps<Set<string>> {
+  const names = new Set<string>();
+  for (const set of sets) yield* set.forEachName((name) => names.add(name));
   return names;
 }
 
-function* union(sets: readonly MemberMap[]): Steps<string[]> {
-  const names = new Set<string>();
-  for (const set of sets) {
-    for (const { name } of set) {
-      names.add(name);
-      yield;
-    }
+/** Begins with the smallest set, so the sizes of the others hardly count. */
+function* intersection(sets: readonly MemberMap[]): Steps<string[]> {
+  const [smallest, ...others] = sets.toSorted((a, b) => a.size - b.size);
+  let names = yield* namesOfAll([smallest!]);
+  const all = names;
+  for (const set of others) {
+    const common = new Set<string>();
+    yield* forEachCommon(names, set, (name) => common.add(name));
+    names = common;
   }
-  return [...names];
+  // As in Redis, a small set gives the result its order.
+  return smallest!.isListed ? [...all].filter((name) => names.has(name)) : [...names];
 }
 
-/** For each further set, walks it or what remains of the first, whichever is smaller. */
-function* difference([first, ...others]: readonly MemberMap[]): Steps<string[]> {
-  const names = new Set<string>();
-  for (const { name } of first!) {
-    names.add(name);
+/** The size of the intersection. It reads no further than the limit needs. */
+function* countCommon(sets: readonly MemberMap[], limit: number): Steps<number> {
+  const [smallest, ...others] = sets.toSorted((a, b) => a.size - b.size);
+  if (limit >= smallest!.size) return (yield* intersection(sets)).length;
+  let count = 0;
+  for (const { name } of smallest!) {
+    if (others.every((set) => set.has(name)) && ++count === limit) break;
     yield;
   }
-  for (const set of others) {
-    const walksSet = set.size <= names.size;
-    for (const name of walksSet ? Iterator.from(set).map((member) => member.name) : names) {
-      if (walksSet || set.has(name)) names.delete(name);
-      yield;
-    }
-  }
+  return count;
+}
+
+function* union(sets: readonly MemberMap[]): Steps<string[]> {
+  return [...yield* namesOfAll(sets)];
+}
+
+function* difference([first, ...others]: readonly MemberMap[]): Steps<string[]> {
+  const names = yield* namesOfAll([first!]);
+  for (const set of others) yield* forEachCommon(names, set, (name) => names.delete(name));
   return [...names];
 }
 
@@ -137,7 +172,7 @@ function* sintercard(session: Session, args: Args): Steps<Reply> {
     cursor.expect("limit", 1);
     limit = parseCount(cursor.next(), "ERR LIMIT can't be negative");
   }
-  return (yield* intersection(openAll(session, args.slice(2, 2 + count)), limit || Infinity)).length;
+  return yield* countCommon(openAll(session, args.slice(2, 2 + count)), limit || Infinity);
 }
 
 const SET = { keys: [1, 1, 1], group: "set" } as const;

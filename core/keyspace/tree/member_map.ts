@@ -1,10 +1,10 @@
 /** Members with values, found by name: the content of a hash or set, and the index of a sorted set. */
 
 import { byteAt } from "../../platform/bytes.ts";
-import { collected, finished, type Steps } from "../steps.ts";
+import { finished, type Steps } from "../steps.ts";
 import type { Collection } from "./collection.ts";
-import { decodeUint, encodeUint, type Entry } from "./page.ts";
-import type { Tree } from "./tree.ts";
+import { decodeUint, encodeUint, type Entry, PAGE_BYTES } from "./page.ts";
+import { expectStrings, type LeafRange, type Tree } from "./tree.ts";
 
 /** Both are binary strings. A member of a set has an empty value. */
 export interface Member {
@@ -31,18 +31,27 @@ const SCAN_BYTES_MAX = 8 << 20;
 
 /** A tree is built in steps of about this many members. */
 const BUCKET_MEMBERS = 1024;
-/** So few members are set in one step: a yield passes through all the generators above it. */
-const STEP_MEMBERS = 8;
+/** So many members are set in one step, unless they are long: a yield passes through all the generators above it. */
+const STEP_MEMBERS = 64;
+
+function endsStep(member: Member, index: number): boolean {
+  return (index + 1) % STEP_MEMBERS === 0 ||
+    index > 0 && member.name.length + member.value.length > PAGE_BYTES;
+}
 
 /** The member's hash (Jenkins' one-at-a-time), then its name. It is stored, so it must never change. */
 export function keyOf(name: string): string {
+  return encodeUint(hashOf(name), HASH_BYTES) + name;
+}
+
+function hashOf(name: string): number {
   let hash = 0;
   for (let i = 0, { length } = name; i < length; i++) {
     hash = Math.imul(hash + byteAt(name, i), 1025);
     hash ^= hash >>> 6;
   }
   hash = Math.imul(hash, 9);
-  return encodeUint(Math.imul(hash ^ hash >>> 11, 32769) >>> 0, HASH_BYTES) + name;
+  return Math.imul(hash ^ hash >>> 11, 32769) >>> 0;
 }
 
 /** Reads an entry of a tree that is sorted by hash. */
@@ -83,16 +92,22 @@ export class HashedMembers {
 
   /** As {@link fill}. Hashes are uniform, so it can sort and append one range of them at a time. */
   *fillInSteps(members: readonly Member[]): Steps<void> {
-    const buckets: Entry[][] = [];
+    // `order` is the start of the hash as a small integer, which compares much faster than a string.
+    const buckets: (Entry & { readonly order: number })[][] = [];
     while (buckets.length * BUCKET_MEMBERS < members.length) buckets.push([]);
-    for (const { name, value } of members) {
-      const key = keyOf(name);
-      buckets[Math.floor(decodeUint(key, 0, 2) * buckets.length / 2 ** 16)]!.push({ key, value });
-      if (members.length > STEP_MEMBERS) yield;
+    for (let i = 0; i < members.length; i++) {
+      const { name, value } = members[i]!;
+      const hash = hashOf(name);
+      const entry = { key: encodeUint(hash, HASH_BYTES) + name, value, order: hash >>> 2 };
+      buckets[Math.floor((hash >>> 16) * buckets.length / 2 ** 16)]!.push(entry);
+      if (endsStep(members[i]!, i)) yield;
     }
     this.tree.deleteRange(0, this.tree.count);
     for (const entries of buckets) {
-      this.tree.insertAt(this.tree.count, entries.sort((a, b) => a.key < b.key ? -1 : 1));
+      this.tree.insertAt(
+        this.tree.count,
+        entries.sort((a, b) => a.order - b.order || (a.key < b.key ? -1 : 1)),
+      );
       yield;
     }
   }
@@ -155,15 +170,15 @@ export class Members implements Iterable<Member> {
   /** Of members with the same name, the last one counts. Returns the number of new members. */
   *setAll(members: readonly Member[]): Steps<number> {
     const before = this.size;
-    const pauses = members.length > STEP_MEMBERS;
-    for (const member of members) {
-      this.admit(member);
-      if (pauses) yield;
+    for (let i = 0; i < members.length; i++) {
+      this.admit(members[i]!);
+      if (endsStep(members[i]!, i)) yield;
     }
     if (!this.isListed) {
-      for (const { name, value } of members) {
-        this.#hashed.set(name, value);
-        if (pauses) yield;
+      for (let i = 0; i < members.length; i++) {
+        const member = members[i]!;
+        this.#hashed.set(member.name, member.value);
+        if (endsStep(member, i)) yield;
       }
     } else {
       const distinct = members.length === 1 ? members : yield* distinctOf(members);
@@ -208,8 +223,29 @@ export class Members implements Iterable<Member> {
     for (const entry of this.#tree.ascending()) yield this.#memberOf(entry);
   }
 
-  names(): Steps<string[]> {
-    return collected(this[Symbol.iterator]().map(({ name }) => name));
+  /** Where a member's name begins in the key of its entry. */
+  get nameFrom(): number {
+    return this.isListed ? 0 : HASH_BYTES;
+  }
+
+  leafRanges(): Iterable<LeafRange> {
+    return this.#tree.leafRanges();
+  }
+
+  /** Takes a step for each leaf. */
+  *forEachName(take: (name: string) => void): Steps<void> {
+    const { nameFrom } = this;
+    for (const leaf of this.leafRanges()) {
+      expectStrings(leaf);
+      for (let index = leaf.from; index < leaf.to; index++) take(leaf.page.keyAt(index).slice(nameFrom));
+      yield;
+    }
+  }
+
+  *names(): Steps<string[]> {
+    const names: string[] = [];
+    yield* this.forEachName((name) => names.push(name));
+    return names;
   }
 
   /** A full scan returns every member that is there from its start to its end. */
@@ -246,9 +282,10 @@ export class Members implements Iterable<Member> {
 /** The last member of each name, in the place of the first. */
 function* distinctOf(members: readonly Member[]): Steps<readonly Member[]> {
   const byName = new Map<string, Member>();
-  for (const member of members) {
+  for (let i = 0; i < members.length; i++) {
+    const member = members[i]!;
     byName.set(member.name, member);
-    if (members.length > STEP_MEMBERS) yield;
+    if (endsStep(member, i)) yield;
   }
   return byName.size === members.length ? members : [...byName.values()];
 }

@@ -306,6 +306,26 @@ export class Page {
     return { key: this.keyAt(index), value: this.valueAt(index) };
   }
 
+  /** Not for an outline, like the next three. */
+  keyLengthAt(index: number): number {
+    return readVarint(this.#bytes, this.#startOf(index));
+  }
+
+  valueLengthAt(index: number): number {
+    return this.#startOf(index + 1) - this.#valueStart(index);
+  }
+
+  /** Copies the key without its first `skipped` bytes, and returns where it ends there. */
+  copyKey(index: number, skipped: number, into: Uint8Array, at: number): number {
+    const from = this.#keyStart(this.#startOf(index));
+    return this.#copy(from + skipped, from + this.keyLengthAt(index), into, at);
+  }
+
+  /** Returns where it ends there. */
+  copyValue(index: number, into: Uint8Array, at: number): number {
+    return this.#copy(this.#valueStart(index), this.#startOf(index + 1), into, at);
+  }
+
   /** An entry's value as a page. Throws as {@link decode} does. */
   pageAt(index: number, height: number): Page {
     return Page.decode(this.#bytes, height, this.#valueStart(index), this.#startOf(index + 1));
@@ -355,12 +375,21 @@ export class Page {
     if (this.isOutline && this.#mayContinueAs(key, skipped)) {
       return this.whole().hasKeyAt(index, key, skipped);
     }
-    const bytes = this.#bytes;
     const start = this.#startOf(index);
-    if (readVarint(bytes, start) !== skipped + key.length) return false;
-    const at = this.#keyStart(start) + skipped;
-    // Keys of one page tend to differ at their ends.
-    for (let i = key.length - 1; i >= 0; i--) if (bytes[at + i] !== byteAt(key, i)) return false;
+    return readVarint(this.#bytes, start) === skipped + key.length &&
+      this.#hasText(this.#keyStart(start) + skipped, key);
+  }
+
+  /** Not for an outline. */
+  hasValueAt(index: number, value: string): boolean {
+    const at = this.#valueStart(index);
+    return this.#startOf(index + 1) - at === value.length && this.#hasText(at, value);
+  }
+
+  #hasText(at: number, text: string): boolean {
+    const bytes = this.#bytes;
+    // The entries of one page tend to differ at their ends.
+    for (let i = text.length - 1; i >= 0; i--) if (bytes[at + i] !== byteAt(text, i)) return false;
     return true;
   }
 

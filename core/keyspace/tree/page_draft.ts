@@ -199,6 +199,11 @@ export class PageDraft implements Draft {
       : cell.key.length === skipped + key.length && cell.key.endsWith(key);
   }
 
+  hasValueAt(index: number, value: string): boolean {
+    const cell = this.#cellAt(index);
+    return typeof cell === "number" ? this.#base.hasValueAt(cell, value) : cell.value === value;
+  }
+
   #cellAt(index: number): Cell {
     return this.#cells === undefined ? index : this.#cells[index]!;
   }

@@ -42,6 +42,20 @@ interface Span extends Child {
   readonly rank: number;
 }
 
+/** The entries of a leaf from index `from` to before `to`. The page is no outline, and later changes of its tree leave it as it is. */
+export interface LeafRange {
+  readonly page: AnyPage;
+  readonly from: number;
+  readonly to: number;
+  /** Of the page's first entry, in the whole tree. */
+  readonly rank: number;
+}
+
+/** Says that the keys or values of the range will be read as strings. */
+export function expectStrings({ page, from, to }: LeafRange): void {
+  if (to - from >= SCAN_MIN) page.expectScan();
+}
+
 /** Unless it says otherwise, a method costs O(log n). Each accounts for its own work, and may throw `DamagedCollection`. */
 export class Tree {
   /** No page below it is empty. If it is empty itself, it is a leaf. */
@@ -152,12 +166,12 @@ export class Tree {
 
   /** The entries from `from` to before `to`, as far as they exist. Leaves are read as they are reached. Change nothing meanwhile. */
   ascending(from = 0, to = Infinity): Generator<Entry, void> {
-    return this.#scan(Math.max(from, 0), Math.min(to, this.count), false);
+    return this.#scan(from, to, false);
   }
 
   /** The same entries as {@link ascending}, starting with rank `to - 1`. */
   descending(from = 0, to = Infinity): Generator<Entry, void> {
-    return this.#scan(Math.max(from, 0), Math.min(to, this.count), true);
+    return this.#scan(from, to, true);
   }
 
   /** Like {@link ascending}, with the values as views of their pages. The caller accounts for their bytes. */
@@ -171,9 +185,23 @@ export class Tree {
     }
   }
 
-  /** The lookahead grows with what has been consumed: a scan that stops early stays cheap, and a long one needs few fetches. */
   *#scan(from: number, to: number, isReverse: boolean): Generator<Entry, void> {
     const root = this.#root;
+    for (const leaf of this.leafRanges(from, to, isReverse)) {
+      expectStrings(leaf);
+      for (let n = 0; n < leaf.to - leaf.from; n++) {
+        yield leaf.page.entryAt(isReverse ? leaf.to - 1 - n : leaf.from + n);
+        assert(this.#root === root, "a tree does not change during a scan");
+      }
+    }
+  }
+
+  /** The entries of {@link ascending} or {@link descending}, a leaf at a time. */
+  *leafRanges(from = 0, to = Infinity, isReverse = false): Generator<LeafRange, void> {
+    const root = this.#root;
+    from = Math.max(from, 0);
+    to = Math.min(to, this.count);
+    // The lookahead grows with what has been consumed: a scan that stops early stays cheap, and a long one needs few fetches.
     for (let ahead = 64; from < to; ahead = Math.min(4 * ahead, LOOKAHEAD_MAX)) {
       const spans = isReverse
         ? this.#leaves(Math.max(from, to - ahead), to).reverse()
@@ -182,13 +210,9 @@ export class Tree {
         const page = root.height === 0 ? root : this.pages.peek(span, () => spans.slice(i + 1));
         const low = Math.max(from - span.rank, 0);
         const high = Math.min(to - span.rank, span.count);
-        if (high - low >= SCAN_MIN) page.expectScan();
         // The bytes count, so that the budget also bounds the memory of a reply.
         this.pages.source.spend(1 + ((high - low) >> 3) + (page.byteLength >> 7));
-        for (let n = 0; n < high - low; n++) {
-          yield page.entryAt(isReverse ? high - 1 - n : low + n);
-          assert(this.#root === root, "a tree does not change during a scan");
-        }
+        yield { page: page.isOutline ? page.encoded().whole() : page, from: low, to: high, rank: span.rank };
         if (isReverse) to = span.rank;
         else from = span.rank + span.count;
       }

@@ -1,10 +1,11 @@
 /** The commands on the fields and values of hashes. */
 
-import { collected, type Steps } from "../../steps.ts";
+import type { Steps } from "../../steps.ts";
 import type { Member } from "../../tree/member_map.ts";
 import type { Args, RedisCommand, Session } from "../command.ts";
 import { wrongArity } from "../errors.ts";
 import { addFloats, addInt64, parseInt64, parseLongDouble } from "../numbers.ts";
+import { RangeReply } from "../range_reply.ts";
 import { CommandError, OK, type Reply } from "../reply.ts";
 import { randomMembers } from "../members/random.ts";
 import { spendOnRepeat } from "../members/repeats.ts";
@@ -80,13 +81,10 @@ function hincrbyfloat(session: Session, args: Args): Reply {
 
 const withValue = ({ name, value }: Member) => [name, value];
 
-function* hgetall(session: Session, args: Args): Steps<Reply> {
-  const items: Reply[] = [];
-  for (const { name, value } of openWhole(session, args)) {
-    items.push(name, value);
-    yield;
-  }
-  return { type: "map", items };
+function listFields(session: Session, args: Args, what: "names" | "values" | "both"): RangeReply {
+  const hash = openWhole(session, args);
+  const columns = { keyFrom: what === "values" ? undefined : hash.nameFrom, hasValue: what !== "names" };
+  return new RangeReply(what === "both" ? "map" : "array", hash.leafRanges(), columns);
 }
 
 function hrandfield(session: Session, args: Args): Steps<Reply> {
@@ -120,14 +118,9 @@ export const HASH_COMMANDS: readonly RedisCommand[] = [
     ...READ,
     run: (session, args) => open(session, args).get(args[2]!)?.length ?? 0,
   },
-  { name: "hgetall", arity: 2, ...READ_MANY, run: hgetall },
-  { name: "hkeys", arity: 2, ...READ_MANY, run: (session, args) => openWhole(session, args).names() },
-  {
-    name: "hvals",
-    arity: 2,
-    ...READ_MANY,
-    run: (session, args) => collected(Iterator.from(openWhole(session, args)).map(({ value }) => value)),
-  },
+  { name: "hgetall", arity: 2, ...READ_MANY, run: (session, args) => listFields(session, args, "both") },
+  { name: "hkeys", arity: 2, ...READ_MANY, run: (session, args) => listFields(session, args, "names") },
+  { name: "hvals", arity: 2, ...READ_MANY, run: (session, args) => listFields(session, args, "values") },
   { name: "hrandfield", arity: -2, ...READ_MANY, run: hrandfield },
   { name: "hscan", arity: -3, ...READ_MANY, run: hscan },
 ];

@@ -6,8 +6,9 @@ import { checkElementBytes } from "../collection.ts";
 import type { Args, RedisCommand, Session } from "../command.ts";
 import { noSuchKey, syntaxError } from "../errors.ts";
 import { parseCount, parseInteger } from "../numbers.ts";
+import { RangeReply, VALUES } from "../range_reply.ts";
 import { CommandError, OK, type Reply } from "../reply.ts";
-import { elementsOf, insert, ONE_LIST, openList } from "./list.ts";
+import { insert, ONE_LIST, openList } from "./list.ts";
 import { OptionCursor } from "../options.ts";
 
 /** A negative index counts from the end. The result may be out of range. */
@@ -31,11 +32,11 @@ function lset(session: Session, args: Args): Reply {
   return OK;
 }
 
-function* lrange(session: Session, args: Args): Steps<Reply> {
+function lrange(session: Session, args: Args): RangeReply {
   const first = parseInteger(args[2]!);
   const last = parseInteger(args[3]!);
   const { tree } = openList(session, args[1]!);
-  return yield* elementsOf(tree.ascending(rankOf(tree, first), rankOf(tree, last) + 1));
+  return new RangeReply("array", tree.leafRanges(rankOf(tree, first), rankOf(tree, last) + 1), VALUES);
 }
 
 function ltrim(session: Session, args: Args): Reply {
@@ -69,10 +70,15 @@ function* search(
   { fromRight, within = Infinity, skipped = 0, count }: Search,
 ): Steps<number[]> {
   const ranks: number[] = [];
-  let rank = fromRight ? tree.count - 1 : 0;
-  for (const { value } of fromRight ? tree.descending(tree.count - within) : tree.ascending(0, within)) {
-    if (value === element && skipped-- <= 0 && ranks.push(rank) === count) break;
-    rank += fromRight ? -1 : 1;
+  const leaves = fromRight
+    ? tree.leafRanges(tree.count - within, tree.count, true)
+    : tree.leafRanges(0, within);
+  for (const { page, from, to, rank } of leaves) {
+    for (let n = 0; n < to - from; n++) {
+      const index = fromRight ? to - 1 - n : from + n;
+      if (!page.hasValueAt(index, element) || skipped-- > 0) continue;
+      if (ranks.push(rank + index) === count) return ranks;
+    }
     yield;
   }
   return ranks;

@@ -1,8 +1,6 @@
 /** A list is a tree that is used by rank: its keys are empty, and its values are the elements. */
 
 import { RowType } from "../../rows.ts";
-import { finished, type Steps } from "../../steps.ts";
-import type { Entry } from "../../tree/page.ts";
 import { checkElementBytes, openCollection, type StoredCollection } from "../collection.ts";
 import type { Session } from "../command.ts";
 import { syntaxError } from "../errors.ts";
@@ -25,16 +23,6 @@ export function parseEnd(word: string): End {
   return name === "left" ? "l" : "r";
 }
 
-/** The elements of a scan, one per step. */
-export function* elementsOf(entries: Iterable<Entry>): Steps<string[]> {
-  const elements: string[] = [];
-  for (const { value } of entries) {
-    elements.push(value);
-    yield;
-  }
-  return elements;
-}
-
 /** Inserts the elements so that the first gets this index. */
 export function insert(list: StoredCollection, index: number, elements: readonly string[]): void {
   for (const { length } of elements) checkElementBytes(list.session, length);
@@ -52,7 +40,7 @@ export function pop({ tree }: StoredCollection, end: End, count: number): string
   if (count === 1 && tree.count > 0) return [tree.takeAt(end === "l" ? 0 : tree.count - 1)];
   const [from, to] = end === "l" ? [0, count] : [tree.count - count, tree.count];
   const entries = end === "l" ? tree.ascending(from, to) : tree.descending(from, to);
-  const elements = finished(elementsOf(entries));
+  const elements = Array.from(entries, ({ value }) => value);
   tree.deleteRange(from, to);
   return elements;
 }

@@ -1,11 +1,14 @@
 /** The hash or set at a key. */
 
 import { type Row, RowType } from "../../rows.ts";
+import type { Steps } from "../../steps.ts";
 import { type Member, Members } from "../../tree/member_map.ts";
 import { checkElementBytes, newCollection, openCollection, StoredCollection } from "../collection.ts";
 import type { Session } from "../command.ts";
 
 type MapType = typeof RowType.Hash | typeof RowType.Set;
+
+const FUEL_PER_NAME = 0.125;
 
 /** Changes are written by {@link save}. */
 export class MemberMap extends Members {
@@ -37,6 +40,14 @@ export class MemberMap extends Members {
   override get(name: string): string | undefined {
     this.stored.session.spend(1 + (name.length >> 8));
     return super.get(name);
+  }
+
+  /** Callers mostly put the names into a hash table, which costs more than reading them. */
+  override forEachName(take: (name: string) => void): Steps<void> {
+    return super.forEachName((name) => {
+      this.stored.session.spend(FUEL_PER_NAME);
+      take(name);
+    });
   }
 
   protected override admit({ name, value }: Member): void {

@@ -4,10 +4,10 @@ import { collected, type Steps } from "../../steps.ts";
 import type { Args, RedisCommand, Session } from "../command.ts";
 import { syntaxError } from "../errors.ts";
 import { parseInteger } from "../numbers.ts";
+import type { RangeReply } from "../range_reply.ts";
 import { CommandError, type Reply } from "../reply.ts";
 import { parseRange, type RangeKind } from "./bounds.ts";
 import { membersReply } from "./replies.ts";
-import type { Scored } from "./encoding.ts";
 import { SortedSet, storeSortedSet } from "./sorted_set.ts";
 import { OptionCursor } from "../options.ts";
 
@@ -54,27 +54,38 @@ function parseOptions(words: Args, form: Form): Options {
   return { kind, isReversed: isReversed ?? false, withScores, offset: kind === "rank" ? 0 : offset, count };
 }
 
-/** @param words the key and the two ends */
-function select(session: Session, words: Args, options: Options): Iterable<Scored> {
+/**
+ * The set, and the ranks from `from` to before `to` that are asked for.
+ *
+ * @param words the key and the two ends
+ */
+function select(
+  session: Session,
+  words: Args,
+  options: Options,
+): { set: SortedSet; from: number; to: number } {
   const { kind, isReversed, offset, count } = options;
   const range = parseRange(kind, words[1]!, words[2]!, isReversed);
   const set = SortedSet.open(session, words[0]!);
   const [from, to] = range(set);
   const length = Math.min(to - from - offset, count < 0 ? Infinity : count);
-  if (offset < 0 || length <= 0) return [];
+  if (offset < 0 || length <= 0) return { set, from: 0, to: 0 };
   const first = isReversed ? to - offset - length : from + offset;
-  return set.range(first, first + length, isReversed);
+  return { set, from: first, to: first + length };
 }
 
-function zrange(session: Session, args: Args, form: Form): Steps<Reply> {
+function zrange(session: Session, args: Args, form: Form): RangeReply | Steps<Reply> {
   const options = parseOptions(args.slice(4), form);
-  return membersReply(session, select(session, args.slice(1, 4), options), options.withScores);
+  const { set, from, to } = select(session, args.slice(1, 4), options);
+  if (!options.withScores) return set.namesReply(from, to, options.isReversed);
+  return membersReply(session, set.range(from, to, options.isReversed), true);
 }
 
 function* zrangestore(session: Session, args: Args): Steps<Reply> {
   const options = parseOptions(args.slice(5), { withScores: false });
   session.rows.read(session.db, args[1]!);
-  const members = yield* collected(select(session, args.slice(2, 5), options));
+  const { set, from, to } = select(session, args.slice(2, 5), options);
+  const members = yield* collected(set.range(from, to));
   return storeSortedSet(session, args[1]!, members, "zrangestore");
 }
 

@@ -5,6 +5,7 @@ import { HashedMembers } from "../../tree/member_map.ts";
 import { DamagedCollection, firstWhere } from "../../tree/page.ts";
 import { checkElementBytes, newCollection, openCollection, type StoredCollection } from "../collection.ts";
 import type { Session } from "../command.ts";
+import { RangeReply } from "../range_reply.ts";
 import {
   compareScored,
   entryOf,
@@ -95,6 +96,12 @@ export class SortedSet implements Iterable<Scored> {
     for (const entry of isReversed ? tree.descending(from, to) : tree.ascending(from, to)) {
       yield scoredOf(entry);
     }
+  }
+
+  /** The names of {@link range}. */
+  namesReply(from: number, to: number, isReversed: boolean): RangeReply {
+    const leaves = this.stored.tree.leafRanges(from, to, isReversed);
+    return new RangeReply("array", leaves, { keyFrom: SCORE_BYTES, hasValue: false }, isReversed);
   }
 
   [Symbol.iterator](): Generator<Scored, void> {
