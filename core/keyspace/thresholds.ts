@@ -1,8 +1,18 @@
 /** From which sizes on values are stored in several rows. The figures are for the default of `pieceBytes`. */
 
-/** 8 KiB: the chunks of a new paged string. A partial write pages a string that is longer than two. */
-export function chunkBytesOf(pieceBytes: number): number {
-  return Math.max(3, pieceBytes >> 5);
+/** Why a string becomes paged: for a change of a few bytes, for a long write, or for a change of its TTL alone. */
+export type PagingCause = "short-write" | "long-write" | "ttl";
+
+const CHUNKS_PER_PIECE = { "short-write": 128, "long-write": 32, "ttl": 4 } as const;
+
+/** 2, 8 or 64 KiB. Small chunks make a change cheap, and large ones a read of the whole. */
+export function chunkBytesOf(pieceBytes: number, cause: PagingCause): number {
+  return Math.max(3, Math.floor(pieceBytes / CHUNKS_PER_PIECE[cause]));
+}
+
+/** 16 KiB: a longer string is paged rather than written again, if only a part of it or its TTL changes. */
+export function rewrittenBytesMax(pieceBytes: number): number {
+  return 2 * chunkBytesOf(pieceBytes, "long-write");
 }
 
 /** 2 MiB: a longer string is paged even if it is written whole. So is one above `valueBytesMax`. */

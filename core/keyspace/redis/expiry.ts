@@ -6,6 +6,7 @@ import { deleteKey } from "./access.ts";
 import type { Args, RedisCommand, Session } from "./command.ts";
 import { INT64_MAX, INT64_MIN, parseInt64 } from "./numbers.ts";
 import { CommandError } from "./reply.ts";
+import { storeExpiry } from "./strings/value.ts";
 
 /** How an argument or a reply gives an expiry time. */
 export interface TimeForm {
@@ -51,14 +52,14 @@ export function parseExpiry(
 /** Gives an existing key an expiry time, or deletes the key if that time has passed. */
 export function setExpiry(session: Session, key: string, row: Row<Value>, { atMs, isPast }: Expiry): void {
   if (isPast) return void deleteKey(session, key);
-  session.rows.write(session.db, key, { ...row, expiresAtMs: atMs });
+  storeExpiry(session, key, row, atMs);
   session.notify("g", "expire", session.db, key);
 }
 
 /** Removes the TTL of a key. Returns whether it had one. */
 export function persist(session: Session, key: string, row: Row<Value> | undefined): boolean {
   if (row === undefined || row.expiresAtMs === 0) return false;
-  session.rows.write(session.db, key, { ...row, expiresAtMs: 0 });
+  storeExpiry(session, key, row, 0);
   session.notify("g", "persist", session.db, key);
   return true;
 }
@@ -74,6 +75,7 @@ export const CONDITIONS = new Map<string, Condition>([
 ]);
 
 function parseConditions(words: Args): Condition[] {
+  if (words.length === 0) return [];
   const unknown = words.find((word) => !CONDITIONS.has(word.toLowerCase()));
   if (unknown !== undefined) throw new CommandError(`ERR Unsupported option ${unknown}`);
   const names = new Set(words.map((word) => word.toLowerCase()));

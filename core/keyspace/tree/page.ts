@@ -1,7 +1,7 @@
 /** The format of a page of a tree: see ../README.md. Pages are bytes; keys and values are binary strings. */
 
 import { assert } from "../../platform/assert.ts";
-import { byteAt, newBytes, readBinary, writeBinary } from "../../platform/bytes.ts";
+import { byteAt, copyOf, newBytes, readBinary, writeBinary } from "../../platform/bytes.ts";
 import { Refusal } from "../context.ts";
 
 /** A longer page is split, if it has enough entries. */
@@ -415,6 +415,15 @@ export class Page {
     for (const entry of entries) at = writeEntry(entry, bytes, at);
     this.#copy(tail, this.#end, bytes, at);
     return new Page(this.height, this.length - (to - from) + entries.length, count, bytes);
+  }
+
+  /** A leaf in which an entry's value has this text at this offset. It is the same page if it has that already. */
+  patched(index: number, at: number, text: string): Page {
+    const from = this.#valueStart(index) + at;
+    if (this.#hasText(from, text)) return this;
+    const bytes = copyOf(this.bytes);
+    writeBinary(text, bytes, from - this.#start);
+    return new Page(0, this.length, this.count, bytes);
   }
 
   /** Copies the entries from `from` to before `to`, and returns where they end there. */

@@ -20,14 +20,14 @@ export interface Extent {
  */
 export class PagedString {
   #length: number;
-  readonly #chunkBytes: number;
+  readonly chunkBytes: number;
 
   /** @param chunkBytes only for a new collection */
   constructor(private readonly collection: Collection, chunkBytes?: number) {
     const { header } = collection;
     this.#length = header === "" ? 0 : decodeUint(header, 0, 4);
-    this.#chunkBytes = chunkBytes ?? decodeUint(header, 4, 4);
-    if (!(this.#chunkBytes > 0)) throw new DamagedCollection("its row is not that of a string");
+    this.chunkBytes = chunkBytes ?? decodeUint(header, 4, 4);
+    if (!(this.chunkBytes > 0)) throw new DamagedCollection("its row is not that of a string");
   }
 
   /** For reading outside a command. `root` is the value of the key's row. Its methods may throw {@link DamagedCollection}. */
@@ -41,16 +41,22 @@ export class PagedString {
 
   /** Where the chunk with this key of the tree begins. */
   offsetOf(key: string): number {
-    return decodeUint(key, 0, 4) * this.#chunkBytes;
+    return decodeUint(key, 0, 4) * this.chunkBytes;
   }
 
   /** What is stored from `from` to before `to`, in order. All other bytes are zeros. */
   *extents(from: number, to: number): Generator<Extent, void> {
     const { tree } = this.collection;
-    const size = this.#chunkBytes;
+    const size = this.chunkBytes;
     to = Math.min(to, this.#length);
     if (from >= to) return;
-    const first = tree.rankOf(keyOf(Math.floor(from / size)));
+    const chunk = Math.floor(from / size);
+    if (to <= (chunk + 1) * size) {
+      const bytes = tree.view(keyOf(chunk))?.subarray(from - chunk * size, to - chunk * size);
+      if (bytes !== undefined) yield { at: from, bytes };
+      return;
+    }
+    const first = tree.rankOf(keyOf(chunk));
     const end = tree.rankOf(`${keyOf(Math.floor((to - 1) / size))}\0`);
     for (const { key, value } of tree.views(first, end)) {
       const start = this.offsetOf(key);
@@ -59,17 +65,22 @@ export class PagedString {
     }
   }
 
-  /** The bytes from `from` to before `to`, as far as the string goes. */
+  /** The bytes from `from` to before `to`, as far as the string goes. Nobody may modify them. */
   read(from = 0, to: number = this.#length): Uint8Array {
-    const result = new Uint8Array(Math.max(0, Math.min(to, this.#length) - from));
-    for (const { at, bytes } of this.extents(from, to)) result.set(bytes, at - from);
-    return result;
+    const length = Math.max(0, Math.min(to, this.#length) - from);
+    let result: Uint8Array | undefined;
+    for (const { at, bytes } of this.extents(from, to)) {
+      if (bytes.length === length) return bytes;
+      result ??= new Uint8Array(length);
+      result.set(bytes, at - from);
+    }
+    return result ?? new Uint8Array(length);
   }
 
   /** Overwrites or extends the string, with a binary string or bytes. */
   write(offset: number, data: string | Uint8Array): void {
     const { tree } = this.collection;
-    const size = this.#chunkBytes;
+    const size = this.chunkBytes;
     const end = offset + data.length;
     const appended: Entry[] = [];
     for (let at = offset; at < end;) {
@@ -81,11 +92,12 @@ export class PagedString {
         ? data.slice(at - offset, to - offset)
         : readBinary(data, at - offset, to - offset);
       const isNew = start >= this.#length;
+      at = to;
+      if (!isNew && tree.patch(key, within, text)) continue;
       const old = isNew ? "" : tree.get(key) ?? "";
       const value = old.slice(0, within).padEnd(within, "\0") + text + old.slice(to - start);
       if (!isNew) tree.set(key, value);
       else if (appended.push({ key, value }) === APPENDED_MAX) tree.insertAt(tree.count, appended.splice(0));
-      at = to;
     }
     tree.insertAt(tree.count, appended);
     if (end > offset) this.#length = Math.max(this.#length, end);

@@ -81,6 +81,28 @@ export class Tree {
     return holds(place, key) ? place.page.valueAt(place.index) : undefined;
   }
 
+  /** Like {@link get}, as a view of the page. */
+  view(key: string): Uint8Array | undefined {
+    const place = this.#placeOfKey(key);
+    return holds(place, key) ? place.page.encoded().valueBytesAt(place.index) : undefined;
+  }
+
+  /** Overwrites a part of the key's value. False, and nothing has changed, if there is no value that reaches so far. */
+  patch(key: string, at: number, text: string): boolean {
+    const place = this.#placeOfKey(key);
+    if (!holds(place, key)) return false;
+    const { index, parent } = place;
+    const former = place.page.encoded().whole();
+    if (at + text.length > former.valueLengthAt(index)) return false;
+    this.pages.source.spend(2 + (former.byteLength >> 10));
+    const page = former.patched(index, at, text);
+    if (page === former) return true;
+    this.#sought = undefined;
+    if (parent === undefined) this.#root = page;
+    else this.pages.set(parent.page.childAt(parent.index).number, page);
+    return true;
+  }
+
   /** The number of entries with a lesser key, and the key's value if it is there. */
   find(key: string): { readonly rank: number; readonly value: string | undefined } {
     const place = this.#placeOfKey(key);

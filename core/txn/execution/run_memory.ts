@@ -26,7 +26,7 @@ const WAIT_MS_MAX = 20_000;
 
 /** The limits that the commands of a run see. */
 export function limitsOf(parts: SlotParts): Context["limits"] & { readonly replyBytesMax: number } {
-  const { memoryGuard } = parts;
+  const { memoryGuard, engine, owner } = parts;
   // Spelled out: a spread would cost as much as a short command.
   const { keyBytesMax, valueBytesMax, pieceBytes, lacksLongKeys, lacksStreamExtensions } = writeLimitsOf(
     parts,
@@ -37,6 +37,8 @@ export function limitsOf(parts: SlotParts): Context["limits"] & { readonly reply
     pieceBytes,
     lacksLongKeys,
     lacksStreamExtensions,
+    isShortOfSpace: engine.isShort || owner.followerShortage !== undefined ||
+      owner.memoryShare >= MEMORY_SHARES.full,
     replyBytesMax: Math.min(REPLY_BYTES_MAX, requestBytesMax(memoryGuard) + FRAMING_BYTES),
     scriptBytesMax: scaled(SCRIPT_BYTES_MAX, memoryGuard),
   };

@@ -59,6 +59,25 @@ Deno.test("commands on ranges cost what they touch, up to the last bit of 512 Mi
   assertNoLeak(keyspace);
 });
 
+Deno.test("a long string is not written again for its TTL, and a bit of it costs one small chunk", () => {
+  for (const length of [17_000, 50_000, 1_000_000]) {
+    const keyspace = new MemoryKeyspace();
+    const value = LONG.slice(0, length);
+    const cost = (command: string) =>
+      measured(keyspace, command).written + keyspace.keys.get(rowName(0, "s"))!.value.length;
+    keyspace.call("SET", "s", value, "EX", 100);
+    keyspace.call("EXPIRE s 200");
+    for (const command of ["EXPIRE s 300", "PERSIST s", "PEXPIRE s 9000", "GETEX s EX 400"]) {
+      assert(cost(command) < 400, command);
+    }
+    assert(keyspace.call("GET s") === value);
+    keyspace.call("SETBIT s 0 1");
+    assert(cost("SETBIT s 0 0") < 3200);
+    assertEquals([keyspace.call("GET s") === value, keyspace.call("TTL s")], [true, 400]);
+    assertNoLeak(keyspace);
+  }
+});
+
 Deno.test("paged strings with holes reply as flat ones do, and keep their TTLs", () => {
   const flat = new MemoryKeyspace();
   const paged = new MemoryKeyspace();
@@ -73,6 +92,8 @@ Deno.test("paged strings with holes reply as flat ones do, and keep their TTLs",
     const words = pick<(string | number)[]>(
       ["SET", key(), text, "EX", 100],
       ["APPEND", key(), text],
+      ["EXPIRE", key(), 1 + below(100)],
+      ["GETEX", key(), "PERSIST"],
       ["SETRANGE", key(), below(300), text],
       ["SETBIT", key(), below(2400), below(2)],
       ["BITFIELD", key(), "INCRBY", "i37", below(2400), -at()],

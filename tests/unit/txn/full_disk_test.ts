@@ -47,3 +47,11 @@ for (const [copies, ...full] of [[1, "far"], [1, "home"], [3, "home", "far"]] as
     assertEquals(await call(grow), "OK; 4");
   });
 }
+
+Deno.test("a full disk takes a new TTL for a long string", async () => {
+  const { call, stage } = await world({ msn: 1, copies: 1, reserveBytes: RESERVE_BYTES });
+  await call(`SET session ${"x".repeat(50_000)} EX 1000`);
+  stage.ownerOf("session").disk!.full(0.9 * RESERVE_BYTES);
+  assertMatch(await call(`APPEND other ${"x".repeat(1 << 20)}`), /disk .* is full/);
+  assertEquals(await call("EXPIRE session 10"), "1");
+});

@@ -115,7 +115,7 @@ function bitfield(session: Session, args: Args, mayWrite: boolean): Reply {
     if (operation.verb === "get") return old;
     const result = resultOf(operation, old);
     if (result === undefined) return null;
-    writeField(value, operation.field, result);
+    if (result !== old) writeField(value, operation.field, result);
     changed ||= grew || result !== old;
     return operation.verb === "set" ? old : result;
   });

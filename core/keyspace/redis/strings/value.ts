@@ -2,8 +2,9 @@
 
 import { bytesFromBinary, writeBinary } from "../../../platform/bytes.ts";
 import { Refusal } from "../../context.ts";
+import { encodedValue, type Value } from "../../drafts.ts";
 import { isString, type Row, RowType } from "../../rows.ts";
-import { chunkBytesOf, flatBytesMax } from "../../thresholds.ts";
+import { chunkBytesOf, flatBytesMax, type PagingCause, rewrittenBytesMax } from "../../thresholds.ts";
 import { type Extent, PagedString } from "../../tree/paged_string.ts";
 import { replaceKey } from "../access.ts";
 import { StoredCollection } from "../collection.ts";
@@ -29,12 +30,26 @@ export function storeString(session: Session, key: string, data: string | Uint8A
   if (pieceBytes === undefined || data.length <= Math.min(valueBytesMax, flatBytesMax(pieceBytes))) {
     const value = typeof data === "string" ? bytesFromBinary(data) : data;
     replaceKey(session, key, { type: RowType.String, value, expiresAtMs });
-  } else newPaged(session, key, data, expiresAtMs).stored.save();
+  } else newPaged(session, key, data, expiresAtMs, "long-write").stored.save();
 }
 
 /** Stores the new value of a key that is a string or absent. Its TTL stays. */
 export function updateString(session: Session, key: string, value: Uint8Array): void {
   storeString(session, key, value, session.rows.head(session.db, key)?.expiresAtMs);
+}
+
+/**
+ * Stores a key of any type with another expiry time. A long string whose TTL changes is likely to be renewed again, so it moves
+ * into pages. From then on only the key's short row is written.
+ */
+export function storeExpiry(session: Session, key: string, row: Row<Value>, expiresAtMs: number): void {
+  const { pieceBytes, isShortOfSpace } = session.limits;
+  const isLong = row.type === RowType.String &&
+    row.value.byteLength > rewrittenBytesMax(pieceBytes ?? Infinity);
+  // Pages take a little more space, and setting TTLs must stay possible when there is none.
+  if (isLong && row.expiresAtMs !== 0 && !isShortOfSpace) {
+    newPaged(session, key, encodedValue(row.value), expiresAtMs, "ttl").stored.save();
+  } else session.rows.write(session.db, key, { type: row.type, value: row.value, expiresAtMs });
 }
 
 /** The string at a key; an empty one if the key does not exist. Throws WRONGTYPE. */
@@ -47,10 +62,16 @@ interface Paged {
   readonly string: PagedString;
 }
 
-function newPaged(session: Session, key: string, data: string | Uint8Array, expiresAtMs: number): Paged {
+function newPaged(
+  session: Session,
+  key: string,
+  data: string | Uint8Array,
+  expiresAtMs: number,
+  cause: PagingCause,
+): Paged {
   session.spend(data.length >> 8);
   const stored = new StoredCollection(session, key, RowType.PagedString, undefined, expiresAtMs);
-  const string = new PagedString(stored, chunkBytesOf(session.limits.pieceBytes!));
+  const string = new PagedString(stored, chunkBytesOf(session.limits.pieceBytes!, cause));
   string.write(0, data);
   return { stored, string };
 }
@@ -91,7 +112,7 @@ export class StringValue {
     }
     const length = Math.max(0, Math.min(to, this.length) - from);
     // The bytes are copied once more, into a reply or a value.
-    this.session.spend(length >> 7, 2 * length);
+    this.session.spend(length >> (this.#isPagedForTtl ? 10 : 7), 2 * length);
     return this.#paged.string.read(from, to);
   }
 
@@ -105,10 +126,17 @@ export class StringValue {
     const { session, key, row } = this;
     const length = Math.max(this.length, at + data.length);
     session.spend(data.length >> 8);
-    if (this.#paged !== undefined || !this.#staysFlat(length)) {
-      this.#paged ??= newPaged(session, key, this.#flat, row?.expiresAtMs ?? 0);
-      return this.#paged.string.write(at, data);
+    if (this.#paged === undefined ? !this.#staysFlat(length) : this.#isPagedForTtl) {
+      const isShort = data.length <= chunkBytesOf(session.limits.pieceBytes!, "short-write");
+      this.#paged = newPaged(
+        session,
+        key,
+        this.read(),
+        row?.expiresAtMs ?? 0,
+        isShort ? "short-write" : "long-write",
+      );
     }
+    if (this.#paged !== undefined) return this.#paged.string.write(at, data);
     if (this.#flat === row?.value || length > this.#flat.length) {
       session.spend(length >> 11);
       const copy = new Uint8Array(length);
@@ -125,9 +153,16 @@ export class StringValue {
     else this.#paged.stored.save();
   }
 
+  /** Its chunks are too large for partial writes. */
+  get #isPagedForTtl(): boolean {
+    const { pieceBytes = Infinity } = this.session.limits;
+    const chunkBytes = this.#paged?.string.chunkBytes ?? 0;
+    return chunkBytes > chunkBytesOf(pieceBytes, "long-write") && this.length <= flatBytesMax(pieceBytes);
+  }
+
   #staysFlat(length: number): boolean {
     const { pieceBytes, valueBytesMax } = this.session.limits;
-    if (pieceBytes !== undefined) return length <= 2 * chunkBytesOf(pieceBytes);
+    if (pieceBytes !== undefined) return length <= rewrittenBytesMax(pieceBytes);
     if (length <= valueBytesMax) return true;
     throw new Refusal(
       "too-large",
