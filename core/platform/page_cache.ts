@@ -10,8 +10,11 @@ const MISSES_MAX = 10;
 const RECENT_READS = 256;
 /** About what a prefetch costs the event loop. While the mean read waits less than this, blocking is cheaper. */
 const PREFETCH_MS = 0.05;
-/** A read after a prefetch never misses. So the cache counts as cold for this time, and is then measured again. */
-const COLD_MS = 30_000;
+/**
+ * A read after a prefetch never misses. So the cache counts as cold for this time, in which reads do not count. Then
+ * reads block again, and if the cache is still cold, the first miss or two begin the next such time.
+ */
+const COLD_MS = 2000;
 /** Prefetches that run at once. Each takes a file descriptor, and one of the threads that syncs need, too. */
 const LANES = 16;
 const BATCH_READS_MAX = 64;
@@ -43,9 +46,10 @@ export class PageCache {
     const endMs = this.clock.monotonicMs();
     const tookMs = endMs - startMs;
     const isMiss = tookMs > MISS_MS + bytes * MISS_MS_PER_BYTE;
+    if (endMs < this.#coldUntilMs) return;
     this.#misses += Number(isMiss) - this.#misses / RECENT_READS;
     this.#missedMs += (isMiss ? tookMs : 0) - this.#missedMs / RECENT_READS;
-    if (this.#misses > MISSES_MAX && this.#missedMs > RECENT_READS * PREFETCH_MS) {
+    if (isMiss && this.#misses > MISSES_MAX && this.#missedMs > RECENT_READS * PREFETCH_MS) {
       this.#coldUntilMs = endMs + COLD_MS;
     }
   }

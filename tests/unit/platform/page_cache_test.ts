@@ -27,7 +27,13 @@ Deno.test("page cache: it is cold for a while after many slow reads, and not aft
   read(12, 1);
   read(1000, 0.01);
   assertEquals(cache.isCold, true);
-  clock.advance(30_000);
+  clock.advance(2000);
+  assertEquals(cache.isCold, false);
+  read(1, 1);
+  assertEquals(cache.isCold, true, "one miss shows that it is still cold");
+  clock.advance(2000);
+  read(1000, 0.01);
+  read(1, 1);
   assertEquals(cache.isCold, false);
 });
 
