@@ -340,7 +340,7 @@ export class Dispatcher implements BatchesListener {
 
   #finish(lane: LaneQueue, unit: PendingUnit, { result }: CommandResult, nowMs: number): void {
     if (lane.units[0] === unit) lane.progressMs = nowMs;
-    if (unit.isScripted) this.routes.ran(unit);
+    if (unit.isScripted && this.upstreams.slotCount > 1) this.routes.ran(unit);
     if (result?.$case === "done") unit.finish(result.done);
     else if (result?.$case === "refused") {
       const error = errorFromDetail(result.refused);

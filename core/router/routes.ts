@@ -25,7 +25,7 @@ export class Routes {
   readonly #usesGroup = new Map<string, boolean>();
   #shared: { readonly slot: number; readonly untilMs: number } | undefined;
 
-  constructor(private readonly upstreams: Pick<Upstreams, "slotOf">) {}
+  constructor(private readonly upstreams: Pick<Upstreams, "slotOf" | "slotCount">) {}
 
   /** Undefined before the first ring. */
   slotFor(unit: PendingUnit): number | undefined {
@@ -102,6 +102,7 @@ export class Routes {
   /** The lowest slot of its keys, so that units on the same keys meet. */
   homeOf(unit: PendingUnit): number | undefined {
     if (unit.home !== undefined) return unit.home;
+    if (this.upstreams.slotCount === 1) return 0;
     const { bareKeys: keys, subject } = unit;
     let home = this.upstreams.slotOf(keys[0] ?? subject);
     if (home === undefined) return undefined;

@@ -62,9 +62,15 @@ export function parseCount(text: string, message = "ERR value is out of range, m
   return parseIntegerIn(text, 0, INT64_MAX, message);
 }
 
-/** The sum, for INCRBY and HINCRBY. */
-export function addInt64(a: bigint, b: bigint): bigint {
-  const sum = a + b;
+/** An exact 64-bit integer. It is a number if it is short, which is several times as fast. */
+export function parseAddend(text: string, message = NOT_AN_INTEGER): number | bigint {
+  return text.length <= SAFE_LENGTH && INTEGER.test(text) ? Number(text) : parseInt64(text, message);
+}
+
+/** The sum of two results of {@link parseAddend}, for INCRBY and HINCRBY. */
+export function addInt64(a: number | bigint, b: number | bigint): number | bigint {
+  if (typeof a === "number" && typeof b === "number") return a + b;
+  const sum = BigInt(a) + BigInt(b);
   return sum >= INT64_MIN && sum <= INT64_MAX ? sum : fail("ERR increment or decrement would overflow");
 }
 

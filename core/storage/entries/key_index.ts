@@ -373,7 +373,10 @@ export class Places {
     const rows: number[] = [];
     const end = Math.min(from + max, this.#rows);
     for (let row = from; row < end; row++) {
-      const expiresAtMs = this.expiresAtMs(row);
+      const { due } = this.#chunks[row >> CHUNK_BITS]!;
+      // No row of this chunk has ever had a TTL.
+      if (due === undefined) row |= ROW_MASK;
+      const expiresAtMs = due?.[row & ROW_MASK] ?? 0;
       if (expiresAtMs > 0 && expiresAtMs <= nowMs) rows.push(row);
     }
     return { rows, next: end === this.#rows ? 0 : end };

@@ -2,28 +2,32 @@
 
 import { bytesFromBinary, readBinary } from "../../../platform/bytes.ts";
 import type { Args, RedisCommand, Session } from "../command.ts";
-import { addFloats, addInt64, INT64_MIN, parseInt64, parseLongDouble } from "../numbers.ts";
+import { addFloats, addInt64, INT64_MIN, parseAddend, parseLongDouble } from "../numbers.ts";
 import { CommandError, type Reply } from "../reply.ts";
-import { openString, updateString } from "./value.ts";
+import { openString, type StringValue, updateString } from "./value.ts";
 
 /** No number is this long, so a large value need not be decoded in full. */
 const READ_BYTES_MAX = 8192;
 
 /** The value of a counter, which is "0" if the key does not exist. */
 export function readNumberText(session: Session, key: string): string {
-  const value = openString(session, key);
+  return numberTextOf(openString(session, key));
+}
+
+function numberTextOf(value: StringValue): string {
   return value.exists ? readBinary(value.read(0, READ_BYTES_MAX)) : "0";
 }
 
-function add(session: Session, key: string, increment: bigint): Reply {
-  const sum = addInt64(parseInt64(readNumberText(session, key)), increment);
-  updateString(session, key, bytesFromBinary(String(sum)));
+function add(session: Session, key: string, increment: number | bigint): Reply {
+  const value = openString(session, key);
+  const sum = addInt64(parseAddend(numberTextOf(value)), increment);
+  value.replace(bytesFromBinary(String(sum)));
   session.notify("$", "incrby", session.db, key);
   return sum;
 }
 
 function decrby(session: Session, args: Args): Reply {
-  const decrement = parseInt64(args[2]!);
+  const decrement = parseAddend(args[2]!);
   if (decrement === INT64_MIN) throw new CommandError("ERR decrement would overflow");
   return add(session, args[1]!, -decrement);
 }
@@ -44,13 +48,13 @@ const STORE = {
 } as const;
 
 export const COUNTER_COMMANDS: readonly RedisCommand[] = [
-  { name: "incr", arity: 2, ...STORE, run: (session, args) => add(session, args[1]!, 1n) },
-  { name: "decr", arity: 2, ...STORE, run: (session, args) => add(session, args[1]!, -1n) },
+  { name: "incr", arity: 2, ...STORE, run: (session, args) => add(session, args[1]!, 1) },
+  { name: "decr", arity: 2, ...STORE, run: (session, args) => add(session, args[1]!, -1) },
   {
     name: "incrby",
     arity: 3,
     ...STORE,
-    run: (session, args) => add(session, args[1]!, parseInt64(args[2]!)),
+    run: (session, args) => add(session, args[1]!, parseAddend(args[2]!)),
   },
   { name: "decrby", arity: 3, ...STORE, run: decrby },
   { name: "incrbyfloat", arity: 3, ...STORE, run: incrbyfloat },

@@ -26,11 +26,14 @@ export function stringIn(session: Session, key: string, row: Row): Uint8Array {
 
 /** Stores a binary string or bytes in place of whatever the key holds. */
 export function storeString(session: Session, key: string, data: string | Uint8Array, expiresAtMs = 0): void {
-  const { pieceBytes, valueBytesMax } = session.limits;
-  if (pieceBytes === undefined || data.length <= Math.min(valueBytesMax, flatBytesMax(pieceBytes))) {
+  if (isStoredFlat(session, data.length)) {
     const value = typeof data === "string" ? bytesFromBinary(data) : data;
     replaceKey(session, key, { type: RowType.String, value, expiresAtMs });
   } else newPaged(session, key, data, expiresAtMs, "long-write").stored.save();
+}
+
+function isStoredFlat({ limits: { pieceBytes, valueBytesMax } }: Session, length: number): boolean {
+  return pieceBytes === undefined || length <= Math.min(valueBytesMax, flatBytesMax(pieceBytes));
 }
 
 /** Stores the new value of a key that is a string or absent. Its TTL stays. */
@@ -149,8 +152,17 @@ export class StringValue {
 
   /** Writes the changes, and keeps the TTL. It is the last call. */
   save(): void {
-    if (this.#paged === undefined) updateString(this.session, this.key, this.#flat);
+    if (this.#paged === undefined) this.replace(this.#flat);
     else this.#paged.stored.save();
+  }
+
+  /** Stores these bytes instead, and keeps the TTL. It is the last call. */
+  replace(value: Uint8Array): void {
+    const { session, key, row } = this;
+    // A flat string has no pages to discard, so the key need not be looked up again.
+    if (row?.type === RowType.String && isStoredFlat(session, value.length)) {
+      session.rows.write(session.db, key, { type: row.type, value, expiresAtMs: row.expiresAtMs });
+    } else storeString(session, key, value, row?.expiresAtMs);
   }
 
   /** Its chunks are too large for partial writes. */
