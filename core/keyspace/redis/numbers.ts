@@ -35,6 +35,11 @@ export function int64Of(text: string): bigint | undefined {
   return value >= INT64_MIN && value <= INT64_MAX ? value : undefined;
 }
 
+/** Whether {@link int64Of} accepts the text. */
+export function isInt64(text: string): boolean {
+  return text.length <= SAFE_LENGTH ? INTEGER.test(text) : int64Of(text) !== undefined;
+}
+
 /** An exact 64-bit integer. */
 export function parseInt64(text: string, message = NOT_AN_INTEGER): bigint {
   return int64Of(text) ?? fail(message);
@@ -52,7 +57,7 @@ export function parseIntegerIn(
   max: number | bigint,
   message?: string,
 ): number {
-  const value = parseInt64(text, message);
+  const value = parseExact(text, message);
   if (value >= min && value <= max) return Number(value);
   return fail(message ?? `ERR value is out of range, value must between ${min} and ${max}`);
 }
@@ -63,11 +68,11 @@ export function parseCount(text: string, message = "ERR value is out of range, m
 }
 
 /** An exact 64-bit integer. It is a number if it is short, which is several times as fast. */
-export function parseAddend(text: string, message = NOT_AN_INTEGER): number | bigint {
+export function parseExact(text: string, message = NOT_AN_INTEGER): number | bigint {
   return text.length <= SAFE_LENGTH && INTEGER.test(text) ? Number(text) : parseInt64(text, message);
 }
 
-/** The sum of two results of {@link parseAddend}, for INCRBY and HINCRBY. */
+/** The sum of two results of {@link parseExact}, for INCRBY and HINCRBY. */
 export function addInt64(a: number | bigint, b: number | bigint): number | bigint {
   if (typeof a === "number" && typeof b === "number") return a + b;
   const sum = BigInt(a) + BigInt(b);

@@ -6,9 +6,10 @@ import { readAll, readAllTyped } from "./access.ts";
 import type { Args, RedisCommand, Session } from "./command.ts";
 import { syntaxError } from "./errors.ts";
 import { countedKeys } from "./multi_pop.ts";
-import { INT64_MAX, int64Of, parseCount, parseIntegerIn } from "./numbers.ts";
+import { INT64_MAX, isInt64, parseCount, parseIntegerIn } from "./numbers.ts";
 import { RangeReply } from "./range_reply.ts";
 import { CommandError, type Reply } from "./reply.ts";
+import { difference, intersection, union } from "./members/algebra.ts";
 import { MemberMap } from "./members/collection.ts";
 import { distinctRanks, randomMembers } from "./members/random.ts";
 import { scanMembers } from "./members/scan.ts";
@@ -16,8 +17,6 @@ import { OptionCursor } from "./options.ts";
 
 /** Redis keeps a set of up to this many integers in ascending order, and programs have come to rely on that. */
 const ORDERED_INTEGERS_MAX = 512;
-/** Looking one member up costs about as much as walking past so many. */
-const LOOKUP_COST = 6;
 
 const asMembers = (names: readonly string[]) => names.map((name) => ({ name, value: "" }));
 const open = (session: Session, key: string) => MemberMap.open(session, key, RowType.Set);
@@ -29,7 +28,7 @@ function openAll(session: Session, keys: readonly string[]): MemberMap[] {
 
 /** Whether Redis would keep these members as a sorted array of integers. */
 export function isIntegerSet(size: number, names: Iterable<string>): boolean {
-  return size <= ORDERED_INTEGERS_MAX && Iterator.from(names).every((name) => int64Of(name) !== undefined);
+  return size <= ORDERED_INTEGERS_MAX && Iterator.from(names).every(isInt64);
 }
 
 /** The members in the order of a reply. */
@@ -82,7 +81,7 @@ function smismember(session: Session, args: Args): Steps<Reply> {
 function smembers(session: Session, args: Args): RangeReply | Steps<Reply> {
   const set = open(session, args[1]!);
   const mayNeedSorting = set.size > 1 && set.size <= ORDERED_INTEGERS_MAX &&
-    int64Of(set.at(0).name) !== undefined;
+    isInt64(set.at(0).name);
   if (mayNeedSorting) return sortedMembers(set);
   return new RangeReply("set", set.leafRanges(), { keyFrom: set.nameFrom, hasValue: false });
 }
@@ -105,63 +104,6 @@ function* spop(session: Session, args: Args): Steps<Reply> {
   return args.length === 3 ? setReply(names) : names[0] ?? null;
 }
 
-/** Calls `take` with each of the names that the set has. It walks the set or looks the names up, whichever is cheaper. */
-function* forEachCommon(
-  names: ReadonlySet<string>,
-  set: MemberMap,
-  take: (name: string) => void,
-): Steps<void> {
-  if (set.size <= LOOKUP_COST * names.size) {
-    return yield* set.forEachName((name) => names.has(name) && take(name));
-  }
-  for (const name of names) {
-    if (set.has(name)) take(name);
-    yield;
-  }
-}
-
-function* namesOfAll(sets: readonly MemberMap[]): Steps<Set<string>> {
-  const names = new Set<string>();
-  for (const set of sets) yield* set.forEachName((name) => names.add(name));
-  return names;
-}
-
-/** Begins with the smallest set, so the sizes of the others hardly count. */
-function* intersection(sets: readonly MemberMap[]): Steps<string[]> {
-  const [smallest, ...others] = sets.toSorted((a, b) => a.size - b.size);
-  let names = yield* namesOfAll([smallest!]);
-  const all = names;
-  for (const set of others) {
-    const common = new Set<string>();
-    yield* forEachCommon(names, set, (name) => common.add(name));
-    names = common;
-  }
-  // As in Redis, a small set gives the result its order.
-  return smallest!.isListed ? [...all].filter((name) => names.has(name)) : [...names];
-}
-
-/** The size of the intersection. It reads no further than the limit needs. */
-function* countCommon(sets: readonly MemberMap[], limit: number): Steps<number> {
-  const [smallest, ...others] = sets.toSorted((a, b) => a.size - b.size);
-  if (limit >= smallest!.size) return (yield* intersection(sets)).length;
-  let count = 0;
-  for (const { name } of smallest!) {
-    if (others.every((set) => set.has(name)) && ++count === limit) break;
-    yield;
-  }
-  return count;
-}
-
-function* union(sets: readonly MemberMap[]): Steps<string[]> {
-  return [...yield* namesOfAll(sets)];
-}
-
-function* difference([first, ...others]: readonly MemberMap[]): Steps<string[]> {
-  const names = yield* namesOfAll([first!]);
-  for (const set of others) yield* forEachCommon(names, set, (name) => names.delete(name));
-  return [...names];
-}
-
 function* sintercard(session: Session, args: Args): Steps<Reply> {
   const count = parseIntegerIn(args[1]!, 1, INT64_MAX, "ERR numkeys should be greater than 0");
   if (count > args.length - 2) {
@@ -172,7 +114,7 @@ function* sintercard(session: Session, args: Args): Steps<Reply> {
     cursor.expect("limit", 1);
     limit = parseCount(cursor.next(), "ERR LIMIT can't be negative");
   }
-  return yield* countCommon(openAll(session, args.slice(2, 2 + count)), limit || Infinity);
+  return (yield* intersection(openAll(session, args.slice(2, 2 + count)), limit || Infinity)).length;
 }
 
 const SET = { keys: [1, 1, 1], group: "set" } as const;
@@ -186,7 +128,7 @@ function combining(name: string, combine: (sets: readonly MemberMap[]) => Steps<
     readAll(session, args.slice(1));
     const names = yield* combine(openAll(session, args.slice(2)));
     const result = MemberMap.replacing(session, args[1]!, RowType.Set);
-    yield* result.setAll(asMembers(names));
+    yield* result.setAll(asMembers(names), true);
     result.save(`${name}store`);
     return names.length;
   }

@@ -81,7 +81,9 @@ function lookUp(session: Session, pattern: string, element: string): string | nu
 
 /** A weight as C's `strtod` reads it: blanks may come before it, and the empty string is 0. */
 function scoreOf(weight: string | null): number {
-  const text = weight?.split("\0", 1)[0] ?? "";
+  const plain = doubleOf(weight ?? "0");
+  if (plain !== undefined) return plain;
+  const text = weight!.split("\0", 1)[0]!;
   const score = text === "" ? 0 : doubleOf(text.replace(/^[ \t-\r]+/, ""));
   if (score === undefined) throw new CommandError("ERR One or more scores can't be converted into double");
   return score;

@@ -4,6 +4,7 @@ import { byteAt } from "../../platform/bytes.ts";
 import { finished, type Steps } from "../steps.ts";
 import type { Collection } from "./collection.ts";
 import { decodeUint, encodeUint, type Entry, PAGE_BYTES } from "./page.ts";
+import type { AnyPage } from "./page_draft.ts";
 import { expectStrings, type LeafRange, type Tree } from "./tree.ts";
 
 /** Both are binary strings. A member of a set has an empty value. */
@@ -168,7 +169,7 @@ export class Members implements Iterable<Member> {
   }
 
   /** Of members with the same name, the last one counts. Returns the number of new members. */
-  *setAll(members: readonly Member[]): Steps<number> {
+  *setAll(members: readonly Member[], areDistinct = members.length === 1): Steps<number> {
     const before = this.size;
     for (let i = 0; i < members.length; i++) {
       this.admit(members[i]!);
@@ -181,7 +182,7 @@ export class Members implements Iterable<Member> {
         if (endsStep(member, i)) yield;
       }
     } else {
-      const distinct = members.length === 1 ? members : yield* distinctOf(members);
+      const distinct = areDistinct ? members : yield* distinctOf(members);
       if (!members.every(isShort) || !this.#setListed(distinct)) yield* this.#hashWith(distinct);
     }
     return this.size - before;
@@ -228,16 +229,19 @@ export class Members implements Iterable<Member> {
     return this.isListed ? 0 : HASH_BYTES;
   }
 
-  leafRanges(): Iterable<LeafRange> {
+  nameAt(leaf: AnyPage, index: number): string {
+    return leaf.keyAt(index).slice(this.nameFrom);
+  }
+
+  leafRanges(): Generator<LeafRange, void> {
     return this.#tree.leafRanges();
   }
 
   /** Takes a step for each leaf. */
   *forEachName(take: (name: string) => void): Steps<void> {
-    const { nameFrom } = this;
     for (const leaf of this.leafRanges()) {
       expectStrings(leaf);
-      for (let index = leaf.from; index < leaf.to; index++) take(leaf.page.keyAt(index).slice(nameFrom));
+      for (let index = leaf.from; index < leaf.to; index++) take(this.nameAt(leaf.page, index));
       yield;
     }
   }

@@ -463,6 +463,21 @@ export class Page {
     return this.#keyStart(start) + readVarint(this.#bytes, start);
   }
 
+  /** Like {@link compareAt}, with the key of an entry of another page. Neither is an outline. */
+  compareWith(index: number, other: Page, otherIndex: number): number {
+    const bytes = this.#bytes;
+    const otherBytes = other.#bytes;
+    const at = this.#keyStart(this.#startOf(index));
+    const otherAt = other.#keyStart(other.#startOf(otherIndex));
+    const length = this.keyLengthAt(index);
+    const otherLength = other.keyLengthAt(otherIndex);
+    for (let i = 0, shared = Math.min(length, otherLength); i < shared; i++) {
+      const difference = bytes[at + i]! - otherBytes[otherAt + i]!;
+      if (difference !== 0) return difference;
+    }
+    return length - otherLength;
+  }
+
   /** Negative if the entry's key is less than `key`, and positive if it is greater. */
   compareAt(index: number, key: string): number {
     const bytes = this.#bytes;

@@ -6,6 +6,8 @@ import { Page, PAGE_BYTES } from "./page.ts";
 
 /** A power of two. With their buffers they take under 6 MiB of what the memory budget sets aside for the runtime. */
 export const RECENT_PAGES = 256;
+/** Enough for a chunk of a bitmap. */
+const KEPT_BYTES_MAX = 3 * PAGE_BYTES;
 const BUFFER_BYTES_MAX = 16 << 10;
 
 /** A decoded page is found only by the identity of its bytes, which never change. So it cannot be stale. */
@@ -26,7 +28,7 @@ class RecentPage {
     const page = Page.decode(bytes, height);
     page.isCold = this.#uses++ === 0;
     if (page.isCold) return page;
-    if (bytes.length <= PAGE_BYTES && bytes.buffer.byteLength <= BUFFER_BYTES_MAX) this.#page = page;
+    if (bytes.length <= KEPT_BYTES_MAX && bytes.buffer.byteLength <= BUFFER_BYTES_MAX) this.#page = page;
     return page;
   }
 }

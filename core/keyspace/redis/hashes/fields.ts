@@ -4,7 +4,7 @@ import type { Steps } from "../../steps.ts";
 import type { Member } from "../../tree/member_map.ts";
 import type { Args, RedisCommand, Session } from "../command.ts";
 import { wrongArity } from "../errors.ts";
-import { addFloats, addInt64, parseAddend, parseLongDouble } from "../numbers.ts";
+import { addFloats, addInt64, parseExact, parseLongDouble } from "../numbers.ts";
 import { RangeReply } from "../range_reply.ts";
 import { CommandError, OK, type Reply } from "../reply.ts";
 import { randomMembers } from "../members/random.ts";
@@ -59,9 +59,9 @@ function* hmget(session: Session, args: Args): Steps<Reply> {
 
 function hincrby(session: Session, args: Args): Reply {
   const field = args[2]!;
-  const increment = parseAddend(args[3]!);
+  const increment = parseExact(args[3]!);
   const hash = open(session, args);
-  const sum = addInt64(parseAddend(hash.get(field) ?? "0", "ERR hash value is not an integer"), increment);
+  const sum = addInt64(parseExact(hash.get(field) ?? "0", "ERR hash value is not an integer"), increment);
   hash.set(field, String(sum));
   hash.save("hincrby");
   return sum;

@@ -1,8 +1,8 @@
 /** The hash or set at a key. */
 
 import { type Row, RowType } from "../../rows.ts";
-import type { Steps } from "../../steps.ts";
 import { type Member, Members } from "../../tree/member_map.ts";
+import type { AnyPage } from "../../tree/page_draft.ts";
 import { checkElementBytes, newCollection, openCollection, StoredCollection } from "../collection.ts";
 import type { Session } from "../command.ts";
 
@@ -42,12 +42,9 @@ export class MemberMap extends Members {
     return super.get(name);
   }
 
-  /** Callers mostly put the names into a hash table, which costs more than reading them. */
-  override forEachName(take: (name: string) => void): Steps<void> {
-    return super.forEachName((name) => {
-      this.stored.session.spend(FUEL_PER_NAME);
-      take(name);
-    });
+  override nameAt(leaf: AnyPage, index: number): string {
+    this.stored.session.spend(FUEL_PER_NAME);
+    return super.nameAt(leaf, index);
   }
 
   protected override admit({ name, value }: Member): void {

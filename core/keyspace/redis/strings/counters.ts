@@ -2,7 +2,7 @@
 
 import { bytesFromBinary, readBinary } from "../../../platform/bytes.ts";
 import type { Args, RedisCommand, Session } from "../command.ts";
-import { addFloats, addInt64, INT64_MIN, parseAddend, parseLongDouble } from "../numbers.ts";
+import { addFloats, addInt64, INT64_MIN, parseExact, parseLongDouble } from "../numbers.ts";
 import { CommandError, type Reply } from "../reply.ts";
 import { openString, type StringValue, updateString } from "./value.ts";
 
@@ -20,14 +20,14 @@ function numberTextOf(value: StringValue): string {
 
 function add(session: Session, key: string, increment: number | bigint): Reply {
   const value = openString(session, key);
-  const sum = addInt64(parseAddend(numberTextOf(value)), increment);
+  const sum = addInt64(parseExact(numberTextOf(value)), increment);
   value.replace(bytesFromBinary(String(sum)));
   session.notify("$", "incrby", session.db, key);
   return sum;
 }
 
 function decrby(session: Session, args: Args): Reply {
-  const decrement = parseAddend(args[2]!);
+  const decrement = parseExact(args[2]!);
   if (decrement === INT64_MIN) throw new CommandError("ERR decrement would overflow");
   return add(session, args[1]!, -decrement);
 }
@@ -54,7 +54,7 @@ export const COUNTER_COMMANDS: readonly RedisCommand[] = [
     name: "incrby",
     arity: 3,
     ...STORE,
-    run: (session, args) => add(session, args[1]!, parseAddend(args[2]!)),
+    run: (session, args) => add(session, args[1]!, parseExact(args[2]!)),
   },
   { name: "decrby", arity: 3, ...STORE, run: decrby },
   { name: "incrbyfloat", arity: 3, ...STORE, run: incrbyfloat },

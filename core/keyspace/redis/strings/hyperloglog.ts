@@ -26,6 +26,9 @@ const PASS_FUEL = 30;
 /** PFSELFTEST checks at these sizes, which cover both encodings. It allows six standard errors. */
 const TESTED = { counts: [1, 10, 100, 1000, 10_000], error: 6 * 1.04 / Math.sqrt(REGISTERS) };
 
+/** By the identity of a row's bytes, which never change. So a read need not store its count in the sketch, as Redis does. */
+const counts = new WeakMap<Uint8Array, Reply>();
+
 interface Union {
   readonly registers: Uint8Array;
   /** As in Redis, a dense sketch never becomes sparse again. */
@@ -104,7 +107,11 @@ function pfcount(session: Session, args: Args): Reply {
   const sketch = checked(readString(session, args[1]!));
   if (sketch === undefined) return 0;
   spendOnPass(session, sketch);
-  return estimate(ranksInSketch(sketch) ?? corrupted());
+  const known = counts.get(sketch);
+  if (known !== undefined) return known;
+  const count = estimate(ranksInSketch(sketch) ?? corrupted());
+  if (isDense(sketch)) counts.set(sketch, count);
+  return count;
 }
 
 function pfmerge(session: Session, args: Args): Reply {
