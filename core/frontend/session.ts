@@ -1,5 +1,6 @@
 /** The state of one client connection, and of its front end, as the connection and server commands see it. */
 
+import { completed } from "./eager.ts";
 import type { Accounts, AclFile } from "./accounts.ts";
 import type { Done, Lane, LaneListener, Topic, Tracker, Unit } from "../router/backend.ts";
 import type { TrackingBudget } from "../router/tracking/budget.ts";
@@ -366,13 +367,6 @@ export class ClientSession implements CommandContext {
   }
 
   execute(unit: Unit): Promise<Completion> {
-    return completed((done) => this.link.run(unit, done));
+    return Promise.resolve(completed<Completion>((done) => this.link.run(unit, done)));
   }
-}
-
-/** A call of a lane as a promise. */
-export function completed<T>(start: (done: (result: T | CommandError) => void) => void): Promise<T> {
-  return new Promise((resolve, reject) =>
-    start((result) => result instanceof CommandError ? reject(result) : resolve(result))
-  );
 }

@@ -109,13 +109,13 @@ export class Databases {
     return row !== undefined && garbageOf(row) !== undefined;
   }
 
-  /** A scan goes by hash, so its first keys are a fair sample. 0 if none of them has a TTL. */
+  /** 0 if no key of the sample has a TTL. */
   #meanTtlMs(slots: readonly number[], db: number): number {
     const expiring = slots.filter((slot) => this.engine.slot(slot).expiring[db]! > 0);
     const ttls = expiring.flatMap((slot) => {
-      const { rows } = this.engine.scanRows(slot, db, 0, Math.ceil(TTL_SAMPLES / expiring.length));
+      const times = this.engine.sampleExpiries(slot, db, Math.ceil(TTL_SAMPLES / expiring.length));
       const nowMs = this.slots.clocks.now(slot);
-      return rows.map(({ expiresAtMs }) => expiresAtMs - nowMs).filter((ms) => ms > 0);
+      return times.map((expiresAtMs) => expiresAtMs - nowMs).filter((ms) => ms > 0);
     });
     return ttls.reduce((sum, ms) => sum + ms, 0) / Math.max(1, ttls.length);
   }
@@ -212,9 +212,9 @@ class Page implements ScanReply {
     const { request } = this;
     this.visited++;
     if (isExpired && !request.flush || (request.type ?? type) !== type) return;
+    if (this.#pattern !== undefined && !matchesGlob(this.#pattern, key)) return;
     const bytes = bytesFromBinary(key);
     if (this.caller.refusal("read", bytes) !== undefined) return;
-    if (this.#pattern !== undefined && !matchesGlob(this.#pattern, key)) return;
     this.keys.push(bytes);
     this.#bytes += bytes.length;
   }

@@ -437,10 +437,18 @@ export class Engine {
     const index = this.#intact(slot).indexOf(space);
     if (index === undefined) return { rows: [], next: 0 };
     const { rows, next } = index.scan(from, count);
-    return {
-      rows: rows.map((row) => ({ key: index.places.key(row), ...this.#infoOf(row) })),
-      next: next % SCAN_END,
-    };
+    const found = rows.map((row) => {
+      // Spelled out: a spread would be a third of a scan's cost.
+      const { version, type, expiresAtMs, valueBytes } = this.#infoOf(row);
+      return { key: index.places.key(row), version, type, expiresAtMs, valueBytes };
+    });
+    return { rows: found, next: next % SCAN_END };
+  }
+
+  /** The expiry times of about `count` rows. A scan goes by hash, so its first rows are a fair sample. */
+  sampleExpiries(slot: number, space: number, count: number): number[] {
+    const index = this.#intact(slot).indexOf(space);
+    return index?.scan(0, count).rows.map((row) => index.places.expiresAtMs(row)) ?? [];
   }
 
   /** When the key expires, by the slot clock; 0 if it has no TTL or does not exist. */

@@ -49,7 +49,9 @@ async function shown(session: ClientSession, name: ParameterName): Promise<strin
 
 async function get(session: ClientSession, args: Args): Promise<Reply> {
   const patterns = args.slice(2).map((pattern) => pattern.toLowerCase());
-  const matches = [...SPELLINGS].filter(([spelling]) => patterns.some((each) => matchesGlob(each, spelling)));
+  const matches = patterns.length === 1 && SPELLINGS.has(patterns[0]!)
+    ? [[patterns[0]!, SPELLINGS.get(patterns[0]!)!] as const]
+    : [...SPELLINGS].filter(([spelling]) => patterns.some((each) => matchesGlob(each, spelling)));
   const pairs = await Promise.all(matches.map(async ([spelling, name]) => {
     const text = await shown(session, name);
     return text === undefined ? [] : [spelling, text];

@@ -1,9 +1,10 @@
 /** SUBSCRIBE, UNSUBSCRIBE and their forms for patterns and shard channels. */
 
+import { completed } from "../eager.ts";
 import type { Topic } from "../../router/backend.ts";
 import { sizeText } from "../limits.ts";
 import { joined } from "../../platform/bytes.ts";
-import { type ClientSession, completed, Encoded, type SessionCommand } from "../session.ts";
+import { type ClientSession, Encoded, type SessionCommand } from "../session.ts";
 import type { Args } from "../../keyspace/redis/command.ts";
 import { CommandError, encodeReply } from "../../keyspace/redis/reply.ts";
 

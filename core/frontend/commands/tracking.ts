@@ -1,8 +1,9 @@
 /** The subcommands of CLIENT for client-side caching. */
 
+import { completed } from "../eager.ts";
 import { choice, map } from "./subcommands.ts";
 import { quotable } from "../errors.ts";
-import { type ClientSession, type CommandRow, completed, type SessionTracking } from "../session.ts";
+import { type ClientSession, type CommandRow, type SessionTracking } from "../session.ts";
 import type { Args } from "../../keyspace/redis/command.ts";
 import { syntaxError } from "../../keyspace/redis/errors.ts";
 import { parseInteger } from "../../keyspace/redis/numbers.ts";

@@ -6,22 +6,16 @@ import { lateRefusal } from "../acl/checks.ts";
 import type { Unit } from "../../router/backend.ts";
 import type { Prepared } from "../command.ts";
 import { Observer } from "../diagnosis/observer.ts";
+import { awaited, completed, type Eager, eagerly } from "../eager.ts";
 import { encodeError, errorText } from "../errors.ts";
 import { sizeText } from "../limits.ts";
 import { countError } from "../refusals.ts";
 import { Texts } from "../script_texts.ts";
-import {
-  type ClientSession,
-  completed,
-  Encoded,
-  type SessionCommand,
-  Transaction,
-  Watches,
-} from "../session.ts";
+import { type ClientSession, Encoded, type SessionCommand, Transaction, Watches } from "../session.ts";
 import type { Args } from "../../keyspace/redis/command.ts";
 import { CommandError, encodeReply, NULL_ARRAY, OK, type Reply } from "../../keyspace/redis/reply.ts";
 import { bytesFromBinary, joined, readBinary } from "../../platform/bytes.ts";
-import type { KeyPosition } from "../../../proto/gen/kv/v1/redis.ts";
+import type { Completion, KeyPosition } from "../../../proto/gen/kv/v1/redis.ts";
 import { TURN_COMMANDS } from "../../keyspace/redis/unit.ts";
 
 /** What a watched key is charged beyond its name. */
@@ -48,7 +42,7 @@ function discard(session: ClientSession): Reply {
   return OK;
 }
 
-async function watch(session: ClientSession, args: Args): Promise<Reply> {
+function* watch(session: ClientSession, args: Args): Eager<Reply> {
   if (session.transaction !== undefined) throw new CommandError("ERR WATCH inside MULTI is not allowed");
   const watches = session.watches ??= new Watches();
   const { db } = session;
@@ -60,7 +54,9 @@ async function watch(session: ClientSession, args: Args): Promise<Reply> {
     if (bytes > WATCH_BYTES_MAX) {
       throw new CommandError(`ERR too many watched keys (limit: ${sizeText(WATCH_BYTES_MAX)})`);
     }
-    const positions = await completed<readonly KeyPosition[]>((done) => session.lane.watch(db, keys, done));
+    const positions = yield* awaited(
+      completed<readonly KeyPosition[]>((done) => session.lane.watch(db, keys, done)),
+    );
     for (const { key, position } of positions) {
       // The bytes of a reply are a view into its message.
       watches.positions.set(`${db} ${readBinary(key)}`, { db, key: new Uint8Array(key), position });
@@ -78,8 +74,8 @@ function unwatch(session: ClientSession): Reply {
   return OK;
 }
 
-async function exec(session: ClientSession): Promise<Reply | Encoded> {
-  const { transaction, watches, db, protocol } = session;
+function* exec(session: ClientSession): Eager<Reply | Encoded> {
+  const { transaction, watches } = session;
   if (transaction === undefined) throw new CommandError("ERR EXEC without MULTI");
   session.transaction = session.watches = undefined;
   if (transaction.isDoomed) {
@@ -89,30 +85,11 @@ async function exec(session: ClientSession): Promise<Reply | Encoded> {
   const watched = [...watches?.positions.values() ?? []];
   const { queued } = transaction;
   const draft = queued.some(usesScriptCache) ? new Texts(session.shared(Texts)) : undefined;
-  const ready = draft === undefined ? prepareAll(session, queued) : prepareOn(draft, session, queued);
-  const submitted = ready.then(async (steps) => {
-    const prepared = steps.map(({ call }) => call).filter((call) => call !== undefined);
-    const scripts = [
-      ...new Set(prepared.filter(({ scripts }) => scripts).flatMap(({ scripts = [] }) => scripts)),
-    ];
-    const unit: Unit = {
-      calls: prepared.map(({ args }) => args),
-      multi: true,
-      db,
-      protocol,
-      watched,
-      isNoTouch: session.isNoTouch,
-      stringBytesMax: session.server.limits.bulkBytes,
-      renames: session.server.renames,
-      isMonitored: session.shared(Observer).feed.isWanted,
-      scripts,
-    };
-    if (steps.length > TURN_COMMANDS) await nextTurn(session);
-    return { steps, completion: prepared.length + watched.length > 0 ? session.execute(unit) : undefined };
-  });
-  session.link.hold(submitted);
-  const { steps, completion } = await submitted;
-  const { aborted = false, replies = [] } = await completion ?? {};
+  const submitted = eagerly(submit(session, queued, watched, draft));
+  if (submitted instanceof Promise) session.link.hold(submitted);
+  const { steps, running } = yield* awaited(submitted);
+  const completion = yield* awaited(running);
+  const { aborted = false, replies = [] } = completion ?? {};
   if (aborted) return NULL_ARRAY;
   const parts = [bytesFromBinary(`*${steps.length}\r\n`)];
   let next = 0;
@@ -121,14 +98,46 @@ async function exec(session: ClientSession): Promise<Reply | Encoded> {
     const runsNow = early === undefined && row.where === "here" &&
       (call === undefined || row.command.selectsDatabase);
     const reply = runsNow
-      ? await runHere(session, row.command, args)
+      ? yield* awaited(runHere(session, row.command, args))
       : early ?? call!.conclude?.(fromOwner!) ?? fromOwner!;
     const counts = session.server.stats.called(row.command, args);
     if (countError(session, row.command.name, reply)) counts.failed++;
-    if (parts.push(reply) % TURN_COMMANDS === 0) await nextTurn(session);
+    if (parts.push(reply) % TURN_COMMANDS === 0) yield nextTurn(session);
   }
-  if (draft !== undefined) await commitTexts(session, draft);
-  return new Encoded(joined(parts), { completion: await completion, steps });
+  if (draft !== undefined) yield* awaited(commitTexts(session, draft));
+  return new Encoded(joined(parts), { completion, steps });
+}
+
+/** Prepares the commands, and hands their unit to the lane. There is none if nothing is left for an owner. */
+function* submit(
+  session: ClientSession,
+  queued: readonly Queued[],
+  watched: readonly KeyPosition[],
+  draft: Texts | undefined,
+): Eager<{ steps: Step[]; running: Completion | Promise<Completion> | undefined }> {
+  const { db, protocol } = session;
+  const steps = yield* draft === undefined ? prepareAll(session, queued) : prepareOn(draft, session, queued);
+  const calls: Args[] = [];
+  let scripts: Set<string> | undefined;
+  for (const { call } of steps) {
+    if (call !== undefined) calls.push(call.args);
+    call?.scripts?.forEach((text) => (scripts ??= new Set()).add(text));
+  }
+  if (calls.length + watched.length === 0) return { steps, running: undefined };
+  const unit: Unit = {
+    calls,
+    multi: true,
+    db,
+    protocol,
+    watched,
+    isNoTouch: session.isNoTouch,
+    stringBytesMax: session.server.limits.bulkBytes,
+    renames: session.server.renames,
+    isMonitored: session.shared(Observer).feed.isWanted,
+    scripts: [...scripts ?? []],
+  };
+  if (steps.length > TURN_COMMANDS) yield nextTurn(session);
+  return { steps, running: completed<Completion>((done) => session.link.run(unit, done)) };
 }
 
 function nextTurn({ world }: ClientSession): Promise<void> {
@@ -139,16 +148,20 @@ function usesScriptCache({ row, args }: Queued): boolean {
   return row.where === "here" && row.command.usesScriptCache?.(args) === true;
 }
 
-function prepareOn(draft: Texts, session: ClientSession, queued: readonly Queued[]): Promise<Step[]> {
+function* prepareOn(draft: Texts, session: ClientSession, queued: readonly Queued[]): Eager<Step[]> {
   session.draftTexts = draft;
-  return prepareAll(session, queued).finally(() => session.draftTexts = undefined);
+  try {
+    return yield* prepareAll(session, queued);
+  } finally {
+    session.draftTexts = undefined;
+  }
 }
 
-async function prepareAll(session: ClientSession, queued: readonly Queued[]): Promise<Step[]> {
+function* prepareAll(session: ClientSession, queued: readonly Queued[]): Eager<Step[]> {
   const steps: Step[] = [];
   let followsChange = false;
   for (const { row, args } of queued) {
-    if ((steps.length + 1) % TURN_COMMANDS === 0) await nextTurn(session);
+    if ((steps.length + 1) % TURN_COMMANDS === 0) yield nextTurn(session);
     const refusal = lateRefusal(session, row, args);
     if (refusal !== undefined) {
       steps.push({ row, args, early: encodeError(refusal) });
@@ -158,8 +171,8 @@ async function prepareAll(session: ClientSession, queued: readonly Queued[]): Pr
       const step: Step = row.where === "owner"
         ? { row, args, call: { args } }
         : row.where === "prepared"
-        ? { row, args, call: await row.command.prepare(session, args, followsChange) }
-        : { row, args, ...await prepareHere(session, row.command, args) };
+        ? { row, args, call: yield* awaited(row.command.prepare(session, args, followsChange)) }
+        : { row, args, ...yield* awaited(prepareHere(session, row.command, args)) };
       if (step.call?.changesLibraries) followsChange = true;
       steps.push(step);
     } catch (error) {
@@ -218,9 +231,15 @@ export const TRANSACTION_COMMANDS: readonly SessionCommand[] = [
     ...AT_ONCE,
     flags: ["noscript"],
     runsTransaction: true,
-    run: exec,
+    run: (session) => eagerly(exec(session)),
     isPipelined: hasOnlyKeyCommands,
   },
-  { name: "watch", arity: -2, ...AT_ONCE, keys: [1, -1, 1], run: watch },
+  {
+    name: "watch",
+    arity: -2,
+    ...AT_ONCE,
+    keys: [1, -1, 1],
+    run: (session, args) => eagerly(watch(session, args)),
+  },
   { name: "unwatch", arity: 1, flags, group, run: unwatch, isPipelined: always },
 ];
