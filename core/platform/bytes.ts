@@ -37,7 +37,7 @@ export function byteAt(text: string, at: number): number {
 export function writeBinary(text: string, into: Uint8Array, at: number): void {
   const { length } = text;
   if (length < VIEWED_BYTES_MIN || !writeAscii(text, into.subarray(at, at + length))) {
-    writeEach(text, into, at);
+    writeLatin1(text, into, at);
   }
 }
 
@@ -45,20 +45,34 @@ export function writeBinary(text: string, into: Uint8Array, at: number): void {
 export function bytesFromBinary(text: string): Uint8Array {
   const { length } = text;
   const bytes = newBytes(length);
-  if (length <= BYTE_BY_BYTE_MAX || !writeAscii(text, bytes)) writeEach(text, bytes, 0);
+  if (length <= BYTE_BY_BYTE_MAX || !writeAscii(text, bytes)) writeLatin1(text, bytes, 0);
   return bytes;
 }
 
 /** Writing this much pays for a view. */
 const VIEWED_BYTES_MIN = 80;
+const PROBED_BYTES = 6;
+/** The runtime has no fast way to write Latin-1. From this length on, the way through its Base64 beats a loop. */
+const BASE64_BYTES_MIN = 1024;
+const BASE64_STEP_BYTES = 24 << 10;
 
 /** ASCII is the same in UTF-8, which the runtime encodes several times as fast. False for any other text. */
 function writeAscii(text: string, ofItsLength: Uint8Array): boolean {
+  // Most binary data shows in its first bytes, and a failed attempt costs more than the copy.
+  for (let i = 0; i < PROBED_BYTES; i++) if (byteAt(text, i) > ASCII_MAX) return false;
   return encoder.encodeInto(text, ofItsLength).read === text.length;
 }
 
-function writeEach(text: string, into: Uint8Array, at: number): void {
-  for (let i = 0, { length } = text; i < length; i++) into[at + i] = byteAt(text, i);
+function writeLatin1(text: string, into: Uint8Array, at: number): void {
+  const { length } = text;
+  if (length < BASE64_BYTES_MIN || /[\u0100-\uffff]/.test(text)) {
+    for (let i = 0; i < length; i++) into[at + i] = byteAt(text, i);
+    return;
+  }
+  const buffer = Buffer.from(into.buffer, into.byteOffset + at, length);
+  for (let from = 0; from < length; from += BASE64_STEP_BYTES) {
+    buffer.write(btoa(text.slice(from, from + BASE64_STEP_BYTES)), from, "base64");
+  }
 }
 
 const SLAB_BYTES = 16 * 1024;
