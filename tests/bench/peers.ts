@@ -23,6 +23,12 @@
  * losses  the increments and BullMQ jobs that kv and Redis lose or double when the primary is killed, as in README.md.
  *         One of its two failures needs root
  * pauses  how long kv's writes pause when each machine is killed, paused or cut off. It needs root
+ *
+ *     deno task bench:peers --sweep [--workloads REGEX] [--against PROGRAM] [--rounds 3] [--seconds 0.15] [--warm 1]
+ *     deno task bench:peers --capacity [--workloads REGEX] [--against PROGRAM]
+ *
+ * compare a lone `kv server` with Redis 8, or with another version of kv. The first measures the CPU time of many shapes
+ * of commands, and the second memory, restarts and latency for large data. --workloads chooses shapes or sizes by name.
  */
 
 import { parseArgs } from "@std/cli";
@@ -38,6 +44,9 @@ import { type Group, GROUPS, NO_SYNC, otherOf, OWN_CLIENTS, subjectsOf } from ".
 import { compareFailovers, ROUNDS_MAX, TABLES } from "./queues/failover.ts";
 import { countFlag, hardware, listFlag, secondsFlag } from "./report.ts";
 import { interruption } from "./signals.ts";
+import { capacity } from "./sweep/capacity.ts";
+import { pairOf } from "./sweep/lone_server.ts";
+import { sweep } from "./sweep/sweep.ts";
 
 const ONE_NODE = { data: 1, standbys: 1, frontEnd: "node" } as const;
 const TWO_NODES = { data: 2, standbys: 0, frontEnd: "node" } as const;
@@ -132,15 +141,37 @@ function chooseWorkloads(
   return { groups: groups.filter(isUsed), hasFailover };
 }
 
+async function compareLoneServers(
+  flags: Readonly<Record<string, unknown>>,
+  ended: Promise<never>,
+): Promise<void> {
+  const foreign = ["json", "tls", "failover", "quick", "layouts", "only"]
+    .concat(flags.capacity ? ["sweep", "rounds", "seconds", "warm"] : []).find((name) => flags[name]);
+  if (foreign !== undefined) {
+    throw new Error(`--${foreign} does not go with --${flags.capacity ? "capacity" : "sweep"}`);
+  }
+  const stores = pairOf(flags.against as string | undefined);
+  const names = new RegExp(String(flags.workloads ?? ""));
+  const pace = {
+    rounds: countFlag("rounds", flags.rounds, 3),
+    seconds: secondsFlag("seconds", flags.seconds, 0.15),
+    warmSeconds: secondsFlag("warm", flags.warm, 1),
+  };
+  await using parts = new AsyncDisposableStack();
+  const table = flags.sweep ? sweep(parts, stores, names, pace) : capacity(parts, stores, names);
+  console.log(`${await Promise.race([table, ended])}\nAll on one machine: ${hardware()}.`);
+}
+
 async function main(): Promise<void> {
   const flags = parseArgs(Deno.args, {
     string: ["rounds", "seconds", "warm", "only", "workloads", "against"],
-    boolean: ["json", "tls", "failover", "quick", "layouts"],
+    boolean: ["json", "tls", "failover", "quick", "layouts", "sweep", "capacity"],
     unknown: (arg: string) => {
       throw new Error(`${arg} is unknown. The top of tests/bench/peers.ts lists the flags`);
     },
   });
   const ended = interruption();
+  if (flags.sweep || flags.capacity) return await compareLoneServers(flags, ended);
   if (flags.failover) {
     if (
       flags.tls || flags.quick || flags.layouts ||
