@@ -76,8 +76,8 @@ export const MEMORY_MUTANTS: readonly Mutant[] = [
     [
       "a long string is read before its size is named",
       "keyspace/redis/strings/value.ts",
-      "length >> 7, 2 * length",
-      "length >> 7",
+      ", 2 * length",
+      "",
       "one GET takes 800 MiB",
     ],
   ]),

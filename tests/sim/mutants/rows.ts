@@ -39,7 +39,7 @@ export const ROW_MUTANTS: readonly Mutant[] = [
     [
       "cold trials are not counted",
       "execution/cold_reads.ts",
-      "reruns.countCold(this.run.age!)",
+      "reruns.countCold(this.run.age)",
       "void reruns",
       "a script runs once per row",
     ],
