@@ -135,7 +135,7 @@ Deno.test("a command on one field and HLEN leave most expired fields, and HRANDF
   await call(`HSET h kept v; HSETEX h PX 5000 ${pairs(13_000)}`);
   await stage.pass(6000);
   assertEquals(await call("HSETNX h f7 new; HINCRBY h f8 1; HTTL h FIELDS 3 f7 f8 f9"), "1; 1; -1 -1 -2");
-  assertEquals(await call("HLEN h; HLEN h"), "3; 3");
+  assertEquals(await call("HLEN h; HLEN h"), "13000; 13000");
   assert(rows(Space.Pages) > 100);
   await call("HRANDFIELD h 0");
   await assertSound();

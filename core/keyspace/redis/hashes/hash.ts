@@ -41,12 +41,11 @@ export class Hash extends MemberMap {
     return new Hash(session, key);
   }
 
-  /** The number of fields that have not expired. If many have, it leaves them to the sweep. Throws WRONGTYPE. */
+  /** The number of fields. If many have expired, they count until the sweep has deleted them, as in Redis. Throws WRONGTYPE. */
   static count(session: Session, key: string): number {
     const hash = new Hash(session, key);
     if (!hash.#isDue(hash.#timerMs)) return hash.size;
-    const due = hash.#dueCount;
-    return due > PURGED_BY_COUNT_MAX ? hash.size - due : Hash.at(session, key).size;
+    return hash.#dueCount > PURGED_BY_COUNT_MAX ? hash.size : Hash.at(session, key).size;
   }
 
   /** For a key whose timer is due: deletes up to `max` expired fields. Returns whether there may be more. */
