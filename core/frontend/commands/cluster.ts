@@ -85,7 +85,10 @@ async function slots(session: ClientSession): Promise<Reply> {
     const others = Object.entries({ ip, hostname }).filter(([, value]) => value !== "" && value !== endpoint);
     return [endpoint, port, id, map(...others.flat())];
   };
-  return [[0, LAST_SLOT, ...[master, ...replicas.filter(({ isFailed }) => !isFailed)].map(entryOf)]];
+  const live = replicas.filter(({ isFailed }) => !isFailed);
+  // Clients forget the nodes that are not listed. One that knew only the master could ask nobody else if that hung.
+  const listed = live.length > 0 ? live : replicas;
+  return [[0, LAST_SLOT, ...[master, ...listed].map(entryOf)]];
 }
 
 async function shards(session: ClientSession): Promise<Reply> {

@@ -75,6 +75,9 @@ Deno.test("cluster: a slow node stays listed, and a silent one is marked as fail
   await machines.pass(6000);
   assertEquals(addressesIn(await ask("CLUSTER SLOTS")), ["192.0.2.1:6379", "192.0.2.2:6379"]);
   assertMatch(await ask("CLUSTER NODES"), /192.0.2.3:6379@0 slave,fail .* disconnected/);
+  machines.delaysMs.set(2, Infinity);
+  await machines.pass(6000);
+  assertEquals(addressesIn(await ask("CLUSTER SLOTS")).length, 3, "the master is never listed alone");
 });
 
 Deno.test("cluster: the last master stays listed during a failover, and the new one right after it", async () => {
