@@ -61,6 +61,8 @@ export class Dispatcher implements BatchesListener {
   /** Units that were added since the last flush. */
   #added = 0;
   #lanes = 0;
+  /** When a unit was last found to be slow, although all slots that it needed replied. */
+  #overloadedMs = -Infinity;
   #cancelSweep: Cancel | undefined;
   #isClosed = false;
 
@@ -352,13 +354,15 @@ export class Dispatcher implements BatchesListener {
   #notDone(
     lane: LaneQueue,
     unit: PendingUnit,
-    { age, slot, needsScript, needsReply, isLong, isBehindLong, hasMovedUp }: NotDone,
+    { age, slot, needsScript, needsReply, isLong, isBehindLong, hasMovedUp, isContended }: NotDone,
     isHeldBack: boolean,
     nowMs: number,
   ): void {
     unit.age = age;
     unit.isBehindLong ||= isBehindLong === true;
     if (isBehindLong || hasMovedUp) lane.progressMs = nowMs;
+    // At first an owner cannot tell a slow slot from a dead one, so only an old unit shows overload.
+    if (isContended && nowMs - unit.queuedMs >= this.upstreams.timeoutMs / 2) this.#overloadedMs = nowMs;
     const wasCarried = lane.carried.notDone(unit, isHeldBack);
     if (wasCarried && slot === unit.home) unit.slot = slot;
     else if (slot !== undefined) this.routes.redirect(unit, slot);
@@ -439,6 +443,8 @@ export class Dispatcher implements BatchesListener {
     const nowMs = this.ports.clock.monotonicMs();
     const troubleOf = (unit: PendingUnit) =>
       this.upstreams.trouble(unit.gatheredAt ?? this.routes.slotFor(unit), unit.lastReason);
-    for (const lane of this.#active) lane.timeOut(nowMs, this.upstreams.timeoutMs, troubleOf);
+    const { timeoutMs } = this.upstreams;
+    const isOverloaded = nowMs - this.#overloadedMs < timeoutMs;
+    for (const lane of this.#active) lane.timeOut(nowMs, timeoutMs, isOverloaded, troubleOf);
   };
 }

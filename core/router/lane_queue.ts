@@ -7,7 +7,7 @@ import { CarriedReads } from "./carried_reads.ts";
 import type { PendingUnit } from "./pending_unit.ts";
 import type { Order } from "./order.ts";
 
-/** A long unit, and those behind it in its connection or on its keys, get so many timeouts. */
+/** A long unit, and those behind it in its connection or on its keys, get so many timeouts. So do all units under overload. */
 const LONG_TIMEOUTS = 6;
 
 /** In strict order a unit takes effect only after all before it have, or have failed for good. */
@@ -65,9 +65,14 @@ export class LaneQueue {
   }
 
   /** Fails the units that have made no progress for too long. */
-  timeOut(nowMs: number, timeoutMs: number, troubleOf: (unit: PendingUnit) => string): void {
-    const overdueMs = nowMs - timeoutMs;
+  timeOut(
+    nowMs: number,
+    timeoutMs: number,
+    isOverloaded: boolean,
+    troubleOf: (unit: PendingUnit) => string,
+  ): void {
     const longOverdueMs = nowMs - LONG_TIMEOUTS * timeoutMs;
+    const overdueMs = isOverloaded ? longOverdueMs : nowMs - timeoutMs;
     const isBusy = (unit: PendingUnit) =>
       (unit.isLong || unit.isBehindLong) && unit.state !== "over" &&
       Math.max(unit.queuedMs, this.progressMs) > longOverdueMs;

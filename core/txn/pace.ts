@@ -1,11 +1,16 @@
 /** How long this node's commits take, so that pins and reservations outlast the round trips that they must bridge. */
 
+import type { Clock } from "../platform/ports.ts";
+
 /** A key passes from one holder to the next in about this many commit latencies. */
 const COMMITS_PER_HANDOVER = 4;
 /** A slower commit is a failover or a stall, which says nothing about the next one. */
 const COMMIT_MS_MAX = 250;
 /** The limits on waiting for another slot suit commits up to this latency. */
 const USUAL_COMMIT_MS = 25;
+const OVERLOADED_COMMIT_MS = 100;
+/** The commits that a failover has held up all end at once. */
+const OVERLOADED_FOR_MS = 500;
 /** A slot that does not reply is still noticed within a client's default timeout. */
 const SCALED_MS_MAX = 4000;
 /** The weight of the latest commit in the moving average. */
@@ -17,9 +22,24 @@ const GAIN = 1 / 16;
  */
 export class Pace {
   #commitMs = 0;
+  /** When the last commit ended. */
+  #committedMs = 0;
+  /** Since when all commits have been slow. Infinity: the last one was not. */
+  #slowSinceMs = Infinity;
+
+  constructor(private readonly clock: Clock) {}
 
   committed(latencyMs: number): void {
+    this.#committedMs = this.clock.monotonicMs();
     this.#commitMs += GAIN * (Math.min(latencyMs, COMMIT_MS_MAX) - this.#commitMs);
+    const isSlow = this.#commitMs >= OVERLOADED_COMMIT_MS && latencyMs > USUAL_COMMIT_MS;
+    this.#slowSinceMs = isSlow ? Math.min(this.#slowSinceMs, this.#committedMs) : Infinity;
+  }
+
+  /** Commits take so long that any request which is repeated without need makes it worse. */
+  get isOverloaded(): boolean {
+    return this.#committedMs - this.#slowSinceMs >= OVERLOADED_FOR_MS &&
+      this.clock.monotonicMs() - this.#committedMs < SCALED_MS_MAX;
   }
 
   /** A limit on waiting, longer by as much as commits are slower than usual. Giving up early only repeats work. */

@@ -563,12 +563,12 @@ export class PendingBatch implements Waiting {
 
 /**
  * A pipeline that a front end has gathered here needs many grants. If it gave up as soon as other batches, it
- * would lose its age and its keys to a rival after every few units.
+ * would lose its age and its keys to a rival after every few units. Under overload, no grant comes any sooner.
  */
 function waitMsOf({ kind, units }: Batch, { pace }: SlotParts): number {
   const isGathered = kind === "write" &&
     units.some(({ stay, connection }, i) => stay && units[i - 1]?.connection === connection);
-  return isGathered ? STUCK_MS : pace.scale(WAIT_MS);
+  return isGathered || pace.isOverloaded ? STUCK_MS : pace.scale(WAIT_MS);
 }
 
 function graceMs(claims: readonly Claim[]): number {

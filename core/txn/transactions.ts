@@ -71,7 +71,7 @@ export class Transactions {
   constructor(private readonly parts: TransactionsParts) {
     const { engine, ownership, self } = parts;
     const ages = new Ages();
-    const pace = new Pace();
+    const pace = new Pace(parts.clock);
     this.#peers = new Peers(parts, self, () => ownership.ring, ages, (message) => this.#receive(message));
     this.#node = {
       ...parts,

@@ -78,7 +78,7 @@ export class Grantor {
   partialLsn = 0;
   /** Of overlapping names, those with endLsn = Infinity have one holder. */
   readonly #delegations = new NameMap<Delegation[]>();
-  /** By holder: the epoch and time of its last logged exchange. */
+  /** By holder: the epoch of its last logged exchange, and the time of that or of a later keep-alive. */
   readonly #heard = new Map<number, { readonly epoch: number; readonly atMs: number }>();
   readonly #wishes = new NameMap<Wish>();
 
@@ -203,8 +203,12 @@ export class Grantor {
     return isBehindLarge ? { isBehindLarge } : {};
   }
 
-  /** A large holder keeps its names, and is at work. */
+  /** The holder is alive, and still uses its names. Its last exchange will end those that it does not know of. */
   keptAlive(holder: number, nowMs: number): void {
+    const heard = this.#heard.get(holder);
+    if (heard !== undefined && holder < this.parts.config.msn) {
+      this.#heard.set(holder, { ...heard, atMs: nowMs });
+    }
     for (const each of this.delegationsIn({})) if (each.holder === holder) each.wantedSinceMs = nowMs;
   }
 

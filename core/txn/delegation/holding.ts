@@ -5,6 +5,7 @@ import { groupOf } from "../../keyspace/groups.ts";
 import { type Effect, isKeySpace, type RowName, rowName } from "../../keyspace/rows.ts";
 import { assert } from "../../platform/assert.ts";
 import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
+import type { Ring } from "../../ring/ring.ts";
 import { ForeignRows } from "./foreign_rows.ts";
 import { GrantorClock } from "./grantor_clock.ts";
 import { isGroup, type Name, overlapping } from "./names.ts";
@@ -14,11 +15,16 @@ import type { Exchange, ExchangeReply, FetchReply, Mark, Outbox } from "../../..
 /** An exchange without a reply is sent again after the first time, then twice as late each time. */
 const RESEND_MS_MIN = 40;
 const RESEND_MS_MAX = 320;
+const OVERLOADED_RESEND_MS = 1500;
 /** Likewise a refused ask. */
 const BACKOFF_MS_MIN = 1;
 const BACKOFF_MS_MAX = 16;
 /** A name that no unit has used for this long goes home. A key that has been used only once goes with its rows. */
-const IDLE_MS = { unused: 250, key: 1000, groupOrAwaited: 10_000 };
+const IDLE_MS = { unused: 250, key: 1000, groupOrAwaited: 10_000, overloaded: 30_000 };
+/** A grantor recalls the names of a silent holder. Unlike an exchange, a keep-alive makes no record. */
+const KEEP_ALIVE_MS = 5000;
+/** A holding with nothing but long-lived names looks at them this seldom. A hundred idle queues have over a thousand holdings. */
+const REST_MS = 250;
 /** An exchange takes further records while it is smaller. With one record and the names it stays below the message limit. */
 const EXCHANGE_BYTES = 2 << 20;
 /** With more than this to write back, units wait. */
@@ -55,6 +61,8 @@ interface InFlight {
   readonly exchange: Exchange;
   /** How many of the unsent records it carries. */
   readonly records: number;
+  /** When it was first sent. */
+  readonly ring: Ring | undefined;
   resendMs: number;
   sentMs: number;
 }
@@ -89,6 +97,10 @@ export class Holding {
   #hasHadGroup = false;
   #backoffMs = 0;
   #askAtMs = 0;
+  /** When it last sent an exchange or a keep-alive. */
+  #spokeMs = 0;
+  /** Above 0 => no exchange is in flight, and all names in use are long-lived. */
+  #restsUntilMs = 0;
   /** The last reply, and when it came. */
   #reply: { readonly message: ExchangeReply; readonly atMs: number } | undefined;
 
@@ -257,12 +269,21 @@ export class Holding {
 
   /** Returns idle names, and writes committed rows back unless they can wait. Called periodically, so that hot rows share an exchange. */
   tick(nowMs: number): void {
+    if (nowMs < this.#restsUntilMs && this.isDelivered && !this.#hasRecalls) return;
+    if (this.#inFlight === undefined) this.#restsUntilMs = nowMs + REST_MS;
+    if (this.#inUse.size > 0 && nowMs - this.#spokeMs >= KEEP_ALIVE_MS) {
+      this.#spokeMs = nowMs;
+      this.parts.send(this.parts.owner.slot, this.grantor, { $case: "keepAlive", keepAlive: {} });
+    }
     const isCrowded = this.#nameBytes() > NAME_BYTES_MAX;
     const unusedMs = this.parts.pace.stretch(IDLE_MS.unused);
+    const longMs = this.parts.pace.isOverloaded ? IDLE_MS.overloaded : IDLE_MS.groupOrAwaited;
     for (const [name, use] of this.#inUse) {
       const { count, atMs, pinnedMs = -Infinity } = use;
       const keyMs = count > 1 ? this.parts.pace.scale(IDLE_MS.key) : count === 1 ? 0 : unusedMs;
-      const idleMs = isGroup(name) || use.isAwaited ? IDLE_MS.groupOrAwaited : keyMs;
+      const isLongLived = isGroup(name) || use.isAwaited;
+      if (!isLongLived) this.#restsUntilMs = 0;
+      const idleMs = isLongLived ? longMs : keyMs;
       if (!isCrowded && nowMs - atMs < idleMs) continue;
       if (this.parts.pins.defends(name, this.grantor, Infinity)) use.pinnedMs = nowMs;
       else if (isCrowded || nowMs - pinnedMs >= unusedMs) this.#leave(name);
@@ -274,11 +295,15 @@ export class Holding {
     // A holder that keeps a recalled name for an older unit shows that it is alive. A full disk may have room again.
     const keepsInTouch = this.#hasRecalls || this.shortage !== undefined || this.memoryShare > 0;
     if (keepsInTouch && nowMs - (this.#reply?.atMs ?? 0) >= STUCK_MS / 4) this.hurry();
-    const inFlight = this.#inFlight;
-    if (
-      inFlight === undefined ||
-      nowMs - inFlight.sentMs < Math.max(inFlight.resendMs, this.parts.pace.scale(RESEND_MS_MIN))
-    ) return;
+    if (this.#inFlight !== undefined) this.#resendIfDue(this.#inFlight, nowMs);
+  }
+
+  #resendIfDue(inFlight: InFlight, nowMs: number): void {
+    const { pace, ownership } = this.parts;
+    // An overloaded grantor is only slow. A new ring may mean that it has failed over, and lost the exchange.
+    const isQueued = pace.isOverloaded && ownership.ring === inFlight.ring;
+    const waitMs = isQueued ? OVERLOADED_RESEND_MS : Math.max(inFlight.resendMs, pace.scale(RESEND_MS_MIN));
+    if (nowMs - inFlight.sentMs < waitMs) return;
     inFlight.resendMs = Math.min(RESEND_MS_MAX, 2 * inFlight.resendMs);
     this.#send(inFlight, nowMs);
   }
@@ -305,7 +330,13 @@ export class Holding {
       sentMs: nowMs,
     };
     this.#send(
-      this.#inFlight = { exchange, records: records.length, resendMs: RESEND_MS_MIN, sentMs: nowMs },
+      this.#inFlight = {
+        exchange,
+        records: records.length,
+        ring: this.parts.ownership.ring,
+        resendMs: RESEND_MS_MIN,
+        sentMs: nowMs,
+      },
       nowMs,
     );
   }
@@ -468,6 +499,8 @@ export class Holding {
   #send(inFlight: InFlight, nowMs: number): void {
     assert(inFlight === this.#inFlight, "one exchange is in flight");
     inFlight.sentMs = nowMs;
+    this.#spokeMs = nowMs;
+    this.#restsUntilMs = 0;
     const exchange = { ...inFlight.exchange, sentMs: nowMs };
     this.parts.send(this.parts.owner.slot, this.grantor, { $case: "exchange", exchange });
   }

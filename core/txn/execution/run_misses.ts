@@ -90,7 +90,15 @@ export class RunMisses {
       }
     }
     (this.waiting ??= new Map()).set(unit.connection, index);
-    return {};
+    return this.#isContended(claims) ? { isContended: true } : {};
+  }
+
+  #isContended(claims: readonly KeyClaim[]): boolean {
+    const nowMs = this.parts.clock.monotonicMs();
+    const lacking = claims.filter((claim) => claim.peek === undefined && !this.access.holds(claim));
+    // A fetch without a reply shows in no claim. Only under overload is it more likely to be slow than lost.
+    if (lacking.length === 0) return this.parts.pace.isOverloaded;
+    return !lacking.some((claim) => this.access.isStuck(claim, nowMs));
   }
 
   /** Asks for the declared keys that the current unit has not reached, and returns their claims. */

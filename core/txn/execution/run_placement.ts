@@ -13,6 +13,9 @@ import type { Peeker } from "../peeks/peeker.ts";
 import type { RunMode } from "./run_mode.ts";
 import type { SlotParts } from "../slot.ts";
 
+/** The scripts of a job queue declare about so many keys. More are a batch of separate keys, which should stay spread. */
+const QUEUE_KEYS = { min: 8, max: 32 };
+
 /** Ends a unit that belongs at another slot. */
 export class Redirect extends Abort {
   constructor(readonly slot: number) {
@@ -63,16 +66,16 @@ export class RunPlacement {
     return carrier?.carries(keys) ? undefined : lowest;
   }
 
-  /** A script that touches an undeclared key of its first key's group runs at the group's home, which asks for all of it. */
+  /** A script that works on its first key's group as a whole runs at the group's home, which asks for all of it. */
   nameFor(key: RowName, unit: RunnableUnit): Name {
     const { owner, config: { msn }, clock } = this.parts;
     const group = msn === 1 ? undefined : groupOf(key);
     if (group === undefined) return key;
     const { keys, stay } = unit;
     if (group === this.#heated && keys[0] !== undefined && groupOf(keys[0]) === group) return group;
-    const isDeclared = (this.#declared ??= new Set(keys)).has(key);
-    if (isDeclared && this.access.holder.isHot(group)) return group;
-    if (keys[0] === undefined || isDeclared || groupOf(keys[0]) !== group) return key;
+    const isSingle = (this.#declared ??= new Set(keys)).has(key) && !declaresQueue(unit, group);
+    if (isSingle && this.access.holder.isHot(group)) return group;
+    if (keys[0] === undefined || isSingle || groupOf(keys[0]) !== group) return key;
     const { from, until } = rangeOf(bytesFromBinary(group.slice(1)));
     if (this.caller.refusalOfAll(from, until) !== undefined) return key;
     const home = slotOfName(group, msn);
@@ -82,4 +85,11 @@ export class RunPlacement {
     this.access.holder.heat(group, clock.monotonicMs());
     return this.#heated = group;
   }
+}
+
+/** A worker that polls an empty queue touches no undeclared key, but would otherwise borrow and return all its keys each time. */
+function declaresQueue(unit: RunnableUnit, group: Name): boolean {
+  const { keys } = unit;
+  return keys.length >= QUEUE_KEYS.min && keys.length <= QUEUE_KEYS.max && unit.hasScript?.() === true &&
+    keys.every((key) => groupOf(key) === group);
 }

@@ -3,6 +3,29 @@
 import { type Mutant, mutantsOf } from "./mutant.ts";
 
 export const ROW_MUTANTS: readonly Mutant[] = [
+  ...mutantsOf("core", { test: "tests/unit/txn/overload_test.ts" }, [
+    [
+      "overload: a poll borrows its keys one by one",
+      "txn/execution/run_placement.ts",
+      " && !declaresQueue(unit, group)",
+      "",
+      "idle queues saturate a node",
+    ],
+    [
+      "overload: a holder that only reads is silent",
+      "txn/delegation/holding.ts",
+      ">= KEEP_ALIVE_MS",
+      ">= Infinity",
+      "idle queues saturate a node",
+    ],
+    [
+      "overload: a contended unit times out",
+      "router/dispatcher.ts",
+      "isContended && ",
+      "false && ",
+      "jobs fail on a busy machine",
+    ],
+  ]),
   ...mutantsOf("core/txn", { test: "tests/unit/txn/any_size_test.ts" }, [
     [
       "a worker does not ask for the use of a key",

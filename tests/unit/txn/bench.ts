@@ -47,7 +47,7 @@ const microtasks = async () => {
 export class Node {
   readonly clock = new TestClock();
   readonly clocks = clocksOn(this.clock);
-  readonly pace = new Pace();
+  readonly pace = new Pace(this.clock);
   readonly logged: string[] = [];
   engine!: Engine;
   owner!: SlotOwner;

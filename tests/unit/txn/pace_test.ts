@@ -22,3 +22,20 @@ Deno.test("pace: on a starved node the oldest command keeps its keys longer, but
   await bench.pass(1500);
   assert(younger.reply !== undefined);
 });
+
+Deno.test("pace: only commits that stay slow are overload, which spares the repeats of an exchange", async () => {
+  await using bench = new Bench();
+  const holder = await bench.node(1);
+  const grantor = await bench.node(2);
+  for (let i = 0; i < 50; i++) holder.pace.committed(1000);
+  assertEquals(holder.pace.isOverloaded, false, "a failover is no overload");
+  await bench.pass(600);
+  holder.pace.committed(300);
+  let messages = 0;
+  bench.delays = () => ++messages > 0;
+  holder.send(write(keyIn(holder.slot, "a"), keyIn(grantor.slot, "b")));
+  await bench.pass(1400);
+  assertEquals(messages, 1);
+  await bench.pass(3000);
+  assertEquals([holder.pace.isOverloaded, messages > 1], [false, true]);
+});

@@ -75,7 +75,7 @@ export interface Ask {
 export interface Offer {
 }
 
-/** Large holder to grantor: it keeps a recalled name, and is at work. */
+/** Holder to grantor: it is alive, and still uses its names. */
 export interface KeepAlive {
 }
 
@@ -289,6 +289,10 @@ export interface NotDone {
     | undefined;
   /** The units before it, of which some are done, have filled its batch. So it has made progress. */
   hasMovedUp?:
+    | boolean
+    | undefined;
+  /** It waits for keys of slots that all reply. So it is slow, but there is no outage. */
+  isContended?:
     | boolean
     | undefined;
   /** A script has made this call, a JSON array of words. Send the front end's reply, in RedisUnit.relayed. */
@@ -2006,6 +2010,7 @@ function createBaseNotDone(): NotDone {
     isLong: undefined,
     isBehindLong: undefined,
     hasMovedUp: undefined,
+    isContended: undefined,
     needsReply: undefined,
   };
 }
@@ -2029,6 +2034,9 @@ export const NotDone = {
     }
     if (message.hasMovedUp !== undefined) {
       writer.uint32(48).bool(message.hasMovedUp);
+    }
+    if (message.isContended !== undefined) {
+      writer.uint32(56).bool(message.isContended);
     }
     if (message.needsReply !== undefined) {
       writer.uint32(122).string(message.needsReply);
@@ -2084,6 +2092,13 @@ export const NotDone = {
           }
 
           message.hasMovedUp = reader.bool();
+          continue;
+        case 7:
+          if (tag !== 56) {
+            break;
+          }
+
+          message.isContended = reader.bool();
           continue;
         case 15:
           if (tag !== 122) {

@@ -1,0 +1,48 @@
+/** Idle queues cost a sharded cluster little, and a unit that is only slow does not fail. Times are simulated. */
+
+import { assertEquals, assertMatch } from "@std/assert";
+import { world } from "../router/world.ts";
+import { command, world as unitWorld } from "./world.ts";
+import { slotOfName } from "../../../core/txn/delegation/names.ts";
+import { Pins } from "../../../core/txn/pins.ts";
+
+Deno.test("a worker that polls an empty queue makes no records", async () => {
+  const { complete, nodeOf, run, stage } = await unitWorld();
+  const keys = Array.from({ length: 10 }, (_, i) => `q:m:part${i}`);
+  const poll = () => {
+    const unit = command(keys, ({ rows }) => keys.forEach((key) => rows.read(0, key)));
+    return run(complete(slotOfName("\x80q:m:", 13), { ...unit, hasScript: () => true }));
+  };
+  const lastLsns = () =>
+    Array.from({ length: 13 }, (_, slot) => nodeOf(slot)!.program!.storage.slot(slot).lastLsn);
+  await poll();
+  await stage.pass(1000);
+  const before = lastLsns();
+  for (let i = 0; i < 6; i++) {
+    await stage.pass(5000);
+    await poll();
+  }
+  assertEquals(lastLsns(), before);
+});
+
+Deno.test("a unit whose keys are only contended outlasts the timeout, but not six of them", async () => {
+  const { connect, run, stage, newRouter } = await world();
+  const { cluster } = stage;
+  const client = connect(newRouter({ timeoutMs: 2000 }));
+  const [near, far] = ["a", "b"].sort((x, y) => cluster.slotOf(x) - cluster.slotOf(y));
+  const { defends } = Pins.prototype;
+  let isWanted = true;
+  // As if older units kept coming for the key.
+  Pins.prototype.defends = function (name, slot, priority) {
+    return isWanted && name === `\0${far}` || defends.call(this, name, slot, priority);
+  };
+  try {
+    assertMatch(await run(client.send(`MSET ${near} 1 ${far} 1`)), /^TRYAGAIN/);
+    const reply = client.send(`MSET ${near} 2 ${far} 2`);
+    await stage.pass(7000);
+    isWanted = false;
+    assertEquals(await run(reply), "OK");
+  } finally {
+    Pins.prototype.defends = defends;
+  }
+});
