@@ -176,21 +176,33 @@ function byteAt(text, at) {
 function writeBinary(text, into, at) {
   const { length } = text;
   if (length < VIEWED_BYTES_MIN || !writeAscii(text, into.subarray(at, at + length))) {
-    writeEach(text, into, at);
+    writeLatin1(text, into, at);
   }
 }
 function bytesFromBinary(text) {
   const { length } = text;
   const bytes = newBytes(length);
-  if (length <= BYTE_BY_BYTE_MAX || !writeAscii(text, bytes)) writeEach(text, bytes, 0);
+  if (length <= BYTE_BY_BYTE_MAX || !writeAscii(text, bytes)) writeLatin1(text, bytes, 0);
   return bytes;
 }
 var VIEWED_BYTES_MIN = 80;
+var PROBED_BYTES = 6;
+var BASE64_BYTES_MIN = 1024;
+var BASE64_STEP_BYTES = 24 << 10;
 function writeAscii(text, ofItsLength) {
+  for (let i = 0; i < PROBED_BYTES; i++) if (byteAt(text, i) > ASCII_MAX) return false;
   return encoder.encodeInto(text, ofItsLength).read === text.length;
 }
-function writeEach(text, into, at) {
-  for (let i = 0, { length } = text; i < length; i++) into[at + i] = byteAt(text, i);
+function writeLatin1(text, into, at) {
+  const { length } = text;
+  if (length < BASE64_BYTES_MIN || /[\u0100-\uffff]/.test(text)) {
+    for (let i = 0; i < length; i++) into[at + i] = byteAt(text, i);
+    return;
+  }
+  const buffer = Buffer.from(into.buffer, into.byteOffset + at, length);
+  for (let from = 0; from < length; from += BASE64_STEP_BYTES) {
+    buffer.write(btoa(text.slice(from, from + BASE64_STEP_BYTES)), from, "base64");
+  }
 }
 var SLAB_BYTES = 16 * 1024;
 var SHARED_BYTES_MAX = 4096;
