@@ -21,7 +21,7 @@ const USAGE = `Usage: scripts/test [--long | --long-only] [--only STAGE]... [FIL
   --no-skips     count a test that is skipped for a missing tool as failed
   --cores N      size the pool for N cores (default: all, at most 8)
   --list         list the jobs in the order of their start, and run nothing
-  --verbose      also print the output of jobs that pass
+  --verbose      print the output of each job as it ends
   --record       save the durations, which order the jobs, in tests/runner/seconds.json`;
 
 const BINARY = Deno.args.includes("--compiled") ? "compiled" : "packed";
@@ -105,7 +105,7 @@ async function runAll(jobs: readonly Job[], cores: number, isVerbose: boolean): 
       const result = await execute(job, { shared, signal, timeoutMs: TIMEOUT_MINUTES[tier] * 60_000 });
       results.push(result);
       console.log(`[${String(results.length).padStart(3)}/${jobs.length}] ${lineOf(result)}`);
-      if (isVerbose && result.failed === 0) console.log(result.output);
+      if (isVerbose) console.log(result.output);
       return result.failed === 0;
     });
     if (left.length > 0) console.log(`${left.length} jobs did not start`);

@@ -8,10 +8,13 @@ import manifest from "../../package.json" with { type: "json" };
 import { Connection } from "../differential/resp.ts";
 import { builtPackage, NPM_INSTALL, output, PROJECT } from "./harness/package.ts";
 import { KvProcess, patient, TempDirectory } from "./harness/process.ts";
+import { byTier } from "../unit/fuzz.ts";
 import { needs } from "../runner/tools.ts";
 
 const BUN = `@oven/bun-linux-${Deno.build.arch === "x86_64" ? "x64" : "aarch64"}`;
 const TOOLS = [`${BUN}@1.5.0`, "typescript@7.1.2", "esbuild@0.25.5"];
+/** The default tier tries only the first way, which is that of the README. */
+const TRIES_ALL_WAYS = byTier({ default: false, long: true });
 const NOBODY = 65534;
 
 const BODY = `
@@ -159,6 +162,7 @@ Deno.test("installation", needs("node", "git"), async (t) => {
       });
     });
 
+    if (!TRIES_ALL_WAYS) return;
     await t.step(`${name}: npx`, async () => {
       const npx = [
         "env",

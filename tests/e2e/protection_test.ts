@@ -7,6 +7,7 @@ import { Load, NumberedKeys, openObserver } from "./harness/load.ts";
 import { eventually, settles, TempDirectory } from "./harness/process.ts";
 import { Ensemble } from "./harness/zookeepers.ts";
 import { addressOf, type Ring } from "../../core/ring/ring.ts";
+import { byTier } from "../unit/fuzz.ts";
 import { needs } from "../runner/tools.ts";
 
 const KEYS = 2000;
@@ -23,7 +24,7 @@ function placesIn({ nodes, standbys, slots }: Ring) {
 }
 
 Deno.test(
-  "each node of three data nodes and two standbys is killed twice and comes back",
+  "of three data nodes and two standbys, one after the other is killed and comes back",
   needs("zookeeper"),
   async (t) => {
     await using directory = await TempDirectory.make();
@@ -41,7 +42,8 @@ Deno.test(
         assertEquals(placesIn(await observer.client.ring()), before);
       });
 
-    for (const server of [...cluster.nodes, ...cluster.nodes]) {
+    const { nodes } = cluster;
+    for (const server of byTier({ default: [nodes[0]!, nodes.at(-1)!], long: [...nodes, ...nodes] })) {
       await t.step(`${server.name}: all is as before, with ${COPIES} replicas of each slot`, async () => {
         const { version } = await observer.client.ring();
         await server.process.kill();

@@ -6,10 +6,11 @@ import { Connection } from "../differential/resp.ts";
 import { compareWithRedis } from "../differential/run.ts";
 import { KvProcess, TempDirectory } from "./harness/process.ts";
 import { LAYOUTS, MSN_OF, NODES_OF } from "../layouts.ts";
+import { byTier } from "../unit/fuzz.ts";
 import { needs } from "../runner/tools.ts";
 
 const SIZES = [
-  { suffix: "", flags: [], commands: 6000 },
+  { suffix: "", flags: [], commands: byTier({ default: 2000, long: 6000 }) },
   { suffix: " that stores ordinary values as long ones", flags: ["--piece-bytes", "1"], commands: 1500 },
   { suffix: " that runs ordinary commands as large ones", flags: ["--large-rows", "0"], commands: 250 },
 ];

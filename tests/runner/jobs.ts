@@ -51,6 +51,12 @@ const IMAGE_TEST = "tests/e2e/long/image_test.ts";
 const LOADS: Readonly<Record<string, Job["load"]>> = {
   "tests/e2e/transactions_test.ts": "contention",
   "tests/e2e/chaos_test.ts": "contention",
+  "tests/e2e/long/archive_test.ts": "contention",
+  "tests/e2e/long/clients_test.ts": "contention",
+  "tests/e2e/long/machines_test.ts": "contention",
+  "tests/e2e/long/members_test.ts": "contention",
+  "tests/e2e/long/peers_chaos_test.ts": "contention",
+  "tests/e2e/long/runbook_test.ts": "contention",
   "tests/e2e/long/busy_machine_test.ts": "alone",
   "tests/e2e/long/large_failover_test.ts": "alone",
 };
@@ -126,7 +132,7 @@ export function stages(binary: Binary = "packed"): Stage[] {
       "e2e-source",
       "long",
       "tests/e2e against scripts/kv, with 3 minutes of chaos",
-      withEnv(unpacked, { KV_CHAOS_SECONDS: "90", KV_TRANSFER_ROUNDS: "5" }),
+      withEnv(unpacked, { ...env, KV_CHAOS_SECONDS: "90", KV_TRANSFER_ROUNDS: "5" }),
     ),
   ];
 }
