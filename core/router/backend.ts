@@ -97,6 +97,8 @@ export interface Lane {
    * @param arrival lets it take the direct path, on which a read completes within this call
    */
   run(unit: Unit, done: Done<Completion>, arrival?: Arrival): void;
+  /** Tries only the direct path, for a read that has another way to go. Undefined: nothing was done. */
+  readDirectly?(unit: Unit, moment: Moment): Completion | undefined;
   /** A command that ran in the front end, such as FLUSHDB, has failed in an outage. See `LaneListener.failing`. */
   failed(): void;
   /** The present positions of the keys, for `Unit.watched`. Nothing else of this lane is in flight. */

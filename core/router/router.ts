@@ -2,6 +2,7 @@
 
 import type { ClientOptions } from "../client/api.ts";
 import { canBlock, keysOf, mayWrite } from "../keyspace/redis/command.ts";
+import type { Moment } from "../keyspace/redis/direct_path.ts";
 import { CommandError } from "../keyspace/redis/reply.ts";
 import { commandNamed } from "../keyspace/redis/table.ts";
 import { decodeCompletion, decodeCompletionInSteps, TURN_COMMANDS } from "../keyspace/redis/unit.ts";
@@ -229,12 +230,12 @@ class RouterLane implements Lane {
       this.#blocker = this.router.blocking.start(this.#queue, content, done);
       return;
     }
-    const completion = arrival && this.#readDirectly(content, arrival);
+    const completion = arrival && this.readDirectly(content, arrival);
     if (completion === undefined) this.#enqueue(content, done, arrival);
     else done(completion);
   }
 
-  #readDirectly(content: Unit, arrival: Arrival): Completion | undefined {
+  readDirectly(content: Unit, moment: Moment): Completion | undefined {
     const { upstreams, blocking } = this.router;
     if (this.#queue.units.length > 0 || content.watched?.length || content.replay) return undefined;
     let words = 0;
@@ -245,13 +246,14 @@ class RouterLane implements Lane {
       if (command === undefined || mayWrite(command) || words > DIRECT_WORDS_MAX) return undefined;
       // A script may need a relay, and after SELECT the keys are those of another database.
       if (command.isScripted || command.selectsDatabase) return undefined;
+      if (command.isOnWholeDatabase && upstreams.slotCount > 1) return undefined;
       const keys = keysOf(command, args);
       if (blocking.isTrying(content.db, keys)) return undefined;
       firstKey ??= keys[0];
     }
     const slot = upstreams.slotOf(firstKey ?? "");
     if (slot === undefined) return undefined;
-    return upstreams.ownerOf(slot)?.direct?.read(slot, toRedisUnit(content, this.#queue.id), arrival);
+    return upstreams.ownerOf(slot)?.direct?.read(slot, toRedisUnit(content, this.#queue.id), moment);
   }
 
   #enqueue(content: Unit, done: Done<Completion>, arrival: Arrival | undefined): void {

@@ -1,7 +1,7 @@
 /** The commands on whole databases. They go slot by slot, so they do not see or change the keys of one moment. */
 
 import type { CommandContext } from "../command.ts";
-import { Encoded, type SessionCommand } from "../session.ts";
+import { type ClientSession, Encoded, type SessionCommand } from "../session.ts";
 import { atEveryOwner, type SlotCursor } from "../../client/owners.ts";
 import type { Args } from "../../keyspace/redis/command.ts";
 import { checkFlushMode, DATABASE_SPECS, POSITIONS, SAMPLE_KEYS } from "../../keyspace/redis/databases.ts";
@@ -21,6 +21,7 @@ const PAGE_KEYS = 2000;
 const REPLY_BYTES_MAX = 256 << 20;
 /** SCAN ends its page there. */
 const SCAN_BYTES = 16 << 20;
+const DIRECT_SCAN_KEYS = 50;
 /** What a key takes in a reply besides its own bytes, at most. */
 const KEY_OVERHEAD_BYTES = 9;
 /** The keys of one DEL of a flush. Each may be a collection, which deletes some hundred rows at once. */
@@ -227,11 +228,30 @@ export async function keyspaceInfo(context: CommandContext): Promise<Record<stri
   );
 }
 
+/**
+ * The reply of a single slot's owner in this process, if it has one at once. Other users than admins may have the right
+ * to count keys that they cannot read, which only the calls above know.
+ */
+function directly({ account, lane, db, protocol, world }: ClientSession, args: Args): Encoded | undefined {
+  if (!account.isAdmin) return undefined;
+  const unit = { calls: [args], multi: false, db, protocol, isNoTouch: true };
+  const completion = lane.readDirectly?.(unit, { nowMs: world.clock.monotonicMs() });
+  return completion && new Encoded(completion.replies[0]!);
+}
+
+/** That way looks each key up again, so it pays only for a few. */
+function shortScan(session: ClientSession, args: Args): Encoded | undefined {
+  parseCursor(args[1]!);
+  return parseScanOptions(args.slice(2), true).count <= DIRECT_SCAN_KEYS
+    ? directly(session, args)
+    : undefined;
+}
+
 export const DATABASE_COMMANDS: readonly SessionCommand[] = [
-  { ...DATABASE_SPECS.scan, run: scan },
+  { ...DATABASE_SPECS.scan, run: (session, args) => shortScan(session, args) ?? scan(session, args) },
   { ...DATABASE_SPECS.keys, run: keys },
-  { ...DATABASE_SPECS.randomkey, run: randomkey },
-  { ...DATABASE_SPECS.dbsize, run: dbsize },
+  { ...DATABASE_SPECS.randomkey, run: (session, args) => directly(session, args) ?? randomkey(session) },
+  { ...DATABASE_SPECS.dbsize, run: (session, args) => directly(session, args) ?? dbsize(session) },
   {
     ...DATABASE_SPECS.flushdb,
     run: (context, args) => flush(context, args, () => Promise.resolve([context.db])),

@@ -1,19 +1,23 @@
 /** The committed rows of the slots that this node serves, for a read that replies in its turn or not at all. */
 
-import { Abort, type ClockReading, type Context } from "../../keyspace/context.ts";
+import { Abort, type ClockReading, type Context, type Databases } from "../../keyspace/context.ts";
 import { type KeyUse, rowName, RowType, Space } from "../../keyspace/rows.ts";
+import { SINGLE_SLOT } from "../../platform/limits.ts";
 import type { Caller } from "../../platform/ports.ts";
 import { fnv1a32Binary, slotOf } from "../../ring/keys.ts";
 import type { Entry } from "../../storage/entries/entries.ts";
 import type { Grantor } from "../delegation/grantor.ts";
 import { readingOf } from "../delegation/grantor_clock.ts";
 import { checkRight, isTooNew, isValid } from "../execution/key_checks.ts";
+import { Overlay } from "../execution/overlay.ts";
+import { RunDatabases } from "../execution/run_databases.ts";
 import { isCurrent, type Moment } from "../peeks/peeker.ts";
 import { isFileFree, type SlotParts } from "../slot.ts";
 import { type FoundRow, type RowPart, UnitRows } from "../unit_rows.ts";
 
 /** One instance: it is thrown often, and never shown. */
 const NEEDS_BATCH = new Abort("the read needs a batch");
+const NO_WRITES = new Overlay();
 const NO_BYTES = new Uint8Array(0);
 
 /** Ends a direct read. It has done nothing, and its front end sends it in a batch. */
@@ -76,7 +80,15 @@ export class DirectRows extends UnitRows {
     return this.keyRow(space, key, "head").changedLsn <= position;
   }
 
-  readonly databases = giveUp;
+  databases(): Databases {
+    const { parts, reader: { caller, spend } } = this;
+    if (parts.config.msn !== SINGLE_SLOT || !parts.owner.idle) giveUp();
+    return new RunDatabases(parts, this.grantor, { caller, spend, mode: "batch" }, {
+      overlay: NO_WRITES,
+      pendingLsn: 0,
+    });
+  }
+
   readonly version = giveUp;
   protected readonly slotToWrite = giveUp;
   protected readonly written = giveUp;

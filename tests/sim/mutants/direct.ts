@@ -34,6 +34,13 @@ export const DIRECT_MUTANTS: readonly Mutant[] = mutantsOf("core", {
     "set = () => {}",
     "a key comes back after a failover",
   ],
+  [
+    "direct: a count has uncommitted keys",
+    ROWS,
+    " || !parts.owner.idle",
+    "",
+    "a failover takes back what was read",
+  ],
   ["direct: a read needs no right", ROWS, "checkRight(reader, space, key, false);", "", FORBIDDEN],
   ["direct: a read relies on the checks of the one before", ROWS, "this.#key = undefined;", "", STALE],
   [

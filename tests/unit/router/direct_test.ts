@@ -86,7 +86,7 @@ for (const msn of [1, 13]) {
 Deno.test("a MULTI of reads and a WATCH complete at once", async () => {
   const { send, lane, owner } = await atOwner();
   assertEquals(send("get k; ttl k; exists none").atOnce, "1 -1 0");
-  assertEquals(send("get k; dbsize").atOnce, undefined);
+  assertEquals(send("get k; dbsize; scan 0").atOnce, "1 1 0 k");
   let positions: number[] = [];
   lane.watch(0, ["k", "none"], (result) => {
     assert(!(result instanceof CommandError));
@@ -119,6 +119,7 @@ Deno.test("a read shows no write that has not committed", async () => {
   assertEquals(connect()("get k").atOnce, "1");
   await stage.pass(5);
   assertEquals(connect()("get k").atOnce, undefined);
+  assertEquals(connect()("dbsize").atOnce, undefined);
 });
 
 Deno.test("an owner without a lease serves nothing directly", async () => {
@@ -142,6 +143,7 @@ Deno.test("each user has its own rights, and loses them with its stream", async 
   const ann = await login(ONLY_OWN);
   assertEquals(send("get k").atOnce, "1");
   assertMatch(await run(ann.send("get k")), /^NOPERM/);
+  assertMatch(String(await run(new Promise((done) => ann.lane.watch(0, ["k"], done)))), /NOPERM/);
   assertEquals(ann.send("get own").atOnce, "nil");
   const [done, denied] = await run(Promise.all([send("set k 2"), ann.send("set k 3")]));
   assertEquals([done, denied.split(" ")[0], send("get k").atOnce], ["OK", "NOPERM", "2"]);
