@@ -60,7 +60,7 @@ Deno.test("commands on ranges cost what they touch, up to the last bit of 512 Mi
 });
 
 Deno.test("a long string is not written again for its TTL, and a bit of it costs one small chunk", () => {
-  for (const length of [17_000, 50_000, 1_000_000]) {
+  for (const length of [17_000, 50_000, 1_000_000, 1_200_000]) {
     const keyspace = new MemoryKeyspace();
     const value = LONG.slice(0, length);
     const cost = (command: string) =>

@@ -115,7 +115,7 @@ export class StringValue {
     }
     const length = Math.max(0, Math.min(to, this.length) - from);
     // The bytes are copied once more, into a reply or a value.
-    this.session.spend(length >> (this.#isPagedForTtl ? 10 : 7), 2 * length);
+    this.session.spend(length >> (this.#hasLargerChunks("long-write") ? 10 : 7), 2 * length);
     return this.#paged.string.read(from, to);
   }
 
@@ -129,16 +129,12 @@ export class StringValue {
     const { session, key, row } = this;
     const length = Math.max(this.length, at + data.length);
     session.spend(data.length >> 8);
-    if (this.#paged === undefined ? !this.#staysFlat(length) : this.#isPagedForTtl) {
-      const isShort = data.length <= chunkBytesOf(session.limits.pieceBytes!, "short-write");
-      this.#paged = newPaged(
-        session,
-        key,
-        this.read(),
-        row?.expiresAtMs ?? 0,
-        isShort ? "short-write" : "long-write",
-      );
-    }
+    const isShort = data.length <= chunkBytesOf(session.limits.pieceBytes ?? Infinity, "short-write");
+    const cause = isShort ? "short-write" : "long-write";
+    const isPagedAnew = this.#paged === undefined
+      ? !this.#staysFlat(length)
+      : this.#hasLargerChunks(cause) && !session.limits.isShortOfSpace;
+    if (isPagedAnew) this.#paged = newPaged(session, key, this.read(), row?.expiresAtMs ?? 0, cause);
     if (this.#paged !== undefined) return this.#paged.string.write(at, data);
     if (this.#flat === row?.value || length > this.#flat.length) {
       session.spend(length >> 11);
@@ -165,11 +161,11 @@ export class StringValue {
     } else storeString(session, key, value, row?.expiresAtMs);
   }
 
-  /** Its chunks are too large for partial writes. */
-  get #isPagedForTtl(): boolean {
+  /** Whether its chunks are larger than suits such a write, and it is short enough to be paged anew. */
+  #hasLargerChunks(cause: PagingCause): boolean {
     const { pieceBytes = Infinity } = this.session.limits;
     const chunkBytes = this.#paged?.string.chunkBytes ?? 0;
-    return chunkBytes > chunkBytesOf(pieceBytes, "long-write") && this.length <= flatBytesMax(pieceBytes);
+    return chunkBytes > chunkBytesOf(pieceBytes, cause) && this.length <= flatBytesMax(pieceBytes);
   }
 
   #staysFlat(length: number): boolean {
