@@ -10,6 +10,7 @@ import { rangeOf } from "../../../core/ring/keys.ts";
 import { kv } from "../../../core/rpc/messages.ts";
 import type { Stretch } from "../../../proto/gen/kv/v1/kv.ts";
 import type { Machine } from "../../sim/machine.ts";
+import { Stage } from "../../sim/stories/stage.ts";
 import { SimProcess } from "../../sim/world/scheduler.ts";
 import { SimTransport } from "../../sim/world/transport.ts";
 import { bytesOf, textOf } from "../storage/world.ts";
@@ -64,6 +65,40 @@ Deno.test("programs: late events from a former owner are not reported again", as
   await stage.until("the next owner has sent the changes", () => seen.length === 3, 9000);
   await stage.pass(11_000);
   assertEquals(seen, ["ready", "1", "2"]);
+});
+
+Deno.test("programs: late events of a moved slot are not reported again, though their stream is still in use", async () => {
+  const script = () => Promise.resolve();
+  const stage = new Stage({ name: "move", about: "", masters: 1, dataNodes: 2, standbys: 1, script });
+  const { network, scheduler, clients, names, workload: { masters } } = stage.cluster;
+  const joiner = names.findLast((name) => name.startsWith("data"))!;
+  stage.start(...names.filter((name) => name !== joiner));
+  await stage.put("unwatched", "");
+  const transport = new SimTransport(network, new SimProcess(scheduler, "watcher"));
+  const watcher = createClient({ ...clients[0]!.program!.world, transport, masters });
+  const seen: string[] = [];
+  void (async () => {
+    for await (const change of watcher.watch({ prefix: "a" })) {
+      seen.push(change.type === "put" ? `${textOf(change.key)}=${textOf(change.value)}` : change.type);
+    }
+  })();
+  await stage.until("the watch is ready", () => seen.length === 1);
+  network.settings.keepaliveMs = 60_000;
+  network.slow(stage.ownerOf("a").name, transport.process.name, 10_000);
+  const keys = Array.from({ length: 8 }, (_, i) => `a${i}`);
+  for (const key of keys) {
+    await stage.put(key, "1");
+    await stage.put(key, "2");
+  }
+  stage.start(joiner);
+  await stage.until("the new node has sent the changes of its slots", () => seen.length > 1, 9000);
+  await stage.pass(30_000);
+  assertEquals(new Set(keys.map((key) => stage.ownerOf(key))).size, 2);
+  for (const key of keys) {
+    const values = seen.filter((each) => each.startsWith(key));
+    // The new owner's log may not reach back to the first value.
+    assertEquals(values.slice(values.indexOf(`${key}=2`)), [`${key}=2`]);
+  }
 });
 
 Deno.test("programs: a watch reports the existing keys and then each change in order, while owners fail", async () => {
