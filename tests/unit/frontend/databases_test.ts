@@ -54,7 +54,7 @@ async function frontEnd() {
   const call = (line: string, db = 0) => {
     const args = line.split(" ");
     const row = DATABASE_COMMANDS.find(({ name }) => name === args[0]) as RunsHere;
-    return cluster.run(Promise.resolve(row.run(contextOf(db), args)));
+    return cluster.run(Promise.try(() => row.run(contextOf(db), args)));
   };
   const set = (db: number, key: string, type: RowType, expiresAtMs = 0) =>
     cluster.run(
