@@ -17,6 +17,8 @@ export interface Pace {
 
 const REDIS_TURN_SHARE = 0.4;
 const FILLED_AT_ONCE = 20;
+/** Without this, the first shapes would pay for compiling the code that all commands share. */
+const FIRST_WARM_UP = { shapes: SHAPES.filter(({ name }) => ["GET", "SET"].includes(name)), factor: 5 };
 
 /** Of one operation. */
 interface Cost {
@@ -32,8 +34,13 @@ class SweptServer extends LoneServer {
   readonly #filled = new Set<string>();
   #operations = 0;
 
+  async warm(shape: Shape, seconds: number): Promise<void> {
+    await this.#fill(shape);
+    await this.turn(shape, this.store.isKv ? seconds : 0);
+  }
+
   /** Loads the data that the shape names. */
-  async fill({ operation }: Shape): Promise<void> {
+  async #fill({ operation }: Shape): Promise<void> {
     using client = new Pipeline(this.port);
     const words = operation(0, 0).flatMap((each) => typeof each === "string" ? each.split(" ") : each);
     for (const [prefix, [count, commands]] of Object.entries(DATA)) {
@@ -74,10 +81,7 @@ class SweptServer extends LoneServer {
 /** The median cost for each server. They take turns, so that a change in the machine's speed affects both. */
 async function measure(servers: readonly SweptServer[], shape: Shape, pace: Pace): Promise<Cost[]> {
   const turns = servers.map((): Cost[] => []);
-  for (const server of servers) {
-    await server.fill(shape);
-    await server.turn(shape, server.store.isKv ? pace.warmSeconds : 0);
-  }
+  for (const server of servers) await server.warm(shape, pace.warmSeconds);
   for (let round = 0; round < pace.rounds; round++) {
     for (const [i, server] of servers.entries()) {
       turns[i]!.push(await server.turn(shape, pace.seconds * (server.store.isKv ? 1 : REDIS_TURN_SHARE)));
@@ -105,6 +109,9 @@ export async function sweep(
     await server.start();
     using client = new Pipeline(server.port);
     await client.call(...SETUP);
+    for (const shape of FIRST_WARM_UP.shapes) {
+      await server.warm(shape, FIRST_WARM_UP.factor * pace.warmSeconds);
+    }
   }
   const rows = [];
   for (const shape of shapes) {
