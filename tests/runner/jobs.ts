@@ -51,6 +51,7 @@ const IMAGE_TEST = "tests/e2e/long/image_test.ts";
 const LOADS: Readonly<Record<string, Job["load"]>> = {
   "tests/e2e/transactions_test.ts": "contention",
   "tests/e2e/chaos_test.ts": "contention",
+  "tests/e2e/bullmq_test.ts": "contention",
   "tests/e2e/long/archive_test.ts": "contention",
   "tests/e2e/long/clients_test.ts": "contention",
   "tests/e2e/long/machines_test.ts": "contention",

@@ -5,12 +5,24 @@
  * waits for that run; it is large, where a miss does not end a run.
  */
 export const TRIALS = { keepsTime: 2, long: 5, large: 8 };
+/**
+ * A trial that gets further than the last, or less far, counts only this much. An ordinary script, such as the one that
+ * finishes a child job of BullMQ, finds its keys in half a dozen steps. It would lose them all on becoming long or large.
+ */
+const STEP_WEIGHT = 1 / 4;
 /** So many units are remembered. */
 const UNITS_MAX = 4096;
 
+/** A unit's last trial, and the count up to it. */
+interface LastTrial {
+  readonly digest: number;
+  readonly keyCount: number;
+  readonly trials: number;
+}
+
 /** For one slot. A unit is known by its age, which it keeps through all its attempts. */
 export class Reruns {
-  readonly #byAge = new Map<number, { readonly digest: number; readonly trials: number }>();
+  readonly #byAge = new Map<number, LastTrial>();
   readonly #coldByAge = new Map<number, number>();
 
   /** How many of the unit's trials have loaded cold rows. */
@@ -31,9 +43,10 @@ export class Reruns {
   count(age: number, keys: readonly { readonly hash: number }[]): number {
     const digest = keys.reduce((sum, { hash }) => sum + hash | 0, 0);
     const last = this.#byAge.get(age);
-    const trials = (last?.trials ?? 0) + (digest === last?.digest ? 0 : 1);
+    const weight = last === undefined || keys.length === last.keyCount ? 1 : STEP_WEIGHT;
+    const trials = (last?.trials ?? 0) + (digest === last?.digest ? 0 : weight);
     if (this.#byAge.size >= UNITS_MAX) this.#byAge.clear();
-    this.#byAge.set(age, { digest, trials });
+    this.#byAge.set(age, { digest, keyCount: keys.length, trials });
     return trials;
   }
 }

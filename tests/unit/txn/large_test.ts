@@ -206,6 +206,16 @@ Deno.test("a script that finds one more key with each trial becomes large", asyn
   await assertClean();
 });
 
+Deno.test("a script that finds its keys in a dozen steps becomes neither long nor large", async () => {
+  await resetScripting();
+  const { connect, run, call, rows, batches } = await largeWorld({ largeRows: 16_384 });
+  for (let i = 0; i < 12; i++) await call(`SET key${i} key${i + 1}`);
+  const script = "local key = 'key0' for i = 1, 12 do key = redis.call('get', key) end return key";
+  assertEquals(await run(connect().send("", { calls: [["eval", script, "0"]] })), "key12");
+  assert(!batches.some(({ units }) => units.some(({ isLong }) => isLong)));
+  assert(rows(Space.Grants).every((holder) => Number(holder) < 13));
+});
+
 Deno.test("a large unit that needs a dead slot gives its other keys back, and fails", async () => {
   const { begin, run, call, stage } = await largeWorld({ copies: 1 });
   const { reply, host, grantor } = await begin("locking");
