@@ -29,9 +29,9 @@ export const TRACKING_MUTANTS: readonly Mutant[] = [
     ],
     [
       "tracking: an invalidation overtakes the reply of EXEC",
-      "frontend/session.ts",
-      "this.link.run(",
-      "this.lane.run(",
+      "frontend/commands/transactions.ts",
+      "session.link.run(",
+      "session.lane.run(",
       STALE,
     ],
     ["tracking: a silent owner is trusted", COVERAGE, "> UNCONFIRMED_MS_MAX", "> Infinity", STALE],
