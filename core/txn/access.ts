@@ -20,6 +20,11 @@ export interface Claim {
 export class KeyAccess {
   constructor(private readonly parts: SlotParts, readonly grantor: Grantor, readonly holder: Holder) {}
 
+  /** Any claim holds now: there is no other slot, no large unit has a key, and no unit waits. */
+  get isUncontested(): boolean {
+    return this.parts.config.msn === 1 && this.grantor.isEmpty && this.parts.pins.isEmpty;
+  }
+
   /** Whether the claim holds now. Call it again while it does not: that repeats the recall or the ask. */
   acquire(claim: Claim, priority: number): boolean {
     return this.#isHere(claim, priority) && this.#isUnopposed(claim, priority);

@@ -52,6 +52,10 @@ export class Pins {
   /** By key, and by the part of a group that has the key. No set is empty. */
   readonly #pinners = new Map<string, Set<Pinner>>();
 
+  get isEmpty(): boolean {
+    return this.#pinners.size === 0;
+  }
+
   /** @param slot that of the key */
   add(pinner: Pinner, key: RowName, slot: number): void {
     const pinned = pinner.pinned ??= new Set();
@@ -74,7 +78,7 @@ export class Pins {
 
   /** Whether a pin that wins against `priority` lies on a key of this name in this slot. */
   defends(name: Name, slot: number, priority: number): boolean {
-    if (this.#pinners.size === 0) return false;
+    if (this.isEmpty) return false;
     if (isPrefix(name)) {
       const start = startOf(name);
       return this.#pinners.keys().some((key) => key.startsWith(start) && this.defends(key, slot, priority));

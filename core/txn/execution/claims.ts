@@ -14,6 +14,7 @@ export interface KeyClaim extends Claim {
   /** The key without its space, and its hash. */
   readonly bareKey: string;
   readonly hash: number;
+  writes: boolean;
   holds: boolean;
   readonly peek: Peek | undefined;
 }

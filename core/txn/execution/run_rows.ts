@@ -442,6 +442,9 @@ export class RunRows extends UnitRows {
     if (known !== undefined && (!writes || known.writes && !this.run.isReadOnly)) return known;
     checkRight(this.run, space, key, writes);
     if (known === undefined) this.run.spend(2);
+    if (this.access.isUncontested && !this.run.reserves) {
+      return this.#last = this.#uncontestedClaim(space, key, hash, writes, known);
+    }
     if (isTooNew(this.run.limits, key) && this.slotOf(key) !== this.parts.owner.slot) throw tooNew();
     writes ||= this.run.reserves && this.run.caller.refusal("write", bytesFromBinary(key)) === undefined;
     const claim = this.#newClaim(space, key, hash, writes, known);
@@ -452,6 +455,25 @@ export class RunRows extends UnitRows {
     if (claim.holds) return claim;
     if (writes) this.misses.push(() => this.access.acquire(claim, this.run.priority));
     else this.#miss({ claim, space, key, need });
+    return claim;
+  }
+
+  /** It asks for nothing. It only records the key, for eviction, and for pins if the unit has to wait or pause later. */
+  #uncontestedClaim(
+    space: number,
+    bareKey: string,
+    hash: number,
+    writes: boolean,
+    known: KeyClaim | undefined,
+  ): KeyClaim {
+    if (known !== undefined) {
+      known.writes = writes;
+      return known;
+    }
+    const key = rowName(space, bareKey);
+    const { slot } = this.parts.owner;
+    const claim = { key, slot, name: key, writes, space, bareKey, hash, holds: true, peek: undefined };
+    this.claims.add(claim);
     return claim;
   }
 
