@@ -51,6 +51,8 @@ export const UNFIT_LEVEL = 5;
 export const DEPARTURES_LEVEL = 5;
 /** From this level on, nodes can pause their search for expired keys. */
 export const EXPIRY_PAUSE_LEVEL = 5;
+/** From this level on, a front end may send several commands of a pipeline as one unit. */
+export const BUNDLES_LEVEL = 5;
 
 export interface Ring {
   /** Increases with every write. */

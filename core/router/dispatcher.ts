@@ -406,7 +406,7 @@ export class Dispatcher implements BatchesListener {
           : backoffMs(unit.failures - 1, this.ports.random);
         unit.notBeforeMs = nowMs + delayMs;
         lane.requeue(unit, error.message);
-      } else if (entries.length === 1) unit.finish(refusal(error));
+      } else if (entries.length === 1 && unit.split === undefined) unit.finish(refusal(error));
       else {
         // A full disk still takes deletes, but not in one record with other writes.
         unit.goesAlone = true;

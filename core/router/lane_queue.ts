@@ -49,7 +49,19 @@ export class LaneQueue {
     if (unit.state !== "sent") return;
     unit.lastReason = reason;
     if (unit.isLastAttempt) this.fail(unit, tryAgain(reason));
+    else if (unit.split !== undefined) this.#replace(unit, unit.split());
     else unit.state = "queued";
+  }
+
+  /** A bundle has one attempt. Then each of its commands gets its own result, and the oldest keeps the bundle's age. */
+  #replace(bundle: PendingUnit, members: readonly PendingUnit[]): void {
+    for (const member of members) {
+      member.queuedMs = bundle.queuedMs;
+      member.lastReason = bundle.lastReason;
+    }
+    members[0]!.age = bundle.age;
+    bundle.state = "over";
+    this.units = this.units.toSpliced(this.units.indexOf(bundle), 1, ...members);
   }
 
   /** Ends a unit because of an outage. */

@@ -88,7 +88,8 @@ export class PendingUnit {
   /** Undefined once it has been called, or the caller has gone. */
   #done: OnResult | undefined;
 
-  constructor(readonly content: Unit, done: OnResult) {
+  /** @param split given for a bundle: makes a unit for each of its commands */
+  constructor(readonly content: Unit, done: OnResult, readonly split?: () => PendingUnit[]) {
     const { calls, multi, watched = NONE } = content;
     const first = commandNamed(calls[0]?.[0]);
     const name = first?.name ?? "";
@@ -113,7 +114,9 @@ export class PendingUnit {
         .map((key) => rowName(content.db, key));
     }
     const isSingle = calls.length === 1 && watched.length === 0 && !isLarge;
-    this.bareKeys = isSingle ? keysOfCall(calls[0]!) : this.keys.map((key) => key.slice(1));
+    if (isSingle) this.bareKeys = keysOfCall(calls[0]!);
+    else if (split !== undefined) this.bareKeys = keysOfCalls(calls);
+    else this.bareKeys = this.keys.map((key) => key.slice(1));
     this.writes = writes;
     this.isScripted = isScripted;
     this.isWide = this.bareKeys.length !== 1 || readsByPattern || isScripted || isLarge;
@@ -167,6 +170,7 @@ export class PendingUnit {
     message.awaited = this.awaited;
     message.relayed = this.relay?.message;
     message.isLong = this.isLong || undefined;
+    message.isBundle = this.split && true;
     return message;
   }
 
@@ -192,6 +196,13 @@ export class PendingUnit {
   }
 }
 
+/** `flatMap` would take several times as long. */
+function keysOfCalls(calls: Unit["calls"]): string[] {
+  const keys: string[] = [];
+  for (const args of calls) keys.push(...keysOfCall(args));
+  return keys;
+}
+
 /** The message of a unit's first attempt. */
 export function toRedisUnit(content: Unit, connection: number): RedisUnit {
   const { calls, multi, db, protocol, watched } = content;
@@ -215,5 +226,6 @@ export function toRedisUnit(content: Unit, connection: number): RedisUnit {
     replay: content.replay,
     tracking: content.tracking,
     isLong: undefined,
+    isBundle: undefined,
   };
 }

@@ -26,9 +26,10 @@ import {
 } from "./backend.ts";
 import type { Blocker } from "./blocking/blocker.ts";
 import { Blocking } from "./blocking/blocking.ts";
+import { Bundler, type Submission } from "./bundler.ts";
 import { Dispatcher } from "./dispatcher.ts";
 import { refusal, tryAgain } from "./errors.ts";
-import { PendingUnit, toRedisUnit } from "./pending_unit.ts";
+import { type OnResult, PendingUnit, toRedisUnit } from "./pending_unit.ts";
 import { KeyspaceEvents } from "./pubsub/keyspace_events.ts";
 import type { LaneQueue } from "./lane_queue.ts";
 import type { Request, Response } from "./upstream.ts";
@@ -156,8 +157,8 @@ class Router implements Backend {
 
   close(): void {
     const lost = this.dispatcher.unfinished.filter((unit) => unit.isWriteInFlight)
-      .map(({ content, bareKeys }) =>
-        `${content.multi ? "multi" : content.calls[0]![0]} ${bareKeys[0] ?? ""}`
+      .map(({ content, bareKeys, split }) =>
+        `${content.multi && !split ? "multi" : content.calls[0]![0]} ${bareKeys[0] ?? ""}`
       )
       .toArray();
     if (lost.length > 0) {
@@ -177,6 +178,7 @@ class Router implements Backend {
 class RouterLane implements Lane {
   readonly #queue: LaneQueue;
   readonly #subscriber: Subscriber;
+  readonly #bundler = new Bundler((submission, arrival) => this.#enqueue(submission, arrival));
   /** Its last blocking command. */
   #blocker: Blocker | undefined;
   #tracker: LaneTracker | undefined;
@@ -193,7 +195,8 @@ class RouterLane implements Lane {
   }
 
   get isWriting(): boolean {
-    return this.#queue.units.some(({ writes, state }) => writes && state !== "over");
+    return !this.#bundler.isEmpty ||
+      this.#queue.units.some(({ writes, state }) => writes && state !== "over");
   }
 
   run(content: Unit, done: Done<Completion>, arrival?: Arrival): void {
@@ -226,17 +229,21 @@ class RouterLane implements Lane {
 
   #submit(content: Unit, done: Done<Completion>, arrival: Arrival | undefined): void {
     const command = content.multi ? undefined : commandNamed(content.calls[0]![0]);
+    const mayBundle = this.router.order === "strict" && this.router.upstreams.takesBundles;
+    if (mayBundle && command && arrival && this.#bundler.take(command, content, done, arrival)) return;
+    this.#bundler.flush();
     if (command?.blocking !== undefined && canBlock(command, content.calls[0]!)) {
       this.#blocker = this.router.blocking.start(this.#queue, content, done);
       return;
     }
     const completion = arrival && this.readDirectly(content, arrival);
-    if (completion === undefined) this.#enqueue(content, done, arrival);
+    if (completion === undefined) this.#enqueue({ content, done }, arrival);
     else done(completion);
   }
 
   readDirectly(content: Unit, moment: Moment): Completion | undefined {
     const { upstreams, blocking } = this.router;
+    this.#bundler.flush();
     if (this.#queue.units.length > 0 || content.watched?.length || content.replay) return undefined;
     let words = 0;
     let firstKey: string | undefined;
@@ -256,9 +263,13 @@ class RouterLane implements Lane {
     return upstreams.ownerOf(slot)?.direct?.read(slot, toRedisUnit(content, this.#queue.id), moment);
   }
 
-  #enqueue(content: Unit, done: Done<Completion>, arrival: Arrival | undefined): void {
+  #enqueue(submission: Submission, arrival: Arrival | undefined): void {
+    this.router.blocking.add(this.#queue, this.#pendingOf(submission), arrival);
+  }
+
+  #pendingOf({ content, done, members }: Submission): PendingUnit {
     const { blocking } = this.router;
-    const unit: PendingUnit = new PendingUnit(content, (result) => {
+    const onResult: OnResult = (result) => {
       if (result instanceof CommandError) return void (this.#isClosed || done(result));
       // A script declares many keys that it does not write.
       if (unit.writes && !unit.isScripted) blocking.wrote(unit);
@@ -267,9 +278,11 @@ class RouterLane implements Lane {
       void inTurns(this.router.clock, decodeCompletionInSteps(result)).then((completion) =>
         this.#isClosed || done(completion)
       );
-    });
+    };
+    const split = members && (() => members.map((member) => this.#pendingOf(member)));
+    const unit: PendingUnit = new PendingUnit(content, onResult, split);
     if (unit.isScripted && this.listener.replyToScript) unit.relay = new Relay(this.listener);
-    blocking.add(this.#queue, unit, arrival);
+    return unit;
   }
 
   /** Each key is read at its own slot, because positions are those of that slot's log. */
@@ -337,6 +350,7 @@ class RouterLane implements Lane {
 
   close(): void {
     if (this.#isClosed) return;
+    this.#bundler.flush();
     this.#isClosed = true;
     for (const unit of this.#queue.units) {
       if (!unit.writes && unit !== this.#blocker?.attempt) unit.withdraw();

@@ -6,7 +6,15 @@ import { REQUEST_BYTES_MAX, UPLOAD_BYTES_MAX } from "../keyspace/redis/unit.ts";
 import { KvError, UnreachableError } from "../platform/errors.ts";
 import { Listeners } from "../platform/listeners.ts";
 import { fnv1a32Binary, slotOf } from "../ring/keys.ts";
-import { keyOf, LARGE_LEVEL, membersOf, PEEKS_LEVEL, type Ring, TRANSACTIONS_LEVEL } from "../ring/ring.ts";
+import {
+  BUNDLES_LEVEL,
+  keyOf,
+  LARGE_LEVEL,
+  membersOf,
+  PEEKS_LEVEL,
+  type Ring,
+  TRANSACTIONS_LEVEL,
+} from "../ring/ring.ts";
 import { Upstream, type UpstreamListener } from "./upstream.ts";
 import type { Invalidation, Published } from "../../proto/gen/kv/v1/redis.ts";
 
@@ -135,6 +143,11 @@ export class Upstreams implements RingListener, UpstreamListener {
   /** Whether all owners read the keys of other slots without grants. */
   get mayPeek(): boolean {
     return (this.#source.current?.level ?? 0) >= PEEKS_LEVEL;
+  }
+
+  /** In a sharded cluster, a bundle would have to borrow the keys of all its commands. */
+  get takesBundles(): boolean {
+    return this.slotCount === 1 && (this.#source.current?.level ?? 0) >= BUNDLES_LEVEL;
   }
 
   /** Why the nodes take no unit of this size. */

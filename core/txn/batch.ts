@@ -23,6 +23,8 @@ export interface RunnableUnit {
   readonly isLong?: boolean | undefined;
   /** It is known to be large without a run. */
   readonly isLarge?: boolean | undefined;
+  /** Defined for a bundle: the number of its commands. No command may be refused because of another one. */
+  readonly bundled?: number | undefined;
   /** Its request, for a worker. Without this it cannot become large. */
   encoded?(): readonly Uint8Array[];
   /** Whether SCRIPT KILL applies to it. */

@@ -355,10 +355,13 @@ export class RouterConnection extends DirectPath implements Incoming<RedisReques
       const error = errorToDetail(reply);
       return units.forEach(() => metrics.addRedis(access, error, cameAtMs, nowMs));
     }
-    for (const { result } of kind === "inquiry" ? [] : reply.results) {
-      if (result?.$case === "notDone") continue;
-      metrics.addRedis(access, result?.$case === "refused" ? result.refused : undefined, cameAtMs, nowMs);
-    }
+    if (kind === "inquiry") return;
+    reply.results.forEach(({ result }, index) => {
+      if (result?.$case === "notDone") return;
+      const error = result?.$case === "refused" ? result.refused : undefined;
+      const commands = units[index]?.bundled ?? 1;
+      for (let i = 0; i < commands; i++) metrics.addRedis(access, error, cameAtMs, nowMs);
+    });
   }
 
   #wait(id: number, { db, key, position }: KeyPosition): void {

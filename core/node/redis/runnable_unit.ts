@@ -46,6 +46,10 @@ export class RunnableRedisUnit implements RunnableUnit {
     return this.#keys ??= declaredKeys(this.unit.db, this.#calls, this.unit.watched);
   }
 
+  get bundled(): number | undefined {
+    return this.unit.isBundle ? this.#calls.length : undefined;
+  }
+
   encoded(): readonly Uint8Array[] {
     return [RedisUnit.encode(this.unit).finish()];
   }

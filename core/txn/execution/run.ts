@@ -156,7 +156,11 @@ export class Run implements RunHooks {
     this.#addResult(unit, isSteps(attempt) ? yield* attempt : attempt);
   }
 
-  #addResult({ connection }: RunnableUnit, attempted: Attempted): void {
+  #addResult({ connection, bundled }: RunnableUnit, attempted: Attempted): void {
+    // The front end sends its commands again, one by one.
+    if (bundled !== undefined && "result" in attempted && attempted.result?.$case === "refused") {
+      attempted = {};
+    }
     if ("result" in attempted) return void this.results.push(attempted);
     (this.#heldBack ??= new Set()).add(connection);
     const notDone = { age: this.ages[this.results.length]!, needsScript: false, ...attempted };

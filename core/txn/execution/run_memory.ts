@@ -58,6 +58,8 @@ export function growsFullIndex(
     slot === owner.slot ? owner.memoryShare : holder.find(slot)?.memoryShare ?? 0
   );
   if (share < MEMORY_SHARES.full) return false;
+  // What one command of a bundle removes does not entitle another one to add.
+  if (unit.bundled !== undefined) return true;
   const { added, removed } = overlay.change;
   if (share >= MEMORY_SHARES.overfull) return added > removed;
   return added > 0 && removed === 0 && unit.runsWhenFull?.() !== true;

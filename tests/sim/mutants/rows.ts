@@ -26,6 +26,36 @@ export const ROW_MUTANTS: readonly Mutant[] = [
       "jobs fail on a busy machine",
     ],
   ]),
+  ...mutantsOf("core", { test: "tests/unit/router/bundle_test.ts" }, [
+    [
+      "bundles: a refusal fails all commands",
+      "txn/execution/run.ts",
+      "bundled !== undefined &&",
+      "false &&",
+      "a command fails because of another one",
+    ],
+    [
+      "bundles: a command grows by what another one frees",
+      "txn/execution/run_memory.ts",
+      "unit.bundled !== undefined",
+      "false",
+      "maxmemory is exceeded",
+    ],
+    [
+      "bundles: the commands of a split one go last",
+      "router/lane_queue.ts",
+      "this.units.toSpliced(this.units.indexOf(bundle), 1, ...members)",
+      "[...this.units, ...members]",
+      "a pipeline runs out of order",
+    ],
+    [
+      "bundles: databases are mixed",
+      "router/bundler.ts",
+      "a.db === b.db && ",
+      "",
+      "a write goes to the wrong database",
+    ],
+  ]),
   ...mutantsOf("core/txn", { test: "tests/unit/txn/any_size_test.ts" }, [
     [
       "a worker does not ask for the use of a key",

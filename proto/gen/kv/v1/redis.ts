@@ -243,7 +243,11 @@ export interface RedisUnit {
     | number
     | undefined;
   /** The front end's `rename-command`, for the calls of scripts. The unit's own calls have the real names. */
-  renames?: Renames | undefined;
+  renames?:
+    | Renames
+    | undefined;
+  /** From level 5 on, with `multi`: the calls are separate commands of a pipeline. It is "not done" instead of refused. */
+  isBundle?: boolean | undefined;
 }
 
 /** All names are in lower case. */
@@ -1619,6 +1623,7 @@ function createBaseRedisUnit(): RedisUnit {
     relayed: undefined,
     stringBytesMax: undefined,
     renames: undefined,
+    isBundle: undefined,
   };
 }
 
@@ -1680,6 +1685,9 @@ export const RedisUnit = {
     }
     if (message.renames !== undefined) {
       Renames.encode(message.renames, writer.uint32(362).fork()).ldelim();
+    }
+    if (message.isBundle !== undefined) {
+      writer.uint32(368).bool(message.isBundle);
     }
     return writer;
   },
@@ -1826,6 +1834,13 @@ export const RedisUnit = {
           }
 
           message.renames = Renames.decode(reader, reader.uint32(), message.renames);
+          continue;
+        case 46:
+          if (tag !== 368) {
+            break;
+          }
+
+          message.isBundle = reader.bool();
           continue;
       }
       reader.skip(tag);
