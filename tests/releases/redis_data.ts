@@ -67,6 +67,8 @@ export async function describe(redis: Connection): Promise<Description> {
     await redis.send("SELECT", `${db}`);
     for (const key of await redis.send("KEYS", "*") as string[]) {
       const type = await redis.send("TYPE", key) as string;
+      // A queue's short-lived keys may expire meanwhile. A key that should have stayed is missed in the comparison.
+      if (type === "none") continue;
       found.values[`${db} ${key}`] = [type, await CONTENT[type]!(redis, key)];
       found.expiryTimes[`${db} ${key}`] = await redis.send("PEXPIRETIME", key) as number;
     }
