@@ -441,10 +441,15 @@ export class Dispatcher implements BatchesListener {
       this.#cancelSweep = undefined;
     }
     const nowMs = this.ports.clock.monotonicMs();
-    const troubleOf = (unit: PendingUnit) =>
-      this.upstreams.trouble(unit.gatheredAt ?? this.routes.slotFor(unit), unit.lastReason);
+    const slotOf = (unit: PendingUnit) => unit.gatheredAt ?? this.routes.slotFor(unit);
+    const troubleOf = (unit: PendingUnit) => this.upstreams.trouble(slotOf(unit), unit.lastReason);
     const { timeoutMs } = this.upstreams;
     const isOverloaded = nowMs - this.#overloadedMs < timeoutMs;
-    for (const lane of this.#active) lane.timeOut(nowMs, timeoutMs, isOverloaded, troubleOf);
+    for (const lane of this.#active) {
+      // Overload elsewhere is no reason to wait longer for a dead owner.
+      const slot = isOverloaded && lane.units.length > 0 ? slotOf(lane.units[0]!) : undefined;
+      const isOnlySlow = slot !== undefined && !this.upstreams.hasFailed(slot);
+      lane.timeOut(nowMs, timeoutMs, isOnlySlow, troubleOf);
+    }
   };
 }

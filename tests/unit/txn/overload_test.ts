@@ -30,19 +30,37 @@ Deno.test("a unit whose keys are only contended outlasts the timeout, but not si
   const { cluster } = stage;
   const client = connect(newRouter({ timeoutMs: 2000 }));
   const [near, far] = ["a", "b"].sort((x, y) => cluster.slotOf(x) - cluster.slotOf(y));
-  const { defends } = Pins.prototype;
-  let isWanted = true;
-  // As if older units kept coming for the key.
-  Pins.prototype.defends = function (name, slot, priority) {
-    return isWanted && name === `\0${far}` || defends.call(this, name, slot, priority);
-  };
-  try {
-    assertMatch(await run(client.send(`MSET ${near} 1 ${far} 1`)), /^TRYAGAIN/);
-    const reply = client.send(`MSET ${near} 2 ${far} 2`);
-    await stage.pass(7000);
-    isWanted = false;
-    assertEquals(await run(reply), "OK");
-  } finally {
-    Pins.prototype.defends = defends;
-  }
+  using rivals = contend(far);
+  assertMatch(await run(client.send(`MSET ${near} 1 ${far} 1`)), /^TRYAGAIN/);
+  const reply = client.send(`MSET ${near} 2 ${far} 2`);
+  await stage.pass(7000);
+  rivals.leave();
+  assertEquals(await run(reply), "OK");
 });
+
+Deno.test("under overload, a unit for a dead owner still fails after one timeout", async () => {
+  const { connect, stage, newRouter } = await world({ copies: 1 });
+  const router = newRouter({ timeoutMs: 2000 });
+  const keys = [..."abcdefghijklmnop"];
+  const lost = keys.find((key) => stage.ownerOf(key) !== stage.ownerOf("a"))!;
+  const other = keys.findLast((key) => stage.ownerOf(key) === stage.ownerOf("a"))!;
+  const [near, far] = ["a", other].sort((x, y) => stage.cluster.slotOf(x) - stage.cluster.slotOf(y));
+  using _ = contend(far);
+  stage.ownerOf(lost).kill("process");
+  const replies: string[] = [];
+  for (const text of [`MSET ${near} 1 ${far} 1`, `GET ${lost}`]) {
+    void connect(router).send(text).then((reply) => replies.push(`${text}: ${reply.split(" ")[0]}`));
+  }
+  await stage.pass(3000);
+  assertEquals(replies, [`GET ${lost}: TRYAGAIN`]);
+});
+
+/** As if older units kept coming for the key. */
+function contend(key: string | undefined) {
+  const { defends } = Pins.prototype;
+  Pins.prototype.defends = function (name, slot, priority) {
+    return name === `\0${key}` || defends.call(this, name, slot, priority);
+  };
+  const leave = () => void (Pins.prototype.defends = defends);
+  return { leave, [Symbol.dispose]: leave };
+}
