@@ -136,6 +136,8 @@ for (
 ) {
   Deno.test(`a stalled reader lengthens no TTL in a snapshot: clocks set by ${readerMs} and ${ownerMs}, ${msn} slots`, async () => {
     const { stage, client, run } = await cluster({ msn });
+    // Until the slots are spread, the key may still move to a node whose clock is not set.
+    await stage.pass(3000);
     const reader = stage.cluster.clients[0]!;
     const owner = stage.ownerOf("key");
     await run(client.put("key", "value", { ttlMs: 600_000 }));
