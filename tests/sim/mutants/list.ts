@@ -16,7 +16,7 @@
  */
 
 import { CATCH_UP_MUTANTS } from "./catch_up.ts";
-import { LARGE_MUTANTS } from "./large.ts";
+import { STAGED_MUTANTS } from "./staged.ts";
 import { CLIENT_MUTANTS } from "./clients.ts";
 import { CLOCK_MUTANTS } from "./clocks.ts";
 import { CLUSTER_MUTANTS } from "./cluster.ts";
@@ -61,7 +61,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...DATABASE_MUTANTS,
   ...CATCH_UP_MUTANTS,
   ...HISTORY_MUTANTS,
-  ...LARGE_MUTANTS,
+  ...STAGED_MUTANTS,
   ...EVICTION_MUTANTS,
   ...BACKUP_MUTANTS,
   ...ARCHIVER_MUTANTS,

@@ -2,8 +2,8 @@
 
 import { type Mutant, mutantsOf } from "./mutant.ts";
 
-export const LARGE_MUTANTS: readonly Mutant[] = mutantsOf("core/txn", {
-  test: "tests/unit/txn/large_test.ts",
+export const STAGED_MUTANTS: readonly Mutant[] = mutantsOf("core/txn", {
+  test: "tests/unit/txn/staged_test.ts",
 }, [
   [
     "parts are sent without a commit row",
