@@ -7,7 +7,8 @@
  *
  * With `--peers` it runs three `kv server --peers` instead, under BullMQ. chaos/peers/episodes.ts has the episodes.
  *
- *     deno task chaos --peers [--minutes 3] [--seed S] [--msn 1] [--tls] [--only EPISODE,...] [--logs DIR]
+ *     deno task chaos --peers [--minutes 3] [--seed S] [--msn 1] [--tls] [--archive] [--only EPISODE,...]
+ *                             [--logs DIR]
  *
  * A seed draws the same faults as long as the cluster recovers in the same time. Exit code 0: all guarantees held.
  * Exit code 6: this process may not create network namespaces, and nothing was run.
@@ -188,12 +189,13 @@ function optionsOf(args: readonly string[]): ChaosOptions {
 }
 
 function peersOptionsOf(args: readonly string[]): PeersChaosOptions {
-  const flags = new Flags(args, ["minutes", "seed", "msn", "only", "logs"], ["peers", "tls"]);
+  const flags = new Flags(args, ["minutes", "seed", "msn", "only", "logs"], ["peers", "tls", "archive"]);
   const options = {
     minutes: flags.number("minutes", DEFAULTS.minutes),
     seed: flags.seed,
     msn: flags.number("msn", 1),
     tls: flags.has("tls"),
+    archive: flags.has("archive"),
     only: flags.text("only")?.split(","),
     logs: flags.text("logs"),
   };

@@ -1,4 +1,4 @@
-/** Each episode of `deno task chaos --peers` once, in each layout. */
+/** Each episode of `deno task chaos --peers` once, in each layout, with an archive. */
 
 import { assertEquals } from "@std/assert";
 import { EPISODES } from "../chaos/peers/episodes.ts";
@@ -28,7 +28,7 @@ for (const layout of LAYOUTS) {
     import.meta.url,
     (network) => {
       const seed = Deno.env.get("KV_TEST_SEED") ?? crypto.randomUUID().slice(0, 8);
-      const shape = { msn: MSN_OF[layout], tls: layout === "single-slot" };
+      const shape = { msn: MSN_OF[layout], tls: layout === "single-slot", archive: true };
       return chaosOnPeers(network, { ...shape, seed, minutes: 0, only: Object.keys(EPISODES) });
     },
   );

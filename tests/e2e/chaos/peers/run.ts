@@ -1,5 +1,6 @@
 /** A chaos run on `kv server --peers`: episodes of faults, one after the other, each with BullMQ queues of its own. */
 
+import { Archive } from "./archive.ts";
 import { EPISODES } from "./episodes.ts";
 import { Machine } from "./machine.ts";
 import { type Journal, lossOf, Stage } from "./stage.ts";
@@ -18,6 +19,8 @@ export interface PeersChaosOptions {
   readonly seed: string;
   readonly msn: number;
   readonly tls: boolean;
+  /** The machines keep an archive in a directory that they share. */
+  readonly archive?: boolean;
   /** Names of {@link EPISODES}. Each of them comes once before any comes again. Default: all, by their weights. */
   readonly only?: readonly string[] | undefined;
   /** A directory that gets the logs of all processes. */
@@ -41,7 +44,8 @@ export async function chaosOnPeers(network: Network, options: PeersChaosOptions)
     new Machine(peer, hasVolumes ? stack.use(new Volume(peer.directory)) : undefined)
   );
   stack.use(peers);
-  const run = new Run(peers, machines, stack.use(peers.startProxy()));
+  const archive = options.archive ? new Archive(peers, `${directory}/archive`) : undefined;
+  const run = new Run(peers, machines, stack.use(peers.startProxy()), archive);
   try {
     await peers.start();
     await run.play(options);
@@ -62,6 +66,7 @@ class Run implements Journal {
     private readonly peers: Peers<Host>,
     private readonly machines: readonly Machine[],
     private readonly proxy: KvProcess,
+    private readonly archive: Archive | undefined,
   ) {}
 
   async play({ minutes, seed, only }: PeersChaosOptions): Promise<void> {
@@ -79,6 +84,9 @@ class Run implements Journal {
     for (const jobs of this.#allJobs) lost.push(...await jobs.missing());
     if (lost.length > 0) throw lossOf(lost, "of earlier episodes are lost");
     console.log(`none of ${this.#allJobs.reduce((sum, jobs) => sum + jobs.acknowledged, 0)} jobs is lost`);
+    if (this.archive !== undefined) {
+      console.log(`the archive has them too; ${await this.archive.check(this.#allJobs)}`);
+    }
   }
 
   /** With the time of day, as in the servers' logs. */
@@ -130,7 +138,13 @@ class Run implements Journal {
     await jobs.served();
     const stage = new Stage(this.peers, this.machines, jobs, random, this);
     await play(stage, turn);
+    if (this.archive !== undefined && mayQuarantine) {
+      // The cluster is not healthy while it may not write to its archive.
+      await stage.served();
+      await this.archive.catchUp(true);
+    }
     await stage.finish(mayQuarantine);
+    await this.archive?.catchUp(mayQuarantine);
     this.count(`episodes ${name}`);
   }
 }
