@@ -4,6 +4,7 @@ import { assertEquals, assertMatch, assertNotMatch } from "@std/assert";
 import { type Container, Image } from "../harness/image.ts";
 import { Network } from "../harness/network.ts";
 import { eventually, type KvProcess, TempDirectory } from "../harness/process.ts";
+import { run } from "../harness/system.ts";
 import { needs } from "../../runner/tools.ts";
 
 /** That of the image, so the test needs none on this machine. */
@@ -11,7 +12,7 @@ const CLI = "/usr/local/bin/redis-cli";
 const WARNING = /^warning: this server has no password/m;
 
 function userOf({ pid }: KvProcess): number {
-  return Deno.statSync(`/proc/${pid}`).uid!;
+  return Number(run("stat", "--format=%u", `/proc/${pid}`));
 }
 
 Deno.test(
