@@ -1,6 +1,6 @@
 /** The archive of a chaos run: it must go on after every episode, and in the end bring every job back. */
 
-import { lossOf } from "./stage.ts";
+import { lossOf, type Stage } from "./stage.ts";
 import type { Jobs } from "../../harness/jobs.ts";
 import type { Peers } from "../../harness/peers.ts";
 import { eventually, runKv, TempDirectory } from "../../harness/process.ts";
@@ -22,11 +22,12 @@ export class Archive {
    *
    * @param mayTakeOver the cluster may have lost writes that the archive has
    */
-  async catchUp(mayTakeOver: boolean): Promise<void> {
+  async catchUp(stage: Stage, mayTakeOver: boolean): Promise<void> {
     await eventually("the archive stores a mark", async () => {
       const { code, err } = await this.peers.kv("archive", "mark", `chaos-${++this.#marks}`);
       if (code === 0) return true;
       if (mayTakeOver && err.includes("kv archive take-over")) await this.peers.kv("archive", "take-over");
+      await stage.followAdvice();
       throw new Error(err);
     }, MARK_EVERY_MS);
   }

@@ -141,10 +141,10 @@ class Run implements Journal {
     if (this.archive !== undefined && mayQuarantine) {
       // The cluster is not healthy while it may not write to its archive.
       await stage.served();
-      await this.archive.catchUp(true);
+      await this.archive.catchUp(stage, true);
     }
     await stage.finish(mayQuarantine);
-    await this.archive?.catchUp(mayQuarantine);
+    await this.archive?.catchUp(stage, mayQuarantine);
     this.count(`episodes ${name}`);
   }
 }

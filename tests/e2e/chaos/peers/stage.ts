@@ -79,11 +79,16 @@ export class Stage {
         );
       }
       if (how === "unaided" || performance.now() - lookedMs < LOOK_EVERY_MS) continue;
-      await this.#operator.look().catch(() => {});
+      await this.followAdvice();
       lookedMs = performance.now();
     }
     this.journal.say(`    served after ${seconds(performance.now() - startMs)}`);
     this.journal.count("checks of liveness");
+  }
+
+  /** The operator reads the status once, and may run a command that it names. */
+  async followAdvice(): Promise<void> {
+    await this.#operator.look().catch(() => {});
   }
 
   async isHealthy(): Promise<boolean> {
