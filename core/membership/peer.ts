@@ -314,10 +314,12 @@ export class Peer {
     if (!this.#isJoining || !ringMembers.some((member) => member.nodeId === nodeId)) return;
     this.#isJoining = false;
     const { world: { log }, config: { copies } } = this.options;
-    if (msn !== SINGLE_SLOT || ringMembers.length <= copies) return;
+    // A machine that has lost its directory is in the ring twice for a while.
+    const machines = new Set(ringMembers.map(({ address }) => address)).size;
+    if (msn !== SINGLE_SLOT || machines <= copies) return;
     const message = `a single-slot cluster keeps ${copies} replicas, so further machines add no capacity. ` +
       "They stand by to replace a machine that fails";
-    log("info", message, { machines: ringMembers.length });
+    log("info", message, { machines });
   }
 
   async #recover({ isConfirmed, missing, isAlone, by }: RecoverRequest): Promise<RecoveryPlan> {
