@@ -56,6 +56,13 @@ export const ROW_MUTANTS: readonly Mutant[] = [
       "a write goes to the wrong database",
     ],
   ]),
+  ...mutantsOf("core", { profile: "transactions" }, [[
+    "bundles: the first command runs twice",
+    "router/bundler.ts",
+    "bundleOf(members);",
+    "bundleOf([...members, { ...members[0]!, done() {} }]);",
+    "a write is doubled",
+  ]]),
   ...mutantsOf("core/txn", { test: "tests/unit/txn/any_size_test.ts" }, [
     [
       "a worker does not ask for the use of a key",

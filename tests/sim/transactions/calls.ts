@@ -56,7 +56,10 @@ export class Calls {
   }
 
   /** Lends a connection. Sometimes the client hangs up in the middle. */
-  async withRedis<T>(by: WorkloadClient, use: (redis: Redis, hangUp: () => void) => Promise<T>): Promise<T> {
+  async withRedis<T>(
+    by: WorkloadClient,
+    use: (redis: Redis & Pick<RedisClient, "corked">, hangUp: () => void) => Promise<T>,
+  ): Promise<T> {
     const { random, workload, world } = by;
     const idle = this.#idle.get(by) ?? [];
     this.#idle.set(by, idle);
@@ -76,7 +79,7 @@ export class Calls {
       return reply;
     };
     try {
-      const result = await use({ send }, () => redis.close());
+      const result = await use({ send, corked: (start) => redis.corked(start) }, () => redis.close());
       if (!hangsUp) idle.push(redis);
       return result;
     } catch (error) {

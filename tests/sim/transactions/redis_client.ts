@@ -17,6 +17,7 @@ export class RedisClient implements Redis {
   readonly #waiting: PromiseWithResolvers<unknown>[] = [];
   #unread = "";
   #isClosed = false;
+  #corked: string[][] | undefined;
 
   constructor(sockets: Sockets, address: Address, private readonly pushed?: (items: unknown[]) => void) {
     this.#stream = sockets.connect(address, {
@@ -51,8 +52,22 @@ export class RedisClient implements Redis {
     const replies = commands.map(() => Promise.withResolvers<unknown>());
     this.#waiting.push(...replies);
     if (this.#isClosed) this.close();
-    else this.#stream.write(Buffer.concat(commands.map((words) => encodeReply(words, 2))));
+    else if (this.#corked !== undefined) this.#corked.push(...commands);
+    else this.#write(commands);
     return replies.map(({ promise }) => promise);
+  }
+
+  /** All that `send` sends before it returns goes in one write. */
+  corked<T>(send: () => T): T {
+    const commands: string[][] = this.#corked = [];
+    const result = send();
+    this.#corked = undefined;
+    if (commands.length > 0) this.#write(commands);
+    return result;
+  }
+
+  #write(commands: readonly string[][]): void {
+    this.#stream.write(Buffer.concat(commands.map((words) => encodeReply(words, 2))));
   }
 
   close(): void {

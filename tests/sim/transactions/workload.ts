@@ -124,11 +124,14 @@ export class TransactionLoad {
       this.shape.order === "strict" || list === drawn[0]![0].list && list.keys.length === 1;
     workload.left -= Math.min(workload.left, drawn.length >> 1);
     return await this.calls.withRedis(by, async (redis) => {
-      const areDone = await Promise.all(drawn.map((steps, index) => {
-        const way = isPlain ? "command" : random.pick(PIPELINED_WAYS);
-        const place = isOrdered(steps) ? { id, index } : undefined;
-        return this.#run(by, way, steps, timeoutMs, { redis, place });
-      }));
+      const start = () =>
+        drawn.map((steps, index) => {
+          const way = isPlain ? "command" : random.pick(PIPELINED_WAYS);
+          const place = isOrdered(steps) ? { id, index } : undefined;
+          return this.#run(by, way, steps, timeoutMs, { redis, place });
+        });
+      // Only commands that arrive together can form a bundle.
+      const areDone = await Promise.all(id % 2 === 0 ? redis.corked(start) : start());
       if (areDone.includes(false)) throw new Error("the connection must not be used again");
     }).then(() => true, () => false);
   }
