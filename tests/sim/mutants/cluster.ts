@@ -613,6 +613,8 @@ export const CLUSTER_MUTANTS: readonly Mutant[] = [
     find: "      isKnown = record?.lsn === watch.lsn + 1;\n",
     replace: "      if (record === undefined) watch.lsn = committedLsn;\n",
     why: "the watch omits changes",
+    test: "tests/unit/node/watches_test.ts",
+    filter: "oldest record",
   },
   {
     name: "a watch accepts events from a superseded request",

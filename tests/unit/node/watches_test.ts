@@ -87,6 +87,19 @@ Deno.test("watches: an idle watch keeps up with more writes to other keys than t
   assertEquals(watch.news.filter(({ stretch }) => stretch !== undefined).length, 1, "it was listed once");
 });
 
+Deno.test("watches: one that resumes from before the owner's oldest record gets a new listing", async () => {
+  const world = await settled({ valueBytesMax: 1 << 20 });
+  const { client, run, stage } = world;
+  const [key] = world.keysBeside("other", "settings:", 1) as [string];
+  const { version } = await run(client.put(key, "old"));
+  await run(client.put(key, "new"));
+  for (let i = 0; i < 20; i++) await run(client.put("other", new Uint8Array(1 << 20)));
+  const watch = rawWatch(world, "other");
+  watch.send("settings:", { lsn: version, below: "settings:~" });
+  await stage.pass(100);
+  assertEquals(watch.listed(), [key]);
+});
+
 Deno.test("watches: an orderly restart of an owner causes no gap", async () => {
   const { stage, client, run } = await settled();
   const seen: string[] = [];
