@@ -21,6 +21,7 @@ export const SICK_MUTANTS: readonly Mutant[] = [
     }],
     why: "acknowledged writes are lost",
     profile: "disks",
+    test: "tests/unit/master/step_aside_test.ts",
   },
   {
     name: "sick: a node that has recovered stays unfit",
@@ -29,6 +30,8 @@ export const SICK_MUTANTS: readonly Mutant[] = [
     replace: "",
     why: "its slots never regain their replicas",
     profile: "disks",
+    test: DISKS,
+    filter: "returns with room",
   },
   ...mutantsOf("core", { test: DISKS, filter: "nothing moves" }, [[
     "sick: a disk is slow whatever the others are",
