@@ -602,8 +602,8 @@ export class DataNode {
     await this.#listener?.close();
     await this.#saved.idle();
     const ownership = this.#opened?.ownership;
-    await ownership?.cleanStop.save((slot) => ownership.isConfirmed(slot));
-    await this.#opened?.engine.close();
+    // A record that has arrived already may be appended until the engine closes.
+    await this.#opened?.engine.close(() => ownership?.cleanStop.save((slot) => ownership.isConfirmed(slot)));
   }
 }
 

@@ -582,7 +582,7 @@ export class Engine {
   }
 
   /** Flushes the log, takes a checkpoint, and unlocks the data directory. */
-  async close(): Promise<void> {
+  async close(whenLogsAreFinal?: () => Promise<void> | undefined): Promise<void> {
     if (this.#closed) return;
     await this.#groups.flush();
     this.#closed = true;
@@ -590,6 +590,7 @@ export class Engine {
     this.spool.vacate();
     this.#checkpoints.stop();
     await this.#compaction.stop();
+    await whenLogsAreFinal?.();
     const warn = (error: unknown) =>
       this.options.log("warn", "the final checkpoint failed; the log still holds all writes", { error });
     if (this.#failure === undefined) await this.#checkpoints.make().catch(warn);

@@ -1,7 +1,9 @@
 /** Stops and stalls do not leave a slot with fewer replicas that may lead than `minInSync`. */
 
-import { assertEquals, assertMatch } from "@std/assert";
+import { assertEquals, assertMatch, assertThrows } from "@std/assert";
+import { KvError } from "../../../core/platform/errors.ts";
 import { replaceFileNow } from "../../../core/platform/replace_file.ts";
+import { bareRecord, RecordKind } from "../../../core/storage/log/record.ts";
 import { ThreeReplicas } from "./three_replicas.ts";
 
 const CONFIG = { minInSync: 2, waitForCopiesMs: 600_000 };
@@ -39,6 +41,24 @@ Deno.test("shutdown: if the coordinator lives on, the last node serves reads, an
   assertEquals(await three.valueOf("early"), "1");
   await three.stop(last);
   await assertServedByFirstTwo(three);
+});
+
+Deno.test("shutdown: no late record makes the note of a clean stop void", async () => {
+  const three = await ThreeReplicas.start(CONFIG);
+  const { storage, ownership: { cleanStop } } = three.nodes[1].program!;
+  const save = cleanStop.save.bind(cleanStop);
+  let refusals = 0;
+  cleanStop.save = async (isConfirmed) => {
+    await save(isConfirmed);
+    const { lastEpoch, lastLsn } = storage.slot(0);
+    assertThrows(
+      () => storage.append(bareRecord(RecordKind.EpochStart, 0, lastEpoch + 1, lastLsn + 1)),
+      KvError,
+    );
+    refusals++;
+  };
+  await three.stop(three.nodes[1]);
+  assertEquals(refusals, 1);
 });
 
 Deno.test("shutdown: a failover leaves the lost owner in sync if minInSync needs it", async () => {
