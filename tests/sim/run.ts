@@ -40,6 +40,8 @@ export interface RunOptions {
 const LOAD_MS_PER_OPERATION = 90;
 const SCRIPT_MS_MAX = 600_000;
 const RECOVERY_MS_MAX = 120_000;
+/** A node with relapses stays unfit for 80 s of the master's running time, which late timers stretch threefold. */
+const PROBATION_MS_MAX = 240_000;
 /** After the last transaction, all keys are back at their own slots within this time. */
 const DELEGATED_MS_MAX = 15_000;
 /** Likewise, the pages of deleted collections and orphaned replicas are gone, and the disks are within their bound. */
@@ -128,9 +130,11 @@ class Run {
     if (missed().length > 0) {
       this.#late(`${missed().length} keys could not be written and read, the first of them ${missed()[0]}`);
     }
+    let isOnProbation = false;
     for (let left = differences(cluster); left.length > 0; left = differences(cluster)) {
       if (await this.#until(() => false, 500) || cluster.violations.length > 0) return;
-      if (cluster.scheduler.nowMs > untilMs) {
+      isOnProbation ||= membersOf(cluster.rings.ring!).some(({ unfit }) => unfit !== undefined);
+      if (cluster.scheduler.nowMs > untilMs + (isOnProbation ? PROBATION_MS_MAX : 0)) {
         return this.#late(`${left.length} differences between replicas: ${left.slice(0, 3).join("; ")}`);
       }
     }
