@@ -1,4 +1,4 @@
-/** The calls `Databases.Hold` and `Databases.Release`, with which a backup finds one moment in all logs. */
+/** The calls `Hold`, `NoteCut` and `Release`, with which a backup finds one moment in all logs. */
 
 import { slotCutOf } from "./stream_cut.ts";
 import { KvError } from "../platform/errors.ts";
@@ -26,7 +26,11 @@ interface Hold {
   readonly cancelTimeout: Cancel;
   /** From now on the slots append only what other slots write back. */
   isQuiet: boolean;
+  /** Defined => isQuiet. */
+  noted?: Positions;
 }
+
+type Positions = Pick<ReleaseReply, "lsns" | "slots">;
 
 /** See `client/snapshot/cut.ts` for the protocol. */
 export class Holds {
@@ -46,6 +50,14 @@ export class Holds {
       checkRights(caller);
       await this.#quiet(this.#begin(request));
       return {};
+    });
+    services.unary(databases.noteCut, ({ id }, caller) => {
+      checkRights(caller);
+      const hold = this.#hold;
+      if (hold?.id !== id || !hold.isQuiet) throw endedEarly();
+      // A late duplicate of the call must not move them.
+      hold.noted ??= this.#positionsOf(hold);
+      return Promise.resolve({});
     });
     services.unary(databases.release, async ({ id }, caller) => {
       checkRights(caller);
@@ -90,22 +102,28 @@ export class Holds {
   async #release(id: number): Promise<ReleaseReply> {
     const hold = this.#hold?.id === id ? this.#hold : undefined;
     if (hold !== undefined) this.#end();
-    if (!hold?.isQuiet) throw new KvError("unavailable", "the hold has ended before all nodes were ready");
+    if (!hold?.isQuiet) throw endedEarly();
     const { owners } = hold;
     this.transactions.resumeLargeCommits();
     // An owner with a lease has no successor yet, which would take writes.
     for (const owner of owners) owner.checkLease();
     const reply = {
       epochs: owners.map(({ epoch }) => epoch),
-      lsns: owners.map((each) => each.committedLsn),
+      ...hold.noted ?? this.#positionsOf(hold),
       offsetsMs: owners.map(({ slot }) => this.ownership.clocks.offsetMs(slot)),
       wallMs: this.clock.wallMs(),
-      slots: owners.map((owner) => slotCutOf({ engine: this.engine }, owner)),
     };
     await Promise.all(
       owners.map((owner) => new Promise<void>((done, failed) => owner.confirm({ failed }, done))),
     );
     return reply;
+  }
+
+  #positionsOf({ owners }: Hold): Positions {
+    return {
+      lsns: owners.map((owner) => owner.committedLsn),
+      slots: owners.map((owner) => slotCutOf({ engine: this.engine }, owner)),
+    };
   }
 
   #end(): void {
@@ -116,6 +134,10 @@ export class Holds {
     this.#restUntilMs = nowMs + REST_FACTOR * Math.min(HOLD_MS_MAX, nowMs - sinceMs);
     for (const owner of owners) owner.holdForBackup(false);
   }
+}
+
+function endedEarly(): KvError {
+  return new KvError("unavailable", "the hold has ended before all nodes were ready");
 }
 
 function checkRights(caller: Caller): void {

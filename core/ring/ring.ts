@@ -53,6 +53,8 @@ export const DEPARTURES_LEVEL = 5;
 export const EXPIRY_PAUSE_LEVEL = 5;
 /** From this level on, a front end may send several commands of a pipeline as one unit. */
 export const BUNDLES_LEVEL = 5;
+/** From this level on, all owners note their positions for a snapshot before any of them takes writes again. */
+export const NOTED_CUTS_LEVEL = 5;
 
 export interface Ring {
   /** Increases with every write. */

@@ -10223,6 +10223,15 @@ var DatabasesDefinition = {
       responseStream: false,
       options: {}
     },
+    /** From level 5 on: notes the slots' positions, which Release will return. The hold goes on. */
+    noteCut: {
+      name: "NoteCut",
+      requestType: ReleaseRequest,
+      requestStream: false,
+      responseType: HoldReply,
+      responseStream: false,
+      options: {}
+    },
     /** Ends a hold. Fails unless the node has served and held all its slots since it replied to Hold. */
     release: {
       name: "Release",
@@ -11161,6 +11170,7 @@ var HISTORY_LEVEL = 5;
 var STREAM_CUTS_LEVEL = 5;
 var DEPARTURES_LEVEL = 5;
 var EXPIRY_PAUSE_LEVEL = 5;
+var NOTED_CUTS_LEVEL = 5;
 var UNFITNESSES = [
   "full-disk",
   "slow-disk",
@@ -13698,6 +13708,9 @@ async function findCut({ clock, random, transport }, ring, holdMs, isPatient) {
     holdMs,
     isPatient
   }, holdMs + SLACK_MS);
+  const note = (address) => transport.call(address, databases.noteCut, {
+    id
+  }, SLACK_MS);
   const startMs = clock.monotonicMs();
   const positions = [];
   const aheadMs = [];
@@ -13736,6 +13749,9 @@ async function findCut({ clock, random, transport }, ring, holdMs, isPatient) {
     await Promise.all([
       ...nodes
     ].map(hold));
+    if (nodes.size > 1 && ring.level >= NOTED_CUTS_LEVEL) await Promise.all([
+      ...nodes.keys()
+    ].map(note));
   } catch (error) {
     await Promise.allSettled([
       ...nodes

@@ -3,10 +3,11 @@
  * moment, with each transaction whole. A single slot needs no hold: see `node/stream_cut.ts`.
  *
  * 1. Each owner holds its writes, and replies when its log has committed and its outboxes are delivered.
- * 2. When all have replied, each is asked to release them. It returns its positions if it has held them until then.
+ * 2. When all have replied, each notes its positions.
+ * 3. When all have replied again, each releases its writes. It returns the positions if it has held them until then.
  *
- * So between the rounds all slots stood still at once. Positions of the first round would not do: a slot that has
- * replied still takes the write-backs of slower ones.
+ * So during the second round all slots stood still at once. A held slot still takes write-backs: in the first round
+ * those of slower owners, and in the third those of new transactions at owners that were released sooner.
  */
 
 import type { Cut, LogPosition } from "../api.ts";
@@ -14,7 +15,7 @@ import type { CallContext } from "../owners.ts";
 import { KvError } from "../../platform/errors.ts";
 import type { Address } from "../../platform/ports.ts";
 import { SKEW_MS } from "../../platform/timing.ts";
-import { ownerAddress, type Ring } from "../../ring/ring.ts";
+import { NOTED_CUTS_LEVEL, ownerAddress, type Ring } from "../../ring/ring.ts";
 import { databases } from "../../rpc/messages.ts";
 
 /** A call may take this much longer than the hold. */
@@ -36,6 +37,7 @@ export async function findCut(
   const id = Math.floor(random.number() * Number.MAX_SAFE_INTEGER);
   const hold = ([address, slots]: [Address, number[]]) =>
     transport.call(address, databases.hold, { id, slots, holdMs, isPatient }, holdMs + SLACK_MS);
+  const note = (address: Address) => transport.call(address, databases.noteCut, { id }, SLACK_MS);
   const startMs = clock.monotonicMs();
   const positions: LogPosition[] = [];
   const aheadMs: number[] = [];
@@ -59,6 +61,8 @@ export async function findCut(
   };
   try {
     await Promise.all([...nodes].map(hold));
+    // A lone owner releases all its slots in one turn.
+    if (nodes.size > 1 && ring.level >= NOTED_CUTS_LEVEL) await Promise.all([...nodes.keys()].map(note));
   } catch (error) {
     await Promise.allSettled([...nodes].map(release));
     throw error;

@@ -71,4 +71,14 @@ const DUMPS = mutantsOf("commands", { test: "tests/e2e/server_test.ts", filter: 
   ],
 ]);
 
-export const BACKUP_MUTANTS: readonly Mutant[] = [...TTLS, ...STREAMS, ...DUMPS];
+const CUTS = mutantsOf("core", { test: "tests/unit/node/backup_test.ts", filter: "released later" }, [
+  [
+    "a cut has the positions of the release",
+    "node/holds.ts",
+    "...hold.noted ?? ",
+    "...",
+    "a backup has half of a transfer",
+  ],
+]);
+
+export const BACKUP_MUTANTS: readonly Mutant[] = [...TTLS, ...CUTS, ...STREAMS, ...DUMPS];

@@ -106,6 +106,18 @@ Deno.test("a backup is of one moment: each has the same sum, while transfers run
   assertEquals(each.stage.cluster.violations, []);
 });
 
+Deno.test("a backup is of one moment although one owner is released later than the other", async () => {
+  const each = await world();
+  const { network, clients, nodes } = each.stage.cluster;
+  const transfers = startTransfers(each);
+  for (const { name } of nodes.slice(0, 2)) {
+    network.slow(clients[0]!.name, name, 60);
+    await assertWhole(each, transfers);
+    network.slow(clients[0]!.name, name, 0);
+  }
+  transfers.isOver = true;
+});
+
 Deno.test("one snapshot after another: each is of one moment, also after a failover", async () => {
   const each = await world();
   const clock = each.stage.cluster.clients[0]!.clock!;

@@ -172,7 +172,7 @@ export interface ReleaseRequest {
 }
 
 export interface ReleaseReply {
-  /** For each slot of the HoldRequest: its epoch, and its committed LSN at the end of the hold. */
+  /** For each slot of the HoldRequest: its epoch, and its committed LSN at NoteCut, or else at the end of the hold. */
   epochs: number[];
   lsns: number[];
   /** Likewise: how far its clock is ahead of the node's wall clock. */
@@ -1672,6 +1672,15 @@ export const DatabasesDefinition = {
     hold: {
       name: "Hold",
       requestType: HoldRequest,
+      requestStream: false,
+      responseType: HoldReply,
+      responseStream: false,
+      options: {},
+    },
+    /** From level 5 on: notes the slots' positions, which Release will return. The hold goes on. */
+    noteCut: {
+      name: "NoteCut",
+      requestType: ReleaseRequest,
       requestStream: false,
       responseType: HoldReply,
       responseStream: false,
