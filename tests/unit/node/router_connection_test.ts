@@ -73,7 +73,7 @@ function open(caller: Caller = MEMBER) {
     transactions: {
       run: (_batch, waiter) => void running.push(waiter),
       open: () => undefined,
-      read: () => false,
+      read: () => undefined,
     },
     validator: new WriteIdValidator(clock),
     metrics: { addRedis: () => {} },
