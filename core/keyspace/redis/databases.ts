@@ -101,8 +101,10 @@ function randomkey(session: Session): Reply {
       position,
       count,
     );
-    const found = existing(session, keys);
-    if (found.length > 0) return found[below(found.length)]!;
+    for (const candidates = [...keys]; candidates.length > 0;) {
+      const [key] = existing(session, candidates.splice(below(candidates.length), 1));
+      if (key !== undefined) return key;
+    }
     count += visited;
     if ((position = next) === 0) i++;
   }
