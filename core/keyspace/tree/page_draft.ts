@@ -79,6 +79,16 @@ export class PageDraft implements Draft {
       : new PageDraft(page, undefined, ranks, page.byteLength);
   }
 
+  /** Whether only counts have changed since `former`, and have cancelled out, as when an entry moves within a subtree. */
+  isBackAt(former: AnyPage): boolean {
+    const hasSameEntries = #base in former
+      ? this.#base === former.#base && this.#cells === former.#cells
+      : this.#base === former && this.#cells === undefined;
+    if (!hasSameEntries) return false;
+    const { ranks } = former;
+    return this.count === former.count && this.ranks.every((rank, index) => rank === ranks[index]);
+  }
+
   get isOutline(): boolean {
     return false;
   }

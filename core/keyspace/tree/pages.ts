@@ -33,6 +33,8 @@ export interface PageSource {
 /** A page that the command has read or changed. */
 interface Held {
   readonly name: string;
+  /** As it was read, if it was. */
+  readonly stored: AnyPage | undefined;
   /** Undefined: it is deleted. */
   page: AnyPage | undefined;
   isChanged: boolean;
@@ -82,7 +84,7 @@ export class Pages {
           ? recent.decode(encodedValue(value), height)
           : this.#pageOf(stub, height);}
       if (keeps || (this.#held?.size ?? 0) < SCANNED_KEPT_MAX && page.byteLength <= PAGE_BYTES) {
-        (this.#held ??= new Map()).set(number, { name, page, isChanged: false });
+        (this.#held ??= new Map()).set(number, { name, stored: page, page, isChanged: false });
       }
     }
     if (page.height === height && page.count === count) return page;
@@ -124,6 +126,7 @@ export class Pages {
     if (held === undefined) {
       (this.#held ??= new Map()).set(number, {
         name: recentPage(this.id, number).name,
+        stored: undefined,
         page,
         isChanged: true,
       });
@@ -156,8 +159,9 @@ export class Pages {
   /** Hands the changed pages to `write`, and forgets all pages. Returns the subtrees that have been cut off, if any. */
   save(write: PageWriter): readonly Child[] | undefined {
     const dropped = this.#dropped;
-    this.#held?.forEach(({ name, page, isChanged }, number) => {
+    this.#held?.forEach(({ name, stored, page, isChanged }, number) => {
       if (!isChanged) return;
+      if (stored !== undefined && page instanceof PageDraft && page.isBackAt(stored)) return;
       const former = this.#stubs?.get(number);
       if (former !== undefined) pieceNames(former).forEach((piece) => write(piece, undefined, false));
       write(name, page && this.rowOf(page, write), this.#hasNewId);

@@ -144,3 +144,18 @@ Deno.test("a write keeps the TTL, a store drops it, and a member over the limit 
   assertEquals(keyspace.call("zunionstore z 1 z"), 2);
   assertEquals(keyspace.call("ttl z"), -1);
 });
+
+Deno.test("a member that stays in its leaf rewrites no inner page", () => {
+  const keyspace = new MemoryKeyspace();
+  fill(keyspace, "z", 20_000);
+  const pagesWrittenBy = (increment: number) => {
+    const before = new Map(keyspace.pages);
+    keyspace.call("zincrby", "z", increment, "member:10010");
+    return [...keyspace.pages].filter(([name, bytes]) => before.get(name) !== bytes).length;
+  };
+  // One leaf of the order, and one of the index.
+  assertEquals([pagesWrittenBy(0.25), pagesWrittenBy(0.25)], [2, 2]);
+  assert(pagesWrittenBy(100) > 3);
+  assertEquals(keyspace.call("zrank", "z", "member:10010"), 10_110);
+  assertEquals(keyspace.audit(), []);
+});
