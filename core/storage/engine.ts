@@ -581,7 +581,11 @@ export class Engine {
     return this.#compaction.idle();
   }
 
-  /** Flushes the log, takes a checkpoint, and unlocks the data directory. */
+  /**
+   * Flushes the log, takes a checkpoint, and unlocks the data directory.
+   *
+   * @param whenLogsAreFinal runs once no record can be appended any more, while the directory is still locked
+   */
   async close(whenLogsAreFinal?: () => Promise<void> | undefined): Promise<void> {
     if (this.#closed) return;
     await this.#groups.flush();
