@@ -2,15 +2,19 @@
 
 import { assert } from "../../platform/assert.ts";
 import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
+import type { Ring } from "../../ring/ring.ts";
 import { NAME_BYTES_MAX } from "../delegation/holding.ts";
 import { commonPrefixes, isPrefix, type Name, NameMap } from "../delegation/names.ts";
 import { compareMarks, type MessageBody, NO_MARK, type SlotParts, STUCK_MS } from "../slot.ts";
 import type { Part, Staged } from "./parts.ts";
 import type { Exchange, ExchangeReply } from "../../../proto/gen/kv/v1/txn.ts";
 
-/** An exchange without a reply is sent again after this time. */
-const RESEND_MS = 200;
-/** Likewise a refused ask, unless an offer comes first. The grantor must not forget it meanwhile. */
+/** An exchange without a reply is sent again after the first time. A backoff doubles that, up to the second. */
+const RESEND_MS_MIN = 200;
+const RESEND_MS_MAX = 1600;
+/** An exchange is large if it has so many names, or any part. */
+const MANY_NAMES = 32;
+/** A refused ask is sent again after this time, unless an offer comes first. The grantor must not forget it meanwhile. */
 const ASK_AGAIN_MS = 30;
 /** The grantor compares each key that is used with all prefixes that it has granted. */
 const PREFIXES_MAX = 16;
@@ -23,6 +27,9 @@ interface InFlight {
   readonly weight: number;
   /** The names have been released since it was sent, so what it is granted is not used. */
   isOutdated: boolean;
+  /** The ring under which `resendMs` has grown. */
+  ring: Ring | undefined;
+  resendMs: number;
   sentMs: number;
 }
 
@@ -46,6 +53,8 @@ export class StagingHolding {
   #isDue = false;
   #inFlight: InFlight | undefined;
   #keptAliveMs = -Infinity;
+  /** It has sent a large exchange. */
+  #backsOff = false;
 
   constructor(
     private readonly parts: SlotParts,
@@ -138,9 +147,7 @@ export class StagingHolding {
   /** Repeats the exchange in flight, or starts one that is due. Returns the weight of the parts that it has read. */
   flush(nowMs: number, maySendParts: boolean): number {
     if (this.#inFlight !== undefined) {
-      if (nowMs - this.#inFlight.sentMs >= this.parts.pace.stretch(RESEND_MS)) {
-        this.#transmit(this.#inFlight, nowMs);
-      }
+      this.#resendIfDue(this.#inFlight, nowMs);
       return 0;
     }
     if (this.#isDue ? !this.isDelivered && !maySendParts : this.#asks.size === 0 || nowMs < this.#askAtMs) {
@@ -159,8 +166,28 @@ export class StagingHolding {
       sentMs: nowMs,
     };
     this.#isDue = exchange.more;
-    this.#transmit(this.#inFlight = { exchange, weight, isOutdated: false, sentMs: nowMs }, nowMs);
+    this.#backsOff ||= records.length > 0 || exchange.keep.length + asked.length >= MANY_NAMES;
+    const { ring } = this.parts.ownership;
+    this.#inFlight = { exchange, weight, isOutdated: false, ring, resendMs: RESEND_MS_MIN, sentMs: nowMs };
+    this.#transmit(this.#inFlight, nowMs);
     return weight;
+  }
+
+  /**
+   * Duplicates of large exchanges can keep a starved grantor from renewing its lease, so that it never replies. While all
+   * are small there is no backoff, because a grantor whose lease comes and goes drops many of them.
+   *
+   * A new ring may bring a new grantor, which has not seen the exchange.
+   */
+  #resendIfDue(inFlight: InFlight, nowMs: number): void {
+    const { pace, ownership: { ring } } = this.parts;
+    if (ring !== inFlight.ring) {
+      inFlight.ring = ring;
+      inFlight.resendMs = RESEND_MS_MIN;
+    }
+    if (nowMs - inFlight.sentMs < pace.stretch(inFlight.resendMs)) return;
+    if (this.#backsOff) inFlight.resendMs = Math.min(RESEND_MS_MAX, 2 * inFlight.resendMs);
+    this.#transmit(inFlight, nowMs);
   }
 
   replied(reply: ExchangeReply, nowMs: number): void {

@@ -12,7 +12,7 @@ import { splitReply } from "../execution/overflow.ts";
 import type { Batch } from "../batch.ts";
 import { largeMessagesRow } from "../messages.ts";
 import { ageOf } from "../pins.ts";
-import { bytesOf, notDone, type SlotParts } from "../slot.ts";
+import { bytesOf, notDone, type SlotParts, STUCK_MS } from "../slot.ts";
 import type { Done, Query, Worker } from "../worker/port.ts";
 import type { StagingHolder } from "./holder.ts";
 import type { StagingHolders } from "./holders.ts";
@@ -25,8 +25,8 @@ import type { CommandResult } from "../../../proto/gen/kv/v1/txn.ts";
 
 /** While it waits for a slot that does not reply, it keeps its names this long, unless somebody wants them. */
 const KEEPS_NAMES_MS = 2000;
-/** It fails after waiting this long for such a slot, or for its own to be served. A failover takes less. */
-const STALLED_MS_MAX = 5000;
+/** It fails after waiting so many times `STUCK_MS` for such a slot, or for its own to be served. A failover takes less. */
+const STALLED_PERIODS_MAX = 5;
 
 /** The worker has died or was killed, or a value is lost. */
 class Refused extends Error {
@@ -78,7 +78,8 @@ export class StagedRun {
       throw error;
     }
     this.#stalledSinceMs = this.#obstacle && (this.#stalledSinceMs ?? nowMs);
-    if (nowMs - (this.#stalledSinceMs ?? nowMs) < this.parts.pace.scale(STALLED_MS_MAX)) return false;
+    const stalledMs = nowMs - (this.#stalledSinceMs ?? nowMs);
+    if (stalledMs < STALLED_PERIODS_MAX * this.parts.pace.scale(STUCK_MS)) return false;
     return this.#refuse(this.#obstacle!);
   }
 

@@ -9,6 +9,8 @@ import { databases } from "../../../core/rpc/messages.ts";
 import { redis } from "../../../core/rpc/server_messages.ts";
 import { effectsOf } from "../../../core/storage/log/effects.ts";
 import { commonPrefixes, NameMap, overlapping, prefixName } from "../../../core/txn/delegation/names.ts";
+import { Pace } from "../../../core/txn/pace.ts";
+import { StagingHolding } from "../../../core/txn/staged/holding.ts";
 import { BatchKind } from "../../../proto/gen/kv/v1/redis.ts";
 import { Delegations } from "../../sim/invariants/delegations.ts";
 import type { Machine } from "../../sim/machine.ts";
@@ -226,6 +228,46 @@ Deno.test("a large unit that needs a dead slot gives its other keys back, and fa
   await stage.pass(100);
   assertEquals([await call(`GET ${near}`), hasEnded], ["nil", false]);
   assertMatch(await run(reply), /^TRYAGAIN .*does not reply/);
+});
+
+Deno.test("an unanswered exchange with many names is repeated less and less often", async () => {
+  const { connect, run, stage } = await largeWorld();
+  const keys = Array.from({ length: 1000 }, (_, i) => `key${i}`);
+  const { send } = StagingHolding.prototype;
+  const repeats = new Map<object, number>();
+  let reply;
+  try {
+    StagingHolding.prototype.send = (body) => {
+      if (body.$case === "exchange") repeats.set(body.exchange, (repeats.get(body.exchange) ?? -1) + 1);
+    };
+    reply = connect().send(`DEL ${keys.join(" ")}`);
+    await stage.pass(2500);
+  } finally {
+    StagingHolding.prototype.send = send;
+  }
+  assertEquals(new Set(repeats.values()), new Set([3]));
+  assertEquals(await run(reply), "0");
+});
+
+Deno.test("where commits are slow, a large unit waits longer for a silent slot", async () => {
+  const { connect, run, call, stage } = await largeWorld();
+  const { send } = StagingHolding.prototype;
+  const { committed } = Pace.prototype;
+  let reply;
+  try {
+    Pace.prototype.committed = function () {
+      for (let i = 0; i < 50; i++) committed.call(this, 250);
+    };
+    await call(INCREMENT);
+    await stage.pass(1000);
+    StagingHolding.prototype.send = () => {};
+    reply = connect().send(INCREMENT);
+    await stage.pass(12_000);
+  } finally {
+    StagingHolding.prototype.send = send;
+    Pace.prototype.committed = committed;
+  }
+  assertEquals(await run(reply), all(2, "; "));
 });
 
 Deno.test("a grantor's full disk refuses a large unit that grows it, and takes one that deletes", async () => {
