@@ -1,6 +1,6 @@
 /** Redis' `maxmemory` and its policy. They are in the ring, since they hold for the whole cluster. */
 
-import { LARGE_LEVEL, RAISED_MAXMEMORY_LEVEL, type Ring } from "./ring.ts";
+import { LARGE_LEVEL, LRM_LEVEL, RAISED_MAXMEMORY_LEVEL, type Ring } from "./ring.ts";
 import { size } from "../platform/quantities.ts";
 import type { SetMaxmemoryRequest } from "../../proto/gen/kv/v1/admin.ts";
 import type { Maxmemory } from "../../proto/gen/kv/v1/ring.ts";
@@ -8,7 +8,8 @@ import type { Maxmemory } from "../../proto/gen/kv/v1/ring.ts";
 /** Which keys may be evicted, and which go first. */
 export interface EvictionPolicy {
   readonly needsTtl: boolean;
-  readonly order: "lru" | "lfu" | "random" | "ttl";
+  /** `lrm` is "least recently modified": like `lru`, but a read is no use. */
+  readonly order: "lru" | "lrm" | "lfu" | "random" | "ttl";
 }
 
 /** In Redis' order. */
@@ -17,9 +18,11 @@ export const POLICIES: ReadonlyMap<string, EvictionPolicy | undefined> = new Map
   ["volatile-lfu", { needsTtl: true, order: "lfu" }],
   ["volatile-random", { needsTtl: true, order: "random" }],
   ["volatile-ttl", { needsTtl: true, order: "ttl" }],
+  ["volatile-lrm", { needsTtl: true, order: "lrm" }],
   ["allkeys-lru", { needsTtl: false, order: "lru" }],
   ["allkeys-lfu", { needsTtl: false, order: "lfu" }],
   ["allkeys-random", { needsTtl: false, order: "random" }],
+  ["allkeys-lrm", { needsTtl: false, order: "lrm" }],
   ["noeviction", undefined],
 ]);
 
@@ -41,8 +44,18 @@ export function withMaxmemory(ring: Ring, change: SetMaxmemoryRequest): Ring | s
   const raisedFrom = ring.level >= RAISED_MAXMEMORY_LEVEL ? raised : undefined;
   const isSameLimit = bytes === before.bytes && raisedFrom === before.raisedFrom;
   if (isSameLimit && policy === before.policy && !isConfigured === !before.isConfigured) return ring;
-  if (ring.level >= LARGE_LEVEL) return { ...ring, maxmemory: { bytes, policy, isConfigured, raisedFrom } };
-  return "maxmemory needs every server to run this version: finish the upgrade (see kv status)";
+  if (ring.level < LARGE_LEVEL) return needsUpgrade("maxmemory");
+  if (ring.level < LRM_LEVEL && !countsReads(policy)) return needsUpgrade(`the policy ${policy}`);
+  return { ...ring, maxmemory: { bytes, policy, isConfigured, raisedFrom } };
+}
+
+function needsUpgrade(what: string): string {
+  return `${what} needs every server to run this version: finish the upgrade (see kv status)`;
+}
+
+/** Whether a read counts as a use of its key. A write always does. */
+export function countsReads(policy: string): boolean {
+  return POLICIES.get(policy)?.order !== "lrm";
 }
 
 /** Loaded data take at most this share of a limit that was raised for them. */

@@ -33,6 +33,8 @@ export const ACL_LEVEL = 4;
 export const PASSWORDS_LEVEL = 5;
 /** From this level on, a ring remembers the `maxmemory` that kv has raised. */
 export const RAISED_MAXMEMORY_LEVEL = 5;
+/** From this level on, the eviction policy may be `allkeys-lrm` or `volatile-lrm`. An older node would evict nothing. */
+export const LRM_LEVEL = 5;
 /** From this level on, a node invalidates a tracked key that it has no room for, and does not break the stream. */
 export const LARGE_TRACKING_LEVEL = 5;
 /** From this level on, all owners give a snapshot the expiry times as they are stored, and the slots' clocks. */

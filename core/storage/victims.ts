@@ -47,6 +47,8 @@ interface Preset {
 const PRESET_MS = 10_000;
 
 export class Victims {
+  /** False: {@link touch} notes nothing, so a key is idle from its last write on. */
+  countsReads = true;
   readonly #presets = new Map<RowName, Preset>();
   readonly #startMs: number;
   /** Where the next sample continues. */
@@ -89,7 +91,7 @@ export class Victims {
   /** At the time of the last {@link tick}. */
   touch(slot: number, space: number, key: string, hash?: number): void {
     const row = this.entries.rowOf(this.slots[slot]!, space, key, hash);
-    if (row >= 0) this.entries.places.uses.touch(row);
+    if (row >= 0 && this.countsReads) this.entries.places.uses.touch(row);
     if (this.#presets.size > 0) this.#presets.delete(rowName(space, key));
   }
 
@@ -168,6 +170,7 @@ export class Victims {
     const { uses } = places;
     switch (order) {
       case "lru":
+      case "lrm":
         return uses.idleMs(row);
       case "lfu":
         return uses.idleMs(row) - uses.frequency(row) * 2 ** 40;

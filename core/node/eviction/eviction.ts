@@ -2,7 +2,7 @@
 
 import { KvError } from "../../platform/errors.ts";
 import type { Cancel, Log, Services, Transport } from "../../platform/ports.ts";
-import { type EvictionPolicy, NO_MAXMEMORY, POLICIES, raiseText } from "../../ring/maxmemory.ts";
+import { countsReads, type EvictionPolicy, NO_MAXMEMORY, POLICIES, raiseText } from "../../ring/maxmemory.ts";
 import type { Ring } from "../../ring/ring.ts";
 import { databases } from "../../rpc/messages.ts";
 import { ROW_COST_BYTES } from "../../storage/entries/key_index.ts";
@@ -71,6 +71,7 @@ export class Eviction {
   adopt(
     { maxmemory = NO_MAXMEMORY, following, loading }: Pick<Ring, "maxmemory" | "following" | "loading">,
   ): void {
+    this.parts.engine.victims.countsReads = countsReads(maxmemory.policy);
     // Later commands of the source may depend on any key, and a load raises the limit only at its end.
     if (following !== undefined || loading !== undefined) maxmemory = NO_MAXMEMORY;
     if (maxmemory.bytes !== this.#setting.bytes || maxmemory.policy !== this.#setting.policy) {

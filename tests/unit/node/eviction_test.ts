@@ -4,7 +4,7 @@ import { assert, assertEquals, assertMatch } from "@std/assert";
 import { sha1Hex } from "../../../core/platform/sha1.ts";
 import { resetScripting } from "../../../core/keyspace/redis/scripting/runtime.ts";
 import { quotaOf } from "../../../core/node/eviction/quota.ts";
-import { parseMemory } from "../../../core/ring/maxmemory.ts";
+import { parseMemory, withMaxmemory } from "../../../core/ring/maxmemory.ts";
 import { Space } from "../../../core/keyspace/rows.ts";
 import { bytesFromText } from "../../../core/platform/bytes.ts";
 import { kv } from "../../../core/rpc/messages.ts";
@@ -63,6 +63,46 @@ for (const msn of [1, 13]) {
       await assertAtLimit();
     });
   }
+
+  for (const policy of ["allkeys-lrm", "volatile-lrm"]) {
+    Deno.test(`eviction: ${policy} keeps the keys that are written, not those that are read: ${msn} slots`, async () => {
+      const { fill, call, left, stage, assertAtLimit } = await cache(msn, policy);
+      await fill("lasting", 10);
+      await fill("read", 10, " EX 9000");
+      await fill("written", 10, " EX 9000");
+      for (let round = 0; round < 30; round++) {
+        if (round === 15) stage.ownerOf("read0").kill("power");
+        await call(`MGET ${keysOf("read", 10).join(" ")}`);
+        for (const key of keysOf("written", 10)) await call(`SET ${key} ${VALUE} XX KEEPTTL`);
+        assertEquals(await fill(`cold${round}-`, 20, " EX 9000"), "OK");
+        await stage.pass(50);
+      }
+      assertEquals([await left("read", 10), await left("written", 10)], [0, 10]);
+      assertEquals(await left("lasting", 10), policy === "volatile-lrm" ? 10 : 0);
+      await assertAtLimit();
+    });
+  }
+
+  Deno.test(`eviction: under lrm, only a change ends a key's idle time: ${msn} slots`, async () => {
+    const { call, client, run, stage } = await cache(msn, "allkeys-lrm", 0);
+    const endsIdleTime = async (key: string, command: string) => {
+      await stage.pass(3000);
+      await call(command);
+      return Number(await call(`OBJECT IDLETIME ${key}`)) < 2;
+    };
+    await call("SET a 1");
+    await call(`HSET paged ${keysOf("f", 100).map((field) => `${field} ${VALUE}`).join(" ")}`);
+    for (const read of ["GET a", "TOUCH a", "SETNX a 2", "MGET b a c", "COPY a copy"]) {
+      assertEquals(await endsIdleTime("a", read), false, read);
+    }
+    for (const write of ["INCR a", "EXPIRE a 9000", "MSET b 1 a 1 c 1"]) {
+      assert(await endsIdleTime("a", write), write);
+    }
+    assertEquals(await endsIdleTime("paged", "HGET paged f50"), false);
+    assert(await endsIdleTime("paged", `HSET paged f50 ${VALUE.toUpperCase()}`));
+    await run(client.admin.setMaxmemory({ policy: "allkeys-lru" }));
+    assert(await endsIdleTime("a", "GET a"));
+  });
 
   Deno.test(`eviction: volatile policies take only keys with a TTL, and then refuse: ${msn} slots`, async () => {
     const { fill, left, stage, assertAtLimit } = await cache(msn, "volatile-ttl");
@@ -236,4 +276,14 @@ Deno.test("eviction: sizes are read as Redis reads them", () => {
     ["0", "7b", "1k", "1KB", "2m", "1gb", "", "-1", "1.5gb", "1 mb"].map(parseMemory),
     [0, 7, 1000, 1024, 2e6, 2 ** 30, ...Array(4).fill(undefined)],
   );
+});
+
+Deno.test("eviction: an lrm policy is refused until the upgrade is complete", async () => {
+  const { client, run } = await world({ msn: 1 });
+  const ring = { ...await run(client.ring()), level: 4 };
+  assertMatch(
+    `${withMaxmemory(ring, { policy: "volatile-lrm" })}`,
+    /volatile-lrm needs .* finish the upgrade/,
+  );
+  assertEquals(typeof withMaxmemory(ring, { policy: "volatile-lru" }), "object");
 });
