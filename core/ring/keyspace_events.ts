@@ -5,7 +5,7 @@ import { LARGE_LEVEL, type Ring } from "./ring.ts";
 /** The classes that `A` stands for. */
 export const ALL_CLASSES = "g$lshzxetd";
 /** In the order in which Redis prints them. */
-const LETTERS = `${ALL_CLASSES}nKEm`;
+const LETTERS = `${ALL_CLASSES}nocKEm`;
 
 export function isEventClasses(text: string): boolean {
   return [...text].every((letter) => `A${LETTERS}`.includes(letter));

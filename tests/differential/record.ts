@@ -1,7 +1,7 @@
 /** `deno task transcripts [NAME]...`: records these transcripts, or all, from the installed Redis 8.8 and Valkey 9.1. */
 
 import { DIALOGUES } from "./dialogues/all.ts";
-import { startReferenceRedis } from "./redis.ts";
+import { RECORDED_EVENT_KINDS, startReferenceRedis } from "./redis.ts";
 import { record } from "./transcript.ts";
 import { isAvailable, lackOf, VALKEY } from "../runner/tools.ts";
 
@@ -18,6 +18,9 @@ for (const dialogue of chosen.length > 0 ? chosen : DIALOGUES) {
   const tool = dialogue.isOfValkey ? "valkey" : "redis-8";
   if (!isAvailable(tool)) fail(lackOf(tool));
   await using stack = new AsyncDisposableStack();
-  await record(dialogue, await startReferenceRedis(stack, dialogue.isOfValkey && VALKEY));
+  await record(
+    dialogue,
+    await startReferenceRedis(stack, dialogue.isOfValkey && VALKEY, RECORDED_EVENT_KINDS),
+  );
   console.log(`recorded ${dialogue.name}`);
 }

@@ -7,12 +7,15 @@ import type { Target } from "./run.ts";
 import { REFERENCE_REDIS } from "../runner/tools.ts";
 
 /** The classes of notifications that are compared. When a key expires depends on the clock, so `x` is not among them. */
-export const EVENT_KINDS = "g$lshzt";
+export const EVENT_KINDS = "g$lshztnoc";
+/** Those that transcripts have. The others would lengthen almost every line, and Valkey lacks two of them. */
+export const RECORDED_EVENT_KINDS = "g$lshzt";
 
 /** Starts a server on loopback. `stack` ends it. */
 export async function startReferenceRedis(
   stack: AsyncDisposableStack,
   program = REFERENCE_REDIS,
+  eventKinds = EVENT_KINDS,
 ): Promise<Target> {
   const { path: cwd } = stack.use(await TempDirectory.make());
   const port = freePort();
@@ -24,7 +27,7 @@ export async function startReferenceRedis(
     "--save",
     "",
     "--notify-keyspace-events",
-    `E${EVENT_KINDS}`,
+    `E${eventKinds}`,
   ];
   // A bug in a generator, such as a huge count, must not take the machine's memory.
   // SORT ALPHA goes by Redis' locale.

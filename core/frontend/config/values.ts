@@ -176,10 +176,10 @@ export const PERCENTILES = list([50, 99, 99.9], "numbers from 0 to 100", (words)
 
 /** Undefined if it is not given. That differs from an empty value, since the ring may then have one. */
 export const EVENT_CLASSES: Value<string | undefined> = {
-  ...single(undefined, "letters of Ag$lshzxeKEtmdn", (word) => isEventClasses(word) ? word : undefined),
+  ...single(undefined, "letters of Ag$lshzxeKEtmdnoc", (word) => isEventClasses(word) ? word : undefined),
   text: (classes) => lettersOf(classes ?? ""),
   lines: (classes) => [[classes ?? ""]],
-  complaint: () => "Invalid event class character. Use 'Ag$lshzxeKEtmdn'.",
+  complaint: () => "Invalid event class character. Use 'Ag$lshzxeKEtmdnoc'.",
 };
 
 /** Pairs of seconds and changes. */

@@ -5,7 +5,7 @@ import { TRANSACTION_BYTES_MAX } from "../../platform/limits.ts";
 import type { Condition } from "./command.ts";
 import { holds, nativeValue, notAString } from "./table.ts";
 import { type Context, Refusal, type Rows } from "../context.ts";
-import { type Database, deleteKey, replaceKey } from "../redis/access.ts";
+import { type Database, deleteKey, notifyOverwrite, replaceKey } from "../redis/access.ts";
 import { isString, RowType } from "../rows.ts";
 import { PagedString } from "../tree/paged_string.ts";
 import type { FailedCondition, GetReply, TxnWrite } from "../../../proto/gen/kv/v1/kv.ts";
@@ -66,6 +66,7 @@ function read(rows: Rows, key: string): GetReply {
 function apply(database: Database, key: string, { value, ttlMs, delete: isDelete }: TxnWrite): void {
   if (isDelete) return void deleteKey(database, key);
   const expiresAtMs = ttlMs === 0 ? 0 : database.rows.clock(0, key).latestMs + ttlMs;
-  replaceKey(database, key, { type: RowType.String, value, expiresAtMs });
+  const former = replaceKey(database, key, { type: RowType.String, value, expiresAtMs });
+  notifyOverwrite(database, key, former, RowType.String);
   database.notify("$", "set", 0, key);
 }

@@ -1,7 +1,7 @@
 /** How commands read, replace and delete whole keys of the session's database, whatever their type. */
 
 import type { Value } from "../drafts.ts";
-import { type Row, RowType } from "../rows.ts";
+import { type Row, RowType, TYPE_NAMES } from "../rows.ts";
 import type { Session } from "./command.ts";
 import { wrongType } from "./errors.ts";
 import { discard } from "../timers.ts";
@@ -38,27 +38,46 @@ export function ofType<V>(row: Row<V> | undefined, type: RowType): Row<V> | unde
 
 /**
  * Stores a row in place of whatever the key holds, whose pages become garbage. So it is not for the new root of the same
- * collection. The only notification that it sends is `new`.
+ * collection. The only notification that it sends is `new`. Returns the type that the key had.
  */
-export function replaceKey(session: Database, key: string, row: Row<Value>, db: number = session.db): void {
-  const existed = discardPages(session, key, db);
+export function replaceKey(
+  session: Database,
+  key: string,
+  row: Row<Value>,
+  db: number = session.db,
+): RowType | undefined {
+  const former = discardPages(session, key, db);
   session.rows.write(db, key, row);
   if (hasDeadlines(row)) session.rows.writeTimer(db, key, summaryOf(row)!.firstMs);
-  if (!existed) session.notify("n", "new", db, key);
+  if (former === undefined) session.notify("n", "new", db, key);
+  return former;
+}
+
+/** For a command that replaces a whole value, as SET does and APPEND does not. Sends nothing if there was no former value. */
+export function notifyOverwrite(
+  session: Database,
+  key: string,
+  former: RowType | undefined,
+  type: RowType,
+  db: number = session.db,
+): void {
+  if (former === undefined) return;
+  session.notify("o", "overwritten", db, key);
+  if (TYPE_NAMES[former] !== TYPE_NAMES[type]) session.notify("c", "type_changed", db, key);
 }
 
 /** Deletes a key with its pages, and sends the notification `del`. Returns whether it existed. */
 export function deleteKey(session: Database, key: string, db: number = session.db): boolean {
-  if (!discardPages(session, key, db)) return false;
+  if (discardPages(session, key, db) === undefined) return false;
   session.rows.write(db, key, undefined);
   session.notify("g", "del", db, key);
   return true;
 }
 
-/** Makes the key's pages garbage; the caller replaces or deletes its row. Returns whether the key exists. */
-export function discardPages({ rows }: Database, key: string, db: number): boolean {
+/** Makes the key's pages garbage; the caller replaces or deletes its row. Returns the key's type, if it exists. */
+export function discardPages({ rows }: Database, key: string, db: number): RowType | undefined {
   const head = rows.head(db, key);
   const collection = head && head.type !== RowType.String ? rows.readDraft(db, key) : undefined;
   if (collection !== undefined) discard(rows, db, key, collection);
-  return head !== undefined;
+  return head?.type;
 }

@@ -6,7 +6,7 @@ import { garbageFor } from "../garbage.ts";
 import { type Row, RowType } from "../rows.ts";
 import { Collection, HeadDraft } from "../tree/collection.ts";
 import type { PageSource } from "../tree/pages.ts";
-import { deleteKey, readTyped, replaceKey } from "./access.ts";
+import { deleteKey, notifyOverwrite, readTyped, replaceKey } from "./access.ts";
 import type { Session } from "./command.ts";
 
 export type CollectionType = Exclude<RowType, typeof RowType.String>;
@@ -108,10 +108,17 @@ export class StoredCollection extends Collection {
       expiresAtMs: former?.expiresAtMs ?? this.expiresAtMs,
     };
     if (former !== undefined) rows.write(db, key, this.#row);
-    else if (this.#row !== undefined) replaceKey(session, key, this.#row);
+    else if (this.#row !== undefined) this.#replaceKey(this.#row);
     else return void deleteKey(session, key);
     for (const event of events) session.notify(EVENT_KINDS[type], event, db, key);
     if (isGone) session.notify("g", "del", db, key);
+  }
+
+  #replaceKey(row: Row<Value>): void {
+    const { session, key, type } = this;
+    const former = replaceKey(session, key, row);
+    // A string also gets here when it only moves into pages.
+    if (type !== RowType.PagedString) notifyOverwrite(session, key, former, type);
   }
 
   #savePages(): void {

@@ -153,7 +153,7 @@ function flush(session: Session, args: Args, dbs: readonly number[]): Reply {
   const databases = writableDatabases(session);
   for (const db of dbs) {
     for (const key of databases.keys(db, "")) {
-      if (discardPages(session, key, db)) session.rows.write(db, key, undefined);
+      if (discardPages(session, key, db) !== undefined) session.rows.write(db, key, undefined);
     }
   }
   noteFlush(session, dbs.length === 1 ? `FLUSHDB ${dbs[0]}` : "FLUSHALL");

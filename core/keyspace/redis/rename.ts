@@ -4,7 +4,7 @@ import { SKEW_MS } from "../../platform/timing.ts";
 import type { Value } from "../drafts.ts";
 import { type Row, RowType } from "../rows.ts";
 import { copyCollection } from "../tree/copy.ts";
-import { discardPages, readAll, replaceKey } from "./access.ts";
+import { discardPages, notifyOverwrite, readAll, replaceKey } from "./access.ts";
 import { pageSourceOf } from "./collection.ts";
 import type { Args, RedisCommand, Session } from "./command.ts";
 import { parseDatabase } from "./connection.ts";
@@ -60,8 +60,11 @@ function rename(session: Session, args: Args, mayReplace: boolean): boolean {
   if (row === undefined) throw noSuchKey();
   if (from === to || existing !== undefined && !mayReplace) return false;
   transfer(session, row, from, to, session.db);
+  // Redis deletes the target first, so it counts as new.
+  if (existing !== undefined) session.notify("n", "new", session.db, to);
   session.notify("g", "rename_from", session.db, from);
   session.notify("g", "rename_to", session.db, to);
+  notifyOverwrite(session, to, existing?.type, row.type);
   return true;
 }
 
@@ -95,7 +98,9 @@ function copy(session: Session, args: Args): Reply {
   const existing = rows.read(toDb, to);
   if (row === undefined || existing !== undefined && !mayReplace) return 0;
   duplicate(session, row, from, to, toDb);
+  if (existing !== undefined) session.notify("n", "new", toDb, to);
   session.notify("g", "copy_to", toDb, to);
+  notifyOverwrite(session, to, existing?.type, row.type, toDb);
   return 1;
 }
 

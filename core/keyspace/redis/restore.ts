@@ -7,7 +7,7 @@ import { addingCalls, fieldTtlCalls } from "../serial/calls.ts";
 import { bytesOfItems, inRuns } from "../serial/parts.ts";
 import { ENCODINGS, type Findings } from "../serial/read_values.ts";
 import { isSteps, type Steps } from "../steps.ts";
-import { deleteKey } from "./access.ts";
+import { deleteKey, notifyOverwrite } from "./access.ts";
 import type { Args, RedisCommand, Session } from "./command.ts";
 import { syntaxError } from "./errors.ts";
 import { parseExpiry, TIME_FORMS } from "./expiry.ts";
@@ -106,8 +106,8 @@ function* restore(session: Session, args: Args): Steps<Reply> {
   const { rows, db } = session;
   const key = args[1]!;
   const { mayReplace, isAbsolute, use } = parseOptions(args);
-  const existed = rows.head(db, key) !== undefined;
-  if (existed && !mayReplace) throw new CommandError("BUSYKEY Target key name already exists.");
+  const former = rows.head(db, key)?.type;
+  if (former !== undefined && !mayReplace) throw new CommandError("BUSYKEY Target key name already exists.");
   if (parseInteger(args[2]!) < 0) throw new CommandError("ERR Invalid TTL value, must be >= 0");
   const expiry = args[2] === "0"
     ? undefined
@@ -125,8 +125,10 @@ function* restore(session: Session, args: Args): Steps<Reply> {
   ]);
   if (consumers.length > 0) yield* backdate(new Stream(session, key), consumers);
   if (use !== undefined) rows.setUse(db, key, use);
-  if (!existed) session.notify("n", "new", db, key);
+  session.notify("n", "new", db, key);
   session.notify("g", "restore", db, key);
+  const restored = rows.head(db, key);
+  if (restored !== undefined) notifyOverwrite(session, key, former, restored.type);
   return OK;
 }
 

@@ -80,6 +80,7 @@ export class RedisService {
     if (outcome === Outcome.Added) return notify("$", "incrby");
     if (outcome !== Outcome.Created && outcome !== Outcome.Updated) return;
     if (outcome === Outcome.Created) notify("n", "new");
+    else notify("o", "overwritten");
     notify("$", "set");
     if (row?.expiresAtMs) notify("g", "expire");
   }

@@ -50,7 +50,7 @@ export const DATABASE_MUTANTS: readonly Mutant[] = mutantsOf("core", {
   [
     "a unit's flush leaks pages",
     "keyspace/redis/databases.ts",
-    "if (discardPages(session, key, db)) ",
+    "if (discardPages(session, key, db) !== undefined) ",
     "",
     "the disk fills",
   ],

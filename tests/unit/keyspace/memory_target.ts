@@ -4,7 +4,7 @@ import { assertEquals } from "@std/assert";
 import { type Args, Blocked, hasArity } from "../../../core/keyspace/redis/command.ts";
 import { encodeReply, OK, type Reply } from "../../../core/keyspace/redis/reply.ts";
 import { readBinary } from "../../../core/platform/bytes.ts";
-import { EVENT_KINDS } from "../../differential/redis.ts";
+import { EVENT_KINDS, RECORDED_EVENT_KINDS } from "../../differential/redis.ts";
 import { parseResp, type Resp } from "../../differential/resp.ts";
 import type { Target } from "../../differential/run.ts";
 import { MemoryKeyspace, RetryAfter } from "./memory.ts";
@@ -12,10 +12,18 @@ import { MemoryKeyspace, RetryAfter } from "./memory.ts";
 /** Does the front end's part of the commands that the test sends: HELLO, MULTI and EXEC. */
 export class MemoryTarget implements Target {
   readonly #keyspace = new MemoryKeyspace();
+  #eventKinds = EVENT_KINDS;
   #multi: { queued: Args[]; failed: boolean } | undefined;
 
   constructor(private readonly nowMs = Date.now, pieceBytes?: number) {
     if (pieceBytes !== undefined) this.#keyspace.limits.pieceBytes = pieceBytes;
+  }
+
+  /** For the replay of a transcript that was recorded at that time. */
+  static replaying(recordedMs: number) {
+    const target = new MemoryTarget(() => recordedMs);
+    target.#eventKinds = RECORDED_EVENT_KINDS;
+    return target;
   }
 
   async send(commands: readonly Args[]) {
@@ -35,7 +43,9 @@ export class MemoryTarget implements Target {
   }
 
   events() {
-    const compared = this.#keyspace.notifications.splice(0).filter((line) => EVENT_KINDS.includes(line[0]!));
+    const compared = this.#keyspace.notifications.splice(0).filter((line) =>
+      this.#eventKinds.includes(line[0]!)
+    );
     return Promise.resolve(compared.map((line) => line.slice(2)));
   }
 

@@ -10,7 +10,7 @@ import { ALL_COMMANDS } from "../../../core/frontend/catalog.ts";
 for (const dialogue of OF_KEYSPACE) {
   Deno.test(`transcript: ${dialogue.name}`, async () => {
     const transcript = readTranscript(dialogue);
-    await replay(dialogue, transcript, new MemoryTarget(() => transcript.recordedMs));
+    await replay(dialogue, transcript, MemoryTarget.replaying(transcript.recordedMs));
   });
 }
 
@@ -36,7 +36,11 @@ Deno.test("every command that kv runs succeeds in a transcript", () => {
 Deno.test("a replay fails for another reply, notification or dialogue", async () => {
   const dialogue: Dialogue = { name: "example", play: (ask) => say(ask, "incr a") };
   const against = (...lines: string[]) =>
-    replay(dialogue, { recordedMs: 0, exchanges: lines.map(parseExchange) }, new MemoryTarget());
+    replay(
+      dialogue,
+      { recordedMs: 0, exchanges: lines.map(parseExchange) },
+      MemoryTarget.replaying(Date.now()),
+    );
   const right = 'incr a => :1 # "incrby 0 a"';
   await against(right);
   for (const line of [right.replace(":1", "$1"), "incr a => :1"]) {

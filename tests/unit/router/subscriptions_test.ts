@@ -108,6 +108,24 @@ for (const msn of [1, 13]) {
   });
 }
 
+Deno.test("the classes o and c report a replaced value, but not one that is only changed", async () => {
+  const { call, client, connect, newRouter, run, stage } = await world();
+  const keyspaceEvents = new KeyspaceEvents();
+  const listener = connect(newRouter({ keyspaceEvents }));
+  const eventsOf = async (write: Promise<unknown>) => {
+    await write;
+    await stage.pass(50);
+    return listener.messages.splice(0).map((text) => text.split(":")[1]).join(", ");
+  };
+  await run(keyspaceEvents.set("Eoc"));
+  await run(listener.subscribe("pattern", "__keyevent*"));
+  assertEquals(await eventsOf(call("set k 1; incr k; setrange k 900000 x; sadd s a")), "");
+  assertEquals(await eventsOf(call("set k short")), "overwritten k");
+  assertEquals(await eventsOf(run(client.put("k", "native"))), "overwritten k");
+  assertEquals(await eventsOf(call("rename s k")), "overwritten k, type_changed k");
+  assertEquals(await eventsOf(call("set k 1; dbsize")), "overwritten k, type_changed k");
+});
+
 Deno.test("subscribers get each message once and in order through failovers, and stay connected", async (t) => {
   const { call, connect, killAtCommit, newRouter, run, stage } = await world();
   const keyspaceEvents = new KeyspaceEvents();

@@ -5,7 +5,7 @@ import { deleteKey, readAll } from "../access.ts";
 import type { Args, RedisCommand, Session } from "../command.ts";
 import { syntaxError } from "../errors.ts";
 import { CommandError, type Reply } from "../reply.ts";
-import { storeString, StringValue } from "./value.ts";
+import { overwriteString, StringValue } from "./value.ts";
 
 const WINDOW_BYTES = 64 << 10;
 
@@ -118,7 +118,7 @@ function* bitop(session: Session, args: Args): Steps<Reply> {
     yield* operation(new Int32Array(value.buffer, from, size / 4), read, sources.length);
     yield;
   }
-  storeString(session, key, value.subarray(0, length));
+  overwriteString(session, key, value.subarray(0, length));
   session.notify("$", "set", session.db, key);
   return length;
 }

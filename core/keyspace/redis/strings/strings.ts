@@ -12,8 +12,8 @@ import {
   clampRange,
   EMPTY,
   openString,
+  overwriteString,
   readString,
-  storeString,
   stringIn,
   type StringValue,
 } from "./value.ts";
@@ -61,7 +61,7 @@ function parseOptions(args: Args, from: number, fields: OptionFields): Options {
 }
 
 function store(session: Session, key: string, text: string, expiresAtMs = 0): void {
-  storeString(session, key, text, expiresAtMs);
+  overwriteString(session, key, text, expiresAtMs);
   session.notify("$", "set", session.db, key);
 }
 
@@ -159,7 +159,7 @@ function msetex(session: Session, args: Args): Reply {
   const olds = keys.map((key) => session.rows.head(session.db, key));
   if (!olds.every((old) => admits(condition, old))) return 0;
   for (const [i, key] of keys.entries()) {
-    storeString(
+    overwriteString(
       session,
       key,
       args[3 + 2 * i]!,

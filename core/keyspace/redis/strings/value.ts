@@ -6,7 +6,7 @@ import { encodedValue, type Value } from "../../drafts.ts";
 import { isString, type Row, RowType } from "../../rows.ts";
 import { chunkBytesOf, flatBytesMax, type PagingCause, rewrittenBytesMax } from "../../thresholds.ts";
 import { type Extent, PagedString } from "../../tree/paged_string.ts";
-import { replaceKey } from "../access.ts";
+import { notifyOverwrite, replaceKey } from "../access.ts";
 import { StoredCollection } from "../collection.ts";
 import type { Session } from "../command.ts";
 import { wrongType } from "../errors.ts";
@@ -24,12 +24,31 @@ export function stringIn(session: Session, key: string, row: Row): Uint8Array {
   return row.type === RowType.String ? row.value : new StringValue(session, key, row).read();
 }
 
-/** Stores a binary string or bytes in place of whatever the key holds. */
-export function storeString(session: Session, key: string, data: string | Uint8Array, expiresAtMs = 0): void {
+/** Stores a binary string or bytes in place of whatever the key holds. Returns the type that the key had. */
+export function storeString(
+  session: Session,
+  key: string,
+  data: string | Uint8Array,
+  expiresAtMs = 0,
+): RowType | undefined {
   if (isStoredFlat(session, data.length)) {
     const value = typeof data === "string" ? bytesFromBinary(data) : data;
-    replaceKey(session, key, { type: RowType.String, value, expiresAtMs });
-  } else newPaged(session, key, data, expiresAtMs, "long-write").stored.save();
+    return replaceKey(session, key, { type: RowType.String, value, expiresAtMs });
+  }
+  const former = session.rows.head(session.db, key)?.type;
+  newPaged(session, key, data, expiresAtMs, "long-write").stored.save();
+  return former;
+}
+
+/** Like {@link storeString}, for a command that subscribers see as overwriting the key, such as SET. */
+export function overwriteString(
+  session: Session,
+  key: string,
+  data: string | Uint8Array,
+  expiresAtMs = 0,
+): void {
+  const former = storeString(session, key, data, expiresAtMs);
+  notifyOverwrite(session, key, former, RowType.String);
 }
 
 function isStoredFlat({ limits: { pieceBytes, valueBytesMax } }: Session, length: number): boolean {
