@@ -117,5 +117,6 @@ function wordsOf(text: string, place: string): string[] {
     throw new KvError("invalid", `${place}: its quotes are unbalanced`);
   }
   if (words.every((word) => word !== undefined)) return words;
-  throw new KvError("invalid", `${place}: its escapes give bytes that are not UTF-8`);
+  const way = "Give such a password by its SHA-256 hash, as in: user default on #HASH ~* &* +@all";
+  throw new KvError("invalid", `${place}: its escapes give bytes that are not UTF-8. ${way}`);
 }

@@ -48,6 +48,17 @@ Deno.test("config: a restart after CONFIG REWRITE keeps the parameters, the pass
     await server.ask("AUTH new", "CONFIG GET maxmemory notify* slowlog-max-len"),
     /^\+OK .* 524288000 .* xE .* 7$/,
   );
+
+  // A password that the file cannot hold must not leave it without one.
+  assertMatch(
+    await server.ask("AUTH new", 'CONFIG SET requirepass "p\\xe4ss"', "CONFIG REWRITE"),
+    /^\+OK \+OK -ERR .*requirepass is not UTF-8/,
+  );
+  assert(Deno.readTextFileSync(path).includes("\nrequirepass new\n"));
+  assertEquals(
+    await server.ask('AUTH "p\\xe4ss"', "CONFIG SET requirepass text", "CONFIG REWRITE"),
+    "+OK +OK +OK",
+  );
 });
 
 Deno.test("config: repl-timeout drops the link to a silent source", async () => {

@@ -154,6 +154,12 @@ async function resetStats(session: ClientSession): Promise<Reply> {
 async function rewrite(session: ClientSession): Promise<Reply> {
   const { process: { confFile }, parameters, accounts } = session.server;
   if (confFile === undefined) throw new CommandError("ERR The server is running without a config file");
+  // CONFIG SET has given a password that is not text. The file would say that there is none.
+  if ("requirepass" in parameters.given && parameters.given.requirepass === undefined) {
+    throw new CommandError(
+      "ERR Rewriting config file: requirepass is not UTF-8. Set a password that is, and try again",
+    );
+  }
   const inRing = await valuesInRing(session);
   const users = await accounts.users(session.account);
   confFile.rewrite({ ...parameters.given, ...inRing }, users);
