@@ -160,7 +160,9 @@ export class SimStream implements Link {
     const { network } = this;
     const late = network.random.chance(0.5);
     const serverMs = late ? network.keepaliveMs() : network.latencyMs();
-    if (late) this.#fly(this.client, last, network.random.between(0, serverMs));
+    // What a partition holds back is lost now, and a stream never delivers a message behind a lost one.
+    const arrive = this.client.waiting.length === 0 ? last : () => {};
+    if (late) this.#fly(this.client, arrive, network.random.between(0, serverMs));
     this.#broken = true;
     network.scheduler.after(network.latencyMs(), () => this.close(this.client, error), this.client.process);
     network.scheduler.after(serverMs, () => this.close(this.server, error), this.server.process);

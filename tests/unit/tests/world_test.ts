@@ -183,6 +183,8 @@ class Fixture {
   readonly transport: SimTransport;
   /** The server's streams have received this. */
   readonly told: string[] = [];
+  /** The numbers that have reached the server on its streams. */
+  readonly arrived: number[] = [];
   handled = 0;
 
   constructor(seed = 1) {
@@ -203,6 +205,7 @@ class Fixture {
       });
       services.stream(echo, (replies) => ({
         message: (message) => {
+          this.arrived.push(message.n);
           if (message.n === 999) replies.end();
           else replies.send(message);
         },
@@ -353,6 +356,22 @@ Deno.test("transport: a paused server replies when it resumes; its peers may hav
   await fixture.settle();
   assertEquals(received, ["closed: connection lost: no answer to keepalive"]);
   assert(fixture.told.length === 1 && fixture.told[0]!.startsWith("closed"), fixture.told.join());
+});
+
+Deno.test("transport: a message may arrive after a reset, but not without those before it", async () => {
+  const outcomes = new Set<string>();
+  for (let seed = 1; seed <= 40; seed++) {
+    const fixture = await new Fixture(seed).listen();
+    const { outgoing } = fixture.stream();
+    await fixture.settle();
+    if (seed % 2 === 0) fixture.network.cut("client", "server");
+    outgoing.send({ n: 1 });
+    fixture.network.settings.reset = 1;
+    outgoing.send({ n: 2 });
+    await fixture.settle();
+    outcomes.add(fixture.arrived.join());
+  }
+  assertEquals([...outcomes].sort(), ["", "1", "1,2"]);
 });
 
 Deno.test("transport: resets break streams at both ends", async () => {
