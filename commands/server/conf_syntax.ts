@@ -117,6 +117,6 @@ function wordsOf(text: string, place: string): string[] {
     throw new KvError("invalid", `${place}: its quotes are unbalanced`);
   }
   if (words.every((word) => word !== undefined)) return words;
-  const way = "Give such a password by its SHA-256 hash, as in: user default on #HASH ~* &* +@all";
+  const way = "If they are a user's password, give its SHA-256 hash in a user line, as #HASH";
   throw new KvError("invalid", `${place}: its escapes give bytes that are not UTF-8. ${way}`);
 }

@@ -8,7 +8,7 @@ import type { Maxmemory } from "../../proto/gen/kv/v1/ring.ts";
 /** Which keys may be evicted, and which go first. */
 export interface EvictionPolicy {
   readonly needsTtl: boolean;
-  /** `lrm` is "least recently modified": like `lru`, but a read is no use. */
+  /** `lrm` is "least recently modified": like `lru`, but only writes count. */
   readonly order: "lru" | "lrm" | "lfu" | "random" | "ttl";
 }
 
