@@ -18,7 +18,7 @@ import type { Address, DiskFile } from "../platform/ports.ts";
 import type { Completion, KeyPosition, Renames } from "../../proto/gen/kv/v1/redis.ts";
 import type { User } from "../../proto/gen/kv/v1/ring.ts";
 import type { Texts } from "./script_texts.ts";
-import type { Ring } from "../ring/ring.ts";
+import type { Client } from "../client/api.ts";
 
 /** What a command has had an owner run. */
 export interface Executed {
@@ -116,7 +116,8 @@ export interface EventSetting {
   readonly text: string;
   /** Takes a valid text. */
   set(text: string): Promise<void>;
-  adopt(ring: Ring): void;
+  /** Puts a valid text into the ring. Resolves with false if the caller must still `set` it. */
+  store(text: string, client: Client): Promise<boolean>;
 }
 
 /** The redis.conf that `kv server` was started with. */

@@ -6,9 +6,7 @@ import { sourceIn, sourceOf } from "../commands/replication.ts";
 import type { Conf, ParameterName } from "../parameters.ts";
 import type { ClientSession } from "../session.ts";
 import { KvError } from "../../platform/errors.ts";
-import { lettersOf } from "../../ring/keyspace_events.ts";
 import { NO_MAXMEMORY } from "../../ring/maxmemory.ts";
-import { LARGE_LEVEL } from "../../ring/ring.ts";
 
 const MASTER_WAIT_MS = 1000;
 
@@ -55,24 +53,17 @@ export async function changeInRing(
 
 /** The change holds at this front end even if no master stores it. */
 async function setEvents(session: ClientSession, classes: string): Promise<void> {
-  const { server, world: { clock, log } } = session;
-  const stored = storeEvents(session, classes).catch((error) => {
+  const { account, server: { keyspaceEvents }, world: { clock, log } } = session;
+  const stored = keyspaceEvents.store(classes, account.client).catch((error) => {
     if (!(error instanceof KvError) || error.code === "forbidden") throw error;
     log("warn", "notify-keyspace-events may have changed only at this front end; set it again", {
       error: error.message,
     });
   });
   const late = Promise.withResolvers<void>();
-  await Promise.race([stored, late.promise]).finally(clock.after(MASTER_WAIT_MS, late.resolve));
-  await server.keyspaceEvents.set(classes);
-}
-
-/** Libraries send it at each start, so the present value needs no master. An older master does not know the call. */
-async function storeEvents({ server, account: { client } }: ClientSession, classes: string): Promise<void> {
-  const { level, keyspaceEvents } = await client.ring();
-  const letters = lettersOf(classes);
-  const isKnown = letters === keyspaceEvents && letters === lettersOf(server.keyspaceEvents.text);
-  if (level >= LARGE_LEVEL && !isKnown) {
-    server.keyspaceEvents.adopt(await client.admin.setKeyspaceEvents(classes));
-  }
+  const isStored = await Promise.race([stored, late.promise]).finally(
+    clock.after(MASTER_WAIT_MS, late.resolve),
+  );
+  // A stored value is set again only to wait until the owners know it.
+  await keyspaceEvents.set(isStored ? keyspaceEvents.text : classes);
 }

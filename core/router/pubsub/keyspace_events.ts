@@ -1,8 +1,9 @@
 /** The setting `notify-keyspace-events` of one front end. It applies to that front end's subscribers, for all keys. */
 
+import type { Client } from "../../client/api.ts";
 import type { Cancel } from "../../platform/ports.ts";
 import { ALL_CLASSES, lettersOf } from "../../ring/keyspace_events.ts";
-import type { Ring } from "../../ring/ring.ts";
+import { LARGE_LEVEL, type Ring } from "../../ring/ring.ts";
 
 /** Shared by the routers of all users. */
 export class KeyspaceEvents {
@@ -12,6 +13,10 @@ export class KeyspaceEvents {
   /** The newest that any router has seen. */
   #ring: Ring | undefined;
   #wasSet = false;
+  /** The calls of `store` that have not ended. At most one of them is in flight. */
+  #storeCount = 0;
+  /** Resolves when all of those have ended. */
+  #storesEnded: Promise<unknown> = Promise.resolve();
 
   /** Takes over a change in the ring. A value that the front end was started with outranks the first ring. */
   adopt(ring: Ring): void {
@@ -20,7 +25,40 @@ export class KeyspaceEvents {
     if (before !== undefined && version <= before.version) return;
     this.#ring = ring;
     const isNew = before === undefined ? !this.#wasSet : keyspaceEvents !== before.keyspaceEvents;
-    if (isNew && keyspaceEvents !== undefined) void this.set(lettersOf(keyspaceEvents));
+    if (isNew && keyspaceEvents !== undefined && !this.#hasWaitingChange) void this.set(keyspaceEvents);
+  }
+
+  /**
+   * Has the master store a value. Calls take turns, so that a slow one cannot undo a later one.
+   *
+   * Resolves with true if the ring has taken the value, and this setting now follows the ring.
+   */
+  store(text: string, client: Client): Promise<boolean> {
+    this.#storeCount++;
+    const stored = this.#storesEnded.then(() => this.#send(text, client)).finally(() => this.#storeCount--);
+    this.#storesEnded = stored.catch(() => {});
+    return stored;
+  }
+
+  /** Such a change supersedes both the one in flight and the value in the ring. */
+  get #hasWaitingChange(): boolean {
+    return this.#storeCount > 1;
+  }
+
+  async #send(text: string, client: Client): Promise<boolean> {
+    if (this.#hasWaitingChange) return false;
+    this.adopt(await client.ring());
+    const { level, keyspaceEvents } = this.#ring!;
+    // An older master does not know the call.
+    if (level < LARGE_LEVEL) return false;
+    // Libraries send the present value at each start, which must work without a master.
+    const letters = lettersOf(text);
+    if (letters === keyspaceEvents && letters === this.letters) return true;
+    this.adopt(await client.admin.setKeyspaceEvents(text));
+    if (this.#hasWaitingChange) return false;
+    // The newest ring may already hold a later change by another front end.
+    void this.set(this.#ring!.keyspaceEvents ?? text);
+    return true;
   }
 
   /** As CONFIG GET reports it. */

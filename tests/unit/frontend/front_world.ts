@@ -18,6 +18,7 @@ import {
   type LaneListener,
   type Unit,
 } from "../../../core/router/backend.ts";
+import { KeyspaceEvents } from "../../../core/router/pubsub/keyspace_events.ts";
 import type { Account } from "../../../core/frontend/command.ts";
 import { ParameterStore } from "../../../core/frontend/config/store.ts";
 import { FrontEnd } from "../../../core/frontend/front_end.ts";
@@ -135,6 +136,7 @@ interface ServerParts {
 
 /** With `hasUsers`, the users `ann` and `root` (an admin) have their names as passwords. */
 export class FrontWorld {
+  readonly keyspaceEvents = new KeyspaceEvents();
   readonly clock = new PeriodicClock();
   readonly keyspace = new MemoryKeyspace();
   readonly units: Unit[] = [];
@@ -173,11 +175,6 @@ export class FrontWorld {
       world.#accept = accept;
       return Promise.resolve({ address, close: () => Promise.resolve() });
     };
-    const keyspaceEvents = {
-      text: "",
-      adopt() {},
-      set: (text: string) => Promise.resolve(void (keyspaceEvents.text = text)),
-    };
     world.frontEnd = await FrontEnd.start({
       clock: world.clock,
       random: new SeededRandom(1),
@@ -188,7 +185,7 @@ export class FrontWorld {
       sockets: { listen } as Sockets,
       address: "127.0.0.1:6379",
       accounts,
-      keyspaceEvents,
+      keyspaceEvents: world.keyspaceEvents,
       limits,
       parameters,
       process: {
@@ -218,7 +215,7 @@ export class FrontWorld {
         killScripts: () => Promise.resolve(0),
         pauseExpiry: () => Promise.resolve(),
       },
-      ring: () => Promise.resolve({ ...ring, slots: [{ isr: [1, 2, 3] }, { isr: [1, 2] }] }),
+      ring: () => Promise.resolve({ level: 1, ...ring, slots: [{ isr: [1, 2, 3] }, { isr: [1, 2] }] }),
     };
     return {
       name,
