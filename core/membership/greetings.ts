@@ -3,7 +3,7 @@
 import { KvError, messageOf } from "../platform/errors.ts";
 import type { Address, Transport } from "../platform/ports.ts";
 import { peers } from "../rpc/server_messages.ts";
-import type { Generation, Greeting } from "../../proto/gen/kv/v1/peers.ts";
+import { type Generation, type Greeting, Origin } from "../../proto/gen/kv/v1/peers.ts";
 
 const HELLO_TIMEOUT_MS = 1000;
 
@@ -106,6 +106,18 @@ export function isLoneServer(machine: Greeting): boolean {
 /** A member of an ensemble that version 0.4 has founded. Its voters are those of --peers. */
 export function isLegacy(machine: Greeting): boolean {
   return machine.isMember && machine.generation === undefined && !hasMoved(machine);
+}
+
+/** The ID of the generation in which the ensemble's data began. */
+export function ensembleOf({ ensembleId, id }: Generation): string {
+  return ensembleId ?? id;
+}
+
+/** Whether this machine's ZooKeeper takes its data along into the generation. */
+export function keepsData(own: Greeting, generation: Generation): boolean {
+  if (generation.origin === Origin.UPGRADE) return isLegacy(own);
+  if (generation.origin !== Origin.ROTATION || hasMoved(own) || own.generation?.isOpen !== true) return false;
+  return ensembleOf(own.generation) === ensembleOf(generation);
 }
 
 export function isLater(a: Generation | undefined, b: Generation | undefined): boolean {

@@ -3,14 +3,22 @@
 import { decide } from "./decide.ts";
 import { Founder } from "./founder.ts";
 import { Gate } from "./gate.ts";
-import { type Answers, greet, hasMoved, isLoneServer, type Survey, surveyOf } from "./greetings.ts";
+import {
+  type Answers,
+  greet,
+  hasMoved,
+  isLoneServer,
+  keepsData,
+  type Survey,
+  surveyOf,
+} from "./greetings.ts";
 import { mayRetire } from "./leaving.ts";
 import { type LocalNode, LocalState, type PeerOptions } from "./local_state.ts";
 import { LocalServer } from "./local_server.ts";
 import { PortWatch } from "./port_watch.ts";
 import { problemOf } from "./problems.ts";
 import { planRecovery } from "./recovery.ts";
-import { isRotated, keepsData, rotationOf, SecretSwitch } from "./secret_switch.ts";
+import { isRotated, rotationOf, SecretSwitch } from "./secret_switch.ts";
 import { generationMates, isVoter, newestVoters, VOTERS_MIN, wantedVoters } from "./voters.ts";
 import { pathsBelow } from "../cluster/registry.ts";
 import { known } from "../platform/assert.ts";

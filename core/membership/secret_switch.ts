@@ -1,6 +1,6 @@
 /** A running ensemble changes to a new certificate and secret, and keeps its data: at an upgrade, and at a rotation. */
 
-import { hasMoved, isLegacy, present, type Survey } from "./greetings.ts";
+import { ensembleOf, present, type Survey } from "./greetings.ts";
 import { generationMates, newestVoters } from "./voters.ts";
 import type { QuorumCertificate } from "./zookeeper.ts";
 import type { Secrets } from "../cluster/secrets.ts";
@@ -17,18 +17,6 @@ export function secretOf({ key }: Pick<QuorumCertificate, "key">): string {
 /** Whether the generation took over a running ensemble, instead of beginning with an empty one. */
 export function isSwitched({ origin }: Generation): boolean {
   return origin === Origin.UPGRADE || origin === Origin.ROTATION;
-}
-
-/** The ID of the generation in which the ensemble's data began. */
-function ensembleOf({ ensembleId, id }: Generation): string {
-  return ensembleId ?? id;
-}
-
-/** Whether this machine's ZooKeeper takes its data along into the generation. */
-export function keepsData(own: Greeting, generation: Generation): boolean {
-  if (generation.origin === Origin.UPGRADE) return isLegacy(own);
-  if (generation.origin !== Origin.ROTATION || hasMoved(own) || own.generation?.isOpen !== true) return false;
-  return ensembleOf(own.generation) === ensembleOf(generation);
 }
 
 /**

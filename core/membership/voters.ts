@@ -1,6 +1,6 @@
 /** Who votes in ZooKeeper: the present list, whether it can have a majority, and the list that should replace it. */
 
-import { hasMoved, latestOf, present, type Survey } from "./greetings.ts";
+import { hasMoved, keepsData, latestOf, present, type Survey } from "./greetings.ts";
 import { VOTER_ID_MAX, type VoterList } from "./zookeeper.ts";
 import type { Address } from "../platform/ports.ts";
 import type { Greeting, Voter } from "../../proto/gen/kv/v1/peers.ts";
@@ -46,11 +46,16 @@ export function tallyOf(survey: Survey): Tally {
   const latest = latestOf(machines.filter((machine) => machine.isMember && !hasMoved(machine)));
   if (latest === undefined) return { voters: [], able: 0, unknown: 0 };
   const { voters } = newestVoters(survey, latest);
+  const { generation } = latest;
   const mates = generationMates(survey, latest);
+  // At an upgrade or a rotation, the machines join one by one. Those that have yet to join will bring their data.
+  const inEnsemble = machines.filter((machine) =>
+    mates.includes(machine) || generation !== undefined && keepsData(machine, generation)
+  );
   const accountedFor = machines.flatMap(({ address, formerAddress }) => [address, formerAddress]);
   return {
     voters,
-    able: mates.filter(({ address, canVote }) => canVote && isVoter(voters, address)).length,
+    able: inEnsemble.filter(({ address, canVote }) => canVote && isVoter(voters, address)).length,
     unknown: voters.filter(({ address }) => !accountedFor.includes(address)).length,
   };
 }

@@ -10,7 +10,7 @@ import { wantedVoters } from "../../../core/membership/voters.ts";
 import { KvError, UnreachableError } from "../../../core/platform/errors.ts";
 import type { Transport } from "../../../core/platform/ports.ts";
 import { unknownMethod } from "../../../core/rpc/errors.ts";
-import { Generation, Greeting } from "../../../proto/gen/kv/v1/peers.ts";
+import { Generation, Greeting, Origin, Voter } from "../../../proto/gen/kv/v1/peers.ts";
 import { Fleet, type Host } from "../../sim/peers/fleet.ts";
 import { assertWhole, start, todoOf, votersOf } from "./helpers.ts";
 
@@ -169,6 +169,31 @@ Deno.test("greetings: a member follows a later generation of its peers, but not 
     return decide(surveyOf(own, { others: [other], absent: [] })).kind;
   };
   assertEquals([meeting("b:1"), meeting("copy:1")], ["join", "stay"]);
+});
+
+Deno.test("greetings: voters that have yet to follow an upgrade or a rotation still have their data", () => {
+  const first = { ...Generation.decode(new Uint8Array()), id: "first", number: 1, isOpen: true };
+  const member = {
+    isMember: true,
+    canVote: true,
+    clusterId: "cluster",
+    ringVersion: 7,
+    voters: PEERS.map((address) => ({ ...Voter.decode(new Uint8Array()), address })),
+  };
+  const decisions = [[Origin.UPGRADE, undefined] as const, [Origin.ROTATION, first] as const].map(
+    ([origin, former]) => {
+      const generation = { ...first, id: "second", number: 2, origin, ensembleId: former?.id };
+      const own = greeting("a:1", { ...member, generation });
+      // No ZooKeeper serves, because the leader restarts with its new certificate.
+      return [true, false].map((canVote) => {
+        const others = ["b:1", "c:1"].map((each) =>
+          greeting(each, { ...member, canVote, generation: former })
+        );
+        return decide(surveyOf(own, { others, absent: [] })).kind;
+      });
+    },
+  );
+  assertEquals(decisions, [["stay", "found"], ["stay", "found"]]);
 });
 
 Deno.test("greetings: silence, a refused login and an older version never count as empty", async () => {
