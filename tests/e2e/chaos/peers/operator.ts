@@ -38,9 +38,10 @@ export class Operator {
     return status;
   }
 
-  /** Confirms the command. If it fails, the status will name it again. */
-  async run(...words: string[]): Promise<void> {
-    const { code, err } = await this.peers.kv(...words, "--yes");
+  /** Confirms the command, and returns its output. If it fails, the status will name it again. */
+  async run(...words: string[]): Promise<string> {
+    const { code, out, err } = await this.peers.kv(...words, "--yes");
     this.ran(`kv ${words.join(" ")}`, code === 0 ? "done" : `exit code ${code}: ${err.trim()}`);
+    return out + err;
   }
 }

@@ -120,13 +120,17 @@ export class Stage {
     if (!mayQuarantine) await this.jobs.completed();
     await this.jobs[Symbol.asyncDispose]();
 
+    const report: string[] = [];
     await this.#until("is healthy", async (status) => {
-      await this.#bringBack(status);
+      report.push(...await this.#bringBack(status));
       return this.peers.isWhole(status);
     });
     await this.#until("has three ZooKeepers with the same tree", () => this.peers.zooKeepersAgree());
     const lost = await this.jobs.missing();
-    if (lost.length > 0) throw lossOf(lost, "are lost, and no reported quarantine had them");
+    if (lost.length > 0) {
+      this.journal.say(`  bring-back has said:\n${report.join("")}missing: ${lost.join(" ")}`);
+      throw lossOf(lost, "are lost, and have not come back from a reported quarantine");
+    }
     if (missing.length > 0) this.journal.say(`  ${missing.length} jobs have come back from quarantine`);
     for (const machine of this.machines) machine.hasItsData = true;
   }
@@ -136,14 +140,16 @@ export class Stage {
     return isQuarantine && this.peers.isWhole({ servers, verdict: { state: "healthy", problems: [] } });
   }
 
-  /** Does what the status says of quarantined replicas. */
-  async #bringBack({ servers }: Status): Promise<void> {
+  /** Does what the status says of quarantined replicas. Returns the output of each command. */
+  async #bringBack({ servers }: Status): Promise<string[]> {
+    const outputs: string[] = [];
     for (const server of servers.filter(({ reply }) => reply !== undefined && reply.aside.length > 0)) {
       const { aside } = this.machines.find(({ peer }) => peer === this.peers.machineOf(server))!;
       if (!existsSync(aside)) continue;
-      await this.#operator.run("admin", "bring-back", aside, "--absent");
+      outputs.push(await this.#operator.run("admin", "bring-back", aside, "--absent"));
       Deno.removeSync(aside, { recursive: true });
     }
+    return outputs;
   }
 
   async #until(what: string, holds: (status: Status) => boolean | Promise<boolean>): Promise<void> {
