@@ -88,12 +88,19 @@ Deno.test("kv up of 0fc5017", async (t) => {
     using observer = openObserver([address]);
     const keys: string[] = [];
     for (const node of (await observer.client.ring()).nodes) {
-      const ended = Promise.withResolvers<Error | undefined>();
-      observer.transport.stream(node.address, kv.dump, {
-        message: ({ entries }) => void keys.push(...entries.map(({ key }) => binary(key))),
-        closed: ended.resolve,
-      }).send({ slots: [], keysOnly: true });
-      assertEquals(await ended.promise, undefined);
+      // A slot without keys may still wait for its lease, and this call has no client to retry it.
+      keys.push(
+        ...await eventually("the node serves all its slots", async () => {
+          const dumped: string[] = [];
+          const ended = Promise.withResolvers<Error | undefined>();
+          observer.transport.stream(node.address, kv.dump, {
+            message: ({ entries }) => void dumped.push(...entries.map(({ key }) => binary(key))),
+            closed: ended.resolve,
+          }).send({ slots: [], keysOnly: true });
+          assertEquals(await ended.promise, undefined);
+          return dumped;
+        }),
+      );
     }
     assertEquals(keys.sort(), fixture.entries.map(({ key }) => key), "the call Dump");
     await assertVersionsRise(address, fixture);
