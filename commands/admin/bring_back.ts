@@ -1,7 +1,8 @@
 /** `kv admin bring-back`: writes the keys of a quarantined replica again, where no client has changed them since. */
 
 import { readQuarantine } from "./quarantine_files.ts";
-import type { OldKey, OldWrite, Quarantine } from "../../core/bulk/quarantine.ts";
+import type { OldKey, OldWrite } from "../../core/bulk/quarantine/file.ts";
+import type { Quarantine } from "../../core/bulk/quarantine/quarantine.ts";
 import { confirmed } from "./steps.ts";
 import { readStored } from "../../core/bulk/collections/stored.ts";
 import { CollectionWriter, type Condition, putString, runIf } from "../../core/bulk/collections/write.ts";
@@ -53,7 +54,8 @@ export async function bringBack(context: Context): Promise<number> {
   const failed = (of: readonly (Plan | Failed)[]) => of.flatMap((plan) => "error" in plan ? [plan] : []);
   const explanation = [
     `${countOf(planned.length, "key")} of ${writes.length} in aside/ will be written again.`,
-    `${countOf(kept("newer").length, "key")} stay as they are: a client has written them since.`,
+    `${countOf(kept("newer").length, "key")} stay as they are: a client may have written them since. ` +
+    "To get the quarantined value of such a key, rename or delete the key, and repeat this with --absent.",
     `${
       countOf(kept("absent").length, "key")
     } do not exist now, perhaps because a client has deleted them since. ` +
@@ -84,7 +86,7 @@ function ifAny(count: number, what: string): string[] {
   return count === 0 ? [] : [`${countOf(count, "key")} ${what}`];
 }
 
-function notBroughtBack({ unreadable, damaged, inTransit, hasFunctions }: Quarantine): string[] {
+function notBroughtBack({ unreadable, damaged, inDoubt, hasFunctions }: Quarantine): string[] {
   const listed = (keys: readonly OldKey[], label: string, why: string) => [
     ...ifAny(keys.length, why),
     ...keys.slice(0, FAILURES_LISTED_MAX).map(({ db, key }) => `  ${label}: ${keyName(key, db)}`),
@@ -101,9 +103,9 @@ function notBroughtBack({ unreadable, damaged, inTransit, hasFunctions }: Quaran
       "cannot be brought back: they are collections that lack some of their pages.",
     ),
     ...listed(
-      inTransit,
+      inDoubt,
       "check",
-      "of other slots may lack the writes of a transaction, which cannot be brought back.",
+      "may lack a write of a transaction: these files lack some of its pages, or do not show that it is the newest.",
     ),
     ...hasFunctions
       ? ["Function libraries are not brought back: load them again if FUNCTION LIST lacks any."]

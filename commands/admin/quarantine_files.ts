@@ -1,7 +1,8 @@
 /** Finds the files of quarantined replicas at the path that the user names. */
 
 import { basename } from "node:path";
-import { parseQuarantine, type Quarantine } from "../../core/bulk/quarantine.ts";
+import { QuarantineFile } from "../../core/bulk/quarantine/file.ts";
+import { type Quarantine, quarantineOf } from "../../core/bulk/quarantine/quarantine.ts";
 import { KvError, messageOf } from "../../core/platform/errors.ts";
 import { fileLines } from "../../core/platform/text_input.ts";
 
@@ -10,7 +11,7 @@ const ADVICE = "Name the directory aside/ in a node's data directory, or a file 
 /** Reads one file, or all files in a directory. Throws KvError `invalid` for a file of another kind. */
 export function readQuarantine(path: string): Quarantine {
   try {
-    return parseQuarantine(filesAt(path).map((file) => ({ name: basename(file), lines: fileLines(file) })));
+    return quarantineOf(filesAt(path).map((file) => new QuarantineFile(basename(file), fileLines(file))));
   } catch (cause) {
     throw new KvError("invalid", `${messageOf(cause)}. ${ADVICE}`, {}, { cause });
   }

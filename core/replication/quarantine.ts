@@ -86,7 +86,7 @@ export class Quarantine {
     const { engine, clocks, log } = this;
     const { lastEpoch, lastLsn, keys } = engine.slot(slot);
     try {
-      await engine.rescue.quarantine(slot, (slotMs) => clocks.toWallMs(slot, slotMs), sharedLsn);
+      await engine.rescue.quarantine(slot, (slotMs, of) => clocks.toWallMs(of, slotMs), sharedLsn);
       const why = "it may have acknowledged writes that the owner of the slot lacks";
       log("error", "a replica was quarantined in aside/", { slot, lastEpoch, lastLsn, keys, why });
       this.#failed.delete(slot);

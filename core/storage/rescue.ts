@@ -1,27 +1,18 @@
-/** Salvages corrupt replicas, and quarantines replicas that another history replaces. */
+/** Salvages corrupt replicas, and quarantines writes that another history replaces. */
 
-import {
-  isKeySpace,
-  type Row,
-  type RowName,
-  rowName,
-  RowType,
-  Space,
-  STORED_TYPE_NAMES,
-} from "../keyspace/rows.ts";
+import { isKeySpace, type RowName, rowName, RowType, Space } from "../keyspace/rows.ts";
 import { DamagedCollection } from "../keyspace/tree/page.ts";
 import { walkPages } from "../keyspace/tree/walk.ts";
-import { bytesFromBinary } from "../platform/bytes.ts";
 import { isRefusal, type Random } from "../platform/ports.ts";
 import { replaceFile } from "../platform/replace_file.ts";
-import { jsonField } from "../platform/text.ts";
 import { SKIPPED_LSNS } from "../ring/ring.ts";
 import type { ReplacingParts } from "./snapshot.ts";
-import { type Entries, STEP_ROWS } from "./entries/entries.ts";
+import { STEP_ROWS } from "./entries/entries.ts";
 import type { SlotState } from "./entries/slot_state.ts";
-import { effectsOf, spaceIn, typeIn } from "./log/effects.ts";
+import { spaceIn, typeIn } from "./log/effects.ts";
 import { historyOf, termStart } from "./log/terms.ts";
-import { shiftDeadlines } from "../keyspace/tree/deadlines.ts";
+import { outboxLines, replicaLines, type ToWallMs } from "./quarantine_lines.ts";
+import type { Outbox } from "../../proto/gen/kv/v1/txn.ts";
 
 /** Yield to the event loop after reading or writing this much. */
 const STEP_BYTES = 256 << 10;
@@ -29,7 +20,14 @@ const PAUSE_MS = 1;
 /** A row counts as this many bytes more than it has. */
 const ROW_BYTES = STEP_BYTES / STEP_ROWS;
 
-type ToWallMs = (slotMs: number) => number;
+/** What a holder's transactions have written to keys of a grantor that has since lost data. */
+export interface RefusedWrites {
+  readonly grantor: number;
+  readonly holder: number;
+  readonly records: Iterable<Outbox>;
+  /** The grantor's slot clock less Unix time. */
+  readonly offsetMs: number;
+}
 
 /** The result of a salvage. */
 interface Salvaged {
@@ -156,7 +154,7 @@ export class Rescue {
 
   /**
    * Atomically writes the readable part of the replica to a quarantine file for the operator. Throws KvError
-   * `disk-full` or a DiskError. `toWallMs` converts a time of the slot's clock, because the file outlives that clock.
+   * `disk-full` or a DiskError.
    * `sharedLsn` is where the log forks from its owner's, if that is known. It becomes part of the file's name.
    */
   async quarantine(
@@ -165,19 +163,32 @@ export class Rescue {
     sharedLsn?: number,
   ): Promise<void> {
     const slot = this.slot(number);
-    const { disk, clock, entries, admit } = this.parts;
+    const { entries, admit } = this.parts;
     slot.checkIdle();
     // JSON may be longer than the data.
     admit(2 * slot.bytes);
     slot.busy = "it is being quarantined";
     try {
-      disk.makeDirectory(this.directory);
-      const text = joined(lines(slot, entries, toWallMs));
       const name = `${stateName(slot)}${sharedLsn === undefined ? "" : `-shared-${sharedLsn}`}.jsonl`;
-      await replaceFile(disk, this.directory, name, text, () => clock.sleep(PAUSE_MS));
+      await this.#write(name, joined(replicaLines(slot, rowsOf(slot), entries, toWallMs)));
     } finally {
       slot.busy = undefined;
     }
+  }
+
+  /** Atomically writes a quarantine file with only these writes. Throws like {@link quarantine}. */
+  async quarantineRefused({ grantor, holder, records, offsetMs }: RefusedWrites): Promise<void> {
+    const chunks = joined(outboxLines(records, (slotMs) => slotMs - offsetMs)).map((chunk) => {
+      this.parts.admit(chunk.length);
+      return chunk;
+    });
+    await this.#write(`slot-${grantor}-from-${holder}-${this.random.uuid()}.jsonl`, chunks);
+  }
+
+  async #write(name: string, chunks: Iterable<Uint8Array>): Promise<void> {
+    const { disk, clock } = this.parts;
+    disk.makeDirectory(this.directory);
+    await replaceFile(disk, this.directory, name, chunks, () => clock.sleep(PAUSE_MS));
   }
 }
 
@@ -204,41 +215,4 @@ function* joined(lines: Iterable<string>): Generator<Uint8Array> {
     text = "";
   }
   yield encoder.encode(text);
-}
-
-/** Yields one line of JSON for each row, and for each effect of an uncommitted record. */
-function* lines(slot: SlotState, entries: Entries, toWallMs: ToWallMs): Generator<string> {
-  const { places } = entries;
-  const content = ({ type, value, expiresAtMs }: Row) => ({
-    // The field of a collection has another name, so that `kv import` cannot take its encoding for a string.
-    ...type === RowType.String ? jsonField("value", value) : {
-      type: STORED_TYPE_NAMES[type],
-      ...jsonField("root", shiftDeadlines({ type, value }, toWallMs(0)).value),
-    },
-    ...expiresAtMs === 0 ? {} : { expiresMs: Math.ceil(toWallMs(expiresAtMs)) },
-  });
-  for (const row of rowsOf(slot)) {
-    const space = spaceIn(places.tag(row));
-    if (space === Space.Terms) continue;
-    const key = places.key(row);
-    const found = entries.isIntact(row) ? entries.read(slot, space, key) : undefined;
-    const fields = found === undefined
-      ? { unreadable: true }
-      : content({ ...found, expiresAtMs: found.expiresAtMs });
-    yield line(space, key, { ...fields, version: places.version(row) });
-  }
-  for (const record of slot.tail) {
-    for (const { space, key, row } of effectsOf(record)) {
-      if (space === Space.Terms) continue;
-      const fields = row === undefined ? { deleted: true } : content(row);
-      yield line(space, key, { ...fields, version: record.lsn, committed: false });
-    }
-  }
-}
-
-/** Outside space 0 the key is called `row`, so that no reader takes it for a key of database 0. */
-function line(space: number, key: string, fields: Record<string, unknown>): string {
-  const bytes = bytesFromBinary(key);
-  const name = space === 0 ? jsonField("key", bytes) : { space, ...jsonField("row", bytes) };
-  return JSON.stringify({ ...name, ...fields }) + "\n";
 }

@@ -257,7 +257,7 @@ export class MachineDisk implements DiskTrouble {
 
   /** The names of the quarantined replicas. */
   aside(): string[] {
-    return this.#disk.paths().flatMap((path) => /\/aside\/(.*\.jsonl)$/.exec(path)?.[1] ?? []);
+    return this.#disk.paths().flatMap((path) => /\/aside\/(slot-\d+-epoch-.*\.jsonl)$/.exec(path)?.[1] ?? []);
   }
 
   /** Replaces all files with those of the copy. No process may be running. */

@@ -9,6 +9,7 @@ import type { Ring } from "../../ring/ring.ts";
 import { ForeignRows } from "./foreign_rows.ts";
 import { GrantorClock } from "./grantor_clock.ts";
 import { isGroup, type Name, overlapping } from "./names.ts";
+import { quarantineRefused, someKeysOf } from "./refused.ts";
 import { bytesOf, compareMarks, NO_MARK, type SlotParts, STUCK_MS, toForeignRow } from "../slot.ts";
 import type { Exchange, ExchangeReply, FetchReply, Mark, Outbox } from "../../../proto/gen/kv/v1/txn.ts";
 
@@ -364,7 +365,7 @@ export class Holding {
     this.grantorClock.exchanged(message, nowMs);
     this.#base = grant.id ?? NO_MARK;
     this.rows.grantorReached(position);
-    if (grant.lost) return this.#lose();
+    if (grant.lost) return this.#lose(message);
     for (const record of this.#deliver(inFlight.records)) {
       // Rows of a former owner belong to names that this one never had.
       const version = record.position.epoch === this.parts.owner.epoch ? grant.lsn : undefined;
@@ -403,20 +404,22 @@ export class Holding {
   }
 
   /** The grantor has lost data, by a forced owner or an unclean election. What was written under its grants is void. */
-  #lose(): void {
-    const dropped = this.#deliver(this.#unsent.length).flatMap(({ effects }) => effects);
+  #lose({ offsetMs }: ExchangeReply): void {
+    const refused = this.#deliver(this.#unsent.length);
     this.parts.pausedRuns.abandonAll();
     this.#inUse.clear();
     this.#leaving.clear();
     this.rows.forgetWrites();
     this.rows.clearCache();
-    if (dropped.length === 0) return;
-    const keys = JSON.stringify([...new Set(dropped.map(({ key }) => key))].slice(0, 20));
-    const fields = { slot: this.grantor, holder: this.parts.owner.slot, rows: dropped.length, keys };
-    this.parts.log(
-      "error",
-      "a slot has lost data, so writes of transactions to its keys are dropped",
-      fields,
+    if (refused.length === 0) return;
+    const { grantor, parts } = this;
+    const records = refused.map(({ position, effects }) => (
+      { position, rows: effects.map((effect) => toForeignRow(effect, grantor)) }
+    ));
+    void quarantineRefused(
+      parts,
+      { grantor, holder: parts.owner.slot, offsetMs, records },
+      someKeysOf(records),
     );
   }
 

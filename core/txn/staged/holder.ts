@@ -113,9 +113,8 @@ export class StagingHolder {
       if (this.#state === "ending") return;
       this.#queries?.flush(nowMs);
       this.#exchange(nowMs);
-      if (this.#state === "delivering" && this.#holdings.values().every(({ isDelivered }) => isDelivered)) {
-        this.#state = "clearing";
-      }
+      const needsParts = (holding: StagingHolding) => !holding.isDelivered || holding.isQuarantining;
+      if (this.#state === "delivering" && !this.#holdings.values().some(needsParts)) this.#state = "clearing";
       if (this.#state === "clearing" && this.staged.pendingRecords === 0 && this.staged.clear()) {
         this.#state = "free";
       }

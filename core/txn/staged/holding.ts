@@ -5,6 +5,7 @@ import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
 import type { Ring } from "../../ring/ring.ts";
 import { NAME_BYTES_MAX } from "../delegation/holding.ts";
 import { commonPrefixes, isPrefix, type Name, NameMap } from "../delegation/names.ts";
+import { quarantineRefused } from "../delegation/refused.ts";
 import { compareMarks, type MessageBody, NO_MARK, type SlotParts, STUCK_MS } from "../slot.ts";
 import type { Part, Staged } from "./parts.ts";
 import type { Exchange, ExchangeReply } from "../../../proto/gen/kv/v1/txn.ts";
@@ -39,6 +40,8 @@ export class StagingHolding {
   reply: ExchangeReply | undefined;
   /** The grantor has lost data since names were last released. */
   isLost = false;
+  /** Parts that the grantor has refused are being read, so they must not be deleted yet. */
+  isQuarantining = false;
   /** Each is in the grantor's committed row for this holder, under this epoch. */
   readonly #held = new NameMap<true>();
   readonly #asks = new NameMap<true>();
@@ -63,7 +66,7 @@ export class StagingHolding {
   ) {}
 
   get isQuiet(): boolean {
-    return this.#inFlight === undefined && !this.#isDue;
+    return this.#inFlight === undefined && !this.#isDue && !this.isQuarantining;
   }
 
   get isDelivered(): boolean {
@@ -198,7 +201,7 @@ export class StagingHolding {
     }
     this.#inFlight = undefined;
     this.reply = reply;
-    if (grant.lost) return this.#lose();
+    if (grant.lost) return this.#lose(reply);
     // A former owner of the slot may have come further.
     this.#undelivered = this.#undelivered.filter(({ position }) => compareMarks(position, grant.through) > 0);
     if (inFlight.isOutdated || inFlight.exchange.asks.length === 0) return;
@@ -217,17 +220,19 @@ export class StagingHolding {
   }
 
   /** The grantor has lost data, by a forced owner or an unclean election. */
-  #lose(): void {
-    const dropped = this.#undelivered;
+  #lose({ offsetMs }: ExchangeReply): void {
+    const refused = this.#undelivered;
     const hadNames = this.#held.size > 0;
     this.release([]);
     this.isLost = hadNames;
-    if (dropped.length === 0) return;
-    this.parts.log("error", "a slot has lost data, so writes of a large command to its keys are dropped", {
-      slot: this.grantor,
-      holder: this.parts.owner.slot,
-      parts: dropped.length,
-      keys: JSON.stringify(this.staged.someKeys(dropped)),
+    if (refused.length === 0) return;
+    const { grantor, parts, staged } = this;
+    const writes = { grantor, holder: staged.holder, offsetMs, records: staged.readAll(refused) };
+    const saved = quarantineRefused(parts, writes, staged.someKeys(refused));
+    this.isQuarantining = true;
+    void saved.then(() => {
+      this.isQuarantining = false;
+      parts.wake();
     });
   }
 

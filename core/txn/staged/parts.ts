@@ -3,18 +3,18 @@
  * number only when there are none, so a commit row covers all parts that exist.
  */
 
-import { type Effect, isKeySpace, RowType, Space } from "../../keyspace/rows.ts";
+import { type Effect, RowType, Space } from "../../keyspace/rows.ts";
 import { assert, known } from "../../platform/assert.ts";
-import { readBinary } from "../../platform/bytes.ts";
-import type { KvError } from "../../platform/errors.ts";
+import { KvError } from "../../platform/errors.ts";
+import { someKeysOf } from "../delegation/refused.ts";
 import { isFileFree, type SlotParts } from "../slot.ts";
 import { partSizeOf } from "./thresholds.ts";
 import { type Mark, Outbox } from "../../../proto/gen/kv/v1/txn.ts";
 
 /** So many rows are deleted by one record. */
 const DELETED_MAX = 1024;
-/** A message about lost parts names so many keys, from so many parts. */
-const NAMED_MAX = 20;
+/** A message about refused parts names keys from so many of them. */
+const NAMED_PARTS_MAX = 20;
 
 /** Effects on the rows of one grantor. */
 export interface Part {
@@ -22,6 +22,21 @@ export interface Part {
   readonly grantor: number;
   /** Of the record that staged it. */
   readonly position: Mark;
+}
+
+/** The holder number in the key of a part or a commit row. */
+export function holderOfStaged(key: string): number {
+  return parseInt(key);
+}
+
+/** The parts to deliver, in the order of the log: none without a commit row. The keys are those of one holder. */
+export function committedPartsAmong(keys: readonly string[]): Part[] {
+  const isPart = (key: string) => key.includes(" ");
+  if (keys.every(isPart)) return [];
+  return keys.filter(isPart).map((key) => {
+    const [, grantor, epoch, number] = key.split(" ").map(Number);
+    return { key, grantor: grantor!, position: { epoch: epoch!, number: number! } };
+  }).sort((a, b) => a.position.number - b.position.number);
 }
 
 /** Methods that read or append throw KvError. */
@@ -36,7 +51,7 @@ export class Staged {
 
   /** The holder numbers that have committed rows in the slot. */
   static holdersIn({ engine, owner }: SlotParts): Set<number> {
-    return new Set(engine.rowKeys(owner.slot, Space.Staged).map((key) => parseInt(key)));
+    return new Set(engine.rowKeys(owner.slot, Space.Staged).map(holderOfStaged));
   }
 
   /** @param value an encoded `Outbox` */
@@ -68,14 +83,8 @@ export class Staged {
     });
   }
 
-  /** The parts to deliver, in the order of the log: none without a commit row. */
   committedParts(): Part[] {
-    const keys = this.#keys();
-    if (!keys.includes(this.commitRow.key)) return [];
-    return keys.filter((key) => key.includes(" ")).map((key) => {
-      const [, grantor, epoch, number] = key.split(" ").map(Number);
-      return { key, grantor: grantor!, position: { epoch: epoch!, number: number! } };
-    }).sort((a, b) => a.position.number - b.position.number);
+    return committedPartsAmong(this.#keys());
   }
 
   /** The first of the parts, for one exchange. A full part has the weight 1. */
@@ -94,16 +103,19 @@ export class Staged {
     return { records, weight };
   }
 
+  /** Reads one part at a time. Throws if this owner has lost the slot meanwhile, whose successor may delete them. */
+  *readAll(parts: readonly Part[]): Generator<Outbox> {
+    for (const { key, position } of parts) {
+      if (this.parts.owner.state === "closed") {
+        throw new KvError("unavailable", "the slot has changed its owner");
+      }
+      yield { position, rows: Outbox.decode(this.#valueOf(key)).rows };
+    }
+  }
+
   /** Keys come after their pages. */
   someKeys(parts: readonly Part[]): string[] {
-    const rows = parts.slice(-NAMED_MAX).values().flatMap(({ key }) =>
-      Outbox.decode(this.#valueOf(key)).rows
-    );
-    return [
-      ...rows.filter(({ name }) => isKeySpace(name[0]!)).take(NAMED_MAX).map(({ name }) =>
-        readBinary(name, 1)
-      ),
-    ];
+    return someKeysOf(this.readAll(parts.slice(-NAMED_PARTS_MAX)));
   }
 
   /** Deletes some rows, if the slot takes writes. Returns whether there were none. No part may be undelivered. */
@@ -125,7 +137,7 @@ export class Staged {
   #keys(): string[] {
     assert(this.pendingRecords === 0, "the committed rows are all that are staged");
     const { engine, owner } = this.parts;
-    return [...engine.rowKeys(owner.slot, Space.Staged).filter((key) => parseInt(key) === this.holder)];
+    return [...engine.rowKeys(owner.slot, Space.Staged).filter((key) => holderOfStaged(key) === this.holder)];
   }
 }
 

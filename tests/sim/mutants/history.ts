@@ -88,4 +88,34 @@ export const HISTORY_MUTANTS: readonly Mutant[] = [
       "a complete replica may not lead",
     ],
   ]),
+  ...mutantsOf("core", { test: "tests/unit/commands/write_backs_test.ts" }, [
+    [
+      "bring-back ignores an outbox",
+      "bulk/quarantine/write_backs.ts",
+      "...outboxOf(file), ",
+      "",
+      "acknowledged writes stay lost",
+    ],
+    [
+      "bring-back ignores staged parts",
+      "bulk/quarantine/write_backs.ts",
+      ", ...stagedIn(file)",
+      "",
+      "a large transaction stays lost",
+    ],
+    [
+      "bring-back repeats a write-back",
+      "bulk/quarantine/write_backs.ts",
+      "grant && Grant.decode(grant).through",
+      "undefined",
+      "an old value replaces a newer one",
+    ],
+    [
+      "bring-back finds no file of refused parts",
+      "txn/staged/holder.ts",
+      " || holding.isQuarantining",
+      "",
+      "the parts are deleted while they are saved",
+    ],
+  ]),
 ];

@@ -8,7 +8,7 @@ export const STAGED_MUTANTS: readonly Mutant[] = mutantsOf("core/txn", {
   [
     "parts are sent without a commit row",
     "staged/parts.ts",
-    "if (!keys.includes(this.commitRow.key)) return [];",
+    "if (keys.every(isPart)) return [];",
     "",
     "a successor applies half a unit",
   ],

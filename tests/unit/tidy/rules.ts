@@ -108,6 +108,7 @@ export const ALLOWED: Readonly<Record<string, readonly string[]>> = {
     "proto",
   ],
   "core/bulk": [
+    "core/txn",
     "core/acl",
     "core/rdb",
     "core/router",
@@ -135,7 +136,7 @@ export const ALLOWED: Readonly<Record<string, readonly string[]>> = {
   "core/rdb": ["core/platform"],
   "core/lua": ["core/platform"],
   "core/check": ["core/platform"],
-  "core/storage": ["core/keyspace", "core/ring", "core/platform"],
+  "core/storage": ["core/keyspace", "core/ring", "core/platform", "proto"],
   "core/coordination": ["core/platform"],
   "core/rpc": ["core/platform", "proto"],
   "core/ring": ["core/platform", "proto"],

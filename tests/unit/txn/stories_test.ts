@@ -415,6 +415,7 @@ story("a grantor that has lost its grant applies nothing, and the holder says so
   await bench.pass(200);
   assertEquals([replacement.stored(b1), a.engine.rowCount(A, Space.Outbox)], [undefined, 0]);
   assert(a.logged.some((line) => line.includes("has lost data")));
+  assertEquals(a.engine.rescue.aside(), [B]);
 });
 
 story("a run that outlasts the lease still gets its reply", async (bench, a) => {

@@ -1,0 +1,114 @@
+/** Reads one file of a node's `aside/` directory, as `core/storage/rescue.ts` has written it. */
+
+import type { Stored } from "../collections/stored.ts";
+import { bytesField, expiryField, FieldError, type Fields, fromLine, integerField } from "../json.ts";
+import { DATABASES, LONG_STRING, type RowName, rowName, Space } from "../../keyspace/rows.ts";
+import { isCollectionType } from "../../keyspace/serial/parts.ts";
+import { readBinary } from "../../platform/bytes.ts";
+import type { Line } from "../../platform/text_input.ts";
+
+export interface OldKey {
+  readonly db: number;
+  readonly key: Uint8Array;
+}
+
+/** The last write of a key in a quarantined replica. Without `value` and `collection`, the key was deleted. */
+export interface OldWrite extends OldKey {
+  readonly value: Uint8Array | undefined;
+  readonly collection: Stored | undefined;
+  /** In milliseconds since 1970. Undefined: no TTL. */
+  readonly expiresMs: number | undefined;
+  readonly version: number;
+  /** The epoch in which the replica's log ended. */
+  readonly lastEpoch: number;
+  /** Later versions of the replica are of another history than the cluster's. Infinity: only the ring knows. */
+  readonly sharedLsn: number;
+}
+
+export class QuarantineFile {
+  /** The slot whose replica this is. Undefined if it is no replica, or the file was renamed. */
+  readonly slot: number | undefined;
+  /** Defined if the file has only the write-backs that a slot has refused: the holder that sent them. */
+  readonly refusedHolder: number | undefined;
+  readonly lastEpoch: number;
+  readonly lastLsn: number;
+  readonly sharedLsn: number;
+  /** A collection has the pages of this file: those of another one are of another moment. */
+  readonly writes = new Map<RowName, OldWrite>();
+  readonly unreadable = new Map<RowName, OldKey>();
+  /** The rows outside the databases, by space and key. */
+  readonly #spaces = new Map<number, Map<string, Uint8Array>>();
+
+  /**
+   * @param name without the directory
+   * @throws KvError `invalid` for a file of another kind
+   */
+  constructor(name: string, lines: Iterable<Line>) {
+    this.slot = numberIn(name, /slot-(\d+)-epoch-/);
+    this.refusedHolder = numberIn(name, /slot-\d+-from-(\d+)-/);
+    // If the file was renamed, more keys count as changed since.
+    this.lastEpoch = numberIn(name, /-epoch-(\d+)-/) ?? 0;
+    this.lastLsn = numberIn(name, /-lsn-(\d+)/) ?? 0;
+    this.sharedLsn = numberIn(name, /-shared-(\d+)/) ?? Infinity;
+    for (const line of lines) {
+      if (/\S/.test(line.text())) fromLine(line, (fields) => this.#take(fields));
+    }
+  }
+
+  /** The readable rows of an internal space. */
+  rowsIn(space: number): ReadonlyMap<string, Uint8Array> {
+    return this.#spaces.get(space) ?? new Map();
+  }
+
+  #take(fields: Fields): void {
+    const space = "space" in fields ? integerField(fields, "space", 1, 0xff) : 0;
+    const key = bytesField(fields, space === 0 ? "key" : "row");
+    const version = integerField(fields, "version", 0, Number.MAX_SAFE_INTEGER);
+    const isThere = fields["deleted"] !== true && fields["unreadable"] !== true;
+    const isCollection = isThere && "type" in fields && space < DATABASES;
+    const value = isThere && !isCollection ? bytesField(fields, "value") : undefined;
+    if (space >= DATABASES) return this.#takeInternal(space, readBinary(key), value);
+    const name = rowName(space, readBinary(key));
+    if (fields["unreadable"] === true) return void this.unreadable.set(name, { db: space, key });
+    const collection = isCollection ? collectionOf(fields, this.#page) : undefined;
+    const expiresMs = expiryField(fields);
+    const { lastEpoch, sharedLsn } = this;
+    keepNewest(this.writes, name, {
+      db: space,
+      key,
+      value,
+      collection,
+      expiresMs,
+      version,
+      lastEpoch,
+      sharedLsn,
+    });
+  }
+
+  /** The lines of a row are in the order of its writes. */
+  #takeInternal(space: number, key: string, value: Uint8Array | undefined): void {
+    const rows = this.#spaces.get(space) ?? new Map<string, Uint8Array>();
+    this.#spaces.set(space, rows);
+    if (value === undefined) rows.delete(key);
+    else rows.set(key, value);
+  }
+
+  readonly #page: Stored["page"] = (name) => this.rowsIn(Space.Pages).get(name);
+}
+
+export function keepNewest(writes: Map<RowName, OldWrite>, name: RowName, write: OldWrite): void {
+  if (write.version >= (writes.get(name)?.version ?? 0)) writes.set(name, write);
+}
+
+function numberIn(name: string, pattern: RegExp): number | undefined {
+  const digits = pattern.exec(name)?.[1];
+  return digits === undefined ? undefined : Number(digits);
+}
+
+function collectionOf(fields: Fields, page: Stored["page"]): Stored {
+  const { type } = fields;
+  if (type !== LONG_STRING && !isCollectionType(type)) {
+    throw new FieldError('"type" is not that of a collection');
+  }
+  return { type, root: bytesField(fields, "root"), page };
+}

@@ -1,0 +1,108 @@
+/**
+ * Finds the writes that transactions had committed at a holder, and had yet to write back to the slots of their keys
+ * (`core/txn/README.md`). It applies them to the quarantined replicas of those slots, as their owners would have.
+ */
+
+import type { OldKey, OldWrite, QuarantineFile } from "./file.ts";
+import type { Stored } from "../collections/stored.ts";
+import { DATABASES, rowName, Space, STORED_TYPE_NAMES } from "../../keyspace/rows.ts";
+import { known } from "../../platform/assert.ts";
+import { readBinary } from "../../platform/bytes.ts";
+import { compareMarks } from "../../txn/slot.ts";
+import { committedPartsAmong, holderOfStaged } from "../../txn/staged/parts.ts";
+import { type ForeignRow, Grant, type Mark, Outbox } from "../../../proto/gen/kv/v1/txn.ts";
+
+/** What one holder had for one grantor. */
+export interface WriteBack {
+  readonly writes: readonly OldWrite[];
+  /** The keys of refused writes, if the grantor's replica is beyond them. It may be of a history that never had them. */
+  readonly inDoubt: readonly OldKey[];
+  readonly hasFunctions: boolean;
+}
+
+/** A row of the grantor `row.slot`, as a record of the holder has written it. */
+interface Change {
+  /** Undefined if the file was renamed. */
+  readonly holder: number | undefined;
+  readonly position: Mark | undefined;
+  readonly row: ForeignRow;
+  readonly wasRefused: boolean;
+}
+
+export function writeBacksIn(files: readonly QuarantineFile[]): WriteBack[] {
+  const byAge = files.toSorted((a, b) => a.lastEpoch - b.lastEpoch || a.lastLsn - b.lastLsn);
+  const newestBySlot = new Map(byAge.map((file) => [file.slot, file]));
+  const all = files.flatMap((file) => [...outboxOf(file), ...stagedIn(file)]);
+  all.sort((a, b) => compareMarks(a.position, b.position));
+  const byPair = Map.groupBy(all, ({ holder, row }) => `${holder} ${row.slot}`);
+  return Array.from(byPair.values(), (changes) => {
+    const { holder, row } = changes[0]!;
+    // Only the holder's grant tells which of its changes a replica has.
+    return apply(changes, holder === undefined ? undefined : newestBySlot.get(row.slot));
+  });
+}
+
+function* outboxOf(file: QuarantineFile): Generator<Change> {
+  const holder = file.refusedHolder ?? file.slot;
+  const wasRefused = file.refusedHolder !== undefined;
+  for (const value of file.rowsIn(Space.Outbox).values()) {
+    const { position, rows } = Outbox.decode(value);
+    for (const row of rows) yield { holder, position, row, wasRefused };
+  }
+}
+
+function* stagedIn(file: QuarantineFile): Generator<Change> {
+  const staged = file.rowsIn(Space.Staged);
+  for (const [holder, keys] of Map.groupBy(staged.keys(), holderOfStaged)) {
+    for (const { key, position } of committedPartsAmong(keys)) {
+      const { rows } = Outbox.decode(known(staged.get(key), "a listed part"));
+      for (const row of rows) yield { holder, position, row, wasRefused: false };
+    }
+  }
+}
+
+/** @param changes of one holder, in the order of its log */
+function apply(changes: readonly Change[], replica: QuarantineFile | undefined): WriteBack {
+  const grant = replica?.rowsIn(Space.Grants).get(String(changes[0]!.holder));
+  const through = grant && Grant.decode(grant).through;
+  const { fresh = [], passed = [] } = Object.groupBy(
+    changes,
+    ({ position }) => compareMarks(position, through) > 0 ? "fresh" : "passed",
+  );
+  const rows = new Map(fresh.map(({ row }) => [readBinary(row.name), row]));
+  const page = (name: string) => {
+    const changed = rows.get(rowName(Space.Pages, name));
+    return changed === undefined ? replica?.rowsIn(Space.Pages).get(name) : changed.value;
+  };
+  // They count as the replica's next record. Without a replica, any value that the cluster has may be newer.
+  const { lastEpoch = 0, lastLsn = 0, sharedLsn = 0 } = replica ?? {};
+  const place = { version: lastLsn + 1, lastEpoch, sharedLsn: Math.min(sharedLsn, lastLsn) };
+  return {
+    writes: [...rows.values()].filter(isKey).map((row) => ({
+      ...keyOf(row),
+      ...contentOf(row, page),
+      ...place,
+    })),
+    inDoubt: passed.filter(({ row, wasRefused }) => wasRefused && isKey(row)).map(({ row }) => keyOf(row)),
+    hasFunctions: rows.values().some(({ name }) => name[0] === Space.System),
+  };
+}
+
+function isKey({ name }: ForeignRow): boolean {
+  return name[0]! < DATABASES;
+}
+
+function keyOf({ name }: ForeignRow): OldKey {
+  return { db: name[0]!, key: name.subarray(1) };
+}
+
+function contentOf(
+  row: ForeignRow,
+  page: Stored["page"],
+): Pick<OldWrite, "value" | "collection" | "expiresMs"> {
+  const { value, expiresAtMs } = row;
+  const type = known(STORED_TYPE_NAMES[row.type], "the type of a row");
+  const expiresMs = expiresAtMs === 0 ? undefined : Math.ceil(expiresAtMs);
+  if (value === undefined || type === "string") return { value, collection: undefined, expiresMs };
+  return { value: undefined, collection: { type, root: value, page }, expiresMs };
+}

@@ -1,0 +1,36 @@
+/** Quarantines the write-backs that a grantor has refused because it has lost data. Clients were told that they are done. */
+
+import { isKeySpace } from "../../keyspace/rows.ts";
+import { readBinary } from "../../platform/bytes.ts";
+import { messageOf } from "../../platform/errors.ts";
+import type { RefusedWrites } from "../../storage/rescue.ts";
+import type { SlotParts } from "../slot.ts";
+import type { Outbox } from "../../../proto/gen/kv/v1/txn.ts";
+
+const NAMED_KEYS_MAX = 20;
+
+/** Logs what has become of the writes, with these of their keys. Never rejects. */
+export async function quarantineRefused(
+  { engine, log, owner }: SlotParts,
+  writes: RefusedWrites,
+  keys: readonly string[],
+): Promise<void> {
+  const what = "a slot has lost data, so writes of transactions to its keys";
+  const fields = { slot: writes.grantor, holder: owner.slot, keys: JSON.stringify(keys) };
+  try {
+    await engine.rescue.quarantineRefused(writes);
+    log("error", `${what} were quarantined in aside/`, fields);
+  } catch (error) {
+    log("error", `${what} are dropped: they cannot be quarantined`, { ...fields, error: messageOf(error) });
+  }
+}
+
+/** As many of the records' keys as a log line can name. */
+export function someKeysOf(records: Iterable<Outbox>): string[] {
+  const keys = new Set<string>();
+  for (const { name } of Iterator.from(records).flatMap(({ rows }) => rows)) {
+    if (isKeySpace(name[0]!)) keys.add(readBinary(name, 1));
+    if (keys.size === NAMED_KEYS_MAX) break;
+  }
+  return [...keys];
+}
