@@ -67,6 +67,12 @@ export class Jobs implements AsyncDisposable {
     return this.#jobsWhere((number, [data]) => data !== JSON.stringify({ number }));
   }
 
+  async delete(keys: readonly string[]): Promise<void> {
+    using redis = new Connection(this.proxy);
+    await redis.send("AUTH", this.peers.password);
+    await redis.send("DEL", ...keys);
+  }
+
   /** Waits until the cluster has the result of every acknowledged job. */
   async completed(): Promise<void> {
     await eventually("every acknowledged job is completed", async () => {

@@ -146,10 +146,26 @@ export class Stage {
     for (const server of servers.filter(({ reply }) => reply !== undefined && reply.aside.length > 0)) {
       const { aside } = this.machines.find(({ peer }) => peer === this.peers.machineOf(server))!;
       if (!existsSync(aside)) continue;
-      outputs.push(await this.#operator.run("admin", "bring-back", aside, "--absent"));
+      outputs.push(await this.#bringBackFrom(aside));
       Deno.removeSync(aside, { recursive: true });
     }
     return outputs;
+  }
+
+  /**
+   * A worker that finds a job's ID in its queue, but not the job's hash, writes a hash without the job's data. The
+   * command then leaves that key as it is, and advises to delete it.
+   */
+  async #bringBackFrom(aside: string): Promise<string> {
+    const bringBack = () => this.#operator.run("admin", "bring-back", aside, "--absent");
+    const output = await bringBack();
+    const rewritten = (await this.jobs.missing()).filter((key) => output.includes(`as it is: ${key}\n`));
+    if (rewritten.length === 0) return output;
+    this.journal.say(
+      `  the operator deletes ${rewritten.length} jobs that a worker has written without their data`,
+    );
+    await this.jobs.delete(rewritten);
+    return output + await bringBack();
   }
 
   async #until(what: string, holds: (status: Status) => boolean | Promise<boolean>): Promise<void> {
