@@ -3,7 +3,7 @@
 import type { Registered } from "../cluster/registry.ts";
 import { type Inspection, type Inspections, type Loss, newestById } from "./view.ts";
 import { isAbsence } from "../platform/errors.ts";
-import { AdaptiveTimeout, type OwnTime } from "../platform/own_time.ts";
+import { AdaptiveTimeout, type OwnTime, timeoutAfter } from "../platform/own_time.ts";
 import type { Address, Cancel, World } from "../platform/ports.ts";
 import type { RingMark } from "../ring/document.ts";
 import { keyOf, membersOf, type NodeRef, type Ring } from "../ring/ring.ts";
@@ -265,7 +265,11 @@ export class NodeWatch {
         ...ring,
       };
       if (!seen.metAlive) this.#arrived();
-      seen.replied(answer, startMs, this.#time.nowMs());
+      const nowMs = this.#time.nowMs();
+      seen.replied(answer, startMs, nowMs);
+      for (const other of this.#watched.values()) {
+        if (other !== seen) other.anotherReplied(nowMs - startMs);
+      }
       return answer;
     } catch (error) {
       seen.failed(startMs, isAbsence(error));
@@ -322,6 +326,8 @@ export class Watched {
   /** The start of the latest inspection that got a reply, or found it gone. Earlier ones no longer count. */
   #settledMs = -Infinity;
   #repliedMs = -Infinity;
+  /** The slowest reply of another process since this one's last reply. */
+  #othersSlowestMs = 0;
 
   constructor(readonly ref: NodeRef) {}
 
@@ -334,7 +340,13 @@ export class Watched {
     this.patience.answered(nowMs - sinceMs, nowMs);
     this.#settledMs = startMs;
     this.#repliedMs = nowMs;
+    this.#othersSlowestMs = 0;
     Object.assign(this, { answer, metAlive: true, failingSinceMs: undefined, gone: false });
+  }
+
+  /** A sudden load slows all processes, and the busiest one is the last to show that by a reply of its own. */
+  anotherReplied(tookMs: number): void {
+    if (this.loss === undefined) this.#othersSlowestMs = Math.max(this.#othersSlowestMs, tookMs);
   }
 
   /** The inspection that began at `startMs` has failed, or is overdue. */
@@ -353,7 +365,7 @@ export class Watched {
     if (this.answer !== undefined && nowMs - this.successorSinceMs < SUCCESSOR_GRACE_MS) return undefined;
     const suspected = this.suspectedMs !== undefined && nowMs - this.suspectedMs <= SUSPICION_MS;
     const allowedMs = suspected && !leavesOneReplica()
-      ? this.patience.ms(SILENCE_MS, nowMs)
+      ? Math.max(this.patience.ms(SILENCE_MS, nowMs), timeoutAfter(this.#othersSlowestMs))
       : this.patience.extendedMs(SILENCE_MS, nowMs);
     return nowMs - this.failingSinceMs >= allowedMs ? "dead" : undefined;
   }

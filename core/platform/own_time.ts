@@ -78,6 +78,11 @@ const EXTENDED_MS_MIN = 3000;
 /** Load raises no timeout above this. */
 export const EXTENDED_MS_MAX = 2 * UNDER_LOAD_MS_MAX;
 
+/** How long a peer may be silent after one reply that took so long. */
+export function timeoutAfter(tookMs: number): number {
+  return Math.min(TIMES * tookMs, AFTER_PAUSE_MS_MAX);
+}
+
 /**
  * An adaptive timeout for one peer. A peer that replies slowly is busy, not dead: it may be silent for a multiple of
  * its slowest recent reply, or for the sum of its recent delays.

@@ -480,6 +480,29 @@ Deno.test("failure detector: a silent node is busy for three seconds and then lo
   assertEquals([...watch.lost()], []);
 });
 
+Deno.test("failure detector: a suspected node gets more time only while another one has become slow too", async () => {
+  for (const isShared of [true, false]) {
+    const { world, watch, nodes, lost } = await watching();
+    const suspectAfter = async (ms: number) => {
+      await world.runMs(ms);
+      void watch.suspect(NODES[0]!.ref);
+      await world.runMs(500);
+    };
+    if (isShared) nodes[0]!.pause();
+    nodes[1]!.pause();
+    await world.runMs(700);
+    nodes[1]!.resume();
+    if (!isShared) {
+      await world.runMs(1000);
+      nodes[0]!.pause();
+    }
+    await suspectAfter(300);
+    assertEquals([...lost], isShared ? [] : ["d1"]);
+    await suspectAfter(600);
+    assertEquals([...lost], ["d1"]);
+  }
+});
+
 Deno.test("failure detector: a broken connection does not make a busy node lost while it accepts new ones", async () => {
   const { world, watch, nodes, master, lost } = await watching();
   nodes[0]!.pause();
