@@ -45,7 +45,7 @@ const FAILURES_LISTED_MAX = 100;
 export async function bringBack(context: Context): Promise<number> {
   const { io, args: [path], flags, connect } = context;
   const quarantine = readQuarantine(path!);
-  const { writes, damaged } = quarantine;
+  const { writes, damaged, inDoubt } = quarantine;
   const client = await connect();
   const limits = await clusterLimits(client);
   const plans = await forEachKey(writes, (write) => planOf(client, limits, write, flags.boolean("absent")));
@@ -55,7 +55,7 @@ export async function bringBack(context: Context): Promise<number> {
   const explanation = [
     `${countOf(planned.length, "key")} of ${writes.length} in aside/ will be written again.`,
     `${countOf(kept("newer").length, "key")} stay as they are: a client may have written them since. ` +
-    "To get the quarantined value of such a key, rename or delete the key, and repeat this with --absent.",
+    "To get the quarantined value of such a key, rename the key, and repeat this with --absent.",
     `${
       countOf(kept("absent").length, "key")
     } do not exist now, perhaps because a client has deleted them since. ` +
@@ -76,8 +76,9 @@ export async function bringBack(context: Context): Promise<number> {
     broughtBack,
     left: named(left),
     ...damaged.length === 0 ? {} : { damaged: named(damaged) },
+    ...inDoubt.length === 0 ? {} : { check: named(inDoubt) },
   };
-  const text = lines("as it is", left) + lines("damaged", damaged);
+  const text = lines("as it is", left) + lines("damaged", damaged) + lines("check", inDoubt);
   printOutcome(context, document, `${text}${countOf(broughtBack, "key")} brought back\n`);
   return report(io, failed([...plans, ...done]), broughtBack > 0);
 }
@@ -86,7 +87,9 @@ function ifAny(count: number, what: string): string[] {
   return count === 0 ? [] : [`${countOf(count, "key")} ${what}`];
 }
 
-function notBroughtBack({ unreadable, damaged, inDoubt, hasFunctions }: Quarantine): string[] {
+function notBroughtBack(
+  { unreadable, damaged, inDoubt, hasCorruptWriteBacks, hasFunctions }: Quarantine,
+): string[] {
   const listed = (keys: readonly OldKey[], label: string, why: string) => [
     ...ifAny(keys.length, why),
     ...keys.slice(0, FAILURES_LISTED_MAX).map(({ db, key }) => `  ${label}: ${keyName(key, db)}`),
@@ -105,8 +108,11 @@ function notBroughtBack({ unreadable, damaged, inDoubt, hasFunctions }: Quaranti
     ...listed(
       inDoubt,
       "check",
-      "may lack a write of a transaction: these files lack some of its pages, or do not show that it is the newest.",
+      "may lack a write of a transaction, even after this command.",
     ),
+    ...hasCorruptWriteBacks
+      ? ["Some writes of transactions were corrupt when the files were written. Their keys are unknown."]
+      : [],
     ...hasFunctions
       ? ["Function libraries are not brought back: load them again if FUNCTION LIST lacks any."]
       : [],

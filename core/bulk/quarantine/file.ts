@@ -36,6 +36,8 @@ export class QuarantineFile {
   /** A collection has the pages of this file: those of another one are of another moment. */
   readonly writes = new Map<RowName, OldWrite>();
   readonly unreadable = new Map<RowName, OldKey>();
+  /** The internal spaces that have an unreadable row. */
+  readonly corruptSpaces = new Set<number>();
   /** The rows outside the databases, by space and key. */
   readonly #spaces = new Map<number, Map<string, Uint8Array>>();
 
@@ -67,7 +69,10 @@ export class QuarantineFile {
     const isThere = fields["deleted"] !== true && fields["unreadable"] !== true;
     const isCollection = isThere && "type" in fields && space < DATABASES;
     const value = isThere && !isCollection ? bytesField(fields, "value") : undefined;
-    if (space >= DATABASES) return this.#takeInternal(space, readBinary(key), value);
+    if (space >= DATABASES) {
+      if (fields["unreadable"] === true) this.corruptSpaces.add(space);
+      return this.#takeInternal(space, readBinary(key), value);
+    }
     const name = rowName(space, readBinary(key));
     if (fields["unreadable"] === true) return void this.unreadable.set(name, { db: space, key });
     const collection = isCollection ? collectionOf(fields, this.#page) : undefined;

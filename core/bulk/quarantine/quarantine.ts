@@ -13,8 +13,10 @@ export interface Quarantine {
   readonly unreadable: readonly OldKey[];
   /** The collections whose last write lacks pages. */
   readonly damaged: readonly OldKey[];
-  /** The keys with a write-back that is not in `writes`: it lacks pages, or may be older than another write. */
+  /** The keys that may lack a write of a transaction, even if they are in `writes`. */
   readonly inDoubt: readonly OldKey[];
+  /** Writes of transactions were unreadable, so not even their keys are known. */
+  readonly hasCorruptWriteBacks: boolean;
   readonly hasFunctions: boolean;
 }
 
@@ -30,7 +32,8 @@ export function quarantineOf(files: readonly QuarantineFile[]): Quarantine {
     const name = nameOf(write);
     const isNewest = write.version > (writes.get(name)?.version ?? 0);
     if (isNewest && hasAllPages(write)) writes.set(name, write);
-    else inDoubt.set(name, write);
+    // An earlier write-back may be in none of the files, and a page that lacks it can still fit.
+    if (!isNewest || hasPages(write)) inDoubt.set(name, write);
   }
 
   const { whole = [], damaged = [] } = Object.groupBy(
@@ -43,6 +46,9 @@ export function quarantineOf(files: readonly QuarantineFile[]): Quarantine {
     damaged,
     unreadable: [...unreadable].flatMap(([name, key]) => writes.has(name) ? [] : [key]),
     inDoubt: [...inDoubt.values()],
+    hasCorruptWriteBacks: files.some(({ corruptSpaces }) =>
+      corruptSpaces.has(Space.Outbox) || corruptSpaces.has(Space.Staged)
+    ),
     hasFunctions: files.some((file) => file.rowsIn(Space.System).size > 0) ||
       writeBacks.some(({ hasFunctions }) => hasFunctions),
   };
@@ -50,6 +56,10 @@ export function quarantineOf(files: readonly QuarantineFile[]): Quarantine {
 
 function nameOf({ db, key }: OldKey): RowName {
   return rowName(db, readBinary(key));
+}
+
+function hasPages({ collection }: OldWrite): boolean {
+  return collection !== undefined && !finished(isWhole({ ...collection, page: () => undefined }));
 }
 
 function hasAllPages({ collection }: OldWrite): boolean {

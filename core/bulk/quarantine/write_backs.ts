@@ -15,7 +15,7 @@ import { type ForeignRow, Grant, type Mark, Outbox } from "../../../proto/gen/kv
 /** What one holder had for one grantor. */
 export interface WriteBack {
   readonly writes: readonly OldWrite[];
-  /** The keys of refused writes, if the grantor's replica is beyond them. It may be of a history that never had them. */
+  /** The keys of changes that the grantor's replica has passed, perhaps in a history that never had them. */
   readonly inDoubt: readonly OldKey[];
   readonly hasFunctions: boolean;
 }
@@ -37,8 +37,10 @@ export function writeBacksIn(files: readonly QuarantineFile[]): WriteBack[] {
   const byPair = Map.groupBy(all, ({ holder, row }) => `${holder} ${row.slot}`);
   return Array.from(byPair.values(), (changes) => {
     const { holder, row } = changes[0]!;
+    const replica = newestBySlot.get(row.slot);
     // Only the holder's grant tells which of its changes a replica has.
-    return apply(changes, holder === undefined ? undefined : newestBySlot.get(row.slot));
+    const isGrantKnown = holder !== undefined && !replica?.corruptSpaces.has(Space.Grants);
+    return apply(changes, isGrantKnown ? replica : undefined);
   });
 }
 
@@ -69,6 +71,7 @@ function apply(changes: readonly Change[], replica: QuarantineFile | undefined):
     changes,
     ({ position }) => compareMarks(position, through) > 0 ? "fresh" : "passed",
   );
+  const mayBeMissing = ({ position, wasRefused }: Change) => wasRefused || position?.epoch !== through?.epoch;
   const rows = new Map(fresh.map(({ row }) => [readBinary(row.name), row]));
   const page = (name: string) => {
     const changed = rows.get(rowName(Space.Pages, name));
@@ -83,7 +86,7 @@ function apply(changes: readonly Change[], replica: QuarantineFile | undefined):
       ...contentOf(row, page),
       ...place,
     })),
-    inDoubt: passed.filter(({ row, wasRefused }) => wasRefused && isKey(row)).map(({ row }) => keyOf(row)),
+    inDoubt: passed.filter(mayBeMissing).map(({ row }) => row).filter(isKey).map(keyOf),
     hasFunctions: rows.values().some(({ name }) => name[0] === Space.System),
   };
 }

@@ -1,4 +1,4 @@
-/** Quarantines the write-backs that a grantor has refused because it has lost data. Clients were told that they are done. */
+/** Quarantines the write-backs that a grantor has refused because it has lost data. They may have been acknowledged. */
 
 import { isKeySpace } from "../../keyspace/rows.ts";
 import { readBinary } from "../../platform/bytes.ts";

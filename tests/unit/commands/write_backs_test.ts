@@ -151,9 +151,29 @@ Deno.test("bring-back: without the replica of a key's slot, no value is replaced
   const target = new MemoryCluster();
   target.redis(DB, "SET", present, "here");
 
-  const { redis, out, err } = await bringBack([holder], target);
+  const { redis, out } = await bringBack([holder], target);
   assertEquals(redis("MGET", ...KEYS), KEYS.map((key) => key === present ? "here" : "new"));
   assertStringIncludes(out, `as it is: ${present} `);
   assertEquals(redis("EXISTS", set), 0);
-  assert(err.split("\n").some((line) => line.includes("check: ") && line.includes(set)), err);
+  assertStringIncludes(out, `check: ${set} `);
+});
+
+Deno.test("bring-back: corrupt grants and outboxes are reported, and no older value wins", async () => {
+  const { stage, call, quarantine } = await scene();
+  using _ = loseWriteBacks((slot) => slot < 2);
+  const reached = KEYS.filter((key) => stage.cluster.slotOf(key) >= 2);
+  await call(forAll("SET", "first"));
+  await stage.pass(3000);
+  for (const key of reached) await call(`SET ${key} second`);
+  const files = [...await quarantine()];
+  const withCorrupt = (space: number) =>
+    files.map(([name, content]) => {
+      const text = new TextDecoder().decode(content).replaceAll(`{"space":${space},`, '$&"unreadable":true,');
+      return [name, new TextEncoder().encode(text)] as const;
+    });
+
+  const { redis, out } = await bringBack(withCorrupt(Space.Grants));
+  assertEquals(redis("MGET", ...reached), reached.map(() => "second"));
+  assertStringIncludes(out, "check: key");
+  assertStringIncludes((await bringBack(withCorrupt(Space.Outbox))).err, "transactions were corrupt");
 });

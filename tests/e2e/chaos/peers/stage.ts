@@ -154,7 +154,7 @@ export class Stage {
 
   /**
    * A worker that finds a job's ID in its queue, but not the job's hash, writes a hash without the job's data. The
-   * command then leaves that key as it is, and advises to delete it.
+   * command then leaves that key as it is, and brings it back once it is absent.
    */
   async #bringBackFrom(aside: string): Promise<string> {
     const bringBack = () => this.#operator.run("admin", "bring-back", aside, "--absent");
