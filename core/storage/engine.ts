@@ -87,8 +87,8 @@ export class Engine {
   readonly #replacing: ReplacingParts;
   /** Numbers the snapshots. */
   #snapshots = 0;
-  /** Of the records since a commit last had compaction look for garbage. */
-  #appliedBytes = 0;
+  /** The bytes that records have applied or freed since a commit last had compaction look for garbage. */
+  #changedBytes = 0;
   readonly #sorter: Sorter;
   /** Takes the index out of the memory guard's account. */
   readonly #removeIndex: Cancel | undefined;
@@ -342,18 +342,20 @@ export class Engine {
     assert(state.busy === undefined, "a replica is not committed to while it is being replaced");
     const taken = state.take(lsn);
     const hadGarbage = state.rowsIn(Space.Garbage) > 0;
+    const bytesBefore = state.bytes;
     try {
       for (const record of taken) this.recovered.entries.apply(state, record);
     } catch (error) {
       this.#groups.fail(error);
     }
     this.#groups.committed(state);
-    for (const { byteLength } of taken) this.#appliedBytes += byteLength;
-    // The next checkpoint may be far off: deleting pages logs little, and a long tail is applied after its checkpoint.
+    for (const { byteLength } of taken) this.#changedBytes += byteLength;
+    this.#changedBytes += Math.max(0, bytesBefore - state.bytes);
+    // The next checkpoint may be far off: deletes log little, and a long tail is applied after its checkpoint.
     if (
-      hadGarbage && state.rowsIn(Space.Garbage) === 0 || this.#appliedBytes >= this.limits.checkpointBytes
+      hadGarbage && state.rowsIn(Space.Garbage) === 0 || this.#changedBytes >= this.limits.checkpointBytes
     ) {
-      this.#appliedBytes = 0;
+      this.#changedBytes = 0;
       queueMicrotask(() => this.#compaction.consider());
     }
     return taken;
