@@ -166,6 +166,11 @@ export class Transactions {
     );
   }
 
+  /** For checkers: see `Pace.isOverloaded`. */
+  get isOverloaded(): boolean {
+    return this.#node.pace.isOverloaded;
+  }
+
   /** An owner has begun to serve. It must deliver its outbox, and check its grants, even if no unit comes. */
   began(owner: SlotOwner): void {
     const { engine, clock } = this.parts;

@@ -44,6 +44,8 @@ const RECOVERY_MS_MAX = 120_000;
 const PROBATION_MS_MAX = 240_000;
 /** After the last transaction, all keys are back at their own slots within this time. */
 const DELEGATED_MS_MAX = 15_000;
+/** An overloaded node keeps idle groups for this much longer. */
+const OVERLOADED_EXTRA_MS = 20_000;
 /** Likewise, the pages of deleted collections and orphaned replicas are gone, and the disks are within their bound. */
 const RECLAIMED_MS_MAX = 30_000;
 
@@ -153,7 +155,7 @@ class Run {
   /** Invariants 17 and 19 to 21. The first comes before the last reads, which would recall forgotten keys. Any slot may hold a key of any other. */
   async #finishTransactions(): Promise<void> {
     const { cluster } = this;
-    const { transactions, calls, clients, nodes, delegations } = cluster;
+    const { transactions, calls, clients } = cluster;
     if (transactions === undefined || !cluster.slots.every((slot) => mustBeWritable(cluster, slot))) return;
     const programs = clients.map(({ program }) => program);
     if (!await this.#until(() => !calls.isWaiting(programs), RECOVERY_MS_MAX)) {
@@ -162,8 +164,7 @@ class Run {
     if (!await this.#until(() => !cluster.isFrontEndWriting, 4 * RECOVERY_MS_MAX)) {
       return this.#late("a front end still wrote");
     }
-    const leftovers = () => delegations.leftovers(nodes.flatMap(({ program }) => program ?? []));
-    if (!await this.#untilNone(leftovers, DELEGATED_MS_MAX)) return;
+    if (!await this.#untilKeysAreHome()) return;
     const caches = programs.map((program) => program && transactions.caching.untilFresh(program));
     await this.#complete(Promise.all(caches), "a client still cached a stale value");
     await this.#complete(transactions.finish(programs[0]!), "transactions still failed");
@@ -173,9 +174,20 @@ class Run {
     }
     if (collections === undefined || cluster.mayHaveLost) return;
     await this.#complete(collections.finish(programs), "commands on collections still failed");
-    if (!await this.#untilNone(leftovers, DELEGATED_MS_MAX)) return;
+    if (!await this.#untilKeysAreHome()) return;
     if (!await this.#untilNone(() => unreclaimed(cluster), RECLAIMED_MS_MAX)) return;
     for (const fault of treeFaults(cluster)) cluster.violated(fault);
+  }
+
+  #untilKeysAreHome(): Promise<boolean> {
+    const { nodes, delegations } = this.cluster;
+    const programs = () => nodes.flatMap(({ program }) => program ?? []);
+    let wasOverloaded = false;
+    const extraMs = () => {
+      wasOverloaded ||= nodes.some(({ ready, program }) => ready && program!.transactions.isOverloaded);
+      return wasOverloaded ? OVERLOADED_EXTRA_MS : 0;
+    };
+    return this.#untilNone(() => delegations.leftovers(programs()), DELEGATED_MS_MAX, extraMs);
   }
 
   async #complete(work: Promise<unknown>, otherwise: string): Promise<void> {
@@ -185,12 +197,12 @@ class Run {
   }
 
   /** Returns false after a violation. */
-  async #untilNone(leftovers: () => string[], withinMs: number): Promise<boolean> {
+  async #untilNone(leftovers: () => string[], withinMs: number, extraMs = () => 0): Promise<boolean> {
     const { cluster } = this;
     const untilMs = cluster.scheduler.nowMs + withinMs;
     for (let left = leftovers(); left.length > 0 && cluster.violations.length === 0; left = leftovers()) {
-      if (cluster.scheduler.nowMs <= untilMs) await this.#until(() => false, 250);
-      else cluster.violated(`${withinMs} ms after the last operation, ${left.join("; ")}`);
+      if (cluster.scheduler.nowMs <= untilMs + extraMs()) await this.#until(() => false, 250);
+      else cluster.violated(`${withinMs + extraMs()} ms after the last operation, ${left.join("; ")}`);
     }
     return cluster.violations.length === 0;
   }
