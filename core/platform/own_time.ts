@@ -89,7 +89,8 @@ export function timeoutAfter(tookMs: number): number {
  */
 export class AdaptiveTimeout {
   #fastestMs = Infinity;
-  #slowestMs = 0;
+  /** The timeout that its slowest recent reply calls for. */
+  #afterSlowestMs = 0;
   /** Delays that overlap count once. */
   #delaysMs = 0;
   /** The time of the last reply, from which the two above decay. */
@@ -100,13 +101,13 @@ export class AdaptiveTimeout {
     this.#fastestMs = Math.min(this.#fastestMs, tookMs);
     const delayMs = Math.min(tookMs - this.#fastestMs - JITTER_MS, nowMs - this.#atMs, DELAY_MS_MAX);
     this.#delaysMs = Math.min(weight * this.#delaysMs + Math.max(0, delayMs), UNDER_LOAD_MS_MAX);
-    this.#slowestMs = Math.max(weight * this.#slowestMs, Math.min(tookMs, AFTER_PAUSE_MS_MAX / TIMES));
+    this.#afterSlowestMs = Math.max(weight * this.#afterSlowestMs, timeoutAfter(tookMs));
     this.#atMs = nowMs;
   }
 
   /** The timeout now: at least `leastMs`, which is enough for a fast peer. */
   ms(leastMs: number, nowMs: number): number {
-    return Math.max(leastMs, this.#weight(nowMs) * Math.max(TIMES * this.#slowestMs, this.#delaysMs));
+    return Math.max(leastMs, this.#weight(nowMs) * Math.max(this.#afterSlowestMs, this.#delaysMs));
   }
 
   /** The timeout where the evidence is weak, or a mistake is costly. */
