@@ -419,7 +419,7 @@ export class Holding {
     void quarantineRefused(
       parts,
       { grantor, holder: parts.owner.slot, offsetMs, records },
-      someKeysOf(records),
+      () => someKeysOf(records),
     );
   }
 

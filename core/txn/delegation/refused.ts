@@ -9,15 +9,16 @@ import type { Outbox } from "../../../proto/gen/kv/v1/txn.ts";
 
 const NAMED_KEYS_MAX = 20;
 
-/** Logs what has become of the writes, with these of their keys. Never rejects. */
+/** Logs what has become of the writes, with some of their keys. Never rejects, even if `readKeys` throws. */
 export async function quarantineRefused(
   { engine, log, owner }: SlotParts,
   writes: RefusedWrites,
-  keys: readonly string[],
+  readKeys: () => readonly string[],
 ): Promise<void> {
   const what = "a slot has lost data, so writes of transactions to its keys";
-  const fields = { slot: writes.grantor, holder: owner.slot, keys: JSON.stringify(keys) };
+  const fields = { slot: writes.grantor, holder: owner.slot, keys: "unknown" };
   try {
+    fields.keys = JSON.stringify(readKeys());
     await engine.rescue.quarantineRefused(writes);
     log("error", `${what} were quarantined in aside/`, fields);
   } catch (error) {

@@ -228,7 +228,7 @@ export class StagingHolding {
     if (refused.length === 0) return;
     const { grantor, parts, staged } = this;
     const writes = { grantor, holder: staged.holder, offsetMs, records: staged.readAll(refused) };
-    const saved = quarantineRefused(parts, writes, staged.someKeys(refused));
+    const saved = quarantineRefused(parts, writes, () => staged.someKeys(refused));
     this.isQuarantining = true;
     void saved.then(() => {
       this.isQuarantining = false;

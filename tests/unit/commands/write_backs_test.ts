@@ -7,6 +7,7 @@ import { hasty } from "./fake.ts";
 import { world } from "../router/world.ts";
 import { intercept } from "../txn/spies.ts";
 import { Space } from "../../../core/keyspace/rows.ts";
+import { KvError } from "../../../core/platform/errors.ts";
 import { Grantor } from "../../../core/txn/delegation/grantor.ts";
 import { Staged } from "../../../core/txn/staged/parts.ts";
 
@@ -128,6 +129,22 @@ for (const [kind, config] of Object.entries(KINDS)) {
     for (const key of refused) assertAlmostEquals(redis("PEXPIRETIME", key), expiresMs, 600_000);
   });
 }
+
+Deno.test("refused writes that cannot be read are reported as dropped", async () => {
+  const { stage, call, delivered, files } = await scene(KINDS.large);
+  using _refused = refuseWriteBacks();
+  using _corrupt = intercept(Staged.prototype, "readAll", function* (proceed) {
+    yield* proceed().map(() => {
+      throw new KvError("damaged", "a value is corrupt");
+    });
+  });
+  const errors: string[] = [];
+  stage.cluster.listeners.said = (_, level, text) => void (level === "error" && errors.push(text));
+  await call(forAll("SET", "new"));
+  await delivered();
+  assertEquals(files().size, 0);
+  assert(errors.some((text) => /are dropped.*a value is corrupt/.test(text)), errors.join("\n"));
+});
 
 Deno.test("bring-back: a large transaction that had not committed stays undone", async () => {
   const { stage, send, rows, quarantine } = await scene(KINDS.large);
