@@ -28,6 +28,12 @@ const UNCONFIRMED_MS = 2500;
 const SUSPECTED_MS = { min: 450, max: 3000 };
 /** A node is cut off when most peers have been silent for this long, or for longer if they are busy. */
 const CUT_OFF_MS = 1000;
+/** A process that is paused for this long per tick, on average, is starved of CPU time. */
+const STARVED_MS = 80;
+/** The weight of the latest tick in that average. */
+const SAMPLE_WEIGHT = 0.25;
+/** A starved process pings and probes only this often, which is still enough to keep a broken link confirmed. */
+const STARVED_PERIOD_MS = 2000;
 
 interface PeerWatchParts extends Pick<World, "clock" | "random" | "transport" | "log" | "isAlone"> {
   readonly self: NodeRef;
@@ -44,6 +50,8 @@ class Peer {
   /** The start of the first ping since its last reply; undefined if it owes none. */
   silentSinceMs: number | undefined;
   hasReplied = false;
+  /** The end of the latest lease that it has granted, by the monotonic clock. */
+  leaseUntilMs = 0;
   /** On an overloaded machine, all peers are slow. That must neither close connections nor move slots. */
   readonly timeout = new AdaptiveTimeout();
   /** It has never replied, or a third node has failed to reach it since its last reply. */
@@ -57,6 +65,12 @@ class Peer {
   constructor(readonly member: RingMember) {}
 }
 
+/** What heartbeats show of an in-sync follower. */
+interface Follower {
+  readonly isOverdue: boolean;
+  readonly leaseUntilMs: number;
+}
+
 function isSilent({ silentSinceMs, timeout }: Peer, nowMs: number): boolean {
   const limitMs = timeout.isBusy(nowMs) ? timeout.extendedMs(CUT_OFF_MS, nowMs) : CUT_OFF_MS;
   return silentSinceMs !== undefined && nowMs - silentSinceMs >= limitMs;
@@ -68,6 +82,12 @@ export class PeerWatch {
   #peers = new Map<string, Peer>();
   readonly #stopTicking: Cancel;
   #isCutOff = false;
+  /** The total of this process's pauses at the last tick. */
+  #pausedMs = 0;
+  /** A moving average. */
+  #pausedPerTickMs = 0;
+  /** When the last round of pings and probes began, by the monotonic clock. */
+  #roundMs = -Infinity;
 
   /** @param changed called when {@link isCutOff} has changed */
   constructor(private readonly parts: PeerWatchParts, private readonly changed: () => void) {
@@ -108,18 +128,45 @@ export class PeerWatch {
 
   #tick(): void {
     this.#followRing();
-    const nowMs = this.parts.time.nowMs();
     const followers = this.#followers();
+    for (const [key, { isOverdue, leaseUntilMs }] of followers) {
+      const peer = this.#peers.get(key);
+      if (peer === undefined) continue;
+      // Even a lease that comes too late to be used shows that the link works.
+      if (!isOverdue || leaseUntilMs > peer.leaseUntilMs) this.#heard(peer);
+      peer.leaseUntilMs = Math.max(peer.leaseUntilMs, leaseUntilMs);
+    }
+    this.#notePauses();
+    const sinceRoundMs = this.parts.clock.monotonicMs() - this.#roundMs;
+    if (!this.#isStarved || sinceRoundMs >= STARVED_PERIOD_MS) this.#round(followers);
+    this.#checkCutOff();
+  }
+
+  #notePauses(): void {
+    const { pausedMs } = this.parts.time;
+    // One long pause is no starvation.
+    const sampleMs = Math.min(pausedMs - this.#pausedMs, TICK_MS);
+    this.#pausedMs = pausedMs;
+    this.#pausedPerTickMs += SAMPLE_WEIGHT * (sampleMs - this.#pausedPerTickMs);
+  }
+
+  /** To a starved process all peers seem late. Calling them in every tick would take the CPU time that its leases need. */
+  get #isStarved(): boolean {
+    return this.#pausedPerTickMs >= STARVED_MS;
+  }
+
+  #round(followers: ReadonlyMap<string, Follower>): void {
+    this.#roundMs = this.parts.clock.monotonicMs();
+    const nowMs = this.parts.time.nowMs();
     let next: Peer | undefined;
     for (const [key, peer] of this.#peers) {
-      const isOverdue = followers.get(key);
-      if (isOverdue === false) this.#heard(peer);
-      else if (peer.silentSinceMs !== undefined) this.#investigate(peer, nowMs);
-      else if (isOverdue) void this.#ping(peer);
+      const isOverdue = followers.get(key)?.isOverdue;
+      if (isOverdue === false) continue;
+      if (peer.silentSinceMs !== undefined) this.#investigate(peer, nowMs);
+      else if (isOverdue && !this.#isStarved) void this.#ping(peer);
       else if (next === undefined || peer.pingedMs < next.pingedMs) next = peer;
     }
     if (next !== undefined && nowMs - next.pingedMs >= PING_PERIOD_MS) void this.#ping(next);
-    this.#checkCutOff();
   }
 
   #checkCutOff(): void {
@@ -145,21 +192,19 @@ export class PeerWatch {
     }));
   }
 
-  /** The in-sync followers of this node's slots by `keyOf`, and whether they are late with a reply. */
-  #followers(): Map<string, boolean> {
+  /** The in-sync followers of this node's slots, by `keyOf`. */
+  #followers(): Map<string, Follower> {
     const { clock, ownership } = this.parts;
     const nowMs = clock.monotonicMs();
-    const isOverdue = new Map<NodeRef, boolean>();
+    const followers = new Map<NodeRef, Follower>();
     for (const owner of ownership.owners.values()) {
       for (const { ref, inRing, askedMs = nowMs, downSinceMs, leaseUntilMs } of owner.inSync.followers) {
         if (!inRing) continue;
-        isOverdue.set(
-          ref,
-          downSinceMs !== undefined || leaseUntilMs < nowMs || nowMs - askedMs >= OVERDUE_MS,
-        );
+        const isOverdue = downSinceMs !== undefined || leaseUntilMs < nowMs || nowMs - askedMs >= OVERDUE_MS;
+        followers.set(ref, { isOverdue, leaseUntilMs });
       }
     }
-    return new Map(isOverdue.entries().map(([ref, isLate]) => [keyOf(ref), isLate]));
+    return new Map(followers.entries().map(([ref, follower]) => [keyOf(ref), follower]));
   }
 
   #heard(peer: Peer): void {
@@ -185,7 +230,8 @@ export class PeerWatch {
   }
 
   async #answers(ref: NodeRef, address: string): Promise<boolean> {
-    const reply = await this.parts.transport.call(address, routing.ping, {}, RPC_TIMEOUT_MS)
+    const timeoutMs = this.#isStarved ? STARVED_PERIOD_MS : RPC_TIMEOUT_MS;
+    const reply = await this.parts.transport.call(address, routing.ping, {}, timeoutMs)
       .catch(() => undefined);
     return sameRef(reply?.node, ref);
   }
@@ -203,7 +249,7 @@ export class PeerWatch {
 
   #isSuspect({ member, hasReplied, confirmed, silentSinceMs }: Peer, nowMs: number): boolean {
     const silentMs = nowMs - (silentSinceMs ?? nowMs);
-    if (!hasReplied || confirmed !== undefined) return false;
+    if (!hasReplied || confirmed !== undefined || this.#isStarved) return false;
     if (silentMs < SUSPECTED_MS.min || silentMs > SUSPECTED_MS.max) return false;
     return this.parts.ownership.ring?.slots.some(({ owner }) => sameRef(owner, member.ref)) ?? false;
   }

@@ -38,7 +38,12 @@ export class OwnTime {
   }
 
   nowMs(): number {
-    return this.clock.monotonicMs() - this.#pausedMs - this.#lateMs();
+    return this.clock.monotonicMs() - this.pausedMs;
+  }
+
+  /** The total duration of pauses. */
+  get pausedMs(): number {
+    return this.#pausedMs + this.#lateMs();
   }
 
   /** The longest pause in the last one to two minutes. It may be up to one tick too short. */

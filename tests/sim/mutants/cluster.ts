@@ -503,6 +503,15 @@ export const CLUSTER_MUTANTS: readonly Mutant[] = [
     filter: "in circles",
   },
   {
+    name: "a starved node pings every late peer",
+    file: "core/node/peer_watch.ts",
+    find: "this.#pausedPerTickMs >= STARVED_MS",
+    replace: "this.#pausedPerTickMs >= Infinity",
+    why: "the calls take the CPU time that leases need, and no slot is served",
+    test: "tests/unit/node/starvation_test.ts",
+    filter: "pinging each other",
+  },
+  {
     name: "a new owner takes a slow follower for absent",
     file: "core/replication/link.ts",
     find: "progress.isAbsent = false;",

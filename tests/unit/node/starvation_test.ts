@@ -59,6 +59,35 @@ for (const who of ["nodes", "machines"] as const) {
   }
 }
 
+Deno.test("starvation: nodes do not spend their little CPU time on pinging each other", async () => {
+  const { cluster, observe } = await underWrites();
+  keepBusy(cluster, cluster.nodes, new SeededRandom(1), 400);
+  await observe(5000);
+  const nodes = cluster.nodes.map(({ name }) => name);
+  let calls = 0;
+  cluster.network.onMessage = ({ from, path, reply }) => {
+    if (!reply && nodes.includes(from) && /\/(Ping|Probe|Suspect)$/.test(path)) calls++;
+  };
+  const seconds = 30;
+  assertEquals(await observe(seconds * 1000), { leastInSync: 3, moves: 0 });
+  assert(calls > 0 && calls <= nodes.length * seconds / 2, `${calls} calls`);
+});
+
+Deno.test("starvation: busy nodes still find a broken link, and only that one", async () => {
+  const { cluster, observe } = await underWrites();
+  keepBusy(cluster, cluster.nodes, new SeededRandom(1), 400);
+  await observe(5000);
+  const ends = cluster.nodes.slice(0, 2).map(({ name }) => name);
+  const reporters = new Set<string>();
+  cluster.listeners.said = (machine, _, text) => {
+    if (text.startsWith("a link is broken")) reporters.add(machine);
+  };
+  cluster.network.cut(ends[0]!, ends[1]!);
+  cluster.network.cut(ends[1]!, ends[0]!);
+  await observe(60_000);
+  assertEquals(reporters, new Set(ends));
+});
+
 Deno.test("starvation: one slow node does not lose and regain its slots in circles", async () => {
   const { cluster, observe } = await underWrites();
   keepBusy(cluster, cluster.nodes.slice(0, 1), new SeededRandom(1), 2500);
