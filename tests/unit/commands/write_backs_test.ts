@@ -96,7 +96,9 @@ for (const [kind, config] of Object.entries(KINDS)) {
 
     const { redis } = await bringBack(await quarantine());
     assertEquals(redis("MGET", ...KEYS), KEYS.map((key) => deleted.includes(key) ? null : "new"));
-    for (const key of sets) assertEquals(new Set(redis("SMEMBERS", key)), new Set([...MEMBERS, "new"]));
+    for (const key of sets) {
+      assertEquals(new Set(redis("SMEMBERS", key) as string[]), new Set([...MEMBERS, "new"]));
+    }
   });
 
   Deno.test(`bring-back: a ${kind} transaction does not undo later writes in the slots that it has reached`, async () => {
@@ -126,7 +128,7 @@ for (const [kind, config] of Object.entries(KINDS)) {
     const refused = KEYS.filter((_, i) => lengths[i] === "0");
     assert(refused.length > KEYS.length / 2);
     assertEquals(KEYS.filter((key) => redis("GET", key) === value), refused);
-    for (const key of refused) assertAlmostEquals(redis("PEXPIRETIME", key), expiresMs, 600_000);
+    for (const key of refused) assertAlmostEquals(Number(redis("PEXPIRETIME", key)), expiresMs, 600_000);
   });
 }
 
