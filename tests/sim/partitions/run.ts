@@ -16,6 +16,8 @@ import { type Round, sentinelUser, type Setting, SOCKET_TIMEOUT_MS, USERS } from
 const PAUSE_MS_MAX = 2500;
 /** The same if the master and its successor are cut off together. Nobody deposes the second, so its session has to expire. */
 const SESSION_PAUSE_MS_MAX = 5000;
+/** The same if both ends of a link own slots, and one has just restarted. The link takes 4 s to prove broken. */
+const RESTART_PAUSE_MS_MAX = 5000;
 const THINK_MS = 300;
 const WARM_UP_MS = 2000;
 /** From then on no slot changes its owner, although the partition lasts. */
@@ -189,9 +191,14 @@ function faultOf(kind: Kind, first: Host, second: Host): string {
   return `${addressOf(first)} ${kind === "silent" ? "does not answer" : "is cut off"}`;
 }
 
-function longPauses({ kind, first, second }: Partition, pausesMs: ReadonlyMap<string, number>): string[] {
-  const mayAwaitSession = kind === "minority" && [first, second].includes("master");
-  const limitMs = mayAwaitSession ? SESSION_PAUSE_MS_MAX : PAUSE_MS_MAX;
+function pauseLimitMs({ kind, first, second, msn }: Partition): number {
+  if (kind === "minority" && [first, second].includes("master")) return SESSION_PAUSE_MS_MAX;
+  return kind === "broken link and a restart" && msn > 1 ? RESTART_PAUSE_MS_MAX : PAUSE_MS_MAX;
+}
+
+function longPauses(partition: Partition, pausesMs: ReadonlyMap<string, number>): string[] {
+  const { kind } = partition;
+  const limitMs = pauseLimitMs(partition);
   return [...pausesMs].flatMap(([name, pauseMs]) => {
     // A machine that the application does not reach cannot close its connections.
     const timeoutMs = kind === "silent" && name.includes("Sentinel") ? SOCKET_TIMEOUT_MS : 0;
