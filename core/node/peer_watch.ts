@@ -32,8 +32,10 @@ const CUT_OFF_MS = 1000;
 const STARVED_MS = 80;
 /** The weight of the latest tick in that average. */
 const SAMPLE_WEIGHT = 0.25;
-/** A starved process pings and probes only this often, which is still enough to keep a broken link confirmed. */
+/** A starved process pings and probes only this often. */
 const STARVED_PERIOD_MS = 2000;
+/** A starved process waits this many times as long for replies and confirmations. */
+const STARVED_FACTOR = 3;
 
 interface PeerWatchParts extends Pick<World, "clock" | "random" | "transport" | "log" | "isAlone"> {
   readonly self: NodeRef;
@@ -155,6 +157,10 @@ export class PeerWatch {
     return this.#pausedPerTickMs >= STARVED_MS;
   }
 
+  #stretched(ms: number): number {
+    return this.#isStarved ? STARVED_FACTOR * ms : ms;
+  }
+
   #round(followers: ReadonlyMap<string, Follower>): void {
     this.#roundMs = this.parts.clock.monotonicMs();
     const nowMs = this.parts.time.nowMs();
@@ -230,7 +236,7 @@ export class PeerWatch {
   }
 
   async #answers(ref: NodeRef, address: string): Promise<boolean> {
-    const timeoutMs = this.#isStarved ? STARVED_PERIOD_MS : RPC_TIMEOUT_MS;
+    const timeoutMs = this.#stretched(RPC_TIMEOUT_MS);
     const reply = await this.parts.transport.call(address, routing.ping, {}, timeoutMs)
       .catch(() => undefined);
     return sameRef(reply?.node, ref);
@@ -238,7 +244,7 @@ export class PeerWatch {
 
   /** The peer has been silent for a tick at least. */
   #investigate(peer: Peer, nowMs: number): void {
-    if (nowMs - (peer.confirmed?.lastMs ?? nowMs) >= UNCONFIRMED_MS) {
+    if (nowMs - (peer.confirmed?.lastMs ?? nowMs) >= this.#stretched(UNCONFIRMED_MS)) {
       peer.confirmed = undefined;
       peer.isBroken = false;
     }
@@ -266,8 +272,9 @@ export class PeerWatch {
     const startMs = time.nowMs();
     peer.isProbed = true;
     const request = { node: peer.member.ref };
+    const timeoutMs = this.#stretched(RPC_TIMEOUT_MS);
     const reply = witness &&
-      await transport.call(witness.address, cluster.probe, request, RPC_TIMEOUT_MS).catch(() => undefined);
+      await transport.call(witness.address, cluster.probe, request, timeoutMs).catch(() => undefined);
     peer.isProbed = false;
     if (peer.silentSinceMs !== silentSinceMs) return;
     if (witness !== undefined && reply?.isReached) this.#confirm(peer, witness, startMs);

@@ -73,19 +73,19 @@ Deno.test("starvation: nodes do not spend their little CPU time on pinging each 
   assert(calls > 0 && calls <= nodes.length * seconds / 2, `${calls} calls`);
 });
 
-Deno.test("starvation: busy nodes still find a broken link, and only that one", async () => {
+Deno.test("starvation: busy nodes find a broken link, and do not forget it", async () => {
   const { cluster, observe } = await underWrites();
   keepBusy(cluster, cluster.nodes, new SeededRandom(1), 400);
   await observe(5000);
   const ends = cluster.nodes.slice(0, 2).map(({ name }) => name);
-  const reporters = new Set<string>();
+  const reporters: string[] = [];
   cluster.listeners.said = (machine, _, text) => {
-    if (text.startsWith("a link is broken")) reporters.add(machine);
+    if (text.startsWith("a link is broken")) reporters.push(machine);
   };
   cluster.network.cut(ends[0]!, ends[1]!);
   cluster.network.cut(ends[1]!, ends[0]!);
   await observe(60_000);
-  assertEquals(reporters, new Set(ends));
+  assertEquals(reporters.toSorted(), ends);
 });
 
 Deno.test("starvation: one slow node does not lose and regain its slots in circles", async () => {
