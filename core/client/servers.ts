@@ -170,8 +170,7 @@ export class Servers implements Admin {
   }
 
   async setKeyspaceEvents(classes: string): Promise<Ring> {
-    const master = await this.#activeMaster();
-    return ringFromMessage(await this.#change(master, admin.setKeyspaceEvents, { classes }));
+    return ringFromMessage(await this.#insist(admin.setKeyspaceEvents, { classes }));
   }
 
   async setFollowing(request: SetFollowingRequest): Promise<Ring> {

@@ -13510,8 +13510,7 @@ var Servers = class {
     return ringFromMessage(await this.#change(master, admin.setMaxmemory, request));
   }
   async setKeyspaceEvents(classes) {
-    const master = await this.#activeMaster();
-    return ringFromMessage(await this.#change(master, admin.setKeyspaceEvents, {
+    return ringFromMessage(await this.#insist(admin.setKeyspaceEvents, {
       classes
     }));
   }

@@ -193,6 +193,18 @@ Deno.test("a subscription that waits for a dead owner gets what others publish m
   assertEquals([reply, subscriber.messages], ["OK", [`${channel} 1`]]);
 });
 
+Deno.test("notify-keyspace-events reaches the other front ends although it was set between two masters", async () => {
+  const { client, newRouter, run, stage } = await world();
+  const far = new KeyspaceEvents();
+  newRouter({ keyspaceEvents: far });
+  const master = stage.cluster.masters[0]!;
+  await stage.pass(100);
+  master.kill("process");
+  stage.cluster.scheduler.after(200, () => master.start());
+  assert(await run(new KeyspaceEvents().store("Ex", client)));
+  await stage.until("the other front end has the value", () => far.text === "xE");
+});
+
 Deno.test("notify-keyspace-events reads back as in Redis", async () => {
   const events = new KeyspaceEvents();
   for (
