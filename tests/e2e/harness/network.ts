@@ -84,6 +84,11 @@ export class Host {
     return signalAll(this.namespace, signal);
   }
 
+  /** Destroys this host's TCP connections with their unsent data, which the kernel would send even for a dead process. */
+  dropConnections(): void {
+    run("ss", "--net", this.namespace, "--kill", "--tcp", "--numeric");
+  }
+
   /** Pulls the plug at the switch. */
   cut(): void {
     this.network.configure("link", "set", this.name, "nomaster");

@@ -63,6 +63,7 @@ export class Machine {
     this.#host.signal("SIGSTOP");
     this.#enter("off");
     this.volume?.cutPower();
+    this.#host.dropConnections();
     await this.#killAll();
     this.volume?.restorePower();
   }
