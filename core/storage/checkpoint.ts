@@ -207,7 +207,7 @@ export class Checkpoints {
   }
 
   async #take(): Promise<Capture> {
-    const { writer, slots, files, groups } = this.parts;
+    const { writer, slots, files } = this.parts;
     if (writer.segmentBytes > 0) await writer.roll();
     const { segment, position } = writer;
     this.#carry();
@@ -222,7 +222,6 @@ export class Checkpoints {
       files: used.map(({ index, generation, size }) => ({ index, generation, size })),
       slots: slots.filter(({ blank }) => !blank).map(manifestSlot),
     };
-    groups.checkpointed();
     return { manifest, files: used, replaced: [...this.#replaced] };
   }
 

@@ -348,7 +348,7 @@ export class Engine {
     } catch (error) {
       this.#groups.fail(error);
     }
-    this.#groups.committed(state);
+    if (taken.length > 0) this.#groups.committed(state);
     for (const { byteLength } of taken) this.#changedBytes += byteLength;
     this.#changedBytes += Math.max(0, bytesBefore - state.bytes);
     // The next checkpoint may be far off: deletes log little, and a long tail is applied after its checkpoint.
@@ -601,6 +601,7 @@ export class Engine {
       this.options.log("warn", "the final checkpoint failed; the log still holds all writes", { error });
     if (this.#failure === undefined) await this.#checkpoints.make().catch(warn);
     await this.#checkpoints.released;
+    await this.#groups.flush();
     this.#groups.close();
     this.recovered.files.close();
     this.#removeIndex?.();

@@ -35,6 +35,12 @@ const QUIET_MS = 50;
 /** Commit marks are written at least this often. That bounds the uncommitted tails after a restart. */
 const COMMIT_MARKS_EVERY_BYTES = 4 << 20;
 
+/**
+ * A group takes the commit marks along once a commit has waited this long for its mark. After a loss of data elsewhere,
+ * only the mark may show that a record was acknowledged, and must be quarantined rather than truncated.
+ */
+const COMMIT_MARKS_AFTER_MS = 50;
+
 export interface GroupLimits {
   /** Groups up to this size get a blocking sync, which has far lower latency than the thread pool under light load. */
   readonly syncNowBytesMax: number;
@@ -68,6 +74,8 @@ export class GroupCommit {
   #bytesSinceMarks = 0;
   /** Slots whose committedLsn has risen since the last commit marks. */
   readonly #unmarked = new Map<number, SlotLog>();
+  /** Infinity if and only if `#unmarked` is empty. */
+  #marksDueMs = Infinity;
   /** Work that needs a quiescent log: no group in progress, and all records synced. */
   readonly #quiescentWork: {
     readonly run: () => Promise<void>;
@@ -111,13 +119,10 @@ export class GroupCommit {
 
   /** Notes that the slot's committedLsn has risen, so that the next commit marks include it. */
   committed(slot: SlotLog): void {
+    if (this.#unmarked.size === 0) this.#marksDueMs = this.clock.monotonicMs() + COMMIT_MARKS_AFTER_MS;
     this.#unmarked.set(slot.slot, slot);
-  }
-
-  /** Notes that a checkpoint has recorded the committedLsn of every slot. */
-  checkpointed(): void {
-    this.#unmarked.clear();
-    this.#bytesSinceMarks = 0;
+    // A follower may hear of a commit long after its last group.
+    this.#awaitQuiet();
   }
 
   /** Runs `work` between two groups. If it throws, the log fails, unless the disk only refused (full or busy). */
@@ -195,7 +200,7 @@ export class GroupCommit {
       this.#durable(group);
     }
     this.#running = false;
-    if (!this.#failed && !this.#closed) this.#awaitQuiet();
+    this.#awaitQuiet();
   }
 
   /** If the disk has no space for a new segment, the log stays in the current one. */
@@ -211,7 +216,7 @@ export class GroupCommit {
   #write(group: Group): boolean {
     try {
       this.#bytesSinceMarks += group.bytes;
-      const marks = this.#bytesSinceMarks >= COMMIT_MARKS_EVERY_BYTES ? this.#takeMarks() : [];
+      const marks = this.#areMarksDue() ? this.#takeMarks() : [];
       this.writer.write(marks.length > 0 ? [...marks, ...group.records] : group.records);
       this.#groups++;
       for (const record of group.records) this.slots[record.slot]!.written(record);
@@ -256,17 +261,29 @@ export class GroupCommit {
   }
 
   #awaitQuiet(): void {
-    if (this.#quietTimer !== undefined) return;
+    if (this.#quietTimer !== undefined || this.#failed || this.#closed) return;
     const groups = this.#groups;
     this.#quietTimer = this.clock.after(QUIET_MS, () => {
       this.#quietTimer = undefined;
       if (this.#failed || this.#closed) return;
       if (this.#running || this.#groups !== groups) return this.#awaitQuiet();
+      const hasCommits = this.#unmarked.size > 0;
       this.#mark();
+      if (hasCommits) this.#syncMarks();
     });
   }
 
-  /** Writes a mark behind the last group. No caller waits for it, so it is not synced. */
+  /** Nobody waits for this sync, but its failure stops the log like that of any other. */
+  #syncMarks(): void {
+    const sync = () => this.writer.sync().catch((error: unknown) => this.fail(error));
+    this.atRest(sync).catch(() => {});
+  }
+
+  #areMarksDue(): boolean {
+    return this.#bytesSinceMarks >= COMMIT_MARKS_EVERY_BYTES || this.clock.monotonicMs() >= this.#marksDueMs;
+  }
+
+  /** Writes a mark behind the last group, with the pending commit marks. */
   #mark(): void {
     try {
       this.writer.write(this.#takeMarks());
@@ -282,7 +299,9 @@ export class GroupCommit {
       if (slot.busy !== undefined) continue;
       marks.push(encoded(bareRecord(COMMIT_MARK, slot.slot, slot.committedEpoch, slot.committedLsn)));
     }
-    this.checkpointed();
+    this.#unmarked.clear();
+    this.#marksDueMs = Infinity;
+    this.#bytesSinceMarks = 0;
     return marks;
   }
 }

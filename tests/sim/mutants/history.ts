@@ -58,6 +58,29 @@ export const HISTORY_MUTANTS: readonly Mutant[] = [
       "the returning node deposes the owner for good",
     ],
   ]),
+  ...mutantsOf("core/storage/log", { test: "tests/unit/storage/engine_test.ts" }, [
+    [
+      "a busy log writes commit marks only by size",
+      "group_commit.ts",
+      " || this.clock.monotonicMs() >= this.#marksDueMs",
+      "",
+      "minutes of acknowledged writes pass for uncommitted, and are truncated without quarantine",
+    ],
+    [
+      "an idle log does not sync its commit marks",
+      "group_commit.ts",
+      "if (hasCommits) this.#syncMarks();",
+      "",
+      "after a power loss, acknowledged writes pass for uncommitted",
+    ],
+    [
+      "a late commit gets no commit mark",
+      "group_commit.ts",
+      "after its last group.\n    this.#awaitQuiet();",
+      "after its last group.",
+      "the last write of an idle follower passes for uncommitted",
+    ],
+  ]),
   ...mutantsOf("core", { test: SHUTDOWN_TEST }, [
     [
       "a member that minInSync needs is removed like any other",

@@ -57,6 +57,28 @@ Deno.test("rollback: a write is quarantined although its commit had reached no d
   assertMatch(asideOf(three.nodes[0]), /"value":"lost","version":\d+,"committed":false/);
 });
 
+Deno.test("rollback: a busy follower quarantines a write of a term that the owner has too", async () => {
+  const three = await ThreeReplicas.start({ minInSync: 2 });
+  const { stage, nodes: [a, b, c], ring: oldRing } = three;
+  c.kill("process");
+  await stage.put("early", "2");
+  // An old copy of a has the term without c, so the terms of b show nothing amiss.
+  const oldDisk = a.disk!.copy();
+  await stage.put("k", "lost");
+  for (let passedMs = 0; passedMs < 300; passedMs += 10) {
+    await stage.put("other", `${passedMs}`);
+    await stage.pass(10);
+  }
+  await three.rollCoordinatorBack(oldRing);
+  a.disk!.putBack(oldDisk);
+  a.start();
+  c.start();
+  await three.served();
+  assertEquals(await three.valueOf("k"), undefined);
+  await three.reunite();
+  assertStringIncludes(asideOf(b), LOST);
+});
+
 Deno.test("rollback: a node that knows a later epoch than the ring does not take the slot down", async () => {
   let epoch = 0;
   const three = await forked(async (three) => {

@@ -143,6 +143,31 @@ Deno.test("storage: commit marks restore the committed LSN without a checkpoint"
   await again.close();
 });
 
+for (const log of ["busy", "idle"]) {
+  for (const delayMs of [0, 500]) {
+    Deno.test(`storage: a commit ${delayMs} ms after its write survives a power loss (${log} log)`, async () => {
+      const clock = new TestClock();
+      const disk = new SimDisk(clock, seeded(5));
+      const engine = await openOn(disk);
+      const pass = async (ms: number) => {
+        for (let passedMs = 0; passedMs < ms; passedMs += 10) {
+          clock.advance(10);
+          if (log === "busy") put(engine, 2, "other", "value");
+          await settled();
+        }
+      };
+      put(engine, 1, "a", "1");
+      await nextGroup(engine);
+      await pass(delayMs);
+      engine.commit(1, 1);
+      await pass(150);
+      const again = await openOn(disk.crash(() => 0));
+      assertEquals(again.slot(1).committedLsn, 1);
+      await again.close();
+    });
+  }
+}
+
 Deno.test("storage: a truncation is replayed, and removes only uncommitted records", async () => {
   const disk = newDisk();
   const run = new Run(await openOn(disk));

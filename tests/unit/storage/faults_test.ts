@@ -10,6 +10,7 @@ import {
   contentOf,
   DIRECTORY,
   listed,
+  logEnd,
   nextGroup,
   openOn,
   put,
@@ -50,6 +51,19 @@ for (const syncNowBytesMax of [0, 1 << 20]) {
   });
 }
 
+Deno.test("storage: a failed sync of commit marks stops the storage", async () => {
+  const disk = newDisk();
+  const engine = await openOn(disk);
+  await written(engine, () => put(engine, 1, "a", "1"));
+  disk.faults.syncFails = (path) => path.endsWith(".log");
+  for (let look = 0; look < 3; look++) {
+    (disk.clock as TestClock).advance(1000);
+    await settled();
+  }
+  assertThrows(() => put(engine, 1, "a", "2"), KvError, "fdatasync failed");
+  await engine.close();
+});
+
 Deno.test("storage: data that only the page cache holds after a failed sync is made durable before it is reported", async () => {
   const disk = newDisk();
   const engine = await openOn(disk);
@@ -72,10 +86,11 @@ Deno.test("storage: losing a mark that was only in the page cache is not mistake
   const engine = await openOn(disk);
   await written(engine, () => put(engine, 1, "a", "1"));
   for (let turn = 0; turn < 10; turn++) await disk.clock.sleep(0); // lets the end of the group pass
-  const before = logBytes(disk);
-  // The second check finds the log quiescent, so a mark is written but not synced.
+  const segment = disk.paths().findLast((path) => path.endsWith(".log"))!;
+  const before = logEnd(disk, segment);
+  // The second check finds the log quiescent, so a mark is written. The process dies before it is synced.
   for (let look = 0; look < 2; look++) (disk.clock as TestClock).advance(1000);
-  assert(logBytes(disk) > before);
+  assert(logEnd(disk, segment) > before);
   const killed = disk.kill();
   killed.faults.syncFails = (path) => path.includes("checkpoint");
   await assertRejects(() => openOn(killed));
@@ -337,13 +352,6 @@ Deno.test("storage: a directory of another cluster or with other settings is ref
   assertEquals([again.clusterId, again.nodeId], ["a", engine.nodeId]);
   await again.close();
 });
-
-function logBytes(disk: SimDisk): number {
-  return disk.list("node/log").reduce(
-    (sum, name) => sum + disk.open(`node/log/${name}`, "never").sizeBytes(),
-    0,
-  );
-}
 
 /** A disk that the node itself has filled. */
 
