@@ -248,6 +248,7 @@ export class NodeSlots {
         startLsn: owner.startLsn,
         canServe: owner.canServe,
         isrSeq: owner.inSync.isrSeq,
+        alone: owner.alone,
         effectiveIsr: owner.inSync.members,
       },
     };

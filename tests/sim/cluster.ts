@@ -190,8 +190,15 @@ export class Cluster {
 
   /** Whether a replica may have committed writes that its owner lacks, as far as the servers can know. */
   get mayQuarantine(): boolean {
-    return this.mayHaveLost || this.workload.corrupted || this.invariants.mayPart ||
-      (this.rings.ring?.slots ?? []).some(({ alone }) => alone !== undefined);
+    return this.mayHaveLost || this.workload.corrupted || this.invariants.mayPart || this.#hadUncleanElection;
+  }
+
+  /** An owner without followers starts its epoch before the ring records the election. */
+  get #hadUncleanElection(): boolean {
+    const owners = this.nodes.flatMap(({ program }) =>
+      this.slots.flatMap((slot) => program?.replica(slot)?.owner ?? [])
+    );
+    return [...this.rings.ring?.slots ?? [], ...owners].some(({ alone = [] }) => alone.length > 0);
   }
 
   get slots(): number[] {
