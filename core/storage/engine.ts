@@ -601,6 +601,7 @@ export class Engine {
       this.options.log("warn", "the final checkpoint failed; the log still holds all writes", { error });
     if (this.#failure === undefined) await this.#checkpoints.make().catch(warn);
     await this.#checkpoints.released;
+    // A sync of commit marks may have begun meanwhile.
     await this.#groups.flush();
     this.#groups.close();
     this.recovered.files.close();

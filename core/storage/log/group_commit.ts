@@ -29,7 +29,7 @@ import type { SlotLog, Undo } from "./slot_log.ts";
 /** If syncs take longer than this on average, none runs on the event loop. */
 const SYNC_NOW_MS_MAX = 2;
 
-/** After this long without a group, an empty group (a mark) records that the last one was synced. */
+/** After this long without a group, a group without writes (a mark) records that the last one was synced. */
 const QUIET_MS = 50;
 
 /** Commit marks are written at least this often. That bounds the uncommitted tails after a restart. */
@@ -273,7 +273,7 @@ export class GroupCommit {
     });
   }
 
-  /** Nobody waits for this sync, but its failure stops the log like that of any other. */
+  /** The next group waits for this sync. If it fails, the log stops, as after any failed sync. */
   #syncMarks(): void {
     const sync = () => this.writer.sync().catch((error: unknown) => this.fail(error));
     this.atRest(sync).catch(() => {});
