@@ -41,6 +41,9 @@ const COMMIT_MARKS_EVERY_BYTES = 4 << 20;
  */
 const COMMIT_MARKS_AFTER_MS = 50;
 
+/** Commit marks that the disk has refused are retried after this long. Each refusal costs a blocking sync. */
+const COMMIT_MARKS_RETRY_MS = 1000;
+
 export interface GroupLimits {
   /** Groups up to this size get a blocking sync, which has far lower latency than the thread pool under light load. */
   readonly syncNowBytesMax: number;
@@ -216,8 +219,8 @@ export class GroupCommit {
   #write(group: Group): boolean {
     try {
       this.#bytesSinceMarks += group.bytes;
-      const marks = this.#areMarksDue() ? this.#takeMarks() : [];
-      this.writer.write(marks.length > 0 ? [...marks, ...group.records] : group.records);
+      if (this.#areMarksDue()) this.#writeWithMarks(group.records);
+      else this.writer.write(group.records);
       this.#groups++;
       for (const record of group.records) this.slots[record.slot]!.written(record);
       this.listener.written(group.slots);
@@ -260,15 +263,16 @@ export class GroupCommit {
     for (const done of group.waiting) done();
   }
 
-  #awaitQuiet(): void {
+  #awaitQuiet(delayMs: number = QUIET_MS): void {
     if (this.#quietTimer !== undefined || this.#failed || this.#closed) return;
     const groups = this.#groups;
-    this.#quietTimer = this.clock.after(QUIET_MS, () => {
+    this.#quietTimer = this.clock.after(delayMs, () => {
       this.#quietTimer = undefined;
       if (this.#failed || this.#closed) return;
       if (this.#running || this.#groups !== groups) return this.#awaitQuiet();
       const hasCommits = this.#unmarked.size > 0;
       this.#mark();
+      if (this.#unmarked.size > 0) return this.#awaitQuiet(COMMIT_MARKS_RETRY_MS);
       if (hasCommits) this.#syncMarks();
     });
   }
@@ -286,23 +290,29 @@ export class GroupCommit {
   /** Writes a mark behind the last group, with the pending commit marks. */
   #mark(): void {
     try {
-      this.writer.write(this.#takeMarks());
+      this.#writeWithMarks([]);
     } catch (error) {
       if (!isRefusal(error)) this.fail(error);
     }
   }
 
-  #takeMarks(): EncodedRecord[] {
+  /** If this throws, the marks stay pending. The next groups go without them, so a small delete may still fit. */
+  #writeWithMarks(records: readonly EncodedRecord[]): void {
     const marks: EncodedRecord[] = [];
     for (const slot of this.#unmarked.values()) {
       // The replica may have been replaced, which bypasses the log.
       if (slot.busy !== undefined) continue;
       marks.push(encoded(bareRecord(COMMIT_MARK, slot.slot, slot.committedEpoch, slot.committedLsn)));
     }
+    this.#bytesSinceMarks = 0;
+    try {
+      this.writer.write([...marks, ...records]);
+    } catch (error) {
+      if (this.#unmarked.size > 0) this.#marksDueMs = this.clock.monotonicMs() + COMMIT_MARKS_RETRY_MS;
+      throw error;
+    }
     this.#unmarked.clear();
     this.#marksDueMs = Infinity;
-    this.#bytesSinceMarks = 0;
-    return marks;
   }
 }
 

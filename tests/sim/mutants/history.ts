@@ -81,6 +81,15 @@ export const HISTORY_MUTANTS: readonly Mutant[] = [
       "the last write of an idle follower passes for uncommitted",
     ],
   ]),
+  ...mutantsOf("core/storage/log", { test: "tests/unit/storage/faults_test.ts" }, [
+    [
+      "a refused commit mark is not retried",
+      "group_commit.ts",
+      "return this.#awaitQuiet(COMMIT_MARKS_RETRY_MS);",
+      "return;",
+      "after a full disk, acknowledged writes pass for uncommitted",
+    ],
+  ]),
   ...mutantsOf("core", { test: SHUTDOWN_TEST }, [
     [
       "a member that minInSync needs is removed like any other",

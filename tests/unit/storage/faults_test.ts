@@ -64,6 +64,36 @@ Deno.test("storage: a failed sync of commit marks stops the storage", async () =
   await engine.close();
 });
 
+for (const carrier of ["an idle log", "a group"]) {
+  Deno.test(`storage: a commit mark of ${carrier} is retried, slowly, until the disk has space`, async () => {
+    const disk = newDisk();
+    const engine = await openOn(disk);
+    const clock = disk.clock as TestClock;
+    const pass = async (ms: number) => {
+      for (let passedMs = 0; passedMs < ms; passedMs += 50) {
+        clock.advance(50);
+        await settled();
+      }
+    };
+    await written(engine, () => put(engine, 1, "a", "1"));
+    if (carrier === "a group") put(engine, 2, "other", "value");
+    disk.faults.capacityBytes = disk.usedBytes();
+    await pass(200);
+    let syncs = 0;
+    disk.faults.syncFails = (path) => {
+      if (path.endsWith(".log")) syncs++;
+      return false;
+    };
+    await pass(3000);
+    assertEquals(syncs, 3);
+    disk.faults.capacityBytes = Infinity;
+    await pass(1100);
+    const again = await openOn(disk.crash(() => 0));
+    assertEquals([again.slot(1).committedLsn, again.slot(2).lastLsn], [1, 0]);
+    await again.close();
+  });
+}
+
 Deno.test("storage: data that only the page cache holds after a failed sync is made durable before it is reported", async () => {
   const disk = newDisk();
   const engine = await openOn(disk);
