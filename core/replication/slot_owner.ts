@@ -159,7 +159,8 @@ export class SlotOwner implements Owner {
   get neededLsn(): number {
     // A member that lacks the term could take over together with a node that the term leaves out.
     if (this.inSync.ackedLsn() < this.#termLsn && this.inSync.stalled === undefined) return Infinity;
-    return this.#startLsn === 0 ? Infinity : Math.max(this.committedLsn, this.#startLsn);
+    // The follower needs the term too, even before it commits. Otherwise its takeover looks like a forgotten removal.
+    return this.#startLsn === 0 ? Infinity : Math.max(this.committedLsn, this.#startLsn, this.#termLsn);
   }
 
   get isUnconfirmed(): boolean {

@@ -280,7 +280,8 @@ export const CLUSTER_MUTANTS: readonly Mutant[] = [
   {
     name: "a follower enters the in-sync set at the known commit LSN",
     file: "core/replication/slot_owner.ts",
-    find: "return this.#startLsn === 0 ? Infinity : Math.max(this.committedLsn, this.#startLsn);",
+    find:
+      "return this.#startLsn === 0 ? Infinity : Math.max(this.committedLsn, this.#startLsn, this.#termLsn);",
     replace: "return this.committedLsn;",
     why: "the commit LSN may lag behind acknowledged writes",
     test: "tests/unit/replication/ownership_test.ts",

@@ -35,6 +35,14 @@ export const HISTORY_MUTANTS: readonly Mutant[] = [
     why: "a false alarm after an ordinary failover",
     profile: "failover",
   },
+  {
+    name: "a follower joins without the term that leaves it out",
+    file: "core/replication/slot_owner.ts",
+    find: "this.#startLsn, this.#termLsn);",
+    replace: "this.#startLsn);",
+    why: "if it takes over, the other replicas are quarantined although nothing was lost",
+    test: "tests/unit/replication/slot_owner_test.ts",
+  },
   ...mutantsOf("core", { test: ROLLBACK_TEST }, [
     [
       "no term starts when a member leaves",

@@ -7,6 +7,7 @@ import { Uncommitted } from "../../../core/replication/pending.ts";
 import type { Waiter, WriteRequest } from "../../../core/replication/write.ts";
 import { SlotOwner } from "../../../core/replication/slot_owner.ts";
 import { fnv1a32Binary } from "../../../core/ring/keys.ts";
+import { HISTORY_LEVEL } from "../../../core/ring/ring.ts";
 import { RecentRecords } from "../../../core/storage/log/recent.ts";
 import { Outcome } from "../../../core/storage/log/record.ts";
 import { SimDisk } from "../../sim/world/disk.ts";
@@ -55,6 +56,19 @@ Deno.test("slot owner: a retry that changes nothing is logged, and a delayed ear
   const failed = `${Outcome.ConditionFailed} 2`;
   assertEquals(answers, [`${Outcome.Created} 2`, failed, `${Outcome.Deleted} 4`, failed]);
   assertEquals(engine.versionOf(SLOT, "k"), 0);
+  await engine.close();
+});
+
+Deno.test("slot owner: a follower must have the start of the current term to join, even before it commits", async () => {
+  const { engine, owner, self } = await newOwner();
+  const other = { id: "other", incarnation: 1 };
+  const ring = { level: HISTORY_LEVEL };
+  owner.adopt({ owner: self, epoch: 1, isr: [self], isrSeq: 1 }, [], ring);
+  await nextGroup(engine);
+  owner.adopt({ owner: self, epoch: 1, isr: [self, other], isrSeq: 2 }, [other], ring);
+  const { committedLsn } = owner;
+  owner.adopt({ owner: self, epoch: 1, isr: [self], isrSeq: 3 }, [other], ring);
+  assertEquals([owner.committedLsn, owner.neededLsn], [committedLsn, committedLsn + 1]);
   await engine.close();
 });
 
