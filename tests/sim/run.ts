@@ -53,7 +53,7 @@ const RECLAIMED_MS_MAX = 30_000;
 export async function runSeed(seed: number, options: RunOptions = {}): Promise<RunReport> {
   const random = new SeededRandom(seed);
   const plan = withFeatures(drawPlan(random, options.operations ?? drawOperations(random), FAULTS), random);
-  if (plan.transactions?.ways.includes("script") || plan.collections !== undefined) await resetScripting();
+  await resetScripting();
   const cluster = new Cluster(plan, random, options.onTrace);
   // PowerFailed unwinds the stack of a process that is dead by then: its promises and microtasks outlive it.
   const rejected = (event: PromiseRejectionEvent) => {

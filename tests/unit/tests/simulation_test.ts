@@ -23,12 +23,12 @@ import { fieldsOf } from "../storage/world.ts";
 import { play, Stage } from "../../sim/stories/stage.ts";
 
 Deno.test("simulation: the same seed twice is the same run, line by line", async () => {
-  // The last one has collections.
-  for (const seed of [3, 4, 30]) {
+  // Seed 30 has collections. Seed 32223 has scripts only in pipelines.
+  for (const [seed, operations] of [[32223], [3, 300], [4, 300], [30, 300]]) {
     const traces = [[], []] as string[][];
     const reports = [];
     for (const trace of traces) {
-      reports.push(await runSeed(seed, { operations: 300, onTrace: (line) => void trace.push(line) }));
+      reports.push(await runSeed(seed!, { operations, onTrace: (line) => void trace.push(line) }));
     }
     assertEquals(traces[0], traces[1]);
     assertEquals(reports[0], reports[1]);
