@@ -25,13 +25,16 @@ kv_old=--initial-old-space-size=64,--heap-growing-percent=100,--external-memory-
 kv_marking=--no-incremental-marking-task,--concurrent-marking-max-worker-num=1
 # One thread per compiler: more would occupy all cores of a small machine.
 kv_helpers=--concurrent-maglev-max-threads=1,--concurrent-turbofan-max-threads=1
-# A command passes through many short functions. V8's default budget for inlining ends halfway down that path.
-kv_inlining=--max-inlined-bytecode-size=900,--max-inlined-bytecode-size-cumulative=3000
+# V8 optimizes early: by default it is still compiling after thousands of a queue's jobs, and each restart begins anew.
+# Its budget for inlining stays the default. A larger one doubles the time to compile, and a job's code outgrows the CPU's cache.
+kv_tiering=--invocation-count-for-maglev=100,--invocation-count-for-turbofan=400
+# Unrolling would make Lua's interpreter larger, and slower to compile.
+kv_wasm=--no-wasm-loop-unrolling,--no-wasm-loop-peeling
 # When idle, V8 returns memory, and drops most of its optimized code with it. By default it does so within half a minute, and
 # a server with bursts of load would never reach its rate.
 kv_idle=--gc-memory-reducer-start-delay-ms=300000,--memory-reducer-delay-ms=300000
 # These sizes suit a large memory budget. Under a small one, kv starts collections itself: see core/platform/memory.
-kv_runtime=("--v8-flags=$kv_young,$kv_old,$kv_marking,$kv_helpers,$kv_inlining,$kv_idle,--expose-gc")
+kv_runtime=("--v8-flags=$kv_young,$kv_old,$kv_marking,$kv_helpers,$kv_tiering,$kv_wasm,$kv_idle,--expose-gc")
 # systemd takes its notifications as datagrams, which Deno counts as unstable.
 kv_runtime+=(--unstable-net)
 
