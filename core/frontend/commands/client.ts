@@ -7,7 +7,7 @@ import { NO_BYTES } from "../output.ts";
 import { type ClientSession, Encoded, type Server, type SessionCommand } from "../session.ts";
 import type { Args } from "../../keyspace/redis/command.ts";
 import { syntaxError } from "../../keyspace/redis/errors.ts";
-import { parseInteger } from "../../keyspace/redis/numbers.ts";
+import { parseInteger, parseTimeoutMs } from "../../keyspace/redis/numbers.ts";
 import { CommandError, OK, type Reply } from "../../keyspace/redis/reply.ts";
 import { DEFAULT_USER } from "../../platform/password.ts";
 import type { NamedClient } from "../../../proto/gen/kv/v1/redis.ts";
@@ -212,7 +212,7 @@ function reply(session: ClientSession, args: Args): Reply | Encoded {
 /** Returns the duration. */
 function pauseAt(server: Server, [timeout = "", mode = "all"]: Args): number {
   const which = choice(mode, ["write", "all"], "ERR CLIENT PAUSE mode must be WRITE or ALL");
-  const durationMs = timeoutOf(timeout);
+  const durationMs = parseTimeoutMs(timeout);
   server.shared(WritePause).begin();
   if (durationMs > 0) server.pause(which, durationMs);
   return Math.min(durationMs, DELAY_MS_MAX);
@@ -256,13 +256,6 @@ function switchOf(field: "isNoEvict" | "isNoTouch") {
     return OK;
   };
   return { arity: 3, usage: "ON|OFF", run };
-}
-
-/** A timeout in milliseconds. */
-export function timeoutOf(word: string): number {
-  const ms = parseInteger(word, "ERR timeout is not an integer or out of range");
-  if (ms < 0) throw new CommandError("ERR timeout is negative");
-  return ms;
 }
 
 /** What libraries send first on every connection, also to a Sentinel, for which they have no password. */

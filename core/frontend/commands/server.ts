@@ -1,6 +1,5 @@
 /** WAIT, WAITAOF and TIME; the commands that tools probe a server with; and those that kv refuses, each with the way out. */
 
-import { timeoutOf } from "./client.ts";
 import { replicaCount } from "./replicas.ts";
 import { FAILOVER_COMMAND } from "./failover.ts";
 import { REWRITE_COMMAND } from "./rewrite.ts";
@@ -14,7 +13,7 @@ import { Microseconds } from "../../keyspace/microseconds.ts";
 import type { Args } from "../../keyspace/redis/command.ts";
 import { timeReply } from "../../keyspace/redis/connection.ts";
 import { syntaxError } from "../../keyspace/redis/errors.ts";
-import { parseCount, parseInteger, parseIntegerIn } from "../../keyspace/redis/numbers.ts";
+import { parseCount, parseInteger, parseIntegerIn, parseTimeoutMs } from "../../keyspace/redis/numbers.ts";
 import { CommandError, type Reply } from "../../keyspace/redis/reply.ts";
 import { REDIS_VERSION } from "../../keyspace/redis/version.ts";
 
@@ -28,7 +27,7 @@ async function replicasInSync({ account }: ClientSession): Promise<number> {
 /** An acknowledged write is on all in-sync replicas already. So this waits only if there are too few of them. */
 async function awaitReplicas(session: ClientSession, wanted: number, timeout: string): Promise<number> {
   const { clock } = session.world;
-  const untilMs = clock.monotonicMs() + (timeoutOf(timeout) || Infinity);
+  const untilMs = clock.monotonicMs() + (parseTimeoutMs(timeout) || Infinity);
   let count = await replicasInSync(session);
   let unblocked: { error: CommandError | undefined } | undefined;
   if (count >= wanted) return count;

@@ -58,7 +58,9 @@ export class OptionCursor {
 
   /** {@link next}, this many times. */
   take(count: number): Args {
-    return Array.from({ length: count }, () => this.next());
+    if (count > this.left) throw syntaxError();
+    this.#name = undefined;
+    return this.words.slice(this.at, this.at += count);
   }
 
   /** The words that have not been passed. */

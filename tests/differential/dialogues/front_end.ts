@@ -41,6 +41,8 @@ const SERVER = `
   config get databases; config get nothing; config set nothing 1; config resetstat
   command getkeys mset a 1 b 2; command getkeys eval x 1 k v; command getkeys ping; command info nothing
   command list filterby pattern getd*; wait x 0; wait 0 -1
+  wait 0 9223372036854775807; client pause 9223372036854775807; blpop absent 9223372036854775
+  xread block 9223372036854775807 streams absent 0
   waitaof 2 0 0; waitaof 0 -1 0; cluster info; readonly; readwrite; asking`;
 
 /** Of COMMAND INFO: the flags and the tips, in any order. */
@@ -92,7 +94,7 @@ export const FRONT_END: Dialogue = {
       "slowlog get 0; slowlog get -2; slowlog get x; latency graph x; latency histogram x",
     );
     await reports(ask);
-    await ask(bothMatch("lolwut", /Redis ver\. \d/));
+    await ask(bothMatch("lolwut version 1", /Redis ver\. \d/));
     await say(ask, "bgrewriteaof; quit");
   },
 };

@@ -20,7 +20,7 @@ import { INT64_MAX } from "../numbers.ts";
 import { CommandError } from "../reply.ts";
 import { type Id, ID_BYTES, ID_MAX, ID_MIN } from "./ids.ts";
 import { keysIn, type Stream } from "./stream.ts";
-import { damaged, decodeWords, encodeWords, storedId, storedInteger } from "./words.ts";
+import { damaged, decodeWords, encodeWords, storedId, storedInteger, storedNumber } from "./words.ts";
 
 const NUMBER_BYTES = 6;
 /** A number as a part of a key of the index. */
@@ -118,7 +118,7 @@ export class Group {
     return new Group(
       stream,
       name,
-      Number(storedInteger(number)),
+      storedNumber(number),
       storedId(lastId),
       entriesRead,
       order === "t",
@@ -304,7 +304,7 @@ export class Group {
   #deleteTime(id: Id, value: string): void {
     const number = this.isOrderedByTime ? decodeWords(value)[4] : undefined;
     if (number === undefined) return;
-    this.stream.index.delete(this.#timeKey(decodePending(id, value), Number(storedInteger(number))));
+    this.stream.index.delete(this.#timeKey(decodePending(id, value), storedNumber(number)));
   }
 
   #timeKey(pending: Pending, number: number): string {
@@ -355,16 +355,16 @@ function idIn({ key }: Pick<Entry, "key">): Id {
 
 function decodeConsumer(name: string, value: string): TimedConsumer {
   const [number, seenMs, active = seenMs] = decodeWords(value);
-  const activeMs = active === `${NEVER}` ? NEVER : Number(storedInteger(active));
-  return { name, number: Number(storedInteger(number)), seenMs: Number(storedInteger(seenMs)), activeMs };
+  const activeMs = active === `${NEVER}` ? NEVER : storedNumber(active);
+  return { name, number: storedNumber(number), seenMs: storedNumber(seenMs), activeMs };
 }
 
 function decodePending(id: Id, value: string): Pending {
   const [number, name = "", deliveredMs, deliveries] = decodeWords(value);
   return {
     id,
-    consumer: { number: Number(storedInteger(number)), name },
-    deliveredMs: Number(storedInteger(deliveredMs)),
+    consumer: { number: storedNumber(number), name },
+    deliveredMs: storedNumber(deliveredMs),
     deliveries: storedInteger(deliveries),
   };
 }

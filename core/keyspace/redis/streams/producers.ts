@@ -22,7 +22,7 @@ import { xxh128 } from "../xxh3.ts";
 import { prefixOf } from "./group.ts";
 import { type Id, idFrom } from "./ids.ts";
 import type { Stream } from "./stream.ts";
-import { damaged, decodeWords, encodeWords, storedId, storedInteger } from "./words.ts";
+import { damaged, decodeWords, encodeWords, storedId, storedNumber } from "./words.ts";
 
 /** For how long a stream remembers messages, and how many of each producer. */
 export interface Window {
@@ -175,10 +175,6 @@ export class Producers {
     const { index } = this.stream;
     return [index.rankOf(`${PREFIX}o${own}`), index.rankOf(`${PREFIX}o${own}${PREFIX}`)];
   }
-}
-
-function storedNumber(word: string | undefined): number {
-  return Number(storedInteger(word));
 }
 
 /**

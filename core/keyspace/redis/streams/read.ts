@@ -5,10 +5,10 @@ import { unlessPageMissing } from "../../context.ts";
 import { RowType } from "../../rows.ts";
 import type { Steps } from "../../steps.ts";
 import { type Entry, PAGE_BYTES } from "../../tree/page.ts";
-import { readAll } from "../access.ts";
+import { readAllDrafts } from "../access.ts";
 import { type Args, Blocked, type RedisCommand, type Session } from "../command.ts";
 import { syntaxError } from "../errors.ts";
-import { parseInteger } from "../numbers.ts";
+import { parseInteger, parseTimeoutMs } from "../numbers.ts";
 import { CommandError, NULL_ARRAY, type Reply } from "../reply.ts";
 import { Allowance } from "./allowance.ts";
 import { dueInMs, type Group, idleMs, oneMore, type Pending, requireGroup } from "./group.ts";
@@ -32,17 +32,25 @@ const KIND_LENGTH_MAX = 1024;
 interface Request {
   count: number;
   /** Undefined: it does not block. */
-  timeoutMs?: number;
-  reader?: readonly [group: string, consumer: string];
+  timeoutMs: number | undefined;
+  reader: readonly [group: string, consumer: string] | undefined;
   isNoAck: boolean;
   /** Of CLAIM: pending entries that have been idle for so long come before the new ones. */
-  idleMsMin?: number;
+  idleMsMin: number | undefined;
   keys: Args;
   ids: Args;
 }
 
 function parseRequest(args: Args, isForGroup: boolean): Request {
-  const request: Request = { count: Infinity, isNoAck: false, keys: [], ids: [] };
+  const request: Request = {
+    count: Infinity,
+    timeoutMs: undefined,
+    reader: undefined,
+    isNoAck: false,
+    idleMsMin: undefined,
+    keys: [],
+    ids: [],
+  };
   const cursor = new OptionCursor(args, 1);
   while (!cursor.accept("streams", 1)) {
     const option = cursor.nextName();
@@ -58,21 +66,16 @@ function parseRequest(args: Args, isForGroup: boolean): Request {
     else if (option === "claim") request.idleMsMin = parseIdleMs(values[0]!);
     else request.isNoAck = true;
   }
-  const rest = cursor.rest();
-  const streams = rest.length / 2;
+  const streams = cursor.left / 2;
   if (!Number.isInteger(streams)) {
     const [name, others] = isForGroup ? ["xreadgroup", " or '>'"] : ["xread", ", '+', or '$'"];
     throw new CommandError(
       `ERR Unbalanced '${name}' list of streams: for each stream key an ID${others} must be specified.`,
     );
   }
-  return { ...request, keys: rest.slice(0, streams), ids: rest.slice(streams) };
-}
-
-function parseTimeoutMs(text: string): number {
-  const ms = parseInteger(text, "ERR timeout is not an integer or out of range");
-  if (ms < 0) throw new CommandError("ERR timeout is negative");
-  return Math.min(ms, Number.MAX_SAFE_INTEGER);
+  request.keys = cursor.take(streams);
+  request.ids = cursor.rest();
+  return request;
 }
 
 function parseIdleMs(text: string): number {
@@ -85,11 +88,10 @@ function findKeys(args: Args): readonly string[] {
   const cursor = new OptionCursor(args, 1);
   while (!cursor.accept("streams")) {
     const values = OPTIONS.get(cursor.peek());
-    if (values === undefined || !cursor.accept(cursor.peek(), values)) return [];
-    cursor.take(values);
+    if (values === undefined || cursor.left <= values) return [];
+    cursor.take(1 + values);
   }
-  const rest = cursor.rest();
-  return rest.length % 2 === 0 ? rest.slice(0, rest.length / 2) : [];
+  return cursor.left % 2 === 0 ? cursor.take(cursor.left / 2) : [];
 }
 
 /** A key that is named twice is opened once. */
@@ -99,20 +101,26 @@ function opener(session: Session): (key: string) => Stream {
 }
 
 /**
+ * The reply, if any stream has something to say.
+ *
  * @param found by stream; undefined for one that has nothing to say
+ */
+function replyOf(
+  { protocol }: Session,
+  keys: Args,
+  found: readonly (Reply[] | undefined)[],
+): Reply | undefined {
+  const pairs: Reply[][] = [];
+  for (let i = 0; i < found.length; i++) if (found[i] !== undefined) pairs.push([keys[i]!, found[i]!]);
+  if (pairs.length === 0) return undefined;
+  return protocol === 3 ? { type: "map", items: pairs.flat() } : pairs;
+}
+
+/**
  * @param retry the words of further tries, before the options that both commands have
  * @param dueInMs see {@link Blocked}
  */
-function outcome(
-  { protocol }: Session,
-  { keys, ids, count, timeoutMs }: Request,
-  found: readonly (Reply[] | undefined)[],
-  retry: Args,
-  dueInMs?: number,
-): Reply | Blocked {
-  const pairs = found.flatMap((entries, i) => entries === undefined ? [] : [[keys[i]!, entries]]);
-  if (pairs.length > 0) return protocol === 3 ? { type: "map", items: pairs.flat() } : pairs;
-  if (timeoutMs === undefined) return NULL_ARRAY;
+function blocked({ keys, ids, count }: Request, timeoutMs: number, retry: Args, dueInMs?: number): Blocked {
   const most = String(Math.min(count, Number.MAX_SAFE_INTEGER));
   const options = ["count", most, "block", String(timeoutMs), "streams"];
   const words = [...retry, ...options, ...keys, ...ids];
@@ -121,7 +129,7 @@ function outcome(
 
 function* xread(session: Session, args: Args): Steps<Reply | Blocked> {
   const request = parseRequest(args, false);
-  readAll(session, request.keys);
+  readAllDrafts(session, request.keys);
   const reads = request.ids.map((text, i) => {
     const stream = new Stream(session, request.keys[i]!);
     if (text === ">") {
@@ -147,37 +155,47 @@ function* xread(session: Session, args: Args): Steps<Reply | Blocked> {
     });
     found.push(entries?.length === 0 ? undefined : entries);
   }
-  const ids = request.ids.map((text, i) => text === "$" || text === "+" ? formatId(reads[i]!.after) : text);
-  return outcome(session, { ...request, ids }, found, ["xread"]);
+  const reply = replyOf(session, request.keys, found);
+  if (reply !== undefined || request.timeoutMs === undefined) return reply ?? NULL_ARRAY;
+  request.ids = request.ids.map((text, i) => text === "$" || text === "+" ? formatId(reads[i]!.after) : text);
+  return blocked(request, request.timeoutMs, ["xread"]);
 }
 
 function* xreadgroup(session: Session, args: Args): Steps<Reply | Blocked> {
   const request = parseRequest(args, true);
   if (request.reader === undefined) throw new CommandError("ERR Missing GROUP option for XREADGROUP");
   const [groupName, consumerName] = request.reader;
-  readAll(session, request.keys);
+  const { keys, count, isNoAck, idleMsMin, timeoutMs } = request;
+  readAllDrafts(session, keys);
   const open = opener(session);
-  const reads = request.ids.map((text, i) => {
-    const stream = open(request.keys[i]!);
-    requireGroup(stream, groupName, " in XREADGROUP with GROUP option");
-    return { stream, after: parseGroupId(text) };
-  });
-  const delivery: Delivery = { ...request, consumerName, allowance: new Allowance(session, consumerName) };
+  const reads = request.ids.map((text, i) => (
+    {
+      group: requireGroup(open(keys[i]!), groupName, " in XREADGROUP with GROUP option"),
+      after: parseGroupId(text),
+    }
+  ));
+  const allowance = new Allowance(session, consumerName);
+  const delivery: Delivery = { count, isNoAck, idleMsMin, consumerName, allowance, dueInMs: undefined };
   const found: (Reply[] | undefined)[] = [];
-  // A missing page leaves its stream half changed, so the trial must end if that is named again.
-  const mayGoOn = new Set(request.keys).size === reads.length;
-  for (const { stream, after } of reads) {
-    const deliver = () => {
-      const group = requireGroup(stream, groupName);
-      return after === ID_MAX ? deliverUnread(group, delivery) : deliverAgain(group, after, delivery);
-    };
-    const entries = yield* mayGoOn ? unlessPageMissing(deliver) : deliver();
+  const hasRepeats = keys.length > 1 && new Set(keys).size < keys.length;
+  for (const { group, after } of reads) {
+    const { stream } = group;
+    // A stream that is named twice has changed in between. A missing page leaves it half changed, so the trial must end.
+    const entries = yield* hasRepeats
+      ? deliver(requireGroup(stream, groupName), after, delivery)
+      : unlessPageMissing(() => deliver(group, after, delivery));
     if (entries !== undefined) stream.save();
     found.push(entries);
   }
-  const claim = request.idleMsMin === undefined ? [] : ["claim", `${request.idleMsMin}`];
-  const retry = ["xreadgroup", "group", ...request.reader, ...claim, ...request.isNoAck ? ["noack"] : []];
-  return outcome(session, request, found, retry, delivery.dueInMs);
+  const reply = replyOf(session, keys, found);
+  if (reply !== undefined || timeoutMs === undefined) return reply ?? NULL_ARRAY;
+  const claim = idleMsMin === undefined ? [] : ["claim", `${idleMsMin}`];
+  const retry = ["xreadgroup", "group", groupName, consumerName, ...claim, ...isNoAck ? ["noack"] : []];
+  return blocked(request, timeoutMs, retry, delivery.dueInMs);
+}
+
+function deliver(group: Group, after: Id, delivery: Delivery): Steps<Reply[] | undefined> {
+  return after === ID_MAX ? deliverUnread(group, delivery) : deliverAgain(group, after, delivery);
 }
 
 /** `>` is the highest ID, as in Redis. */
@@ -189,11 +207,11 @@ function parseGroupId(text: string): Id {
   );
 }
 
-interface Delivery extends Request {
+interface Delivery extends Pick<Request, "count" | "isNoAck" | "idleMsMin"> {
   readonly consumerName: string;
   readonly allowance: Allowance;
   /** When CLAIM can take the next pending entry of any of the streams. */
-  dueInMs?: number;
+  dueInMs: number | undefined;
 }
 
 /** Takes over the pending entries that are due. Each comes with its idle time and its deliveries so far. */
@@ -228,7 +246,8 @@ function* deliverUnread(group: Group, delivery: Delivery): Steps<Reply[] | undef
   const { count, consumerName, idleMsMin } = delivery;
   const isReordered = idleMsMin !== undefined && (yield* group.orderByTime("XREADGROUP CLAIM"));
   const claimed = idleMsMin === undefined ? [] : yield* claimIdle(group, delivery, idleMsMin);
-  const entries = yield* deliverNew(group, delivery, count - claimed.length);
+  const hasNews = group.lastId < group.stream.lastId;
+  const entries = hasNews ? yield* deliverNew(group, delivery, count - claimed.length) : [];
   if (claimed.length + entries.length === 0) {
     if (group.meetIdle(consumerName) || isReordered) group.stream.save();
     return undefined;

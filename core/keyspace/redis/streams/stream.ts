@@ -9,7 +9,7 @@ import { openCollection, type StoredCollection } from "../collection.ts";
 import type { Session } from "../command.ts";
 import type { Reply } from "../reply.ts";
 import { formatId, type Id, ID_MAX, ID_MIN } from "./ids.ts";
-import { decodeWords, encodeWords, storedId, storedInteger } from "./words.ts";
+import { decodeWords, encodeWords, storedId, storedInteger, storedNumber } from "./words.ts";
 
 type Counters = Pick<Stream, "lastId" | "maxDeletedId" | "added" | "lastNumber">;
 
@@ -23,7 +23,7 @@ function decodeHeader(header: string): Counters {
     lastId: storedId(lastId),
     maxDeletedId: storedId(maxDeletedId),
     added: storedInteger(added),
-    lastNumber: Number(storedInteger(lastNumber)),
+    lastNumber: storedNumber(lastNumber),
   };
 }
 

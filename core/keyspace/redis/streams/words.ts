@@ -2,7 +2,7 @@
 
 import { byteAt } from "../../../platform/bytes.ts";
 import { DamagedCollection } from "../../tree/page.ts";
-import { int64Of } from "../numbers.ts";
+import { int64Of, shortIntegerOf } from "../numbers.ts";
 import { type Id, ID_BYTES } from "./ids.ts";
 
 const MALFORMED = "a value of the stream is malformed";
@@ -54,6 +54,11 @@ export function decodeWords(text: string): string[] {
 /** A stored word that must be an integer. */
 export function storedInteger(word = ""): bigint {
   return int64Of(word) ?? damaged("a number of the stream is malformed");
+}
+
+/** Like {@link storedInteger}, for a counter or a time, which a double holds. */
+export function storedNumber(word = ""): number {
+  return shortIntegerOf(word) ?? Number(storedInteger(word));
 }
 
 /** A stored word that must be an ID. */
