@@ -49,7 +49,8 @@ interface Unconfirmed {
   readonly subscriber: Subscriber | undefined;
   readonly names: readonly Name[];
   readonly done: Done<undefined>;
-  readonly cancelTimer: Cancel;
+  /** By the monotonic clock. */
+  readonly untilMs: number;
   /** Messages for its names from nodes that have confirmed it. They follow the confirmation. */
   readonly early: Published[];
   earlyBytes: number;
@@ -62,7 +63,10 @@ export class Subscriptions {
   #version = 0;
   /** The newest version that each open upstream has confirmed. */
   readonly #confirmed = new Map<Upstream, number>();
+  /** In the order of their versions, and so of their deadlines. */
   readonly #unconfirmed = new Set<Unconfirmed>();
+  /** Defined while any change is unconfirmed, and until it fires: a timer for each would cost more than the change. */
+  #cancelTimeout: Cancel | undefined;
   /** The owners, and the former owners whose last messages may still be on their way. */
   readonly #publishers = new Set<Upstream>();
   readonly #stopListening: Cancel;
@@ -103,8 +107,10 @@ export class Subscriptions {
     const error = this.upstreams.refusal() ?? given.map(lengthFault).find((fault) => fault !== undefined);
     if (error !== undefined) return done(refusal(error));
     const names = given.map((name) => nameOf(WIRE_TOPICS[topic], name));
-    const added = [...new Set(names)].filter((name) => !subscriber.names.has(name));
-    for (const name of added) {
+    const added: Name[] = [];
+    for (const name of names) {
+      if (subscriber.names.has(name)) continue;
+      added.push(name);
       subscriber.names.set(name, false);
       this.#byName.set(name, (this.#byName.get(name) ?? new Set<Subscriber>()).add(subscriber));
     }
@@ -119,7 +125,7 @@ export class Subscriptions {
   /** The connection has gone. */
   leave(subscriber: Subscriber): void {
     for (const change of this.#unconfirmed) {
-      if (change.subscriber === subscriber && this.#unconfirmed.delete(change)) change.cancelTimer();
+      if (change.subscriber === subscriber) this.#unconfirmed.delete(change);
     }
     this.#remove(subscriber, [...subscriber.names.keys()]);
   }
@@ -127,6 +133,7 @@ export class Subscriptions {
   close(): void {
     this.#stopListening();
     for (const change of this.#unconfirmed) this.#fail(change, tryAgain("the front end is stopping"));
+    this.#cancelTimeout?.();
     this.#gap("the front end is stopping");
     this.#rest();
   }
@@ -161,26 +168,35 @@ export class Subscriptions {
   }
 
   #change(subscriber: Subscriber | undefined, names: readonly Name[], done: Done<undefined>): void {
-    const cancelTimer = this.clock.after(this.upstreams.timeoutMs, () => {
+    const { timeoutMs } = this.upstreams;
+    const untilMs = this.clock.monotonicMs() + timeoutMs;
+    this.#unconfirmed.add({
+      version: ++this.#version,
+      subscriber,
+      names,
+      done,
+      untilMs,
+      early: [],
+      earlyBytes: 0,
+    });
+    this.#cancelTimeout ??= this.clock.after(timeoutMs, this.#timeOut);
+    for (const upstream of this.upstreams.all) if (upstream.isOpen) this.#send(upstream, names);
+    this.#connect();
+  }
+
+  /** Fails the changes that are overdue. */
+  readonly #timeOut = (): void => {
+    const nowMs = this.clock.monotonicMs();
+    for (const change of [...this.#unconfirmed].filter(({ untilMs }) => untilMs <= nowMs)) {
       const late = [...this.upstreams.owners].find((upstream) =>
         (this.#confirmed.get(upstream) ?? -1) < change.version
       );
       const reason = late?.lastError?.message ?? (late && `${late.node.address} does not answer`);
       this.#fail(change, tryAgain(reason ?? this.upstreams.trouble(undefined)));
-    });
-    const change = {
-      version: ++this.#version,
-      subscriber,
-      names,
-      done,
-      cancelTimer,
-      early: [],
-      earlyBytes: 0,
-    };
-    this.#unconfirmed.add(change);
-    for (const upstream of this.upstreams.all) if (upstream.isOpen) this.#send(upstream, names);
-    this.#connect();
-  }
+    }
+    const [oldest] = this.#unconfirmed;
+    this.#cancelTimeout = oldest && this.clock.after(oldest.untilMs - nowMs, this.#timeOut);
+  };
 
   #remove(subscriber: Subscriber, given: readonly Name[]): void {
     const names = given.filter((name) => subscriber.names.delete(name));
@@ -249,12 +265,14 @@ export class Subscriptions {
   }
 
   #confirm(): void {
-    const versions = [...this.upstreams.owners].map((upstream) => this.#confirmed.get(upstream) ?? -1);
+    if (this.#unconfirmed.size === 0) return;
+    const { owners } = this.upstreams;
+    let version = owners.size === 0 ? -1 : Infinity;
+    for (const upstream of owners) version = Math.min(version, this.#confirmed.get(upstream) ?? -1);
     for (const change of this.#unconfirmed) {
-      if (versions.length === 0 || change.version > Math.min(...versions)) return;
-      const { subscriber, names, done, cancelTimer } = change;
+      if (change.version > version) return;
+      const { subscriber, names, done } = change;
       this.#unconfirmed.delete(change);
-      cancelTimer();
       for (const name of names) if (subscriber?.names.has(name)) subscriber.names.set(name, true);
       done(undefined);
       for (const message of change.early) tell([subscriber!], message);
@@ -263,7 +281,6 @@ export class Subscriptions {
 
   #fail(change: Unconfirmed, error: CommandError): void {
     if (!this.#unconfirmed.delete(change)) return;
-    change.cancelTimer();
     if (change.subscriber !== undefined) this.#remove(change.subscriber, change.names);
     change.done(error);
   }

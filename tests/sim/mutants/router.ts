@@ -146,6 +146,19 @@ const STOP_MUTANTS = mutantsOf("core", { test: "tests/unit/frontend/stop_test.ts
   ],
 ]);
 
+const SUBSCRIPTION_MUTANTS = mutantsOf("core", {
+  test: "tests/unit/router/subscriptions_test.ts",
+  filter: "its own timeout",
+}, [
+  [
+    "the timer of subscriptions is not set again",
+    "router/pubsub/subscriptions.ts",
+    "oldest && this.clock.after(oldest.untilMs - nowMs, this.#timeOut)",
+    "undefined",
+    "a SUBSCRIBE never gets a reply",
+  ],
+]);
+
 export const ROUTER_MUTANTS: readonly Mutant[] = [
   ...TRACKING_MUTANTS,
   ...STORY_MUTANTS,
@@ -153,4 +166,5 @@ export const ROUTER_MUTANTS: readonly Mutant[] = [
   ...CHECKED_MUTANTS,
   ...QUEUE_MUTANTS,
   ...STOP_MUTANTS,
+  ...SUBSCRIPTION_MUTANTS,
 ];

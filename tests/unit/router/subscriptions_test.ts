@@ -195,6 +195,25 @@ Deno.test("a subscription that waits for a dead owner gets what others publish m
   assertEquals([reply, subscriber.messages], ["OK", [`${channel} 1`]]);
 });
 
+Deno.test("each subscription that an owner does not confirm fails after its own timeout", async () => {
+  const { connect, run, stage } = await world();
+  assertEquals(await run(connect().subscribe("channel", "confirmed")), "OK");
+  await stage.pass(1000);
+  stage.cluster.network.cut(stage.cluster.clients[0]!.name, stage.ownerOf("a").name);
+  const failed: string[] = [];
+  const subscribe = (name: string) =>
+    void connect().subscribe("channel", name).then((reply) => failed.push(`${name} ${reply.split(" ")[0]}`));
+  subscribe("first");
+  await stage.pass(2000);
+  subscribe("second");
+  await stage.pass(2900);
+  assertEquals(failed, []);
+  await stage.pass(200);
+  assertEquals(failed, ["first TRYAGAIN"]);
+  await stage.pass(2000);
+  assertEquals(failed, ["first TRYAGAIN", "second TRYAGAIN"]);
+});
+
 Deno.test("notify-keyspace-events reaches the other front ends although it was set between two masters", async () => {
   const { client, newRouter, run, stage } = await world();
   const far = new KeyspaceEvents();
