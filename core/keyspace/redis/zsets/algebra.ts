@@ -36,6 +36,22 @@ interface Request {
   limit: number;
 }
 
+/** A step handles members of about so many bytes, since a yield passes through all the generators above it. */
+const STEP_BYTES = 4096;
+/** What a member counts beside its name. */
+const MEMBER_BYTES = 64;
+
+/** Returns a function that counts a member, and tells whether a step ends with it. */
+function stepCounter(lookUpsPerMember = 1): (name: string) => boolean {
+  let bytes = 0;
+  return (name) => {
+    bytes += lookUpsPerMember * (MEMBER_BYTES + name.length);
+    if (bytes < STEP_BYTES) return false;
+    bytes = 0;
+    return true;
+  };
+}
+
 /** Infinities of opposite signs add up to 0, and so does an infinity times 0. */
 const orZero = (score: number) => Number.isNaN(score) ? 0 : score;
 
@@ -108,13 +124,14 @@ function smallestFirst(inputs: readonly Input[]): Input[] {
 
 function* union(session: Session, { inputs, aggregate, ignoresScores }: Request): Steps<Scored[]> {
   const scores = new Map<string, number>();
+  const endsStep = stepCounter();
   for (const { source, weight } of smallestFirst(inputs)) {
     for (const { name, score } of source) {
       const sofar = scores.get(name);
       const next = ignoresScores ? weight : orZero(score * weight);
       scores.set(name, sofar === undefined ? next : aggregate(sofar, next));
       session.spend(1);
-      yield;
+      if (endsStep(name)) yield;
     }
   }
   return Array.from(scores, ([name, score]) => ({ name, score }));
@@ -127,6 +144,7 @@ function* intersection(
   const [first, ...others] = smallestFirst(inputs);
   const lookUps = yield* lookUpsIn(session, others, limit === 0 ? first!.source.size : limit);
   const found: Scored[] = [];
+  const endsStep = stepCounter(1 + others.length);
   for (const { name, score } of first!.source) {
     let sofar = ignoresScores ? first!.weight : orZero(score * first!.weight);
     const isInAll = lookUps.every((lookUp, i) => {
@@ -135,7 +153,7 @@ function* intersection(
       return next !== undefined;
     });
     if (isInAll && found.push({ name, score: sofar }) === limit) break;
-    yield;
+    if (endsStep(name)) yield;
   }
   return found;
 }
@@ -143,9 +161,10 @@ function* intersection(
 function* difference(session: Session, { inputs: [first, ...others] }: Request): Steps<Scored[]> {
   const lookUps = yield* lookUpsIn(session, others, first!.source.size);
   const found: Scored[] = [];
+  const endsStep = stepCounter(1 + others.length);
   for (const entry of first!.source) {
     if (lookUps.every((lookUp) => lookUp(entry.name) === undefined)) found.push(entry);
-    yield;
+    if (endsStep(entry.name)) yield;
   }
   return found;
 }
@@ -158,13 +177,14 @@ const LOOK_UP_COST = 4;
 /** Reads a whole source at once if that is cheaper than the expected number of look-ups. */
 function* lookUpsIn(session: Session, inputs: readonly Input[], expected: number): Steps<LookUp[]> {
   const lookUps: LookUp[] = [];
+  const endsStep = stepCounter();
   for (const { source } of inputs) {
     const scores = new Map<string, number>();
     const isRead = source.size < expected * LOOK_UP_COST;
     for (const { name, score } of isRead ? source : []) {
       scores.set(name, score);
       session.spend(0.5);
-      yield;
+      if (endsStep(name)) yield;
     }
     lookUps.push((name) => {
       session.spend(0.5);
