@@ -96,7 +96,7 @@ export class PagedString {
       at = to;
       if (!isNew && tree.patch(key, within, text)) continue;
       const old = isNew ? "" : tree.get(key) ?? "";
-      const value = old.slice(0, within).padEnd(within, "\0") + text + old.slice(to - start);
+      const value = old.padEnd(within, "\0") + text;
       if (!isNew) tree.set(key, value);
       else if (appended.push({ key, value }) === APPENDED_MAX) tree.insertAt(tree.count, appended.splice(0));
     }

@@ -91,6 +91,22 @@ export const LONG_VALUE_MUTANTS: readonly Mutant[] = [
       "it omits or misreads their keys",
     ],
   ]),
+  ...mutantsOf("core", { test: "tests/unit/keyspace/long_values_test.ts", filter: "with holes" }, [
+    [
+      "a chunk is extended across a gap",
+      "keyspace/tree/tree.ts",
+      "if (valueAt + at > end) return false;",
+      "",
+      "the gap has the bytes of the next chunk's entry",
+    ],
+    [
+      "BITOP keeps the former window in a hole",
+      "keyspace/redis/strings/bitop.ts",
+      "if (at - from > end) loadedBytes.fill(0, end, at - from);",
+      "",
+      "the result has bits of another key",
+    ],
+  ]),
   ...mutantsOf("core", { test: "tests/unit/txn/long_keys_test.ts" }, [
     [
       "the index forgets the high bits of a key's length",

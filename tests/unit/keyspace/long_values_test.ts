@@ -110,6 +110,20 @@ Deno.test("paged strings with holes reply as flat ones do, and keep their TTLs",
   assertNoLeak(paged);
 });
 
+Deno.test("paged strings with holes: a short chunk grows by any text, with or without a gap", () => {
+  for (let at = 0; at < 12; at++) {
+    for (let length = 1; length < 12; length++) {
+      const flat = new MemoryKeyspace();
+      const paged = new MemoryKeyspace();
+      paged.limits.pieceBytes = 1280;
+      for (const [offset, text] of [[300, "z"], [100, "ab"], [100 + at, "\xee".repeat(length)]] as const) {
+        for (const redis of [flat, paged]) redis.call("SETRANGE", "k", offset, text);
+      }
+      assertEquals(paged.call("get k"), flat.call("get k"), `${length} bytes at ${at}`);
+    }
+  }
+});
+
 Deno.test("a short element beside a long one reads and writes none of its pieces", () => {
   const keyspace = new MemoryKeyspace();
   for (const words of ["RPUSH l", "HSET h f", "XADD x 1 f", "SADD s", "ZADD z 2"]) {

@@ -2,6 +2,12 @@
 
 import { assert, assertEquals, assertMatch, assertThrows } from "@std/assert";
 import { Refusal } from "../../../core/keyspace/context.ts";
+import {
+  encodeSketch,
+  mergeSketch,
+  ranksIn,
+  REGISTERS,
+} from "../../../core/keyspace/redis/strings/sketch.ts";
 import { MemoryKeyspace } from "./memory.ts";
 
 Deno.test("strings: below level 4 a value grows to the limit, and a write beyond it is refused", () => {
@@ -118,6 +124,28 @@ Deno.test("HyperLogLog: a corrupt value is an error, and stays as it is", () => 
       assertEquals([redis.call("get h") === value, redis.call("exists other")], [true, 0]);
     }
   }
+});
+
+Deno.test("HyperLogLog: a merge keeps the higher of any two ranks, in each place of a word", () => {
+  const ranks = (rankAt: (index: number) => number) =>
+    Uint8Array.from({ length: REGISTERS }, (_, index) => rankAt(index));
+  const first = ranks((index) => (index >> 2) + 7 * index & 63);
+  const second = ranks((index) => (index >> 8) + 11 * (index & 3) & 63);
+  const highest = ranks((index) => Math.max(first[index]!, second[index]!));
+  assert(mergeSketch(first, encodeSketch(second, true)));
+  assertEquals(first, highest);
+  assertEquals(
+    [...ranksIn(highest)],
+    Array.from({ length: 64 }, (_, rank) => highest.filter((each) => each === rank).length),
+  );
+});
+
+Deno.test("BITOP gives zeros where a source has holes or has ended, whatever ran before it", () => {
+  const redis = new MemoryKeyspace();
+  redis.limits.pieceBytes = 700;
+  redis.call("SET", "ones", "\xff".repeat(600));
+  for (const at of [100, 400]) redis.call("SETRANGE", "holes", at, "\x0f");
+  assertEquals([redis.call("bitop and both ones holes"), redis.call("bitcount both")], [600, 8]);
 });
 
 Deno.test("BITCOUNT counts every bit of any range, whatever its alignment", () => {

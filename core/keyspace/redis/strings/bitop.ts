@@ -9,70 +9,91 @@ import { overwriteString, StringValue } from "./value.ts";
 
 const WINDOW_BYTES = 64 << 10;
 
-/** Changes `result` by the words of `source`. Both have the same length. */
-type Combine = (result: Int32Array, source: Int32Array) => void;
+/** The window of the source that was loaded last, valid until the next pause. V8 reads a constant array fastest. */
+const loaded = new Int32Array(WINDOW_BYTES / 4);
+const loadedBytes = new Uint8Array(loaded.buffer);
+
+/** Changes `result` by the words that are loaded. */
+type Combine = (result: Int32Array) => void;
 
 // Each has its own loop: one loop that called a function for each word would take several times as long.
-const and: Combine = (result, source) => {
-  for (let i = 0; i < result.length; i++) result[i]! &= source[i]!;
+const and: Combine = (result) => {
+  for (let i = 0, { length } = result; i < length; i++) result[i]! &= loaded[i]!;
 };
-const or: Combine = (result, source) => {
-  for (let i = 0; i < result.length; i++) result[i]! |= source[i]!;
+const or: Combine = (result) => {
+  for (let i = 0, { length } = result; i < length; i++) result[i]! |= loaded[i]!;
 };
-const xor: Combine = (result, source) => {
-  for (let i = 0; i < result.length; i++) result[i]! ^= source[i]!;
+const xor: Combine = (result) => {
+  for (let i = 0, { length } = result; i < length; i++) result[i]! ^= loaded[i]!;
 };
-const andNot: Combine = (result, source) => {
-  for (let i = 0; i < result.length; i++) result[i]! &= ~source[i]!;
+const andNot: Combine = (result) => {
+  for (let i = 0, { length } = result; i < length; i++) result[i]! &= ~loaded[i]!;
 };
-const not: Combine = (result, source) => {
-  for (let i = 0; i < result.length; i++) result[i] = ~source[i]!;
+const not: Combine = (result) => {
+  for (let i = 0, { length } = result; i < length; i++) result[i] = ~loaded[i]!;
 };
 
-/** One window of the sources. The words that it returns are valid until its next call. */
-type Read = (source: number) => Int32Array;
+/** Loads the current window of a source. */
+type Load = (source: number) => void;
 
 /** Computes a window of the result, which begins as zeros. */
-type Operation = (result: Int32Array, read: Read, sources: number) => Steps<void>;
+type Operation = (result: Int32Array, load: Load, sources: number) => Steps<void>;
 
-function* fold(combine: Combine, result: Int32Array, read: Read, from: number, to: number): Steps<void> {
-  for (let source = from; source < to; source++) yield combine(result, read(source));
+function* fold(combine: Combine, result: Int32Array, load: Load, from: number, to: number): Steps<void> {
+  for (let source = from; source < to; source++) {
+    load(source);
+    combine(result);
+    yield;
+  }
 }
 
 /** The first source, changed by each of the others. */
 function fromFirst(combine: Combine): Operation {
-  return (result, read, sources) => {
-    result.set(read(0));
-    return fold(combine, result, read, 1, sources);
+  return (result, load, sources) => {
+    load(0);
+    result.set(loaded.subarray(0, result.length));
+    return fold(combine, result, load, 1, sources);
   };
 }
 
 /** The bits of any of the others, changed by the first source. */
 function fromOthers(combine: Combine): Operation {
-  return function* (result, read, sources) {
-    yield* fold(or, result, read, 1, sources);
-    combine(result, read(0));
+  return function* (result, load, sources) {
+    yield* fold(or, result, load, 1, sources);
+    load(0);
+    combine(result);
   };
 }
 
 /** The bits that exactly one source has. */
-function* one(result: Int32Array, read: Read, sources: number): Steps<void> {
+function* one(result: Int32Array, load: Load, sources: number): Steps<void> {
   const seen = new Int32Array(result.length);
   for (let source = 0; source < sources; source++) {
-    const words = read(source);
+    load(source);
     for (let i = 0; i < result.length; i++) {
-      result[i] = result[i]! & ~words[i]! | words[i]! & ~seen[i]!;
-      seen[i]! |= words[i]!;
+      result[i] = result[i]! & ~loaded[i]! | loaded[i]! & ~seen[i]!;
+      seen[i]! |= loaded[i]!;
     }
     yield;
   }
+}
+
+/** Loads so many bytes of the source. Where it has none, they are zeros. */
+function loadWindow(source: StringValue, from: number, size: number): void {
+  let end = 0;
+  for (const { at, bytes } of source.extents(from, from + size)) {
+    if (at - from > end) loadedBytes.fill(0, end, at - from);
+    loadedBytes.set(bytes, at - from);
+    end = at - from + bytes.length;
+  }
+  loadedBytes.fill(0, end, size);
 }
 
 const OPERATIONS = new Map<string, Operation>([
   ["and", fromFirst(and)],
   ["or", fromFirst(or)],
   ["xor", fromFirst(xor)],
-  ["not", (result, read) => fold(not, result, read, 0, 1)],
+  ["not", (result, load) => fold(not, result, load, 0, 1)],
   ["diff", fromFirst(andNot)],
   ["diff1", fromOthers(andNot)],
   ["andor", fromOthers(and)],
@@ -106,16 +127,13 @@ function* bitop(session: Session, args: Args): Steps<Reply> {
   }
   session.spend(length >> 11, length);
   const value = new Uint8Array(4 * Math.ceil(length / 4));
-  const scratch = new Uint8Array(Math.min(WINDOW_BYTES, value.length));
   for (let from = 0; from < length; from += WINDOW_BYTES) {
     const size = Math.min(WINDOW_BYTES, value.length - from);
-    const read: Read = (source) => {
+    const load: Load = (source) => {
       session.spend(size >> 10);
-      scratch.fill(0);
-      for (const { at, bytes } of sources[source]!.extents(from, from + size)) scratch.set(bytes, at - from);
-      return new Int32Array(scratch.buffer, 0, size / 4);
+      loadWindow(sources[source]!, from, size);
     };
-    yield* operation(new Int32Array(value.buffer, from, size / 4), read, sources.length);
+    yield* operation(new Int32Array(value.buffer, from, size / 4), load, sources.length);
     yield;
   }
   overwriteString(session, key, value.subarray(0, length));

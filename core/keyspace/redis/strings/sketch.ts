@@ -82,13 +82,34 @@ export function mergeSketch(registers: Uint8Array, sketch: Uint8Array): boolean 
       }
     });
   }
-  for (let index = 0, at = HEADER_BYTES; index < REGISTERS; at += 3) {
-    const four = fourAt(sketch, at);
-    for (let shift = 0; shift < 24; shift += 6, index++) {
-      registers[index] = Math.max(registers[index]!, four >> shift & 63);
-    }
+  const words = wordsOf(registers);
+  for (let index = 0, at = HEADER_BYTES; index < REGISTERS / 4; index++, at += 3) {
+    words[index] = higherBytes(words[index]!, unpacked(fourAt(sketch, at)));
   }
   return true;
+}
+
+/** Four registers in each word, the first in its lowest byte. */
+function wordsOf(registers: Uint8Array): Int32Array {
+  return new Int32Array(registers.buffer, registers.byteOffset, REGISTERS / 4);
+}
+
+/** The word of the registers that {@link fourAt} has read. */
+function unpacked(four: number): number {
+  return four & 0x3f | four << 2 & 0x3f00 | four << 4 & 0x3f0000 | four << 6 & 0x3f000000;
+}
+
+/** The inverse of {@link unpacked}. */
+function packed(word: number): number {
+  return word & 0x3f | word >> 2 & 0xfc0 | word >> 4 & 0x3f000 | word >> 6 & 0xfc0000;
+}
+
+/** The maximum in each byte of two words, whose bytes are below 64. */
+function higherBytes(a: number, b: number): number {
+  // Bit 6 of a byte survives the subtraction if a's byte is at least b's. The mask then has the six bits below it.
+  const isHigher = (a | 0x40404040) - b & 0x40404040;
+  const mask = isHigher - (isHigher >> 6);
+  return a & mask | b & ~mask;
 }
 
 /** By rank: how many registers have it. Undefined if the sketch is unsound. */
@@ -110,7 +131,14 @@ export function ranksInSketch(sketch: Uint8Array): Uint32Array | undefined {
 /** The same for registers that have been unpacked. */
 export function ranksIn(registers: Uint8Array): Uint32Array {
   const counts = new Uint32Array(RANKS);
-  for (let index = 0; index < REGISTERS; index++) counts[registers[index]!]!++;
+  const words = wordsOf(registers);
+  for (let index = 0; index < REGISTERS / 4; index++) {
+    const word = words[index]!;
+    counts[word & 63]!++;
+    counts[word >> 8 & 63]!++;
+    counts[word >> 16 & 63]!++;
+    counts[word >> 24]!++;
+  }
   return counts;
 }
 
@@ -138,10 +166,12 @@ export function encodeSketch(registers: Uint8Array, mustBeDense = false): Uint8A
   const sparseBytes = mustBeDense ? undefined : writeRuns(registers, sketch);
   sketch[4] = sparseBytes === undefined ? DENSE : SPARSE;
   if (sparseBytes !== undefined) return sketch.slice(0, sparseBytes);
-  for (let index = 0, at = HEADER_BYTES; index < REGISTERS;) {
-    let four = 0;
-    for (let shift = 0; shift < 24; shift += 6) four |= registers[index++]! << shift;
-    for (let shift = 0; shift < 24; shift += 8) sketch[at++] = four >> shift;
+  const words = wordsOf(registers);
+  for (let index = 0, at = HEADER_BYTES; index < REGISTERS / 4; index++, at += 3) {
+    const four = packed(words[index]!);
+    sketch[at] = four;
+    sketch[at + 1] = four >> 8;
+    sketch[at + 2] = four >> 16;
   }
   return sketch;
 }
