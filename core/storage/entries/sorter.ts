@@ -17,7 +17,7 @@ export class Sorter {
 
   constructor(private readonly clock: Clock) {}
 
-  /** See `Engine.order`. A build that has begun is finished, so that callers with short timeouts make progress too. */
+  /** See `SortedKeys.order`. A build that has begun is finished, so that callers with short timeouts make progress too. */
   sort(slot: SlotState, space: number, isWanted: () => boolean): Promise<void> {
     if (slot.orderOf(space)?.isComplete) return Promise.resolve();
     return this.#queue = this.#queue.then(async () => {
