@@ -26,7 +26,7 @@ kv_marking=--no-incremental-marking-task,--concurrent-marking-max-worker-num=1
 # One thread per compiler: more would occupy all cores of a small machine.
 kv_helpers=--concurrent-maglev-max-threads=1,--concurrent-turbofan-max-threads=1
 # V8 optimizes early: by default it is still compiling after thousands of a queue's jobs, and each restart begins anew.
-# Its budget for inlining stays the default. A larger one doubles the time to compile, and a job's code outgrows the CPU's cache.
+# Its budget for inlining stays the default. A larger one takes longer to compile, and a job's code outgrows the CPU's cache.
 kv_tiering=--invocation-count-for-maglev=100,--invocation-count-for-turbofan=400
 # Unrolling would make Lua's interpreter larger, and slower to compile.
 kv_wasm=--no-wasm-loop-unrolling,--no-wasm-loop-peeling
