@@ -87,12 +87,13 @@ Deno.test(
   needs("redis-8"),
   async () => {
     await using stack = new AsyncDisposableStack();
-    const sides = [new MemoryTarget(), await startReferenceRedis(stack)];
+    const kv = new MemoryTarget();
+    const redis = await startReferenceRedis(stack);
     const say = (side: Target, text: string) => side.send(text.split("; ").map((call) => call.split(" ")));
     const messages = `xadd s idmp p a * f ${"v".repeat(16_378)}; xadd s idmpauto p * a b c d`;
     const claimed = ({ items }: Resp) =>
       items![0]!.items![1]!.items!.map(({ items }) => show(items![0]!) + show(items![3]!));
-    for (const [from, to] of [sides, sides.toReversed()] as [Target, Target][]) {
+    for (const [from, to] of [[kv, redis], [redis, kv]] as const) {
       await say(from, "del s; xadd s 9000000000000-0 f v; xcfgset s idmp-maxsize 7; xgroup create s g 0");
       const ids = await say(from, messages);
       await say(

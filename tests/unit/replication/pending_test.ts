@@ -1,7 +1,7 @@
 /** The last uncommitted write of each row, against a list of the records. */
 
 import { assertEquals } from "@std/assert";
-import type { Effect } from "../../../core/keyspace/rows.ts";
+import { type Effect, RowType } from "../../../core/keyspace/rows.ts";
 import { PendingRecords, Uncommitted } from "../../../core/replication/pending.ts";
 import { fnv1a32Binary } from "../../../core/ring/keys.ts";
 import { type LogRecord, RecordKind } from "../../../core/storage/log/record.ts";
@@ -34,7 +34,7 @@ Deno.test("pending: rows with one hash keep their last writes through commits an
     const effects = [...ROWS.filter(() => random.number() < 0.3), ...filler]
       .map((name) => ({
         ...name,
-        row: { type: 0, value: new Uint8Array(0), expiresAtMs: lsn },
+        row: { type: RowType.String, value: new Uint8Array(0), expiresAtMs: lsn },
         expired: false,
       }));
     pending.add({ ...recordAt(lsn), effects }, lsn, undefined, undefined);

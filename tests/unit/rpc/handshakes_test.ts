@@ -60,7 +60,7 @@ Deno.test("a client that ends its side after the handshake still gets its reply"
   const received: number[] = [];
   const client = connectTls({ ...splitAddress(listener.address), rejectUnauthorized: false });
   client.once("secureConnect", () => client.end("request"));
-  client.on("data", (bytes) => received.push(...bytes));
+  client.on("data", (bytes: Uint8Array) => received.push(...bytes));
   await new Promise((closed) => client.on("close", closed));
   await listener.close();
   assertEquals(received, [7]);

@@ -74,9 +74,9 @@ Deno.test("packed key: it has the hash and the bytes of its text, at every lengt
     assertEquals([...memory], [...Array(at).fill(7), ...bytes, 7]);
     assert(key.isAt(view, at));
     for (let i = at; i < at + length; i++) {
-      memory[i] ^= 0x80;
+      memory[i]! ^= 0x80;
       assert(!key.isAt(view, at));
-      memory[i] ^= 0x80;
+      memory[i]! ^= 0x80;
     }
   }
 });
