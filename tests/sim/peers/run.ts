@@ -210,15 +210,24 @@ class Run {
   }
 
   /** The repair that the status names. */
-  #commandOf({ problems }: Health): (() => Promise<unknown>) | undefined {
+  #commandOf({ problems }: Health): (() => unknown) | undefined {
     const { fleet } = this;
     const todo = problems.map((problem) => problem.todo).join(" ");
     const survivor = this.#hosts.find(({ address }) =>
       todo.includes(`kv admin recover ${nodeAddress(address)} `)
     );
     if (survivor !== undefined) return () => fleet.recover(survivor);
+    if (todo.includes("correct --peers: restart")) return () => this.#restartAll();
     if (!todo.includes("kv admin accept-ring")) return undefined;
     return () => fleet.withClient(this.#hosts, ({ admin }) => admin.acceptRing(undefined));
+  }
+
+  /** A process keeps the flags of its start, so only now do corrected ones take effect. */
+  #restartAll(): void {
+    for (const { machine } of this.#hosts) {
+      machine.kill("process");
+      machine.start();
+    }
   }
 
   #shuffled(): Host[] {

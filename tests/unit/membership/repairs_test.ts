@@ -4,6 +4,7 @@ import { assert, assertEquals, assertMatch, assertNotMatch, assertRejects } from
 import { replaceFileNow } from "../../../core/platform/replace_file.ts";
 import { Origin } from "../../../proto/gen/kv/v1/peers.ts";
 import { Fleet, type Host } from "../../sim/peers/fleet.ts";
+import { Operator } from "../../sim/peers/operator.ts";
 import { SERVER_DIRECTORY } from "../../sim/peers/zookeeper.ts";
 import { assertWhole, generationOf, moveTo, start, todoOf } from "./helpers.ts";
 
@@ -100,6 +101,33 @@ Deno.test("advice: while no data is missing, it names the flags or the machines,
   assertNotMatch(`${typo} ${surplus}`, /--accept-data-loss/);
   await restart(() => addresses);
   await assertWhole(fleet);
+});
+
+Deno.test("advice: if ZooKeeper's data is lost while one machine has old flags, its restart helps", async () => {
+  const fleet = new Fleet(48);
+  const operator = await Operator.found(fleet);
+  const leaving = operator.members[0]!;
+  operator.add(1);
+  await operator.settle();
+  await operator.drain(leaving);
+  await operator.untilRetired(leaving);
+  leaving.machine.kill("power");
+  await operator.settle();
+
+  const { members } = operator;
+  const [stale, ...others] = members as [Host, Host, Host];
+  for (const host of members) host.peers = members.map(({ address }) => address);
+  for (const host of others) fleet.loseZooKeeperData(host);
+  start(...others);
+  await fleet.pass(30_000);
+  const todo = await todoOf(fleet, members);
+  assertMatch(todo, /^correct --peers: restart/);
+  assertNotMatch(todo, /--accept-data-loss/);
+
+  stale.machine.kill("process");
+  start(stale);
+  await operator.settle();
+  assertEquals(generationOf(stale)!.origin, Origin.COMPLETE_DATA);
 });
 
 Deno.test("advice: a blocked port comes before the advice to wait", async () => {
