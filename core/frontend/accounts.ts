@@ -2,6 +2,7 @@
 
 import type { Backend } from "../router/backend.ts";
 import type { Account } from "./command.ts";
+import type { LoginState } from "../acl/passwords.ts";
 import type { ClientOptions } from "../client/api.ts";
 import type { Cancel, Transport } from "../platform/ports.ts";
 import type { Ring } from "../ring/ring.ts";
@@ -25,8 +26,13 @@ export interface Accounts {
   login(name: string, password: string): Promise<Account | undefined>;
   /** The default user has this password, or is about to get it. The front end may need it to stay admitted. */
   expect?(password: string): void;
-  /** All users, as they apply at this front end, the default user among them. The account may list them. */
+  /**
+   * All users, as they apply at this front end, the default user among them. The account may list them. They are
+   * outdated if the front end is cut off.
+   */
   users(asker: Account): Promise<readonly User[]>;
+  /** The users that apply once the front end has this ring. */
+  usersIn(ring: LoginState): readonly User[];
   /** Brings the accounts up to the ring that the servers have. Never rejects. */
   refresh(): Promise<void>;
   /** The ring that an account has. Undefined before the first login; rejects if it does not arrive in time. */

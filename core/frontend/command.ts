@@ -6,6 +6,7 @@ import type { Client } from "../client/api.ts";
 import type { Args, CommandSpec } from "../keyspace/redis/command.ts";
 import type { Protocol, Reply } from "../keyspace/redis/reply.ts";
 import type { World } from "../platform/ports.ts";
+import type { Ring } from "../ring/ring.ts";
 import type { ChangeUserRequest } from "../../proto/gen/kv/v1/admin.ts";
 import type { Completion } from "../../proto/gen/kv/v1/redis.ts";
 
@@ -19,7 +20,8 @@ export interface Account {
   readonly client: Client;
   /** The setting `timeoutMs`, if there is one. */
   readonly timeoutMs?: number | undefined;
-  changeUsers(request: ChangeUserRequest): Promise<void>;
+  /** Resolves with the new ring. */
+  changeUsers(request: ChangeUserRequest): Promise<Ring>;
 }
 
 /** The connection that sent a command. */

@@ -3,7 +3,7 @@
 import { OpenAccount } from "./open_account.ts";
 import type { AccountOptions, Accounts } from "../accounts.ts";
 import type { Account } from "../command.ts";
-import { defaultUserOf, impliedPasswords } from "../../acl/passwords.ts";
+import { defaultUserOf, impliedPasswords, type LoginState } from "../../acl/passwords.ts";
 import { Acl, userWith } from "../../acl/rules.ts";
 import { CommandError } from "../../keyspace/redis/reply.ts";
 import { hashOfToken } from "../../platform/certificates.ts";
@@ -69,9 +69,14 @@ export class CheckedAccounts implements Accounts {
     const ring = login && await this.#ask(login.account.transport, routing.getRing, {});
     if (ring === undefined) throw new CommandError("NOPERM the user or its password has been removed");
     this.impliedPasswords = impliedPasswords(ring);
+    return this.usersIn(ring);
+  }
+
+  usersIn(ring: LoginState): readonly User[] {
+    const { users = [] } = ring;
     const isDefault = ({ name }: User) => name === DEFAULT_USER;
-    const own = this.impliedPasswords.length > 0 ? defaultUserOf(ring) : ring.users.find(isDefault);
-    return [...ring.users.filter((user) => !isDefault(user)), own ?? userWith(DEFAULT_USER)];
+    const own = impliedPasswords(ring).length > 0 ? defaultUserOf(ring) : users.find(isDefault);
+    return [...users.filter((user) => !isDefault(user)), own ?? userWith(DEFAULT_USER)];
   }
 
   async refresh(): Promise<void> {

@@ -5,6 +5,7 @@ import type { Account } from "../command.ts";
 import { Permissions } from "../../acl/permissions.ts";
 import { createClient } from "../../client/client.ts";
 import type { Transport } from "../../platform/ports.ts";
+import type { Ring } from "../../ring/ring.ts";
 import type { ChangeUserRequest } from "../../../proto/gen/kv/v1/admin.ts";
 import type { User } from "../../../proto/gen/kv/v1/ring.ts";
 
@@ -34,10 +35,10 @@ export class OpenAccount implements Account {
     return true;
   }
 
-  async changeUsers(request: ChangeUserRequest): Promise<void> {
+  async changeUsers(request: ChangeUserRequest): Promise<Ring> {
     const change = this.client.admin.changeUser(request);
     this.#changes.add(change);
-    await change.finally(() => this.#changes.delete(change));
+    return await change.finally(() => this.#changes.delete(change));
   }
 
   /** A user who removes itself still gets the reply. */

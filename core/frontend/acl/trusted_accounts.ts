@@ -89,6 +89,10 @@ export class TrustedAccounts implements Accounts, RingListener {
     return [...this.#users.values()];
   }
 
+  usersIn(ring: LoginState): readonly User[] {
+    return [...this.#usersByName(ring).values()];
+  }
+
   refresh(): Promise<void> {
     return this.#source.catchUp();
   }
@@ -146,8 +150,12 @@ export class TrustedAccounts implements Accounts, RingListener {
 
   #adopt(state: LoginState): void {
     this.impliedPasswords = impliedPasswords(state, this.#own);
+    this.#users = this.#usersByName(state);
+  }
+
+  #usersByName(state: LoginState): Map<string, User> {
     const users = [...state.users ?? [], defaultUserOf(state, this.#own)];
-    this.#users = new Map(users.map((user) => [user.name, user]));
+    return new Map(users.map((user) => [user.name, user]));
   }
 
   /**

@@ -24,10 +24,18 @@ async function usersOf({ server, account }: ClientSession): Promise<User[]> {
   return (await server.accounts.users(account)).toSorted((a, b) => a.name < b.name ? -1 : 1);
 }
 
+/**
+ * For a command that changes only what differs. This front end may lack a user or its latest rights, and would then
+ * confirm a revocation that it has not sent. An empty change fetches the ring, and only the active master can make it.
+ */
+async function latestUsersOf({ server, account }: ClientSession): Promise<readonly User[]> {
+  return server.accounts.usersIn(await account.changeUsers(editing([])));
+}
+
 async function deleteUsers(session: ClientSession, args: Args): Promise<Reply> {
   const names = new Set(args.slice(2));
   if (names.has(DEFAULT_USER)) throw new CommandError("ERR The 'default' user cannot be removed");
-  const found = (await usersOf(session)).filter(({ name }) => names.has(name));
+  const found = (await latestUsersOf(session)).filter(({ name }) => names.has(name));
   if (found.length === 0) return 0;
   await session.account.changeUsers(editing(found.map(({ name }) => ({ name, remove: true }))));
   await session.server.accounts.refresh();
@@ -124,7 +132,7 @@ function fileOf({ server }: ClientSession): AclFile {
 }
 
 async function load(session: ClientSession): Promise<Reply> {
-  await fileOf(session).load(await usersOf(session), session.account);
+  await fileOf(session).load(await latestUsersOf(session), session.account);
   await session.server.accounts.refresh();
   return OK;
 }

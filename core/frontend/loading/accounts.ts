@@ -67,7 +67,7 @@ class EarlyAccount implements Account {
     throw new CommandError(LOADING);
   }
 
-  changeUsers(): Promise<void> {
+  changeUsers(): Promise<never> {
     return Promise.reject(new CommandError(LOADING));
   }
 }
@@ -105,6 +105,10 @@ export class LoadingAccounts implements Accounts {
 
   users(): Promise<never> {
     return Promise.reject(new CommandError(LOADING));
+  }
+
+  usersIn(): never {
+    throw new CommandError(LOADING);
   }
 
   refresh = () => Promise.resolve();

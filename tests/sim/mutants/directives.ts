@@ -1,4 +1,4 @@
-/** Mutants of the rule for when a machine's file overrides the cluster. */
+/** Mutants of the rules that keep a revocation in force, against a machine's old file or a front end's old ring. */
 
 import { mutantsOf } from "./mutant.ts";
 
@@ -57,4 +57,21 @@ const HISTORY = mutantsOf("core", { test: "tests/unit/acl/login_history_test.ts"
   ],
 ]);
 
-export const DIRECTIVE_MUTANTS = [...FILES, ...HISTORY];
+const STALE_USERS = mutantsOf("core", { test: "tests/unit/acl/stale_users_test.ts" }, [
+  [
+    "ACL DELUSER trusts the front end's users",
+    "frontend/commands/acl.ts",
+    "(await latestUsersOf(session)).filter(",
+    "(await usersOf(session)).filter(",
+    "a front end that is behind replies 0, and the user stays",
+  ],
+  [
+    "ACL LOAD trusts the front end's users",
+    "frontend/commands/acl.ts",
+    ".load(await latestUsersOf(session),",
+    ".load(await usersOf(session),",
+    "a user that the file lacks stays",
+  ],
+]);
+
+export const DIRECTIVE_MUTANTS = [...FILES, ...HISTORY, ...STALE_USERS];

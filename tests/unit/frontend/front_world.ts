@@ -154,6 +154,7 @@ export class FrontWorld {
       needsLogin: hasUsers,
       users: () =>
         Promise.resolve((hasUsers ? users : [accounts.anonymous!]).map(({ rights }) => rights.user)),
+      usersIn: ({ users = [] }) => users,
       refresh: () => Promise.resolve(),
       onChange: () => () => {},
       onRevoked: () => () => {},
