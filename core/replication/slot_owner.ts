@@ -385,6 +385,8 @@ export class SlotOwner implements Owner {
   /** Replies to the writes that are in sync. No read would see them yet, so {@link advance} must follow at once. */
   answer(): void {
     if (this.#state !== "serving") return;
+    // `advance` would first start the term, and commit nothing until that is in sync.
+    if (this.#needsTerm) return;
     const throughLsn = this.#mayCommitLsn();
     for (
       let record = this.appender.pending.oldest;

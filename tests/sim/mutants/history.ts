@@ -43,6 +43,14 @@ export const HISTORY_MUTANTS: readonly Mutant[] = [
     why: "if it takes over, the other replicas are quarantined although nothing was lost",
     test: "tests/unit/replication/slot_owner_test.ts",
   },
+  {
+    name: "a write is acknowledged while a term is due",
+    file: "core/replication/slot_owner.ts",
+    find: "if (this.#needsTerm) return;",
+    replace: "",
+    why: "a read after the reply returns the old value",
+    test: "tests/unit/replication/slot_owner_test.ts",
+  },
   ...mutantsOf("core", { test: ROLLBACK_TEST }, [
     [
       "no term starts when a member leaves",

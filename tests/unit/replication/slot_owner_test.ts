@@ -72,6 +72,30 @@ Deno.test("slot owner: a follower must have the start of the current term to joi
   await engine.close();
 });
 
+Deno.test("slot owner: a write that waits for a delayed term gets its reply only when reads see it", async () => {
+  const { engine, owner, self } = await newOwner();
+  const answers: string[] = [];
+  owner.write(put(1), collect(answers));
+  // The disk is full when the ring calls for a term, and has room again when the write is durable.
+  const { append } = engine;
+  engine.append = () => {
+    throw new KvError("unavailable", "the disk is full");
+  };
+  owner.adopt({ owner: self, epoch: 1, isr: [self], isrSeq: 1 }, [], { level: HISTORY_LEVEL });
+  engine.append = append;
+  // As in a node, the replies go first. After each turn, a read must see what was acknowledged.
+  const turns: [replies: number, version: number][] = [];
+  const advance = owner.advance.bind(owner);
+  owner.advance = () => {
+    owner.answer();
+    advance();
+    turns.push([answers.length, engine.versionOf(SLOT, "k")]);
+  };
+  while (turns.length < 2) await nextGroup(engine);
+  assertEquals(turns, [[0, 0], [1, 2]]);
+  await engine.close();
+});
+
 Deno.test("slot owner: a pending write is executed once, and each of its attempts gets a reply", async () => {
   const { engine, owner } = await newOwner();
   const answers: string[] = [];
