@@ -24,10 +24,13 @@ const TICK_MS = 300;
 const CATCH_UP_ROUNDS = 5;
 const ROUND_MS = 20;
 /**
- * A round in which a connection was accepted is repeated, since more may wait in the port's backlog. At most this many
- * are repeated after one hang, so that a steady stream of new connections cannot hold the process for ever.
+ * A round that accepts this many connections shows that more may wait in the port's backlog. Deno accepts 128 at a
+ * time, and on a busy machine several rounds pass between two such batches.
  */
-const REPEATED_ROUNDS_MAX = 100;
+const BATCH_CONNECTIONS = 16;
+const ROUNDS_AFTER_BATCH = 15;
+/** The most rounds after one hang, so that a storm of new connections cannot hold the process for ever. */
+const ROUNDS_MAX = 200;
 
 /** A hang, after the process has caught up with its input. */
 export interface Hang {
@@ -59,8 +62,8 @@ export class HangWatch {
   /** The hang after which the process is still catching up with its input, if any. */
   #hang: Hang | undefined = undefined;
   #cancelRound: Cancel | undefined = undefined;
-  /** Whether a connection has been accepted in the present round. */
-  #hasAccepted = false;
+  /** The number of connections accepted in the present round. */
+  #acceptedCount = 0;
   readonly #stopTicking: Cancel;
   #isStopped = false;
 
@@ -79,7 +82,7 @@ export class HangWatch {
 
   /** Notes that the process has accepted a connection, which may have waited since a hang. */
   accepted(): void {
-    this.#hasAccepted = true;
+    this.#acceptedCount++;
   }
 
   /** Whether input from the time of a hang may still be unread. `nowMs` is a reading of this turn. */
@@ -110,18 +113,18 @@ export class HangWatch {
       possibleMs: Math.max(possibleMs, this.#hang?.possibleMs ?? 0),
     };
     this.#cancelRound?.();
-    this.#awaitRounds(CATCH_UP_ROUNDS, REPEATED_ROUNDS_MAX);
+    this.#awaitRounds(CATCH_UP_ROUNDS, ROUNDS_MAX);
   }
 
-  #awaitRounds(rounds: number, repeatsLeft: number): void {
-    this.#hasAccepted = false;
+  #awaitRounds(rounds: number, roundsMax: number): void {
+    this.#acceptedCount = 0;
     this.#cancelRound = this.clock.after(ROUND_MS, () => {
       const hang = this.#hang!;
       this.readClocks();
       const hasHungAgain = this.#hang !== hang;
       if (hasHungAgain) return;
-      if (this.#hasAccepted && repeatsLeft > 0) return this.#awaitRounds(rounds, repeatsLeft - 1);
-      if (rounds > 1) return this.#awaitRounds(rounds - 1, repeatsLeft);
+      const roundsLeft = this.#acceptedCount >= BATCH_CONNECTIONS ? ROUNDS_AFTER_BATCH : rounds - 1;
+      if (roundsLeft > 0 && roundsMax > 1) return this.#awaitRounds(roundsLeft, roundsMax - 1);
       this.#hang = undefined;
       this.listener.caughtUp(hang);
     });

@@ -15,7 +15,8 @@ import { ownHost, ServerMachine } from "./harness/servers.ts";
 import { redisReplies as ask } from "./redis/inline.ts";
 import { portOf } from "./redis/programs.ts";
 
-const UNACCEPTED = 300;
+/** The runtime accepts these in many batches, between which the process must not take itself for caught up. */
+const UNACCEPTED = 3000;
 
 /** Connects, sends the text, and closes. Resolves when the kernel has taken it all. */
 function sendAndLeave(address: string, text: string): Promise<void> {

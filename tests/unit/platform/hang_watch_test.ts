@@ -6,8 +6,8 @@ class ClockWithoutTicks extends TestClock {
   override every = () => () => {};
 }
 
-/** The rounds of 20 ms after which a hung process has caught up, if it accepts a connection in each of the first ones. */
-function roundsToCatchUp(acceptingRounds: number): number {
+/** The rounds of 20 ms after which a hung process has caught up, if it accepts that many connections in each. */
+function roundsToCatchUp(acceptedIn: (round: number) => number): number {
   const clock = new ClockWithoutTicks();
   let hasCaughtUp = false;
   const watch = new HangWatch(clock, { caughtUp: () => void (hasCaughtUp = true) });
@@ -15,16 +15,25 @@ function roundsToCatchUp(acceptingRounds: number): number {
   watch.readClocks();
   let rounds = 0;
   for (; !hasCaughtUp; rounds++) {
-    if (rounds < acceptingRounds) watch.accepted();
+    for (let i = 0; i < acceptedIn(rounds); i++) watch.accepted();
     clock.advance(20);
   }
   return rounds;
 }
 
 Deno.test("after a hang, the process catches up only once the backlog of connections is accepted", () => {
-  assertEquals(roundsToCatchUp(30), roundsToCatchUp(0) + 30);
+  const batches = 32;
+  for (const roundsPerBatch of [1, 2, 6]) {
+    const lastRound = (batches - 1) * roundsPerBatch;
+    const rounds = roundsToCatchUp((round) => round <= lastRound && round % roundsPerBatch === 0 ? 128 : 0);
+    assert(rounds > lastRound + roundsPerBatch, `${rounds} rounds, with ${roundsPerBatch} for a batch`);
+  }
+});
+
+Deno.test("a trickle of new connections does not prolong the wait after a hang", () => {
+  assertEquals(roundsToCatchUp(() => 2), roundsToCatchUp(() => 0));
 });
 
 Deno.test("new connections that never stop do not hold a process for ever after a hang", () => {
-  assert(roundsToCatchUp(Infinity) < 200);
+  assert(roundsToCatchUp(() => 128) <= 200);
 });
