@@ -146,7 +146,7 @@ export class NodeSlots {
   }
 
   #awaitedBy(owner: SlotOwner): Awaited | undefined {
-    return awaitedBy(owner, this.self, this.#clock.monotonicMs());
+    return awaitedBy(owner, this.self, this.#clock.monotonicMs(), this.disk.isStuck());
   }
 
   metrics(): Metric[] {

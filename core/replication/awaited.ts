@@ -14,12 +14,21 @@ export interface Awaited {
 /**
  * The replica for which the owner has been waiting for {@link OUTAGE_MS}; undefined if there is none. A master normally
  * takes such a replica out of the in-sync set well before then.
+ *
+ * @param isDiskStuck whether this node's disk has stopped fsyncing
  */
-export function awaitedBy(owner: SlotOwner, self: NodeRef, nowMs: number): Awaited | undefined {
+export function awaitedBy(
+  owner: SlotOwner,
+  self: NodeRef,
+  nowMs: number,
+  isDiskStuck: boolean,
+): Awaited | undefined {
   if (!owner.canServe) {
     const ref = nowMs - owner.servedMs < OUTAGE_MS ? undefined : blockerOfReads(owner, self, nowMs);
     return ref && { ref, blocks: "reads" };
   }
+  // All slots share one log. Records behind an fsync that hangs are not even written, so they never become due.
+  if (isDiskStuck) return { ref: self, blocks: "writes" };
   if (owner.idle) return undefined;
   // A full disk may have taken records back since they were sampled.
   const dueLsn = Math.min(owner.due.through(nowMs, OUTAGE_MS), owner.writtenLsn);

@@ -25,6 +25,13 @@ export const VERDICT_MUTANTS: readonly Mutant[] = [
     "if (!owner.idle) return undefined;",
     "the status says degraded while all writes time out",
   ]),
+  ...foundByProbe("hanging fsync", [
+    "verdict: an owner does not report the writes behind a hanging fsync",
+    "replication/awaited.ts",
+    "if (isDiskStuck) return",
+    "if (false) return",
+    "the status names only some of the slots whose writes time out, or none",
+  ]),
   ...foundByProbe("before any client", [
     "verdict: a full follower counts as removable without a master",
     "health/disks.ts",

@@ -87,6 +87,24 @@ Deno.test("verdict: without a master, a follower whose disk hangs stops the writ
   assertStringIncludes(problems[0]!.what, `no writes, only reads: standby ${addressOf(standby)}`);
 });
 
+Deno.test("verdict: an owner's hanging fsync stops all its slots, also those with later writes", async () => {
+  const { scene, cluster, client, judged } = await start(1);
+  for (const master of cluster.masters) master.kill("process");
+  const owner = cluster.dataNodes[0]!;
+  // A slow disk is fsynced in a thread, so the node goes on answering.
+  owner.disk!.delaySyncs(100);
+  for (let i = 0; i < 10; i++) await scene.run(client.put("a", "0"));
+  owner.disk!.delaySyncs(3_600_000);
+  await assertRejects(() => scene.run(client.put("a", "1")));
+  const { failed, problems } = await judged();
+  assertEquals(failed, cluster.slots);
+  assertEquals(problems[0]!.slots, cluster.slots);
+  assertStringIncludes(
+    problems[0]!.what,
+    `the disk of data node ${addressOf(owner)} does not finish an fsync`,
+  );
+});
+
 Deno.test("verdict: without a master, a follower's full disk is an outage before any client has written", async () => {
   const { scene, cluster, standby, judged } = await start(2);
   for (const master of cluster.masters) master.kill("process");
