@@ -68,8 +68,11 @@ export class SlotClocks {
   readonly #shared = new Set<number>();
   /** The earliest time to save the changed offsets, or undefined if the file is up to date. */
   #saveAtMs: number | undefined;
+  /** When this process began to keep the clocks, in monotonic time. */
+  readonly #startedMs: number;
 
   constructor(private readonly parts: SlotClocksParts) {
+    this.#startedMs = parts.clock.monotonicMs();
     this.#offsetMs = loadOffsets(parts);
     this.#caughtUpAtMs = new Float64Array(parts.msn);
     this.#wall = new WallClock(parts.clock, (byMs) => {
@@ -173,8 +176,9 @@ export class SlotClocks {
     const isShared = this.#shared.has(slot);
     // This owner never sends a bound, so the clock sinks until it meets the fastest heartbeats.
     if (sentMs === undefined) return isShared && isNear ? Math.max(leastMs, aheadMs - MARGIN_MS) : leastMs;
-    // A bound follows within a round trip.
-    if (sentMs === 0) return isShared || isNear ? aheadMs : leastMs;
+    // A bound follows within a round trip. Until then, all that is known is that the heartbeat was sent to this process.
+    const mayBeDelay = aheadMs - leastMs <= DELAY_MS_MAX + this.#wall.readAtMs - this.#startedMs;
+    if (sentMs === 0) return isShared || mayBeDelay ? aheadMs : leastMs;
     const mostMs = ownerMs - sentMs;
     if (aheadMs <= mostMs) return aheadMs;
     return aheadMs - mostMs <= SKEW_MS ? Math.max(leastMs, mostMs - MARGIN_MS) : leastMs;

@@ -60,6 +60,13 @@ export const CLOCK_MUTANTS: readonly Mutant[] = [
       "expiry times move after a failover",
     ],
     [
+      "clocks: a late first heartbeat is taken for skew",
+      "slot_clocks.ts",
+      "isShared || mayBeDelay",
+      "isShared || isNear",
+      "expiry times move after a pause and a failover",
+    ],
+    [
       "clocks: a follower stays ahead of its owner",
       "slot_clocks.ts",
       "if (aheadMs <= mostMs) return aheadMs;",

@@ -49,6 +49,13 @@ Deno.test("slot clocks: no delay of a heartbeat moves a follower's clock", () =>
   }
 });
 
+Deno.test("slot clocks: a pause before the first heartbeat is not taken for skew", () => {
+  const { follower, beat, assertBehind } = pair();
+  beat([MINUTE]);
+  assertBehind(0);
+  assertEquals(follower.clocks.offsetMs(SLOT), 0);
+});
+
 Deno.test("slot clocks: a follower with skew is not ahead of its owner, and a small skew moves no expiry time", () => {
   for (const skewMs of [5, 40, 80, 300, 900, MINUTE].flatMap((ms) => [ms, -ms])) {
     const { follower, beat, assertBehind } = pair(machine(), machine({ skewMs }));
