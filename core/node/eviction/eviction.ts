@@ -1,6 +1,7 @@
 /** Keeps the cluster's data within `maxmemory`: decides how much this node evicts, and when it refuses. See README.md. */
 
 import { KvError, quietly } from "../../platform/errors.ts";
+import { TurnChain } from "../../platform/polling.ts";
 import { size } from "../../platform/quantities.ts";
 import type { Cancel, Log, Services, Transport } from "../../platform/ports.ts";
 import { countsReads, type EvictionPolicy, NO_MAXMEMORY, POLICIES, raiseText } from "../../ring/maxmemory.ts";
@@ -154,8 +155,13 @@ export class Eviction {
   }
 
   async #run(): Promise<void> {
+    const turns = new TurnChain(this.parts.clock);
     try {
-      while (this.#setting.bytes > 0 && await this.#step()) this.#share = undefined;
+      while (this.#setting.bytes > 0 && await this.#step()) {
+        this.#share = undefined;
+        // A commit need not wait for the network, so the rounds alone would not let other clients in.
+        await new Promise<void>((resolve) => turns.next(resolve));
+      }
     } catch (error) {
       // The storage reports its own failures, and the next commit or poll tries again.
       if (!(error instanceof KvError)) throw error;

@@ -2,6 +2,7 @@
 
 import { loadForLargeUnits, scriptMemoryBytes } from "../../keyspace/redis/scripting/runtime.ts";
 import { youngBytesMax } from "../../platform/memory/sizes.ts";
+import { TurnChain } from "../../platform/polling.ts";
 import type { Clock, Thread } from "../../platform/ports.ts";
 import type { Parent } from "../../platform/threads.ts";
 import { Allowance } from "./allowance.ts";
@@ -64,19 +65,22 @@ export class InlineThread implements Thread<ToRun> {
   #run: ToRun & { kind: "run" } | undefined;
   #responses: unknown[] = [];
   #outputs: Iterator<Output, undefined> | undefined;
+  readonly #turns: TurnChain;
 
   constructor(
-    private readonly clock: Pick<Clock, "afterTurn">,
+    clock: Clock,
     private readonly parse: Parse,
     private readonly send: (message: FromRun) => void,
-  ) {}
+  ) {
+    this.#turns = new TurnChain(clock);
+  }
 
   post(message: ToRun): void {
     if (message.kind === "drop") return void this.close();
     if (message.kind === "run") this.#run = message;
     if (message.kind === "response") this.#responses.push(message.value);
     const run = this.#run!;
-    this.clock.afterTurn(() => {
+    this.#turns.next(() => {
       if (run !== this.#run) return;
       if (message.kind !== "next") this.#replay(run);
       else this.send({ id: run.id, kind: "output", output: this.#outputs!.next().value });

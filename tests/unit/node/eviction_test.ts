@@ -280,6 +280,7 @@ Deno.test("eviction: a lock that is released leaves no mark", async () => {
 });
 
 Deno.test("eviction: a delegated key comes home first, and stays if its holder has removed the TTL", async () => {
+  await resetScripting();
   const { fill, left, client, stage, run, connect } = await cache(13, "volatile-lru", 0);
   await fill("queue:a:", 40, " EX 1000");
   const script = "for i = 0, 39 do redis.call(i < 20 and ARGV[1] or 'ttl', 'queue:a:' .. i) end";
