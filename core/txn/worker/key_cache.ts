@@ -149,8 +149,10 @@ export class KeyCache {
     const key = this.#byName.get(row.name) ?? this.#addKey(slot, row);
     const { value } = row;
     if (value === undefined || key.value !== undefined) return;
-    if (!isNeeded && !this.hasRoomForValues) return;
-    key.value = value;
+    // What was read ahead may overshoot its share. Otherwise a nearly full cache would discard most of each fetch.
+    if (!isNeeded && this.#unreadBytes >= SHARES.unreadValues * this.memoryBytesMax + AHEAD.bytes) return;
+    // A view would keep the whole answer in memory, long after its other values have been dropped.
+    key.value = 2 * value.length < value.buffer.byteLength ? new Uint8Array(value) : value;
     key.isRead = false;
     this.hold(value.length);
     if (isLongString(key)) this.#longStrings.push(key);
