@@ -6,20 +6,13 @@ import { bytesFromText, readBinary } from "../platform/bytes.ts";
 import { type ErrorCode, KvError, messageOf } from "../platform/errors.ts";
 import type { Log } from "../platform/ports.ts";
 import { isLoadingRefusal } from "../ring/loading.ts";
+import { OUTAGE_WORDS } from "../router/errors.ts";
 import { lackedFeatureOf } from "./modules.ts";
 
-/**
- * The Redis error code for each of kv's codes; all others become `ERR`. `TRYAGAIN` promises that nothing was done, and
- * `UNKNOWN` does not.
- */
+/** The Redis error code for each of kv's codes; all others become `ERR`. */
 const CODES: Partial<Record<ErrorCode, string>> = {
+  ...OUTAGE_WORDS,
   "forbidden": "NOPERM",
-  "wrong-owner": "TRYAGAIN",
-  "unavailable": "TRYAGAIN",
-  "overloaded": "TRYAGAIN",
-  "damaged": "TRYAGAIN",
-  "unreachable": "UNKNOWN",
-  "outcome-unknown": "UNKNOWN",
   "client-forgotten": "UNKNOWN",
 };
 

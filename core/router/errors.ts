@@ -60,18 +60,22 @@ export function isUnknown({ message }: CommandError): boolean {
   return message.startsWith("UNKNOWN ");
 }
 
-const TRANSIENT_CODES: ReadonlySet<KvError["code"]> = new Set([
-  "wrong-owner",
-  "unavailable",
-  "unreachable",
-  "damaged",
-  "overloaded",
-  "outcome-unknown",
-]);
+/**
+ * The codes of passing outages, each with the first word of its Redis error. `TRYAGAIN` promises that nothing was done,
+ * and `UNKNOWN` does not.
+ */
+export const OUTAGE_WORDS: Partial<Record<ErrorCode, "TRYAGAIN" | "UNKNOWN">> = {
+  "wrong-owner": "TRYAGAIN",
+  "unavailable": "TRYAGAIN",
+  "overloaded": "TRYAGAIN",
+  "damaged": "TRYAGAIN",
+  "unreachable": "UNKNOWN",
+  "outcome-unknown": "UNKNOWN",
+};
 
 /** Whether the same request may succeed later, at this owner or the next. */
 export function isTransient({ code }: KvError): boolean {
-  return TRANSIENT_CODES.has(code);
+  return OUTAGE_WORDS[code] !== undefined;
 }
 
 function textOf(code: string, text: string): string {
