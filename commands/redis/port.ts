@@ -305,6 +305,7 @@ export class RedisPort {
     this.#isStopped = true;
     this.#cancelListening?.();
     const frontEnd = await this.#frontEnd?.catch(() => undefined);
+    await frontEnd?.redirectShardClients();
     await Promise.all([
       frontEnd?.stop(),
       this.#sentinel?.then((sentinel) => sentinel.stop(), () => {}),
@@ -448,10 +449,11 @@ function aboutProcess(ofServer: ProcessFacts["about"]): Record<string, string> {
 }
 
 /**
- * The RPC methods that bypass the network if their node is in this process. INFO, DBSIZE, SCAN and their relatives call
- * them.
+ * The RPC methods that bypass the network if their node is in this process. INFO, DBSIZE, SCAN, FT.SEARCH and their
+ * relatives call them.
  */
-const LOCAL_CALLS = [databases.scan, databases.sizes, databases.usage].map(({ path }) => path);
+const LOCAL_CALLS = [databases.scan, databases.sizes, databases.usage, databases.indexes, databases.search]
+  .map(({ path }) => path);
 
 /** Wraps a transport so that commands for a node of this process need no socket and no encoding. */
 function withShortcut(transport: Transport, local: LocalNodes, token: Token): Transport {

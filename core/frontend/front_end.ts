@@ -292,6 +292,14 @@ export class FrontEnd implements Server {
     return [...counted, slow, this.shared(Refusals).metric()];
   }
 
+  /**
+   * Sends the clients of the shard ports to other front ends, before a stop. Some libraries, such as go-redis, look for
+   * a new master after `MOVED`, but not after a refused connection.
+   */
+  async redirectShardClients(): Promise<void> {
+    if (this.sessions.values().some(({ shard }) => shard !== undefined)) await this.shardMap?.leave();
+  }
+
   /** Starts no further command, sends the replies to those in flight, and closes all connections. */
   stop(): Promise<void> {
     return this.#stopping ??= this.#drain();

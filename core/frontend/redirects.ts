@@ -74,7 +74,8 @@ export class Redirects {
   #mustStay(): boolean {
     const { isReadOnly, watches, transaction } = this.session;
     const isInTransaction = watches !== undefined || transaction?.queued.some(isRouted) === true;
-    return isReadOnly || isInTransaction || this.pipeline.hasCommandsInFlight;
+    const mayUseReplica = isReadOnly && !this.map.isLeaving;
+    return mayUseReplica || isInTransaction || this.pipeline.hasCommandsInFlight;
   }
 
   /**

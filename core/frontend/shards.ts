@@ -14,6 +14,10 @@ const FRESH_MS = 200;
  * would send its clients straight back, until these have used up their redirections.
  */
 const FORMER_MASTER_MS = 2000;
+/** Within this time, the lookups of the other front ends find that this one is no longer announced. */
+const NOTICE_MS = 500;
+/** A front end that is about to stop replies `MOVED` for this long. */
+const LEAVING_MS = 2000;
 
 /** The front ends of one shard. All of them have shard ports. */
 export interface ShardHolders {
@@ -50,6 +54,10 @@ export class ShardMap {
   /** For each shard, the monotonic time until which this front end serves it as a former master. */
   readonly #servedUntilMs: number[];
   #refreshedMs = -Infinity;
+  /** The result of the latest lookup that has found the ring. */
+  #topology: Topology | undefined;
+  /** Whether this front end is about to stop. It then counts as failed, and is the master of no shard. */
+  isLeaving = false;
 
   constructor(
     readonly count: number,
@@ -67,6 +75,7 @@ export class ShardMap {
 
   /** Whether this front end is the shard's master, or has just been. */
   serves(shard: number, nowMs: number): boolean {
+    if (this.isLeaving) return false;
     return this.holders[shard]?.master?.isSelf === true || nowMs < this.#servedUntilMs[shard]!;
   }
 
@@ -93,10 +102,31 @@ export class ShardMap {
     return this.holders;
   }
 
+  /**
+   * Names other front ends as the masters, and resolves when the clients have had time to follow. The caller must have
+   * stopped announcing this front end, or the others would send the clients back. It resolves at once if there is no
+   * other front end with shard ports.
+   */
+  async leave(): Promise<void> {
+    const hasOthers = this.#topology?.frontEnds.some(({ isSelf, isFailed, announcement }) =>
+      !isSelf && !isFailed && announcement?.shards !== undefined
+    );
+    if (!hasOthers) return;
+    await this.clock.sleep(NOTICE_MS);
+    this.isLeaving = true;
+    // The node of a drained machine may have stopped, and then no further lookup finds the ring.
+    this.#adopt(this.#topology!);
+    await this.clock.sleep(LEAVING_MS);
+  }
+
   #adopt(topology: Topology): void {
     if (topology.ring === undefined) return;
+    this.#topology = topology;
+    const frontEnds = topology.frontEnds.map((each) =>
+      each.isSelf && this.isLeaving ? { ...each, isFailed: true } : each
+    );
     const before = this.holders;
-    this.holders = topology.ring.slots.map((entry) => holdersOf(entry, topology));
+    this.holders = topology.ring.slots.map((entry) => holdersOf(entry, { ...topology, frontEnds }));
     const untilMs = this.clock.monotonicMs() + FORMER_MASTER_MS;
     for (const [shard, { master }] of before.entries()) {
       if (master?.isSelf) this.#servedUntilMs[shard] = untilMs;

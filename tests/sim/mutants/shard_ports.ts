@@ -48,6 +48,15 @@ export const SHARD_PORT_MUTANTS: readonly Mutant[] = [
       "a later command overtakes one that the client must send again",
     ],
   ]),
+  ...mutantsOf("core/frontend", { test, filter: "about to stop" }, [
+    [
+      "shard ports: a stopping front end keeps its clients",
+      "shards.ts",
+      "this.isLeaving = true;",
+      "",
+      "go-redis calls a stopped machine for up to a minute",
+    ],
+  ]),
   ...mutantsOf("core/frontend", { test, filter: "back and forth" }, [
     [
       "shard ports: a former master sends its clients away at once",

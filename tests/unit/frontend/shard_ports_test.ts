@@ -1,6 +1,6 @@
 /** The shard ports of a real front end on a simulated cluster. The test says which machine owns which shard. */
 
-import { assert, assertEquals, assertMatch, assertThrows } from "@std/assert";
+import { assert, assertEquals, assertMatch, assertNotMatch, assertThrows } from "@std/assert";
 import { TestClient } from "./front_world.ts";
 import { plain, world } from "../router/world.ts";
 import { shardAddresses } from "../../../commands/redis/shard_ports.ts";
@@ -66,7 +66,7 @@ async function machine() {
   const sockets = { listen } as Sockets;
   const address = "10.0.0.0:6379";
   const addresses = shardAddresses(FIRST_PORT, LAYOUT, address);
-  await startFrontEnd({
+  const frontEnd = await startFrontEnd({
     ...base.ports,
     sockets,
     address,
@@ -86,7 +86,7 @@ async function machine() {
       return client.replies.splice(0).join(" ");
     };
   };
-  return { ...base, state, connect, main: connect() };
+  return { ...base, state, frontEnd, connect, main: connect() };
 }
 
 function sortedWords(text: string): string[] {
@@ -171,6 +171,24 @@ Deno.test("shard ports: clients follow a hand-over and a failure, and are not se
   assertEquals(await send("GET {b}1"), "x", "a live machine stands in for a failed owner");
   state.isCutOff = true;
   assertMatch(await send("CLUSTER SLOTS"), /^CLUSTERDOWN/);
+});
+
+Deno.test("shard ports: a front end that is about to stop sends its clients to another one", async () => {
+  const { connect, main, frontEnd, stage } = await machine();
+  const send = connect(0);
+  const reader = connect(0);
+  assertEquals(await send("SET {b}1 x"), "OK");
+  assertEquals(await reader("READONLY"), "OK");
+  let hasEnded = false;
+  void frontEnd.redirectShardClients().then(() => hasEnded = true);
+  assertEquals(await send("GET {b}1"), "x", "the others may still send clients here");
+  await stage.pass(200);
+  assertEquals(await send("GET {b}1"), "MOVED 3300 10.0.0.1:7000");
+  assertEquals(await reader("GET {b}1"), "MOVED 3300 10.0.0.1:7000");
+  assertNotMatch(await send("CLUSTER SLOTS"), /10\.0\.0\.0/);
+  assert(!hasEnded, "the clients get no time to follow");
+  assertEquals(await main("GET {b}1"), "x");
+  await stage.until("the front end may stop", () => hasEnded);
 });
 
 Deno.test("shard ports: their scans are disjoint, and together cover all keys", async () => {
