@@ -33,8 +33,11 @@ kv_wasm=--no-wasm-loop-unrolling,--no-wasm-loop-peeling
 # When idle, V8 returns memory, and drops most of its optimized code with it. By default it does so within half a minute, and
 # a server with bursts of load would never reach its rate.
 kv_idle=--gc-memory-reducer-start-delay-ms=300000,--memory-reducer-delay-ms=300000
+# JSON.parse would put each short string into V8's table of unique strings. With the keys of a long search result, that
+# table grows to millions of entries, and is rehashed in one pause.
+kv_json=--json-parse-max-heuristically-internalized-strings=0
 # These sizes suit a large memory budget. Under a small one, kv starts collections itself: see core/platform/memory.
-kv_runtime=("--v8-flags=$kv_young,$kv_old,$kv_marking,$kv_helpers,$kv_tiering,$kv_wasm,$kv_idle,--expose-gc")
+kv_runtime=("--v8-flags=$kv_young,$kv_old,$kv_marking,$kv_helpers,$kv_tiering,$kv_wasm,$kv_json,$kv_idle,--expose-gc")
 # systemd takes its notifications as datagrams, which Deno counts as unstable.
 kv_runtime+=(--unstable-net)
 # With lazy imports, a command loads only the modules that it needs. A compiled kv does without them.

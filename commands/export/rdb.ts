@@ -23,7 +23,7 @@ export async function exportRdb(context: Context, { prefix, db }: Scope): Promis
   const bar = new Bar(io, 2 * total);
   const damaged = keyList(context);
   using scratch = new ScratchFile(openNameless);
-  const { keys, isOfOneMoment, hasFieldTtls, moduleTypes } = await writeRdb({
+  const { keys, isOfOneMoment, hasFieldTtls, hasIndexes, moduleTypes } = await writeRdb({
     client,
     scratch,
     damaged,
@@ -37,6 +37,11 @@ export async function exportRdb(context: Context, { prefix, db }: Scope): Promis
   if (hasFieldTtls) io.err("some hash fields have TTLs, so the file needs Redis 7.4 or later, or kv");
   for (const { noun } of moduleTypes) {
     io.err(`the file has a ${noun}, so it needs Redis 8, a Redis with the module for that type, or kv`);
+  }
+  if (hasIndexes) {
+    io.err(
+      "warning: only kv reads the file's search indexes. To copy them to a Redis, run kv export redis://HOST",
+    );
   }
   io.err(`${keys} keys were exported`);
   if (damaged.count === 0) return ExitCode.done;

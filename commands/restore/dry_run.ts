@@ -3,6 +3,9 @@
 import type { Restore } from "./keys.ts";
 import { type UserOptions, usersToAdd } from "./users.ts";
 import { presentLibraries } from "../backup/libraries.ts";
+import { presentIndexes, savedIndexes } from "../../core/bulk/indexes.ts";
+import { type Catalog, encodeCatalog } from "../../core/keyspace/redis/search/catalog.ts";
+import { excerpt } from "../../core/platform/text.ts";
 import { Bar } from "../framework/bar.ts";
 import type { SavedKey } from "../../core/bulk/backup/reader.ts";
 import { savedLibraries } from "../../core/bulk/backup/saved_keys.ts";
@@ -33,7 +36,7 @@ export async function printDryRun(restore: Restore, users: UserOptions): Promise
   const sides = await readSides(restore, scratch);
   const totals = printKeys(restore, sides);
   if (isEverything(scope)) {
-    await printLibraries(restore, sides.functions);
+    await printDefinitions(restore, sides.functions);
     for (const { name } of await usersToAdd(users, to.client, summary)) io.out(`add the user ${name}\n`);
   }
   io.out(`${totals}\n`);
@@ -99,16 +102,30 @@ function printKeys({ options: { io, isVerbose, replaces } }: Restore, sides: Sid
   return `${lists.create.count} keys would be created, ${changes}${details.join("")}`;
 }
 
-async function printLibraries(restore: Restore, rows: readonly SavedKey[]): Promise<void> {
-  const { options: { io, replaces }, target: { to } } = restore;
-  const saved = savedLibraries(rows);
-  const present = restore.hasLibraries
-    ? await presentLibraries(to.redis.callIn(0))
-    : new Map<string, string>();
+/** Prints the function libraries and search indexes that the restore would create, change, delete or keep. */
+async function printDefinitions(restore: Restore, rows: readonly SavedKey[]): Promise<void> {
+  const { options, target: { to }, hasLibraries } = restore;
+  const libraries = hasLibraries ? await presentLibraries(to.redis.callIn(0)) : new Map<string, string>();
+  printChanges(options, "function library", libraries, savedLibraries(rows));
+  const indexes = hasLibraries ? await presentIndexes(to.client) : [];
+  printChanges(options, "search index", textsOf(indexes), textsOf(savedIndexes(rows)));
+}
+
+/** The definition of each search index as text, by the index's name. */
+function textsOf(indexes: Catalog): Map<string, string> {
+  return new Map(indexes.map((index) => [index.name, encodeCatalog([index])]));
+}
+
+function printChanges(
+  { io, replaces }: Restore["options"],
+  noun: string,
+  present: ReadonlyMap<string, string>,
+  saved: ReadonlyMap<string, string>,
+): void {
   for (const name of new Set([...saved.keys(), ...present.keys()])) {
     if (saved.get(name) === present.get(name)) continue;
     const replacing = saved.has(name) ? "change" : "delete";
     const verb = !present.has(name) ? "create" : replaces ? replacing : "keep";
-    io.out(`${verb} the function library ${name}\n`);
+    io.out(`${verb} the ${noun} ${excerpt(name)}\n`);
   }
 }

@@ -5,6 +5,7 @@ import { Grants, type Span } from "./grants.ts";
 import { channelNeeds, type ChannelUse, keyNeeds, Right } from "./needs.ts";
 import { Acl, type Selector } from "./rules.ts";
 import type { ServerWideTitle } from "./server_wide.ts";
+import type { KeyFilter } from "../keyspace/context.ts";
 import type { Args, CallRights, CommandSpec } from "../keyspace/redis/command.ts";
 import type { Denial } from "../keyspace/redis/denial.ts";
 import { matchesGlob } from "../keyspace/redis/glob.ts";
@@ -34,6 +35,9 @@ const SENT_FOR: ReadonlyMap<string, readonly string[]> = new Map(Object.entries(
   rpush: ["brpop", "blmpop"],
   zadd: ["bzpopmin", "bzpopmax", "bzmpop"],
 }));
+
+/** The commands that query a search index. */
+export const INDEX_READERS = ["ft.search", "ft.aggregate", "ft.info"];
 
 const accessFor = (need: number) => need & Right.Write ? KeyAccess.WRITE : KeyAccess.READ;
 
@@ -143,6 +147,7 @@ export class Permissions implements CallRights {
   readonly acl: Acl;
   readonly scopes: readonly Scope[];
   #seesAllCommands: boolean | undefined;
+  #searchScopes: readonly Scope[] | undefined;
 
   constructor(readonly user: User) {
     this.name = user.name || DEFAULT_USER;
@@ -201,6 +206,18 @@ export class Permissions implements CallRights {
   /** Whether the user may know that the key exists, which any right to the key allows. */
   maySee(key: string): boolean {
     return this.isUnrestricted || this.scopes.some((scope) => scope.mayUseKey(Right.Any, key));
+  }
+
+  /**
+   * Returns the test for the keys that a search may return, or undefined if it may return all. A search shows values, so
+   * a selector that allows searching must also allow reading the key.
+   */
+  searchFilter(): KeyFilter | undefined {
+    const scopes = this.#searchScopes ??= this.scopes.filter((scope) =>
+      INDEX_READERS.some((title) => scope.mayRunNamed(title))
+    );
+    if (scopes.some((scope) => scope.mayUseAll(Right.Read, ALL_KEYS))) return undefined;
+    return (key) => scopes.some((scope) => scope.mayUseKey(Right.Read, key));
   }
 
   mayUseChannel(use: ChannelUse, name: string): boolean {

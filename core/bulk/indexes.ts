@@ -48,7 +48,7 @@ export function creatingCalls({ words, aliases }: StoredIndex): Args[] {
 export function warnOfUnsavedIndexes(indexes: Catalog, warn: (text: string) => void): void {
   const names = indexes.map(({ name }) => excerpt(name));
   if (names.length === 0) return;
-  warn(`the search indexes are left out (${names.join(", ")}): only kv backup saves them`);
+  warn(`the search indexes are left out (${names.join(", ")}): kv backup and --format rdb save them`);
 }
 
 /** Returns the definitions of the search indexes that the cluster has now. */

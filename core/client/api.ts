@@ -335,7 +335,7 @@ export interface Databases {
   indexes(key: string, options?: CallOptions): Promise<Uint8Array>;
   /**
    * Sends an encoded request about a search index, such as a query, to the owners of all slots, and resolves with their
-   * encoded answers.
+   * encoded answers, of which a long one comes in several pieces.
    */
   search(question: string, options?: CallOptions): Promise<Uint8Array[]>;
   /** Resolves with the memory usage that counts against `maxmemory`, from each owner that replies. */

@@ -1,7 +1,6 @@
 /** The calls about search indexes. Their contents are opaque here: `router/search.ts` makes and reads them. */
 
 import { askFirstOwner, askOwners, type CallContext, deadlineOf, waitForRing } from "./owners.ts";
-import { joined } from "../platform/bytes.ts";
 import { KvError } from "../platform/errors.ts";
 import { slotOfKey } from "../ring/keys.ts";
 import { SEARCH_LEVEL } from "../ring/ring.ts";
@@ -24,6 +23,7 @@ export async function indexes(context: CallContext, key: string): Promise<Uint8A
 
 /**
  * Asks the owners of all slots a question about a search index, and returns their answers in the order of their slots.
+ * A long answer comes in several pieces.
  */
 export async function search(call: CallContext, question: string): Promise<Uint8Array[]> {
   const context = { ...call, timeoutMs: TIMEOUT_FACTOR * call.timeoutMs };
@@ -32,17 +32,19 @@ export async function search(call: CallContext, question: string): Promise<Uint8
   const request = (slots: number[]) => ({ slots, question, ticket: 0 });
   const { parts, failure } = await askOwners(context, databases.search, request, all, deadlineMs);
   // A search changes nothing, so it can always be repeated.
-  if (failure?.code === "outcome-unknown") throw new KvError("unavailable", failure.message);
+  const isUnknown = failure?.code === "outcome-unknown" || failure?.code === "unreachable";
+  if (isUnknown) throw new KvError("unavailable", failure.message);
   if (failure !== undefined) throw failure;
   const inOrder = parts.toSorted((a, b) => a.slots[0]! - b.slots[0]!);
-  return await Promise.all(inOrder.map(({ slots, reply }) => wholeAnswer(context, slots[0]!, reply)));
+  const answers = inOrder.map(({ slots, reply }) => wholeAnswer(context, slots[0]!, reply));
+  return (await Promise.all(answers)).flat();
 }
 
 /**
  * Returns a node's whole answer to a search request. A long one takes several replies, so it fetches those after
- * `first`, and joins them.
+ * `first`.
  */
-async function wholeAnswer(context: CallContext, slot: number, first: SearchReply): Promise<Uint8Array> {
+async function wholeAnswer(context: CallContext, slot: number, first: SearchReply): Promise<Uint8Array[]> {
   const pieces = [first.answer];
   for (let { ticket } = first; ticket !== 0;) {
     const reply = await askFirstOwner(
@@ -54,5 +56,5 @@ async function wholeAnswer(context: CallContext, slot: number, first: SearchRepl
     pieces.push(reply.answer);
     ticket = reply.ticket;
   }
-  return joined(pieces);
+  return pieces;
 }

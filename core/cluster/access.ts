@@ -6,6 +6,7 @@ import { OPERATOR_PASSWORD_NAME } from "./operator_password.ts";
 import { withoutHashes } from "../acl/disclosure.ts";
 import { Logins } from "../acl/logins.ts";
 import { defaultUserOf, storedDefault } from "../acl/passwords.ts";
+import { INDEX_READERS } from "../acl/permissions.ts";
 import { UserRights } from "../acl/rights.ts";
 import { Acl } from "../acl/rules.ts";
 import { known } from "../platform/assert.ts";
@@ -34,8 +35,8 @@ const AUDIENCES: Readonly<Record<string, "anybody" | "users" | "admins">> = {
 const COMMANDS: Readonly<Record<string, readonly string[]>> = {
   "/kv.v1.Databases/Scan": ["scan", "keys", "randomkey", "dbsize", "flushdb", "flushall"],
   "/kv.v1.Databases/Sizes": ["dbsize", "info", "flushall"],
-  "/kv.v1.Databases/Indexes": ["ft.search", "ft.aggregate", "ft.info"],
-  "/kv.v1.Databases/Search": ["ft.search", "ft.aggregate", "ft.info"],
+  "/kv.v1.Databases/Indexes": INDEX_READERS,
+  "/kv.v1.Databases/Search": INDEX_READERS,
   "/kv.v1.Databases/KillScripts": ["script|kill", "function|kill"],
   "/kv.v1.Databases/PauseExpiry": ["client|pause"],
   "/kv.v1.Databases/ResumeExpiry": ["client|unpause"],

@@ -3,14 +3,10 @@
 import type { IndexList, SearchResults } from "./api.ts";
 import type { Query } from "./query.ts";
 import type { Account } from "../frontend/command.ts";
-import {
-  CommandError,
-  type Decoded,
-  decodeReply,
-  encodeReply,
-  replyTextOf,
-} from "../keyspace/redis/reply.ts";
+import { CommandError, type Decoded, decodeReply, replyTextOf } from "../keyspace/redis/reply.ts";
+import { joined } from "../platform/bytes.ts";
 import { KvError } from "../platform/errors.ts";
+import { SliceQueue } from "../platform/polling.ts";
 import type { Clock } from "../platform/ports.ts";
 import { Searches } from "../router/search.ts";
 
@@ -19,7 +15,7 @@ const SHOWN_DOCUMENTS = 20;
 const SHOWN_BYTES = 300;
 
 export async function indexList({ client }: Account, clock: Clock): Promise<IndexList> {
-  const searches = new Searches(client, clock);
+  const searches = new Searches(client, new SliceQueue({ clock }));
   const indexes: IndexList["indexes"][number][] = [];
   for (const entry of await searches.catalog()) {
     const parts = await searches.status(entry);
@@ -44,12 +40,18 @@ export async function indexList({ client }: Account, clock: Clock): Promise<Inde
 
 export async function searchResults({ client }: Account, clock: Clock, query: Query): Promise<SearchResults> {
   const args = [query.text("query") || "*", "LIMIT", "0", String(SHOWN_DOCUMENTS), "DIALECT", "2"];
-  const reply = await new Searches(client, clock).run("search", query.text("index"), args, 2).catch(
-    (error) => {
-      throw error instanceof CommandError ? new KvError("invalid", error.message) : error;
-    },
-  );
-  const decoded = decodeReply(replyTextOf(encodeReply(reply, 2)), String)![0];
+  const reply = await new Searches(client, new SliceQueue({ clock })).run(
+    "search",
+    query.text("index"),
+    args,
+    2,
+  )
+    .catch(
+      (error) => {
+        throw error instanceof CommandError ? new KvError("invalid", error.message) : error;
+      },
+    );
+  const decoded = decodeReply(replyTextOf(joined(reply)), String)![0];
   const [total, ...rows] = decoded as readonly Decoded[];
   const documents = pairsOf(rows).map(([key, fields]) => ({
     key: String(key),

@@ -110,6 +110,9 @@ export interface Rows {
   databases(): Databases;
 }
 
+/** Tells whether a key passes. */
+export type KeyFilter = (key: string) => boolean;
+
 /**
  * Access to the keys of whole databases, without phantom reads. Lists have only keys that the user may read. They may
  * include keys that are deleted or have expired, which {@link Rows.head} reveals.
@@ -121,7 +124,8 @@ export interface Databases {
    * may.
    */
   refusalOfAll(kind: "read" | "write", prefix?: string): string | undefined;
-  mayRead(key: string): boolean;
+  /** Returns the test for the keys that a search may show to the user, or undefined if it may show all. */
+  searchFilter(): KeyFilter | undefined;
   /** Counts the database's keys, whoever may read them. It includes expired keys that are not deleted yet. */
   count(db: number): number;
   /** Lists the databases that have keys, out of the given one or out of all. */

@@ -2,7 +2,8 @@
 
 import type { CallOptions, Client } from "../client/api.ts";
 import type { Args } from "../keyspace/redis/command.ts";
-import { CommandError, type Protocol, type Reply } from "../keyspace/redis/reply.ts";
+import { CommandError, encodeReply, type Protocol } from "../keyspace/redis/reply.ts";
+import { decodeAnswers } from "../keyspace/redis/search/answers.ts";
 import {
   type Catalog,
   type CatalogEntry,
@@ -10,21 +11,21 @@ import {
   findIndex,
   noSuchIndex,
 } from "../keyspace/redis/search/catalog.ts";
-import type { Answer, Question, Results, Task } from "../keyspace/redis/search/messages.ts";
+import type { Question, Results, Task } from "../keyspace/redis/search/messages.ts";
 import type { QueryKind } from "../keyspace/redis/search/queries.ts";
 import { INDEXES_KEY } from "../keyspace/redis/search/row.ts";
+import { SlicedWork } from "../keyspace/sliced_work.ts";
 import { readBinary } from "../platform/bytes.ts";
-import type { Clock } from "../platform/ports.ts";
 import {
+  BytesBuilder,
   type IndexStatistics,
   infoReply,
   mergeResults,
   planQuery,
   sumStatistics,
 } from "../keyspace/search/engine.ts";
+import { SliceQueue } from "../platform/polling.ts";
 
-/** The work (fuel) after which merging the slots' results yields to the event loop. */
-const SLICE_FUEL = 5000;
 /** The most attempts of a search, which begins again if its index is altered meanwhile. */
 const ATTEMPTS_MAX = 5;
 
@@ -35,7 +36,7 @@ const ATTEMPTS_MAX = 5;
 export class Searches {
   constructor(
     private readonly client: Client,
-    private readonly clock: Clock,
+    private readonly slices: SliceQueue,
     private readonly options: CallOptions = {},
   ) {}
 
@@ -52,11 +53,11 @@ export class Searches {
   }
 
   /**
-   * Runs a search, an aggregation or an info request on the named index, and returns its reply.
+   * Runs a search, an aggregation or an info request on the named index, and returns its encoded reply in parts.
    *
    * @param args the words behind the index's name
    */
-  async run(kind: QueryKind, name: string, args: Args, protocol: Protocol): Promise<Reply> {
+  async run(kind: QueryKind, name: string, args: Args, protocol: Protocol): Promise<Uint8Array[]> {
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
       const entry = findIndex(await this.catalog(), name);
       if (entry === undefined) throw noSuchIndex(kind, name);
@@ -68,9 +69,9 @@ export class Searches {
     throw new CommandError("TRYAGAIN the definition of the index keeps changing");
   }
 
-  async #info(entry: CatalogEntry, protocol: Protocol): Promise<Reply | undefined> {
+  async #info(entry: CatalogEntry, protocol: Protocol): Promise<Uint8Array[] | undefined> {
     const statistics = await this.#ask(entry, { phase: "info" });
-    return statistics && infoReply(entry.definition, statistics, protocol);
+    return statistics && [encodeReply(infoReply(entry, statistics, protocol), protocol)];
   }
 
   async #query(
@@ -78,36 +79,34 @@ export class Searches {
     kind: "search" | "aggregate",
     args: Args,
     protocol: Protocol,
-  ): Promise<Reply | undefined> {
+  ): Promise<Uint8Array[] | undefined> {
     const plan = planQuery(entry.definition, kind, args);
     const query = { kind, args };
     const isSharded = (await this.client.ring(this.options)).slots.length > 1;
     const terms = isSharded && plan.needsStatistics ? await this.#ask(entry, { phase: "terms", query }) : [];
     if (terms === undefined) return undefined;
     const statistics = terms.length === 0 ? undefined : sumStatistics(terms);
-    const results = await this.#ask(entry, { phase: "execute", query, statistics });
+    const work = new SlicedWork(this.slices);
+    const results = await this.#ask(entry, { phase: "execute", query, statistics }, work);
     if (results === undefined) return undefined;
-    let spent = 0;
-    const fuel = { spend: (amount: number) => void (spent += amount), spent: () => spent };
-    const steps = mergeResults(fuel, plan, results, protocol);
-    for (let sliceEnd = SLICE_FUEL;; spent++) {
-      const step = steps.next();
-      if (step.done) return step.value;
-      if (spent < sliceEnd) continue;
-      await this.clock.sleep(0);
-      sliceEnd = spent + SLICE_FUEL;
-    }
+    return await work.run(mergeResults(work, plan, results, new BytesBuilder(work, protocol)));
   }
 
   /**
    * Sends one phase of a search query to all owners, and returns the results of all slots. The result is undefined if
    * the index has been dropped or redefined meanwhile.
+   *
+   * @param work the work that will read the results, which are decoded only then
    */
-  async #ask<T extends Task>({ id }: CatalogEntry, task: T): Promise<Results[T["phase"]][] | undefined> {
+  async #ask<T extends Task>(
+    { id }: CatalogEntry,
+    task: T,
+    work = new SlicedWork(this.slices),
+  ): Promise<Results[T["phase"]][] | undefined> {
     const question: Question = { id, task };
     const parts: (readonly Results[T["phase"]][])[] = [];
-    for (const bytes of await this.client.databases.search(JSON.stringify(question), this.options)) {
-      const answer: Answer<Results[T["phase"]]> = JSON.parse(new TextDecoder().decode(bytes));
+    const pieces = await this.client.databases.search(JSON.stringify(question), this.options);
+    for (const answer of await work.run(decodeAnswers<Results[T["phase"]]>(work, pieces))) {
       if (answer.outcome === "dropped") return undefined;
       if (answer.outcome === "error") throw new CommandError(answer.text);
       parts.push(answer.parts);

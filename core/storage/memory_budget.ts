@@ -47,6 +47,8 @@ export class MemoryBudget {
   readonly bytesMax: number;
   /** The memory that the search indexes take. They keep this figure up to date. */
   searchBytes = 0;
+  /** The part of `searchBytes` that deletes have freed, and that only the same index can use again. */
+  searchFreeBytes = 0;
   readonly #fixedBytes: number;
   /** The last threshold of memory use whose crossing was logged, as a share of the budget, or 0 if there is none. */
   #loggedShare = 0;
@@ -58,8 +60,9 @@ export class MemoryBudget {
   }
 
   get usedBytes(): number {
-    const { liveBytes, fragmentedBytes } = this.places;
-    return this.#fixedBytes + liveBytes + this.searchBytes +
+    const liveBytes = this.places.liveBytes + this.searchBytes - this.searchFreeBytes;
+    const fragmentedBytes = this.places.fragmentedBytes + this.searchFreeBytes;
+    return this.#fixedBytes + liveBytes +
       Math.max(0, Math.floor(fragmentedBytes - FRAGMENTED_SHARE * this.bytesMax));
   }
 

@@ -203,6 +203,33 @@ Deno.test("console", needs("chromium", "zookeeper"), async (t) => {
     await browser.sees("#key tbody", /^\d{3} w/);
   });
 
+  await t.step("lists the search indexes, and finds only what the user may read", async () => {
+    await send(
+      ["select", "0"],
+      ["ft.create", "books", "prefix", "1", "shop:", "schema", "title", "text", "year", "numeric"],
+      ["hset", "shop:book:1", "title", `Rivers ${MARKUP}`, "year", "2004"],
+      ["hset", "shop:book:2", "title", "Rivers", "year", "unknown"],
+      ["hset", "shop:secret:book", "title", "Rivers", "year", "2005"],
+    );
+    await browser.click("header a", "Search");
+    await browser.sees("#index-list", /books title TEXT, year NUMERIC HASH shop:\* .* shop:book:2 Invalid/);
+    const search = (query: string) =>
+      browser.evaluate(`document.querySelector("#index-query").value = ${JSON.stringify(query)}`)
+        .then(() => browser.click("#index-form button", "Search"));
+    await search("river");
+    const shown = await browser.sees("#index-results", /shop:book:1/);
+    assertEquals(shown, `Document shop:book:1 title: Rivers ${MARKUP} year: 2004`);
+    await browser.sees("#index-total", /^1 match$/);
+    await search("@year:[");
+    await browser.sees("#index-results", /Syntax error/);
+    await send(["hset", "shop:secret:book", "year", "hidden"], ["del", "shop:book:2"]);
+    await search("*");
+    await browser.sees("#index-results", /shop:book:1/);
+    await browser.open(`${url}#/indexes`);
+    assert(!/secret|hidden/.test(await browser.sees("#index-list", /books/)));
+    await send(["select", "3"]);
+  });
+
   await t.step("finds what is slow, hot and large, as far as the user may see", async () => {
     await send(["set", "payroll:all", "x".repeat(99_000)], ["auth", token], ["client", "setname", "till"]);
     await send(["eval_ro", "for i = 1, 2e7 do end", "0", MARKUP]);
@@ -234,7 +261,12 @@ Deno.test("console", needs("chromium", "zookeeper"), async (t) => {
 
   await t.step("fits a phone, raises no error, and cannot parse markup", async () => {
     await browser.resize(360, 700);
-    const views = { "#/": "#servers", "#/keys?db=3&key=shop:all:hash": "#key tbody", "#/diagnosis": "#slow" };
+    const views = {
+      "#/indexes": "#index-list",
+      "#/": "#servers",
+      "#/keys?db=3&key=shop:all:hash": "#key tbody",
+      "#/diagnosis": "#slow",
+    };
     for (const [hash, selector] of Object.entries(views)) {
       await browser.open(url + hash);
       await browser.sees(selector, /\d/);

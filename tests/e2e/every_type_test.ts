@@ -20,6 +20,9 @@ interface Sample {
   readonly shown: string;
 }
 
+/** Doubles with all their digits. About one in five would change if a tool wrote it as a client does. */
+const FLOATS = range(100).map((i) => Math.sin(i + 1) * 10 ** (i % 30 - 15));
+
 const SAMPLES: Readonly<Record<TypeName, Sample>> = {
   "string": {
     fill: (key, items) => items.map((item, i) => ["SETRANGE", key, `${20 * i}`, item]),
@@ -54,6 +57,7 @@ const SAMPLES: Readonly<Record<TypeName, Sample>> = {
   "ReJSON-RL": {
     fill: (key, items) => [
       ["JSON.SET", key, "$", '{"z":9007199254740993,"1":1.0,"items":[]}'],
+      ["JSON.SET", key, "$.floats", JSON.stringify(FLOATS), "EXACT"],
       // The large document needs several lines of an export.
       ["JSON.ARRAPPEND", key, "$.items", ...items.map((item) => `"${item.padEnd(1500)}"`)],
     ],
@@ -219,6 +223,8 @@ Deno.test("every type passes through every tool", async (t) => {
     ]]);
     assertEquals(names!.items!.length, 11);
     assertMatch(show(docs!), /"module" \$"ReJSON"/);
+    const [info] = await source.send([["COMMAND", "INFO", "json.set", "ft.search"]]);
+    assertMatch(show(info!), /"json\.set".*"FT\.SEARCH"/);
     const [refusal] = await source.trySend([["CF.ADD", "k", "v"]]);
     assertEquals(refusal!.text, "ERR unknown command 'CF.ADD': kv does not have cuckoo filters");
   });

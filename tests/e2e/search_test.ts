@@ -1,8 +1,8 @@
 /** Search indexes through the tools that copy them, with users' rights, and in the console. */
 
-import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
+import { assertEquals, assertMatch, assertNotEquals, assertStringIncludes } from "@std/assert";
 import { freePort } from "./harness/ports.ts";
-import { TempDirectory } from "./harness/process.ts";
+import { BINARY_ENV, kvProgram, TempDirectory } from "./harness/process.ts";
 import { startTarget } from "./redis/following.ts";
 import { stagedPrimary } from "./redis/staged_primary.ts";
 import { snapshotWithIndex } from "./search/snapshot.ts";
@@ -44,13 +44,42 @@ Deno.test("search indexes in a server and its tools", async (t) => {
     await succeeds(source, "archive", "mark", "full");
     await succeeds(target, "restore", `${path}/archive`, "--at", "full");
   });
-  await copies("import from a server", SEARCH, async () => {
+  await copies("import from a server", BY_ALIAS, async () => {
     await succeeds(target, "import", `redis://${await source.server.process.ready("redis")}`);
   });
   await copies("export to a server", BY_ALIAS, async () => {
     await succeeds(source, "export", `redis://${await target.server.process.ready("redis")}`);
   });
-  await copies("import of an RDB file", BY_ALIAS, async () => {
+  await copies("export and import of an RDB file", BY_ALIAS, async () => {
+    const { args } = source.server;
+    const { stdout, stderr } = await new Deno.Command(kvProgram, {
+      args: ["export", "--format", "rdb", "--addr", args[args.indexOf("--addr") + 1]!],
+      env: BINARY_ENV,
+    }).output();
+    assertMatch(new TextDecoder().decode(stderr), /only kv reads the file's search indexes/);
+    await Deno.writeFile(`${path}/own.rdb`, stdout);
+    await succeeds(target, "import", `${path}/own.rdb`);
+  });
+  await t.step(
+    "a dry run names the indexes, and an export with --replace drops the target's own",
+    async () => {
+      await target.server.ask("FLUSHALL", "FT.CREATE old SCHEMA a TAG");
+      const { out } = await target.kv("restore", `${path}/all.kvb`, "--replace", "--dry-run");
+      assertStringIncludes(out, "create the search index books\ndelete the search index old\n");
+      await succeeds(source, "export", `redis://${await target.server.process.ready("redis")}`, "--replace");
+      assertEquals(await target.server.ask("FT._LIST"), "*1 +books");
+    },
+  );
+  await t.step("an export fails if a kv refuses an index", async () => {
+    await target.server.ask("FLUSHALL", "ACL SETUSER bob on >pw ~* +@all -ft.create");
+    const { code, err } = await source.kv(
+      "export",
+      `redis://bob:pw@${await target.server.process.ready("redis")}`,
+    );
+    assertMatch(err, /the copy is incomplete: the search index "?books"?: .*NOPERM/);
+    assertNotEquals(code, 0);
+  });
+  await copies("import of RediSearch's RDB file", BY_ALIAS, async () => {
     await Deno.writeFile(`${path}/index.rdb`, snapshotWithIndex());
     await succeeds(target, "import", `${path}/index.rdb`);
     await target.server.ask(BOOK);
@@ -59,6 +88,7 @@ Deno.test("search indexes in a server and its tools", async (t) => {
     const commands = [
       "FT._CREATEIFNX first SCHEMA a TAG",
       "FT._DROPINDEXIFX first _FORCEKEEPDOCS",
+      "FT._DROPINDEXIFX unknown",
       BOOK,
       "FT._CREATEIFNX second SCHEMA a TAG",
     ];
@@ -99,6 +129,20 @@ Deno.test("search indexes in a server and its tools", async (t) => {
     );
     assertEquals(await asAnn(SEARCH), `+OK ${FOUND}`);
   });
+
+  await t.step(
+    "a search shows no key that its user may only write, or may read only by other commands",
+    async () => {
+      const script = `EVAL "return redis.call(unpack(ARGV))" 0 ${SEARCH}`;
+      for (const rules of ["%R~book:1* %W~* +@search +eval", "~book:1* +@search +eval (~* +hset)"]) {
+        await source.server.ask(`ACL SETUSER eve reset on >pw ${rules}`);
+        // The first search is too long for a direct read, and so goes to the owners.
+        assertEquals(await source.server.ask("AUTH eve pw", SEARCH, script), `+OK ${FOUND} ${FOUND}`, rules);
+        const query = "FT.SEARCH books @genre:{travel} INKEYS 1 book:2";
+        assertEquals(await source.server.ask("AUTH eve pw", query), "+OK *1 :0", rules);
+      }
+    },
+  );
 
   await t.step("a result that exceeds a message comes whole", async () => {
     const reply = await source.server.ask("FT.SEARCH books @genre:{travel} LIMIT 0 10000");

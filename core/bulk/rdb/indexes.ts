@@ -1,12 +1,18 @@
-/** Reads the definitions of the search indexes in an RDB file: the state of RediSearch's type `ft_index0`. */
+/** Reads the definitions of the search indexes in an RDB file: the state of RediSearch's type `ft_index0`, or kv's own property. */
 
-import type { StoredIndex } from "../../keyspace/redis/search/catalog.ts";
+import { CommandError } from "../../keyspace/redis/reply.ts";
+import { type Catalog, decodeCatalog, type StoredIndex } from "../../keyspace/redis/search/catalog.ts";
 import { readBinary } from "../../platform/bytes.ts";
 import { damaged } from "../../rdb/format.ts";
 import type { Input } from "../../rdb/input.ts";
 import { ModuleField } from "../../rdb/module.ts";
 
 export const INDEXES_TYPE = "ft_index0";
+/**
+ * The property in which kv saves the definitions. Redis skips a property that it does not know, whereas a Redis without
+ * search refuses a file with the state of RediSearch.
+ */
+export const INDEXES_PROPERTY = "kv-search-indexes";
 
 /**
  * The oldest version of the format that kv reads, that of RediSearch 2.4. From `INDEX_ALL_VERSION` on, an index has the
@@ -100,6 +106,16 @@ class Values {
     const items: T[] = [];
     for (let left = this.number(); left > 0; left--) items.push(read());
     return items;
+  }
+}
+
+/** Decodes the value of {@link INDEXES_PROPERTY}. Throws an `RdbError` if it is malformed. */
+export function indexesInProperty(value: string): Catalog {
+  try {
+    return decodeCatalog(value);
+  } catch (error) {
+    if (error instanceof CommandError) damaged("the definitions of the search indexes are malformed");
+    throw error;
   }
 }
 

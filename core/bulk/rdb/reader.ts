@@ -9,7 +9,7 @@ import {
   skipModuleFields,
 } from "../../keyspace/serial/read_values.ts";
 import { inRuns } from "../../keyspace/serial/parts.ts";
-import { INDEXES_TYPE, readIndexes } from "./indexes.ts";
+import { INDEXES_PROPERTY, INDEXES_TYPE, indexesInProperty, readIndexes } from "./indexes.ts";
 import { type Entry, NO_VALUE } from "../entry.ts";
 import { keyName } from "../key_list.ts";
 import { AOF_ADVICE, RDB_SIGNATURE } from "../redis_files.ts";
@@ -200,6 +200,7 @@ export class RdbReader {
 
   #note(property: string, value: string): void {
     const { file: { name }, warnings } = this;
+    if (property === INDEXES_PROPERTY) this.indexes.push(...indexesInProperty(value));
     if (property === "repl-stream-db") this.streamDb = Math.max(0, Number(value) || 0);
     if (property === "used-mem" && /^[1-9]\d*$/.test(value)) this.redisBytes = Number(value);
     if (property === "slot-info" && !this.#isOfShard) {

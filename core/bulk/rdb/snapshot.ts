@@ -5,7 +5,7 @@ import { checkWhole, firstDeadlineOf, savedLibraries, storedOf } from "../backup
 import { type SlotRows, SnapshotBuffer } from "../backup/spool.ts";
 import { readStored } from "../collections/stored.ts";
 import type { Entry } from "../entry.ts";
-import { savedIndexes, warnOfUnsavedIndexes } from "../indexes.ts";
+import { savedIndexes } from "../indexes.ts";
 import { KeyList, keyName } from "../key_list.ts";
 import type { ModuleType } from "../../keyspace/modules/module_type.ts";
 import { moduleTypeNamed } from "../../keyspace/modules/types.ts";
@@ -37,6 +37,8 @@ export interface RdbSummary {
   readonly keys: number;
   readonly isOfOneMoment: boolean;
   readonly hasFieldTtls: boolean;
+  /** Whether the file defines search indexes, which only kv reads. */
+  readonly hasIndexes: boolean;
   /** The types in the file that a Redis has only from a module. */
   readonly moduleTypes: ReadonlySet<ModuleType>;
 }
@@ -67,10 +69,11 @@ export async function writeRdb(job: RdbJob): Promise<RdbSummary> {
     }
   }
   for (const code of savedLibraries(functionRows).values()) writer.library(code);
-  warnOfUnsavedIndexes(savedIndexes(functionRows), job.warn);
+  const indexes = savedIndexes(functionRows);
+  writer.indexes(indexes);
   writer.end();
   differing.print();
-  return { keys, isOfOneMoment, hasFieldTtls, moduleTypes };
+  return { keys, isOfOneMoment, hasFieldTtls, hasIndexes: indexes.length > 0, moduleTypes };
 }
 
 function* findFieldTtl(spool: SnapshotBuffer, slots: number, { isWanted }: RdbJob): Steps<boolean> {

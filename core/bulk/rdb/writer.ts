@@ -10,6 +10,8 @@ import { Checksum } from "../../rdb/checksum.ts";
 import { FIELD_TTLS_VERSION, Opcode, RDB_VERSION, ValueType } from "../../rdb/format.ts";
 import { encodeByte, encodeLength, encodeString, littleEndian } from "../../rdb/output.ts";
 import { encoderFor } from "../../keyspace/serial/write_values.ts";
+import { type Catalog, encodeCatalog } from "../../keyspace/redis/search/catalog.ts";
+import { INDEXES_PROPERTY } from "./indexes.ts";
 import { OWN_PROPERTY } from "../redis_files.ts";
 import type { Steps } from "../../keyspace/steps.ts";
 import type { PagedString } from "../../keyspace/tree/paged_string.ts";
@@ -37,14 +39,16 @@ export class RdbWriter {
   ) {
     this.#buffered = `REDIS${String(hasFieldTtls ? FIELD_TTLS_VERSION : RDB_VERSION).padStart(4, "0")}`;
     this.#write(OWN_PROPERTY);
-    this.#write(
-      encodeByte(Opcode.Property) + encodeString("ctime") + encodeString(`${Math.floor(nowMs / 1000)}`),
-    );
+    this.#property("ctime", `${Math.floor(nowMs / 1000)}`);
     this.#write(encodeByte(Opcode.Database) + encodeLength(this.#space));
   }
 
   library(code: string): void {
     this.#write(encodeByte(Opcode.Library) + encodeString(code));
+  }
+
+  indexes(catalog: Catalog): void {
+    if (catalog.length > 0) this.#property(INDEXES_PROPERTY, encodeCatalog(catalog));
   }
 
   addString(entry: Entry): void {
@@ -84,6 +88,10 @@ export class RdbWriter {
       this.#write(encodeByte(Opcode.ExpiryMs) + littleEndian(Math.ceil(expiresMs), 8));
     }
     this.#write(encodeByte(type) + encodeString(readBinary(key)) + head);
+  }
+
+  #property(name: string, value: string): void {
+    this.#write(encodeByte(Opcode.Property) + encodeString(name) + encodeString(value));
   }
 
   #write(text: string): void {

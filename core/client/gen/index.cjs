@@ -240,18 +240,6 @@ function copyOf(bytes) {
   copy.set(bytes);
   return copy;
 }
-function lengthOf(parts) {
-  return parts.reduce((sum, { length }) => sum + length, 0);
-}
-function joined(parts) {
-  const whole = newBytes(lengthOf(parts));
-  let at = 0;
-  for (const part of parts) {
-    whole.set(part, at);
-    at += part.length;
-  }
-  return whole;
-}
 function bytesFromText(text) {
   const { length } = text;
   const bytes = newBytes(length);
@@ -14968,10 +14956,12 @@ async function search(call, question) {
     ticket: 0
   });
   const { parts, failure } = await askOwners(context, databases.search, request, all, deadlineMs);
-  if (failure?.code === "outcome-unknown") throw new KvError("unavailable", failure.message);
+  const isUnknown = failure?.code === "outcome-unknown" || failure?.code === "unreachable";
+  if (isUnknown) throw new KvError("unavailable", failure.message);
   if (failure !== void 0) throw failure;
   const inOrder = parts.toSorted((a, b) => a.slots[0] - b.slots[0]);
-  return await Promise.all(inOrder.map(({ slots, reply }) => wholeAnswer(context, slots[0], reply)));
+  const answers = inOrder.map(({ slots, reply }) => wholeAnswer(context, slots[0], reply));
+  return (await Promise.all(answers)).flat();
 }
 async function wholeAnswer(context, slot, first) {
   const pieces = [
@@ -14988,7 +14978,7 @@ async function wholeAnswer(context, slot, first) {
     pieces.push(reply.answer);
     ticket = reply.ticket;
   }
-  return joined(pieces);
+  return pieces;
 }
 
 // core/client/master_calls.ts

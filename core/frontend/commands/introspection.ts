@@ -92,6 +92,12 @@ function titleOf({ name }: CommandSpec, subcommand: string | undefined): string 
   return subcommand === undefined ? name : `${name}|${subcommand}`;
 }
 
+/** The name that `COMMAND INFO` gives a command. Redis has those of search in upper case, and all others in lower case. */
+function reportedTitleOf(command: CommandSpec, subcommand: string | undefined): string {
+  const title = titleOf(command, subcommand);
+  return command.group === "search" ? title.toUpperCase() : title;
+}
+
 function infoOf(command: CommandSpec, subcommand?: string): Reply {
   const flags = reportedFlags(command, subcommand);
   const [keys, keySpecs] = describeKeys(command, subcommand, flags);
@@ -99,7 +105,7 @@ function infoOf(command: CommandSpec, subcommand?: string): Reply {
   if (arity === undefined || subcommand === "") return null;
   const below = subcommand === undefined ? subcommandsOf(command).map((name) => infoOf(command, name)) : [];
   return [
-    titleOf(command, subcommand),
+    reportedTitleOf(command, subcommand),
     arity,
     words(flags),
     ...keys,

@@ -1,5 +1,6 @@
 /** JSON numbers. An integer from -2^63 to 2^64 - 1 is exact. Any other number is a double, whose text has a point or an exponent. */
 
+import { roundedAsInRedis, type Rounding } from "./rounding.ts";
 import { type Json, JsonError, kindOf } from "./text.ts";
 
 const INTEGER_MIN = -(2n ** 63n);
@@ -23,12 +24,12 @@ export function floatText(value: number): string {
 }
 
 /** The canonical text of a well-formed JSON number. Undefined if it is beyond the range of a double. */
-export function numberText(text: string): string | undefined {
+export function numberText(text: string, rounding: Rounding): string | undefined {
   if (text.length <= INTEGER_LENGTH_MAX && /^-?[1-9]\d*$|^0$/.test(text)) {
     const integer = BigInt(text);
     if (integer >= INTEGER_MIN && integer <= INTEGER_MAX) return text;
   }
-  const value = Number(text);
+  const value = rounding === "redis" ? roundedAsInRedis(text) : Number(text);
   return Number.isFinite(value) ? floatText(value) : undefined;
 }
 

@@ -5,6 +5,7 @@ import { TEXT_BYTES_MAX } from "../../platform/limits.ts";
 import { type Context, Refusal } from "../context.ts";
 import type { Steps } from "../steps.ts";
 import { numberText } from "./numbers.ts";
+import type { Rounding } from "./rounding.ts";
 import * as text from "./text.ts";
 import { itemsOf, JsonError, nameOf, quoted, SCANNED_BYTES_PER_FUEL, SHORT_ESCAPES } from "./text.ts";
 
@@ -28,7 +29,7 @@ export const STEP_BYTES = 16 << 10;
 const REWRITTEN_NUMBER_FUEL = 0.6;
 const ESCAPE_FUEL = 0.2;
 const COPIED_BYTES_PER_FUEL = 512;
-/** A number of up to this many digits comes back from a double unchanged. */
+/** A number of up to this many digits comes back from a double unchanged, by either rounding. */
 const EXACT_DIGITS = 15;
 /** The names of an object up to this size are compared in pairs. Those of a larger one go into a hash table. */
 const PAIRED_NAMES_MAX = 8;
@@ -68,6 +69,7 @@ class Parser {
   readonly #inputWords: DataView;
   #outputWords: DataView;
   #fuel: Fuel = { spend: () => {} };
+  #rounding: Rounding = "redis";
   #at = 0;
   #end = 0;
   #expect: Expect = Expect.Value;
@@ -91,7 +93,8 @@ class Parser {
   }
 
   /** Resets the parser for a new JSON text, which is the first `end` bytes of its input buffer. */
-  begin(fuel: Fuel, end: number): void {
+  begin(fuel: Fuel, end: number, rounding: Rounding): void {
+    this.#rounding = rounding;
     this.#fuel = fuel;
     this.#end = end;
     this.#expect = Expect.Value;
@@ -329,7 +332,7 @@ class Parser {
 
   #rewriteNumber(start: number, end: number): void {
     this.#fuel.spend(REWRITTEN_NUMBER_FUEL + (end - start) / SCANNED_BYTES_PER_FUEL);
-    const number = numberText(readBinary(this.#input, start, end));
+    const number = numberText(readBinary(this.#input, start, end), this.#rounding);
     if (number === undefined) throw this.#error("number out of range");
     this.#at = end;
     const needed = this.length + number.length + this.#end - end;
@@ -414,16 +417,16 @@ function isDigit(byte: number): boolean {
 const sharedInput = new Uint8Array(STEP_BYTES);
 const shared = new Parser(sharedInput);
 
-function runShared(fuel: Fuel, source: string): Parser {
+function runShared(fuel: Fuel, source: string, rounding: Rounding): Parser {
   writeBinary(source, sharedInput, 0);
-  shared.begin(fuel, source.length);
+  shared.begin(fuel, source.length, rounding);
   shared.step();
   return shared;
 }
 
 /** The canonical text of a source of at most {@link STEP_BYTES}. The next parse overwrites these bytes. */
-export function parseShort(fuel: Fuel, source: string): Uint8Array {
-  const { output, length } = runShared(fuel, source);
+export function parseShort(fuel: Fuel, source: string, rounding: Rounding): Uint8Array {
+  const { output, length } = runShared(fuel, source, rounding);
   return output.subarray(0, length);
 }
 
@@ -432,13 +435,13 @@ export function parseShort(fuel: Fuel, source: string): Uint8Array {
  *
  * @param source a binary string, or bytes
  */
-export function* parse(fuel: Fuel, source: string | Uint8Array): Steps<Parsed> {
+export function* parse(fuel: Fuel, source: string | Uint8Array, rounding: Rounding): Steps<Parsed> {
   let parser: Parser;
-  if (typeof source === "string" && source.length <= STEP_BYTES) parser = runShared(fuel, source);
+  if (typeof source === "string" && source.length <= STEP_BYTES) parser = runShared(fuel, source, rounding);
   else {
     fuel.spend(source.length / COPIED_BYTES_PER_FUEL, 3 * source.length);
     parser = new Parser(typeof source === "string" ? bytesFromBinary(source) : source);
-    parser.begin(fuel, source.length);
+    parser.begin(fuel, source.length, rounding);
     while (parser.step() === "paused") yield;
   }
   return { text: readBinary(parser.output, 0, parser.length), depth: parser.deepest };

@@ -196,7 +196,9 @@ class PathParser {
 
   #number(): Json | undefined {
     const text = this.#match(NUMBER);
-    return text === undefined ? undefined : numberText(text) ?? this.#fail("a number that a double can hold");
+    return text === undefined
+      ? undefined
+      : numberText(text, "nearest") ?? this.#fail("a number that a double can hold");
   }
 
   #integer(): number | undefined {

@@ -2,7 +2,10 @@
 
 import { ValueType } from "../../rdb/format.ts";
 import { parse } from "../json/parser.ts";
-import { isContainer, itemsOf, JsonError, nameOf, valueOf } from "../json/text.ts";
+import { floatText } from "../json/numbers.ts";
+import { roundedAsInRedis, spelledForRedis } from "../json/rounding.ts";
+import { endOfString, isContainer, itemsOf, JsonError, nameOf, valueOf } from "../json/text.ts";
+import type { Args } from "../redis/command.ts";
 import { readJsonText } from "../redis/json/key.ts";
 import { encodeJsonValue, readJsonValue } from "../serial/json.ts";
 import { finished } from "../steps.ts";
@@ -11,7 +14,7 @@ import type { ModuleType, RecordChecker } from "./module_type.ts";
 /** The canonical form of a text, or why it has none. */
 function canonical(text: string): string | JsonError {
   try {
-    return finished(parse({ spend: () => {} }, text)).text;
+    return finished(parse({ spend: () => {} }, text, "nearest")).text;
   } catch (error) {
     if (error instanceof JsonError) return error;
     throw error;
@@ -23,6 +26,34 @@ function sorted(text: string): string {
   if (!isContainer(text)) return text;
   if (text[0] === "[") return `[${itemsOf(text).map(sorted)}]`;
   return `{${itemsOf(text).map((member) => `${nameOf(member)}:${sorted(valueOf(member))}`).sort()}}`;
+}
+
+/** Replaces each float in canonical text. */
+function withFloats(text: string, replace: (float: string) => string): string {
+  const next = /"|-?\d+([.e][-\de]+)?/g;
+  let result = "";
+  let copied = 0;
+  for (let found = next.exec(text); found !== null; found = next.exec(text)) {
+    if (found[0] === '"') next.lastIndex = endOfString(text, found.index);
+    if (found[1] === undefined) continue;
+    result += text.slice(copied, found.index) + replace(found[0]);
+    copied = next.lastIndex;
+  }
+  return result + text.slice(copied);
+}
+
+/**
+ * The float that a Redis has after an export of this one. It differs only for the few doubles that no text can give to
+ * Redis.
+ */
+function exportedFloat(float: string): string {
+  const value = roundedAsInRedis(spelledForRedis(float));
+  return Number.isFinite(value) ? floatText(value) : float;
+}
+
+/** Rewrites the call that writes a document for a Redis, which lacks the option EXACT. */
+export function jsonCallForRedis([name, key, path, text]: Args): Args {
+  return [name!, key!, path!, withFloats(text!, spelledForRedis)];
 }
 
 function newChecker(): RecordChecker {
@@ -49,7 +80,7 @@ export const JSON_TYPE: ModuleType = {
     const text = await ask("JSON.GET", key);
     if (text !== null) yield [[text as string]];
   },
-  writeCalls: (key, [text]) => [["JSON.SET", key, "$", text!]],
+  writeCalls: (key, [text]) => [["JSON.SET", key, "$", text!, "EXACT"]],
   newChecker,
 
   *readRdb(fields, version) {
@@ -68,7 +99,7 @@ export const JSON_TYPE: ModuleType = {
 
   comparable([text]) {
     const result = canonical(text!);
-    return [result instanceof JsonError ? text! : sorted(result)];
+    return [result instanceof JsonError ? text! : sorted(withFloats(result, exportedFloat))];
   },
   showCall: (key) => ["JSON.GET", key],
   shown: (reply) => reply === null ? [] : [{ text: reply as string }],

@@ -1,31 +1,41 @@
 /** What other directories use of the search engine, and the phases of a query. */
 
-import { Pace } from "../json/work.ts";
-import type { Protocol, Reply } from "../redis/reply.ts";
-import type { Steps } from "../steps.ts";
+import { assert } from "../../platform/assert.ts";
+import { isSteps, type Steps } from "../steps.ts";
 import { aggregate, mergeAggregations, type PartialAggregation } from "./aggregate/run.ts";
 import { IndexChanged, type SearchIndex } from "./index/search_index.ts";
 import { Binding, type TermStatistics } from "./query/binding.ts";
 import { list, mergeListings, type PartialListing } from "./query/listing.ts";
 import { Matches, type Source } from "./query/matches.ts";
 import type { Plan } from "./query/plan.ts";
+import type { ReplyBuilder } from "./results/reply_builder.ts";
 import type { Fuel } from "./words.ts";
 
 export { covers, createWords, type Definition, type Field, parseAlter, parseCreate } from "./definition.ts";
-export type { Document } from "./documents.ts";
-export { estimateBytes, IndexChanged, type IndexStatistics, SearchIndex } from "./index/search_index.ts";
+export { type Document, READING_LIMITS } from "./documents.ts";
+export { DueKeys } from "./index/due_keys.ts";
+export {
+  estimateBytes,
+  IndexChanged,
+  type IndexStatistics,
+  isIndexable,
+  SearchIndex,
+} from "./index/search_index.ts";
 export { infoReply } from "./info.ts";
 export { sumStatistics, type TermStatistics } from "./query/binding.ts";
 export type { Source } from "./query/matches.ts";
 export { type Plan, planQuery } from "./query/plan.ts";
+export { BytesBuilder, ValueBuilder } from "./results/reply_builder.ts";
+export { ChunkedList } from "./results/chunked_list.ts";
 export type { Fuel } from "./words.ts";
 
-/** One slot's result of a query. It is plain data, so it can be sent to another node. */
+/** One slot's result of a query. It consists of numbers and chunked lists, so it can be sent to another node. */
 export type PartialResult = PartialListing | PartialAggregation;
 
 /** Runs pausable work that reads a search index. Throws {@link IndexChanged} if the index changes during a pause. */
 function* atOneMoment<T>(index: SearchIndex, steps: Steps<T>): Steps<T> {
   const { version } = index;
+  assert(!index.isChanging, "a query begins between two changes of its index");
   for (;;) {
     const step = steps.next();
     if (step.done) return step.value;
@@ -70,14 +80,15 @@ function* run(
 }
 
 /** The reply of the command, from what {@link execute} has returned for each slot. */
-export function mergeResults(
+export function* mergeResults<R>(
   fuel: Fuel,
   plan: Plan,
   parts: readonly PartialResult[],
-  protocol: Protocol,
-): Steps<Reply> {
-  const { output } = plan;
-  return "stages" in output
-    ? mergeAggregations(fuel, plan, output, parts as PartialAggregation[], protocol)
-    : mergeListings(new Pace(fuel), plan, output, parts as PartialListing[], protocol);
+  builder: ReplyBuilder<R>,
+): Steps<R> {
+  const total = "stages" in plan.output
+    ? yield* mergeAggregations(fuel, plan, plan.output, parts as PartialAggregation[], builder)
+    : yield* mergeListings(fuel, plan, plan.output, parts as PartialListing[], builder);
+  const reply = builder.finish(total);
+  return isSteps(reply) ? yield* reply : reply;
 }

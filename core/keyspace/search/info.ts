@@ -36,7 +36,7 @@ function zeros(names: string): Record<string, Reply> {
  * positions, so those up to `stopwords_list` are in the order of RediSearch 2.6.
  */
 export function infoReply(
-  definition: Definition,
+  { definition, aliases }: { readonly definition: Definition; readonly aliases: readonly string[] },
   parts: readonly IndexStatistics[],
   protocol: Protocol,
 ): Reply {
@@ -75,6 +75,8 @@ export function infoReply(
       "last indexing error key": failed?.lastErrorKey ?? "N/A",
       "background indexing status": status("OK"),
     }),
+    // Redis lacks this member. An import from another kv reads it.
+    aliases: [...aliases],
   });
 }
 

@@ -20,6 +20,11 @@ export function unpacked(value: Packed): Value {
   return typeof value === "object" && value !== null ? Number(value.number) : value;
 }
 
+/** Restores a packed value that is known to be a number. */
+export function unpackedNumber(value: Packed): number {
+  return typeof value === "number" ? value : unpacked(value) as number;
+}
+
 /** A number as Redis' search prints it: whole if it is a 64-bit integer, and otherwise as C's `%g` does. */
 export function numberText(value: number, digits = 12): string {
   if (Number.isSafeInteger(value)) return String(value);
@@ -76,4 +81,13 @@ export function compareValues(a: Value, b: Value): number {
 export function compareSortValues(a: Value | undefined, b: Value | undefined, isDescending: boolean): number {
   if (a === undefined || b === undefined) return Number(a === undefined) - Number(b === undefined);
   return isDescending ? compareValues(b, a) : compareValues(a, b);
+}
+
+/** The order of {@link compareSortValues}, for packed values. */
+export function comparePackedSortValues(
+  a: Packed | undefined,
+  b: Packed | undefined,
+  isDescending: boolean,
+): number {
+  return compareSortValues(a && unpacked(a), b && unpacked(b), isDescending);
 }

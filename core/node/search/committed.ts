@@ -1,15 +1,14 @@
 /** Reads what the indexes need from the committed rows of this node's replicas. */
 
 import { JsonDocument } from "../../keyspace/json/document.ts";
-import { fieldsOf } from "../../keyspace/redis/search/documents.ts";
+import { fieldsOf, indexedFieldsOf } from "../../keyspace/redis/search/documents.ts";
 import { type Row, RowType, Space } from "../../keyspace/rows.ts";
 import type { Steps } from "../../keyspace/steps.ts";
 import { Collection } from "../../keyspace/tree/collection.ts";
 import { summaryOf } from "../../keyspace/tree/deadlines.ts";
 import { Members } from "../../keyspace/tree/member_map.ts";
 import { readBinary } from "../../platform/bytes.ts";
-import { TEXT_BYTES_MAX } from "../../platform/limits.ts";
-import type { Document } from "../../keyspace/search/engine.ts";
+import { type Definition, type Document, READING_LIMITS } from "../../keyspace/search/engine.ts";
 import type { Engine } from "../../storage/engine.ts";
 import { isLargeHolder } from "../../txn/delegation/holder_numbers.ts";
 import type { Name } from "../../txn/delegation/names.ts";
@@ -39,17 +38,29 @@ export class CommittedRows {
 
   /** The row of a key in database 0, if it has this type. */
   row(key: string, type: RowType): Row | undefined {
-    return this.engine.rowInfo(this.slot, 0, key)?.type === type ? this.#read(0, key) : undefined;
+    return this.has(key, type) ? this.#read(0, key) : undefined;
   }
 
-  /** The content of a hash or a JSON value. The key must not change between the steps. */
-  document({ type, value }: Row): Steps<Document> {
+  /** Whether database 0 has this key with this type. */
+  has(key: string, type: RowType): boolean {
+    return this.engine.rowInfo(this.slot, 0, key)?.type === type;
+  }
+
+  /**
+   * The content of a hash or a JSON value. The key must not change between the steps.
+   *
+   * @param onlyFor if it is given, fields of a hash that this index does not cover may be left out
+   */
+  document({ type, value }: Row, onlyFor?: Definition): Steps<Document> {
     const { spend, spent } = this.meter;
     const read = (page: string) => this.#read(Space.Pages, page)?.value;
     const collection = new Collection({ read, spend, random: unused }, value);
-    if (type === RowType.Hash) return fieldsOf(new Members(collection));
-    const limits = { keyBytesMax: 0, valueBytesMax: 0, replyBytesMax: TEXT_BYTES_MAX };
-    const json = new JsonDocument({ spend, spent, retryAfter: unused, limits }, collection, Infinity);
+    if (type === RowType.Hash) {
+      const hash = new Members(collection);
+      return onlyFor === undefined ? fieldsOf(hash) : indexedFieldsOf(hash, onlyFor);
+    }
+    const context = { spend, spent, retryAfter: unused, limits: READING_LIMITS };
+    const json = new JsonDocument(context, collection, Infinity);
     return json.textOf(json.root);
   }
 

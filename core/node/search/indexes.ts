@@ -10,6 +10,7 @@ import { readBinary } from "../../platform/bytes.ts";
 import { KvError, messageOf, OUT_OF_MEMORY } from "../../platform/errors.ts";
 import { MEMORY_SHARES, SINGLE_SLOT } from "../../platform/limits.ts";
 import { inMicrotask } from "../../platform/microtask.ts";
+import { type Slice, SliceQueue } from "../../platform/polling.ts";
 import type { Cancel, World } from "../../platform/ports.ts";
 import { size } from "../../platform/quantities.ts";
 import type { SlotClocks } from "../../replication/slot_clocks.ts";
@@ -23,8 +24,8 @@ import { isWhole } from "../../txn/slot.ts";
 import { CommittedRows, Meter } from "./committed.ts";
 import { type Progress, SlotIndex } from "./slot_index.ts";
 
-/** Indexing lets the event loop turn after this much work. */
-export const SLICE_FUEL = 3000;
+/** Indexing and searching let the event loop turn after this much work. */
+const SLICE_FUEL = 3000;
 /** Changes gather for this long, so that a key which is written several times is indexed once. */
 const GATHER_MS = 20;
 /**
@@ -38,10 +39,14 @@ const FAILED_MS = 1000;
  */
 const UNIT_FUEL = 3000;
 const UNIT_STALE_MAX = 256;
+/** A search within a unit also waits while this many expired keys of the index have yet to be deleted. */
+const UNIT_DUE_MAX = 10_000;
+/** An index is built anew at a full node if deletes have freed this share of the budget in it, over all slots. */
+const REBUILT_FREE_SHARE = 0.1;
 /** The size of a new index is estimated from about this many rows. */
 const SAMPLED_ROWS = 2048;
 
-interface Parts extends Pick<World, "clock" | "log"> {
+interface Parts extends Pick<World, "clock" | "log" | "memoryGuard"> {
   readonly engine: Engine;
   readonly clocks: Pick<SlotClocks, "now">;
 }
@@ -58,6 +63,8 @@ export interface NodeIndex {
  */
 export class Indexes implements IndexPort {
   readonly meter = new Meter();
+  /** The queue in which the background work and all searches of the node wait for their next slices. */
+  readonly slices: SliceQueue;
   /** The slot that stores the catalog: the row with the definitions of all search indexes. */
   readonly catalogSlot: number;
   readonly #rows: readonly CommittedRows[];
@@ -70,13 +77,14 @@ export class Indexes implements IndexPort {
   /** The indexes that may have work to do. */
   readonly #busy = new Set<SlotIndex>();
   /** The bytes of each index that have been charged to the memory budget. */
-  readonly #counted = new Map<SlotIndex, number>();
+  readonly #counted = new Map<SlotIndex, Pick<SlotIndex, "bytes" | "freeBytes">>();
   #cancel: Cancel | undefined;
   #isStopped = false;
 
   constructor(private readonly parts: Parts) {
     const { engine } = parts;
     const { msn } = engine.options.settings;
+    this.slices = new SliceQueue(parts);
     this.catalogSlot = slotOfKey(engine.options.settings, INDEXES_KEY);
     this.#rows = Array.from({ length: msn }, (_, slot) => new CommittedRows(engine, slot, this.meter));
     engine.observers.systemRow = (key) => key === INDEXES_KEY && this.#catalogChanged();
@@ -207,19 +215,29 @@ export class Indexes implements IndexPort {
   }
 
   #schedule(delayMs: number): void {
-    if (!this.#isStopped) this.#cancel ??= this.parts.clock.after(delayMs, () => this.#work());
+    if (this.#isStopped || this.#cancel !== undefined) return;
+    const work = () => void this.slices.next().then(() => this.#isStopped || this.#work());
+    if (delayMs > 0) this.#cancel = this.parts.clock.after(delayMs, work);
+    else {
+      this.#cancel = () => {};
+      work();
+    }
   }
 
-  /** Updates the search indexes that are behind their slots' keys, in rotation, for at most `SLICE_FUEL` of work. */
+  /** Begins a slice of indexing or searching. */
+  beginSlice(fuel = SLICE_FUEL): Slice {
+    return this.slices.begin(this.meter, fuel);
+  }
+
+  /** Updates the search indexes that are behind their slots' keys, in rotation, for one slice. */
   #work(): void {
     this.#readCatalog();
     this.#cancel = undefined;
-    const endFuel = this.meter.spent() + SLICE_FUEL;
+    const slice = this.beginSlice();
     let delayMs = this.#isCatalogStale ? FAILED_MS : Infinity;
     for (const index of [...this.#busy]) {
-      const fuel = endFuel - this.meter.spent();
-      if (fuel <= 0) return this.#schedule(0);
-      const progress = this.#tryAdvance(index, fuel);
+      if (slice.isOver()) return this.#schedule(0);
+      const progress = this.#tryAdvance(index, slice);
       this.#busy.delete(index);
       if (progress === "current") continue;
       this.#busy.add(index);
@@ -229,12 +247,12 @@ export class Indexes implements IndexPort {
   }
 
   /**
-   * Updates the search index for about this much fuel, and only logs a failure. A search meets the same failure, and
+   * Updates the search index until the slice is over, and only logs a failure. A search meets the same failure, and
    * reports it to its client.
    */
-  #tryAdvance(index: SlotIndex, fuel: number): Progress | "failed" {
+  #tryAdvance(index: SlotIndex, slice: Slice): Progress | "failed" {
     try {
-      return this.advance(index, fuel);
+      return this.advance(index, slice);
     } catch (error) {
       this.parts.log("debug", "a search index cannot be updated", { error: messageOf(error) });
       return "failed";
@@ -242,39 +260,59 @@ export class Indexes implements IndexPort {
   }
 
   /**
-   * Works on the index for about this much fuel, and charges its memory to the budget. Throws KvError `disk-full` if it
-   * would have to outgrow that budget.
+   * Works on the index until the slice is over, and charges its memory to the budget. Throws KvError `disk-full` if it
+   * would have to outgrow that budget, or the largest size of an index.
    */
-  advance(index: SlotIndex, fuel: number): Progress {
+  advance(index: SlotIndex, slice: Slice): Progress {
     const { memory } = this.parts.engine;
-    const isFull = memory.share >= MEMORY_SHARES.overfull;
-    // Stale keys are always indexed: writes are refused by now, and deletes make room.
-    if (isFull && index.isScanning) {
-      const problem = `the index ${index.definition.name} does not fit into a node's memory budget`;
-      throw new KvError("disk-full", `${OUT_OF_MEMORY}: ${problem}; ${WAY_OUT}`, { reason: "out-of-memory" });
+    if (this.#isWorthRebuilding(index)) {
+      index.reset();
+      this.#count(index);
+      this.#wake(index);
     }
+    // Writes are refused by now, but those that are not indexed yet could add any amount.
+    const mayGrow = memory.share < MEMORY_SHARES.overfull && !index.isFull;
     try {
-      return index.advance(fuel);
+      const progress = mayGrow ? index.advance(slice) : index.shrink(slice);
+      if (progress !== "full") return progress;
     } finally {
       this.#count(index);
     }
+    const problem = index.isFull
+      ? "has reached the largest size for one shard; index fewer fields or keys, or use more shards"
+      : `does not fit into a node's memory budget; ${WAY_OUT}`;
+    const message = `${OUT_OF_MEMORY}: the index ${index.definition.name} ${problem}`;
+    throw new KvError("disk-full", message, { reason: "out-of-memory" });
+  }
+
+  /** Whether room is short, and deletes have freed much of the index's memory. Only building it anew gives that back. */
+  #isWorthRebuilding(index: SlotIndex): boolean {
+    if (index.isFull) return index.index.hasShrunk;
+    const { share, bytesMax } = this.parts.engine.memory;
+    if (share < MEMORY_SHARES.full) return false;
+    const isMuchFree = index.freeBytes > REBUILT_FREE_SHARE * bytesMax / this.#rows.length;
+    return isMuchFree && index.index.hasShrunk;
   }
 
   #count(index: SlotIndex): void {
-    const { bytes } = index;
-    this.parts.engine.memory.searchBytes += bytes - (this.#counted.get(index) ?? 0);
-    this.#counted.set(index, bytes);
+    const { memory } = this.parts.engine;
+    const { bytes, freeBytes } = index;
+    const before = this.#counted.get(index);
+    memory.searchBytes += bytes - (before?.bytes ?? 0);
+    memory.searchFreeBytes += freeBytes - (before?.freeBytes ?? 0);
+    this.#counted.set(index, { bytes, freeBytes });
   }
 
   view({ id }: Identified): IndexView | Promise<void> | undefined {
     const { clock, clocks } = this.parts;
     const index = this.find(id)?.slots[0];
     if (index === undefined) return undefined;
-    this.#tryAdvance(index, UNIT_FUEL);
+    this.#tryAdvance(index, this.beginSlice(UNIT_FUEL));
     if (!index.isComplete || index.stale.size > UNIT_STALE_MAX) return clock.sleep(BLOCKED_MS);
     // The unit reads the clock a little later.
-    const due = index.dueAt(clocks.now(0) + GATHER_MS);
-    return { index: index.index, stale: new Set([...index.stale, ...due]) };
+    const due = index.dueAt(clocks.now(0) + GATHER_MS, UNIT_DUE_MAX);
+    if (due.length === UNIT_DUE_MAX) return clock.sleep(BLOCKED_MS);
+    return { index: index.index, stale: new Set([...index.stale.keys(), ...due]) };
   }
 
   shortageFor(definition: Definition): string | undefined {

@@ -8,6 +8,7 @@ import { rowName } from "../../keyspace/rows.ts";
 import type { Steps } from "../../keyspace/steps.ts";
 import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
 import { KvError } from "../../platform/errors.ts";
+import type { Slice } from "../../platform/polling.ts";
 import { type Call, type Caller, type Clock, MEMBER } from "../../platform/ports.ts";
 import type { Ownership } from "../../replication/ownership.ts";
 import { NO_IDENTITY } from "../../replication/write.ts";
@@ -15,10 +16,10 @@ import { rangeOf } from "../../ring/keys.ts";
 import { execute, type Plan, planQuery, termStatistics } from "../../keyspace/search/engine.ts";
 import type { Engine } from "../../storage/engine.ts";
 import type { RunnableUnit } from "../../txn/batch.ts";
-import { mayRead, refusalOfAll } from "../../txn/execution/key_checks.ts";
+import { permissionsOf } from "../../acl/rights.ts";
 import type { Transactions } from "../../txn/transactions.ts";
 import { patienceOf } from "../databases.ts";
-import { BLOCKED_MS, type Indexes, type NodeIndex, SLICE_FUEL } from "./indexes.ts";
+import { BLOCKED_MS, type Indexes, type NodeIndex } from "./indexes.ts";
 import type { Moment, SlotIndex } from "./slot_index.ts";
 
 /**
@@ -27,6 +28,8 @@ import type { Moment, SlotIndex } from "./slot_index.ts";
  */
 const EXPIRED_KEYS = 128;
 const EXPIRED_FIELDS = 256;
+/** The fuel of a loaded document beyond its rows. It stays in the heap, where the garbage collector must copy it. */
+const LOAD_FUEL = 8;
 const NO_BYTES = new Uint8Array(0);
 
 export interface QueryParts {
@@ -35,11 +38,6 @@ export interface QueryParts {
   readonly ownership: Pick<Ownership, "ownerAt" | "clocks" | "ring">;
   readonly transactions: Pick<Transactions, "run" | "settle">;
   readonly indexes: Indexes;
-  /**
-   * Resolves in a later turn of the event loop, when a paused search may go on. All searches at the node share one
-   * budget of work per turn.
-   */
-  readonly nextTurn: () => Promise<void>;
 }
 
 type Result = Results[keyof Results];
@@ -56,8 +54,7 @@ export class IndexDropped extends Error {
 export class NodeQuery {
   readonly #plan: Plan | undefined;
   readonly #isPatient: () => boolean;
-  /** The reading of the node's fuel meter at which this query must let the event loop turn. */
-  #sliceEnd: number;
+  #slice: Slice;
 
   /** Plans the query. Throws CommandError if it is invalid. */
   constructor(
@@ -71,7 +68,7 @@ export class NodeQuery {
       ? planQuery(target.entry.definition, task.query.kind, task.query.args)
       : undefined;
     this.#isPatient = patienceOf(call, parts.clock);
-    this.#sliceEnd = parts.indexes.meter.spent() + SLICE_FUEL;
+    this.#slice = parts.indexes.beginSlice();
   }
 
   /**
@@ -113,14 +110,15 @@ export class NodeQuery {
     const nowMs = ownership.clocks.now(slot);
     // Only the source deletes keys while the cluster follows a Redis.
     const expires = ownership.ring?.following === undefined;
+    const dueMax = expires ? EXPIRED_KEYS : Infinity;
     const backlog = index.stale.size;
     for (;;) {
       if (indexes.find(this.target.entry.id) !== this.target) throw new IndexDropped();
       ownership.ownerAt(slot).checkLease();
-      const progress = indexes.advance(index, this.#sliceEnd - indexes.meter.spent());
-      const due = progress === "current" ? index.dueAt(nowMs) : [];
+      const progress = indexes.advance(index, this.#slice);
+      const due = progress === "current" ? index.dueAt(nowMs, dueMax) : [];
       if (progress === "blocked") await clock.sleep(BLOCKED_MS);
-      else if (expires && due.length > 0) await this.#expire(slot, due.slice(0, EXPIRED_KEYS));
+      else if (expires && due.length > 0) await this.#expire(slot, due);
       else if (progress === "current") {
         if (index.isEmpty && !isNeeded) return undefined;
         const result = await this.#atMoment(index, this.#expiredAmong(slot, due, nowMs));
@@ -130,7 +128,7 @@ export class NodeQuery {
         const isCatchingUp = index.isScanning || index.stale.size < backlog || due.length > 0;
         throw this.#notReady(index, isCatchingUp || index.isLocked);
       }
-      await this.#pause();
+      await this.#pause(indexes.slices.next());
     }
   }
 
@@ -157,7 +155,7 @@ export class NodeQuery {
    */
   async #atMoment(index: SlotIndex, hidden: ReadonlySet<string>): Promise<Result | undefined> {
     if (this.#plan === undefined) return this.#statistics(index);
-    const { meter } = this.parts.indexes;
+    const { meter, slices } = this.parts.indexes;
     const moment = index.enter();
     try {
       const steps = this.#steps(index, this.#plan, moment, hidden);
@@ -165,7 +163,7 @@ export class NodeQuery {
         const step = steps.next();
         if (step.done) return step.value;
         meter.spend(1);
-        if (meter.spent() >= this.#sliceEnd) await this.#pause();
+        if (this.#slice.isOver()) await this.#pause(slices.nextForResult());
       }
       return undefined;
     } finally {
@@ -176,22 +174,26 @@ export class NodeQuery {
   #steps(index: SlotIndex, plan: Plan, moment: Moment, hidden: ReadonlySet<string>): Steps<Result> {
     const { task, caller, parts: { indexes: { meter } } } = this;
     if (task.phase !== "execute") return termStatistics(meter, index.index, plan);
-    const load = (key: string) => index.load(moment, key);
-    const admits = (key: string) => !hidden.has(key) && mayRead(caller, key);
-    const admitsAll = hidden.size === 0 && refusalOfAll(caller, "read") === undefined;
+    const load = (key: string) => {
+      meter.spend(LOAD_FUEL);
+      return index.load(moment, key);
+    };
+    const mayRead = permissionsOf(caller)?.searchFilter();
+    const admits = (key: string) => !hidden.has(key) && (mayRead === undefined || mayRead(key));
+    const admitsAll = hidden.size === 0 && mayRead === undefined;
     return execute(meter, index.index, plan, admitsAll ? { load } : { load, admits }, task.statistics);
   }
 
   #statistics({ index }: SlotIndex): Result {
-    return statisticsFor(index, (key) => mayRead(this.caller, key));
+    return statisticsFor(index, permissionsOf(this.caller)?.searchFilter());
   }
 
-  async #pause(): Promise<void> {
-    await this.parts.nextTurn();
+  async #pause(nextSlice: Promise<void>): Promise<void> {
+    await nextSlice;
     if (this.call.timeLeftMs() <= 0) {
       throw new KvError("unavailable", "the search has taken longer than its timeout");
     }
-    this.#sliceEnd = this.parts.indexes.meter.spent() + SLICE_FUEL;
+    this.#slice = this.parts.indexes.beginSlice();
   }
 
   /**

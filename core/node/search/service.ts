@@ -1,11 +1,13 @@
 /** Serves `Databases.Indexes` and `Databases.Search`, and fetches the catalog where this node has no replica of it. */
 
+import { encodeAnswer } from "../../keyspace/redis/search/answers.ts";
 import { CommandError } from "../../keyspace/redis/reply.ts";
 import { decodeCatalog } from "../../keyspace/redis/search/catalog.ts";
-import { type Answer, ANSWER_BYTES_MAX, type Question } from "../../keyspace/redis/search/messages.ts";
+import type { Answer, Question } from "../../keyspace/redis/search/messages.ts";
 import { INDEXES_KEY } from "../../keyspace/redis/search/row.ts";
 import { Space } from "../../keyspace/rows.ts";
-import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
+import { SlicedWork } from "../../keyspace/sliced_work.ts";
+import { bytesFromBinary, joined, readBinary } from "../../platform/bytes.ts";
 import { KvError } from "../../platform/errors.ts";
 import { counter, gauge, type Metric } from "../../platform/metrics.ts";
 import type { Call, Caller, Cancel, Services, World } from "../../platform/ports.ts";
@@ -27,20 +29,19 @@ const KEPT_MS = 5000;
 const REFRESH_MS = 5000;
 const FETCH_TIMEOUT_MS = 2000;
 
-type Parts = Omit<QueryParts, "nextTurn"> & Pick<World, "transport" | "random">;
+type Parts = QueryParts & Pick<World, "transport" | "random">;
 
 /** The rest of an answer, until its caller has fetched it. */
 interface Kept {
-  readonly bytes: Uint8Array;
+  readonly pieces: Uint8Array[];
   readonly user: string;
   readonly cancel: Cancel;
 }
 
 export class SearchService {
-  readonly #parts: Parts & QueryParts;
+  readonly #parts: Parts;
   /** The unsent rest of each long search result, by the number with which its caller fetches the next part. */
   readonly #kept = new Map<number, Kept>();
-  #lastTurn = Promise.resolve();
   /**
    * The latest fetch of the index definitions from the owner of their slot. Fetches run one after the other, so older
    * definitions never replace newer ones.
@@ -51,8 +52,7 @@ export class SearchService {
   #isStopped = false;
 
   constructor(parts: Parts) {
-    const nextTurn = () => this.#lastTurn = this.#lastTurn.then(() => parts.clock.sleep(0));
-    this.#parts = { ...parts, nextTurn };
+    this.#parts = parts;
   }
 
   bind(services: Services): void {
@@ -149,14 +149,13 @@ export class SearchService {
     if (ticket !== 0) return this.#firstPart(this.#take(ticket, caller), caller);
     checkSlots(slots, this.#parts.engine.options.settings.msn);
     this.#questions++;
-    const text = JSON.stringify(await this.#answer(slots, parseQuestion(question), caller, call));
-    if (text.length > ANSWER_BYTES_MAX) {
-      throw new KvError(
-        "too-large",
-        `the result exceeds the limit of ${ANSWER_BYTES_MAX} bytes; use LIMIT or RETURN`,
-      );
-    }
-    return this.#firstPart(new TextEncoder().encode(text), caller);
+    const { slices } = this.#parts.indexes;
+    const encode = (answer: Answer<object>) => {
+      const work = new SlicedWork(slices);
+      return work.run(encodeAnswer(work, answer));
+    };
+    const answer = this.#answer(slots, parseQuestion(question), caller, call);
+    return this.#firstPart(await answer.then(encode).catch((error) => encode(refusalOf(error))), caller);
   }
 
   async #answer(
@@ -164,41 +163,57 @@ export class SearchService {
     { id, task }: Question,
     caller: Caller,
     call: Call,
-  ): Promise<Answer<unknown>> {
+  ): Promise<Answer<object>> {
     const { indexes } = this.#parts;
     if (indexes.find(id) === undefined) await this.#fetchCatalog();
     const target = indexes.find(id);
     if (target === undefined) return { outcome: "dropped" };
-    try {
-      return {
-        outcome: "done",
-        parts: await new NodeQuery(this.#parts, target, task, caller, call).run(slots),
-      };
-    } catch (error) {
-      if (error instanceof IndexDropped) return { outcome: "dropped" };
-      if (error instanceof CommandError) return { outcome: "error", text: error.message };
-      throw error;
-    }
+    return {
+      outcome: "done",
+      parts: await new NodeQuery(this.#parts, target, task, caller, call).run(slots),
+    };
   }
 
-  #firstPart(bytes: Uint8Array, caller: Caller): SearchReply {
-    if (bytes.length <= PART_BYTES) return { answer: bytes, ticket: 0 };
+  /** Takes the next part off the front of `pieces`, and keeps the rest for the caller to fetch. */
+  #firstPart(pieces: Uint8Array[], caller: Caller): SearchReply {
+    const answer = takeBytes(pieces, PART_BYTES);
+    if (pieces.length === 0) return { answer, ticket: 0 };
     const { clock, random } = this.#parts;
     const ticket = 1 + random.below(2 ** 48);
     const cancel = clock.after(KEPT_MS, () => this.#kept.delete(ticket));
-    this.#kept.set(ticket, { bytes: bytes.subarray(PART_BYTES), user: caller.name, cancel });
-    return { answer: bytes.subarray(0, PART_BYTES), ticket };
+    this.#kept.set(ticket, { pieces, user: caller.name, cancel });
+    return { answer, ticket };
   }
 
-  #take(ticket: number, caller: Caller): Uint8Array {
+  #take(ticket: number, caller: Caller): Uint8Array[] {
     const kept = this.#kept.get(ticket);
     if (kept?.user !== caller.name) {
       throw new KvError("refused", "the rest of the search's result is no longer kept; search again");
     }
     kept.cancel();
     this.#kept.delete(ticket);
-    return kept.bytes;
+    return kept.pieces;
   }
+}
+
+/** Returns the answer for an error that asking again would not help. Throws any other error. */
+function refusalOf(error: unknown): Answer<object> {
+  if (error instanceof IndexDropped) return { outcome: "dropped" };
+  if (error instanceof CommandError) return { outcome: "error", text: error.message };
+  const isOutOfMemory = error instanceof KvError && error.reason === "out-of-memory";
+  if (isOutOfMemory) return { outcome: "error", text: `OOM ${error.message}` };
+  throw error;
+}
+
+/** Removes at most this many bytes from the front of the pieces, and returns them joined. */
+function takeBytes(pieces: Uint8Array[], count: number): Uint8Array {
+  const taken: Uint8Array[] = [];
+  for (let room = count; room > 0 && pieces.length > 0; room -= taken.at(-1)!.length) {
+    const piece = pieces.shift()!;
+    if (piece.length > room) pieces.unshift(piece.subarray(room));
+    taken.push(piece.subarray(0, room));
+  }
+  return joined(taken);
 }
 
 function parseQuestion(text: string): Question {

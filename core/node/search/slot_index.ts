@@ -4,11 +4,18 @@ import { typeIndexedBy } from "../../keyspace/redis/search/documents.ts";
 import { type Effect, rowName, type RowType } from "../../keyspace/rows.ts";
 import type { Steps } from "../../keyspace/steps.ts";
 import { assert } from "../../platform/assert.ts";
-import { covers, type Definition, type Document, SearchIndex } from "../../keyspace/search/engine.ts";
+import {
+  covers,
+  type Definition,
+  type Document,
+  DueKeys,
+  SearchIndex,
+} from "../../keyspace/search/engine.ts";
+import { LargeMap } from "../../platform/large_map.ts";
+import type { Slice } from "../../platform/polling.ts";
 import { meetsPrefix, prefixName } from "../../txn/delegation/names.ts";
 import { isWhole } from "../../txn/slot.ts";
 import { type CommittedRows, dueTimeOf } from "./committed.ts";
-import { DueKeys } from "./due_keys.ts";
 
 /** The scan that first fills a search index from a slot's keys lists this many rows at a time. */
 const SCANNED_ROWS = 512;
@@ -22,7 +29,7 @@ const KEPT_FUEL_MAX = 2000;
  * running. That is some 50 MB.
  */
 const ALL_KEPT_FUEL_MAX = 100_000;
-/** About what an entry takes in a set or a map of keys. */
+/** About what a stale key takes in memory. */
 const ENTRY_BYTES = 80;
 
 /**
@@ -51,8 +58,8 @@ export class Moment {
 export class SlotIndex {
   /** The index itself. It is made at first use, since most slots of a sharded cluster have no key of a small index. */
   #index: SearchIndex | undefined;
-  #due = new DueKeys();
-  readonly #stale = new Set<string>();
+  #due: DueKeys | undefined;
+  #stale = new LargeMap<string, null>();
   /** The position at which the scan that first fills the index continues, or undefined when that has ended. */
   #scanFrom: number | undefined = 0;
   /** The changed key whose indexing has paused halfway, if any, and the work that remains. */
@@ -62,6 +69,8 @@ export class SlotIndex {
    * not change meanwhile.
    */
   #moment: Moment | undefined;
+  /** The stale keys that {@link shrink} has yet to look at in its current pass. */
+  #unvisited: Iterator<string, undefined> | undefined;
   readonly #type: RowType;
 
   constructor(readonly definition: Definition, readonly rows: CommittedRows) {
@@ -77,7 +86,17 @@ export class SlotIndex {
   }
 
   get bytes(): number {
-    return (this.#index?.bytes ?? 0) + ENTRY_BYTES * (this.#stale.size + this.#due.size);
+    return (this.#index?.bytes ?? 0) + (this.#due?.bytes ?? 0) + ENTRY_BYTES * this.#stale.size;
+  }
+
+  /** The part of `bytes` that deletes have freed. */
+  get freeBytes(): number {
+    return this.#index?.freeBytes ?? 0;
+  }
+
+  /** Whether the index has reached the largest size of one slot's index, whatever the memory budget. */
+  get isFull(): boolean {
+    return this.#index?.tables.arena.isFull ?? false;
   }
 
   /** Whether the scan that first fills the index from the slot's keys is still under way. */
@@ -85,7 +104,7 @@ export class SlotIndex {
     return this.#scanFrom !== undefined;
   }
 
-  get stale(): ReadonlySet<string> {
+  get stale(): Pick<LargeMap<string, null>, "size" | "keys"> {
     return this.#stale;
   }
 
@@ -94,12 +113,13 @@ export class SlotIndex {
    * in this turn.
    */
   get isComplete(): boolean {
-    return this.#scanFrom === undefined && this.#job === undefined && this.#isReadable();
+    const isChanging = this.#job !== undefined || this.#index?.isChanging === true;
+    return this.#scanFrom === undefined && !isChanging && this.#isReadable();
   }
 
-  /** The indexed keys that have expired by this time of the slot's clock, or have an expired field. */
-  dueAt(nowMs: number): string[] {
-    return this.#due.at(nowMs);
+  /** At most `count` indexed keys that have expired by this time of the slot's clock, or have an expired field. */
+  dueAt(nowMs: number, count: number): string[] {
+    return this.#due?.at(nowMs, count) ?? [];
   }
 
   /** Notes an effect on database 0 that is about to be applied. Returns whether it concerns the index. */
@@ -108,9 +128,11 @@ export class SlotIndex {
     if (this.#job?.key === key) this.#job = undefined;
     if (this.#stale.has(key)) return true;
     const isIndexed = this.#index?.has(key) === true;
+    // A failed document has an expiry time too. If that outlived its key, searches would wait for its expiry forever.
+    if (!isIndexed) this.#due?.set(key, Infinity);
     if (row?.type !== this.#type && !isIndexed) return false;
     if (isIndexed && this.#moment !== undefined) this.#keep(this.#moment, key);
-    this.#stale.add(key);
+    this.#stale.set(key, null);
     return true;
   }
 
@@ -119,9 +141,11 @@ export class SlotIndex {
     // A snapshot calls this for each of its rows.
     if (this.#scanFrom === 0 && this.isEmpty && this.#stale.size === 0) return;
     this.loseMoment();
-    this.#index = this.#job = undefined;
-    this.#due = new DueKeys();
-    this.#stale.clear();
+    this.#index = undefined;
+    this.#job = undefined;
+    this.#due = undefined;
+    this.#unvisited = undefined;
+    this.#stale = new LargeMap();
     this.#scanFrom = 0;
   }
 
@@ -137,22 +161,46 @@ export class SlotIndex {
     this.#job = undefined;
   }
 
-  /** Works for about this much fuel. Throws if a document cannot be read; its key then stays stale. */
-  advance(fuel: number): Progress {
+  /** Works until the slice is over. Throws if a document cannot be read; its key then stays stale. */
+  advance(slice: Slice): Progress {
     if (!this.#isReadable()) return "blocked";
-    const { meter } = this.rows;
-    const endFuel = meter.spent() + fuel;
     // One iterator serves the whole call, since a new one would pass all deleted entries again.
-    let keys = this.#stale.values();
+    let keys = this.#stale.keys();
     while (this.#stale.size > 0 || this.#scanFrom !== undefined) {
       if (this.#moment !== undefined) return "blocked";
-      if (meter.spent() >= endFuel) return "behind";
+      if (slice.isOver()) return "behind";
       if (this.#stale.size === 0) {
         this.#scan(this.#scanFrom!);
-        keys = this.#stale.values();
+        keys = this.#stale.keys();
       } else this.#step(this.#job ?? this.#newJob(keys.next().value!));
     }
     return "current";
+  }
+
+  /**
+   * Works like {@link advance}, but only takes deleted keys out of the index, which frees memory. Says `full` if the index
+   * would have to grow to become current.
+   */
+  shrink(slice: Slice): Progress | "full" {
+    const { meter } = this.rows;
+    if (!this.#isReadable()) return "blocked";
+    while (this.#stale.size > 0) {
+      if (this.#moment !== undefined) return "blocked";
+      if (slice.isOver()) return "behind";
+      if (this.#job !== undefined) {
+        this.#step(this.#job);
+        continue;
+      }
+      const { value: key } = (this.#unvisited ??= this.#stale.keys()).next();
+      if (key === undefined) {
+        this.#unvisited = undefined;
+        return "full";
+      }
+      meter.spend(1);
+      if (!this.rows.has(key, this.#type)) this.#job = this.#newJob(key);
+    }
+    this.#unvisited = undefined;
+    return this.isScanning ? "full" : "current";
   }
 
   #isReadable(): boolean {
@@ -172,7 +220,7 @@ export class SlotIndex {
     const { rows, next } = engine.scans.scanRows(slot, 0, from, SCANNED_ROWS);
     meter.spend(1 + (engine.slot(slot).hasFloors ? SCANNED_ROWS : rows.length));
     for (const { key, type } of rows) {
-      if (type === this.#type && covers(this.definition, key)) this.#stale.add(key);
+      if (type === this.#type && covers(this.definition, key)) this.#stale.set(key, null);
     }
     this.#scanFrom = next === 0 ? undefined : next;
   }
@@ -190,13 +238,14 @@ export class SlotIndex {
 
   *#refresh(key: string): Steps<void> {
     const row = this.rows.row(key, this.#type);
+    const { meter } = this.rows;
     if (row === undefined) {
-      this.#index?.delete(key);
-      return this.#due.set(key, Infinity);
-    }
-    yield* this.index.put(this.rows.meter, key, yield* this.rows.document(row));
+      if (this.#index !== undefined) yield* this.#index.delete(meter, key);
+    } else yield* this.index.put(meter, key, yield* this.rows.document(row, this.definition));
     // The time is noted for a document that has failed too: it may be accepted once its bad field has expired.
-    this.#due.set(key, dueTimeOf(row));
+    const dueMs = row === undefined ? Infinity : dueTimeOf(row);
+    if (dueMs < Infinity) this.#due ??= new DueKeys();
+    this.#due?.set(key, dueMs);
   }
 
   /**

@@ -1,4 +1,4 @@
-/** Turns what a live Redis says in `FT.INFO` into the words of `FT.CREATE`. The reply does not name an index's aliases. */
+/** Turns what a live Redis says in `FT.INFO` into the words of `FT.CREATE`. Only kv's reply names an index's aliases. */
 
 import type { StoredIndex } from "../../keyspace/redis/search/catalog.ts";
 import { readBinary } from "../../platform/bytes.ts";
@@ -48,7 +48,13 @@ export function indexOfInfo(reply: unknown): StoredIndex {
     if (value !== "" && !DEFAULT_FIELDS.has(value)) words.push(name.toUpperCase(), value);
   }
   if (info.has("stopwords_list")) words.push("STOPWORDS", ...counted(info.get("stopwords_list")));
-  return { words: [...words, "SCHEMA", ...listOf(info.get("attributes")).flatMap(fieldWords)], aliases: [] };
+  words.push("SCHEMA", ...listOf(info.get("attributes")).flatMap(fieldWords));
+  return { words, aliases: listOf(info.get("aliases")).map(textOf) };
+}
+
+/** Whether a reply of `FT.INFO` lists the index's aliases. */
+export function listsAliases(reply: unknown): boolean {
+  return membersOf(wordsOf(reply)).has("aliases");
 }
 
 /**

@@ -2,7 +2,7 @@
 
 import type { RedisConnection } from "./connection.ts";
 import { RedisError } from "./error.ts";
-import { indexOfInfo } from "./indexes.ts";
+import { indexOfInfo, listsAliases } from "./indexes.ts";
 import type { StoredIndex } from "../../keyspace/redis/search/catalog.ts";
 import type { SourceOptions } from "../../bulk/source.ts";
 import { readBinary } from "../../platform/bytes.ts";
@@ -25,16 +25,18 @@ export async function librariesOf(redis: RedisConnection, warn: Warn): Promise<s
   );
 }
 
-/** Returns the definitions of the server's search indexes, without their aliases. */
+/** Returns the definitions of the server's search indexes. */
 export async function indexesOf(redis: RedisConnection, warn: Warn): Promise<StoredIndex[]> {
-  const indexes: StoredIndex[] = [];
+  const infos: unknown[] = [];
   for (const name of await list(redis, warn, "search indexes", "FT._LIST")) {
     const info = await list(redis, warn, "search indexes", "FT.INFO", String(name));
-    if (info.length > 0) indexes.push(indexOfInfo(info));
+    if (info.length > 0) infos.push(info);
     else warn(`the search index ${excerpt(String(name))} is left out: the server does not describe it`);
   }
-  if (indexes.length > 0) warn("Redis does not list the aliases of search indexes, so any are left out");
-  return indexes;
+  if (!infos.every(listsAliases)) {
+    warn("Redis does not list the aliases of search indexes, so any are left out");
+  }
+  return infos.map(indexOfInfo);
 }
 
 export async function warnOfLeftovers(

@@ -10,6 +10,7 @@ import { modeOf, serverFacts, shardsOf } from "./layout.ts";
 import { keyName } from "../../bulk/key_list.ts";
 import type { VersionedTarget } from "../../bulk/outbound/final.ts";
 import type { Target } from "../../bulk/outbound/target.ts";
+import { jsonCallForRedis } from "../../keyspace/modules/json.ts";
 import type { Args } from "../../keyspace/redis/command.ts";
 import type { Catalog } from "../../keyspace/redis/search/catalog.ts";
 import { releaseAsClaim } from "../../keyspace/serial/calls.ts";
@@ -46,7 +47,7 @@ export interface TargetOptions {
   readonly timeoutMs: number;
   /** The only database of the cluster that is copied. */
   readonly db: number | undefined;
-  /** Whether the target may lose its own keys and libraries. */
+  /** Whether the target may lose its own keys, libraries and search indexes. */
   readonly replaces: boolean;
 }
 
@@ -78,14 +79,15 @@ export class RedisTarget implements Target, Disposable {
   readonly #opened = new DisposableStack();
   readonly #servers: Server[] = [];
   #serverOf = (_key: string) => 0;
+  #isKv = false;
   #hasStreamCounters = true;
   /** The commands of {@link NEWER_CALLS} that the target lacks. */
   readonly #lacked = new Set<string>();
   /** The warnings given so far about what streams lose because the target lacks a command. Each is given only once. */
   readonly #told = new Set<string>();
   #libraries: ReadonlyMap<string, string> | undefined;
-  /** The search indexes of the last round. */
-  #indexes: Catalog = [];
+  /** The search indexes of the last round, or undefined before the first. */
+  #indexes: Catalog | undefined;
   /** The replies to the commands of the current batch. They never reject: an error goes to `#failure`. */
   #batch: Promise<unknown>[] = [];
   #formerBatch: Promise<unknown>[] = [];
@@ -104,6 +106,7 @@ export class RedisTarget implements Target, Disposable {
     if (mode === "sentinel") {
       throw new KvError("invalid", `${seed.control.address} is a Redis Sentinel. Name its master`);
     }
+    this.#isKv = seed.facts.has("kv_version");
     this.#hasStreamCounters = !(parseInt(seed.facts.get("redis_version") ?? "") < 7);
     const rows = await seed.control.optional<unknown[]>("COMMAND", "INFO", ...NEWER_CALLS.keys());
     for (const [i, name] of [...NEWER_CALLS.keys()].entries()) if (!rows?.[i]) this.#lacked.add(name);
@@ -126,7 +129,7 @@ export class RedisTarget implements Target, Disposable {
   /** Access to the target's versions, or undefined unless the target is kv. */
   get versioned(): VersionedTarget | undefined {
     const { control, facts } = this.#servers[0]!;
-    if (!facts.has("kv_version")) return undefined;
+    if (!this.#isKv) return undefined;
     return {
       versionsAbove: Number(facts.get("kv_versions_above") ?? 0),
       raiseVersions: async (above) => {
@@ -229,8 +232,12 @@ export class RedisTarget implements Target, Disposable {
       one.filter((index) =>
         !other.some(({ id, aliases }) => id === index.id && `${aliases}` === `${index.aliases}`)
       );
-    const dropped = only(this.#indexes, indexes);
-    const created = only(indexes, this.#indexes);
+    if (this.#indexes === undefined && this.options.replaces && this.options.db === undefined) {
+      await this.#dropAllIndexes();
+    }
+    const former = this.#indexes ?? [];
+    const dropped = only(former, indexes);
+    const created = only(indexes, former);
     this.#indexes = indexes;
     if (dropped.length + created.length === 0) return false;
     // Indexes cover only database 0, so they fit only if that keeps its number.
@@ -240,7 +247,19 @@ export class RedisTarget implements Target, Disposable {
     return true;
   }
 
-  /** Drops and creates search indexes. A target without search still gets the keys, so a refusal is only a warning. */
+  async #dropAllIndexes(): Promise<void> {
+    const redis = await this.#lane(this.#servers[0]!, 0);
+    for (const name of await redis.optional<(string | Buffer)[]>("FT._LIST") ?? []) {
+      await redis.send("FT.DROPINDEX", name).catch((error) =>
+        Promise.reject(named(`the search index ${excerpt(String(name))}`, error))
+      );
+    }
+  }
+
+  /**
+   * Drops and creates search indexes. A Redis without search still gets the keys, so its refusal is only a warning. A
+   * refusal by a kv fails the export.
+   */
   async #replaceIndexes(dropped: Catalog, created: Catalog): Promise<void> {
     const redis = await this.#lane(this.#servers[0]!, 0);
     const call = async ([name, ...words]: Args): Promise<RedisError | undefined> => {
@@ -257,9 +276,10 @@ export class RedisTarget implements Target, Disposable {
     for (const index of created) {
       let refusal: RedisError | undefined;
       for (const args of creatingCalls(index)) refusal ??= await call(args);
-      if (refusal !== undefined) {
-        this.warn(`the search index ${excerpt(index.name)} is left out: ${refusal.message}`);
-      }
+      if (refusal === undefined) continue;
+      const title = `the search index ${excerpt(index.name)}`;
+      if (this.#isKv) throw named(title, refusal);
+      this.warn(`${title} is left out: ${refusal.message}`);
     }
   }
 
@@ -283,10 +303,11 @@ export class RedisTarget implements Target, Disposable {
   }
 
   /**
-   * Rewrites a command for a target that runs an older Redis. Returns undefined if the command must be left out. It
+   * Rewrites a command for a target that lacks it or one of its options. Returns undefined if the command must be left out. It
    * warns once of each missing command's effect.
    */
   #adapted(args: Args, nameOfKey: () => string): Args | undefined {
+    if (args[0] === "JSON.SET" && !this.#isKv) return jsonCallForRedis(args);
     if (!this.#lacked.has(args[0]!)) return this.#hasStreamCounters ? args : withoutStreamCounters(args);
     const difference = NEWER_CALLS.get(args[0]!)!;
     if (!this.#told.has(difference)) {

@@ -1,6 +1,7 @@
 /** The cluster that a replay writes to. */
 
 import { keyCount } from "./snapshot.ts";
+import { presentIndexes } from "../../bulk/indexes.ts";
 import type { Client } from "../../client/api.ts";
 import { CATALOG_KEY } from "../../keyspace/redis/scripting/libraries.ts";
 import { KvError } from "../../platform/errors.ts";
@@ -27,7 +28,8 @@ export async function contentOf({ client, backend }: ReplayParts): Promise<strin
   const keys = await keyCount(client);
   if (keys > 0) return `${keys} keys`;
   const libraries = await new RedisCalls(client, backend).callIn(0)("script", CATALOG_KEY, "list");
-  return libraries === "[]" ? undefined : "function libraries";
+  if (libraries !== "[]") return "function libraries";
+  return (await presentIndexes(client)).length > 0 ? "search indexes" : undefined;
 }
 
 /**

@@ -1,7 +1,8 @@
 /** Whole databases as an ordinary run sees them: the index of a single slot, its uncommitted records, and the overlay. */
 
+import { permissionsOf } from "../../acl/rights.ts";
 import { meetsPrefix, prefixName } from "../delegation/names.ts";
-import { Refusal, type ScannedKeys } from "../../keyspace/context.ts";
+import { type KeyFilter, Refusal, type ScannedKeys } from "../../keyspace/context.ts";
 import type { Identified, IndexedDatabases, IndexPort } from "../../keyspace/redis/search/port.ts";
 import { ALL_HIGH_DATABASES, type RowName, rowName } from "../../keyspace/rows.ts";
 import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
@@ -60,8 +61,8 @@ export class RunDatabases implements IndexedDatabases {
     return refusalOfAll(this.run.caller, kind, prefix);
   }
 
-  mayRead(key: string): boolean {
-    return mayRead(this.run.caller, key);
+  searchFilter(): KeyFilter | undefined {
+    return permissionsOf(this.run.caller)?.searchFilter();
   }
 
   indexes(): IndexPort {

@@ -1,6 +1,7 @@
 /** Whole databases as a large run sees them: the stored keys under a locked prefix, and those that it has created. */
 
-import { type Databases, Refusal, type ScannedKeys } from "../../keyspace/context.ts";
+import { permissionsOf } from "../../acl/rights.ts";
+import { type Databases, type KeyFilter, Refusal, type ScannedKeys } from "../../keyspace/context.ts";
 import { ALL_HIGH_DATABASES, keyOfName, type RowName, rowName } from "../../keyspace/rows.ts";
 import { OUT_OF_MEMORY } from "../../platform/errors.ts";
 import type { Caller } from "../../platform/ports.ts";
@@ -77,8 +78,8 @@ export class LargeDatabases implements Databases {
     return refusalOfAll(this.run.caller, kind, prefix);
   }
 
-  mayRead(key: string): boolean {
-    return mayRead(this.run.caller, key);
+  searchFilter(): KeyFilter | undefined {
+    return permissionsOf(this.run.caller)?.searchFilter();
   }
 
   count(db: number): number {

@@ -6,8 +6,30 @@ import { type Feature, type Scene, send } from "./feature.ts";
 
 /** New documents are made while fewer than this many can be written. */
 const WRITABLE_DOCUMENTS = 8;
+const TTL_MS = 300;
+/** The value of a document that its index refuses. */
+const NOT_A_NUMBER = "x";
 const SET_BOTH = "redis.call('HSET', KEYS[1], 'n', ARGV[1]) redis.call('HSET', KEYS[2], 'n', ARGV[1])";
 const RENAME_ONTO = "redis.call('HSET', KEYS[1], 'n', ARGV[1]) redis.call('RENAME', KEYS[1], KEYS[2])";
+const SPOIL = `redis.call('HSET', KEYS[1], 'n', '${NOT_A_NUMBER}') redis.call('PEXPIRE', KEYS[1], ${TTL_MS})`;
+const MOVE_AWAY = "redis.call('MOVE', KEYS[1], 1) redis.call('SELECT', 1) redis.call('DEL', KEYS[1])";
+
+type Words = [string, ...string[]];
+
+/** The commands that give a document a value. `draft` is a key that the index does not cover. */
+const STORES: readonly ((key: string, value: string, draft: string) => Words)[] = [
+  (key, value) => ["HSET", key, "n", value],
+  (key, value, draft) => ["EVAL", RENAME_ONTO, "2", draft, key, value],
+];
+
+/** The commands after which a key is gone, at once or when a TTL has run out. */
+const REMOVALS: readonly ((key: string) => Words)[] = [
+  (key) => ["DEL", key],
+  (key) => ["PEXPIRE", key, `${TTL_MS}`],
+  (key) => ["HPEXPIRE", key, `${TTL_MS}`, "FIELDS", "1", "n"],
+  (key) => ["EVAL", SPOIL, "1", key],
+  (key) => ["EVAL", MOVE_AWAY, "1", key],
+];
 
 /** One hash. It has one write at a time, and none after a write whose outcome is unknown. */
 interface Document {
@@ -41,34 +63,40 @@ export class Search implements Feature {
     const found = await this.#search(by);
     for (const { key } of this.#documents) {
       const stored = await send(this.scene, by, "HGET", key, "n") ?? undefined;
-      if (found.get(key) !== stored) {
+      if (found.get(key) !== (stored === NOT_A_NUMBER ? undefined : stored)) {
         this.scene.violated(`${key} is ${stored}, and a search finds ${found.get(key)}`);
       }
     }
   }
 
   async #write(by: WorkloadClient): Promise<void> {
-    const { random } = by;
     const value = String(++this.#writes);
-    const way = random.pick(["hset", "delete", "rename", "two slots"]);
-    const written = way === "two slots" ? [this.#take(by, value), this.#take(by, value)] : [
-      this.#take(by, way === "delete" ? undefined : value),
-    ];
-    const keys = written.map(({ key }) => key);
-    if (way === "hset") await send(this.scene, by, "HSET", keys[0]!, "n", value);
-    else if (way === "delete") await send(this.scene, by, "DEL", keys[0]!);
-    else if (way === "two slots") await send(this.scene, by, "EVAL", SET_BOTH, "2", ...keys, value);
-    else {await send(
-        this.scene,
-        by,
-        "EVAL",
-        RENAME_ONTO,
-        "2",
-        `${this.scene.prefix}draft${value}`,
-        ...keys,
-        value,
-      );}
-    for (const document of written) document.acknowledged++;
+    if (by.random.chance(0.35)) await this.#remove(by);
+    else if (by.random.chance(0.33)) await this.#storeTwo(by, value);
+    else await this.#store(by, value);
+  }
+
+  async #store(by: WorkloadClient, value: string): Promise<void> {
+    const document = this.#take(by, value);
+    const draft = `${this.scene.prefix}draft${value}`;
+    await send(this.scene, by, ...by.random.pick(STORES)(document.key, value, draft));
+    document.acknowledged++;
+  }
+
+  /** The two keys are mostly in different slots, so that one is borrowed. */
+  async #storeTwo(by: WorkloadClient, value: string): Promise<void> {
+    const documents = [this.#take(by, value), this.#take(by, value)];
+    await send(this.scene, by, "EVAL", SET_BOTH, "2", ...documents.map(({ key }) => key), value);
+    for (const document of documents) document.acknowledged++;
+  }
+
+  /** The removal counts as acknowledged once a read has seen it. Otherwise it stays in doubt. */
+  async #remove(by: WorkloadClient): Promise<void> {
+    const document = this.#take(by, undefined);
+    const words = by.random.pick(REMOVALS)(document.key);
+    await send(this.scene, by, ...words);
+    if (words[0] !== "DEL") await by.world.clock.sleep(2 * TTL_MS);
+    if (await send(this.scene, by, "EXISTS", document.key) === 0) document.acknowledged++;
   }
 
   /** Begins a write of a document that has none in flight. */

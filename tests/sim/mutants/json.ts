@@ -35,6 +35,15 @@ export const JSON_MUTANTS: readonly Mutant[] = [
       "a client reads the reference",
     ],
   ]),
+  ...mutantsOf("core/keyspace", { test: `${TESTS}/rounding_test.ts` }, [
+    [
+      "a copied JSON document is rounded like a client's text",
+      "modules/json.ts",
+      'text!, "EXACT"]]',
+      "text!]]",
+      "a restore changes its floats",
+    ],
+  ]),
   ...mutantsOf("core/keyspace", { test: `${TESTS}/costs_test.ts` }, [
     [
       "work on a JSON document never pauses",

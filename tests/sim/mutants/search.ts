@@ -4,6 +4,7 @@ import { type Mutant, mutantsOf } from "./mutant.ts";
 
 const test = "tests/unit/node/search_test.ts";
 const engineTest = "tests/unit/search/index_test.ts";
+const longTest = "tests/unit/search/long_results_test.ts";
 
 export const SEARCH_MUTANTS: readonly Mutant[] = [
   ...mutantsOf("core/node/search", { test, filter: "each way" }, [
@@ -17,9 +18,18 @@ export const SEARCH_MUTANTS: readonly Mutant[] = [
     [
       "a search ignores expiries that are not logged yet",
       "query.ts",
-      'const due = progress === "current" ? index.dueAt(nowMs) : [];',
+      'const due = progress === "current" ? index.dueAt(nowMs, dueMax) : [];',
       "const due: string[] = [];",
       "a search finds an expired field",
+    ],
+  ]),
+  ...mutantsOf("core/node/search", { test, filter: "a failed document" }, [
+    [
+      "an index keeps the expiry of a failed document that is gone",
+      "slot_index.ts",
+      "if (!isIndexed) this.#due?.set(key, Infinity);",
+      "",
+      "every later search times out",
     ],
   ]),
   ...mutantsOf("core/node/search", { test, filter: "waits for a new index" }, [
@@ -67,6 +77,29 @@ export const SEARCH_MUTANTS: readonly Mutant[] = [
       "a follower's index differs from its snapshot",
     ],
   ]),
+  ...mutantsOf("core/node/search", { test, filter: "stops growing" }, [
+    [
+      "an index grows beyond the memory budget",
+      "indexes.ts",
+      "mayGrow ? index.advance(slice) : index.shrink(slice)",
+      "index.advance(slice)",
+      "a backlog of writes kills the server",
+    ],
+  ]),
+  ...mutantsOf("core/keyspace/search", { test: engineTest, filter: "high halves" }, [[
+    "an estimate of a distance counts as exact",
+    "index/vectors.ts",
+    "slackBits[i] = column.get(rows[i]!);",
+    "slackBits[i] = 0;",
+    "KNN misses a near vector",
+  ]]),
+  ...mutantsOf("core/keyspace/search", { test: engineTest, filter: "dropped halfway" }, [[
+    "a put abandons the change before it",
+    "index/search_index.ts",
+    'while (this.#advanceChange() === "unfinished") yield;\n    this.#change = this.#replace(',
+    "this.#change = this.#replace(",
+    "a document stays half indexed",
+  ]]),
   ...mutantsOf("core/txn/execution", { test, filter: "its own writes" }, [
     [
       "a transaction's search misses its own writes",
@@ -103,5 +136,33 @@ export const SEARCH_MUTANTS: readonly Mutant[] = [
     "having = statistics?.terms[name] ?? having;",
     "",
     "scores depend on the number of slots",
+  ]]),
+  ...mutantsOf("core/keyspace/search", { test: longTest, filter: "however many runs" }, [[
+    "a sort forgets the items that it has not spilled",
+    "results/top.ts",
+    "[...this.#runs, unspilled]",
+    "this.#runs",
+    "a long page lacks documents",
+  ]]),
+  ...mutantsOf("core/keyspace/search", { test: longTest, filter: "every partition" }, [[
+    "a spilled group keeps only its last row",
+    "aggregate/groups.ts",
+    "this.#reduce(partition, place, unpacked(states) as State[]);",
+    "partition[place] = unpacked(states) as State[];",
+    "an aggregation of many groups has wrong sums",
+  ]]),
+  ...mutantsOf("core/keyspace/search", { test: longTest, filter: "long chunked list" }, [[
+    "a chunked list keeps all items as objects",
+    "results/chunked_list.ts",
+    "this.length < this.headItems",
+    "true",
+    "garbage collections stall other clients during a long result",
+  ]]),
+  ...mutantsOf("core/keyspace/search", { test: "tests/unit/search/arena_test.ts", filter: "70,000" }, [[
+    "each long document of an index takes a page of addresses",
+    "index/arena.ts",
+    "this.#ownPages.size < OWN_PAGES_MAX",
+    "true",
+    "every replica exits at the 65,536th long document",
   ]]),
 ];

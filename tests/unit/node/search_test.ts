@@ -2,9 +2,11 @@
 
 import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
 import { resetScripting } from "../../../core/keyspace/redis/scripting/runtime.ts";
-import { decodeReply, encodeReply, replyTextOf } from "../../../core/keyspace/redis/reply.ts";
+import { decodeReply, replyTextOf } from "../../../core/keyspace/redis/reply.ts";
 import { floorKey } from "../../../core/keyspace/floors.ts";
 import { RowType, Space } from "../../../core/keyspace/rows.ts";
+import { joined } from "../../../core/platform/bytes.ts";
+import { SliceQueue } from "../../../core/platform/polling.ts";
 import { type LogRecord, RecordKind } from "../../../core/storage/engine.ts";
 import { finished } from "../../../core/keyspace/steps.ts";
 import type { DataNode } from "../../../core/node/data_node.ts";
@@ -13,17 +15,18 @@ import type { Machine } from "../../sim/machine.ts";
 import { world } from "../router/world.ts";
 
 const CREATE = "ft.create idx PREFIX 1 doc: SCHEMA tag TAG n NUMERIC";
+const ENDLESS = { isOver: () => false };
 
 async function indexed(config: Parameters<typeof world>[0]) {
   await resetScripting();
   const base = await world(config);
   const { stage, run, call } = base;
-  const searches = new Searches(stage.cluster.clients[0]!.program!.client, base.ports.clock, {
+  const searches = new Searches(stage.cluster.clients[0]!.program!.client, new SliceQueue(base.ports), {
     timeoutMs: 20_000,
   });
   const ask = async (...args: string[]) => {
     const reply = await searches.run("search", "idx", args, 2);
-    return decodeReply(replyTextOf(encodeReply(reply, 2)), String)![0] as (string | number | string[])[];
+    return decodeReply(replyTextOf(joined(reply)), String)![0] as (string | number | string[])[];
   };
   const keysOf = async (query: string) =>
     (await ask(query, "NOCONTENT", "LIMIT", "0", "9999")).slice(1).sort();
@@ -69,6 +72,18 @@ for (const msn of [1, 13]) {
     await stage.pass(3100);
     assertEquals(await find("@tag:{a}"), "", "the sweep is paused, so the search itself finds the expiries");
     assertEquals(await find("@n:[1 1]"), "doc:5");
+  });
+
+  Deno.test(`a search goes on after a failed document with a TTL has gone (${msn} slots)`, async () => {
+    const { call, find, stage } = await indexed({ msn });
+    await call(`${CREATE}; hset doc:good tag a`);
+    for (const key of ["doc:expired", "doc:deleted"]) {
+      await call(`hset ${key} tag a n bad; pexpire ${key} 3000`);
+    }
+    assertEquals(await find("*"), "doc:good");
+    await call("del doc:deleted");
+    await stage.pass(3100);
+    assertEquals(await find("*"), "doc:good");
   });
 
   Deno.test(`a search waits for a new index, and a flush drops it (${msn} slots)`, async () => {
@@ -136,14 +151,14 @@ Deno.test("a query in flight reads the documents of its moment", async () => {
   const { call, ownersIndex } = await indexed({ msn: 1 });
   await call(`${CREATE}; hset doc:1 tag a; hset doc:2 tag a`);
   const index = ownersIndex();
-  assertEquals(index.advance(Infinity), "current");
+  assertEquals(index.advance(ENDLESS), "current");
   const moment = index.enter();
   await call("hset doc:1 tag b; del doc:2");
-  assertEquals(index.advance(Infinity), "blocked");
+  assertEquals(index.advance(ENDLESS), "blocked");
   assertEquals(finished(index.load(moment, "doc:1")), new Map([["tag", "a"]]));
   assertEquals(finished(index.load(moment, "doc:2")), new Map([["tag", "a"]]));
   index.leave(moment);
-  assertEquals(index.advance(Infinity), "current");
+  assertEquals(index.advance(ENDLESS), "current");
   assertEquals([...index.index.keys()], ["doc:1"]);
 });
 
@@ -169,14 +184,45 @@ Deno.test("an index counts toward the memory budget, and one that cannot fit is 
   await call(CREATE);
   await stage.pass(500);
   assert(memory.searchBytes > 10_000);
-  assert(memory.usedBytes >= before + memory.searchBytes);
+  assert(memory.usedBytes >= before + memory.searchBytes - memory.searchFreeBytes);
+});
+
+Deno.test("an index stops growing beyond the memory budget, and deletes make room again", async () => {
+  const { call, machines, stage, run, keysOf, connect } = await indexed({ msn: 1, memoryBytesMax: 8 << 20 });
+  const { memory } = machines.find(({ program }) => program!.ownsAll)!.program!.storage;
+  const vectorOf = (name: string) => `v AS ${name} VECTOR FLAT 6 TYPE INT8 DIM 4096 DISTANCE_METRIC L2`;
+  await call(`ft.create idx SCHEMA ${[..."abcdefghijklmnop"].map(vectorOf).join(" ")}`);
+  await stage.pass(500);
+  // One write adds far more to the index than the budget has room for.
+  const script = "for i = 1, 150 do redis.call('hset', 'doc:' .. i, 'v', ('x'):rep(4096)) end";
+  await run(connect().send("", { calls: [["eval", script, "0"]] }));
+  await stage.pass(3000);
+  assert(memory.share < 1.3, `the share of the budget is ${memory.share}`);
+  await assertRejects(() => run(keysOf("*")), Error, "does not fit into a node's memory budget");
+  await call(`del ${Array.from({ length: 140 }, (_, i) => `doc:${i + 1}`).join(" ")}`);
+  await stage.pass(3000);
+  assertEquals((await run(keysOf("*"))).length, 10);
+  assertEquals(memory.shortage, "");
+});
+
+Deno.test("an index that has run out of addresses fails its searches, until deletes make room", async () => {
+  const { call, fill, find, ownersIndex, stage } = await indexed({ msn: 1 });
+  await call(CREATE);
+  await fill(3);
+  assertEquals(await find("*"), "doc:0 doc:1 doc:2");
+  Object.defineProperty(ownersIndex().index.tables.arena, "isFull", { value: true });
+  await call("hset doc:3 tag a");
+  await assertRejects(() => find("*"), Error, "the largest size for one shard");
+  await call("del doc:0 doc:1");
+  await stage.pass(3000);
+  assertEquals(await find("*"), "doc:2 doc:3");
 });
 
 Deno.test("a floor empties the index before the flushed keys are swept", async () => {
   const { call, ownersIndex } = await indexed({ msn: 1 });
   await call(`${CREATE}; hset doc:1 tag a`);
   const index = ownersIndex();
-  index.advance(Infinity);
+  index.advance(ENDLESS);
   const row = { type: RowType.String, value: new Uint8Array(0), expiresAtMs: 0 };
   const effects = [{ space: Space.Floors, key: floorKey(0), row, expired: false }];
   index.rows.engine.observers.applying!(0, { kind: RecordKind.Many, effects } as unknown as LogRecord);

@@ -1,7 +1,9 @@
 /** The index against a plain scan of its documents, and what its work costs. */
 
 import { assert, assertAlmostEquals, assertEquals, assertThrows } from "@std/assert";
-import { finished } from "../../../core/keyspace/steps.ts";
+import { DueKeys } from "../../../core/keyspace/search/index/due_keys.ts";
+import type { Fuel } from "../../../core/keyspace/search/words.ts";
+import { finished, type Steps } from "../../../core/keyspace/steps.ts";
 import { readBinary } from "../../../core/platform/bytes.ts";
 import { estimateBytes, execute, IndexChanged, planQuery } from "../../../core/keyspace/search/engine.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
@@ -90,6 +92,23 @@ Deno.test("each kernel gives the distance of plain arithmetic", () => {
   }
 });
 
+Deno.test("the estimates from the high halves of vectors rule out no near one", () =>
+  fuzz(6, (random) => {
+    for (const metric of ["L2", "IP", "COSINE"]) {
+      const slots = new Slots(`SCHEMA g TAG ${vectorField(16, metric)}`);
+      const scale = [1e-30, 1, 1, 1000, 1e19][random.below(5)]!;
+      const center = Array.from({ length: 16 }, () => scale * (random.number() - 0.5));
+      // The vectors differ mostly in their low halves.
+      const near = () => floats(center.map((element) => element * (1 + random.number() / 100)));
+      for (let i = 0; i < 700; i++) slots.put(`k${i}`, hash({ g: "x", v: near() }));
+      const options = ["PARAMS", "2", "q", near(), "SORTBY", "d"];
+      // A search for all vectors can rule out none.
+      const all = slots.keys("*=>[KNN 701 @v $q AS d]", ...options);
+      assertEquals(slots.keys("*=>[KNN 5 @v $q AS d]", ...options), all.slice(0, 5), metric);
+      assertEquals(slots.keys("@g:{x}=>[KNN 5 @v $q AS d]", ...options), all.slice(0, 5), metric);
+    }
+  }));
+
 Deno.test("vectors are found in every segment, and take at most 1.2 times their bytes", () => {
   const dimensions = 32_768;
   const count = 530;
@@ -129,6 +148,59 @@ Deno.test("a long query yields, and fails if the index changes meanwhile", () =>
   assertThrows(() => steps.next(), IndexChanged);
 });
 
+/** Runs the steps, and returns the most fuel that one of them has spent. */
+function dearestStep(fuel: Fuel, steps: Steps<unknown>): number {
+  let most = 0;
+  for (let isDone = false; !isDone;) {
+    const before = fuel.spent();
+    isDone = steps.next().done === true;
+    most = Math.max(most, fuel.spent() - before);
+  }
+  return most;
+}
+
+Deno.test("a large document is added, replaced and deleted in short steps", () => {
+  const slots = new Slots("ON JSON SCHEMA $.a.t AS t TEXT $.a.g AS g TAG $.a.n[*] AS n NUMERIC");
+  const index = slots.indexes[0]!;
+  const n = Array.from({ length: 12_000 }, (_, i) => i);
+  const g = n.map((i) => `w${i}`);
+  const document = JSON.stringify({ a: { t: g.join(" "), g, n }, rest: Array(110_000).fill(123456789) });
+  slots.documents.set("k", document);
+  for (let round = 0; round < 2; round++) {
+    assert(dearestStep(slots.fuel, index.put(slots.fuel, "k", document)) < 5000);
+  }
+  assertEquals(slots.keys('"w11998 w11999" @g:{w7} @n:[9000 9000]'), ["k"]);
+  assert(dearestStep(slots.fuel, index.delete(slots.fuel, "k")) < 5000);
+  assertEquals(index.has("k"), false);
+});
+
+Deno.test("the next change of an index finishes one that was dropped halfway", () => {
+  const slots = new Slots("SCHEMA t TEXT");
+  const index = slots.indexes[0]!;
+  const words = Array.from({ length: 3000 }, (_, i) => `w${i}`);
+  const steps = index.put(slots.fuel, "long", hash({ t: words.join(" ") }));
+  while (!index.isChanging) assertEquals(steps.next().done, false);
+  slots.put("short", hash({ t: "w2999" }));
+  assertEquals(slots.keys("w2999").sort(), ["long", "short"]);
+});
+
+Deno.test("the keys that are due come in the order of their times", () => {
+  const due = new DueKeys();
+  for (const [key, atMs] of Object.entries({ a: 30, b: 10, c: 20, d: 5, e: 6 })) due.set(key, atMs);
+  due.set("d", 40);
+  due.set("e", Infinity);
+  assertEquals(due.at(30, Infinity), ["b", "c", "a"]);
+  assertEquals(due.at(30, 2), ["b", "c"]);
+  assertEquals(due.at(9, 2), []);
+});
+
+Deno.test("a long list of a reducer travels between slots in parts, and stays whole", () => {
+  const slots = new Slots("SCHEMA n NUMERIC", 2);
+  for (let i = 0; i < 500; i++) slots.put(`k${i}`, hash({ n: i }));
+  const reducers = "REDUCE COUNT_DISTINCT 1 @n AS d REDUCE COUNT 0 AS c".split(" ");
+  assertEquals(slots.run("aggregate", "*", "GROUPBY", "0", ...reducers), [1, ["d", "500", "c", "500"]]);
+});
+
 Deno.test("the search for a tag costs the same among few and many documents", () => {
   const fuelAmong = (count: number) => {
     const slots = new Slots("SCHEMA g TAG all TAG n NUMERIC");
@@ -155,7 +227,7 @@ Deno.test("rewriting documents takes no more memory, and deleting them gives it 
   assert(estimate > first / 2 && estimate < first * 2, `${estimate} bytes estimated, ${first} used`);
   for (let round = 11; round < 30; round++) write(round);
   assert(index.bytes < 1.2 * first, `${index.bytes} bytes after ${first}`);
-  for (const key of index.keys()) index.delete(key);
+  for (const key of index.keys()) finished(index.delete(slots.fuel, key));
   assertEquals(index.bytes, empty);
 });
 

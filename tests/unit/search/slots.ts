@@ -1,9 +1,13 @@
 /** An index over several slots, without a server. */
 
+import { assert } from "@std/assert";
+import { decodeAnswers, encodeAnswer } from "../../../core/keyspace/redis/search/answers.ts";
+import type { ReplyBuilder } from "../../../core/keyspace/search/results/reply_builder.ts";
 import { finished } from "../../../core/keyspace/steps.ts";
-import { decodeReply, encodeReply } from "../../../core/keyspace/redis/reply.ts";
-import { readBinary } from "../../../core/platform/bytes.ts";
+import { decodeReply } from "../../../core/keyspace/redis/reply.ts";
+import { joined, readBinary } from "../../../core/platform/bytes.ts";
 import {
+  BytesBuilder,
   type Definition,
   type Document,
   execute,
@@ -33,9 +37,12 @@ export function hash(fields: Readonly<Record<string, string | number>>): Documen
   return new Map(Object.entries(fields).map(([name, value]) => [name, String(value)]));
 }
 
-/** What travels between slots goes through JSON. */
-function sent<T>(value: T): T {
-  return JSON.parse(JSON.stringify(value));
+/** Encodes and decodes the results of slots, as on their way to a front end. */
+function sent<T extends object>(fuel: Fuel, parts: readonly T[]): readonly T[] {
+  const lines = finished(encodeAnswer(fuel, { outcome: "done", parts }));
+  const [answer] = finished(decodeAnswers<T>(fuel, lines));
+  assert(answer?.outcome === "done");
+  return answer.parts;
 }
 
 export class Slots {
@@ -58,19 +65,23 @@ export class Slots {
 
   delete(key: string): void {
     this.documents.delete(key);
-    this.#indexOf(key).delete(key);
+    finished(this.#indexOf(key).delete(this.fuel, key));
   }
 
   /** The reply in RESP2. */
   run(command: "search" | "aggregate", ...args: string[]): unknown[] {
+    const parts = this.replyOf(new BytesBuilder(this.fuel, 2), command, args);
+    return decodeReply(readBinary(joined(parts)), (error) => error)![0] as unknown[];
+  }
+
+  replyOf<R>(builder: ReplyBuilder<R>, command: "search" | "aggregate", args: string[]): R {
     const { fuel, indexes } = this;
     const plan = planQuery(this.definition, command, args);
     const statistics = indexes.length > 1 && plan.needsStatistics
-      ? sumStatistics(indexes.map((index) => sent(finished(termStatistics(fuel, index, plan)))))
+      ? sumStatistics(sent(fuel, indexes.map((index) => finished(termStatistics(fuel, index, plan)))))
       : undefined;
-    const parts = indexes.map((index) => sent(finished(execute(fuel, index, plan, this.source, statistics))));
-    const text = readBinary(encodeReply(finished(mergeResults(fuel, plan, parts, 2)), 2));
-    return decodeReply(text, (error) => error)![0] as unknown[];
+    const parts = indexes.map((index) => finished(execute(fuel, index, plan, this.source, statistics)));
+    return finished(mergeResults(fuel, plan, sent(fuel, parts), builder));
   }
 
   /** The keys of all matches in dialect 2, in the order of the reply. */

@@ -145,7 +145,7 @@ export function* arrindex(session: Session, args: Args): Steps<Reply> {
   const start = parseInteger(args[4] ?? "0");
   const end = parseInteger(args[5] ?? "0");
   const json = openJson(session, args[1]!);
-  const { text } = yield* parse(session, args[3]!);
+  const { text } = yield* parse(session, args[3]!, "redis");
   return yield* ask(json, new JsonPath(args[2]), {
     kind: "array",
     answer: (document, array) => indexOf(document, array, text, start, end),

@@ -6,6 +6,7 @@ import { type Editor, type Location, locationOf, locationsOf, outermost } from "
 import { narrowed, type Width, WIDTHS } from "../../json/narrow.ts";
 import { DEPTH_MAX, parse, type Parsed, parseShort, STEP_BYTES } from "../../json/parser.ts";
 import { isStatic, JsonPath } from "../../json/path.ts";
+import type { Rounding } from "../../json/rounding.ts";
 import { select } from "../../json/select.ts";
 import { isContainer, isNumber, type Json, JsonError, kindOf } from "../../json/text.ts";
 import { RowType } from "../../rows.ts";
@@ -41,9 +42,11 @@ interface SetOptions {
   readonly condition?: Condition;
   /** The width to which arrays of floats are rounded. */
   readonly width?: Width | undefined;
+  /** The option EXACT, which Redis lacks, selects `nearest`. kv's tools copy documents with it. */
+  readonly rounding: Rounding;
 }
 
-const NO_OPTIONS: SetOptions = {};
+const NO_OPTIONS: SetOptions = { rounding: "redis" };
 
 /** JSON.SET. A whole small document goes from the parser straight into the key's row. */
 export function set(session: Session, args: Args): Reply | Steps<Reply> {
@@ -58,7 +61,7 @@ export function set(session: Session, args: Args): Reply | Steps<Reply> {
   const applies = options.condition !== (head === undefined ? "xx" : "nx");
   const takesSteps = source.length > STEP_BYTES || options.width !== undefined;
   if (takesSteps) return setRootInSteps(session, key, parseValue(session, source, options), applies);
-  const text = parseShort(session, source);
+  const text = parseShort(session, source, options.rounding);
   if (!applies) return null;
   if (!isShortText(session, text.length)) return setRoot(session, key, readBinary(text), "json.set");
   storeShortText(session, key, text, head?.expiresAtMs ?? 0);
@@ -69,16 +72,18 @@ export function set(session: Session, args: Args): Reply | Steps<Reply> {
 function parseOptions(args: Args, command: "set" | "merge"): SetOptions {
   let condition: Condition;
   let width: Width | undefined;
+  let rounding: Rounding = "redis";
   for (const cursor = new OptionCursor(args, 4); cursor.hasMore;) {
     const name = cursor.nextName();
     if (name === "format") {
       if (!["JSON", "STRING"].includes(cursor.next())) throw new JsonError("ERR wrong format");
     } else if (command === "merge") throw syntaxError();
+    else if (name === "exact") rounding = "nearest";
     else if (name === "fpha") width = parseWidth(cursor.next());
     else if ((name === "nx" || name === "xx") && condition === undefined) condition = name;
     else throw syntaxError();
   }
-  return { condition, width };
+  return { condition, width, rounding };
 }
 
 function parseWidth(word: string): Width {
@@ -87,8 +92,8 @@ function parseWidth(word: string): Width {
   return width;
 }
 
-function* parseValue(session: Session, source: string, { width }: SetOptions): Steps<Parsed> {
-  const { text, depth } = yield* parse(session, source);
+function* parseValue(session: Session, source: string, { width, rounding }: SetOptions): Steps<Parsed> {
+  const { text, depth } = yield* parse(session, source, rounding);
   return { text: width === undefined ? text : yield* narrowed(session, text, width), depth };
 }
 
@@ -182,7 +187,7 @@ export function* mset(session: Session, args: Args): Steps<Reply> {
     const json = openJson(session, key);
     if (json === undefined && !path.isRoot) throw notAtRoot();
     const targets = path.isRoot ? undefined : yield* targetsOf(json!, path, undefined);
-    const value = yield* parse(session, args[i + 2]!);
+    const value = yield* parse(session, args[i + 2]!, "redis");
     checkTargets(targets ?? NO_TARGETS, value);
     writes.push({ key, targets, text: value.text });
     yield;
@@ -201,7 +206,7 @@ export function* merge(session: Session, args: Args): Steps<Reply> {
   const path = new JsonPath(args[2]);
   parseOptions(args, "merge");
   const json = openJson(session, key);
-  const patch = yield* parse(session, args[3]!);
+  const patch = yield* parse(session, args[3]!, "redis");
   if (json === undefined && !path.isRoot) throw notAtRoot();
   if (json === undefined) return yield* setRoot(session, key, patch.text, "json.merge");
   const targets = yield* targetsOf(json, path, undefined);

@@ -129,7 +129,7 @@ class Operand {
   constructor(private readonly session: Session, private readonly source: string) {}
 
   *text(): Steps<string> {
-    return this.#text ??= (yield* parse(this.session, this.source)).text;
+    return this.#text ??= (yield* parse(this.session, this.source, "redis")).text;
   }
 }
 
@@ -192,7 +192,7 @@ function* insert(session: Session, args: Args, index: number | undefined, source
   let deepest = 0;
   for (const source of sources) {
     if (texts.length > 0) yield;
-    const { text, depth } = yield* parse(session, source);
+    const { text, depth } = yield* parse(session, source, "redis");
     texts.push(text);
     deepest = Math.max(deepest, depth);
   }

@@ -64,6 +64,11 @@ export function decodeCatalog(text: string): Catalog {
   return last.catalog;
 }
 
+/** Encodes the definitions as {@link decodeCatalog} reads them. */
+export function encodeCatalog(catalog: readonly StoredIndex[]): string {
+  return JSON.stringify(catalog.map(({ words, aliases }) => ({ words, aliases })));
+}
+
 function parseStored(text: string): StoredIndex[] {
   const areWords = (list: unknown) => Array.isArray(list) && list.every((word) => typeof word === "string");
   try {
@@ -83,7 +88,7 @@ export function readCatalog(context: Context): Catalog {
 
 export function writeCatalog({ rows, spend }: Context, catalog: readonly StoredIndex[]): void {
   if (catalog.length === 0) return rows.write(Space.System, INDEXES_KEY, undefined);
-  const text = JSON.stringify(catalog.map(({ words, aliases }) => ({ words, aliases })));
+  const text = encodeCatalog(catalog);
   spend(text.length >> 5);
   if (catalog.length > INDEXES_MAX || text.length > CATALOG_BYTES_MAX) {
     const limits = `${INDEXES_MAX} indexes, or ${CATALOG_BYTES_MAX} bytes of definitions`;

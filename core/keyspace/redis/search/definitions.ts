@@ -1,8 +1,9 @@
 /** The commands that create, change and drop indexes and their aliases. They change only the catalog's row. */
 
 import { OUT_OF_MEMORY } from "../../../platform/errors.ts";
-import { createWords, type Definition, parseAlter, parseCreate, SearchIndex } from "../../search/engine.ts";
+import { createWords, type Definition, parseAlter, parseCreate } from "../../search/engine.ts";
 import { notUpgraded, Refusal } from "../../context.ts";
+import { isIndexable } from "../../search/index/search_index.ts";
 import type { Steps } from "../../steps.ts";
 import { deleteKey } from "../access.ts";
 import type { Args, RedisCommand, Session } from "../command.ts";
@@ -70,6 +71,8 @@ function hasOption(args: Args, option: string): boolean {
 }
 
 function* drop(session: Session, name: string, documents: "delete" | "keep"): Steps<Reply> {
+  // A followed Redis may drop an index that kv has left out of its snapshot.
+  if (session.isReplay && findIndex(readCatalog(session), name) === undefined) return OK;
   const { catalog, entry } = openIndex(session, name, "drop");
   if (documents === "delete") yield* deleteDocuments({ ...session, db: 0 }, entry.definition);
   writeCatalog(session, catalog.filter((each) => each !== entry));
@@ -78,11 +81,9 @@ function* drop(session: Session, name: string, documents: "delete" | "keep"): St
 
 /** Deletes the keys of an index's documents. A document that the index cannot take is not in it, and so stays. */
 function* deleteDocuments(session: Session, definition: Definition): Steps<void> {
-  const scratch = new SearchIndex(definition);
   for (const key of keysUnder(session, definition)) {
     const document = yield* readDocument(session, definition, key);
-    if (document !== undefined && (yield* scratch.put(session, key, document)) === "indexed") {
-      scratch.delete(key);
+    if (document !== undefined && (yield* isIndexable(session, definition, document))) {
       deleteKey(session, key);
     }
     yield;

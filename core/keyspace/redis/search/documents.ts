@@ -10,6 +10,8 @@ import { readJsonText } from "../json/key.ts";
 
 /** Reading a hash pauses after this many fields. */
 const STEP_FIELDS = 256;
+/** It also pauses after each value that is longer than this. */
+const STEP_BYTES = 4096;
 
 /** Returns the type of the keys that a search index covers: hash or JSON. */
 export function typeIndexedBy({ on }: Definition): RowType {
@@ -19,7 +21,20 @@ export function typeIndexedBy({ on }: Definition): RowType {
 export function* fieldsOf(hash: Members): Steps<Document> {
   const fields = new Map<string, string>();
   for (const { name, value } of hash) {
-    if (fields.set(name, value).size % STEP_FIELDS === 0) yield;
+    fields.set(name, value);
+    if (fields.size % STEP_FIELDS === 0 || value.length > STEP_BYTES) yield;
+  }
+  return fields;
+}
+
+/** Reads those fields of a hash that the index covers. Of a long hash it reads no others. */
+export function* indexedFieldsOf(hash: Members, definition: Definition): Steps<Document> {
+  if (hash.size <= STEP_FIELDS) return yield* fieldsOf(hash);
+  const fields = new Map<string, string>();
+  for (const { identifier } of definition.fields) {
+    const value = hash.get(identifier);
+    if (value !== undefined) fields.set(identifier, value);
+    yield;
   }
   return fields;
 }

@@ -15,8 +15,9 @@ import {
   type Source,
   sumStatistics,
   termStatistics,
+  ValueBuilder,
 } from "../../search/engine.ts";
-import { Refusal } from "../../context.ts";
+import { type KeyFilter, Refusal } from "../../context.ts";
 import { finished, type Steps } from "../../steps.ts";
 import type { Args, CommandSpec, RedisCommand, Session } from "../command.ts";
 import type { Reply } from "../reply.ts";
@@ -52,10 +53,10 @@ interface Part {
  * Returns a search index's statistics for FT.INFO. The latest indexing error is left out if it names a key that the
  * user may not read.
  */
-export function statisticsFor(index: SearchIndex, mayRead: (key: string) => boolean): IndexStatistics {
+export function statisticsFor(index: SearchIndex, mayRead: KeyFilter | undefined): IndexStatistics {
   const statistics = index.statistics();
   const { lastErrorKey } = statistics;
-  if (lastErrorKey === undefined || mayRead(lastErrorKey)) return statistics;
+  if (lastErrorKey === undefined || mayRead === undefined || mayRead(lastErrorKey)) return statistics;
   return { ...statistics, lastError: undefined, lastErrorKey: undefined };
 }
 
@@ -79,9 +80,9 @@ function* answer(
 ): Steps<Reply> {
   const parts = yield* partsOf(session, entry, view);
   if (plan === undefined) {
-    const databases = session.rows.databases();
-    const statistics = parts.map(({ index }) => statisticsFor(index, (key) => databases.mayRead(key)));
-    return infoReply(entry.definition, statistics, session.protocol);
+    const mayRead = session.rows.databases().searchFilter();
+    const statistics = parts.map(({ index }) => statisticsFor(index, mayRead));
+    return infoReply(entry, statistics, session.protocol);
   }
   const terms = [];
   for (const { index } of plan.needsStatistics && parts.length > 1 ? parts : []) {
@@ -92,7 +93,7 @@ function* answer(
   for (const { index, source } of parts) {
     results.push(yield* execute(session, index, plan, source, statistics));
   }
-  return yield* mergeResults(session, plan, results, session.protocol);
+  return yield* mergeResults(session, plan, results, new ValueBuilder(session.protocol));
 }
 
 /**
@@ -101,19 +102,20 @@ function* answer(
  */
 function* partsOf(session: Session, entry: CatalogEntry, view: IndexView | undefined): Steps<Part[]> {
   const { definition } = entry;
-  const databases = session.rows.databases();
+  const filter = session.rows.databases().searchFilter();
+  const mayRead = filter ?? (() => true);
   const load = (key: string) => readDocument(session, definition, key);
   const stale = view?.stale ?? allKeys(session, entry);
   const parts: Part[] = [];
   if (view !== undefined) {
-    const admitsAll = stale.size === 0 && databases.refusalOfAll("read") === undefined;
-    const admits = (key: string) => !stale.has(key) && databases.mayRead(key);
+    const admitsAll = stale.size === 0 && filter === undefined;
+    const admits = (key: string) => !stale.has(key) && mayRead(key);
     parts.push({ index: view.index, source: admitsAll ? { load } : { load, admits } });
     if (stale.size === 0) return parts;
   }
   const index = new SearchIndex(definition);
   for (const key of stale) {
-    const document = databases.mayRead(key) ? yield* load(key) : undefined;
+    const document = mayRead(key) ? yield* load(key) : undefined;
     if (document !== undefined) yield* index.put(session, key, document);
     yield;
   }

@@ -5,7 +5,8 @@ import { QUERY_BYTES_MAX, STAGES_MAX } from "../limits.ts";
 import { type Column, columnOf, namedSources } from "../query/columns.ts";
 import { refuse, shown, type Words } from "../words.ts";
 import { type Expression, parseExpression } from "./expression.ts";
-import { propertyOf, type Reducer, reducerOf } from "./reducers.ts";
+import { propertyOf, reducerOf } from "./reducers.ts";
+import type { Reducer } from "./reducer.ts";
 
 /** As in Redis, SORTBY keeps this many rows unless MAX or LIMIT says otherwise. */
 const SORTED_ROWS = 10;

@@ -1,24 +1,12 @@
 /** The reducers of GROUPBY. Each slot reduces its own rows, and the states of the slots are merged. */
 
-import type { Pace } from "../../json/work.ts";
-import type { Steps } from "../../steps.ts";
-import type { Row } from "../query/columns.ts";
-import { firstOf } from "../query/top.ts";
-import { compareSortValues, identityOf, numberOf, type Value } from "../values.ts";
-import { amountOf, refuse, shown, unsupported } from "../words.ts";
-
-/** A reducer's partial result for some rows of a group. It is empty if none of them has had a value. */
-export type State = Value[];
-
-/** The function of one REDUCE clause, such as SUM. */
-export interface Reducer {
-  /** The names of the properties that the reducer reads. */
-  readonly properties: readonly string[];
-  stateOf(row: Row): State;
-  /** Combines the partial results for two subsets of a group's rows. Neither is empty, and `a` may be changed. */
-  merge(a: State, b: State): State;
-  finish(state: State, pace: Pace): Value | Steps<Value>;
-}
+import { Pace } from "../../json/work.ts";
+import { andThen, type Steps } from "../../steps.ts";
+import { firstOf, ITEM_FUEL } from "../results/top.ts";
+import { compareSortValues, numberOf, type Packed, packed, unpackedNumber, type Value } from "../values.ts";
+import { amountOf, type Fuel, refuse, shown, unsupported } from "../words.ts";
+import { distinctCount, distinctList } from "./distinct.ts";
+import type { Reducer, State } from "./reducer.ts";
 
 function append(a: State, b: State): State {
   for (const value of b) a.push(value);
@@ -33,7 +21,7 @@ function ofNumbers(
   property: string,
   stateOf: (number: number) => number[],
   merge: (a: number[], b: number[]) => State,
-  finish: (state: number[], pace: Pace) => Value | Steps<Value>,
+  finish: (state: number[], fuel: Fuel) => Value | Steps<Value>,
 ): Reducer {
   return {
     properties: [property],
@@ -42,7 +30,7 @@ function ofNumbers(
       return number === undefined ? [] : stateOf(number);
     },
     merge: (a, b) => merge(a as number[], b as number[]),
-    finish: (state, pace) => finish(state as number[], pace),
+    finish: (state, fuel) => andThen(finish(state as number[], fuel), packed),
   };
 }
 
@@ -56,22 +44,16 @@ function mergeMoments([m, meanA, squaresA]: number[], [n, meanB, squaresB]: numb
   return [count, meanA! + gap * n! / count, squaresA! + squaresB! + gap * gap * m! * n! / count];
 }
 
-function* distinct(values: State, pace: Pace): Steps<Value[]> {
-  const found = new Map<string, Value>();
-  for (const value of values) {
-    found.set(identityOf(value), value);
-    if (pace.isDueAfter(0.5)) yield;
-  }
-  return [...found.values()];
-}
-
-function* distinctCount(values: State, pace: Pace): Steps<Value> {
-  return (yield* distinct(values, pace)).length;
-}
-
-function* quantile(numbers: number[], share: number, pace: Pace): Steps<Value> {
+function* quantile(numbers: number[], share: number, fuel: Fuel): Steps<Value> {
   const rank = Math.max(1, Math.ceil(share * numbers.length));
-  return (yield* firstOf(pace, numbers, rank, (a, b) => a - b)).at(-1) ?? NaN;
+  const pace = new Pace(fuel);
+  const order = (a: Packed, b: Packed) => unpackedNumber(a) - unpackedNumber(b) || 0;
+  let last = NaN;
+  for (const number of yield* firstOf(fuel, numbers.values().map(packed), rank, order)) {
+    last = unpackedNumber(number);
+    if (pace.isDueAfter(ITEM_FUEL)) yield;
+  }
+  return last;
 }
 
 function firstValue(property: string, [by, sorted, direction = "ASC", ...rest]: readonly string[]): Reducer {
@@ -83,7 +65,7 @@ function firstValue(property: string, [by, sorted, direction = "ASC", ...rest]: 
     properties: order === undefined ? [property] : [property, order],
     stateOf: (row) => [row.get(property) ?? null, order === undefined ? null : row.get(order) ?? null],
     merge: (a, b) => compareSortValues(a[1] ?? undefined, b[1] ?? undefined, isDescending) <= 0 ? a : b,
-    finish: (state) => state[0] ?? null,
+    finish: (state) => packed(state[0] ?? null),
   };
 }
 
@@ -124,24 +106,13 @@ export function reducerOf(name: string, args: readonly string[]): Reducer {
       const property = expect(args.length === 3 ? 3 : 2);
       const share = amountOf(args[1]!, name);
       if (share > 1) refuse("Percentage must be between 0.0 and 1.0");
-      return ofNumbers(property, alone, append, (numbers, pace) => quantile(numbers, share, pace));
+      return ofNumbers(property, alone, append, (numbers, fuel) => quantile(numbers, share, fuel));
     }
     case "COUNT_DISTINCT":
     case "COUNT_DISTINCTISH":
-    case "TOLIST": {
-      const property = expect(1);
-      const stateOf = (row: Row) => {
-        const value = row.get(property);
-        if (value === undefined || (value === null && name !== "TOLIST")) return [];
-        return name === "TOLIST" && Array.isArray(value) ? [...value] : [value];
-      };
-      return {
-        properties: [property],
-        stateOf,
-        merge: append,
-        finish: name === "TOLIST" ? distinct : distinctCount,
-      };
-    }
+      return distinctCount(expect(1));
+    case "TOLIST":
+      return distinctList(expect(1));
     case "FIRST_VALUE":
       return firstValue(propertyOf(args[0] ?? expect(1)), args.slice(1));
     default:

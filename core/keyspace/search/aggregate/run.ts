@@ -1,35 +1,28 @@
 /** FT.AGGREGATE: each slot runs the stages up to the first that needs all rows, and the merge runs the rest. */
 
 import { Pace } from "../../json/work.ts";
-import type { Protocol, Reply } from "../../redis/reply.ts";
 import type { Steps } from "../../steps.ts";
 import { record } from "../info.ts";
 import type { Row } from "../query/columns.ts";
 import type { Matches } from "../query/matches.ts";
 import type { Plan } from "../query/plan.ts";
-import { fieldsReply, type PackedRow, packedRow, resultsReply, unpackedRow } from "../query/rows.ts";
-import { firstOf, HEAP_FUEL, Top } from "../query/top.ts";
-import { compareSortValues, type Packed, packed, unpacked } from "../values.ts";
+import type { Order } from "../heap.ts";
+import type { ReplyBuilder } from "../results/reply_builder.ts";
+import { fieldsReply, longFieldsReply, packedRow, unpackedRow, valueIn } from "../results/rows.ts";
+import { ChunkedList } from "../results/chunked_list.ts";
+import { firstOf, ITEM_FUEL, merged, Top } from "../results/top.ts";
+import { comparePackedSortValues } from "../values.ts";
 import type { Fuel } from "../words.ts";
 import { isTrue } from "./expression.ts";
-import { checkRowCount, type Group, Groups } from "./groups.ts";
+import { checkRowCount, Groups, type Keyed, type PackedGroup } from "./groups.ts";
 import { type Arrangement, type Evaluation, type Pipeline, SCORE, type Stage } from "./pipeline.ts";
 
 /** What one slot answers to FT.AGGREGATE: rows, or groups if it has begun a GROUPBY. */
 export interface PartialAggregation {
   /** The number of rows before SORTBY or LIMIT has cut them. */
   readonly total: number;
-  readonly rows: readonly { readonly key: string; readonly row: PackedRow }[];
-  readonly groups: readonly Packed[];
-}
-
-/**
- * One result of FT.AGGREGATE, with the string that breaks ties in sorting: its document's key, or the encoded values of
- * its GROUPBY group.
- */
-interface Keyed {
-  readonly key: string;
-  readonly row: Row;
+  readonly rows: ChunkedList<Keyed>;
+  readonly groups: ChunkedList<PackedGroup>;
 }
 
 /**
@@ -51,10 +44,11 @@ function evaluate(fuel: Fuel, { expression, name }: Evaluation, row: Row): "kept
   return "kept";
 }
 
-function orderOf(keys: Arrangement["keys"]): (a: Keyed, b: Keyed) => number {
+function orderOf(fuel: Fuel, keys: Arrangement["keys"]): Order<Keyed> {
   return (a, b) => {
     for (const { property, isDescending } of keys) {
-      const order = compareSortValues(a.row.get(property), b.row.get(property), isDescending);
+      fuel.spend((a.row.length + b.row.length) / 256);
+      const order = comparePackedSortValues(valueIn(a.row, property), valueIn(b.row, property), isDescending);
       if (order !== 0) return order;
     }
     return a.key < b.key ? -1 : 1;
@@ -66,13 +60,13 @@ function orderOf(keys: Arrangement["keys"]): (a: Keyed, b: Keyed) => number {
  * results, and runs the rest.
  */
 export function* aggregate(matches: Matches, plan: Plan, pipeline: Pipeline): Steps<PartialAggregation> {
-  const { fuel, pace } = matches.binding;
+  const { fuel } = matches.binding;
   const [evaluations, stage] = slotStagesOf(plan, pipeline);
-  const groups = stage?.type === "group" ? new Groups(stage, pace) : undefined;
+  const groups = stage?.type === "group" ? new Groups(stage, fuel) : undefined;
   const top = stage?.type === "arrange"
-    ? new Top(stage.offset + stage.count, orderOf(stage.keys))
+    ? new Top(fuel, stage.offset + stage.count, orderOf(fuel, stage.keys))
     : undefined;
-  const kept: Keyed[] = [];
+  const unsorted = new ChunkedList<Keyed>(fuel);
   let total = 0;
   yield* matches.each(function* (document) {
     const row: Row = new Map();
@@ -86,93 +80,106 @@ export function* aggregate(matches: Matches, plan: Plan, pipeline: Pipeline): St
     if (evaluations.some((evaluation) => evaluate(fuel, evaluation, row) === "dropped")) return;
     total++;
     if (groups !== undefined) return yield* groups.addRow(row);
-    const keyed = { key: matches.keyOf(document), row };
-    if (top === undefined) return checkRowCount(kept.push(keyed));
-    top.add(keyed);
-    checkRowCount(top.size);
+    const keyed = { key: matches.keyOf(document), row: packedRow(row) };
+    if (top === undefined) unsorted.push(keyed);
+    else top.add(keyed);
+    checkRowCount(top?.size ?? unsorted.length);
+    if (top?.needsSpill) yield* top.spill();
   });
-  const part = { total, rows: [] as PartialAggregation["rows"][number][], groups: [] as Packed[] };
-  for (const { key, row } of top === undefined ? kept : yield* top.drain(pace)) {
-    part.rows.push({ key, row: packedRow(row) });
-    if (pace.isDueAfter(HEAP_FUEL)) yield;
-  }
-  for (const group of groups?.all.values() ?? []) {
-    part.groups.push(packed(group));
-    if (pace.isDueAfter(HEAP_FUEL)) yield;
-  }
-  return part;
+  return {
+    total,
+    rows: top === undefined ? unsorted : yield* sliceOf(fuel, yield* top.sorted()),
+    groups: groups === undefined ? new ChunkedList(fuel) : yield* groups.packed(),
+  };
 }
 
-/** The reply of FT.AGGREGATE. Its total is the number of rows before the last SORTBY or LIMIT has cut them. */
+/** Rows whose number is known. */
+type Rows = Iterable<Keyed> & { readonly length: number };
+
+/** Adds the results of FT.AGGREGATE to `builder`. Returns the number of rows before the last SORTBY or LIMIT has cut them. */
 export function* mergeAggregations(
   fuel: Fuel,
   plan: Plan,
   pipeline: Pipeline,
   parts: readonly PartialAggregation[],
-  protocol: Protocol,
-): Steps<Reply> {
-  const pace = new Pace(fuel);
+  builder: ReplyBuilder<unknown>,
+): Steps<number> {
   const [{ length: done }, begun] = slotStagesOf(plan, pipeline);
-  let rows = yield* rowsOf(pace, plan, parts);
+  let rows = yield* rowsOf(fuel, plan, parts);
   let total = begun?.type === "arrange" ? parts.reduce((sum, part) => sum + part.total, 0) : undefined;
   for (const stage of pipeline.stages.slice(done)) {
     if (stage.type === "arrange") {
       if (stage !== begun) total = rows.length;
       const end = stage.offset + stage.count;
-      const isOrdered = stage.keys.length === 0 && stage !== begun;
-      rows = (isOrdered ? rows : yield* firstOf(pace, rows, end, orderOf(stage.keys))).slice(
-        stage.offset,
-        end,
-      );
+      const sorted = stage === begun
+        ? yield* merged(fuel, parts.map((part) => part.rows), end, orderOf(fuel, stage.keys))
+        : yield* sortedBy(fuel, stage, rows);
+      rows = yield* sliceOf(fuel, sorted, stage.offset, end);
     } else if (stage.type === "evaluate") {
-      const kept: Keyed[] = [];
-      for (const keyed of rows) {
-        if (evaluate(fuel, stage, keyed.row) === "kept") kept.push(keyed);
-        if (pace.isDueAfter(HEAP_FUEL)) yield;
-      }
-      rows = kept;
+      rows = yield* evaluateAll(fuel, stage, rows);
     } else {
-      const groups = new Groups(stage, pace);
-      for (const { row } of rows) yield* groups.addRow(row);
-      for (const group of stage === begun ? parts.flatMap((part) => part.groups) : []) {
-        groups.add(unpacked(group) as Group);
-        if (pace.isDueAfter(2)) yield;
-      }
-      const keys = [...groups.all.keys()];
-      rows = (yield* groups.rows()).map((row, i) => ({ key: keys[i]!, row }));
+      const groups = new Groups(stage, fuel);
+      for (const { row } of rows) yield* groups.addRow(unpackedRow(row));
+      for (const part of stage === begun ? parts : []) yield* groups.addPacked(part.groups);
+      rows = yield* groups.rows();
       total = undefined;
     }
   }
-  const results: Reply[] = [];
+  const pace = new Pace(fuel);
   for (const { row } of rows) {
-    const fields = fieldsReply(packedRow(row));
-    results.push(protocol === 2 ? fields : record({ extra_attributes: fields, values: [] }));
-    if (pace.isDueAfter(1 + row.size / 4)) yield;
+    const fields = row.some(Array.isArray) ? yield* longFieldsReply(fuel, row) : fieldsReply(row);
+    builder.add(builder.protocol === 2 ? fields : record({ extra_attributes: fields, values: [] }));
+    if (pace.isDueAfter(1 + row.length / 8)) yield* builder.pause();
   }
-  return resultsReply(total ?? rows.length, results, protocol);
+  return total ?? rows.length;
 }
 
 /**
- * Collects the results of FT.AGGREGATE that all slots have sent. With KNN it keeps only the nearest to the query
+ * Returns the results of FT.AGGREGATE that all slots have sent. With KNN it keeps only the nearest to the query
  * vector.
  */
 function* rowsOf(
-  pace: Pace,
+  fuel: Fuel,
   { query: { nearest } }: Plan,
   parts: readonly PartialAggregation[],
-): Steps<Keyed[]> {
-  const rows: Keyed[] = [];
-  for (const part of parts) {
-    for (const { key, row } of part.rows) {
-      checkRowCount(rows.push({ key, row: unpackedRow(row) }));
-      if (pace.isDueAfter(HEAP_FUEL)) yield;
-    }
-  }
+): Steps<Rows> {
+  const rows: Rows = {
+    length: parts.reduce((sum, part) => sum + part.rows.length, 0),
+    [Symbol.iterator]: () => parts.values().flatMap((part) => part.rows),
+  };
+  checkRowCount(rows.length);
   if (nearest === undefined) return rows;
-  return yield* firstOf(
-    pace,
-    rows,
-    nearest.count,
-    orderOf([{ property: nearest.probe.alias!, isDescending: false }]),
-  );
+  const order = orderOf(fuel, [{ property: nearest.probe.alias!, isDescending: false }]);
+  return yield* sliceOf(fuel, yield* firstOf(fuel, rows, nearest.count, order));
+}
+
+/** Sorts as many rows as the stage needs. A LIMIT without SORTBY keeps their order. */
+function* sortedBy(fuel: Fuel, { keys, offset, count }: Arrangement, rows: Rows): Steps<Iterable<Keyed>> {
+  return keys.length === 0 ? rows : yield* firstOf(fuel, rows, offset + count, orderOf(fuel, keys));
+}
+
+/** Runs an APPLY or FILTER, and returns the rows that are left. */
+function* evaluateAll(fuel: Fuel, stage: Evaluation, rows: Rows): Steps<Rows> {
+  const pace = new Pace(fuel);
+  const kept = new ChunkedList<Keyed>(fuel);
+  for (const keyed of rows) {
+    const row = unpackedRow(keyed.row);
+    if (evaluate(fuel, stage, row) === "kept") kept.push({ key: keyed.key, row: packedRow(row) });
+    if (pace.isDueAfter(1 + row.size / 4)) yield;
+  }
+  return kept;
+}
+
+/** Collects the rows from position `start` to before `end`. */
+function* sliceOf(fuel: Fuel, rows: Iterable<Keyed>, start = 0, end = Infinity): Steps<ChunkedList<Keyed>> {
+  const pace = new Pace(fuel);
+  const slice = new ChunkedList<Keyed>(fuel);
+  let position = 0;
+  for (const keyed of rows) {
+    if (position === end) break;
+    if (position >= start) slice.push(keyed);
+    position++;
+    if (pace.isDueAfter(ITEM_FUEL)) yield;
+  }
+  return slice;
 }

@@ -6,10 +6,14 @@ const PAGE_BITS = 16;
 const PAGE_WORDS = 1 << PAGE_BITS;
 /** The size of an arena's first page. Pages begin small and double, since a cluster has an index for each slot. */
 const FIRST_PAGE_WORDS = 128;
-/**
- * The largest block that shares a page. A larger one is a page of its own, which is released when the block is freed.
- */
+/** A block of more words than this is a page of its own, which is released when the block is freed. */
 const SHARED_WORDS_MAX = 4096;
+/** An address has 32 bits, which limits the number of pages. */
+const PAGES_MAX = 2 ** (32 - PAGE_BITS);
+/** Once this many blocks have their own pages, every block that fits shares one. Short pages waste addresses. */
+const OWN_PAGES_MAX = PAGES_MAX / 8;
+/** The pages that a full arena still has, so that its user can finish the document that it is adding. */
+const SPARE_PAGES = PAGES_MAX / 8;
 /** The approximate memory that a typed array takes beyond its elements. */
 export const ARRAY_BYTES = 200;
 const NO_WORDS = new Uint32Array(0);
@@ -34,12 +38,21 @@ function classOf(words: number): number {
 export class Arena {
   /** The memory of the arena's pages, plus whatever its users count here, such as their columns. */
   bytes = 0;
+  /** The part of `bytes` that lies in freed blocks. */
+  freeBytes = 0;
   readonly #pages: Uint32Array[] = [NO_WORDS];
   readonly #unusedPages: number[] = [];
+  /** The pages that consist of one block. */
+  readonly #ownPages = new Set<number>();
   /** The first free block of each size class. A free block begins with the address of the next. */
   readonly #free = new Map<number, number>();
   #current = 0;
   #used = 0;
+
+  /** Whether the addresses are running out, which takes at least 6 GiB. Its user must then stop adding. */
+  get isFull(): boolean {
+    return this.#pages.length - this.#unusedPages.length >= PAGES_MAX - SPARE_PAGES;
+  }
 
   pageOf(address: number): Uint32Array {
     return this.#pages[address >>> PAGE_BITS]!;
@@ -60,11 +73,16 @@ export class Arena {
 
   /** Allocates a block of this many words, and returns its address. Its contents are arbitrary. */
   allocate(words: number): number {
-    if (words > SHARED_WORDS_MAX) return this.#addPage(words) * PAGE_WORDS;
+    if (words > SHARED_WORDS_MAX && (words > PAGE_WORDS || this.#ownPages.size < OWN_PAGES_MAX)) {
+      const page = this.#addPage(words);
+      this.#ownPages.add(page);
+      return page * PAGE_WORDS;
+    }
     const size = classOf(words);
     const reused = this.#free.get(size) ?? 0;
     if (reused !== 0) {
       this.#free.set(size, this.word(reused, 0));
+      this.freeBytes -= 4 * size;
       return reused;
     }
     const { length } = this.#pages[this.#current]!;
@@ -79,7 +97,7 @@ export class Arena {
 
   /** Frees a block. `words` must be the size that was given to {@link allocate}. */
   free(address: number, words: number): void {
-    if (words > SHARED_WORDS_MAX) {
+    if (words > SHARED_WORDS_MAX && this.#ownPages.delete(address >>> PAGE_BITS)) {
       this.bytes -= 4 * words + ARRAY_BYTES;
       this.#pages[address >>> PAGE_BITS] = NO_WORDS;
       this.#unusedPages.push(address >>> PAGE_BITS);
@@ -88,36 +106,48 @@ export class Arena {
     const size = classOf(words);
     this.setWord(address, 0, this.#free.get(size) ?? 0);
     this.#free.set(size, address);
+    this.freeBytes += 4 * size;
   }
 
   #addPage(words: number): number {
     const page = this.#unusedPages.pop() ?? this.#pages.length;
-    assert(page < 2 ** (32 - PAGE_BITS), "an index of one slot has addresses left");
+    assert(page < PAGES_MAX, "nothing is added to an arena long after it is full");
     this.#pages[page] = new Uint32Array(words);
     this.bytes += 4 * words + ARRAY_BYTES;
     return page;
   }
 }
 
-/** A growing array with one 32-bit word for each document or term. A word is 0 until it is set. */
+/**
+ * A growing array with one 32-bit word for each document or term. A word is 0 until it is set. It grows a page at a
+ * time: all columns of an index grow at the same document, and copying them whole would stall the event loop.
+ */
 export class Column {
-  #words = NO_WORDS;
+  /** All pages but the last have `PAGE_WORDS`. `#length` is the sum of their lengths. */
+  readonly #pages: Uint32Array[] = [];
+  #length = 0;
 
   /** @param owner the object in whose `bytes` the column's memory is counted */
   constructor(private readonly owner: { bytes: number }) {}
 
   get(id: number): number {
-    return id < this.#words.length ? this.#words[id]! : 0;
+    return id < this.#length ? this.#pages[id >>> PAGE_BITS]![offsetOf(id)]! : 0;
   }
 
   set(id: number, word: number): void {
-    if (id >= this.#words.length) {
-      const grown = new Uint32Array(id + (id >>> 1) + 16);
-      grown.set(this.#words);
-      this.owner.bytes += grown.byteLength - this.#words.byteLength;
-      this.#words = grown;
-    }
-    this.#words[id] = word;
+    while (id >= this.#length) this.#grow(id + (id >>> 1) + 16);
+    this.#pages[id >>> PAGE_BITS]![offsetOf(id)] = word;
+  }
+
+  /** Enlarges the last page toward this many words, or adds a page if it is whole. */
+  #grow(words: number): void {
+    const page = this.#length >>> PAGE_BITS;
+    const former = this.#pages[page] ?? NO_WORDS;
+    const grown = new Uint32Array(Math.min(PAGE_WORDS, words));
+    grown.set(former);
+    this.#pages[page] = grown;
+    this.#length += grown.length - former.length;
+    this.owner.bytes += grown.byteLength - former.byteLength;
   }
 }
 
@@ -149,15 +179,16 @@ export class Lists {
     return this.arena.view(this.#addresses.get(id), 1, this.lengthOf(id));
   }
 
-  /** Stores the list of an ID, which must have none yet. */
-  set(id: number, words: ArrayLike<number>): void {
-    if (words.length === 0) return;
-    const address = this.arena.allocate(1 + words.length);
-    const page = this.arena.pageOf(address);
-    const start = offsetOf(address);
-    page[start] = words.length;
-    for (let i = 0; i < words.length; i++) page[start + 1 + i] = words[i]!;
+  /** Makes a list of this length for an ID, which must have none yet. The caller must set all its items. */
+  create(id: number, length: number): void {
+    if (length === 0) return;
+    const address = this.arena.allocate(1 + length);
+    this.arena.setWord(address, 0, length);
     this.#addresses.set(id, address);
+  }
+
+  setItem(id: number, index: number, word: number): void {
+    this.arena.setWord(this.#addresses.get(id), 1 + index, word);
   }
 
   delete(id: number): void {

@@ -1,7 +1,8 @@
 /** Finds what a document adds to an index. This changes nothing, so a bad field can still keep the document out. */
 
-import { isNumber, itemsOf, type Json, kindOf, unquoted } from "../../json/text.ts";
+import { endOfItem, isNumber, type Json, kindOf, unquoted } from "../../json/text.ts";
 import { Pace } from "../../json/work.ts";
+import { LargeMap } from "../../../platform/large_map.ts";
 import { doubleOf } from "../../redis/numbers.ts";
 import type { Steps } from "../../steps.ts";
 import type { Field } from "../definition.ts";
@@ -12,6 +13,7 @@ import { type Vector, vectorOf } from "./elements.ts";
 import type { Occurrence } from "./postings.ts";
 
 const TERM_FUEL = 1;
+const ELEMENT_FUEL = 0.25;
 const BYTES_PER_FUEL = 128;
 /** The number of TEXT fields that have their own bit in a mask. All later ones share the last bit. */
 const OWN_BITS = 31;
@@ -53,7 +55,7 @@ export class BadField extends Error {
 
 /** What one field of a document adds to an index, apart from words. */
 export interface FieldContents {
-  tags?: Map<string, undefined>;
+  tags?: LargeMap<string, null>;
   numbers?: number[];
   vectors?: Vector[];
   sortText?: string;
@@ -63,9 +65,9 @@ export interface FieldContents {
 export class Contents {
   /** What each field adds, in the order of the schema. */
   readonly fields: FieldContents[] = [];
-  readonly words = new Map<string, Occurrence>();
-  readonly stems = new Map<string, Occurrence>();
-  readonly marks = new Map<string, undefined>();
+  readonly words = new LargeMap<string, Occurrence>();
+  readonly stems = new LargeMap<string, Occurrence>();
+  readonly marks = new LargeMap<string, null>();
   /** The words in order, without stop words. Null stands between the values of an array. */
   readonly sequence: (Occurrence | null)[] = [];
   /** The indexes in `sequence`, the document's words in order, of the words whose stem is indexed too. */
@@ -86,12 +88,12 @@ export class Contents {
     let ordinal = 0;
     for (const field of fields) {
       const values = source instanceof JsonReader
-        ? valuesOfJson(field, yield* source.matches(field.identifier))
+        ? yield* valuesOfJson(this.#pace, field, yield* source.matches(field.identifier))
         : valuesOfHash(source.get(field.identifier));
       const contents: FieldContents = {};
       this.fields.push(contents);
       if (values === undefined) {
-        if (field.flags.includes("INDEXMISSING")) this.marks.set(missingMark(field), undefined);
+        if (field.flags.includes("INDEXMISSING")) this.marks.set(missingMark(field), null);
       } else yield* this.#add(field, ordinal, values, contents);
       if (field.type === "TEXT") ordinal++;
     }
@@ -109,7 +111,7 @@ export class Contents {
       else if (i === 0 && flags.includes("SORTABLE")) {
         contents.sortText = flags.includes("UNF") ? value : folded(value);
       }
-      if (type === "TAG" && isIndexed) yield* this.#addTags(field, value, contents.tags ??= new Map());
+      if (type === "TAG" && isIndexed) yield* this.#addTags(field, value, contents.tags ??= new LargeMap());
       if (type === "TEXT" && isIndexed) {
         if (i > 0) this.sequence.push(null);
         yield* this.#addWords(field, ordinal, value);
@@ -117,10 +119,10 @@ export class Contents {
     }
   }
 
-  *#addTags({ separator, flags }: Field, text: string, tags: Map<string, undefined>): Steps<void> {
+  *#addTags({ separator, flags }: Field, text: string, tags: LargeMap<string, null>): Steps<void> {
     for (const tag of separator === "" ? [text] : partsOf(text, separator)) {
       if (tag !== "" || flags.includes("INDEXEMPTY")) {
-        tags.set(flags.includes("CASESENSITIVE") ? tag : folded(tag), undefined);
+        tags.set(flags.includes("CASESENSITIVE") ? tag : folded(tag), null);
       }
       if (this.#pace.isDueAfter(TERM_FUEL)) yield;
     }
@@ -147,7 +149,7 @@ export class Contents {
     if (occurrence === undefined) this[kind].set(term, occurrence = { frequency: 0, fields: 0, term: 0 });
     occurrence.frequency += frequency;
     occurrence.fields |= bitOf(ordinal);
-    if (bitOf(ordinal) === SHARED_BIT) this.marks.set(wordMark(ordinal, kind, term), undefined);
+    if (bitOf(ordinal) === SHARED_BIT) this.marks.set(wordMark(ordinal, kind, term), null);
     return occurrence;
   }
 }
@@ -166,19 +168,14 @@ function valuesOfHash(value: string | undefined): Source[] | undefined {
 }
 
 /** The values among the matches of the field's path. Undefined if the document lacks the field. */
-function valuesOfJson(field: Field, matches: readonly Json[]): Source[] | undefined {
+function* valuesOfJson(pace: Pace, field: Field, matches: readonly Json[]): Steps<Source[] | undefined> {
   if (matches.length === 0) return undefined;
   const isOneArray = matches.length === 1 && kindOf(matches[0]!) === "array";
-  const items = isOneArray ? itemsOf(matches[0]!) : matches;
-  if (field.type === "VECTOR") {
-    const numbersOf = (list: readonly Json[]) =>
-      list.map((item) => isNumber(item) ? Number(item) : reject(field));
-    if (isOneArray || isNumber(items[0]!)) return [numbersOf(items)];
-    return items.filter((item) => item !== "null")
-      .map((item) => kindOf(item) === "array" ? numbersOf(itemsOf(item)) : reject(field));
-  }
+  const items = isOneArray ? yield* elementsOf(pace, matches[0]!) : matches;
+  if (field.type === "VECTOR") return yield* vectorsOfJson(pace, field, items, isOneArray);
   const values: string[] = [];
   for (const item of items) {
+    if (pace.isDueAfter(ELEMENT_FUEL)) yield;
     const kind = kindOf(item);
     if (kind === "null") continue;
     if (field.type === "NUMERIC") values.push(isNumber(item) ? item : reject(field));
@@ -188,4 +185,37 @@ function valuesOfJson(field: Field, matches: readonly Json[]): Source[] | undefi
     } else reject(field);
   }
   return values;
+}
+
+/** The vectors among JSON values. Those are the elements of one vector, or else arrays that are a vector each. */
+function* vectorsOfJson(
+  pace: Pace,
+  field: Field,
+  items: readonly Json[],
+  isOneArray: boolean,
+): Steps<Source[]> {
+  const numbersOf = (list: readonly Json[]) => {
+    if (list.length !== field.vector!.dimensions) reject(field);
+    return list.map((item) => isNumber(item) ? Number(item) : reject(field));
+  };
+  if (isOneArray || isNumber(items[0]!)) return [numbersOf(items)];
+  const vectors: Source[] = [];
+  for (const item of items) {
+    if (item === "null") continue;
+    vectors.push(kindOf(item) === "array" ? numbersOf(yield* elementsOf(pace, item)) : reject(field));
+  }
+  return vectors;
+}
+
+/** Splits a JSON array into its elements. */
+function* elementsOf(pace: Pace, array: Json): Steps<Json[]> {
+  const elements: Json[] = [];
+  const last = array.length - 1;
+  for (let at = 1; at < last;) {
+    const end = endOfItem(array, at, last);
+    elements.push(array.slice(at, end));
+    if (pace.isDueAfter(ELEMENT_FUEL + (end - at) / BYTES_PER_FUEL)) yield;
+    at = end + 1;
+  }
+  return elements;
 }

@@ -1,6 +1,7 @@
 /** The distance kernels in WebAssembly SIMD, and the few lines that assemble them at their first use. */
 
 import type { ElementType, VectorOptions } from "../definition.ts";
+import { GROUP_BYTES, hasHalves, HIGH_BITS } from "./halves.ts";
 
 /**
  * The size of the result of a distance kernel, the WebAssembly function that compares a query with four vectors. It
@@ -10,8 +11,21 @@ export const SUMS_BYTES = 64;
 /** The address of the query vector in a kernel's memory, directly after the sums. */
 export const QUERY_AT = SUMS_BYTES;
 
-/** Compares the query with the vectors at four addresses. Reading four at once hides the latency of memory. */
-export type Kernel = (a: number, b: number, c: number, d: number, vectorBytes: number) => void;
+/**
+ * Compares the query with the vectors at four addresses. Reading four at once hides the latency of memory. For vectors
+ * that are stored as halves, an address is that of the high half, and the low half lies `lowOffset` bytes further.
+ */
+export type Kernel = (
+  a: number,
+  b: number,
+  c: number,
+  d: number,
+  vectorBytes: number,
+  lowOffset: number,
+) => void;
+
+/** A kernel's sums are `exact`, or an `estimate` from the high halves of the vectors alone (see `halves.ts`). */
+export type Precision = "exact" | "estimate";
 
 /** WebAssembly instructions in their binary format. Operands come first, as on a stack machine. */
 type Code = readonly number[];
@@ -56,9 +70,11 @@ const v128 = {
   store: access(11),
   load32: access(92),
   and: simd(78),
+  or: simd(80),
+  select: simd(82),
 };
 const i16x8 = { extendSigned: simd(135), extendUnsigned: simd(137) };
-const i32x4 = { splat: simd(17), extendSigned: simd(167), shiftLeft: simd(171) };
+const i32x4 = { splat: simd(17), extendSigned: simd(167), shiftLeft: simd(171), shiftRight: simd(173) };
 const f32x4 = { add: simd(228), subtract: simd(229), multiply: simd(230), fromIntegers: simd(250) };
 const f64x2 = { add: simd(240), subtract: simd(241), multiply: simd(242) };
 
@@ -96,36 +112,80 @@ const LOADERS: Readonly<Record<ElementType, { bytes: number; load(address: Code)
   },
 };
 
+/** The indexes of a kernel's local variables. The first six are its parameters, and the others begin as zero. */
+const VECTORS = [0, 1, 2, 3];
+const VECTOR_BYTES = 4;
+const LOW_OFFSET = 5;
+const QUERY_OFFSET = 6;
+const OFFSET = 7;
+const DIFFERENCE = 8;
+const HIGH = 9;
+const LOW = 10;
+const MASK = 11;
+const FIRST_QUERY = 12;
+const FIRST_SUM = 14;
+const LOCALS = [2, 2, I32, 10, V128];
+
+/** What one iteration of the distance loop reads of a stored vector. */
+interface Reading {
+  /** The bytes by which the loop advances in the stored vector. */
+  readonly bytes: number;
+  /** The code that runs first, and the code of each SIMD value of floats. */
+  at(address: Code): { readonly before: Code; readonly values: readonly Code[] };
+}
+
+function readingOf(options: VectorOptions, precision: Precision): Reading {
+  const { bytes, load } = LOADERS[options.elementType];
+  if (!hasHalves(options)) return { bytes, at: (address) => ({ before: [], values: [load(address)] }) };
+  const shiftedHigh = i32x4.shiftLeft(get(HIGH), constant(16));
+  return {
+    bytes: GROUP_BYTES / 2,
+    at(address) {
+      const before = set(HIGH, load(address));
+      if (precision === "estimate") return { before, values: [v128.and(get(HIGH), get(MASK)), shiftedHigh] };
+      return {
+        before: [...before, ...set(LOW, load(plus(address, get(LOW_OFFSET))))],
+        values: [
+          v128.select(get(HIGH), get(LOW), get(MASK)),
+          v128.or(shiftedHigh, i32x4.shiftRight(get(LOW), constant(16))),
+        ],
+      };
+    },
+  };
+}
+
 /** The body of a {@link Kernel}, which sums either squared differences or products. */
-function bodyOf({ elementType, metric }: VectorOptions): Code {
-  // The first five locals are the parameters. The others begin as zero.
-  const vectors = [0, 1, 2, 3];
-  const vectorBytes = 4;
-  const offset = 5;
-  const query = 6;
-  const difference = 7;
-  const firstSum = 8;
-  const locals = [2, 1, I32, 6, V128];
+function bodyOf(options: VectorOptions, precision: Precision): Code {
+  const { elementType, metric } = options;
   const { bytes, load } = LOADERS[elementType];
+  const reading = readingOf(options, precision);
   const { add, subtract, multiply } = elementType === "FLOAT64" ? f64x2 : f32x4;
-  const accumulate = (vector: number): Code => {
-    const elements = load(plus(get(vector), get(offset)));
-    const addToSum = (term: Code) => set(firstSum + vector, add(get(firstSum + vector), term));
-    if (metric !== "L2") return addToSum(multiply(elements, get(query)));
+  const accumulate = (vector: number, elements: Code, query: Code): Code => {
+    const addToSum = (term: Code) => set(FIRST_SUM + vector, add(get(FIRST_SUM + vector), term));
+    if (metric !== "L2") return addToSum(multiply(elements, query));
     return [
-      ...set(difference, subtract(elements, get(query))),
-      ...addToSum(multiply(get(difference), get(difference))),
+      ...set(DIFFERENCE, subtract(elements, query)),
+      ...addToSum(multiply(get(DIFFERENCE), get(DIFFERENCE))),
     ];
   };
+  const compare = (vector: number): Code => {
+    const { before, values } = reading.at(plus(get(vector), get(OFFSET)));
+    return [...before, ...values.flatMap((value, i) => accumulate(vector, value, get(FIRST_QUERY + i)))];
+  };
+  const queries = hasHalves(options) ? [0, 1] : [0];
+  const loadQuery = (i: number) =>
+    set(FIRST_QUERY + i, load(plus(constant(QUERY_AT + i * bytes), get(QUERY_OFFSET))));
   const round = [
-    ...set(query, load(plus(constant(QUERY_AT), get(offset)))),
-    ...vectors.flatMap(accumulate),
-    ...set(offset, plus(get(offset), constant(bytes))),
+    ...queries.flatMap(loadQuery),
+    ...VECTORS.flatMap(compare),
+    ...set(OFFSET, plus(get(OFFSET), constant(reading.bytes))),
+    ...set(QUERY_OFFSET, plus(get(QUERY_OFFSET), constant(queries.length * bytes))),
   ];
   return [
-    ...locals,
-    ...doWhile(round, isBelow(get(offset), get(vectorBytes))),
-    ...vectors.flatMap((vector) => v128.store(constant(16 * vector), get(firstSum + vector))),
+    ...LOCALS,
+    ...set(MASK, i32x4.splat(constant(HIGH_BITS))),
+    ...doWhile(round, isBelow(get(QUERY_OFFSET), get(VECTOR_BYTES))),
+    ...VECTORS.flatMap((vector) => v128.store(constant(16 * vector), get(FIRST_SUM + vector))),
     END,
   ];
 }
@@ -134,7 +194,7 @@ function bodyOf({ elementType, metric }: VectorOptions): Code {
 function assemble(body: Code): WebAssembly.Module {
   const header = [0, 0x61, 0x73, 0x6d, 1, 0, 0, 0];
   const sectionOfOne = (id: number, item: Code) => [id, ...sized([1, ...item])];
-  const types = sectionOfOne(1, [0x60, ...sized([I32, I32, I32, I32, I32]), 0]);
+  const types = sectionOfOne(1, [0x60, ...sized([I32, I32, I32, I32, I32, I32]), 0]);
   const imports = sectionOfOne(2, [...name("index"), ...name("memory"), 2, 0, 0]);
   const functions = sectionOfOne(3, [0]);
   const exports = sectionOfOne(7, [...name("kernel"), 0, 0]);
@@ -144,14 +204,15 @@ function assemble(body: Code): WebAssembly.Module {
 
 const modules = new Map<string, WebAssembly.Module>();
 
-/** Returns a name for the WebAssembly distance function of this element type and metric, such as `FLOAT32 COSINE`. */
-export function kernelName({ elementType, metric }: VectorOptions): string {
-  return `${elementType} ${metric}`;
+/** Returns a name for the kernels of such vectors, such as `FLOAT32 COSINE halves`. */
+export function kernelName(options: VectorOptions): string {
+  return `${options.elementType} ${options.metric} ${hasHalves(options) ? "halves" : "whole"}`;
 }
 
 /** The kernel for such vectors, in this memory. Vectors must be padded with zeros to a multiple of four elements. */
-export function kernelIn(memory: WebAssembly.Memory, options: VectorOptions): Kernel {
-  const module = modules.get(kernelName(options)) ?? assemble(bodyOf(options));
-  modules.set(kernelName(options), module);
+export function kernelIn(memory: WebAssembly.Memory, options: VectorOptions, precision: Precision): Kernel {
+  const name = `${kernelName(options)} ${precision}`;
+  const module = modules.get(name) ?? assemble(bodyOf(options, precision));
+  modules.set(name, module);
   return new WebAssembly.Instance(module, { index: { memory } }).exports.kernel as Kernel;
 }

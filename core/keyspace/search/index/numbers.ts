@@ -1,10 +1,14 @@
 /** The index of a NUMERIC field: all its values in order, and the values of each document. */
 
+import type { Steps } from "../../steps.ts";
+import type { Pace } from "../../json/work.ts";
 import { type Arena, ARRAY_BYTES, Lists } from "./arena.ts";
 
 /** The most values in a leaf. A full leaf of this size is split. */
 const LEAF_MAX = 512;
 const FIRST_LEAF = 8;
+/** The fuel of adding or deleting one value. */
+const VALUE_FUEL = 0.5;
 
 /** A buffer that converts between a double and the two words in which the arena holds it. */
 const double = new Float64Array(1);
@@ -80,17 +84,18 @@ export class Numbers {
   }
 
   /** Adds the values of a document, which must have none yet. */
-  add(document: number, values: readonly number[]): void {
-    const words: number[] = [];
-    for (const value of values) {
-      double[0] = value;
-      words.push(halves[0]!, halves[1]!);
-      this.#insert(value, document);
+  *add(pace: Pace, document: number, values: readonly number[]): Steps<void> {
+    this.#values.create(document, 2 * values.length);
+    for (let i = 0; i < values.length; i++) {
+      double[0] = values[i]!;
+      this.#values.setItem(document, 2 * i, halves[0]!);
+      this.#values.setItem(document, 2 * i + 1, halves[1]!);
+      this.#insert(values[i]!, document);
+      if (pace.isDueAfter(VALUE_FUEL)) yield;
     }
-    this.#values.set(document, words);
   }
 
-  delete(document: number): void {
+  *delete(pace: Pace, document: number): Steps<void> {
     for (let i = this.countOf(document) - 1; i >= 0; i--) {
       const [index, at] = this.#find(this.valueAt(document, i), document);
       const leaf = this.#leaves[index]!;
@@ -101,6 +106,7 @@ export class Numbers {
       else if (8 * leaf.length < leaf.values.length) {
         this.#replace(index, [copyOf(leaf, 0, leaf.length, 2 * leaf.length)]);
       }
+      if (pace.isDueAfter(VALUE_FUEL)) yield;
     }
     this.#values.delete(document);
   }

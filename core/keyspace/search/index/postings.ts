@@ -1,7 +1,11 @@
 /** An inverted index: the documents of each term, and the terms of each document. */
 
+import { heapSort } from "../heap.ts";
+import type { Steps } from "../../steps.ts";
+import type { Pace } from "../../json/work.ts";
 import { type Arena, Column, Lists, offsetOf } from "./arena.ts";
 import { Dictionary } from "./dictionary.ts";
+import { LargeMap } from "../../../platform/large_map.ts";
 
 /** How a word occurs in one document. */
 export interface Occurrence {
@@ -19,6 +23,18 @@ export interface Occurrence {
 const PLACE = 1;
 const FREQUENCY = 2;
 const FIELDS = 3;
+/** The fuel of looking up one term, or of changing its postings. */
+const TERM_FUEL = 0.25;
+/** A document with more different terms than this sorts them in steps. */
+const SORTED_AT_ONCE_MAX = 8192;
+
+/** A term of a document that is being added. */
+interface Found {
+  readonly term: number;
+  readonly occurrence: Occurrence | null;
+}
+
+const byTerm = (a: Found, b: Found) => a.term - b.term;
 
 /**
  * An inverted index. A term's postings are the IDs of its documents, in no order. A document has an _entry_ for each of
@@ -88,27 +104,37 @@ export class Postings {
   }
 
   /** Adds the terms of a document, which must have no entries yet. Tags come without occurrences. */
-  add(document: number, terms: ReadonlyMap<string, Occurrence | undefined>): void {
-    if (terms.size === 0) return;
-    const found: { term: number; occurrence: Occurrence | undefined }[] = [];
-    terms.forEach((occurrence, text) => found.push({ term: this.terms.intern(text), occurrence }));
-    if (found.length > 1) found.sort((a, b) => a.term - b.term);
-    const words: number[] = [];
-    for (const { term, occurrence } of found) {
-      const count = this.#counts.get(term);
-      if (count === this.#capacities.get(term)) this.#resize(term, count + (count >>> 1) + 1);
-      this.arena.setWord(this.#addresses.get(term), count, document);
-      this.#counts.set(term, count + 1);
-      words.push(term, count);
-      if (occurrence !== undefined) {
-        occurrence.term = term;
-        words.push(Math.min(occurrence.frequency, 2 ** 32 - 1), occurrence.fields);
-      }
+  *add(pace: Pace, document: number, terms: LargeMap<string, Occurrence | null>): Steps<void> {
+    let found: Found[] = [];
+    for (const [text, occurrence] of terms.entries()) {
+      found.push({ term: this.terms.intern(text), occurrence });
+      if (pace.isDueAfter(TERM_FUEL)) yield;
     }
-    this.#entries.set(document, words);
+    if (found.length > SORTED_AT_ONCE_MAX) found = yield* heapSort(pace, found, byTerm);
+    else if (found.length > 1) found.sort(byTerm);
+    this.#entries.create(document, found.length * this.#entryWords);
+    for (let entry = 0; entry < found.length; entry++) {
+      this.#post(document, entry, found[entry]!);
+      if (pace.isDueAfter(TERM_FUEL)) yield;
+    }
   }
 
-  delete(document: number): void {
+  /** Appends the document to a term's postings, and writes its entry for that term. */
+  #post(document: number, entry: number, { term, occurrence }: Found): void {
+    const count = this.#counts.get(term);
+    if (count === this.#capacities.get(term)) this.#resize(term, count + (count >>> 1) + 1);
+    this.arena.setWord(this.#addresses.get(term), count, document);
+    this.#counts.set(term, count + 1);
+    const at = entry * this.#entryWords;
+    this.#entries.setItem(document, at, term);
+    this.#entries.setItem(document, at + PLACE, count);
+    if (occurrence === null) return;
+    occurrence.term = term;
+    this.#entries.setItem(document, at + FREQUENCY, Math.min(occurrence.frequency, 2 ** 32 - 1));
+    this.#entries.setItem(document, at + FIELDS, occurrence.fields);
+  }
+
+  *delete(pace: Pace, document: number): Steps<void> {
     const { arena } = this;
     for (let entry = this.termCountOf(document) - 1; entry >= 0; entry--) {
       const term = this.termAt(document, entry);
@@ -121,6 +147,7 @@ export class Postings {
       this.#counts.set(term, count);
       if (4 * count < this.#capacities.get(term)) this.#resize(term, 2 * count);
       if (count === 0) this.terms.delete(term);
+      if (pace.isDueAfter(2 * TERM_FUEL)) yield;
     }
     this.#entries.delete(document);
   }

@@ -1,5 +1,6 @@
 /** The index of one set of documents, in memory. */
 
+import { Pace } from "../../json/work.ts";
 import type { Steps } from "../../steps.ts";
 import type { Definition, Field } from "../definition.ts";
 import type { Document } from "../documents.ts";
@@ -15,6 +16,10 @@ import { Vectors } from "./vectors.ts";
 
 /** The approximate memory that an empty index takes for each field. */
 const FIELD_BYTES = 1024;
+/** The fuel of storing one word of a document's sequence. */
+const PLACE_FUEL = 1 / 16;
+/** Storing this many bytes of a vector costs 1 fuel. */
+const VECTOR_BYTES_PER_FUEL = 256;
 
 /** The statistics of one slot's index, as FT.INFO reports them. */
 export interface IndexStatistics {
@@ -79,36 +84,49 @@ export class Tables {
   }
 
   /** Adds the contents of a document, which must have none yet. */
-  add(id: number, contents: Contents): void {
-    this.words.add(id, contents.words);
-    this.stems.add(id, contents.stems);
-    this.marks.add(id, contents.marks);
-    const sequence = contents.sequence.map((word) => 2 * (word?.term ?? 0));
-    for (const place of contents.stemmed) sequence[place]!++;
-    this.sequences.set(id, sequence);
-    if (contents.length > 0) this.lengths.set(id, Math.min(contents.length, 2 ** 32 - 1));
-    this.totalLength += this.lengths.get(id);
-    contents.fields.forEach(({ tags, numbers, vectors, sortText }, i) => {
+  *add(pace: Pace, id: number, contents: Contents): Steps<void> {
+    if (contents.sequence.length > 0) yield* this.#addText(pace, id, contents);
+    if (contents.marks.size > 0) yield* this.marks.add(pace, id, contents.marks);
+    for (let i = 0; i < this.fields.length; i++) {
       const field = this.fields[i]!;
-      if (tags !== undefined) field.tags!.add(id, tags);
-      if (numbers !== undefined) field.numbers!.add(id, numbers);
-      if (vectors !== undefined) vectors.forEach((vector) => field.vectors!.add(id, vector));
+      const { tags, numbers, vectors, sortText } = contents.fields[i]!;
+      if (tags !== undefined) yield* field.tags!.add(pace, id, tags);
+      if (numbers !== undefined) yield* field.numbers!.add(pace, id, numbers);
       if (sortText !== undefined) field.sortTexts!.set(id, sortText);
-    });
+      if (vectors === undefined) continue;
+      for (const vector of vectors) {
+        field.vectors!.add(id, vector);
+        if (pace.isDueAfter(1 + vector.bytes.length / VECTOR_BYTES_PER_FUEL)) yield;
+      }
+    }
+  }
+
+  *#addText(pace: Pace, id: number, { words, stems, sequence, stemmed, length }: Contents): Steps<void> {
+    yield* this.words.add(pace, id, words);
+    yield* this.stems.add(pace, id, stems);
+    this.sequences.create(id, sequence.length);
+    for (let place = 0, stem = 0; place < sequence.length; place++) {
+      const hasStem = stem < stemmed.length && stemmed[stem] === place;
+      if (hasStem) stem++;
+      this.sequences.setItem(id, place, 2 * (sequence[place]?.term ?? 0) + Number(hasStem));
+      if (pace.isDueAfter(PLACE_FUEL)) yield;
+    }
+    if (length > 0) this.lengths.set(id, Math.min(length, 2 ** 32 - 1));
+    this.totalLength += this.lengths.get(id);
   }
 
   /** Removes a document's contents, but not its key. */
-  clear(id: number): void {
-    this.words.delete(id);
-    this.stems.delete(id);
-    this.marks.delete(id);
+  *clear(pace: Pace, id: number): Steps<void> {
+    for (const postings of [this.words, this.stems, this.marks]) {
+      if (postings.termCountOf(id) > 0) yield* postings.delete(pace, id);
+    }
     this.sequences.delete(id);
     this.totalLength -= this.lengths.get(id);
     if (this.lengths.get(id) > 0) this.lengths.set(id, 0);
     for (const { tags, numbers, vectors, sortTexts } of this.fields) {
-      tags?.delete(id);
-      numbers?.delete(id);
-      vectors?.delete(id);
+      if (tags !== undefined) yield* tags.delete(pace, id);
+      if (numbers !== undefined) yield* numbers.delete(pace, id);
+      if (vectors !== undefined) yield* vectors.delete(pace, id);
       sortTexts?.delete(id);
     }
   }
@@ -123,12 +141,30 @@ export function stopWordsOf({ stopWords = DEFAULT_STOP_WORDS }: Definition): Rea
   return set;
 }
 
+function* contentsOf(fuel: Fuel, definition: Definition, document: Document): Steps<Contents | BadField> {
+  const contents = new Contents(fuel, stopWordsOf(definition));
+  try {
+    yield* contents.read(definition.fields, document);
+    return contents;
+  } catch (error) {
+    if (error instanceof BadField) return error;
+    throw error;
+  }
+}
+
+/** Whether an index of this definition takes the document, which it does unless that has a bad field. */
+export function* isIndexable(fuel: Fuel, definition: Definition, document: Document): Steps<boolean> {
+  return (yield* contentsOf(fuel, definition, document)) instanceof Contents;
+}
+
 /** The in-memory search index of one set of documents. `README.md` says how changes and queries may interleave. */
 export class SearchIndex {
   /** The index's data. Nothing outside the search engine reads it. */
   tables: Tables;
   /** A counter that rises with each change of the index. */
   version = 0;
+  /** The rest of a change that has begun. It stays here if its put or delete is dropped, and the next one finishes it. */
+  #change: Steps<void> | undefined;
   #failures = 0;
   #lastError: string | undefined;
   #lastErrorKey: string | undefined;
@@ -141,34 +177,67 @@ export class SearchIndex {
     return this.tables.arena.bytes + this.#vectorBytes() + emptyBytes(this.definition);
   }
 
-  /** Replaces the key's document, all in the last step. If it has a bad field, the key is left without one. */
+  /** The part of `bytes` that deletes have freed, and that later documents will use. */
+  get freeBytes(): number {
+    let bytes = this.tables.arena.freeBytes;
+    for (const { vectors } of this.tables.fields) bytes += vectors?.freeBytes ?? 0;
+    return bytes;
+  }
+
+  /** Whether the index has less than half of the documents for which its tables have grown. */
+  get hasShrunk(): boolean {
+    const { size, end } = this.tables.keys;
+    return 2 * size < end - 1;
+  }
+
+  /** Whether a put or a delete has changed only a part of the tables so far. No query may read them meanwhile. */
+  get isChanging(): boolean {
+    return this.#change !== undefined;
+  }
+
+  /** Replaces the key's document. If it has a bad field, the key is left without one. */
   *put(fuel: Fuel, key: string, document: Document): Steps<"indexed" | "failed"> {
-    const contents = new Contents(fuel, stopWordsOf(this.definition));
-    try {
-      yield* contents.read(this.definition.fields, document);
-    } catch (error) {
-      if (!(error instanceof BadField)) throw error;
+    const contents = yield* contentsOf(fuel, this.definition, document);
+    if (contents instanceof BadField) {
       this.#failures++;
-      this.#lastError = error.message;
+      this.#lastError = contents.message;
       this.#lastErrorKey = key;
-      this.delete(key);
+      yield* this.delete(fuel, key);
       return "failed";
     }
-    this.version++;
-    const { tables } = this;
-    const { size } = tables.keys;
-    const id = tables.keys.intern(key);
-    if (tables.keys.size === size) tables.clear(id);
-    tables.add(id, contents);
+    while (this.#advanceChange() === "unfinished") yield;
+    this.#change = this.#replace(new Pace(fuel), key, contents);
+    while (this.#advanceChange() === "unfinished") yield;
     return "indexed";
   }
 
-  delete(key: string): void {
-    const { tables } = this;
-    const id = tables.keys.find(key);
-    if (id === 0) return;
+  *delete(fuel: Fuel, key: string): Steps<void> {
+    while (this.#advanceChange() === "unfinished") yield;
+    const id = this.tables.keys.find(key);
+    if (id !== 0) this.#change = this.#remove(new Pace(fuel), id);
+    while (this.#advanceChange() === "unfinished") yield;
+  }
+
+  /** Takes one step of the change that has begun, if there is one. */
+  #advanceChange(): "finished" | "unfinished" {
+    if (this.#change === undefined) return "finished";
     this.version++;
-    tables.clear(id);
+    if (!this.#change.next().done) return "unfinished";
+    this.#change = undefined;
+    return "finished";
+  }
+
+  *#replace(pace: Pace, key: string, contents: Contents): Steps<void> {
+    const { tables } = this;
+    const { size } = tables.keys;
+    const id = tables.keys.intern(key);
+    if (tables.keys.size === size) yield* tables.clear(pace, id);
+    yield* tables.add(pace, id, contents);
+  }
+
+  *#remove(pace: Pace, id: number): Steps<void> {
+    const { tables } = this;
+    yield* tables.clear(pace, id);
     tables.keys.delete(id);
     if (tables.keys.size === 0) this.tables = new Tables(this.definition.fields);
   }

@@ -1,10 +1,17 @@
 /** The vectors of one field, as rows in WebAssembly memory, and their distances from a query. */
 
+import type { Steps } from "../../steps.ts";
+import type { Pace } from "../../json/work.ts";
 import type { VectorOptions } from "../definition.ts";
 import { Column } from "./arena.ts";
 import { hasNorms, paddedBytes, type Vector } from "./elements.ts";
-import { type Kernel, kernelIn, kernelName, QUERY_AT, SUMS_BYTES } from "./kernels.ts";
+import { boundDistances, boundedNormOf, hasHalves, slackBitsOf, writeHalves } from "./halves.ts";
+import { type Kernel, kernelIn, kernelName, type Precision, QUERY_AT, SUMS_BYTES } from "./kernels.ts";
 
+/** The most vectors that one call of `Vectors.measure` compares. */
+export const MEASURED_MAX = 256;
+/** The fuel of deleting one vector. */
+const DELETE_FUEL = 0.05;
 const WASM_PAGE_BYTES = 1 << 16;
 /**
  * The most bytes in one segment, a block of stored vectors. They are split up because one WebAssembly memory holds only
@@ -23,16 +30,17 @@ const PLAIN_BYTES_MAX = 1 << 20;
  */
 const SHARED_PAGES = 21;
 
-/** A WebAssembly memory, and the distance kernel that reads it. */
+/** A WebAssembly memory, and the distance kernels that read it. */
 class Machine {
   bytes!: Uint8Array;
   sums!: Float32Array | Float64Array;
-  readonly kernel: Kernel;
+  readonly kernels: Readonly<Record<Precision, Kernel>>;
   /** The query that the memory holds. */
   query: Vector | undefined;
 
   constructor(private readonly memory: WebAssembly.Memory, private readonly options: VectorOptions) {
-    this.kernel = kernelIn(memory, options);
+    const exact = kernelIn(memory, options, "exact");
+    this.kernels = { exact, estimate: hasHalves(options) ? kernelIn(memory, options, "estimate") : exact };
     this.growTo(0);
   }
 
@@ -47,14 +55,15 @@ class Machine {
   }
 
   /**
-   * Returns the distance kernel's result, a sum of products or of squared differences, for one of the four vectors that
-   * it has compared last.
+   * Writes the kernel's result, a sum of products or of squared differences, for one of the four vectors that it has
+   * compared last.
    */
-  sumOf(vector: number): number {
+  writeSum(vector: number, into: Float64Array, index: number): void {
     const { sums } = this;
-    if (sums.length === 8) return sums[2 * vector]! + sums[2 * vector + 1]!;
-    const at = 4 * vector;
-    return sums[at]! + sums[at + 1]! + sums[at + 2]! + sums[at + 3]!;
+    const at = vector * sums.length >>> 2;
+    into[index] = sums.length === 8
+      ? sums[at]! + sums[at + 1]!
+      : sums[at]! + sums[at + 1]! + sums[at + 2]! + sums[at + 3]!;
   }
 }
 
@@ -75,8 +84,23 @@ function sharedMachine(options: VectorOptions): Machine {
 interface Segment {
   bytes: Uint8Array;
   start: number;
+  /** The number of vectors for which it has room. If they are stored as halves, all high halves come first. */
+  capacity: number;
   machine: Machine | undefined;
 }
+
+/** Buffers for the vectors that an estimate has not ruled out: their rows, places among all, and distances. */
+const close = {
+  rows: new Uint32Array(MEASURED_MAX),
+  places: new Uint32Array(MEASURED_MAX),
+  distances: new Float64Array(MEASURED_MAX),
+};
+/** Buffers for the addresses and the slacks of the vectors that are being compared. */
+const addresses = new Int32Array(MEASURED_MAX);
+const slacks = new Float32Array(MEASURED_MAX);
+const slackBits = new Uint32Array(slacks.buffer);
+/** A cache of the norm of the query that was estimated last. */
+const estimated: { query: Vector | undefined; norm: number } = { query: undefined, norm: 0 };
 
 /**
  * The vectors of one field of a search index. Each is stored in a numbered place, here called a _row_. Rows are
@@ -84,6 +108,8 @@ interface Segment {
  */
 export class Vectors {
   bytes = 0;
+  /** The part of `bytes` that lies in freed rows. */
+  freeBytes = 0;
   /** An exclusive upper bound on the row numbers in use. */
   end = 1;
   /** Whether a document has ever had more than one row. */
@@ -100,6 +126,10 @@ export class Vectors {
   readonly #firstRows = new Column(this);
   /** The squared norms of integer vectors, which are integers too. */
   readonly #squares: Column | undefined;
+  /** The slack of each vector, if vectors are stored as halves. */
+  readonly #slacks: Column | undefined;
+  /** The distance between the addresses of two rows: the size of a vector, or of its half. */
+  readonly #stride: number;
   #firstFree = 0;
   #shared: Machine | undefined;
 
@@ -108,6 +138,8 @@ export class Vectors {
     this.#segmentBits = Math.floor(Math.log2(SEGMENT_BYTES / this.rowBytes));
     this.#segmentRows = 1 << this.#segmentBits;
     this.#squares = hasNorms(options) ? new Column(this) : undefined;
+    this.#slacks = hasHalves(options) ? new Column(this) : undefined;
+    this.#stride = hasHalves(options) ? this.rowBytes / 2 : this.rowBytes;
   }
 
   ownerOf(row: number): number {
@@ -128,10 +160,16 @@ export class Vectors {
   }
 
   add(document: number, { bytes, norm }: Vector): void {
+    if (this.#firstFree !== 0) this.freeBytes -= this.rowBytes;
     const row = this.#firstFree || this.#addRow();
     this.#firstFree = this.#next.get(row);
     const segment = this.#segmentOf(row);
-    segment.bytes.set(bytes, this.#addressOf(segment, row));
+    const address = this.#addressOf(segment, row);
+    if (this.#slacks === undefined) segment.bytes.set(bytes, address);
+    else {
+      writeHalves(bytes, segment.bytes, address, address + segment.capacity * this.#stride);
+      this.#slacks.set(row, slackBitsOf(bytes));
+    }
     this.#owners.set(row, document);
     this.hasSeveralRows ||= this.#firstRows.get(document) !== 0;
     this.#next.set(row, this.#firstRows.get(document));
@@ -139,23 +177,52 @@ export class Vectors {
     this.#squares?.set(row, Math.round(norm * norm));
   }
 
-  delete(document: number): void {
+  *delete(pace: Pace, document: number): Steps<void> {
     for (let row = this.firstRowOf(document); row !== 0; row = this.firstRowOf(document)) {
       this.#firstRows.set(document, this.#next.get(row));
       this.#owners.set(row, 0);
       this.#next.set(row, this.#firstFree);
       this.#firstFree = row;
+      this.freeBytes += this.rowBytes;
+      if (pace.isDueAfter(DELETE_FUEL)) yield;
     }
   }
 
   /**
    * Writes the distance of each of the first `count` rows from the query. A distance that is not a number becomes
-   * infinite.
+   * infinite, and one that is greater than `bar` may be replaced by any such number.
    */
-  measure(query: Vector, rows: Uint32Array, count: number, distances: Float64Array): void {
+  measure(query: Vector, rows: Uint32Array, count: number, distances: Float64Array, bar: number): void {
+    const column = this.#slacks;
+    if (column === undefined || bar === Infinity) return this.#measureExactly(query, rows, count, distances);
+    if (estimated.query !== query) Object.assign(estimated, { query, norm: boundedNormOf(query.bytes) });
+    this.#sum("estimate", query, rows, count, distances);
+    for (let i = 0; i < count; i++) slackBits[i] = column.get(rows[i]!);
+    boundDistances(this.options, distances, slacks, count, estimated.norm);
+    let closeCount = 0;
+    for (let i = 0; i < count; i++) {
+      if (distances[i]! > bar) continue;
+      close.rows[closeCount] = rows[i]!;
+      close.places[closeCount++] = i;
+    }
+    this.#measureExactly(query, close.rows, closeCount, close.distances);
+    for (let i = 0; i < closeCount; i++) distances[close.places[i]!] = close.distances[i]!;
+  }
+
+  #measureExactly(query: Vector, rows: Uint32Array, count: number, distances: Float64Array): void {
+    this.#sum("exact", query, rows, count, distances);
+    this.#sumsToDistances(query, rows, count, distances);
+  }
+
+  /** Writes the kernel's sum for each of the first `count` rows. */
+  #sum(precision: Precision, query: Vector, rows: Uint32Array, count: number, sums: Float64Array): void {
     if (count === 0) return;
     const { rowBytes } = this;
-    const machine = this.#machineFor(rows, count);
+    const segment = this.#segmentOf(rows[0]!);
+    const isInPlace = segment.machine !== undefined && this.#locate(segment, rows, count) === "all";
+    const machine = isInPlace ? segment.machine! : this.#shared ??= sharedMachine(this.options);
+    const kernel = machine.kernels[precision];
+    const lowOffset = (isInPlace ? segment.capacity : 1) * this.#stride;
     if (machine.query !== query) machine.bytes.set(query.bytes, QUERY_AT);
     machine.query = query;
     // Each lane takes a quarter of the rows. A scan then reads four straight runs, which the processor prefetches.
@@ -165,19 +232,13 @@ export class Vectors {
       const b = Math.min(last, a + quarter);
       const c = Math.min(last, b + quarter);
       const d = Math.min(last, c + quarter);
-      machine.kernel(
-        this.#place(machine, rows[a]!, 0),
-        this.#place(machine, rows[b]!, 1),
-        this.#place(machine, rows[c]!, 2),
-        this.#place(machine, rows[d]!, 3),
-        rowBytes,
-      );
-      distances[a] = machine.sumOf(0);
-      distances[b] = machine.sumOf(1);
-      distances[c] = machine.sumOf(2);
-      distances[d] = machine.sumOf(3);
+      if (!isInPlace) this.#copy(machine, rows, [a, b, c, d]);
+      kernel(addresses[a]!, addresses[b]!, addresses[c]!, addresses[d]!, rowBytes, lowOffset);
+      machine.writeSum(0, sums, a);
+      machine.writeSum(1, sums, b);
+      machine.writeSum(2, sums, c);
+      machine.writeSum(3, sums, d);
     }
-    this.#sumsToDistances(query, rows, count, distances);
   }
 
   #sumsToDistances(query: Vector, rows: Uint32Array, count: number, values: Float64Array): void {
@@ -194,28 +255,33 @@ export class Vectors {
     }
   }
 
-  /**
-   * Returns the WebAssembly memory and kernel with which to compare these vectors: those of their segment if it has all
-   * of them, and otherwise the shared ones.
-   */
-  #machineFor(rows: Uint32Array, count: number): Machine {
-    const segment = this.#segmentOf(rows[0]!);
-    let own = segment.machine;
-    for (let i = 1; i < count; i++) if (this.#segmentOf(rows[i]!) !== segment) own = undefined;
-    return own ?? (this.#shared ??= sharedMachine(this.options));
+  /** Writes the addresses of the rows to `addresses`, unless some lie in another segment than the first. */
+  #locate({ start }: Segment, rows: Uint32Array, count: number): "all" | "some" {
+    const stride = this.#stride;
+    const segmentRows = this.#segmentRows;
+    const firstRow = 1 + (rows[0]! - 1 & -segmentRows);
+    for (let i = 0; i < count; i++) {
+      const place = rows[i]! - firstRow;
+      if (place < 0 || place >= segmentRows) return "some";
+      addresses[i] = start + place * stride;
+    }
+    return "all";
   }
 
-  /**
-   * Returns the address of a vector in the machine's WebAssembly memory. A vector that lies elsewhere is first copied
-   * there.
-   */
-  #place(machine: Machine, row: number, lane: number): number {
-    const segment = this.#segmentOf(row);
-    const address = this.#addressOf(segment, row);
-    if (segment.machine === machine) return address;
-    const copy = QUERY_AT + (1 + lane) * this.rowBytes;
-    machine.bytes.set(segment.bytes.subarray(address, address + this.rowBytes), copy);
-    return copy;
+  /** Copies the rows at these four indexes into the machine's memory, and writes their addresses to `addresses`. */
+  #copy(machine: Machine, rows: Uint32Array, indexes: readonly number[]): void {
+    const stride = this.#stride;
+    for (let lane = 0; lane < indexes.length; lane++) {
+      const index = indexes[lane]!;
+      const segment = this.#segmentOf(rows[index]!);
+      const high = this.#addressOf(segment, rows[index]!);
+      const low = high + segment.capacity * stride;
+      const copy = addresses[index] = QUERY_AT + (1 + lane) * this.rowBytes;
+      machine.bytes.set(segment.bytes.subarray(high, high + stride), copy);
+      if (this.#slacks !== undefined) {
+        machine.bytes.set(segment.bytes.subarray(low, low + stride), copy + stride);
+      }
+    }
   }
 
   #segmentOf(row: number): Segment {
@@ -223,21 +289,27 @@ export class Vectors {
   }
 
   #addressOf(segment: Segment, row: number): number {
-    return segment.start + (row - 1 & this.#segmentRows - 1) * this.rowBytes;
+    return segment.start + (row - 1 & this.#segmentRows - 1) * this.#stride;
   }
 
   #addRow(): number {
     const row = this.end;
     const earlier = (row - 1) % this.#segmentRows;
     const index = (row - 1 - earlier) / this.#segmentRows;
-    const segment = this.#segments[index] ??= { bytes: new Uint8Array(0), start: 0, machine: undefined };
-    if (this.#addressOf(segment, row) + this.rowBytes > segment.bytes.length) {
-      this.#grow(segment, Math.min(this.#segmentRows, earlier + (earlier >>> 3) + 1) * this.rowBytes);
+    const segment = this.#segments[index] ??= {
+      bytes: new Uint8Array(0),
+      start: 0,
+      capacity: 0,
+      machine: undefined,
+    };
+    if (earlier === segment.capacity) {
+      this.#grow(segment, Math.min(this.#segmentRows, earlier + (earlier >>> 3) + 1));
     }
     return this.end++;
   }
 
-  #grow(segment: Segment, bytes: number): void {
+  #grow(segment: Segment, capacity: number): void {
+    const bytes = capacity * this.rowBytes;
     const former = segment.bytes;
     const formerBytes = former.length;
     if (bytes <= PLAIN_BYTES_MAX) {
@@ -250,6 +322,12 @@ export class Vectors {
       if (segment.machine === undefined) machine.bytes.set(former, start);
       Object.assign(segment, { bytes: machine.bytes, start, machine });
     }
+    if (this.#slacks !== undefined) {
+      const lowAt = segment.start + segment.capacity * this.#stride;
+      const lowEnd = segment.start + segment.capacity * this.rowBytes;
+      segment.bytes.copyWithin(segment.start + capacity * this.#stride, lowAt, lowEnd);
+    }
+    segment.capacity = capacity;
     this.bytes += segment.bytes.length - formerBytes;
   }
 }

@@ -27,7 +27,7 @@ const SEARCHED_TERMS_MAX = 4;
 /** The fuel that one test of a document costs. */
 export const TEST_FUEL = 0.03;
 /** Comparing this many bytes of vectors costs 1 fuel. */
-export const VECTOR_BYTES_PER_FUEL = 8192;
+export const VECTOR_BYTES_PER_FUEL = 16_384;
 
 /** One clause of a search query, prepared for one index. It finds, tests and scores documents. */
 export interface Matcher {
@@ -196,7 +196,7 @@ export class InRadius implements Matcher {
     let least = Infinity;
     for (let row = vectors.firstRowOf(document); row !== 0; row = vectors.rowAfter(row)) {
       this.#row[0] = row;
-      vectors.measure(this.probe.vector, this.#row, 1, this.#distance);
+      vectors.measure(this.probe.vector, this.#row, 1, this.#distance, this.#radius);
       least = Math.min(least, this.#distance[0]!);
     }
     return least <= this.#radius ? least : undefined;

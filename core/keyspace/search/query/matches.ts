@@ -1,9 +1,10 @@
 /** The matches of a plan in one index, with all that a result may show of them. */
 
+import { LargeMap } from "../../../platform/large_map.ts";
 import { isSteps, type Steps } from "../../steps.ts";
 import type { Field } from "../definition.ts";
 import type { Document } from "../documents.ts";
-import type { Value } from "../values.ts";
+import { unpackedNumber, type Value } from "../values.ts";
 import type { Binding } from "./binding.ts";
 import { type Column, readColumns, readWhole, type Row } from "./columns.ts";
 import type { Matcher } from "./matchers.ts";
@@ -26,7 +27,7 @@ export interface Source {
  */
 export class Matches {
   /** The distances of the nearest documents, if the query has KNN. */
-  readonly #distances = new Map<number, number>();
+  readonly #distances = new LargeMap<number, number>();
 
   constructor(
     readonly binding: Binding,
@@ -42,7 +43,7 @@ export class Matches {
     const admits = source.admits?.bind(source);
     if (nearest === undefined) return yield* eachMatch(binding, matcher, admits, visit);
     for (const { document, distance } of yield* nearestMatches(binding, matcher, admits, nearest)) {
-      this.#distances.set(document, distance);
+      this.#distances.set(document, unpackedNumber(distance));
       const steps = visit(document);
       if (steps !== undefined) yield* steps;
       if (binding.pace.isDueAfter(ROW_FUEL + matcher.fuel)) yield;

@@ -1,13 +1,15 @@
 /** Finds the documents of one index that a query matches, or the nearest of them. */
 
 import type { Steps } from "../../steps.ts";
+import { MEASURED_MAX } from "../index/vectors.ts";
 import type { Binding } from "./binding.ts";
 import { type Matcher, TEST_FUEL, VECTOR_BYTES_PER_FUEL } from "./matchers.ts";
-import { Top } from "./top.ts";
+import { Top } from "../results/top.ts";
+import { type Packed, packed, unpackedNumber } from "../values.ts";
 import type { Query } from "./tree.ts";
 
 /** Documents are handed on, and vectors compared, in batches of this size. */
-const BATCH = 256;
+const BATCH = MEASURED_MAX;
 /**
  * The most candidate documents of a query that are deduplicated with a `Set`. For more, a bitmap of all documents is
  * cheaper.
@@ -86,7 +88,12 @@ export function* eachMatch(
 /** A document, and the distance of its nearest vector. */
 export interface Neighbour {
   readonly document: number;
-  readonly distance: number;
+  readonly distance: Packed;
+}
+
+/** Compares two results of a vector search. The nearer one comes first. */
+export function compareDistances(a: Pick<Neighbour, "distance">, b: Pick<Neighbour, "distance">): number {
+  return unpackedNumber(a.distance) - unpackedNumber(b.distance);
 }
 
 /** The nearest documents that match and are admitted, nearest first. It compares every one of them. */
@@ -95,16 +102,17 @@ export function* nearestMatches(
   matcher: Matcher,
   admits: Admits,
   nearest: NonNullable<Query["nearest"]>,
-): Steps<Neighbour[]> {
+): Steps<Iterable<Neighbour>> {
   if (nearest.count === 0) return [];
   const scan = new NearestScan(binding, admits, nearest);
   const vectors = binding.indexOf(nearest.probe.field).vectors!;
   if (matcher.matchesAll && !vectors.hasSeveralRows) {
     for (let row = 1; row < vectors.end; row += BATCH) {
       scan.addRows(row, Math.min(vectors.end, row + BATCH));
+      if (scan.top.needsSpill) yield* scan.top.spill();
       if (binding.pace.isDueAfter(1)) yield;
     }
-    return yield* scan.top.drain(binding.pace);
+    return yield* scan.top.sorted();
   }
   // A costly filter is tested on fewer documents between two chances to pause.
   const stride = Math.ceil(BATCH / (1 + matcher.fuel));
@@ -112,11 +120,12 @@ export function* nearestMatches(
     for (let start = 0; start === 0 || start < batch.length; start += stride) {
       const end = Math.min(batch.length, start + stride);
       scan.add(matcher, batch, start, end);
+      if (scan.top.needsSpill) yield* scan.top.spill();
       if (binding.pace.isDueAfter(1 + (end - start) * matcher.fuel)) yield;
     }
   }
   scan.finish();
-  return yield* scan.top.drain(binding.pace);
+  return yield* scan.top.sorted();
 }
 
 class NearestScan {
@@ -142,8 +151,9 @@ class NearestScan {
     const { texts } = binding.tables.keys;
     this.#vectors = binding.indexOf(nearest.probe.field).vectors!;
     this.top = new Top(
+      binding.fuel,
       nearest.count,
-      (a, b) => a.distance - b.distance || texts.compare(a.document, b.document),
+      (a, b) => compareDistances(a, b) || texts.compare(a.document, b.document),
     );
   }
 
@@ -168,8 +178,9 @@ class NearestScan {
     const rows = this.#rows;
     for (let row = start; row < end; row++) rows[row - start] = row;
     this.#measure(end - start);
+    const distances = this.#distances;
     for (let i = 0; i < end - start; i++) {
-      if (this.#distances[i]! <= this.#bar) this.#offer(vectors.ownerOf(start + i), this.#distances[i]!);
+      if (distances[i]! <= this.#bar) this.#offer(vectors.ownerOf(start + i), distances[i]!);
     }
   }
 
@@ -181,7 +192,7 @@ class NearestScan {
   #measure(count: number): void {
     const vectors = this.#vectors;
     this.binding.fuel.spend(count * (TEST_FUEL + vectors.rowBytes / VECTOR_BYTES_PER_FUEL));
-    vectors.measure(this.nearest.probe.vector, this.#rows, count, this.#distances);
+    vectors.measure(this.nearest.probe.vector, this.#rows, count, this.#distances, this.#bar);
   }
 
   #compare(): void {
@@ -204,7 +215,7 @@ class NearestScan {
    */
   #offer(document: number, distance: number): void {
     if (document === 0 || this.admits?.(this.binding.tables.keys.texts.get(document)) === false) return;
-    this.top.add({ document, distance });
-    this.#bar = this.top.bar?.distance ?? Infinity;
+    this.top.add({ document, distance: packed(distance) });
+    this.#bar = unpackedNumber(this.top.bar?.distance ?? Infinity);
   }
 }

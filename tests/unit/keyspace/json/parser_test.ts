@@ -9,7 +9,7 @@ import { binaryFromText, bytesFromBinary } from "../../../../core/platform/bytes
 import { fuzz } from "../../fuzz.ts";
 import { print, printLoosely, randomValue, spoiled } from "./model.ts";
 
-const canonical = (source: string) => finished(parse({ spend: () => {} }, source)).text;
+const canonical = (source: string) => finished(parse({ spend: () => {} }, source, "nearest")).text;
 
 /** Undefined if the work throws an error of this class. */
 function unless<T>(refusal: new (message: string) => Error, work: () => T): T | undefined {

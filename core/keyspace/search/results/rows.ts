@@ -1,9 +1,11 @@
 /** Rows on their way between slots, and in the replies of both commands. */
 
-import type { Protocol, Reply } from "../../redis/reply.ts";
-import { record, status } from "../info.ts";
+import { Pace } from "../../json/work.ts";
+import type { Steps } from "../../steps.ts";
+import type { Fuel } from "../words.ts";
+import type { Reply } from "../../redis/reply.ts";
 import { type Packed, packed, unpacked, valueReply } from "../values.ts";
-import type { Row } from "./columns.ts";
+import type { Row } from "../query/columns.ts";
 
 /** A row in the form in which it travels between slots: names and values in turn. */
 export type PackedRow = readonly Packed[];
@@ -22,16 +24,27 @@ export function unpackedRow(items: PackedRow): Row {
   return row;
 }
 
+/** Returns the row's value with this name, if it has one. */
+export function valueIn(row: PackedRow, name: string): Packed | undefined {
+  for (let i = 0; i < row.length; i += 2) if (row[i] === name) return row[i + 1];
+  return undefined;
+}
+
 /** Returns the names and values of one result as a map reply. */
 export function fieldsReply(row: PackedRow): Reply {
   return { type: "map", items: row.map((item) => valueReply(unpacked(item))) };
 }
 
-/**
- * Builds the reply of FT.SEARCH or FT.AGGREGATE from its total and its results, which are already laid out for this
- * RESP version.
- */
-export function resultsReply(total: number, results: readonly Reply[], protocol: Protocol): Reply {
-  if (protocol === 2) return ([total] as Reply[]).concat(results);
-  return record({ attributes: [], format: status("STRING"), results, total_results: total, warning: [] });
+/** Like {@link fieldsReply}, for a row with lists, which may have millions of elements. */
+export function* longFieldsReply(fuel: Fuel, row: PackedRow): Steps<Reply> {
+  return { type: "map", items: yield* listReply(new Pace(fuel), row) };
+}
+
+function* listReply(pace: Pace, list: readonly Packed[]): Steps<Reply[]> {
+  const items: Reply[] = [];
+  for (const item of list) {
+    items.push(Array.isArray(item) ? yield* listReply(pace, item) : valueReply(unpacked(item)));
+    if (pace.isDueAfter(1 / 8)) yield;
+  }
+  return items;
 }
