@@ -39,6 +39,8 @@ export class Bucket {
     lostReply: 0,
     /** These requests all fail. */
     down: new Set<Method>(),
+    /** Listings of the names with this prefix fail. */
+    unlistable: undefined as string | undefined,
     /** It says that it has created an object that it had already. */
     ignoresConditions: false,
   };
@@ -107,6 +109,7 @@ export class Bucket {
           scheduler.after(random.exponential(faults.delayMs), settle, process);
         const fail = () => reply(() => reject(new KvError("unavailable", "the store does not answer")));
         scheduler.after(random.exponential(faults.delayMs), async () => {
+          if (method === "list" && name === faults.unlistable) return void fail();
           if (faults.down.has(method) || random.chance(faults.refusal)) return void fail();
           this.requests.push({ by, method, name });
           const result = act();

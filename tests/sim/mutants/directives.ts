@@ -32,13 +32,6 @@ const FILES = mutantsOf("core", { test: "tests/unit/server/directives_test.ts" }
     "a file that was written again revives a leaked password",
   ],
   [
-    "the ring forgets removed users",
-    "acl/login_change.ts",
-    "!names.has(name)",
-    "false",
-    "an old file brings one back",
-  ],
-  [
     "a damaged record counts as an empty one",
     "server/login_record.ts",
     "line))) return undefined;",
@@ -48,6 +41,13 @@ const FILES = mutantsOf("core", { test: "tests/unit/server/directives_test.ts" }
 ]);
 
 const HISTORY = mutantsOf("core", { test: "tests/unit/acl/login_history_test.ts" }, [
+  [
+    "the ring forgets removed users",
+    "acl/login_change.ts",
+    "!names.has(name)",
+    "false",
+    "an old file brings one back",
+  ],
   [
     "a requirepass leaves the default user unset",
     "server/login_choice.ts",

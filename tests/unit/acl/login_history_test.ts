@@ -16,7 +16,7 @@ import {
   SUPERSEDED_MAX,
   supersededIn,
 } from "../../../core/ring/login_history.ts";
-import { asMember, createRing, LEVEL, type Ring } from "../../../core/ring/ring.ts";
+import { asMember, CHANGE_TIMES_LEVEL, createRing, LEVEL, type Ring } from "../../../core/ring/ring.ts";
 import { declarationsOf } from "../../../core/server/declarations.ts";
 import { chooseLogins } from "../../../core/server/login_choice.ts";
 import { recordOf } from "../../../core/server/login_record.ts";
@@ -59,6 +59,12 @@ function validAfterRestore(source: Ring, password: string): string[] {
   const acl = new Acl(defaultUserOf(after(NEW, start(password, false, savedLoginsOf(source)))));
   return ["old", "new", "own"].filter((each) => acl.accepts(each));
 }
+
+Deno.test("login history: a user that is removed during an upgrade stays removed", () => {
+  const mixed = { ...NEW, level: CHANGE_TIMES_LEVEL - 1 };
+  const removed = after(mixed, editing([{ name: "shop" }]), editing([{ name: "shop", remove: true }]));
+  assertEquals(takenOf(removed, "shop", "mail"), ["mail"]);
+});
 
 Deno.test("login history: where it is incomplete, an empty machine sets no user", () => {
   assertEquals(takenOf(NEW, "shop"), ["shop"]);

@@ -3,6 +3,7 @@
 import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
 import { compress } from "../../../core/archive/format/envelope.ts";
 import { sealLogObject } from "../../../core/archive/format/log.ts";
+import { LOG } from "../../../core/archive/format/names.ts";
 import { RowWriter } from "../../../core/archive/format/rows.ts";
 import { finished } from "../../../core/keyspace/steps.ts";
 import { KvError } from "../../../core/platform/errors.ts";
@@ -106,7 +107,7 @@ Deno.test("a predecessor's late object takes a number, and the archiver goes on 
 
 Deno.test("a store that fails is not taken for an empty one, and one that overwrites is not used", async () => {
   const { scene, production, bucket, cuts, restart } = await archived({ limits: NO_UPKEEP });
-  bucket.faults.down.add("list");
+  bucket.faults.unlistable = LOG;
   await restart("stop");
   const stored = cuts().length;
   const creates = () => bucket.requests.filter(({ method }) => method === "create").length;
@@ -114,7 +115,7 @@ Deno.test("a store that fails is not taken for an empty one, and one that overwr
   await scene.pass(4000);
   assertEquals([creates(), production.status!.trouble], [before, "the store does not answer"]);
   bucket.faults.ignoresConditions = true;
-  bucket.setDown(false);
+  bucket.faults.unlistable = undefined;
   await scene.until("it has tried", () => /If-None-Match/.test(production.status!.trouble));
   assertEquals(cuts().length, stored);
 });

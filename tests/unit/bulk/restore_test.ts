@@ -4,6 +4,7 @@ import { assert, assertAlmostEquals, assertEquals, assertMatch, assertStringIncl
 import { gunzipSync, gzipSync } from "node:zlib";
 import { MemoryCluster, tempDirectory } from "./bulk_world.ts";
 import { hasty } from "../commands/fake.ts";
+import { Space } from "../../../core/keyspace/rows.ts";
 import type { User } from "../../../proto/gen/kv/v1/ring.ts";
 
 const HOUR_MS = 3_600_000;
@@ -39,7 +40,7 @@ Deno.test("restore: --only and --db touch no other key, no library and no user",
   source.ringChanges = { users: [BOSS] };
   await using backup = await backupOf(source);
   const target = spoiledShop();
-  target.redis(21, "SET", "library", "code");
+  target.redis(Space.System, "SET", "library", "code");
   target.onUnit = ([call]) => assert(!["function", "script"].includes(call![0]!), "a library is touched");
   const carts = { "cart:1": "new", "cart:2": "new" };
 
