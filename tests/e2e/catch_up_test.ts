@@ -8,7 +8,7 @@ import type { Client } from "../../core/client/api.ts";
 import { Cluster } from "./harness/cluster.ts";
 import { lackOfSync, type Observer, statusOf } from "./harness/health.ts";
 import { openObserver } from "./harness/load.ts";
-import { eventually, runKv, type Server, TempDirectory } from "./harness/process.ts";
+import { eventually, runKv, type Server, settles, TempDirectory } from "./harness/process.ts";
 import { Ensemble } from "./harness/zookeepers.ts";
 import { needs } from "../runner/tools.ts";
 
@@ -69,15 +69,17 @@ Deno.test(
         return (transfer?.bytesSent ?? 0) > 2 << 20 ? transfer : undefined;
       });
       assert(transfer.slots > 0 && transfer.bytesLeft > 0 && transfer.bytesPerSecond > 0);
-      const { out } = await runKv(["status", "--verbose", "--addr", cluster.masterAddresses.join()]);
-      assert(/in transfer: .* sent, .* left, .*\/s, .* to go/.test(out), out);
+      await settles("kv status shows the transfer", async () => {
+        const { out } = await runKv(["status", "--verbose", "--addr", cluster.masterAddresses.join()]);
+        assert(/in transfer: .* sent, .* left, .*\/s, .* to go/.test(out), out);
+      });
       await inSync(observer, cluster.nodes);
       whole = await bytesFetched(standby);
       assert(whole > KEYS * VALUE.length, `${whole}`);
       const left = told(standby, "catching up", "bytesLeft");
-      // Many slots arrive together, so two lines may show the same figures.
-      assert(left.length >= 3 && left.every((bytes, i) => i === 0 || bytes <= left[i - 1]!), `${left}`);
-      assert(left.at(-1)! < left[0]!, `${left}`);
+      // The estimate rises a little while records are read but not sent, since only then it counts their headers.
+      assert(left.length >= 3 && left.every((bytes, i) => i === 0 || bytes <= 1.1 * left[i - 1]!), `${left}`);
+      assert(left.at(-1)! < left[0]! / 2, `${left}`);
       const slots = told(standby, "catching up", "slotsLeft");
       assert(slots[0]! > slots.at(-1)!, `${slots}`);
       assert(told(standby, "catching up", "secondsToGo").length > 0);

@@ -8,8 +8,8 @@
  *
  * With `--peers` it runs three `kv server --peers` instead, under BullMQ. chaos/peers/episodes.ts has the episodes.
  *
- *     deno task chaos --peers [--minutes 3] [--seed S] [--msn 1] [--tls] [--archive] [--only EPISODE,...]
- *                             [--logs DIR]
+ *     deno task chaos --peers [--minutes 3] [--seed S] [--msn 1 | --shards N] [--tls] [--archive]
+ *                             [--only EPISODE,...] [--logs DIR]
  *
  * A seed draws the same faults as long as the cluster recovers in the same time. Exit code 0: all guarantees held.
  * Exit code 6: this process may not create network namespaces, and nothing was run.
@@ -210,11 +210,16 @@ function optionsOf(args: readonly string[]): ChaosOptions {
 }
 
 function peersOptionsOf(args: readonly string[]): PeersChaosOptions {
-  const flags = new Flags(args, ["minutes", "seed", "msn", "only", "logs"], ["peers", "tls", "archive"]);
+  const withValue = ["minutes", "seed", "msn", "shards", "only", "logs"];
+  const flags = new Flags(args, withValue, ["peers", "tls", "archive"]);
+  const hasShards = flags.text("shards") !== undefined;
+  if (hasShards && flags.text("msn") !== undefined) {
+    flags.problems.push("give only one of --msn and --shards");
+  }
   const options = {
     minutes: flags.number("minutes", DEFAULTS.minutes),
     seed: flags.seed,
-    msn: flags.number("msn", 1),
+    layout: hasShards ? { shards: flags.number("shards", 1) } : { msn: flags.number("msn", 1) },
     tls: flags.has("tls"),
     archive: flags.has("archive"),
     only: flags.text("only")?.split(","),

@@ -20,13 +20,24 @@ export function loopbackPlaces(): Place[] {
   return [1, 2, 3].map((n) => ({ name: `db${n}`, address: ownHost(n), enter: [] }));
 }
 
-export interface PeersOptions {
+/** How a cluster divides its keys. The default is a single slot. */
+export interface PeersLayout {
+  readonly msn?: number;
+  /** The number of shards, in the place of `msn`. */
+  readonly shards?: number;
+}
+
+/** Each kind of layout, by its name in the titles of tests. */
+export const PEERS_LAYOUTS: Readonly<Record<string, PeersLayout>> = {
+  "a single slot": { msn: 1 },
+  "137 slots": { msn: 137 },
+  "6 shards": { shards: 6 },
+};
+
+export interface PeersOptions extends PeersLayout {
   /** Each machine gets a directory below it. */
   readonly directory: string;
   readonly tls?: boolean;
-  readonly msn?: number;
-  /** In the place of `msn`. */
-  readonly shards?: number;
   /** The timeout of a command at the Redis ports, also of `kv redis`. Default: that of the harness. */
   readonly timeoutMs?: number;
   /** Further flags and directives of every machine. */
@@ -155,6 +166,11 @@ export class Peers<P extends Place = Place> implements AsyncDisposable {
   /** Runs a command of kv against the cluster. */
   kv(...args: string[]): Promise<RunResult> {
     return runKv([...args, ...this.#clientFlags], { via: this.#environment });
+  }
+
+  /** Starts a command of kv against the cluster, and does not wait for its end. */
+  startKv(...args: string[]): KvProcess {
+    return new KvProcess([...args, ...this.#clientFlags], { via: this.#environment });
   }
 
   /** Starts `kv redis`, whose own port is on loopback and has no TLS. */

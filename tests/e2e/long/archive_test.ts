@@ -4,7 +4,7 @@ import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { Bank } from "../harness/bank.ts";
 import { Jobs } from "../harness/jobs.ts";
 import { Minio } from "../harness/minio.ts";
-import { loopbackPlaces, type Peer, Peers } from "../harness/peers.ts";
+import { loopbackPlaces, type Peer, Peers, PEERS_LAYOUTS, type PeersLayout } from "../harness/peers.ts";
 import { eventually, TempDirectory } from "../harness/process.ts";
 import { ownHost, ServerMachine } from "../harness/servers.ts";
 import { redisReplies } from "../redis/inline.ts";
@@ -22,10 +22,10 @@ class Production {
     readonly jobs: Jobs,
   ) {}
 
-  static async start(stack: AsyncDisposableStack, msn: number): Promise<Production> {
+  static async start(stack: AsyncDisposableStack, layout: PeersLayout): Promise<Production> {
     const { path: directory } = stack.use(await TempDirectory.make());
     const minio = stack.use(await Minio.start());
-    const peers = stack.use(await Peers.prepare(loopbackPlaces(), { directory, msn, via: minio.via }));
+    const peers = stack.use(await Peers.prepare(loopbackPlaces(), { directory, ...layout, via: minio.via }));
     for (const machine of peers.machines) machine.moreFlags = ["--archive", minio.url("first")];
     await peers.start();
     const proxy = await stack.use(peers.startProxy()).ready("redis");
@@ -162,13 +162,13 @@ Deno.test(
   },
 );
 
-for (const [layout, msn] of [["a single slot", 1], ["sharded", 137]] as const) {
+for (const [name, layout] of Object.entries(PEERS_LAYOUTS)) {
   Deno.test(
-    `archive: every sum is right after kills, a flush and the loss of all machines (${layout})`,
+    `archive: every sum is right after kills, a flush and the loss of all machines (${name})`,
     needs("zookeeper", "minio"),
     async () => {
       await using stack = new AsyncDisposableStack();
-      const production = await Production.start(stack, msn);
+      const production = await Production.start(stack, layout);
       const transfers = await surviveKills(production);
       await undoFlush(production);
       await loseAllMachines(production, stack);

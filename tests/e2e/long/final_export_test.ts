@@ -1,6 +1,7 @@
 /** `kv export --follow --final` between lone servers of each layout, under a BullMQ queue that nobody stops. */
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
+import { openClient } from "../harness/load.ts";
 import { freePort } from "../harness/ports.ts";
 import { eventually, KvProcess, runKv, TempDirectory } from "../harness/process.ts";
 import { ServerMachine } from "../harness/servers.ts";
@@ -33,6 +34,14 @@ async function versionOf(lone: Lone, key: string): Promise<number> {
   return JSON.parse((await kv(lone, "get", key, "--output", "json")).out).version;
 }
 
+/** Takes and releases a lock, and returns its fencing token. */
+async function nextToken({ addr }: Lone): Promise<number> {
+  using client = openClient([addr]);
+  const lock = await client.lock("leader");
+  await lock.release();
+  return lock.token;
+}
+
 async function restart({ server }: Lone): Promise<void> {
   await server.process.kill();
   server.start();
@@ -45,6 +54,7 @@ async function move(from: Lone, to: Lone, disturb = () => Promise.resolve()): Pr
   await application.lines(/^added /, 30);
   assertEquals(await from.server.ask("SET token 1"), "+OK");
   const version = await versionOf(from, "token");
+  const token = await nextToken(from);
   assertEquals((await kv(to, "admin", "unseal")).code, 0);
   await using copy = new KvProcess(exportArgs(from, to));
   await copy.errorLine(/^sealed: /);
@@ -53,6 +63,7 @@ async function move(from: Lone, to: Lone, disturb = () => Promise.resolve()): Pr
   assertMatch(copy.out, /^all \d+ keys are equal\nmoved: /);
   assertMatch(await from.server.ask("SET token 2"), /^-READONLY .*kv admin unseal/);
   assert(await versionOf(to, "token") > version, "a version has gone back");
+  assert(await nextToken(to) > token, "a fencing token has gone back");
   await application.kill();
   return application.out.match(/(?<=^added ).{36}/gm)!;
 }

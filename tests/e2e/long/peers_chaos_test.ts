@@ -4,10 +4,10 @@ import { assertEquals } from "@std/assert";
 import { EPISODES } from "../chaos/peers/episodes.ts";
 import { chaosOnPeers } from "../chaos/peers/run.ts";
 import { networkTest } from "../harness/network.ts";
+import { PEERS_LAYOUTS } from "../harness/peers.ts";
 import { TempDirectory } from "../harness/process.ts";
 import { run } from "../harness/system.ts";
 import { Volume } from "../harness/volume.ts";
-import { LAYOUTS, MSN_OF } from "../../layouts.ts";
 import { needs } from "../../runner/tools.ts";
 
 Deno.test("a volume that loses power keeps only what was fsynced", needs("volumes"), async () => {
@@ -22,13 +22,13 @@ Deno.test("a volume that loses power keeps only what was fsynced", needs("volume
   assertEquals(Deno.readTextFileSync(path), "synced");
 });
 
-for (const layout of LAYOUTS) {
+for (const [name, layout] of Object.entries(PEERS_LAYOUTS)) {
   networkTest(
-    `three machines of a ${layout} cluster lose no job, and any two serve`,
+    `three machines with ${name} lose no job, and any two serve`,
     import.meta.url,
     (network) => {
       const seed = Deno.env.get("KV_TEST_SEED") ?? crypto.randomUUID().slice(0, 8);
-      const shape = { msn: MSN_OF[layout], tls: layout === "single-slot", archive: true };
+      const shape = { layout, tls: layout.msn === 1, archive: true };
       return chaosOnPeers(network, { ...shape, seed, minutes: 0, only: Object.keys(EPISODES) });
     },
   );

@@ -3,12 +3,15 @@
 import { assertEquals, assertMatch } from "@std/assert";
 import { NPM_INSTALL, output, PROJECT } from "../harness/package.ts";
 import { loopbackPlaces, Peers } from "../harness/peers.ts";
-import { KvProcess, TempDirectory } from "../harness/process.ts";
+import { eventually, KvProcess, TempDirectory } from "../harness/process.ts";
 import { allProgress, assertSucceeds } from "../redis/failovers.ts";
+import { redisReplies } from "../redis/inline.ts";
 import { needs } from "../../runner/tools.ts";
 
 const PROGRAMS = `${import.meta.dirname}/../search`;
 const ROUNDS = 10;
+const VITEST =
+  "NO_COLOR=1 node node_modules/.bin/vitest run --globals --testTimeout=60000 --hookTimeout=60000".split(" ");
 
 /** Copies the programs, and the agent of the tutorial, into the directory, and installs their libraries. */
 async function install(directory: string): Promise<void> {
@@ -30,23 +33,25 @@ Deno.test(
     await install(directory);
     const peers = stack.use(await Peers.prepare(loopbackPlaces(), { directory }));
     await peers.start();
-    const env = {
-      REDIS_URL: `redis://:${peers.password}@${await stack.use(peers.startProxy()).ready("redis")}`,
-    };
+    const proxy = await stack.use(peers.startProxy()).ready("redis");
+    const env = { REDIS_URL: `redis://:${peers.password}@${proxy}` };
     const agent = (message: string) => output(["node", "agent.mjs", message], directory, env);
 
-    await t.step("the checkpointer passes LangGraph's validation suite", async () => {
-      const vitest = [
-        "node_modules/.bin/vitest",
-        "run",
-        "--globals",
-        "--testTimeout=60000",
-        "--hookTimeout=60000",
-      ];
-      assertMatch(
-        await output(["node", ...vitest], directory, { ...env, NO_COLOR: "1" }),
-        /Tests +\d+ passed/,
+    await t.step("the checkpointer passes LangGraph's validation suite, through a kill", async () => {
+      const primary = peers.owners(await peers.whole())[0]!;
+      const suite = stack.use(
+        new KvProcess([`REDIS_URL=${env.REDIS_URL}`, ...VITEST], { program: "env", cwd: directory }),
       );
+      await eventually("the suite is under way", async () => {
+        const indexes = await redisReplies(proxy, `AUTH ${peers.password}`, "FT._LIST");
+        return indexes.includes("checkpoints") || suite.hasEnded || undefined;
+      });
+      assertEquals(suite.hasEnded, false, suite.out + suite.err);
+      await primary.kill();
+      primary.start();
+      await suite.line(/^ +Duration/);
+      assertEquals(await suite.ended(), 0, suite.out + suite.err);
+      assertMatch(suite.out, /Tests +\d+ passed/);
     });
 
     const words = [`REDIS_URL=${env.REDIS_URL}`, "node", "workloads.mjs"];

@@ -19,6 +19,7 @@ class Fleet {
   readonly machines = new Map<string, ServerMachine>();
   readonly caFile: string;
   readonly #tls: string;
+  readonly #killed = new Map<string, ServerMachine>();
 
   constructor(private readonly stack: AsyncDisposableStack, private readonly directory: string) {
     this.#tls = `${directory}/certs/node`;
@@ -56,16 +57,28 @@ class Fleet {
   }
 
   async kill(host: string): Promise<void> {
-    await this.machines.get(host)!.process.kill();
+    const machine = this.machines.get(host)!;
+    await machine.process.kill();
     this.machines.delete(host);
+    this.#killed.set(host, machine);
   }
 
-  /** Waits until the cluster is healthy, and every machine is the master of a shard. */
+  async restart(host: string): Promise<void> {
+    const machine = this.#killed.get(host)!;
+    machine.start();
+    await machine.process.ready("redis");
+    this.machines.set(host, machine);
+    await this.settle();
+  }
+
+  /** Waits until the cluster is healthy, and the machines' shares of the shards differ by at most one. */
   async settle(): Promise<void> {
-    await eventually("each machine is a master", async () => {
+    await eventually("the masters are spread evenly", async () => {
       const nodes = await redisCli([...this.toolFlags, "cluster", "nodes"]);
       const masters = [...nodes.matchAll(/ (\S+):\d+@0 (?:myself,)?master /g)].map(([, host]) => host);
       assertEquals(new Set(masters), new Set(this.hosts));
+      const shares = this.hosts.map((host) => masters.filter((master) => master === host).length);
+      assert(Math.max(...shares) - Math.min(...shares) <= 1, nodes);
       assertMatch((await this.#kv("status")).out, /^verdict: healthy/);
       return true;
     }, POLL_MS);
@@ -137,6 +150,7 @@ Deno.test(
     await t.step("no client has seen an error so far", () => assertEquals(errors(), []));
     await step("a machine is drained", () => fleet.drain(HOSTS[1]!));
     await step("a machine is killed", () => fleet.kill(HOSTS[2]!));
+    await step("the killed machine returns, and gets its share again", () => fleet.restart(HOSTS[2]!));
 
     for (const program of [js, python]) program.signal("SIGTERM");
     for (const [name, program] of workloads) await t.step(name, () => assertSucceeds(name, program));

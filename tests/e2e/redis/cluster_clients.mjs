@@ -17,6 +17,7 @@ const ca = readFileSync(caFile);
 const KEYS = 24;
 const SCRIPT = "redis.call('SET', KEYS[1], ARGV[1]) return redis.call('GET', KEYS[1])";
 const PAUSE_MS = 200;
+const REPORTED_TRIES = 100;
 
 function ignoringErrors(emitter) {
   return emitter.on("error", () => {});
@@ -52,8 +53,9 @@ function repeating(name, work) {
 
 /** A message is lost while its subscriber connects again, so it is sent until it has arrived. */
 async function publishUntilHeard(publish, heard, message) {
-  while (!heard.has(message)) {
+  for (let tries = 1; !heard.has(message); tries++) {
     await publish(message);
+    if (tries % REPORTED_TRIES === 0) console.error(`no subscriber has heard ${tries} messages`);
     await sleep(PAUSE_MS);
   }
 }
@@ -78,7 +80,8 @@ async function withIoredis() {
     const masters = client.nodes("master");
     const ports = new Set(masters.map(({ options }) => options.port));
     if (masters.length !== shards || ports.size !== shards) {
-      throw new Error("its list of masters is outdated");
+      const addresses = masters.map(({ options }) => `${options.host}:${options.port}`);
+      throw new Error(`its list of masters (${addresses}) is outdated`);
     }
     const scans = masters.map((node) => node.scanStream({ match: "ioredis:*", count: 100 }).toArray());
     assert.deepEqual((await Promise.all(scans)).flat(2).sort(), keys);

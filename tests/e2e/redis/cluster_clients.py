@@ -43,7 +43,8 @@ def work(value):
     assert pipeline.execute() == [True] * len(KEYS)
     assert [reader.get(key) for key in KEYS] == [value] * len(KEYS)
     assert echoed(keys=["script:redis-py"], args=[value]) == value
-    found = sorted(client.scan_iter(match="redis-py:*", count=100))
+    # SCAN may repeat a key, as when the client lists a new master beside the former one.
+    found = sorted(set(client.scan_iter(match="redis-py:*", count=100)))
     assert found == KEYS, found
     hear_own_message(value)
 

@@ -104,6 +104,33 @@ Deno.test("shards: each machine that joins gets an even share", async () => {
   assertEquals([...replicas.values()].map(({ length }) => length), Array(6).fill(4));
 });
 
+Deno.test("shards: the shares are even after a killed machine returns, and after each drain", async () => {
+  const { stage, nodes, ring, settle, shares } = growing(12, 5);
+  for (const [i, node] of nodes.entries()) {
+    node.start();
+    await settle(i + 1);
+  }
+  const victim = nodes[1]!;
+  const { id } = victim.program!.self;
+  victim.kill("power");
+  await stage.until(
+    "its shards have failed over",
+    () => ring().slots.every(({ owner }) => owner && owner.id !== id),
+  );
+  victim.start();
+  await stage.until("it owns a shard again", () => ring().slots.some(({ owner }) => owner?.id === id));
+  await settle(5);
+  assertEquals(shares(), [2, 2, 2, 3, 3]);
+
+  const { client } = stage.cluster.clients[0]!.program!;
+  for (const [i, expected] of [[3, 3, 3, 3], [4, 4, 4]].entries()) {
+    const drain = client.admin.drain(nodes[i]!.program!.self);
+    await settle(expected.length);
+    await drain;
+    assertEquals(shares(), expected);
+  }
+});
+
 for (const how of ["drained", "lost"]) {
   Deno.test(`shards: a further machine is an empty spare, and replaces one that is ${how}`, async () => {
     const { stage, nodes, ring, settle, shares } = growing(3, 4);

@@ -57,3 +57,15 @@ Deno.test("scale: a single standby receives every write of every data node", asy
   const { standby } = await cost(await Fleet.start({ ...SHAPE, dataNodes: 6, standbys: 1 }), "put", 100);
   assertEquals(Math.round(standby.messages / 6), 2);
 });
+
+Deno.test("scale: with a shard for each node, a job of a tagged queue costs the same on 3 and on 12 nodes", async () => {
+  const costOfJob = async (shards: number) => {
+    await resetScripting();
+    const fleet = await Fleet.start({ ...SHAPE, dataNodes: shards, shards });
+    return (await cost(fleet, "queues", 250)).mean;
+  };
+  const few = await costOfJob(3);
+  const many = await costOfJob(12);
+  assertWithin(few, { messages: 42, syncs: 11.5 }, "the mean node of 3");
+  assertWithin(many, { messages: 1.1 * few.messages, syncs: 1.1 * few.syncs }, "the mean node of 12");
+});

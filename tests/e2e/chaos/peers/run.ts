@@ -6,7 +6,7 @@ import { Machine } from "./machine.ts";
 import { type Journal, lossOf, Stage } from "./stage.ts";
 import { Jobs } from "../../harness/jobs.ts";
 import type { Host, Network } from "../../harness/network.ts";
-import { Peers } from "../../harness/peers.ts";
+import { Peers, type PeersLayout } from "../../harness/peers.ts";
 import { type KvProcess, TempDirectory } from "../../harness/process.ts";
 import { Volume } from "../../harness/volume.ts";
 import { isAvailable, lackOf } from "../../../runner/tools.ts";
@@ -17,7 +17,7 @@ export interface PeersChaosOptions {
   /** No episode begins after this time. */
   readonly minutes: number;
   readonly seed: string;
-  readonly msn: number;
+  readonly layout: PeersLayout;
   readonly tls: boolean;
   /** The machines keep an archive in a directory that they share. */
   readonly archive?: boolean;
@@ -32,12 +32,17 @@ const LINES_SHOWN = 25;
 
 /** Rejects when a job is lost, a client is not served, a server ends by itself, or the cluster does not recover. */
 export async function chaosOnPeers(network: Network, options: PeersChaosOptions): Promise<void> {
-  const { seed, msn, tls } = options;
+  const { seed, layout, tls } = options;
   console.log(`seed ${seed}`);
   await using stack = new AsyncDisposableStack();
   const directory = stack.use(await TempDirectory.make()).path;
   const hosts = ["db1", "db2", "db3"].map((name) => network.addHost(name));
-  const peers = await Peers.prepare(hosts, { directory, msn, tls, timeoutMs: SETTINGS.timeoutMs.default });
+  const peers = await Peers.prepare(hosts, {
+    directory,
+    ...layout,
+    tls,
+    timeoutMs: SETTINGS.timeoutMs.default,
+  });
   const hasVolumes = isAvailable("volumes");
   if (!hasVolumes) console.log(`A power loss will keep what was not fsynced; ${lackOf("volumes")}`);
   const machines = peers.machines.map((peer) =>
