@@ -1,9 +1,11 @@
 /** The manual's examples of every client library, all on one cluster whose primary hangs, and whose next one dies. */
 
-import { assertEquals } from "@std/assert";
+import { assertEquals, assertMatch } from "@std/assert";
+import { REDIS_PORT } from "../../../commands/redis/address.ts";
 import { loopbackPlaces, Peers } from "../harness/peers.ts";
-import { KvProcess, runKv, TempDirectory } from "../harness/process.ts";
+import { KvProcess, runKv, settles, TempDirectory } from "../harness/process.ts";
 import { allProgress, assertSucceeds } from "../redis/failovers.ts";
+import { redisReplies } from "../redis/inline.ts";
 import { type Example, examplesOf, promisedExamples } from "../redis/matrix/examples.ts";
 import { startLibraries } from "../redis/programs.ts";
 import { splitAddress } from "../../../core/platform/address.ts";
@@ -62,6 +64,15 @@ function startProxy(peers: Peers): KvProcess {
   return new KvProcess(["redis", ...flags]);
 }
 
+/** Closes a machine's client connections, as it does itself when a failover is slow. */
+async function closeClients(host: string, { password, caFile }: Setup): Promise<void> {
+  const address = `${host}:${REDIS_PORT}`;
+  const to = caFile === undefined ? address : { address, ca: Deno.readTextFileSync(caFile) };
+  await settles("it closes its clients", async () => {
+    assertMatch(await redisReplies(to, `AUTH "${password}"`, "CLIENT KILL TYPE normal"), /^\+OK :\d+$/);
+  });
+}
+
 for (const tls of [false, true]) {
   Deno.test(
     `clients: each example of the manual outlives a hung and a killed primary, ${
@@ -93,6 +104,9 @@ for (const tls of [false, true]) {
       await progress();
       const hung = await primary();
       hung.process.signal("SIGSTOP");
+      await Promise.all(
+        peers.machines.filter((each) => each !== hung).map(({ place }) => closeClients(place.address, setup)),
+      );
       await progress();
       hung.process.signal("SIGCONT");
       await (await primary()).kill();

@@ -38,7 +38,11 @@ async function workload({ name, library, mode, code }) {
   const client = await retried(name, () => connect(code));
   const [add, count] = library === "ioredis" ? ["sadd", "scard"] : ["sAdd", "sCard"];
   return {
-    round: (n) => retried(name, () => client[add](name, `${n}`)),
+    async round(n) {
+      await retried(name, () => client[add](name, `${n}`));
+      // Otherwise chance decides to which replicas ioredis has a connection that can close.
+      if (client instanceof Cluster) { for (const node of client.nodes()) node.ping().catch(() => {}); }
+    },
     async check(rounds) {
       assert.equal(await retried(name, () => client[count](name)), rounds);
       if (mode !== "sentinel") return;
