@@ -4,7 +4,6 @@ import { messageOf } from "../../../core/platform/errors.ts";
 import type { Ring } from "../../../core/ring/ring.ts";
 import { openObserver } from "../../e2e/harness/load.ts";
 import { eventually, pause, type Server, TempDirectory } from "../../e2e/harness/process.ts";
-import { memoryOf } from "../cluster.ts";
 import { usedUs } from "../cpu_time.ts";
 import { type KvServers, type Layout, LAYOUTS, startKv } from "../stores/kv.ts";
 import { prepareWith } from "../stores/redis_loads.ts";
@@ -12,6 +11,7 @@ import { Program } from "../program.ts";
 import { denoArgsOf, fetchBullMq } from "../queues/programs.ts";
 import { rounded } from "../report.ts";
 import { interruption, within } from "../signals.ts";
+import { liveMemoryOf, preloadCollector } from "./live_memory.ts";
 import { bytesBelow } from "./mixed.ts";
 import { trendOf } from "./trend.ts";
 
@@ -21,6 +21,7 @@ const LOAD = { jobsPerSecond: 4, callsPerSecond: 36, stallMs: 1000, drainMs: 90_
 const CACHE = ["maxmemory", "16mb", "maxmemory-policy", "volatile-lru"];
 const NODES = { "single slot": { data: 1, standbys: 1 }, "sharded": { data: 2, standbys: 0 } };
 const SAMPLE_MS = 5000;
+/** One sample in this many also has the servers' memory, and is printed. */
 const SAMPLES_PER_LINE = 12;
 const MIB = 2 ** 20;
 
@@ -50,6 +51,7 @@ interface Audit {
 /** Prints a sample a minute on standard error. A signal ends the load early. */
 export async function soak(minutes: number): Promise<Finding[]> {
   await fetchBullMq();
+  preloadCollector();
   const stop = new AbortController();
   interruption().catch(() => stop.abort());
   const run = async (layout: Layout) => {
@@ -89,8 +91,10 @@ async function* soakLayout(layout: Layout, minutes: number, stop: AbortSignal): 
   while (elapsedMs() < minutes * 60_000 && !stop.aborted && !servers.some(hasEnded)) {
     const log = (text: string) => console.error(`${Math.round(elapsedMs() / 1000)} s, ${layout}: ${text}`);
     try {
-      const sample = await within(LOAD.drainMs, sampleOf(kv, servers));
-      if (samples.push(sample) % SAMPLES_PER_LINE === 1) {
+      const isFull = samples.length % SAMPLES_PER_LINE === 0;
+      const sample = await within(LOAD.drainMs, sampleOf(kv, isFull ? servers : []));
+      samples.push(sample);
+      if (isFull) {
         log(Object.entries(sample).map(([name, mib]) => `${name} ${rounded(mib)}`).join(", "));
       }
     } catch (error) {
@@ -116,21 +120,31 @@ async function infoOf(kv: KvServers, ...fields: string[]): Promise<number[]> {
   return fields.map((field) => Number(new RegExp(`^${field}:(\\d+)`, "m").exec(info!)![1]));
 }
 
-/** In MiB. */
+/** The size of the cluster's data, and the memory of the given servers, in MiB. */
 async function sampleOf(kv: KvServers, servers: readonly Server[]): Promise<Record<string, number>> {
-  return Object.fromEntries([
-    ...servers.map(({ name, process }) => [`memory of ${name}`, memoryOf(process.pid).nowMiB]),
-    ...kv.cluster.nodes.map(({ name, directory }) => [`disk of ${name}`, bytesBelow(directory!) / MIB]),
-    ["used_memory", (await infoOf(kv, "used_memory"))[0]! / MIB],
-  ]);
+  const sample: Record<string, number> = {};
+  for (const { name, process } of servers) {
+    const { heapMiB, residentMiB } = await liveMemoryOf(process);
+    sample[`live heap of ${name}`] = heapMiB;
+    sample[`memory of ${name}`] = residentMiB;
+  }
+  for (const { name, directory } of kv.cluster.nodes) {
+    sample[`disk of ${name}`] = bytesBelow(directory!) / MIB;
+  }
+  sample.used_memory = (await infoOf(kv, "used_memory"))[0]! / MIB;
+  return sample;
 }
 
 function trends(samples: readonly Record<string, number>[]): Finding[] {
   if (samples.length === 0) throw new Error("no sample succeeded");
   return Object.keys(samples[0]!).map((name) => {
-    const { peaks, isLevel } = trendOf(samples.map((sample) => sample[name]!));
-    const measured = `${peaks.map(rounded).join("; ")} MiB`;
-    return { what: `${name}, peak of each third`, measured, goal: { text: "levels off", isMet: isLevel } };
+    const { means, peaks, isLevel } = trendOf(samples.flatMap((sample) => sample[name] ?? []));
+    const measured = `${means.map((mean, i) => `${rounded(mean)} (${rounded(peaks[i]!)})`).join("; ")} MiB`;
+    return {
+      what: `${name}, mean (peak) of each third`,
+      measured,
+      goal: { text: "levels off", isMet: isLevel },
+    };
   });
 }
 
