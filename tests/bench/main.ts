@@ -34,7 +34,7 @@ await drive("bench", {
     run: () => import("./cliffs.ts"),
   },
   search: {
-    about: "building indexes, searches for tags, and vector search beside NumPy",
+    about: "building indexes, searches and indexed writes, and other clients' waits",
     run: () => import("./search.ts"),
   },
   cache: {

@@ -6,6 +6,7 @@ import { hashSlotOf } from "../../../core/platform/hash_slots.ts";
 import { Peers } from "../../e2e/harness/peers.ts";
 import { eventually } from "../../e2e/harness/process.ts";
 import { redisCli } from "../../e2e/redis/programs.ts";
+import { MSN_OF } from "../../layouts.ts";
 import { newPlaces, WAITS_FOR_ALL } from "./machines.ts";
 import { DURABLE, productStore, reports, runServer, WITH_WAITAOF } from "./redis.ts";
 import { prepareWith, type Server } from "./redis_loads.ts";
@@ -100,6 +101,26 @@ async function startOneSlot(parts: AsyncDisposableStack, directory: string): Pro
   };
 }
 
+/** Returns the function that starts three machines with this layout. Clients use the Redis port of the first. */
+function starterOfSharded(
+  layout: { readonly shards: number } | { readonly msn: number },
+): typeof startShards {
+  return async (parts, directory) => {
+    const peers = parts.use(await Peers.prepare(newPlaces(), { directory, ...layout }));
+    await peers.start();
+    await eventually("each machine owns slots", async () => {
+      const status = await peers.status();
+      return peers.isWhole(status) && peers.owners(status).length === peers.machines.length;
+    });
+    return {
+      processes: { owner: peers.machines.map(({ process }) => process.pid) },
+      redisHost: peers.addresses[0]!,
+      redisPort: REDIS_PORT,
+      password: peers.password,
+    };
+  };
+}
+
 function kvStore(name: string, title: string, start: typeof startShards): Store {
   return {
     name,
@@ -113,6 +134,8 @@ function kvStore(name: string, title: string, start: typeof startShards): Store 
 export const CLUSTER_STORES: readonly Store[] = [
   kvStore("kv-shards", `kv, ${SHARDS} shards`, startShards),
   kvStore("kv-one-slot", "kv, one slot", startOneSlot),
+  kvStore("kv-shards-plain", `kv, ${SHARDS} shards, Redis port`, starterOfSharded({ shards: SHARDS })),
+  kvStore("kv-slots-plain", `kv, ${MSN_OF.sharded} slots`, starterOfSharded({ msn: MSN_OF.sharded })),
   ...WITH_WAITAOF.map((product) =>
     productStore(product, "-cluster", `cluster of ${SHARDS}`, startRedisCluster)
   ),

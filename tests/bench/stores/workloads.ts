@@ -287,6 +287,20 @@ const CLUSTER: Group = {
   ],
 };
 
+/** Redis Cluster cannot serve a client that knows nothing of shards. The baseline is kv with slots by FNV. */
+const CLUSTER_PLAIN: Group = {
+  name: "cluster-plain",
+  title: "a plain client",
+  stores: ["kv-shards-plain", "kv-slots-plain"],
+  subjects: ["kv-shards-plain"],
+  baselines: ["kv-slots-plain"],
+  comparesCpu: true,
+  prepare: (directory) => buildGo("stores/resp.go", directory),
+  workloads: [
+    command("cluster-plain48", "SET, 16 pipelines of 48", { ...SET, connections: 16, pipeline: 48 }),
+  ],
+};
+
 /** BullMQ sends no WAIT, so Redis Cluster would not be as durable. The baseline is kv with one slot. */
 const CLUSTER_QUEUES: Group = {
   name: "cluster-queues",
@@ -296,7 +310,8 @@ const CLUSTER_QUEUES: Group = {
   baselines: ["kv-one-slot"],
   comparesCpu: true,
   isCompiledLate: true,
-  warmFactor: 2,
+  // Each of three owners compiles the code for scripts, and gets only a third of the jobs.
+  warmFactor: 6,
   prepare: fetchBullMq,
   workloads: [{
     name: "cluster-bullmq",
@@ -369,6 +384,7 @@ export const GROUPS: readonly Group[] = [
   COMMANDS,
   MACHINES,
   CLUSTER,
+  CLUSTER_PLAIN,
   CLUSTER_QUEUES,
   SIDEKIQ,
   BULLMQ,
