@@ -34,8 +34,10 @@ Deno.test(
     using observer = openObserver(cluster.masterAddresses);
     const keys = new NumberedKeys(observer.client);
     await keys.fill(KEYS);
-    await inSync(observer, cluster.nodes, COPIES);
-    const before = placesIn(await observer.client.ring());
+    const before = await eventually("no standby stands in after a needless failover", async () => {
+      const ring = await inSync(observer, cluster.nodes, COPIES);
+      return ring.nodes.some(({ standIn }) => standIn) ? undefined : placesIn(ring);
+    });
     const asBefore = () =>
       settles("all is as before", async () => {
         assertEquals(await lackOfSync(observer, cluster.nodes, COPIES), undefined);
@@ -93,9 +95,8 @@ Deno.test(
     using observer = openObserver(cluster.masterAddresses);
     const keys = new NumberedKeys(observer.client);
     await keys.fill(KEYS);
-    await inSync(observer, cluster.nodes, copies);
+    const ring = await inSync(observer, cluster.nodes, copies);
 
-    const ring = await observer.client.ring();
     const victims = ring.slots[0]!.isr.map((ref) => addressOf(ring, ref));
     for (const victim of victims) {
       await cluster.nodes.find(({ address }) => address === victim)!.process.kill();

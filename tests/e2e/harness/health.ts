@@ -19,6 +19,14 @@ export interface Observer {
 
 type Observed = Pick<Server, "name"> & { readonly announced: { readonly address: string } | undefined };
 
+/** The ring, and what the nodes have said at the same time. */
+interface Survey {
+  readonly ring: Ring;
+  readonly living: readonly StatusReply[];
+  /** A node that has not replied. */
+  readonly silent: Observed | undefined;
+}
+
 export async function statusOf({ transport }: Observer, server: Observed): Promise<StatusReply | undefined> {
   const address = server.announced?.address;
   if (address === undefined) return undefined;
@@ -40,28 +48,43 @@ export async function lackOfSync(
   nodes: readonly Observed[],
   copies: number,
 ): Promise<string | undefined> {
+  return lackInSurvey(await survey(observer, nodes), copies);
+}
+
+async function survey(observer: Observer, nodes: readonly Observed[]): Promise<Survey> {
   const [ring, ...replies] = await Promise.all([
     observer.client.ring(),
     ...nodes.map((node) => statusOf(observer, node)),
   ]);
   const silent = nodes.find((_, i) => replies[i] === undefined);
-  if (silent !== undefined) return `${silent.name} does not report its status`;
-  return lackIn(ring, replies.filter((reply) => reply !== undefined), copies) ?? slotToMove(ring);
+  return { ring, living: replies.filter((reply) => reply !== undefined), silent };
 }
 
-/** Waits until there is no {@link lackOfSync}. */
+function lackInSurvey({ ring, living, silent }: Survey, copies: number): string | undefined {
+  if (silent !== undefined) return `${silent.name} does not report its status`;
+  return lackIn(ring, living, copies) ?? slotToMove(ring);
+}
+
+/** Names a live data node that has stepped aside. The placement assigns its slots to others until it is fit again. */
+function unfitNodeIn({ ring, living }: Survey): string | undefined {
+  const node = ring.nodes.find(({ ref, unfit }) => unfit && living.some(({ node }) => sameRef(node, ref)));
+  return node && `${node.address} is unfit: ${node.unfit}`;
+}
+
+/** Waits until there is no {@link lackOfSync}, and no unfit node has yet to get its slots back. Returns that ring. */
 export async function inSync(
   observer: Observer,
   nodes: readonly Observed[],
   copies: number,
   patienceMs?: number,
-): Promise<void> {
+): Promise<Ring> {
   const look = async () => {
-    const lack = await lackOfSync(observer, nodes, copies);
+    const found = await survey(observer, nodes);
+    const lack = lackInSurvey(found, copies) ?? unfitNodeIn(found);
     if (lack !== undefined) throw new Error(lack);
-    return true;
+    return found.ring;
   };
-  await eventually(`${copies} replicas of each slot in sync`, look, LOOK_EVERY_MS, patienceMs);
+  return await eventually(`${copies} replicas of each slot in sync`, look, LOOK_EVERY_MS, patienceMs);
 }
 
 /** As {@link lackOfSync}, from the replies of the live nodes. */
