@@ -1,6 +1,7 @@
 /** Decides which commands at a shard port get `MOVED`. Any port can run any command, so this is for speed only. */
 
 import { preferredEndpoint } from "./addresses.ts";
+import { isIoredis } from "./libraries.ts";
 import type { ClientSession, CommandRow, Queued } from "./session.ts";
 import { shardAddress, type ShardMap } from "./shards.ts";
 import type { KnownFrontEnd } from "./discovery.ts";
@@ -60,7 +61,7 @@ export class Redirects {
     // As in Redis, the replicas of a shard serve its channels too.
     const isAtHome = shard === this.session.shard &&
       (command.namesShardChannel === true || this.map.serves(shard, nowMs));
-    if (isAtHome || this.#mustStay()) return undefined;
+    if (isAtHome || this.#mustStay(shard)) return undefined;
     if (!this.map.isFresh(nowMs)) return this.map.refresh();
     if (this.map.holders[shard]?.master === undefined) return undefined;
     this.#errors.clear();
@@ -71,11 +72,20 @@ export class Redirects {
    * Whether the connection is served here instead of being moved. A pipeline or a transaction that has begun here ends
    * here: most clients cannot repeat only a part of one.
    */
-  #mustStay(): boolean {
+  #mustStay(shard: number): boolean {
     const { isReadOnly, watches, transaction } = this.session;
     const isInTransaction = watches !== undefined || transaction?.queued.some(isRouted) === true;
     const mayUseReplica = isReadOnly && !this.map.isLeaving;
-    return mayUseReplica || isInTransaction || this.pipeline.hasCommandsInFlight;
+    return mayUseReplica || isInTransaction || this.#mayContinuePipeline(shard);
+  }
+
+  /**
+   * Whether a command on this shard may belong to a pipeline that has begun here. No pipeline of ioredis spans shards.
+   * It uses another shard's port when it has lost a master's connection, and finds that master again only after `MOVED`.
+   */
+  #mayContinuePipeline(shard: number): boolean {
+    if (!this.pipeline.hasCommandsInFlight) return false;
+    return shard === this.session.shard || !isIoredis(this.session);
   }
 
   /**

@@ -4,6 +4,7 @@
  */
 
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import process from "node:process";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -68,6 +69,12 @@ async function withIoredis() {
   await client.ping();
   client.on("smessage", (_, message) => heard.add(message));
   await client.ssubscribe("ioredis");
+  // ioredis must find a master again whose idle connection has closed. In a round, the keys of shard 1 come after
+  // those of all other shards, so they reach the other ports only behind commands in flight.
+  const lost = client.nodes("master").find(({ options }) => options.port === port + 1);
+  await lost.ping();
+  lost.disconnect();
+  await once(lost, "end");
   client.defineCommand("echoed", { numberOfKeys: 1, lua: SCRIPT });
   return repeating("ioredis", async (value) => {
     await Promise.all(keys.map((key) => client.set(key, value)));

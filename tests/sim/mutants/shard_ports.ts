@@ -48,6 +48,15 @@ export const SHARD_PORT_MUTANTS: readonly Mutant[] = [
       "a later command overtakes one that the client must send again",
     ],
   ]),
+  ...mutantsOf("core/frontend", { test, filter: "ioredis is moved" }, [
+    [
+      "shard ports: a busy ioredis is served at any port",
+      "redirects.ts",
+      "return shard === this.session.shard || !isIoredis(this.session);",
+      "return true;",
+      "ioredis never finds a lost master again, and its scans of all masters miss a shard",
+    ],
+  ]),
   ...mutantsOf("core/frontend", { test, filter: "about to stop" }, [
     [
       "shard ports: a stopping front end keeps its clients",

@@ -158,6 +158,14 @@ Deno.test("shard ports: what has begun at a port ends there, on the keys of any 
   assertEquals(await replica("READWRITE", "GET {c}1"), "OK MOVED 7365 10.0.0.1:7001");
 });
 
+Deno.test("shard ports: ioredis is moved from another shard's port, also behind a command in flight", async () => {
+  const { connect, main } = await machine();
+  const send = connect(0);
+  assertEquals(await send("CLIENT SETINFO LIB-NAME ioredis"), "OK");
+  assertEquals(await send("INCR {b}1", "INCR {a}1"), "1 MOVED 15495 10.0.0.2:7002");
+  assertEquals(await main("EXISTS {a}1"), "0");
+});
+
 Deno.test("shard ports: clients follow a hand-over and a failure, and are not sent back and forth", async () => {
   const { connect, state, stage } = await machine();
   const send = connect(0);
