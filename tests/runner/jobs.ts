@@ -77,7 +77,6 @@ const IMAGE_TEST = "tests/e2e/long/image_test.ts";
 /** The files whose load is not that of their directory. */
 const LOADS: Readonly<Record<string, Job["load"]>> = {
   "tests/e2e/transactions_test.ts": "contention",
-  "tests/e2e/chaos_test.ts": "contention",
   "tests/e2e/bullmq_test.ts": "contention",
   "tests/e2e/catch_up_test.ts": "contention",
   "tests/e2e/programs_test.ts": "contention",
@@ -90,6 +89,7 @@ const LOADS: Readonly<Record<string, Job["load"]>> = {
   "tests/e2e/long/scaling_test.ts": "contention",
   "tests/e2e/long/shard_ports_test.ts": "contention",
   "tests/e2e/long/shards_test.ts": "contention",
+  "tests/e2e/chaos_test.ts": "alone",
   "tests/e2e/long/busy_machine_test.ts": "alone",
   "tests/e2e/long/large_failover_test.ts": "alone",
 };
