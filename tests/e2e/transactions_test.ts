@@ -174,9 +174,8 @@ networkTest("transfers keep the sum, and no client starves", import.meta.url, as
   const frontEnd = ["redis", "--listen", "127.0.0.1:", "--timeout-ms", String(PATIENCE_MS), ...addr];
   const redis = await cleanup.use(new KvProcess(frontEnd)).ready("redis");
   const healed = () => inSync(observer, cluster.nodes, 3);
-  await healed();
+  const ring = await healed();
 
-  const ring = await observer.client.ring();
   const names = Array.from({ length: 1000 }, (_, i) => `account${i}`);
   const accounts = ring.nodes.map(({ ref }) => names.find((key) => ownerOf(ring, key) === ref.id)!);
   assertEquals(new Set(accounts).size, 4);

@@ -20,7 +20,7 @@ export interface Observer {
 type Observed = Pick<Server, "name"> & { readonly announced: { readonly address: string } | undefined };
 
 /** The ring, and what the nodes have said at the same time. */
-interface Survey {
+interface Observation {
   readonly ring: Ring;
   readonly living: readonly StatusReply[];
   /** A node that has not replied. */
@@ -48,10 +48,10 @@ export async function lackOfSync(
   nodes: readonly Observed[],
   copies: number,
 ): Promise<string | undefined> {
-  return lackInSurvey(await survey(observer, nodes), copies);
+  return lackInObservation(await observe(observer, nodes), copies);
 }
 
-async function survey(observer: Observer, nodes: readonly Observed[]): Promise<Survey> {
+async function observe(observer: Observer, nodes: readonly Observed[]): Promise<Observation> {
   const [ring, ...replies] = await Promise.all([
     observer.client.ring(),
     ...nodes.map((node) => statusOf(observer, node)),
@@ -60,13 +60,13 @@ async function survey(observer: Observer, nodes: readonly Observed[]): Promise<S
   return { ring, living: replies.filter((reply) => reply !== undefined), silent };
 }
 
-function lackInSurvey({ ring, living, silent }: Survey, copies: number): string | undefined {
+function lackInObservation({ ring, living, silent }: Observation, copies: number): string | undefined {
   if (silent !== undefined) return `${silent.name} does not report its status`;
   return lackIn(ring, living, copies) ?? slotToMove(ring);
 }
 
 /** Names a live data node that has stepped aside. The placement assigns its slots to others until it is fit again. */
-function unfitNodeIn({ ring, living }: Survey): string | undefined {
+function unfitNodeIn({ ring, living }: Observation): string | undefined {
   const node = ring.nodes.find(({ ref, unfit }) => unfit && living.some(({ node }) => sameRef(node, ref)));
   return node && `${node.address} is unfit: ${node.unfit}`;
 }
@@ -79,8 +79,8 @@ export async function inSync(
   patienceMs?: number,
 ): Promise<Ring> {
   const look = async () => {
-    const found = await survey(observer, nodes);
-    const lack = lackInSurvey(found, copies) ?? unfitNodeIn(found);
+    const found = await observe(observer, nodes);
+    const lack = lackInObservation(found, copies) ?? unfitNodeIn(found);
     if (lack !== undefined) throw new Error(lack);
     return found.ring;
   };
