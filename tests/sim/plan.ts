@@ -47,6 +47,8 @@ export interface TransactionPlan {
   readonly concurrency: number;
   readonly thinkMs: number;
   readonly hasTtls: boolean;
+  /** Whether some transactions use Bloom filters. A filter grows to tens of kilobytes, and has no TTL. */
+  readonly hasFilters: boolean;
   /** Of all front ends. */
   readonly order: Order;
   /** Each client also has a connection with CLIENT TRACKING. */
@@ -411,6 +413,7 @@ function drawTransactions(random: SeededRandom, profile: string): TransactionPla
     concurrency: isOwn ? random.pick([2, 3, 4]) : random.pick(isBeside ? [0, 0, 1] : [1, 2]),
     thinkMs: random.pick([10, 50, 150]),
     hasTtls: isApart || random.chance(0.4),
+    hasFilters: true,
     order: random.pick(["strict", "strict", "keys"] as const),
     hasCaches: isOwn && random.fork("caches").chance(0.6),
     hasFlushes: (isOwn || isBeside) && random.fork("flushes").chance(0.4),

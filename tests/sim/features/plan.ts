@@ -39,7 +39,7 @@ export function withFeatures(plan: Plan, seed: SeededRandom): Plan {
     finalPowerLoss: true,
     // The other clients must keep their data, and leave room within the limit.
     habits: new Set([...plan.habits].filter((habit) => habit !== "deadlines")),
-    transactions: { ...transactions!, hasTtls: false, concurrency: 1, thinkMs: 150 },
+    transactions: { ...transactions!, hasTtls: false, hasFilters: false, concurrency: 1, thinkMs: 150 },
     valueBytesMax: Math.min(300, plan.valueBytesMax),
     config: { ...config, pieceBytes: Math.max(256, config.pieceBytes) },
   };

@@ -63,10 +63,12 @@ export class TransactionLoad {
     const ledgerOf = (prefix: string) =>
       new Ledger(prefix, shape.lists, () => ++this.#position, (ended) => this.#kept(ended));
     this.#ledger = ledgerOf(shape.prefix);
-    this.#modules = [
-      { where: "JSON documents", ledger: ledgerOf(`${shape.prefix}j`), ways: DOCUMENT_WAYS, isUsed: false },
-      { where: "Bloom filters", ledger: ledgerOf(`${shape.prefix}bf`), ways: filterWays(), isUsed: false },
-    ];
+    const moduleOf = (where: string, suffix: string, ways: readonly Way<Redis>[]): ModuleLists => (
+      { where, ledger: ledgerOf(shape.prefix + suffix), ways, isUsed: false }
+    );
+    const documents = moduleOf("JSON documents", "j", DOCUMENT_WAYS);
+    const filters = moduleOf("Bloom filters", "bf", filterWays());
+    this.#modules = shape.hasFilters ? [documents, filters] : [documents];
     this.caching = new CachingLoad(shape.prefix, around, calls);
     this.#flushes = shape.hasFlushes ? new FlushLoad(around, calls) : undefined;
     const hasOwnProfile = around.plan.profile === "transactions";
