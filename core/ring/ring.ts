@@ -11,9 +11,9 @@ import type { Archiving, FinalExport, Following, Loading, Maxmemory } from "../.
  * versions cannot understand gets a new level, and is used only once the ring has reached it. That makes rolling
  * upgrades possible.
  */
-export const LEVEL = 7;
+export const LEVEL = 8;
 /** The level that a cluster reaches by itself, once all its nodes support it. */
-export const AUTOMATIC_LEVEL = 7;
+export const AUTOMATIC_LEVEL = 8;
 /** From this level on, a ring may have `versionsAbove`, and a log may skip LSNs. */
 export const SKIPPING_LEVEL = 2;
 /**
