@@ -3,9 +3,12 @@
 import { rightsRefusal } from "./acl/checks.ts";
 import { unknownCommand } from "./errors.ts";
 import { sizeText, WORD_BYTES_MAX } from "./limits.ts";
-import { loadingRefusal } from "./loading/rules.ts";
+import { loadingRefusal, rowWhileLoading } from "./loading/rules.ts";
 import type { Request } from "./parser.ts";
+import { replicaRefusal } from "./queue_refusals.ts";
+import type { Redirects } from "./redirects.ts";
 import type { ClientSession, CommandRow } from "./session.ts";
+import { MASTER_DOWN, readsData, SourceLink } from "./stale_reads.ts";
 import { type Args, hasArity } from "../keyspace/redis/command.ts";
 import { wrongArity } from "../keyspace/redis/errors.ts";
 
@@ -29,21 +32,61 @@ export function isQueued(session: ClientSession, { command }: CommandRow): boole
   return session.transaction !== undefined && !command.isNeverQueued;
 }
 
-/** Returns the error for a request that must not run, or undefined if it may. In that case `row` is defined. */
-export function refusalOf(
+/** The verdict on a request that cannot be judged yet. Its connection asks again later. */
+export class Wait {
+  /** Creates a wait for a promise, or for the end of the server's load, which resumes all connections. */
+  constructor(readonly until: Promise<unknown> | "loaded") {}
+}
+
+/** What becomes of a request: it is run or queued as this command, it is refused with this error, or it waits. */
+export type Admission = CommandRow | string | Wait;
+
+/**
+ * Decides whether a request runs, is refused, or waits.
+ *
+ * @param named the command that the request names, or undefined if there is no such command
+ * @param redirects given only at a shard port
+ */
+export function admit(
   session: ClientSession,
-  request: Request,
-  row: CommandRow | undefined,
-): string | undefined {
-  const { args, bytes } = request;
-  const { requestBytes, requestWords, queuedCommands } = session.server.limits;
-  if (args === undefined) {
-    const limit = bytes > requestBytes
-      ? sizeText(requestBytes)
-      : `${requestWords} words, of ${WORD_BYTES_MAX} bytes at most`;
-    return `ERR the request has ${bytes} bytes (limit: ${limit}); nothing was done`;
-  }
-  if (row === undefined) return unknownCommand(args);
+  { args, bytes }: Request,
+  named: CommandRow | undefined,
+  redirects: Redirects | undefined,
+  arrival: { readonly nowMs: number },
+): Admission {
+  if (args === undefined) return tooLarge(session, bytes);
+  if (named === undefined) return unknownCommand(args);
+  const refusal = refusalOf(session, named, args, bytes);
+  if (refusal !== undefined) return refusal;
+  const isLoading = session.server.loading !== undefined;
+  const queues = isQueued(session, named);
+  const row = isLoading && !queues ? rowWhileLoading(session, named, args) : named;
+  if (row === undefined) return new Wait("loaded");
+  let obstacle = isLoading ? undefined : redirects?.verdictOn(row, args, arrival.nowMs);
+  if (session.server.limits.refusesStaleReads) obstacle ??= staleReadRefusal(session, row);
+  if (queues) obstacle ??= replicaRefusal(session, row, args);
+  if (obstacle === undefined) return row;
+  return typeof obstacle === "string" ? obstacle : new Wait(obstacle);
+}
+
+/** Returns the error for a read while the link to a followed Redis is down, or a promise while that is looked up. */
+function staleReadRefusal(session: ClientSession, row: CommandRow): string | Promise<void> | undefined {
+  if (!readsData(row)) return undefined;
+  const link = session.shared(SourceLink);
+  return link.refresh(session) ?? (link.isDown ? MASTER_DOWN : undefined);
+}
+
+/** Returns the error for a request that the parser has skipped for its size. */
+function tooLarge(session: ClientSession, bytes: number): string {
+  const { requestBytes, requestWords } = session.server.limits;
+  const limit = bytes > requestBytes
+    ? sizeText(requestBytes)
+    : `${requestWords} words, of ${WORD_BYTES_MAX} bytes at most`;
+  return `ERR the request has ${bytes} bytes (limit: ${limit}); nothing was done`;
+}
+
+/** Returns the error for a call that the state of its own session forbids, or undefined if there is none. */
+function refusalOf(session: ClientSession, row: CommandRow, args: Args, bytes: number): string | undefined {
   const { name, flags } = row.command;
   if (!hasArity(row.command, args)) return wrongArity(name).message;
   const own = row.command.refusal?.(args);
@@ -64,6 +107,7 @@ export function refusalOf(
   if (flags.includes("no_multi")) {
     return `ERR Command not allowed inside a transaction: '${name}' cannot be made atomic with other commands`;
   }
+  const { requestBytes, requestWords, queuedCommands } = session.server.limits;
   const { queued, words } = session.transaction!;
   if (queued.length === queuedCommands || words + args.length > requestWords) {
     return `ERR the transaction is too large (limit: ${queuedCommands} commands, ${requestWords} words)`;

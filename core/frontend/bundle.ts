@@ -1,10 +1,19 @@
 /** Commands of a pipeline that travel and run as one unit. See "Bundles" in core/router/README.md. */
 
 import type { Call } from "./diagnosis/call.ts";
-import type { ReplySlot } from "./output.ts";
+import { Observer } from "./diagnosis/observer.ts";
+import { encodeError, errorText } from "./errors.ts";
+import type { InFlight } from "./in_flight.ts";
+import { SMALL_BYTES } from "./limits.ts";
+import type { Output, PendingReply } from "./output.ts";
+import { withinBudget } from "./reply_room.ts";
+import type { CommandRunner, RunnerLink } from "./runner.ts";
+import type { ClientSession, CommandRow } from "./session.ts";
 import { type Args, FLAG_BITS, type Flagged, mayWrite } from "../keyspace/redis/command.ts";
-import { BUNDLED_MAX } from "../keyspace/redis/unit.ts";
-import type { Lane } from "../router/backend.ts";
+import { CommandError } from "../keyspace/redis/reply.ts";
+import { BUNDLED_MAX, joinedReplies } from "../keyspace/redis/unit.ts";
+import type { Done, Lane } from "../router/backend.ts";
+import type { Completion } from "../../proto/gen/kv/v1/redis.ts";
 
 /**
  * The size of the largest request that joins a bundle (pipelined commands that run as one unit). The limits on bundles
@@ -29,14 +38,12 @@ interface Member extends Call {
  * Consecutive commands of a pipeline that run as one unit, and share one place among the connection's replies. They all
  * write, all read, or all only inspect keys as TTL does.
  */
-export class Bundle {
+class Bundle {
   readonly members: Member[] = [];
   readonly calls: Args[] = [];
-  /** The total size of the members' requests. */
-  bytes = 0;
   #words = 0;
 
-  constructor(private readonly first: Flagged, readonly slot: ReplySlot) {}
+  constructor(private readonly first: Flagged, readonly pending: PendingReply) {}
 
   /** Whether the command can join this bundle. `replyBytes` is the size that the connection expects of one reply. */
   takes(command: Flagged, args: Args, replyBytes: number): boolean {
@@ -52,8 +59,99 @@ export class Bundle {
   add(member: Member): void {
     this.members.push(member);
     this.calls.push(member.args);
-    this.bytes += member.bytes;
     this.#words += member.args.length;
+  }
+}
+
+/** The view of a connection that its bundles need. */
+export interface BundlerLink extends Pick<RunnerLink, "hasUnparsedInput" | "run"> {
+  /** Whether the request that was parsed last may still run: the connection is open, and no earlier one has failed. */
+  mayRun(row: CommandRow): boolean;
+}
+
+/** Forms the bundles of one connection, submits them, and fills in their replies. */
+export class Bundler {
+  /** The bundle that is being collected. It is defined only while the connection is starting commands. */
+  #open: Bundle | undefined = undefined;
+  readonly #observer: Observer;
+
+  constructor(
+    private readonly session: ClientSession,
+    private readonly link: BundlerLink,
+    private readonly output: Output,
+    private readonly inFlight: InFlight,
+    private readonly runner: CommandRunner,
+    private readonly arrival: { readonly nowMs: number },
+  ) {
+    this.#observer = session.shared(Observer);
+  }
+
+  /** Bundles the command, or returns false if it must go alone, as all do that change the session's settings. */
+  add(row: CommandRow, args: Args, bytes: number): boolean {
+    const { session } = this;
+    const { command } = row;
+    if (this.#open === undefined && !this.link.hasUnparsedInput) return false;
+    if (row.where !== "owner" || !mayBeBundled(command, args, bytes, session.lane)) return false;
+    if (this.#open?.takes(command, args, this.inFlight.expected.bytesEach) === false) this.submit();
+    if (!this.link.mayRun(row)) return false;
+    if (this.#open === undefined && !this.#formsBundles()) return false;
+    const bundle = this.#open ??= new Bundle(command, this.output.reserve());
+    const startMs = session.activeMs = this.arrival.nowMs;
+    const member = { session, row, args, db: session.db, queued: undefined, startMs, bytes };
+    bundle.add(member);
+    this.inFlight.started(command, bytes);
+    this.#observer.started(member);
+    return true;
+  }
+
+  /** Whether the connection may bundle commands, because nothing has to see, hold or silence them one by one. */
+  #formsBundles(): boolean {
+    const { session } = this;
+    const isPlain = session.transaction === undefined && session.tracking === undefined &&
+      session.replies === "on";
+    return isPlain &&
+      session.server.paused === "none" && !this.#observer.feed.isWanted && session.lane.takesBundles === true;
+  }
+
+  /** Hands the open bundle to the router, if there is one. */
+  submit(): void {
+    const bundle = this.#open;
+    if (bundle === undefined) return;
+    this.#open = undefined;
+    const unit = this.session.unitOf(bundle.calls);
+    if (bundle.calls.length > 1) unit.multi = unit.isBundle = unit.joinsReplies = true;
+    const split = unit.isBundle ? () => this.#split(bundle) : undefined;
+    try {
+      this.link.run(unit, (result) => this.#finish(bundle, result), split);
+    } catch (error) {
+      this.#finish(bundle, new CommandError(errorText(error, this.session.world.log)));
+    }
+  }
+
+  /** Turns a bundle's members into ordinary commands in flight, and returns the callback of each. */
+  #split({ members, pending }: Bundle): Done<Completion>[] {
+    return members.map((member, index) => {
+      if (index > 0) pending = this.output.reserveAfter(pending);
+      return this.runner.adopt(member, pending);
+    });
+  }
+
+  #finish({ members, pending }: Bundle, result: Completion | CommandError): void {
+    const executed = result instanceof CommandError ? undefined : { completion: result };
+    let replies = result instanceof CommandError
+      ? members.map(() => encodeError(result.message))
+      : result.replies;
+    let all = joinedReplies(replies, members.length);
+    const instead = all.length > SMALL_BYTES ? withinBudget(members[0]!, all) : all;
+    if (instead !== all) {
+      replies = members.map(() => instead);
+      all = joinedReplies(replies, members.length);
+    }
+    for (const { row, bytes } of members) this.inFlight.finished(row.command, bytes);
+    this.inFlight.expected.observe(all.length / members.length, members.length);
+    const nowMs = this.runner.finishedMs(executed);
+    this.#observer.finishedAll(members, nowMs, replies.length === members.length ? replies : [], executed);
+    this.runner.deliver(pending, all);
   }
 }
 
@@ -64,7 +162,7 @@ export class Bundle {
  *
  * @param bytes the size of the request
  */
-export function mayBeBundled(command: Flagged, args: Args, bytes: number, lane: Lane): boolean {
+function mayBeBundled(command: Flagged, args: Args, bytes: number, lane: Lane): boolean {
   if (bytes > MEMBER_BYTES_MAX || args.length > MEMBER_WORDS_MAX) return false;
   if (lane.fitsBundle?.(args) === false) return false;
   if (wakesNobody(command)) return true;

@@ -3,7 +3,7 @@
  * them in one packet, and Redisson relies on that.
  */
 
-import { NO_BYTES, type Output, type ReplySlot } from "./output.ts";
+import { NO_BYTES, type Output, type PendingReply } from "./output.ts";
 import type { Queued } from "./session.ts";
 import { bytesFromBinary } from "../platform/bytes.ts";
 
@@ -19,10 +19,10 @@ export class HeldReplies {
    * An unfilled place in the connection's output, in front of the held replies. Nothing behind it is written until
    * {@link release} fills it with no bytes.
    */
-  readonly #gate: ReplySlot;
-  /** The commands whose `+QUEUED` is held, and at the same index the slot of that reply. */
+  readonly #gate: PendingReply;
+  /** The commands whose `+QUEUED` is held, and at the same index the place of that reply. */
   readonly #commands: Queued[] = [];
-  readonly #slots: ReplySlot[] = [];
+  readonly #replies: PendingReply[] = [];
 
   /**
    * Begins to hold replies. It is only for a request that starts now: the release resumes the connection, so a request
@@ -32,9 +32,9 @@ export class HeldReplies {
     this.#gate = output.reserve();
   }
 
-  add(command: Queued, slot: ReplySlot): void {
+  add(command: Queued, pending: PendingReply): void {
     this.#commands.push(command);
-    this.#slots.push(slot);
+    this.#replies.push(pending);
   }
 
   /** Gives the matching commands this reply instead of `+QUEUED`, and returns them. */
@@ -42,7 +42,7 @@ export class HeldReplies {
     const replaced: Queued[] = [];
     for (const [index, command] of this.#commands.entries()) {
       if (!matches(command)) continue;
-      this.output.replace(this.#slots[index]!, reply);
+      this.output.replace(this.#replies[index]!, reply);
       replaced.push(command);
     }
     return replaced;

@@ -11,15 +11,15 @@ import type { ByteStream } from "../platform/sockets.ts";
  */
 const WRITE_BYTES = 64 * 1024;
 
-/** The position of one reply in a connection's output. */
-export class ReplySlot {
+/** A reply that has not been sent yet. It keeps its command's place in the connection's output. */
+export class PendingReply {
   /** The encoded reply, or undefined until the command has completed. */
   bytes: Uint8Array | undefined = undefined;
-  /** Further pieces of the reply. Set them before the slot is filled. */
+  /** Further pieces of the reply. Set them before the place is filled. */
   rest: readonly Uint8Array[] | undefined = undefined;
-  next: ReplySlot | undefined = undefined;
+  next: PendingReply | undefined = undefined;
 
-  /** Creates an empty slot. `number` orders the slots: it never decreases along `next`. */
+  /** Creates an empty place. `number` orders the places: it never decreases along `next`. */
   constructor(readonly number: number) {}
 }
 
@@ -31,15 +31,15 @@ export class Output {
    * The head of the list of replies that cannot be written yet; `#last` is its tail. The head's command has not
    * completed.
    */
-  #first: ReplySlot | undefined = undefined;
-  #last: ReplySlot | undefined = undefined;
+  #first: PendingReply | undefined = undefined;
+  #last: PendingReply | undefined = undefined;
   /** The second newest place in the list of replies that cannot be written yet, if there is one. */
-  #beforeLast: ReplySlot | undefined = undefined;
+  #beforeLast: PendingReply | undefined = undefined;
   /**
    * The waiting reply behind which {@link pushBehindCompleted} inserts: the newest one passed to {@link markCompleted},
    * or a push message already inserted behind it.
    */
-  #completed: ReplySlot | undefined = undefined;
+  #completed: PendingReply | undefined = undefined;
   /** The replies that may be written, from index `#written` on. */
   #ready: Uint8Array[] = [];
   #written = 0;
@@ -63,19 +63,19 @@ export class Output {
     return this.#isCongested;
   }
 
-  /** Reserves the slot for the reply to the next request. */
-  reserve(): ReplySlot {
-    const slot = new ReplySlot((this.#last?.number ?? 0) + 1);
-    if (this.#last === undefined) this.#first = slot;
-    else this.#last.next = slot;
+  /** Reserves the place for the reply to the next request. */
+  reserve(): PendingReply {
+    const pending = new PendingReply((this.#last?.number ?? 0) + 1);
+    if (this.#last === undefined) this.#first = pending;
+    else this.#last.next = pending;
     this.#beforeLast = this.#last;
-    return this.#last = slot;
+    return this.#last = pending;
   }
 
-  fill(slot: ReplySlot, bytes: Uint8Array): void {
+  fill(pending: PendingReply, bytes: Uint8Array): void {
     if (this.#isDiscarding) return;
-    slot.bytes = bytes;
-    this.#hold(bytes.length + (slot.rest === undefined ? 0 : lengthOf(slot.rest)));
+    pending.bytes = bytes;
+    this.#hold(bytes.length + (pending.rest === undefined ? 0 : lengthOf(pending.rest)));
     for (; this.#first?.bytes !== undefined; this.#first = this.#first.next) {
       this.#send(this.#first.bytes);
       if (this.#first.rest !== undefined) this.#sendSequels(this.#first.rest);
@@ -86,10 +86,10 @@ export class Output {
   }
 
   /** Replaces a reply that is complete, but still waits behind an incomplete one. */
-  replace(slot: ReplySlot, bytes: Uint8Array): void {
+  replace(pending: PendingReply, bytes: Uint8Array): void {
     if (this.#isDiscarding) return;
-    this.#hold(bytes.length - known(slot.bytes, "the reply to be replaced").length);
-    slot.bytes = bytes;
+    this.#hold(bytes.length - known(pending.bytes, "the reply to be replaced").length);
+    pending.bytes = bytes;
   }
 
   /** Sends bytes that answer no request, ahead of the newest reply if that is not ready. */
@@ -101,8 +101,10 @@ export class Output {
    * Notes that the command of this reply has its result, and is about to fill it in. {@link pushBehindCompleted} then
    * inserts its messages behind this reply.
    */
-  markCompleted(slot: ReplySlot): void {
-    if (slot.bytes === undefined && slot.number > (this.#completed?.number ?? 0)) this.#completed = slot;
+  markCompleted(pending: PendingReply): void {
+    if (pending.bytes === undefined && pending.number > (this.#completed?.number ?? 0)) {
+      this.#completed = pending;
+    }
   }
 
   /**
@@ -113,25 +115,25 @@ export class Output {
     this.#completed = this.#insertAfter(this.#completed, bytes);
   }
 
-  #insertAfter(before: ReplySlot | undefined, bytes: Uint8Array): ReplySlot | undefined {
+  #insertAfter(before: PendingReply | undefined, bytes: Uint8Array): PendingReply | undefined {
     if (this.#isDiscarding) return undefined;
     this.#hold(bytes.length);
     if (before === undefined) return void this.#send(bytes);
-    const slot = this.reserveAfter(before);
-    slot.bytes = bytes;
-    return slot;
+    const pending = this.reserveAfter(before);
+    pending.bytes = bytes;
+    return pending;
   }
 
-  /** Reserves a further slot right behind one that has not been sent. */
-  reserveAfter(before: ReplySlot): ReplySlot {
-    const slot = new ReplySlot(before.number);
-    slot.next = before.next;
-    before.next = slot;
+  /** Reserves a further place right behind one that has not been sent. */
+  reserveAfter(before: PendingReply): PendingReply {
+    const pending = new PendingReply(before.number);
+    pending.next = before.next;
+    before.next = pending;
     if (before === this.#last) {
       this.#beforeLast = before;
-      this.#last = slot;
-    } else if (before === this.#beforeLast) this.#beforeLast = slot;
-    return slot;
+      this.#last = pending;
+    } else if (before === this.#beforeLast) this.#beforeLast = pending;
+    return pending;
   }
 
   /** Resumes writing, once the stream takes writes again. */

@@ -1,8 +1,18 @@
-/** Decides which commands wait during CLIENT PAUSE ... WRITE. */
+/** Decides which commands wait during CLIENT PAUSE. */
 
 import { readOnlyFunctions } from "./commands/scripting.ts";
-import type { ClientSession, ConnectionRules } from "./session.ts";
+import type { ClientSession, CommandRow, ConnectionRules } from "./session.ts";
 import { type Args, type Flagged, mayWrite } from "../keyspace/redis/command.ts";
+
+/** Whether the call must wait for the end of CLIENT PAUSE. */
+export function isPausedFor(session: ClientSession, { command }: CommandRow, args: Args): boolean {
+  const { paused } = session.server;
+  if (paused === "none" || command.ignoresPause?.(args)) return false;
+  const writes = (each: Flagged, words: Args) => session.shared(WritePause).holds(session, each, words);
+  if (paused === "all" || writes(command, args)) return true;
+  return command.runsTransaction === true &&
+    session.transaction?.queued.some(({ row, args }) => writes(row.command, args)) === true;
+}
 
 /** Decides which calls count as writes during CLIENT PAUSE WRITE. Each front end has one instance. */
 export class WritePause {

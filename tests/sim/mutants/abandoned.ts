@@ -110,7 +110,7 @@ export const ABANDONED_MUTANTS: readonly Mutant[] = [
     ],
     [
       "outage: a blocking command gets an error",
-      "frontend/connection.ts",
+      "frontend/runner.ts",
       "if (!flight.mayBlock || !isOutage(text)) return",
       "if (true) return",
       "a worker stops for good",

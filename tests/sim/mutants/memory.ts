@@ -57,7 +57,7 @@ export const MEMORY_MUTANTS: readonly Mutant[] = [
     ],
     [
       "a front end keeps all replies",
-      "frontend/connection.ts",
+      "frontend/runner.ts",
       "reply = withinBudget(flight, reply);",
       ";",
       "slow readers fill the memory of a proxy",

@@ -65,7 +65,7 @@ export const PARAMETER_MUTANTS: readonly Mutant[] = [
       "bytesOf(a) - bytesOf(b)",
       "clients that hold nothing are closed",
     ],
-    ["parameters: stale data is served", "frontend/connection.ts", "if (link.isDown)", "if (false)", IGNORED],
+    ["parameters: stale data is served", "frontend/admission.ts", "link.isDown ?", "false ?", IGNORED],
     [
       "parameters: tracked keys have 64 MiB on any machine",
       "keyspace/redis/footprint.ts",

@@ -32,15 +32,15 @@ const WAITERS = mutantsOf("core/router/blocking", {
 const STEPS = mutantsOf("core/frontend", { test: "tests/unit/frontend/transaction_steps_test.ts" }, [
   [
     "order: QUEUED leaves before its EXEC has run",
-    "connection.ts",
-    "if (this.#parser.heldBytes > 0) this.#held ??=",
+    "runner.ts",
+    "if (this.link.hasUnparsedInput) this.#held ??=",
     "if (false) this.#held ??=",
     "Redisson drops the reply of EXEC",
   ],
   [
     "order: a replica queues a write",
-    "connection.ts",
-    "refusal = verdict;",
+    "admission.ts",
+    "if (queues) obstacle ??= replicaRefusal(session, row, args);",
     "",
     "the client cannot tell which command was refused",
   ],

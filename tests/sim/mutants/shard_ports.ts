@@ -35,9 +35,9 @@ export const SHARD_PORT_MUTANTS: readonly Mutant[] = [
     [
       "shard ports: a command runs, and gets MOVED too",
       "connection.ts",
-      "const moved = this.#redirects.verdictOn(row!, args, this.#arrival.nowMs);",
-      "const moved = this.#redirects.verdictOn(row!, args, this.#arrival.nowMs);\n" +
-      'if (typeof moved === "string") this.run(session.unitOf([args]), () => {});',
+      "this.#runner.refuse(row, args, verdict);",
+      "this.#runner.refuse(row, args, verdict);\n" +
+      'if (verdict.startsWith("MOVED")) this.run(session.unitOf([args]), () => {});',
       "the client repeats a write that has taken effect",
     ],
     [
