@@ -1,5 +1,6 @@
 /** `kv restore`: writes the keys and users of a backup or an archive into a cluster. Its steps are in `restore/`. */
 
+import { Pacer } from "../core/platform/pacer.ts";
 import { archiveKeyFlag, openCatalog } from "./archive/source.ts";
 import { lowerPriority } from "./backup/priority.ts";
 import { BackupFile } from "./backup/file.ts";
@@ -29,7 +30,6 @@ import { findMoment } from "../core/archive/reading/find.ts";
 import { hasScheme } from "../core/archive/store/location.ts";
 import type { SavedData } from "../core/bulk/backup/saved_data.ts";
 import { isEverything, keysIn } from "../core/bulk/listing.ts";
-import { Pacer } from "../core/bulk/pacer.ts";
 import { ScratchFile } from "../core/bulk/scratch_file.ts";
 import { servedSlots } from "../core/bulk/served_slots.ts";
 import { openNameless } from "../core/platform/disk.ts";

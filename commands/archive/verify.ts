@@ -1,5 +1,6 @@
 /** `kv archive verify`: reads the whole archive, as restores would. */
 
+import { Pacer } from "../../core/platform/pacer.ts";
 import { askForRepair } from "./repair.ts";
 import { openCatalog, windowOf } from "./source.ts";
 import { lowerPriority } from "../backup/priority.ts";
@@ -9,7 +10,6 @@ import { GAP_MS } from "../../core/archive/format/log.ts";
 import { momentsAround } from "../../core/archive/inspection/timeline.ts";
 import { verify as verifyArchive } from "../../core/archive/inspection/verify.ts";
 import { describeMoment } from "../../core/archive/reading/describe.ts";
-import { Pacer } from "../../core/bulk/pacer.ts";
 import { ScratchFile } from "../../core/bulk/scratch_file.ts";
 import { openNameless } from "../../core/platform/disk.ts";
 import { duration, size } from "../../core/platform/quantities.ts";

@@ -1,11 +1,11 @@
 /** One attempt to copy the cluster into a server of Redis' protocol. */
 
+import { Pacer } from "../../core/platform/pacer.ts";
 import { CopyReport } from "./report.ts";
 import { keysExpected, withProgressLines } from "../bulk/progress.ts";
 import type { Context } from "../framework/command.ts";
 import { FinalExport } from "../../core/bulk/outbound/final.ts";
 import { copyCluster } from "../../core/bulk/outbound/follow.ts";
-import { Pacer } from "../../core/bulk/pacer.ts";
 import type { Client } from "../../core/client/api.ts";
 import { openNameless } from "../../core/platform/disk.ts";
 import { systemClock } from "../../core/platform/system.ts";

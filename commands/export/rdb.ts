@@ -1,11 +1,11 @@
 /** `kv export --format rdb`: prints a snapshot of the cluster as an RDB file. */
 
+import { Pacer } from "../../core/platform/pacer.ts";
 import { keyList } from "../bulk/options.ts";
 import { keysExpected } from "../bulk/progress.ts";
 import { Bar } from "../framework/bar.ts";
 import { type Context, ExitCode, UsageError } from "../framework/command.ts";
 import type { Scope } from "../../core/bulk/listing.ts";
-import { Pacer } from "../../core/bulk/pacer.ts";
 import { writeRdb } from "../../core/bulk/rdb/snapshot.ts";
 import { ScratchFile } from "../../core/bulk/scratch_file.ts";
 import { openNameless } from "../../core/platform/disk.ts";

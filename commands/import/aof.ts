@@ -124,7 +124,7 @@ async function check(
   for (const chunk of chunksOf(commands)) {
     for (const { calls } of log.read(chunk)) count += calls.length;
     status.show("checking commands", log.place.offset, size, "bytes");
-    await systemClock.sleep(0);
+    await systemClock.nextSlice();
   }
   if (log.place.offset === size) return count;
   const problem = `${name} is cut off or damaged: its last ${

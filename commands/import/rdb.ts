@@ -8,6 +8,7 @@ import { type RdbFile, RdbReader, type Warnings } from "../../core/bulk/rdb/read
 import { RDB_SIGNATURE, REDIS_SIGNATURE_BYTES } from "../../core/bulk/redis_files.ts";
 import { readBinary } from "../../core/platform/bytes.ts";
 import { KvError, quietly } from "../../core/platform/errors.ts";
+import { Pacer } from "../../core/platform/pacer.ts";
 import { systemClock } from "../../core/platform/system.ts";
 
 /** How long the file is read, by blocking calls, before the event loop gets to serve the client's connections. */
@@ -29,7 +30,7 @@ export function openRdb(path: string, options: Warnings): Source | undefined {
   async function* read(): AsyncGenerator<SourceKey[]> {
     const reader = new RdbReader(file, options);
     let expired = 0;
-    let stepMs = systemClock.monotonicMs();
+    const pacer = new Pacer(systemClock, STEP_MS);
     for (const keys of inBatches(reader.keys(), sizeOf)) {
       const live: SourceKey[] = [];
       for (const found of keys) {
@@ -37,9 +38,7 @@ export function openRdb(path: string, options: Warnings): Source | undefined {
         else if (found.part?.isFirst ?? true) expired++;
       }
       yield live;
-      if (systemClock.monotonicMs() - stepMs < STEP_MS) continue;
-      await systemClock.sleep(0);
-      stepMs = systemClock.monotonicMs();
+      if (pacer.isDue) await pacer.pause();
     }
     if (expired > 0) options.warn(`${expired} keys have expired, and are left out`);
     finished = reader;

@@ -1,9 +1,9 @@
 /** The RDB files of a Redis port, on the real disk. The code that writes them is loaded at first use. */
 
 import { basename, dirname } from "node:path";
+import { Pacer } from "../../core/platform/pacer.ts";
 import { ifExists } from "../framework/io.ts";
 import { KeyList } from "../../core/bulk/key_list.ts";
-import { Pacer } from "../../core/bulk/pacer.ts";
 import { isWrittenByKv, OWN_START_BYTES, RDB_SIGNATURE } from "../../core/bulk/redis_files.ts";
 import { ScratchFile } from "../../core/bulk/scratch_file.ts";
 import type { Client } from "../../core/client/api.ts";

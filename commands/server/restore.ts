@@ -1,5 +1,6 @@
 /** `kv server --restore-from`: the machine that owns slot 0 loads the cut that the ring names, and the others wait. */
 
+import { Pacer } from "../../core/platform/pacer.ts";
 import { openSource } from "./founding.ts";
 import type { Plan } from "./plan.ts";
 import { copyTimeoutMs } from "../bulk/options.ts";
@@ -11,7 +12,6 @@ import type { Archive } from "../../core/archive/reading/archive.ts";
 import { Catalog } from "../../core/archive/reading/catalog.ts";
 import { momentToLoad } from "../../core/archive/restore/founding.ts";
 import { AS_THEY_ARE } from "../../core/bulk/load.ts";
-import { Pacer } from "../../core/bulk/pacer.ts";
 import { ScratchFile } from "../../core/bulk/scratch_file.ts";
 import { openNameless } from "../../core/platform/disk.ts";
 import { KvError, messageOf } from "../../core/platform/errors.ts";

@@ -1,10 +1,8 @@
 /** Work that may be paused. A command with a long loop is a generator, and yields wherever it may be paused. */
 
-import type { Clock } from "../platform/ports.ts";
-
 /**
  * Pausable work with a result of type `T`. A yield is cheap: the caller decides at which ones the event loop turns, and
- * may abandon the work at any.
+ * may abandon the work at any. Outside a command, `Pacer.run` runs such work.
  */
 export type Steps<T> = Generator<void, T, void>;
 
@@ -43,13 +41,4 @@ export function* collected<T>(items: Iterable<T>): Steps<T[]> {
     yield;
   }
   return all;
-}
-
-/** Runs the steps to their end, and lets the event loop turn after each. */
-export async function inTurns<T>(clock: Clock, steps: Steps<T>): Promise<T> {
-  for (;;) {
-    const step = steps.next();
-    if (step.done) return step.value;
-    await clock.sleep(0);
-  }
 }

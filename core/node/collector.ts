@@ -63,7 +63,10 @@ export class Collector {
     if (this.engine.slot(slot).rowsIn(Space.Garbage) === 0) return void this.#goals.delete(slot);
     if (this.#waiting.has(slot)) return;
     this.#due.add(slot);
-    if (!this.#isRunning) void this.#run();
+    if (this.#isRunning) return;
+    this.#isRunning = true;
+    // The owner is in the middle of a commit.
+    this.clock.afterTurn(() => void this.#run());
   }
 
   stop(): void {
@@ -79,9 +82,6 @@ export class Collector {
 
   async #run(): Promise<void> {
     const { clock } = this;
-    this.#isRunning = true;
-    // The owner is in the middle of a commit.
-    await clock.sleep(0);
     for (const slot of this.#due) {
       if (this.#isStopped) return;
       this.#due.delete(slot);

@@ -1,5 +1,6 @@
 /** The call `Dump`: streams the strings in database 0 of this node's slots, each slot as it was at one moment. */
 
+import { Pacer } from "../platform/pacer.ts";
 import { flattened, Superseded } from "./paged_strings.ts";
 import type { Settle } from "./settle.ts";
 import { RowType } from "../keyspace/rows.ts";
@@ -79,7 +80,7 @@ export class DumpStream implements Incoming<DumpRequest> {
     checkSlots(slots, settings.msn);
     let entries: DumpEntry[] = [];
     let bytes = 0;
-    let turnEndMs = clock.monotonicMs() + TURN_MS;
+    const pacer = new Pacer(clock, TURN_MS);
     for (const slot of slots.length > 0 ? slots : [...this.slots.owned]) {
       using stack = new DisposableStack();
       for (const { key, value, version } of await this.#freeze(slot, stack)) {
@@ -87,13 +88,12 @@ export class DumpStream implements Incoming<DumpRequest> {
           entries.push({ key, value: keysOnly ? EMPTY : value, version, slot });
         }
         bytes += key.length + value.length + ENTRY_OVERHEAD_BYTES;
-        if (bytes < PAGE_BYTES && clock.monotonicMs() < turnEndMs) continue;
+        if (bytes < PAGE_BYTES && !pacer.isDue) continue;
         await this.#send(entries);
-        await clock.sleep(0);
+        await pacer.pause();
         if (this.#isClosed) return;
         entries = [];
         bytes = 0;
-        turnEndMs = clock.monotonicMs() + TURN_MS;
       }
     }
     await this.#send(entries);

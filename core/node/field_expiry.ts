@@ -72,7 +72,7 @@ export class FieldExpiry {
     const clearings = this.#clearings;
     try {
       while (timers.size > 0 && clearings === this.#clearings) {
-        await this.clock.sleep(0);
+        await this.clock.nextSlice();
         await this.#step(slot, timers);
       }
     } catch (error) {

@@ -1,6 +1,7 @@
 /** Timing under load: a clock that excludes this process's pauses, throttling, and an adaptive timeout. */
 
 import type { Cancel, Clock } from "./ports.ts";
+import { POLL_MS } from "./slice_queue.ts";
 
 const TICK_MS = 50;
 /**
@@ -88,13 +89,14 @@ export class OwnTime {
   }
 }
 
-const SLEEP_MS_MIN = 1;
 const SLEEP_MS_MAX = 100;
 
 /** Throttles background work: sleeps `times` as long as the step since `startMs` took, so longer on a busy machine. */
-export function throttleAfter(clock: Clock, startMs: number, times: number): Promise<void> {
+export async function throttleAfter(clock: Clock, startMs: number, times: number): Promise<void> {
   const sleepMs = times * (clock.monotonicMs() - startMs);
-  return clock.sleep(Math.max(SLEEP_MS_MIN, Math.min(SLEEP_MS_MAX, sleepMs)));
+  // The wait for a slice is a part of the pause.
+  if (sleepMs > POLL_MS) await clock.sleep(Math.min(SLEEP_MS_MAX, sleepMs) - POLL_MS);
+  await clock.nextSlice();
 }
 
 /** A peer's timeout is this multiple of its slowest recent reply, up to {@link AFTER_PAUSE_MS_MAX}. */

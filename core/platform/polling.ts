@@ -12,29 +12,6 @@ export function afterPolling(clock: Pick<Clock, "afterTurn" | "after">, fire: ()
   clock.afterTurn(() => clock.after(1, fire));
 }
 
-/** The longest that a chain of turns keeps the event loop from polling its sockets. */
-const UNPOLLED_MS_MAX = 5;
-
-/** Runs the steps of one piece of work in successive turns, and lets the event loop poll its sockets now and then. */
-export class TurnChain {
-  /** When the work began, or the event loop last polled for it. */
-  #polledMs: number;
-
-  constructor(private readonly clock: Pick<Clock, "afterTurn" | "after" | "monotonicMs">) {
-    this.#polledMs = clock.monotonicMs();
-  }
-
-  /** Calls `fire` after this turn. That costs no timer unless the work has gone on for some milliseconds. */
-  next(fire: () => void): void {
-    const { clock } = this;
-    if (clock.monotonicMs() - this.#polledMs < UNPOLLED_MS_MAX) return clock.afterTurn(fire);
-    afterPolling(clock, () => {
-      this.#polledMs = clock.monotonicMs();
-      fire();
-    });
-  }
-}
-
 /**
  * A slice of long work ends after this time, even if it has fuel left. While V8 marks the heap, work that allocates can
  * take twenty times as long as usual.
@@ -52,14 +29,11 @@ export interface Slice {
  * own timer, one of those would always be due, and the event loop would rarely poll.
  */
 export class SliceQueue {
-  #last = Promise.resolve();
-
   constructor(private readonly world: Pick<World, "clock" | "memoryGuard">) {}
 
   /** Resolves when the caller may run its next slice. */
   next(): Promise<void> {
-    const { clock } = this.world;
-    return this.#last = this.#last.then(() => new Promise((resolve) => afterPolling(clock, resolve)));
+    return this.world.clock.nextSlice();
   }
 
   /** Begins a slice, which is over when `meter` has counted this much more fuel, or when it has taken too long. */

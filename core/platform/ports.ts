@@ -88,6 +88,13 @@ export interface Clock {
   every(periodMs: number, fire: () => void): Cancel;
   /** Resolves after `delayMs`. */
   sleep(delayMs: number): Promise<void>;
+  /**
+   * Calls `fire` when long work may run its next slice, of a few milliseconds. All long work of the process waits in this
+   * one queue, which lets the event loop poll its sockets in between. A `Pacer` tells when a slice is over.
+   */
+  inSlice(fire: () => void): Cancel;
+  /** Resolves when {@link inSlice} would call. */
+  nextSlice(): Promise<void>;
 }
 
 export interface Random {

@@ -3,6 +3,7 @@
 import { KvError } from "./errors.ts";
 import { inMicrotask } from "./microtask.ts";
 import type { Cancel, Clock, Log, LogLevel, Random } from "./ports.ts";
+import { SliceQueue } from "./slice_queue.ts";
 import { printable } from "./text.ts";
 import { withoutUserData } from "./user_data.ts";
 
@@ -83,6 +84,8 @@ function clockWith(setTimer: Clock["after"]): Clock {
     after,
     afterTurn: (fire) => void setImmediate(fire),
     sleep: (delayMs) => new Promise((resolve) => after(delayMs, resolve)),
+    inSlice: (fire) => slices.add(fire),
+    nextSlice: () => new Promise((resolve) => slices.add(resolve)),
     every(periodMs, fire) {
       const added = { periodMs, fire, expiresAtMs: nextDueMs(periodMs, performance.now()) };
       repeated.add(added);
@@ -92,6 +95,7 @@ function clockWith(setTimer: Clock["after"]): Clock {
       };
     },
   };
+  const slices = new SliceQueue(clock);
   return clock;
 }
 

@@ -269,10 +269,11 @@ export class SnapshotSender {
   }
 
   #pumpAfter(waitMs: number): void {
-    this.#timer = this.clock.after(waitMs, () => {
+    const pump = () => {
       this.#timer = undefined;
       this.#pump();
-    });
+    };
+    this.#timer = waitMs > 0 ? this.clock.after(waitMs, pump) : this.clock.inSlice(pump);
   }
 
   /**

@@ -15,6 +15,7 @@ import {
 import { keyOfName, type RowName, spaceOfName } from "../keyspace/rows.ts";
 import { bytesFromBinary, copyOf, readBinary } from "../platform/bytes.ts";
 import { KvError } from "../platform/errors.ts";
+import { ONE_STEP, Pacer } from "../platform/pacer.ts";
 import type { Clock, Log } from "../platform/ports.ts";
 import { attend, SURVEY_SLOT } from "./attendance.ts";
 import {
@@ -58,7 +59,6 @@ import {
   type RedisUnit,
   type UnitTracking,
 } from "../../proto/gen/kv/v1/redis.ts";
-import { inTurns } from "../keyspace/steps.ts";
 import { Relay } from "./relay.ts";
 import { COMMITS_MAX, commitsOf } from "./gathering.ts";
 
@@ -344,9 +344,8 @@ class RouterLane implements Lane {
       if (unit.writes) blocking.wrote(unit);
       if (this.#isClosed) return;
       if (content.calls.length <= TURN_COMMANDS) return done(decodeCompletion(result, content));
-      void inTurns(this.router.clock, decodeCompletionInSteps(result)).then((completion) =>
-        this.#isClosed || done(completion)
-      );
+      const decoding = new Pacer(this.router.clock, ONE_STEP).run(decodeCompletionInSteps(result));
+      void decoding.then((completion) => this.#isClosed || done(completion));
     };
     const members = split && (() => splitBundle(content, split, (each, done) => this.#pendingOf(each, done)));
     const unit: PendingUnit = new PendingUnit(content, onResult, members);

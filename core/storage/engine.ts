@@ -5,6 +5,7 @@ import { assert } from "../platform/assert.ts";
 import { KvError } from "../platform/errors.ts";
 import { KEY_BYTES_MAX } from "../platform/limits.ts";
 import { Listeners } from "../platform/listeners.ts";
+import { ONE_STEP, Pacer } from "../platform/pacer.ts";
 import { type Cancel, type Disk } from "../platform/ports.ts";
 import type { Histogram } from "../platform/metrics.ts";
 import { inMicrotask } from "../platform/microtask.ts";
@@ -44,7 +45,6 @@ export type { SlotView } from "./entries/slot_state.ts";
 import { MemoryBudget } from "./memory_budget.ts";
 import { Victims } from "./victims.ts";
 import { WriteThrottle } from "./write_throttle.ts";
-import { inTurns } from "../keyspace/steps.ts";
 
 /**
  * A node's storage: the logs of its slots, and the state that their committed records produce.
@@ -198,7 +198,8 @@ export class Engine {
       const incarnation = nextIncarnation(saved.incarnation, options.clock, options.random);
       const identity = { ...saved, clusterId, incarnation };
       if (saved.incarnation > 0) writeIdentity(disk, directory, identity);
-      const recovered = await inTurns(options.clock, recover({ ...options, ...limits }, saved, manifest));
+      const recovery = recover({ ...options, ...limits }, saved, manifest);
+      const recovered = await new Pacer(options.clock, ONE_STEP).run(recovery);
       const engine = new Engine(options, limits, recovered, identity, release);
       await engine.#start(saved.incarnation === 0);
       return engine;
@@ -322,11 +323,11 @@ export class Engine {
   drop(slot: number): Promise<void> {
     const state = this.#slot(slot);
     return this.#replace(state, "its replica is being deleted", async () => {
-      for (const _ of this.recovered.entries.clear(state)) await this.options.clock.sleep(0);
+      await new Pacer(this.options.clock, ONE_STEP).run(this.recovered.entries.clear(state));
       state.sessions.replace({ forgotten: "", clients: [] });
       state.fuzzyThroughLsn = 0;
       state.resetTo(0, 0);
-      await this.options.clock.sleep(0);
+      await this.options.clock.nextSlice();
     });
   }
 

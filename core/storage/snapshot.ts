@@ -1,9 +1,10 @@
 import { assert, known } from "../platform/assert.ts";
 import { Buffer } from "node:buffer";
-import { inTurns, type Steps } from "../keyspace/steps.ts";
+import type { Steps } from "../keyspace/steps.ts";
 import { readBinary } from "../platform/bytes.ts";
 import { crc32 } from "../platform/checksum.ts";
 import { KvError, messageOf } from "../platform/errors.ts";
+import { ONE_STEP, Pacer } from "../platform/pacer.ts";
 import { DiskError, type DiskFile, isRefusal, type World } from "../platform/ports.ts";
 import {
   DATA_HEAD_BYTES,
@@ -283,7 +284,7 @@ export class IncomingSnapshot {
 
   async #replaceEntries({ lsn, epoch, newestLsn }: SnapshotOf): Promise<void> {
     const { slot, parts: { entries, clock, owe } } = this;
-    if (this.since === 0) await inTurns(clock, entries.clear(slot));
+    if (this.since === 0) await new Pacer(clock, ONE_STEP).run(entries.clear(slot));
     const sent = new RowSet();
     const results: Uint8Array[] = [];
     const take = (head: DataHead, record: Uint8Array) => {
@@ -300,9 +301,9 @@ export class IncomingSnapshot {
       assert(this.#installed <= this.#bytes, "installed <= bytes");
       owe(-length);
       // Yield to the event loop between parts. The sender keeps them small while clients write.
-      if (this.#installed < this.#bytes) await clock.sleep(0);
+      if (this.#installed < this.#bytes) await clock.nextSlice();
     }
-    if (this.since > 0) await inTurns(clock, this.#dropAllBut(sent));
+    if (this.since > 0) await new Pacer(clock, ONE_STEP).run(this.#dropAllBut(sent));
     slot.sessions.replace(sessionsFromBytes(Buffer.concat(results)));
     slot.fuzzyThroughLsn = newestLsn;
     slot.resetTo(lsn, epoch);

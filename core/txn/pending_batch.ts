@@ -3,6 +3,7 @@
 import { type Effect, RowType, Space } from "../keyspace/rows.ts";
 import { assert } from "../platform/assert.ts";
 import { KvError } from "../platform/errors.ts";
+import { ONE_STEP, Pacer } from "../platform/pacer.ts";
 import type { Caller } from "../platform/ports.ts";
 import { UNSERVED_WAIT_MS } from "../platform/timing.ts";
 import type { Stamp } from "../replication/appender.ts";
@@ -29,7 +30,6 @@ import { SlicedRun } from "./execution/sliced_run.ts";
 import { bytesOf, CONTENDED_MS_MAX, isFileFree, notDone, type SlotParts, STUCK_MS } from "./slot.ts";
 import type { PollOutcome, Waiters, Waiting } from "./waiters.ts";
 import { BatchResults, type CommandResult } from "../../proto/gen/kv/v1/txn.ts";
-import { inTurns } from "../keyspace/steps.ts";
 
 /** After this time without progress, a front end's batch runs without the units that still miss something. */
 const WAIT_MS = 20;
@@ -619,7 +619,7 @@ export class PendingBatch implements Waiting {
     const done = (outcome: number) => {
       if (outcome !== Outcome.Replied) return this.#reply(outcome, []);
       const { parts, batch: { slot, kind, identity: { clientId } } } = this;
-      inTurns(parts.clock, readReply(parts, clientId)).then((row) => {
+      new Pacer(parts.clock, ONE_STEP).run(readReply(parts, clientId)).then((row) => {
         if (row !== undefined) return this.#reply(outcome, BatchResults.decode(row).results);
         const code = kind === "inquiry" ? "client-forgotten" : "outcome-unknown";
         this.fail(new KvError(code, "the batch has run, but its reply is no longer kept", { slot }));

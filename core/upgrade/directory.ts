@@ -55,7 +55,7 @@ export class Migration implements Disposable {
       let bytes = SLACK_BYTES;
       for (let shard = 0; shard < old.shardCount; shard++) {
         for (const { key, value } of old.entries(shard)) bytes += dataRecordBytes(key.length, value.length);
-        await clock.sleep(0);
+        await clock.nextSlice();
       }
       old.checkTotals();
       bytes -= new NewFiles(disk, old).leftoverBytes();

@@ -1,5 +1,6 @@
 /** The archiver of one master. It runs one session after another while that master is the last to have been active. */
 
+import { Pacer } from "../../platform/pacer.ts";
 import { BaseDemand } from "./base_demand.ts";
 import { ForeignHistory, MovedHead, retryDelayMs, SwappedStore } from "./context.ts";
 import { Lifetime } from "./lifetime.ts";
@@ -9,7 +10,6 @@ import { Report } from "./report.ts";
 import { Experience, Session } from "./session.ts";
 import { StoreClock } from "./store_clock.ts";
 import { markNameProblem } from "../reading/at.ts";
-import { Pacer } from "../../bulk/pacer.ts";
 import type { Client } from "../../client/api.ts";
 import { createClient } from "../../client/client.ts";
 import type { ArchiverHost, HostedArchiver } from "../../master/archiving.ts";

@@ -1,11 +1,11 @@
 /** What the parts of one session share. */
 
+import type { Pacer } from "../../platform/pacer.ts";
 import type { BaseDemand } from "./base_demand.ts";
 import type { Lifetime } from "./lifetime.ts";
 import type { ArchiverParts } from "./parts.ts";
 import type { Report } from "./report.ts";
 import type { StoreClock } from "./store_clock.ts";
-import type { Pacer } from "../../bulk/pacer.ts";
 import type { Client } from "../../client/api.ts";
 import { KvError } from "../../platform/errors.ts";
 import type { Ring } from "../../ring/ring.ts";

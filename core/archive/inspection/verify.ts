@@ -1,5 +1,6 @@
 /** Proves that an archive can be restored: replays each base up to the next, and compares the two. */
 
+import type { Pacer } from "../../platform/pacer.ts";
 import { holesIn, lostEnds, ofBase } from "./holes.ts";
 import type { Base } from "../format/base.ts";
 import { isLoss, ObjectError } from "../format/errors.ts";
@@ -11,7 +12,6 @@ import { Replay } from "../reading/replay.ts";
 import { Rebuilt } from "../restore/rebuilt.ts";
 import { checkWhole } from "../../bulk/backup/saved_keys.ts";
 import { KeyList } from "../../bulk/key_list.ts";
-import type { Pacer } from "../../bulk/pacer.ts";
 import type { ScratchFile } from "../../bulk/scratch_file.ts";
 import type { SavedRow } from "../../client/api.ts";
 import { RowType } from "../../keyspace/rows.ts";

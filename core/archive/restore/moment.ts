@@ -1,5 +1,6 @@
 /** A moment of an archive as the data of a restore. */
 
+import type { Pacer } from "../../platform/pacer.ts";
 import { Rebuilt } from "./rebuilt.ts";
 import { type Moment, STEP_MS_MIN } from "../format/log.ts";
 import type { Catalog } from "../reading/catalog.ts";
@@ -7,7 +8,6 @@ import { readerLeadsMs } from "../reading/eras.ts";
 import { Replay } from "../reading/replay.ts";
 import type { SavedData } from "../../bulk/backup/saved_data.ts";
 import { SpooledData } from "../../bulk/backup/spooled_data.ts";
-import type { Pacer } from "../../bulk/pacer.ts";
 import type { ScratchFile } from "../../bulk/scratch_file.ts";
 
 export interface Workspace {

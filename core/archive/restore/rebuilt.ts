@@ -1,12 +1,12 @@
 /** Rebuilds the rows of a cluster from an archive, in a temporary file. */
 
+import type { Pacer } from "../../platform/pacer.ts";
 import { damaged } from "../format/errors.ts";
 import type { Cut, Moment } from "../format/log.ts";
 import { logName } from "../format/names.ts";
 import type { RowSink } from "../format/rows.ts";
 import { type Piece, type Replay, withAdvice } from "../reading/replay.ts";
 import { SnapshotBuffer } from "../../bulk/backup/spool.ts";
-import type { Pacer } from "../../bulk/pacer.ts";
 import type { ScratchFile } from "../../bulk/scratch_file.ts";
 import type { SnapshotSink } from "../../client/api.ts";
 import { known } from "../../platform/assert.ts";

@@ -1,5 +1,6 @@
 /** A snapshot in a spool as the data of a restore. It works in short steps, so it may share a thread with a node. */
 
+import type { Pacer } from "../../platform/pacer.ts";
 import { type Header, slotOrder } from "./format.ts";
 import { LeftOut } from "./left_out.ts";
 import type { SavedKey, Summary } from "./reader.ts";
@@ -9,7 +10,6 @@ import type { SlotRows, SnapshotBuffer } from "./spool.ts";
 import { isWhole, readStored } from "../collections/stored.ts";
 import { sizeOf, sizesOf } from "../entry.ts";
 import { isIn, type Scope } from "../listing.ts";
-import type { Pacer } from "../pacer.ts";
 import type { SavedRow } from "../../client/api.ts";
 import { rowName, Space } from "../../keyspace/rows.ts";
 import { readBinary } from "../../platform/bytes.ts";

@@ -69,7 +69,7 @@ export class BackupWriter implements AsyncDisposable {
       await this.#write(text);
       lines = 0;
       text = "";
-      await this.clock.sleep(0);
+      await this.clock.nextSlice();
     };
     for (const row of rows) {
       if (row.space === Space.System && isBookkeeping(readBinary(row.key))) continue;

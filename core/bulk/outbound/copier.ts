@@ -1,5 +1,6 @@
 /** Applies rounds to a target. After each, the target has what the cluster had at the round's cut. */
 
+import type { Pacer } from "../../platform/pacer.ts";
 import { Layer, Layers, type Spilling, TOMBSTONE } from "./layers.ts";
 import { PATCHES } from "./patch.ts";
 import { type KeyChange, pageIn, type Round } from "./round.ts";
@@ -10,7 +11,6 @@ import { decodeRow, encodeRow } from "../backup/spool.ts";
 import { readStored, type Stored } from "../collections/stored.ts";
 import { savedIndexes } from "../indexes.ts";
 import { keyName } from "../key_list.ts";
-import type { Pacer } from "../pacer.ts";
 import type { SavedRow } from "../../client/api.ts";
 import type { Args } from "../../keyspace/redis/command.ts";
 import { keyOfName, keyStartIn, LONG_STRING, type RowName, Space, spaceOfName } from "../../keyspace/rows.ts";

@@ -1,5 +1,6 @@
 /** Writes a snapshot of the cluster as an RDB file. It works in short steps, so it may share a thread with a node. */
 
+import type { Pacer } from "../../platform/pacer.ts";
 import { RdbWriter } from "./writer.ts";
 import { checkWhole, firstDeadlineOf, savedLibraries, storedOf } from "../backup/saved_keys.ts";
 import { type SlotRows, SnapshotBuffer } from "../backup/spool.ts";
@@ -9,7 +10,6 @@ import { savedIndexes } from "../indexes.ts";
 import { KeyList, keyName } from "../key_list.ts";
 import type { ModuleType } from "../../keyspace/modules/module_type.ts";
 import { moduleTypeNamed } from "../../keyspace/modules/types.ts";
-import type { Pacer } from "../pacer.ts";
 import type { ScratchFile } from "../scratch_file.ts";
 import type { Client, SavedRow } from "../../client/api.ts";
 import { LONG_STRING, Space } from "../../keyspace/rows.ts";

@@ -1,7 +1,7 @@
 /** Keeps the cluster's data within `maxmemory`: decides how much this node evicts, and when it refuses. See README.md. */
 
 import { KvError, quietly } from "../../platform/errors.ts";
-import { TurnChain } from "../../platform/polling.ts";
+import { Pacer, SLICE_MS } from "../../platform/pacer.ts";
 import { size } from "../../platform/quantities.ts";
 import type { Cancel, Log, Services, Transport } from "../../platform/ports.ts";
 import { countsReads, type EvictionPolicy, NO_MAXMEMORY, POLICIES, raiseText } from "../../ring/maxmemory.ts";
@@ -155,12 +155,12 @@ export class Eviction {
   }
 
   async #run(): Promise<void> {
-    const turns = new TurnChain(this.parts.clock);
+    const pacer = new Pacer(this.parts.clock, SLICE_MS);
     try {
       while (this.#setting.bytes > 0 && await this.#step()) {
         this.#share = undefined;
         // A commit need not wait for the network, so the rounds alone would not let other clients in.
-        await new Promise<void>((resolve) => turns.next(resolve));
+        await new Promise<void>((resolve) => pacer.afterTurn(resolve));
       }
     } catch (error) {
       // The storage reports its own failures, and the next commit or poll tries again.
@@ -178,7 +178,7 @@ export class Eviction {
   async #step(): Promise<boolean> {
     const { engine, clock } = this.parts;
     if (!this.#measureGarbage()) {
-      await clock.sleep(0);
+      await clock.nextSlice();
       return true;
     }
     const excess = await this.#confirmedExcess();
@@ -230,7 +230,7 @@ export class Eviction {
     if (usedBytes <= this.#quota || this.#eligibleKeys === 0) return 0;
     if (this.#hasOthers) {
       await this.#others.refresh(ownership.ring!);
-      while (!this.#measureGarbage()) await this.parts.clock.sleep(0);
+      while (!this.#measureGarbage()) await this.parts.clock.nextSlice();
     }
     // Writes that have come since may have found room that the others have not reported yet.
     return this.#setting.bytes === 0 ? 0 : Math.min(usedBytes, this.usedBytes) - this.#quota;

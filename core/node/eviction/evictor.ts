@@ -81,7 +81,7 @@ export class Evictor {
   async #sample(eligible: Eligible, wanted: number): Promise<Sample> {
     const { engine: { victims }, clock } = this.parts;
     const found: Candidate[] = [];
-    for (let unvisited = victims.rows;; await clock.sleep(0)) {
+    for (let unvisited = victims.rows;; await clock.nextSlice()) {
       unvisited -= victims.sample(eligible, found, wanted, Math.min(unvisited, TURN_VISITS));
       if (unvisited === 0 || found.length === wanted) return { found, isAll: unvisited === 0 };
     }
@@ -91,7 +91,7 @@ export class Evictor {
     const { engine: { victims }, clock } = this.parts;
     const found: Candidate[] = [];
     for (let from = 0; from < victims.rows; from += TURN_SCANNED) {
-      if (from > 0) await clock.sleep(0);
+      if (from > 0) await clock.nextSlice();
       victims.scanExpiring(eligible, found, from, TURN_SCANNED);
     }
     return { found, isAll: true };

@@ -20,6 +20,7 @@ import { addingCalls, fieldTtlCalls } from "../../keyspace/serial/calls.ts";
 import { readBinary } from "../../platform/bytes.ts";
 import { KvError } from "../../platform/errors.ts";
 import type { KeyLayout } from "../../platform/limits.ts";
+import { Pacer } from "../../platform/pacer.ts";
 import { slotOfBytes } from "../../ring/keys.ts";
 import type { Replayer, ReplayParts } from "../../router/replay.ts";
 
@@ -70,12 +71,12 @@ export async function checkSnapshot(
   const reader = new RdbReader(file, { warn, warnOfMissedKeys: warn });
   const admission = new Admission({ ...await clusterLimits(client), hasTypes: true, clock });
   const rejected = new KeyList(warn, false);
-  let stepMs = clock.monotonicMs();
+  const pacer = new Pacer(clock, STEP_MS);
   const groups = inBatches(reader.keys().map(sourceKeyOf), sizeOf, STEP_BYTES);
   const keys = await admission.inspect(groups, rejected, async (_, total) => {
-    if (clock.monotonicMs() - stepMs < STEP_MS) return;
-    await Promise.all([pulse(total), clock.sleep(0)]);
-    stepMs = clock.monotonicMs();
+    if (!pacer.isDue) return;
+    await pulse(total);
+    await pacer.pause();
   });
   rejected.print();
   const indexes = supportedIndexes(reader.indexes, warn);
@@ -113,7 +114,7 @@ export async function loadSnapshot(
         ? writeAll(replayer, units)
         : writeOrSplit(joined, (each) => replayer.write(each.space ?? 0, callsOf(each)));
       inFlight.catch(() => {});
-      await Promise.all([pulse(keys), clock.sleep(0)]);
+      await Promise.all([pulse(keys), clock.nextSlice()]);
     }
   } finally {
     await inFlight;

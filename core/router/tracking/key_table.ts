@@ -158,7 +158,7 @@ export class KeyTable implements BudgetedTable {
     this.#isSweepDue = true;
     this.#sweepLost();
     this.#sweepDropped();
-    this.clock.after(0, () => {
+    this.clock.inSlice(() => {
       this.#isSweepDue = false;
       this.#sweepInTurns();
     });

@@ -1,5 +1,6 @@
 /** Schedules the builds of the slots' sorted indexes, so that they never block the event loop for long. */
 
+import { Pacer } from "../../platform/pacer.ts";
 import type { Clock } from "../../platform/ports.ts";
 import type { SlotState } from "./slot_state.ts";
 
@@ -15,13 +16,12 @@ const COST_PER_READING = 4000;
 export class Sorter {
   /** Resolves when all queued slots are done. */
   #queue = Promise.resolve();
-  /**
-   * The time spent sorting since the last yield to the event loop. It carries over between slots, because one listing
-   * of keys may need many small slots sorted.
-   */
-  #workedMs = 0;
+  /** A slice carries over between slots, because one listing of keys may need many small slots sorted. */
+  readonly #pacer: Pacer;
 
-  constructor(private readonly clock: Clock) {}
+  constructor(clock: Clock) {
+    this.#pacer = new Pacer(clock, TURN_MS);
+  }
 
   /**
    * Queues the build of a space's sorted index of keys. It is skipped if `isWanted` returns false when its turn comes.
@@ -36,19 +36,14 @@ export class Sorter {
 
   /** Builds a sorted index, yielding to the event loop. It gives up if the slot's replica is replaced meanwhile. */
   async #build(slot: SlotState, space: number): Promise<void> {
-    const { clock } = this;
     const order = slot.orderFor(space);
-    let sinceMs = clock.monotonicMs() - this.#workedMs;
     let unread = COST_PER_READING;
     for (const cost of order.build()) {
       if ((unread += cost) < COST_PER_READING) continue;
       unread = 0;
-      if (clock.monotonicMs() - sinceMs < TURN_MS) continue;
-      this.#workedMs = 0;
-      await clock.sleep(0);
+      if (!this.#pacer.isDue) continue;
+      await this.#pacer.pause();
       if (slot.orderOf(space) !== order) return;
-      sinceMs = clock.monotonicMs();
     }
-    this.#workedMs = clock.monotonicMs() - sinceMs;
   }
 }

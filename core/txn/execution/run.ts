@@ -5,7 +5,6 @@ import { ScriptMissing } from "../../keyspace/redis/command.ts";
 import type { RowName } from "../../keyspace/rows.ts";
 import { finished, isSteps, type Steps } from "../../keyspace/steps.ts";
 import { KvError, messageOf } from "../../platform/errors.ts";
-import { afterPolling } from "../../platform/polling.ts";
 import { LostValue } from "../../storage/entries/corrupt_row.ts";
 import { MEMORY_FULL } from "../../storage/memory_budget.ts";
 import type { Claim, KeyAccess } from "../access.ts";
@@ -504,7 +503,7 @@ export class Run implements RunHooks {
           this.parts.wake();
         };
         // Loading a library has taken enough of its turn.
-        void ready.catch(() => {}).then(() => afterPolling(this.parts.clock, rerun));
+        void ready.catch(() => {}).then(() => this.parts.clock.inSlice(rerun));
         this.rows.misses.push(() => isReady);
         throw MISSED;
       },

@@ -71,7 +71,7 @@ export class Turns {
   #isScheduled = false;
   readonly #runningMax: number;
 
-  constructor(private readonly clock: Pick<Clock, "after">, budgeted?: Budgeted) {
+  constructor(private readonly clock: Pick<Clock, "inSlice">, budgeted?: Budgeted) {
     this.#runningMax = Math.max(1, scaled(RUNNING_MAX, budgeted));
   }
 
@@ -91,7 +91,7 @@ export class Turns {
   #schedule(): void {
     if (this.#isScheduled || this.#waiting.size === 0) return;
     this.#isScheduled = true;
-    this.clock.after(0, () => {
+    this.clock.inSlice(() => {
       this.#isScheduled = false;
       const running = new Set(this.#runs.values().take(this.#runningMax));
       const next = this.#waiting.values().find((run) => running.has(run));

@@ -64,7 +64,7 @@ export class LargeResult {
       else later.push(each);
     }
     for (let from = 0; from < later.length; from += EVENTS_PER_TURN) {
-      await clock.sleep(0);
+      await clock.nextSlice();
       later.slice(from, from + EVENTS_PER_TURN).forEach(notify);
     }
   }

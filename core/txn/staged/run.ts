@@ -7,7 +7,6 @@ import type { Steps } from "../../keyspace/steps.ts";
 import { assert } from "../../platform/assert.ts";
 import { KvError } from "../../platform/errors.ts";
 import { SINGLE_SLOT } from "../../platform/limits.ts";
-import { afterPolling } from "../../platform/polling.ts";
 import { FLOORS_LEVEL } from "../../ring/ring.ts";
 import type { Stamp } from "../../replication/appender.ts";
 import { asKvError, errorToDetail } from "../../rpc/errors.ts";
@@ -184,7 +183,7 @@ export class StagedRun {
         yield* this.#untilStageable(holder);
         holder.staged.stage(slot, part, growsNothing(slots));
       }
-      yield* this.#settled(new Promise<void>((resolve) => afterPolling(clock, resolve)));
+      yield* this.#settled(clock.nextSlice());
     }
     const reply = pieces.join(runner.results);
     const result = new LargeResult(reply.length);

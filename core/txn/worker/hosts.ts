@@ -2,7 +2,7 @@
 
 import { loadForLargeUnits, scriptMemoryBytes } from "../../keyspace/redis/scripting/runtime.ts";
 import { youngBytesMax } from "../../platform/memory/sizes.ts";
-import { TurnChain } from "../../platform/polling.ts";
+import { Pacer, SLICE_MS } from "../../platform/pacer.ts";
 import type { Clock, Thread } from "../../platform/ports.ts";
 import type { Parent } from "../../platform/threads.ts";
 import { Allowance } from "./allowance.ts";
@@ -65,14 +65,14 @@ export class InlineThread implements Thread<ToRun> {
   #run: ToRun & { kind: "run" } | undefined;
   #responses: unknown[] = [];
   #outputs: Iterator<Output, undefined> | undefined;
-  readonly #turns: TurnChain;
+  readonly #pacer: Pacer;
 
   constructor(
     clock: Clock,
     private readonly parse: Parse,
     private readonly send: (message: FromRun) => void,
   ) {
-    this.#turns = new TurnChain(clock);
+    this.#pacer = new Pacer(clock, SLICE_MS);
   }
 
   post(message: ToRun): void {
@@ -80,7 +80,7 @@ export class InlineThread implements Thread<ToRun> {
     if (message.kind === "run") this.#run = message;
     if (message.kind === "response") this.#responses.push(message.value);
     const run = this.#run!;
-    this.#turns.next(() => {
+    this.#pacer.afterTurn(() => {
       if (run !== this.#run) return;
       if (message.kind !== "next") this.#replay(run);
       else this.send({ id: run.id, kind: "output", output: this.#outputs!.next().value });

@@ -2,8 +2,8 @@
 
 import { copyCluster } from "../../../core/bulk/outbound/follow.ts";
 import type { Target } from "../../../core/bulk/outbound/target.ts";
-import { Pacer } from "../../../core/bulk/pacer.ts";
 import { readBinary } from "../../../core/platform/bytes.ts";
+import { Pacer } from "../../../core/platform/pacer.ts";
 import { MemoryKeyspace } from "../../unit/keyspace/memory.ts";
 import type { WorkloadClient } from "../client.ts";
 import { WALL_START_MS } from "../world/clock.ts";

@@ -1,6 +1,7 @@
 /** The simulated monotonic and wall clocks. */
 
 import type { Cancel, Clock } from "../../../core/platform/ports.ts";
+import { SliceQueue } from "../../../core/platform/slice_queue.ts";
 import type { SeededRandom } from "./random.ts";
 import type { SimProcess } from "./scheduler.ts";
 
@@ -33,6 +34,8 @@ export class SimClock implements Clock {
   #isHidden = false;
   /** A suspension has stopped both clocks at some time. */
   isMisled = false;
+
+  readonly #slices = new SliceQueue(this);
 
   #reads = 0;
   #readsInStep = 0;
@@ -140,6 +143,14 @@ export class SimClock implements Clock {
 
   sleep(delayMs: number): Promise<void> {
     return new Promise((resolve) => this.after(delayMs, resolve));
+  }
+
+  inSlice(fire: () => void): Cancel {
+    return this.#slices.add(fire);
+  }
+
+  nextSlice(): Promise<void> {
+    return new Promise((resolve) => this.inSlice(resolve));
   }
 
   /** True time for this process, including the time spent in a blocking call. */

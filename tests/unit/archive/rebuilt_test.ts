@@ -1,13 +1,13 @@
 /** The rows of a moment, as a restore rebuilds them. */
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
+import { Pacer } from "../../../core/platform/pacer.ts";
 import { stringRow, Written } from "./written.ts";
 import type { Cut } from "../../../core/archive/format/log.ts";
 import { logName } from "../../../core/archive/format/names.ts";
 import type { RowSink } from "../../../core/archive/format/rows.ts";
 import { readAhead, Replay } from "../../../core/archive/reading/replay.ts";
 import { Rebuilt } from "../../../core/archive/restore/rebuilt.ts";
-import { Pacer } from "../../../core/bulk/pacer.ts";
 import { ScratchFile } from "../../../core/bulk/scratch_file.ts";
 import { Space } from "../../../core/keyspace/rows.ts";
 import { finished } from "../../../core/keyspace/steps.ts";

@@ -201,11 +201,11 @@ for (const msn of [1, 13]) {
 Deno.test("the event loop turns between the slices of an object, as it is compressed, encrypted and hashed", async () => {
   const { scene, production, put } = await archived({ isEncrypted: true, limits: NO_UPKEEP });
   const clock = production.activeMaster.clock!;
-  const sleep = clock.sleep.bind(clock);
+  const nextSlice = clock.nextSlice.bind(clock);
   let pauses = 0;
-  clock.sleep = (delayMs) => {
-    if (delayMs === 0) pauses++;
-    return sleep(delayMs);
+  clock.nextSlice = () => {
+    pauses++;
+    return nextSlice();
   };
   const pausesFor = async (slices: number) => {
     pauses = 0;

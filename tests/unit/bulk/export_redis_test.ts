@@ -1,6 +1,7 @@
 /** Rounds of an export to a URL, from an in-memory cluster into real servers. */
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
+import { Pacer } from "../../../core/platform/pacer.ts";
 import { MemoryCluster, tempDirectory } from "./bulk_world.ts";
 import { contentOf, drawKeys, readsOf, type TypedKey } from "./typed_keys.ts";
 import { layoutOfShards } from "../../../core/platform/limits.ts";
@@ -16,7 +17,6 @@ import { FlagValues } from "../../../commands/framework/command.ts";
 import { endpointOf } from "../../../commands/import/endpoint_flags.ts";
 import { Copier } from "../../../core/bulk/outbound/copier.ts";
 import { Round } from "../../../core/bulk/outbound/round.ts";
-import { Pacer } from "../../../core/bulk/pacer.ts";
 import type { SavedRow } from "../../../core/client/api.ts";
 import { readBinary } from "../../../core/platform/bytes.ts";
 import { openNameless } from "../../../core/platform/disk.ts";

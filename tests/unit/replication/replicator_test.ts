@@ -207,13 +207,13 @@ Deno.test("a slot with more to send than the follower accepts does not starve th
 Deno.test("a replica that does not fit on the follower's disk is retried with backoff, and logged once", async () => {
   const { standbys, ...first } = ringOf(1, [OWNER], () => OWNER);
   const { world, copies, disk, offer } = await cluster({ ...first, standbys, writer: MASTER }, unwilling);
-  await world.run(new Promise<void>((done) => put(copies, 0, 2000, done)));
+  await world.run(new Promise<void>((done) => put(copies, 0, 4000, done)));
   const sentAtMs: number[] = [];
   world.network.onMessage = ({ message }) => {
     const { part } = message as Partial<ReplicateBatch>;
     if (part?.begin !== undefined && part.slot === 0) sentAtMs.push(world.scheduler.nowMs);
   };
-  disk.faults.capacityBytes = disk.usedBytes() + 2000;
+  disk.faults.capacityBytes = disk.usedBytes() + 4000;
   offer({ ...first, version: 2, standbys: [STANDBY], writer: MASTER });
   await world.runMs(300_000);
   const { length } = sentAtMs;

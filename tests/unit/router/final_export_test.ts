@@ -1,12 +1,12 @@
 /** A final export of a simulated cluster into a keyspace in memory, while clients write. */
 
 import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
+import { Pacer } from "../../../core/platform/pacer.ts";
 import { world } from "./world.ts";
 import { MemoryKeyspace } from "../keyspace/memory.ts";
 import { FinalExport } from "../../../core/bulk/outbound/final.ts";
 import { copyCluster } from "../../../core/bulk/outbound/follow.ts";
 import type { Target } from "../../../core/bulk/outbound/target.ts";
-import { Pacer } from "../../../core/bulk/pacer.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 import { layoutOfShards } from "../../../core/platform/limits.ts";
 import { SimDisk } from "../../sim/world/disk.ts";
