@@ -46,6 +46,8 @@ const EXCEPTIONS = byCommand({
   "keyspace write dangerous fast": "swapdb",
   "read set sortedset list dangerous": "sort_ro",
   "write set sortedset list dangerous": "sort",
+  "search read admin": "ft._list",
+  "search write dangerous": "ft.drop ft.dropindex",
   "scripting": "eval_ro evalsha_ro fcall_ro script function",
   "scripting write": "function|load function|delete function|flush function|restore",
 });
@@ -70,7 +72,8 @@ export function categoriesOf({ name, flags, group }: Categorized, subcommand = "
   for (const lacked of subcommand === "help" ? ["admin", "read", "write", "pubsub"] : []) {
     found.delete(lacked);
   }
-  if (found.has("admin")) found.add("dangerous");
+  // Redis' search module names the categories of its commands itself.
+  if (found.has("admin") && group !== "search") found.add("dangerous");
   if (!found.has("fast")) found.add("slow");
   return CATEGORIES.filter((category) => found.has(category));
 }

@@ -10,7 +10,9 @@ import type { Args, CallRights, CommandSpec } from "../keyspace/redis/command.ts
 import type { Denial } from "../keyspace/redis/denial.ts";
 import { matchesGlob } from "../keyspace/redis/glob.ts";
 import { commandNamed } from "../keyspace/redis/table.ts";
+import { bytesFromBinary, readBinary } from "../platform/bytes.ts";
 import { DEFAULT_USER } from "../platform/password.ts";
+import { rangeOf } from "../ring/keys.ts";
 import { KeyAccess, type User } from "../../proto/gen/kv/v1/ring.ts";
 
 const NOTIFICATION_CHANNEL = /^__key(space|event)@\d+__:/;
@@ -104,6 +106,14 @@ export class Scope {
       this.#prefixes[need]!.allowsAll(KeyAccess.WRITE, span);
   }
 
+  /** Whether all keys with these prefixes may be used. */
+  mayUsePrefixes(need: number, prefixes: readonly string[]): boolean {
+    return prefixes.every((prefix) => {
+      const { from, until } = rangeOf(bytesFromBinary(prefix));
+      return this.mayUseAll(need, { from: readBinary(from), until: readBinary(until) });
+    });
+  }
+
   hasChannel(name: string): boolean {
     return this.selector.channels.values().some((pattern) => matchesGlob(pattern, name));
   }
@@ -147,7 +157,8 @@ export class Permissions implements CallRights {
   readonly acl: Acl;
   readonly scopes: readonly Scope[];
   #seesAllCommands: boolean | undefined;
-  #searchScopes: readonly Scope[] | undefined;
+  /** A cache of the selectors that allow each command on a search index, by its name. */
+  readonly #searchScopes = new Map<string, readonly Scope[]>();
 
   constructor(readonly user: User) {
     this.name = user.name || DEFAULT_USER;
@@ -208,15 +219,17 @@ export class Permissions implements CallRights {
     return this.isUnrestricted || this.scopes.some((scope) => scope.mayUseKey(Right.Any, key));
   }
 
-  /**
-   * Returns the test for the keys that a search may return, or undefined if it may return all. A search shows values, so
-   * a selector that allows searching must also allow reading the key.
-   */
-  searchFilter(): KeyFilter | undefined {
-    const scopes = this.#searchScopes ??= this.scopes.filter((scope) =>
-      INDEX_READERS.some((title) => scope.mayRunNamed(title))
+  mayWriteAll(command: CommandSpec, args: Args, prefixes: readonly string[]): boolean {
+    return this.scopes.some((scope) =>
+      scope.mayRun(command, args[1]) && scope.mayUsePrefixes(Right.Write, prefixes)
     );
-    if (scopes.some((scope) => scope.mayUseAll(Right.Read, ALL_KEYS))) return undefined;
+  }
+
+  searchFilter(command: string, prefixes: readonly string[]): KeyFilter | undefined {
+    const scopes = this.#searchScopes.get(command) ??
+      this.scopes.filter((scope) => scope.mayRunNamed(command));
+    this.#searchScopes.set(command, scopes);
+    if (scopes.some((scope) => scope.mayUsePrefixes(Right.Read, prefixes))) return undefined;
     return (key) => scopes.some((scope) => scope.mayUseKey(Right.Read, key));
   }
 

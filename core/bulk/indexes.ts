@@ -13,7 +13,7 @@ import {
 import { INDEXES_KEY } from "../keyspace/redis/search/row.ts";
 import { readBinary } from "../platform/bytes.ts";
 import { excerpt } from "../platform/text.ts";
-import { createWords, parseCreate } from "../keyspace/search/engine.ts";
+import { createWords, definingCalls, parseStored } from "../keyspace/search/engine.ts";
 
 /** Whether this row of `Space.System` has the definitions of the search indexes. */
 export function isIndexesRow({ key }: Pick<Entry, "key">): boolean {
@@ -30,7 +30,7 @@ export function savedIndexes(rows: readonly Pick<Entry, "key" | "value">[]): Cat
 export function supportedIndexes(indexes: readonly StoredIndex[], warn: (text: string) => void): Catalog {
   return indexes.flatMap(({ words, aliases }) => {
     try {
-      return new CatalogEntry(createWords(parseCreate(words)), aliases);
+      return new CatalogEntry(createWords(parseStored(words)), aliases);
     } catch (error) {
       if (!(error instanceof CommandError)) throw error;
       warn(`the search index ${excerpt(words[0]!)} is left out: ${error.message}`);
@@ -39,9 +39,11 @@ export function supportedIndexes(indexes: readonly StoredIndex[], warn: (text: s
   });
 }
 
-/** The calls that create the index and its aliases. */
+/** The calls that create the index and its aliases. A definition that kv cannot read goes as it is, for the target to judge. */
 export function creatingCalls({ words, aliases }: StoredIndex): Args[] {
-  return [["ft.create", ...words], ...aliases.map((alias) => ["ft.aliasupdate", alias, words[0]!])];
+  const entry = new CatalogEntry(words);
+  const defining = entry.problem === undefined ? definingCalls(entry.definition) : [["ft.create", ...words]];
+  return [...defining, ...aliases.map((alias) => ["ft.aliasupdate", alias, words[0]!])];
 }
 
 /** Warns that the search indexes are left out, for a kind of copy that cannot hold their definitions. */

@@ -13,11 +13,18 @@ import { Searches } from "../router/search.ts";
 const SHOWN_DOCUMENTS = 20;
 /** A value is cut off after this many bytes. */
 const SHOWN_BYTES = 300;
+/** What is shown of an index whose definition cannot be read. */
+const UNREADABLE = { on: "HASH", prefixes: [], fields: [], documents: 0, failures: 1, bytes: 0 } as const;
 
 export async function indexList({ client }: Account, clock: Clock): Promise<IndexList> {
-  const searches = new Searches(client, new SliceQueue({ clock }));
+  const searches = new Searches(client, clock, new SliceQueue({ clock }));
   const indexes: IndexList["indexes"][number][] = [];
   for (const entry of await searches.catalog()) {
+    if (entry.problem !== undefined) {
+      const lastFailure = { key: "", error: `its definition cannot be read: ${entry.problem}` };
+      indexes.push({ name: entry.name, ...UNREADABLE, lastFailure });
+      continue;
+    }
     const parts = await searches.status(entry);
     if (parts === undefined) continue;
     const sum = (name: "documents" | "failures" | "bytes") =>
@@ -40,7 +47,7 @@ export async function indexList({ client }: Account, clock: Clock): Promise<Inde
 
 export async function searchResults({ client }: Account, clock: Clock, query: Query): Promise<SearchResults> {
   const args = [query.text("query") || "*", "LIMIT", "0", String(SHOWN_DOCUMENTS), "DIALECT", "2"];
-  const reply = await new Searches(client, new SliceQueue({ clock })).run(
+  const reply = await new Searches(client, clock, new SliceQueue({ clock })).run(
     "search",
     query.text("index"),
     args,

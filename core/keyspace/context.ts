@@ -119,13 +119,8 @@ export type KeyFilter = (key: string) => boolean;
  */
 export interface Databases {
   readonly slots: number;
-  /**
-   * Returns why the user may not read or write every key, or every key with this prefix. Returns undefined if the user
-   * may.
-   */
-  refusalOfAll(kind: "read" | "write", prefix?: string): string | undefined;
-  /** Returns the test for the keys that a search may show to the user, or undefined if it may show all. */
-  searchFilter(): KeyFilter | undefined;
+  /** Returns why the user may not read or write every key, or undefined if the user may. */
+  refusalOfAll(kind: "read" | "write"): string | undefined;
   /** Counts the database's keys, whoever may read them. It includes expired keys that are not deleted yet. */
   count(db: number): number;
   /** Lists the databases that have keys, out of the given one or out of all. */
@@ -190,6 +185,8 @@ export interface Context {
     readonly stampKeys?: StampKeys | undefined;
     /** True if the cluster has nodes that know neither databases from 16 up, nor the module types such as JSON. */
     readonly lacksWideTags?: boolean | undefined;
+    /** True if the cluster has nodes that take a search index's field named `weight`, for example, for an option. */
+    readonly lacksOptionLikeFields?: boolean | undefined;
     /** The number of Redis databases. The default is 16. */
     readonly databases?: number | undefined;
     /** True if a disk or the memory is full, so that a write that adds data may be refused. */

@@ -108,6 +108,10 @@ export const WIDE_TAGS_LEVEL = 7;
  * flag of that level, `lacksWideTags`.
  */
 export const SEARCH_LEVEL = 7;
+/** From this level on, a field of a search index may be named like an option of the field before it. */
+export const OPTION_LIKE_FIELDS_LEVEL = 8;
+/** From this level on, a search loads the documents of its page in a round of their own. */
+export const PAGE_LOADS_LEVEL = 8;
 /** From this level on, the ring records the drain of any node. Before, a live node that is no voter drains itself. */
 export const STORED_DRAINS_LEVEL = 7;
 /**

@@ -11,23 +11,28 @@ import {
   findIndex,
   noSuchIndex,
 } from "../keyspace/redis/search/catalog.ts";
-import type { Question, Results, Task } from "../keyspace/redis/search/messages.ts";
+import type { Query, Question, Results, Task } from "../keyspace/redis/search/messages.ts";
 import type { QueryKind } from "../keyspace/redis/search/queries.ts";
+import { type IndexParts, Rounds } from "../keyspace/redis/search/rounds.ts";
 import { INDEXES_KEY } from "../keyspace/redis/search/row.ts";
 import { SlicedWork } from "../keyspace/sliced_work.ts";
+import type { Steps } from "../keyspace/steps.ts";
 import { readBinary } from "../platform/bytes.ts";
 import {
   BytesBuilder,
   type IndexStatistics,
   infoReply,
-  mergeResults,
   planQuery,
-  sumStatistics,
+  timedOut,
 } from "../keyspace/search/engine.ts";
 import { SliceQueue } from "../platform/polling.ts";
+import type { Clock } from "../platform/ports.ts";
+import { PAGE_LOADS_LEVEL } from "../ring/ring.ts";
 
 /** The most attempts of a search, which begins again if its index is altered meanwhile. */
 const ATTEMPTS_MAX = 5;
+/** No timer can wait this long, so such a TIMEOUT counts as none. */
+const TIMER_MS_MAX = 2 ** 31;
 
 /**
  * Queries the search indexes of a cluster, with the rights of one client. Its methods reject with a CommandError or a
@@ -36,8 +41,9 @@ const ATTEMPTS_MAX = 5;
 export class Searches {
   constructor(
     private readonly client: Client,
+    private readonly clock: Clock,
     private readonly slices: SliceQueue,
-    private readonly options: CallOptions = {},
+    private readonly options: Pick<CallOptions, "timeoutMs"> = {},
   ) {}
 
   async catalog(): Promise<Catalog> {
@@ -48,8 +54,9 @@ export class Searches {
    * Returns each slot's current statistics of the index, even while that is being built, or undefined if it has been
    * dropped.
    */
-  status(entry: CatalogEntry): Promise<IndexStatistics[] | undefined> {
-    return this.#ask(entry, { phase: "status" });
+  async status(entry: CatalogEntry): Promise<readonly IndexStatistics[] | undefined> {
+    const owners = this.#ownersOf(entry);
+    return await owners.run(owners.ask({ phase: "status" }));
   }
 
   /**
@@ -63,54 +70,96 @@ export class Searches {
       if (entry === undefined) throw noSuchIndex(kind, name);
       const reply = kind === "info"
         ? await this.#info(entry, protocol)
-        : await this.#query(entry, kind, args, protocol);
+        : await this.#query(entry, { kind, args }, protocol);
       if (reply !== undefined) return reply;
     }
     throw new CommandError("TRYAGAIN the definition of the index keeps changing");
   }
 
   async #info(entry: CatalogEntry, protocol: Protocol): Promise<Uint8Array[] | undefined> {
-    const statistics = await this.#ask(entry, { phase: "info" });
-    return statistics && [encodeReply(infoReply(entry, statistics, protocol), protocol)];
+    const { definition, aliases } = entry;
+    const owners = this.#ownersOf(entry);
+    const statistics = await owners.run(owners.ask({ phase: "info" }));
+    return statistics && [encodeReply(infoReply({ definition, aliases }, statistics, protocol), protocol)];
   }
 
-  async #query(
-    entry: CatalogEntry,
-    kind: "search" | "aggregate",
-    args: Args,
-    protocol: Protocol,
-  ): Promise<Uint8Array[] | undefined> {
-    const plan = planQuery(entry.definition, kind, args);
-    const query = { kind, args };
-    const isSharded = (await this.client.ring(this.options)).slots.length > 1;
-    const terms = isSharded && plan.needsStatistics ? await this.#ask(entry, { phase: "terms", query }) : [];
-    if (terms === undefined) return undefined;
-    const statistics = terms.length === 0 ? undefined : sumStatistics(terms);
-    const work = new SlicedWork(this.slices);
-    const results = await this.#ask(entry, { phase: "execute", query, statistics }, work);
-    if (results === undefined) return undefined;
-    return await work.run(mergeResults(work, plan, results, new BytesBuilder(work, protocol)));
+  async #query(entry: CatalogEntry, query: Query, protocol: Protocol): Promise<Uint8Array[] | undefined> {
+    const plan = planQuery(entry.definition, query.kind, query.args);
+    const { slots, level } = await this.client.ring(this.options);
+    const timeout = plan.timeoutMs < TIMER_MS_MAX ? new AbortController() : undefined;
+    const cancel = timeout && this.clock.after(plan.timeoutMs, () => timeout.abort(timedOut(plan)));
+    const owners = this.#ownersOf(entry, timeout?.signal);
+    const parts: IndexParts = {
+      count: slots.length,
+      canLoadLater: level >= PAGE_LOADS_LEVEL,
+      ask: (task) => owners.ask(task),
+    };
+    const { work } = owners;
+    return await owners.run(new Rounds(work, parts, query, plan).reply(new BytesBuilder(work, protocol)))
+      .finally(cancel);
+  }
+
+  #ownersOf({ id }: CatalogEntry, signal?: AbortSignal): IndexOwners {
+    const options = signal === undefined ? this.options : { ...this.options, signal };
+    return new IndexOwners(this.client, id, new SlicedWork(this.slices), options);
+  }
+}
+
+/** Thrown when an owner no longer has the definition. */
+class Dropped extends Error {}
+
+/** Runs steps that ask the owners of all slots about one index. The steps stand still while a question is in flight. */
+class IndexOwners {
+  /** Settles when the question in flight has its answers. */
+  #answered: Promise<unknown> | undefined;
+
+  /** @param work the work that runs the steps, and later reads the lists in the answers */
+  constructor(
+    private readonly client: Client,
+    private readonly id: string,
+    readonly work: SlicedWork,
+    private readonly options: CallOptions,
+  ) {}
+
+  /** Gives a task to all owners, and returns the results of all slots. Only {@link run} can take these steps. */
+  *ask<T extends Task>(task: T): Steps<readonly Results[T["phase"]][]> {
+    const question: Question = { id: this.id, task };
+    let pieces: Uint8Array[] = [];
+    this.#answered = this.client.databases.search(JSON.stringify(question), this.options).then((all) =>
+      pieces = all
+    );
+    yield;
+    return (yield* decodeAnswers<Results[T["phase"]]>(this.work, pieces)).flatMap((answer) => {
+      if (answer.outcome === "dropped") throw new Dropped();
+      if (answer.outcome === "error") throw new CommandError(answer.text);
+      return answer.parts;
+    });
   }
 
   /**
-   * Sends one phase of a search query to all owners, and returns the results of all slots. The result is undefined if
-   * the index has been dropped or redefined meanwhile.
-   *
-   * @param work the work that will read the results, which are decoded only then
+   * Resolves with the result of the steps, or with undefined if the index has been dropped or redefined meanwhile. If the
+   * signal aborts, it rejects with the signal's reason.
    */
-  async #ask<T extends Task>(
-    { id }: CatalogEntry,
-    task: T,
-    work = new SlicedWork(this.slices),
-  ): Promise<Results[T["phase"]][] | undefined> {
-    const question: Question = { id, task };
-    const parts: (readonly Results[T["phase"]][])[] = [];
-    const pieces = await this.client.databases.search(JSON.stringify(question), this.options);
-    for (const answer of await work.run(decodeAnswers<Results[T["phase"]]>(work, pieces))) {
-      if (answer.outcome === "dropped") return undefined;
-      if (answer.outcome === "error") throw new CommandError(answer.text);
-      parts.push(answer.parts);
+  async run<T>(steps: Steps<T>): Promise<T | undefined> {
+    try {
+      for (;;) {
+        const step = await this.work.run(this.#untilQuestion(steps));
+        if (step.done) return step.value;
+        await this.#answered;
+        this.#answered = undefined;
+      }
+    } catch (error) {
+      if (error instanceof Dropped) return undefined;
+      throw this.options.signal?.reason ?? error;
     }
-    return parts.flat();
+  }
+
+  *#untilQuestion<T>(steps: Steps<T>): Steps<IteratorResult<void, T>> {
+    for (;;) {
+      this.options.signal?.throwIfAborted();
+      const step = steps.next();
+      if (step.done || this.#answered !== undefined) return step;
+      yield;
+    }
   }
 }

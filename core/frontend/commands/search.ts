@@ -58,7 +58,7 @@ class Merges {
 async function askOwners(session: ClientSession, args: Args, kind: QueryKind): Promise<Encoded> {
   const { account, protocol, world } = session;
   const slices = session.shared(Merges).slices ??= new SliceQueue(world);
-  const searches = new Searches(account.client, slices, { timeoutMs: timeoutOf(session) });
+  const searches = new Searches(account.client, world.clock, slices, { timeoutMs: timeoutOf(session) });
   const [first, ...rest] = await searches.run(kind, args[1]!, args.slice(2), protocol);
   return new Encoded(first!, undefined, rest.length > 0 ? rest : undefined);
 }

@@ -1,7 +1,7 @@
 /** A Redis command: a function, and a row of the command table. Routing, `COMMAND` and the manual derive from the row. */
 
 import type { Denial } from "./denial.ts";
-import { Abort, type Context } from "../context.ts";
+import { Abort, type Context, type KeyFilter } from "../context.ts";
 import { KeyRole, type KeySpec } from "./key_specs.ts";
 import type { RowType } from "../rows.ts";
 import type { Steps } from "../steps.ts";
@@ -70,6 +70,13 @@ export interface CallRights {
   denialAtOwner(command: CommandSpec, args: Args): Denial | undefined;
   /** Whether the call may read keys that it does not declare. */
   mayReadByPattern(command: CommandSpec, args: Args): boolean;
+  /** Whether one selector allows both the call and writing all keys with these prefixes. */
+  mayWriteAll(command: CommandSpec, args: Args, prefixes: readonly string[]): boolean;
+  /**
+   * Returns the test for the keys that a command on a search index may show or count, or undefined if all keys with the
+   * index's prefixes pass. One selector must allow both the command and reading the key.
+   */
+  searchFilter(command: string, prefixes: readonly string[]): KeyFilter | undefined;
 }
 
 /** The flags of Redis commands that kv uses, with their bits in {@link Flagged}. */

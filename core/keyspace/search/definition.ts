@@ -1,5 +1,6 @@
 /** The definition of an index: what FT.CREATE and FT.ALTER say, and the words in which it is stored. */
 
+import { CommandError } from "../redis/reply.ts";
 import { checkPath } from "./documents.ts";
 import { DIMENSIONS_MAX, FIELDS_MAX } from "./limits.ts";
 import { folded } from "./text.ts";
@@ -93,9 +94,50 @@ export interface Definition {
   readonly fields: readonly Field[];
 }
 
+/** The words of a definition, as a client sends them. A word that can be an option of the field before it is one. */
+class SchemaWords extends Words {
+  /** Consumes the next word if it is this option of the current field. */
+  acceptOption(name: string): boolean {
+    return this.accept(name);
+  }
+}
+
+/**
+ * The words of a stored definition. Each field there begins with `identifier AS name TYPE`, which tells a field named
+ * like an option, such as `weight`, from that option.
+ */
+class StoredWords extends SchemaWords {
+  constructor(private readonly all: readonly string[]) {
+    super(all);
+  }
+
+  override acceptOption(name: string): boolean {
+    return this.peek() === name && !this.#isAtField() && this.accept(name);
+  }
+
+  #isAtField(): boolean {
+    let at = this.all.length - this.left;
+    // In `SORTABLE AS AS TAG TAG`, a field may begin at the first word or the second. Only one reading fits what follows.
+    while (this.#looksLikeField(at) && this.#looksLikeField(at + 1)) at += 4;
+    return this.#looksLikeField(at);
+  }
+
+  #looksLikeField(at: number): boolean {
+    return this.all[at + 1] === "AS" && FIELD_TYPES.some((type) => type === this.all[at + 3]);
+  }
+}
+
 /** Parses the arguments of FT.CREATE. */
 export function parseCreate(args: readonly string[]): Definition {
-  const words = new Words(args);
+  return parseDefinition(new SchemaWords(args));
+}
+
+/** Parses the words that {@link createWords} has made, or others that give each field a name with `AS`. */
+export function parseStored(words: readonly string[]): Definition {
+  return parseDefinition(new StoredWords(words));
+}
+
+function parseDefinition(words: SchemaWords): Definition {
   const name = words.value("FT.CREATE");
   let on: Definition["on"] = "HASH";
   let prefixes: readonly string[] = [];
@@ -123,7 +165,7 @@ export function parseCreate(args: readonly string[]): Definition {
  * anew.
  */
 export function parseAlter(definition: Definition, args: readonly string[]): Definition {
-  const words = new Words(args);
+  const words = new SchemaWords(args);
   if (words.accept("skipinitialscan")) unsupported("the option SKIPINITIALSCAN of FT.ALTER");
   if (!words.accept("schema") || !words.accept("add")) {
     refuse("FT.ALTER needs SCHEMA ADD behind the index's name");
@@ -131,7 +173,7 @@ export function parseAlter(definition: Definition, args: readonly string[]): Def
   return withFields(definition, words);
 }
 
-function withFields(definition: Definition, words: Words): Definition {
+function withFields(definition: Definition, words: SchemaWords): Definition {
   if (!words.hasMore) refuse("Fields arguments are missing");
   const fields = [...definition.fields];
   while (words.hasMore) {
@@ -144,7 +186,7 @@ function withFields(definition: Definition, words: Words): Definition {
   return { ...definition, fields };
 }
 
-function parseField(words: Words, on: Definition["on"]): Field {
+function parseField(words: SchemaWords, on: Definition["on"]): Field {
   const identifier = words.next();
   if (on === "JSON") checkPath(identifier);
   const name = words.accept("as") ? words.value("AS") : identifier;
@@ -153,16 +195,16 @@ function parseField(words: Words, on: Definition["on"]): Field {
   const vector = type === "VECTOR" ? parseVector(words) : undefined;
   const flags = new Set<Flag>();
   const acceptsFlag = (allowed: readonly Flag[]) => {
-    const flag = allowed.find((each) => words.accept(each.toLowerCase()));
+    const flag = allowed.find((each) => words.acceptOption(each.toLowerCase()));
     if (flag !== undefined) flags.add(flag);
     return flag !== undefined;
   };
   let weight = 1;
   let separator = on === "HASH" ? "," : "";
   for (;;) {
-    if (type === "TEXT" && words.accept("weight")) weight = amountOf(words.value("WEIGHT"), "WEIGHT");
-    else if (type === "TEXT" && words.accept("phonetic")) unsupported("PHONETIC");
-    else if (type === "TAG" && words.accept("separator")) {
+    if (type === "TEXT" && words.acceptOption("weight")) weight = amountOf(words.value("WEIGHT"), "WEIGHT");
+    else if (type === "TEXT" && words.acceptOption("phonetic")) unsupported("PHONETIC");
+    else if (type === "TAG" && words.acceptOption("separator")) {
       separator = words.value("SEPARATOR");
       if (separator.length !== 1) refuse(`Tag separator must be a single character. Got ${shown(separator)}`);
     } else if (!acceptsFlag(TYPE_FLAGS[type])) break;
@@ -206,11 +248,39 @@ function parseVector(outer: Words): VectorOptions {
   return { algorithm, elementType, dimensions, metric, tuning };
 }
 
-/** The words from which {@link parseCreate} makes the same definition. */
+/** The stored form of a definition: the words from which {@link parseStored} makes the same one. */
 export function createWords({ name, on, prefixes, score, stopWords, fields }: Definition): string[] {
   const head = [name, "ON", on, "PREFIX", ...counted(prefixes), "SCORE", String(score)];
   const stops = stopWords === undefined ? [] : ["STOPWORDS", ...counted(stopWords)];
   return [...head, ...stops, "SCHEMA", ...fields.flatMap(fieldWords)];
+}
+
+/**
+ * Returns the calls that make an index with this definition, in kv or in Redis. That is one FT.CREATE, and an FT.ALTER
+ * from each field on that would otherwise be read as an option of the field before it.
+ */
+export function definingCalls(definition: Definition): string[][] {
+  const { name, on, fields } = definition;
+  const calls = [["ft.create", ...createWords({ ...definition, fields: [] })]];
+  for (const [i, field] of fields.entries()) {
+    if (i > 0 && isOptionOf(fields[i - 1]!, field.identifier, on)) {
+      calls.push(["ft.alter", name, "SCHEMA", "ADD"]);
+    }
+    calls.at(-1)!.push(...fieldWords(field));
+  }
+  return calls;
+}
+
+/** Whether FT.CREATE takes this word for an option if it follows the field. */
+function isOptionOf(field: Field, word: string, on: Definition["on"]): boolean {
+  const words = new SchemaWords([...fieldWords(field), word]);
+  try {
+    parseField(words, on);
+    return !words.hasMore;
+  } catch (error) {
+    if (error instanceof CommandError) return true;
+    throw error;
+  }
 }
 
 function counted(words: readonly string[]): string[] {

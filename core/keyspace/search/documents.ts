@@ -29,7 +29,8 @@ const parsedPaths = new Map<string, readonly Step[]>();
 function stepsOf(path: string): readonly Step[] {
   let steps = parsedPaths.get(path);
   if (steps === undefined) {
-    steps = new JsonPath(path).steps({ spend() {} });
+    // Redis' search reads `$name` as `$.name`, whereas the JSON commands take it for a member named `$name`.
+    steps = new JsonPath(path.replace(/^\$(?=[^.[])/, "$$.")).steps({ spend() {} });
     if (parsedPaths.size === KEPT_PATHS_MAX) parsedPaths.clear();
     parsedPaths.set(path, steps);
   }

@@ -1,17 +1,25 @@
 /** What other directories use of the search engine, and the phases of a query. */
 
 import { assert } from "../../platform/assert.ts";
-import { isSteps, type Steps } from "../steps.ts";
-import { aggregate, mergeAggregations, type PartialAggregation } from "./aggregate/run.ts";
+import type { Steps } from "../steps.ts";
+import { aggregate, type PartialAggregation } from "./aggregate/run.ts";
 import { IndexChanged, type SearchIndex } from "./index/search_index.ts";
 import { Binding, type TermStatistics } from "./query/binding.ts";
-import { list, mergeListings, type PartialListing } from "./query/listing.ts";
+import { list, type Paging, type PartialListing } from "./query/listing.ts";
 import { Matches, type Source } from "./query/matches.ts";
 import type { Plan } from "./query/plan.ts";
-import type { ReplyBuilder } from "./results/reply_builder.ts";
 import type { Fuel } from "./words.ts";
 
-export { covers, createWords, type Definition, type Field, parseAlter, parseCreate } from "./definition.ts";
+export {
+  covers,
+  createWords,
+  definingCalls,
+  type Definition,
+  type Field,
+  parseAlter,
+  parseCreate,
+  parseStored,
+} from "./definition.ts";
 export { type Document, READING_LIMITS } from "./documents.ts";
 export { DueKeys } from "./index/due_keys.ts";
 export {
@@ -24,8 +32,10 @@ export {
 export { infoReply } from "./info.ts";
 export { sumStatistics, type TermStatistics } from "./query/binding.ts";
 export type { Source } from "./query/matches.ts";
-export { type Plan, planQuery } from "./query/plan.ts";
-export { BytesBuilder, ValueBuilder } from "./results/reply_builder.ts";
+export { type Listing, type Plan, planQuery, timedOut } from "./query/plan.ts";
+export { mergeAggregations } from "./aggregate/run.ts";
+export { addHits, loadRow, type Page, pageOf } from "./query/listing.ts";
+export { BytesBuilder, type ReplyBuilder, ValueBuilder } from "./results/reply_builder.ts";
 export { ChunkedList } from "./results/chunked_list.ts";
 export type { Fuel } from "./words.ts";
 
@@ -48,7 +58,11 @@ function* atOneMoment<T>(index: SearchIndex, steps: Steps<T>): Steps<T> {
  * Counts the documents of one slot's index, their total length, and how many have each term of the query. Scores need
  * these counts, summed over all slots.
  */
-export function* termStatistics(fuel: Fuel, index: SearchIndex, plan: Plan): Steps<TermStatistics> {
+export function* termStatistics(
+  fuel: Fuel,
+  index: SearchIndex,
+  plan: Plan,
+): Steps<TermStatistics> {
   const binding = new Binding(fuel, index, plan);
   const terms = binding.counts = {};
   yield* atOneMoment(index, binding.bind(plan.query.root));
@@ -62,8 +76,9 @@ export function execute(
   plan: Plan,
   source: Source,
   statistics?: TermStatistics,
+  paging?: Paging,
 ): Steps<PartialResult> {
-  return atOneMoment(index, run(fuel, index, plan, source, statistics));
+  return atOneMoment(index, run(fuel, index, plan, source, statistics, paging));
 }
 
 function* run(
@@ -72,23 +87,12 @@ function* run(
   plan: Plan,
   source: Source,
   statistics: TermStatistics | undefined,
+  paging: Paging | undefined,
 ): Steps<PartialResult> {
   const { query, output } = plan;
   const binding = new Binding(fuel, index, plan, statistics);
   const matches = new Matches(binding, plan, yield* binding.bind(query.root), source);
-  return "stages" in output ? yield* aggregate(matches, plan, output) : yield* list(matches, plan, output);
-}
-
-/** The reply of the command, from what {@link execute} has returned for each slot. */
-export function* mergeResults<R>(
-  fuel: Fuel,
-  plan: Plan,
-  parts: readonly PartialResult[],
-  builder: ReplyBuilder<R>,
-): Steps<R> {
-  const total = "stages" in plan.output
-    ? yield* mergeAggregations(fuel, plan, plan.output, parts as PartialAggregation[], builder)
-    : yield* mergeListings(fuel, plan, plan.output, parts as PartialListing[], builder);
-  const reply = builder.finish(total);
-  return isSteps(reply) ? yield* reply : reply;
+  return "stages" in output
+    ? yield* aggregate(matches, plan, output)
+    : yield* list(matches, plan, output, paging);
 }

@@ -28,11 +28,13 @@ export function throughUnicode(text: string, change: (text: string) => string): 
   return decoded === undefined ? text : binaryFromText(change(decoded));
 }
 
-const toLowerCase = (text: string) => text.toLowerCase();
+/** JavaScript lowers a sigma by its place in the word, which differs between a word and its prefix. So both forms count as one. */
+const toLowerCase = (text: string) => text.toLowerCase().replaceAll("ς", "σ");
 
-/** The text in lower case. */
+/** The text in lower case. If it is no UTF-8, only its ASCII letters change. */
 export function folded(text: string): string {
-  return throughUnicode(text, toLowerCase);
+  if (!NON_ASCII.test(text)) return text.toLowerCase();
+  return throughUnicode(text.replaceAll(/[A-Z]+/g, toLowerCase), toLowerCase);
 }
 
 /** The English stem of a word in lower case. */

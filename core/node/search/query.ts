@@ -1,25 +1,28 @@
 /** One question about an index, at the slots that this node owns. */
 
 import { Hash } from "../../keyspace/redis/hashes/hash.ts";
-import type { Results, Task } from "../../keyspace/redis/search/messages.ts";
-import { statisticsFor } from "../../keyspace/redis/search/queries.ts";
+import type { LoadTask, Results, Task } from "../../keyspace/redis/search/messages.ts";
+import { loadRows, perform, statisticsFor } from "../../keyspace/redis/search/tasks.ts";
+import type { KeyFilter } from "../../keyspace/context.ts";
 import { openSession } from "../../keyspace/redis/session.ts";
 import { rowName } from "../../keyspace/rows.ts";
 import type { Steps } from "../../keyspace/steps.ts";
+import { assert } from "../../platform/assert.ts";
 import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
 import { KvError } from "../../platform/errors.ts";
 import type { Slice } from "../../platform/polling.ts";
 import { type Call, type Caller, type Clock, MEMBER } from "../../platform/ports.ts";
 import type { Ownership } from "../../replication/ownership.ts";
 import { NO_IDENTITY } from "../../replication/write.ts";
-import { rangeOf } from "../../ring/keys.ts";
-import { execute, type Plan, planQuery, termStatistics } from "../../keyspace/search/engine.ts";
+import { rangeOf, slotOfKey } from "../../ring/keys.ts";
+import { covers, type Plan, planQuery, timedOut } from "../../keyspace/search/engine.ts";
 import type { Engine } from "../../storage/engine.ts";
 import type { RunnableUnit } from "../../txn/batch.ts";
 import { permissionsOf } from "../../acl/rights.ts";
 import type { Transactions } from "../../txn/transactions.ts";
 import { patienceOf } from "../databases.ts";
 import { BLOCKED_MS, type Indexes, type NodeIndex } from "./indexes.ts";
+import { documentAt } from "./page.ts";
 import type { Moment, SlotIndex } from "./slot_index.ts";
 
 /**
@@ -54,6 +57,10 @@ export class IndexDropped extends Error {
 export class NodeQuery {
   readonly #plan: Plan | undefined;
   readonly #isPatient: () => boolean;
+  /** The test for the keys that the user may see, or undefined if it may see all. */
+  readonly #mayRead: KeyFilter | undefined;
+  /** When the query's TIMEOUT ends. */
+  readonly #endMs: number;
   #slice: Slice;
 
   /** Plans the query. Throws CommandError if it is invalid. */
@@ -61,12 +68,15 @@ export class NodeQuery {
     private readonly parts: QueryParts,
     private readonly target: NodeIndex,
     private readonly task: Task,
-    private readonly caller: Caller,
+    caller: Caller,
     private readonly call: Call,
   ) {
     this.#plan = "query" in task
       ? planQuery(target.entry.definition, task.query.kind, task.query.args)
       : undefined;
+    const command = `ft.${"query" in task ? task.query.kind : "info"}`;
+    this.#mayRead = permissionsOf(caller)?.searchFilter(command, target.entry.definition.prefixes);
+    this.#endMs = parts.clock.monotonicMs() + (this.#plan?.timeoutMs ?? Infinity);
     this.#isPatient = patienceOf(call, parts.clock);
     this.#slice = parts.indexes.beginSlice();
   }
@@ -77,8 +87,10 @@ export class NodeQuery {
    */
   async run(slots: readonly number[]): Promise<Result[]> {
     const indexes = slots.map((slot) => this.target.slots[slot]!);
+    if (this.task.phase === "load") return [await this.#load(slots, this.task)];
     if (this.task.phase === "status") {
-      return indexes.filter((index, i) => i === 0 || !index.isEmpty).map((index) => this.#statistics(index));
+      const shown = indexes.filter((index, i) => i === 0 || !index.isEmpty);
+      return await Array.fromAsync(shown, (index) => this.#statistics(index));
     }
     await Promise.all(slots.map((slot) => this.#settle(slot)));
     const results: Result[] = [];
@@ -172,24 +184,53 @@ export class NodeQuery {
   }
 
   #steps(index: SlotIndex, plan: Plan, moment: Moment, hidden: ReadonlySet<string>): Steps<Result> {
-    const { task, caller, parts: { indexes: { meter } } } = this;
-    if (task.phase !== "execute") return termStatistics(meter, index.index, plan);
+    const { task, parts: { engine, indexes: { meter } } } = this;
+    assert(task.phase === "terms" || task.phase === "execute", "only a query needs a moment");
     const load = (key: string) => {
       meter.spend(LOAD_FUEL);
       return index.load(moment, key);
     };
-    const mayRead = permissionsOf(caller)?.searchFilter();
+    const mayRead = this.#mayRead;
     const admits = (key: string) => !hidden.has(key) && (mayRead === undefined || mayRead(key));
     const admitsAll = hidden.size === 0 && mayRead === undefined;
-    return execute(meter, index.index, plan, admitsAll ? { load } : { load, admits }, task.statistics);
+    const source = admitsAll ? { load } : { load, admits };
+    return perform(
+      meter,
+      { index: index.index, source, lsn: engine.slot(index.rows.slot).committedLsn },
+      plan,
+      task,
+    );
   }
 
-  #statistics({ index }: SlotIndex): Result {
-    return statisticsFor(index, permissionsOf(this.caller)?.searchFilter());
+  /** Loads those documents of a page that are in these slots. */
+  #load(slots: readonly number[], { keys }: LoadTask): Promise<Result> {
+    const { engine, indexes: { meter } } = this.parts;
+    const lsns = new Map(keys);
+    const slotOf = (key: string) => slotOfKey(engine.options.settings, key);
+    const { definition } = this.target.entry;
+    const source = {
+      admits: (key: string) =>
+        slots.includes(slotOf(key)) && covers(definition, key) && this.#mayRead?.(key) !== false,
+      load: (key: string) => documentAt(this.target.slots[slotOf(key)]!, key, lsns.get(key)!),
+    };
+    return this.#inSlices(loadRows(meter, source, this.#plan!, lsns.keys()));
+  }
+
+  #statistics({ index }: SlotIndex): Promise<Result> {
+    return this.#inSlices(statisticsFor(this.parts.indexes.meter, index, this.#mayRead));
+  }
+
+  async #inSlices(steps: Steps<Result>): Promise<Result> {
+    for (;;) {
+      const step = steps.next();
+      if (step.done) return step.value;
+      if (this.#slice.isOver()) await this.#pause(this.parts.indexes.slices.nextForResult());
+    }
   }
 
   async #pause(nextSlice: Promise<void>): Promise<void> {
     await nextSlice;
+    if (this.parts.clock.monotonicMs() >= this.#endMs) throw timedOut(this.#plan!);
     if (this.call.timeLeftMs() <= 0) {
       throw new KvError("unavailable", "the search has taken longer than its timeout");
     }

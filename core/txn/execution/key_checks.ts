@@ -11,7 +11,7 @@ import { CHANNEL_NAME_BYTES_MAX, EARLY_KEY_BYTES_MAX, KEY_BYTES_MAX } from "../.
 import type { Caller } from "../../platform/ports.ts";
 import { isHighDatabase } from "../../platform/spaces.ts";
 import { databasesOf, lacksDatabaseText } from "../../ring/databases.ts";
-import { fnv1a32Binary, rangeOf } from "../../ring/keys.ts";
+import { fnv1a32Binary } from "../../ring/keys.ts";
 import { SCAN_END, scanPositionOf } from "../../storage/entries/key_index.ts";
 
 interface Rights {
@@ -47,11 +47,9 @@ export function mayRead(caller: Caller, key: string): boolean {
   return caller.isAdmin || caller.refusal("read", bytesFromBinary(key)) === undefined;
 }
 
-/** Why the user may not use all keys with the prefix; undefined if it may. */
-export function refusalOfAll(caller: Caller, kind: "read" | "write", prefix = ""): string | undefined {
-  if (prefix === "") return caller.refusalOfAll(NO_BOUND, NO_BOUND, kind)?.message;
-  const { from, until } = rangeOf(bytesFromBinary(prefix));
-  return caller.refusalOfAll(from, until, kind)?.message;
+/** Why the user may not use all keys; undefined if it may. */
+export function refusalOfAll(caller: Caller, kind: "read" | "write"): string | undefined {
+  return caller.refusalOfAll(NO_BOUND, NO_BOUND, kind)?.message;
 }
 
 /** Returns the cursor position at which a scan of its slot finds the key. */

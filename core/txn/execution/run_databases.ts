@@ -1,8 +1,7 @@
 /** Whole databases as an ordinary run sees them: the index of a single slot, its uncommitted records, and the overlay. */
 
-import { permissionsOf } from "../../acl/rights.ts";
 import { meetsPrefix, prefixName } from "../delegation/names.ts";
-import { type KeyFilter, Refusal, type ScannedKeys } from "../../keyspace/context.ts";
+import { Refusal, type ScannedKeys } from "../../keyspace/context.ts";
 import type { Identified, IndexedDatabases, IndexPort } from "../../keyspace/redis/search/port.ts";
 import { ALL_HIGH_DATABASES, type RowName, rowName } from "../../keyspace/rows.ts";
 import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
@@ -57,12 +56,8 @@ export class RunDatabases implements IndexedDatabases {
     this.#written = new WrittenKeys((fuel) => run.spend(fuel));
   }
 
-  refusalOfAll(kind: "read" | "write", prefix?: string): string | undefined {
-    return refusalOfAll(this.run.caller, kind, prefix);
-  }
-
-  searchFilter(): KeyFilter | undefined {
-    return permissionsOf(this.run.caller)?.searchFilter();
+  refusalOfAll(kind: "read" | "write"): string | undefined {
+    return refusalOfAll(this.run.caller, kind);
   }
 
   indexes(): IndexPort {

@@ -50,6 +50,7 @@ export function limitsOf(parts: SlotParts): Context["limits"] & { readonly reply
     lacksShortCursors: limits.lacksShortCursors,
     stampKeys: limits.stampKeys,
     lacksWideTags: limits.lacksWideTags,
+    lacksOptionLikeFields: limits.lacksOptionLikeFields,
     databases: limits.databases,
     isShortOfSpace: engine.isShort || owner.followerShortage !== undefined ||
       owner.memoryShare >= MEMORY_SHARES.full,

@@ -7,6 +7,7 @@ import {
   LARGE_LEVEL,
   LIBRARY_STAMPS_LEVEL,
   LONG_KEYS_LEVEL,
+  OPTION_LIKE_FIELDS_LEVEL,
   type Ring,
   SHORT_CURSORS_LEVEL,
   STREAM_EXTENSIONS_LEVEL,
@@ -33,6 +34,7 @@ export function writeLimitsOf({ config, owner, ownership }: Parts): WriteLimits 
     lacksShortCursors: level < SHORT_CURSORS_LEVEL,
     stampKeys: level >= LIBRARY_STAMPS_LEVEL ? stampKeysOf(owner.slot, config) : undefined,
     lacksWideTags: level < WIDE_TAGS_LEVEL,
+    lacksOptionLikeFields: level < OPTION_LIKE_FIELDS_LEVEL,
     databases: ownership.ring?.databases,
   };
 }

@@ -1,7 +1,6 @@
 /** Whole databases as a large run sees them: the stored keys under a locked prefix, and those that it has created. */
 
-import { permissionsOf } from "../../acl/rights.ts";
-import { type Databases, type KeyFilter, Refusal, type ScannedKeys } from "../../keyspace/context.ts";
+import { type Databases, Refusal, type ScannedKeys } from "../../keyspace/context.ts";
 import { ALL_HIGH_DATABASES, keyOfName, type RowName, rowName } from "../../keyspace/rows.ts";
 import { OUT_OF_MEMORY } from "../../platform/errors.ts";
 import type { Caller } from "../../platform/ports.ts";
@@ -74,12 +73,8 @@ export class LargeDatabases implements Databases {
     this.#changes.set(db, (this.#changes.get(db) ?? 0) + by);
   }
 
-  refusalOfAll(kind: "read" | "write", prefix?: string): string | undefined {
-    return refusalOfAll(this.run.caller, kind, prefix);
-  }
-
-  searchFilter(): KeyFilter | undefined {
-    return permissionsOf(this.run.caller)?.searchFilter();
+  refusalOfAll(kind: "read" | "write"): string | undefined {
+    return refusalOfAll(this.run.caller, kind);
   }
 
   count(db: number): number {

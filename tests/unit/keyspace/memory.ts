@@ -164,7 +164,6 @@ export class MemoryKeyspace {
       databases: () => ({
         slots: 1,
         refusalOfAll: () => undefined,
-        searchFilter: () => undefined,
         count: (db) => keys(db, "").length,
         filled: (which) =>
           (which === "all" ? ALL_LOW_DATABASES : [which]).filter((db) => keys(db, "").length > 0),

@@ -21,9 +21,14 @@ async function indexed(config: Parameters<typeof world>[0]) {
   await resetScripting();
   const base = await world(config);
   const { stage, run, call } = base;
-  const searches = new Searches(stage.cluster.clients[0]!.program!.client, new SliceQueue(base.ports), {
-    timeoutMs: 20_000,
-  });
+  const searches = new Searches(
+    stage.cluster.clients[0]!.program!.client,
+    base.ports.clock,
+    new SliceQueue(base.ports),
+    {
+      timeoutMs: 20_000,
+    },
+  );
   const ask = async (...args: string[]) => {
     const reply = await searches.run("search", "idx", args, 2);
     return decodeReply(replyTextOf(joined(reply)), String)![0] as (string | number | string[])[];

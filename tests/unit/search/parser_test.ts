@@ -2,7 +2,7 @@
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { CommandError } from "../../../core/keyspace/redis/reply.ts";
-import { createWords, parseCreate } from "../../../core/keyspace/search/engine.ts";
+import { createWords, parseCreate, parseStored } from "../../../core/keyspace/search/engine.ts";
 import { DEPTH_MAX, QUERY_BYTES_MAX, TOKENS_MAX } from "../../../core/keyspace/search/limits.ts";
 import type { SeededRandom } from "../../sim/world/random.ts";
 import { fuzz } from "../fuzz.ts";
@@ -104,8 +104,8 @@ Deno.test("any definition is refused, or comes back from its stored words", () =
   return fuzz(1000, (random) =>
     outcomeOf(() => {
       const definition = parseCreate(mutated(random, definitions, /\S+/g));
-      assertEquals(outcomeOf(() => parseCreate(createWords(definition))), "passed");
-      assertEquals(parseCreate(createWords(definition)), definition);
+      assertEquals(outcomeOf(() => parseStored(createWords(definition))), "passed");
+      assertEquals(parseStored(createWords(definition)), definition);
     }));
 });
 

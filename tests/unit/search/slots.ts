@@ -2,6 +2,8 @@
 
 import { assert } from "@std/assert";
 import { decodeAnswers, encodeAnswer } from "../../../core/keyspace/redis/search/answers.ts";
+import { type IndexParts, Rounds } from "../../../core/keyspace/redis/search/rounds.ts";
+import { atHand } from "../../../core/keyspace/redis/search/tasks.ts";
 import type { ReplyBuilder } from "../../../core/keyspace/search/results/reply_builder.ts";
 import { finished } from "../../../core/keyspace/steps.ts";
 import { decodeReply } from "../../../core/keyspace/redis/reply.ts";
@@ -10,15 +12,11 @@ import {
   BytesBuilder,
   type Definition,
   type Document,
-  execute,
   type Fuel,
-  mergeResults,
   parseCreate,
   planQuery,
   SearchIndex,
   type Source,
-  sumStatistics,
-  termStatistics,
 } from "../../../core/keyspace/search/engine.ts";
 
 /** Counts fuel, without a limit. */
@@ -77,11 +75,14 @@ export class Slots {
   replyOf<R>(builder: ReplyBuilder<R>, command: "search" | "aggregate", args: string[]): R {
     const { fuel, indexes } = this;
     const plan = planQuery(this.definition, command, args);
-    const statistics = indexes.length > 1 && plan.needsStatistics
-      ? sumStatistics(sent(fuel, indexes.map((index) => finished(termStatistics(fuel, index, plan)))))
-      : undefined;
-    const parts = indexes.map((index) => finished(execute(fuel, index, plan, this.source, statistics)));
-    return finished(mergeResults(fuel, plan, sent(fuel, parts), builder));
+    const near = atHand(fuel, indexes.map((index) => ({ index, source: this.source })), plan);
+    const far: IndexParts = {
+      ...near,
+      *ask(task) {
+        return sent(fuel, yield* near.ask<typeof task>(JSON.parse(JSON.stringify(task))));
+      },
+    };
+    return finished(new Rounds(fuel, far, { kind: command, args }, plan).reply(builder));
   }
 
   /** The keys of all matches in dialect 2, in the order of the reply. */

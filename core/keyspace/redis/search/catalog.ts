@@ -4,7 +4,7 @@
  */
 
 import { bytesFromBinary } from "../../../platform/bytes.ts";
-import { type Definition, parseCreate } from "../../search/engine.ts";
+import { type Definition, parseStored } from "../../search/engine.ts";
 import { type Context, Refusal } from "../../context.ts";
 import { RowType, Space } from "../../rows.ts";
 import { CommandError } from "../reply.ts";
@@ -17,7 +17,7 @@ export const CATALOG_BYTES_MAX = 1 << 20;
 
 /** One index, as it is stored. */
 export interface StoredIndex {
-  /** The arguments of the index's `FT.CREATE`. The first is its name. */
+  /** The index's definition in the words of `FT.CREATE`, with `AS` in each field. The first word is its name. */
   readonly words: readonly string[];
   readonly aliases: readonly string[];
 }
@@ -29,7 +29,7 @@ export class CatalogEntry implements StoredIndex {
    * contents, are equal.
    */
   readonly id: string;
-  #definition: Definition | undefined;
+  #parsed: Definition | CommandError | undefined;
 
   constructor(readonly words: readonly string[], readonly aliases: readonly string[] = []) {
     this.id = JSON.stringify(words);
@@ -41,7 +41,26 @@ export class CatalogEntry implements StoredIndex {
 
   /** The parsed definition. Throws a `CommandError` if the stored words are no valid definition. */
   get definition(): Definition {
-    return this.#definition ??= parseCreate(this.words);
+    const parsed = this.#parse();
+    if (!(parsed instanceof CommandError)) return parsed;
+    throw new CommandError(
+      `the definition of the index cannot be read (${parsed.message}); run FT.DROPINDEX without DD, and create it again`,
+    );
+  }
+
+  /** Why the stored words are no valid definition, or undefined if they are one. Such an index can only be dropped. */
+  get problem(): string | undefined {
+    const parsed = this.#parse();
+    return parsed instanceof CommandError ? parsed.message : undefined;
+  }
+
+  #parse(): Definition | CommandError {
+    try {
+      return this.#parsed ??= parseStored(this.words);
+    } catch (error) {
+      if (!(error instanceof CommandError)) throw error;
+      return this.#parsed = error;
+    }
   }
 }
 
@@ -59,7 +78,7 @@ export function decodeCatalog(text: string): Catalog {
   if (text === last.text) return last.catalog;
   last.catalog = text === ""
     ? []
-    : parseStored(text).map(({ words, aliases }) => new CatalogEntry(words, aliases));
+    : parseRow(text).map(({ words, aliases }) => new CatalogEntry(words, aliases));
   last.text = text;
   return last.catalog;
 }
@@ -69,7 +88,7 @@ export function encodeCatalog(catalog: readonly StoredIndex[]): string {
   return JSON.stringify(catalog.map(({ words, aliases }) => ({ words, aliases })));
 }
 
-function parseStored(text: string): StoredIndex[] {
+function parseRow(text: string): StoredIndex[] {
   const areWords = (list: unknown) => Array.isArray(list) && list.every((word) => typeof word === "string");
   try {
     const stored: StoredIndex[] = JSON.parse(text);

@@ -1,7 +1,7 @@
 /** The commands that create, change and drop indexes and their aliases. They change only the catalog's row. */
 
 import { OUT_OF_MEMORY } from "../../../platform/errors.ts";
-import { createWords, type Definition, parseAlter, parseCreate } from "../../search/engine.ts";
+import { createWords, definingCalls, type Definition, parseAlter, parseCreate } from "../../search/engine.ts";
 import { notUpgraded, Refusal } from "../../context.ts";
 import { isIndexable } from "../../search/index/search_index.ts";
 import type { Steps } from "../../steps.ts";
@@ -12,12 +12,27 @@ import { type Catalog, CatalogEntry, findIndex, noSuchIndex, readCatalog, writeC
 import { keysUnder, readDocument } from "./documents.ts";
 import { indexesOf } from "./port.ts";
 
-/** Throws unless the user may write all keys that the index covers. An index is shared by all who use those keys. */
-function checkRight({ rows }: Session, definition: Definition): void {
-  for (const prefix of definition.prefixes) {
-    const refusal = rows.databases().refusalOfAll("write", prefix);
-    if (refusal !== undefined) throw new Refusal("forbidden", refusal);
+/**
+ * Throws unless one of the user's selectors allows both the call and writing all keys that the index covers. An index is
+ * shared by all who use those keys. One whose definition cannot be read may cover any key.
+ */
+function checkRight(session: Session, args: Args, entry: CatalogEntry): void {
+  const { rights } = session;
+  const prefixes = entry.problem === undefined ? entry.definition.prefixes : [""];
+  if (rights === undefined || rights.mayWriteAll(session.commandNamed(args[0]!)!, args, prefixes)) return;
+  throw new Refusal(
+    "forbidden",
+    `the user ${rights.name} may not write all keys of this index with ${args[0]!.toUpperCase()}. ` +
+      "An admin can allow it: kv user allow, or ACL SETUSER",
+  );
+}
+
+/** Makes the catalog's entry for a definition. Throws if some node of the cluster would misread it. */
+function entryOf({ limits }: Session, definition: Definition, aliases: readonly string[]): CatalogEntry {
+  if (limits.lacksOptionLikeFields === true && definingCalls(definition).length > 1) {
+    throw notUpgraded("a field that is named like an option");
   }
+  return new CatalogEntry(createWords(definition), aliases);
 }
 
 /**
@@ -30,11 +45,12 @@ function checkMemory({ rows, isReplay }: Session, definition: Definition): void 
 }
 
 /** The catalog, and the index in it that the user is about to change. */
-function openIndex(session: Session, name: string, command: "alter" | "drop") {
+function openIndex(session: Session, args: Args, command: "alter" | "drop") {
+  const name = args[1]!;
   const catalog = readCatalog(session);
   const entry = findIndex(catalog, name);
   if (entry === undefined) throw noSuchIndex(command, name);
-  checkRight(session, entry.definition);
+  checkRight(session, args, entry);
   return { catalog, entry };
 }
 
@@ -44,17 +60,18 @@ function create(session: Session, args: Args): Reply {
   const catalog = readCatalog(session);
   if (findIndex(catalog, args[1]!) !== undefined) throw new CommandError("Index already exists");
   const definition = parseCreate(args.slice(1));
-  checkRight(session, definition);
+  const entry = entryOf(session, definition, []);
+  checkRight(session, args, entry);
   checkMemory(session, definition);
-  writeCatalog(session, [...catalog, new CatalogEntry(createWords(definition))]);
+  writeCatalog(session, [...catalog, entry]);
   return OK;
 }
 
 function alter(session: Session, args: Args): Reply {
-  const { catalog, entry } = openIndex(session, args[1]!, "alter");
+  const { catalog, entry } = openIndex(session, args, "alter");
   const definition = parseAlter(entry.definition, args.slice(2));
   checkMemory(session, definition);
-  const altered = new CatalogEntry(createWords(definition), entry.aliases);
+  const altered = entryOf(session, definition, entry.aliases);
   writeCatalog(session, catalog.with(catalog.indexOf(entry), altered));
   return OK;
 }
@@ -70,10 +87,10 @@ function hasOption(args: Args, option: string): boolean {
   return true;
 }
 
-function* drop(session: Session, name: string, documents: "delete" | "keep"): Steps<Reply> {
+function* drop(session: Session, args: Args, documents: "delete" | "keep"): Steps<Reply> {
   // A followed Redis may drop an index that kv has left out of its snapshot.
-  if (session.isReplay && findIndex(readCatalog(session), name) === undefined) return OK;
-  const { catalog, entry } = openIndex(session, name, "drop");
+  if (session.isReplay && findIndex(readCatalog(session), args[1]!) === undefined) return OK;
+  const { catalog, entry } = openIndex(session, args, "drop");
   if (documents === "delete") yield* deleteDocuments({ ...session, db: 0 }, entry.definition);
   writeCatalog(session, catalog.filter((each) => each !== entry));
   return OK;
@@ -96,26 +113,28 @@ function withoutAlias(catalog: Catalog, alias: string): Catalog {
   );
 }
 
-function setAlias(session: Session, [, alias = "", name = ""]: Args, existing: "refuse" | "move"): Reply {
+function setAlias(session: Session, args: Args, existing: "refuse" | "move"): Reply {
+  const [, alias = "", name = ""] = args;
   const catalog = readCatalog(session);
   const place = catalog.findIndex((entry) => entry.name === name);
   if (place < 0) throw new CommandError("Unknown index name (or name is an alias itself)");
   const former = findIndex(catalog, alias);
   if (former?.name === alias) throw new CommandError("Alias conflicts with an existing index name");
   if (former !== undefined && existing === "refuse") throw new CommandError("Alias already exists");
-  if (former !== undefined) checkRight(session, former.definition);
-  checkRight(session, catalog[place]!.definition);
+  if (former !== undefined) checkRight(session, args, former);
+  checkRight(session, args, catalog[place]!);
   const others = withoutAlias(catalog, alias);
   const { words, aliases } = others[place]!;
   writeCatalog(session, others.with(place, new CatalogEntry(words, [...aliases, alias])));
   return OK;
 }
 
-function deleteAlias(session: Session, [, alias = ""]: Args): Reply {
+function deleteAlias(session: Session, args: Args): Reply {
+  const alias = args[1]!;
   const catalog = readCatalog(session);
   const entry = catalog.find(({ aliases }) => aliases.includes(alias));
   if (entry === undefined) throw new CommandError("Alias does not exist");
-  checkRight(session, entry.definition);
+  checkRight(session, args, entry);
   writeCatalog(session, withoutAlias(catalog, alias));
   return OK;
 }
@@ -138,12 +157,12 @@ export const DEFINITION_COMMANDS: readonly RedisCommand[] = [
   {
     name: "ft.dropindex",
     ...DROPS,
-    run: (session, args) => drop(session, args[1]!, hasOption(args, "DD") ? "delete" : "keep"),
+    run: (session, args) => drop(session, args, hasOption(args, "DD") ? "delete" : "keep"),
   },
   {
     name: "ft.drop",
     ...DROPS,
-    run: (session, args) => drop(session, args[1]!, hasOption(args, "KEEPDOCS") ? "keep" : "delete"),
+    run: (session, args) => drop(session, args, hasOption(args, "KEEPDOCS") ? "keep" : "delete"),
   },
   { name: "ft.aliasadd", arity: 3, ...ADDS, run: (session, args) => setAlias(session, args, "refuse") },
   { name: "ft.aliasupdate", arity: 3, ...ADDS, run: (session, args) => setAlias(session, args, "move") },

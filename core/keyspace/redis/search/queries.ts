@@ -3,30 +3,22 @@
  * end asks the owners (`router/search.ts`).
  */
 
-import {
-  execute,
-  type IndexStatistics,
-  infoReply,
-  mergeResults,
-  type PartialResult,
-  type Plan,
-  planQuery,
-  SearchIndex,
-  type Source,
-  sumStatistics,
-  termStatistics,
-  ValueBuilder,
-} from "../../search/engine.ts";
+import { infoReply, type Plan, planQuery, SearchIndex, timedOut, ValueBuilder } from "../../search/engine.ts";
 import { type KeyFilter, Refusal } from "../../context.ts";
 import { finished, type Steps } from "../../steps.ts";
 import type { Args, CommandSpec, RedisCommand, Session } from "../command.ts";
 import type { Reply } from "../reply.ts";
 import { type CatalogEntry, findIndex, noSuchIndex, readCatalog } from "./catalog.ts";
 import { keysUnder, readDocument } from "./documents.ts";
+import type { Query } from "./messages.ts";
 import { indexesOf, type IndexView } from "./port.ts";
+import { Rounds } from "./rounds.ts";
+import { atHand, type IndexPart, statisticsFor } from "./tasks.ts";
 
 /** A unit that cannot use its node's index builds its own, from at most this many keys. */
 export const SCANNED_KEYS_MAX = 10_000;
+/** A unit reads no clock, so it measures its TIMEOUT in work. */
+const FUEL_PER_MS = 1000;
 
 const READS = {
   flags: ["readonly"],
@@ -43,79 +35,77 @@ export const QUERY_SPECS = {
 
 export type QueryKind = keyof typeof QUERY_SPECS;
 
-/** One of the search indexes that a unit's query runs on, with the means to load its documents. */
-interface Part {
-  readonly index: SearchIndex;
-  readonly source: Source;
-}
-
-/**
- * Returns a search index's statistics for FT.INFO. The latest indexing error is left out if it names a key that the
- * user may not read.
- */
-export function statisticsFor(index: SearchIndex, mayRead: KeyFilter | undefined): IndexStatistics {
-  const statistics = index.statistics();
-  const { lastErrorKey } = statistics;
-  if (lastErrorKey === undefined || mayRead === undefined || mayRead(lastErrorKey)) return statistics;
-  return { ...statistics, lastError: undefined, lastErrorKey: undefined };
-}
-
 function run(caller: Session, args: Args, kind: QueryKind): Reply | Steps<Reply> {
   const session = caller.db === 0 ? caller : { ...caller, db: 0 };
   const entry = findIndex(readCatalog(session), args[1]!);
   if (entry === undefined) throw noSuchIndex(kind, args[1]!);
-  const plan = kind === "info" ? undefined : planQuery(entry.definition, kind, args.slice(2));
+  const query = kind === "info" ? undefined : { kind, args: args.slice(2) };
+  const { definition } = entry;
+  const plan = query && planQuery(definition, query.kind, query.args);
   const view = indexesOf(session.rows)?.view(entry);
   if (view instanceof Promise) return session.retryAfter(view);
-  const steps = answer(session, entry, plan, view);
+  const filter = session.rights?.searchFilter(QUERY_SPECS[kind].name, definition.prefixes);
+  const parts = partsOf(session, entry, view, filter);
+  const steps = query === undefined || plan === undefined
+    ? info(session, entry, parts, filter)
+    : inTime(session, plan, answer(session, parts, query, plan));
   // The node's index may change at any pause.
   return view === undefined ? steps : finished(steps);
 }
 
-function* answer(
+function* info(
   session: Session,
   entry: CatalogEntry,
-  plan: Plan | undefined,
-  view: IndexView | undefined,
+  parts: Steps<IndexPart[]>,
+  filter: KeyFilter | undefined,
 ): Steps<Reply> {
-  const parts = yield* partsOf(session, entry, view);
-  if (plan === undefined) {
-    const mayRead = session.rows.databases().searchFilter();
-    const statistics = parts.map(({ index }) => statisticsFor(index, mayRead));
-    return infoReply(entry, statistics, session.protocol);
+  const statistics = [];
+  for (const { index } of yield* parts) {
+    statistics.push(yield* statisticsFor(session, index, filter));
   }
-  const terms = [];
-  for (const { index } of plan.needsStatistics && parts.length > 1 ? parts : []) {
-    terms.push(yield* termStatistics(session, index, plan));
+  return infoReply(entry, statistics, session.protocol);
+}
+
+function* answer(session: Session, parts: Steps<IndexPart[]>, query: Query, plan: Plan): Steps<Reply> {
+  const rounds = new Rounds(session, atHand(session, yield* parts, plan), query, plan);
+  return yield* rounds.reply(new ValueBuilder(session.protocol));
+}
+
+/** Takes the steps of a query, and ends them with an error at its TIMEOUT. */
+function* inTime(session: Session, plan: Plan, steps: Steps<Reply>): Steps<Reply> {
+  const endFuel = session.spent() + FUEL_PER_MS * plan.timeoutMs;
+  for (;;) {
+    const step = steps.next();
+    if (step.done) return step.value;
+    if (session.spent() > endFuel) throw timedOut(plan);
+    yield;
   }
-  const statistics = terms.length === 0 ? undefined : sumStatistics(terms);
-  const results: PartialResult[] = [];
-  for (const { index, source } of parts) {
-    results.push(yield* execute(session, index, plan, source, statistics));
-  }
-  return yield* mergeResults(session, plan, results, new ValueBuilder(session.protocol));
 }
 
 /**
  * Returns the search indexes that a unit must query to see current data: the node's index without the keys for which it
  * is out of date, and a temporary index of those keys.
  */
-function* partsOf(session: Session, entry: CatalogEntry, view: IndexView | undefined): Steps<Part[]> {
+function* partsOf(
+  session: Session,
+  entry: CatalogEntry,
+  view: IndexView | undefined,
+  filter: KeyFilter | undefined,
+): Steps<IndexPart[]> {
   const { definition } = entry;
-  const filter = session.rows.databases().searchFilter();
   const mayRead = filter ?? (() => true);
   const load = (key: string) => readDocument(session, definition, key);
-  const stale = view?.stale ?? allKeys(session, entry);
-  const parts: Part[] = [];
+  const outdated = new Set((view?.stale ?? allKeys(session, entry)).values().filter((key) => mayRead(key)));
+  const parts: IndexPart[] = [];
   if (view !== undefined) {
-    const admitsAll = stale.size === 0 && filter === undefined;
-    const admits = (key: string) => !stale.has(key) && mayRead(key);
+    const admitsAll = outdated.size === 0 && filter === undefined;
+    const admits = (key: string) => !outdated.has(key) && mayRead(key);
     parts.push({ index: view.index, source: admitsAll ? { load } : { load, admits } });
-    if (stale.size === 0) return parts;
+    if (outdated.size === 0) return parts;
   }
   const index = new SearchIndex(definition);
-  for (const key of stale) {
-    const document = mayRead(key) ? yield* load(key) : undefined;
+  for (const key of outdated) {
+    const document = yield* load(key);
     if (document !== undefined) yield* index.put(session, key, document);
     yield;
   }

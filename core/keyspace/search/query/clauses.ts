@@ -88,6 +88,12 @@ export class Clauses {
     return value;
   }
 
+  /** The word or tag that a token stands for. As in Redis, backslashes escape in a parameter's value too. */
+  protected termOf(token: Token): string {
+    const value = this.valueOf(token);
+    return token.isName && token.form !== "wildcard" ? unescaped(value) : value;
+  }
+
   /**
    * Returns the field that the token names, if it has this type. Any other name gives undefined in dialect 1, and an
    * error in dialect 2.
@@ -109,10 +115,10 @@ export class Clauses {
     let isClosed = false;
     do {
       const first = this.next();
-      let text = this.valueOf(first);
+      let text = this.termOf(first);
       const isPlain = ({ kind, form }: Token) => (kind === "term" || kind === "number") && form === "word";
       const standsAlone = dialect === 1 && stopWordsOf(definition).has(folded(text));
-      while (isPlain(first) && !standsAlone && isPlain(this.peek())) text += ` ${this.valueOf(this.next())}`;
+      while (isPlain(first) && !standsAlone && isPlain(this.peek())) text += ` ${this.termOf(this.next())}`;
       if (text === "" && field !== undefined) checkEmpty([field]);
       terms.push({ form: first.form, text: field?.flags.includes("CASESENSITIVE") ? text : folded(text) });
       isClosed = this.accept("}") || isClosed;

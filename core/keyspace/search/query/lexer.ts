@@ -68,34 +68,36 @@ class Lexer {
       if (end > at + 1) return this.add("field", query.slice(at + 1, end), end);
     }
     if (query.startsWith("=>", at)) return this.add("symbol", "=>", at + 2);
+    const hasStar = first === "*";
     if (this.dialect === 2) {
-      const isWildcard = query.startsWith("w'", at);
-      const open = isWildcard ? at + 1 : at;
+      const open = hasStar || first === "w" ? at + 1 : at;
       const close = this.#closingQuote(open);
-      if (close > 0 && isWildcard) {
-        return this.add("term", query.slice(open + 1, close), close + 1, "wildcard");
+      if (close > 0 && first === "w") {
+        const isName = query[open + 1] === "$";
+        return this.add("term", query.slice(open + 1 + Number(isName), close), close + 1, "wildcard", isName);
       }
       if (close > 0) return this.#addAffixed("quoted", open + 1, close, close + 1, false);
       const comparison = this.tokens.at(-1)?.kind === "field" ? this.#match(COMPARISON) : "";
       if (comparison !== "") return this.add("symbol", comparison, at + comparison.length);
     }
-    const hasStar = first === "*";
     const isName = query[hasStar ? at + 1 : at] === "$";
     const start = at + Number(hasStar) + Number(isName);
     const end = this.#endOfWord(start);
-    const number = first <= "9" ? this.#match(NUMBER) : "";
-    const behind = at + number.length;
-    if (number !== "" && behind >= end && !this.#continuesWord(number)) {
-      return this.#addAffixed(query[behind] === "*" ? "term" : "number", at, behind, behind, false);
+    const numberStart = at + Number(hasStar);
+    const number = first <= "9" ? this.#match(NUMBER, numberStart) : "";
+    const behind = numberStart + number.length;
+    if (number !== "" && behind >= end && !this.#continuesWord(behind)) {
+      const kind = hasStar || query[behind] === "*" ? "term" : "number";
+      return this.#addAffixed(kind, numberStart, behind, behind, false);
     }
     if (end > start) return this.#addAffixed("term", start, end, end, isName);
     if (SYMBOLS.includes(first)) return this.add("symbol", first, at + 1);
     this.at++;
   }
 
-  /** Whether the number's point only separates words, as in `users.1.notes`. */
-  #continuesWord(number: string): boolean {
-    return number.endsWith(".") && this.#endOfWord(this.at + number.length) > this.at + number.length;
+  /** Whether the number before `behind` ends with a point that only separates words, as in `users.1.notes`. */
+  #continuesWord(behind: number): boolean {
+    return this.query[behind - 1] === "." && this.#endOfWord(behind) > behind;
   }
 
   #addAffixed(kind: Token["kind"], start: number, end: number, behind: number, isName: boolean): void {
@@ -107,8 +109,8 @@ class Lexer {
     this.add(kind, text, behind + Number(isPrefix), isPrefix ? openForm : closedForm, isName);
   }
 
-  #match(pattern: RegExp): string {
-    pattern.lastIndex = this.at;
+  #match(pattern: RegExp, at = this.at): string {
+    pattern.lastIndex = at;
     return pattern.exec(this.query)?.[0] ?? "";
   }
 

@@ -3,7 +3,7 @@
 import { Pace } from "../../json/work.ts";
 import { doubleReply } from "../../redis/numbers.ts";
 import type { Reply } from "../../redis/reply.ts";
-import type { Steps } from "../../steps.ts";
+import { isSteps, type Steps } from "../../steps.ts";
 import { record } from "../info.ts";
 import {
   comparePackedSortValues,
@@ -15,12 +15,12 @@ import {
   unpackedNumber,
   type Value,
 } from "../values.ts";
-import type { Row } from "./columns.ts";
-import type { Matches } from "./matches.ts";
+import { readColumns, readWhole, type Row } from "./columns.ts";
+import type { Matches, Source } from "./matches.ts";
 import type { Listing, Plan } from "./plan.ts";
 import { compareDistances } from "./scan.ts";
 import type { ReplyBuilder } from "../results/reply_builder.ts";
-import { fieldsReply, type PackedRow, packedRow } from "../results/rows.ts";
+import { fieldsReply, type PackedRow, packedRow, unpackedRow } from "../results/rows.ts";
 import { ChunkedList } from "../results/chunked_list.ts";
 import { firstOf, ITEM_FUEL, merged, Top } from "../results/top.ts";
 import type { Fuel } from "../words.ts";
@@ -29,7 +29,7 @@ import type { Fuel } from "../words.ts";
 interface Rank {
   readonly score: Packed;
   /** The value of the SORTBY field. Undefined without SORTBY, or if the document lacks the field. */
-  readonly sortValue: Packed | undefined;
+  readonly sortValue?: Packed | undefined;
   /** The document's KNN distance, or 0 without KNN. */
   readonly distance: Packed;
 }
@@ -39,17 +39,40 @@ interface Candidate extends Rank {
   readonly document: number;
 }
 
-/** One document in a slot's result of FT.SEARCH. */
-interface Hit extends Rank {
+/** A place in the order of the results. */
+export interface Position extends Rank {
   readonly key: string;
+}
+
+/** One document in a slot's result of FT.SEARCH. */
+export interface Hit extends Position {
   readonly row: PackedRow;
+  /** It is set if the row lacks what comes from the document, to the slot's LSN at which the document was found. */
+  readonly unloadedAt?: number;
 }
 
 /** What one slot answers to FT.SEARCH. */
 export interface PartialListing {
   readonly total: number;
+  /** True if `hits` has exactly those of the page, as the only slot of an index can tell. */
+  readonly isPage?: boolean;
   /** The slot's first matches, in the order of the reply. */
   readonly hits: ChunkedList<Hit>;
+}
+
+/** The hits whose documents a slot loads. One of several slots cannot know which of its hits are on the page. */
+export type Loading =
+  /** Those of the page, for an index with a single slot. */
+  | { readonly of: "page" }
+  /** All if the slot has at most `count` matches, and otherwise none. */
+  | { readonly of: "few"; readonly count: number }
+  /** Those from `first` to `last`. A missing end is open. */
+  | { readonly of: "range"; readonly first?: Position | undefined; readonly last?: Position | undefined };
+
+/** Which documents a slot loads, and the LSN of its log as of which it searches. */
+export interface Paging {
+  readonly loading: Loading;
+  readonly lsn: number;
 }
 
 /**
@@ -63,17 +86,26 @@ function compareRanks({ sort }: Listing, a: Rank, b: Rank): number {
   return order || compareDistances(a, b) || 0;
 }
 
-function compareKeys(a: Hit, b: Hit): number {
-  return a.key < b.key ? -1 : 1;
+function compareKeys(a: Position, b: Position): number {
+  return a.key < b.key ? -1 : Number(a.key > b.key);
+}
+
+function comparePositions(listing: Listing, a: Position, b: Position): number {
+  return compareRanks(listing, a, b) || compareKeys(a, b);
 }
 
 /**
  * Returns one slot's best matches for an FT.SEARCH: those that may fall within its LIMIT once all slots' results are
- * merged.
+ * merged. Without `paging` it loads the documents of all.
  */
-export function* list(matches: Matches, plan: Plan, listing: Listing): Steps<PartialListing> {
+export function* list(
+  matches: Matches,
+  plan: Plan,
+  listing: Listing,
+  paging: Paging | undefined,
+): Steps<PartialListing> {
   const { sort, offset, count } = listing;
-  const { fuel, pace, tables: { keys } } = matches.binding;
+  const { fuel, tables: { keys } } = matches.binding;
   const { nearest } = plan.query;
   const isNearestFirst = sort?.column.identifier === nearest?.probe.alias && sort?.isDescending === false;
   // Other slots may have nearer documents, which push any of these out. So in another order all of them are needed.
@@ -100,22 +132,76 @@ export function* list(matches: Matches, plan: Plan, listing: Listing): Steps<Par
     top.add(candidateOf(matches, document, sortValue));
     if (top.needsSpill) return top.spill();
   });
+  return yield* hitsOf(matches, listing, paging, yield* top.sorted(), total);
+}
+
+/** Makes a slot's result from its first matches, which are in the order of the reply. */
+function* hitsOf(
+  matches: Matches,
+  listing: Listing,
+  paging: Paging | undefined,
+  candidates: Iterable<Candidate>,
+  total: number,
+): Steps<PartialListing> {
+  const { fuel, pace } = matches.binding;
+  const { sort, offset, count, columns = [] } = listing;
+  const isWhole = listing.columns === undefined;
+  const indexed = columns.filter(({ from }) => from !== "document");
+  const isOnlySlot = paging?.loading.of === "page";
+  const mayDefer = paging !== undefined && needsDocuments(listing);
   const hits = new ChunkedList<Hit>(fuel);
-  for (const { document, score, sortValue, distance } of yield* top.sorted()) {
-    const row: Row = new Map();
-    if (listing.hasContent && count > 0) {
-      const isWhole = listing.columns === undefined;
-      if (isWhole) matches.addDistances(document, row);
-      if (isWhole && sortValue !== undefined) row.set(sort!.column.name, unpacked(sortValue));
-      if ((yield* matches.read(document, listing.columns ?? [], isWhole, row)) === "gone") {
-        total--;
-        continue;
-      }
-    }
-    hits.push({ key: matches.keyOf(document), score, sortValue, distance, row: packedRow(row) });
+  let skipped = 0;
+  for (const { document, score, sortValue, distance } of candidates) {
     if (pace.isDueAfter(ITEM_FUEL)) yield;
+    if (isOnlySlot && hits.length === count) break;
+    if (isOnlySlot && skipped < offset) {
+      skipped++;
+      continue;
+    }
+    const key = matches.keyOf(document);
+    const hit = { key, score, sortValue, distance, row: [] };
+    if (!listing.hasContent || count === 0) {
+      hits.push(hit);
+      continue;
+    }
+    const row: Row = new Map();
+    if (isWhole) matches.addDistances(document, row);
+    if (isWhole && sortValue !== undefined) row.set(sort!.column.name, unpacked(sortValue));
+    if (mayDefer && !isLoaded(listing, paging.loading, hit, total)) {
+      if (indexed.length > 0) yield* matches.read(document, indexed, false, row);
+      hits.push({ key, score, sortValue, distance, row: packedRow(row), unloadedAt: paging.lsn });
+    } else if ((yield* matches.read(document, columns, isWhole, row)) === "gone") total--;
+    else hits.push({ key, score, sortValue, distance, row: packedRow(row) });
   }
-  return { total, hits };
+  return isOnlySlot ? { total, hits, isPage: true } : { total, hits };
+}
+
+/** Whether the reply shows anything that only the documents have. */
+function needsDocuments({ hasContent, count, columns }: Listing): boolean {
+  return hasContent && count > 0 && (columns?.some(({ from }) => from === "document") ?? true);
+}
+
+function isLoaded(listing: Listing, loading: Loading, hit: Position, total: number): boolean {
+  if (loading.of === "page") return true;
+  if (loading.of === "few") return total <= loading.count;
+  const { first = hit, last = hit } = loading;
+  return comparePositions(listing, first, hit) <= 0 && comparePositions(listing, hit, last) <= 0;
+}
+
+/** Reads what the row of an unloaded hit lacks. Returns undefined if the source has no such document. */
+export function* loadRow(
+  fuel: Fuel,
+  { columns }: Listing,
+  source: Source,
+  key: string,
+): Steps<PackedRow | undefined> {
+  const loading = source.load(key);
+  const document = isSteps(loading) ? yield* loading : loading;
+  if (document === undefined) return undefined;
+  const row: Row = new Map();
+  if (columns === undefined) readWhole(fuel, document, row);
+  else yield* readColumns(fuel, document, columns, row);
+  return packedRow(row);
 }
 
 function candidateOf(matches: Matches, document: number, sortValue: Value | undefined): Candidate {
@@ -135,35 +221,85 @@ function* addLoaded(matches: Matches, { sort }: Listing, document: number, top: 
   if (top.needsSpill) yield* top.spill();
 }
 
-/** Adds the results of FT.SEARCH to `builder`, and returns the number of all matches. */
-export function* mergeListings(
+/** The hits of the reply to an FT.SEARCH. */
+export interface Page {
+  /** The number of all matches. */
+  readonly total: number;
+  readonly hits: ChunkedList<Hit>;
+  /** The number of hits whose documents have yet to be loaded. */
+  readonly unloaded: number;
+  /** The positions of the page and of its margins. */
+  readonly range: Loading;
+}
+
+/**
+ * Merges the results of all slots.
+ *
+ * @param margin the number of hits on either side of the page that its range includes
+ */
+export function* pageOf(
   fuel: Fuel,
   plan: Plan,
   listing: Listing,
   parts: readonly PartialListing[],
-  builder: ReplyBuilder<unknown>,
-): Steps<number> {
+  margin: number,
+): Steps<Page> {
+  const { offset, count } = listing;
+  const matches = parts.reduce((sum, part) => sum + part.total, 0);
+  const total = Math.min(matches, plan.query.nearest?.count ?? Infinity);
+  // A single slot's result is the page already, and need not be decoded and encoded once more.
+  if (parts[0]?.isPage === true) return { total, hits: parts[0].hits, unloaded: 0, range: { of: "page" } };
+  const end = offset + count + margin;
   const pace = new Pace(fuel);
+  const hits = new ChunkedList<Hit>(fuel);
   let position = 0;
-  for (const hit of parts.length === 1 ? parts[0]!.hits : yield* mergeHits(fuel, plan, listing, parts)) {
-    if (position === listing.offset + listing.count) break;
-    if (position >= listing.offset) addHit(listing, hit, builder);
+  let unloaded = 0;
+  let first: Position | undefined;
+  let last: Position | undefined;
+  for (const hit of parts.length === 1 ? parts[0]!.hits : yield* mergeHits(fuel, plan, listing, parts, end)) {
+    if (position === offset - margin) first = positionOf(hit);
+    if (position === end - 1) last = positionOf(hit);
+    if (position >= offset && hits.length < count) {
+      hits.push(hit);
+      if (hit.unloadedAt !== undefined) unloaded++;
+    }
     position++;
-    if (pace.isDueAfter(1 + hit.row.length / 8)) yield* builder.pause();
+    if (pace.isDueAfter(ITEM_FUEL)) yield;
   }
-  const total = parts.reduce((sum, part) => sum + part.total, 0);
-  return Math.min(total, plan.query.nearest?.count ?? Infinity);
+  return { total, hits, unloaded, range: { of: "range", first, last } };
 }
 
-/** Returns the hits of several slots in the order of the reply, up to the end of its LIMIT. */
+function positionOf({ key, score, sortValue, distance }: Hit): Position {
+  return { key, score, sortValue, distance };
+}
+
+/** Adds hits to `builder`. `loaded` has what {@link loadRow} has read for each unloaded one, by key. */
+export function* addHits(
+  fuel: Fuel,
+  listing: Listing,
+  hits: Iterable<Hit>,
+  loaded: ReadonlyMap<string, PackedRow>,
+  builder: ReplyBuilder<unknown>,
+): Steps<void> {
+  const pace = new Pace(fuel);
+  for (const hit of hits) {
+    const row = hit.unloadedAt === undefined
+      ? hit.row
+      : packedRow(unpackedRow(hit.row.concat(loaded.get(hit.key)!)));
+    addHit(listing, hit, row, builder);
+    if (pace.isDueAfter(1 + row.length / 8)) yield* builder.pause();
+  }
+}
+
+/** Returns the first `end` hits of several slots, in the order of the reply. */
 function* mergeHits(
   fuel: Fuel,
   { query: { nearest } }: Plan,
   listing: Listing,
   parts: readonly PartialListing[],
+  end: number,
 ): Steps<Iterable<Hit>> {
-  const end = listing.offset + listing.count;
-  const order = (a: Hit, b: Hit) => compareRanks(listing, a, b) || compareKeys(a, b);
+  const order = (a: Hit, b: Hit) => comparePositions(listing, a, b);
   const runs = parts.map(({ hits }) => hits);
   if (nearest === undefined) return yield* merged(fuel, runs, end, order);
   const all = runs.values().flatMap((hits) => hits);
@@ -176,7 +312,12 @@ function* mergeHits(
   return yield* firstOf(fuel, near, end, order);
 }
 
-function addHit(listing: Listing, { key, score, sortValue, row }: Hit, builder: ReplyBuilder<unknown>): void {
+function addHit(
+  listing: Listing,
+  { key, score, sortValue }: Hit,
+  row: PackedRow,
+  builder: ReplyBuilder<unknown>,
+): void {
   const cells: Record<string, Reply> = { id: key };
   if (listing.hasScores) cells.score = doubleReply(unpackedNumber(score));
   if (listing.hasSortKeys) cells.sortkey = sortKeyOf(unpacked(sortValue ?? null));

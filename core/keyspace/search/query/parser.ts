@@ -172,7 +172,7 @@ class Parser extends Clauses {
 
   #term(token: Token): Node | undefined {
     const { form } = token;
-    const text = folded(this.valueOf(token));
+    const text = folded(this.termOf(token));
     const { definition } = this.setting;
     const mayBeStopWord = form === "word" && !token.isName && token.kind !== "number";
     if (mayBeStopWord && stopWordsOf(definition).has(text)) return undefined;

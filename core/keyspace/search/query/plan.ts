@@ -1,6 +1,7 @@
 /** Reads the words of FT.SEARCH and FT.AGGREGATE into a plan. All errors that do not depend on documents arise here. */
 
 import { doubleOf } from "../../redis/numbers.ts";
+import { CommandError } from "../../redis/reply.ts";
 import { type Pipeline, PipelineParser } from "../aggregate/pipeline.ts";
 import { type Definition, type Field, fieldNamed, suffixFieldsOf } from "../definition.ts";
 import { ROWS_MAX } from "../limits.ts";
@@ -65,6 +66,8 @@ export interface Plan {
    * totals.
    */
   readonly needsStatistics: boolean;
+  /** The option TIMEOUT, or Infinity without it. */
+  readonly timeoutMs: number;
   readonly output: Listing | Pipeline;
 }
 
@@ -75,6 +78,7 @@ class CommonOptions {
   isVerbatim = false;
   readonly proximity: Proximity = {};
   scorer = "BM25STD";
+  timeoutMs = Infinity;
   inFields: readonly Field[] | undefined;
 
   read(option: string, words: Words): void {
@@ -86,9 +90,9 @@ class CommonOptions {
     else if (option === "SCORER") this.scorer = words.choice(option, SCORERS);
     else if (option === "LANGUAGE") words.choice(option, ["ENGLISH"]);
     else if (option === "FORMAT") words.choice(option, ["STRING"]);
-    // A search never gives a part of its answer, and its total is always exact.
-    else if (option === "TIMEOUT") words.count(option);
+    else if (option === "TIMEOUT") this.timeoutMs = words.count(option) || Infinity;
     else if (LACKING_OPTIONS.has(option)) unsupported(`the option ${option}`);
+    // These two change nothing, since the total is always exact.
     else if (option !== "WITHCOUNT" && option !== "WITHOUTCOUNT") refuse(`Unknown argument ${shown(option)}`);
   }
 
@@ -114,6 +118,13 @@ function readLimit(words: Words): { offset: number; count: number } {
   if (count === 0 && offset > 0) refuse("The `offset` of the LIMIT must be 0 when `num` is 0");
   if (offset > ROWS_MAX || count > ROWS_MAX) refuse(`LIMIT exceeds maximum of ${ROWS_MAX}`);
   return { offset, count };
+}
+
+/** The error of a query that has run for longer than its TIMEOUT. A query never gives a part of its result. */
+export function timedOut({ timeoutMs }: Plan): CommandError {
+  return new CommandError(
+    `Timeout limit was reached after ${timeoutMs} ms; narrow the query, or raise TIMEOUT`,
+  );
 }
 
 /** Makes the plan of an FT.SEARCH or FT.AGGREGATE from the arguments after the index's name. */
@@ -144,6 +155,7 @@ export function planQuery(
     proximity,
     isScored: needsScores,
     needsStatistics,
+    timeoutMs: options.timeoutMs,
     output,
   };
 }

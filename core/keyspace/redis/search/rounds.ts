@@ -1,0 +1,108 @@
+/**
+ * The rounds of a query: summing statistics, executing it, and loading the documents of its page. They are the same for a
+ * front end that asks the owners, and for a unit that has the index at hand.
+ */
+
+import {
+  addHits,
+  type Fuel,
+  type Listing,
+  mergeAggregations,
+  type Page,
+  pageOf,
+  type Plan,
+  type ReplyBuilder,
+  sumStatistics,
+} from "../../search/engine.ts";
+import { isSteps, type Steps } from "../../steps.ts";
+import type { Aggregated, Hits, Loading, Query, QueryTask, Results, Row, Terms } from "./messages.ts";
+
+/** The most keys that a question names, and their most bytes. A longer page is loaded by executing the query again. */
+const NAMED_KEYS_MAX = 1024;
+const NAMED_BYTES_MAX = 128 << 10;
+/**
+ * A query that is executed again also loads this many hits on either side of its page, which writes may have shifted.
+ * Each further execution multiplies that, so the margins soon include all hits.
+ */
+const MARGIN = { first: 8, factor: 16 } as const;
+const NO_ROWS: ReadonlyMap<string, Row> = new Map();
+
+/** The parts among which the documents of an index are divided, such as its slots. */
+export interface IndexParts {
+  readonly count: number;
+  /** Whether all parts know the phase `load`. */
+  readonly canLoadLater: boolean;
+  /** Gives the task to all parts, and returns their results. */
+  ask<T extends QueryTask>(task: T): Steps<readonly Results[T["phase"]][]>;
+}
+
+/** One FT.SEARCH or FT.AGGREGATE. Each part's share of the reply is that of one moment. */
+export class Rounds {
+  #statistics: Terms | undefined;
+
+  /** @param plan the plan of `query` */
+  constructor(
+    private readonly fuel: Fuel,
+    private readonly parts: IndexParts,
+    private readonly query: Query,
+    private readonly plan: Plan,
+  ) {}
+
+  *reply<R>(builder: ReplyBuilder<R>): Steps<R> {
+    const { fuel, parts, query, plan } = this;
+    if (plan.needsStatistics && parts.count > 1) {
+      this.#statistics = sumStatistics(yield* parts.ask({ phase: "terms", query }));
+    }
+    const total = "stages" in plan.output
+      ? yield* mergeAggregations(fuel, plan, plan.output, (yield* this.#execute()) as Aggregated[], builder)
+      : yield* this.#list(plan.output, builder);
+    const reply = builder.finish(total);
+    return isSteps(reply) ? yield* reply : reply;
+  }
+
+  #execute(loading?: Loading): Steps<readonly Results["execute"][]> {
+    return this.parts.ask({ phase: "execute", query: this.query, statistics: this.#statistics, loading });
+  }
+
+  /** Adds the hits of the page to `builder`, and returns the number of all matches. */
+  *#list(listing: Listing, builder: ReplyBuilder<unknown>): Steps<number> {
+    const { fuel, plan } = this;
+    let loading = this.#firstLoading(listing);
+    for (let margin: number = MARGIN.first;; margin *= MARGIN.factor) {
+      const page = yield* pageOf(fuel, plan, listing, (yield* this.#execute(loading)) as Hits[], margin);
+      const loaded = yield* this.#load(page);
+      if (loaded.size === page.unloaded) {
+        yield* addHits(fuel, listing, page.hits, loaded, builder);
+        return page.total;
+      }
+      loading = page.range;
+    }
+  }
+
+  #firstLoading({ offset, count }: Listing): Loading | undefined {
+    const { parts } = this;
+    if (parts.count === 1) return { of: "page" };
+    if (!parts.canLoadLater) return undefined;
+    // A part with no more than its share of the first page loads at once, so that a lookup takes a single round.
+    return { of: "few", count: offset === 0 ? Math.ceil(count / parts.count) : 0 };
+  }
+
+  /** Loads the page's unloaded documents, by key. It leaves out those that have changed, and all if there are too many. */
+  *#load({ hits, unloaded }: Page): Steps<ReadonlyMap<string, Row>> {
+    if (unloaded === 0 || unloaded > NAMED_KEYS_MAX) return NO_ROWS;
+    const keys: [string, number][] = [];
+    for (const { key, unloadedAt } of hits) {
+      if (unloadedAt !== undefined) keys.push([key, unloadedAt]);
+      yield;
+    }
+    if (keys.reduce((bytes, [key]) => bytes + key.length, 0) > NAMED_BYTES_MAX) return NO_ROWS;
+    const loaded = new Map<string, Row>();
+    for (const { rows } of yield* this.parts.ask({ phase: "load", query: this.query, keys })) {
+      for (const { key, row } of rows) {
+        loaded.set(key, row);
+        yield;
+      }
+    }
+    return loaded;
+  }
+}
