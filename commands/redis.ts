@@ -11,7 +11,7 @@ import {
 } from "./framework/command.ts";
 import { ignoringOutputErrors } from "./framework/io.ts";
 import { REDIS_PORT, redisAddress } from "./redis/address.ts";
-import { clientKindsOf, clusterEnabledFlag, sentinelPortFlag } from "./redis/flags.ts";
+import { directiveFlags, sentinelPortFlag } from "./redis/flags.ts";
 import { announcePage } from "./process/announce.ts";
 import { openMonitor } from "./process/monitor.ts";
 import { redisStopRequest } from "./process/stop.ts";
@@ -45,7 +45,7 @@ the environment variable KV_REDIS_PASSWORD can set a password.`,
       "no TLS between Redis clients and this process; then the directory of --tls needs only ca.crt",
     ),
     sentinelPortFlag,
-    clusterEnabledFlag,
+    ...directiveFlags,
     httpFlag,
     insecureFlag,
     ...serverFlags.filter(({ name }) => name === "end-with-stdin"),
@@ -57,7 +57,9 @@ the environment variable KV_REDIS_PASSWORD can set a password.`,
     const address = redisAddress(flags.required("listen"), flags, hasTls && !isPlain);
     const servers = clusterAddresses(flags.text("addr"), hasTls);
     const { RedisPort } = await import("./redis/port.ts");
-    const port = new RedisPort({ address, config, isPlain, ...clientKindsOf(flags) });
+    const { directivesOf } = await import("./redis/flag_directives.ts");
+    const sentinelPort = flags.integer(sentinelPortFlag.name);
+    const port = new RedisPort({ address, config, isPlain, sentinelPort, directives: directivesOf(flags) });
     await using cleanup = new AsyncDisposableStack();
     cleanup.defer(() => port.close());
     const stop = redisStopRequest(context);

@@ -4,7 +4,7 @@ import type { NodeRole } from "../../core/cluster/registry.ts";
 import { type Context, type Flag, flag, refuseTyped, serverFlags } from "../framework/command.ts";
 import { ignoringOutputErrors } from "../framework/io.ts";
 import { redisAddress } from "../redis/address.ts";
-import { clientKindsOf, clusterEnabledFlag, sentinelPortFlag, shardPortFlag } from "../redis/flags.ts";
+import { directiveFlags, sentinelPortFlag, shardPortFlag } from "../redis/flags.ts";
 import type { RedisPort } from "../redis/port.ts";
 import type { DataNode } from "../../core/node/data_node.ts";
 import { zookeeper } from "./world.ts";
@@ -24,7 +24,7 @@ export const nodeFlags: readonly Flag[] = [
   ),
   { ...sentinelPortFlag, isRare: true },
   { ...shardPortFlag, isRare: true },
-  clusterEnabledFlag,
+  ...directiveFlags,
   ...serverFlags,
 ];
 
@@ -61,21 +61,23 @@ export async function runNode(context: Context, role: NodeRole): Promise<number>
 async function redisPortOf({ flags, config, typed }: Context): Promise<RedisPort | undefined> {
   const text = flags.text("redis");
   if (text === undefined) {
-    const names = [sentinelPortFlag, shardPortFlag, clusterEnabledFlag].map(({ name }) => name);
+    const names = [sentinelPortFlag, shardPortFlag, ...directiveFlags].map(({ name }) => name);
     refuseTyped(typed, names, (flag) => `${flag} needs --redis`);
     return undefined;
   }
-  const kinds = clientKindsOf(flags);
+  const directives = (await import("../redis/flag_directives.ts")).directivesOf(flags);
+  const sentinelPort = flags.integer(sentinelPortFlag.name);
   const shardPort = flags.integer(shardPortFlag.name);
   const address = redisAddress(text, flags, config.tls !== "off");
   return new (await import("../redis/port.ts")).RedisPort({
     address,
     config,
-    ...kinds,
+    directives,
+    sentinelPort,
     shardPort,
     isInNode: true,
     // Only with one of these flags is it known that clients can find another node.
-    hasOthers: kinds.isCluster || Boolean(kinds.sentinelPort) || shardPort !== undefined,
+    hasOthers: directives["cluster-enabled"] === "yes" || Boolean(sentinelPort) || shardPort !== undefined,
   });
 }
 

@@ -1,6 +1,6 @@
 /** The flags that choose which kinds of clients a Redis port serves. */
 
-import { flag, type FlagValues } from "../framework/command.ts";
+import { flag } from "../framework/command.ts";
 
 export const sentinelPortFlag = flag(
   "sentinel-port PORT",
@@ -14,17 +14,9 @@ export const shardPortFlag = flag(
   { min: 1, max: 65_535 },
 );
 
-/**
- * The flag that makes a Redis port serve clients of Redis Cluster. `kv server` has a directive of the same name
- * instead.
- */
-export const clusterEnabledFlag = flag("cluster-enabled yes|no", "serve the clients of Redis Cluster too", {
-  isRare: true,
-});
-
-export function clientKindsOf(flags: FlagValues): { sentinelPort: number | undefined; isCluster: boolean } {
-  return {
-    sentinelPort: flags.integer(sentinelPortFlag.name),
-    isCluster: flags.text(clusterEnabledFlag.name) === "yes",
-  };
-}
+/** The flags of a Redis port that stand for directives. `kv server` has the directives of the same names instead. */
+export const directiveFlags = [
+  flag("cluster-enabled yes|no", "serve the clients of Redis Cluster too", { isRare: true }),
+  flag("replica-announced yes|no", "no: the Redis port always reports the role master", { isRare: true }),
+  flag("redis-version VERSION", "the version of Redis to report, such as 8.4", { isRare: true }),
+];

@@ -32,6 +32,8 @@ import {
   loginsOfPassword,
 } from "../../core/frontend/loading/accounts.ts";
 import { Readiness } from "../../core/frontend/readiness.ts";
+import type { Conf } from "../../core/frontend/parameters.ts";
+import { listsReplicas } from "../../core/frontend/roles.ts";
 import { startSentinelPort } from "../../core/frontend/sentinel_port.ts";
 import type { ProcessFacts } from "../../core/frontend/session.ts";
 import {
@@ -72,8 +74,8 @@ export interface PortOptions {
   readonly sentinelPort?: number | undefined;
   /** The value of `--shard-port`: the first of the ports that serve one shard each. */
   readonly shardPort?: number | undefined;
-  /** True if `cluster-enabled` is on, in a process that takes no directives. */
-  readonly isCluster?: boolean;
+  /** The parameters that flags have set, in a process that has no redis.conf. */
+  readonly directives?: Partial<Conf>;
   /** True if other machines have front ends too, so that clients can go elsewhere. */
   readonly hasOthers?: boolean;
   /** True if the port runs in the process of a `kv data` or `kv standby`. */
@@ -170,7 +172,7 @@ export class RedisPort {
     this.certificates = certificatesIn(tls, this.#world);
     this.#parameters = server?.parameters ?? new ParameterStore();
     if (server === undefined) this.#parameters.assume({ "tcp-keepalive": KEEPALIVE_MS / 1000 });
-    if (options.isCluster) this.#parameters.assume({ "cluster-enabled": "yes" });
+    this.#parameters.assume(options.directives ?? {});
     followLogLevel(this.#parameters, logLevel);
     const socketsOf: ServerPort["socketsOf"] = server?.socketsOf ?? sameSockets;
     this.#sockets = socketsOf({
@@ -413,8 +415,10 @@ export class RedisPort {
         name: sentinelName,
         discover: () => this.#discover(),
         identity: sentinelPort === undefined ? "both" : "redis",
-        announcesReplicas: this.#sentinelAddress !== undefined &&
-          this.#parameters.get("replica-announced") === "yes",
+        announcesReplicas: listsReplicas(this.#parameters, {
+          hasSentinelPort: this.#sentinelAddress !== undefined,
+          hasOthers: hasOthers === true,
+        }),
         hasOthers,
         needsPrimary: this.#isCluster,
       },

@@ -47,11 +47,11 @@ export function sentinelAddress(frontEnd: KnownFrontEnd, way: Way): HostAndPort 
 }
 
 /**
- * Whether the front end has a separate Sentinel port. Such a front end calls itself a replica unless it is the primary,
- * which clients that read from replicas check.
+ * Whether the front end has a separate Sentinel port, or is in cluster mode. It then calls itself a replica unless it is
+ * the primary, which clients that read from replicas check.
  */
-export function hasSentinelPort({ announcement }: KnownFrontEnd): boolean {
-  return (announcement?.sentinelPort ?? 0) > 0;
+export function mayBeReplica({ announcement }: KnownFrontEnd): boolean {
+  return (announcement?.sentinelPort ?? 0) > 0 || announcement?.cluster !== undefined;
 }
 
 /** Returns the host and port as strings, since Redis sends most ports as text. */

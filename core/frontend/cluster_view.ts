@@ -88,9 +88,9 @@ async function onlyShard(session: ClientSession): Promise<Shard> {
 }
 
 async function allShards(session: ClientSession): Promise<Shard[]> {
-  const { shardMap, sentinel } = session.server;
+  const { shardMap } = session.server;
   const holders = await shardMap!.present();
-  const self = sentinel.latest?.frontEnds.find(({ isSelf }) => isSelf);
+  const { self } = shardMap!;
   return holders.map(({ master, replicas, epoch }, shard) => {
     const isOwn = shard === session.shard;
     const nodeOf = (frontEnd: KnownFrontEnd): ClusterNode => ({

@@ -23,6 +23,7 @@ import { Sentinel, type SentinelOptions } from "./sentinel.ts";
 import type { ClientSession, CommandRow, EventSetting, ProcessFacts, Server } from "./session.ts";
 import { Refusals } from "./refusals.ts";
 import { renamesOf } from "./renames.ts";
+import { announcePromotions } from "./roles.ts";
 import { ShardMap } from "./shards.ts";
 import { Stats } from "./stats.ts";
 import { splitAddress } from "../platform/address.ts";
@@ -152,6 +153,7 @@ export class FrontEnd implements Server {
       new ShardMap(world.shardPorts.addresses.length, this.sentinel, world.clock);
     this.hangGuard = new HangGuard(world.placement ?? "lone", world, this.sessions, this.sentinel);
     this.outageWatch = new OutageWatch(world);
+    announcePromotions(this);
   }
 
   /** Starts a front end, and resolves when it listens. Rejects with `refused` if the address cannot be bound. */
@@ -329,8 +331,8 @@ export class FrontEnd implements Server {
   /** How long a stop may wait, given the writes, replies and connections that remain. */
   get #drainMs(): number {
     const mayLose = this.accounts.isWriting() ||
-      this.sessions.values().some(({ link, isSubscribed, isMonitoring }) =>
-        link.unreadBytes > 0 && !isSubscribed && !isMonitoring
+      this.sessions.values().some(({ link, isOnlySubscriber, isMonitoring }) =>
+        link.unreadBytes > 0 && !isOnlySubscriber && !isMonitoring
       );
     return mayLose ? DRAIN_WRITES_MS : this.sessions.size > 0 ? DRAIN_MS : 0;
   }

@@ -23,6 +23,7 @@ import {
   text,
   TLS_VERSIONS,
   type Value,
+  VERSION,
   yesOrNo,
 } from "./config/values.ts";
 import { LIMITS, SLOW_ENTRIES_MAX } from "./limits.ts";
@@ -104,6 +105,9 @@ export const PARAMETERS = {
     scope: "refused",
     advice: "give the socket's directory that group, and the setgid bit",
   },
+
+  // Redis has no such parameter. Libraries choose their commands by the version that a server reports.
+  "redis-version": { value: VERSION, scope: "front-end" },
 
   // TLS.
   "tls-port": { value: port(), scope: "start" },

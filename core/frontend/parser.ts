@@ -2,6 +2,7 @@
 
 import { type Limits, WORD_BYTES_MAX } from "./limits.ts";
 import type { Args } from "../keyspace/redis/command.ts";
+import { assert } from "../platform/assert.ts";
 import { readBinary } from "../platform/bytes.ts";
 import { readName } from "../platform/names.ts";
 import { pushLongWord } from "../router/long_words.ts";
@@ -107,6 +108,14 @@ export class RequestParser {
     const request = this.#parse(isAuthenticated);
     if (this.#at === this.#end) this.#replaceInput(EMPTY, 0);
     return request;
+  }
+
+  /** Returns a second parser over the unparsed input, to look ahead without consuming it. Call it between requests. */
+  fork(): RequestParser {
+    assert(this.#missing === 0, "a parser is forked between requests");
+    const fork = new RequestParser(this.limits);
+    fork.feed(this.#input.subarray(this.#at, this.#end));
+    return fork;
   }
 
   #replaceInput(input: Uint8Array, end: number): void {

@@ -4,7 +4,7 @@
  */
 
 import type { KnownFrontEnd } from "./discovery.ts";
-import { isIoredis, type NamesLibrary } from "./libraries.ts";
+import { type NamesLibrary, traitsOf } from "./libraries.ts";
 import { SWITCH_CHANNEL } from "./sentinel_events.ts";
 import type { Address } from "../platform/ports.ts";
 import type { Topic } from "../router/backend.ts";
@@ -56,7 +56,7 @@ export class RecentSwitch {
 
   /** Decides whether a new subscriber is told of the switch. */
   admit(subscriber: Subscriber): "tell" | "skip" {
-    if (this.#told.has(subscriber) || isIoredis(subscriber)) return "skip";
+    if (this.#told.has(subscriber) || traitsOf(subscriber).reconnectsAtSwitch) return "skip";
     const { channel, pattern } = subscriber.subscriptions;
     const mayLoop = pattern.size === 0 && channel.size === 1 && channel.has(SWITCH_CHANNEL);
     return mayLoop ? this.#admitUnlessLooping(subscriber) : "tell";

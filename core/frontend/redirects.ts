@@ -1,11 +1,13 @@
 /** Decides which commands at a shard port get `MOVED`. Any port can run any command, so this is for speed only. */
 
 import { preferredEndpoint } from "./addresses.ts";
-import { isIoredis } from "./libraries.ts";
+import { CommandNames } from "./command_names.ts";
+import { traitsOf } from "./libraries.ts";
+import { ProtocolError, type RequestParser } from "./parser.ts";
 import type { ClientSession, CommandRow, Queued } from "./session.ts";
 import { shardAddress, type ShardMap } from "./shards.ts";
 import type { KnownFrontEnd } from "./discovery.ts";
-import type { Args, CommandSpec } from "../keyspace/redis/command.ts";
+import { type Args, type CommandSpec, hasArity } from "../keyspace/redis/command.ts";
 import { hashSlotOf } from "../platform/hash_slots.ts";
 
 /**
@@ -16,6 +18,8 @@ export interface Pipeline {
   readonly requestStart: number;
   readonly receivedBytes: number;
   readonly hasCommandsInFlight: boolean;
+  /** Returns a parser of its own for the input behind the present request. */
+  lookAhead(): RequestParser;
 }
 
 /** The word by which cluster clients choose a node: the first key, or a shard channel. */
@@ -39,6 +43,11 @@ export class Redirects {
    * `MOVED`, and get `MOVED` too.
    */
   #movedUntil = 0;
+  /**
+   * An offset in the connection's input. The requests that begin before it are served here, since a command of this
+   * port's own shard is behind them.
+   */
+  #servedUntil = 0;
   /** The `MOVED` error of the pipeline that is being moved, by shard. */
   readonly #errors = new Map<number, string>();
 
@@ -56,16 +65,68 @@ export class Redirects {
     const word = routingWordOf(command, args);
     if (word === undefined) return undefined;
     const shard = this.map.shardOf(word);
-    // The client sends the moved command again, so one behind it that ran here would overtake it.
-    if (this.pipeline.requestStart < this.#movedUntil) return this.#moved(word, shard);
+    const { requestStart } = this.pipeline;
+    if (requestStart < this.#servedUntil) return undefined;
+    // The client sends the moved command again, so one behind it that ran here would overtake it. If this port has
+    // become the master in between, the rest of its shard's commands follow the first to the former one.
+    if (requestStart < this.#movedUntil) {
+      return this.#isOwn(shard, nowMs) ? this.#errors.get(shard) : this.#moved(word, shard);
+    }
     // As in Redis, the replicas of a shard serve its channels too.
-    const isAtHome = shard === this.session.shard &&
-      (command.namesShardChannel === true || this.map.serves(shard, nowMs));
-    if (isAtHome || this.#mustStay(shard)) return undefined;
+    const isOwnChannel = shard === this.session.shard && command.namesShardChannel === true;
+    if (isOwnChannel || this.#mustStay(shard) || this.#isOwn(shard, nowMs)) return undefined;
     if (!this.map.isFresh(nowMs)) return this.map.refresh();
     if (this.map.holders[shard]?.master === undefined) return undefined;
+    this.#servedUntil = this.#endOfOwnCommands(nowMs);
+    if (requestStart < this.#servedUntil) return undefined;
     this.#errors.clear();
     return this.#moved(word, shard);
+  }
+
+  /**
+   * Whether the shard's commands belong at this port. They also do if the master announces this very address, as behind
+   * a load balancer: `MOVED` must never name the port that sends it.
+   */
+  #isOwn(shard: number, nowMs: number): boolean {
+    if (shard !== this.session.shard) return false;
+    if (this.map.serves(shard, nowMs)) return true;
+    const { self, holders } = this.map;
+    const master = holders[shard]?.master;
+    if (master === undefined || self?.announcement?.shards === undefined) return false;
+    return this.#endpointOf(master, shard) === this.#endpointOf(self, shard);
+  }
+
+  /**
+   * Returns the offset at which the last of this port's own commands ends, among those that have arrived behind the
+   * present one, or 0 if there is none. A client that shares its connection among tasks sends such a mix.
+   */
+  #endOfOwnCommands(nowMs: number): number {
+    const { session, pipeline: { receivedBytes } } = this;
+    if (!this.#isOwn(session.shard!, nowMs)) return 0;
+    const parser = this.pipeline.lookAhead();
+    let end = 0;
+    try {
+      for (let request = parser.next(true); request !== undefined; request = parser.next(true)) {
+        if (this.#shardOfCall(request.args) === session.shard) end = receivedBytes - parser.heldBytes;
+      }
+    } catch (error) {
+      // The connection ends at this error, when its own parser gets there.
+      if (error instanceof ProtocolError) return end;
+      throw error;
+    }
+    // A request that has arrived in part may be for any shard, unless it continues a pipeline of one shard.
+    const mayBeOwn = parser.heldBytes > 0 && !traitsOf(session).pipelinesByShard;
+    return mayBeOwn ? receivedBytes : end;
+  }
+
+  /** Returns the shard of a request that has not been admitted yet, or undefined if it has no key or is malformed. */
+  #shardOfCall(args: Args | undefined): number | undefined {
+    if (args === undefined) return undefined;
+    const { server } = this.session;
+    const named = server.shared(CommandNames).rowOf(server, args[0]!);
+    const command = (named?.command.rowFor?.(args) ?? named)?.command;
+    const word = command !== undefined && hasArity(command, args) ? routingWordOf(command, args) : undefined;
+    return word === undefined ? undefined : this.map.shardOf(word);
   }
 
   /**
@@ -79,13 +140,10 @@ export class Redirects {
     return mayUseReplica || isInTransaction || this.#mayContinuePipeline(shard);
   }
 
-  /**
-   * Whether a command on this shard may belong to a pipeline that has begun here. No pipeline of ioredis spans shards.
-   * It uses another shard's port when it has lost a master's connection, and finds that master again only after `MOVED`.
-   */
+  /** Whether a command on this shard may belong to a pipeline that has begun here. */
   #mayContinuePipeline(shard: number): boolean {
     if (!this.pipeline.hasCommandsInFlight) return false;
-    return shard === this.session.shard || !isIoredis(this.session);
+    return shard === this.session.shard || !traitsOf(this.session).pipelinesByShard;
   }
 
   /**

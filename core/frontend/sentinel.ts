@@ -52,7 +52,7 @@ export interface SentinelOptions {
   /** What clients are to take the port for. The default is "both". */
   readonly identity?: Identity | undefined;
   /**
-   * Whether the Sentinel port lists the machines beside the primary as replicas. Their Redis ports then call themselves
+   * Whether the Sentinel lists the machines beside the primary as replicas. Their Redis ports then call themselves
    * so.
    */
   readonly announcesReplicas?: boolean | undefined;

@@ -1,6 +1,6 @@
 /** The events that a Sentinel publishes: their channels, and their texts. */
 
-import { dataAddress, hasSentinelPort, type Way } from "./addresses.ts";
+import { dataAddress, mayBeReplica, type Way } from "./addresses.ts";
 import type { KnownFrontEnd, Topology } from "./discovery.ts";
 
 export const SWITCH_CHANNEL = "+switch-master";
@@ -50,7 +50,7 @@ export interface SentinelEvent {
 
 /** The front ends that a Sentinel lists as replicas. */
 export function replicasIn({ frontEnds, primary }: Topology): KnownFrontEnd[] {
-  return frontEnds.filter((each) => each !== primary && hasSentinelPort(each));
+  return frontEnds.filter((each) => each !== primary && mayBeReplica(each));
 }
 
 /**

@@ -3,6 +3,8 @@
 import { ALL_COMMANDS } from "./catalog.ts";
 import { SENTINEL_INFO_COMMAND } from "./commands/info.ts";
 import { always } from "./commands/subcommands.ts";
+import { ParameterStore } from "./config/store.ts";
+import type { Discover } from "./discovery.ts";
 import { FrontEnd } from "./front_end.ts";
 import { SMALL_BYTES } from "./limits.ts";
 import type { CommandRow, SessionCommand } from "./session.ts";
@@ -48,7 +50,13 @@ const LIMITS = {
 /** Starts the Sentinel port beside a Redis port. It shares that port's users, so it must be stopped first. */
 export function startSentinelPort(redis: FrontEnd, sockets: Sockets, address: Address): Promise<FrontEnd> {
   const { clock, random, log } = redis.world;
-  const { name, discover, hasOthers, announcesReplicas } = redis.sentinel.options;
+  const { name, hasOthers, announcesReplicas } = redis.sentinel.options;
+  // The Redis port learns of each lookup, so it has its new role before a client is sent there.
+  const discover: Discover = (mayBeOld) => redis.sentinel.lookUp(mayBeOld);
+  const parameters = new ParameterStore();
+  const copyVersion = () => parameters.assume({ "redis-version": redis.parameters.get("redis-version") });
+  copyVersion();
+  redis.parameters.onChange(copyVersion);
   return FrontEnd.start({
     clock,
     random,
@@ -57,6 +65,7 @@ export function startSentinelPort(redis: FrontEnd, sockets: Sockets, address: Ad
     address,
     accounts: redis.accounts,
     keyspaceEvents: redis.keyspaceEvents,
+    parameters,
     process: redis.process,
     commands: COMMANDS,
     // A hang must not close its subscribers. But a SENTINEL FAILOVER that its client has given up must not run.

@@ -235,6 +235,8 @@ export interface ClientConnection extends LaneListener {
   hold(until: Promise<unknown>): void;
   /** Runs no further command, and closes after the replies so far. */
   quit(): void;
+  /** Closes the connection soon, at a moment when all that it has received is answered. See `retirement.ts`. */
+  retire(reason: string): void;
   /**
    * Closes the connection after the replies so far, as `quit` does. It also drops the commands that have begun, but are
    * not in flight.
@@ -433,6 +435,14 @@ export class ClientSession implements CommandContext {
 
   get isSubscribed(): boolean {
     return this.subscriptionBytes > 0;
+  }
+
+  /**
+   * Whether the session has subscriptions, and cannot run commands on keys. In RESP3 a subscriber that has logged in
+   * can, and its connection may be the application's only one.
+   */
+  get isOnlySubscriber(): boolean {
+    return this.isSubscribed && (this.protocol === 2 || !this.isAuthenticated);
   }
 
   /**

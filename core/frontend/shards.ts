@@ -68,6 +68,11 @@ export class ShardMap {
     sentinel.onLookup((topology) => this.#adopt(topology));
   }
 
+  /** This front end, or undefined until a lookup has found the ring. */
+  get self(): KnownFrontEnd | undefined {
+    return this.#topology?.frontEnds.find(({ isSelf }) => isSelf);
+  }
+
   /** The shard of a key or shard channel. */
   shardOf(name: string): number {
     return shardOfHashSlot(hashSlotOf(name), this.count);

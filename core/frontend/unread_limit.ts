@@ -17,6 +17,8 @@ export class UnreadLimit {
    * usual limits.
    */
   #extendedBytes = 0;
+  /** At most this many of the unread bytes are messages. A RESP3 subscriber is not closed for its commands' replies. */
+  #messageBytes = 0;
   /**
    * Cancels the timer that watches a stalled connection. It is defined while the connection makes no progress, and may
    * have to be closed.
@@ -44,12 +46,13 @@ export class UnreadLimit {
     this.#cancelStall = undefined;
   }
 
-  /** Enforces the limits after a push message was added, which no command has asked for. */
-  pushed(): void {
+  /** Enforces the limits after a push message of this size was added, which no command has asked for. */
+  pushed(bytes: number): void {
     const { session, output: { heldBytes, isCongested } } = this;
     const { unreadBytes, allUnreadBytes } = session.server.limits;
-    const onlyListens = session.isSubscribed || session.isMonitoring;
-    if (onlyListens && this.#given() === undefined && heldBytes > unreadBytes) {
+    const listens = session.isSubscribed || session.isMonitoring;
+    this.#messageBytes = Math.min(this.#messageBytes + bytes, heldBytes);
+    if (listens && this.#given() === undefined && this.#messageBytes > unreadBytes) {
       return this.#evict(`${sizeText(unreadBytes)} for a subscriber or monitor`);
     }
     const isEvictable = isCongested && !session.isNoEvict;

@@ -15,8 +15,9 @@ Deno.test("clients: a lone server names itself, with the port for the client's k
     ...["--dir", directory.path, "--bind", "127.0.0.1", "--port", `${port}`, "--requirepass", "secret"],
     ...["--tls-port", `${tlsPort}`, "--tls-auth-clients", "no"],
     ...["--tls-cert-file", `${certs}/node/tls.crt`, "--tls-key-file", `${certs}/node/tls.key`],
-    ...["--sentinel-port", `${sentinelPort}`, "--cluster-enabled", "yes"],
+    ...["--sentinel-port", `${sentinelPort}`, "--cluster-enabled", "yes", "--redis-version", "8.4"],
   ]);
+  assertMatch(await server.ask("AUTH secret", "INFO"), /redis_version:8\.4\.0 .*role:master /);
   assertMatch(await server.ask("AUTH secret", "CLUSTER SLOTS"), new RegExp(` 127.0.0.1 :${port} `));
   const overTls = { address: `127.0.0.1:${tlsPort}`, ca: Deno.readTextFileSync(`${certs}/ca.crt`) };
   assertMatch(

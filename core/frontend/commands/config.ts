@@ -67,13 +67,15 @@ function askedBy(args: Args): (readonly [spelling: string, name: ParameterName])
     : [...SPELLINGS].filter(([spelling]) => patterns.some((each) => matchesGlob(each, spelling)));
 }
 
-/**
- * Whether this CONFIG call can be answered while the server still loads its data. `CONFIG GET databases` then shows the
- * server's own setting, since the ring is not known yet.
- */
+/** The parameters of the ring for which CONFIG GET goes by the server's own settings until the ring is known. */
+const SHOWN_WHILE_LOADING: readonly ParameterName[] = ["databases", "replica-read-only"];
+
+/** Whether this CONFIG call can be answered while the server still loads its data. */
 function needsNoCluster(session: ClientSession, args: Args): boolean {
   return args[1]!.toLowerCase() === "get" && isVouchedFor(session) &&
-    askedBy(args).every(([, name]) => SHOWN_FROM_RING[name] === undefined || name === "databases");
+    askedBy(args).every(([, name]) =>
+      SHOWN_FROM_RING[name] === undefined || SHOWN_WHILE_LOADING.includes(name)
+    );
 }
 
 async function get(session: ClientSession, args: Args): Promise<Reply> {
@@ -102,7 +104,7 @@ function valueOf({ parameters }: Server, name: ParameterName, word: string): unk
  */
 async function isPresentValue(session: ClientSession, name: ParameterName, given: unknown): Promise<boolean> {
   const { value, scope } = parameterOf(name);
-  if (scope === "ignored" || scope === "refused") return !isUnmet(name, given);
+  if ((scope === "ignored" || scope === "refused") && !isUnmet(name, given)) return true;
   const present = await shown(session, name);
   return binaryFromText(value.text(given)).toLowerCase() === present?.toLowerCase();
 }

@@ -3,6 +3,7 @@
 import { checkedName } from "./client.ts";
 import { modeOf } from "./cluster.ts";
 import { handshakeRole } from "./replicas.ts";
+import { isFollowing } from "./replication.ts";
 import { resubscribing } from "./subscriptions.ts";
 import { always, map } from "./subcommands.ts";
 import { logDenial } from "../acl/log.ts";
@@ -18,7 +19,6 @@ import { parseInteger } from "../../keyspace/redis/numbers.ts";
 import { CommandError, OK, type Protocol, type Reply } from "../../keyspace/redis/reply.ts";
 import { quietly } from "../../platform/errors.ts";
 import { DEFAULT_USER } from "../../platform/password.ts";
-import { REDIS_VERSION } from "../../keyspace/redis/version.ts";
 
 /**
  * Logs the session in, or leaves it as it was if the password is wrong. At a Sentinel port that is no error: the client
@@ -77,13 +77,13 @@ function parseHello(args: Args): Hello {
 }
 
 /** Builds the reply to HELLO. `facts` must be in Redis' order: `proto`, `id`, `mode` and `role`. */
-function helloReply(facts: Readonly<Record<string, Reply>>): Reply {
+function helloReply({ server }: ClientSession, facts: Readonly<Record<string, Reply>>): Reply {
   const modules = facts["mode"] === "sentinel" ? [] : MODULE_LIST;
   return map(
     "server",
     "redis",
     "version",
-    REDIS_VERSION,
+    server.parameters.get("redis-version"),
     ...Object.entries(facts).flat(),
     "modules",
     modules,
@@ -106,9 +106,10 @@ async function hello(session: ClientSession, args: Args): Promise<Reply> {
   session.rename(name);
   session.protocol = protocol;
   const facts = { proto: protocol, id: session.id, mode: modeOf(session) };
-  if (identity === "sentinel") return helloReply(facts);
+  if (identity === "sentinel") return helloReply(session, facts);
   const { kind } = await handshakeRole(session);
-  return helloReply({ ...facts, role: kind === "master" ? "master" : "replica" });
+  const isMaster = kind === "master" && !(session.isAuthenticated && await isFollowing(session));
+  return helloReply(session, { ...facts, role: isMaster ? "master" : "replica" });
 }
 
 /**
@@ -137,13 +138,13 @@ function ping(session: ClientSession, args: Args): Reply {
 }
 
 /**
- * Answers PING, but fails during an outage, since PING is the usual health check. A subscriber's PING never fails: it
- * only keeps the connection alive.
+ * Answers PING, but fails during an outage, since PING is the usual health check. It never fails on a connection that
+ * can only listen, where it merely keeps the connection alive.
  */
 function checkedPing(session: ClientSession, args: Args): Reply | Promise<Reply> {
   const { outageWatch } = session.server;
   const reply = ping(session, args);
-  if (!outageWatch.isOutage || session.isSubscribed) return reply;
+  if (!outageWatch.isOutage || session.isOnlySubscriber) return reply;
   return outageWatch.refusal().then((refusal) => refusal === undefined ? reply : Promise.reject(refusal));
 }
 

@@ -4,11 +4,10 @@ import { modeOf } from "./cluster.ts";
 import { keyspaceInfo } from "./databases.ts";
 import { BusySessions } from "../busy_sessions.ts";
 import { Texts } from "../script_texts.ts";
-import { REDIS_VERSION } from "../../keyspace/redis/version.ts";
 import { verbatim } from "./subcommands.ts";
 import { Observer } from "../diagnosis/observer.ts";
 import type { LoadProgress } from "../loading/accounts.ts";
-import { isIoredis } from "../libraries.ts";
+import { traitsOf } from "../libraries.ts";
 import { NO_BYTES } from "../output.ts";
 import { type ClientSession, Encoded, type SessionCommand } from "../session.ts";
 import type { Topic } from "../../router/backend.ts";
@@ -54,7 +53,7 @@ function serverFields(session: ClientSession): Fields {
   const seconds = Math.floor((clock.monotonicMs() - server.startedMs) / 1000);
   memo.runId ??= Array.from(random.bytes(20), (byte) => byte.toString(16).padStart(2, "0")).join("");
   return {
-    redis_version: REDIS_VERSION,
+    redis_version: server.parameters.get("redis-version"),
     kv_version: server.process.version,
     redis_mode: modeOf(session),
     ...server.process.about,
@@ -350,8 +349,7 @@ async function checkedInfo(session: ClientSession, args: Args): Promise<Reply | 
   const { outageWatch } = session.server;
   const refusal = outageWatch.isOutage && isAsked(args, "Server") ? await outageWatch.refusal() : undefined;
   if (refusal === undefined) return await info(session, args, SECTIONS);
-  if (!isIoredis(session)) throw refusal;
-  // ioredis sends INFO when it connects. After an error it fails all its waiting commands, but after a close it keeps them.
+  if (!traitsOf(session).failsQueueAfterInfoError) throw refusal;
   session.link.quit();
   return new Encoded(NO_BYTES);
 }

@@ -3,6 +3,7 @@
 import { briefRing } from "./maxmemory.ts";
 import { dataAddress, type HostAndPort, wordsOf } from "../addresses.ts";
 import type { Topology } from "../discovery.ts";
+import { announcesRoles } from "../roles.ts";
 import type { ClientSession, Server } from "../session.ts";
 import { shardAddress } from "../shards.ts";
 import type { Ring, SlotEntry } from "../../ring/ring.ts";
@@ -35,15 +36,6 @@ export type Role =
   | { readonly kind: "master" }
   | { readonly kind: "replica"; readonly primary: HostAndPort }
   | { readonly kind: "adrift" };
-
-/**
- * Whether only the primary reports the role `master`, and the other machines call themselves replicas. Clients that
- * read from the replicas which a Sentinel lists check their role.
- */
-export function announcesRoles({ sentinel, hangGuard }: Server): boolean {
-  const isLone = hangGuard.placement === "lone" && !sentinel.options.hasOthers;
-  return sentinel.options.announcesReplicas === true && !isLone;
-}
 
 function roleIn(topology: Topology | undefined, { link }: ClientSession): Role {
   const primary = topology?.primary;

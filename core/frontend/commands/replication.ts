@@ -1,15 +1,9 @@
 /** REPLICAOF, ROLE and INFO's section `replication`. They change and read the ring; `kv server` acts on it. */
 
 import { briefRing } from "./maxmemory.ts";
-import {
-  announcesRoles,
-  IN_SYNC_OFFSET,
-  masterOffset,
-  presentRole,
-  replicasOf,
-  type Role,
-} from "./replicas.ts";
+import { IN_SYNC_OFFSET, masterOffset, presentRole, replicasOf, type Role } from "./replicas.ts";
 import { sourceAddress } from "../config/values.ts";
+import { announcesRoles } from "../roles.ts";
 import type { ClientSession, SessionCommand } from "../session.ts";
 import type { Args } from "../../keyspace/redis/command.ts";
 import { CommandError, OK, type Reply } from "../../keyspace/redis/reply.ts";
@@ -37,6 +31,13 @@ function partsOf({ account: { client, backend }, world: { clock, random } }: Cli
 export async function sourceOf(session: ClientSession): Promise<[host: string, port: number] | undefined> {
   const following = (await briefRing(session))?.following;
   return following && sourceIn(following);
+}
+
+/** Whether the cluster follows a Redis. A server that is still loading goes by its own `replicaof`. */
+export async function isFollowing(session: ClientSession): Promise<boolean> {
+  const { loading, parameters } = session.server;
+  if (loading !== undefined) return parameters.get("replicaof").length > 0;
+  return await sourceOf(session) !== undefined;
 }
 
 /** The Redis that the cluster follows. */
@@ -113,8 +114,9 @@ export async function roleInfo(session: ClientSession): Promise<Record<string, s
  * instead of reporting `slave`: some clients would go on refusing to write to the machine after the outage.
  */
 async function claimedRole(session: ClientSession): Promise<Role> {
-  const { server } = session;
-  const refusal = announcesRoles(server) ? undefined : await server.outageWatch.refusal();
+  const { server, shard } = session;
+  const isAnnounced = shard !== undefined || announcesRoles(server);
+  const refusal = isAnnounced ? undefined : await server.outageWatch.refusal();
   if (refusal !== undefined) throw refusal;
   return await presentRole(session);
 }

@@ -50,7 +50,7 @@ function otherSentinels({ link }: ClientSession, { frontEnds }: Topology) {
 
 /**
  * Returns the master, replicas and other Sentinels that this client is told of. A Redis port that also answers as a
- * Sentinel names no replica, and no Sentinel that has failed.
+ * Sentinel names no Sentinel that has failed.
  */
 async function viewOf(session: ClientSession, known?: Topology) {
   const { sentinel } = session.server;

@@ -16,7 +16,6 @@ import { timeReply } from "../../keyspace/redis/connection.ts";
 import { syntaxError } from "../../keyspace/redis/errors.ts";
 import { parseCount, parseInteger, parseIntegerIn, parseTimeoutMs } from "../../keyspace/redis/numbers.ts";
 import { CommandError, type Reply } from "../../keyspace/redis/reply.ts";
-import { REDIS_VERSION } from "../../keyspace/redis/version.ts";
 
 const WAIT_POLL_MS = 50;
 const group = "server";
@@ -98,7 +97,7 @@ async function shutdown(session: ClientSession, args: Args): Promise<Encoded> {
 }
 
 function versions({ server }: ClientSession): Reply {
-  return verbatim(`kv ${server.process.version}, as Redis ver. ${REDIS_VERSION}\n`);
+  return verbatim(`kv ${server.process.version}, as Redis ver. ${server.parameters.get("redis-version")}\n`);
 }
 
 /** A command that kv does not run. */

@@ -70,7 +70,8 @@ class ClientTracking implements SessionTracking, TrackingOptions {
     session.link.hold(
       broadcast(this.tracker, prefixes).then(
         () => this.tracker.invalidateAll(),
-        () => session.link.gap("the tracked prefixes could not be renewed for another user"),
+        // The client must not cache another reply, since it would get no invalidation.
+        () => session.link.quit(),
       ),
     );
   }

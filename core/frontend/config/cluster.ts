@@ -2,7 +2,7 @@
 
 import { setPassword } from "../acl/set_user.ts";
 import { maxmemoryOf, setMaxmemory } from "../commands/maxmemory.ts";
-import { sourceIn, sourceOf } from "../commands/replication.ts";
+import { isFollowing, sourceIn, sourceOf } from "../commands/replication.ts";
 import { databaseCount } from "../commands/select.ts";
 import type { Conf, ParameterName } from "../parameters.ts";
 import type { ClientSession } from "../session.ts";
@@ -27,6 +27,8 @@ export const SHOWN_FROM_RING: Partial<Record<ParameterName, Show>> = {
   "maxmemory": async (session) => String((await maxmemoryOf(session)).bytes),
   "maxmemory-policy": async (session) => (await maxmemoryOf(session)).policy,
   "notify-keyspace-events": ({ server }) => server.keyspaceEvents.text,
+  // kv's own replicas take writes. Some libraries send them none if this says yes.
+  "replica-read-only": async (session) => await isFollowing(session) ? "yes" : "no",
   "replicaof": async (session) => (await sourceOf(session))?.join(" ") ?? "",
   "requirepass": ({ server }) => server.accounts.anonymous === undefined ? undefined : "",
 };

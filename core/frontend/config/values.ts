@@ -1,5 +1,6 @@
 /** The kinds of values that Redis' parameters have. One reader serves redis.conf, flags and CONFIG SET. */
 
+import { REDIS_VERSION } from "../../keyspace/redis/version.ts";
 import { joinAddress, splitAddress } from "../../platform/address.ts";
 import { isEventClasses, lettersOf } from "../../ring/keyspace_events.ts";
 import { parseMemory } from "../../ring/maxmemory.ts";
@@ -165,6 +166,20 @@ export const FILE_MODE = single(
   "0",
   "an octal mode, such as 770",
   (word) => /^0?[0-7]{1,3}$/.exec(word)?.[0],
+);
+
+/** Exports leave out a stream's counters if the target reports a major version below this one. */
+const MAJOR_VERSION_MIN = 7;
+
+/** The value of `redis-version`. It is completed to three numbers, which libraries expect. */
+export const VERSION = single<string>(
+  REDIS_VERSION,
+  `a version from ${MAJOR_VERSION_MIN}.0 on, such as 8.4 or 8.4.0`,
+  (word) => {
+    if (!/^\d{1,2}(\.\d{1,2}){1,2}$/.test(word)) return undefined;
+    const [major = 0, minor = 0, patch = 0] = word.split(".").map(Number);
+    return major >= MAJOR_VERSION_MIN ? `${major}.${minor}.${patch}` : undefined;
+  },
 );
 
 export const DIRECTORY = single(".", "one directory", (word) => word || undefined);

@@ -1,4 +1,4 @@
-/** The version of Redis whose commands kv has. Client libraries choose their commands by it. */
+/** The version of Redis that kv reports by default, and always to scripts. Client libraries choose their commands by it. */
 
 export const REDIS_VERSION = "7.4.0";
 /** The Redis version as one number, with a byte for each of its parts. */

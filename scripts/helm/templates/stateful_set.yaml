@@ -62,7 +62,7 @@ spec:
             {{- if not (kindIs "invalid" .Values.sentinelPort) }}
             - --sentinel-port={{ int .Values.sentinelPort }}
             {{- end }}
-            {{- if and .Values.sentinelPort (not .Values.announceReplicas) }}
+            {{- if not .Values.announceReplicas }}
             - --replica-announced
             - "no"
             {{- end }}

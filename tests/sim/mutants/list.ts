@@ -39,6 +39,7 @@ import { PEEK_MUTANTS } from "./peeks.ts";
 import { ROUTER_MUTANTS } from "./router.ts";
 import { REDIS_ORDER_MUTANTS } from "./redis_order.ts";
 import { SHARD_PORT_MUTANTS } from "./shard_ports.ts";
+import { SHARED_CONNECTION_MUTANTS } from "./shared_connections.ts";
 import { SICK_MUTANTS } from "./sick.ts";
 import { TRANSACTION_MUTANTS } from "./transactions.ts";
 import { FEATURE_MUTANTS } from "./features.ts";
@@ -105,6 +106,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...CLOCK_MUTANTS,
   ...SICK_MUTANTS,
   ...SHARD_PORT_MUTANTS,
+  ...SHARED_CONNECTION_MUTANTS,
   ...REDIS_ORDER_MUTANTS,
   ...CLUSTER_MUTANTS,
   ...PARTITION_MUTANTS,

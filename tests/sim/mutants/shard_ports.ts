@@ -52,7 +52,7 @@ export const SHARD_PORT_MUTANTS: readonly Mutant[] = [
     [
       "shard ports: a busy ioredis is served at any port",
       "redirects.ts",
-      "return shard === this.session.shard || !isIoredis(this.session);",
+      "return shard === this.session.shard || !traitsOf(this.session).pipelinesByShard;",
       "return true;",
       "ioredis never finds a lost master again, and its scans of all masters miss a shard",
     ],

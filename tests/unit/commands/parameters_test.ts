@@ -42,6 +42,7 @@ const CANDIDATES = [
     .split(" "),
   "TLSv1.3",
   "Ex",
+  "8.4.0",
   "10 20",
   "normal 1048576 0 0 slave 0 0 0 pubsub 0 0 0",
 ];
@@ -64,6 +65,8 @@ Deno.test("parameters: each one, under each name, goes through file, GET, SET an
   for (const [spelling, name] of SPELLINGS) {
     // It has no value that one word could give.
     if (name === "rename-command" || name === "loadmodule") continue;
+    // Its value follows from the cluster's state, and roles_test.ts has it.
+    if (name === "replica-read-only") continue;
     const { scope, fact, isUnlisted, value } = parameterOf(name);
     const sample = name === "dir" ? directory.path : sampleOf(name);
     Deno.writeTextFileSync(path, `${spelling} ${sample}\n`);

@@ -49,8 +49,8 @@ Deno.test("cluster: every front end reports the same one shard, at the announced
     assertMatch(await ask(`CLUSTER REPLICAS ${A}`), /^\*2 /);
     assertEquals(await ask("READONLY", "SET a 1", "READWRITE", "ASKING"), "+OK +OK +OK +OK");
     assertMatch(
-      await ask("ROLE", "HELLO", "INFO server"),
-      /^\*3 master .* mode cluster .*redis_mode:cluster/,
+      await ask("HELLO", "INFO server"),
+      / mode cluster .*redis_mode:cluster/,
     );
     assertEquals(addressesIn(await machines.ask(redis.connect(true), "CLUSTER SLOTS"))[0], "192.0.2.1:6380");
   }

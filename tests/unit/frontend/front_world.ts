@@ -109,7 +109,7 @@ export class TestLane implements Lane {
   close = () => void (this.isClosed = true);
 }
 
-class PeriodicClock extends TestClock {
+export class PeriodicClock extends TestClock {
   override every(periodMs: number, fire: () => void): Cancel {
     const tick = () => {
       cancel = this.after(periodMs, tick);

@@ -1,10 +1,10 @@
 /** The front ends of three machines, whose nodes answer as the test says. Machine N has the host 10.0.0.N. */
 
-import { FrontWorld, settled, TestClient } from "./front_world.ts";
-import { TestClock } from "../fixtures/clock.ts";
+import { FrontWorld, PeriodicClock, settled, TestClient } from "./front_world.ts";
 import { ParameterStore } from "../../../core/frontend/config/store.ts";
 import { discoverNodes } from "../../../core/frontend/discovery.ts";
 import { FrontEnd } from "../../../core/frontend/front_end.ts";
+import { listsReplicas } from "../../../core/frontend/roles.ts";
 import { startSentinelPort } from "../../../core/frontend/sentinel_port.ts";
 import type { Address, Transport } from "../../../core/platform/ports.ts";
 import type { Sockets } from "../../../core/platform/sockets.ts";
@@ -16,7 +16,7 @@ const NUMBERS = [1, 2, 3];
 const STEP_MS = 50;
 
 /** Only `advance` moves it. */
-class ManualClock extends TestClock {
+class ManualClock extends PeriodicClock {
   override sleep(delayMs: number): Promise<void> {
     return new Promise((resolve) => this.after(delayMs, resolve));
   }
@@ -51,6 +51,8 @@ interface Options {
   readonly announcesReplicas?: boolean;
   readonly isCluster?: boolean;
   readonly hasUsers?: boolean;
+  /** False for a front end that, like `kv redis`, is the only one that its clients know. */
+  readonly hasOthers?: boolean;
 }
 
 export class Machines {
@@ -68,23 +70,28 @@ export class Machines {
 
   /** Starts the ports of one machine. */
   async start(n: number): Promise<{ redis: Port; sentinel: Port; frontEnd: FrontEnd }> {
-    const { sentinelPort, isCluster = false, hasUsers = false } = this.options;
+    const { sentinelPort, isCluster = false, hasUsers = false, hasOthers = true } = this.options;
     const redis = new Port();
     const sentinel = new Port();
     const transport = { call: this.#call.bind(this) } as unknown as Transport;
     const { world } = (await FrontWorld.start({}, hasUsers)).frontEnd;
     Object.assign(world.accounts.anonymous?.client ?? {}, { ring: () => Promise.resolve(this.ring()) });
+    const parameters = new ParameterStore({
+      "cluster-enabled": isCluster ? "yes" : "no",
+      "replica-announced": this.options.announcesReplicas === false ? "no" : "yes",
+    });
     const frontEnd = await FrontEnd.start({
       ...world,
       clock: this.clock,
       sockets: redis.sockets,
-      parameters: new ParameterStore({ "cluster-enabled": isCluster ? "yes" : "no" }),
+      placement: hasOthers ? undefined : "proxy",
+      parameters,
       sentinel: {
         name: this.options.name ?? "mymaster",
         discover: discoverNodes(`10.0.0.${n}:9666`, transport, this.clock),
         identity: sentinelPort === undefined ? "both" : "redis",
-        announcesReplicas: this.options.announcesReplicas ?? Boolean(sentinelPort),
-        hasOthers: true,
+        announcesReplicas: listsReplicas(parameters, { hasSentinelPort: Boolean(sentinelPort), hasOthers }),
+        hasOthers,
         needsPrimary: isCluster,
       },
     });

@@ -35,6 +35,7 @@ Deno.test("outage: health checks fail after the timeout, although standbys answe
   }
   assertMatch(await ask("INFO clients"), /connected_clients:/);
   assertMatch(await ask("SUBSCRIBE +switch-master", "PING"), / pong/);
+  assertMatch(await ask("HELLO 3", "SUBSCRIBE news", "PING"), / news :1 -TRYAGAIN /);
   machines.failOver();
   assertEquals(await ask("PING"), "+PONG");
 });

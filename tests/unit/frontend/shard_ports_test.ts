@@ -1,93 +1,11 @@
-/** The shard ports of a real front end on a simulated cluster. The test says which machine owns which shard. */
+/** What cluster clients meet at the shard ports. */
 
 import { assert, assertEquals, assertMatch, assertNotMatch, assertThrows } from "@std/assert";
-import { TestClient } from "./front_world.ts";
-import { plain, world } from "../router/world.ts";
+import { encoded, LAYOUT, machine, SETTLED_MS, SHARDS, TAGS } from "./shards_world.ts";
 import { shardAddresses } from "../../../commands/redis/shard_ports.ts";
-import type { KnownFrontEnd, Topology } from "../../../core/frontend/discovery.ts";
-import { startFrontEnd } from "../../../core/frontend/start.ts";
-import { resetScripting } from "../../../core/keyspace/redis/scripting/runtime.ts";
 import { bytesFromBinary } from "../../../core/platform/bytes.ts";
 import { KvError } from "../../../core/platform/errors.ts";
-import type { Sockets } from "../../../core/platform/sockets.ts";
 import { BatchKind } from "../../../proto/gen/kv/v1/redis.ts";
-
-const SHARDS = [0, 1, 2];
-const LAYOUT = { msn: SHARDS.length, hash: "crc16" } as const;
-const FIRST_PORT = 7000;
-/** By shard. Their hash slots are 3300, 7365 and 15495. */
-const TAGS = ["{b}", "{c}", "{a}"];
-/** Longer than a former master goes on serving. */
-const SETTLED_MS = 4000;
-
-/** Collects its replies without RESP's framing. */
-class Client extends TestClient {
-  replies: string[] = [];
-
-  override write(bytes: Uint8Array): boolean {
-    this.replies.push(plain(bytes));
-    return true;
-  }
-}
-
-function encoded(command: string | readonly string[]): string {
-  const words = typeof command === "string" ? command.split(" ") : command;
-  return `*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join("")}`;
-}
-
-/** The front end is that of machine 0. Machine N has the host 10.0.0.N, and at first owns shard N. */
-async function machine() {
-  await resetScripting();
-  const base = await world(LAYOUT);
-  const state = { owners: [0, 1, 2], inSync: [0, 1, 2], failed: new Set<number>(), isCutOff: false };
-  const refOf = (n: number) => ({ id: `node-${n}`, incarnation: 1 });
-  const frontEndOf = (n: number): KnownFrontEnd => {
-    const data = { host: `10.0.0.${n}`, hostname: "", port: 6379, tlsPort: 6379 };
-    const announcement = { data, shards: { ...data, port: FIRST_PORT, tlsPort: FIRST_PORT } };
-    return { nodeId: refOf(n).id, node: "", isSelf: n === 0, announcement, isFailed: state.failed.has(n) };
-  };
-  const discover = (): Promise<Topology> => {
-    const frontEnds = [0, 1, 2].map(frontEndOf);
-    const isr = state.inSync.map(refOf);
-    const slots = state.owners.map((n) => ({ owner: refOf(n), epoch: 1, isr, isrSeq: 1 }));
-    const primary = state.isCutOff ? undefined : frontEnds[state.owners[0]!];
-    return Promise.resolve({
-      frontEnds,
-      primary,
-      isCutOff: false,
-      ring: { ...base.stage.cluster.rings.ring!, slots },
-    });
-  };
-  const accepts = new Map<string, Parameters<Sockets["listen"]>[1]>();
-  const listen: Sockets["listen"] = (address, accept) => {
-    accepts.set(address, accept);
-    return Promise.resolve({ address, close: () => Promise.resolve() });
-  };
-  const sockets = { listen } as Sockets;
-  const address = "10.0.0.0:6379";
-  const addresses = shardAddresses(FIRST_PORT, LAYOUT, address);
-  const frontEnd = await startFrontEnd({
-    ...base.ports,
-    sockets,
-    address,
-    events: "KEA",
-    transportOf: () => base.ports.transport,
-    sentinel: { name: "mymaster", discover, hasOthers: true },
-    shardPorts: { sockets, addresses },
-  });
-  /** Connects to a shard's port, or else to the Redis port. The result sends one packet, and returns what arrives. */
-  const connect = (shard?: number) => {
-    const client = new Client("10.0.1.1:50000");
-    client.receiver = accepts.get(shard === undefined ? address : addresses[shard]!)!(client);
-    return async (...commands: (string | readonly string[])[]) => {
-      if (commands.length > 0) client.receiver.data(bytesFromBinary(commands.map(encoded).join("")));
-      await base.stage.until("a reply arrives", () => commands.length === 0 || client.replies.length > 0);
-      await base.stage.pass(400);
-      return client.replies.splice(0).join(" ");
-    };
-  };
-  return { ...base, state, frontEnd, connect, main: connect() };
-}
 
 function sortedWords(text: string): string[] {
   return text.split(" ").filter((word) => word !== "").sort();
@@ -135,13 +53,57 @@ Deno.test("shard ports: a command that gets MOVED has no effect, nor has the res
   assertEquals(await send(["EVAL", "return 1", "1", "{c}1"]), "MOVED 7365 10.0.0.1:7001");
   // The hash slot of foo is 12182, but ioredis repeats only a pipeline whose errors are equal.
   assertEquals(
-    await send("SET {a}1 x", "SET foo x", "PING", "SET {b}1 x"),
-    "MOVED 15495 10.0.0.2:7002 MOVED 15495 10.0.0.2:7002 PONG MOVED 3300 10.0.0.0:7000",
+    await send("SET {a}1 x", "SET foo x", "PING", "SET {c}1 x"),
+    "MOVED 15495 10.0.0.2:7002 MOVED 15495 10.0.0.2:7002 PONG MOVED 7365 10.0.0.1:7001",
   );
   assertMatch(await send("MULTI", "SET {a}1 x", "SET {a}2 x", "EXEC"), /^OK (MOVED 15495 \S+ ){2}EXECABORT/);
   assertEquals(await main("DBSIZE"), "0");
   assertEquals(await send("SET {b}1 x"), "OK");
   assertEquals(await send("GET foo"), "MOVED 12182 10.0.0.2:7002");
+});
+
+Deno.test("shard ports: a foreign command with the port's own behind it is served there, in order", async () => {
+  const { connect } = await machine();
+  for (const library of ["SE.Redis", "ioredis"]) {
+    const send = connect(0);
+    await send(`CLIENT SETINFO LIB-NAME ${library}`);
+    assertEquals(
+      await send(`SET {a}1 ${library}`, "PING", "GET {c}1", "RENAME {a}1 {b}1", "GET {b}1"),
+      `OK PONG nil OK ${library}`,
+    );
+    assertEquals(await send("MULTI", "SET {a}1 x", "SET {b}1 x", "EXEC"), "OK QUEUED QUEUED OK OK");
+    assertMatch(
+      await send("GET {a}1", "GET", "NOSUCH {b}1", "EVAL x y {b}1"),
+      /^MOVED 15495 \S+ (ERR .*){3}/,
+    );
+  }
+
+  const send = connect(0);
+  const packet = encoded("SET {a}1 new") + encoded("MGET {b}1 {a}1");
+  for (const part of [packet.slice(0, -20), packet.slice(-20)]) {
+    send.client.receiver.data(bytesFromBinary(part));
+    assertEquals(await send(), part.length > 20 ? "OK" : "x new", "the own command arrives in two parts");
+  }
+});
+
+Deno.test("shard ports: MOVED does not name its own port, if all machines announce one address", async () => {
+  const { connect, main } = await machine();
+  assertEquals(await main("CONFIG SET cluster-preferred-endpoint-type unknown-endpoint"), "OK");
+  assertEquals(await connect(0)("SET {c}1 x"), "MOVED 7365 :7001");
+  assertEquals(await connect(1)("SET {c}1 x"), "OK");
+});
+
+Deno.test("shard ports: a promoted port answers and closes the clients that remember roles", async () => {
+  const { connect, main, state, stage } = await machine();
+  await stage.pass(SETTLED_MS);
+  const remembering = [...SHARDS.map((shard) => connect(shard)), main];
+  for (const send of remembering) await send("CLIENT SETINFO LIB-NAME SE.Redis");
+  const other = connect(1);
+  state.owners = [1, 0, 2];
+  assertEquals(await remembering[1]!("INCR {c}1", "INCR {c}1"), "1 2");
+  await stage.pass(SETTLED_MS);
+  assertEquals(remembering.map(({ client }) => client.isClosed), [false, true, false, false]);
+  assert(!other.client.isClosed);
 });
 
 Deno.test("shard ports: what has begun at a port ends there, on the keys of any shards", async () => {

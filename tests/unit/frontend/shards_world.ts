@@ -1,0 +1,88 @@
+/** The shard ports of a real front end on a simulated cluster. The test says which machine owns which shard. */
+
+import { TestClient } from "./front_world.ts";
+import { plain, world } from "../router/world.ts";
+import { shardAddresses } from "../../../commands/redis/shard_ports.ts";
+import type { KnownFrontEnd, Topology } from "../../../core/frontend/discovery.ts";
+import { startFrontEnd } from "../../../core/frontend/start.ts";
+import { resetScripting } from "../../../core/keyspace/redis/scripting/runtime.ts";
+import { bytesFromBinary } from "../../../core/platform/bytes.ts";
+import type { Sockets } from "../../../core/platform/sockets.ts";
+
+export const SHARDS = [0, 1, 2];
+export const LAYOUT = { msn: SHARDS.length, hash: "crc16" } as const;
+const FIRST_PORT = 7000;
+/** By shard. Their hash slots are 3300, 7365 and 15495. */
+export const TAGS = ["{b}", "{c}", "{a}"];
+/** Longer than a former master goes on serving. */
+export const SETTLED_MS = 4000;
+
+/** Collects its replies without RESP's framing. */
+class Client extends TestClient {
+  replies: string[] = [];
+
+  override write(bytes: Uint8Array): boolean {
+    this.replies.push(plain(bytes));
+    return true;
+  }
+}
+
+export function encoded(command: string | readonly string[]): string {
+  const words = typeof command === "string" ? command.split(" ") : command;
+  return `*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join("")}`;
+}
+
+/** The front end is that of machine 0. Machine N has the host 10.0.0.N, and at first owns shard N. */
+export async function machine() {
+  await resetScripting();
+  const base = await world(LAYOUT);
+  const state = { owners: [0, 1, 2], inSync: [0, 1, 2], failed: new Set<number>(), isCutOff: false };
+  const refOf = (n: number) => ({ id: `node-${n}`, incarnation: 1 });
+  const frontEndOf = (n: number): KnownFrontEnd => {
+    const data = { host: `10.0.0.${n}`, hostname: "", port: 6379, tlsPort: 6379 };
+    const announcement = { data, shards: { ...data, port: FIRST_PORT, tlsPort: FIRST_PORT } };
+    return { nodeId: refOf(n).id, node: "", isSelf: n === 0, announcement, isFailed: state.failed.has(n) };
+  };
+  const discover = (): Promise<Topology> => {
+    const frontEnds = [0, 1, 2].map(frontEndOf);
+    const isr = state.inSync.map(refOf);
+    const slots = state.owners.map((n) => ({ owner: refOf(n), epoch: 1, isr, isrSeq: 1 }));
+    const primary = state.isCutOff ? undefined : frontEnds[state.owners[0]!];
+    return Promise.resolve({
+      frontEnds,
+      primary,
+      isCutOff: false,
+      ring: { ...base.stage.cluster.rings.ring!, slots },
+    });
+  };
+  const accepts = new Map<string, Parameters<Sockets["listen"]>[1]>();
+  const listen: Sockets["listen"] = (address, accept) => {
+    accepts.set(address, accept);
+    return Promise.resolve({ address, close: () => Promise.resolve() });
+  };
+  const sockets = { listen } as Sockets;
+  const address = "10.0.0.0:6379";
+  const addresses = shardAddresses(FIRST_PORT, LAYOUT, address);
+  const frontEnd = await startFrontEnd({
+    ...base.ports,
+    sockets,
+    address,
+    events: "KEA",
+    transportOf: () => base.ports.transport,
+    sentinel: { name: "mymaster", discover, hasOthers: true },
+    shardPorts: { sockets, addresses },
+  });
+  /** Connects to a shard's port, or else to the Redis port. The result sends one packet, and returns what arrives. */
+  const connect = (shard?: number) => {
+    const client = new Client("10.0.1.1:50000");
+    client.receiver = accepts.get(shard === undefined ? address : addresses[shard]!)!(client);
+    const send = async (...commands: (string | readonly string[])[]) => {
+      if (commands.length > 0) client.receiver.data(bytesFromBinary(commands.map(encoded).join("")));
+      await base.stage.until("a reply arrives", () => commands.length === 0 || client.replies.length > 0);
+      await base.stage.pass(400);
+      return client.replies.splice(0).join(" ");
+    };
+    return Object.assign(send, { client });
+  };
+  return { ...base, state, frontEnd, connect, main: connect() };
+}
