@@ -6,6 +6,7 @@ import { size } from "../../platform/quantities.ts";
 import type { Cancel, Log, Services, Transport } from "../../platform/ports.ts";
 import { countsReads, type EvictionPolicy, NO_MAXMEMORY, POLICIES, raiseText } from "../../ring/maxmemory.ts";
 import type { Ring } from "../../ring/ring.ts";
+import { type Sealing, sealOf } from "../../ring/seal.ts";
 import { databases } from "../../rpc/messages.ts";
 import { ROW_COST_BYTES } from "../../storage/entries/key_index.ts";
 import type { Ages } from "../../txn/pins.ts";
@@ -109,12 +110,13 @@ export class Eviction {
     services.unary(databases.usage, () => this.#usage());
   }
 
-  adopt(
-    { maxmemory = NO_MAXMEMORY, following, loading }: Pick<Ring, "maxmemory" | "following" | "loading">,
-  ): void {
+  adopt(ring: Pick<Ring, "maxmemory" | "following" | "loading"> & Sealing): void {
+    let maxmemory = ring.maxmemory ?? NO_MAXMEMORY;
     this.parts.engine.victims.countsReads = countsReads(maxmemory.policy);
     // Later commands of the source may depend on any key, and a load raises the limit only at its end.
-    if (following !== undefined || loading !== undefined) maxmemory = NO_MAXMEMORY;
+    if (ring.following !== undefined || ring.loading !== undefined) maxmemory = NO_MAXMEMORY;
+    // A sealed cluster must stay equal to its final copy.
+    if (sealOf(ring) !== undefined) maxmemory = NO_MAXMEMORY;
     if (maxmemory.bytes !== this.#setting.bytes || maxmemory.policy !== this.#setting.policy) {
       this.#setting = maxmemory;
       this.#fallsShort = false;

@@ -314,6 +314,19 @@ Deno.test("an owner refuses while the memory budget of a follower is used up", a
   assertMatch(await call("SET a 1"), /^OOM/);
 });
 
+Deno.test("eviction: a sealed cluster keeps its keys under a lowered limit, until it is unsealed", async () => {
+  const { client, run, fill, left, limit, assertAtLimit } = await cache(1, "allkeys-lru", 10 * LIMIT);
+  const move = (step: string) =>
+    run(client.admin.finalExport({ step, exporter: "exporter", target: "new:6379" }));
+  await fill("key", 300);
+  await move("begin");
+  await move("seal");
+  await limit(LIMIT);
+  assertEquals(await left("key", 300), 300);
+  await move("undo");
+  await assertAtLimit();
+});
+
 Deno.test("eviction: sizes are read as Redis reads them", () => {
   assertEquals(
     ["0", "7b", "1k", "1KB", "2m", "1gb", "", "-1", "1.5gb", "1 mb"].map(parseMemory),
