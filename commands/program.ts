@@ -208,9 +208,9 @@ async function runCommand(
     addresses = flags.text("addr") ?? session?.addresses,
     tls = config.tls,
   ) => {
-    if (shared !== undefined) return shared.client;
-    const client = await connect({ ...config, tls }, addresses, command.isShortLived);
-    clients.push(client);
+    const client = shared?.client ?? await connect({ ...config, tls }, addresses, command.isShortLived);
+    if (shared === undefined) clients.push(client);
+    if ("db" in typed) await (await import("./keyspace/stored.ts")).checkDatabaseFlag(client, flags);
     return client;
   };
   const commands: Commands = {

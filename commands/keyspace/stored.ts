@@ -1,6 +1,7 @@
 /** Keys of all types and databases, for `kv get`, `list` and `watch`. Database 0 is read with calls that every release has. */
 
-import { DATABASES_MAX } from "../../core/platform/spaces.ts";
+import { DATABASES_MAX, LOW_DATABASES } from "../../core/platform/spaces.ts";
+import { databasesOf, lacksDatabaseText } from "../../core/ring/databases.ts";
 import { type Flag, flag, type FlagValues, UsageError } from "../framework/command.ts";
 import type { Client, Listed, ListOptions } from "../../core/client/api.ts";
 import { LONG_STRING } from "../../core/keyspace/rows.ts";
@@ -22,6 +23,19 @@ export function databaseOf(flags: FlagValues): number | undefined {
 export function parseDatabase(text: string, subject: string): number {
   if (/^\d+$/.test(text) && Number(text) < DATABASES_MAX) return Number(text);
   throw new UsageError(`${subject} is not a database: give a number from 0 to ${DATABASES_MAX - 1}`);
+}
+
+/** Throws UsageError if the cluster lacks the database, which would otherwise look empty. */
+export async function checkDatabaseExists(client: Client, db: number): Promise<void> {
+  if (db < LOW_DATABASES || db < databasesOf(await client.ring())) return;
+  // A shell's client may know only an old ring.
+  const databases = databasesOf(await client.admin.latestRing());
+  if (db >= databases) throw new UsageError(lacksDatabaseText(databases, db));
+}
+
+/** Checks the database that --db names, if it names one. */
+export async function checkDatabaseFlag(client: Client, flags: FlagValues): Promise<void> {
+  if (flags.text("db") !== "all") await checkDatabaseExists(client, databaseOf(flags) ?? 0);
 }
 
 const DESCRIBED_AT_ONCE = 64;

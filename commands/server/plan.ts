@@ -1,6 +1,7 @@
 /** All that `kv server` has been told, from directives, flags and settings. */
 
 import { resolve } from "node:path";
+import { databasesFor } from "../../core/ring/databases.ts";
 import { confOf, type ReadConf } from "./conf.ts";
 import { readDirectives } from "./conf_syntax.ts";
 import { hasPeers } from "./machine.ts";
@@ -87,7 +88,7 @@ export async function planOf(context: Context): Promise<Plan> {
       ...config,
       logLevel,
       minInSync,
-      databases: Math.max(config.databases, conf.databases),
+      databases: databasesFor(Math.max(config.databases, conf.databases)),
       copies: Math.max(config.copies, minInSync),
     },
     instance,

@@ -3,7 +3,7 @@
 import { type Command, type Commands, ExitCode, type Session, UsageError } from "../framework/command.ts";
 import type { Io } from "../framework/io.ts";
 import { findName, unknownCommand } from "../framework/names.ts";
-import { parseDatabase } from "../keyspace/stored.ts";
+import { checkDatabaseExists, parseDatabase } from "../keyspace/stored.ts";
 import { splitWords, type Word } from "./words.ts";
 
 /** The commands that the shell does not offer. They run servers, or need standard input or output for themselves. */
@@ -52,7 +52,9 @@ export class Shell {
     if (name === "exit") return "exit";
     if (name === "select") {
       if (rest.length !== 1) throw new UsageError("give the number of a database: select 1");
-      this.db = parseDatabase(rest[0]!.text, "that");
+      const db = parseDatabase(rest[0]!.text, "that");
+      await checkDatabaseExists(this.session.client, db);
+      this.db = db;
       io.out(`database ${this.db}\n`);
       return ExitCode.done;
     }

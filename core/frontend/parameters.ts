@@ -162,7 +162,11 @@ export const PARAMETERS = {
   "maxmemory": { value: size(NO_MAXMEMORY.bytes), scope: "cluster" },
   "maxmemory-policy": { value: choice(NO_MAXMEMORY.policy, [...POLICIES.keys()]), scope: "cluster" },
   "notify-keyspace-events": { value: EVENT_CLASSES, scope: "cluster" },
-  "databases": { value: integer(LOW_DATABASES, 1, DATABASES_MAX), scope: "start" },
+  "databases": {
+    value: integer(LOW_DATABASES, 1),
+    scope: "start",
+    caveat: (count: number) => count > DATABASES_MAX ? `kv has at most ${DATABASES_MAX}` : undefined,
+  },
   "locale-collate": { value: anything(), scope: "ignored" },
   "import-mode": { value: anything("no"), scope: "refused", advice: "keys always expire in kv" },
   "loadmodule": { value: MODULE_FILES, scope: "start", isUnlisted: true, caveat: moduleArgumentsCaveat },

@@ -3,12 +3,17 @@
  * highest number that any node asks for, and never lowers it, which would hide keys.
  */
 
-import { LOW_DATABASES } from "../platform/spaces.ts";
+import { DATABASES_MAX, LOW_DATABASES } from "../platform/spaces.ts";
 import { type Ring, WIDE_TAGS_LEVEL } from "./ring.ts";
 
 /** The number of databases that the cluster has. */
 export function databasesOf(ring: Pick<Ring, "databases"> | undefined): number {
   return ring?.databases ?? LOW_DATABASES;
+}
+
+/** The number of databases that a server asks for, given its directive. Redis allows more than kv can have. */
+export function databasesFor(directive: number): number {
+  return Math.min(directive, DATABASES_MAX);
 }
 
 /** The ring with this many databases. Undefined if it has enough, or if its level does not allow more yet. */

@@ -6,7 +6,7 @@ import { parseDatabase } from "../../keyspace/redis/connection.ts";
 import { CommandError, OK, type Reply } from "../../keyspace/redis/reply.ts";
 import { KvError } from "../../platform/errors.ts";
 import { DATABASES_MAX, LOW_DATABASES } from "../../platform/spaces.ts";
-import { databasesOf } from "../../ring/databases.ts";
+import { databasesFor, databasesOf } from "../../ring/databases.ts";
 import { membersOf, type Ring, WIDE_TAGS_LEVEL } from "../../ring/ring.ts";
 
 /**
@@ -29,7 +29,7 @@ export function select(session: ClientSession, args: Args): Reply | Promise<Repl
  */
 async function selectHigh(session: ClientSession, args: Args): Promise<Reply> {
   const { server, link } = session;
-  const configured = server.parameters.get("databases");
+  const configured = databasesFor(server.parameters.get("databases"));
   if (server.loading !== undefined && Number(args[1]) < configured) {
     session.db = Number(args[1]);
     return OK;
@@ -51,7 +51,7 @@ async function selectHigh(session: ClientSession, args: Args): Promise<Reply> {
 
 /** The number of databases that CONFIG GET shows. */
 export async function databaseCount(session: ClientSession): Promise<number> {
-  const configured = session.server.parameters.get("databases");
+  const configured = databasesFor(session.server.parameters.get("databases"));
   const ring = await ringIfKnown(session, RING_TIMEOUT_MS);
   return ring === undefined ? Math.max(LOW_DATABASES, configured) : countAt(ring, configured);
 }

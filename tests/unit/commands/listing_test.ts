@@ -164,3 +164,10 @@ Deno.test("a database that does not exist is refused before anything is read", a
     assertEquals([code, stdout, stderr.includes("database")], [2, "", true], line);
   }
 });
+
+Deno.test("a database that the cluster lacks is a usage error, and does not look empty", async () => {
+  for (const line of ["get a", "list", "count", "watch", "export", "export --format rdb", "shell"]) {
+    const { code, stdout, stderr } = await kv(new FakeClient(), [...line.split(" "), "--db", "16"]);
+    assertEquals([code, stdout, stderr.includes("no database 16")], [2, "", true], line);
+  }
+});

@@ -1,6 +1,7 @@
 /** Redis' parameters on all their routes: redis.conf, flags, CONFIG GET, CONFIG SET and CONFIG REWRITE. */
 
 import { assert, assertEquals, assertMatch, assertRejects, assertThrows } from "@std/assert";
+import { databasesFor } from "../../../core/ring/databases.ts";
 import { TempDirectory } from "../../e2e/harness/process.ts";
 import { FrontWorld, wire } from "../frontend/front_world.ts";
 import { confOf, lastEditOf } from "../../../commands/server/conf.ts";
@@ -154,6 +155,12 @@ Deno.test("parameters: a parameter of another version starts with a warning, and
     "warning: the command line: hz takes an integer of at least 0",
   ]);
   assertMatch(await read("--maxmemory-client", "1").then(String, String), /did you mean maxmemory-clients/);
+});
+
+Deno.test("parameters: more databases than kv can have give a warning, and stop no start", async () => {
+  const { conf, remarks } = await read("--databases", "100000");
+  assertEquals(remarks, ["warning: the command line: databases: kv has at most 65536"]);
+  assertEquals(databasesFor(conf.databases), 65_536);
 });
 
 Deno.test("CONFIG REWRITE changes only the lines that it must, and adds the flags", async () => {
