@@ -36,7 +36,7 @@ const EMPTY = new Uint8Array(0);
 
 /** The part of `Ownership` that scans and key counts need. */
 type ScannedSlots = {
-  ownerAt(slot: number): Pick<SlotOwner, "checkLease" | "confirm">;
+  ownerAt(slot: number): Pick<SlotOwner, "checkServing" | "confirm">;
   readonly clocks: Pick<SlotClocks, "now">;
 };
 
@@ -84,7 +84,7 @@ export class Databases {
         if (isShort && (type === RowType.String || !this.#hasPages(slot, db, key))) page.visited++;
         else page.visit(key, TYPE_NAMES[type], expiresAtMs > 0 && expiresAtMs <= nowMs);
       }
-      this.slots.ownerAt(slot).checkLease();
+      this.slots.ownerAt(slot).checkServing();
       page.position = next;
       if (next === 0) page.slotsDone++;
       if (page.isFull(clock.monotonicMs())) break;
@@ -114,7 +114,7 @@ export class Databases {
       estimate && count > 0 ? count * this.#meanTtlMs(ready, dbs[i]!) : 0
     );
     const expiringHashes = estimate ? this.#expiringHashes(ready, dbs, keys) : [];
-    for (const slot of ready) this.slots.ownerAt(slot).checkLease();
+    for (const slot of ready) this.slots.ownerAt(slot).checkServing();
     return { keys, expiring, ttlSumsMs, expiringHashes, slotsDone: ready.length, highDatabases: [...high] };
   }
 
@@ -122,7 +122,7 @@ export class Databases {
   async #swept(slot: number, db: number | undefined, isWanted: () => boolean): Promise<void> {
     const view = this.engine.slot(slot);
     while (db === undefined ? view.hasFloors : view.floorOf(db) > 0) {
-      this.slots.ownerAt(slot).checkLease();
+      this.slots.ownerAt(slot).checkServing();
       if (!isWanted()) throw stillSweeping(slot);
       await this.engine.options.clock.sleep(SWEEP_POLL_MS);
     }
@@ -195,7 +195,7 @@ export class Databases {
     const results = await Promise.allSettled(slots.map(async (slot) => {
       await settle(slot);
       await new Promise<void>((resolve, failed) => this.slots.ownerAt(slot).confirm({ failed }, resolve));
-      this.slots.ownerAt(slot).checkLease();
+      this.slots.ownerAt(slot).checkServing();
     }));
     if (results[0]?.status === "rejected") throw results[0].reason;
     const failed = results.findIndex(({ status }) => status === "rejected");

@@ -34,7 +34,7 @@ const EMPTY = new Uint8Array(0);
 
 /** The part of `Ownership` that a dump needs. */
 type DumpedSlots = Pick<Ownership, "owned"> & {
-  ownerAt(slot: number): Pick<SlotOwner, "checkLease" | "confirm">;
+  ownerAt(slot: number): Pick<SlotOwner, "checkServing" | "confirm">;
 };
 
 /** Serves `Dump` for the slots that this node owns. */
@@ -99,10 +99,7 @@ export class DumpStream implements Incoming<DumpRequest> {
     await this.#send(entries);
   }
 
-  /**
-   * Captures the slot's strings as they are at one moment. As for a get, the lease is checked after the state was
-   * taken.
-   */
+  /** Captures the slot's strings as they are at one moment. As for a get, the ownership is confirmed first. */
   async #freeze(slot: number, stack: DisposableStack): Promise<Iterable<FrozenEntry>> {
     const owner = () => this.slots.ownerAt(slot);
     await this.settle(slot, { space: 0 }, () => !this.#isClosed);
@@ -111,7 +108,7 @@ export class DumpStream implements Incoming<DumpRequest> {
     const { entries, slots } = this.engine.recovered;
     const frozen = stack.use(new FrozenSlot(entries, slots[slot]!));
     const paged = frozenPagedStrings(this.engine, slot);
-    owner().checkLease();
+    owner().checkServing();
     return [...paged, frozen].values().flatMap((part) => part);
   }
 

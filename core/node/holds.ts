@@ -92,7 +92,7 @@ export class Holds {
       throw new KvError("unavailable", "a backup has just held this node's writes");
     }
     const owners = slots.map((slot) => ownership.ownerAt(slot));
-    for (const owner of owners) owner.checkLease();
+    for (const owner of owners) owner.checkServing();
     const busy = this.#busyForLong(owners);
     if (busy !== undefined) {
       if (!isPatient) this.transactions.deferLargeCommits();
@@ -154,8 +154,7 @@ export class Holds {
     if (!hold?.isQuiet) throw endedEarly();
     const { owners } = hold;
     this.transactions.resumeLargeCommits();
-    // An owner with a lease has no successor yet, which would take writes.
-    for (const owner of owners) owner.checkLease();
+    for (const owner of owners) owner.checkServing();
     // An archive records the offsets, and must find the same ones after a restart.
     this.ownership.clocks.save();
     const reply = {
@@ -164,6 +163,7 @@ export class Holds {
       offsetsMs: owners.map(({ slot }) => this.ownership.clocks.offsetMs(slot)),
       wallMs: this.clock.wallMs(),
     };
+    // A successor would have taken writes during the hold.
     await Promise.all(
       owners.map((owner) => new Promise<void>((done, failed) => owner.confirm({ failed }, done))),
     );

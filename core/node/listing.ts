@@ -54,7 +54,7 @@ const DIRECTORY = { type: "", version: 0, ttlMs: 0, bytes: 0, value: EMPTY };
 
 /** The part of `Ownership` that lists need. */
 type ListedSlots = Pick<Ownership, "owned"> & {
-  ownerAt(slot: number): Pick<SlotOwner, "checkLease" | "confirm" | "wireTtlMs">;
+  ownerAt(slot: number): Pick<SlotOwner, "checkServing" | "confirm" | "wireTtlMs">;
 };
 
 /**
@@ -82,7 +82,7 @@ export class Lists {
     await this.#settle(asked, from, until, call);
     await this.#confirm(asked);
     const { entries, next } = this.#page(request, asked, from, until);
-    const refused = this.#checkLeases(asked);
+    const refused = this.#checkServing(asked);
     const given = entries.filter(({ slot }) => !refused.has(slot)).map(({ entry }) => entry);
     return { entries: given, next, refused: [...refused.values()] };
   }
@@ -99,7 +99,7 @@ export class Lists {
         () => counts.set(slot, this.engine.sorted.countKeys(slot, from, until, request.withoutWaiters)),
       );
     }
-    const refused = this.#checkLeases(asked);
+    const refused = this.#checkServing(asked);
     let keys = 0;
     for (const [slot, count] of counts) if (!refused.has(slot)) keys += count;
     return { keys, refused: [...refused.values()] };
@@ -113,7 +113,7 @@ export class Lists {
     await this.#settle(asked, browsing.span.from, browsing.span.until, call, request.db);
     await this.#confirm(asked);
     const page = this.#foldedPage(request, browsing, asked);
-    const refused = this.#checkLeases(asked);
+    const refused = this.#checkServing(asked);
     const entries: BrowsedEntry[] = [];
     for (const parts of page.entries) {
       const given = parts.filter(({ slot }) => !refused.has(slot)).map(({ entry }) => entry);
@@ -145,7 +145,7 @@ export class Lists {
         entries.push(this.#described(slot, db, name, value && row.version !== knownVersion));
       }
     });
-    const refused = [...this.#checkLeases(asked).values()];
+    const refused = [...this.#checkServing(asked).values()];
     return { entries: refused.length > 0 ? [] : entries, next: EMPTY, refused };
   }
 
@@ -212,11 +212,11 @@ export class Lists {
   }
 
   /**
-   * Checks that this node still has the lease of each slot whose keys it has just read. Returns all slots of the
+   * Checks that this node still serves each slot whose keys it has just read. Returns all slots of the
    * request that cannot be served, each with its error.
    */
-  #checkLeases(asked: AskedSlots): ReadonlyMap<number, ErrorDetail> {
-    for (const slot of asked.slots) asked.attempt(slot, () => this.slots.ownerAt(slot).checkLease());
+  #checkServing(asked: AskedSlots): ReadonlyMap<number, ErrorDetail> {
+    for (const slot of asked.slots) asked.attempt(slot, () => this.slots.ownerAt(slot).checkServing());
     return asked.refused;
   }
 

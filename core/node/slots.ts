@@ -78,7 +78,7 @@ export class NodeSlots {
     const common = { ...config, ...world, self, engine };
     const recent = new RecentRecords(engine.limits.recentBytesMax);
     const uncommitted = this.uncommitted = new Uncommitted(config.pendingBytesMax);
-    const confirm = config.reads === "confirmed" ? () => this.replicator.confirm() : undefined;
+    const confirm = () => this.replicator.confirm();
     const committed: OwnerParts["committed"] = (slot, records) => {
       this.redis.committed(slot, records);
       this.#collector.consider(slot);
@@ -265,7 +265,7 @@ export class NodeSlots {
     });
   }
 
-  /** Why an owner has no lease, for the status. It is empty if the lease has lapsed only for a moment. */
+  /** Why an owner gets no leases, for the status. It is empty if a follower has been silent only for a moment. */
   #whyNoLease(awaited: Awaited | undefined): string {
     if (this.peers.isCutOff) return CUT_OFF;
     const { ring } = this.ownership;
@@ -303,6 +303,7 @@ export class NodeSlots {
         epoch: owner.epoch,
         startLsn: owner.startLsn,
         canServe: owner.canServe,
+        hasLease: owner.hasLease,
         isrSeq: owner.inSync.isrSeq,
         alone: owner.alone,
         effectiveIsr: owner.inSync.members,

@@ -47,7 +47,9 @@ export function slotCutOf({ engine }: Pick<CutParts, "engine">, owner: SlotOwner
 
 /** One request for a cut, at one owner. */
 export class StreamCut {
-  /** The cut's position and time, once it is found. It is set once, before `noted` is called. */
+  /** The LSN at which the watch must stop: that of the note, or of one that awaits its confirmation. */
+  lsn: number | undefined;
+  /** The cut's position and time, once it is found and confirmed. It is set once. */
   note: CutNote | undefined;
   readonly #askedMs: number;
   #cancelPoll: Cancel | undefined;
@@ -58,10 +60,10 @@ export class StreamCut {
     private readonly parts: CutParts,
     private readonly owner: SlotOwner,
     private readonly id: number,
-    private readonly noted: () => void,
+    private readonly wakeWatch: () => void,
   ) {
     this.#askedMs = parts.clock.monotonicMs();
-    this.#confirm();
+    this.#tryToNote();
   }
 
   cancel(): void {
@@ -71,26 +73,16 @@ export class StreamCut {
     this.#hasDeferred = false;
   }
 
-  /**
-   * Confirms that this node still owns the slot, and then seeks the cut. Like a read, the cut must have all writes that
-   * were acknowledged before the request.
-   */
-  #confirm(): void {
-    const failed = () => this.#later(() => this.#confirm());
-    this.owner.confirm({ failed }, () => this.#tryToNote());
-  }
-
-  #later(act: () => void): void {
+  #tryLater(): void {
     if (this.#isCancelled || this.owner.state === "closed") return;
-    this.#cancelPoll = this.parts.clock.after(POLL_MS, act);
+    this.#cancelPoll = this.parts.clock.after(POLL_MS, () => this.#tryToNote());
   }
 
   #tryToNote(): void {
     if (this.#isCancelled) return;
     try {
-      // An owner without a lease may have a successor, whose writes the cut would lack although its time is later.
       if (this.owner.canServe && this.#isWhole()) this.#setNote();
-      else this.#later(() => this.#tryToNote());
+      else this.#tryLater();
     } catch (error) {
       this.#setNote(asKvError(error));
     }
@@ -119,7 +111,7 @@ export class StreamCut {
     const { owner } = this;
     // An archive records the offset, and must find the same one after a restart.
     ownership.clocks.save();
-    this.note = {
+    const note = {
       id: this.id,
       lsn: owner.committedLsn,
       slot: slotCutOf(this.parts, owner),
@@ -128,7 +120,19 @@ export class StreamCut {
       waitedMs: clock.monotonicMs() - this.#askedMs,
       failure: failure && errorToDetail(failure),
     };
-    this.cancel();
-    this.noted();
+    this.lsn = note.lsn;
+    const failed = () => {
+      if (this.#isCancelled) return;
+      this.lsn = undefined;
+      this.#tryLater();
+      this.wakeWatch();
+    };
+    // The owner may have a successor, whose writes the cut would lack although its time is later.
+    owner.confirm({ failed }, () => {
+      if (this.#isCancelled) return;
+      this.note = note;
+      this.cancel();
+      this.wakeWatch();
+    });
   }
 }

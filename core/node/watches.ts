@@ -164,9 +164,7 @@ interface SlotWatch {
   owner: SlotOwner | undefined;
   /** For a backup's watch, the function that lets the owner drop the records after `lsn`, which it keeps until then. */
   release: Cancel | undefined;
-  /**
-   * Whether the delegated keys have been written back once since the watch began, or the error that has prevented that.
-   */
+  /** Whether the waits before the watch's start are over, or the error that has ended them. */
   settled: "no" | "waiting" | "yes" | KvError;
 }
 
@@ -270,7 +268,6 @@ class WatchStream implements Incoming<WatchRequest> {
     const before = this.#slots.get(slot);
     if (before !== undefined) this.#remove(before);
     // A watch that resumes has waited before. A backup's cut waits for the write-backs, and takes no key from a hot queue.
-    const settled = lsn === 0 && !this.#pages ? "no" : "yes";
     const watch: SlotWatch = {
       stream: this,
       slot,
@@ -286,7 +283,7 @@ class WatchStream implements Incoming<WatchRequest> {
       unlisted: undefined,
       owner: undefined,
       release: undefined,
-      settled,
+      settled: "no",
     };
     this.#slots.set(slot, watch);
     this.watches.add(watch);
@@ -397,7 +394,7 @@ class WatchStream implements Incoming<WatchRequest> {
     const { engine, ownership } = this.watches;
     try {
       const owner = ownership.ownerAt(slot);
-      if (!this.#isSettled(watch)) return undefined;
+      if (!this.#isSettled(watch, owner)) return undefined;
       if (this.#anyOrder && !this.#types) checkOnlyStrings(engine, slot);
       if (!this.#anyOrder && !engine.sorted.isOrdered(slot, this.#spaces[0])) {
         void engine.sorted.order(slot, () => this.#slots.get(slot) === watch, this.#spaces[0]).then(() =>
@@ -419,7 +416,8 @@ class WatchStream implements Incoming<WatchRequest> {
         : this.#anyOrder
         ? this.#listUnordered(watch, owner, budget)
         : this.#list(watch, watch.below, owner, budget);
-      if (!isUpToDate || isListing()) this.#awake.add(watch);
+      const awaitsNote = watch.lsn === watch.cut?.lsn;
+      if ((!isUpToDate && !awaitsNote) || isListing()) this.#awake.add(watch);
       this.#seekCut(watch, owner);
       if ((stretch ?? resumption ?? cut) === undefined && watch.lsn === watch.reportedLsn) return undefined;
       watch.reportedLsn = watch.lsn;
@@ -447,7 +445,7 @@ class WatchStream implements Incoming<WatchRequest> {
   #meet(watch: SlotWatch, owner: SlotOwner): Resumption | undefined {
     const { lsn, term } = watch;
     // An owner that does not serve yet may not know of all commits.
-    if (term !== undefined) owner.checkLease();
+    if (term !== undefined) owner.checkServing();
     watch.owner = owner;
     watch.unlisted = undefined;
     dropCut(watch);
@@ -466,10 +464,10 @@ class WatchStream implements Incoming<WatchRequest> {
   }
 
   /**
-   * Whether the watch may begin. If not, this starts the wait for other slots to write its keys back, since the first
-   * listing must have all acknowledged writes.
+   * Whether the watch may begin. If not, this starts the waits for other slots to write its keys back, and for the
+   * followers to confirm the owner, since the first listing must have all acknowledged writes.
    */
-  #isSettled(watch: SlotWatch): boolean {
+  #isSettled(watch: SlotWatch, owner: SlotOwner): boolean {
     if (watch.settled instanceof KvError) throw watch.settled;
     if (watch.settled !== "no") return watch.settled === "yes";
     const range = {
@@ -477,13 +475,20 @@ class WatchStream implements Incoming<WatchRequest> {
       from: this.#from,
       until: this.#until,
     };
-    const waiting = this.watches.settle(watch.slot, range, () => this.#slots.get(watch.slot) === watch);
-    watch.settled = waiting === undefined ? "yes" : "waiting";
-    void waiting?.then(() => "yes" as const, asKvError).then((settled) => {
+    const isWanted = () => this.#slots.get(watch.slot) === watch;
+    const needsWriteBacks = watch.lsn === 0 && !this.#pages;
+    const writtenBack = needsWriteBacks ? this.watches.settle(watch.slot, range, isWanted) : undefined;
+    if (writtenBack === undefined && !owner.mustConfirm) {
+      watch.settled = "yes";
+      return true;
+    }
+    watch.settled = "waiting";
+    const confirmed = new Promise<void>((resolve, failed) => owner.confirm({ failed }, resolve));
+    void Promise.all([writtenBack, confirmed]).then(() => "yes" as const, asKvError).then((settled) => {
       watch.settled = settled;
       this.wake(watch);
     });
-    return waiting === undefined;
+    return false;
   }
 
   /**
@@ -494,7 +499,7 @@ class WatchStream implements Incoming<WatchRequest> {
     const { committedLsn } = owner;
     const changes: Change[] = [];
     let isKnown = watch.lsn > 0 && watch.lsn <= committedLsn;
-    const throughLsn = watch.cut?.note?.lsn ?? committedLsn;
+    const throughLsn = watch.cut?.lsn ?? committedLsn;
     while (isKnown && watch.lsn < throughLsn && !budget.isSpent) {
       const record = owner.recordAt(watch.lsn + 1);
       // A record may skip any number of LSNs, which a lost history of the slot may have used.
@@ -520,7 +525,7 @@ class WatchStream implements Incoming<WatchRequest> {
     }
     if (isKnown) return changes;
     // An owner that does not serve yet may not know of all commits.
-    owner.checkLease();
+    owner.checkServing();
     watch.lsn = committedLsn;
     if (this.#pages) watch.term = termAt(owner, committedLsn);
     dropCut(watch);
@@ -630,7 +635,7 @@ class WatchStream implements Incoming<WatchRequest> {
       if (this.#shows(entry.type)) entries.push(this.#entryOf(key, entry, owner));
       budget.spend(key.length + entry.value.length);
     }
-    owner.checkLease();
+    owner.checkServing();
     watch.below = next;
     return { from: bytesFromBinary(from), until: bytesFromBinary(next ?? ""), entries };
   }
@@ -649,7 +654,7 @@ class WatchStream implements Incoming<WatchRequest> {
       const key = unlisted.step();
       const space = unlisted.space;
       if (space === undefined) {
-        owner.checkLease();
+        owner.checkServing();
         watch.below = watch.cursor = watch.unlisted = undefined;
         return { from, until: EMPTY, entries };
       }

@@ -37,8 +37,8 @@ export function awaitedBy(
 }
 
 function blockerOfReads(owner: SlotOwner, self: NodeRef, nowMs: number): NodeRef | undefined {
-  const withoutLease = owner.inSync.effective.find(({ leaseUntilMs }) => leaseUntilMs <= nowMs);
-  if (withoutLease !== undefined) return withoutLease.ref;
+  const silent = owner.inSync.effective.find(({ inTouchUntilMs }) => inTouchUntilMs <= nowMs);
+  if (silent !== undefined) return silent.ref;
   return owner.state === "starting" ? replicaWithout(owner.startLsn, owner, self) : undefined;
 }
 

@@ -288,7 +288,7 @@ export function whyKept(
 ): string | undefined {
   const lastLsn = position?.runLsns.at(-1);
   if (position === undefined || lastLsn === undefined) return "the request lacks its position";
-  if (owner?.epoch !== position.epoch || !owner.canServe) return "the slot is not served here in that epoch";
+  if (owner?.epoch !== position.epoch || !owner.hasLease) return "the slot is not served here in that epoch";
   const { inSync } = owner;
   if (inSync.isrSeq !== isrSeq) return "the ring is another one here";
   if (inSync.followers.some(({ ref }) => ref.id === id)) return "it is in sync, or is to be";

@@ -45,9 +45,11 @@ export interface Owner extends KnownLog {
   /**
    * The monotonic time beyond which the leases of all in-sync followers must reach before the waiting replies to
    * clients may be sent. Such leases prove that this node was still the owner when the requests came. It is -1 if no
-   * reply has waited yet.
+   * reply waits.
    */
   readonly awaitedMs: number;
+  /** Whether the ring's in-sync set is so small that even a slow follower is wanted in it. */
+  readonly lacksReplicas?: boolean;
   /** The last LSN in the owner's log file. A full disk cannot take back records up to here, so they may be sent. */
   readonly writtenLsn: number;
   /** The record that has this LSN, or has skipped it, if it is still kept. */
@@ -161,6 +163,11 @@ export class Progress {
    */
   leaseUntilMs = 0;
   leaseUntilWallMs = 0;
+  /**
+   * When the follower counts as silent, unless it grants another lease. Unlike the lease, this counts from the arrival
+   * of its reply, and grows with its recent delays. No guarantee rests on it.
+   */
+  inTouchUntilMs = 0;
   /** When the oldest unanswered heartbeat was sent; undefined: there is none. */
   askedMs: number | undefined;
   /** The adaptive timeout for the follower's replies. All slots that its node follows share it. */
@@ -342,9 +349,14 @@ export class Progress {
     return nowMs - this.#refusedMs < REFUSED_MS;
   }
 
-  /** Whether the follower may join the in-sync set. It must have granted a lease, because reads need that at once. */
+  /**
+   * Whether the follower may join the in-sync set. One whose leases arrive expired would slow all reads, so it joins
+   * only if the slot lacks replicas.
+   */
   isReady(neededLsn: number, nowMs: number): boolean {
-    return this.phase === "streaming" && this.ackedLsn >= neededLsn && this.leaseUntilMs > nowMs &&
+    const answers = this.leaseUntilMs > nowMs ||
+      (this.owner.lacksReplicas === true && this.inTouchUntilMs > nowMs);
+    return this.phase === "streaming" && this.ackedLsn >= neededLsn && answers &&
       !this.isRefused(nowMs) && !this.isStopping;
   }
 
@@ -548,6 +560,8 @@ export class InSyncSet {
   /** The earliest end of the in-sync followers' leases, or Infinity if there are no such followers. */
   leaseUntilMs = 0;
   leaseUntilWallMs = 0;
+  /** The earliest `inTouchUntilMs` of the in-sync followers, or Infinity if there are none. */
+  inTouchUntilMs = 0;
   /** The nodes of the effective in-sync set, the owner included. The array is replaced whenever the set changes. */
   members: readonly NodeRef[];
 
@@ -616,7 +630,9 @@ export class InSyncSet {
   #lease(): void {
     this.leaseUntilMs = Infinity;
     this.leaseUntilWallMs = Infinity;
-    for (const { leaseUntilMs, leaseUntilWallMs } of this.effective) {
+    this.inTouchUntilMs = Infinity;
+    for (const { leaseUntilMs, leaseUntilWallMs, inTouchUntilMs } of this.effective) {
+      this.inTouchUntilMs = Math.min(this.inTouchUntilMs, inTouchUntilMs);
       this.leaseUntilMs = Math.min(this.leaseUntilMs, leaseUntilMs);
       this.leaseUntilWallMs = Math.min(this.leaseUntilWallMs, leaseUntilWallMs);
     }

@@ -1,5 +1,6 @@
 /** The owner of one slot in one epoch: when it may serve, and when its records commit. */
 
+import type { Config } from "../platform/config.ts";
 import { type ErrorReason, KvError, TOO_FEW_REPLICAS } from "../platform/errors.ts";
 import type { Cancel, Clock } from "../platform/ports.ts";
 import { LEASE_SHARE } from "../platform/timing.ts";
@@ -9,11 +10,13 @@ import { WaitQueue } from "./wait_queue.ts";
 import type { Waiter, WriteRequest } from "./write.ts";
 import { DueMarks, InSyncSet, type Owner, type OwnerState, type Progress } from "./progress.ts";
 import type { CleanStop } from "./clean_stop.ts";
+import { Confirmations } from "./confirmations.ts";
 import { Election } from "./election.ts";
 import { asTermMembers } from "./history.ts";
 import { sealedError, type Sealing, sealOf } from "../ring/seal.ts";
 import {
   HISTORY_LEVEL,
+  IN_SYNC_MIN_WITHOUT_SICK,
   lsnOfWrite,
   minInSyncOf,
   type NodeRef,
@@ -42,7 +45,7 @@ const ABSENT_CHECKPOINTS = 4;
 
 /** The leases that this process has granted to former owners: it does not serve a slot before they end. */
 export interface GrantedLeases {
-  /** How often an operation was refused because this process's own lease had lapsed. */
+  /** How often an operation has waited, or was refused, because this process's own lease had lapsed. */
   lapses: number;
   /** The lease duration. */
   readonly promiseMs: number;
@@ -74,10 +77,8 @@ export interface OwnerParts extends AppenderParts {
   readonly began: (owner: SlotOwner) => void;
   /** Called with committed records. Returns whether a watch may ask for them later. */
   readonly committed: (slot: number, records: readonly EncodedRecord[]) => boolean;
-  /**
-   * Requests heartbeats, because a reply to a client waits for the followers to confirm the ownership. It is undefined
-   * if reads rely on leases alone.
-   */
+  readonly reads?: Config["reads"];
+  /** Requests heartbeats, because a reply to a client waits for the followers to confirm the ownership. */
   readonly confirm?: (() => void) | undefined;
 }
 
@@ -86,9 +87,9 @@ export interface OwnerParts extends AppenderParts {
  *
  * - A write is decided on the last _appended_ state, under the write lock of its file. It commits when the whole
  *   effective in-sync set has fsynced it. Replies go out in LSN order.
- * - A read sees the committed state, under the read lock of its file. It is served only while the owner holds a lease
- *   from every in-sync follower, and may have to be confirmed by them too.
- * - A reply without a record waits for the record that it was decided on.
+ * - A read sees the committed state, under the read lock of its file. It needs proof that the slot had no later owner
+ *   at some moment after the read arrived: a lease from every in-sync follower, or else their confirmation.
+ * - A reply without a record waits for the record that it was decided on, and needs the same proof.
  * - One (node, incarnation) appends in an epoch. Every record carries the epoch, and the first one starts it.
  */
 export class SlotOwner implements Owner {
@@ -127,8 +128,8 @@ export class SlotOwner implements Owner {
    * than a write.
    */
   #refusal: KvError | undefined;
-  awaitedMs = -1;
-  /** When this owner was last seen to serve with all its leases, or else when it got the slot. */
+  readonly #confirmations: Confirmations;
+  /** When this owner was last seen to serve, or else when it got the slot. */
   servedMs: number;
   readonly #backlog: Backlog;
   /** The readers for which committed records are kept. Each returns the LSN that it has read through. */
@@ -145,6 +146,7 @@ export class SlotOwner implements Owner {
     this.#backlog = new Backlog(parts.engine.spool);
     this.appender = new Appender(parts, this);
     this.#waiting = new WaitQueue(parts.clock);
+    this.#confirmations = new Confirmations(parts.clock, () => this.readRefusal());
     this.inSync = new InSyncSet(this, parts.self);
     const isVouchedFor = parts.cleanStop?.vouchesFor(slot) ?? false;
     this.election = new Election(this, this.#log(), { ...parts, isVouchedFor });
@@ -191,17 +193,33 @@ export class SlotOwner implements Owner {
     return this.election.outrun(follower, epoch, lsn);
   }
 
-  /** Whether a read would be served now. */
+  get lacksReplicas(): boolean {
+    return this.inSync.ringMembers < Math.max(IN_SYNC_MIN_WITHOUT_SICK, this.#minInSync);
+  }
+
+  get awaitedMs(): number {
+    return this.#confirmations.awaitedMs;
+  }
+
+  /**
+   * Whether the owner takes operations now: its epoch has begun, and all in-sync followers answer, however late. That
+   * does not prove that it still owns the slot. Only a commit or {@link confirm} does.
+   */
   get canServe(): boolean {
+    return this.#state === "serving" && this.#isInTouch();
+  }
+
+  /** Whether the owner serves, and holds a lease from every in-sync follower. */
+  get hasLease(): boolean {
     return this.#state === "serving" && this.#leaseHolds();
   }
 
   /**
-   * Whether a read would be served at these readings of the monotonic and the wall clock. They must have been taken in
-   * this turn, after the read arrived.
+   * Whether a read may be answered without {@link confirm}, at these readings of the monotonic and the wall clock. They
+   * must have been taken in this turn, after the read arrived.
    */
-  canServeAt(nowMs: number, wallMs: number): boolean {
-    return this.#leaseHolds(nowMs, wallMs) && this.#state === "serving";
+  mayReadAt(nowMs: number, wallMs: number): boolean {
+    return this.#reliesOnLease(nowMs, wallMs) && this.#state === "serving";
   }
 
   /** Whether no record waits for its commit. */
@@ -231,10 +249,11 @@ export class SlotOwner implements Owner {
   }
 
   leaseRenewed(follower: Progress, sentMs: number, sentWallMs: number): void {
+    const nowMs = this.#parts.clock.monotonicMs();
+    follower.inTouchUntilMs = nowMs + follower.patience.ms(this.#leaseMs(), nowMs);
     this.inSync.leaseRenewed(follower, sentMs + this.#leaseMs(), sentWallMs + this.#leaseMs());
     if (this.#state === "starting") this.advance();
-    const nowMs = this.#parts.clock.recentMs();
-    if (this.#state === "serving" && this.inSync.leaseUntilMs > nowMs) this.servedMs = nowMs;
+    if (this.#state === "serving" && this.#isInTouch(nowMs)) this.servedMs = nowMs;
     this.#tryDeferred();
   }
 
@@ -299,41 +318,39 @@ export class SlotOwner implements Owner {
     const message = `the write was in flight in epoch ${this.epoch}: ${why}`;
     if (!this.idle) this.appender.fail(0, new KvError("outcome-unknown", message, { slot: this.slot }));
     this.#waiting.release();
+    if (this.awaitedMs >= 0) this.#confirmations.fail(this.#unavailable());
   }
 
   /**
-   * The committed entry. Throws `unavailable` while the slot is not served, and `damaged` if the entry is corrupt.
+   * The committed entry, for a read that has passed {@link confirm}. Throws `unavailable` while the slot is not served,
+   * and `damaged` if the entry is corrupt.
    */
   read(key: string): Entry | undefined {
-    const found = this.#state === "serving" ? this.#engine.read(this.slot, key) : undefined;
-    // Checked after the read: a lease that holds now held then.
-    if (!this.canServe) throw this.#unavailable();
-    return found;
+    if (this.#state !== "serving") throw this.#unavailable();
+    return this.#engine.read(this.slot, key);
   }
 
-  /** Throws `unavailable` unless committed state that was read in this turn may be returned. */
-  checkLease(): void {
+  /** Throws `unavailable` unless the owner {@link canServe}. */
+  checkServing(): void {
     if (!this.canServe) throw this.#unavailable();
   }
 
-  /**
-   * Whether a read must wait for {@link confirm}, a round of heartbeats to the in-sync followers, instead of relying on
-   * their leases.
-   */
+  /** Whether {@link confirm} would have to wait for a round of heartbeats now. */
   get mustConfirm(): boolean {
-    return this.#parts.confirm !== undefined && this.inSync.leaseUntilMs < Infinity;
+    return !this.#reliesOnLease();
   }
 
   /**
-   * Calls back when all in-sync followers have replied to a heartbeat sent after this call. None of them had heard
-   * of a later owner by then, so this state has every write that was acknowledged before the call.
+   * Calls back once it is certain that the slot had no later owner at the time of this call. A lease shows that at once.
+   * Otherwise all in-sync followers must reply to a heartbeat that is sent after the call, which none does that has
+   * heard of a later owner. The asker fails if the owner closes, or a follower falls silent.
    */
   confirm(asker: Pick<Waiter, "failed">, answer: () => void): void {
     if (!this.mustConfirm) return answer();
+    if (!this.#leaseHolds()) this.#parts.leases.lapses++;
     // A lease reaches this far beyond the time of its heartbeat.
-    const beyondMs = this.awaitedMs = this.#parts.clock.monotonicMs() + this.#leaseMs();
-    const resume = () => this.inSync.leaseUntilMs > beyondMs ? answer() : asker.failed(this.#unavailable());
-    this.#waiting.add({ resume, beyondMs });
+    const beyondMs = this.#parts.clock.monotonicMs() + this.#leaseMs();
+    this.#confirmations.add({ beyondMs, asker, answer });
     this.#parts.confirm?.();
   }
 
@@ -400,10 +417,7 @@ export class SlotOwner implements Owner {
     return this.canServe ? undefined : this.#unavailable();
   }
 
-  /**
-   * Calls back when what was read in this turn may be returned. It depends on the records through `pendingLsn`. The lease
-   * must have been checked in this turn, before or after the reading: the state does not change within a turn.
-   */
+  /** Calls back when what was read in this turn may be returned. It depends on the records through `pendingLsn`. */
   whenReadable(pendingLsn: number, waiter: CommitWaiter): void {
     const done = () => this.confirm(waiter, () => waiter.done());
     this.appender.whenCommitted(pendingLsn, { done, failed: (error) => waiter.failed(error) });
@@ -554,7 +568,7 @@ export class SlotOwner implements Owner {
     }
     if (this.#startLsn === 0 && !this.#startEpoch()) return false;
     const { clock, leases } = this.#parts;
-    if (this.#inSyncLsn() < this.#startLsn || !this.#leaseHolds()) return false;
+    if (this.#inSyncLsn() < this.#startLsn || !this.#isInTouch()) return false;
     if (clock.monotonicMs() < leases.notBeforeMs(this.slot)) return false;
     leases.entitle(this.slot, this.epoch);
     this.#state = "serving";
@@ -637,6 +651,16 @@ export class SlotOwner implements Owner {
     return LEASE_SHARE * this.#parts.leases.promiseMs;
   }
 
+  #isInTouch(nowMs?: number): boolean {
+    const { inTouchUntilMs } = this.inSync;
+    return inTouchUntilMs === Infinity || (nowMs ?? this.#parts.clock.monotonicMs()) < inTouchUntilMs;
+  }
+
+  #reliesOnLease(nowMs?: number, wallMs?: number): boolean {
+    if (this.inSync.leaseUntilMs === Infinity) return true;
+    return this.#parts.reads !== "confirmed" && this.#leaseHolds(nowMs, wallMs);
+  }
+
   #leaseHolds(knownNowMs?: number, knownWallMs?: number): boolean {
     const { leaseUntilMs, leaseUntilWallMs } = this.inSync;
     if (leaseUntilMs === Infinity) return true;
@@ -655,7 +679,7 @@ export class SlotOwner implements Owner {
   }
 
   #appendRefusal(nowMs?: number): KvError | undefined {
-    if (this.#state !== "serving" || !this.#leaseHolds(nowMs)) return this.#unavailable();
+    if (this.#state !== "serving" || !this.#isInTouch(nowMs)) return this.#unavailable();
     if (this.held) return this.#notNow("it is being handed over");
     const { ringMembers, stalled } = this.inSync;
     const minInSync = this.#minInSync;
@@ -675,9 +699,9 @@ export class SlotOwner implements Owner {
 
   #unavailable(): KvError {
     if (this.#state !== "serving") return this.#notNow(this.#why);
-    const { effective, leaseUntilMs } = this.inSync;
+    const { effective, inTouchUntilMs } = this.inSync;
     this.#parts.leases.lapses++;
-    const missing = effective.find((follower) => follower.leaseUntilMs === leaseUntilMs);
+    const missing = effective.find((follower) => follower.inTouchUntilMs === inTouchUntilMs);
     return this.#notNow(`it waits for a lease from ${nameOf(missing)}; see kv status`);
   }
 
@@ -697,7 +721,7 @@ export class SlotOwner implements Owner {
    */
   defer(again: () => void): boolean {
     if (!this.#mayDefer()) return false;
-    this.#waiting.add({ resume: again, beyondMs: undefined });
+    this.#waiting.add(again);
     return true;
   }
 
@@ -716,10 +740,10 @@ export class SlotOwner implements Owner {
   }
 
   #tryDeferred(): void {
-    if (this.#waiting.length === 0 || !this.canServe) return;
-    const { leaseUntilMs } = this.inSync;
-    const held = this.held || this.#isHeldForBackup;
-    this.#waiting.release(({ beyondMs }) => beyondMs === undefined ? !held : leaseUntilMs > beyondMs);
+    if (this.#state !== "serving") return;
+    this.#confirmations.release(this.inSync.leaseUntilMs);
+    if (this.#waiting.length === 0 || this.held || this.#isHeldForBackup) return;
+    if (this.canServe) this.#waiting.release();
   }
 }
 

@@ -1,24 +1,15 @@
-/** Operations that wait briefly at an owner: for its slot to be served, or for its followers to confirm a reply. */
+/** Operations that wait briefly at an owner for its slot to be served. */
 
 import type { Cancel, Clock } from "../platform/ports.ts";
 import { UNSERVED_WAIT_MS } from "../platform/timing.ts";
 import { inMicrotask } from "../platform/microtask.ts";
-
-export interface Waiting {
-  readonly resume: () => void;
-  /**
-   * The time beyond which the leases of all in-sync followers must reach to confirm a reply. It is undefined for an
-   * operation that waits for the slot to be served.
-   */
-  readonly beyondMs: number | undefined;
-}
 
 /**
  * A queue of operations that wait at an owner. It resumes each exactly once: when the owner releases it, or after
  * {@link UNSERVED_WAIT_MS}.
  */
 export class WaitQueue {
-  #waiting: Waiting[] = [];
+  #waiting: (() => void)[] = [];
   #cancelTimeout: Cancel | undefined;
 
   constructor(private readonly clock: Clock) {}
@@ -27,22 +18,18 @@ export class WaitQueue {
     return this.#waiting.length;
   }
 
-  add(waiting: Waiting): void {
-    this.#waiting.push(waiting);
+  add(resume: () => void): void {
+    this.#waiting.push(resume);
     this.#cancelTimeout ??= this.clock.after(UNSERVED_WAIT_MS, () => this.release());
   }
 
-  /** Resumes the entries that are ready, in a microtask: the owner's current state change completes first. */
-  release(isReady: (waiting: Waiting) => boolean = () => true): void {
-    const { ready, others = [] } = Object.groupBy(
-      this.#waiting,
-      (each) => isReady(each) ? "ready" : "others",
-    );
-    if (ready === undefined) return;
+  /** Resumes all operations, in a microtask: the owner's current state change completes first. */
+  release(): void {
+    const ready = this.#waiting;
+    if (ready.length === 0) return;
     this.#cancelTimeout?.();
     this.#cancelTimeout = undefined;
     this.#waiting = [];
-    for (const waiting of others) this.add(waiting);
-    inMicrotask(() => ready.forEach(({ resume }) => resume()));
+    inMicrotask(() => ready.forEach((resume) => resume()));
   }
 }

@@ -10,7 +10,7 @@ import type { SlotParts } from "./slot.ts";
 
 /**
  * A write batch that runs each unit as it arrives. Nobody sees its effects before it is closed; it then starts like any
- * batch, which checks the lease and the write ID. Its run counts only if the slot has not changed meanwhile. To make
+ * batch, which checks the owner and the write ID. Its run counts only if the slot has not changed meanwhile. To make
  * that likely, the transaction layer closes it before any other work.
  */
 export class OpenSlotBatch implements OpenBatch<RunnableUnit> {

@@ -416,7 +416,7 @@ export class PendingBatch implements Waiting {
   /** Logs the run, if it has effects, and replies. If it cannot be logged yet, the batch waits, and runs again. */
   #finish(run: Run, isStuck: boolean, nowMs: number): PollOutcome {
     const { batch, parts: { owner, access, waiters, engine, pace } } = this;
-    // Other batches were admitted before their run. To check again would fail every run that outlasts the lease.
+    // Other batches were admitted before their run. To check again would take a long run for silence of the followers.
     const refusal = run.isReadOnly && run.hasEffects ? owner.writeRefusal() : undefined;
     if (refusal !== undefined) return this.#waitUnless(nowMs - this.#arrivedMs >= UNSERVED_WAIT_MS, refusal);
     // The effects of a read only delete what has expired.

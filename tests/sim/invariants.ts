@@ -98,7 +98,7 @@ export class Invariants {
       if (view.owner !== undefined && dying) this.#unapplied.set(slot, view.log.durableLsn);
       if (view.owner === undefined || dying) continue;
       checkOwner(copy, live, view, committedBefore, context);
-      if (view.owner.canServe && !live.isMisled()) this.#answers(slot, live);
+      if (view.owner.hasLease && !live.isMisled()) this.#answers(slot, live);
     }
   }
 
@@ -180,7 +180,7 @@ export class Invariants {
     const other = this.#answering[slot];
     this.#answering[slot] = live;
     if (other === undefined || other.node === live.node || other.isMisled()) return;
-    if (other.node.replica(slot)?.owner?.canServe) {
+    if (other.node.replica(slot)?.owner?.hasLease) {
       this.#violated(slot, `both ${other.name} and ${live.name} would serve`);
     }
   }

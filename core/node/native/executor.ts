@@ -182,7 +182,7 @@ export class Executor {
       owner = this.ownership.ownerAt(slotOfHashed(this.limits, key, hash));
       const slot = this.transactions.of(owner);
       if (slot?.isOpen === false && !slot.admits(rowName(0, key), false, Infinity)) {
-        const resume = this.#readAgain(read);
+        const resume = this.#readAgain(read, isConfirmed);
         return slot.wait(rowName(0, key), false, {
           untilMs: reader.untilMs,
           resume,
@@ -190,13 +190,13 @@ export class Executor {
         });
       }
       if (owner.mustConfirm && !isConfirmed) {
-        owner.checkLease();
+        owner.checkServing();
         return owner.confirm(reader, this.#readAgain(read, true));
       }
       const view = this.#view.of(owner.read(key), owner.slot);
       if (owner.ttlMs(view.expiresAtMs) === 0) {
         return this.expire(owner.slot, 0, key, {
-          done: this.#readAgain(read),
+          done: this.#readAgain(read, isConfirmed),
           failed: (error) => reader.failed(error),
         });
       }

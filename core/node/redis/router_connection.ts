@@ -259,10 +259,11 @@ export class RouterConnection extends DirectPath implements Incoming<RedisReques
         return this.#waits.get(id)?.();
       case "subscribe":
         return this.#subscribe(id, body.subscribe);
-      case "track": {
-        const slots = this.#tracked.update(body.track);
-        return this.#unsent.add(id, { $case: "served", served: { slots } }, 4 * slots.length);
-      }
+      case "track":
+        return this.#tracked.update(
+          body.track,
+          (slots) => this.#unsent.add(id, { $case: "served", served: { slots } }, 4 * slots.length),
+        );
       case "attendance":
         return this.parts.surveys.attend(
           this,

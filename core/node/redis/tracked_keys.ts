@@ -59,11 +59,11 @@ export class TrackedKeys {
   ) {}
 
   /**
-   * Applies a request to track or forget keys and prefixes. Returns those of its slots that this node serves: all their
-   * changes so far have been reported.
+   * Applies a request to track or forget keys and prefixes. Calls back with those of its slots that this node still
+   * owned when the request came: all their changes until then have been reported.
    */
-  update({ keys, prefixes, slots }: Track): number[] {
-    const { msn, ownership, tracking } = this.parts;
+  update({ keys, prefixes, slots }: Track, done: (served: number[]) => void): void {
+    const { msn, tracking } = this.parts;
     const changed: Uint8Array[] = [];
     checkSlots(slots, msn);
     this.#lost.clear();
@@ -75,7 +75,25 @@ export class TrackedKeys {
     }
     if (this.#bytes === 0 && this.#prefixes.isEmpty) tracking.delete(this);
     this.#send(changed, []);
-    return slots.filter((slot) => ownership.owners.get(slot)?.canServe);
+    this.#confirm(slots, done);
+  }
+
+  /** Calls back with those of the slots whose ownership is confirmed. Under leases it does so at once. */
+  #confirm(slots: readonly number[], done: (served: number[]) => void): void {
+    const owners = slots.flatMap((slot) => this.parts.ownership.owners.get(slot) ?? [])
+      .filter(({ canServe }) => canServe);
+    const served: number[] = [];
+    let open = owners.length;
+    if (open === 0) return done(served);
+    const ended = () => {
+      if (--open === 0) done(served);
+    };
+    for (const owner of owners) {
+      owner.confirm({ failed: ended }, () => {
+        served.push(owner.slot);
+        ended();
+      });
+    }
   }
 
   /**

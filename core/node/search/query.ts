@@ -126,7 +126,7 @@ export class NodeQuery {
     const backlog = index.stale.size;
     for (;;) {
       if (indexes.find(this.target.entry.id) !== this.target) throw new IndexDropped();
-      ownership.ownerAt(slot).checkLease();
+      ownership.ownerAt(slot).checkServing();
       const progress = indexes.advance(index, this.#slice);
       const due = progress === "current" ? index.dueAt(nowMs, dueMax) : [];
       if (progress === "blocked") await clock.sleep(BLOCKED_MS);

@@ -113,7 +113,7 @@ export class SearchService {
     const range = { space: Space.System, from: INDEXES_KEY, until: `${INDEXES_KEY}\0` };
     await transactions.settle(slot, range, patienceOf(call, clock));
     await new Promise<void>((resolve, failed) => ownership.ownerAt(slot).confirm({ failed }, resolve));
-    ownership.ownerAt(slot).checkLease();
+    ownership.ownerAt(slot).checkServing();
     return { catalog: bytesFromBinary(indexes.storedCatalog()), lsn: engine.slot(slot).committedLsn };
   }
 

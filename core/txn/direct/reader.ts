@@ -70,7 +70,7 @@ export class DirectReader {
   read(unit: RunnableUnit, nowMs: number): Uint8Array | undefined {
     const { owner, clock, engine } = this.parts;
     const wallMs = clock.wallMs();
-    if (!owner.canServeAt(nowMs, wallMs) || owner.mustConfirm) return undefined;
+    if (!owner.mayReadAt(nowMs, wallMs)) return undefined;
     this.#fuel = 0;
     this.#context.nowMs = Math.floor(wallMs);
     this.#memory.beginUnit(unit);

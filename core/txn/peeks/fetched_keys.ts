@@ -26,7 +26,7 @@ export class FetchedKeys {
    * Creates an empty set of fetched keys, and registers it with the node's `Readers` to receive the replies to its
    * fetches.
    *
-   * @param lost called if a key has changed between two fetches, or its owner has no lease
+   * @param lost called if a key has changed between two fetches, or its owner does not serve
    */
   constructor(private readonly parts: SlotParts, private readonly lost: (key: RowName) => void) {
     const { readers, owner } = parts;

@@ -35,6 +35,6 @@ export interface Moment {
 /** Whether this node has the latest committed state of the key, and may show it in this turn. */
 export function isCurrent(parts: NodeParts, key: RowName, slot: number, { nowMs, wallMs }: Moment): boolean {
   const owner = parts.ownership.owners.get(slot);
-  return owner !== undefined && owner.canServeAt(nowMs, wallMs) && !owner.mustConfirm &&
+  return owner !== undefined && owner.mayReadAt(nowMs, wallMs) &&
     parts.isHome(owner, key);
 }

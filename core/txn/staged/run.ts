@@ -327,7 +327,7 @@ export class StagedRun {
   }
 
   /**
-   * Sends the reply of a large unit that needs no log record, after checking the host slot's lease. The lease proves
+   * Sends the reply of a large unit that needs no log record, once the host slot's owner is confirmed. That proves
    * that no new owner has given up the unit's grants before its last read.
    */
   *#replyUnlogged(results: readonly CommandResult[], keyMisses?: LargeResult): Steps<void> {

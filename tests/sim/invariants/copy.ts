@@ -152,5 +152,5 @@ export interface OwnerView {
   /** Where its log ended when its epoch began. */
   readonly startLsn: number;
   /** Whether it would serve a read or acknowledge a write now. Has no side effects. */
-  readonly canServe: boolean;
+  readonly hasLease: boolean;
 }

@@ -21,7 +21,7 @@ export class Delegations {
     for (let slot = 0; slot < this.layout.msn; slot++) {
       const view = node.replica(slot);
       if (view?.owner === undefined || view.log.committedLsn === this.#checkedLsns[slot]) continue;
-      if (!view.owner.canServe) continue;
+      if (!view.owner.hasLease) continue;
       this.#checkedLsns[slot] = view.log.committedLsn;
       const holders = new NameMap<string>();
       for (const [name, holder] of grantsOf(node, slot) ?? []) {

@@ -51,11 +51,11 @@ export function checkOwner(
     copy.replacedInEpoch = owner.epoch;
     context.count("owner went on after the ring had replaced it");
   }
-  if (owner.canServe !== copy.answers) {
-    copy.answers = owner.canServe;
-    context.tell(owner.canServe ? `serves in epoch ${owner.epoch}` : "stops serving");
+  if (owner.hasLease !== copy.answers) {
+    copy.answers = owner.hasLease;
+    context.tell(owner.hasLease ? `serves in epoch ${owner.epoch}` : "stops serving");
   }
-  if (!owner.canServe || live.isMisled()) return;
+  if (!owner.hasLease || live.isMisled()) return;
   if (owner.epoch !== copy.answeredInEpoch) checkStart(view, owner, copy.committedAtStart, context);
   copy.answeredInEpoch = owner.epoch;
   if (view.log.committedLsn < context.truth.acknowledged) {

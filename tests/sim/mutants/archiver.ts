@@ -20,7 +20,7 @@ const CUTS = [
     [
       "a cut is sent where the stream is, not where it was noted",
       "node/watches.ts",
-      "const throughLsn = watch.cut?.note?.lsn ?? committedLsn;",
+      "const throughLsn = watch.cut?.lsn ?? committedLsn;",
       "const throughLsn = committedLsn;\n    if (watch.cut?.note) watch.cut.note.lsn = committedLsn;",
       "a moment has half of an MSET",
     ],
@@ -31,13 +31,6 @@ const CUTS = [
     " || !this.transactions.of(owner)?.isDelivered",
     "",
     "a moment has half of a transfer",
-  ]]),
-  ...foundBy("writers", "a deposed owner", [[
-    "a cut needs no lease",
-    "node/stream_cut.ts",
-    "this.owner.canServe && this.#isWhole()",
-    "this.#isWhole()",
-    "a moment lacks writes from before its time",
   ]]),
   ...foundBy("recording", "a proxy of release 0.5", [[
     "a late cut is named before-flush",

@@ -259,8 +259,8 @@ export const CLUSTER_MUTANTS: readonly Mutant[] = [
   {
     name: "an owner serves before all in-sync replicas have its log",
     file: "core/replication/slot_owner.ts",
-    find: "if (this.#inSyncLsn() < this.#startLsn || !this.#leaseHolds()) return false;",
-    replace: "if (!this.#leaseHolds()) return false;",
+    find: "if (this.#inSyncLsn() < this.#startLsn || !this.#isInTouch()) return false;",
+    replace: "if (!this.#isInTouch()) return false;",
     why: "what it returns is lost when it dies",
   },
   {
@@ -553,8 +553,8 @@ export const CLUSTER_MUTANTS: readonly Mutant[] = [
   {
     name: "confirmed reads skip the confirmation",
     file: "core/replication/slot_owner.ts",
-    find: "return this.#parts.confirm !== undefined && this.inSync.leaseUntilMs < Infinity;",
-    replace: "return false;",
+    find: 'this.#parts.reads !== "confirmed" && ',
+    replace: "",
     why: "an owner whose clocks missed a pause replies after it was replaced",
     test: "tests/unit/node/reads_test.ts",
     filter: "confirmed reads are refused",
@@ -671,12 +671,12 @@ export const CLUSTER_MUTANTS: readonly Mutant[] = [
     profile: "programs",
   },
   {
-    name: "a list does not check the lease",
+    name: "a list does not check that its slots are served",
     file: "core/node/listing.ts",
-    find: "this.slots.ownerAt(slot).checkLease()",
+    find: "this.slots.ownerAt(slot).checkServing()",
     replace: "this.slots.ownerAt(slot)",
     why: "a deposed owner lists overwritten values",
-    // A list confirms its slots just before it reads, so a seed would need the lease to lapse within one page.
+    // A list confirms its slots just before it reads, so a seed would need a slot to be lost within one page.
     test: "tests/unit/node/listing_test.ts",
   },
 ];

@@ -11,15 +11,7 @@ const FORBIDDEN = "a user gets a key without the right to it";
 export const DIRECT_MUTANTS: readonly Mutant[] = mutantsOf("core", {
   test: "tests/unit/router/direct_test.ts",
 }, [
-  ["direct: a read needs no lease", READER, "!owner.canServeAt(nowMs, wallMs) || ", "", STALE],
-  ["direct: a read is not confirmed", READER, " || owner.mustConfirm", "", STALE],
-  [
-    "direct: an open batch needs no lease",
-    "txn/pending_batch.ts",
-    "(refusal !== undefined) return this.#waitUnless(idleMs",
-    "(refusal && !begun) return this.#waitUnless(idleMs",
-    STALE,
-  ],
+  ["direct: a read needs no lease", READER, "!owner.mayReadAt(nowMs, wallMs)", "!owner.canServe", STALE],
   [
     "direct: a read overtakes a write that has not committed",
     ROWS,

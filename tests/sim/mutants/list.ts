@@ -52,6 +52,7 @@ import { EVICTION_MUTANTS } from "./eviction.ts";
 import { DIRECT_MUTANTS } from "./direct.ts";
 import { FINAL_EXPORT_MUTANTS } from "./final_export.ts";
 import { SHARD_MUTANTS } from "./shards.ts";
+import { LEASE_MUTANTS } from "./leases.ts";
 import { REQUEST_PATH_MUTANTS } from "./request_path.ts";
 import { DIRECTIVE_MUTANTS } from "./directives.ts";
 import { ABANDONED_MUTANTS } from "./abandoned.ts";
@@ -74,6 +75,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...DIRECT_MUTANTS,
   ...SHARD_MUTANTS,
   ...FINAL_EXPORT_MUTANTS,
+  ...LEASE_MUTANTS,
   ...REQUEST_PATH_MUTANTS,
   ...DIRECTIVE_MUTANTS,
   ...COLLECTION_MUTANTS,

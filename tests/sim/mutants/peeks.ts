@@ -14,22 +14,10 @@ const ROWS: Record<string, Row[]> = {
     "a read is stale or torn",
   ]],
   "without a lease": [[
-    "a peek is preloaded without a lease",
-    "peeks/preload.ts",
-    "!owner?.canServe",
-    "!owner",
-    "a deposed owner is read",
-  ], [
     "a local peek needs no lease",
     "peeks/peeker.ts",
-    "owner.canServeAt(nowMs, wallMs) &&",
-    "",
-    "a deposed owner is read",
-  ], [
-    "a peek is validated without a lease",
-    "peeks/validator.ts",
-    "owner?.canServe ?",
-    "owner ?",
+    "owner.mayReadAt(nowMs, wallMs)",
+    "owner.canServe",
     "a deposed owner is read",
   ]],
   "confirmed reads": [[
@@ -41,8 +29,8 @@ const ROWS: Record<string, Row[]> = {
   ], [
     "a local peek is not confirmed",
     "peeks/peeker.ts",
-    "!owner.mustConfirm &&",
-    "",
+    "owner.mayReadAt(nowMs, wallMs)",
+    "owner.hasLease",
     "it relies on clocks",
   ], [
     "a validated peek is not confirmed",

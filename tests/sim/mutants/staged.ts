@@ -107,7 +107,7 @@ const PROTOCOL_MUTANTS = mutantsOf("core/txn", {
     "a large read skips the last check of the lease",
     "staged/run.ts",
     "while ((this.#obstacle = owner.readRefusal()) !== undefined) yield;",
-    "",
+    "return pending.reply(results);",
     "a successor may have ended its names",
   ],
   [

@@ -56,7 +56,6 @@ export const TRACKING_MUTANTS: readonly Mutant[] = [
       STALE,
     ],
     ["tracking: a silent owner is trusted", COVERAGE, "> UNCONFIRMED_MS_MAX", "> Infinity", STALE],
-    ["tracking: an owner without a lease confirms", NODE, "?.canServe", "", STALE],
     ["tracking: a broken stream is trusted", COVERAGE, "upstream === broken", "upstream === null", STALE],
     ["tracking: a regained slot drops no cache", COVERAGE, "if (hasGained)", "if (false)", STALE],
     [

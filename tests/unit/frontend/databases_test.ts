@@ -175,7 +175,7 @@ Deno.test("a node's scan hides expired keys and those that the user may not read
   const engine = await openOn(new SimDisk(new TestClock(), seeded(2)));
   const rows = many(effect("team/a", ""), effect("team/expired", "", 99), effect("secret/b", ""));
   await written(engine, () => engine.append(recordFor(engine, 1, rows)));
-  const owner = { checkLease: () => {}, confirm: (_: unknown, answer: () => void) => answer() };
+  const owner = { checkServing: () => {}, confirm: (_: unknown, answer: () => void) => answer() };
   const ownerAt = (slot: number) => {
     if (slot !== 1) throw new KvError("wrong-owner", "another node owns it");
     return owner;

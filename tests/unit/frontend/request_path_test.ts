@@ -39,7 +39,7 @@ Deno.test("clock: leases and fsyncs are timed by fresh readings", async () => {
   await call("set k 2");
   assert(syncSeconds() > before);
   await stage.pass(3000);
-  assert(ownership.ownerAt(0).canServe);
+  assert(ownership.ownerAt(0).hasLease);
 });
 
 Deno.test("an effect that is copied under another key does not keep the first one's packed form", () => {

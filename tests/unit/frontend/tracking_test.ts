@@ -223,7 +223,7 @@ Deno.test("tracking: a node without room for a key invalidates it at once, and k
     add: (_, event) => void (event?.$case === "invalidation" && invalidated.push(...event.invalidation.keys)),
   });
   const keys = [1, 2, 3, 4].map((byte) => ({ db: 0, key: Uint8Array.of(byte), position: 1 }));
-  tracked.update({ keys, prefixes: undefined, slots: [] });
+  tracked.update({ keys, prefixes: undefined, slots: [] }, () => {});
   assertEquals(invalidated, [Uint8Array.of(4)]);
 });
 

@@ -33,7 +33,7 @@ async function nodeWith(keys: readonly string[]) {
     throw new KvError("wrong-owner", "another node owns it");
   };
   const owners = new Map(SLOTS.map((slot) => [slot, {
-    checkLease: () => void (lost.has(slot) && refuse()),
+    checkServing: () => void (lost.has(slot) && refuse()),
     confirm: (_: unknown, answer: () => void) => answer(),
     wireTtlMs: () => 0,
   }]));

@@ -22,10 +22,10 @@ async function node() {
   const engine = await openOn(new SimDisk(new TestClock(), seeded(3)), { segmentBytes: 1 << 22 });
   await written(engine, () => KEYS.forEach((key) => put(engine, 1, key, VALUE)));
   const lease = { holds: true };
-  const checkLease = () => {
+  const checkServing = () => {
     if (!lease.holds) throw new KvError("unavailable", "the lease has lapsed");
   };
-  const owner = { checkLease, confirm: (_: unknown, answer: () => void) => answer() };
+  const owner = { checkServing, confirm: (_: unknown, answer: () => void) => answer() };
   const ownerAt = (slot: number) => {
     if (!slots.owned.includes(slot)) throw new KvError("wrong-owner", "another node owns it");
     return owner;

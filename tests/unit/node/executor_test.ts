@@ -297,7 +297,7 @@ async function operationsOf(clock: TestClock, read = (): ReturnType<SlotOwner["r
     ttlMs: () => Infinity,
     wireTtlMs: () => 0,
     mustConfirm: false,
-    checkLease: () => {},
+    checkServing: () => {},
     confirm: (_asker: unknown, answer: () => void) => void waiting.push(answer),
     defer: (again: () => void) => waiting.push(again) > 0,
   };

@@ -27,8 +27,8 @@ async function listing(valueBytes = 10, names = NAMES) {
   );
   const hooks = { confirm: (answer: () => void) => answer() };
   const refusing = new Map<number, KvError>();
-  const owner = (slot: number): Pick<SlotOwner, "checkLease" | "confirm" | "wireTtlMs"> => ({
-    checkLease: () => {
+  const owner = (slot: number): Pick<SlotOwner, "checkServing" | "confirm" | "wireTtlMs"> => ({
+    checkServing: () => {
       if (refusing.has(slot)) throw refusing.get(slot);
     },
     confirm: (_asker, answer) => hooks.confirm(answer),

@@ -36,6 +36,7 @@ async function newOwner(clientsMax = 10, minInSync = 1, bytesMax = 1 << 20, conf
     minInSync,
     waitForCopiesMs: 0,
     confirm,
+    reads: confirm === undefined ? "leased" as const : "confirmed" as const,
   };
   const owner = new SlotOwner({ ...parts, ...unheard(clock) }, SLOT, 1);
   engine.onDurable(() => owner.advance());
@@ -357,14 +358,14 @@ Deno.test("slot owner: after a suspend of the machine no lease is valid, whateve
   owner.adopt({ owner: self, epoch: 1, isr: [self, other], isrSeq: 2 }, [other]);
   const [follower] = owner.inSync.followers;
   owner.leaseRenewed(follower!, clock.monotonicMs(), clock.wallMs());
-  assertEquals(owner.canServe, true);
+  assertEquals(owner.mustConfirm, false);
   clock.wallAheadMs = 5000;
-  assertEquals(owner.canServe, false);
+  assertEquals(owner.mustConfirm, true);
   clock.wallAheadMs = -200;
-  assertEquals(owner.canServe, false, "it is not known for how long it was suspended");
+  assertEquals(owner.mustConfirm, true, "it is not known for how long it was suspended");
   owner.inSync.voidLeases();
   owner.leaseRenewed(follower!, clock.monotonicMs(), clock.wallMs());
-  assertEquals(owner.canServe, true);
+  assertEquals(owner.mustConfirm, false);
   await engine.close();
 });
 
@@ -394,10 +395,12 @@ Deno.test("slot owner: a confirmed read waits until all followers acknowledge a 
   confirm("later read");
   assertEquals(await promised(15, a), []);
   assertEquals(await promised(15, b), ["read", `${Outcome.ConditionFailed} 0`]);
-  clock.advance(249);
-  assertEquals(await promised(16, a, b), []);
-  clock.advance(1);
-  assertEquals(await promised(17, a, b), ["unavailable"]);
+  for (let i = 0; i < 20; i++) {
+    clock.advance(300);
+    assertEquals(await promised(16, a, b), [], "the followers answer, however late");
+  }
+  for (let i = 0; i < 10; i++) clock.advance(100);
+  assertEquals(await promised(17), ["unavailable"], "they have fallen silent");
   confirm("closed");
   owner.close("another owner");
   assertEquals(await promised(18), ["unavailable"]);

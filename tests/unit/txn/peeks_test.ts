@@ -189,8 +189,9 @@ for (const copies of [3, 2]) {
   Deno.test(`peeks, ${source}: a slot without a lease is not read`, async () => {
     const { own, near, far, nearSlot, farSlot, send, stage } = await peekWorld({ copies });
     const replies: string[] = [];
-    using _ = observe(SlotOwner.prototype, "leaseRenewed", (owner) => {
-      if ([nearSlot, farSlot].includes(owner.slot)) Object.assign(owner.inSync, { leaseUntilMs: 0 });
+    using _ = intercept(SlotOwner.prototype, "leaseRenewed", (proceed, owner) => {
+      if (![nearSlot, farSlot].includes(owner.slot)) return proceed();
+      Object.assign(owner.inSync, { leaseUntilMs: 0, inTouchUntilMs: Infinity });
     });
     await stage.pass(300);
     for (const key of [near, far]) {
@@ -380,7 +381,9 @@ Deno.test("peeks: fetched pages serve again until their key changes", async () =
 Deno.test("peeks: confirmed reads are confirmed at the other node, even if this one need not", async () => {
   const { own, far, costOf, stage } = await peekWorld({ copies: 2, reads: "confirmed" });
   using _ = observe(SlotOwner.prototype, "leaseRenewed", (owner) => {
-    if (owner.slot === 0) Object.defineProperty(owner, "mustConfirm", { value: false });
+    if (owner.slot !== 0) return;
+    Object.defineProperty(owner, "mustConfirm", { value: false });
+    owner.mayReadAt = () => true;
   });
   await stage.pass(500);
   assertEquals((await costOf(`MGET ${own} ${far}`)).validations, 1);
