@@ -35,6 +35,18 @@ export function* select(document: JsonDocument, steps: readonly Step[], limit = 
   return search.matches;
 }
 
+/** Like {@link select}, but follows the steps from the value `start`, and passes each value on as it is found. */
+export function visitMatches(
+  document: JsonDocument,
+  start: Json,
+  steps: readonly Step[],
+  limit: number,
+  visit: (value: Json) => void,
+): Steps<void> {
+  const search = new Search(document, steps, document.root, limit, new Patterns(document.context), visit);
+  return search.from(0, { value: start, parent: undefined, key: 0 });
+}
+
 /**
  * Converts an array index to a place from 0 to `length`. A negative index counts from the end, and one before the start
  * means the first element.
@@ -66,13 +78,17 @@ class Search {
     private readonly root: Json,
     private readonly limit: number,
     private readonly patterns: Patterns,
+    private readonly visit?: (value: Json) => void,
   ) {}
 
   /** Applies the JSON path's steps from `index` on to the value of `match`, and adds what they select to `matches`. */
   *from(index: number, match: Match): Steps<void> {
     const step = this.steps[index];
     if (this.document.pace.isDueAfter(step === undefined ? MATCH_FUEL : VISIT_FUEL)) yield;
-    if (step === undefined) return void this.matches.push(match);
+    if (step === undefined) {
+      this.matches.push(match);
+      return this.visit?.(match.value);
+    }
     if (!isContainer(match.value)) return;
     if (step.type === "descendants") yield* this.from(index + 1, match);
     for (const child of this.#children(step, match)) {

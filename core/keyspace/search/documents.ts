@@ -1,26 +1,32 @@
-/** Reads values out of a document that is given whole: the fields of a hash, or the matches of JSON paths. */
+/** Reads values out of a stored document: the fields of a hash, or the matches of JSON paths. */
 
 import { TEXT_BYTES_MAX } from "../../platform/limits.ts";
-import { Bug } from "../../platform/assert.ts";
-import { TextContainer } from "../json/containers.ts";
-import { JsonDocument } from "../json/document.ts";
+import type { Container } from "../json/containers.ts";
+import { JsonDocument, TextBuilder } from "../json/document.ts";
 import { JsonPath, type Step } from "../json/path.ts";
-import { select } from "../json/select.ts";
-import { type Json, JsonError, valueOf } from "../json/text.ts";
+import { visitMatches } from "../json/select.ts";
+import { isReference, type Json, JsonError, kindOf } from "../json/text.ts";
 import type { Steps } from "../steps.ts";
-import { Collection } from "../tree/collection.ts";
-import { type Fuel, refuse, shown, unsupported } from "./words.ts";
+import { refuse, shown, unsupported } from "./words.ts";
 
-/** A document that is given whole: canonical JSON text, or the fields of a hash. */
-export type Document = string | ReadonlyMap<string, string>;
+/** The fields of a hash. */
+export interface HashDocument {
+  get(name: string): string | undefined;
+  entries(): Iterable<readonly [string, string]>;
+}
+
+/** An opened document. Its parts are read from storage only when they are asked for. */
+export type Document = JsonDocument | HashDocument;
+
+export function isJson(document: Document): document is JsonDocument {
+  return document instanceof JsonDocument;
+}
 
 /** The most parsed paths that are cached. The cache is bounded because paths come from queries too. */
 const KEPT_PATHS_MAX = 2048;
 const PATH_BYTES_MAX = 4096;
-/** The longest document whose text is split at once. Splitting cannot pause, and takes a few milliseconds for this. */
-const OPENED_BYTES_MAX = 1 << 20;
-/** In a longer document, each value with more bytes than this becomes a node of the tree. */
-const NODE_BYTES = 8 << 10;
+/** About what a match takes in memory, beyond its text. */
+const MATCH_BYTES = 64;
 const MATCH_FUEL = 0.25;
 /** The limits for reading a JSON document whole, outside a command. */
 export const READING_LIMITS = { keyBytesMax: 0, valueBytesMax: 0, replyBytesMax: TEXT_BYTES_MAX };
@@ -52,62 +58,53 @@ export function checkPath(path: string): void {
 
 /** Follows several paths through one document, whose root it opens only once. */
 export class JsonReader {
-  #root: TextContainer | undefined;
-  /** The document as a tree, if it is long and a path has been followed. */
-  #tree: JsonDocument | undefined;
+  #root: Container | undefined;
 
-  constructor(private readonly fuel: Fuel, private readonly text: Json) {}
+  constructor(private readonly document: JsonDocument) {}
 
-  /** The matches of a path that {@link checkPath} has passed. */
-  *matches(path: string): Steps<Json[]> {
+  /**
+   * Returns the texts of the first `limit` matches of a path that {@link checkPath} has passed.
+   *
+   * @param charge is told of the memory that they take as they are read, and may throw
+   */
+  *matches(path: string, limit: number, charge?: (bytes: number) => void): Steps<string[]> {
+    const { document } = this;
+    const values: Json[] = [];
+    const add = (value: Json) => {
+      charge?.(MATCH_BYTES + value.length);
+      values.push(value);
+    };
     const steps = stepsOf(path);
     const first = steps[0];
-    if (first === undefined) return [this.text];
-    if (this.text.length > OPENED_BYTES_MAX) return yield* this.#selectInTree(steps);
-    const isMember = first.type === "names" && first.names.length === 1 && this.text.startsWith("{");
-    // A filter may refer to the root, so it needs the whole document.
-    if (!isMember || path.includes("?")) return yield* this.#select(this.text, steps);
-    const root = this.#root ??= new TextContainer(this.fuel, this.text);
-    const place = root.placeOf(first.names[0]!);
-    if (place === undefined) return [];
-    const member = valueOf(root.itemAt(place));
-    return steps.length === 1 ? [member] : yield* this.#select(member, steps.slice(1));
-  }
-
-  *#select(text: Json, steps: readonly Step[]): Steps<Json[]> {
-    // Whole text refers to no node, so no tree is ever read.
-    const document = new JsonDocument(this.#context(), { header: text } as Collection, Infinity);
-    return (yield* select(document, steps)).map(({ value }) => value);
-  }
-
-  /** Follows a path through a long document. It first spreads that over a tree in memory, as if to store it. */
-  *#selectInTree(steps: readonly Step[]): Steps<Json[]> {
-    if (this.#tree === undefined) {
-      const context = this.#context();
-      const collection = new Collection(
-        { read: () => undefined, spend: context.spend, random: () => 0 },
-        undefined,
-      );
-      const tree = new JsonDocument(context, collection, NODE_BYTES);
-      tree.root = yield* tree.store(this.text);
-      this.#tree = tree;
+    if (first?.type === "names" && first.names.length === 1) {
+      const member = this.#member(first.names[0]!);
+      if (member === undefined) return values;
+      if (steps.length === 1) add(member);
+      else yield* visitMatches(document, member, steps.slice(1), limit, add);
+    } else yield* visitMatches(document, document.root, steps, limit, add);
+    for (let i = 0; i < values.length; i++) {
+      if (isReference(values[i]!)) values[i] = yield* this.#textOf(values[i]!, charge);
+      if (document.pace.isDueAfter(MATCH_FUEL)) yield;
     }
-    const texts: Json[] = [];
-    for (const { value } of yield* select(this.#tree, steps)) {
-      texts.push(yield* this.#tree.textOf(value));
-      if (this.#tree.pace.isDueAfter(MATCH_FUEL)) yield;
-    }
-    return texts;
+    return values;
   }
 
-  #context(): JsonDocument["context"] {
-    return {
-      spend: (fuel) => this.fuel.spend(fuel),
-      spent: () => this.fuel.spent(),
-      retryAfter(): never {
-        throw new Bug("a path of a search needs a library");
+  #member(name: string): Json | undefined {
+    const { document } = this;
+    if (kindOf(document.root) !== "object") return undefined;
+    const root = this.#root ??= document.open(document.root);
+    const place = root.placeOf(name);
+    return place === undefined ? undefined : root.valueAt(place);
+  }
+
+  *#textOf(value: Json, charge: ((bytes: number) => void) | undefined): Steps<string> {
+    const builder = new TextBuilder(this.document.context);
+    yield* this.document.print(value, {
+      add(part) {
+        charge?.(part.length);
+        builder.add(part);
       },
-      limits: READING_LIMITS,
-    };
+    });
+    return builder.text;
   }
 }

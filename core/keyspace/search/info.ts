@@ -32,7 +32,7 @@ function zeros(names: string): Record<string, Reply> {
 }
 
 /**
- * Describes a complete index, from the statistics of each of its slots. Version 4 of node-redis reads the members by their
+ * Describes an index, from the statistics of each of its slots. Version 4 of node-redis reads the members by their
  * positions, so those up to `stopwords_list` are in the order of RediSearch 2.6.
  */
 export function infoReply(
@@ -43,6 +43,7 @@ export function infoReply(
   const sum = (name: "documents" | "failures" | "terms" | "bytes" | "vectorBytes") =>
     parts.reduce((total, part) => total + part[name], 0);
   const failed = parts.find(({ lastError }) => lastError !== undefined);
+  const indexedShare = parts.reduce((total, part) => total + (part.indexedShare ?? 1), 0) / parts.length;
   return record({
     index_name: status(definition.name),
     index_options: [],
@@ -63,8 +64,8 @@ export function infoReply(
     ...zeros("key_table_size_mb records_per_doc_avg bytes_per_record_avg offsets_per_term_avg"),
     offset_bits_per_record_avg: 0,
     hash_indexing_failures: sum("failures"),
-    indexing: 0,
-    percent_indexed: doubleReply(1),
+    indexing: Number(indexedShare < 1),
+    percent_indexed: doubleReply(indexedShare),
     gc_stats: record(zeros("bytes_collected total_ms_run total_cycles")),
     cursor_stats: record(zeros("global_idle global_total index_capacity index_total")),
     ...definition.stopWords === undefined ? {} : { stopwords_list: definition.stopWords },

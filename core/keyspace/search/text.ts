@@ -1,7 +1,7 @@
 /** Cuts text into words and tags, and finds their stems. Documents and queries follow the same rules. */
 
 import { stem } from "porter2";
-import { binaryFromText, bytesFromBinary } from "../../platform/bytes.ts";
+import { binaryFromText, byteAt, bytesFromBinary } from "../../platform/bytes.ts";
 import { utf8 } from "../../platform/text.ts";
 
 /** The stop words of an index that names none. */
@@ -17,9 +17,13 @@ const STEMMED_BYTES_MAX = 256;
 const NON_ASCII = /[\x80-\xff]/;
 const BACKSLASH = 0x5c;
 
-/** A table with 1 for each byte that ends a word. A newline is not among them. */
-const SEPARATORS = new Uint8Array(256);
-for (const character of " \t,./(){}[]:;~!@#$%^&*-=+|'`\"<>?") SEPARATORS[character.charCodeAt(0)] = 1;
+/** The kinds of bytes that need care in a text, as bits. A newline is a control character, and ends no word. */
+const SEPARATOR = 1;
+const CONTROL = 2;
+const FOLDABLE = 4;
+const BYTE_KINDS = new Uint8Array(256).fill(CONTROL, 0, 0x20).fill(FOLDABLE, 0x41, 0x5b).fill(FOLDABLE, 0x80);
+for (const character of "\\\x7f") BYTE_KINDS[character.charCodeAt(0)] = CONTROL;
+for (const character of " \t,./(){}[]:;~!@#$%^&*-=+|'`\"<>?") BYTE_KINDS[character.charCodeAt(0)] = SEPARATOR;
 
 /** Applies a function of Unicode text to a binary string. Bytes that are no UTF-8 stay as they are. */
 export function throughUnicode(text: string, change: (text: string) => string): string {
@@ -49,17 +53,18 @@ export function unescaped(text: string): string {
 
 /** The words of a text, in lower case and without control characters. */
 export function* wordsOf(text: string): Iterable<string> {
-  for (let start = 0, end = 0; start < text.length; start = ++end) {
-    let isPlain = true;
-    for (; end < text.length; end++) {
-      const byte = text.charCodeAt(end);
-      if (SEPARATORS[byte] === 1) break;
-      if (byte < 0x20 || byte === 0x7f || byte === BACKSLASH) isPlain = false;
+  const { length } = text;
+  for (let start = 0, end = 0; start < length; start = ++end) {
+    let kinds = 0;
+    for (; end < length; end++) {
+      const byte = byteAt(text, end);
+      if (BYTE_KINDS[byte] === SEPARATOR) break;
+      kinds |= BYTE_KINDS[byte]!;
       if (byte === BACKSLASH) end++;
     }
     const raw = text.slice(start, end);
-    const word = isPlain ? raw : raw.replaceAll(/\\(\\)|\\|[^ -~\x80-\xff]/g, "$1");
-    if (word !== "") yield folded(word);
+    const word = (kinds & CONTROL) === 0 ? raw : raw.replaceAll(/\\(\\)|\\|[^ -~\x80-\xff]/g, "$1");
+    if (word !== "") yield kinds === 0 ? word : folded(word);
   }
 }
 

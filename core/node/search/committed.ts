@@ -1,17 +1,19 @@
 /** Reads what the indexes need from the committed rows of this node's replicas. */
 
 import { JsonDocument } from "../../keyspace/json/document.ts";
-import { fieldsOf, indexedFieldsOf } from "../../keyspace/redis/search/documents.ts";
-import { type Row, RowType, Space } from "../../keyspace/rows.ts";
-import type { Steps } from "../../keyspace/steps.ts";
-import { Collection } from "../../keyspace/tree/collection.ts";
+import { hashDocument } from "../../keyspace/redis/search/documents.ts";
+import { type Effect, type Row, RowType, Space } from "../../keyspace/rows.ts";
+import { Collection, decodeHead, lacksId } from "../../keyspace/tree/collection.ts";
 import { summaryOf } from "../../keyspace/tree/deadlines.ts";
 import { Members } from "../../keyspace/tree/member_map.ts";
+import { ID_BYTES } from "../../keyspace/tree/names.ts";
 import { readBinary } from "../../platform/bytes.ts";
-import { type Definition, type Document, READING_LIMITS } from "../../keyspace/search/engine.ts";
+import { type Document, READING_LIMITS } from "../../keyspace/search/engine.ts";
 import type { Engine } from "../../storage/engine.ts";
+import type { Entry } from "../../storage/entries/entries.ts";
 import { isLargeHolder } from "../../txn/delegation/holder_numbers.ts";
 import type { Name } from "../../txn/delegation/names.ts";
+import { type CopyBudget, RowSnapshot } from "./row_snapshot.ts";
 import { Grant } from "../../../proto/gen/kv/v1/txn.ts";
 
 /** The fuel of reading a row while the page cache is warm, and while it is cold. */
@@ -33,12 +35,24 @@ function unused(): never {
 export class CommittedRows {
   /** The cached value of {@link heldByLargeUnits}, or undefined until it is needed. */
   #held: readonly Name[] | undefined;
+  /** The open snapshots, which must see each record before it is applied. */
+  readonly snapshots = new Set<RowSnapshot>();
 
-  constructor(readonly engine: Engine, readonly slot: number, readonly meter: Meter) {}
+  constructor(
+    readonly engine: Engine,
+    readonly slot: number,
+    readonly meter: Meter,
+    readonly copyBudget: CopyBudget,
+  ) {}
 
-  /** The row of a key in database 0, if it has this type. */
-  row(key: string, type: RowType): Row | undefined {
-    return this.has(key, type) ? this.#read(0, key) : undefined;
+  /** Takes a snapshot of the documents whose keys `wants` accepts. The caller must dispose of it. */
+  snapshot(wants: (key: string) => boolean): RowSnapshot {
+    return new RowSnapshot(this, wants);
+  }
+
+  /** Ends all snapshots, because rows are about to change unseen. */
+  invalidateSnapshots(): void {
+    for (const snapshot of this.snapshots) snapshot.invalidate();
   }
 
   /** Whether database 0 has this key with this type. */
@@ -46,25 +60,41 @@ export class CommittedRows {
     return this.engine.rowInfo(this.slot, 0, key)?.type === type;
   }
 
-  /**
-   * The content of a hash or a JSON value. The key must not change between the steps.
-   *
-   * @param onlyFor if it is given, fields of a hash that this index does not cover may be left out
-   */
-  document({ type, value }: Row, onlyFor?: Definition): Steps<Document> {
+  /** Opens the hash or JSON value in a key's row. `read` returns its pages. */
+  document({ type, value }: Row, read: (page: string) => Uint8Array | undefined): Document {
     const { spend, spent } = this.meter;
-    const read = (page: string) => this.#read(Space.Pages, page)?.value;
     const collection = new Collection({ read, spend, random: unused }, value);
-    if (type === RowType.Hash) {
-      const hash = new Members(collection);
-      return onlyFor === undefined ? fieldsOf(hash) : indexedFieldsOf(hash, onlyFor);
-    }
-    const context = { spend, spent, retryAfter: unused, limits: READING_LIMITS };
-    const json = new JsonDocument(context, collection, Infinity);
-    return json.textOf(json.root);
+    if (type === RowType.Hash) return hashDocument(new Members(collection));
+    return new JsonDocument(
+      { spend, spent, retryAfter: unused, limits: READING_LIMITS },
+      collection,
+      Infinity,
+    );
   }
 
-  #read(space: number, key: string): Row | undefined {
+  /**
+   * Whether an effect that is about to be applied changes only the TTL of a document with pages. It says no for a small
+   * document, which is cheaper to read again later.
+   *
+   * @param effects all effects of the same record
+   */
+  changesOnlyTtl({ key, row }: Effect, effects: readonly Effect[]): boolean {
+    if (row === undefined || lacksId(row.value)) return false;
+    try {
+      const info = this.engine.rowInfo(this.slot, 0, key);
+      if (info?.type !== row.type || info.expiresAtMs === row.expiresAtMs) return false;
+      // The pages of a large unit come in other records.
+      if (this.heldByLargeUnits.length > 0 || changedCollectionsOf(effects).has(decodeHead(row.value).id)) {
+        return false;
+      }
+      return readBinary(this.read(0, key)!.value) === readBinary(row.value);
+    } catch {
+      // The record must be applied all the same. Indexing the key finds the fault again.
+      return false;
+    }
+  }
+
+  read(space: number, key: string): Entry | undefined {
     const row = this.engine.readRow(this.slot, space, key);
     this.meter.spend(
       (this.engine.cold.mayExist ? COLD_ROW_FUEL : ROW_FUEL) + ((row?.value.length ?? 0) >> 9),
@@ -88,6 +118,16 @@ export class CommittedRows {
   forgetGrants(): void {
     this.#held = undefined;
   }
+}
+
+const changedCollections = new WeakMap<readonly Effect[], ReadonlySet<string>>();
+
+/** The IDs of the collections whose pages a record changes. */
+function changedCollectionsOf(effects: readonly Effect[]): ReadonlySet<string> {
+  const ids = changedCollections.get(effects) ??
+    new Set(effects.filter(({ space }) => space === Space.Pages).map(({ key }) => key.slice(0, ID_BYTES)));
+  changedCollections.set(effects, ids);
+  return ids;
 }
 
 /** When the key, or the first of its fields, expires by the slot's clock. Infinity: never. */

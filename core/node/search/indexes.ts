@@ -15,14 +15,24 @@ import type { Cancel, World } from "../../platform/ports.ts";
 import { size } from "../../platform/quantities.ts";
 import type { SlotClocks } from "../../replication/slot_clocks.ts";
 import { slotOfKey } from "../../ring/keys.ts";
-import { covers, type Definition, estimateBytes } from "../../keyspace/search/engine.ts";
+import {
+  addsFieldsTo,
+  canRunOn,
+  covers,
+  type Definition,
+  estimateBytes,
+  type Plan,
+} from "../../keyspace/search/engine.ts";
 import type { Engine } from "../../storage/engine.ts";
 import { effectsOf } from "../../storage/log/effects.ts";
 import type { LogRecord } from "../../storage/log/record.ts";
 import { isLargeHolder } from "../../txn/delegation/holder_numbers.ts";
 import { isWhole } from "../../txn/slot.ts";
 import { CommittedRows, Meter } from "./committed.ts";
+import { PrefixTable } from "./prefix_table.ts";
+import { CopyBudget } from "./row_snapshot.ts";
 import { type Progress, SlotIndex } from "./slot_index.ts";
+import { SlotScan } from "./slot_scan.ts";
 
 /** Indexing and searching let the event loop turn after this much work. */
 const SLICE_FUEL = 3000;
@@ -45,6 +55,11 @@ const UNIT_DUE_MAX = 10_000;
 const REBUILT_FREE_SHARE = 0.1;
 /** The size of a new index is estimated from about this many rows. */
 const SAMPLED_ROWS = 2048;
+/** A build that has taken less fuel than this is short, and even FT.INFO waits for it. So a small index is never seen half built. */
+const SHORT_BUILD_FUEL = 12_000;
+/** The rows that are copied for running searches take at most this share of the memory budget, and this many bytes. */
+const COPIES_SHARE = 1 / 8;
+const COPIES_BYTES_MAX = 512 << 20;
 
 interface Parts extends Pick<World, "clock" | "log" | "memoryGuard"> {
   readonly engine: Engine;
@@ -57,6 +72,17 @@ export interface NodeIndex {
   readonly slots: readonly SlotIndex[];
 }
 
+/** An index that cannot serve searches at one replica. */
+export interface IndexBuild {
+  readonly name: string;
+  readonly slot: number;
+  readonly state: "building" | "failed";
+  /** The share of the build that is done, from 0 to 1. */
+  readonly share: number;
+  /** Why it has failed. */
+  readonly problem?: string | undefined;
+}
+
 /**
  * All search indexes of a node, and the background work that updates them. Without an index it looks at no record: the
  * storage only tells it when the catalog's row changes.
@@ -67,7 +93,20 @@ export class Indexes implements IndexPort {
   readonly slices: SliceQueue;
   /** The slot that stores the catalog: the row with the definitions of all search indexes. */
   readonly catalogSlot: number;
+  /** The fuel that all builds have spent. It rises as long as one makes progress. */
+  buildWork = 0;
+  /** The same for each definition. */
+  readonly #buildFuel = new WeakMap<Definition, number>();
   readonly #rows: readonly CommittedRows[];
+  readonly #scans: readonly SlotScan[];
+  #prefixes = new PrefixTable<NodeIndex>();
+  /** The definitions that cannot be read, by `CatalogEntry.id`. */
+  #invalid = new Map<string, IndexBuild>();
+  /** The indexes whose last update has failed, with the reason. They are tried again after `FAILED_MS`. */
+  readonly #failed = new Map<SlotIndex, string>();
+  #cancelRetry: Cancel | undefined;
+  /** The slots whose indexes have not changed since they were reset. A snapshot would reset them for each of its rows. */
+  readonly #resetSlots = new Set<number>();
   /** The index of each definition, by `CatalogEntry.id`. */
   #indexes = new Map<string, NodeIndex>();
   /** The LSN as of which this node knows the index definitions, in the log of the slot that stores them. */
@@ -86,7 +125,14 @@ export class Indexes implements IndexPort {
     const { msn } = engine.options.settings;
     this.slices = new SliceQueue(parts);
     this.catalogSlot = slotOfKey(engine.options.settings, INDEXES_KEY);
-    this.#rows = Array.from({ length: msn }, (_, slot) => new CommittedRows(engine, slot, this.meter));
+    const copies = new CopyBudget(Math.min(COPIES_BYTES_MAX, COPIES_SHARE * engine.memory.bytesMax));
+    this.#rows = Array.from(
+      { length: msn },
+      (_, slot) => new CommittedRows(engine, slot, this.meter, copies),
+    );
+    this.#scans = this.#rows.map((rows) =>
+      new SlotScan(rows, (key) => this.#prefixes.find(key).map(({ slots }) => slots[rows.slot]!.cursor))
+    );
     engine.observers.systemRow = (key) => key === INDEXES_KEY && this.#catalogChanged();
     engine.observers.replacing = (slot) => this.#replacing(slot);
     if (engine.slot(this.catalogSlot).keysIn(Space.System).includes(INDEXES_KEY)) this.#schedule(0);
@@ -94,6 +140,44 @@ export class Indexes implements IndexPort {
 
   get all(): readonly NodeIndex[] {
     return [...this.#indexes.values()];
+  }
+
+  /** The number of deleted keys and old versions whose memory the indexes have not freed yet. */
+  get unfreedKeys(): number {
+    return this.#counted.keys().reduce((sum, index) => sum + index.unfreedKeys, 0);
+  }
+
+  /** Lists what cannot serve searches. An altered index whose old fields are served is not listed. */
+  builds(): IndexBuild[] {
+    this.#readCatalog();
+    const builds = [...this.#invalid.values()];
+    for (const index of new Set([...this.#busy, ...this.#failed.keys()])) {
+      const problem = this.#failed.get(index);
+      if (problem === undefined && (!index.isBuilding || index.former !== undefined)) continue;
+      const state = problem === undefined ? "building" : "failed";
+      builds.push({
+        name: index.definition.name,
+        slot: index.rows.slot,
+        state,
+        share: index.builtShare ?? 1,
+        problem,
+      });
+    }
+    return builds;
+  }
+
+  /** Whether the index is being built, and will not be done in a moment. */
+  isInLongBuild(index: SlotIndex): boolean {
+    if (!index.isBuilding) return false;
+    return this.#failed.has(index) || !index.isReadable ||
+      (this.#buildFuel.get(index.definition) ?? 0) > SHORT_BUILD_FUEL;
+  }
+
+  /** Returns the index that answers a query, or FT.INFO if there is no plan: this one, or the one from before FT.ALTER. */
+  sourceFor(index: SlotIndex, plan: Plan | undefined): SlotIndex {
+    const { former } = index;
+    if (former === undefined || !this.isInLongBuild(index)) return index;
+    return plan === undefined || canRunOn(plan, former.definition) ? former : index;
   }
 
   /** The index with this ID, or undefined if the catalog has no such definition as far as this node knows. */
@@ -126,29 +210,68 @@ export class Indexes implements IndexPort {
    * defined, drops the others, and begins to build the new ones.
    */
   #adopt(catalog: Catalog, lsn: number): void {
+    const ids = new Set(catalog.map(({ id }) => id));
+    const dropped = this.all.filter(({ entry }) => !ids.has(entry.id));
     const before = this.#indexes;
     this.#catalogLsn = lsn;
-    this.#indexes = new Map(catalog.map((entry) => [entry.id, before.get(entry.id) ?? this.#begin(entry)]));
-    for (const [id, { slots }] of before) {
-      if (!this.#indexes.has(id)) slots.forEach((index) => this.#end(index));
+    this.#indexes = new Map();
+    this.#prefixes = new PrefixTable();
+    this.#invalid = new Map(this.#invalid.entries().filter(([id]) => ids.has(id)));
+    for (const entry of catalog) {
+      const index = before.get(entry.id) ?? this.#begin(entry);
+      if (index === undefined) continue;
+      this.#indexes.set(entry.id, index);
+      for (const prefix of index.entry.definition.prefixes) this.#prefixes.add(prefix, index);
     }
+    for (const index of dropped) this.#retire(index);
+    if (catalog.length === 0) this.#rows.forEach((rows) => rows.invalidateSnapshots());
     const { observers } = this.parts.engine;
     // Grants have changed unseen while there was no index.
     if (observers.applying === undefined) this.#rows.forEach((rows) => rows.forgetGrants());
     observers.applying = catalog.length === 0 ? undefined : (slot, record) => this.#applying(slot, record);
   }
 
-  #begin(entry: CatalogEntry): NodeIndex {
-    const slots = this.#rows.map((rows) => new SlotIndex(entry.definition, rows));
+  /** Begins to build an index. Returns undefined if its definition cannot be read. */
+  #begin(entry: CatalogEntry): NodeIndex | undefined {
+    const { id, name, problem } = entry;
+    if (this.#invalid.has(id)) return undefined;
+    if (problem !== undefined) {
+      this.#invalid.set(id, { name, slot: this.catalogSlot, state: "failed", share: 0, problem });
+      this.parts.log("error", "the definition of a search index cannot be read; drop it", { name, problem });
+      return undefined;
+    }
+    const slots = this.#rows.map((rows) => new SlotIndex(entry.definition, rows, this.#scans[rows.slot]!));
     for (const index of slots) this.#wake(index);
     return { entry, slots };
   }
 
+  /** Ends an index that has left the catalog. If it has only gained fields, it serves until its successor is built. */
+  #retire({ entry, slots }: NodeIndex): void {
+    const successor = this.all.find((each) =>
+      each.entry.name === entry.name && addsFieldsTo(each.entry.definition, entry.definition)
+    );
+    for (const index of slots) {
+      const next = successor?.slots[index.rows.slot];
+      if (next !== undefined) {
+        next.former = index.isBuilding ? index.former : index;
+        index.former = undefined;
+      }
+      if (next?.former !== index) this.#end(index);
+    }
+  }
+
   #end(index: SlotIndex): void {
-    index.reset();
+    this.#endFormer(index);
+    index.close();
     this.#count(index);
     this.#counted.delete(index);
     this.#busy.delete(index);
+    this.#failed.delete(index);
+  }
+
+  #endFormer(index: SlotIndex): void {
+    if (index.former !== undefined) this.#end(index.former);
+    index.former = undefined;
   }
 
   #catalogChanged(): void {
@@ -177,39 +300,57 @@ export class Indexes implements IndexPort {
   }
 
   #applying(slot: number, record: LogRecord): void {
-    for (const effect of effectsOf(record)) {
-      if (effect.space === 0 || effect.space === Space.Floors || effect.space === Space.Grants) {
-        for (const { slots } of this.#indexes.values()) this.#changing(slots[slot]!, effect);
+    const rows = this.#rows[slot]!;
+    const effects = effectsOf(record);
+    if (rows.snapshots.size > 0) rows.snapshots.forEach((snapshot) => snapshot.preserve(effects));
+    let changesGrants = false;
+    for (const effect of effects) {
+      const { space, key, row } = effect;
+      if (space === 0) {
+        for (const { slots } of this.#prefixes.find(key)) this.#changing(slots[slot]!, effect, effects);
+      } else if (space === Space.Grants) changesGrants ||= isLargeHolder(Number(key), this.#rows.length);
+      else if (space === Space.Floors && row !== undefined && databaseOfFloor(key) === 0) {
+        this.#resetSlot(slot);
       }
     }
+    if (changesGrants) rows.forgetGrants();
   }
 
-  #changing(index: SlotIndex, effect: Effect): void {
-    const { space, key, row } = effect;
-    if (space === 0) {
-      if (index.changing(effect)) this.#wake(index);
-    } else if (space === Space.Grants) {
-      if (!isLargeHolder(Number(key), this.#rows.length)) return;
-      index.rows.forgetGrants();
-      index.grantsChanging();
-    } else if (row !== undefined && databaseOfFloor(key) === 0) {
-      index.reset();
-      this.#wake(index);
-    }
+  #changing(index: SlotIndex, effect: Effect, effects: readonly Effect[]): void {
+    this.#resetSlots.delete(index.rows.slot);
+    if (index.changing(effect, effects)) this.#wake(index);
+    if (index.former !== undefined) this.#changing(index.former, effect, effects);
   }
 
   /** Resets the slot's indexes, because its rows are about to change without a record. */
   #replacing(slot: number): void {
     if (slot === this.catalogSlot) this.#isCatalogStale = true;
     this.#rows[slot]!.forgetGrants();
-    for (const { slots } of this.#indexes.values()) {
-      slots[slot]!.reset();
-      this.#busy.add(slots[slot]!);
-    }
-    if (this.#indexes.size > 0) this.#schedule(GATHER_MS);
+    this.#resetSlot(slot);
+  }
+
+  #resetSlot(slot: number): void {
+    this.#rows[slot]!.invalidateSnapshots();
+    if (this.#resetSlots.has(slot)) return;
+    this.#resetSlots.add(slot);
+    for (const { slots } of this.#indexes.values()) this.#reset(slots[slot]!);
+  }
+
+  #reset(index: SlotIndex): void {
+    this.#endFormer(index);
+    index.reset();
+    this.#count(index);
+    this.#failed.delete(index);
+    this.#wake(index);
+  }
+
+  /** Frees, in the background, the old versions that a search has held until now. */
+  sweep(index: SlotIndex): void {
+    if (index.hasGarbage) this.#wake(index);
   }
 
   #wake(index: SlotIndex): void {
+    if (this.#failed.has(index)) return;
     this.#busy.add(index);
     this.#schedule(GATHER_MS);
   }
@@ -235,13 +376,14 @@ export class Indexes implements IndexPort {
     this.#cancel = undefined;
     const slice = this.beginSlice();
     let delayMs = this.#isCatalogStale ? FAILED_MS : Infinity;
-    for (const index of [...this.#busy]) {
+    // An index that is still busy moves to the end of the set, and waits for the next call.
+    for (const index of this.#busy.values().take(this.#busy.size)) {
       if (slice.isOver()) return this.#schedule(0);
       const progress = this.#tryAdvance(index, slice);
       this.#busy.delete(index);
-      if (progress === "current") continue;
+      if (progress === "current" || progress === "failed") continue;
       this.#busy.add(index);
-      delayMs = Math.min(delayMs, { behind: 0, blocked: GATHER_MS, failed: FAILED_MS }[progress]);
+      delayMs = Math.min(delayMs, progress === "behind" ? 0 : GATHER_MS);
     }
     if (delayMs < Infinity) this.#schedule(delayMs);
   }
@@ -255,8 +397,16 @@ export class Indexes implements IndexPort {
       return this.advance(index, slice);
     } catch (error) {
       this.parts.log("debug", "a search index cannot be updated", { error: messageOf(error) });
+      this.#failed.set(index, messageOf(error));
+      this.#cancelRetry ??= this.parts.clock.after(FAILED_MS, () => this.#retry());
       return "failed";
     }
+  }
+
+  #retry(): void {
+    this.#cancelRetry = undefined;
+    for (const index of this.#failed.keys()) this.#busy.add(index);
+    this.#schedule(0);
   }
 
   /**
@@ -265,17 +415,26 @@ export class Indexes implements IndexPort {
    */
   advance(index: SlotIndex, slice: Slice): Progress {
     const { memory } = this.parts.engine;
-    if (this.#isWorthRebuilding(index)) {
-      index.reset();
-      this.#count(index);
-      this.#wake(index);
-    }
+    this.#resetSlots.delete(index.rows.slot);
+    // Two copies of an altered index must not make the node refuse writes.
+    if (memory.share >= MEMORY_SHARES.full || index.former?.isBuilding) this.#endFormer(index);
+    if (this.#isWorthRebuilding(index)) this.#reset(index);
+    const { isBuilding, definition } = index;
+    const fuelBefore = this.meter.spent();
     // Writes are refused by now, but those that are not indexed yet could add any amount.
     const mayGrow = memory.share < MEMORY_SHARES.overfull && !index.isFull;
     try {
-      const progress = mayGrow ? index.advance(slice) : index.shrink(slice);
+      const progress = index.advance(slice, mayGrow);
+      if (isBuilding && mayGrow) {
+        const fuel = this.meter.spent() - fuelBefore;
+        this.buildWork += fuel;
+        this.#buildFuel.set(definition, (this.#buildFuel.get(definition) ?? 0) + fuel);
+      }
+      const hasRecovered = progress === "current" || (progress === "behind" && mayGrow);
+      if (hasRecovered && this.#failed.delete(index)) this.#wake(index);
       if (progress !== "full") return progress;
     } finally {
+      if (!index.isBuilding) this.#endFormer(index);
       this.#count(index);
     }
     const problem = index.isFull
@@ -303,16 +462,26 @@ export class Indexes implements IndexPort {
     this.#counted.set(index, { bytes, freeBytes });
   }
 
-  view({ id }: Identified): IndexView | Promise<void> | undefined {
+  view({ id }: Identified, plan: Plan | undefined): IndexView | Promise<void> | undefined {
     const { clock, clocks } = this.parts;
-    const index = this.find(id)?.slots[0];
-    if (index === undefined) return undefined;
+    const target = this.find(id)?.slots[0];
+    if (target === undefined) return undefined;
+    const index = this.sourceFor(target, plan);
+    if (plan === undefined && this.isInLongBuild(index)) {
+      return { index: index.index, stale: new Set(), indexedShare: index.builtShare };
+    }
     this.#tryAdvance(index, this.beginSlice(UNIT_FUEL));
-    if (!index.isComplete || index.stale.size > UNIT_STALE_MAX) return clock.sleep(BLOCKED_MS);
+    if (index.isBuilding || !index.isReadable || index.backlog > UNIT_STALE_MAX) {
+      return clock.sleep(BLOCKED_MS);
+    }
     // The unit reads the clock a little later.
     const due = index.dueAt(clocks.now(0) + GATHER_MS, UNIT_DUE_MAX);
     if (due.length === UNIT_DUE_MAX) return clock.sleep(BLOCKED_MS);
-    return { index: index.index, stale: new Set([...index.stale.keys(), ...due]) };
+    return {
+      index: index.index,
+      stale: new Set([...index.staleKeys(), ...due]),
+      indexedShare: target.builtShare,
+    };
   }
 
   shortageFor(definition: Definition): string | undefined {
@@ -343,6 +512,7 @@ export class Indexes implements IndexPort {
   stop(): void {
     this.#isStopped = true;
     this.#cancel?.();
+    this.#cancelRetry?.();
   }
 }
 

@@ -1,22 +1,22 @@
 /** Loads the documents of a page, which an earlier round of its search has found. */
 
-import { typeIndexedBy } from "../../keyspace/redis/search/documents.ts";
+import { Space } from "../../keyspace/rows.ts";
 import type { Document } from "../../keyspace/search/engine.ts";
-import type { Steps } from "../../keyspace/steps.ts";
 import { isWhole } from "../../txn/slot.ts";
+import { SnapshotLost } from "./row_snapshot.ts";
 import type { SlotIndex } from "./slot_index.ts";
 
-/** Reads the key's document as it was at this LSN of its slot. Returns undefined if it may have changed since. */
-export function* documentAt(index: SlotIndex, key: string, lsn: number): Steps<Document | undefined> {
-  const row = isUnchanged(index, key, lsn) ? index.rows.row(key, typeIndexedBy(index.definition)) : undefined;
-  if (row === undefined) return undefined;
-  const steps = index.rows.document(row);
-  do {
-    const step = steps.next();
-    if (step.done) return step.value;
-    yield;
-  } while (isUnchanged(index, key, lsn));
-  return undefined;
+/**
+ * Opens the key's document as it was at this LSN of its slot. Returns undefined if it may have changed since. Reading it
+ * throws {@link SnapshotLost} if it changes later.
+ */
+export function documentAt(index: SlotIndex, key: string, lsn: number): Document | undefined {
+  const { rows, type } = index;
+  if (!isUnchanged(index, key, lsn) || !rows.has(key, type)) return undefined;
+  return rows.document(rows.read(0, key)!, (page) => {
+    if (!isUnchanged(index, key, lsn)) throw new SnapshotLost();
+    return rows.read(Space.Pages, page)?.value;
+  });
 }
 
 function isUnchanged(index: SlotIndex, key: string, lsn: number): boolean {

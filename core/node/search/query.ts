@@ -1,7 +1,7 @@
 /** One question about an index, at the slots that this node owns. */
 
 import { Hash } from "../../keyspace/redis/hashes/hash.ts";
-import type { LoadTask, Results, Task } from "../../keyspace/redis/search/messages.ts";
+import type { KeyedRow, LoadTask, Results, Task } from "../../keyspace/redis/search/messages.ts";
 import { loadRows, perform, statisticsFor } from "../../keyspace/redis/search/tasks.ts";
 import type { KeyFilter } from "../../keyspace/context.ts";
 import { openSession } from "../../keyspace/redis/session.ts";
@@ -15,15 +15,25 @@ import { type Call, type Caller, type Clock, MEMBER } from "../../platform/ports
 import type { Ownership } from "../../replication/ownership.ts";
 import { NO_IDENTITY } from "../../replication/write.ts";
 import { rangeOf, slotOfKey } from "../../ring/keys.ts";
-import { covers, type Plan, planQuery, timedOut } from "../../keyspace/search/engine.ts";
+import {
+  ChunkedList,
+  covers,
+  type IndexSnapshot,
+  type Plan,
+  planQuery,
+  SearchIndex,
+  timedOut,
+} from "../../keyspace/search/engine.ts";
 import type { Engine } from "../../storage/engine.ts";
 import type { RunnableUnit } from "../../txn/batch.ts";
 import { permissionsOf } from "../../acl/rights.ts";
+import { isWhole } from "../../txn/slot.ts";
 import type { Transactions } from "../../txn/transactions.ts";
 import { patienceOf } from "../databases.ts";
 import { BLOCKED_MS, type Indexes, type NodeIndex } from "./indexes.ts";
 import { documentAt } from "./page.ts";
-import type { Moment, SlotIndex } from "./slot_index.ts";
+import { SnapshotLost } from "./row_snapshot.ts";
+import { Reader, type Reading, type SlotIndex } from "./slot_index.ts";
 
 /**
  * The most expired keys that a search deletes in one batch. `EXPIRED_FIELDS` is the most expired fields that it deletes
@@ -33,6 +43,8 @@ const EXPIRED_KEYS = 128;
 const EXPIRED_FIELDS = 256;
 /** The fuel of a loaded document beyond its rows. It stays in the heap, where the garbage collector must copy it. */
 const LOAD_FUEL = 8;
+/** A search waits for a built index for this share of its time, and then tells its client to ask again. */
+const WAITING_SHARE = 0.8;
 const NO_BYTES = new Uint8Array(0);
 
 export interface QueryParts {
@@ -61,6 +73,8 @@ export class NodeQuery {
   readonly #mayRead: KeyFilter | undefined;
   /** When the query's TIMEOUT ends. */
   readonly #endMs: number;
+  /** When the search stops waiting for a batch of a built index. A new request would need a later batch. */
+  readonly #waitsUntilMs: number;
   #slice: Slice;
 
   /** Plans the query. Throws CommandError if it is invalid. */
@@ -77,6 +91,7 @@ export class NodeQuery {
     const command = `ft.${"query" in task ? task.query.kind : "info"}`;
     this.#mayRead = permissionsOf(caller)?.searchFilter(command, target.entry.definition.prefixes);
     this.#endMs = parts.clock.monotonicMs() + (this.#plan?.timeoutMs ?? Infinity);
+    this.#waitsUntilMs = parts.clock.monotonicMs() + WAITING_SHARE * call.timeLeftMs();
     this.#isPatient = patienceOf(call, parts.clock);
     this.#slice = parts.indexes.beginSlice();
   }
@@ -89,7 +104,7 @@ export class NodeQuery {
     const indexes = slots.map((slot) => this.target.slots[slot]!);
     if (this.task.phase === "load") return [await this.#load(slots, this.task)];
     if (this.task.phase === "status") {
-      const shown = indexes.filter((index, i) => i === 0 || !index.isEmpty);
+      const shown = indexes.filter((index, i) => i === 0 || !index.isEmpty || index.isBuilding);
       return await Array.fromAsync(shown, (index) => this.#statistics(index));
     }
     await Promise.all(slots.map((slot) => this.#settle(slot)));
@@ -117,89 +132,70 @@ export class NodeQuery {
    * documents, unless `isNeeded` asks for a result even then.
    */
   async #ask(index: SlotIndex, isNeeded: boolean): Promise<Result | undefined> {
-    const { ownership, indexes, clock } = this.parts;
+    const { ownership, indexes } = this.parts;
     const { slot } = index.rows;
     const nowMs = ownership.clocks.now(slot);
     // Only the source deletes keys while the cluster follows a Redis.
     const expires = ownership.ring?.following === undefined;
-    const dueMax = expires ? EXPIRED_KEYS : Infinity;
-    const backlog = index.stale.size;
     for (;;) {
-      if (indexes.find(this.target.entry.id) !== this.target) throw new IndexDropped();
-      ownership.ownerAt(slot).checkServing();
-      const progress = indexes.advance(index, this.#slice);
-      const due = progress === "current" ? index.dueAt(nowMs, dueMax) : [];
-      if (progress === "blocked") await clock.sleep(BLOCKED_MS);
-      else if (expires && due.length > 0) await this.#expire(slot, due);
-      else if (progress === "current") {
-        if (index.isEmpty && !isNeeded) return undefined;
-        const result = await this.#atMoment(index, this.#expiredAmong(slot, due, nowMs));
-        if (result !== undefined) return result;
-      }
-      if (!this.#isPatient()) {
-        const isCatchingUp = index.isScanning || index.stale.size < backlog || due.length > 0;
-        throw this.#notReady(index, isCatchingUp || index.isLocked);
+      const source = this.#sourceFor(index);
+      if (source === undefined) return await this.#statistics(index);
+      try {
+        using reader = new Reader(source, nowMs, expires ? EXPIRED_KEYS : Infinity);
+        const reading = await this.#wait(index, reader);
+        if (reading === undefined) continue;
+        if (reading.index === undefined && !isNeeded && !index.isBuilding) return undefined;
+        if (!expires || reading.due.length === 0) return await this.#read(index, reading, nowMs);
+        await this.#expire(slot, reading.due);
+        if (!this.#isPatient()) throw notReady(index);
+      } catch (error) {
+        if (!(error instanceof SnapshotLost)) throw error;
+        if (!this.#isPatient()) throw outrun(index);
+      } finally {
+        indexes.sweep(source);
       }
       await this.#pause(indexes.slices.next());
     }
   }
 
-  /**
-   * The error for an index that is not up to date in time. If it is advancing, the code is `overloaded` with a slot,
-   * which makes the client wait beyond its timeout.
-   */
-  #notReady({ rows: { slot }, definition }: SlotIndex, isAdvancing: boolean): KvError {
-    const index = `the index ${definition.name} of slot ${slot}`;
-    return isAdvancing
-      ? new KvError("overloaded", `${index} is not up to date yet`, { slot })
-      : new KvError("unavailable", `${index} cannot keep up with the writes to its keys; try again`);
+  /** Returns the index to wait for and read, or undefined if the task is FT.INFO, and would have to wait for a build. */
+  #sourceFor(index: SlotIndex): SlotIndex | undefined {
+    const { ownership, indexes } = this.parts;
+    if (indexes.find(this.target.entry.id) !== this.target) throw new IndexDropped();
+    ownership.ownerAt(index.rows.slot).checkServing();
+    const source = indexes.sourceFor(index, this.#plan);
+    return this.#plan === undefined && indexes.isInLongBuild(source) ? undefined : source;
   }
 
-  #expiredAmong(slot: number, due: readonly string[], nowMs: number): ReadonlySet<string> {
-    return new Set(
-      due.filter((key) => (this.parts.engine.rowInfo(slot, 0, key)?.expiresAtMs || Infinity) <= nowMs),
-    );
+  /** Works on the reader's index until it may read. Returns undefined if the search should no longer use that index. */
+  async #wait(index: SlotIndex, reader: Reader): Promise<Reading | undefined> {
+    const { indexes, clock } = this.parts;
+    const { source } = reader;
+    const slice = { isOver: () => reader.reading !== undefined || this.#slice.isOver() };
+    do {
+      const progress = indexes.advance(source, slice);
+      if (reader.reading !== undefined) break;
+      if (progress === "blocked") await clock.sleep(BLOCKED_MS);
+      const isInBatch = progress === "behind" && !source.isBuilding;
+      if (isInBatch ? clock.monotonicMs() >= this.#waitsUntilMs : !this.#isPatient()) throw notReady(source);
+      await this.#pause(indexes.slices.next());
+    } while (this.#sourceFor(index) === source && reader.reading === undefined);
+    return reader.reading;
   }
 
-  /**
-   * Runs the query on the index and its documents as they are now. Returns undefined if that state could not be kept to
-   * the end, so that the query must begin again.
-   */
-  async #atMoment(index: SlotIndex, hidden: ReadonlySet<string>): Promise<Result | undefined> {
-    if (this.#plan === undefined) return this.#statistics(index);
-    const { meter, slices } = this.parts.indexes;
-    const moment = index.enter();
-    try {
-      const steps = this.#steps(index, this.#plan, moment, hidden);
-      while (!moment.isLost) {
-        const step = steps.next();
-        if (step.done) return step.value;
-        meter.spend(1);
-        if (this.#slice.isOver()) await this.#pause(slices.nextForResult());
-      }
-      return undefined;
-    } finally {
-      index.leave(moment);
-    }
-  }
-
-  #steps(index: SlotIndex, plan: Plan, moment: Moment, hidden: ReadonlySet<string>): Steps<Result> {
-    const { task, parts: { engine, indexes: { meter } } } = this;
-    assert(task.phase === "terms" || task.phase === "execute", "only a query needs a moment");
+  /** Performs the task on snapshots of the index and its documents. Rejects with {@link SnapshotLost}. */
+  #read(index: SlotIndex, { index: snapshot, rows, due }: Reading, nowMs: number): Promise<Result> {
+    const { task, parts: { indexes: { meter } } } = this;
+    snapshot ??= new SearchIndex(index.definition).snapshot();
+    for (const key of due) if (rows.expiryOf(key) <= nowMs) snapshot.hide(key);
+    if (this.#plan === undefined) return this.#statisticsOf(index, snapshot);
+    assert(task.phase === "terms" || task.phase === "execute", "only a query reads a snapshot");
     const load = (key: string) => {
       meter.spend(LOAD_FUEL);
-      return index.load(moment, key);
+      return rows.document(key, index.type);
     };
-    const mayRead = this.#mayRead;
-    const admits = (key: string) => !hidden.has(key) && (mayRead === undefined || mayRead(key));
-    const admitsAll = hidden.size === 0 && mayRead === undefined;
-    const source = admitsAll ? { load } : { load, admits };
-    return perform(
-      meter,
-      { index: index.index, source, lsn: engine.slot(index.rows.slot).committedLsn },
-      plan,
-      task,
-    );
+    const source = this.#mayRead === undefined ? { load } : { load, admits: this.#mayRead };
+    return this.#inSlices(perform(meter, { index: snapshot, source, lsn: rows.lsn }, this.#plan, task));
   }
 
   /** Loads those documents of a page that are in these slots. */
@@ -213,17 +209,33 @@ export class NodeQuery {
         slots.includes(slotOf(key)) && covers(definition, key) && this.#mayRead?.(key) !== false,
       load: (key: string) => documentAt(this.target.slots[slotOf(key)]!, key, lsns.get(key)!),
     };
-    return this.#inSlices(loadRows(meter, source, this.#plan!, lsns.keys()));
+    return this.#inSlices(loadRows(meter, source, this.#plan!, lsns.keys())).catch((error) => {
+      if (!(error instanceof SnapshotLost)) throw error;
+      return { rows: new ChunkedList<KeyedRow>(meter) };
+    });
   }
 
-  #statistics({ index }: SlotIndex): Promise<Result> {
-    return this.#inSlices(statisticsFor(this.parts.indexes.meter, index, this.#mayRead));
+  /** Returns the statistics of the index as it is, however far it is behind. */
+  async #statistics(index: SlotIndex): Promise<Result> {
+    const source = index.former ?? index;
+    try {
+      using snapshot = (source.isEmpty ? new SearchIndex(source.definition) : source.index).snapshot();
+      return await this.#statisticsOf(index, snapshot);
+    } finally {
+      this.parts.indexes.sweep(source);
+    }
   }
 
-  async #inSlices(steps: Steps<Result>): Promise<Result> {
+  async #statisticsOf({ builtShare }: SlotIndex, snapshot: IndexSnapshot): Promise<Result> {
+    const statistics = await this.#inSlices(statisticsFor(this.parts.indexes.meter, snapshot, this.#mayRead));
+    return { ...statistics, indexedShare: builtShare };
+  }
+
+  async #inSlices<T>(steps: Steps<T>): Promise<T> {
     for (;;) {
       const step = steps.next();
       if (step.done) return step.value;
+      this.parts.indexes.meter.spend(1);
       if (this.#slice.isOver()) await this.#pause(this.parts.indexes.slices.nextForResult());
     }
   }
@@ -249,6 +261,27 @@ export class NodeQuery {
       this.parts.transactions.run({ ...batch, kind: "read", isAbandoned }, { done, failed })
     );
   }
+}
+
+/**
+ * The error for an index that is not up to date in time. If it is advancing, the code is `overloaded` with a slot, which
+ * makes the client wait beyond its timeout.
+ */
+function notReady(index: SlotIndex): KvError {
+  const { engine, slot } = index.rows;
+  const message = `the index ${index.definition.name} of slot ${slot} is not up to date yet`;
+  return isWhole(engine, slot, 0)
+    ? new KvError("overloaded", message, { slot })
+    : new KvError("unavailable", message);
+}
+
+/** The error for a search whose snapshot has lost a document that it needs. */
+function outrun({ definition }: SlotIndex): KvError {
+  return new KvError(
+    "unavailable",
+    `too many documents of the index ${definition.name} were overwritten during the search; ` +
+      "try again, declare the fields that it reads SORTABLE, or add memory (memoryBytesMax)",
+  );
 }
 
 /** A unit that deletes the key's expired fields. Merely looking at the key deletes it if it has expired itself. */

@@ -96,12 +96,12 @@ export class SearchService {
       gauge(
         "kv_search_stale_keys",
         "Changed keys that wait to be indexed.",
-        sum(all.map(({ stale }) => stale.size)),
+        sum(all.map(({ backlog }) => backlog)),
       ),
       gauge(
         "kv_search_building",
         "Indexes that are being built from the stored keys.",
-        indexes.all.filter(({ slots }) => slots.some(({ isScanning }) => isScanning)).length,
+        indexes.all.filter(({ slots }) => slots.some(({ isBuilding }) => isBuilding)).length,
       ),
       counter("kv_search_requests_total", "Requests of front ends to search an index.", this.#questions),
     ];

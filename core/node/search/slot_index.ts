@@ -1,14 +1,13 @@
-/** One index over one replica of a slot. It follows the committed records, a little behind them. */
+/** One index over one replica of a slot. It follows the committed records in batches, a little behind them. */
 
 import { typeIndexedBy } from "../../keyspace/redis/search/documents.ts";
-import { type Effect, rowName, type RowType } from "../../keyspace/rows.ts";
+import { type Effect, type Row, rowName, type RowType } from "../../keyspace/rows.ts";
 import type { Steps } from "../../keyspace/steps.ts";
-import { assert } from "../../platform/assert.ts";
 import {
   covers,
   type Definition,
-  type Document,
   DueKeys,
+  type IndexSnapshot,
   SearchIndex,
 } from "../../keyspace/search/engine.ts";
 import { LargeMap } from "../../platform/large_map.ts";
@@ -16,69 +15,110 @@ import type { Slice } from "../../platform/polling.ts";
 import { meetsPrefix, prefixName } from "../../txn/delegation/names.ts";
 import { isWhole } from "../../txn/slot.ts";
 import { type CommittedRows, dueTimeOf } from "./committed.ts";
+import { type RowSnapshot, SnapshotLost } from "./row_snapshot.ts";
+import { ScanCursor, type SlotScan } from "./slot_scan.ts";
 
-/** The scan that first fills a search index from a slot's keys lists this many rows at a time. */
-const SCANNED_ROWS = 512;
-/**
- * When a write changes a document while searches are running, its old version is copied for them. This is the most fuel
- * that one such copy may cost.
- */
-const KEPT_FUEL_MAX = 2000;
-/**
- * The most fuel that one index spends in all on copying the old versions of documents that change while searches are
- * running. That is some 50 MB.
- */
-const ALL_KEPT_FUEL_MAX = 100_000;
+/** During a build, a batch waits for this many keys. So a few busy documents cannot hold up the scan. */
+const BUILD_BATCH_KEYS = 128;
 /** About what a stale key takes in memory. */
 const ENTRY_BYTES = 80;
+/** Indexing one document may take this share of the node's memory budget. */
+const DOCUMENT_SHARE = 1 / 16;
+/** An index that is being built never reports more than this share as done. */
+const BUILDING_SHARE_MAX = 0.99;
 
 /**
  * How far an index is. A `current` one has all committed records. One that is `behind` needs more work. A `blocked` one
- * cannot work now, because of a query in flight, a large unit, or a replica that is not whole.
+ * cannot work now, because of a large unit, or a replica that is not whole.
  */
 export type Progress = "current" | "behind" | "blocked";
 
-/**
- * A consistent view of a search index and its documents at one point in time. The searches that are running share it,
- * so later writes do not affect their results.
- */
-export class Moment {
-  readers = 0;
-  /** Whether this state of the index and its documents can no longer be read, so that its queries must begin again. */
-  isLost = false;
-  /** The old versions of the documents that have changed since the running searches began, by key. */
-  readonly kept = new Map<string, Document>();
-  keptFuel = 0;
+/** An index and its documents as of one LSN. */
+export interface Reading {
+  /** Undefined if the slot has never had a document. */
+  readonly index: IndexSnapshot | undefined;
+  readonly rows: RowSnapshot;
+  /** Keys that had expired by the reader's time, or had a field that had. */
+  readonly due: readonly string[];
+}
+
+/** A search that waits for an index to have the records that are committed now, and then reads it. */
+export class Reader implements Disposable {
+  reading: Reading | undefined;
+
+  /**
+   * @param nowMs the time of the search, by the slot's clock
+   * @param dueMax the most expired keys that it wants to know
+   */
+  constructor(readonly source: SlotIndex, readonly nowMs: number, readonly dueMax: number) {
+    source.waiting.add(this);
+  }
+
+  [Symbol.dispose](): void {
+    this.source.waiting.delete(this);
+    this.reading?.index?.[Symbol.dispose]();
+    this.reading?.rows[Symbol.dispose]();
+    this.reading = undefined;
+  }
+}
+
+type Keys = LargeMap<string, null>;
+
+/** Keys that are indexed as they were at one LSN. Later writes do not add to a batch, so it always ends. */
+interface Batch {
+  /** The keys that are left, and the position among them. */
+  readonly keys: Keys;
+  readonly unvisited: Iterator<string, undefined>;
+  readonly rows: RowSnapshot;
+  /** The searches that read the index at the batch's end. There are none once a key has been put off. */
+  readers: readonly Reader[];
+  /** The key that is being indexed, and the work that remains. */
+  job?: { readonly key: string; readonly steps: Steps<void> } | undefined;
+  /** Whether a key has been put off for lack of memory. */
+  lacksRoom?: boolean;
+  /** Why a document could not be read. */
+  error?: unknown;
 }
 
 /**
- * One search index over one replica. Each committed key that it covers is either indexed as it is stored, or listed as
- * stale because it has changed since, or has yet to be reached by the scan that first fills the index.
+ * One search index over one replica. Each committed key that it covers is indexed as it is stored, or is stale because it
+ * has changed since, or has yet to come from the scan that first fills the index.
  */
 export class SlotIndex {
+  readonly type: RowType;
+  /** The searches that wait for the end of a batch. */
+  readonly waiting = new Set<Reader>();
+  /** The index from before an FT.ALTER. It is built, and serves the old fields while this one is not. */
+  former: SlotIndex | undefined;
+  /** The index's place in the scan. It is undefined once the index is built. */
+  cursor: ScanCursor | undefined;
   /** The index itself. It is made at first use, since most slots of a sharded cluster have no key of a small index. */
   #index: SearchIndex | undefined;
   #due: DueKeys | undefined;
-  #stale = new LargeMap<string, null>();
-  /** The position at which the scan that first fills the index continues, or undefined when that has ended. */
-  #scanFrom: number | undefined = 0;
-  /** The changed key whose indexing has paused halfway, if any, and the work that remains. */
-  #job: { readonly key: string; readonly steps: Steps<void> } | undefined;
-  /**
-   * The consistent view of the index and its documents that the running searches read, if there are any. The index does
-   * not change meanwhile.
-   */
-  #moment: Moment | undefined;
-  /** The stale keys that {@link shrink} has yet to look at in its current pass. */
-  #unvisited: Iterator<string, undefined> | undefined;
-  readonly #type: RowType;
+  /** The stale keys that wait for the next batch. */
+  #changed: Keys = new LargeMap();
+  #batch: Batch | undefined;
+  /** During a build, batches of changed keys take turns with those of the scan. */
+  #isTurnOfScan = true;
+  /** The paused work of freeing old versions of documents. */
+  #sweep: Steps<void> | undefined;
+  /** The stale keys that have been deleted, and that the index still has. */
+  #deleted: Keys | undefined;
 
-  constructor(readonly definition: Definition, readonly rows: CommittedRows) {
-    this.#type = typeIndexedBy(definition);
+  constructor(
+    readonly definition: Definition,
+    readonly rows: CommittedRows,
+    private readonly scan: SlotScan,
+  ) {
+    this.type = typeIndexedBy(definition);
+    this.reset();
   }
 
   get index(): SearchIndex {
-    return this.#index ??= new SearchIndex(this.definition);
+    return this.#index ??= new SearchIndex(
+      this.definition,
+      DOCUMENT_SHARE * this.rows.engine.memory.bytesMax,
+    );
   }
 
   get isEmpty(): boolean {
@@ -86,7 +126,7 @@ export class SlotIndex {
   }
 
   get bytes(): number {
-    return (this.#index?.bytes ?? 0) + (this.#due?.bytes ?? 0) + ENTRY_BYTES * this.#stale.size;
+    return (this.#index?.bytes ?? 0) + (this.#due?.bytes ?? 0) + ENTRY_BYTES * this.backlog;
   }
 
   /** The part of `bytes` that deletes have freed. */
@@ -94,116 +134,42 @@ export class SlotIndex {
     return this.#index?.freeBytes ?? 0;
   }
 
+  /** The number of deleted keys and old versions whose memory has not been freed yet. */
+  get unfreedKeys(): number {
+    return (this.#deleted?.size ?? 0) + (this.#index?.oldVersions ?? 0);
+  }
+
   /** Whether the index has reached the largest size of one slot's index, whatever the memory budget. */
   get isFull(): boolean {
     return this.#index?.tables.arena.isFull ?? false;
   }
 
-  /** Whether the scan that first fills the index from the slot's keys is still under way. */
-  get isScanning(): boolean {
-    return this.#scanFrom !== undefined;
+  get hasGarbage(): boolean {
+    return this.#sweep !== undefined || this.#index?.hasGarbage === true;
   }
 
-  get stale(): Pick<LargeMap<string, null>, "size" | "keys"> {
-    return this.#stale;
+  get isBuilding(): boolean {
+    return this.cursor !== undefined;
   }
 
-  /**
-   * Whether every key that the index should cover is either indexed or listed as stale, and a query may read the index
-   * in this turn.
-   */
-  get isComplete(): boolean {
-    const isChanging = this.#job !== undefined || this.#index?.isChanging === true;
-    return this.#scanFrom === undefined && !isChanging && this.#isReadable();
+  /** An estimate of the share of the build that is done, or undefined if the index is built. */
+  get builtShare(): number | undefined {
+    if (this.cursor === undefined) return undefined;
+    const done = 1 + (this.#index?.statistics().documents ?? 0);
+    return Math.min(BUILDING_SHARE_MAX, this.cursor.share * done / (done + this.backlog));
   }
 
-  /** At most `count` indexed keys that have expired by this time of the slot's clock, or have an expired field. */
-  dueAt(nowMs: number, count: number): string[] {
-    return this.#due?.at(nowMs, count) ?? [];
+  /** The number of keys that wait to be indexed. */
+  get backlog(): number {
+    return this.#changed.size + (this.#batch?.keys.size ?? 0) + (this.cursor?.found.length ?? 0);
   }
 
-  /** Notes an effect on database 0 that is about to be applied. Returns whether it concerns the index. */
-  changing({ key, row }: Effect): boolean {
-    if (!covers(this.definition, key)) return false;
-    if (this.#job?.key === key) this.#job = undefined;
-    if (this.#stale.has(key)) return true;
-    const isIndexed = this.#index?.has(key) === true;
-    // A failed document has an expiry time too. If that outlived its key, searches would wait for its expiry forever.
-    if (!isIndexed) this.#due?.set(key, Infinity);
-    if (row?.type !== this.#type && !isIndexed) return false;
-    if (isIndexed && this.#moment !== undefined) this.#keep(this.#moment, key);
-    this.#stale.set(key, null);
-    return true;
+  staleKeys(): string[] {
+    return [...this.#changed.keys(), ...this.#batch?.keys.keys() ?? []];
   }
 
-  /** Forgets everything, and begins with a new scan. */
-  reset(): void {
-    // A snapshot calls this for each of its rows.
-    if (this.#scanFrom === 0 && this.isEmpty && this.#stale.size === 0) return;
-    this.loseMoment();
-    this.#index = undefined;
-    this.#job = undefined;
-    this.#due = undefined;
-    this.#unvisited = undefined;
-    this.#stale = new LargeMap();
-    this.#scanFrom = 0;
-  }
-
-  /** Gives up the consistent view of the documents that the running searches read, so that they must begin again. */
-  loseMoment(): void {
-    if (this.#moment !== undefined) this.#moment.isLost = true;
-    this.#moment = undefined;
-  }
-
-  /** Restarts the queries in flight and the paused work, because a large unit is locking or releasing keys. */
-  grantsChanging(): void {
-    this.loseMoment();
-    this.#job = undefined;
-  }
-
-  /** Works until the slice is over. Throws if a document cannot be read; its key then stays stale. */
-  advance(slice: Slice): Progress {
-    if (!this.#isReadable()) return "blocked";
-    // One iterator serves the whole call, since a new one would pass all deleted entries again.
-    let keys = this.#stale.keys();
-    while (this.#stale.size > 0 || this.#scanFrom !== undefined) {
-      if (this.#moment !== undefined) return "blocked";
-      if (slice.isOver()) return "behind";
-      if (this.#stale.size === 0) {
-        this.#scan(this.#scanFrom!);
-        keys = this.#stale.keys();
-      } else this.#step(this.#job ?? this.#newJob(keys.next().value!));
-    }
-    return "current";
-  }
-
-  /**
-   * Works like {@link advance}, but only takes deleted keys out of the index, which frees memory. Says `full` if the index
-   * would have to grow to become current.
-   */
-  shrink(slice: Slice): Progress | "full" {
-    const { meter } = this.rows;
-    if (!this.#isReadable()) return "blocked";
-    while (this.#stale.size > 0) {
-      if (this.#moment !== undefined) return "blocked";
-      if (slice.isOver()) return "behind";
-      if (this.#job !== undefined) {
-        this.#step(this.#job);
-        continue;
-      }
-      const { value: key } = (this.#unvisited ??= this.#stale.keys()).next();
-      if (key === undefined) {
-        this.#unvisited = undefined;
-        return "full";
-      }
-      meter.spend(1);
-      if (!this.rows.has(key, this.#type)) this.#job = this.#newJob(key);
-    }
-    this.#unvisited = undefined;
-    return this.isScanning ? "full" : "current";
-  }
-
-  #isReadable(): boolean {
+  /** Whether the committed rows of its keys are those of whole commands. */
+  get isReadable(): boolean {
     const { engine, slot } = this.rows;
     return isWhole(engine, slot, 0) && !this.isLocked;
   }
@@ -215,81 +181,165 @@ export class SlotIndex {
     );
   }
 
-  #scan(from: number): void {
-    const { engine, slot, meter } = this.rows;
-    const { rows, next } = engine.scans.scanRows(slot, 0, from, SCANNED_ROWS);
-    meter.spend(1 + (engine.slot(slot).hasFloors ? SCANNED_ROWS : rows.length));
-    for (const { key, type } of rows) {
-      if (type === this.#type && covers(this.definition, key)) this.#stale.set(key, null);
-    }
-    this.#scanFrom = next === 0 ? undefined : next;
-  }
-
-  #newJob(key: string) {
-    return { key, steps: this.#refresh(key) };
-  }
-
-  #step(job: { readonly key: string; readonly steps: Steps<void> }): void {
-    this.#job = undefined;
-    this.rows.meter.spend(1);
-    if (job.steps.next().done) this.#stale.delete(job.key);
-    else this.#job = job;
-  }
-
-  *#refresh(key: string): Steps<void> {
-    const row = this.rows.row(key, this.#type);
-    const { meter } = this.rows;
-    if (row === undefined) {
-      if (this.#index !== undefined) yield* this.#index.delete(meter, key);
-    } else yield* this.index.put(meter, key, yield* this.rows.document(row, this.definition));
-    // The time is noted for a document that has failed too: it may be accepted once its bad field has expired.
-    const dueMs = row === undefined ? Infinity : dueTimeOf(row);
-    if (dueMs < Infinity) this.#due ??= new DueKeys();
-    this.#due?.set(key, dueMs);
+  /** At most `count` indexed keys that have expired by this time of the slot's clock, or have an expired field. */
+  dueAt(nowMs: number, count: number): string[] {
+    return this.#due?.at(nowMs, count) ?? [];
   }
 
   /**
-   * Registers a search, and returns the consistent view of the documents that it reads. The index must be up to date.
-   * The caller must call {@link leave} when it is done.
+   * Notes an effect on a covered key that is about to be applied. Returns whether it concerns the index.
+   *
+   * @param effects all effects of the same record
    */
-  enter(): Moment {
-    assert(this.#stale.size === 0 && this.isComplete, "a query begins at an index that is current");
-    const moment = this.#moment ??= new Moment();
-    moment.readers++;
-    return moment;
-  }
-
-  leave(moment: Moment): void {
-    if (--moment.readers === 0 && this.#moment === moment) this.#moment = undefined;
-  }
-
-  /** Reads the key's document as it was when the query began, which `moment` stands for. */
-  *load(moment: Moment, key: string): Steps<Document | undefined> {
-    const row = moment.kept.has(key) ? undefined : this.rows.row(key, this.#type);
-    const steps = row && this.rows.document(row);
-    while (steps !== undefined && !moment.kept.has(key)) {
-      const step = steps.next();
-      if (step.done) return step.value;
-      yield;
-    }
-    return moment.kept.get(key);
-  }
-
-  #keep(moment: Moment, key: string): void {
-    const { meter } = this.rows;
-    const before = meter.spent();
-    try {
-      const steps = this.load(moment, key);
-      while (meter.spent() - before < KEPT_FUEL_MAX && moment.keptFuel < ALL_KEPT_FUEL_MAX) {
-        const step = steps.next();
-        if (!step.done) continue;
-        if (step.value !== undefined) moment.kept.set(key, step.value);
-        moment.keptFuel += meter.spent() - before;
-        return;
+  changing(effect: Effect, effects: readonly Effect[]): boolean {
+    const { key, row } = effect;
+    const isStale = this.#changed.has(key) || this.#batch?.keys.has(key) === true;
+    if (row?.type !== this.type) {
+      if (this.#index?.has(key)) (this.#deleted ??= new LargeMap()).set(key, null);
+      else if (!isStale) {
+        // A failed document has an expiry time too. If that outlived its key, searches would wait for it forever.
+        this.#noteExpiry(key, undefined);
+        return false;
       }
-    } catch {
-      // The record must be applied all the same. A query that needs the document finds the fault again.
+    } else if (!isStale && this.rows.changesOnlyTtl(effect, effects)) {
+      this.#noteExpiry(key, row);
+      return true;
     }
-    this.loseMoment();
+    this.#changed.set(key, null);
+    return true;
+  }
+
+  /** Forgets everything, and begins with a new scan. */
+  reset(): void {
+    this.close();
+    this.cursor = new ScanCursor(this.type);
+    this.scan.cursors.add(this.cursor);
+  }
+
+  /** Gives up all memory. Searches that have their snapshots go on. */
+  close(): void {
+    if (this.cursor !== undefined) this.scan.cursors.delete(this.cursor);
+    this.#batch?.rows[Symbol.dispose]();
+    this.cursor = undefined;
+    this.#index = undefined;
+    this.#due = undefined;
+    this.#changed = new LargeMap();
+    this.#batch = undefined;
+    this.#sweep = undefined;
+    this.#deleted = undefined;
+  }
+
+  /**
+   * Works until the slice is over. Throws at the end of a batch if a document cannot be read; its key then stays stale.
+   *
+   * @param mayGrow if it is false, only deleted keys are handled, and the result is `full` if that is not enough
+   */
+  advance(slice: Slice, mayGrow = true): Progress | "full" {
+    if (!this.isReadable) return "blocked";
+    for (;;) {
+      const batch = this.#batch;
+      if (batch?.keys.size === 0) {
+        this.#endBatch(batch);
+        if (batch.error !== undefined) throw batch.error;
+        if (batch.lacksRoom && !this.hasGarbage) return "full";
+        continue;
+      }
+      if (batch === undefined && this.cursor?.share === 1 && this.cursor.found.length === 0) {
+        this.cursor = undefined;
+      }
+      const isIdle = !this.isBuilding && this.backlog === 0 && this.waiting.size === 0;
+      if (isIdle && !this.hasGarbage) return "current";
+      if (slice.isOver()) return "behind";
+      this.rows.meter.spend(1);
+      if (batch !== undefined) this.#stepBatch(batch, mayGrow);
+      else if (this.hasGarbage && (isIdle || !mayGrow)) this.#stepSweep();
+      else if (this.cursor !== undefined && mayGrow) this.#stepBuild(this.cursor);
+      else if (this.isBuilding && this.#changed.size === 0) return "full";
+      else this.#takeChanged();
+    }
+  }
+
+  #stepSweep(): void {
+    this.#sweep ??= this.index.sweep(this.rows.meter);
+    if (this.#sweep.next().done) this.#sweep = undefined;
+  }
+
+  #stepBuild(cursor: ScanCursor): void {
+    if (!this.#isTurnOfScan && this.#changed.size >= BUILD_BATCH_KEYS) {
+      this.#isTurnOfScan = true;
+      return this.#takeChanged();
+    }
+    if (cursor.share < 1 && cursor.found.length < BUILD_BATCH_KEYS) return this.scan.step(cursor);
+    const keys: Keys = new LargeMap();
+    for (const key of cursor.found.splice(0)) keys.set(key, null);
+    this.#isTurnOfScan = false;
+    this.#beginBatch(keys, []);
+  }
+
+  #takeChanged(): void {
+    this.#beginBatch(this.#changed, this.isBuilding ? [] : [...this.waiting]);
+    this.#changed = new LargeMap();
+  }
+
+  #beginBatch(keys: Keys, readers: readonly Reader[]): void {
+    // Without readers, a key that changes again before its turn is left to the next batch, and needs no copy.
+    const wants = (key: string) =>
+      batch.readers.length > 0 ? covers(this.definition, key) : key === batch.job?.key;
+    const batch: Batch = { keys, unvisited: keys.keys(), readers, rows: this.rows.snapshot(wants) };
+    this.#batch = batch;
+  }
+
+  #stepBatch(batch: Batch, mayGrow: boolean): void {
+    if (batch.job === undefined) {
+      const key = batch.unvisited.next().value!;
+      if (batch.readers.length === 0 && this.#changed.has(key)) return this.#putOff(batch, key);
+      if (!mayGrow && this.rows.has(key, this.type)) {
+        batch.lacksRoom = true;
+        return this.#putOff(batch, key);
+      }
+      batch.job = { key, steps: this.#refresh(key, batch.rows) };
+    }
+    const { key, steps } = batch.job;
+    try {
+      if (!steps.next().done) return;
+      batch.keys.delete(key);
+    } catch (error) {
+      if (!(error instanceof SnapshotLost)) batch.error = error;
+      this.#putOff(batch, key);
+    }
+    batch.job = undefined;
+  }
+
+  /** Leaves a key to the next batch, and with it the readers. */
+  #putOff(batch: Batch, key: string): void {
+    batch.keys.delete(key);
+    batch.readers = [];
+    this.#changed.set(key, null);
+  }
+
+  #endBatch(batch: Batch): void {
+    using rows = batch.rows;
+    this.#batch = undefined;
+    for (const reader of batch.readers) {
+      if (!this.waiting.delete(reader)) continue;
+      const due = this.dueAt(reader.nowMs, reader.dueMax);
+      reader.reading = { index: this.#index?.snapshot(), rows: rows.share(), due };
+    }
+  }
+
+  *#refresh(key: string, rows: RowSnapshot): Steps<void> {
+    const row = rows.row(key, this.type);
+    const { meter } = this.rows;
+    if (row !== undefined) yield* this.index.put(meter, key, rows.open(row));
+    else if (this.#index !== undefined) yield* this.#index.delete(meter, key);
+    this.#deleted?.delete(key);
+    // The time is noted for a document that has failed too: it may be accepted once its bad field has expired.
+    this.#noteExpiry(key, row);
+  }
+
+  #noteExpiry(key: string, row: Row | undefined): void {
+    const dueMs = row === undefined ? Infinity : dueTimeOf(row);
+    if (dueMs < Infinity) this.#due ??= new DueKeys();
+    this.#due?.set(key, dueMs);
   }
 }

@@ -2,6 +2,7 @@
 
 import { meetsPrefix, prefixName } from "../delegation/names.ts";
 import { Refusal, type ScannedKeys } from "../../keyspace/context.ts";
+import type { Plan } from "../../keyspace/search/engine.ts";
 import type { Identified, IndexedDatabases, IndexPort } from "../../keyspace/redis/search/port.ts";
 import { ALL_HIGH_DATABASES, type RowName, rowName } from "../../keyspace/rows.ts";
 import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
@@ -63,7 +64,7 @@ export class RunDatabases implements IndexedDatabases {
   indexes(): IndexPort {
     const { indexes } = this.parts;
     return {
-      view: (index) => this.#view(index),
+      view: (index, plan) => this.#view(index, plan),
       shortageFor: (definition) => indexes.shortageFor(definition),
     };
   }
@@ -72,8 +73,8 @@ export class RunDatabases implements IndexedDatabases {
    * Returns a view of a search index for this run. The index covers only committed records, so the keys that
    * uncommitted records or this run have written are added to the view's set `stale`.
    */
-  #view(index: Identified): ReturnType<IndexPort["view"]> {
-    const view = this.slots === SINGLE_SLOT ? this.parts.indexes.view(index) : undefined;
+  #view(index: Identified, plan: Plan | undefined): ReturnType<IndexPort["view"]> {
+    const view = this.slots === SINGLE_SLOT ? this.parts.indexes.view(index, plan) : undefined;
     if (view === undefined || view instanceof Promise) return view;
     for (const prefix of index.definition.prefixes) {
       for (const key of this.#uncommitted(0, prefix).keys()) view.stale.add(key);

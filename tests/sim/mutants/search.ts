@@ -11,15 +11,15 @@ export const SEARCH_MUTANTS: readonly Mutant[] = [
     [
       "an index keeps a key that has changed its type",
       "slot_index.ts",
-      "if (row?.type !== this.#type && !isIndexed) return false;",
-      "if (row !== undefined && row.type !== this.#type) return false;",
+      "if (this.#index?.has(key))",
+      "if (row === undefined && this.#index?.has(key))",
       "a search finds a string",
     ],
     [
       "a search ignores expiries that are not logged yet",
       "query.ts",
-      'const due = progress === "current" ? index.dueAt(nowMs, dueMax) : [];',
-      "const due: string[] = [];",
+      "!expires || reading.due.length === 0",
+      "true",
       "a search finds an expired field",
     ],
   ]),
@@ -27,7 +27,7 @@ export const SEARCH_MUTANTS: readonly Mutant[] = [
     [
       "an index keeps the expiry of a failed document that is gone",
       "slot_index.ts",
-      "if (!isIndexed) this.#due?.set(key, Infinity);",
+      "this.#noteExpiry(key, undefined);",
       "",
       "every later search times out",
     ],
@@ -35,9 +35,9 @@ export const SEARCH_MUTANTS: readonly Mutant[] = [
   ...mutantsOf("core/node/search", { test, filter: "waits for a new index" }, [
     [
       "an index scans only the first keys",
-      "slot_index.ts",
-      "this.#scanFrom = next === 0 ? undefined : next;",
-      "this.#scanFrom = undefined;",
+      "slot_scan.ts",
+      "next === 0 ? SCAN_END : next",
+      "SCAN_END",
       "a search misses older keys",
     ],
   ]),
@@ -59,20 +59,11 @@ export const SEARCH_MUTANTS: readonly Mutant[] = [
       "a search misses an acknowledged transaction",
     ],
   ]),
-  ...mutantsOf("core/node/search", { test, filter: "its moment" }, [
-    [
-      "a query in flight reads newer documents",
-      "slot_index.ts",
-      "if (isIndexed && this.#moment !== undefined) this.#keep(this.#moment, key);",
-      "",
-      "a result does not match its query",
-    ],
-  ]),
   ...mutantsOf("core/node/search", { test, filter: "replaced" }, [
     [
       "an index outlasts its replica",
       "indexes.ts",
-      "slots[slot]!.reset();",
+      "for (const { slots } of this.#indexes.values()) this.#reset(slots[slot]!);",
       "",
       "a follower's index differs from its snapshot",
     ],
@@ -81,7 +72,7 @@ export const SEARCH_MUTANTS: readonly Mutant[] = [
     [
       "an index grows beyond the memory budget",
       "indexes.ts",
-      "mayGrow ? index.advance(slice) : index.shrink(slice)",
+      "index.advance(slice, mayGrow)",
       "index.advance(slice)",
       "a backlog of writes kills the server",
     ],
@@ -96,8 +87,8 @@ export const SEARCH_MUTANTS: readonly Mutant[] = [
   ...mutantsOf("core/keyspace/search", { test: engineTest, filter: "dropped halfway" }, [[
     "a put abandons the change before it",
     "index/search_index.ts",
-    'while (this.#advanceChange() === "unfinished") yield;\n    this.#change = this.#replace(',
-    "this.#change = this.#replace(",
+    'while (this.#advanceChange() === "unfinished") yield;\n    const { definition } = this;',
+    "const { definition } = this;",
     "a document stays half indexed",
   ]]),
   ...mutantsOf("core/txn/execution", { test, filter: "its own writes" }, [
@@ -122,13 +113,6 @@ export const SEARCH_MUTANTS: readonly Mutant[] = [
     "this.admits?.(this.binding.tables.keys.texts.get(document)) === false",
     "false",
     "a search shows a forbidden key",
-  ]]),
-  ...mutantsOf("core/keyspace/search", { test: engineTest, filter: "changes meanwhile" }, [[
-    "a query reads on after its index has changed",
-    "engine.ts",
-    "index.version !== version",
-    "false",
-    "an answer mixes two moments",
   ]]),
   ...mutantsOf("core/keyspace/search", { test: engineTest, filter: "several slots" }, [[
     "a slot scores by its own statistics",

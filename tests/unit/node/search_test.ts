@@ -8,7 +8,6 @@ import { RowType, Space } from "../../../core/keyspace/rows.ts";
 import { joined } from "../../../core/platform/bytes.ts";
 import { SliceQueue } from "../../../core/platform/polling.ts";
 import { type LogRecord, RecordKind } from "../../../core/storage/engine.ts";
-import { finished } from "../../../core/keyspace/steps.ts";
 import type { DataNode } from "../../../core/node/data_node.ts";
 import { Searches } from "../../../core/router/search.ts";
 import type { Machine } from "../../sim/machine.ts";
@@ -152,21 +151,6 @@ Deno.test("a search sees the writes to keys that another slot has borrowed", asy
   }
 });
 
-Deno.test("a query in flight reads the documents of its moment", async () => {
-  const { call, ownersIndex } = await indexed({ msn: 1 });
-  await call(`${CREATE}; hset doc:1 tag a; hset doc:2 tag a`);
-  const index = ownersIndex();
-  assertEquals(index.advance(ENDLESS), "current");
-  const moment = index.enter();
-  await call("hset doc:1 tag b; del doc:2");
-  assertEquals(index.advance(ENDLESS), "blocked");
-  assertEquals(finished(index.load(moment, "doc:1")), new Map([["tag", "a"]]));
-  assertEquals(finished(index.load(moment, "doc:2")), new Map([["tag", "a"]]));
-  index.leave(moment);
-  assertEquals(index.advance(ENDLESS), "current");
-  assertEquals([...index.index.keys()], ["doc:1"]);
-});
-
 Deno.test("an index is built anew when its replica is replaced", async () => {
   const { call, machines, stage, gauge, run } = await indexed({ msn: 1 });
   await call(`${CREATE}; hset doc:1 tag a`);
@@ -232,7 +216,7 @@ Deno.test("a floor empties the index before the flushed keys are swept", async (
   const effects = [{ space: Space.Floors, key: floorKey(0), row, expired: false }];
   index.rows.engine.observers.applying!(0, { kind: RecordKind.Many, effects } as unknown as LogRecord);
   assert(index.isEmpty);
-  assert(index.isScanning);
+  assert(index.isBuilding);
 });
 
 Deno.test("a node without a replica of the catalog learns of new and dropped indexes", async () => {

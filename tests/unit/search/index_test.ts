@@ -1,11 +1,11 @@
 /** The index against a plain scan of its documents, and what its work costs. */
 
-import { assert, assertAlmostEquals, assertEquals, assertThrows } from "@std/assert";
+import { assert, assertAlmostEquals, assertEquals } from "@std/assert";
 import { DueKeys } from "../../../core/keyspace/search/index/due_keys.ts";
 import type { Fuel } from "../../../core/keyspace/search/words.ts";
 import { finished, type Steps } from "../../../core/keyspace/steps.ts";
 import { readBinary } from "../../../core/platform/bytes.ts";
-import { estimateBytes, execute, IndexChanged, planQuery } from "../../../core/keyspace/search/engine.ts";
+import { estimateBytes } from "../../../core/keyspace/search/engine.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
 import { fuzz } from "../fuzz.ts";
 import { floats, hash, Slots } from "./slots.ts";
@@ -138,16 +138,6 @@ Deno.test("a key that is not admitted is neither returned nor counted, and takes
   ]]);
 });
 
-Deno.test("a long query yields, and fails if the index changes meanwhile", () => {
-  const slots = new Slots("SCHEMA n NUMERIC");
-  for (let i = 0; i < 10_000; i++) slots.put(`k${i}`, hash({ n: i }));
-  const plan = planQuery(slots.definition, "search", ["*"]);
-  const steps = execute(slots.fuel, slots.indexes[0]!, plan, slots.source);
-  assertEquals(steps.next().done, false);
-  slots.delete("k1");
-  assertThrows(() => steps.next(), IndexChanged);
-});
-
 /** Runs the steps, and returns the most fuel that one of them has spent. */
 function dearestStep(fuel: Fuel, steps: Steps<unknown>): number {
   let most = 0;
@@ -162,12 +152,11 @@ function dearestStep(fuel: Fuel, steps: Steps<unknown>): number {
 Deno.test("a large document is added, replaced and deleted in short steps", () => {
   const slots = new Slots("ON JSON SCHEMA $.a.t AS t TEXT $.a.g AS g TAG $.a.n[*] AS n NUMERIC");
   const index = slots.indexes[0]!;
-  const n = Array.from({ length: 12_000 }, (_, i) => i);
+  const n = Array.from({ length: 20_000 }, (_, i) => i);
   const g = n.map((i) => `w${i}`);
-  const document = JSON.stringify({ a: { t: g.join(" "), g, n }, rest: Array(110_000).fill(123456789) });
-  slots.documents.set("k", document);
   for (let round = 0; round < 2; round++) {
-    assert(dearestStep(slots.fuel, index.put(slots.fuel, "k", document)) < 5000);
+    slots.documents.set("k", JSON.stringify({ a: { t: g.join(" "), g, n: [...n, round] } }));
+    assert(dearestStep(slots.fuel, index.put(slots.fuel, "k", slots.open("k")!)) < 5000);
   }
   assertEquals(slots.keys('"w11998 w11999" @g:{w7} @n:[9000 9000]'), ["k"]);
   assert(dearestStep(slots.fuel, index.delete(slots.fuel, "k")) < 5000);
@@ -179,7 +168,7 @@ Deno.test("the next change of an index finishes one that was dropped halfway", (
   const index = slots.indexes[0]!;
   const words = Array.from({ length: 3000 }, (_, i) => `w${i}`);
   const steps = index.put(slots.fuel, "long", hash({ t: words.join(" ") }));
-  while (!index.isChanging) assertEquals(steps.next().done, false);
+  while (index.tables.keys.size === 0) assertEquals(steps.next().done, false);
   slots.put("short", hash({ t: "w2999" }));
   assertEquals(slots.keys("w2999").sort(), ["long", "short"]);
 });
@@ -227,7 +216,7 @@ Deno.test("rewriting documents takes no more memory, and deleting them gives it 
   assert(estimate > first / 2 && estimate < first * 2, `${estimate} bytes estimated, ${first} used`);
   for (let round = 11; round < 30; round++) write(round);
   assert(index.bytes < 1.2 * first, `${index.bytes} bytes after ${first}`);
-  for (const key of index.keys()) finished(index.delete(slots.fuel, key));
+  for (const key of slots.documents.keys()) slots.delete(key);
   assertEquals(index.bytes, empty);
 });
 

@@ -1,6 +1,8 @@
 /** An index over several slots, without a server. */
 
-import { assert } from "@std/assert";
+import { assert, fail } from "@std/assert";
+import { JsonDocument } from "../../../core/keyspace/json/document.ts";
+import { Collection } from "../../../core/keyspace/tree/collection.ts";
 import { decodeAnswers, encodeAnswer } from "../../../core/keyspace/redis/search/answers.ts";
 import { type IndexParts, Rounds } from "../../../core/keyspace/redis/search/rounds.ts";
 import { atHand } from "../../../core/keyspace/redis/search/tasks.ts";
@@ -15,6 +17,7 @@ import {
   type Fuel,
   parseCreate,
   planQuery,
+  READING_LIMITS,
   SearchIndex,
   type Source,
 } from "../../../core/keyspace/search/engine.ts";
@@ -46,9 +49,9 @@ function sent<T extends object>(fuel: Fuel, parts: readonly T[]): readonly T[] {
 export class Slots {
   readonly definition: Definition;
   readonly indexes: SearchIndex[];
-  readonly documents = new Map<string, Document>();
+  readonly documents = new Map<string, Document | string>();
   readonly fuel = meter();
-  source: Source = { load: (key) => this.documents.get(key) };
+  source: Source = { load: (key) => this.open(key) };
 
   /** @param create the words behind the index's name, as a list or separated by blanks */
   constructor(create: string | readonly string[], count = 1) {
@@ -56,9 +59,26 @@ export class Slots {
     this.indexes = Array.from({ length: count }, () => new SearchIndex(this.definition));
   }
 
-  put(key: string, document: Document): "indexed" | "failed" {
+  put(key: string, document: Document | string): "indexed" | "unchanged" | "failed" {
     this.documents.set(key, document);
-    return finished(this.#indexOf(key).put(this.fuel, key, document));
+    return finished(this.#indexOf(key).put(this.fuel, key, this.open(key)!));
+  }
+
+  /** Opens the key's document. A text stands for JSON, which gets the form in which it would be stored. */
+  open(key: string): Document | undefined {
+    const document = this.documents.get(key);
+    if (typeof document !== "string") return document;
+    const collection = new Collection(
+      { read: () => undefined, spend: this.fuel.spend, random: () => 0 },
+      undefined,
+    );
+    const json = new JsonDocument(
+      { ...this.fuel, retryAfter: () => fail(), limits: READING_LIMITS },
+      collection,
+      8 << 10,
+    );
+    json.root = finished(json.store(document));
+    return json;
   }
 
   delete(key: string): void {
@@ -75,7 +95,12 @@ export class Slots {
   replyOf<R>(builder: ReplyBuilder<R>, command: "search" | "aggregate", args: string[]): R {
     const { fuel, indexes } = this;
     const plan = planQuery(this.definition, command, args);
-    const near = atHand(fuel, indexes.map((index) => ({ index, source: this.source })), plan);
+    using snapshots = new DisposableStack();
+    const near = atHand(
+      fuel,
+      indexes.map((index) => ({ index: snapshots.use(index.snapshot()), source: this.source })),
+      plan,
+    );
     const far: IndexParts = {
       ...near,
       *ask(task) {

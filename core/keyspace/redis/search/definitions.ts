@@ -9,7 +9,7 @@ import { deleteKey } from "../access.ts";
 import type { Args, RedisCommand, Session } from "../command.ts";
 import { CommandError, OK, type Reply } from "../reply.ts";
 import { type Catalog, CatalogEntry, findIndex, noSuchIndex, readCatalog, writeCatalog } from "./catalog.ts";
-import { keysUnder, readDocument } from "./documents.ts";
+import { keysUnder, openDocument } from "./documents.ts";
 import { indexesOf } from "./port.ts";
 
 /**
@@ -99,7 +99,7 @@ function* drop(session: Session, args: Args, documents: "delete" | "keep"): Step
 /** Deletes the keys of an index's documents. A document that the index cannot take is not in it, and so stays. */
 function* deleteDocuments(session: Session, definition: Definition): Steps<void> {
   for (const key of keysUnder(session, definition)) {
-    const document = yield* readDocument(session, definition, key);
+    const document = openDocument(session, definition, key);
     if (document !== undefined && (yield* isIndexable(session, definition, document))) {
       deleteKey(session, key);
     }

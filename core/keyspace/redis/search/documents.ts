@@ -2,60 +2,35 @@
 
 import type { Definition, Document } from "../../search/engine.ts";
 import { RowType } from "../../rows.ts";
-import type { Steps } from "../../steps.ts";
 import type { Members } from "../../tree/member_map.ts";
 import type { Session } from "../command.ts";
 import { Hash } from "../hashes/hash.ts";
-import { readJsonText } from "../json/key.ts";
-
-/** Reading a hash pauses after this many fields. */
-const STEP_FIELDS = 256;
-/** It also pauses after each value that is longer than this. */
-const STEP_BYTES = 4096;
+import { JsonKey } from "../json/key.ts";
 
 /** Returns the type of the keys that a search index covers: hash or JSON. */
 export function typeIndexedBy({ on }: Definition): RowType {
   return on === "HASH" ? RowType.Hash : RowType.Json;
 }
 
-export function* fieldsOf(hash: Members): Steps<Document> {
-  const fields = new Map<string, string>();
-  for (const { name, value } of hash) {
-    fields.set(name, value);
-    if (fields.size % STEP_FIELDS === 0 || value.length > STEP_BYTES) yield;
-  }
-  return fields;
+/** Presents the members of a hash as a document. */
+export function hashDocument(hash: Members): Document {
+  return { get: (name) => hash.get(name), entries: () => entriesOf(hash) };
 }
 
-/** Reads those fields of a hash that the index covers. Of a long hash it reads no others. */
-export function* indexedFieldsOf(hash: Members, definition: Definition): Steps<Document> {
-  if (hash.size <= STEP_FIELDS) return yield* fieldsOf(hash);
-  const fields = new Map<string, string>();
-  for (const { identifier } of definition.fields) {
-    const value = hash.get(identifier);
-    if (value !== undefined) fields.set(identifier, value);
-    yield;
-  }
-  return fields;
+function* entriesOf(hash: Members): Iterable<[string, string]> {
+  for (const { name, value } of hash) yield [name, value];
 }
 
-/**
- * Reads a key's current hash fields or JSON text, for a search index. Returns undefined if the key is absent, or not of
- * the type that the index covers.
- */
-export function* readDocument(
-  session: Session,
-  definition: Definition,
-  key: string,
-): Steps<Document | undefined> {
+/** Opens a key's current document. Returns undefined if the key is absent, or not of the type that the index covers. */
+export function openDocument(session: Session, definition: Definition, key: string): Document | undefined {
   const { rows, db } = session;
   if (rows.head(db, key)?.type !== typeIndexedBy(definition)) return undefined;
   if (definition.on === "HASH") {
     const hash = Hash.at(session, key).unlessEmpty();
-    return hash && (yield* fieldsOf(hash));
+    return hash && hashDocument(hash);
   }
   const row = rows.readDraft(db, key);
-  return row && (yield* readJsonText(session, key, row));
+  return row && new JsonKey(session, key, row).document;
 }
 
 /** The keys that the unit sees under the index's prefixes, of any type. */

@@ -93,6 +93,8 @@ interface Statistics {
   readonly terms: number;
   readonly bytes: number;
   readonly vectorBytes: number;
+  /** The share of the build that is done, while the index is being built. Release 0.7 sends none. */
+  readonly indexedShare?: number | undefined;
 }
 
 /** One slot's result of FT.SEARCH. */

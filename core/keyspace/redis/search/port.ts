@@ -1,6 +1,6 @@
 /** What a command needs of the indexes that its node keeps in memory. */
 
-import type { Definition, SearchIndex } from "../../search/engine.ts";
+import type { Definition, Plan, SearchIndex } from "../../search/engine.ts";
 import type { Databases, Rows } from "../../context.ts";
 
 /**
@@ -11,6 +11,8 @@ export interface IndexView {
   readonly index: SearchIndex;
   /** The keys whose documents may differ from what `index` has. The run must read those itself. */
   readonly stale: Set<string>;
+  /** The share of the build that is done, or undefined if the index is built. */
+  readonly indexedShare: number | undefined;
 }
 
 /** The definition of a search index, with the ID that is derived from it (`CatalogEntry.id`). */
@@ -23,8 +25,10 @@ export interface IndexPort {
   /**
    * Returns the node's index in a single-slot cluster, or undefined if its definition has not committed. It returns a
    * promise if the index is not ready, and the command should run again when that settles.
+   *
+   * @param plan the query, or undefined for FT.INFO, which does not wait for a build
    */
-  view(index: Identified): IndexView | Promise<void> | undefined;
+  view(index: Identified, plan: Plan | undefined): IndexView | Promise<void> | undefined;
   /** Why the node has no memory for a new index; undefined if it has. */
   shortageFor(definition: Definition): string | undefined;
 }

@@ -3,13 +3,21 @@
  * end asks the owners (`router/search.ts`).
  */
 
-import { infoReply, type Plan, planQuery, SearchIndex, timedOut, ValueBuilder } from "../../search/engine.ts";
+import {
+  type IndexSnapshot,
+  infoReply,
+  type Plan,
+  planQuery,
+  SearchIndex,
+  timedOut,
+  ValueBuilder,
+} from "../../search/engine.ts";
 import { type KeyFilter, Refusal } from "../../context.ts";
 import { finished, type Steps } from "../../steps.ts";
 import type { Args, CommandSpec, RedisCommand, Session } from "../command.ts";
 import type { Reply } from "../reply.ts";
 import { type CatalogEntry, findIndex, noSuchIndex, readCatalog } from "./catalog.ts";
-import { keysUnder, readDocument } from "./documents.ts";
+import { keysUnder, openDocument } from "./documents.ts";
 import type { Query } from "./messages.ts";
 import { indexesOf, type IndexView } from "./port.ts";
 import { Rounds } from "./rounds.ts";
@@ -42,14 +50,15 @@ function run(caller: Session, args: Args, kind: QueryKind): Reply | Steps<Reply>
   const query = kind === "info" ? undefined : { kind, args: args.slice(2) };
   const { definition } = entry;
   const plan = query && planQuery(definition, query.kind, query.args);
-  const view = indexesOf(session.rows)?.view(entry);
+  const view = indexesOf(session.rows)?.view(entry, plan);
   if (view instanceof Promise) return session.retryAfter(view);
   const filter = session.rights?.searchFilter(QUERY_SPECS[kind].name, definition.prefixes);
-  const parts = partsOf(session, entry, view, filter);
+  using snapshot = view?.index.snapshot();
+  const parts = partsOf(session, entry, view, snapshot, filter);
   const steps = query === undefined || plan === undefined
-    ? info(session, entry, parts, filter)
+    ? info(session, entry, parts, filter, view?.indexedShare)
     : inTime(session, plan, answer(session, parts, query, plan));
-  // The node's index may change at any pause.
+  // Paused steps may be dropped, which would leave the snapshot open.
   return view === undefined ? steps : finished(steps);
 }
 
@@ -58,10 +67,11 @@ function* info(
   entry: CatalogEntry,
   parts: Steps<IndexPart[]>,
   filter: KeyFilter | undefined,
+  indexedShare: number | undefined,
 ): Steps<Reply> {
   const statistics = [];
   for (const { index } of yield* parts) {
-    statistics.push(yield* statisticsFor(session, index, filter));
+    statistics.push({ ...yield* statisticsFor(session, index, filter), indexedShare });
   }
   return infoReply(entry, statistics, session.protocol);
 }
@@ -90,26 +100,26 @@ function* partsOf(
   session: Session,
   entry: CatalogEntry,
   view: IndexView | undefined,
+  snapshot: IndexSnapshot | undefined,
   filter: KeyFilter | undefined,
 ): Steps<IndexPart[]> {
   const { definition } = entry;
   const mayRead = filter ?? (() => true);
-  const load = (key: string) => readDocument(session, definition, key);
+  const load = (key: string) => openDocument(session, definition, key);
   const outdated = new Set((view?.stale ?? allKeys(session, entry)).values().filter((key) => mayRead(key)));
   const parts: IndexPart[] = [];
-  if (view !== undefined) {
-    const admitsAll = outdated.size === 0 && filter === undefined;
-    const admits = (key: string) => !outdated.has(key) && mayRead(key);
-    parts.push({ index: view.index, source: admitsAll ? { load } : { load, admits } });
+  if (snapshot !== undefined) {
+    for (const key of outdated) snapshot.hide(key);
+    parts.push({ index: snapshot, source: filter === undefined ? { load } : { load, admits: filter } });
     if (outdated.size === 0) return parts;
   }
-  const index = new SearchIndex(definition);
+  const index = new SearchIndex(definition, view?.index.documentBytesMax);
   for (const key of outdated) {
-    const document = yield* load(key);
+    const document = load(key);
     if (document !== undefined) yield* index.put(session, key, document);
     yield;
   }
-  return [...parts, { index, source: { load } }];
+  return [...parts, { index: index.snapshot(), source: { load } }];
 }
 
 function allKeys(session: Session, { definition }: CatalogEntry): Set<string> {

@@ -4,10 +4,10 @@ import {
   ChunkedList,
   execute,
   type Fuel,
+  type IndexSnapshot,
   type IndexStatistics,
   loadRow,
   type Plan,
-  type SearchIndex,
   type Source,
   termStatistics,
 } from "../../search/engine.ts";
@@ -18,7 +18,7 @@ import type { IndexParts } from "./rounds.ts";
 
 /** One part of an index at one moment. */
 export interface IndexPart {
-  readonly index: SearchIndex;
+  readonly index: IndexSnapshot;
   readonly source: Source;
   /** The LSN of the slot's log at that moment. A unit needs none, since no document changes while it searches. */
   readonly lsn?: number;
@@ -79,7 +79,7 @@ function* askAll(
  */
 export function* statisticsFor(
   fuel: Fuel,
-  index: SearchIndex,
+  index: IndexSnapshot,
   mayRead: KeyFilter | undefined,
 ): Steps<IndexStatistics> {
   const all = index.statistics();

@@ -1,6 +1,6 @@
 /** Binary strings in an arena, and a hash table that numbers them. */
 
-import { readBinary } from "../../../platform/bytes.ts";
+import { byteAt, readBinary } from "../../../platform/bytes.ts";
 import { type Arena, Column, offsetOf } from "./arena.ts";
 
 /** A shared buffer for reading texts. A longer text gets its own. */
@@ -67,8 +67,8 @@ export class Texts {
     const page = this.arena.pageOf(address);
     const start = offsetOf(address);
     if (page[start]! < prefix.length) return false;
-    for (let i = 0; i < prefix.length; i++) {
-      if ((page[start + 1 + (i >>> 2)]! >>> 24 - 8 * (i & 3) & 0xff) !== prefix.charCodeAt(i)) return false;
+    for (let i = 0, { length } = prefix; i < length; i++) {
+      if ((page[start + 1 + (i >>> 2)]! >>> 24 - 8 * (i & 3) & 0xff) !== byteAt(prefix, i)) return false;
     }
     return true;
   }
@@ -90,7 +90,7 @@ export class Texts {
 /** FNV-1a, with a last step that spreads the high bits over the low ones. */
 function hashOf(text: string): number {
   let hash = 0x811c9dc5;
-  for (let i = 0; i < text.length; i++) hash = Math.imul(hash ^ text.charCodeAt(i), 0x01000193);
+  for (let i = 0, { length } = text; i < length; i++) hash = Math.imul(hash ^ byteAt(text, i), 0x01000193);
   hash = Math.imul(hash ^ hash >>> 16, 0x85ebca6b);
   return (hash ^ hash >>> 13) >>> 2;
 }
@@ -123,11 +123,11 @@ export class Dictionary {
     this.#buckets = new Column(arena);
   }
 
-  /** Returns the text's ID, or 0 if it has none. */
-  find(text: string, hash = hashOf(text)): number {
+  /** Returns the text's ID, or 0 if it has none. Of several IDs, it returns one that is `among` the given ones. */
+  find(text: string, among?: { has(id: number): boolean }, hash = hashOf(text)): number {
     const { texts } = this;
     for (let id = this.#buckets.get(this.#bucketOf(hash)); id !== 0; id = this.#next.get(id)) {
-      if (this.#hashes.get(id) !== hash) continue;
+      if (this.#hashes.get(id) !== hash || among?.has(id) === false) continue;
       if (texts.lengthOf(id) === text.length && texts.startsWith(id, text)) return id;
     }
     return 0;
@@ -136,9 +136,12 @@ export class Dictionary {
   /** Returns the text's ID, after giving it one if it had none. */
   intern(text: string): number {
     const hash = hashOf(text);
-    let id = this.find(text, hash);
-    if (id !== 0) return id;
-    id = this.#firstFree || this.end++;
+    return this.find(text, undefined, hash) || this.add(text, hash);
+  }
+
+  /** Gives the text a new ID, even if it has one already. */
+  add(text: string, hash = hashOf(text)): number {
+    const id = this.#firstFree || this.end++;
     this.#firstFree = this.#next.get(id);
     this.texts.set(id, text);
     this.#hashes.set(id, hash);

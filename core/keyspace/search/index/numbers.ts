@@ -68,12 +68,22 @@ export class Numbers {
     return false;
   }
 
-  /** The documents in the range, once for each value. The views are valid until the next change. */
+  /**
+   * The documents in the range, once for each value, a leaf at a time. Values that are added or deleted meanwhile may
+   * be missed.
+   */
   *documentsIn(range: Range): Iterable<Uint32Array> {
-    const [first, start, last, end] = this.#span(range);
-    for (let i = first; i <= last; i++) {
-      const leaf = this.#leaves[i]!;
-      yield leaf.documents.subarray(i === first ? start : 0, i === last ? end : leaf.length);
+    let value = range.min;
+    let document = range.excludesMin ? Infinity : 0;
+    while (this.#leaves.length > 0) {
+      const [first, start] = this.#find(value, document);
+      const [last, end] = this.#find(range.max, range.excludesMax ? 0 : Infinity);
+      if (first > last) return;
+      const { values, documents, length } = this.#leaves[first]!;
+      if (first === last) return yield documents.slice(start, end);
+      value = values[length - 1]!;
+      document = documents[length - 1]! + 1;
+      yield documents.slice(start, length);
     }
   }
 

@@ -1,20 +1,9 @@
 /** An inverted index: the documents of each term, and the terms of each document. */
 
-import { heapSort } from "../heap.ts";
 import type { Steps } from "../../steps.ts";
 import type { Pace } from "../../json/work.ts";
 import { type Arena, Column, Lists, offsetOf } from "./arena.ts";
 import { Dictionary } from "./dictionary.ts";
-import { LargeMap } from "../../../platform/large_map.ts";
-
-/** How a word occurs in one document. */
-export interface Occurrence {
-  frequency: number;
-  /** A mask with a bit for each TEXT field that has the word. */
-  fields: number;
-  /** The ID of the word, once it has been added to postings. */
-  term: number;
-}
 
 /**
  * The offsets of the 32-bit words in a document's entry for one term. The term's ID comes first, and then `PLACE`: the
@@ -26,15 +15,16 @@ const FIELDS = 3;
 /** The fuel of looking up one term, or of changing its postings. */
 const TERM_FUEL = 0.25;
 /** A document with more different terms than this sorts them in steps. */
-const SORTED_AT_ONCE_MAX = 8192;
+const SORTED_AT_ONCE_MAX = 16_384;
+const UINT32_MAX = 2 ** 32 - 1;
 
-/** A term of a document that is being added. */
-interface Found {
-  readonly term: number;
-  readonly occurrence: Occurrence | null;
+/** The different terms of a document that is being added. The three lists have one item for each. */
+export class Occurrences {
+  readonly terms: number[] = [];
+  readonly frequencies: number[] = [];
+  /** Masks with a bit for each TEXT field that has the term. */
+  readonly fields: number[] = [];
 }
-
-const byTerm = (a: Found, b: Found) => a.term - b.term;
 
 /**
  * An inverted index. A term's postings are the IDs of its documents, in no order. A document has an _entry_ for each of
@@ -48,6 +38,10 @@ export class Postings {
   readonly #addresses: Column;
   readonly #counts: Column;
   readonly #capacities: Column;
+  /** For each term of the document that is being added, its index in the {@link Occurrences}. Other items are stale. */
+  readonly #noted: Column;
+  /** The document whose entries are being written, or 0. It is the last of all postings that have it so far. */
+  #adding = 0;
 
   /** @param name a prefix that tells these terms from those of the index's other postings in statistics */
   constructor(private readonly arena: Arena, readonly name: string, readonly kind: "text" | "tags") {
@@ -57,6 +51,7 @@ export class Postings {
     this.#addresses = new Column(arena);
     this.#counts = new Column(arena);
     this.#capacities = new Column(arena);
+    this.#noted = new Column(arena);
   }
 
   countOf(term: number): number {
@@ -66,6 +61,16 @@ export class Postings {
   /** Returns the IDs of the documents that have the term, as a view that is valid until the next change. */
   documentsOf(term: number): Uint32Array {
     return this.arena.view(this.#addresses.get(term), 0, this.#counts.get(term));
+  }
+
+  /** Whether {@link countOf} counts the document. It may be half added, or half deleted. */
+  isPosted(document: number, term: number): boolean {
+    const count = this.#counts.get(term);
+    const isAt = (place: number) =>
+      place < count && this.arena.word(this.#addresses.get(term), place) === document;
+    if (document === this.#adding) return count > 0 && isAt(count - 1);
+    const entry = this.entryOf(document, term);
+    return entry >= 0 && isAt(this.#read(document, entry, PLACE));
   }
 
   termCountOf(document: number): number {
@@ -103,35 +108,70 @@ export class Postings {
     return -1;
   }
 
-  /** Adds the terms of a document, which must have no entries yet. Tags come without occurrences. */
-  *add(pace: Pace, document: number, terms: LargeMap<string, Occurrence | null>): Steps<void> {
-    let found: Found[] = [];
-    for (const [text, occurrence] of terms.entries()) {
-      found.push({ term: this.terms.intern(text), occurrence });
+  /**
+   * Counts one occurrence of a term in the document that is being added, and returns the term's ID. The caller must
+   * pass `found` to {@link add} before any other change.
+   */
+  note(found: Occurrences, text: string, frequency = 1, fields = 0): number {
+    const term = this.terms.intern(text);
+    if (this.#isAmong(found, term)) {
+      const at = this.#noted.get(term);
+      found.frequencies[at]! += frequency;
+      found.fields[at]! |= fields;
+    } else {
+      this.#noted.set(term, found.terms.length);
+      found.terms.push(term);
+      found.frequencies.push(frequency);
+      found.fields.push(fields);
+    }
+    return term;
+  }
+
+  #isAmong({ terms }: Occurrences, term: number): boolean {
+    const at = this.#noted.get(term);
+    return at < terms.length && terms[at] === term;
+  }
+
+  /** Adds the terms of a document, which must have no entries yet. */
+  *add(pace: Pace, document: number, found: Occurrences): Steps<void> {
+    const { length } = found.terms;
+    let terms: ArrayLike<number> = found.terms;
+    if (length > SORTED_AT_ONCE_MAX) terms = yield* this.#sortInSteps(pace, found);
+    else if (length > 1) terms = new Uint32Array(terms).sort();
+    this.#adding = document;
+    this.#entries.create(document, length * this.#entryWords);
+    for (let entry = 0; entry < length; entry++) {
+      this.#post(document, entry, terms[entry]!, found);
       if (pace.isDueAfter(TERM_FUEL)) yield;
     }
-    if (found.length > SORTED_AT_ONCE_MAX) found = yield* heapSort(pace, found, byTerm);
-    else if (found.length > 1) found.sort(byTerm);
-    this.#entries.create(document, found.length * this.#entryWords);
-    for (let entry = 0; entry < found.length; entry++) {
-      this.#post(document, entry, found[entry]!);
-      if (pace.isDueAfter(TERM_FUEL)) yield;
+    this.#adding = 0;
+  }
+
+  /** Sorts the terms of a document by picking them out of all terms. */
+  *#sortInSteps(pace: Pace, found: Occurrences): Steps<Uint32Array> {
+    const sorted = new Uint32Array(found.terms.length);
+    for (let term = 1, count = 0; count < sorted.length; term++) {
+      if (this.#isAmong(found, term)) sorted[count++] = term;
+      if (term % 64 === 0 && pace.isDueAfter(1)) yield;
     }
+    return sorted;
   }
 
   /** Appends the document to a term's postings, and writes its entry for that term. */
-  #post(document: number, entry: number, { term, occurrence }: Found): void {
+  #post(document: number, entry: number, term: number, found: Occurrences): void {
     const count = this.#counts.get(term);
     if (count === this.#capacities.get(term)) this.#resize(term, count + (count >>> 1) + 1);
     this.arena.setWord(this.#addresses.get(term), count, document);
     this.#counts.set(term, count + 1);
-    const at = entry * this.#entryWords;
-    this.#entries.setItem(document, at, term);
-    this.#entries.setItem(document, at + PLACE, count);
-    if (occurrence === null) return;
-    occurrence.term = term;
-    this.#entries.setItem(document, at + FREQUENCY, Math.min(occurrence.frequency, 2 ** 32 - 1));
-    this.#entries.setItem(document, at + FIELDS, occurrence.fields);
+    const address = this.#entries.addressOf(document);
+    const page = this.arena.pageOf(address);
+    const at = offsetOf(address) + 1 + entry * this.#entryWords;
+    page[at] = term;
+    page[at + PLACE] = count;
+    if (this.kind === "tags") return;
+    const noted = this.#noted.get(term);
+    page[at + FREQUENCY] = Math.min(found.frequencies[noted]!, UINT32_MAX);
+    page[at + FIELDS] = found.fields[noted]!;
   }
 
   *delete(pace: Pace, document: number): Steps<void> {

@@ -6,20 +6,15 @@ import type { Definition, Field } from "../definition.ts";
 import type { Document } from "../documents.ts";
 import { DEFAULT_STOP_WORDS } from "../text.ts";
 import type { Fuel } from "../words.ts";
-import { Arena, Column, Lists } from "./arena.ts";
-import { Dictionary, Texts } from "./dictionary.ts";
 import { paddedBytes } from "./elements.ts";
-import { BadField, Contents } from "./extract.ts";
-import { Numbers } from "./numbers.ts";
-import { Postings } from "./postings.ts";
-import { Vectors } from "./vectors.ts";
+import { Allowance, BadDocument, contentsOf, type FieldContents, readFields } from "./extract.ts";
+import { type Fingerprint, fingerprintOf } from "./fingerprints.ts";
+import { Insertion } from "./insertion.ts";
+import { Tables } from "./tables.ts";
+import { type IndexSnapshot, Versions } from "./versions.ts";
 
 /** The approximate memory that an empty index takes for each field. */
 const FIELD_BYTES = 1024;
-/** The fuel of storing one word of a document's sequence. */
-const PLACE_FUEL = 1 / 16;
-/** Storing this many bytes of a vector costs 1 fuel. */
-const VECTOR_BYTES_PER_FUEL = 256;
 
 /** The statistics of one slot's index, as FT.INFO reports them. */
 export interface IndexStatistics {
@@ -33,103 +28,8 @@ export interface IndexStatistics {
   readonly bytes: number;
   /** The part of `bytes` that vectors take. */
   readonly vectorBytes: number;
-}
-
-/** Thrown when the index has changed while a query was reading it. The query may run again. */
-export class IndexChanged extends Error {
-  override name = "IndexChanged";
-}
-
-/**
- * The data structures of a search index for one field of its schema. Those that the field does not need are undefined.
- */
-export interface FieldIndex {
-  readonly tags: Postings | undefined;
-  readonly numbers: Numbers | undefined;
-  readonly vectors: Vectors | undefined;
-  readonly sortTexts: Texts | undefined;
-}
-
-/**
- * The tables of an index that grow with its documents. They are replaced when the last document goes, which frees their
- * memory.
- */
-export class Tables {
-  readonly arena = new Arena();
-  /** The documents' keys. A key's ID also serves as its document's ID. */
-  readonly keys = new Dictionary(this.arena);
-  readonly words = new Postings(this.arena, "words", "text");
-  readonly stems = new Postings(this.arena, "stems", "text");
-  /** The postings of marks: terms that record a fact about a document, such as a missing field. */
-  readonly marks = new Postings(this.arena, "marks", "tags");
-  /**
-   * Each document's words in order, for phrases. An item is twice the word's ID, plus 1 if the word has added a stem.
-   * A 0 stands between the values of an array.
-   */
-  readonly sequences = new Lists(this.arena);
-  readonly lengths = new Column(this.arena);
-  /** The index of each field, in the order of the schema. */
-  readonly fields: readonly FieldIndex[];
-  /** The sum of all documents' lengths, in weighted words. */
-  totalLength = 0;
-
-  constructor(fields: readonly Field[]) {
-    const { arena } = this;
-    this.fields = fields.map(({ type, flags, vector }, i) => ({
-      tags: type === "TAG" ? new Postings(arena, `tags${i}`, "tags") : undefined,
-      numbers: type === "NUMERIC" ? new Numbers(arena) : undefined,
-      vectors: vector === undefined ? undefined : new Vectors(vector),
-      sortTexts: type !== "NUMERIC" && flags.includes("SORTABLE") ? new Texts(arena) : undefined,
-    }));
-  }
-
-  /** Adds the contents of a document, which must have none yet. */
-  *add(pace: Pace, id: number, contents: Contents): Steps<void> {
-    if (contents.sequence.length > 0) yield* this.#addText(pace, id, contents);
-    if (contents.marks.size > 0) yield* this.marks.add(pace, id, contents.marks);
-    for (let i = 0; i < this.fields.length; i++) {
-      const field = this.fields[i]!;
-      const { tags, numbers, vectors, sortText } = contents.fields[i]!;
-      if (tags !== undefined) yield* field.tags!.add(pace, id, tags);
-      if (numbers !== undefined) yield* field.numbers!.add(pace, id, numbers);
-      if (sortText !== undefined) field.sortTexts!.set(id, sortText);
-      if (vectors === undefined) continue;
-      for (const vector of vectors) {
-        field.vectors!.add(id, vector);
-        if (pace.isDueAfter(1 + vector.bytes.length / VECTOR_BYTES_PER_FUEL)) yield;
-      }
-    }
-  }
-
-  *#addText(pace: Pace, id: number, { words, stems, sequence, stemmed, length }: Contents): Steps<void> {
-    yield* this.words.add(pace, id, words);
-    yield* this.stems.add(pace, id, stems);
-    this.sequences.create(id, sequence.length);
-    for (let place = 0, stem = 0; place < sequence.length; place++) {
-      const hasStem = stem < stemmed.length && stemmed[stem] === place;
-      if (hasStem) stem++;
-      this.sequences.setItem(id, place, 2 * (sequence[place]?.term ?? 0) + Number(hasStem));
-      if (pace.isDueAfter(PLACE_FUEL)) yield;
-    }
-    if (length > 0) this.lengths.set(id, Math.min(length, 2 ** 32 - 1));
-    this.totalLength += this.lengths.get(id);
-  }
-
-  /** Removes a document's contents, but not its key. */
-  *clear(pace: Pace, id: number): Steps<void> {
-    for (const postings of [this.words, this.stems, this.marks]) {
-      if (postings.termCountOf(id) > 0) yield* postings.delete(pace, id);
-    }
-    this.sequences.delete(id);
-    this.totalLength -= this.lengths.get(id);
-    if (this.lengths.get(id) > 0) this.lengths.set(id, 0);
-    for (const { tags, numbers, vectors, sortTexts } of this.fields) {
-      if (tags !== undefined) yield* tags.delete(pace, id);
-      if (numbers !== undefined) yield* numbers.delete(pace, id);
-      if (vectors !== undefined) yield* vectors.delete(pace, id);
-      sortTexts?.delete(id);
-    }
-  }
+  /** The share of the slot's documents that are indexed, while that is below 1. */
+  readonly indexedShare?: number | undefined;
 }
 
 const stopWordSets = new WeakMap<readonly string[], ReadonlySet<string>>();
@@ -141,36 +41,36 @@ export function stopWordsOf({ stopWords = DEFAULT_STOP_WORDS }: Definition): Rea
   return set;
 }
 
-function* contentsOf(fuel: Fuel, definition: Definition, document: Document): Steps<Contents | BadField> {
-  const contents = new Contents(fuel, stopWordsOf(definition));
+/** Whether an index of this definition takes the document, which it does unless that has a bad field. */
+export function* isIndexable(fuel: Fuel, definition: Definition, document: Document): Steps<boolean> {
+  const pace = new Pace(fuel);
+  const allowance = new Allowance(Infinity);
   try {
-    yield* contents.read(definition.fields, document);
-    return contents;
+    yield* contentsOf(pace, definition, yield* readFields(pace, definition, document, allowance), allowance);
+    return true;
   } catch (error) {
-    if (error instanceof BadField) return error;
+    if (error instanceof BadDocument) return false;
     throw error;
   }
 }
 
-/** Whether an index of this definition takes the document, which it does unless that has a bad field. */
-export function* isIndexable(fuel: Fuel, definition: Definition, document: Document): Steps<boolean> {
-  return (yield* contentsOf(fuel, definition, document)) instanceof Contents;
-}
-
 /** The in-memory search index of one set of documents. `README.md` says how changes and queries may interleave. */
 export class SearchIndex {
-  /** The index's data. Nothing outside the search engine reads it. */
-  tables: Tables;
-  /** A counter that rises with each change of the index. */
-  version = 0;
-  /** The rest of a change that has begun. It stays here if its put or delete is dropped, and the next one finishes it. */
+  #versions: Versions;
+  /** The rest of a change that has begun. It stays here if its steps are dropped, and the next change finishes it. */
   #change: Steps<void> | undefined;
   #failures = 0;
   #lastError: string | undefined;
   #lastErrorKey: string | undefined;
 
-  constructor(readonly definition: Definition) {
-    this.tables = new Tables(definition.fields);
+  /** @param documentBytesMax a document fails if indexing it would take more memory than this */
+  constructor(readonly definition: Definition, readonly documentBytesMax = Infinity) {
+    this.#versions = new Versions(new Tables(definition.fields));
+  }
+
+  /** The index's data. Nothing outside the search engine reads it. */
+  get tables(): Tables {
+    return this.#versions.tables;
   }
 
   get bytes(): number {
@@ -190,72 +90,104 @@ export class SearchIndex {
     return 2 * size < end - 1;
   }
 
-  /** Whether a put or a delete has changed only a part of the tables so far. No query may read them meanwhile. */
-  get isChanging(): boolean {
-    return this.#change !== undefined;
+  /** The number of replaced and deleted versions whose memory has not been freed yet. */
+  get oldVersions(): number {
+    return this.#versions.outdated.size;
   }
 
-  /** Replaces the key's document. If it has a bad field, the key is left without one. */
-  *put(fuel: Fuel, key: string, document: Document): Steps<"indexed" | "failed"> {
-    const contents = yield* contentsOf(fuel, this.definition, document);
-    if (contents instanceof BadField) {
-      this.#failures++;
-      this.#lastError = contents.message;
-      this.#lastErrorKey = key;
-      yield* this.delete(fuel, key);
-      return "failed";
+  /** Whether {@link sweep} has work to do. */
+  get hasGarbage(): boolean {
+    return this.#versions.hasGarbage;
+  }
+
+  /** Returns the documents as they are now, for a query. The caller must dispose of the snapshot. */
+  snapshot(): IndexSnapshot {
+    return this.#versions.snapshot(this);
+  }
+
+  /**
+   * Replaces the key's document, of which it reads only the indexed fields. If one is bad, or they are too large, the
+   * key is left without a document.
+   */
+  *put(fuel: Fuel, key: string, document: Document): Steps<"indexed" | "unchanged" | "failed"> {
+    while (this.#advanceChange() === "unfinished") yield;
+    const { definition } = this;
+    const pace = new Pace(fuel);
+    const allowance = new Allowance(this.documentBytesMax);
+    const failures = this.#failures;
+    try {
+      const fields = yield* readFields(pace, definition, document, allowance);
+      const fingerprint = yield* fingerprintOf(pace, fields);
+      const former = this.#versions.find(key);
+      if (former !== 0 && this.tables.fingerprints.matches(former, fingerprint)) return "unchanged";
+      const contents = yield* contentsOf(pace, definition, fields, allowance);
+      this.#change = this.#replace(pace, key, contents, fingerprint, allowance);
+    } catch (error) {
+      this.#fail(key, error);
     }
     while (this.#advanceChange() === "unfinished") yield;
-    this.#change = this.#replace(new Pace(fuel), key, contents);
-    while (this.#advanceChange() === "unfinished") yield;
-    return "indexed";
+    if (this.hasGarbage) yield* this.sweep(fuel);
+    return this.#failures === failures ? "indexed" : "failed";
   }
 
   *delete(fuel: Fuel, key: string): Steps<void> {
     while (this.#advanceChange() === "unfinished") yield;
-    const id = this.tables.keys.find(key);
-    if (id !== 0) this.#change = this.#remove(new Pace(fuel), id);
+    this.#versions.retire(key);
+    if (this.hasGarbage) yield* this.sweep(fuel);
+  }
+
+  /** Frees a few of the old versions that no snapshot has, the latest first. */
+  *sweep(fuel: Fuel): Steps<void> {
     while (this.#advanceChange() === "unfinished") yield;
+    this.#change = this.#versions.sweep(new Pace(fuel));
+    while (this.#advanceChange() === "unfinished") yield;
+    if (this.tables.keys.size === 0) this.#versions = new Versions(new Tables(this.definition.fields));
   }
 
   /** Takes one step of the change that has begun, if there is one. */
   #advanceChange(): "finished" | "unfinished" {
-    if (this.#change === undefined) return "finished";
-    this.version++;
-    if (!this.#change.next().done) return "unfinished";
+    if (this.#change?.next().done === false) return "unfinished";
     this.#change = undefined;
     return "finished";
   }
 
-  *#replace(pace: Pace, key: string, contents: Contents): Steps<void> {
-    const { tables } = this;
-    const { size } = tables.keys;
-    const id = tables.keys.intern(key);
-    if (tables.keys.size === size) yield* tables.clear(pace, id);
-    yield* tables.add(pace, id, contents);
+  *#replace(
+    pace: Pace,
+    key: string,
+    contents: readonly FieldContents[],
+    fingerprint: Fingerprint,
+    allowance: Allowance,
+  ): Steps<void> {
+    const { tables, definition } = this;
+    const id = this.#versions.begin(key);
+    try {
+      yield* new Insertion(tables, id, pace, allowance, stopWordsOf(definition)).run(contents);
+    } catch (error) {
+      this.#versions.abandon(id);
+      return this.#fail(key, error);
+    }
+    tables.fingerprints.set(id, fingerprint);
+    this.#versions.retire(key);
+    this.#versions.publish(id);
   }
 
-  *#remove(pace: Pace, id: number): Steps<void> {
-    const { tables } = this;
-    yield* tables.clear(pace, id);
-    tables.keys.delete(id);
-    if (tables.keys.size === 0) this.tables = new Tables(this.definition.fields);
+  /** Leaves the key without a document because of this error. Throws it again if the document is not its cause. */
+  #fail(key: string, error: unknown): void {
+    if (!(error instanceof BadDocument)) throw error;
+    this.#failures++;
+    this.#lastError = error.message;
+    this.#lastErrorKey = key;
+    this.#versions.retire(key);
   }
 
   has(key: string): boolean {
-    return this.tables.keys.find(key) !== 0;
-  }
-
-  /** Yields the keys of the indexed documents. Keys may be deleted meanwhile. */
-  *keys(): Iterable<string> {
-    const { keys } = this.tables;
-    for (let id = 1; id < keys.end; id++) if (keys.texts.has(id)) yield keys.texts.get(id);
+    return this.#versions.find(key) !== 0;
   }
 
   statistics(): IndexStatistics {
-    const { keys, words, stems } = this.tables;
+    const { words, stems } = this.tables;
     return {
-      documents: keys.size,
+      documents: this.#versions.size,
       failures: this.#failures,
       lastError: this.#lastError,
       lastErrorKey: this.#lastErrorKey,
@@ -277,7 +209,7 @@ function emptyBytes({ fields }: Definition): number {
 }
 
 /** The approximate bytes that a document's key, and a field of each type, take in an index. */
-const ESTIMATES = { key: 80, TAG: 50, NUMERIC: 40, TEXT: 20, GEO: 0, VECTOR: 20 };
+const ESTIMATES = { key: 92, TAG: 50, NUMERIC: 40, TEXT: 20, GEO: 0, VECTOR: 20 };
 /** The index of prose takes about this many times the size of its text. */
 const TEXT_FACTOR = 4;
 

@@ -4,9 +4,10 @@ import { Pace } from "../../json/work.ts";
 import { matchesGlob } from "../../redis/glob.ts";
 import type { Steps } from "../../steps.ts";
 import { type Field, suffixFieldsOf } from "../definition.ts";
-import { bitOf, missingMark, SHARED_BIT, wordMark } from "../index/extract.ts";
+import { bitOf, missingMark, SHARED_BIT, wordMark } from "../index/marks.ts";
 import type { Postings } from "../index/postings.ts";
-import type { FieldIndex, SearchIndex, Tables } from "../index/search_index.ts";
+import type { FieldIndex, Tables } from "../index/tables.ts";
+import type { IndexSnapshot } from "../index/versions.ts";
 import { EXPANSIONS_MAX } from "../limits.ts";
 import { stemOf } from "../text.ts";
 import { type Fuel, refuse } from "../words.ts";
@@ -73,14 +74,14 @@ export class Binding implements Corpus {
   /** @param statistics the statistics of all slots; without them, this index counts as the only one */
   constructor(
     readonly fuel: Fuel,
-    private readonly index: SearchIndex,
+    readonly snapshot: IndexSnapshot,
     private readonly plan: Plan,
     private readonly statistics?: TermStatistics,
   ) {
-    this.tables = index.tables;
+    this.tables = snapshot.tables;
     this.pace = new Pace(fuel);
-    this.meanLength = (statistics ?? this.tables).totalLength /
-      (statistics?.documents ?? this.tables.keys.size);
+    this.meanLength = (statistics ?? snapshot).totalLength /
+      (statistics?.documents ?? snapshot.size);
   }
 
   /** Returns the search index's data structures for one field of its schema. */
@@ -101,7 +102,7 @@ export class Binding implements Corpus {
         return listed(new Set());
       case "keys":
         this.fuel.spend(node.keys.length / 4);
-        return listed(new Set(node.keys.map((key) => this.tables.keys.find(key)).filter((id) => id !== 0)));
+        return listed(new Set(node.keys.map((key) => this.snapshot.find(key)).filter((id) => id !== 0)));
       case "text":
         return yield* this.#text(node.term, fields, 1);
       case "tags":
@@ -181,9 +182,9 @@ export class Binding implements Corpus {
     if (this.statistics?.terms[name] !== undefined) return true;
     const matcher = new AnyTerm(this, words, declared);
     matcher.add(word, 1);
-    for (const document of words.documentsOf(word)) {
+    for (const document of words.documentsOf(word).slice()) {
       if (this.pace.isDueAfter(matcher.fuel)) yield;
-      if (!matcher.matches(document)) continue;
+      if (!this.snapshot.has(document) || !matcher.matches(document)) continue;
       if (this.counts !== undefined) this.counts[name] = 1;
       return true;
     }
@@ -247,14 +248,15 @@ export class Binding implements Corpus {
   /** The inverse document frequency of BM25. */
   #rarityOf(postings: Postings, term: number): number {
     const { statistics, counts } = this;
-    let having = postings.countOf(term);
+    if (!this.plan.isScored && counts === undefined) return 1;
+    let having = this.snapshot.countOf(this.fuel, postings, term);
     if (statistics !== undefined || counts !== undefined) {
       const name = `${postings.name} ${postings.terms.texts.get(term)}`;
       if (counts !== undefined) counts[name] = having;
       // The term may have come since the statistics were taken.
       having = statistics?.terms[name] ?? having;
     }
-    const documents = Math.max(having, statistics?.documents ?? this.index.tables.keys.size);
+    const documents = Math.max(having, statistics?.documents ?? this.snapshot.size);
     return Math.log(1 + (documents - having + 0.5) / (having + 0.5));
   }
 }

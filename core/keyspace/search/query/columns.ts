@@ -1,10 +1,11 @@
 /** The values that a result takes from a document, as RETURN and LOAD name them. */
 
 import { isNumber, type Json, unquoted } from "../../json/text.ts";
+import { Pace } from "../../json/work.ts";
 import { doubleOf } from "../../redis/numbers.ts";
 import type { Steps } from "../../steps.ts";
 import { type Definition, fieldNamed } from "../definition.ts";
-import { checkPath, type Document, JsonReader } from "../documents.ts";
+import { checkPath, type Document, isJson, JsonReader } from "../documents.ts";
 import type { Value } from "../values.ts";
 import { type Fuel, refuse } from "../words.ts";
 
@@ -72,12 +73,12 @@ export function* readColumns(
   columns: readonly Column[],
   row: Row,
 ): Steps<void> {
-  const source = typeof document === "string" ? new JsonReader(fuel, document) : document;
+  const source = isJson(document) ? new JsonReader(document) : document;
   fuel.spend(columns.length / 4);
   for (const { name, from, identifier, isNumeric } of columns) {
     if (from !== "document") continue;
     if (source instanceof JsonReader) {
-      const [first] = yield* source.matches(identifier);
+      const [first] = yield* source.matches(identifier, 1);
       if (first !== undefined) row.set(name, valueOfJson(first));
     } else {
       const text = source.get(identifier);
@@ -87,8 +88,11 @@ export function* readColumns(
 }
 
 /** Adds the whole document to the row: all fields of a hash, or JSON as the field `$`. */
-export function readWhole(fuel: Fuel, document: Document, row: Row): void {
-  if (typeof document === "string") return void row.set("$", document);
-  fuel.spend(document.size / 8);
-  for (const [name, value] of document) row.set(name, value);
+export function* readWhole(fuel: Fuel, document: Document, row: Row): Steps<void> {
+  if (isJson(document)) return void row.set("$", yield* document.textOf(document.root));
+  const pace = new Pace(fuel);
+  for (const [name, value] of document.entries()) {
+    row.set(name, value);
+    if (pace.isDueAfter(1 / 8)) yield;
+  }
 }

@@ -3,7 +3,7 @@
 import { Pace } from "../../json/work.ts";
 import { doubleReply } from "../../redis/numbers.ts";
 import type { Reply } from "../../redis/reply.ts";
-import { isSteps, type Steps } from "../../steps.ts";
+import type { Steps } from "../../steps.ts";
 import { record } from "../info.ts";
 import {
   comparePackedSortValues,
@@ -195,11 +195,10 @@ export function* loadRow(
   source: Source,
   key: string,
 ): Steps<PackedRow | undefined> {
-  const loading = source.load(key);
-  const document = isSteps(loading) ? yield* loading : loading;
+  const document = source.load(key);
   if (document === undefined) return undefined;
   const row: Row = new Map();
-  if (columns === undefined) readWhole(fuel, document, row);
+  if (columns === undefined) yield* readWhole(fuel, document, row);
   else yield* readColumns(fuel, document, columns, row);
   return packedRow(row);
 }

@@ -1,9 +1,9 @@
 /** Matchers test and score one document at a time. The one with the fewest candidates proposes the documents. */
 
-import { SHARED_BIT } from "../index/extract.ts";
+import { SHARED_BIT } from "../index/marks.ts";
 import type { Numbers, Range } from "../index/numbers.ts";
 import type { Postings } from "../index/postings.ts";
-import type { Tables } from "../index/search_index.ts";
+import type { Tables } from "../index/tables.ts";
 import type { Vectors } from "../index/vectors.ts";
 import { stemOf } from "../text.ts";
 import type { Fuel } from "../words.ts";
@@ -128,7 +128,8 @@ export class AnyTerm implements Matcher {
   }
 
   *candidates(): Iterable<Uint32Array> {
-    for (const term of this.#terms) yield this.postings.documentsOf(term);
+    // The postings may change while the query pauses.
+    for (const term of this.#terms) yield this.postings.documentsOf(term).slice();
   }
 
   matches(document: number): boolean {

@@ -1,7 +1,7 @@
 /** The matches of a plan in one index, with all that a result may show of them. */
 
 import { LargeMap } from "../../../platform/large_map.ts";
-import { isSteps, type Steps } from "../../steps.ts";
+import type { Steps } from "../../steps.ts";
 import type { Field } from "../definition.ts";
 import type { Document } from "../documents.ts";
 import { unpackedNumber, type Value } from "../values.ts";
@@ -17,8 +17,8 @@ const ROW_FUEL = 1;
 export interface Source {
   /** Whether the key may appear in the result, and count in its total. Without it, all keys may. */
   admits?(key: string): boolean;
-  /** Loads the key's document, as it was when it was put into the index. */
-  load(key: string): Document | undefined | Steps<Document | undefined>;
+  /** Opens the key's document, as it was when the snapshot of the index was taken. */
+  load(key: string): Document | undefined;
 }
 
 /**
@@ -104,11 +104,10 @@ export class Matches {
     }
     if (this.binding.pace.isDueAfter(ROW_FUEL)) yield;
     if (!needsDocument) return "read";
-    const loading = this.source.load(key);
-    const loaded = isSteps(loading) ? yield* loading : loading;
+    const loaded = this.source.load(key);
     if (loaded === undefined) return "gone";
     if (columns.length > 0) yield* readColumns(fuel, loaded, columns, row);
-    if (isWhole) readWhole(fuel, loaded, row);
+    if (isWhole) yield* readWhole(fuel, loaded, row);
     return "read";
   }
 }

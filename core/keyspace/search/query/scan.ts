@@ -2,6 +2,7 @@
 
 import type { Steps } from "../../steps.ts";
 import { MEASURED_MAX } from "../index/vectors.ts";
+import type { IndexSnapshot } from "../index/versions.ts";
 import type { Binding } from "./binding.ts";
 import { type Matcher, TEST_FUEL, VECTOR_BYTES_PER_FUEL } from "./matchers.ts";
 import { Top } from "../results/top.ts";
@@ -20,19 +21,20 @@ const SET_MAX = 2048;
 export type Admits = ((key: string) => boolean) | undefined;
 
 /** The documents that may match, each once, in batches. */
-function* candidatesOf({ tables: { keys } }: Binding, matcher: Matcher): Iterable<number[]> {
+function* candidatesOf({ snapshot }: Binding, matcher: Matcher): Iterable<number[]> {
   let batch: number[] = [];
-  if (matcher.estimate > keys.size) {
-    for (let start = 1; start < keys.end; start += BATCH) {
-      yield existing(keys, start, Math.min(keys.end, start + BATCH));
+  const { end } = snapshot;
+  if (matcher.estimate > snapshot.size) {
+    for (let start = 1; start < end; start += BATCH) {
+      yield existing(snapshot, start, Math.min(end, start + BATCH));
     }
     return;
   }
-  const seen = matcher.estimate <= SET_MAX ? new Set<number>() : new Bits(keys.end);
+  const seen = matcher.estimate <= SET_MAX ? new Set<number>() : new Bits(end);
   for (const documents of matcher.candidates()) {
     for (let i = 0; i < documents.length; i++) {
       const document = documents[i]!;
-      if (seen.has(document)) continue;
+      if (!snapshot.has(document) || seen.has(document)) continue;
       seen.add(document);
       if (batch.push(document) < BATCH) continue;
       yield batch;
@@ -42,9 +44,9 @@ function* candidatesOf({ tables: { keys } }: Binding, matcher: Matcher): Iterabl
   yield batch;
 }
 
-function existing({ texts }: Binding["tables"]["keys"], start: number, end: number): number[] {
+function existing(snapshot: IndexSnapshot, start: number, end: number): number[] {
   const ids: number[] = [];
-  for (let id = start; id < end; id++) if (texts.has(id)) ids.push(id);
+  for (let id = start; id < end; id++) if (snapshot.has(id)) ids.push(id);
   return ids;
 }
 
@@ -107,8 +109,8 @@ export function* nearestMatches(
   const scan = new NearestScan(binding, admits, nearest);
   const vectors = binding.indexOf(nearest.probe.field).vectors!;
   if (matcher.matchesAll && !vectors.hasSeveralRows) {
-    for (let row = 1; row < vectors.end; row += BATCH) {
-      scan.addRows(row, Math.min(vectors.end, row + BATCH));
+    for (let row = 1, { end } = vectors; row < end; row += BATCH) {
+      scan.addRows(row, Math.min(end, row + BATCH));
       if (scan.top.needsSpill) yield* scan.top.spill();
       if (binding.pace.isDueAfter(1)) yield;
     }
@@ -214,7 +216,8 @@ class NearestScan {
    * Offers a document to the list of the nearest, if it is admitted. Document 0 stands for a free row, and is ignored.
    */
   #offer(document: number, distance: number): void {
-    if (document === 0 || this.admits?.(this.binding.tables.keys.texts.get(document)) === false) return;
+    if (!this.binding.snapshot.has(document)) return;
+    if (this.admits?.(this.binding.tables.keys.texts.get(document)) === false) return;
     this.top.add({ document, distance: packed(distance) });
     this.#bar = unpackedNumber(this.top.bar?.distance ?? Infinity);
   }
