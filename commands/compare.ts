@@ -11,7 +11,7 @@ import { NO_VALUE, SkippedKeyFilter } from "../core/bulk/entry.ts";
 import { difference, fieldDifferences } from "../core/bulk/differences.ts";
 import { Fingerprints } from "../core/bulk/fingerprints.ts";
 import { KeyList, keyName } from "../core/bulk/key_list.ts";
-import { entriesIn } from "../core/bulk/live_entries.ts";
+import { entryGroupsIn } from "../core/bulk/live_entries.ts";
 import { ScratchFile } from "../core/bulk/scratch_file.ts";
 import { keyOfName, spaceOfName } from "../core/keyspace/rows.ts";
 import { bytesFromBinary } from "../core/platform/bytes.ts";
@@ -82,7 +82,7 @@ export async function compareWith(context: Context, openOther: Opener): Promise<
 
 async function open({ args: [word], flags, config }: Context, warnOfMissedKeys: (text: string) => void) {
   // The other warnings are about what an import would leave behind.
-  const options = { timeoutMs: config.timeoutMs, warn: () => {}, warnOfMissedKeys };
+  const options = { timeoutMs: config.timeoutMs, isStill: true, warn: () => {}, warnOfMissedKeys };
   const endpoint = isUrl(word!) ? endpointOf(word!, flags) : undefined;
   const db = databaseOf(flags);
   const isOneDatabase = endpoint?.database !== undefined;
@@ -111,16 +111,17 @@ async function readBoth(
   const bar = new Bar(io, 2 * await keysExpected(io, client));
   let read = 0;
   try {
-    for await (const entry of entriesIn(client, systemClock, { prefix: NO_VALUE, db })) {
-      here.add(entry);
-      if (entry.part?.isLast ?? true) bar.show(++read, read);
+    for await (const entries of entryGroupsIn(client, systemClock, { prefix: NO_VALUE, db })) {
+      for (const entry of entries) here.add(entry);
+      bar.show(read += entries.filter(({ part }) => part?.isLast ?? true).length, read);
     }
     for await (const keys of source.read(({ obstacle }) => obstacle === undefined)) {
       for (const found of keys) {
         if (!keyFilter.isOpenFor(found)) continue;
         if (found.obstacle !== undefined) keyFilter.drop();
         const space = db ?? Math.min(found.space ?? 0, DATABASES_MAX - 1);
-        there.add({ ...found, space, value: found.value ?? NO_VALUE }, found.obstacle);
+        const { key, value = NO_VALUE, part, expiresMs } = found;
+        there.add({ space, key, value, part, expiresMs }, found.obstacle);
       }
       bar.show(read += keys.filter(({ part }) => part?.isLast ?? true).length, read);
     }

@@ -2,6 +2,8 @@
 
 import { keyOfName, spaceOfName } from "../../core/keyspace/rows.ts";
 import { RedisTarget, type TargetOptions } from "../../core/remote/redis/target.ts";
+import { UnfitTarget } from "../../core/remote/redis/target_errors.ts";
+import { TargetNodes } from "../../core/remote/redis/target_nodes.ts";
 import { copy, RETRY_MS } from "./copy.ts";
 import { moveCluster } from "./final.ts";
 import { copyTimeoutMs } from "../bulk/options.ts";
@@ -38,7 +40,9 @@ export async function exportToRedis(context: Context, client: Client): Promise<n
   if (db !== databaseOf(flags)) {
     io.err("the URL names one database, so only database 0 is copied; --db chooses another");
   }
-  const options = { endpoint, db, timeoutMs: copyTimeoutMs(context), replaces: flags.boolean("replace") };
+  const timeoutMs = copyTimeoutMs(context);
+  const nodes = new TargetNodes(endpoint, timeoutMs);
+  const options = { endpoint, nodes, db, timeoutMs, replaces: flags.boolean("replace") };
   // Only an admin gets the latest ring, so a user who cannot seal the cluster learns that before the copy.
   const { level, following, finalExport } = await (isFinal ? client.admin.latestRing() : client.ring());
   if (isFinal && finalExport !== undefined) throw new KvError("refused", alreadySealed(finalExport.target));
@@ -52,7 +56,7 @@ export async function exportToRedis(context: Context, client: Client): Promise<n
   await checkTarget(context, client, options);
   if (isFinal) return await moveCluster(context, client, options);
   const stop = flags.boolean("follow") ? stopRequest(context) : undefined;
-  for (;; await systemClock.sleep(RETRY_MS)) {
+  for (let isFirst = true;; isFirst = false, await systemClock.sleep(RETRY_MS)) {
     try {
       if (await copy(context, client, options, stop) || stop === undefined) break;
       io.err(
@@ -60,6 +64,7 @@ export async function exportToRedis(context: Context, client: Client): Promise<n
       );
       return ExitCode.unfinished;
     } catch (cause) {
+      if (isFirst && cause instanceof UnfitTarget) throw beforeCopy(cause);
       if (stop?.aborted === false && cause instanceof KvError && cause.code === "unavailable") {
         io.err(`warning: ${cause.message}. The copy starts over`);
         continue;
@@ -70,6 +75,10 @@ export async function exportToRedis(context: Context, client: Client): Promise<n
   }
   io.err("not copied: versions, users, settings, and the scripts of SCRIPT LOAD");
   return ExitCode.done;
+}
+
+function beforeCopy(cause: UnfitTarget): KvError {
+  return new KvError(cause.code, `${cause.message}. Nothing was copied`, {}, { cause });
 }
 
 function stopRequest({ io }: Context): AbortSignal {
@@ -99,6 +108,12 @@ async function checkTarget({ io, flags }: Context, client: Client, options: Targ
       `${address} has keys, such as ${key}. Nothing was copied; --replace overwrites or deletes them all`,
     );
   }
+  // The copy checks the rest, and this again, once it has read all keys. So a user who may not count them loses only time.
+  const sizes = await client.databases.sizes({ estimate: false, flush: false }).catch(() => []);
+  const databases = sizes.flatMap(({ keys }, db) => keys > 0 && target.takes(db) ? [db] : []);
+  await target.check({ databases, features: new Map() }).catch((error) => {
+    throw error instanceof UnfitTarget ? beforeCopy(error) : error;
+  });
   const skewMs = await target.skewMs();
   if (flags.boolean("final") && skewMs > SKEW_MS) {
     const problem = `the clock of ${address} is off by ${

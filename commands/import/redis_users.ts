@@ -6,6 +6,7 @@ import type { Context } from "../framework/command.ts";
 import { declarationsOf, requestFor } from "../../core/server/declarations.ts";
 import { defaultUserOf } from "../../core/acl/passwords.ts";
 import { Acl } from "../../core/acl/rules.ts";
+import { bytesFromBinary } from "../../core/platform/bytes.ts";
 import { KvError } from "../../core/platform/errors.ts";
 import { DEFAULT_USER } from "../../core/platform/password.ts";
 import { excerpt, utf8 } from "../../core/platform/text.ts";
@@ -16,8 +17,8 @@ import { excerpt, utf8 } from "../../core/platform/text.ts";
  */
 export async function importUsers(context: Context, endpoint: Endpoint): Promise<void> {
   using redis = await RedisConnection.open(endpoint, endpoint, context.config.timeoutMs);
-  const lines = (await redis.send<Buffer[]>("ACL", "LIST")).map((line) => {
-    const values = line.toString().split(" ").slice(1).filter(Boolean);
+  const lines = (await redis.send<string[]>("ACL", "LIST")).map(bytesFromBinary).map((line) => {
+    const values = new TextDecoder().decode(line).split(" ").slice(1).filter(Boolean);
     const name = excerpt(values[0] ?? "");
     const place = `the user ${name} of ${redis.address}`;
     if (utf8(line) === undefined) throw new KvError("invalid", `${place} is not in UTF-8: use ACL SETUSER`);

@@ -1,7 +1,7 @@
 /** Compares two sets of keys that do not fit in memory: each key is reduced to a fingerprint, and those are sorted on disk. */
 
 import { MODULE_TYPES } from "../keyspace/modules/types.ts";
-import type { Item, Part } from "../keyspace/serial/parts.ts";
+import { type Item, type Part, SECTIONS } from "../keyspace/serial/parts.ts";
 import type { Entry } from "./entry.ts";
 import { mergeRuns, writeRun } from "./runs.ts";
 import type { Extent, ScratchFile } from "./scratch_file.ts";
@@ -13,16 +13,18 @@ import { KEY_BYTES_MAX } from "../platform/limits.ts";
 import { newSha256 } from "../platform/sha256.ts";
 
 const RUN_BYTES = 16 << 20;
+/** What a fingerprint takes in memory beside its name and text. */
 const ENTRY_BYTES = 200;
 const DIGEST_CHARS = 64;
-/** A string up to this length is its own digest. */
-const SHORT_BYTES = 63;
+/** A content up to this length is its own digest, which is cheaper to sort than to hash. */
+const SHORT_BYTES = 200;
 /**
  * The index of the delivery time among the strings that describe a stream's pending entry. That time is not compared,
  * since a server reports only the idle time.
  */
 const DELIVERY_TIME = 3;
-const NO_ITEMS = { size: 0, sum: 0n, emptyMs: 0, counters: "", reads: 0n };
+/** The items of a collection up to this size are hashed together, and those of a larger one each by itself. */
+const JOINED_BYTES = 16 << 10;
 
 export interface Fingerprint {
   readonly type: string;
@@ -45,11 +47,8 @@ export class Fingerprints {
   readonly #runs: Extent[] = [];
   #unwritten = new Map<RowName, string>();
   #bytes = 0;
-  /**
-   * The running totals of the collection that is being added. The sum of the items' hashes does not depend on their
-   * order.
-   */
-  #open = { ...NO_ITEMS };
+  /** The running totals of the collection that is being added. */
+  #open = new Totals();
   #fields: Fingerprints | undefined;
 
   constructor(private readonly file: ScratchFile) {}
@@ -64,49 +63,43 @@ export class Fingerprints {
 
   add({ space = 0, key, value, part, expiresMs }: Entry, obstacle?: string): void {
     // A key of Redis may be too long for a run. No key of kv is as long as what is left of it.
-    const name = rowName(space, readBinary(key.subarray(0, KEY_BYTES_MAX + 1)));
+    const name = rowName(space, readBinary(key, 0, Math.min(key.length, KEY_BYTES_MAX + 1)));
     if (part !== undefined) this.#addItems(name, part);
     if (part?.isLast === false && obstacle === undefined) return;
+    if (part !== undefined) return this.#keep(name, this.#open.fingerprint(part.type, expiresMs, obstacle));
     if (isSketch(value)) value = plainSketch(value);
-    const content = part === undefined
-      ? {
-        type: "string",
-        size: value.length,
-        digest: value.length <= SHORT_BYTES ? readBinary(value) : sha256(value),
-      }
-      : { type: part.type, size: this.#open.size, digest: this.#open.sum.toString(16) };
-    const print: Fingerprint = {
-      ...content,
-      ...part !== undefined && this.#open.counters !== "" &&
-        { counters: this.#open.counters, reads: this.#open.reads.toString(16) },
-      expiresMs,
-      emptyMs: part !== undefined && this.#open.emptyMs < Infinity ? this.#open.emptyMs : undefined,
-      obstacle: obstacle && encodeURIComponent(obstacle.toWellFormed()),
-    };
-    this.#keep(name, print);
+    const digest = value.length <= SHORT_BYTES ? `=${readBinary(value)}` : sha256(value);
+    this.#keep(name, { type: "string", size: value.length, digest, expiresMs, obstacle });
   }
 
   #keep(name: string, print: Fingerprint): void {
-    this.#unwritten.set(name, JSON.stringify(print));
-    if ((this.#bytes += name.length + ENTRY_BYTES) >= RUN_BYTES) this.#flush();
+    const text = encodeFingerprint(print);
+    this.#unwritten.set(name, text);
+    if ((this.#bytes += name.length + text.length + ENTRY_BYTES) >= RUN_BYTES) this.#flush();
   }
 
   /** Yields each key of either side once, sorted, with its fingerprints here and there. */
   *beside(other: Fingerprints): Generator<[RowName, Fingerprint | undefined, Fingerprint | undefined]> {
     const others = other.#sorted();
     let next = others.next().value;
-    for (const { name, print } of this.#sorted()) {
+    for (const { name, text } of this.#sorted()) {
       for (; next !== undefined && next.name < name; next = others.next().value) {
-        yield [next.name, undefined, next.print];
+        yield [next.name, undefined, decodeFingerprint(next.text)];
       }
-      yield [name, print, next?.name === name ? next.print : undefined];
-      if (next?.name === name) next = others.next().value;
+      const print = decodeFingerprint(text);
+      if (next?.name !== name) yield [name, print, undefined];
+      else {
+        yield [name, print, next.text === text ? print : decodeFingerprint(next.text)];
+        next = others.next().value;
+      }
     }
-    for (; next !== undefined; next = others.next().value) yield [next.name, undefined, next.print];
+    for (; next !== undefined; next = others.next().value) {
+      yield [next.name, undefined, decodeFingerprint(next.text)];
+    }
   }
 
   #addItems(name: RowName, { type, items, isFirst }: Part): void {
-    const open = this.#open = isFirst ? { ...NO_ITEMS } : this.#open;
+    const open = this.#open = isFirst ? new Totals() : this.#open;
     for (const item of items) {
       const { words, expiresMs } = item;
       // Only files list producers, and older servers have no window.
@@ -115,8 +108,8 @@ export class Fingerprints {
       if (expiresMs !== undefined) {
         const print = { type: "field", size: words[1]!.length, digest: sha256(words[1]!), expiresMs };
         this.fields.#keep(name + sha256(words[0]!), print);
-      } else open.sum += hashOf([item.section, ...comparable(type, item, open.size)]);
-      if (item.section === "groups") open.reads += hashOf(words);
+      } else open.add(SECTIONS.indexOf(item.section) + textOf(comparable(type, item, open.size)));
+      if (item.section === "groups") open.reads += hashOf(textOf(words));
       if (item.section === "state" && words[2]) open.counters = words.slice(1).join(" and ");
       if (item.section === "members" || item.section === "entries") open.size++;
     }
@@ -128,16 +121,64 @@ export class Fingerprints {
     this.#bytes = 0;
   }
 
-  *#sorted(): Generator<{ readonly name: RowName; readonly print: Fingerprint }, undefined> {
+  *#sorted(): Generator<{ readonly name: RowName; readonly text: string }, undefined> {
     this.#flush();
     for (const record of mergeRuns(this.file, this.#runs)) {
-      const print: Fingerprint = JSON.parse(readBinary(record.content ?? this.file.read(record)));
-      yield {
-        name: record.name,
-        print: { ...print, obstacle: print.obstacle && decodeURIComponent(print.obstacle) },
-      };
+      yield { name: record.name, text: readBinary(record.content ?? this.file.read(record)) };
     }
   }
+}
+
+/** What a fingerprint needs of a collection's items. The digest depends neither on their order nor on their parts. */
+class Totals {
+  size = 0;
+  emptyMs = 0;
+  counters = "";
+  reads = 0n;
+  #bytes = 0;
+  /** The texts of all items, or none once they exceed `JOINED_BYTES`. Then `#sum` is the sum of their hashes. */
+  readonly #texts: string[] = [];
+  #sum = 0n;
+
+  add(text: string): void {
+    this.#texts.push(text);
+    this.#bytes += text.length;
+    if (this.#bytes > JOINED_BYTES) { for (const each of this.#texts.splice(0)) this.#sum += hashOf(each); }
+  }
+
+  fingerprint(type: string, expiresMs: number | undefined, obstacle: string | undefined): Fingerprint {
+    const counters = this.counters || undefined;
+    const reads = counters && this.reads.toString(16);
+    const emptyMs = this.emptyMs < Infinity ? this.emptyMs : undefined;
+    return { type, size: this.size, digest: this.#digest(), expiresMs, obstacle, emptyMs, counters, reads };
+  }
+
+  #digest(): string {
+    if (this.#bytes > JOINED_BYTES) return this.#sum.toString(16);
+    const joined = this.#texts.sort().join(";");
+    return joined.length <= SHORT_BYTES ? `=${joined}` : sha256(joined);
+  }
+}
+
+/** Encodes a fingerprint as a binary string of four lines: its type, size, rare properties if any, and digest. */
+function encodeFingerprint(print: Fingerprint): string {
+  const { type, size, digest, expiresMs, emptyMs, counters, reads } = print;
+  const obstacle = print.obstacle && encodeURIComponent(print.obstacle.toWellFormed());
+  const isPlain = (expiresMs ?? emptyMs ?? counters ?? obstacle) === undefined;
+  const rare = isPlain ? "" : JSON.stringify({ expiresMs, emptyMs, counters, reads, obstacle });
+  return [type, size, rare, digest].join("\n");
+}
+
+function decodeFingerprint(text: string): Fingerprint {
+  const sizeAt = text.indexOf("\n") + 1;
+  const rareAt = text.indexOf("\n", sizeAt) + 1;
+  const digestAt = text.indexOf("\n", rareAt) + 1;
+  const type = text.slice(0, sizeAt - 1);
+  const size = Number(text.slice(sizeAt, rareAt - 1));
+  const print = { type, size, digest: text.slice(digestAt), expiresMs: undefined };
+  if (digestAt === rareAt + 1) return print;
+  const rare: Partial<Fingerprint> = JSON.parse(text.slice(rareAt, digestAt));
+  return { ...print, ...rare, obstacle: rare.obstacle && decodeURIComponent(rare.obstacle) };
 }
 
 /** Returns the row name of a hash, given the name under which {@link Fingerprints.fields} has one of its fields. */
@@ -164,10 +205,15 @@ function plainSketch(sketch: Uint8Array): Uint8Array {
   return mergeSketch(registers, sketch) ? encodeSketch(registers) : sketch;
 }
 
-function hashOf(words: readonly string[]): bigint {
-  const hash = newSha256();
-  for (const word of words) hash.update(`${word.length}:${word}`);
-  return BigInt(`0x${hash.digest("hex")}`);
+/** Joins words so that no other words give the same text. */
+function textOf(words: readonly string[]): string {
+  let text = "";
+  for (const word of words) text += ` ${word.length}:${word}`;
+  return text;
+}
+
+function hashOf(text: string): bigint {
+  return BigInt(`0x${sha256(text)}`);
 }
 
 function sha256(data: string | Uint8Array): string {

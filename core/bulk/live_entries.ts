@@ -1,7 +1,9 @@
 /** Reads the keys of a running cluster with their contents. It is no snapshot. */
 
 import { inTurn, readLive } from "./collections/live.ts";
-import { isCollectionType } from "../keyspace/serial/parts.ts";
+import { readSmall } from "./collections/small.ts";
+import type { Args } from "../keyspace/redis/command.ts";
+import { bytesOfItems, isCollectionType } from "../keyspace/serial/parts.ts";
 import type { Entry } from "./entry.ts";
 import { keyName } from "./key_list.ts";
 import { keysIn, type ListedKey, type Scope } from "./listing.ts";
@@ -9,14 +11,17 @@ import type { Client } from "../client/api.ts";
 import { LONG_STRING } from "../keyspace/rows.ts";
 import { bytesFromBinary, readBinary } from "../platform/bytes.ts";
 import { KvError } from "../platform/errors.ts";
-import { STRING_BYTES_MAX } from "../platform/limits.ts";
+import { type KeyLayout, STRING_BYTES_MAX } from "../platform/limits.ts";
 import type { Clock } from "../platform/ports.ts";
-import { RedisCalls } from "../router/calls.ts";
+import { RedisCalls, ReplyError, type Value } from "../router/calls.ts";
 import { GONE, NO_TTL } from "./collections/read.ts";
+import { slotOfKey } from "../ring/keys.ts";
 import { LARGE_LEVEL } from "../ring/ring.ts";
 
-/** The number of keys that are read at once. */
-const KEYS_AT_ONCE = 32;
+/** The number of collections that are read at once. It is `small` only after a batch of small ones. */
+const COLLECTIONS_AT_ONCE = { any: 32, small: 256 };
+/** The bounds of the listed keys that wait for the collections among them. */
+const BATCH = { keys: 1024, bytes: 1 << 20 };
 /**
  * The size of the ranges in which a long string is read. The longest would not fit into one reply, which is a
  * JavaScript string.
@@ -28,21 +33,102 @@ const RANGE_BYTES = 64 << 20;
  * once.
  */
 export async function* entriesIn(client: Client, clock: Clock, scope: Scope): AsyncGenerator<Entry> {
-  const redis = new RedisCalls(client);
-  const waiting = [] as ListedKey[];
-  const hasFieldTtls = (await client.ring()).level >= LARGE_LEVEL;
-  async function* flush(): AsyncGenerator<Entry> {
-    for await (
-      const group of inTurn(waiting.splice(0).map((listed) => entriesOf(redis, clock, listed, hasFieldTtls)))
-    ) {
-      yield* group;
-    }
-  }
+  for await (const group of entryGroupsIn(client, clock, scope)) yield* group;
+}
+
+/** Yields the entries of {@link entriesIn} in groups of bounded size. */
+export async function* entryGroupsIn(client: Client, clock: Clock, scope: Scope): AsyncGenerator<Entry[]> {
+  const { level, settings } = await client.ring();
+  const batch = new Batch(new RedisCalls(client), clock, settings, level >= LARGE_LEVEL);
   for await (const listed of keysIn({ client, clock }, scope)) {
-    if (listed.type === "string" && waiting.length === 0) yield listed;
-    else if (waiting.push(listed) === KEYS_AT_ONCE || listed.type === LONG_STRING) yield* flush();
+    if (!batch.takes(listed)) yield* batch.read();
+    if (listed.type === "string" && batch.isEmpty) yield [listed];
+    else batch.add(listed);
   }
-  yield* flush();
+  yield* batch.read();
+}
+
+/** Listed keys of one database, whose collections are read together. */
+class Batch {
+  #keys: ListedKey[] = [];
+  #bytes = 0;
+  #collections = 0;
+  #collectionsMax = COLLECTIONS_AT_ONCE.any;
+
+  constructor(
+    private readonly redis: RedisCalls,
+    private readonly clock: Clock,
+    private readonly layout: KeyLayout,
+    private readonly hasFieldTtls: boolean,
+  ) {}
+
+  get isEmpty(): boolean {
+    return this.#keys.length === 0;
+  }
+
+  takes({ space }: ListedKey): boolean {
+    const last = this.#keys.at(-1);
+    if (last === undefined) return true;
+    if (last.space !== space || last.type === LONG_STRING) return false;
+    return this.#keys.length < BATCH.keys && this.#bytes < BATCH.bytes &&
+      this.#collections < this.#collectionsMax;
+  }
+
+  add(listed: ListedKey): void {
+    this.#keys.push(listed);
+    this.#bytes += listed.value.length;
+    if (listed.type !== "string") this.#collections++;
+  }
+
+  /** Yields the entries of all keys in their order, and empties the batch. */
+  async *read(): AsyncGenerator<Entry[]> {
+    const { redis, clock, hasFieldTtls } = this;
+    const keys = this.#keys.splice(0);
+    this.#bytes = 0;
+    this.#collections = 0;
+    const known = await this.#smallOnes(keys);
+    const isComplete = known.every((entry) => entry !== undefined);
+    const bytes = known.reduce((sum, entry) => sum + bytesOfItems(entry?.part?.items ?? []), 0);
+    this.#collectionsMax = COLLECTIONS_AT_ONCE[isComplete && bytes < BATCH.bytes ? "small" : "any"];
+    if (isComplete) return yield known;
+    const readers = keys.map(async function* (listed, i) {
+      yield* known[i] === undefined ? entriesOf(redis, clock, listed, hasFieldTtls) : [known[i]];
+    });
+    while (readers.length > 0) yield* inTurn(readers.splice(0, COLLECTIONS_AT_ONCE.any));
+  }
+
+  /** Resolves with the entry of each string and small collection, and with undefined in the place of any other key. */
+  async #smallOnes(keys: readonly ListedKey[]): Promise<(Entry | undefined)[]> {
+    const names = keys.map(({ key, type }) => ({ name: type === "string" ? "" : readBinary(key), type }));
+    const small = await readSmall({
+      pipeline: (calls) => this.#bySlot(keys[0]?.space ?? 0, calls),
+      nowMs: () => this.clock.wallMs(),
+      hasFieldTtls: this.hasFieldTtls,
+    }, names);
+    return keys.map((listed, i) => {
+      if (listed.type === "string") return listed;
+      const { space, key, value } = listed;
+      const live = small.get(names[i]!.name);
+      return live && { space, key, value, part: live.part, expiresMs: live.expiresMs };
+    });
+  }
+
+  /** Runs the reads of each slot as one transaction. If one is refused, all of its slot get no reply. */
+  async #bySlot(db: number, calls: readonly Args[]): Promise<(Value | undefined)[]> {
+    const replies = new Array<Value | undefined>(calls.length);
+    const slots = Map.groupBy(calls.keys(), (i) => slotOfKey(this.layout, calls[i]![1]!));
+    await Promise.all(
+      slots.values().map(async (places) => {
+        try {
+          const own = await this.redis.multi(db, places.map((i) => calls[i]!));
+          places.forEach((place, i) => replies[place] = own![i]);
+        } catch (error) {
+          if (!(error instanceof ReplyError)) throw error;
+        }
+      }),
+    );
+    return replies;
+  }
 }
 
 async function* entriesOf(
@@ -52,7 +138,6 @@ async function* entriesOf(
   hasFieldTtls: boolean,
 ): AsyncGenerator<Entry> {
   const { space, key, value, type } = listed;
-  if (type === "string") return yield listed;
   try {
     if (type === LONG_STRING) return yield* longString(redis, clock, listed);
     if (!isCollectionType(type)) throw new KvError("refused", "only a newer kv can read its type");

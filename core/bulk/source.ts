@@ -16,6 +16,8 @@ export interface Source extends Disposable {
    * Returns the memory that the keys took in Redis, once they have been inspected, or undefined if that is not known.
    */
   redisBytes?(): number | undefined;
+  /** The `maxmemory` of each master, if the source is a Redis Cluster. It is 0 if there is none, or it is not known. */
+  readonly masterLimits?: readonly number[] | undefined;
 }
 
 export interface SourceKey {
@@ -44,6 +46,8 @@ export interface SourceOptions {
   /** How long the database may stay silent. */
   readonly timeoutMs: number;
   readonly copiesUsers?: boolean;
+  /** True if the database's writers are taken to have stopped, so that reads need not guard against them. */
+  readonly isStill?: boolean;
   /** Prints a warning, but each text only once. */
   warn(text: string): void;
   /** Warns that keys may be missed. It throws instead if those would be deleted in the target. */

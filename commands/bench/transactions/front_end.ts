@@ -8,6 +8,7 @@ import { RedisError } from "../../../core/remote/redis/error.ts";
 import type { Redis } from "../../../core/workload/redis.ts";
 import type { Client } from "../../../core/client/api.ts";
 import { CERTIFICATE_FILES } from "../../../core/platform/certificates.ts";
+import { binaryFromText } from "../../../core/platform/bytes.ts";
 import { KvError, messageOf } from "../../../core/platform/errors.ts";
 import { readTextFile } from "../../../core/platform/text_input.ts";
 
@@ -37,7 +38,7 @@ export class FrontEndPool implements Disposable {
     await client.put(key, "probe", { ttlMs: 60_000 });
     const connection = await this.#open();
     this.#idle.push(connection);
-    const found = await connection.send("GET", key).finally(() => client.delete(key));
+    const found = await connection.send("GET", binaryFromText(key)).finally(() => client.delete(key));
     if (found === null) {
       throw new UsageError(`--redis ${connection.address} is no front end of the cluster at --addr`);
     }
@@ -46,7 +47,7 @@ export class FrontEndPool implements Disposable {
   async use<T>(act: (redis: Redis) => Promise<T>): Promise<T> {
     const connection = this.#idle.pop() ?? await this.#open();
     const send: Redis["send"] = (...words) =>
-      connection.send(...words).catch((error) => {
+      connection.send(...words.map(binaryFromText)).catch((error) => {
         const isNotDone = error instanceof RedisError && error.kind === "TRYAGAIN";
         throw new KvError(isNotDone ? "unavailable" : "outcome-unknown", messageOf(error));
       });

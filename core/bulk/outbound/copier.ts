@@ -64,6 +64,9 @@ export class Copier implements Disposable {
    */
   readonly #roots: Layers;
   readonly #functionRows = new Map<RowName, SavedRow>();
+  #isFirstRound = true;
+  /** Whether the target had no keys before this round, so that none has to be deleted before it is written. */
+  #wasEmpty = false;
 
   constructor(private readonly parts: CopyParts) {
     this.#pages = new Layers(parts.spilling);
@@ -77,6 +80,9 @@ export class Copier implements Disposable {
     using changed = round.keys;
     await pacer.run(this.#pages.push(round.pages).seal());
     await pacer.run(changed.seal());
+    if (this.#isFirstRound) await target.check(round);
+    this.#isFirstRound = false;
+    this.#wasEmpty = false;
     const swept = await this.#sweep(round, progress);
     let keys = 0;
     let done = 0;
@@ -126,6 +132,7 @@ export class Copier implements Disposable {
       there.set(name, "");
     }
     await pacer.run(there.seal());
+    this.#wasEmpty = there.size === 0;
     let swept = 0;
     let done = 0;
     for (const [name] of there.entries()) {
@@ -152,6 +159,7 @@ export class Copier implements Disposable {
           old === undefined || !isPatchable(old, row) ||
           !await this.#patch(name, { old: stored(old, 1), now, isWritten })
         ) {
+          if (old !== undefined || !this.#wasEmpty) await this.#send(name, ["DEL", key]);
           for await (const args of wholeCalls(key, now, this.parts.pacer.clock.wallMs())) {
             await this.#send(name, args);
           }
@@ -182,7 +190,7 @@ export class Copier implements Disposable {
     }
   }
 
-  #send(name: RowName, args: Args): Promise<void> {
+  #send(name: RowName, args: Args): Promise<void> | void {
     const { pacer, target } = this.parts;
     return pacer.isDue ? pacer.pause().then(() => target.send(name, args)) : target.send(name, args);
   }
@@ -214,11 +222,10 @@ function isExpiry({ row, hasExpired }: KeyChange, old: SavedRow | undefined, now
 }
 
 /**
- * Yields the commands that write a whole key. It avoids RESTORE: servers differ in the payloads that they take, and
+ * Yields the commands that write a whole key, which must be absent. It avoids RESTORE: servers differ in the payloads that they take, and
  * hosted ones may lack it.
  */
 async function* wholeCalls(key: string, stored: Stored, nowMs: number): AsyncGenerator<Args> {
-  yield ["DEL", key];
   if (stored.type === LONG_STRING) {
     const string = PagedString.stored(stored.root, stored.page);
     for (let at = 0; at < string.length; at += STRING_PART_BYTES) {

@@ -1,9 +1,13 @@
 /** The rows that have changed between two cuts. */
 
 import { Layer, type Spilling, TOMBSTONE } from "./layers.ts";
+import type { Feature, Needs } from "./target.ts";
+import { firstDeadlineOf } from "../backup/saved_keys.ts";
+import { keyName } from "../key_list.ts";
+import { CATALOG_KEY } from "../../keyspace/redis/scripting/libraries.ts";
 import { decodeRow, encodeRow } from "../backup/spool.ts";
 import type { SavedRow, SnapshotSink } from "../../client/api.ts";
-import { type RowName, rowName, Space } from "../../keyspace/rows.ts";
+import { isModuleTypeName, type RowName, rowName, Space } from "../../keyspace/rows.ts";
 import { decodeUint, encodeUint } from "../../keyspace/tree/page.ts";
 import { readBinary } from "../../platform/bytes.ts";
 import { isDatabase } from "../../platform/spaces.ts";
@@ -28,7 +32,9 @@ export function pageIn(slot: number, name: string): string {
   return encodeUint(slot, 2) + name;
 }
 
-export class Round implements SnapshotSink {
+export class Round implements SnapshotSink, Needs {
+  readonly databases = new Set<number>();
+  readonly features = new Map<Feature, string>();
   readonly keys: Layer;
   /** The changed pages, under the names that {@link pageIn} gives. */
   readonly pages: Layer;
@@ -55,6 +61,7 @@ export class Round implements SnapshotSink {
   }
 
   put(slot: number, row: SavedRow): void {
+    this.#noteNeeds(row);
     this.#set(
       slot,
       row.space,
@@ -84,6 +91,22 @@ export class Round implements SnapshotSink {
       const row = exists ? decodeRow(name, content.subarray(ROW_AT), this.#aheadMs[slot]) : undefined;
       yield { name, slot, row, hasExpired: content[EXPIRED_AT] === 1 };
     }
+  }
+
+  #noteNeeds(row: SavedRow): void {
+    const { space, key, type } = row;
+    if (space === Space.System && readBinary(key) === CATALOG_KEY && readBinary(row.value) !== "[]") {
+      this.features.set("functions", "the function libraries");
+    }
+    if (!isDatabase(space) || !this.isWanted(space)) return;
+    this.databases.add(space);
+    if (type === undefined) return;
+    const feature = isModuleTypeName(type)
+      ? type
+      : firstDeadlineOf(row) === undefined
+      ? undefined
+      : "field TTLs";
+    if (feature !== undefined && !this.features.has(feature)) this.features.set(feature, keyName(key, space));
   }
 
   #set(slot: number, space: number, key: Uint8Array, content: string, hasExpired: boolean): void {

@@ -2,15 +2,27 @@
 
 import type { Args } from "../../keyspace/redis/command.ts";
 import type { Catalog } from "../../keyspace/redis/search/catalog.ts";
-import type { RowName } from "../../keyspace/rows.ts";
+import type { ModuleTypeName, RowName } from "../../keyspace/rows.ts";
+
+/** A kind of data that not every Redis can store. */
+export type Feature = ModuleTypeName | "field TTLs" | "functions";
+
+/** What a target must have for a cluster's data. */
+export interface Needs {
+  readonly databases: Iterable<number>;
+  /** The features in use, each with the name of something that uses it. */
+  readonly features: ReadonlyMap<Feature, string>;
+}
 
 export interface Target {
+  /** Rejects if the target is known to lack any of this. It changes nothing. */
+  check(needs: Needs): Promise<void>;
   /** Whether this database is copied. */
   takes(db: number): boolean;
   /** Yields the target's keys in the databases that are copied. It misses no key that exists throughout the scan. */
   keys(): AsyncIterable<RowName>;
-  /** Pipelines a command on this key, and resolves when there is room for more. If it fails, a later call rejects. */
-  send(name: RowName, args: Args): Promise<void>;
+  /** Pipelines a command on this key, and returns a promise if there is no room for more yet. If it fails, a later call rejects. */
+  send(name: RowName, args: Args): Promise<void> | void;
   /** Whether the target has the key, after all commands sent so far. */
   has(name: RowName): Promise<boolean>;
   /**

@@ -16,6 +16,11 @@ export class FieldTtls {
   /** Makes a reader for a database. `counts` is the database's line of INFO, if that command is allowed. */
   constructor(private readonly counts: string | undefined) {}
 
+  /** Whether it is still worth asking. */
+  get mayExist(): boolean {
+    return !this.#hasNone;
+  }
+
   /**
    * Calls `send`, which runs HPEXPIRETIME, and resolves with the reply. Resolves with null if the server refuses that
    * command, and nothing suggests that any hash field has a TTL.

@@ -1,7 +1,6 @@
 /** Turns what a live Redis says in `FT.INFO` into the words of `FT.CREATE`. Only kv's reply names an index's aliases. */
 
 import type { StoredIndex } from "../../keyspace/redis/search/catalog.ts";
-import { readBinary } from "../../platform/bytes.ts";
 
 /** A reply of RESP2, with binary strings for all its scalars. */
 type Words = string | readonly Words[];
@@ -76,7 +75,7 @@ function fieldWords(description: Words): string[] {
 
 function wordsOf(reply: unknown): Words {
   if (Array.isArray(reply)) return reply.map(wordsOf);
-  return reply instanceof Uint8Array ? readBinary(reply) : String(reply ?? "");
+  return String(reply ?? "");
 }
 
 function listOf(words: Words | undefined): readonly Words[] {

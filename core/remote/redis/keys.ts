@@ -3,14 +3,17 @@
 import type { RedisConnection } from "./connection.ts";
 import { RedisError } from "./error.ts";
 import { FieldTtlError, type FieldTtls } from "./field_ttls.ts";
+import { ErrorReply, type RemoteReply } from "./replies.ts";
+import { readSmall } from "../../bulk/collections/small.ts";
+import type { Args } from "../../keyspace/redis/command.ts";
 import type { SourceKey } from "../../bulk/source.ts";
 import { inTurn, readLive } from "../../bulk/collections/live.ts";
 import { type CollectionType, isCollectionType } from "../../keyspace/serial/parts.ts";
 import { ChangedError, GONE, NO_TTL, type Reading } from "../../bulk/collections/read.ts";
 import { NO_VALUE } from "../../bulk/entry.ts";
 import { inBatches } from "../../bulk/put.ts";
-import type { Call, Value } from "../../router/calls.ts";
-import { readBinary } from "../../platform/bytes.ts";
+import type { Call } from "../../router/calls.ts";
+import { bytesFromBinary } from "../../platform/bytes.ts";
 import { KvError } from "../../platform/errors.ts";
 import { systemClock } from "../../platform/system.ts";
 import { excerpt } from "../../platform/text.ts";
@@ -22,64 +25,171 @@ const LARGE_BYTES = 32 << 20;
 const LARGE_FIRST_ITEMS = 16;
 /** The size that is assumed for a collection if MEMORY USAGE is refused. */
 const ASSUMED_BYTES = 128 << 10;
+/** A string below this length is read without asking for its length first. */
+const SHORT_BYTES = 8 << 10;
+/** The size up to which a collection may be small enough for `readSmall`. */
+const SMALL_BYTES = ASSUMED_BYTES;
+/** The bounds of the keys whose contents are asked for at once. */
+const BATCH = { bytes: 4 << 20, keys: 512 };
 
-/** One database of one server. */
+/** One database of one server. Its connection must have selected that database. */
 export interface Keyspace {
   readonly redis: RedisConnection;
   /** The database in kv that this database's keys go to. */
   readonly space: number;
   readonly fieldTtls: FieldTtls;
+  /** Whether nobody writes to it. */
+  readonly isStill: boolean;
 }
 
+/** A key as a binary string, with the reply of TYPE. */
+interface Typed {
+  readonly name: string;
+  readonly type: RemoteReply;
+}
+
+/** A key without its content. For a collection, `valueBytes` is an estimate of its whole size. */
 interface Described extends SourceKey {
-  readonly key: Buffer;
-  /** The key's type, if it is a collection. `valueBytes` is then an estimate of its whole size. */
-  readonly type?: CollectionType;
+  readonly name: string;
+  /** The key's type, or "" if it has an obstacle. */
+  readonly type: CollectionType | "string" | "";
+}
+
+/** Yields these keys in groups, strings without their values. Collections are read: only that shows their largest elements. */
+export async function* inspectKeys(
+  keyspace: Keyspace,
+  names: readonly string[],
+): AsyncGenerator<SourceKey[]> {
+  yield* readBySize(keyspace, await withTypes(keyspace, names), () => false);
+}
+
+/** Reads these keys, and yields them in groups. A string may come without its value unless it `fits`. */
+export async function* readKeys(
+  keyspace: Keyspace,
+  names: readonly string[],
+  fits: (key: SourceKey) => boolean,
+): AsyncGenerator<SourceKey[]> {
+  const keys = await withTypes(keyspace, names);
+  const strings = keys.filter(({ type }) => type === "string");
+  const short = await readShort(keyspace, strings);
+  yield short.filter((found) => found !== undefined);
+  const others = keys.filter(({ type }) => type !== "string");
+  yield* readBySize(keyspace, strings.filter((_, i) => short[i] === undefined).concat(others), fits);
+}
+
+async function withTypes({ redis }: Keyspace, names: readonly string[]): Promise<Typed[]> {
+  const types = await redis.pipeline(names.map((name) => ["TYPE", name]));
+  return names.map((name, i) => ({ name, type: types[i]! }));
 }
 
 /**
- * Reads these keys, and yields them in groups. A string comes with its value if it `fits`. A collection is always read:
- * only that shows its largest element.
+ * Reads strings in one round trip. The result has undefined for each that is not short, has changed, or has caused an
+ * error. An empty one counts as changed, since GETRANGE gives the same for a key that has gone.
  */
-export async function* readKeys(
+async function readShort(
+  { redis, space, isStill }: Keyspace,
+  strings: readonly Typed[],
+): Promise<(SourceKey | undefined)[]> {
+  const lastByte = `${SHORT_BYTES - 1}`;
+  const calls: Args[] = [];
+  for (const { name } of strings) {
+    // See `withValue`.
+    if (!isStill) calls.push(["PTTL", name]);
+    calls.push(["GETRANGE", name, "0", lastByte], ["PTTL", name]);
+  }
+  const replies = await redis.pipeline(calls, "bytes");
+  const width = isStill ? 2 : 3;
+  return strings.map(({ name }, i) => {
+    const end = width * (i + 1);
+    const value = replies[end - 2];
+    const after = replies[end - 1];
+    const before = isStill ? after : replies[end - 3];
+    if (!(value instanceof Uint8Array) || value.length === 0 || value.length === SHORT_BYTES) {
+      return undefined;
+    }
+    if (typeof after !== "number" || after === GONE || after === 0) return undefined;
+    if ((before === NO_TTL) !== (after === NO_TTL)) return undefined;
+    return {
+      space,
+      key: bytesFromBinary(name),
+      value,
+      valueBytes: value.length,
+      expiresMs: expiryByPttl(after),
+    };
+  });
+}
+
+/** Asks for the sizes of keys, and then reads them in batches of bounded size. */
+async function* readBySize(
   keyspace: Keyspace,
-  keys: readonly Buffer[],
+  keys: readonly Typed[],
   fits: (key: SourceKey) => boolean,
 ): AsyncGenerator<SourceKey[]> {
-  const described = await Promise.all(keys.map((key) => describe(keyspace, key)));
-  const isRead = (found: Described) => found.type !== undefined || fits(found);
-  async function* read(found: Described): AsyncGenerator<SourceKey> {
-    if (found.type !== undefined) return yield* partsOf(keyspace, found, found.type);
-    const whole = fits(found) ? await withValue(keyspace, found) : found;
-    if (whole !== undefined) yield whole;
+  const calls = keys.map(sizeCalls);
+  const replies = await keyspace.redis.pipeline(calls.flat());
+  const unread: SourceKey[] = [];
+  const wanted: Described[] = [];
+  let at = 0;
+  for (const [i, key] of keys.entries()) {
+    const found = describe(keyspace, key, replies.slice(at, at += calls[i]!.length));
+    if (found === undefined) continue;
+    const isWanted = found.type === "string" ? fits(found) : found.type !== "";
+    (isWanted ? wanted : unread).push(found);
   }
-  const present = described.filter((found) => found !== undefined);
-  for (const batch of inBatches(present, (found) => isRead(found) ? found.valueBytes : 0)) {
-    yield* inTurn(batch.map(read));
+  yield unread;
+  for (const batch of inBatches(wanted, ({ valueBytes }) => valueBytes, BATCH.bytes, BATCH.keys)) {
+    yield* readBatch(keyspace, batch);
   }
 }
 
-/** Reads a key's type and size, and a string's TTL. Resolves with undefined if the key has gone since the scan. */
-async function describe(keyspace: Keyspace, key: Buffer): Promise<Described | undefined> {
+async function* readBatch(keyspace: Keyspace, batch: readonly Described[]): AsyncGenerator<SourceKey[]> {
+  const { redis, space, fieldTtls } = keyspace;
+  const small = await readSmall({
+    pipeline: (calls) => redis.pipeline(calls),
+    nowMs: () => systemClock.wallMs(),
+    hasFieldTtls: fieldTtls.mayExist,
+  }, batch.filter(({ valueBytes }) => valueBytes <= SMALL_BYTES));
+  yield batch.filter(({ name }) => small.has(name)).map(({ name, key }) => {
+    const { part, expiresMs } = small.get(name)!;
+    return { space, key, value: NO_VALUE, valueBytes: 0, part, expiresMs };
+  });
+  async function* read(found: Described): AsyncGenerator<SourceKey> {
+    if (isCollectionType(found.type)) return yield* partsOf(keyspace, found, found.type);
+    const whole = await withValue(keyspace, found);
+    if (whole !== undefined) yield whole;
+  }
+  yield* inTurn(batch.filter(({ name }) => !small.has(name)).map(read));
+}
+
+function sizeCalls({ name, type }: Typed): Args[] {
+  if (type === "string") return [["STRLEN", name], ["PTTL", name]];
+  return isCollectionType(type) ? [["MEMORY", "USAGE", name]] : [];
+}
+
+/** Describes a key by the replies to its {@link sizeCalls}. Returns undefined if it has gone since the scan. */
+function describe(
+  keyspace: Keyspace,
+  { name, type }: Typed,
+  [size, ttl]: readonly RemoteReply[],
+): Described | undefined {
   const { redis, space } = keyspace;
+  const key = bytesFromBinary(name);
   try {
-    const type = String(await redis.send("TYPE", key));
+    if (type instanceof ErrorReply) throw redis.errorOf("TYPE", type);
     if (type === "none") return undefined;
     if (isCollectionType(type)) {
-      const valueBytes = await redis.optional<number | null>("MEMORY", "USAGE", key) ?? ASSUMED_BYTES;
-      return { space, key, type, valueBytes };
+      return { space, key, name, type, valueBytes: typeof size === "number" ? size : ASSUMED_BYTES };
     }
     if (type !== "string") {
-      return { space, key, valueBytes: 0, obstacle: `kv does not have its type, ${excerpt(type)}` };
+      const obstacle = `kv does not have its type, ${excerpt(String(type))}`;
+      return { space, key, name, type: "", valueBytes: 0, obstacle };
     }
-    const [valueBytes, ttlMs] = await Promise.all([
-      redis.send<number>("STRLEN", key),
-      redis.send<number>("PTTL", key),
-    ]);
+    const valueBytes = redis.checked<number>("STRLEN", size!);
+    const ttlMs = redis.checked<number>("PTTL", ttl!);
     if (ttlMs === GONE || ttlMs === 0) return undefined;
-    return { space, key, valueBytes, expiresMs: expiryByPttl(ttlMs) };
+    return { space, key, name, type, valueBytes, expiresMs: expiryByPttl(ttlMs) };
   } catch (error) {
-    return unreadable(keyspace, key, error);
+    return { ...unreadable(keyspace, key, error), name, type: "" };
   }
 }
 
@@ -89,14 +199,13 @@ async function describe(keyspace: Keyspace, key: Buffer): Promise<Described | un
  */
 async function withValue(keyspace: Keyspace, found: Described): Promise<SourceKey | undefined> {
   const { redis } = keyspace;
-  const { key } = found;
+  const { key, name } = found;
   try {
     for (let attempt = 0; attempt < READ_ATTEMPTS; attempt++) {
-      const [before, value, after] = await Promise.all([
-        redis.send<number>("PTTL", key),
-        redis.send<Buffer | null>("GET", key),
-        redis.send<number>("PTTL", key),
-      ]);
+      const replies = await redis.pipeline([["PTTL", name], ["GET", name], ["PTTL", name]], "bytes");
+      const before = redis.checked<number>("PTTL", replies[0]!);
+      const value = redis.checked<Uint8Array | null>("GET", replies[1]!);
+      const after = redis.checked<number>("PTTL", replies[2]!);
       if (value === null || after === GONE || after === 0) return undefined;
       if ((before === NO_TTL) !== (after === NO_TTL)) continue;
       return { ...found, value, valueBytes: value.length, expiresMs: expiryByPttl(after) };
@@ -118,13 +227,12 @@ async function* partsOf(
 ): AsyncGenerator<SourceKey> {
   const { redis, space, fieldTtls } = keyspace;
   const { key } = found;
-  const call: Call = async (command, ...words) =>
-    binary(await redis.send(command, ...words.map((word) => Buffer.from(word, "latin1"))));
+  const call: Call = (...words) => redis.send(...words);
   const firstPageItems = found.valueBytes > LARGE_BYTES ? LARGE_FIRST_ITEMS : undefined;
   const differences = new Set<string>();
   const reading: Reading = {
     call,
-    key: readBinary(key),
+    key: found.name,
     type,
     firstPageItems,
     nowMs: () => systemClock.wallMs(),
@@ -150,19 +258,11 @@ async function* partsOf(
   }
 }
 
-function binary(reply: unknown): Value {
-  return reply instanceof Uint8Array
-    ? readBinary(reply)
-    : Array.isArray(reply)
-    ? reply.map(binary)
-    : reply as Value;
-}
-
 /**
  * Turns an error that concerns only one key into a result whose `obstacle` says why that key cannot be imported. Throws
  * for any other error.
  */
-function unreadable({ redis, space }: Keyspace, key: Buffer, error: unknown): Described {
+function unreadable({ redis, space }: Keyspace, key: Uint8Array, error: unknown): SourceKey {
   const because = (obstacle: string) => ({ space, key, valueBytes: 0, obstacle });
   if (error instanceof ChangedError || error instanceof FieldTtlError) return because(error.message);
   if (!(error instanceof RedisError)) throw error;

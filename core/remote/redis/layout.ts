@@ -1,13 +1,14 @@
-/** Finds where a Redis deployment keeps its keys: in which databases of one server, or on which shards of a cluster. */
+/** Finds where a Redis deployment keeps its keys: on one server, or on the shards of a cluster. */
 
-import type { Endpoint, HostPort } from "../endpoint.ts";
+import type { HostPort } from "../endpoint.ts";
 import type { RedisConnection } from "./connection.ts";
 import { RedisError } from "./error.ts";
+import { ErrorReply } from "./replies.ts";
 import { HASH_SLOTS } from "../../platform/hash_slots.ts";
 import { KvError } from "../../platform/errors.ts";
 
-/** The most databases that are probed for keys where INFO is not allowed. */
-const DATABASES_PROBED_MAX = 1024;
+/** What a server says of itself: the fields of its INFO, by name. */
+export type Facts = ReadonlyMap<string, string>;
 
 export interface Shard extends HostPort {
   /** The shard's node ID and its slot ranges, as one text. It changes if keys move. */
@@ -15,30 +16,26 @@ export interface Shard extends HostPort {
 }
 
 /** The fields of INFO; or, if that is not allowed, the few that HELLO has. Empty if neither is allowed. */
-export async function serverFacts(redis: RedisConnection): Promise<ReadonlyMap<string, string>> {
-  const info = await redis.optional<Buffer>("INFO");
+export async function serverFacts(redis: RedisConnection): Promise<Facts> {
+  const info = await redis.optional<string>("INFO");
   if (info !== undefined) {
-    return new Map(info.toString().matchAll(/^(\w+):(.*?)\r?$/gm).map(([, name, value]) => [name!, value!]));
+    return new Map(info.matchAll(/^(\w+):(.*?)\r?$/gm).map(([, name, value]) => [name!, value!]));
   }
   const hello = (await redis.optional<unknown[]>("HELLO", "2") ?? []).map(String);
   const field = (name: string) => hello.includes(name) ? hello[hello.indexOf(name) + 1]! : "";
   return new Map(hello.length === 0 ? [] : [["redis_mode", field("mode")], ["role", field("role")]]);
 }
 
-/**
- * Returns the server's mode: `standalone`, `cluster` or `sentinel`. Another kv counts as standalone even if it serves
- * the clients of Redis Cluster, since each of its addresses has all keys and all databases.
- */
-export function modeOf(facts: ReadonlyMap<string, string>): string | undefined {
+/** Returns the server's mode: `standalone`, `cluster` or `sentinel`. */
+export function modeOf(facts: Facts): string | undefined {
   // Valkey has renamed the field.
   const mode = facts.get("redis_mode") ?? facts.get("server_mode");
   if (mode === "sentinel") return mode;
-  if (facts.has("kv_version")) return "standalone";
   return facts.get("cluster_enabled") === "1" ? "cluster" : mode;
 }
 
 /** Checks that the server is not a replica that may lack keys of its master. @throws KvError `unavailable` */
-export function checkReplica(redis: RedisConnection, facts: ReadonlyMap<string, string>): void {
+export function checkReplica(redis: RedisConnection, facts: Facts): void {
   if ((facts.get("master_link_status") ?? "up") === "up") return;
   throw new KvError(
     "unavailable",
@@ -47,34 +44,8 @@ export function checkReplica(redis: RedisConnection, facts: ReadonlyMap<string, 
   );
 }
 
-/** The databases that have keys, ascending; undefined if this user may not find out. */
-export async function databasesWithKeys(
-  redis: RedisConnection,
-  facts: ReadonlyMap<string, string>,
-): Promise<number[] | undefined> {
-  if (facts.has("redis_version")) {
-    return [...facts.keys()].flatMap((name) => /^db(\d+)$/.exec(name)?.[1] ?? []).map(Number).sort((a, b) =>
-      a - b
-    );
-  }
-  const found: number[] = [];
-  for (let database = 0; database < DATABASES_PROBED_MAX; database++) {
-    try {
-      await redis.send("SELECT", `${database}`);
-    } catch (error) {
-      if (!(error instanceof RedisError && error.isRefusal)) throw error;
-      // Valkey can deny a user single databases.
-      if (database > 0 && error.kind === "NOPERM") {
-        throw new KvError(error.code, `database ${database} may have keys: ${error.message}. Allow INFO`);
-      }
-      return database === 0 ? undefined : found;
-    }
-    if (await redis.optional<number>("DBSIZE") !== 0) found.push(database);
-  }
-  return found;
-}
-
-interface ClusterNode extends Shard {
+export interface ClusterNode extends Shard {
+  readonly id: string;
   readonly flags: readonly string[];
   /**
    * The node's slot ranges such as `0-5460`, and slots in migration such as `[93->-ID]`. Only a node's own line has the
@@ -83,28 +54,36 @@ interface ClusterNode extends Shard {
   readonly slots: readonly string[];
 }
 
-async function clusterNodes(redis: RedisConnection): Promise<ClusterNode[]> {
-  const reply = await redis.send<Buffer>("CLUSTER", "NODES").catch((cause) => {
+export async function clusterNodes(redis: RedisConnection): Promise<ClusterNode[]> {
+  const reply = await redis.send<string>("CLUSTER", "NODES").catch((cause) => {
     if (!(cause instanceof RedisError)) throw cause;
     throw new KvError(
       cause.code,
       `${redis.address} is in a Redis Cluster whose shards cannot be listed: ${cause.message}`,
     );
   });
-  return reply.toString().trim().split(/\r?\n/).map((line) => {
-    const [id, address = "", flags = "", , , , , , ...slots] = line.trim().split(" ");
+  return reply.trim().split(/\r?\n/).map((line) => {
+    const [id = "", address = "", flags = "", , , , , , ...slots] = line.trim().split(" ");
     const [, ip = "", port, hostname] = /^(.*?):(\d+)(?:@\d+)?(?:,([^,=]*)(?:,.*)?)?$/.exec(address) ?? [];
     const identity = [id, ...slots].join(" ");
-    return { host: hostname || ip, port: Number(port), identity, flags: flags.split(","), slots };
+    return { id, host: hostname || ip, port: Number(port), identity, flags: flags.split(","), slots };
   });
 }
 
 /**
- * The masters of the cluster that `seed` belongs to.
+ * Resolves with the masters of the cluster that `seed`, the server at `place`, belongs to. Resolves with undefined if
+ * `seed` itself serves all keys, as the Redis port of a kv does even in cluster mode.
  *
  * @throws KvError `unavailable` if they do not cover all slots
  */
-export async function shardsOf(seed: RedisConnection, endpoint: Endpoint): Promise<Shard[]> {
+export async function shardsOf(
+  seed: RedisConnection,
+  place: HostPort,
+  facts: Facts,
+): Promise<Shard[] | undefined> {
+  const isKv = facts.has("kv_version");
+  const isKvWithoutShards = Number(facts.get("kv_slots")) > 0 && !facts.has("kv_shards");
+  if (modeOf(facts) !== "cluster" || isKvWithoutShards) return undefined;
   const masters = (await clusterNodes(seed)).filter(({ flags, slots }) =>
     flags.includes("master") && slots.length > 0
   );
@@ -117,10 +96,17 @@ export async function shardsOf(seed: RedisConnection, endpoint: Endpoint): Promi
       `the Redis Cluster at ${seed.address} has masters for only ${covered} of ${HASH_SLOTS} slots`;
     throw new KvError("unavailable", `${what}. Check it with redis-cli --cluster check`);
   }
-  // The address in the URL is known to work; the one that the seed announces may be internal, or empty.
+  // Only a shard port redirects, and it does so even if there is just one shard.
+  if (isKv && masters.length === 1 && !await redirects(seed)) return undefined;
+  // The address at hand is known to work; the one that the seed announces may be internal, or empty.
   return masters.map((node) =>
-    node.flags.includes("myself") ? { ...node, host: endpoint.host, port: endpoint.port } : node
+    node.flags.includes("myself") ? { ...node, host: place.host, port: place.port } : node
   );
+}
+
+async function redirects(redis: RedisConnection): Promise<boolean> {
+  const [reply] = await redis.pipeline([["TYPE", "key"]]);
+  return reply instanceof ErrorReply && reply.text.startsWith("MOVED");
 }
 
 /**

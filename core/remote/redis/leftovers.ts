@@ -5,7 +5,6 @@ import { RedisError } from "./error.ts";
 import { indexOfInfo, listsAliases } from "./indexes.ts";
 import type { StoredIndex } from "../../keyspace/redis/search/catalog.ts";
 import type { SourceOptions } from "../../bulk/source.ts";
-import { readBinary } from "../../platform/bytes.ts";
 import { excerpt } from "../../platform/text.ts";
 
 type Warn = SourceOptions["warn"];
@@ -19,19 +18,35 @@ export async function librariesOf(redis: RedisConnection, warn: Warn): Promise<s
     "FUNCTION",
     "LIST",
     "WITHCODE",
-  ) as Buffer[][];
-  return libraries.map((fields) =>
-    readBinary(fields[fields.findLastIndex((name) => `${name}` === "library_code") + 1]!)
-  );
+  ) as string[][];
+  return libraries.map((fields) => fields[fields.lastIndexOf("library_code") + 1]!);
 }
 
-/** Returns the definitions of the server's search indexes. */
-export async function indexesOf(redis: RedisConnection, warn: Warn): Promise<StoredIndex[]> {
+/**
+ * Returns the definitions of the search indexes in the first of these databases. In Valkey each database has its own,
+ * and those of the others get a warning.
+ */
+export async function indexesOf(
+  redis: RedisConnection,
+  [first, ...others]: readonly number[],
+  warn: Warn,
+): Promise<StoredIndex[]> {
+  const namesIn = async (database: number) => {
+    await redis.select(database);
+    return await list(redis, warn, "search indexes", "FT._LIST");
+  };
+  const names = await namesIn(first!);
   const infos: unknown[] = [];
-  for (const name of await list(redis, warn, "search indexes", "FT._LIST")) {
+  for (const name of names) {
     const info = await list(redis, warn, "search indexes", "FT.INFO", String(name));
     if (info.length > 0) infos.push(info);
     else warn(`the search index ${excerpt(String(name))} is left out: the server does not describe it`);
+  }
+  for (const database of others) {
+    for (const name of await namesIn(database)) {
+      if (names.includes(name)) continue;
+      warn(`the search index ${excerpt(String(name))} is left out: it is in database ${database}, not in 0`);
+    }
   }
   if (!infos.every(listsAliases)) {
     warn("Redis does not list the aliases of search indexes, so any are left out");

@@ -4,83 +4,90 @@ import type { Endpoint, HostPort } from "../endpoint.ts";
 import { RedisConnection } from "./connection.ts";
 import { RedisError } from "./error.ts";
 import { FieldTtls } from "./field_ttls.ts";
-import { type Keyspace, readKeys } from "./keys.ts";
-import {
-  checkReplica,
-  checkShard,
-  databasesWithKeys,
-  modeOf,
-  serverFacts,
-  type Shard,
-  shardsOf,
-} from "./layout.ts";
+import { databasesWithKeys, hidesKeys } from "./databases.ts";
+import { inspectKeys, type Keyspace, readKeys } from "./keys.ts";
+import { checkReplica, checkShard, type Facts, modeOf, serverFacts, type Shard, shardsOf } from "./layout.ts";
 import { indexesOf, librariesOf, warnOfLeftovers } from "./leftovers.ts";
 import type { Source, SourceKey, SourceOptions } from "../../bulk/source.ts";
-import { readBinary } from "../../platform/bytes.ts";
 import { KvError } from "../../platform/errors.ts";
 
 const SCAN_COUNT = "1000";
 
-interface Layout {
-  readonly keyspaces: readonly Keyspace[];
-  /** Rejects if a scan of the opened databases may miss keys, as after the resharding of a Redis Cluster. */
+/** One server of the source. It has one connection, however many databases are read. */
+interface Server {
+  readonly redis: RedisConnection;
+  readonly facts: Facts;
+  /** The databases to read, by their numbers at the server. */
+  readonly keyspaces: ReadonlyMap<number, Keyspace>;
+  /** Rejects if a scan of those databases may miss keys, as after the resharding of a Redis Cluster. */
   check(): Promise<void>;
 }
 
 type Connect = (server: HostPort) => Promise<RedisConnection>;
+type PageReader = (keyspace: Keyspace, names: readonly string[]) => AsyncIterable<SourceKey[]>;
 
 export async function openRedis(endpoint: Endpoint, options: SourceOptions): Promise<Source> {
   using opened = new DisposableStack();
   const connect: Connect = async (server) =>
     opened.use(await RedisConnection.open(endpoint, server, options.timeoutMs));
-  const { keyspaces, check } = await layoutOf(endpoint, connect, options);
-  const libraries = await librariesOf(keyspaces[0]!.redis, options.warn);
-  const indexes = await indexesOf(keyspaces[0]!.redis, options.warn);
+  const servers = await serversOf(endpoint, connect, options);
+  const check = () => Promise.all(servers.map((server) => server.check()));
+  await check();
+  const first = servers[0]!;
+  const libraries = await librariesOf(first.redis, options.warn);
+  const indexes = await indexesOf(first.redis, [...first.keyspaces.keys()], options.warn);
   const connections = opened.move();
-  async function* read(fits: (key: SourceKey) => boolean): AsyncGenerator<SourceKey[]> {
-    for (const keyspace of keyspaces) {
-      for await (const keys of scan(keyspace.redis)) yield* readKeys(keyspace, keys, fits);
+  async function* readAll(readPage: PageReader): AsyncGenerator<SourceKey[]> {
+    for (const { redis, keyspaces } of servers) {
+      for (const [database, keyspace] of keyspaces) {
+        await redis.select(database);
+        for await (const names of scan(redis)) yield* readPage(keyspace, names);
+      }
     }
     await check();
   }
+  // The maxmemory of a kv covers all its shards already.
+  const isRedisCluster = servers.length > 1 && !first.facts.has("kv_version");
   return {
-    inspect: () => read(() => false),
-    read,
+    inspect: () => readAll(inspectKeys),
+    read: (fits) => readAll((keyspace, names) => readKeys(keyspace, names, fits)),
     libraries: () => libraries,
     indexes: () => indexes,
+    masterLimits: isRedisCluster
+      ? servers.map(({ facts }) => Number(facts.get("maxmemory") ?? 0))
+      : undefined,
     [Symbol.dispose]: () => connections.dispose(),
   };
 }
 
-async function layoutOf(endpoint: Endpoint, connect: Connect, options: SourceOptions): Promise<Layout> {
+async function serversOf(endpoint: Endpoint, connect: Connect, options: SourceOptions): Promise<Server[]> {
   using seed = await connect(endpoint);
   const facts = await serverFacts(seed);
   if (modeOf(facts) === "sentinel") {
     throw new KvError("invalid", `${seed.address} is a Redis Sentinel, which has no keys. Name its master`);
   }
-  const isCluster = modeOf(facts) === "cluster";
-  const servers: Layout[] = [];
-  for (const shard of isCluster ? await shardsOf(seed, endpoint) : [undefined]) {
-    servers.push(await serverLayout(() => connect(shard ?? endpoint), shard, endpoint.database, options));
+  const servers: Server[] = [];
+  for (const shard of await shardsOf(seed, endpoint, facts) ?? [undefined]) {
+    servers.push(await serverAt(await connect(shard ?? endpoint), shard, endpoint.database, options));
   }
-  const check = async () => void await Promise.all(servers.map((server) => server.check()));
-  await check();
-  return { keyspaces: servers.flatMap(({ keyspaces }) => keyspaces), check };
+  return servers;
 }
 
 /**
- * Connects to each database of a Redis server that has keys, or just to the database `only`. In Valkey, even a
+ * Prepares to read each database of a Redis server that has keys, or just the database `only`. In Valkey and kv, even a
  * cluster's shard may have several databases.
  */
-async function serverLayout(
-  connect: () => Promise<RedisConnection>,
+async function serverAt(
+  redis: RedisConnection,
   shard: Shard | undefined,
   only: number | undefined,
-  { warn, warnOfMissedKeys, copiesUsers }: SourceOptions,
-): Promise<Layout> {
-  const server = await connect();
-  const facts = await serverFacts(server);
-  await warnOfLeftovers(server, warn, copiesUsers);
+  { warn, warnOfMissedKeys, copiesUsers, isStill = false }: SourceOptions,
+): Promise<Server> {
+  const facts = await serverFacts(redis);
+  await warnOfLeftovers(redis, warn, copiesUsers);
+  if (await hidesKeys(redis, facts)) {
+    warnOfMissedKeys("the user in the URL may read only some keys, so any others are missed");
+  }
   if (facts.size === 0) {
     warnOfMissedKeys("INFO and HELLO are refused: if this is one shard or a stale replica, keys are missed");
   }
@@ -88,39 +95,42 @@ async function serverLayout(
     warnOfMissedKeys("this is a replica, and INFO is refused: if it is stale, keys are missed");
   }
   const filled = only === undefined || facts.has("redis_version")
-    ? await databasesWithKeys(server, facts)
+    ? await databasesWithKeys(redis, facts)
     : [];
-  if (filled === undefined) {
-    warnOfMissedKeys("INFO and SELECT are refused: only database 0 is imported, and others may have keys");
+  if (filled === undefined && only === undefined) {
+    warnOfMissedKeys(
+      `${
+        facts.has("redis_version") ? "SELECT is" : "INFO and SELECT are"
+      } refused: only database 0 is imported, and others may have keys`,
+    );
   }
   const databases = only === undefined ? [...new Set([0, ...filled ?? []])] : [only];
-  const left = filled?.filter((database) => !databases.includes(database)) ?? [];
+  const left = filled?.filter((database) => database !== (only ?? database)) ?? [];
   if (left.length > 0) {
     warn(`the URL names one database, so the keys of database ${left.join(", ")} are left out`);
   }
-  const keyspaces: Keyspace[] = [];
+  const keyspaces = new Map<number, Keyspace>();
   for (const database of databases) {
-    const redis = await connect();
-    if (database !== 0) await select(redis, database, shard !== undefined);
+    await select(redis, database, shard !== undefined);
     const fieldTtls = new FieldTtls(facts.get(`db${database}`));
-    keyspaces.push({ redis, space: only === undefined ? database : 0, fieldTtls });
+    keyspaces.set(database, { redis, space: only === undefined ? database : 0, fieldTtls, isStill });
   }
   const check = async () => {
-    if (shard !== undefined) await checkShard(server, shard);
-    const now = await serverFacts(server);
-    checkReplica(server, now);
+    if (shard !== undefined) await checkShard(redis, shard);
+    const now = await serverFacts(redis);
+    checkReplica(redis, now);
     if (only !== undefined) return;
-    for (const database of await databasesWithKeys(server, now) ?? []) {
-      if (databases.includes(database)) continue;
+    for (const database of await databasesWithKeys(redis, now) ?? []) {
+      if (keyspaces.has(database)) continue;
       warnOfMissedKeys(`database ${database} got its first keys during the import, and is left out`);
     }
   };
-  return { keyspaces, check };
+  return { redis, facts, keyspaces, check };
 }
 
 async function select(redis: RedisConnection, database: number, isCluster: boolean): Promise<void> {
   try {
-    await redis.send("SELECT", `${database}`);
+    await redis.select(database);
   } catch (cause) {
     if (!(isCluster && cause instanceof RedisError && cause.kind === "ERR")) throw cause;
     throw new KvError("invalid", `this Redis Cluster has no database ${database}`, {}, { cause });
@@ -128,14 +138,14 @@ async function select(redis: RedisConnection, database: number, isCluster: boole
 }
 
 /** Yields every key that exists throughout. If Redis shrinks its table, SCAN repeats keys of the last page; they are dropped. */
-export async function* scan(redis: RedisConnection): AsyncGenerator<Buffer[]> {
+export async function* scan(redis: RedisConnection): AsyncGenerator<string[]> {
   let cursor = "0";
-  let previous = new Map<string, Buffer>();
+  let previous = new Set<string>();
   do {
-    const [next, keys] = await redis.send<[Buffer, Buffer[]]>("SCAN", cursor, "COUNT", SCAN_COUNT);
-    const page = new Map(keys.map((key) => [readBinary(key), key]));
-    yield [...page].flatMap(([name, key]) => previous.has(name) ? [] : [key]);
-    cursor = next.toString();
+    const [next, names] = await redis.send<[string, string[]]>("SCAN", cursor, "COUNT", SCAN_COUNT);
+    const page = new Set(names);
+    yield [...page.difference(previous)];
+    cursor = next;
     previous = page;
   } while (cursor !== "0");
 }

@@ -1,17 +1,13 @@
-/** The real ports of following a Redis: sockets, the client library, the clock and temporary files. */
+/** The real ports of following a Redis: sockets, the clock and temporary files. */
 
-import { connect as connectTcp } from "node:net";
-import { connect as connectTls } from "node:tls";
 import { OTHER_ROUTES } from "./link.ts";
-import type { PsyncPorts, SourceStream } from "./ports.ts";
-import type { Endpoint } from "../endpoint.ts";
-import { tlsOptionsOf } from "../endpoint_tls.ts";
+import type { PsyncPorts } from "./ports.ts";
+import { openSocket } from "../socket.ts";
 import { RedisConnection } from "../redis/connection.ts";
 import { modeOf, serverFacts } from "../redis/layout.ts";
 import { openNameless } from "../../platform/disk.ts";
 import { processBudgetBytes } from "../../platform/memory/system.ts";
 import { KvError } from "../../platform/errors.ts";
-import type { ByteReceiver } from "../../platform/sockets.ts";
 import { systemClock } from "../../platform/system.ts";
 
 /**
@@ -26,7 +22,7 @@ export function systemPsyncPorts(timeoutMs: number): PsyncPorts {
       using redis = await RedisConnection.open(endpoint, endpoint, timeoutMs);
       await checkSource(redis);
     },
-    connect,
+    connect: openSocket,
   };
 }
 
@@ -36,21 +32,10 @@ export async function checkSource(redis: RedisConnection): Promise<void> {
   if (modeOf(facts) === "sentinel") {
     throw new KvError("invalid", `${redis.address} is a Redis Sentinel, which has no keys. Name its master`);
   }
-  if (modeOf(facts) === "cluster") {
+  if (modeOf(facts) === "cluster" && !facts.has("kv_version")) {
     throw new KvError(
       "invalid",
       `${redis.address} is in a Redis Cluster, which kv cannot follow. ${OTHER_ROUTES}`,
     );
   }
-}
-
-function connect({ host, port, tls }: Endpoint, receiver: ByteReceiver): SourceStream {
-  const socket = tls === undefined
-    ? connectTcp({ host, port })
-    : connectTls({ host, port, ...tlsOptionsOf(tls, host) });
-  let failure: Error | undefined;
-  return socket.setNoDelay()
-    .on("data", (chunk: Uint8Array) => receiver.data(chunk))
-    .on("error", (error) => failure ??= error)
-    .once("close", () => receiver.closed(failure));
 }

@@ -95,6 +95,7 @@ export class Export implements Feature {
   #target(): Target {
     const copy = this.#copy;
     return {
+      check: () => Promise.resolve(),
       takes: (db) => db === 0,
       async *keys() {
         yield* [...copy.keys.keys()];

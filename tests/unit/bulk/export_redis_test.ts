@@ -13,6 +13,7 @@ import { needs, REFERENCE_REDIS } from "../../runner/tools.ts";
 import type { SeededRandom } from "../../sim/world/random.ts";
 import { shardFinder } from "../../../core/remote/redis/hash_slots.ts";
 import { RedisTarget } from "../../../core/remote/redis/target.ts";
+import { TargetNodes } from "../../../core/remote/redis/target_nodes.ts";
 import { FlagValues } from "../../../commands/framework/command.ts";
 import { endpointOf } from "../../../commands/import/endpoint_flags.ts";
 import { Copier } from "../../../core/bulk/outbound/copier.ts";
@@ -40,7 +41,10 @@ async function startCopy(stack: AsyncDisposableStack, program: string) {
   const url = `redis://127.0.0.1:${port}`;
   const endpoint = endpointOf(url, new FlagValues([], {}));
   const spilling = { open: openNameless, memoryBytes: 30_000 };
-  const target = stack.use(new RedisTarget({ endpoint, timeoutMs: 60_000, db: undefined, replaces: true }));
+  const nodes = new TargetNodes(endpoint, 60_000);
+  const target = stack.use(
+    new RedisTarget({ endpoint, nodes, timeoutMs: 60_000, db: undefined, replaces: true }),
+  );
   await target.open();
   const copier = stack.use(
     new Copier({ target, spilling, layout: layoutOfShards(1), pacer: new Pacer(systemClock, 100) }),

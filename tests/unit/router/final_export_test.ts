@@ -15,6 +15,7 @@ const SEALED = /^READONLY .* sealed for its move to new:6379, until kv admin uns
 
 function targetOver(copy: MemoryKeyspace): Target {
   return {
+    check: () => Promise.resolve(),
     takes: (db) => db === 0,
     async *keys() {
       yield* [...copy.keys.keys()];

@@ -173,6 +173,7 @@ const WORLDLY = [
   "core/remote/endpoint_tls.ts",
   "core/remote/etcd/source.ts",
   "core/remote/replicaof/system.ts",
+  "core/remote/socket.ts",
 ];
 /** The simulation runs this code, which has real ports close at hand. It gets them from its caller. */
 const NEAR_REAL_PORTS = ["core/remote/replicaof/", "core/server/"];
@@ -183,6 +184,7 @@ const REAL_PORTS = new Set([
   "core/remote/endpoint_tls.ts",
   "core/remote/redis/connection.ts",
   "core/remote/replicaof/system.ts",
+  "core/remote/socket.ts",
 ]);
 /** Modules of Node that only compute. */
 const PURE_MODULES = new Set(["node:buffer", "node:zlib"]);
