@@ -126,7 +126,7 @@ export class JsonDocument {
     const hasCommas = isContainer(value);
     let isFirst = true;
     sink.add(opening);
-    for (const item of node.items(0, node.length)) {
+    for (const { text: item, count } of node.runs()) {
       if (hasCommas && !isFirst) sink.add(",");
       isFirst = false;
       const referenceAt = item.indexOf(REFERENCE);
@@ -135,7 +135,7 @@ export class JsonDocument {
         sink.add(item.slice(0, referenceAt));
         yield* this.print(item.slice(referenceAt), sink);
       }
-      if (this.pace.isDueAfter(ITEM_FUEL)) yield;
+      if (this.pace.isDueAfter(count * ITEM_FUEL)) yield;
     }
     sink.add(CLOSINGS[opening]!);
   }

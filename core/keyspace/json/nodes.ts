@@ -1,10 +1,11 @@
 /** The long arrays, objects and strings of a document, as runs of entries in its trees. `README.md` has the format. */
 
+import { readBinary } from "../../platform/bytes.ts";
 import type { Collection } from "../tree/collection.ts";
-import { DamagedCollection, decodeUint, encodeUint } from "../tree/page.ts";
-import type { Tree } from "../tree/tree.ts";
+import { copyBytes, DamagedCollection, decodeUint, encodeUint, PAGE_BYTES } from "../tree/page.ts";
+import type { LeafRange, Tree } from "../tree/tree.ts";
 import { Container } from "./containers.ts";
-import { type Json, REFERENCE } from "./text.ts";
+import { COMMA, isContainer, type Json, REFERENCE } from "./text.ts";
 
 const PLACE_BYTES = 4;
 /** The offset of the tree key within a reference, the short string that stands for a long JSON value in its parent. */
@@ -22,6 +23,20 @@ function keyOf(number: number): string {
 
 function numberOf(key: string): number {
   return decodeUint(key, 1, key.length - 1);
+}
+
+const joinedBytes = new Uint8Array(PAGE_BYTES);
+
+/** Joins the values of a leaf of ordinary size by commas, without making a string of each. */
+function joinedValues({ page, from, to }: LeafRange): string {
+  const encoded = page.encoded();
+  let length = 0;
+  for (let i = from; i < to; i++) {
+    const { bytes, valueAt, end } = encoded.locate(i);
+    if (i > from) joinedBytes[length++] = COMMA;
+    length = copyBytes(bytes, valueAt, end, joinedBytes, length);
+  }
+  return readBinary(joinedBytes, 0, length);
 }
 
 /**
@@ -110,6 +125,19 @@ export class Node extends Container {
   items(from: number, to: number): Iterable<string> {
     const start = this.#start();
     return this.nodes.tree.ascending(start + from, start + to).map(({ value }) => value);
+  }
+
+  /** All items, for printing. Those of one leaf come as one text, joined by commas, unless one has a reference. */
+  *runs(): Iterable<{ readonly text: string; readonly count: number }> {
+    const start = this.#start();
+    for (const leaf of this.nodes.tree.leafRanges(start, start + this.#length)) {
+      const { page, from, to } = leaf;
+      const text = isContainer(this.reference) && page.byteLength <= PAGE_BYTES
+        ? joinedValues(leaf)
+        : undefined;
+      if (text !== undefined && !text.includes(REFERENCE)) yield { text, count: to - from };
+      else for (let i = from; i < to; i++) yield { text: page.valueAt(i), count: 1 };
+    }
   }
 
   placeOf(name: string): number | undefined {

@@ -21,7 +21,8 @@ export {
 } from "./definition.ts";
 export { type Document, READING_LIMITS } from "./documents.ts";
 export { DueKeys } from "./index/due_keys.ts";
-export { estimateBytes, type IndexStatistics, isIndexable, SearchIndex } from "./index/search_index.ts";
+export { estimateBytes, isIndexable, SearchIndex } from "./index/search_index.ts";
+export type { IndexStatistics } from "./index/statistics.ts";
 export type { IndexSnapshot } from "./index/versions.ts";
 export { addsFieldsTo, canRunOn } from "./query/altered.ts";
 export { infoReply } from "./info.ts";

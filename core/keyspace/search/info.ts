@@ -3,7 +3,7 @@
 import { doubleReply } from "../redis/numbers.ts";
 import type { Protocol, Reply } from "../redis/reply.ts";
 import type { Definition, Field } from "./definition.ts";
-import type { IndexStatistics } from "./index/search_index.ts";
+import type { IndexStatistics } from "./index/statistics.ts";
 
 const MEGABYTE = 1 << 20;
 

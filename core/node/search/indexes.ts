@@ -99,6 +99,7 @@ export class Indexes implements IndexPort {
   readonly #buildFuel = new WeakMap<Definition, number>();
   readonly #rows: readonly CommittedRows[];
   readonly #scans: readonly SlotScan[];
+  readonly #largeJobs = new Set<SlotIndex>();
   #prefixes = new PrefixTable<NodeIndex>();
   /** The definitions that cannot be read, by `CatalogEntry.id`. */
   #invalid = new Map<string, IndexBuild>();
@@ -240,7 +241,9 @@ export class Indexes implements IndexPort {
       this.parts.log("error", "the definition of a search index cannot be read; drop it", { name, problem });
       return undefined;
     }
-    const slots = this.#rows.map((rows) => new SlotIndex(entry.definition, rows, this.#scans[rows.slot]!));
+    const slots = this.#rows.map((rows) =>
+      new SlotIndex(entry.definition, rows, this.#scans[rows.slot]!, this.#largeJobs)
+    );
     for (const index of slots) this.#wake(index);
     return { entry, slots };
   }

@@ -73,7 +73,7 @@ export class NodeQuery {
   readonly #mayRead: KeyFilter | undefined;
   /** When the query's TIMEOUT ends. */
   readonly #endMs: number;
-  /** When the search stops waiting for a batch of a built index. A new request would need a later batch. */
+  /** When the search stops waiting for a pass of a built index. A new request would need a later pass. */
   readonly #waitsUntilMs: number;
   #slice: Slice;
 
@@ -176,8 +176,8 @@ export class NodeQuery {
       const progress = indexes.advance(source, slice);
       if (reader.reading !== undefined) break;
       if (progress === "blocked") await clock.sleep(BLOCKED_MS);
-      const isInBatch = progress === "behind" && !source.isBuilding;
-      if (isInBatch ? clock.monotonicMs() >= this.#waitsUntilMs : !this.#isPatient()) throw notReady(source);
+      const isInPass = source.isReadable && !source.isBuilding;
+      if (isInPass ? clock.monotonicMs() >= this.#waitsUntilMs : !this.#isPatient()) throw notReady(source);
       await this.#pause(indexes.slices.next());
     } while (this.#sourceFor(index) === source && reader.reading === undefined);
     return reader.reading;

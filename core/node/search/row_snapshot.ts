@@ -7,7 +7,8 @@ import { ID_BYTES } from "../../keyspace/tree/names.ts";
 import { stubIn } from "../../keyspace/tree/stub.ts";
 import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
 import { LargeMap } from "../../platform/large_map.ts";
-import type { CommittedRows } from "./committed.ts";
+import type { Engine } from "../../storage/engine.ts";
+import type { Entry } from "../../storage/entries/entries.ts";
 
 /** About what a copy of a row takes in memory, beyond its key and value. */
 const COPY_BYTES = 128;
@@ -15,6 +16,17 @@ const COPY_BYTES = 128;
 /** Thrown when a row has changed, and its snapshot has no copy. The work must begin again with a new snapshot. */
 export class SnapshotLost extends Error {
   override name = "SnapshotLost";
+}
+
+/** What a snapshot needs of its replica. `CommittedRows` describes the members. */
+interface SnapshotSource {
+  readonly engine: Engine;
+  readonly slot: number;
+  readonly snapshots: Set<RowSnapshot>;
+  readonly copyBudget: CopyBudget;
+  readonly heldByLargeUnits: readonly unknown[];
+  read(space: number, key: string): Entry | undefined;
+  document(row: Row, read: (page: string) => Uint8Array | undefined): Document;
 }
 
 /** The memory of the copies in all snapshots of a node. */
@@ -61,7 +73,7 @@ export class RowSnapshot implements Disposable {
   #users = 1;
 
   /** @param wants tells whether a key that is about to change may still be read */
-  constructor(private readonly rows: CommittedRows, private readonly wants: (key: string) => boolean) {
+  constructor(private readonly rows: SnapshotSource, private readonly wants: (key: string) => boolean) {
     this.lsn = rows.engine.slot(rows.slot).committedLsn;
     rows.snapshots.add(this);
   }

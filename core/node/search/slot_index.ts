@@ -1,4 +1,4 @@
-/** One index over one replica of a slot. It follows the committed records in batches, a little behind them. */
+/** One index over one replica of a slot. It follows the committed records in passes, a little behind them. */
 
 import { typeIndexedBy } from "../../keyspace/redis/search/documents.ts";
 import { type Effect, type Row, rowName, type RowType } from "../../keyspace/rows.ts";
@@ -18,18 +18,21 @@ import { type CommittedRows, dueTimeOf } from "./committed.ts";
 import { type RowSnapshot, SnapshotLost } from "./row_snapshot.ts";
 import { ScanCursor, type SlotScan } from "./slot_scan.ts";
 
-/** During a build, a batch waits for this many keys. So a few busy documents cannot hold up the scan. */
-const BUILD_BATCH_KEYS = 128;
+/** During a build, a pass waits for this many keys. So a few busy documents cannot hold up the scan. */
+const BUILD_PASS_KEYS = 128;
 /** About what a stale key takes in memory. */
 const ENTRY_BYTES = 80;
 /** Indexing one document may take this share of the node's memory budget. */
 const DOCUMENT_SHARE = 1 / 16;
+/** A document is large once its indexing has cost 1 fuel for this many bytes of the budget. A fuel reads about 128 bytes. */
+const BUDGET_BYTES_PER_FUEL = 64 << 10;
+const LARGE_FUEL_MIN = 2000;
 /** An index that is being built never reports more than this share as done. */
 const BUILDING_SHARE_MAX = 0.99;
 
 /**
  * How far an index is. A `current` one has all committed records. One that is `behind` needs more work. A `blocked` one
- * cannot work now, because of a large unit, or a replica that is not whole.
+ * cannot work now, because of a large unit, a replica that is not whole, or another index's large document.
  */
 export type Progress = "current" | "behind" | "blocked";
 
@@ -64,16 +67,16 @@ export class Reader implements Disposable {
 
 type Keys = LargeMap<string, null>;
 
-/** Keys that are indexed as they were at one LSN. Later writes do not add to a batch, so it always ends. */
-interface Batch {
+/** Keys that are indexed as they were at one LSN. Later writes do not add to a pass, so it always ends. */
+interface Pass {
   /** The keys that are left, and the position among them. */
   readonly keys: Keys;
   readonly unvisited: Iterator<string, undefined>;
   readonly rows: RowSnapshot;
-  /** The searches that read the index at the batch's end. There are none once a key has been put off. */
+  /** The searches that read the index at the end of the pass. There are none once a key has been put off. */
   readers: readonly Reader[];
-  /** The key that is being indexed, and the work that remains. */
-  job?: { readonly key: string; readonly steps: Steps<void> } | undefined;
+  /** The key that is being indexed, the work that remains, and the fuel spent so far. */
+  job?: { readonly key: string; steps: Steps<void>; fuel: number } | undefined;
   /** Whether a key has been put off for lack of memory. */
   lacksRoom?: boolean;
   /** Why a document could not be read. */
@@ -86,7 +89,7 @@ interface Batch {
  */
 export class SlotIndex {
   readonly type: RowType;
-  /** The searches that wait for the end of a batch. */
+  /** The searches that wait for the end of a pass. */
   readonly waiting = new Set<Reader>();
   /** The index from before an FT.ALTER. It is built, and serves the old fields while this one is not. */
   former: SlotIndex | undefined;
@@ -95,20 +98,25 @@ export class SlotIndex {
   /** The index itself. It is made at first use, since most slots of a sharded cluster have no key of a small index. */
   #index: SearchIndex | undefined;
   #due: DueKeys | undefined;
-  /** The stale keys that wait for the next batch. */
+  /** The stale keys that wait for the next pass. */
   #changed: Keys = new LargeMap();
-  #batch: Batch | undefined;
-  /** During a build, batches of changed keys take turns with those of the scan. */
+  #pass: Pass | undefined;
+  /** During a build, passes of changed keys take turns with those of the scan. */
   #isTurnOfScan = true;
   /** The paused work of freeing old versions of documents. */
   #sweep: Steps<void> | undefined;
   /** The stale keys that have been deleted, and that the index still has. */
   #deleted: Keys | undefined;
 
+  /**
+   * @param largeJobs the node's indexes that have met a large document, in that order. Only the first works on its
+   * document, so that their memory does not add up
+   */
   constructor(
     readonly definition: Definition,
     readonly rows: CommittedRows,
     private readonly scan: SlotScan,
+    private readonly largeJobs: Set<SlotIndex>,
   ) {
     this.type = typeIndexedBy(definition);
     this.reset();
@@ -161,11 +169,11 @@ export class SlotIndex {
 
   /** The number of keys that wait to be indexed. */
   get backlog(): number {
-    return this.#changed.size + (this.#batch?.keys.size ?? 0) + (this.cursor?.found.length ?? 0);
+    return this.#changed.size + (this.#pass?.keys.size ?? 0) + (this.cursor?.found.length ?? 0);
   }
 
   staleKeys(): string[] {
-    return [...this.#changed.keys(), ...this.#batch?.keys.keys() ?? []];
+    return [...this.#changed.keys(), ...this.#pass?.keys.keys() ?? []];
   }
 
   /** Whether the committed rows of its keys are those of whole commands. */
@@ -193,7 +201,7 @@ export class SlotIndex {
    */
   changing(effect: Effect, effects: readonly Effect[]): boolean {
     const { key, row } = effect;
-    const isStale = this.#changed.has(key) || this.#batch?.keys.has(key) === true;
+    const isStale = this.#changed.has(key) || this.#pass?.keys.has(key) === true;
     if (row?.type !== this.type) {
       if (this.#index?.has(key)) (this.#deleted ??= new LargeMap()).set(key, null);
       else if (!isStale) {
@@ -219,44 +227,64 @@ export class SlotIndex {
   /** Gives up all memory. Searches that have their snapshots go on. */
   close(): void {
     if (this.cursor !== undefined) this.scan.cursors.delete(this.cursor);
-    this.#batch?.rows[Symbol.dispose]();
+    this.largeJobs.delete(this);
+    this.#pass?.rows[Symbol.dispose]();
     this.cursor = undefined;
     this.#index = undefined;
     this.#due = undefined;
     this.#changed = new LargeMap();
-    this.#batch = undefined;
+    this.#pass = undefined;
     this.#sweep = undefined;
     this.#deleted = undefined;
   }
 
   /**
-   * Works until the slice is over. Throws at the end of a batch if a document cannot be read; its key then stays stale.
+   * Works until the slice is over. Throws at the end of a pass if a document cannot be read; its key then stays stale.
    *
    * @param mayGrow if it is false, only deleted keys are handled, and the result is `full` if that is not enough
    */
   advance(slice: Slice, mayGrow = true): Progress | "full" {
-    if (!this.isReadable) return "blocked";
+    if (!this.isReadable) {
+      this.largeJobs.delete(this);
+      return "blocked";
+    }
+    if (this.#waitsForLargeJob) return "blocked";
     for (;;) {
-      const batch = this.#batch;
-      if (batch?.keys.size === 0) {
-        this.#endBatch(batch);
-        if (batch.error !== undefined) throw batch.error;
-        if (batch.lacksRoom && !this.hasGarbage) return "full";
+      const pass = this.#pass;
+      if (pass?.keys.size === 0) {
+        this.#endPass(pass);
+        if (pass.error !== undefined) throw pass.error;
+        if (pass.lacksRoom && !this.hasGarbage) return "full";
         continue;
       }
-      if (batch === undefined && this.cursor?.share === 1 && this.cursor.found.length === 0) {
+      if (pass === undefined && this.cursor?.share === 1 && this.cursor.found.length === 0) {
         this.cursor = undefined;
       }
       const isIdle = !this.isBuilding && this.backlog === 0 && this.waiting.size === 0;
       if (isIdle && !this.hasGarbage) return "current";
-      if (slice.isOver()) return "behind";
+      if (slice.isOver()) return this.#pause();
       this.rows.meter.spend(1);
-      if (batch !== undefined) this.#stepBatch(batch, mayGrow);
+      if (pass !== undefined) this.#stepPass(pass, mayGrow);
       else if (this.hasGarbage && (isIdle || !mayGrow)) this.#stepSweep();
       else if (this.cursor !== undefined && mayGrow) this.#stepBuild(this.cursor);
       else if (this.isBuilding && this.#changed.size === 0) return "full";
       else this.#takeChanged();
     }
+  }
+
+  get #waitsForLargeJob(): boolean {
+    return this.largeJobs.has(this) && this.largeJobs.values().next().value !== this;
+  }
+
+  /** Ends a slice. A large document that must wait for another gives up what it has read, and begins again later. */
+  #pause(): Progress {
+    const pass = this.#pass;
+    const largeFuel = Math.max(LARGE_FUEL_MIN, this.rows.engine.memory.bytesMax / BUDGET_BYTES_PER_FUEL);
+    if (pass?.job === undefined || pass.job.fuel < largeFuel) return "behind";
+    this.largeJobs.add(this);
+    if (!this.#waitsForLargeJob) return "behind";
+    pass.job.steps = this.#refresh(pass.job.key, pass.rows);
+    return "blocked";
   }
 
   #stepSweep(): void {
@@ -265,62 +293,66 @@ export class SlotIndex {
   }
 
   #stepBuild(cursor: ScanCursor): void {
-    if (!this.#isTurnOfScan && this.#changed.size >= BUILD_BATCH_KEYS) {
+    if (!this.#isTurnOfScan && this.#changed.size >= BUILD_PASS_KEYS) {
       this.#isTurnOfScan = true;
       return this.#takeChanged();
     }
-    if (cursor.share < 1 && cursor.found.length < BUILD_BATCH_KEYS) return this.scan.step(cursor);
+    if (cursor.share < 1 && cursor.found.length < BUILD_PASS_KEYS) return this.scan.step(cursor);
     const keys: Keys = new LargeMap();
     for (const key of cursor.found.splice(0)) keys.set(key, null);
     this.#isTurnOfScan = false;
-    this.#beginBatch(keys, []);
+    this.#beginPass(keys, []);
   }
 
   #takeChanged(): void {
-    this.#beginBatch(this.#changed, this.isBuilding ? [] : [...this.waiting]);
+    this.#beginPass(this.#changed, this.isBuilding ? [] : [...this.waiting]);
     this.#changed = new LargeMap();
   }
 
-  #beginBatch(keys: Keys, readers: readonly Reader[]): void {
-    // Without readers, a key that changes again before its turn is left to the next batch, and needs no copy.
+  #beginPass(keys: Keys, readers: readonly Reader[]): void {
+    // Without readers, a key that changes again before its turn is left to the next pass, and needs no copy.
     const wants = (key: string) =>
-      batch.readers.length > 0 ? covers(this.definition, key) : key === batch.job?.key;
-    const batch: Batch = { keys, unvisited: keys.keys(), readers, rows: this.rows.snapshot(wants) };
-    this.#batch = batch;
+      pass.readers.length > 0 ? covers(this.definition, key) : key === pass.job?.key;
+    const pass: Pass = { keys, unvisited: keys.keys(), readers, rows: this.rows.snapshot(wants) };
+    this.#pass = pass;
   }
 
-  #stepBatch(batch: Batch, mayGrow: boolean): void {
-    if (batch.job === undefined) {
-      const key = batch.unvisited.next().value!;
-      if (batch.readers.length === 0 && this.#changed.has(key)) return this.#putOff(batch, key);
+  #stepPass(pass: Pass, mayGrow: boolean): void {
+    if (pass.job === undefined) {
+      const key = pass.unvisited.next().value!;
+      if (pass.readers.length === 0 && this.#changed.has(key)) return this.#putOff(pass, key);
       if (!mayGrow && this.rows.has(key, this.type)) {
-        batch.lacksRoom = true;
-        return this.#putOff(batch, key);
+        pass.lacksRoom = true;
+        return this.#putOff(pass, key);
       }
-      batch.job = { key, steps: this.#refresh(key, batch.rows) };
+      pass.job = { key, steps: this.#refresh(key, pass.rows), fuel: 0 };
     }
-    const { key, steps } = batch.job;
+    const { key, steps } = pass.job;
     try {
-      if (!steps.next().done) return;
-      batch.keys.delete(key);
+      const fuelBefore = this.rows.meter.spent();
+      const { done } = steps.next();
+      pass.job.fuel += this.rows.meter.spent() - fuelBefore;
+      if (!done) return;
+      pass.keys.delete(key);
     } catch (error) {
-      if (!(error instanceof SnapshotLost)) batch.error = error;
-      this.#putOff(batch, key);
+      if (!(error instanceof SnapshotLost)) pass.error = error;
+      this.#putOff(pass, key);
     }
-    batch.job = undefined;
+    pass.job = undefined;
+    this.largeJobs.delete(this);
   }
 
-  /** Leaves a key to the next batch, and with it the readers. */
-  #putOff(batch: Batch, key: string): void {
-    batch.keys.delete(key);
-    batch.readers = [];
+  /** Leaves a key to the next pass, and with it the readers. */
+  #putOff(pass: Pass, key: string): void {
+    pass.keys.delete(key);
+    pass.readers = [];
     this.#changed.set(key, null);
   }
 
-  #endBatch(batch: Batch): void {
-    using rows = batch.rows;
-    this.#batch = undefined;
-    for (const reader of batch.readers) {
+  #endPass(pass: Pass): void {
+    using rows = pass.rows;
+    this.#pass = undefined;
+    for (const reader of pass.readers) {
       if (!this.waiting.delete(reader)) continue;
       const due = this.dueAt(reader.nowMs, reader.dueMax);
       reader.reading = { index: this.#index?.snapshot(), rows: rows.share(), due };

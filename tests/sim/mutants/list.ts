@@ -63,6 +63,7 @@ import { VERDICT_MUTANTS } from "./verdict.ts";
 import { FOLLOWING_MUTANTS } from "./following.ts";
 import { BLOOM_MUTANTS } from "./bloom.ts";
 import { SEARCH_MUTANTS } from "./search.ts";
+import { SEARCH_LOAD_MUTANTS } from "./search_load.ts";
 
 export const MUTANTS: readonly Mutant[] = [
   ...TRANSACTION_MUTANTS,
@@ -84,6 +85,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...JSON_MUTANTS,
   ...BLOOM_MUTANTS,
   ...SEARCH_MUTANTS,
+  ...SEARCH_LOAD_MUTANTS,
   ...DATABASE_MUTANTS,
   ...FLUSH_MUTANTS,
   ...DIFFERENCE_MUTANTS,

@@ -10,27 +10,12 @@ import { paddedBytes } from "./elements.ts";
 import { Allowance, BadDocument, contentsOf, type FieldContents, readFields } from "./extract.ts";
 import { type Fingerprint, fingerprintOf } from "./fingerprints.ts";
 import { Insertion } from "./insertion.ts";
+import type { IndexStatistics } from "./statistics.ts";
 import { Tables } from "./tables.ts";
 import { type IndexSnapshot, Versions } from "./versions.ts";
 
 /** The approximate memory that an empty index takes for each field. */
 const FIELD_BYTES = 1024;
-
-/** The statistics of one slot's index, as FT.INFO reports them. */
-export interface IndexStatistics {
-  readonly documents: number;
-  /** How often a document has been kept out by a bad field. */
-  readonly failures: number;
-  readonly lastError: string | undefined;
-  readonly lastErrorKey: string | undefined;
-  /** The number of different words and stems. */
-  readonly terms: number;
-  readonly bytes: number;
-  /** The part of `bytes` that vectors take. */
-  readonly vectorBytes: number;
-  /** The share of the slot's documents that are indexed, while that is below 1. */
-  readonly indexedShare?: number | undefined;
-}
 
 const stopWordSets = new WeakMap<readonly string[], ReadonlySet<string>>();
 

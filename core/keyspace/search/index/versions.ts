@@ -7,7 +7,7 @@ import type { Steps } from "../../steps.ts";
 import type { Fuel } from "../words.ts";
 import { Column } from "./arena.ts";
 import type { Postings } from "./postings.ts";
-import type { IndexStatistics, SearchIndex } from "./search_index.ts";
+import type { IndexStatistics } from "./statistics.ts";
 import type { Tables } from "./tables.ts";
 
 /** A put leaves at most this many old versions: the former one, and its own if it fails. */
@@ -112,7 +112,7 @@ export class Versions {
     }
   }
 
-  snapshot(index: Pick<SearchIndex, "statistics">): IndexSnapshot {
+  snapshot(index: { statistics(): IndexStatistics }): IndexSnapshot {
     const snapshot = new IndexSnapshot(this, index);
     this.#snapshots.set(snapshot, []);
     return snapshot;
@@ -138,7 +138,10 @@ export class IndexSnapshot implements Disposable {
   /** The current versions that the snapshot lacks. */
   readonly #lacking = new LargeMap<number, null>();
 
-  constructor(private readonly versions: Versions, private readonly index: Pick<SearchIndex, "statistics">) {
+  constructor(
+    private readonly versions: Versions,
+    private readonly index: { statistics(): IndexStatistics },
+  ) {
     this.tables = versions.tables;
     this.end = this.tables.keys.end;
     this.size = versions.size;

@@ -1,0 +1,17 @@
+/** The figures that describe an index. */
+
+/** The statistics of one slot's index, as FT.INFO reports them. */
+export interface IndexStatistics {
+  readonly documents: number;
+  /** How often a document has been kept out by a bad field. */
+  readonly failures: number;
+  readonly lastError: string | undefined;
+  readonly lastErrorKey: string | undefined;
+  /** The number of different words and stems. */
+  readonly terms: number;
+  readonly bytes: number;
+  /** The part of `bytes` that vectors take. */
+  readonly vectorBytes: number;
+  /** The share of the slot's documents that are indexed, while that is below 1. */
+  readonly indexedShare?: number | undefined;
+}
