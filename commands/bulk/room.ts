@@ -3,8 +3,9 @@
 import type { LoadOptions } from "./options.ts";
 import type { Client } from "../../core/client/api.ts";
 import { KvError } from "../../core/platform/errors.ts";
+import { size } from "../../core/platform/quantities.ts";
 import { systemClock } from "../../core/platform/system.ts";
-import { NO_MAXMEMORY } from "../../core/ring/maxmemory.ts";
+import { NO_MAXMEMORY, raisedTo } from "../../core/ring/maxmemory.ts";
 import { fitMaxmemory, usedBytesOf } from "../../core/router/maxmemory.ts";
 
 export interface Load {
@@ -12,6 +13,8 @@ export interface Load {
   readonly isWhole: boolean;
   /** The memory that the keys took in Redis, if that is known. */
   readonly redisBytes?: number | undefined;
+  /** See `Source.masterLimits`. */
+  readonly masterLimits?: readonly number[] | undefined;
 }
 
 /**
@@ -22,7 +25,7 @@ export interface Load {
 export async function withRoom(
   { io, replaces }: LoadOptions,
   client: Client,
-  { isWhole, redisBytes }: Load,
+  { isWhole, redisBytes, masterLimits = [] }: Load,
   write: () => Promise<void>,
 ): Promise<void> {
   const { maxmemory = NO_MAXMEMORY } = await client.ring();
@@ -32,13 +35,24 @@ export async function withRoom(
   const isStillLifted = maxmemory.bytes === 0;
   const takesAll = isWhole && (isStillLifted || replaces || await isEmpty(client));
   const liftedAt = takesAll ? await lift(client, maxmemory.raisedFrom ?? bytes) : undefined;
+  const clusterBytes = masterLimits.reduce((sum, limit) => sum + limit, 0);
+  // Such a limit was meant for one master. A higher or a lower one is the user's choice for the whole.
+  const takesSum = liftedAt !== undefined && masterLimits.includes(maxmemory.raisedFrom ?? bytes);
+  if (clusterBytes > bytes) {
+    const together = `the ${masterLimits.length} masters of the source have a maxmemory of ${
+      size(clusterBytes)
+    } together`;
+    const outcome = takesSum ? "so it gets that sum" : `and is only ${size(bytes)}: CONFIG SET raises it`;
+    io.err(`warning: ${together}. That of kv covers all shards, ${outcome}`);
+  }
   if (liftedAt !== undefined) {
     io.err("maxmemory is lifted until all keys are loaded");
     await write();
     const ring = await client.ring();
     const isSetAnew = ring.version > liftedAt && ring.maxmemory?.bytes !== 0;
     if (isSetAnew) return;
-    const said = await fitMaxmemory({ client, clock: systemClock }, { ...maxmemory, bytes }, redisBytes);
+    const setting = raisedTo({ ...maxmemory, bytes }, takesSum ? clusterBytes : 0);
+    const said = await fitMaxmemory({ client, clock: systemClock }, setting, redisBytes);
     return io.err(said === undefined ? "maxmemory holds again" : `warning: ${said}`);
   }
   const evictedBefore = await evictedKeys(client);

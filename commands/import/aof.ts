@@ -11,6 +11,7 @@ import type { LoadOptions } from "../bulk/options.ts";
 import type { RdbFile } from "../../core/bulk/rdb/reader.ts";
 import { RDB_SIGNATURE, REDIS_SIGNATURE_BYTES } from "../../core/bulk/redis_files.ts";
 import type { Client } from "../../core/client/api.ts";
+import type { JsonDialect } from "../../core/keyspace/json/dialect.ts";
 import { readBinary } from "../../core/platform/bytes.ts";
 import { openNameless } from "../../core/platform/disk.ts";
 import { KvError, messageOf } from "../../core/platform/errors.ts";
@@ -54,7 +55,9 @@ export async function importAof(
   }));
   let total = 0;
   let done = 0;
-  for (const each of all) total += await check(each, status, each === all.at(-1), options);
+  const names = new Set<string>();
+  for (const each of all) total += await check(each, status, each === all.at(-1), options, names);
+  const jsonDialect = snapshot?.reader.jsonDialect ?? assumedDialect(names, status);
   const source = resolve(paths.length > 1 ? dirname(base.name) : base.name);
   const replayer = await importReplayer(client, source, options.replaces);
   await replayer.takeOver();
@@ -77,7 +80,13 @@ export async function importAof(
       loaded,
     );
     for (const each of all) {
-      const applying = { replayer, log: logOf(each), checkpointAt: () => ({}), committed };
+      const applying = {
+        replayer,
+        log: logOf(each),
+        checkpointAt: () => ({ jsonDialect }),
+        committed,
+        warn: status.warn,
+      };
       for (const chunk of chunksOf(each)) await applyChunk(applying, chunk);
     }
     await replayer.end();
@@ -88,6 +97,17 @@ export async function importAof(
   status.say(`${keysInAll} keys were loaded, and ${total} commands replayed`);
   const raised = raiseText((await client.ring()).maxmemory);
   if (raised !== undefined) status.warn(raised);
+}
+
+/** Chooses the JSON module for a log that does not name its server. Keeping a document does less harm than losing it. */
+function assumedDialect(commands: ReadonlySet<string>, status: Status): JsonDialect {
+  if (commands.values().some((name) => /^json\.(del|forget)$/i.test(name))) {
+    status.warn(
+      "the log does not say which server wrote it, so a document that JSON.DEL empties stays. Redis 8 would have " +
+        "deleted it: for that, rewrite the log there with aof-use-rdb-preamble yes",
+    );
+  }
+  return "RedisJSON 2";
 }
 
 function open(path: string): Deno.FsFile {
@@ -111,18 +131,24 @@ function* chunksOf({ file, offset }: Commands): Generator<Uint8Array> {
 /**
  * Checks one file of the log, and resolves with its number of commands. Only the last file may be cut off, as by a
  * crash of Redis.
+ *
+ * @param names gets the names of the commands
  */
 async function check(
   commands: Commands,
   status: Status,
   isLast: boolean,
   { skips, skipAdvice }: LoadOptions,
+  names: Set<string>,
 ): Promise<number> {
   const log = logOf(commands);
   const { name, size } = commands.file;
   let count = 0;
   for (const chunk of chunksOf(commands)) {
-    for (const { calls } of log.read(chunk)) count += calls.length;
+    for (const { calls } of log.read(chunk)) {
+      count += calls.length;
+      for (const call of calls) names.add(call[0]!);
+    }
     status.show("checking commands", log.place.offset, size, "bytes");
     await systemClock.nextSlice();
   }

@@ -74,7 +74,11 @@ export async function loadSource(
   };
   const isWhole = isEverything(scope);
   try {
-    await withRoom(options, client, { isWhole, redisBytes: source.redisBytes?.() }, write);
+    await withRoom(options, client, {
+      isWhole,
+      redisBytes: source.redisBytes?.(),
+      masterLimits: source.masterLimits,
+    }, write);
   } catch (error) {
     throw puts.interruptedBy(error, "To finish, run the import again");
   }

@@ -70,6 +70,15 @@ export const Opcode = {
   End: 0xff,
 } as const;
 
+/** Whether this type or opcode of Redis belongs to hashes that share their field names in a template. */
+export function isOfHashTemplate(code: number | undefined): boolean {
+  return code !== undefined && ((code >= 29 && code <= 32) || code === 0xf2);
+}
+
+/** Names that encoding in an error, with the way out. */
+export const HASH_TEMPLATES = "a hash template of Redis 8.10, an encoding that kv cannot read. " +
+  "kv import redis://HOST, without --follow, reads such hashes from the running server";
+
 /** The first byte of a length or a string. Below `Bits14` it is the length itself. */
 export const Prefix = {
   Bits14: 0x40,

@@ -1,9 +1,10 @@
 /** The one writer of a cluster that follows a Redis: how it takes over, commits with its offset, and ends. */
 
 import type { Backend } from "./backend.ts";
-import { ReplyError } from "./calls.ts";
+import { ReplyError, valueOf } from "./calls.ts";
 import { usedBytesOf } from "./maxmemory.ts";
 import type { Client } from "../client/api.ts";
+import type { JsonDialect } from "../keyspace/json/dialect.ts";
 import type { Args } from "../keyspace/redis/command.ts";
 import { newUnit } from "../keyspace/redis/unit.ts";
 import { CommandError } from "../keyspace/redis/reply.ts";
@@ -46,6 +47,8 @@ export interface PsyncCheckpoint {
   readonly position?: Position | undefined;
   /** The address of the Redis that `position` refers to. */
   readonly source?: string;
+  /** The JSON module of that Redis, if it is known. */
+  readonly jsonDialect?: JsonDialect | undefined;
   /** Whether the old keys are being replaced by a snapshot, so that the data are incomplete. */
   readonly isPartial?: boolean;
   /** The state of the link, as ROLE names it, or `stopped` after a fault that a retry would meet again. */
@@ -132,23 +135,19 @@ export class Replayer {
 
   /**
    * Runs commands of the followed Redis, and atomically applies `change` to the stored checkpoint of its stream. Only
-   * one commit may be in flight at a time.
+   * one commit may be in flight at a time. Resolves with warnings of the search indexes that are left out.
    */
-  commit(change: PsyncCheckpoint, db = 0, calls: readonly Args[] = []): Promise<void> {
-    const text = JSON.stringify({
-      ...this.checkpoint,
-      ...change,
-      atMs: Math.floor(this.parts.clock.wallMs()),
-    });
-    return this.#swap(text.replaceAll(/[^ -~]/g, "?"), db, calls);
+  commit(change: PsyncCheckpoint, db = 0, calls: readonly Args[] = []): Promise<string[]> {
+    const next = { ...this.checkpoint, ...change, atMs: Math.floor(this.parts.clock.wallMs()) };
+    return this.#swap(JSON.stringify(next).replaceAll(/[^ -~]/g, "?"), db, calls, next.jsonDialect);
   }
 
   /**
    * Runs commands of the followed Redis atomically, without reading or changing the stored checkpoint (how far its
-   * stream has been applied).
+   * stream has been applied). Resolves with warnings, as {@link commit} does.
    */
-  async write(db: number, calls: readonly Args[]): Promise<void> {
-    await this.#run({}, db, calls);
+  write(db: number, calls: readonly Args[]): Promise<string[]> {
+    return this.#run({}, db, calls);
   }
 
   /** Ends the following of the Redis, and resolves when all owners take the writes of clients again. */
@@ -159,14 +158,21 @@ export class Replayer {
     await changeRing(this.parts, { replaces: this.#writer, usedBytes });
   }
 
-  async #swap(checkpoint: string, db: number, calls: readonly Args[]): Promise<void> {
-    await this.#run({ expected: this.#stored, checkpoint }, db, calls);
+  async #swap(
+    checkpoint: string,
+    db: number,
+    calls: readonly Args[],
+    jsonDialect?: JsonDialect,
+  ): Promise<string[]> {
+    const warnings = await this.#run({ expected: this.#stored, checkpoint, jsonDialect }, db, calls);
     this.#stored = checkpoint;
+    return warnings;
   }
 
-  async #run(replay: Omit<Replay, "writer">, db: number, calls: readonly Args[]): Promise<void> {
+  async #run(replay: Omit<Replay, "writer">, db: number, calls: readonly Args[]): Promise<string[]> {
     try {
-      await run(this.parts.backend, { ...replay, writer: this.#writer }, db, calls);
+      const { replies } = await run(this.parts.backend, { ...replay, writer: this.#writer }, db, calls);
+      return calls.length === 0 ? [] : replies.map((reply) => String(valueOf(readBinary(reply))));
     } catch (error) {
       if (error instanceof Fenced || isOutage(error)) this.isSettled = false;
       throw await this.#awaitsUpgrade(calls, error) ? new KvError("unavailable", messageOf(error)) : error;

@@ -14,12 +14,12 @@ export const INDEXES_TYPE = "ft_index0";
  */
 export const INDEXES_PROPERTY = "kv-search-indexes";
 
-/**
- * The oldest version of the format that kv reads, that of RediSearch 2.4. From `INDEX_ALL_VERSION` on, an index has the
- * option INDEXALL.
- */
-const FIRST_VERSION = 18;
-const INDEX_ALL_VERSION = 25;
+/** The versions of the format that kv reads: from that of RediSearch 2.4 to that of Redis 8.10. */
+const VERSIONS = { first: 18, last: 27 };
+/** From this version on, that of Redis 8.0, an index has the option INDEXALL. */
+const INDEX_ALL_VERSION = 24;
+/** From this version on, one more number follows the options of HNSW. */
+const LONGER_HNSW_VERSION = 27;
 
 const INDEX_FLAGS = {
   offsets: 0x1,
@@ -128,8 +128,8 @@ export function readIndexes(input: Input, version: number): StoredIndex[] | unde
   try {
     const _when = values.number();
     const indexes = values.list(() => readIndex(values, version));
-    const isKnown = values.isAtEnd && (version >= FIRST_VERSION || indexes.length === 0);
-    return isKnown ? indexes : undefined;
+    const isKnown = version >= VERSIONS.first && version <= VERSIONS.last;
+    return values.isAtEnd && (isKnown || indexes.length === 0) ? indexes : undefined;
   } catch (error) {
     if (error instanceof UnknownLayout) return undefined;
     throw error;
@@ -139,7 +139,7 @@ export function readIndexes(input: Input, version: number): StoredIndex[] | unde
 function readIndex(values: Values, version: number): StoredIndex {
   const name = values.text();
   const flags = values.number();
-  const schema = values.list(() => readField(values)).flat();
+  const schema = values.list(() => readField(values, version)).flat();
   const words = [name, "ON", values.text(), "PREFIX", ...counted(values.list(() => values.text()))];
   for (const option of ["FILTER", "LANGUAGE_FIELD", "SCORE_FIELD", "PAYLOAD_FIELD"]) {
     if (values.number() !== 0) words.push(option, values.text());
@@ -160,7 +160,7 @@ function readIndex(values: Values, version: number): StoredIndex {
   return { words: [...words, "SCHEMA", ...schema], aliases: values.list(() => values.text()) };
 }
 
-function readField(values: Values): string[] {
+function readField(values: Values, version: number): string[] {
   const name = values.text();
   const path = values.number() === 0 ? name : values.text();
   const type = FIELD_TYPES[values.number()];
@@ -175,23 +175,32 @@ function readField(values: Values): string[] {
     if (values.number() & CASE_SENSITIVE) words.push("CASESENSITIVE");
     const separator = values.text();
     if (separator !== "") words.push("SEPARATOR", separator);
-  } else if (type === "VECTOR") words.push(...vectorWords(values.numbers()));
+  } else if (type === "VECTOR") words.push(...vectorWords(values.numbers(), version));
   else values.numbers();
   return [...words, ...FIELD_OPTIONS.filter(([bit]) => options & bit).map(([, word]) => word)];
 }
 
 /**
  * Converts the numbers that RediSearch has saved for a vector field into options of `FT.CREATE`. The first number is a
- * vector's size in bytes. Versions of RediSearch differ in what follows the metric, so HNSW's parameters are counted
- * from the end.
+ * vector's size in bytes.
  */
-function vectorWords(numbers: readonly number[]): string[] {
+function vectorWords(numbers: readonly number[], version: number): string[] {
   const isTiered = numbers[1] === TIERED;
   const algorithm = ALGORITHMS[numbers[isTiered ? 2 : 1] ?? -1] ?? "unknown";
-  const [type = -1, dimensions, metric = -1] = numbers.slice(isTiered ? 4 : 2);
+  const [type = -1, dimensions, metric = -1, ...rest] = numbers.slice(isTiered ? 4 : 2);
   const words = ["TYPE", ELEMENT_TYPES[type], "DIM", dimensions, "DISTANCE_METRIC", METRICS[metric]];
-  if (algorithm === "HNSW" && isTiered) words.push("M", numbers.at(-4), "EF_CONSTRUCTION", numbers.at(-3));
+  if (algorithm === "HNSW") {
+    const [m, efConstruction] = hnswOptions(rest, isTiered, version);
+    words.push("M", m, "EF_CONSTRUCTION", efConstruction);
+  }
   return [algorithm, ...counted(words.map(String))];
+}
+
+/** Returns the numbers from M on, out of those behind the metric. Versions differ in what surrounds these options. */
+function hnswOptions(numbers: readonly number[], isTiered: boolean, version: number): number[] {
+  if (isTiered) return numbers.slice(version >= LONGER_HNSW_VERSION ? -5 : -4);
+  // RediSearch 2.4 has a capacity and three options. 2.6 has a flag before those.
+  return numbers.slice(numbers.length === 4 ? 1 : 2);
 }
 
 function counted(words: readonly string[]): string[] {

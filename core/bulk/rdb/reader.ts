@@ -13,12 +13,13 @@ import { INDEXES_PROPERTY, INDEXES_TYPE, indexesInProperty, readIndexes } from "
 import { type Entry, NO_VALUE } from "../entry.ts";
 import { keyName } from "../key_list.ts";
 import { AOF_ADVICE, RDB_SIGNATURE } from "../redis_files.ts";
+import { dialectOfRedis, type JsonDialect } from "../../keyspace/json/dialect.ts";
 import { ALL_LIBRARIES_BYTES_MAX } from "../../keyspace/redis/scripting/libraries.ts";
 import type { StoredIndex } from "../../keyspace/redis/search/catalog.ts";
 import { readBinary } from "../../platform/bytes.ts";
 import { KvError } from "../../platform/errors.ts";
 import { Checksum, CHECKSUM_BYTES } from "../../rdb/checksum.ts";
-import { damaged, Opcode, RdbError, ValueType } from "../../rdb/format.ts";
+import { damaged, HASH_TEMPLATES, isOfHashTemplate, Opcode, RdbError, ValueType } from "../../rdb/format.ts";
 import { Input, type ReadAt } from "../../rdb/input.ts";
 import { readModuleId } from "../../rdb/module.ts";
 
@@ -62,6 +63,8 @@ export class RdbReader {
   streamDb = 0;
   /** The memory that the server used when it wrote the file, if the file says so. */
   redisBytes: number | undefined;
+  /** The JSON module that goes with the server that wrote the file, if the file names that server. */
+  jsonDialect: JsonDialect | undefined;
   readonly #input: Input;
   #libraryBytes = 0;
   #hasMetMetadata = false;
@@ -163,6 +166,7 @@ export class RdbReader {
       case Opcode.Frequency:
         return void input.byte();
       default:
+        if (server === "REDIS" && isOfHashTemplate(opcode)) throw new RdbError(`it has ${HASH_TEMPLATES}`);
         throw new RdbError(`it has the unknown type ${opcode}. ${NEWER}`);
     }
   }
@@ -201,6 +205,8 @@ export class RdbReader {
   #note(property: string, value: string): void {
     const { file: { name }, warnings } = this;
     if (property === INDEXES_PROPERTY) this.indexes.push(...indexesInProperty(value));
+    if (property === "valkey-ver") this.jsonDialect = "valkey-json";
+    if (property === "redis-ver") this.jsonDialect ??= dialectOfRedis(value);
     if (property === "repl-stream-db") this.streamDb = Math.max(0, Number(value) || 0);
     if (property === "used-mem" && /^[1-9]\d*$/.test(value)) this.redisBytes = Number(value);
     if (property === "slot-info" && !this.#isOfShard) {

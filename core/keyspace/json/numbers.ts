@@ -63,6 +63,24 @@ export function calculate(operation: Operation, a: Json, b: Json): Json {
   return floatText(result);
 }
 
+/**
+ * Applies an operation as valkey-json does. Only a sum of integers that fits is exact. Any other result is computed
+ * with doubles, and becomes an integer if it has no fraction.
+ */
+export function calculateAsValkey(operation: Operation, a: Json, b: Json): Json {
+  if (operation === "add" && isSigned(a) && isSigned(b)) {
+    const sum = BigInt(a) + BigInt(b);
+    if (sum >= INTEGER_MIN && sum <= SIGNED_MAX) return String(sum);
+  }
+  const result = floatResult(operation, Number(a), Number(b));
+  if (!Number.isFinite(result)) throw overflow();
+  // A sum is printed with 17 digits, and beyond those with an exponent.
+  const integersEnd = operation === "add" ? 1e17 : 2 ** 63;
+  return Number.isInteger(result) && Math.abs(result) < integersEnd
+    ? String(BigInt(result))
+    : floatText(result);
+}
+
 function exactResult(operation: Operation, a: bigint, b: bigint): bigint {
   if (operation === "add") return a + b;
   if (operation === "multiply") return a * b;

@@ -4,6 +4,7 @@ import type { Denial } from "./denial.ts";
 import { Abort, type Context, type KeyFilter } from "../context.ts";
 import { KeyRole, type KeySpec } from "./key_specs.ts";
 import type { RowType } from "../rows.ts";
+import type { JsonDialect } from "../json/dialect.ts";
 import type { Steps } from "../steps.ts";
 import type { RangeReply } from "./range_reply.ts";
 import type { Protocol, Reply } from "./reply.ts";
@@ -26,6 +27,8 @@ export interface Session extends Context {
   isWoken: boolean;
   /** True if the command comes from the replication stream or the log of a Redis. */
   isReplay: boolean;
+  /** The module whose results the JSON commands have. Only a replay has another than `OWN_DIALECT`. */
+  jsonDialect: JsonDialect;
   /** The greatest length to which a command may extend a string. */
   stringBytesMax: number;
   /** The only shard whose keys commands such as KEYS and SCAN show, or undefined for all. See `RedisUnit.shard`. */

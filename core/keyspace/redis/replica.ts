@@ -8,6 +8,7 @@ import { type RowHead, RowType, Space } from "../rows.ts";
 import { isSteps, type Steps } from "../steps.ts";
 import type { Args } from "./command.ts";
 import { readSystem } from "./scripting/libraries.ts";
+import { isReplayWarning } from "./search/replay.ts";
 import { runUnit } from "./session.ts";
 import { commandNamed } from "./table.ts";
 import { keysOfCall } from "./unit.ts";
@@ -71,7 +72,9 @@ export function* runReplay(
   const result = runUnit(context, unit);
   const { replies } = isSteps(result) ? yield* result : result;
   const failed = replies.findIndex((reply) => reply[0] === ERROR_MARK);
-  if (failed < 0 || rows.missCount() > 0) return done;
+  if (failed < 0 || rows.missCount() > 0) {
+    return { ...done, replies: replies.filter((reply, i) => isReplayWarning(calls[i]!, reply)) };
+  }
   const error = new TextDecoder().decode(replies[failed]).slice(1).trimEnd();
   throw new Refusal("invalid", `${callName(calls[failed]!)} has failed: ${error}`);
 }

@@ -1,7 +1,15 @@
 /** RESTORE: stores what DUMP of kv, Redis or Valkey has returned. */
 
 import { moduleTypeNamed } from "../modules/types.ts";
-import { damaged, FIRST_VALKEY_VERSION, Opcode, RdbError, ValueType } from "../../rdb/format.ts";
+import {
+  damaged,
+  FIRST_VALKEY_VERSION,
+  HASH_TEMPLATES,
+  isOfHashTemplate,
+  Opcode,
+  RdbError,
+  ValueType,
+} from "../../rdb/format.ts";
 import type { Input } from "../../rdb/input.ts";
 import { ModuleFields, readModuleId } from "../../rdb/module.ts";
 import { BAD_PAYLOAD, openPayload } from "../../rdb/payload.ts";
@@ -81,6 +89,7 @@ function* callsFor(
     if (code === Opcode.KeyMetadata) {
       throw new CommandError("ERR kv cannot store this value as it is: a module has attached metadata to it");
     }
+    if (isOfHashTemplate(code)) throw new CommandError(`ERR Bad data format: it has ${HASH_TEMPLATES}`);
     if (code === ValueType.String) return [["SET", key, input.word()]];
     if (code === ValueType.Module) return yield* moduleCalls(session, key, input);
     const { type, read } = ENCODINGS[version >= FIRST_VALKEY_VERSION ? "VALKEY" : "REDIS"]!.get(code) ??

@@ -11,6 +11,7 @@ import {
   type Rows,
   unlessPageMissing,
 } from "../context.ts";
+import { dialectNamed, OWN_DIALECT } from "../json/dialect.ts";
 import { finished, isSteps, type Steps } from "../steps.ts";
 import {
   type Args,
@@ -69,6 +70,7 @@ export function openSession(context: Context, db: number, protocol: Protocol): S
     renames: undefined,
     isWoken: false,
     isReplay: false,
+    jsonDialect: OWN_DIALECT,
     stringBytesMax: STRING_BYTES_MAX,
     shard: undefined,
     trace: undefined,
@@ -215,6 +217,7 @@ export function runUnit(
   session.shard = unit.shard;
   session.isWoken = unit.awaited !== undefined;
   session.isReplay = unit.replay !== undefined;
+  if (unit.replay !== undefined) session.jsonDialect = dialectNamed(unit.replay.jsonDialect);
   session.stringBytesMax = Math.min(unit.stringBytesMax ?? Infinity, STRING_BYTES_MAX);
   if (unit.isMonitored) session.trace = new Trace(true);
   context.rows.lookups?.().reset();

@@ -33,6 +33,7 @@ import { ZSET_MEMBER_COMMANDS } from "./zsets/members.ts";
 import { ZSET_POP_COMMANDS } from "./zsets/pops.ts";
 import { ZSET_RANGE_COMMANDS } from "./zsets/ranges.ts";
 import { DEFINITION_COMMANDS } from "./search/definitions.ts";
+import { lenientInReplay } from "./search/replay.ts";
 import { QUERY_COMMANDS } from "./search/queries.ts";
 import { DUMP_COMMAND } from "./dump.ts";
 import { RESTORE_COMMAND } from "./restore.ts";
@@ -72,7 +73,7 @@ const FAMILIES: readonly (readonly RedisCommand[])[] = [
   GEO_SEARCH_COMMANDS,
   JSON_COMMANDS,
   BLOOM_COMMANDS,
-  DEFINITION_COMMANDS,
+  DEFINITION_COMMANDS.map(lenientInReplay),
   QUERY_COMMANDS,
 ];
 

@@ -70,7 +70,9 @@ function fieldWords(description: Words): string[] {
     words.push(text("algorithm"), ...counted(options.flatMap(([name, option]) => [option, text(name)])));
   }
   const behindType = listOf(description).slice(6);
-  return [...words, ...FLAGS.filter((flag) => behindType.includes(flag))];
+  // Valkey also lists a flag that is off, with a 0 behind it.
+  const isSet = (flag: string) => behindType.some((word, i) => word === flag && behindType[i + 1] !== "0");
+  return [...words, ...FLAGS.filter(isSet)];
 }
 
 function wordsOf(reply: unknown): Words {

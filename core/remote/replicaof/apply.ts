@@ -14,6 +14,7 @@ export interface Applying {
    */
   checkpointAt(place: Place): PsyncCheckpoint;
   committed(place: Place, commands: number): void;
+  warn(text: string): void;
 }
 
 /**
@@ -48,8 +49,9 @@ async function commit(applying: Applying, transactions: readonly Transaction[]):
   const half = transactions.length >> 1;
   const calls = transactions.flatMap(({ calls }) => calls);
   try {
-    await applying.replayer.commit(applying.checkpointAt(to), from.db, calls);
+    const warnings = await applying.replayer.commit(applying.checkpointAt(to), from.db, calls);
     applying.committed(to, calls.length);
+    for (const text of transactions.flatMap((each) => each.warnings).concat(warnings)) applying.warn(text);
   } catch (error) {
     if (!(error instanceof ReplyError) || isOutage(error)) throw error;
     if (half === 0) throw applying.log.faultAt(from, error);

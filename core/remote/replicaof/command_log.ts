@@ -1,5 +1,6 @@
 /** Reads the commands that Redis writes to its replicas and its append-only log, as the calls that owners run. */
 
+import { translateModuleCommand } from "./module_commands.ts";
 import { isAbsentCommand } from "../../frontend/acl/absent_commands.ts";
 import { ALL_COMMANDS } from "../../frontend/catalog.ts";
 import { decodePayload } from "../../frontend/function_payload.ts";
@@ -15,6 +16,7 @@ import { UPLOAD_BYTES_MAX } from "../../keyspace/redis/unit.ts";
 import { KvError } from "../../platform/errors.ts";
 import { sha1Hex } from "../../platform/sha1.ts";
 import { DATABASES_MAX } from "../../platform/spaces.ts";
+import { HASH_TEMPLATES, isOfHashTemplate } from "../../rdb/format.ts";
 import type { Renames } from "../../../proto/gen/kv/v1/redis.ts";
 
 /**
@@ -29,6 +31,8 @@ export interface Place {
 /** One command, or all of a MULTI. It has no calls if it changes nothing, as a ping. */
 export interface Transaction {
   readonly calls: readonly Args[];
+  /** What the calls leave out. */
+  readonly warnings: readonly string[];
   readonly from: Place;
   readonly to: Place;
 }
@@ -58,6 +62,7 @@ export class CommandLog {
   #fedOffset: number;
   #db: number;
   #calls: Args[] = [];
+  #warnings: string[] = [];
   #isInMulti = false;
 
   /**
@@ -89,7 +94,8 @@ export class CommandLog {
         }
         this.#take(this.#withRealName(request.args));
         if (!this.#isInMulti) {
-          yield { calls: this.#calls.splice(0), from, to: this.place = { offset, db: this.#db } };
+          this.place = { offset, db: this.#db };
+          yield { calls: this.#calls.splice(0), warnings: this.#warnings.splice(0), from, to: this.place };
         }
       }
     } catch (error) {
@@ -122,7 +128,10 @@ export class CommandLog {
       if (args[1]?.toLowerCase() === "load") this.#remember(args[2] ?? "");
       else this.#scripts.clear();
     } else if (!WITHOUT_EFFECT.test(name)) {
-      const call = this.#callOf(name, args);
+      const { call, warning } = translateModuleCommand(name, args, this.#db) ??
+        { call: this.#callOf(name, args) };
+      if (warning !== undefined) this.#warnings.push(warning);
+      if (call === undefined) return;
       const command = commandNamed(call[0]);
       if (command === undefined) throw unknownCommand(args);
       if (!hasArity(command, call)) {
@@ -150,16 +159,9 @@ export class CommandLog {
       }
       case "function":
         return ["function", CATALOG_KEY, ...libraryChange(args)];
-      case "ft._createifnx":
-      case "ft._alterifnx":
-      case "ft._aliasaddifnx":
-      case "ft._aliasdelifx":
-        // The source sends these only after the command has succeeded there.
-        return args.with(0, name.replace(/_|ifn?x$/g, ""));
-      case "ft._dropindexifx":
-      case "ft._dropifx":
-        // The deletes of the documents follow as commands of their own.
-        return ["ft.dropindex", ...args.slice(1, 2)];
+      case "restore":
+        if (!isOfHashTemplate(args[3]?.charCodeAt(0))) return args;
+        throw new CommandError(`${callName(args)} has ${HASH_TEMPLATES}`);
       case "hpersist":
       case "hgetdel":
         // Valkey takes any word in this place.

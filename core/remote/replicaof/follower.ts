@@ -12,7 +12,7 @@ import { ScratchFile } from "../../bulk/scratch_file.ts";
 import { KvError, messageOf } from "../../platform/errors.ts";
 import { isRefusal } from "../../platform/ports.ts";
 import { fitMaxmemory } from "../../router/maxmemory.ts";
-import { Fenced, isOutage, type Position, type Replayer } from "../../router/replay.ts";
+import { Fenced, isOutage, type Position, type PsyncCheckpoint, type Replayer } from "../../router/replay.ts";
 
 const RETRY_MS = 1000;
 /** The delay before a retry when the local disk is full or busy. Each attempt costs the source a snapshot. */
@@ -71,14 +71,17 @@ export class PsyncFollower {
   async #follow(onConnected: () => void): Promise<never> {
     const { ports, replayer, status } = this.options;
     const endpoint = this.options.endpoint();
-    await ports.checkSource(endpoint);
+    const toldDialect = await ports.checkSource(endpoint);
     using link = new PsyncLink(ports, endpoint, this.#pulse);
     const start = await link.handshake(replayer.checkpoint.position);
     const source = addressOf(endpoint);
-    const position = start.isFull ? await this.#synchronize(link, source, start.position) : start.position;
+    const { position, jsonDialect } = start.isFull
+      ? await this.#synchronize(link, source, start.position)
+      : { ...replayer.checkpoint, position: start.position };
     await replayer.commit({
       source,
       position,
+      jsonDialect: toldDialect ?? jsonDialect,
       lagBytes: 0,
       isPartial: false,
       state: "connected",
@@ -94,7 +97,11 @@ export class PsyncFollower {
     );
   }
 
-  async #synchronize(link: PsyncLink, source: string, position: Position): Promise<Position> {
+  async #synchronize(
+    link: PsyncLink,
+    source: string,
+    position: Position,
+  ): Promise<PsyncCheckpoint & { position: Position }> {
     const { ports, replayer, status } = this.options;
     const { client } = replayer.parts;
     const before = replayer.checkpoint.position;
@@ -128,7 +135,10 @@ export class PsyncFollower {
     await loadSnapshot(replayer, snapshot, ports, pulseOf("loading", snapshot.keys));
     status.say(`${snapshot.keys} keys were loaded`);
     await this.#fitMaxmemory(snapshot.reader.redisBytes);
-    return { ...position, db: snapshot.reader.streamDb };
+    return {
+      position: { ...position, db: snapshot.reader.streamDb },
+      jsonDialect: snapshot.reader.jsonDialect,
+    };
   }
 
   /**
@@ -162,7 +172,7 @@ export class PsyncFollower {
     for (;;) {
       const chunk = await link.read();
       readOffset += chunk.length;
-      await applyChunk({ replayer, log, checkpointAt, committed }, chunk);
+      await applyChunk({ replayer, log, checkpointAt, committed, warn: status.warn }, chunk);
       status.show("following", commands, Infinity, "commands", `, lag ${lagAt(log.place)} bytes`);
     }
   }

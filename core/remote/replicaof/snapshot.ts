@@ -49,6 +49,8 @@ export interface Snapshot {
   readonly reader: RdbReader;
   /** The snapshot's search indexes, without those that kv cannot create. */
   readonly indexes: Catalog;
+  /** Reports what a load leaves out. */
+  warn(text: string): void;
 }
 
 /** A callback that long work awaits often, with the number of keys so far. */
@@ -80,7 +82,7 @@ export async function checkSnapshot(
   });
   rejected.print();
   const indexes = supportedIndexes(reader.indexes, warn);
-  if (rejected.count === 0) return { file, keys, reader, indexes };
+  if (rejected.count === 0) return { file, keys, reader, indexes, warn };
   throw new KvError(
     "invalid",
     `this cluster cannot store ${rejected.count} of the ${keys} keys in ${file.name}, so it was not loaded. ` +
@@ -112,14 +114,16 @@ export async function loadSnapshot(
       await inFlight;
       inFlight = joined === undefined
         ? writeAll(replayer, units)
-        : writeOrSplit(joined, (each) => replayer.write(each.space ?? 0, callsOf(each)));
+        : writeOrSplit(joined, async (each) => void await replayer.write(each.space ?? 0, callsOf(each)));
       inFlight.catch(() => {});
       await Promise.all([pulse(keys), clock.nextSlice()]);
     }
   } finally {
     await inFlight;
   }
-  for (const index of snapshot.indexes) await replayer.write(0, creatingCalls(index));
+  for (const index of snapshot.indexes) {
+    for (const text of await replayer.write(0, creatingCalls(index))) snapshot.warn(text);
+  }
 }
 
 /** Counts the cluster's keys, after waiting until flushed keys are swept. */

@@ -5,6 +5,7 @@ import type { PsyncPorts } from "./ports.ts";
 import { openSocket } from "../socket.ts";
 import { RedisConnection } from "../redis/connection.ts";
 import { modeOf, serverFacts } from "../redis/layout.ts";
+import { dialectOfRedis, type JsonDialect } from "../../keyspace/json/dialect.ts";
 import { openNameless } from "../../platform/disk.ts";
 import { processBudgetBytes } from "../../platform/memory/system.ts";
 import { KvError } from "../../platform/errors.ts";
@@ -21,6 +22,7 @@ export function systemPsyncPorts(timeoutMs: number): PsyncPorts {
     async checkSource(endpoint) {
       using redis = await RedisConnection.open(endpoint, endpoint, timeoutMs);
       await checkSource(redis);
+      return jsonDialectOf(await redis.optional<string>("INFO") ?? "");
     },
     connect: openSocket,
   };
@@ -38,4 +40,14 @@ export async function checkSource(redis: RedisConnection): Promise<void> {
       `${redis.address} is in a Redis Cluster, which kv cannot follow. ${OTHER_ROUTES}`,
     );
   }
+}
+
+/** Returns the JSON module that a reply of INFO names, or else the one that such a server would load. */
+function jsonDialectOf(info: string): JsonDialect | undefined {
+  // A module's version has two digits each for its minor and its patch number.
+  const major = /^module:name=ReJSON,ver=(\d+)\d{4}\b/m.exec(info)?.[1];
+  if (major !== undefined) return dialectOfRedis(major);
+  if (/^(module:name=json,|valkey_version:)/m.test(info)) return "valkey-json";
+  const version = /^redis_version:(.+)/m.exec(info)?.[1];
+  return version === undefined ? undefined : dialectOfRedis(version);
 }

@@ -1,24 +1,25 @@
-/** Writes an RDB file without keys, whose only content is one search index, laid out as RediSearch 8.2 does. */
+/** Writes an RDB file without keys, whose only content is one search index, laid out as RediSearch does. */
 
 import { bytesFromBinary, readBinary } from "../../../core/platform/bytes.ts";
 import { Opcode } from "../../../core/rdb/format.ts";
 import { encodeModuleId, ModuleField } from "../../../core/rdb/module.ts";
 import { encodeLength } from "../../../core/rdb/output.ts";
 
-const integers = (...values: number[]) =>
+export const integers = (...values: number[]) =>
   values.map((value) => encodeLength(ModuleField.Unsigned) + encodeLength(value)).join("");
-const text = (value: string) => encodeLength(ModuleField.String) + encodeLength(value.length) + value;
-const double = (value: number) =>
+export const text = (value: string) => encodeLength(ModuleField.String) + encodeLength(value.length) + value;
+export const double = (value: number) =>
   encodeLength(ModuleField.Double) + readBinary(new Uint8Array(Float64Array.of(value).buffer));
 
 /** The index `books` on the hashes `book:*`, with the tag `genre`, the number `year`, and the alias `shelf`. */
-export function snapshotWithIndex(): Uint8Array {
+export function snapshotWithIndex(version = 25, moreFields: readonly string[] = []): Uint8Array {
   const genre = text("genre\0") + integers(0, 0x8, 0, 0, 0) + text(",");
   const year = text("year\0") + integers(0, 0x2, 0, 0);
   const rule = text("HASH\0") + integers(1) + text("book:\0") + integers(0, 0, 0, 0) + double(1) +
-    integers(0, 0);
-  const index = text("books\0") + integers(0x53, 2) + genre + year + rule + integers(0, 1) + text("shelf\0");
-  const state = encodeModuleId({ name: "ft_index0", version: 25 }) + integers(1, 1) + index + "\0";
+    (version >= 24 ? integers(0, 0) : integers(0));
+  const index = text("books\0") + integers(0x53, 2 + moreFields.length) + genre + year + moreFields.join("") +
+    rule + integers(0, 1) + text("shelf\0");
+  const state = encodeModuleId({ name: "ft_index0", version }) + integers(1, 1) + index + "\0";
   const noChecksum = "\0".repeat(8);
   return bytesFromBinary(
     `REDIS0012${String.fromCharCode(Opcode.ModuleState)}${state}${

@@ -65,7 +65,7 @@ function portsOf(world: World): PsyncPorts {
     budgetBytes: Infinity,
     openScratch: () => new SimDisk(world.clock, world.random).open("/scratch", "new"),
     // The model is neither a Sentinel nor in a Redis Cluster.
-    checkSource: () => Promise.resolve(),
+    checkSource: () => Promise.resolve(undefined),
     connect: (endpoint, receiver) => sockets.connect(addressOf(endpoint), receiver),
   };
 }

@@ -54,6 +54,19 @@ export const FOLLOWING_MUTANTS: readonly Mutant[] = [
     "loading !== undefined",
     "later commands miss their keys",
   ]]),
+  ...mutantsOf("core/keyspace", { test, filter: "modules:" }, [[
+    "following: every source deletes an emptied document",
+    "json/dialect.ts",
+    'return dialect === "RedisJSON 8";',
+    "return true;",
+    "a document of Valkey is lost",
+  ], [
+    "following: an index that kv cannot build stops the replay",
+    "redis/search/replay.ts",
+    "!session.isReplay || !isLack",
+    "true",
+    "the keys behind it never arrive",
+  ]]),
   ...mutantsOf("core/remote/replicaof", { test, filter: "stream:" }, [[
     "following: the offset commits after the keys",
     "apply.ts",
@@ -69,8 +82,8 @@ export const FOLLOWING_MUTANTS: readonly Mutant[] = [
   ], [
     "following: a unit is acknowledged when it is sent",
     "apply.ts",
-    "await applying.replayer.commit(",
-    "applying.committed(to, 0); await applying.replayer.commit(",
+    "const warnings = await",
+    "applying.committed(to, 0); const warnings = await",
     "WAIT counts a write that a crash loses",
   ], [
     "following: a transaction is split",

@@ -67,6 +67,14 @@ Deno.test("command log: a renamed command runs under both names, and an unknown 
   assertThrows(() => read(encoded("TS.ADD a 1 1")), KvError, "kv has no command TS.ADD");
 });
 
+Deno.test("command log: a type or an encoding that kv lacks is refused by name", () => {
+  for (const text of ["BF.LOAD f bytes", "BF.INSERT f CAPACITY 9 TIGHTENING 0.5 SEED s ITEMS a"]) {
+    assertThrows(() => read(encoded(text)), KvError, "bloomfltr");
+  }
+  assertEquals(read(encoded("BF.INSERT seed ITEMS seed")).length, 1);
+  assertThrows(() => read(encoded("RESTORE h 0 \x1dfields")), KvError, "hash template");
+});
+
 Deno.test("backlog: bytes keep their order through memory and files", () => {
   using backlog = new PsyncBacklog(openNameless, 50);
   const dice = new Dice(1);

@@ -1,6 +1,7 @@
 /** A simulated cluster that follows a Redis. */
 
 import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
+import { presentIndexes } from "../../../core/bulk/indexes.ts";
 import { applyChunk, type Applying } from "../../../core/remote/replicaof/apply.ts";
 import { CommandLog } from "../../../core/remote/replicaof/command_log.ts";
 import { UNIT_WEIGHT } from "../../../core/remote/replicaof/snapshot.ts";
@@ -36,6 +37,7 @@ async function replica(config: Parameters<typeof world>[0]) {
   };
   const writer = await newWriter();
   const commit = (offset: number, text: string) => run(writer.commit(at(offset), 0, callsOf(text)));
+  const warnings: string[] = [];
   /** Applies a stream from the stored offset on. */
   const apply = (replayer: Replayer, stream: Uint8Array, committed: Applying["committed"] = () => {}) => {
     const start = replayer.checkpoint.position ?? at(0).position;
@@ -44,10 +46,11 @@ async function replica(config: Parameters<typeof world>[0]) {
       replayer,
       log,
       committed,
+      warn: (text) => warnings.push(text),
       checkpointAt: (place) => ({ position: { ...start, ...place } }),
     }, stream.subarray(start.offset));
   };
-  return { ...base, apply, parts, newWriter, writer, commit };
+  return { ...base, apply, parts, newWriter, writer, commit, warnings };
 }
 
 for (const config of [{ msn: 1 }, { msn: 13 }, { msn: 13, largeRows: 0 }]) {
@@ -70,6 +73,45 @@ for (const config of [{ msn: 1 }, { msn: 13 }, { msn: 13, largeRows: 0 }]) {
     assertEquals(await call("INCR a; HGET h f; EXISTS old"), "3; 2; 0");
     await assertRejects(() => commit(3, "INCR a"), Fenced);
     assertEquals([await run(readCheckpoint(parts.backend)), stage.cluster.violations], [{}, []]);
+  });
+
+  Deno.test(`modules: an index that kv cannot build is named, and stops nothing: ${name}`, async () => {
+    const { apply, call, client, run, warnings, writer } = await replica(config);
+    const stream = [
+      "_FT._CREATEIFNX books SCHEMA a TAG; _FT._ALTERIFNX books SCHEMA ADD year NUMERIC",
+      "_FT._ALIASADDIFNX stays books; FT._ALIASADDIFNX moves books",
+      "MULTI; INCR n; FT._CREATEIFNX odd NOSUCHOPTION SCHEMA a TEXT; INCR n; EXEC",
+      "_FT._ALTERIFNX odd SCHEMA ADD b TAG; _FT.ALIASUPDATE moves odd; _FT._ALIASDELIFX never",
+      "FT.CREATE grows SCHEMA a TAG; _FT._ALTERIFNX grows SCHEMA ADD b NOSUCHTYPE",
+      "FT.CREATE words SCHEMA a TEXT; _FT.SYNUPDATE words 1 a b; _FT.DICTADD slang a",
+      "FT.CREATE old SCHEMA a TAG; _FT._DROPINDEXIFX old _FORCEKEEPDOCS; _FT._DROPIFX odd",
+      "SELECT 1; FT.CREATE far SCHEMA a TAG; FT.DROPINDEX books; SELECT 0; INCR n",
+    ];
+    await run(apply(writer, streamOf(stream.join("; "))));
+    assertEquals(await call("GET n"), "3");
+    const indexes = await run(presentIndexes(client));
+    assertEquals(indexes.map(({ name, aliases, words }) => [name, aliases, words.includes("year")]), [[
+      "books",
+      ["stays"],
+      true,
+    ]]);
+    const named = warnings.map((text) => /(\w+)"? is left out/.exec(text)![1]);
+    assertEquals(named.sort(), ["far", "grows", "moves", "odd", "slang", "words"]);
+  });
+
+  Deno.test(`modules: JSON commands have the results of the source's module: ${name}`, async () => {
+    const { call, commit, run, writer } = await replica(config);
+    const results = [["RedisJSON 8", "nil; [3.0]"], ["RedisJSON 2", "{}; [3.0]"], [
+      "valkey-json",
+      "{}; [3]",
+    ]] as const;
+    for (const [jsonDialect, result] of results) {
+      await run(writer.commit({ jsonDialect }));
+      await commit(1, 'JSON.SET a $ {"x":1}; JSON.DEL a $.x; JSON.SET b $ [1.5]; JSON.NUMMULTBY b $[0] 2');
+      assertEquals(await call("JSON.GET a; JSON.GET b"), result);
+    }
+    await commit(2, "JSON.SET b $ [9223372036854775807]; JSON.NUMINCRBY b $[0] 1");
+    assertEquals(await call("JSON.GET b"), "[9.223372036854776e18]");
   });
 
   Deno.test(`replay: the offset commits with the keys, and an old writer is fenced off: ${name}`, async () => {

@@ -119,6 +119,7 @@ export const ALLOWED: Readonly<Record<string, readonly string[]>> = {
   ],
   "core/remote": [
     "core/bulk",
+    "core/rdb",
     "core/frontend",
     "core/router",
     "core/client",

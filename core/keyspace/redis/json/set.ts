@@ -2,6 +2,7 @@
 
 import { MODULE_EVENTS } from "../collection.ts";
 import { readBinary } from "../../../platform/bytes.ts";
+import { deletesEmptied, roundingOf } from "../../json/dialect.ts";
 import { type Editor, type Location, locationOf, locationsOf, outermost } from "../../json/editor.ts";
 import { narrowed, type Width, WIDTHS } from "../../json/narrow.ts";
 import { DEPTH_MAX, parse, type Parsed, parseShort, STEP_BYTES } from "../../json/parser.ts";
@@ -53,7 +54,7 @@ export function set(session: Session, args: Args): Reply | Steps<Reply> {
   const key = args[1]!;
   const path = args[2]!;
   const source = args[3]!;
-  const options = args.length === 4 ? NO_OPTIONS : parseOptions(args, "set");
+  const options = args.length === 4 && !session.isReplay ? NO_OPTIONS : parseOptions(session, args, "set");
   const head = session.rows.head(session.db, key);
   if (head !== undefined && head.type !== RowType.Json) throw otherType();
   const isRoot = path === "$" || path === ".";
@@ -69,10 +70,10 @@ export function set(session: Session, args: Args): Reply | Steps<Reply> {
   return OK;
 }
 
-function parseOptions(args: Args, command: "set" | "merge"): SetOptions {
+function parseOptions(session: Session, args: Args, command: "set" | "merge"): SetOptions {
   let condition: Condition;
   let width: Width | undefined;
-  let rounding: Rounding = "redis";
+  let rounding = roundingOf(session.jsonDialect);
   for (const cursor = new OptionCursor(args, 4); cursor.hasMore;) {
     const name = cursor.nextName();
     if (name === "format") {
@@ -187,7 +188,7 @@ export function* mset(session: Session, args: Args): Steps<Reply> {
     const json = openJson(session, key);
     if (json === undefined && !path.isRoot) throw notAtRoot();
     const targets = path.isRoot ? undefined : yield* targetsOf(json!, path, undefined);
-    const value = yield* parse(session, args[i + 2]!, "redis");
+    const value = yield* parse(session, args[i + 2]!, roundingOf(session.jsonDialect));
     checkTargets(targets ?? NO_TARGETS, value);
     writes.push({ key, targets, text: value.text });
     yield;
@@ -204,9 +205,9 @@ export function* mset(session: Session, args: Args): Steps<Reply> {
 export function* merge(session: Session, args: Args): Steps<Reply> {
   const key = args[1]!;
   const path = new JsonPath(args[2]);
-  parseOptions(args, "merge");
+  parseOptions(session, args, "merge");
   const json = openJson(session, key);
-  const patch = yield* parse(session, args[3]!, "redis");
+  const patch = yield* parse(session, args[3]!, roundingOf(session.jsonDialect));
   if (json === undefined && !path.isRoot) throw notAtRoot();
   if (json === undefined) return yield* setRoot(session, key, patch.text, "json.merge");
   const targets = yield* targetsOf(json, path, undefined);
@@ -220,7 +221,7 @@ function* mergeTargets(editor: Editor, targets: Targets, patch: string): Steps<R
   return editor.isChanged ? OK : null;
 }
 
-/** JSON.DEL and JSON.FORGET. Deleting the last member or element of the root deletes the key. */
+/** JSON.DEL and JSON.FORGET. Deleting the last member or element of the root deletes the key, as in Redis 8. */
 export function* del(session: Session, args: Args): Steps<Reply> {
   const key = args[1]!;
   const path = new JsonPath(args[2]);
@@ -231,7 +232,8 @@ export function* del(session: Session, args: Args): Steps<Reply> {
     const { document } = json;
     const locations = outermost(document, yield* locationsOf(document, yield* json.select(path)));
     deleted = yield* json.edit("json.del", (editor) => removeAll(editor, locations));
-    if (deleted === 0 || document.open(document.root).length > 0) return deleted;
+    const isEmptied = deleted > 0 && document.open(document.root).length === 0;
+    if (!isEmptied || !deletesEmptied(session.jsonDialect)) return deleted;
   }
   discardPages(session, key, session.db);
   session.rows.write(session.db, key, undefined);

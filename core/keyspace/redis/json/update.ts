@@ -1,7 +1,8 @@
 /** The commands that change the matches of one type in place: numbers, booleans, strings and arrays. */
 
 import { type Editor, inSafeOrder, type Location, locationOf } from "../../json/editor.ts";
-import { calculate, type Operation } from "../../json/numbers.ts";
+import { roundingOf } from "../../json/dialect.ts";
+import { calculate, calculateAsValkey, type Operation } from "../../json/numbers.ts";
 import { parse } from "../../json/parser.ts";
 import { JsonPath } from "../../json/path.ts";
 import { isNumber, type Json, JsonError, kindOf } from "../../json/text.ts";
@@ -112,7 +113,7 @@ export function* arithmetic(session: Session, args: Args, operation: Operation):
     args,
     path,
     NUMBERS,
-    (editor, location) => calculateAt(editor, location, operation, operand),
+    (editor, location) => calculateAt(session, editor, location, operation, operand),
   );
   if (session.protocol === 3) {
     return results.all.map((result) => result === null ? null : numberReply(result));
@@ -129,11 +130,13 @@ class Operand {
   constructor(private readonly session: Session, private readonly source: string) {}
 
   *text(): Steps<string> {
-    return this.#text ??= (yield* parse(this.session, this.source, "redis")).text;
+    return this.#text ??=
+      (yield* parse(this.session, this.source, roundingOf(this.session.jsonDialect))).text;
   }
 }
 
 function* calculateAt(
+  { jsonDialect }: Session,
   editor: Editor,
   location: Location,
   operation: Operation,
@@ -141,7 +144,8 @@ function* calculateAt(
 ): Steps<Json> {
   const number = yield* operand.text();
   if (!isNumber(number)) throw new JsonError("bad input number");
-  const result = calculate(operation, (yield* editor.get(location))!, number);
+  const calculateBy = jsonDialect === "valkey-json" ? calculateAsValkey : calculate;
+  const result = calculateBy(operation, (yield* editor.get(location))!, number);
   yield* editor.replace(location, result);
   return result;
 }
@@ -192,7 +196,7 @@ function* insert(session: Session, args: Args, index: number | undefined, source
   let deepest = 0;
   for (const source of sources) {
     if (texts.length > 0) yield;
-    const { text, depth } = yield* parse(session, source, "redis");
+    const { text, depth } = yield* parse(session, source, roundingOf(session.jsonDialect));
     texts.push(text);
     deepest = Math.max(deepest, depth);
   }

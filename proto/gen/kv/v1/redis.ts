@@ -290,7 +290,8 @@ export interface Relayed {
 }
 
 /**
- * Makes a MULTI one of a followed Redis. It has no replies, and is refused whole if a call fails.
+ * Makes a MULTI one of a followed Redis. It is refused whole if a call fails.
+ * Its only replies are warnings of search indexes that are left out.
  * Without calls and `checkpoint`, it only reads: its reply is the stored checkpoint.
  */
 export interface Replay {
@@ -300,7 +301,11 @@ export interface Replay {
     | string
     | undefined;
   /** Stored with the unit's effects. ASCII; empty: none. */
-  checkpoint?: string | undefined;
+  checkpoint?:
+    | string
+    | undefined;
+  /** The source's JSON module: see core/keyspace/json/dialect.ts. Absent: the one that kv's clients get. */
+  jsonDialect?: string | undefined;
 }
 
 /** What client-side caching needs to know of a unit. */
@@ -2049,7 +2054,7 @@ export const Relayed = {
 };
 
 function createBaseReplay(): Replay {
-  return { writer: "", expected: undefined, checkpoint: undefined };
+  return { writer: "", expected: undefined, checkpoint: undefined, jsonDialect: undefined };
 }
 
 export const Replay = {
@@ -2062,6 +2067,9 @@ export const Replay = {
     }
     if (message.checkpoint !== undefined) {
       writer.uint32(26).string(message.checkpoint);
+    }
+    if (message.jsonDialect !== undefined) {
+      writer.uint32(34).string(message.jsonDialect);
     }
     return writer;
   },
@@ -2093,6 +2101,13 @@ export const Replay = {
           }
 
           message.checkpoint = reader.string();
+          continue;
+        case 4:
+          if (tag !== 34) {
+            break;
+          }
+
+          message.jsonDialect = reader.string();
           continue;
       }
       reader.skip(tag);
