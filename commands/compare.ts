@@ -7,12 +7,14 @@ import { endpointFlags, endpointOf, isUrl } from "./import/endpoint_flags.ts";
 import { openRdb } from "./import/rdb.ts";
 import type { Source } from "../core/bulk/source.ts";
 import { databaseOf } from "./keyspace/stored.ts";
+import { otherDefinitions } from "../core/bulk/definitions.ts";
 import { NO_VALUE, SkippedKeyFilter } from "../core/bulk/entry.ts";
 import { difference, fieldDifferences } from "../core/bulk/differences.ts";
 import { Fingerprints } from "../core/bulk/fingerprints.ts";
 import { KeyList, keyName } from "../core/bulk/key_list.ts";
 import { entryGroupsIn } from "../core/bulk/live_entries.ts";
 import { ScratchFile } from "../core/bulk/scratch_file.ts";
+import type { Client } from "../core/client/api.ts";
 import { keyOfName, spaceOfName } from "../core/keyspace/rows.ts";
 import { bytesFromBinary } from "../core/platform/bytes.ts";
 import { openNameless } from "../core/platform/disk.ts";
@@ -58,7 +60,8 @@ export async function compareWith(context: Context, openOther: Opener): Promise<
   const { source, db } = await openOther((text) => void doubts.add(text));
   using _ = source;
   using scratch = new ScratchFile(openNameless);
-  const [here, there] = await readBoth(context, source, db, scratch);
+  const client = await context.connect();
+  const [here, there] = await readBoth(context, client, source, db, scratch);
   const differing = new KeyList((line) => io.out(`${line}\n`), flags.boolean("verbose"));
   const nowMs = systemClock.wallMs();
   const ofFields = fieldDifferences(here, there, nowMs);
@@ -73,6 +76,9 @@ export async function compareWith(context: Context, openOther: Opener): Promise<
   }
   differing.print();
   miscounted.print();
+  for (const text of db === undefined ? await otherDefinitions(client, source) : []) {
+    io.err(`warning: ${text}`);
+  }
   for (const text of doubts) io.err(`warning: ${text}`);
   io.out(
     differing.count === 0 ? `all ${keys} keys are equal\n` : `${differing.count} of ${keys} keys differ\n`,
@@ -99,12 +105,12 @@ async function open({ args: [word], flags, config }: Context, warnOfMissedKeys: 
 }
 
 async function readBoth(
-  { io, connect }: Context,
+  { io }: Context,
+  client: Client,
   source: Source,
   db: number | undefined,
   scratch: ScratchFile,
 ) {
-  const client = await connect();
   const here = new Fingerprints(scratch);
   const there = new Fingerprints(scratch);
   const keyFilter = new SkippedKeyFilter();

@@ -68,6 +68,8 @@ Deno.test(
     ]]);
     assertEquals((await cluster.kv(["compare", `${url}/1`, "--db", "1"])).code, 0);
     assertEquals((await cluster.kv(["compare", `${url}/1`])).code, 1);
+    await redis.send([["FUNCTION", "LOAD", "#!lua name=shop\nredis.register_function('f', function() end)"]]);
+    assertMatch((await cluster.kv(["compare", url])).err, /the function library shop is missing here/);
   },
 );
 

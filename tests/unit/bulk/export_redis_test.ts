@@ -196,6 +196,43 @@ Deno.test(
   },
 );
 
+Deno.test(
+  "export: a target that lacks a database or a type is refused before it loses a key",
+  needs("redis-7.0"),
+  async () => {
+    await using stack = new AsyncDisposableStack();
+    const { redis, round, run } = await startCopy(stack, "redis-server");
+    await redis.send("SET", "only there", "1");
+    run("JSON.SET cart $ {}");
+    assertMatch(await round(true).then(String, String), /cart \(database 2\).* lacks JSON.SET/);
+    run("DEL cart; SET a 1");
+    await redis.send("ACL", "SETUSER", "default", "-select");
+    assertMatch(await round().then(String, String), /database 2 has keys, but .* refused SELECT/);
+    assertEquals(await redis.send("DBSIZE"), 1);
+  },
+);
+
+Deno.test(
+  "export and compare: many databases share a connection, and a string costs few commands",
+  needs("redis-8"),
+  async () => {
+    await using stack = new AsyncDisposableStack();
+    const { cluster, redis, round, url } = await startCopy(stack, REFERENCE_REDIS);
+    const total = async (name: string) =>
+      Number(new RegExp(`total_${name}:(\\d+)`).exec(`${await redis.send("INFO")}`)![1]);
+    for (const i of range(1600)) cluster.redis(i % 16, "SET", `key${i}`, "x".repeat(i < 16 ? 1024 * i : 1));
+    const connections = await total("connections_received");
+    await round(true);
+    const commands = await total("commands_processed");
+    assertEquals(
+      (await cluster.kv(["compare", url, "--timeout-ms", "60000"])).out,
+      "all 1606 keys are equal\n",
+    );
+    assert(await total("connections_received") - connections <= 3);
+    assert(await total("commands_processed") - commands < 3.5 * 1600);
+  },
+);
+
 Deno.test("export to a Redis Cluster: a key goes by its hash tag", () => {
   const shardOf = shardFinder(
     ["a 0-12181 12183-16383", "b 12182"].map((identity) => ({ host: "", port: 1, identity })),
