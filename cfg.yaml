@@ -153,7 +153,7 @@
 
 # The memory budget of the process. When the index of keys fills it, writes that add data are
 # refused. A command for which it has no room waits, or is refused. 0: 75 % of the memory of the
-# container or machine.
+# container or machine, after 96 MiB for the ZooKeeper that --peers starts.
 # From 0 to 16TiB. For nodes and kv redis.
 #memoryBytesMax: 0
 

@@ -258,7 +258,8 @@ export const SETTINGS = {
     commands: ["redis", ...NODES],
     about:
       "The memory budget of the process. When the index of keys fills it, writes that add data are refused. " +
-      "A command for which it has no room waits, or is refused. 0: 75 % of the memory of the container or machine.",
+      "A command for which it has no room waits, or is refused. 0: 75 % of the memory of the container or machine, " +
+      "after 96 MiB for the ZooKeeper that --peers starts.",
   }, { default: 0, min: 0, max: 16_384 * GIB, unit: "bytes" }),
   cacheBytesMax: integer({
     ...storage,

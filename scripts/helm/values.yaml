@@ -55,7 +55,8 @@ storage:
   # Empty: the cluster's default.
   className: ""
 
-# The memory budget follows from the limit. A CPU limit would stall the server, and its leases would lapse.
+# A pod needs at least 500m of CPU and 512Mi of memory. The memory budget follows from the limit, and leaves room for
+# ZooKeeper's Java. A CPU limit stalls the server in bursts, which slows every write.
 resources:
   requests: { cpu: "1", memory: 2Gi }
   limits: { memory: 2Gi }

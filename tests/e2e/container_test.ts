@@ -2,6 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import { needs } from "../runner/tools.ts";
+import { loopbackPlaces, Peers } from "./harness/peers.ts";
 import { freePort } from "./harness/ports.ts";
 import { TempDirectory } from "./harness/process.ts";
 import { ServerMachine } from "./harness/servers.ts";
@@ -35,17 +36,22 @@ const LAYOUTS: Readonly<Record<string, Layout>> = {
 const ENTER =
   `mount --bind "$0/mount" /sys/fs/cgroup && mount --bind "$0/groups" /proc/$$/cgroup && exec "$@"`;
 
-for (const [name, { groups, files }] of Object.entries(LAYOUTS)) {
+/** Writes the made-up control groups, and returns the command that runs a program among them. */
+async function containerIn(directory: TempDirectory, { groups, files }: Layout): Promise<string[]> {
+  await Deno.writeTextFile(`${directory.path}/groups`, groups);
+  for (const [path, limit] of Object.entries(files)) {
+    const file = `${directory.path}/mount/${path}`;
+    await Deno.mkdir(file.slice(0, file.lastIndexOf("/")), { recursive: true });
+    await Deno.writeTextFile(file, `${limit}\n`);
+  }
+  return ["unshare", "--mount", "--propagation", "private", "sh", "-c", ENTER, directory.path];
+}
+
+for (const [name, layout] of Object.entries(LAYOUTS)) {
   Deno.test(`container: the budget follows the limit of cgroup ${name}`, needs("mount"), async () => {
     await using directory = await TempDirectory.make();
-    await Deno.writeTextFile(`${directory.path}/groups`, groups);
-    for (const [path, limit] of Object.entries(files)) {
-      const file = `${directory.path}/mount/${path}`;
-      await Deno.mkdir(file.slice(0, file.lastIndexOf("/")), { recursive: true });
-      await Deno.writeTextFile(file, `${limit}\n`);
-    }
     const http = `127.0.0.1:${freePort()}`;
-    const via = ["unshare", "--mount", "--propagation", "private", "sh", "-c", ENTER, directory.path];
+    const via = await containerIn(directory, layout);
     const flags = ["--dir", directory.path, "--port", `${freePort()}`, "--http", http];
     await using server = new ServerMachine([...flags, "--addr", `127.0.0.1:${freePort()}`], { via });
     await server.ask("PING");
@@ -59,3 +65,20 @@ for (const [name, { groups, files }] of Object.entries(LAYOUTS)) {
     assertEquals(Number(new TextDecoder().decode(stdout)), GIB);
   });
 }
+
+Deno.test(
+  "container: with peers, the default budget leaves room for Java",
+  needs("mount", "zookeeper"),
+  async () => {
+    await using directory = await TempDirectory.make();
+    const via = await containerIn(directory, { groups: "0::/\n", files: { "memory.max": GIB } });
+    await using peers = await Peers.prepare(loopbackPlaces(), {
+      directory: directory.path,
+      via,
+      memoryBytesMax: "0",
+    });
+    const { servers } = await peers.start();
+    const budgets = new Set(servers.flatMap(({ reply }) => reply?.memoryBytesMax ?? []));
+    assertEquals(budgets, new Set([696 * 2 ** 20]));
+  },
+);

@@ -2,6 +2,7 @@
 
 import { addressBeside, listedVotersOf, type Peers } from "./addresses.ts";
 import { JavaZooKeeper } from "./ensemble.ts";
+import { JAVA_BYTES, memoryWarning } from "./memory.ts";
 import { checkFounding } from "../founding.ts";
 import { portBeside } from "../machine.ts";
 import type { Plan } from "../plan.ts";
@@ -20,6 +21,8 @@ import {
   splitAddress,
 } from "../../../core/platform/address.ts";
 import { KvError } from "../../../core/platform/errors.ts";
+import { containerBytes } from "../../../core/platform/memory/container.ts";
+import { leaveRoomForChild } from "../../../core/platform/memory/system.ts";
 import { SETTINGS } from "../../../core/platform/settings.ts";
 import { joinEnsemble, joinPeers } from "../../../core/server/joining.ts";
 
@@ -47,6 +50,7 @@ export function peerMachine(plan: Plan): Machine {
         "Create certificates with kv cert and pass their directory to --tls, or do without by --insecure",
     );
   }
+  if (hasOwnEnsemble(plan)) leaveRoomForJava(plan);
   const listening = (kind: "node" | "master") => ({
     address: joinAddress({ host: peers.listenHost, port: portBeside(port, kind) }),
     advertised: joinAddress({ host, port: 0 }),
@@ -59,6 +63,12 @@ export function peerMachine(plan: Plan): Machine {
     coordinate: (started) =>
       hasOwnEnsemble(plan) ? joinOwnEnsemble(plan, peers, started) : joinGivenEnsemble(plan, peers, started),
   };
+}
+
+function leaveRoomForJava({ config, io }: Plan): void {
+  leaveRoomForChild(JAVA_BYTES);
+  const warning = memoryWarning(containerBytes(), config.memoryBytesMax);
+  if (warning !== undefined) io.err(warning);
 }
 
 function sentinelHint({ config, sentinelPort }: Plan): string {

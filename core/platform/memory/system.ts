@@ -1,5 +1,6 @@
 /** The memory guard of this process. */
 
+import { assert } from "../assert.ts";
 import type { MemoryGuard, World } from "../ports.ts";
 import { containerBytes } from "./container.ts";
 import { HeapGuard } from "./guard.ts";
@@ -14,6 +15,14 @@ const BUDGET_BYTES_PER_MS = 16 << 20;
 const PERIOD_MS_MAX = 1000;
 
 let guard: MemoryGuard | undefined;
+/** The memory of the other processes that this one starts in its container. */
+let childrenBytes = 0;
+
+/** Makes the default budget leave room for a process that this one is going to start. */
+export function leaveRoomForChild(bytes: number): void {
+  assert(guard === undefined, "the budget is not in use yet");
+  childrenBytes += bytes;
+}
 
 /**
  * Returns the memory guard that all servers of the process share. The first call creates it.
@@ -32,5 +41,6 @@ export function systemMemoryGuard(memoryBytesMax: number, world: Pick<World, "cl
 
 /** The budget of this process's guard. In a command that has none, the default budget. */
 export function processBudgetBytes(): number {
-  return guard?.budgetBytes ?? Math.floor(DEFAULT_BUDGET_SHARE * containerBytes());
+  return guard?.budgetBytes ??
+    Math.floor(DEFAULT_BUDGET_SHARE * Math.max(0, containerBytes() - childrenBytes));
 }

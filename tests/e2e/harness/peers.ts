@@ -40,6 +40,8 @@ export interface PeersOptions extends PeersLayout {
   readonly tls?: boolean;
   /** The timeout of a command at the Redis ports, also of `kv redis`. Default: that of the harness. */
   readonly timeoutMs?: number;
+  /** The value of `--memory-bytes-max`. Default: that of the harness. */
+  readonly memoryBytesMax?: string;
   /** Further flags and directives of every machine. */
   readonly flags?: readonly string[];
   /** Another version of kv, for the first start. */
@@ -133,7 +135,7 @@ export class Peers<P extends Place = Place> implements AsyncDisposable {
     const flags = [
       ...["--peers", this.addresses.join()],
       ...shards === undefined ? ["--msn", `${msn}`] : ["--shards", `${shards}`],
-      ...["--memory-bytes-max", MEMORY_BYTES_MAX],
+      ...["--memory-bytes-max", options.memoryBytesMax ?? MEMORY_BYTES_MAX],
       ...this.tls === undefined ? ["--insecure"] : ["--tls", this.tls],
       ...this.#timeoutFlags,
       ...options.flags ?? [],
