@@ -46,7 +46,7 @@ export async function startInProcess(
   const migrating = withMigratedRing(coordinator, plan.config.root, log);
   const masters = await startMasters(plan, migrating, started, credentials);
   const { config } = plan;
-  const sharesProcess = plan.present.length + plan.fresh.length > 1;
+  const isOnlyNode = plan.present.length + plan.fresh.length === 1;
   await startNodes(plan, async (node) => {
     const world = await realWorld(plan.config, node.name, credentials);
     const server = new DataNode({
@@ -54,7 +54,7 @@ export async function startInProcess(
       coordinator,
       config,
       credentials,
-      sharesProcess,
+      isOnlyNode,
       launch: () => LAUNCH,
       address: "127.0.0.1:0",
       ...node,

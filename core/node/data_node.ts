@@ -72,8 +72,8 @@ interface DataNodeOptions extends ServerOptions {
   readonly announcement?: () => StatusReply["announcement"];
   /** How the process was started, for the status. */
   readonly launch?: () => StatusReply["launch"];
-  /** Whether other nodes run in this process. Blocking fsyncs would then run one after the other. */
-  readonly sharesProcess?: boolean;
+  /** Whether this is the cluster's only node, and the master and the coordinator run in its process. */
+  readonly isOnlyNode?: boolean;
   readonly peer?: Peer | undefined;
   /** Binds further services to the node's port. */
   readonly bindMore?: (services: Services, node: DataNode) => void;
@@ -308,11 +308,13 @@ export class DataNode {
     this.#checkGoesOn();
     const { world, config, directory, address, coordinator, role } = this.options;
     const settings = clusterSettingsOf(config);
+    const mayBlock = this.options.isOnlyNode ?? world.isAlone;
     const limits = {
+      // A blocking fsync holds up heartbeats, so other processes would take a stall of the disk for a failure.
+      ...!mayBlock && { syncNowBytesMax: 0 },
       ...config,
       ...buffersUnder(world.memoryGuard, config.cacheBytesMax),
       memoryBytesMax: config.memoryBytesMax || (world.memoryGuard?.budgetBytes ?? 0),
-      ...this.options.sharesProcess && { syncNowBytesMax: 0 },
     };
     const engine = await Engine.open({ ...world, directory, clusterId: undefined, settings, limits });
     const self = { id: engine.nodeId, incarnation: engine.incarnation };

@@ -6,6 +6,8 @@ import { AdaptiveTimeout } from "../platform/own_time.ts";
 import type { Histogram } from "../platform/metrics.ts";
 import type { Address, Cancel, Incoming, Outgoing, World } from "../platform/ports.ts";
 import { inMicrotask } from "../platform/microtask.ts";
+import { OUTAGE_MS } from "../platform/timing.ts";
+import { Bypass } from "./bypass.ts";
 import type { Ownership } from "./ownership.ts";
 import { type Owner, type Progress, STUCK_REFUSALS } from "./progress.ts";
 import { type Beginning, SnapshotSender, type TransferBudget } from "./snapshot_sender.ts";
@@ -14,6 +16,7 @@ import { cluster } from "../rpc/server_messages.ts";
 import type { Engine } from "../storage/engine.ts";
 import { type EncodedRecord, joined } from "../storage/log/record.ts";
 import type {
+  Heartbeat,
   HeartbeatReply,
   ReplicateBatch,
   ReplicateReply,
@@ -48,6 +51,8 @@ const BATCH_BYTES = 256 << 10;
 const scratch = new Uint8Array(4 * BATCH_BYTES);
 /** The limit on unacknowledged bytes, so that a slow follower does not fill the memory. */
 const WINDOW_BYTES = 4 << 20;
+/** From this many unacknowledged bytes on, a heartbeat may have to queue behind them, and also takes the bypass. */
+const BACKLOG_BYTES = 32 << 10;
 /**
  * The number of slots whose commit positions one batch carries. It is small, so that under load the follower applies
  * several records per slot at once. A batch carries more if over `UNREPORTED_SLOTS_MAX` slots wait, since the next
@@ -124,6 +129,7 @@ export class Link implements Incoming<ReplicateReply> {
   /** The follower's replicas that have yet to hear of their slot's latest commit, the longest waiting first. */
   readonly #unreported = new Set<Progress>();
   readonly #snapshots: SnapshotSender;
+  readonly #bypass: Bypass;
   #outgoing: Outgoing<ReplicateBatch> | undefined;
   #cancelReopen: Cancel | undefined;
   #cancelGathering: Cancel | undefined;
@@ -132,6 +138,8 @@ export class Link implements Incoming<ReplicateReply> {
   #sentNumber = 0;
   /** The total size of the unacknowledged batches in #sent. */
   #unackedBytes = 0;
+  /** When the follower last acknowledged a batch. */
+  #ackedMs = -Infinity;
   /** Heartbeats in flight, by number. */
   readonly #heartbeats = new Map<number, SentHeartbeat>();
   #heartbeatNumber = 0;
@@ -147,6 +155,7 @@ export class Link implements Incoming<ReplicateReply> {
       send: (progress, records, begin, end) => this.#sendPart(progress, records, begin, end),
       unreadable: (progress) => progress.restart(parts.clock.monotonicMs() + UNREADABLE_MS),
     });
+    this.#bypass = new Bypass(parts.transport, address, { ...NOTHING, from: parts.self, to });
     this.#open();
   }
 
@@ -192,6 +201,7 @@ export class Link implements Incoming<ReplicateReply> {
     this.#down(true);
     for (const slot of [...this.#slots.keys()]) this.leave(slot);
     this.#outgoing?.end();
+    this.#bypass.close();
   }
 
   /** Sends the records of these slots that have just reached the owner's log file, without waiting for its fsync. */
@@ -274,7 +284,12 @@ export class Link implements Incoming<ReplicateReply> {
    */
   heartbeat(comparedSlot?: number): void {
     this.#beat(comparedSlot);
-    for (const progress of this.#slots.values()) progress.recheck();
+    if (this.#needsBypass()) this.#beatPastRecords([...this.#slots.values()]);
+    for (const progress of this.#slots.values()) {
+      // A follower that works through the records before a heartbeat is not silent.
+      if (progress.askedMs !== undefined) progress.askedMs = Math.max(progress.askedMs, this.#ackedMs);
+      progress.recheck();
+    }
     this.#ask();
   }
 
@@ -283,33 +298,71 @@ export class Link implements Incoming<ReplicateReply> {
    * heartbeat is in flight, this one is sent after its reply.
    */
   confirm(): void {
-    if (this.#heartbeats.size > 0) return;
+    const needsBypass = this.#needsBypass();
+    if (needsBypass ? !this.#bypass.isIdle : this.#heartbeats.size > 0) return;
     const copies = [...this.#slots.values()].filter(({ counts, leaseUntilMs, owner }) =>
       counts && leaseUntilMs <= owner.awaitedMs
     );
-    this.#beat(undefined, copies);
+    if (needsBypass) this.#beatPastRecords(copies);
+    else this.#beat(undefined, copies);
   }
 
   /** Forgets the heartbeats in flight, so that replies to them grant no leases. */
   voidHeartbeats(): void {
+    this.#bypass.forget();
     this.#heartbeats.clear();
     for (const progress of this.#slots.values()) progress.askedMs = undefined;
   }
 
   #beat(comparedSlot?: number, copies: readonly Progress[] = [...this.#slots.values()]): void {
     if (this.#outgoing === undefined || copies.length === 0) return;
-    const { clock, ownership } = this.parts;
+    const sent = this.#sentNow(copies);
+    const heartbeat = this.#nextHeartbeat(copies, comparedSlot);
+    this.#heartbeats.set(heartbeat.number, sent);
+    for (const progress of copies) progress.askedMs ??= sent.sentMs;
+    this.#send({ heartbeat });
+  }
+
+  /**
+   * Whether heartbeats would queue behind records. A stream that is stuck, as on a link that loses large packets, gets
+   * no bypass: leases would hide that no write can commit.
+   */
+  #needsBypass(): boolean {
+    if (this.#unackedBytes < BACKLOG_BYTES) return false;
+    const [oldest] = this.#heartbeats.values();
+    const movedMs = Math.max(this.#ackedMs, oldest?.sentMs ?? Infinity);
+    return this.parts.clock.monotonicMs() - movedMs < OUTAGE_MS;
+  }
+
+  /** Sends a heartbeat by the bypass, for the slots in which the follower is in sync. Its reply only renews leases. */
+  #beatPastRecords(all: readonly Progress[]): void {
+    const copies = all.filter(({ counts }) => counts);
+    if (copies.length === 0) return;
+    const { sentMs, sentWallMs } = this.#sentNow(copies);
+    this.#bypass.send(this.#nextHeartbeat(copies), ({ refusedSlots }) => {
+      for (const progress of copies) {
+        const isGranted = this.#slots.get(progress.slot) === progress &&
+          !refusedSlots.includes(progress.slot);
+        if (isGranted) progress.owner.leaseRenewed(progress, sentMs, sentWallMs);
+      }
+      this.confirm();
+    });
+  }
+
+  #sentNow(copies: readonly Progress[]): SentHeartbeat {
+    const { clock } = this.parts;
+    return { sentMs: clock.monotonicMs(), sentWallMs: clock.wallMs(), copies };
+  }
+
+  #nextHeartbeat(copies: readonly Progress[], comparedSlot?: number): Heartbeat {
+    const { ownership } = this.parts;
     const number = ++this.#heartbeatNumber;
-    const sentMs = clock.monotonicMs();
-    const sentWallMs = clock.wallMs();
-    this.#heartbeats.set(number, { sentMs, sentWallMs, copies });
-    for (const progress of copies) progress.askedMs ??= sentMs;
     const slots = copies.map(({ slot }) => slot);
     const epochs = copies.map(({ owner }) => owner.epoch);
     const committedLsns = copies.map(({ owner }) => owner.committedLsn);
     const clocks = ownership.clocks.forHeartbeat(slots, this.#wallAheadMs);
     const { transfer } = this;
-    this.#send({ heartbeat: { number, epochs, committedLsns, comparedSlot, transfer, ...clocks } });
+    return { number, epochs, committedLsns, comparedSlot, transfer, ...clocks };
   }
 
   #leaseRenewed(reply: HeartbeatReply): void {
@@ -528,6 +581,7 @@ export class Link implements Incoming<ReplicateReply> {
     const count = this.#sent.findLastIndex((batch) => batch.number <= number) + 1;
     const acked = this.#sent.splice(0, count);
     const nowMs = this.parts.clock.monotonicMs();
+    this.#ackedMs = nowMs;
     const owners: Owner[] = [];
     for (const { bytes, marks } of acked) {
       this.#unackedBytes -= bytes;

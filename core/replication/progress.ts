@@ -168,7 +168,7 @@ export class Progress {
    * of its reply, and grows with its recent delays. No guarantee rests on it.
    */
   inTouchUntilMs = 0;
-  /** When the oldest unanswered heartbeat was sent; undefined: there is none. */
+  /** When the oldest unanswered heartbeat was sent, or a later acknowledgement came; undefined: there is none. */
   askedMs: number | undefined;
   /** The adaptive timeout for the follower's replies. All slots that its node follows share it. */
   patience = new AdaptiveTimeout();

@@ -1,9 +1,10 @@
-/** Mutants of what an owner does without a lease. */
+/** Mutants of what an owner does without a lease, and of what keeps its heartbeats prompt. */
 
 import { type Mutant, mutantsOf, type Row } from "./mutant.ts";
 
 const test = "tests/unit/node/late_followers_test.ts";
 const OWNER = "replication/slot_owner.ts";
+const LINK = "replication/link.ts";
 const STOPPED = "a late follower stops the slot";
 
 function skipped(what: string, file: string, find: string, replace: string): Row {
@@ -17,7 +18,7 @@ function skipped(what: string, file: string, find: string, replace: string): Row
 }
 
 export const LEASE_MUTANTS: readonly Mutant[] = [
-  ...mutantsOf("core", { test, filter: "one slot: nothing is answered" }, [
+  ...mutantsOf("core", { test, filter: "nothing is answered" }, [
     skipped("a get", "node/native/executor.ts", "owner.mustConfirm && !isConfirmed", "false"),
     skipped("a batch without effects", OWNER, "this.confirm(waiter, () => waiter.done())", "waiter.done()"),
     skipped(
@@ -43,7 +44,7 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
       "a reply from before a failover confirms a later read",
     ],
   ]),
-  ...mutantsOf("core", { test, filter: "one slot: all operations" }, [
+  ...mutantsOf("core", { test, filter: "all operations" }, [
     [
       "no lease: writes are refused",
       OWNER,
@@ -68,6 +69,30 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
       "this.owner.lacksReplicas === true",
       "false",
       STOPPED,
+    ],
+  ]),
+  ...mutantsOf("core", { test: "tests/unit/node/heartbeats_test.ts" }, [
+    [
+      "heartbeats: a node with peers fsyncs on the event loop",
+      "node/data_node.ts",
+      "...!mayBlock && { syncNowBytesMax: 0 },",
+      "",
+      "one slow fsync causes a failover",
+    ],
+    ["heartbeats: there is no bypass", LINK, "< BACKLOG_BYTES", "< Infinity", "large writes delay reads"],
+    [
+      "heartbeats: the bypass ignores refusals",
+      LINK,
+      "!refusedSlots.includes(progress.slot)",
+      "true",
+      "a deposed owner keeps its lease",
+    ],
+    [
+      "heartbeats: an acknowledgement is no sign of life",
+      LINK,
+      "this.#ackedMs = nowMs;",
+      "",
+      "large writes drive a follower out",
     ],
   ]),
 ];
