@@ -28,7 +28,8 @@ export function shardAddresses(
   const needs = `--shard-port ${first} takes the ports from ${first} to ${last}, one for each shard`;
   if (last > PORT_MAX) throw new KvError("invalid", `${needs}, but the highest port is ${PORT_MAX}`);
   if (port >= first && port <= last) {
-    throw new KvError("invalid", `${needs}, but ${port} is the Redis port. Choose another range`);
+    const way = "Move the Redis port, so that cluster clients keep their addresses, or choose another range";
+    throw new KvError("invalid", `${needs}, but ${port} is the Redis port. ${way}`);
   }
   return Array.from({ length: msn }, (_, shard) => joinAddress({ host, port: first + shard }));
 }

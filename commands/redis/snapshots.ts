@@ -28,7 +28,7 @@ const KEPT_SUFFIX = ".before-kv";
  */
 async function writeInto(
   file: DiskFile,
-  { client, signal, hasKeys, warn }: SnapshotRequest,
+  { client, signal, hasKey, warn }: SnapshotRequest,
   directory?: string,
 ): Promise<void> {
   const { writeRdb } = await loadModule(() => import("../../core/bulk/rdb/snapshot.ts"));
@@ -43,7 +43,7 @@ async function writeInto(
     pacer: new Pacer(systemClock, SLICE_MS, signal),
     damaged: new KeyList(refuse, true),
     warn,
-    isWanted: () => hasKeys,
+    isWanted: ({ key }) => hasKey(key),
     out(bytes) {
       file.write(bytes, size);
       size += bytes.length;
@@ -104,7 +104,7 @@ export class OwnDumpFile implements DumpFile {
     const file = stack.adopt(systemDisk.open(temporary, "if-missing", 0o640), (file) => file.close());
     stack.defer(() => quietly(() => systemDisk.remove(temporary)));
     file.truncate(0);
-    await writeInto(file, { client, hasKeys: true, warn }, directory);
+    await writeInto(file, { client, hasKey: () => true, warn }, directory);
     await file.sync();
     this.check();
     const keptAt = this.#isAbsent || isWrittenByKv(this.#start()) ? undefined : await this.#keep();

@@ -36,6 +36,8 @@ export interface Shard {
   /** The node that serves the shard, or undefined if none can now. */
   readonly master: ClusterNode | undefined;
   readonly replicas: readonly ClusterNode[];
+  /** The failed nodes that are no longer in sync. CLUSTER NODES flags them, but no client is sent there. */
+  readonly lost?: readonly ClusterNode[];
   /**
    * The cluster node that the client is connected to, if it is neither the master nor a replica of this shard. Tools
    * expect to find it in CLUSTER NODES.
@@ -47,8 +49,8 @@ export interface ServedShard extends Shard {
   readonly master: ClusterNode;
 }
 
-export function nodesOf({ master, replicas, outsider }: Shard): ClusterNode[] {
-  return [master, ...replicas, outsider].filter((node) => node !== undefined);
+export function nodesOf({ master, replicas, lost = [], outsider }: Shard): ClusterNode[] {
+  return [master, ...replicas, ...lost, outsider].filter((node) => node !== undefined);
 }
 
 /**
@@ -91,7 +93,7 @@ async function allShards(session: ClientSession): Promise<Shard[]> {
   const { shardMap } = session.server;
   const holders = await shardMap!.present();
   const { self } = shardMap!;
-  return holders.map(({ master, replicas, epoch }, shard) => {
+  return holders.map(({ master, replicas, lost, epoch }, shard) => {
     const isOwn = shard === session.shard;
     const nodeOf = (frontEnd: KnownFrontEnd): ClusterNode => ({
       id: sha1Hex(`${frontEnd.nodeId} ${shard}`),
@@ -103,13 +105,14 @@ async function allShards(session: ClientSession): Promise<Shard[]> {
       isSelf: isOwn && frontEnd.isSelf,
       isFailed: frontEnd.isFailed,
     });
-    const isListed = [master, ...replicas].some((each) => each?.isSelf);
+    const isListed = [master, ...replicas, ...lost].some((each) => each?.isSelf);
     const isOutsider = isOwn && !isListed && self?.announcement?.shards !== undefined;
     return {
       ...hashSlotsOf(shard, holders.length),
       epoch: epoch * holders.length + shard,
       master: master && nodeOf(master),
       replicas: replicas.map(nodeOf),
+      lost: lost.map(nodeOf),
       outsider: isOutsider ? nodeOf(self) : undefined,
     };
   });

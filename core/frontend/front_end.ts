@@ -74,7 +74,7 @@ export interface FrontEndOptions extends Pick<World, "clock" | "random" | "log" 
   readonly shardPorts?: ShardPorts | undefined;
 }
 
-/** The ports of `--shard-port`. Their connections share the users, limits and statistics of the Redis port. */
+/** The ports of `--shard-port`. Their connections share the users and limits of the Redis port. */
 export interface ShardPorts {
   readonly sockets: Sockets;
   /** The addresses to listen at, one for each shard of the cluster. */
@@ -352,13 +352,13 @@ export class FrontEnd implements Server {
     const { connections } = this.limits;
     if (this.sessions.size >= connections || this.#stopping !== undefined) {
       if (this.#stopping === undefined) {
-        this.stats.refused++;
+        this.stats.at(shard).refused++;
         stream.write(encodeError(`ERR max number of clients reached (limit: ${connections})`));
       }
       stream.end();
       return { data() {}, closed: this.world.clock.after(REFUSED_MS, () => stream.destroy()) };
     }
-    this.stats.accepted++;
+    this.stats.at(shard).accepted++;
     const connection = new Connection(++this.#lastId, this, stream, shard);
     this.sessions.set(connection.session.id, connection.session);
     if (this.#adopting !== undefined) {

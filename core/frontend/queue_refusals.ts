@@ -76,7 +76,7 @@ export function refuseQueued(
   const reply = encodeError(error.message);
   const refused = held?.replace(isRefused, reply) ?? [];
   for (const { row: { command }, args } of refused) {
-    session.server.stats.of(command, args).rejected++;
+    session.stats.of(command, args).rejected++;
     countError(session, command.name, reply);
   }
   return refused.length > 0 ? DOOMED : execAbort(error.message);

@@ -60,7 +60,7 @@ export class Refusals {
 
 /** Counts the reply if it is an error, and says whether it is. */
 export function countError(session: ClientSession, command: string | undefined, reply: Uint8Array): boolean {
-  if (!session.server.stats.countError(reply)) return false;
+  if (!session.stats.countError(reply)) return false;
   session.shared(Refusals).note(session, command, reply);
   return true;
 }

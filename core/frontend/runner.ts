@@ -130,9 +130,9 @@ export class CommandRunner {
 
   /** Replies to a request with this error, instead of running or queuing it. */
   refuse(row: CommandRow | undefined, args: Args, text: string): void {
-    const { session, server: { stats } } = this;
+    const { session } = this;
     if (session.transaction !== undefined) this.#holdReplies();
-    if (row !== undefined) stats.of(row.command, args).rejected++;
+    if (row !== undefined) session.stats.of(row.command, args).rejected++;
     const wouldBlock = row !== undefined && !isQueued(session, row) && isOutage(text) &&
       canBlock(row.command, args);
     if (wouldBlock) return this.link.quit();

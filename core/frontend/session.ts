@@ -11,6 +11,7 @@ import type { LoadingAccounts } from "./loading/accounts.ts";
 import type { Limits } from "./limits.ts";
 import type { OutageWatch } from "./outage.ts";
 import type { Conf } from "./parameters.ts";
+import type { PortStats } from "./port_stats.ts";
 import type { Presence } from "./presence.ts";
 import type { Sentinel } from "./sentinel.ts";
 import type { ShardMap } from "./shards.ts";
@@ -387,6 +388,11 @@ export class ClientSession implements CommandContext {
     return this.server.world;
   }
 
+  /** The counters of the session's port. */
+  get stats(): PortStats {
+    return this.server.stats.at(this.shard);
+  }
+
   get isAuthenticated(): boolean {
     return this.#account !== undefined;
   }
@@ -446,7 +452,7 @@ export class ClientSession implements CommandContext {
   }
 
   /**
-   * Whether commands that list keys or shard channels include this one at the session's port. A shard port lists only
+   * Whether commands that list keys include this one at the session's port. A shard port lists only
    * those of its own shard, since cluster clients join the replies of all masters.
    */
   isShown(name: string): boolean {

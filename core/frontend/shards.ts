@@ -25,6 +25,8 @@ export interface ShardHolders {
   readonly master: KnownFrontEnd | undefined;
   /** The front ends of the shard's other in-sync replicas. */
   readonly replicas: readonly KnownFrontEnd[];
+  /** The front ends that held the shard, have failed, and still belong to the cluster. */
+  readonly lost: readonly KnownFrontEnd[];
   readonly epoch: number;
 }
 
@@ -38,13 +40,21 @@ export function shardAddress({ announcement }: KnownFrontEnd, shard: number, way
  * Chooses a shard's master and replicas among the front ends. Any front end serves all keys, so another one stands in
  * while that of the owner is down, or has no shard ports.
  */
-function holdersOf({ owner, isr, epoch }: SlotEntry, { frontEnds, primary }: Topology): ShardHolders {
+function holdersOf(
+  { owner, isr, epoch }: SlotEntry,
+  { frontEnds, primary }: Topology,
+  before: ShardHolders | undefined,
+): ShardHolders {
   const withPorts = frontEnds.filter(({ announcement }) => announcement?.shards !== undefined);
   const inSync = withPorts.filter(({ nodeId }) => isr.some(({ id }) => id === nodeId));
   const owning = inSync.filter(({ nodeId }) => nodeId === owner?.id);
   const candidates = primary === undefined ? [] : [...owning, ...inSync, ...withPorts];
   const master = candidates.find(({ isFailed }) => !isFailed);
-  return { master, replicas: inSync.filter((each) => each !== master), epoch };
+  const former = before === undefined ? [] : [before.master, ...before.replicas, ...before.lost];
+  const lost = withPorts.filter((each) =>
+    each.isFailed && !inSync.includes(each) && former.some((held) => held?.nodeId === each.nodeId)
+  );
+  return { master, replicas: inSync.filter((each) => each !== master), lost, epoch };
 }
 
 /** The master and the replicas of each shard, as of the front end's latest lookup. */
@@ -71,6 +81,14 @@ export class ShardMap {
   /** This front end, or undefined until a lookup has found the ring. */
   get self(): KnownFrontEnd | undefined {
     return this.#topology?.frontEnds.find(({ isSelf }) => isSelf);
+  }
+
+  /** The shards of which this front end is the master or a replica. Before the first lookup, all count. */
+  get listedShards(): number[] {
+    return [...Array(this.count).keys()].filter((shard) => {
+      const holders = this.holders[shard];
+      return holders === undefined || [holders.master, ...holders.replicas].some((each) => each?.isSelf);
+    });
   }
 
   /** The shard of a key or shard channel. */
@@ -131,7 +149,9 @@ export class ShardMap {
       each.isSelf && this.isLeaving ? { ...each, isFailed: true } : each
     );
     const before = this.holders;
-    this.holders = topology.ring.slots.map((entry) => holdersOf(entry, { ...topology, frontEnds }));
+    this.holders = topology.ring.slots.map((entry, shard) =>
+      holdersOf(entry, { ...topology, frontEnds }, before[shard])
+    );
     const untilMs = this.clock.monotonicMs() + FORMER_MASTER_MS;
     for (const [shard, { master }] of before.entries()) {
       if (master?.isSelf) this.#servedUntilMs[shard] = untilMs;

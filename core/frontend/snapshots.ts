@@ -4,8 +4,8 @@ import type { Client } from "../client/api.ts";
 
 export interface SnapshotRequest {
   readonly client: Client;
-  /** Whether the file has the keys. Otherwise it has only the function libraries. */
-  readonly hasKeys: boolean;
+  /** Whether the file has this key. It always has the function libraries. */
+  readonly hasKey: (key: Uint8Array) => boolean;
   /** Receives a warning for each key that the file cannot represent exactly. */
   readonly warn: (text: string) => void;
   readonly signal?: AbortSignal;

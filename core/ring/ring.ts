@@ -2,7 +2,14 @@
 
 import type { Config } from "../platform/config.ts";
 import { KvError } from "../platform/errors.ts";
-import { type KeyLayout, layoutSetting, LEVELS_MAX, msnProblem, SHARDS_MAX } from "../platform/limits.ts";
+import {
+  type KeyLayout,
+  layoutSetting,
+  LEVELS_MAX,
+  msnProblem,
+  SHARDS_MAX,
+  SINGLE_SLOT,
+} from "../platform/limits.ts";
 import type { LoginHistory, Passwords, User } from "../../proto/gen/kv/v1/ring.ts";
 import type { Archiving, FinalExport, Following, Loading, Maxmemory } from "../../proto/gen/kv/v1/ring.ts";
 
@@ -540,6 +547,15 @@ export function settingsDifference(
   | undefined {
   const nameOf = ({ hash }: KeyLayout) => hash === "crc16" ? "shards" : "msn";
   if (own.hash !== created.hash) {
+    // A single slot is the default of `kv server`, whose user may never have heard of `msn`.
+    if (own.msn === SINGLE_SLOT && created.hash === "crc16") {
+      return {
+        name: "shards",
+        own: own.msn,
+        created: layoutSetting(created),
+        fix: `add --shards ${created.msn}`,
+      };
+    }
     const fix = `replace ${layoutSetting(own)} with ${layoutSetting(created)}`;
     return { name: nameOf(own), own: own.msn, created: layoutSetting(created), fix };
   }

@@ -16,7 +16,7 @@ import type { PendingUnit } from "./pending_unit.ts";
 import { LaneQueue } from "./lane_queue.ts";
 import type { Upstreams } from "./upstreams.ts";
 import { HELD, type Order, type Place, Precedence } from "./order.ts";
-import { KEYLESS_SLOT, type Routes } from "./routes.ts";
+import { keylessSlotOf, type Routes } from "./routes.ts";
 import type { Settled, SlotWriter } from "./writer.ts";
 import { type Traffic, Writers } from "./writers.ts";
 import { BatchKind } from "../../proto/gen/kv/v1/redis.ts";
@@ -128,7 +128,7 @@ export class Dispatcher implements BatchesListener {
     if (this.#isClosed) return unit.finish(tryAgain("the front end is stopping"));
     unit.queuedMs = arrival?.nowMs ?? this.ports.clock.recentMs();
     const isOrderedWrite = lane.order === "strict" && unit.writes && this.upstreams.slotCount !== 1;
-    if (isOrderedWrite && unit.routingKeys.length === 0) unit.home = unit.content.shard ?? KEYLESS_SLOT;
+    if (isOrderedWrite && unit.routingKeys.length === 0) unit.home = keylessSlotOf(unit);
     if (lane.units.push(unit) === 1) this.#active.add(lane);
     this.#cancelSweep ??= this.ports.clock.every(SWEEP_PERIOD_MS, this.#sweep);
     if (arrival === undefined || !this.#runDirectly(lane, unit, arrival)) this.#wake(lane);

@@ -1,5 +1,6 @@
 /** Chooses the slot for a unit. Any slot can run any unit, so this is for speed only. */
 
+import { commandNamed } from "../keyspace/redis/table.ts";
 import { groupOf } from "../keyspace/groups.ts";
 import type { PendingUnit } from "./pending_unit.ts";
 import type { Upstreams } from "./upstreams.ts";
@@ -30,6 +31,17 @@ const MEETING_SLOT = 0;
  * commit.
  */
 export const KEYLESS_SLOT = 0;
+
+/**
+ * Returns the slot that runs a write without keys in strict order. A shard port's messages and scripts stay at its shard.
+ * Other such writes, as FUNCTION LOAD, change rows that all shards share. Clients send them to all masters at once, which
+ * would take those rows from each other.
+ */
+export function keylessSlotOf({ content: { shard, calls } }: PendingUnit): number {
+  if (shard === undefined) return KEYLESS_SLOT;
+  const changesSharedRows = calls.some(([name]) => commandNamed(name)?.flags.includes("write"));
+  return changesSharedRows ? KEYLESS_SLOT : shard;
+}
 
 /** Chooses the slot for each unit, and remembers where owners have redirected earlier ones. */
 export class Routes {

@@ -1,10 +1,11 @@
-/** A lone `kv server` for the clients of Sentinel and of Redis Cluster. long/clients_test.ts has real libraries. */
+/** A lone `kv server` for the clients of Sentinel and of Redis Cluster. long/clients_test.ts has more libraries. */
 
 import { assertEquals, assertMatch } from "@std/assert";
 import { freePort } from "./harness/ports.ts";
 import { runKv, TempDirectory } from "./harness/process.ts";
 import { ServerMachine } from "./harness/servers.ts";
 import { redisReplies } from "./redis/inline.ts";
+import { startLibraries } from "./redis/programs.ts";
 
 Deno.test("clients: a lone server names itself, with the port for the client's kind of connection", async () => {
   await using directory = await TempDirectory.make();
@@ -39,4 +40,17 @@ Deno.test("clients: a node of a Redis Cluster does not start as kv, nor a Sentin
   Deno.writeTextFileSync(`${directory.path}/nodes.conf`, "vars currentEpoch 3 lastVoteEpoch 0\n");
   assertMatch((await runKv([...command, "--cluster-enabled", "yes"])).err, /nodes\.conf .* kv import/);
   assertMatch((await runKv([...command, "--sentinel-port", port])).err, new RegExp(`:${port}\\b`));
+});
+
+Deno.test("clients: at the shard ports, Socket.IO's adapters count their servers", async () => {
+  await using directory = await TempDirectory.make();
+  const port = freePort();
+  await using server = new ServerMachine([
+    ...["--dir", directory.path, "--bind", "127.0.0.1", "--port", `${freePort()}`],
+    ...["--shards", "3", "--shard-port", `${port}`],
+  ]);
+  await server.process.ready("redis");
+  await using program = startLibraries("socket_io.mjs", JSON.stringify({ hosts: ["127.0.0.1"], port }));
+  assertEquals(await program.ended(), 0, program.out + program.err);
+  assertEquals(program.out.match(/^ok /gm)?.length, 4);
 });

@@ -42,7 +42,7 @@ export function logDenial(
   const { reason } = denial;
   const object = clipped(denial.object);
   const user = clipped(name);
-  const { denied } = session.server.stats;
+  const { denied } = session.stats;
   denied.set(reason, (denied.get(reason) ?? 0) + 1);
   const place = entries.slice(0, GROUPED_ENTRIES).findIndex((entry) =>
     entry.reason === reason && entry.context === context && entry.object === object && entry.user === user &&

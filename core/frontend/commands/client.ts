@@ -1,10 +1,14 @@
-/** CLIENT. LIST, KILL, UNBLOCK and pauses reach all front ends. Only an admin sees the connections of other users. */
+/**
+ * CLIENT. LIST, KILL, UNBLOCK and pauses reach all front ends, but a shard port lists only its own connections. Only an
+ * admin sees the connections of other users.
+ */
 
 import { choice, verbatim, withSubcommands } from "./subcommands.ts";
 import { afterQueuedCall, TRACKING_SUBCOMMANDS } from "./tracking.ts";
 import { quotable } from "../errors.ts";
 import { NO_BYTES } from "../output.ts";
 import { type ClientSession, Encoded, type Server, type SessionCommand } from "../session.ts";
+import { reports } from "../shares.ts";
 import type { Args } from "../../keyspace/redis/command.ts";
 import { syntaxError } from "../../keyspace/redis/errors.ts";
 import { parseInteger, parseTimeoutMs } from "../../keyspace/redis/numbers.ts";
@@ -95,6 +99,21 @@ function linesOf(sessions: readonly ClientSession[], [type]: Args): string[] {
   return (type === undefined ? sessions : sessions.filter(ofType(type))).map(lineOf);
 }
 
+/** Returns the lines of CLIENT LIST for the connections of all other front ends. */
+async function linesOfOthers(
+  session: ClientSession,
+  option: string | undefined,
+  type: Args,
+): Promise<string[]> {
+  const answers = await askOthers(session, "client|list", type);
+  const others = answers.flatMap(({ items }) => items).filter((line) => /^id=\d+ [^\r\n]*\n$/.test(line));
+  const named = option === undefined ? await session.account.backend.namedClients(session.server.id) : [];
+  const unheard = named.filter(({ frontEnd, user }) =>
+    !answers.some((answer) => answer.frontEnd === frontEnd && answer.user === (user || DEFAULT_USER))
+  );
+  return [...others, ...unheard.map(remoteLineOf)];
+}
+
 async function list(session: ClientSession, args: Args): Promise<Reply> {
   const option = args[2]?.toLowerCase();
   const type = option === "type" && args.length === 4 ? args.slice(3) : [];
@@ -103,14 +122,9 @@ async function list(session: ClientSession, args: Args): Promise<Reply> {
   );
   if (option !== undefined && type.length + ids.size === 0) throw syntaxError();
   const seesAll = session.account.rights.seesWholeServer("client|list");
-  const own = linesOf(seesAll ? [...session.server.sessions.values()] : visibleTo(session), type);
-  const answers = await askOthers(session, "client|list", type);
-  const others = answers.flatMap(({ items }) => items).filter((line) => /^id=\d+ [^\r\n]*\n$/.test(line));
-  const named = option === undefined ? await session.account.backend.namedClients(session.server.id) : [];
-  const unheard = named.filter(({ frontEnd, user }) =>
-    !answers.some((answer) => answer.frontEnd === frontEnd && answer.user === (user || DEFAULT_USER))
-  );
-  const lines = [...own, ...others, ...unheard.map(remoteLineOf)];
+  const visible = seesAll ? [...session.server.sessions.values()] : visibleTo(session);
+  const own = linesOf(visible.filter((other) => reports(session, other)), type);
+  const lines = session.shard === undefined ? [...own, ...await linesOfOthers(session, option, type)] : own;
   return verbatim(
     lines.filter((line) => ids.size === 0 || ids.has(parseInt(line.slice("id=".length)))).join(""),
   );
@@ -169,9 +183,14 @@ async function kill(session: ClientSession, args: Args): Promise<Reply> {
   for (let i = 0; i + 1 < words.length; i += 2) {
     if (words[i]!.toLowerCase() === "user") await checkUser(session, words[i + 1]!);
   }
+  const hasFilter = (names: RegExp) => words.some((word, i) => i % 2 === 0 && names.test(word));
+  // A cluster client sends a kill by type or age to all nodes, and must not lose its own connections to the others.
+  if (session.shard !== undefined && !hasFilter(/^(id|l?addr|user)$/i)) {
+    return killAmong(visibleTo(session).filter((other) => reports(session, other)), words, session).length;
+  }
   const own = killAmong(visibleTo(session), words, session).length;
   // An address such as 127.0.0.1:50000 may also be in use on another machine.
-  const isDone = own > 0 && words.some((word, i) => i % 2 === 0 && /^(id|addr)$/i.test(word));
+  const isDone = own > 0 && hasFilter(/^(id|addr)$/i);
   const count = isDone ? own : own + await countAtPeers(session, "client|kill", words);
   if (isOldForm && count === 0) throw new CommandError("ERR No such client");
   return isOldForm ? OK : count;

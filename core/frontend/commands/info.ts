@@ -1,4 +1,4 @@
-/** INFO. Figures on keys are of the cluster, and all others of this front end. */
+/** INFO. Figures on keys are of the cluster, and all others of this front end. A shard port reports its share. */
 
 import { modeOf } from "./cluster.ts";
 import { keyspaceInfo } from "./databases.ts";
@@ -10,7 +10,9 @@ import type { LoadProgress } from "../loading/accounts.ts";
 import { traitsOf } from "../libraries.ts";
 import { NO_BYTES } from "../output.ts";
 import { type ClientSession, Encoded, type SessionCommand } from "../session.ts";
+import { reportedStats, reports, reportsClusterCounters, shareOfLimit, shareOfProcess } from "../shares.ts";
 import type { Topic } from "../../router/backend.ts";
+import type { ClusterCounter } from "../stats.ts";
 import type { Args } from "../../keyspace/redis/command.ts";
 import type { Reply } from "../../keyspace/redis/reply.ts";
 import { splitAddress } from "../../platform/address.ts";
@@ -44,7 +46,8 @@ function human(bytes: number): string {
 /** What a front end remembers between calls of INFO: its `run_id`, and its peak memory use. */
 class Memo {
   runId: string | undefined = undefined;
-  peakBytes = 0;
+  /** The highest `used_memory` that each port has reported, by its shard. */
+  readonly peakBytes = new Map<number | undefined, number>();
 }
 
 function serverFields(session: ClientSession): Fields {
@@ -77,9 +80,19 @@ function sentinelServerFields(session: ClientSession): Fields {
   return { ...serverFields(session), executable: "", config_file: "" };
 }
 
+function busySessionsOf(asker: ClientSession): ClientSession[] {
+  return asker.shared(BusySessions).list().filter((each) => reports(asker, each));
+}
+
+function countClients(asker: ClientSession): number {
+  const { sessions } = asker.server;
+  if (asker.shard === undefined) return sessions.size;
+  return sessions.values().reduce((count, each) => count + Number(reports(asker, each)), 0);
+}
+
 function clientFields(session: ClientSession): Fields {
-  const { sessions, limits, paused } = session.server;
-  const busy = session.shared(BusySessions).list();
+  const { limits, paused } = session.server;
+  const busy = busySessionsOf(session);
   const most = { input: 0, output: 0 };
   const counts = { subscribed: 0, watching: 0, blocked: 0, tracking: 0 };
   for (const { link, isSubscribed, watches, isBlocked, tracking } of busy) {
@@ -91,7 +104,7 @@ function clientFields(session: ClientSession): Fields {
     if (tracking !== undefined) counts.tracking++;
   }
   return {
-    connected_clients: sessions.size,
+    connected_clients: countClients(session),
     client_recent_max_input_buffer: most.input,
     client_recent_max_output_buffer: most.output,
     pubsub_clients: counts.subscribed,
@@ -115,22 +128,25 @@ function countDistinct(
 
 /** Returns the fields of INFO's section `memory`. */
 export async function memoryFields(session: ClientSession, usage: Usage): Promise<Fields> {
-  const [{ usedBytes }, limit] = await Promise.all([usage(), maxmemoryOf(session)]);
+  const [{ usedBytes, bytesOf }, limit] = await Promise.all([usage(), maxmemoryOf(session)]);
+  const { shard } = session;
   const { totals: { requestBytes, unreadBytes } } = session.server;
   const memo = session.shared(Memo);
   // Monitoring tools divide by this figure, so it is never 0.
-  const used = Math.max(1, usedBytes);
-  const resident = session.server.process.memoryBytes();
+  const used = Math.max(1, shard === undefined ? usedBytes : bytesOf(shard));
+  const resident = shareOfProcess(session, session.server.process.memoryBytes());
   const total = session.server.process.totalMemoryBytes ?? 0;
-  memo.peakBytes = Math.max(memo.peakBytes, used);
+  const limitBytes = shareOfLimit(session, limit.bytes);
+  const peak = Math.max(memo.peakBytes.get(shard) ?? 0, used);
+  memo.peakBytes.set(shard, peak);
   return {
     used_memory: used,
     used_memory_human: human(used),
     used_memory_rss: resident,
     used_memory_rss_human: human(resident),
-    used_memory_peak: memo.peakBytes,
-    used_memory_peak_human: human(memo.peakBytes),
-    used_memory_peak_perc: `${(100 * used / memo.peakBytes).toFixed(2)}%`,
+    used_memory_peak: peak,
+    used_memory_peak_human: human(peak),
+    used_memory_peak_perc: `${(100 * used / peak).toFixed(2)}%`,
     used_memory_dataset: used,
     allocator_allocated: resident,
     allocator_active: resident,
@@ -138,12 +154,12 @@ export async function memoryFields(session: ClientSession, usage: Usage): Promis
     total_system_memory: total,
     total_system_memory_human: human(total),
     number_of_cached_scripts: session.shared(Texts).count,
-    maxmemory: limit.bytes,
-    maxmemory_human: human(limit.bytes),
+    maxmemory: limitBytes,
+    maxmemory_human: human(limitBytes),
     maxmemory_policy: limit.policy,
     mem_fragmentation_ratio: (resident / used).toFixed(2),
     mem_fragmentation_bytes: resident - used,
-    mem_clients_normal: requestBytes + unreadBytes,
+    mem_clients_normal: shareOfProcess(session, requestBytes + unreadBytes),
   };
 }
 
@@ -221,37 +237,41 @@ async function clusterFields(session: ClientSession): Promise<Fields> {
 }
 
 async function statsFields(session: ClientSession, usage: Usage): Promise<Fields> {
-  const { server: { stats, trackingBudget }, world } = session;
-  const { expiredKeys, expiredFields, evictedKeys } = await usage();
-  const busy = session.shared(BusySessions).list();
+  const { server, server: { trackingBudget }, world } = session;
+  const ofCluster = await reportsClusterCounters(session) ? await usage() : undefined;
+  const since = (counter: ClusterCounter) =>
+    ofCluster === undefined ? 0 : server.stats.since(counter, ofCluster[counter]);
+  const stats = reportedStats(session);
+  const denied = stats.counts("denied");
+  const busy = busySessionsOf(session);
   const distinct = (topic: Topic) => countDistinct(busy, ({ subscriptions }) => subscriptions[topic]);
-  const rates = stats.rates(world.clock.monotonicMs());
+  const nowMs = world.clock.monotonicMs();
   return {
-    total_connections_received: stats.accepted,
-    total_commands_processed: stats.calls,
-    instantaneous_ops_per_sec: Math.round(rates.calls),
-    total_net_input_bytes: stats.inputBytes,
-    total_net_output_bytes: stats.outputBytes,
-    instantaneous_input_kbps: (rates.inputBytes / 1024).toFixed(2),
-    instantaneous_output_kbps: (rates.outputBytes / 1024).toFixed(2),
-    rejected_connections: stats.refused,
-    expired_subkeys: stats.since("expiredFields", expiredFields),
-    expired_keys: stats.since("expiredKeys", expiredKeys),
-    evicted_keys: stats.since("evictedKeys", evictedKeys),
-    evicted_clients: stats.evicted,
-    keyspace_hits: stats.hits,
-    keyspace_misses: stats.misses,
+    total_connections_received: stats.count("accepted"),
+    total_commands_processed: stats.count("calls"),
+    instantaneous_ops_per_sec: Math.round(stats.rate("calls", nowMs)),
+    total_net_input_bytes: stats.count("inputBytes"),
+    total_net_output_bytes: stats.count("outputBytes"),
+    instantaneous_input_kbps: (stats.rate("inputBytes", nowMs) / 1024).toFixed(2),
+    instantaneous_output_kbps: (stats.rate("outputBytes", nowMs) / 1024).toFixed(2),
+    rejected_connections: stats.count("refused"),
+    expired_subkeys: since("expiredFields"),
+    expired_keys: since("expiredKeys"),
+    evicted_keys: since("evictedKeys"),
+    evicted_clients: stats.count("evicted"),
+    keyspace_hits: stats.count("hits"),
+    keyspace_misses: stats.count("misses"),
     pubsub_channels: distinct("channel"),
     pubsub_patterns: distinct("pattern"),
     pubsubshard_channels: distinct("shard"),
-    tracking_total_keys: trackingBudget.total("keys"),
-    tracking_total_items: trackingBudget.total("items"),
+    tracking_total_keys: shareOfProcess(session, trackingBudget.total("keys")),
+    tracking_total_items: shareOfProcess(session, trackingBudget.total("items")),
     tracking_total_prefixes: countDistinct(busy, ({ tracking }) => tracking?.tracker.prefixes ?? []),
-    total_error_replies: stats.errors.values().reduce((sum, count) => sum + count, 0),
-    acl_access_denied_auth: stats.denied.get("auth") ?? 0,
-    acl_access_denied_cmd: stats.denied.get("command") ?? 0,
-    acl_access_denied_key: stats.denied.get("key") ?? 0,
-    acl_access_denied_channel: stats.denied.get("channel") ?? 0,
+    total_error_replies: stats.counts("errors").values().reduce((sum, count) => sum + count, 0),
+    acl_access_denied_auth: denied.get("auth") ?? 0,
+    acl_access_denied_cmd: denied.get("command") ?? 0,
+    acl_access_denied_key: denied.get("key") ?? 0,
+    acl_access_denied_channel: denied.get("channel") ?? 0,
   };
 }
 
@@ -273,17 +293,19 @@ async function replicationFields(session: ClientSession): Promise<Fields> {
   };
 }
 
-function cpuFields({ server }: ClientSession): Fields {
-  const { user, system } = server.process.cpuMicroseconds();
+function cpuFields(session: ClientSession): Fields {
+  const { user, system } = session.server.process.cpuMicroseconds();
   return {
-    used_cpu_sys: (system / 1e6).toFixed(6),
-    used_cpu_user: (user / 1e6).toFixed(6),
+    used_cpu_sys: (shareOfProcess(session, system) / 1e6).toFixed(6),
+    used_cpu_user: (shareOfProcess(session, user) / 1e6).toFixed(6),
   };
 }
 
-function commandFields({ server: { stats } }: ClientSession): Fields {
+function commandFields(session: ClientSession): Fields {
   return Object.fromEntries(
-    [...stats.commands].map(([name, { calls, scriptCalls, totalMs, rejected, failed }]) => [
+    [...reportedStats(session).commands()].map((
+      [name, { calls, scriptCalls, totalMs, rejected, failed }],
+    ) => [
       `cmdstat_${name}`,
       `calls=${calls + scriptCalls},usec=${Math.round(totalMs * 1000)},` +
       `usec_per_call=${(totalMs * 1000 / Math.max(1, calls + scriptCalls)).toFixed(2)},` +
@@ -292,16 +314,18 @@ function commandFields({ server: { stats } }: ClientSession): Fields {
   );
 }
 
-function errorFields({ server: { stats } }: ClientSession): Fields {
+function errorFields(session: ClientSession): Fields {
   return Object.fromEntries(
-    [...stats.errors].map(([code, count]) => [`errorstat_${code}`, `count=${count}`]),
+    [...reportedStats(session).counts("errors")].map((
+      [code, count],
+    ) => [`errorstat_${code}`, `count=${count}`]),
   );
 }
 
 function latencyFields(session: ClientSession): Fields {
   const { percentiles, tracksLatency } = session.shared(Observer).settings;
   if (!tracksLatency || percentiles.length === 0) return {};
-  const timed = [...session.server.stats.commands].filter(([, { durations }]) => durations.count > 0);
+  const timed = [...reportedStats(session).commands()].filter(([, { durations }]) => durations.count > 0);
   return Object.fromEntries(timed.map(([name, { durations }]) => [
     `latency_percentiles_usec_${name}`,
     percentiles.map((percent) => `p${percent}=${durations.percentile(percent).toFixed(3)}`).join(),

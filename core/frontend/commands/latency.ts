@@ -4,6 +4,7 @@ import { map, verbatim, withSubcommands } from "./subcommands.ts";
 import { Observer } from "../diagnosis/observer.ts";
 import type { Spikes } from "../diagnosis/spikes.ts";
 import { quotable } from "../errors.ts";
+import { reportedStats } from "../shares.ts";
 import type { ClientSession, SessionCommand } from "../session.ts";
 import type { ServerStatus } from "../../client/api.ts";
 import type { Args } from "../../keyspace/redis/command.ts";
@@ -51,9 +52,9 @@ function graph(session: ClientSession, [, , event = ""]: Args): Reply {
   return verbatim(`${summaryOf(event, spikes)}\n${bars.join("")}`);
 }
 
-function histogram({ server: { stats } }: ClientSession, args: Args): Reply {
+function histogram(session: ClientSession, args: Args): Reply {
   const asked = new Set(args.slice(2).map((word) => word.toLowerCase()));
-  return map(...[...stats.commands].flatMap(([title, { name, durations }]) => {
+  return map(...[...reportedStats(session).commands()].flatMap(([title, { name, durations }]) => {
     const isAsked = asked.size === 0 || asked.has(title) || asked.has(name);
     if (durations.count === 0 || !isAsked) return [];
     return [
@@ -78,7 +79,7 @@ function findingsOn({ address, reply }: ServerStatus): string[] {
 async function doctor(session: ClientSession): Promise<Reply> {
   const { settings: { spikeMs }, spikes } = session.shared(Observer);
   const { servers } = await session.account.client.status();
-  const costliest = [...session.server.stats.commands].filter(([, { totalMs }]) => totalMs > 0)
+  const costliest = [...session.server.stats.total.commands()].filter(([, { totalMs }]) => totalMs > 0)
     .sort(([, a], [, b]) => b.totalMs - a.totalMs).slice(0, COSTLIEST);
   const part = (title: string, lines: readonly string[], otherwise = "nothing to report") =>
     `${title}\n${(lines.length > 0 ? lines : [otherwise]).map((line) => `- ${line}\n`).join("")}`;

@@ -1,6 +1,7 @@
 /** `maxmemory` and its policy in CONFIG and INFO. They hold for the whole cluster. */
 
 import type { ClientSession } from "../session.ts";
+import type { ClusterCounter } from "../stats.ts";
 import { KvError } from "../../platform/errors.ts";
 import { NO_MAXMEMORY, withMaxmemory } from "../../ring/maxmemory.ts";
 import { LARGE_LEVEL, type Ring } from "../../ring/ring.ts";
@@ -34,15 +35,21 @@ export async function maxmemoryOf(session: ClientSession): Promise<Maxmemory> {
 /** The last known usage of each slot: its size, and the owner's reply that reported it. */
 class LastUsage extends Map<number, { readonly bytes: number; readonly reply: UsageReply }> {}
 
+/** The memory use and the counters of the whole cluster. */
+interface ClusterUsage extends Readonly<Record<ClusterCounter, number>> {
+  readonly usedBytes: number;
+  /** Returns one slot's part of `usedBytes`. */
+  readonly bytesOf: (slot: number) => number;
+  readonly isDiskFull: boolean;
+}
+
 /**
  * Asks the owners for their memory use and counters, and sums them. An owner that is late counts with its last reply,
  * so that monitoring shows no false drop.
  */
 export async function usageOf(
   { account, server }: ClientSession,
-): Promise<
-  { usedBytes: number; evictedKeys: number; expiredKeys: number; expiredFields: number; isDiskFull: boolean }
-> {
+): Promise<ClusterUsage> {
   const last = server.shared(LastUsage);
   const asked = server.loading === undefined
     ? account.client.databases.usage(BRIEFLY).catch(unlessUnavailable)
@@ -57,6 +64,7 @@ export async function usageOf(
     .filter((reply) => reply.slots.every((slot) => last.get(slot)!.reply === reply));
   return {
     usedBytes: last.values().reduce((sum, { bytes }) => sum + bytes, 0),
+    bytesOf: (slot) => last.get(slot)?.bytes ?? 0,
     evictedKeys: replies.reduce((sum, { evictedKeys }) => sum + evictedKeys, 0),
     expiredKeys: replies.reduce((sum, { expiredKeys }) => sum + expiredKeys, 0),
     expiredFields: replies.reduce((sum, { expiredFields = 0 }) => sum + expiredFields, 0),

@@ -1,6 +1,7 @@
 /** SAVE, BGSAVE and LASTSAVE. No reply may make a backup job copy a file that is missing or old. */
 
 import type { ClientSession, Server, SessionCommand } from "../session.ts";
+import type { DumpFile } from "../snapshots.ts";
 import type { Args } from "../../keyspace/redis/command.ts";
 import { syntaxError } from "../../keyspace/redis/errors.ts";
 import { CommandError, OK, type Reply } from "../../keyspace/redis/reply.ts";
@@ -9,7 +10,17 @@ import { KvError, messageOf } from "../../platform/errors.ts";
 const NO_FILE = "ERR only kv server writes an RDB file, if it has a dbfilename. " +
   "Every acknowledged write is on disk already: use kv backup or redis-cli --rdb for a backup";
 
+/** How long a save for a shard port waits for the same command at the other ports. */
+const GATHER_MS = 100;
+
 class Saves {
+  /**
+   * The shards whose ports have asked for the running save, while further ones can join it. A cluster client asks all
+   * masters at once, and a machine has only one file. Each port may join once, so the save ends.
+   */
+  readonly shards = new Set<number>();
+  /** Settles when the latest save has ended. */
+  ended: Promise<void> = Promise.resolve();
   count = 0;
   /** The monotonic time at which the running save began, or undefined if none runs. */
   sinceMs: number | undefined;
@@ -19,10 +30,37 @@ class Saves {
   hasFailed = false;
 }
 
+async function writeFile({ world: { log } }: Server, dumpFile: DumpFile): Promise<void> {
+  const keptAt = await dumpFile.save((key) =>
+    log("warn", "the RDB file does not have a key exactly", { key })
+  );
+  if (keptAt !== undefined) log("info", "the RDB file that Redis wrote is kept", { path: keptAt });
+}
+
+/** Writes the file for a shard port, and again if another has joined meanwhile: it must be newer than every request. */
+async function writeForShardPorts(server: Server, dumpFile: DumpFile, first: number): Promise<void> {
+  const { shards } = server.shared(Saves);
+  shards.add(first);
+  try {
+    let served = 0;
+    while (served < shards.size) {
+      await server.world.clock.sleep(GATHER_MS);
+      served = shards.size;
+      await writeFile(server, dumpFile);
+    }
+  } finally {
+    shards.clear();
+  }
+}
+
 /** Writes the RDB file. If the save cannot begin, it throws at once instead of rejecting. */
-export function save(server: Server): Promise<void> {
+export function save({ server, shard }: ClientSession): Promise<void> {
   const { process: { dumpFile }, world: { clock, log } } = server;
   const saves = server.shared(Saves);
+  if (shard !== undefined && saves.shards.size > 0 && !saves.shards.has(shard)) {
+    saves.shards.add(shard);
+    return saves.ended;
+  }
   if (saves.sinceMs !== undefined) throw new CommandError("ERR Background save already in progress");
   try {
     if (dumpFile === undefined) throw new CommandError(NO_FILE);
@@ -36,9 +74,11 @@ export function save(server: Server): Promise<void> {
   // LASTSAVE must not read the time of the new file before the save has ended.
   saves.savedMs = lastSaveMs(server);
   const sinceMs = saves.sinceMs = clock.monotonicMs();
-  return dumpFile.save((key) => log("warn", "the RDB file does not have a key exactly", { key })).then(
-    (keptAt) => {
-      if (keptAt !== undefined) log("info", "the RDB file that Redis wrote is kept", { path: keptAt });
+  const written = shard === undefined
+    ? writeFile(server, dumpFile)
+    : writeForShardPorts(server, dumpFile, shard);
+  return saves.ended = written.then(
+    () => {
       saves.hasFailed = false;
       saves.savedMs = clock.wallMs();
       saves.count++;
@@ -55,10 +95,10 @@ export function save(server: Server): Promise<void> {
   });
 }
 
-function saveInBackground({ server }: ClientSession, args: Args): Reply {
+function saveInBackground(session: ClientSession, args: Args): Reply {
   if (args.length > 2 || !/^schedule$/i.test(args[1] ?? "schedule")) throw syntaxError();
   // The log and INFO report a failure.
-  save(server).catch(() => {});
+  save(session).catch(() => {});
   return { type: "status", text: "Background saving started" };
 }
 
@@ -97,7 +137,7 @@ export const SAVE_COMMANDS: readonly SessionCommand[] = [
     arity: 1,
     flags: ["admin", "noscript", "no_multi"],
     group,
-    run: ({ server }) => save(server).then(() => OK),
+    run: (session) => save(session).then(() => OK),
   },
   { name: "bgsave", arity: -1, flags: ["admin", "noscript"], group, run: saveInBackground },
   { name: "lastsave", arity: 1, flags: ["fast"], group, run: lastSave, needsNoCluster: () => true },

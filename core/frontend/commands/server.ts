@@ -87,7 +87,7 @@ async function shutdown(session: ClientSession, args: Args): Promise<Encoded> {
   if (options.includes("abort")) throw new CommandError("ERR No shutdown in progress.");
   try {
     // As in Redis, a part of the data must not replace the file that is being loaded.
-    if (options.includes("save") && session.server.loading === undefined) await save(session.server);
+    if (options.includes("save") && session.server.loading === undefined) await save(session);
   } catch (error) {
     if (!options.includes("force")) throw error;
   }

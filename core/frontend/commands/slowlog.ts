@@ -1,16 +1,21 @@
-/** SLOWLOG. Each subcommand concerns the entries that the user may see. */
+/** SLOWLOG. Each subcommand concerns the entries that the user may see, and that the port reports. */
 
 import { withSubcommands } from "./subcommands.ts";
 import { maySee } from "../diagnosis/call.ts";
 import { Observer } from "../diagnosis/observer.ts";
 import type { SlowEntry } from "../diagnosis/slow_log.ts";
 import type { ClientSession, SessionCommand } from "../session.ts";
+import { reports } from "../shares.ts";
 import type { Args } from "../../keyspace/redis/command.ts";
 import { parseInteger } from "../../keyspace/redis/numbers.ts";
 import { CommandError, OK, type Reply } from "../../keyspace/redis/reply.ts";
 
+function isVisible(session: ClientSession, entry: SlowEntry): boolean {
+  return reports(session, entry) && maySee(session.account, entry.user);
+}
+
 function visibleTo(session: ClientSession): SlowEntry[] {
-  return session.shared(Observer).slowLog.entries.filter(({ user }) => maySee(session.account, user));
+  return session.shared(Observer).slowLog.entries.filter((entry) => isVisible(session, entry));
 }
 
 function get(session: ClientSession, args: Args): Reply {
@@ -29,7 +34,7 @@ function get(session: ClientSession, args: Args): Reply {
 }
 
 function reset(session: ClientSession): Reply {
-  session.shared(Observer).slowLog.reset((user) => maySee(session.account, user));
+  session.shared(Observer).slowLog.reset((entry) => isVisible(session, entry));
   return OK;
 }
 

@@ -6,7 +6,7 @@ import { type ClientSession, Encoded, type ProcessFacts, type SessionCommand } f
 import type { Args } from "../../keyspace/redis/command.ts";
 import { syntaxError } from "../../keyspace/redis/errors.ts";
 import { CommandError, OK, type Reply } from "../../keyspace/redis/reply.ts";
-import { bytesFromBinary } from "../../platform/bytes.ts";
+import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
 import type { DiskFile } from "../../platform/ports.ts";
 
 export const NO_REPLICAS = "a Redis cannot be a replica of kv: use kv export redis://HOST --follow";
@@ -80,9 +80,12 @@ function take(
   signal: AbortSignal,
 ): Promise<DiskFile> {
   const hasKeys = !session.server.shared(Syncs).withoutKeys.has(session);
+  // `redis-cli --cluster backup` takes a file from each master.
+  const hasKey = (key: Uint8Array) =>
+    hasKeys && (session.shard === undefined || session.isShown(readBinary(key)));
   const warn = (key: string) =>
     session.world.log("warn", "the RDB file does not have a key exactly", { key });
-  return snapshot({ client: session.account.client, hasKeys, warn, signal });
+  return snapshot({ client: session.account.client, hasKey, warn, signal });
 }
 
 /** Sends the snapshot once it is written, and then closes the connection. It never rejects. */

@@ -119,7 +119,7 @@ function* exec(session: ClientSession): Eager<Reply | Encoded> {
     const reply = runsNow
       ? yield* awaited(runHere(session, row.command, args))
       : early ?? call!.conclude?.(fromOwner!) ?? fromOwner!;
-    const counts = session.server.stats.called(row.command, args);
+    const counts = session.stats.called(row.command, args);
     if (countError(session, row.command.name, reply)) counts.failed++;
     if (parts.push(reply) % TURN_COMMANDS === 0) yield nextTurn(session);
   }

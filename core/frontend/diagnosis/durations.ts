@@ -27,6 +27,11 @@ export class Durations {
     this.#counts[bucketOf(Math.min(MICROSECONDS_MAX, Math.ceil(ms * 1000)))]! += times;
   }
 
+  merge(other: Durations): void {
+    this.count += other.count;
+    for (let i = 0; i < this.#counts.length; i++) this.#counts[i]! += other.#counts[i]!;
+  }
+
   /** Returns a percentile in microseconds. The histogram must not be empty. */
   percentile(percent: number): number {
     let left = Math.max(1, Math.ceil(this.count * percent / 100));

@@ -36,7 +36,7 @@ export class Observer {
   }
 
   started(call: Call): void {
-    call.session.server.stats.sample(call.startMs);
+    call.session.stats.sample(call.startMs);
     this.activity.add(call);
     if (this.feed.isWanted) this.feed.started(call);
   }
@@ -77,7 +77,7 @@ export class Observer {
     times = 1,
   ): void {
     const { session, row: { command }, startMs } = call;
-    const { stats } = session.server;
+    const { stats } = session;
     const { settings } = this;
     const counts = stats.called(command, call.args, times);
     const completion = executed?.completion;
@@ -99,7 +99,7 @@ export class Observer {
     const nowMs = mayBlock || endMs < startMs ? startMs : endMs;
     const tookMs = nowMs - startMs;
     counts.totalMs += tookMs * times;
-    if (!mayBlock) stats.latency.observe(tookMs, times);
+    if (!mayBlock) session.server.stats.latency.observe(tookMs, times);
     if (!mayBlock && settings.tracksLatency) counts.durations.add(tookMs, times);
     // Only the time since the previous command counts, or a slow command's pipeline would push it out of the log.
     const ownMs = mayBlock ? 0 : Math.max(0, Math.min(tookMs, nowMs - session.finishedMs));

@@ -59,7 +59,7 @@ function stateOf(session: ClientSession): string {
 }
 
 function reportOf(server: Server, user: string): FrontEndReport {
-  const { stats, sessions, world: { clock } } = server;
+  const { stats: { total }, sessions, world: { clock } } = server;
   const nowMs = clock.monotonicMs();
   const { slowLog, activity, settings: { slowMs } } = server.shared(Observer);
   const clients = [...sessions.values()].filter((each) => accountOf(each)?.name === user).map((session) => ({
@@ -78,9 +78,9 @@ function reportOf(server: Server, user: string): FrontEndReport {
     uptimeMs: nowMs - server.startedMs,
     memoryBytes: server.process.memoryBytes(),
     connections: sessions.size,
-    commandsPerSecond: stats.rates(nowMs).calls,
-    hits: stats.hits,
-    misses: stats.misses,
+    commandsPerSecond: total.rate("calls", nowMs),
+    hits: total.count("hits"),
+    misses: total.count("misses"),
     slowMs: Number.isFinite(slowMs) ? slowMs : -1,
     slow: slow.slice(0, ROWS_MAX).map((each) => (
       { ...each, words: [...each.words], agoMs: clock.wallMs() - each.atMs }

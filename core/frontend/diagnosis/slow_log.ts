@@ -18,6 +18,8 @@ export interface SlowEntry {
   readonly address: Address;
   readonly name: string;
   readonly user: string | undefined;
+  /** The shard at whose port the command has arrived, if any. */
+  readonly shard: number | undefined;
 }
 
 /**
@@ -58,6 +60,7 @@ export class SlowLog {
       address: session.link.remote,
       name: session.name,
       user: accountOf(session)?.name,
+      shard: session.shard,
     };
     this.entries.push(entry);
     this.trim(length);
@@ -80,9 +83,12 @@ export class SlowLog {
       .sort((a, b) => b.tookMs - a.tookMs);
   }
 
-  reset(isOfUser: (user: string | undefined) => boolean): void {
-    this.entries = this.entries.filter(({ user }) => !isOfUser(user));
-    for (const user of this.#worst.keys().filter(isOfUser)) this.#worst.delete(user);
+  reset(isDropped: (entry: SlowEntry) => boolean): void {
+    this.entries = this.entries.filter((entry) => !isDropped(entry));
+    for (const [user, ofUser] of this.#worst) {
+      for (const [name, entry] of ofUser) if (isDropped(entry)) ofUser.delete(name);
+      if (ofUser.size === 0) this.#worst.delete(user);
+    }
   }
 
   trim(length: number): void {

@@ -125,6 +125,10 @@ Deno.test(
       password: PASSWORD,
       caFile: fleet.caFile,
     });
+    await t.step("Socket.IO's adapters count their servers", async () => {
+      await using program = startLibraries("socket_io.mjs", setup, ...HOSTS);
+      assertEquals(await program.ended(), 0, program.out + program.err);
+    });
     const script = `${import.meta.dirname}/../redis/cluster_clients.py`;
     const js = stack.adopt(startLibraries("cluster_clients.mjs", setup, ...HOSTS), (each) => each.kill());
     const python = stack.adopt(

@@ -3,6 +3,7 @@
 import { type Mutant, mutantsOf } from "./mutant.ts";
 
 const test = "tests/unit/frontend/shard_ports_test.ts";
+const SHARES = "tests/unit/frontend/shares_test.ts";
 const REPEATS = "a client that asks every master gets each key several times";
 
 export const SHARD_PORT_MUTANTS: readonly Mutant[] = [
@@ -73,6 +74,60 @@ export const SHARD_PORT_MUTANTS: readonly Mutant[] = [
       "if (master?.isSelf) this.#servedUntilMs[shard] = untilMs;",
       "",
       "two front ends send a client to each other until it gives up",
+    ],
+  ]),
+  ...mutantsOf("core/frontend", { test: SHARES, filter: "reports its subscribers" }, [
+    [
+      "shares: replicas report subscribers too",
+      "shares.ts",
+      "isMaster && session.isShown(name)",
+      "session.isShown(name)",
+      "Socket.IO waits for servers that do not exist",
+    ],
+  ]),
+  ...mutantsOf("core/frontend", { test: SHARES, filter: "figures in INFO" }, [
+    [
+      "shares: each port reports all commands",
+      "shares.ts",
+      "new SummedStats([stats])",
+      "server.stats.total",
+      "a dashboard's sums are multiples",
+    ],
+  ]),
+  ...mutantsOf("core/frontend", { test: SHARES, filter: "own clients" }, [
+    [
+      "shares: each port lists all clients",
+      "shares.ts",
+      "asker.shard === undefined || asker.shard === shard",
+      "true",
+      "BullMQ counts a worker several times",
+    ],
+  ]),
+  ...mutantsOf("core/frontend", { test: SHARES, filter: "snapshot" }, [
+    [
+      "shares: each port's snapshot has all keys",
+      "commands/sync.ts",
+      "session.isShown(readBinary(key))",
+      "true",
+      "a cluster backup has each key several times",
+    ],
+  ]),
+  ...mutantsOf("core/frontend", { test: SHARES, filter: "share a save" }, [
+    [
+      "shares: a late BGSAVE gets the running save's file",
+      "commands/save.ts",
+      "while (served < shards.size)",
+      "while (served === 0)",
+      "the file lacks writes that were acknowledged before BGSAVE",
+    ],
+  ]),
+  ...mutantsOf("core/router", { test, filter: "same change of the libraries" }, [
+    [
+      "shares: each shard changes the libraries itself",
+      "routes.ts",
+      "changesSharedRows ? KEYLESS_SLOT : shard",
+      "shard",
+      "FUNCTION LOAD at all masters takes seconds",
     ],
   ]),
 ];

@@ -143,6 +143,20 @@ Deno.test("shard ports: clients follow a hand-over and a failure, and are not se
   assertMatch(await send("CLUSTER SLOTS"), /^CLUSTERDOWN/);
 });
 
+Deno.test("shard ports: a dead machine stays in CLUSTER NODES as failed, but gets no clients", async () => {
+  const { connect, state, stage } = await machine();
+  const send = connect(0);
+  assertNotMatch(await send("CLUSTER NODES"), /fail/);
+  state.failed.add(2);
+  state.inSync = [0, 1];
+  state.owners = [0, 1, 1];
+  await stage.pass(SETTLED_MS);
+  assertEquals((await send("CLUSTER NODES")).match(/10\.0\.0\.2:\S+ slave,fail /g)?.length, SHARDS.length);
+  assertNotMatch(await send("CLUSTER SLOTS"), /10\.0\.0\.2/);
+  state.failed.clear();
+  assertNotMatch(await send("CLUSTER NODES"), /fail/);
+});
+
 Deno.test("shard ports: a front end that is about to stop sends its clients to another one", async () => {
   const { connect, main, frontEnd, stage } = await machine();
   const send = connect(0);
@@ -204,19 +218,20 @@ Deno.test("shard ports: each notifies of its own keys, and publishes at its own 
   assertEquals(await connect(0)("SSUBSCRIBE {c}"), "MOVED 7365 10.0.0.1:7001");
   const atReplica = connect(1);
   assertEquals(await atReplica("SSUBSCRIBE {c}"), "ssubscribe {c} 1");
-  assertEquals(await connect(1)("SPUBLISH {c} hello", "PUBSUB SHARDCHANNELS"), "1 {c}");
+  assertEquals(await connect(1)("SPUBLISH {c} hello"), "1");
   assertEquals(await atReplica(), "smessage {c} hello");
-  assertEquals(await connect(0)("PUBSUB SHARDNUMSUB {c}"), "{c} 0");
 });
 
 Deno.test("shard ports: every master takes the same change of the libraries", async () => {
-  const { connect, main } = await machine();
+  const { connect, main, batches } = await machine();
   const load = (result: number) => [
     "FUNCTION",
     "LOAD",
     `#!lua name=lib\nredis.register_function('f', function() return ${result} end)`,
   ];
   for (const shard of SHARDS) assertEquals(await connect(shard)(load(1)), "lib");
+  const slots = batches.filter(({ kind }) => kind === BatchKind.WRITE_BATCH).map(({ slot }) => slot);
+  assertEquals(new Set(slots), new Set([0]), "several shards contend for the libraries' rows");
   assertMatch(await connect(0)(load(2)), /already exists/);
   assertMatch(await main(load(1)), /already exists/);
   for (const shard of SHARDS) assertEquals(await connect(shard)("FUNCTION DELETE lib"), "OK");

@@ -4,6 +4,7 @@ import { TestClient } from "./front_world.ts";
 import { plain, world } from "../router/world.ts";
 import { shardAddresses } from "../../../commands/redis/shard_ports.ts";
 import type { KnownFrontEnd, Topology } from "../../../core/frontend/discovery.ts";
+import type { ProcessFacts } from "../../../core/frontend/session.ts";
 import { startFrontEnd } from "../../../core/frontend/start.ts";
 import { resetScripting } from "../../../core/keyspace/redis/scripting/runtime.ts";
 import { bytesFromBinary } from "../../../core/platform/bytes.ts";
@@ -33,7 +34,7 @@ export function encoded(command: string | readonly string[]): string {
 }
 
 /** The front end is that of machine 0. Machine N has the host 10.0.0.N, and at first owns shard N. */
-export async function machine() {
+export async function machine(process: Partial<ProcessFacts> = {}) {
   await resetScripting();
   const base = await world(LAYOUT);
   const state = { owners: [0, 1, 2], inSync: [0, 1, 2], failed: new Set<number>(), isCutOff: false };
@@ -68,6 +69,13 @@ export async function machine() {
     sockets,
     address,
     events: "KEA",
+    process: {
+      id: 0,
+      version: "",
+      memoryBytes: () => 1000,
+      cpuMicroseconds: () => ({ user: 3e6, system: 0 }),
+      ...process,
+    },
     transportOf: () => base.ports.transport,
     sentinel: { name: "mymaster", discover, hasOthers: true },
     shardPorts: { sockets, addresses },

@@ -75,6 +75,7 @@ Deno.test("shards: the setting chooses the layout, and one shard is the single s
 Deno.test("shards: a cluster refuses another layout, also one with as many slots", () => {
   const created = settingsOf({ shards: "13" });
   assertThrows(() => checkSameSettings(settingsOf({ shards: "3" }), created), KvError, "set shards to 13");
+  assertThrows(() => checkSameSettings(settingsOf({ msn: "1" }), created), KvError, "add --shards 13");
   assertThrows(
     () => checkSameSettings(settingsOf({ msn: "13" }), created),
     KvError,
