@@ -2,6 +2,7 @@
 
 import { columnsText } from "../framework/columns.ts";
 import type { ClusterStatus } from "../../core/client/api.ts";
+import { ownerReportOf } from "../../core/console/rows.ts";
 import { size } from "../../core/platform/quantities.ts";
 import { hashSlotsOf } from "../../core/platform/hash_slots.ts";
 import { ownerAddress } from "../../core/ring/ring.ts";
@@ -17,9 +18,7 @@ export function shardTable({ ring, servers }: ClusterStatus): string {
   const rows = ring.slots.map(({ isr }, shard) => {
     const { first, last } = hashSlotsOf(shard, ring.slots.length);
     const owner = ownerAddress(ring, shard);
-    const reported = servers.filter(({ address }) => address === owner)
-      .flatMap(({ reply }) => reply?.slots ?? [])
-      .find(({ slot }) => slot === shard);
+    const reported = ownerReportOf(ring, servers, shard);
     return [
       String(shard),
       `${first}-${last}`,

@@ -26,6 +26,8 @@ export interface Overview {
     readonly isServed: boolean;
     /** The slot's range of hash slots, if it is a shard. */
     readonly hashSlots?: { readonly first: number; readonly last: number };
+    /** The size of a shard. It is absent if its owner does not report it, and for other slots. */
+    readonly size?: { readonly keys: number; readonly bytes: number } | undefined;
   }[];
   /** The replication factor. */
   readonly copies: number;

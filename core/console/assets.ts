@@ -27,6 +27,7 @@ import periods from "./page/periods.js" with { type: "text" };
 import poll from "./page/poll.js" with { type: "text" };
 import ring from "./page/ring.js" with { type: "text" };
 import servers from "./page/servers.js" with { type: "text" };
+import shards from "./page/shards.js" with { type: "text" };
 import table from "./page/table.js" with { type: "text" };
 import timeline from "./page/timeline.js" with { type: "text" };
 import value from "./page/value.js" with { type: "text" };
@@ -51,6 +52,7 @@ const SCRIPTS = {
   poll,
   ring,
   servers,
+  shards,
   table,
   timeline,
   value,

@@ -17,6 +17,9 @@ interface Move {
   slots: number;
 }
 
+/** What the events call a slot. Users of shards would take "slot" for a hash slot. */
+type SlotNoun = "slot" | "shard";
+
 const idOf = ({ ref }: LayoutMember) => ref?.id ?? "";
 
 /**
@@ -27,8 +30,9 @@ export function eventsOf(
   layouts: readonly DatedLayout[],
   nameOf: NameOf,
   isMachines = false,
+  slotNoun: SlotNoun = "slot",
 ): ClusterEvent[] {
-  const story = new Story(nameOf, isMachines);
+  const story = new Story(nameOf, isMachines, slotNoun);
   for (const [i, layout] of layouts.entries()) if (i > 0) story.add(layouts[i - 1]!, layout);
   return story.events;
 }
@@ -51,7 +55,11 @@ class Story {
   /** Whether the cluster has a single slot, whose owner is the primary. */
   #isSingleSlot = false;
 
-  constructor(private readonly nameOf: NameOf, private readonly isMachines: boolean) {}
+  constructor(
+    private readonly nameOf: NameOf,
+    private readonly isMachines: boolean,
+    private readonly slotNoun: SlotNoun,
+  ) {}
 
   add(before: DatedLayout, after: DatedLayout): void {
     this.#atMs = after.atMs;
@@ -92,7 +100,7 @@ class Story {
   #failover(moves: readonly Move[], after: DatedLayout): void {
     const { from } = moves[0]!;
     const heirs = moves.map(({ to, slots }) =>
-      `${this.nameOf(to)} took over ${this.#isSingleSlot ? "as the primary" : countOf(slots, "slot")}`
+      `${this.nameOf(to)} took over ${this.#isSingleSlot ? "as the primary" : countOf(slots, this.slotNoun)}`
     );
     this.#tell("failover", `${this.nameOf(from)} failed: ${heirs.join(", ")}`, ...after.members, from);
     this.#fallen.add(idOf(from));
@@ -104,7 +112,7 @@ class Story {
     const earlier = latest !== undefined && this.#atMs - latest.lastMs <= EPISODE_MS ? latest : undefined;
     const at = earlier?.at ?? this.events.length;
     const slots = (earlier?.slots ?? 0) + added;
-    const moved = this.#isSingleSlot ? "The primary" : countOf(slots, "slot");
+    const moved = this.#isSingleSlot ? "The primary" : countOf(slots, this.slotNoun);
     const text = `${moved} moved from ${this.nameOf(from)} to ${this.nameOf(to)}`;
     this.events[at] = { atMs: this.events[at]?.atMs ?? this.#atMs, kind: "move", text };
     this.#moves.set(way, { at, slots, lastMs: this.#atMs });

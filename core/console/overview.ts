@@ -6,11 +6,18 @@ import { areMachines, ClusterView, startedRoleOf } from "../health/cluster_view.
 import { connectLines, type Reach } from "./connect_lines.ts";
 import { healthOf } from "../health/health.ts";
 import { adviceParts } from "../health/commands.ts";
-import { machineFactsOf, machineRoleOf, silentState, stateOf, unlistedMachines } from "./rows.ts";
+import {
+  machineFactsOf,
+  machineRoleOf,
+  ownerReportOf,
+  silentState,
+  stateOf,
+  unlistedMachines,
+} from "./rows.ts";
 import type { ClusterStatus, ServerStatus } from "../client/api.ts";
 import { VERSION } from "../platform/version.ts";
 import { hashSlotsOf } from "../platform/hash_slots.ts";
-import { membersOf, type NodeRef, zoneOf } from "../ring/ring.ts";
+import { membersOf, type NodeRef, type Ring, zoneOf } from "../ring/ring.ts";
 import type { Traffic } from "../../proto/gen/kv/v1/kv.ts";
 
 const sum = (numbers: readonly number[]) => numbers.reduce((total, each) => total + each, 0);
@@ -58,7 +65,7 @@ export function overviewOf(status: ClusterStatus, past: Past, reach: Reach, nowM
         b,
       ) => a - b),
       isServed: served.has(slot),
-      ...ring?.settings.hash === "crc16" && { hashSlots: hashSlotsOf(slot, ring.slots.length) },
+      ...ring?.settings.hash === "crc16" && shardFacts(ring, servers, slot),
     })),
     copies: ring?.copies ?? 0,
     totals: {
@@ -68,6 +75,14 @@ export function overviewOf(status: ClusterStatus, past: Past, reach: Reach, nowM
     },
     events: past.events(nowMs),
     connect: connectLines(servers, reach),
+  };
+}
+
+function shardFacts(ring: Ring, servers: readonly ServerStatus[], shard: number) {
+  const report = ownerReportOf(ring, servers, shard);
+  return {
+    hashSlots: hashSlotsOf(shard, ring.slots.length),
+    size: report && { keys: report.keys, bytes: report.bytes },
   };
 }
 

@@ -129,6 +129,7 @@ export class Past {
       this.#layouts.all,
       ({ ref, address }) => this.nameOf(ref?.id, address),
       this.#isMachines,
+      this.#ring?.settings.hash === "crc16" ? "shard" : "slot",
     );
     return [...told, ...seen].filter(({ atMs }) => atMs >= nowMs - HISTORY_MS)
       .sort((a, b) => a.atMs - b.atMs).slice(-EVENTS_MAX).reverse();

@@ -7,7 +7,8 @@ import { isVoting, voterLists } from "../health/voters.ts";
 import { ownsReadOnlySlot } from "../health/writes.ts";
 import type { ServerStatus } from "../client/api.ts";
 import { slotsToCatchUp } from "../ring/placement.ts";
-import { membersOf, type NodeRef, type Ring, type RingMember, sameRef } from "../ring/ring.ts";
+import { membersOf, type NodeRef, ownerAddress, type Ring, type RingMember, sameRef } from "../ring/ring.ts";
+import type { SlotStatus } from "../../proto/gen/kv/v1/kv.ts";
 
 type State = Pick<ServerRow, "state" | "tone">;
 
@@ -47,6 +48,18 @@ export function machineRoleOf(ring: Ring, { ref }: RingMember): string {
   if (sameRef(ring.slots[0]!.owner, ref)) return "primary";
   if (owns(ring, ref)) return "owner";
   return isInSync(ring, ref) || slotsToCatchUp(ring, ref).length > 0 ? "replica" : "spare";
+}
+
+/** What a slot's owner reports of it, or undefined if it does not. A former owner may still report the slot too. */
+export function ownerReportOf(
+  ring: Ring,
+  servers: readonly ServerStatus[],
+  slot: number,
+): SlotStatus | undefined {
+  const owner = ownerAddress(ring, slot);
+  return servers.filter(({ address }) => address === owner)
+    .flatMap(({ reply }) => reply?.slots ?? [])
+    .find((report) => report.slot === slot);
 }
 
 /** What a machine of `kv server` does beside storing data. `address` is that of its node. */

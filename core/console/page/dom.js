@@ -105,7 +105,9 @@ export function onButton(parent, act) {
 /** A line to copy, for an element with {@link copyOnClick}. @param {string} title @param {string} text */
 export function snippet(title, text) {
   const button = html("button", { type: "button", "aria-label": `Copy: ${title}` }, "Copy");
-  return html("div.snippet", {}, html("h3", {}, title), button, html("pre", {}, text));
+  // A list of addresses wraps at its commas, and not within a number.
+  const parts = text.split(/(?<=,)/).flatMap((part) => [part, html("wbr", {})]);
+  return html("div.snippet", {}, html("h3", {}, title), button, html("pre", {}, ...parts));
 }
 
 /** Without TLS, only localhost has the clipboard. Elsewhere the line is selected, for the user to copy. @param {Element} parent */

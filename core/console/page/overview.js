@@ -5,6 +5,7 @@ import { copyOnClick, find, html, snippet, update } from "./dom.js";
 import { clock, compact, count, integer, latency } from "./format.js";
 import { showRing } from "./ring.js";
 import { showServers } from "./servers.js";
+import { showShards } from "./shards.js";
 
 const VERDICTS = {
   healthy: {
@@ -27,6 +28,7 @@ export function showOverview(overview) {
   showVerdict(overview);
   showTotals(overview);
   showServers(overview);
+  showShards(overview);
   showRing(overview);
   showEvents(overview);
   update(find("#connect"), ...overview.connect.map(({ title, text }) => snippet(title, text)));

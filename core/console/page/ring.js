@@ -2,20 +2,29 @@
 
 /** @import { Overview } from "../api.ts" */
 import { colorClass, find, svg, update } from "./dom.js";
+import { slotNoun } from "./shards.js";
 
 /** The radius and width of the owners' band, and of those of the first followers. */
 const BANDS = [{ radius: 98, width: 20 }, { radius: 81, width: 7 }, { radius: 71, width: 7 }];
+/** The share of the circle that stays empty between two shards. */
+const SHARD_GAP = 0.004;
 
 /** @param {Overview} overview */
-export function showRing({ slots, nodes, copies }) {
+export function showRing(overview) {
+  const { slots, nodes, copies } = overview;
   // The table of servers says all there is to say about a single slot.
   find("#slots").hidden = slots.length === 1;
-  const noun = slots[0]?.hashSlots === undefined ? "slot" : "shard";
+  const noun = slotNoun(overview);
+  const gap = noun === "shard" ? SHARD_GAP * slots.length : 0;
+  update(find("#slots h2"), noun === "shard" ? "Ring of shards" : "Slots");
   const arcs = BANDS.slice(0, Math.max(1, copies)).flatMap((band, i) => {
     const holders = slots.map(({ owner, followers, isServed }) =>
       i > 0 ? followers[i - 1] ?? -1 : isServed ? owner : -1
     );
-    return runsOf(holders).map(({ first, end, holder }) => {
+    const runs = noun === "shard"
+      ? holders.map((holder, first) => ({ first, end: first + 1, holder }))
+      : runsOf(holders);
+    return runs.map(({ first, end, holder }) => {
       const node = nodes[holder];
       const numbers = end - first === 1 ? `${noun} ${first}` : `${noun}s ${first} to ${end - 1}`;
       const range = `${slots[first]?.hashSlots?.first}-${slots[end - 1]?.hashSlots?.last}`;
@@ -30,7 +39,7 @@ export function showRing({ slots, nodes, copies }) {
         r: band.radius,
         "stroke-width": band.width,
         pathLength: slots.length,
-        "stroke-dasharray": `0 ${first} ${end - first} ${slots.length}`,
+        "stroke-dasharray": `0 ${first + gap / 2} ${end - first - gap} ${slots.length}`,
         transform: "rotate(-90)",
       }, svg("title", {}, `${which}: ${what}`));
     });

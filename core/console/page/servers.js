@@ -3,6 +3,7 @@
 /** @import { NodeRow, Overview, ServerRow, Transfer } from "../api.ts" */
 import { find, html, nodeLabel, update } from "./dom.js";
 import { count, duration, integer, size } from "./format.js";
+import { slotNoun } from "./shards.js";
 
 /** @typedef {ServerRow & Partial<NodeRow>} Row */
 
@@ -12,10 +13,10 @@ const known = (value, format) => value === undefined ? undefined : format(value)
 /**
  * @typedef {object} Column
  * @property {string} name
- * @property {string} [help]
+ * @property {string} [help] in which SLOT stands for what the page calls a slot
  * @property {boolean} [isNumber]
  * @property {(overview: Overview) => boolean} [isShown] by default it always is
- * @property {(row: Row) => string | undefined} of
+ * @property {(row: Row, noun: string) => string | undefined} of
  */
 
 /** @param {Overview} overview */
@@ -39,28 +40,28 @@ const COLUMNS = [
   },
   {
     name: "Zone",
-    help: "The replicas of a slot go to different zones",
+    help: "The replicas of a SLOT go to different zones",
     isShown: ({ isMachines, nodes }) =>
       !isMachines || nodes.some(({ address, zone }) => !address.startsWith(`${zone}:`)),
     of: ({ zone }) => zone,
   },
   {
     name: "Owns",
-    help: "Slots that it serves",
+    help: "The SLOTs that it serves",
     isShown: hasManySlots,
     isNumber: true,
-    of: ({ owned }) => owned ? count(owned, "slot") : undefined,
+    of: ({ owned }, noun) => owned ? count(owned, noun) : undefined,
   },
   {
     name: "Follows",
-    help: "Slots of other nodes of which it has an in-sync replica",
+    help: "The SLOTs of other nodes of which it has an in-sync replica",
     isShown: hasManySlots,
     isNumber: true,
-    of: ({ followed }) => followed ? count(followed, "slot") : undefined,
+    of: ({ followed }, noun) => followed ? count(followed, noun) : undefined,
   },
   {
     name: "Keys",
-    help: "In the slots that it owns",
+    help: "In the SLOTs that it owns",
     isNumber: true,
     of: ({ keys, owned }) => owned ? known(keys, integer) : undefined,
   },
@@ -88,10 +89,11 @@ const COLUMNS = [
 /** @param {Overview} overview */
 export function showServers(overview) {
   const { isMachines, nodes, others } = overview;
+  const noun = slotNoun(overview);
   const columns = COLUMNS.filter(({ isShown }) => isShown?.(overview) ?? true);
   update(find("#servers-title"), isMachines ? "Machines" : "Servers");
   const headings = columns.map(({ name, help, isNumber }) =>
-    html(isNumber ? "th.number" : "th", { title: help }, name)
+    html(isNumber ? "th.number" : "th", { title: help?.replace("SLOT", noun) }, name)
   );
   update(
     find("#servers"),
@@ -100,16 +102,16 @@ export function showServers(overview) {
       {},
       html("tr", {}, html("th", {}, isMachines ? "Address" : "Name"), html("th", {}, "State"), ...headings),
     ),
-    html("tbody", {}, ...[...nodes, ...others].flatMap((row) => rowsOf(row, columns))),
+    html("tbody", {}, ...[...nodes, ...others].flatMap((row) => rowsOf(row, columns, noun))),
   );
 }
 
-/** @param {Row} row @param {Column[]} columns */
-function rowsOf(row, columns) {
+/** @param {Row} row @param {Column[]} columns @param {string} noun */
+function rowsOf(row, columns, noun) {
   const { name, color, state, tone, transfer } = row;
   const label = color === undefined ? html("span.node", {}, name) : nodeLabel({ name, color });
   const cells = columns.map(({ name, isNumber, of }) =>
-    html(isNumber ? "td.number" : "td", { "data-label": name }, of(row))
+    html(isNumber ? "td.number" : "td", { "data-label": name }, of(row, noun))
   );
   const main = html(
     "tr",
@@ -118,15 +120,15 @@ function rowsOf(row, columns) {
     html("td", {}, html(`span.status.${tone}`, {}, state)),
     ...cells,
   );
-  return transfer === undefined ? [main] : [main, transferRow(transfer, columns.length + 2)];
+  return transfer === undefined ? [main] : [main, transferRow(transfer, columns.length + 2, noun)];
 }
 
-/** @param {Transfer} transfer @param {number} colspan */
-function transferRow({ slots, bytesSent, bytesLeft, bytesPerSecond }, colspan) {
+/** @param {Transfer} transfer @param {number} colspan @param {string} noun */
+function transferRow({ slots, bytesSent, bytesLeft, bytesPerSecond }, colspan, noun) {
   const left = bytesPerSecond > 0 && bytesLeft >= bytesPerSecond
     ? `, ${duration(1000 * bytesLeft / bytesPerSecond)} left`
     : "";
-  const words = `receiving ${count(slots, "slot")}: ${size(bytesSent)} of ${
+  const words = `receiving ${count(slots, noun)}: ${size(bytesSent)} of ${
     size(bytesSent + bytesLeft)
   }${left}`;
   const bar = html("progress", { max: bytesSent + bytesLeft || 1, value: bytesSent, "aria-label": words });

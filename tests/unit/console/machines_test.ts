@@ -264,6 +264,31 @@ Deno.test("machines: the console names the first shard port of each machine that
   assertMatch(healthOf(machines.ring, machines.servers).notes.join(), /--shard-port.* on db3:9666 too/);
 });
 
+Deno.test("machines: the console has each shard's range, and the size that its present owner reports", () => {
+  const machines = new Machines();
+  const past = new Past();
+  const assign = (version: number, owners: readonly string[]) => {
+    const { ring } = machines;
+    const slots = owners.map((host) => ({ ...ring.slots[0]!, owner: ref(host) }));
+    machines.ring = { ...ring, version, settings: { ...ring.settings, msn: 3, hash: "crc16" }, slots };
+    past.addStatus(machines, version);
+  };
+  const report = (host: string, slots: StatusReply["slots"]) =>
+    machines.replies.set(host, { ...machines.replies.get(host)!, slots });
+  assign(10, ["db1", "db1", "db3"]);
+  assign(11, ["db1", "db2", "db3"]);
+  report("db1", [SLOT, { ...SLOT, slot: 1, serving: false }]);
+  report("db2", [{ ...SLOT, slot: 1, keys: 9, bytes: 900 }]);
+  const reach = { hasTls: false, hasPassword: true, redis: undefined, host: "db1" };
+  const { slots, events } = overviewOf(machines, past, reach, 12);
+  assertEquals(slots.map(({ owner, hashSlots, size }) => [owner, hashSlots, size]), [
+    [0, { first: 0, last: 5461 }, { keys: 5, bytes: 70 }],
+    [1, { first: 5462, last: 10922 }, { keys: 9, bytes: 900 }],
+    [2, { first: 10923, last: 16383 }, undefined],
+  ]);
+  assertMatch(events[0]!.text, /1 shard /);
+});
+
 Deno.test("advice: each command of kv admin has all its arguments, and the command line accepts it", async () => {
   const quarantine = new Machines();
   quarantine.replies.get("db3")!.aside = [0];
