@@ -54,7 +54,8 @@ export async function untilDone<T>(
     const now = left(seen, sameForMs);
     if (now === undefined) return seen;
     const copying = transfers?.poll() ?? "still";
-    const line = transfers?.bytesLeft ? `${now}; ${size(transfers.bytesLeft)} in transfer` : now;
+    let line = transfers?.bytesLeft ? `${now}; ${size(transfers.bytesLeft)} in transfer` : now;
+    if (transfers?.isBuilding) line += "; search indexes are being built";
     if (line !== printed) io.err(line);
     printed = line;
     const hasProgressed = now !== before || copying === "advanced";

@@ -1,4 +1,4 @@
-/** Follows the bytes that the nodes copy to each other, for a command that waits until slots have moved. */
+/** Follows the bytes that the nodes copy to each other, and their index builds, for a command that waits until slots have moved. */
 
 import type { Client, ClusterStatus } from "../../core/client/api.ts";
 
@@ -8,6 +8,8 @@ const POLLS_PER_STATUS = 10;
 export class TransferWatch {
   /** The bytes that all transfers have yet to send, as last reported. */
   bytesLeft = 0;
+  /** Whether a node builds search indexes for which hand-overs wait. It reports that only while it makes progress. */
+  isBuilding = false;
   #bytesSent = 0;
   #hasAdvanced = false;
   #polls = 0;
@@ -15,7 +17,7 @@ export class TransferWatch {
 
   constructor(private readonly client: Pick<Client, "status">) {}
 
-  /** Reports whether bytes were sent since the last poll. It does not wait for the status, which a dead server delays. */
+  /** Reports whether there was progress since the last poll. It does not wait for the status, which a dead server delays. */
   poll(): "advanced" | "still" {
     if (++this.#polls % POLLS_PER_STATUS === 0 && !this.#isAsking) void this.#ask();
     const outcome = this.#hasAdvanced ? "advanced" : "still";
@@ -35,8 +37,9 @@ export class TransferWatch {
     const followers = servers.flatMap(({ reply }) => reply?.followers ?? []);
     const transfers = followers.flatMap(({ transfer }) => transfer ?? []);
     const bytesSent = transfers.reduce((sum, transfer) => sum + transfer.bytesSent, 0);
+    this.isBuilding = servers.some(({ reply }) => (reply?.indexes?.awaitedSlots.length ?? 0) > 0);
     // The sum falls when a transfer ends, which is progress too.
-    if (bytesSent !== this.#bytesSent) this.#hasAdvanced = true;
+    if (bytesSent !== this.#bytesSent || this.isBuilding) this.#hasAdvanced = true;
     this.#bytesSent = bytesSent;
     this.bytesLeft = transfers.reduce((sum, transfer) => sum + transfer.bytesLeft, 0);
   }

@@ -6,6 +6,7 @@ import { commandsIn } from "./commands.ts";
 import { fullDisks, sickDisks } from "./disks.ts";
 import type { Finding } from "./finding.ts";
 import { displacedNodes } from "./foreign.ts";
+import { failedIndexes } from "./indexes.ts";
 import { brokenLinks, cutOffNodes } from "./links.ts";
 import { unfinishedLoad } from "./loading.ts";
 import { fullMemory, lowMemory, reachedMaxmemory } from "./memory.ts";
@@ -67,6 +68,7 @@ const CHECKS: readonly (readonly [kind: string, check: (view: ClusterView) => Fi
   ["replicas", divergedReplicas],
   ["balance", overloadedOwners],
   ["archive", archiveProblems],
+  ["indexes", failedIndexes],
 ];
 
 /** What a problem can be about. The metrics count the problems by these. */

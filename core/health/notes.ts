@@ -1,6 +1,7 @@
 /** What an operator should know about a cluster, although nothing is wrong. */
 
 import { archiveNotes } from "./archive.ts";
+import { buildNotes } from "./indexes.ts";
 import { indispensable } from "./survival.ts";
 import type { ClusterView } from "./cluster_view.ts";
 import { isDrained } from "../ring/departures.ts";
@@ -11,6 +12,7 @@ export function notesOn(view: ClusterView, isAvailable: boolean): string[] {
   return [
     ...isAvailable ? whatItSurvives(view) : [],
     ...drains(view),
+    ...buildNotes(view),
     ...following(view),
     ...mixedClusterMode(view, "cluster", "cluster-enabled", "clients of Redis Cluster may fail"),
     ...mixedClusterMode(view, "shards", "--shard-port", "clients of Redis Cluster take a detour"),

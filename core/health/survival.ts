@@ -5,6 +5,7 @@
 
 import { hasFullDisk } from "./disks.ts";
 import { degraded, type Finding } from "./finding.ts";
+import { buildsAgainstStop } from "./indexes.ts";
 import { largestGroup } from "./links.ts";
 import { hasFullMemory } from "./memory.ts";
 import { isVoting, voterLists } from "./voters.ts";
@@ -25,7 +26,8 @@ export function effectsOfLoss(view: ClusterView, lost: NodeRef): string[] {
 export function reasonsAgainstStop(view: ClusterView, ref: NodeRef): string[] {
   const { ring } = view;
   const staying = membersOf(ring).filter(({ leaving }) => !leaving);
-  return reasonsToKeep(view, ref, Math.min(ring.copies, staying.length) - 1);
+  const inSyncMin = Math.min(ring.copies, staying.length) - 1;
+  return [...reasonsToKeep(view, ref, inSyncMin), ...buildsAgainstStop(view, ref)];
 }
 
 /** The reasons not to stop a master that has a process of its own. */

@@ -304,6 +304,7 @@ export class NodeWatch {
         unusable,
         disk: reply.disk,
         memoryShare: reply.memoryShare,
+        unbuilt: reply.unbuilt?.slots,
         pausedMs: reply.pausedMs,
         withLostValues,
         unconfirmed: new Set(reply.unconfirmed),

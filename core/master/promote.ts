@@ -5,6 +5,7 @@
 
 import {
   answerOf,
+  builtIfAny,
   canHave,
   type Inspections,
   isIn,
@@ -64,7 +65,7 @@ export function promote(view: View, answers: Inspections): RingChange | undefine
     const confirmed = survivors.filter((ref) => !answerOf(answers, ref)?.unconfirmed.has(slot));
     const isConfirmed = confirmed.length > 0;
     const able = fitIfAny(ring, isConfirmed ? confirmed : survivors);
-    const owner = chooseOwner(ring, slot, able, successors.get(lost.id));
+    const owner = chooseOwner(ring, slot, builtIfAny(answers, able, slot), successors.get(lost.id));
     // A silent member may only be busy, so the new owner decides on it. If no survivor is confirmed, even a lost one
     // stays: it may hold writes that the others lack.
     const isAwaited = (ref: NodeRef) =>
@@ -121,7 +122,7 @@ function chooseSuccessors(view: View, answers: Inspections, open: readonly Owner
     const owned = ring.slots.filter(({ owner }) => owner?.id === node.ref.id);
     // A node that stops in order hands its slots over first.
     const serving = free.find(({ ref }) => ring.slots.every(({ owner }) => owner?.id === ref.id));
-    const successor = inSyncForMost(ring, free, slots) ??
+    const successor = inSyncForMost(ring, answers, free, slots) ??
       (slots.length === owned.length ? serving ?? free[0] : undefined);
     if (successor !== undefined) takeovers.push({ node, successor });
   }
@@ -130,13 +131,16 @@ function chooseSuccessors(view: View, answers: Inspections, open: readonly Owner
 
 function inSyncForMost(
   ring: Ring,
+  answers: Inspections,
   standbys: readonly RingMember[],
   slots: readonly OwnerlessSlot[],
 ): RingMember | undefined {
   let best: RingMember | undefined;
   let most = 0;
   for (const standby of standbys) {
-    const count = slots.filter(({ survivors }) => isIn(fitIfAny(ring, survivors), standby.ref.id)).length;
+    const count = slots.filter(({ slot, survivors }) =>
+      isIn(builtIfAny(answers, fitIfAny(ring, survivors), slot), standby.ref.id)
+    ).length;
     if (count > most) {
       best = standby;
       most = count;

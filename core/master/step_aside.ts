@@ -4,7 +4,7 @@
  */
 
 import { keepsLabel, swapRoles } from "./promote.ts";
-import { answerOf, canHave, type Inspections, type RingChange, type View } from "./view.ts";
+import { answerOf, builtIfAny, canHave, type Inspections, type RingChange, type View } from "./view.ts";
 import { SINGLE_SLOT } from "../platform/limits.ts";
 import { placementOf } from "../ring/placement.ts";
 import {
@@ -28,7 +28,7 @@ interface Move {
  * those slots.
  */
 export function toAskForSteppingAside(view: View): NodeRef[] {
-  return movesOf(withMarks(view)).map(({ successor }) => successor);
+  return movesOf(withMarks(view), view).map(({ successor }) => successor);
 }
 
 /**
@@ -38,7 +38,7 @@ export function toAskForSteppingAside(view: View): NodeRef[] {
  */
 export function stepAside(view: View, answers: Inspections): RingChange | undefined {
   const ring = withMarks(view);
-  const moves = movesOf(ring).filter(({ slot, successor }) =>
+  const moves = movesOf(ring, view).filter(({ slot, successor }) =>
     canHave(answers, successor, slot) && !answerOf(answers, successor)?.unconfirmed.has(slot)
   );
   if (moves.length === 0) return ring === view.ring ? undefined : ring;
@@ -61,14 +61,19 @@ function withMarks({ ring, unfit }: View): Ring {
   return { ...ring, nodes: ring.nodes.map(marked), standbys: ring.standbys.map(marked) };
 }
 
-function movesOf(ring: Ring): Move[] {
+function movesOf(ring: Ring, { known, lost }: View): Move[] {
   if (!membersOf(ring).some(({ unfit }) => unfit !== undefined)) return [];
-  const { wanted } = placementOf(ring);
+  const { wanted, copies } = placementOf(ring);
   return ring.slots.flatMap(({ owner, isr }, slot) => {
     const successor = wanted[slot];
     if (owner === undefined || unfitnessOf(ring, owner) === undefined) return [];
     if (successor === undefined || successor.unfit !== undefined) return [];
-    return isr.some((ref) => sameRef(ref, successor.ref)) ? [{ slot, successor: successor.ref }] : [];
+    const isInSync = (ref: NodeRef) => isr.some((member) => sameRef(member, ref));
+    if (!isInSync(successor.ref)) return [];
+    const others = copies[slot]!.filter((ref) =>
+      isInSync(ref) && unfitnessOf(ring, ref) === undefined && !lost.has(ref.id) && canHave(known, ref, slot)
+    );
+    return [{ slot, successor: builtIfAny(known, [successor.ref, ...others], slot)[0]! }];
   });
 }
 

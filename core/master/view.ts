@@ -61,6 +61,8 @@ export interface Inspection {
   readonly stuck: boolean;
   /** The slots whose replica is corrupt. */
   readonly unusable: ReadonlySet<number>;
+  /** The slots in which the node could not answer all searches at once. */
+  readonly unbuilt?: readonly number[] | undefined;
   /** The slots that the node can serve, except for corrupt values that no other replica has sent. */
   readonly withLostValues?: readonly number[];
   /**
@@ -120,6 +122,12 @@ export function answerOf(answers: Inspections, ref: NodeRef | undefined): Inspec
 export function canHave(answers: Inspections, ref: NodeRef, slot: number): boolean {
   const answer = answerOf(answers, ref);
   return answer !== undefined && !answer.stuck && !answer.unusable.has(slot);
+}
+
+/** Returns those of the processes that have the slot's search indexes built, or all if none has. */
+export function builtIfAny(answers: Inspections, refs: readonly NodeRef[], slot: number): readonly NodeRef[] {
+  const built = refs.filter((ref) => !answerOf(answers, ref)?.unbuilt?.includes(slot));
+  return built.length > 0 ? built : refs;
 }
 
 /**

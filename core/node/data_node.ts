@@ -460,7 +460,8 @@ export class DataNode {
     const { ring } = this.#rings;
     if (this.#hasRejoined || ring === undefined || this.#readyAs === undefined) return;
     const canVote = this.options.peer?.status()?.serves ?? true;
-    this.#hasRejoined = hasRejoined({ self: this.self, ring, peers: this.#slots.peers, canVote });
+    const { self, peers, builds } = this.#slots;
+    this.#hasRejoined = hasRejoined({ self, ring, peers, builds, canVote });
   }
 
   /**
@@ -507,11 +508,13 @@ export class DataNode {
     this.#cancelShareWait = clock.after(SHARE_WAIT_MS, () => this.#checkReady());
   }
 
-  /** Whether the node owns and serves all slots that the placement gives to it. */
+  /** Whether the node owns and serves all slots that the placement gives to it, except those that wait for its indexes. */
   #servesShare(ring: Ring): boolean {
-    const { self, ownership: { owners } } = this.#slots;
+    const { self, builds, ownership: { owners } } = this.#slots;
     const { wanted } = placementOf(ring);
-    return ring.slots.every(({ owner }, slot) => !sameRef(wanted[slot]?.ref, self) || sameRef(owner, self)) &&
+    return ring.slots.every(({ owner }, slot) =>
+      !sameRef(wanted[slot]?.ref, self) || sameRef(owner, self) || builds.isBuilding(slot)
+    ) &&
       !owners.values().some(({ state }) => state === "starting");
   }
 
@@ -526,11 +529,13 @@ export class DataNode {
     const { clusterId = "", version = 0, nonce = "" } = ring === undefined || isBlank(ring) ? {} : ring;
     const entries = ring?.slots ?? [];
     const slots = [...entries.keys()];
+    const { unbuiltSlots } = this.#slots.builds;
     return {
       stuck: engine.failure !== undefined || this.#slots.disk.isStuck(),
       disk: this.#slots.disk.report(probeDisk),
       memoryShare: engine.memory.share,
       unusable: slots.filter((slot) => whyUnusable(engine.slot(slot)) !== ""),
+      unbuilt: unbuiltSlots.length === 0 ? undefined : { slots: unbuiltSlots },
       succession: ownership.succession,
       withLostValues: slots.filter((slot) => engine.mending.lostValues(slot) > 0),
       unconfirmed: slots.filter((slot) =>
@@ -598,6 +603,7 @@ export class DataNode {
       launch: this.options.launch?.(),
       masters: [...this.#membership?.masters ?? []],
       halted: "",
+      indexes: this.#slots.builds.status(caller),
       links: this.#slots.peers.links,
     };
   }

@@ -9,6 +9,7 @@ import { Senders } from "./native/operate_stream.ts";
 import { PeerWatch } from "./peer_watch.ts";
 import { parseUnit } from "./redis/runnable_unit.ts";
 import { RedisService } from "./redis/service.ts";
+import { BuildWatch } from "./search/build_watch.ts";
 import { Indexes } from "./search/indexes.ts";
 import { SearchService } from "./search/service.ts";
 import type { Settle } from "./settle.ts";
@@ -52,6 +53,7 @@ export class NodeSlots {
   readonly redis: RedisService;
   readonly eviction: Eviction;
   readonly indexes: Indexes;
+  readonly builds: BuildWatch;
   readonly search: SearchService;
   readonly uncommitted: Uncommitted;
   readonly senders = new Senders();
@@ -96,6 +98,10 @@ export class NodeSlots {
     engine.onDurable(() => engine.memory.observe());
     this.#collector = new Collector(engine, ownership, world.clock);
     this.#sweeper = new Sweeper(engine, ownership, world.clock, config);
+    const grown = () => this.eviction.consider();
+    const indexes = this.indexes = new Indexes({ ...world, engine, clocks: ownership.clocks, grown });
+    const awaitsCatalog = () => this.search.awaitsCatalog;
+    const builds = this.builds = new BuildWatch({ ...common, ownership, indexes, awaitsCatalog });
     const propose = (proposals: Proposal[]) => master.propose(proposals);
     const mayBeAtFault = (follower: NodeRef) => this.peers.mayBeAtFault(follower);
     const beaten = () => {
@@ -103,14 +109,13 @@ export class NodeSlots {
       this.#isBlocked = this.#awaitsReplicasOfAll();
       if (this.#isBlocked !== wasBlocked) changed();
     };
-    this.replicator = new Replicator({ ...common, ownership, propose, mayBeAtFault, beaten });
+    this.replicator = new Replicator({ ...common, builds, ownership, propose, mayBeAtFault, beaten });
     const suspect = (owner: NodeRef) => master.suspect(owner);
-    const replica = this.replica = new Replica({ ...common, recent, ownership, suspect });
+    const replica = this.replica = new Replica({ ...common, builds, recent, ownership, suspect });
     this.peers = new PeerWatch({ ...common, ownership, suspect, time: replica.watch.time }, changed);
     this.disk = new DiskWatch({ ...common, time: replica.watch.time });
     this.#mender = new Mender({ ...common, ownership });
     this.orphans = new Orphans({ ...common, ownership, replica });
-    const indexes = this.indexes = new Indexes({ ...world, engine, clocks: ownership.clocks });
     this.transactions = new Transactions({
       ...world,
       self,
@@ -128,7 +133,7 @@ export class NodeSlots {
     });
     const { transactions, senders: { metrics } } = this;
     this.watches = new Watches(engine, ownership, transactions, world.clock, config.msn, this.settle);
-    this.eviction = new Eviction({ ...world, engine, ownership, transactions });
+    this.eviction = new Eviction({ ...world, engine, ownership, transactions, indexes });
     this.search = new SearchService({ ...world, engine, ownership, transactions, indexes });
     this.redis = new RedisService({ ...common, nodeId: self.id, ownership, transactions, metrics });
   }

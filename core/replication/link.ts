@@ -8,6 +8,7 @@ import type { Address, Cancel, Incoming, Outgoing, World } from "../platform/por
 import { inMicrotask } from "../platform/microtask.ts";
 import { OUTAGE_MS } from "../platform/timing.ts";
 import { Bypass } from "./bypass.ts";
+import type { IndexBuilds } from "./index_builds.ts";
 import type { Ownership } from "./ownership.ts";
 import { type Owner, type Progress, STUCK_REFUSALS } from "./progress.ts";
 import { type Beginning, SnapshotSender, type TransferBudget } from "./snapshot_sender.ts";
@@ -82,6 +83,7 @@ export interface LinkParts extends Pick<World, "clock" | "random" | "transport" 
   readonly self: NodeRef;
   readonly engine: Engine;
   readonly budget: TransferBudget;
+  readonly builds: IndexBuilds;
   readonly ownership: Ownership;
   /** The round-trip times of heartbeats. */
   readonly roundTrips: Histogram;
@@ -362,7 +364,8 @@ export class Link implements Incoming<ReplicateReply> {
     const committedLsns = copies.map(({ owner }) => owner.committedLsn);
     const clocks = ownership.clocks.forHeartbeat(slots, this.#wallAheadMs);
     const { transfer } = this;
-    return { number, epochs, committedLsns, comparedSlot, transfer, ...clocks };
+    const isStartingIndexes = this.parts.builds.isStarting || undefined;
+    return { number, epochs, committedLsns, comparedSlot, transfer, isStartingIndexes, ...clocks };
   }
 
   #leaseRenewed(reply: HeartbeatReply): void {
@@ -375,6 +378,7 @@ export class Link implements Incoming<ReplicateReply> {
     this.parts.roundTrips.observe(nowMs - heartbeat.sentMs);
     const refused = new Map(refusedSlots.map((slot, i) => [slot, refusedEpochs[i]!]));
     const released = new Set(releasedSlots);
+    const unbuilt = new Set(reply.unbuilt?.slots);
     for (const progress of heartbeat.copies) {
       const { owner, slot } = progress;
       // The reply counts only for the epoch that the heartbeat named.
@@ -382,6 +386,7 @@ export class Link implements Incoming<ReplicateReply> {
       progress.askedMs = undefined;
       progress.downSinceMs = undefined;
       progress.isStopping = stopping;
+      progress.lacksIndexes = unbuilt.has(slot);
       progress.memoryShare = reply.memoryShare ?? 0;
       progress.diskShortage = reply.diskShortage
         ? `at the follower ${this.address}, ${reply.diskShortage}`

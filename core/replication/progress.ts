@@ -176,6 +176,8 @@ export class Progress {
   address: string | undefined;
   /** Whether the follower's node is about to stop. */
   isStopping = false;
+  /** Whether the follower has yet to build the slot's search indexes, if there are any. */
+  lacksIndexes = false;
   /** The share of the node's memory budget that is in use; 0 unless it is full. */
   memoryShare = 0;
   /** Why the node's disk counts as full; undefined if it does not. */

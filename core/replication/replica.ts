@@ -7,6 +7,7 @@ import { OwnTime } from "../platform/own_time.ts";
 import type { Cancel, Clock, Incoming, Log, Outgoing, World } from "../platform/ports.ts";
 import { RESUME_MS } from "../platform/timing.ts";
 import { inMicrotask } from "../platform/microtask.ts";
+import type { IndexBuilds } from "./index_builds.ts";
 import { digestOf } from "./comparison.ts";
 import type { Ownership } from "./ownership.ts";
 import { positionOf } from "./progress.ts";
@@ -39,6 +40,7 @@ interface ReplicaParts extends Pick<World, "clock" | "log" | "isAlone"> {
   readonly engine: Engine;
   readonly ownership: Ownership;
   readonly recent: RecentRecords;
+  readonly builds: IndexBuilds;
   /** Tells the master that an owner has gone silent. */
   readonly suspect: (owner: NodeRef) => void;
 }
@@ -418,6 +420,8 @@ class OwnerStream implements Incoming<ReplicateBatch> {
     const { replica, parts: { engine, ownership } } = this;
     const { number, slots, epochs, committedLsns, comparedSlot, transfer } = heartbeat;
     replica.transfers.heard(from.id, transfer);
+    this.parts.builds.heardOwner(slots, heartbeat.isStartingIndexes === true);
+    const unready = this.parts.builds.unreadyAmong(slots);
     const reply: HeartbeatReply = {
       number,
       refusedSlots: [],
@@ -426,6 +430,7 @@ class OwnerStream implements Incoming<ReplicateBatch> {
       digest: undefined,
       stopping: replica.isStopping,
       diskShortage: engine.space.spareBytes < 0 ? engine.shortage : undefined,
+      unbuilt: unready.length === 0 ? undefined : { slots: unready },
       memoryShare: shareIfFull(engine.memory.share),
       wallMs: this.parts.clock.wallMs(),
     };

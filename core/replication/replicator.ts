@@ -24,6 +24,7 @@ import {
   recordsBetween,
   type Ring,
   sameRef,
+  unfitnessOf,
 } from "../ring/ring.ts";
 import {
   type Proposal,
@@ -315,8 +316,8 @@ export class Replicator {
       const isSpare = owner.inSync.ringMembers > minInSync;
       const superfluous = isSpare ? superfluousOf(ring, slot, placement, owner.inSync.members) : [];
       const successor = successors === undefined
-        ? placement.wanted[slot]?.ref
-        : successorOf(owner, successors[slot]);
+        ? this.#plannedOwner(ring, owner, placement.wanted[slot]?.ref)
+        : successorOf(owner, successors[slot], this.parts.builds.servesSearches(slot));
       owner.inSync.stalled = isSpare ? undefined : stalledMember(owner, limits, nowMs);
       const takesWrites = owner.inSync.ringMembers >= minInSync && owner.inSync.stalled === undefined;
       const late = takesWrites ? fetching : [];
@@ -363,6 +364,15 @@ export class Replicator {
       // The lag is sampled once per heartbeat, and the proposal follows at another one.
       return owner.waitFor(follower, lagMs + 3 * this.#heartbeatMs);
     }
+  }
+
+  /** Returns the intended owner, or undefined while searches would have to wait there. An unfit owner does not wait. */
+  #plannedOwner(ring: Ring, { slot, inSync }: SlotOwner, wanted: NodeRef | undefined): NodeRef | undefined {
+    const { builds, self } = this.parts;
+    const isEarly = inSync.followers.some(({ ref, lacksIndexes }) => lacksIndexes && sameRef(ref, wanted));
+    return isEarly && builds.servesSearches(slot) && unfitnessOf(ring, self) === undefined
+      ? undefined
+      : wanted;
   }
 
   /** The nodes that should own the slots if this one left. */
@@ -457,12 +467,18 @@ function stalledMember({ inSync: { followers }, due }: SlotOwner, limits: Limits
   return followers.find((each) => each.inRing && each.fault(due, limits, followers, nowMs) !== undefined);
 }
 
-/** The successor of an owner that stops: the intended one, or else any in-sync follower. */
-function successorOf({ inSync: { followers } }: SlotOwner, wanted: NodeRef | undefined): NodeRef | undefined {
+/** The successor of an owner that stops: the intended one, or else any in-sync follower. Built indexes come first. */
+function successorOf(
+  { inSync: { followers } }: SlotOwner,
+  wanted: NodeRef | undefined,
+  hasIndexes: boolean,
+): NodeRef | undefined {
   const able = followers.filter(({ inRing, isStopping, phase }) =>
     inRing && !isStopping && phase === "streaming"
   );
-  return (able.find(({ ref }) => sameRef(ref, wanted)) ?? able[0])?.ref;
+  const built = able.filter(({ lacksIndexes }) => !lacksIndexes);
+  const best = hasIndexes && built.length > 0 ? built : able;
+  return (best.find(({ ref }) => sameRef(ref, wanted)) ?? best[0])?.ref;
 }
 
 /** What {@link nextChange} reads of an owner. */

@@ -60,10 +60,18 @@ export class MemoryBudget {
   }
 
   get usedBytes(): number {
-    const liveBytes = this.places.liveBytes + this.searchBytes - this.searchFreeBytes;
+    return this.#fixedBytes + this.liveBytes + this.lostBytes;
+  }
+
+  /** The memory that the present keys take, in the index of keys and in the search indexes. */
+  get liveBytes(): number {
+    return this.places.liveBytes + this.searchBytes - this.searchFreeBytes;
+  }
+
+  /** The fragmented memory that counts as used. */
+  get lostBytes(): number {
     const fragmentedBytes = this.places.fragmentedBytes + this.searchFreeBytes;
-    return this.#fixedBytes + liveBytes +
-      Math.max(0, Math.floor(fragmentedBytes - FRAGMENTED_SHARE * this.bytesMax));
+    return Math.max(0, Math.floor(fragmentedBytes - FRAGMENTED_SHARE * this.bytesMax));
   }
 
   /** All that the index of keys and the search indexes have allocated. */

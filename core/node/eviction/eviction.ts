@@ -10,17 +10,13 @@ import { type Sealing, sealOf } from "../../ring/seal.ts";
 import { databases } from "../../rpc/messages.ts";
 import { ROW_COST_BYTES } from "../../storage/entries/key_index.ts";
 import type { Ages } from "../../txn/pins.ts";
+import { type BudgetParts, budgetQuotaOf } from "./budget_quota.ts";
 import { GarbageMeter } from "./garbage_meter.ts";
 import { OtherOwners } from "./other_owners.ts";
 import { quotaOf } from "./quota.ts";
 import { Evictor, type EvictorParts } from "./evictor.ts";
 import type { UsageReply } from "../../../proto/gen/kv/v1/databases.ts";
 
-/**
- * The share of its own memory budget above which a node evicts, even below `maxmemory`. It is lower than the share at
- * which the status warns.
- */
-const BUDGET_SHARE = 0.88;
 /** How often the other owners are asked for their usage while there are no writes. */
 const IDLE_POLL_MS = 500;
 /**
@@ -64,7 +60,9 @@ export class Eviction {
   #isRunning = false;
   #cancelPoll: Cancel | undefined;
 
-  constructor(private readonly parts: EvictorParts & { readonly transport: Transport; readonly log: Log }) {
+  constructor(
+    private readonly parts: EvictorParts & BudgetParts & { readonly transport: Transport; readonly log: Log },
+  ) {
     this.#others = new OtherOwners(parts, parts.ownership, () => this.#wake());
     this.#meter = new GarbageMeter(parts.engine);
     this.#evictor = new Evictor(parts, this.#meter);
@@ -259,8 +257,7 @@ export class Eviction {
   }
 
   get #budgetQuota(): number {
-    const { memory } = this.parts.engine;
-    return this.#storedBytes + BUDGET_SHARE * memory.bytesMax - memory.usedBytes;
+    return budgetQuotaOf(this.parts, this.#storedBytes);
   }
 
   /**

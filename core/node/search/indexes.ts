@@ -64,6 +64,8 @@ const COPIES_BYTES_MAX = 512 << 20;
 interface Parts extends Pick<World, "clock" | "log" | "memoryGuard"> {
   readonly engine: Engine;
   readonly clocks: Pick<SlotClocks, "now">;
+  /** Called when an index has come to use more memory. */
+  readonly grown?: () => void;
 }
 
 /** One search index at this node: its definition, and its data for each slot. */
@@ -141,11 +143,6 @@ export class Indexes implements IndexPort {
 
   get all(): readonly NodeIndex[] {
     return [...this.#indexes.values()];
-  }
-
-  /** The number of deleted keys and old versions whose memory the indexes have not freed yet. */
-  get unfreedKeys(): number {
-    return this.#counted.keys().reduce((sum, index) => sum + index.unfreedKeys, 0);
   }
 
   /** Lists what cannot serve searches. An altered index whose old fields are served is not listed. */
@@ -460,9 +457,11 @@ export class Indexes implements IndexPort {
     const { memory } = this.parts.engine;
     const { bytes, freeBytes } = index;
     const before = this.#counted.get(index);
+    const { liveBytes } = memory;
     memory.searchBytes += bytes - (before?.bytes ?? 0);
     memory.searchFreeBytes += freeBytes - (before?.freeBytes ?? 0);
     this.#counted.set(index, { bytes, freeBytes });
+    if (memory.liveBytes > liveBytes) this.parts.grown?.();
   }
 
   view({ id }: Identified, plan: Plan | undefined): IndexView | Promise<void> | undefined {

@@ -22,10 +22,7 @@ import type { IndexesReply, SearchReply, SearchRequest } from "../../../proto/ge
 const PART_BYTES = 2 << 20;
 /** After each part of a long search result, the node keeps the unsent rest for this long, for the caller to fetch. */
 const KEPT_MS = 5000;
-/**
- * How often a node that has search indexes, but no replica of their definitions, asks whether any index has been
- * dropped.
- */
+/** How often a node without a replica of the definitions asks whether an index has been created or dropped. */
 const REFRESH_MS = 5000;
 const FETCH_TIMEOUT_MS = 2000;
 
@@ -48,6 +45,8 @@ export class SearchService {
    */
   #lastFetch = Promise.resolve();
   #cancelRefresh: Cancel | undefined;
+  /** Whether a periodic fetch of the definitions has ended, well or not. */
+  #hasRefreshed = false;
   #questions = 0;
   #isStopped = false;
 
@@ -66,6 +65,11 @@ export class SearchService {
    */
   adopt(ring: Ring): void {
     if (ring.level >= SEARCH_LEVEL) this.#planRefresh();
+  }
+
+  /** Whether the node may have to build indexes of which it does not know yet. */
+  get awaitsCatalog(): boolean {
+    return !this.#hasRefreshed && this.#cancelRefresh !== undefined;
   }
 
   stop(): void {
@@ -126,7 +130,6 @@ export class SearchService {
       }
       const { catalog, lsn } = await transport.call(address, databases.indexes, {}, FETCH_TIMEOUT_MS);
       indexes.adoptFetched(decodeCatalog(readBinary(catalog)), lsn);
-      if (indexes.all.length > 0) this.#planRefresh();
     };
     return this.#lastFetch = this.#lastFetch.then(ask, ask);
   }
@@ -135,9 +138,12 @@ export class SearchService {
     const { clock, indexes, ownership, engine } = this.#parts;
     const hasReplica = ownership.ring?.slots[indexes.catalogSlot]?.isr.some(({ id }) => id === engine.nodeId);
     if (this.#isStopped || hasReplica === true || engine.options.settings.msn === 1) return;
-    this.#cancelRefresh ??= clock.after(REFRESH_MS, () => {
+    this.#cancelRefresh ??= clock.after(this.#hasRefreshed ? REFRESH_MS : 0, async () => {
+      // The next fetch makes up for one that fails.
+      await this.#fetchCatalog().catch(() => {});
+      this.#hasRefreshed = true;
       this.#cancelRefresh = undefined;
-      this.#fetchCatalog().catch(() => indexes.all.length > 0 && this.#planRefresh());
+      this.#planRefresh();
     });
   }
 

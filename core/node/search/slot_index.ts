@@ -11,6 +11,7 @@ import {
   SearchIndex,
 } from "../../keyspace/search/engine.ts";
 import { LargeMap } from "../../platform/large_map.ts";
+import { MEMORY_SHARES } from "../../platform/limits.ts";
 import type { Slice } from "../../platform/polling.ts";
 import { meetsPrefix, prefixName } from "../../txn/delegation/names.ts";
 import { isWhole } from "../../txn/slot.ts";
@@ -27,6 +28,8 @@ const DOCUMENT_SHARE = 1 / 16;
 /** A document is large once its indexing has cost 1 fuel for this many bytes of the budget. A fuel reads about 128 bytes. */
 const BUDGET_BYTES_PER_FUEL = 64 << 10;
 const LARGE_FUEL_MIN = 2000;
+/** At a node that is low on memory, deletes do not wait for their pass once they are this share of the documents. */
+const URGENT_DELETES_SHARE = 1 / 32;
 /** An index that is being built never reports more than this share as done. */
 const BUILDING_SHARE_MAX = 0.99;
 
@@ -77,6 +80,8 @@ interface Pass {
   readers: readonly Reader[];
   /** The key that is being indexed, the work that remains, and the fuel spent so far. */
   job?: { readonly key: string; steps: Steps<void>; fuel: number } | undefined;
+  /** The paused work of taking deleted keys out of the index, ahead of their turn. */
+  purge?: Steps<void> | undefined;
   /** Whether a key has been put off for lack of memory. */
   lacksRoom?: boolean;
   /** Why a document could not be read. */
@@ -145,6 +150,13 @@ export class SlotIndex {
   /** The number of deleted keys and old versions whose memory has not been freed yet. */
   get unfreedKeys(): number {
     return (this.#deleted?.size ?? 0) + (this.#index?.oldVersions ?? 0);
+  }
+
+  /** The mean memory that a document takes in the index. */
+  get documentBytes(): number {
+    const index = this.#index;
+    if (index === undefined) return 0;
+    return (index.bytes - index.freeBytes) / Math.max(1, index.statistics().documents + index.oldVersions);
   }
 
   /** Whether the index has reached the largest size of one slot's index, whatever the memory budget. */
@@ -318,6 +330,11 @@ export class SlotIndex {
   }
 
   #stepPass(pass: Pass, mayGrow: boolean): void {
+    if (pass.job === undefined && this.#hasUrgentDeletes()) pass.purge ??= this.#purge(pass);
+    if (pass.purge !== undefined) {
+      if (pass.purge.next().done) pass.purge = undefined;
+      return;
+    }
     if (pass.job === undefined) {
       const key = pass.unvisited.next().value!;
       if (pass.readers.length === 0 && this.#changed.has(key)) return this.#putOff(pass, key);
@@ -340,6 +357,24 @@ export class SlotIndex {
     }
     pass.job = undefined;
     this.largeJobs.delete(this);
+  }
+
+  /** Whether eviction makes room for a long pass, which would outgrow the budget if the deletes waited for its end. */
+  #hasUrgentDeletes(): boolean {
+    const deleted = this.#deleted?.size ?? 0;
+    return deleted > 0 && this.rows.engine.memory.share >= MEMORY_SHARES.low &&
+      deleted >= URGENT_DELETES_SHARE * this.index.statistics().documents &&
+      this.#pass!.keys.size >= BUILD_PASS_KEYS;
+  }
+
+  /** Takes the deleted keys out of the index. They stay stale, and the readers wait for the next pass. */
+  *#purge(pass: Pass): Steps<void> {
+    pass.readers = [];
+    for (const key of this.#deleted!.keys()) {
+      yield* this.index.delete(this.rows.meter, key);
+      this.#deleted!.delete(key);
+      yield;
+    }
   }
 
   /** Leaves a key to the next pass, and with it the readers. */

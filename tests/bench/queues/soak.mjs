@@ -1,5 +1,5 @@
 /**
- * Runs a BullMQ queue and a cache at fixed rates, and keeps its own account of both. It speaks the protocol of
+ * Runs a BullMQ queue, a cache and searches at fixed rates, and keeps its own account. It speaks the protocol of
  * program.ts: its one request ends the load, and gets the `Audit` of steady/soak.ts once the queue has drained.
  */
 
@@ -9,14 +9,26 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { Queue, Worker } from "bullmq";
 import { Redis } from "ioredis";
 
-const { connection, jobsPerSecond, callsPerSecond, stallMs, drainMs } = JSON.parse(process.argv[2]);
+const { connection, jobsPerSecond, callsPerSecond, searchesPerSecond, stallMs, drainMs } = JSON.parse(
+  process.argv[2],
+);
 /** Calls come in bunches, which costs far less CPU time than waking every process for each. */
 const TICK_MS = 500;
 /** Reads and overwrites go to this many of the newest keys. Names never return, so whatever a key leaves behind adds up. */
 const RECENT = 3000;
 const RETENTION = { removeOnComplete: 500, removeOnFail: 100 };
 
-const audit = { calls: 0, hits: 0, wrongValues: 0, stalls: 0, longestMs: 0, errors: {} };
+const audit = {
+  calls: 0,
+  hits: 0,
+  wrongValues: 0,
+  searches: 0,
+  reports: 0,
+  wrongResults: 0,
+  stalls: 0,
+  longestMs: 0,
+  errors: {},
+};
 const below = (bound) => Math.floor(Math.random() * bound);
 let isEnding = false;
 
@@ -79,6 +91,45 @@ async function useCache() {
   audit.calls++;
 }
 
+const SCHEMA = "$.user AS user TAG $.turn AS turn NUMERIC $.title AS title TEXT";
+/** The busy chats have no TTL, so they are never evicted. Each keeps this many messages. */
+const BUSY = { chats: 4, messages: 400 };
+const SEARCHES_PER_REPORT = 20;
+const writeChat = (
+  key,
+  user,
+  title,
+) => ["JSON.SET", key, "$", JSON.stringify({ user, title, turn: 0, messages: [] })];
+await redis.call(...`FT.CREATE chats ON JSON PREFIX 1 chat: SCHEMA ${SCHEMA}`.split(" "));
+for (let i = 0; i < BUSY.chats; i++) await redis.call(...writeChat(`chat:busy${i}`, "busy", "busy"));
+let turns = 0;
+
+/** Adds a chat with new words, for eviction to take. It also appends to a busy chat, which a search must then find. */
+async function useIndex() {
+  const turn = ++turns;
+  const title = Array.from({ length: 40 }, (_, i) => `word${i % 2 === 0 ? below(500) : turn + i}`).join(" ");
+  await redis.call(...writeChat(`chat:${turn}`, `user${below(50)}`, title));
+  await redis.expire(`chat:${turn}`, ttlSeconds());
+  const busy = `chat:busy${turn % BUSY.chats}`;
+  await redis.call("JSON.ARRAPPEND", busy, "$.messages", JSON.stringify(title));
+  await redis.call("JSON.ARRTRIM", busy, "$.messages", -BUSY.messages, -1);
+  await redis.call("JSON.SET", busy, "$.turn", turn);
+  const found = await redis.call("FT.SEARCH", "chats", `@turn:[${turn} ${turn}]`, "RETURN", 1, "turn");
+  audit[found.join() === `1,${busy},turn,${turn}` ? "searches" : "wrongResults"]++;
+  if (turn % SEARCHES_PER_REPORT === 0) report().catch(countError);
+}
+
+const reporter = new Redis(connection).on("error", countError);
+
+/** Reads all chats beside the other calls. It must count each busy one once. */
+async function report() {
+  const stages = "LOAD 2 @user @title GROUPBY 1 @user REDUCE COUNT 0 AS chats";
+  const [, ...groups] = await reporter.call("FT.AGGREGATE", "chats", "*", ...stages.split(" "));
+  audit[
+    groups.some((group) => group.join() === `user,busy,chats,${BUSY.chats}`) ? "reports" : "wrongResults"
+  ]++;
+}
+
 const added = [];
 const runs = new Map();
 const stalled = new Map();
@@ -108,7 +159,11 @@ async function drain() {
   };
 }
 
-const loads = [pace(jobsPerSecond, addJob), pace(callsPerSecond, useCache)];
+const loads = [
+  pace(jobsPerSecond, addJob),
+  pace(callsPerSecond, useCache),
+  pace(searchesPerSecond, useIndex),
+];
 for await (const line of createInterface({ input: process.stdin })) {
   isEnding = true;
   await Promise.all(loads);

@@ -1,4 +1,4 @@
-/** A queue and a cache on both layouts at once, at a fixed, low rate. Stalls and failovers are counted, and end nothing. */
+/** A queue, a cache and an index on both layouts at once, at a fixed, low rate. Stalls and failovers are counted, and end nothing. */
 
 import { messageOf } from "../../../core/platform/errors.ts";
 import type { Ring } from "../../../core/ring/ring.ts";
@@ -16,7 +16,7 @@ import { bytesBelow } from "./mixed.ts";
 import { trendOf } from "./trend.ts";
 
 /** For each layout. The drain allows for BullMQ's check for stalled jobs. */
-const LOAD = { jobsPerSecond: 4, callsPerSecond: 36, stallMs: 1000, drainMs: 90_000 };
+const LOAD = { jobsPerSecond: 4, callsPerSecond: 36, searchesPerSecond: 4, stallMs: 1000, drainMs: 90_000 };
 /** The load fills it in three minutes. */
 const CACHE = ["maxmemory", "16mb", "maxmemory-policy", "volatile-lru"];
 const NODES = { "single slot": { data: 1, standbys: 1 }, "sharded": { data: 2, standbys: 0 } };
@@ -43,6 +43,9 @@ interface Audit {
   readonly left: number;
   readonly hits: number;
   readonly wrongValues: number;
+  readonly searches: number;
+  readonly reports: number;
+  readonly wrongResults: number;
   readonly stalls: number;
   readonly longestMs: number;
   readonly errors: Readonly<Record<string, number>>;
@@ -167,6 +170,8 @@ function audited(audit: Audit): Finding[] {
     counted("jobs; cache calls; values read", "some", audit.jobs, audit.calls, audit.hits),
     counted("jobs lost; doubled; left in the queue", "none", audit.lost, audit.doubled, audit.left),
     counted("wrong values", "none", audit.wrongValues),
+    counted("searches; reports", "some", audit.searches, audit.reports),
+    counted("wrong results of searches", "none", audit.wrongResults),
     { what: "jobs that BullMQ found stalled", measured: `${audit.stalledJobs}` },
     {
       what: `stalls over ${LOAD.stallMs} ms; longest wait`,

@@ -50,8 +50,8 @@ export const FOLLOWING_MUTANTS: readonly Mutant[] = [
   ], [
     "following: owners evict",
     "node/eviction/eviction.ts",
-    "following !== undefined || loading !== undefined",
-    "loading !== undefined",
+    "ring.following !== undefined || ring.loading !== undefined",
+    "ring.loading !== undefined",
     "later commands miss their keys",
   ]]),
   ...mutantsOf("core/keyspace", { test, filter: "modules:" }, [[

@@ -62,6 +62,7 @@ import { TLS_MUTANTS } from "./tls.ts";
 import { VERDICT_MUTANTS } from "./verdict.ts";
 import { FOLLOWING_MUTANTS } from "./following.ts";
 import { BLOOM_MUTANTS } from "./bloom.ts";
+import { SEARCH_ROUNDS_MUTANTS } from "./search_rounds.ts";
 import { SEARCH_MUTANTS } from "./search.ts";
 import { SEARCH_LOAD_MUTANTS } from "./search_load.ts";
 
@@ -85,6 +86,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...JSON_MUTANTS,
   ...BLOOM_MUTANTS,
   ...SEARCH_MUTANTS,
+  ...SEARCH_ROUNDS_MUTANTS,
   ...SEARCH_LOAD_MUTANTS,
   ...DATABASE_MUTANTS,
   ...FLUSH_MUTANTS,

@@ -12,8 +12,8 @@ export const SICK_MUTANTS: readonly Mutant[] = [
     replace: "    const entry = { ...slots[slot]!, isr: [successor, slots[slot]!.owner!] };\n",
     also: [{
       file: "core/master/step_aside.ts",
-      find: "isr.some((ref) => sameRef(ref, successor.ref)) ?",
-      replace: "isr.length > 0 ?",
+      find: "!isInSync(successor.ref)",
+      replace: "false",
     }, {
       file: "core/ring/placement.ts",
       find: "?? inSync[0];",

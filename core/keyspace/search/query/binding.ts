@@ -1,7 +1,6 @@
 /** Binds a query to an index: looks its terms up, expands its patterns, and weighs them by their rarity. */
 
 import { Pace } from "../../json/work.ts";
-import { matchesGlob } from "../../redis/glob.ts";
 import type { Steps } from "../../steps.ts";
 import { type Field, suffixFieldsOf } from "../definition.ts";
 import { bitOf, missingMark, SHARED_BIT, wordMark } from "../index/marks.ts";
@@ -29,6 +28,7 @@ import {
 } from "./matchers.ts";
 import type { Plan } from "./plan.ts";
 import type { Node, Term } from "./tree.ts";
+import { wildcardOf } from "./wildcard.ts";
 
 /** The shortest prefix, suffix or infix that a query can use. As in Redis, a shorter one matches nothing. */
 const AFFIX_BYTES_MIN = 2;
@@ -226,12 +226,12 @@ export class Binding implements Corpus {
   *#expand(matcher: AnyTerm, postings: Postings, { form, text }: Term, declared?: Scope): Steps<void> {
     if (form !== "wildcard" && text.length < AFFIX_BYTES_MIN) return;
     const { texts, end } = postings.terms;
-    const glob = text.replaceAll(/\\.|\[/gs, (found) => found === "[" ? "\\[" : found);
+    const fitsWildcard = wildcardOf(text);
     const fits = (id: number) => {
       if (form === "prefix") return texts.startsWith(id, text);
       const term = texts.get(id);
       this.fuel.spend(TEST_FUEL * (4 + term.length * (form === "wildcard" ? 1 + text.length / 8 : 1 / 8)));
-      if (form === "wildcard") return matchesGlob(glob, term);
+      if (form === "wildcard") return fitsWildcard(term);
       return form === "suffix" ? term.endsWith(text) : term.includes(text);
     };
     for (let id = 1; id < end; id++) {

@@ -75,6 +75,10 @@ export interface InspectReply {
   pausedMs?:
     | number
     | undefined;
+  /** The slots in which the node could not answer all searches at once. Absent if there are none, and in 0.7. */
+  unbuilt?:
+    | SlotList
+    | undefined;
   /** The share of its memory budget that is in use; 0 without a budget. Absent before level 7. */
   memoryShare?: number | undefined;
 }
@@ -308,7 +312,11 @@ export interface Heartbeat {
    * When the clocks were read, the follower's wall clock showed at least this. 0 before its first reply.
    * Release a188a6f sends neither field.
    */
-  followerWallMs?: number | undefined;
+  followerWallMs?:
+    | number
+    | undefined;
+  /** The owner is still building its search indexes after its start. */
+  isStartingIndexes?: boolean | undefined;
 }
 
 /** Asks where the follower's log of the slot ends. It supersedes earlier messages about the slot. */
@@ -401,7 +409,11 @@ export interface HeartbeatReply {
     | number
     | undefined;
   /** Why the follower's disk counts as full, if it does. */
-  diskShortage?: string | undefined;
+  diskShortage?:
+    | string
+    | undefined;
+  /** The slots whose hand-over should wait if they have search indexes. Absent if there are none, and in 0.7. */
+  unbuilt?: SlotList | undefined;
 }
 
 /** A digest of a replica's committed state. Replicas committed through the same LSN have the same digest. */
@@ -445,6 +457,10 @@ export interface SlotRefusal {
   /** The highest epoch that the follower knows. */
   epoch: number;
   reason: string;
+}
+
+export interface SlotList {
+  slots: number[];
 }
 
 function createBaseOfferRingReply(): OfferRingReply {
@@ -538,6 +554,7 @@ function createBaseInspectReply(): InspectReply {
     links: undefined,
     succession: undefined,
     pausedMs: undefined,
+    unbuilt: undefined,
     memoryShare: undefined,
   };
 }
@@ -582,6 +599,9 @@ export const InspectReply = {
     }
     if (message.pausedMs !== undefined) {
       writer.uint32(169).double(message.pausedMs);
+    }
+    if (message.unbuilt !== undefined) {
+      SlotList.encode(message.unbuilt, writer.uint32(322).fork()).ldelim();
     }
     if (message.memoryShare !== undefined) {
       writer.uint32(177).double(message.memoryShare);
@@ -711,6 +731,13 @@ export const InspectReply = {
           }
 
           message.pausedMs = reader.double();
+          continue;
+        case 40:
+          if (tag !== 322) {
+            break;
+          }
+
+          message.unbuilt = SlotList.decode(reader, reader.uint32(), message.unbuilt);
           continue;
         case 22:
           if (tag !== 177) {
@@ -2204,6 +2231,7 @@ function createBaseHeartbeat(): Heartbeat {
     clocksMs: [],
     offsetsMs: [],
     followerWallMs: undefined,
+    isStartingIndexes: undefined,
   };
 }
 
@@ -2245,6 +2273,9 @@ export const Heartbeat = {
     writer.ldelim();
     if (message.followerWallMs !== undefined) {
       writer.uint32(73).double(message.followerWallMs);
+    }
+    if (message.isStartingIndexes !== undefined) {
+      writer.uint32(160).bool(message.isStartingIndexes);
     }
     return writer;
   },
@@ -2383,6 +2414,13 @@ export const Heartbeat = {
           }
 
           message.followerWallMs = reader.double();
+          continue;
+        case 20:
+          if (tag !== 160) {
+            break;
+          }
+
+          message.isStartingIndexes = reader.bool();
           continue;
       }
       reader.skip(tag);
@@ -2824,6 +2862,7 @@ function createBaseHeartbeatReply(): HeartbeatReply {
     wallMs: undefined,
     memoryShare: undefined,
     diskShortage: undefined,
+    unbuilt: undefined,
   };
 }
 
@@ -2861,6 +2900,9 @@ export const HeartbeatReply = {
     }
     if (message.diskShortage !== undefined) {
       writer.uint32(122).string(message.diskShortage);
+    }
+    if (message.unbuilt !== undefined) {
+      SlotList.encode(message.unbuilt, writer.uint32(162).fork()).ldelim();
     }
     return writer;
   },
@@ -2973,6 +3015,13 @@ export const HeartbeatReply = {
           }
 
           message.diskShortage = reader.string();
+          continue;
+        case 20:
+          if (tag !== 162) {
+            break;
+          }
+
+          message.unbuilt = SlotList.decode(reader, reader.uint32(), message.unbuilt);
           continue;
       }
       reader.skip(tag);
@@ -3299,6 +3348,55 @@ export const SlotRefusal = {
 
           message.reason = reader.string();
           continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseSlotList(): SlotList {
+  return { slots: [] };
+}
+
+export const SlotList = {
+  encode(message: SlotList, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    writer.uint32(10).fork();
+    for (const v of message.slots) {
+      writer.uint32(v);
+    }
+    writer.ldelim();
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: SlotList): SlotList {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseSlotList();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag === 8) {
+            reader.countElement();
+            message.slots.push(reader.uint32());
+
+            continue;
+          }
+
+          if (tag === 10) {
+            const end2 = reader.uint32() + reader.pos;
+            while (reader.pos < end2) {
+              reader.countElement();
+              message.slots.push(reader.uint32());
+            }
+            reader.expectEnd(end2);
+
+            continue;
+          }
+
+          break;
       }
       reader.skip(tag);
     }

@@ -786,7 +786,11 @@ export interface StatusReply {
     | number
     | undefined;
   /** Only nodes that share their process with a master. Absent also for an older server. */
-  launch?: Launch | undefined;
+  launch?:
+    | Launch
+    | undefined;
+  /** Absent if all search indexes of the node are ready, and in 0.7. */
+  indexes?: IndexesStatus | undefined;
 }
 
 /** How a node was started. The status fits its rows and its advice to that. */
@@ -929,6 +933,22 @@ export interface ArchiveStatus {
   queuedBytes: number;
   /** The time of the newest base; 0 if it is not known. */
   baseAtMs: number;
+}
+
+/** The search indexes of a node that cannot serve. */
+export interface IndexesStatus {
+  unready: UnreadyIndex[];
+  /** The slots whose builds make progress, so that planned work waits for them. */
+  awaitedSlots: number[];
+}
+
+export interface UnreadyIndex {
+  /** Empty if the caller may not list indexes. */
+  name: string;
+  /** How much of the build is done, from 0 to 1. */
+  share: number;
+  /** Why the index has failed. Empty while it is being built. */
+  problem: string;
 }
 
 function createBaseErrorDetail(): ErrorDetail {
@@ -4516,6 +4536,7 @@ function createBaseStatusReply(): StatusReply {
     syncMs: undefined,
     wallMs: undefined,
     launch: undefined,
+    indexes: undefined,
   };
 }
 
@@ -4642,6 +4663,9 @@ export const StatusReply = {
     }
     if (message.launch !== undefined) {
       Launch.encode(message.launch, writer.uint32(498).fork()).ldelim();
+    }
+    if (message.indexes !== undefined) {
+      IndexesStatus.encode(message.indexes, writer.uint32(874).fork()).ldelim();
     }
     return writer;
   },
@@ -4949,6 +4973,13 @@ export const StatusReply = {
           }
 
           message.launch = Launch.decode(reader, reader.uint32(), message.launch);
+          continue;
+        case 109:
+          if (tag !== 874) {
+            break;
+          }
+
+          message.indexes = IndexesStatus.decode(reader, reader.uint32(), message.indexes);
           continue;
       }
       reader.skip(tag);
@@ -5887,6 +5918,120 @@ export const ArchiveStatus = {
           }
 
           message.baseAtMs = reader.double();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseIndexesStatus(): IndexesStatus {
+  return { unready: [], awaitedSlots: [] };
+}
+
+export const IndexesStatus = {
+  encode(message: IndexesStatus, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    for (const v of message.unready) {
+      UnreadyIndex.encode(v!, writer.uint32(10).fork()).ldelim();
+    }
+    writer.uint32(18).fork();
+    for (const v of message.awaitedSlots) {
+      writer.uint32(v);
+    }
+    writer.ldelim();
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: IndexesStatus): IndexesStatus {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseIndexesStatus();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          reader.countElement();
+          message.unready.push(UnreadyIndex.decode(reader, reader.uint32()));
+          continue;
+        case 2:
+          if (tag === 16) {
+            reader.countElement();
+            message.awaitedSlots.push(reader.uint32());
+
+            continue;
+          }
+
+          if (tag === 18) {
+            const end2 = reader.uint32() + reader.pos;
+            while (reader.pos < end2) {
+              reader.countElement();
+              message.awaitedSlots.push(reader.uint32());
+            }
+            reader.expectEnd(end2);
+
+            continue;
+          }
+
+          break;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseUnreadyIndex(): UnreadyIndex {
+  return { name: "", share: 0, problem: "" };
+}
+
+export const UnreadyIndex = {
+  encode(message: UnreadyIndex, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.name !== "") {
+      writer.uint32(10).string(message.name);
+    }
+    if (message.share !== 0) {
+      writer.uint32(17).double(message.share);
+    }
+    if (message.problem !== "") {
+      writer.uint32(26).string(message.problem);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: UnreadyIndex): UnreadyIndex {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseUnreadyIndex();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          message.name = reader.string();
+          continue;
+        case 2:
+          if (tag !== 17) {
+            break;
+          }
+
+          message.share = reader.double();
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+
+          message.problem = reader.string();
           continue;
       }
       reader.skip(tag);
