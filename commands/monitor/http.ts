@@ -12,6 +12,7 @@ import { messageOf } from "../../core/platform/errors.ts";
 import { counter, gauge, mergeTexts, type Metric, textOf } from "../../core/platform/metrics.ts";
 import type { Address } from "../../core/platform/ports.ts";
 import { loginToken, passwordOfEnvironment } from "../../core/platform/password.ts";
+import { RunQueue } from "../../core/platform/run_queue.ts";
 import { stderrLog, systemClock, systemRandom } from "../../core/platform/system.ts";
 
 export type { Monitored };
@@ -159,6 +160,7 @@ export class Monitor {
         values: [[{ version: VERSION }, 1]],
       },
       ...this.#console.metrics(),
+      ...RunQueue.of(systemClock).overload.metrics(systemClock.monotonicMs()),
     ];
     if (this.#certificates !== undefined) {
       const help = "Unix time at which the server's certificate, or a CA in its chain, expires.";

@@ -5,6 +5,7 @@
 
 import { NodeStream, type StreamPorts } from "./node_stream.ts";
 import type { Carrier, Operation, WriteIds } from "./operation.ts";
+import { SendWindow } from "./send_window.ts";
 import type { KvError } from "../platform/errors.ts";
 import { inMicrotask } from "../platform/microtask.ts";
 import { NumberMap } from "../platform/number_map.ts";
@@ -20,8 +21,6 @@ const BATCH_BYTES_MAX = 1024 * 1024;
  * replies to the previous one.
  */
 const BATCH_OPERATIONS_MAX = 128;
-/** The most operations in flight. The others wait in the queue, where a timeout means that nothing was done. */
-const IN_FLIGHT_MAX = 1024;
 /** How long a few queued operations wait for others to share their batch, while many are already in flight. */
 const LINGER_MS = 1;
 /**
@@ -46,6 +45,12 @@ export interface ConnectionListener {
 export class Connection implements Carrier {
   readonly #stream: NodeStream<OperationBatch, ReplyBatch>;
   #queue: Operation[] = [];
+  /**
+   * The queued operations that have little time left, oldest first. They are sent only when no other waits. In strict
+   * order, an overloaded node would get each operation just before its deadline, and none would succeed.
+   */
+  #late: Operation[] = [];
+  readonly #window = new SendWindow();
   #flushScheduled = false;
   /** The operations that were sent on this stream and have no reply yet, by the ID that the reply will carry. */
   #inFlight = new NumberMap<Operation>();
@@ -91,11 +96,12 @@ export class Connection implements Carrier {
     this.#stream.close();
     this.#takeInFlight();
     this.#queue = [];
+    this.#late = [];
   }
 
   readonly #flush = (): void => {
     this.#flushScheduled = false;
-    if (this.#queue.length === 0) return;
+    if (this.#queue.length + this.#late.length === 0) return;
     this.#stream.open();
     if (!this.#stream.isOpen) return;
     if (2 * this.#queue.length >= this.#inFlight.size) return this.#send();
@@ -106,6 +112,9 @@ export class Connection implements Carrier {
   };
 
   #send(): void {
+    if (!this.#maySend) return;
+    if (this.#queue.length > this.#room) this.#setLateAside();
+    else if (this.#late.length > 0) this.#takeLateBack(this.#room - this.#queue.length);
     const queue = this.#queue;
     this.#queue = [];
     let next = 0;
@@ -115,8 +124,29 @@ export class Connection implements Carrier {
     if (next < queue.length) this.#queue = queue.slice(next).concat(this.#queue);
   }
 
+  /** The number of further operations that may be in flight. */
+  get #room(): number {
+    return Math.ceil(this.#window.size) - this.#inFlight.size;
+  }
+
+  #setLateAside(): void {
+    const nowMs = this.ports.clock.monotonicMs();
+    const timely = this.#queue.findIndex((each) => !this.#window.isLate(each, nowMs));
+    if (timely <= 0) return;
+    this.#late = this.#late.concat(this.#queue.splice(0, timely)).filter(this.#isQueued);
+  }
+
+  /** Puts up to this many late operations back into the queue: the newest, which have the most time left. */
+  #takeLateBack(count: number): void {
+    const late = this.#late = this.#late.filter(this.#isQueued);
+    this.#queue = late.splice(Math.max(0, late.length - count)).concat(this.#queue);
+  }
+
+  readonly #isQueued = (operation: Operation): boolean =>
+    operation.state === "queued" && operation.carrier === this;
+
   get #maySend(): boolean {
-    return !this.#stream.isBlocked && this.#inFlight.size < IN_FLIGHT_MAX;
+    return !this.#stream.isBlocked && this.#inFlight.size < this.#window.size;
   }
 
   /** Sends one message with operations from `queue[from]` on; returns where the next one begins. */
@@ -130,10 +160,10 @@ export class Connection implements Carrier {
       const operation = queue[next]!;
       // Skip an operation that has ended or moved since it was queued, or is queued twice because it moved away and
       // back.
-      if (operation.state !== "queued" || operation.carrier !== this) continue;
+      if (!this.#isQueued(operation)) continue;
       if (operation.deadlineMs <= nowMs) continue;
       if (bytes > 0 && bytes + operation.bytes > BATCH_BYTES_MAX) break;
-      if (operations.length === BATCH_OPERATIONS_MAX) break;
+      if (operations.length >= Math.min(BATCH_OPERATIONS_MAX, this.#window.size)) break;
       if (operation.ids !== undefined && operation.ids !== (ids ??= operation.ids)) break;
       bytes += operation.bytes;
       const id = this.#takeAttemptId();
@@ -155,9 +185,11 @@ export class Connection implements Carrier {
   }
 
   #receive({ replies }: ReplyBatch): void {
+    const nowMs = this.ports.clock.monotonicMs();
     for (const reply of replies) {
       const operation = this.#inFlight.take(reply.id);
       if (operation === undefined) continue;
+      this.#window.replied(operation, nowMs);
       this.listener.replied(operation, reply, this.#isLatest(operation, reply.id));
     }
     this.#flush();
@@ -169,7 +201,7 @@ export class Connection implements Carrier {
 
   #failed(error: KvError): void {
     const inFlight = this.#takeInFlight();
-    this.#queue = this.#queue.filter((each) => each.state === "queued" && each.carrier === this);
+    this.#queue = this.#late.splice(0).concat(this.#queue).filter(this.#isQueued);
     // The queued operations fail too if access is forbidden, since a retry would also be refused.
     const refused = error.code === "forbidden" ? this.#queue.splice(0) : [];
     for (const operation of refused) this.listener.lost(operation, error);

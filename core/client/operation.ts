@@ -100,6 +100,8 @@ export class Operation {
   carrier: Carrier | undefined = undefined;
   /** The ID under which the operation was last sent on its connection. The reply repeats it. */
   attemptId = 0;
+  /** When the operation was last sent, by the monotonic clock. */
+  sentMs = 0;
   /** The number of attempts that may have taken effect: no reply has said that they did nothing. Always 0 for a get. */
   unsettled = 0;
   /**
@@ -173,6 +175,7 @@ export class Operation {
     const retry = this.unsettled > 0;
     this.state = "sent";
     this.attemptId = attemptId;
+    this.sentMs = nowMs;
     if (this.ids !== undefined) this.unsettled++;
     const { kind, key, value, condition, sequence, ttlMs } = this;
     const timeLeftMs = Math.ceil(this.deadlineMs - nowMs);

@@ -26,6 +26,7 @@ import { renamesOf } from "./renames.ts";
 import { announcePromotions } from "./roles.ts";
 import { ShardMap } from "./shards.ts";
 import { Stats } from "./stats.ts";
+import { Window } from "./window.ts";
 import { splitAddress } from "../platform/address.ts";
 import { known } from "../platform/assert.ts";
 import { defaultConfig } from "../platform/config.ts";
@@ -106,6 +107,7 @@ export class FrontEnd implements Server {
   readonly keyspaceEvents: EventSetting;
   readonly sentinel: Sentinel;
   readonly shardMap: ShardMap | undefined;
+  readonly window: Window;
   readonly hangGuard: HangGuard;
   readonly outageWatch: OutageWatch;
   readonly startedMs: number;
@@ -151,6 +153,7 @@ export class FrontEnd implements Server {
     );
     this.shardMap = world.shardPorts &&
       new ShardMap(world.shardPorts.addresses.length, this.sentinel, world.clock);
+    this.window = new Window(world.clock);
     this.hangGuard = new HangGuard(world.placement ?? "lone", world, this.sessions, this.sentinel);
     this.outageWatch = new OutageWatch(world);
     announcePromotions(this);
@@ -361,6 +364,7 @@ export class FrontEnd implements Server {
     this.stats.at(shard).accepted++;
     const connection = new Connection(++this.#lastId, this, stream, shard);
     this.sessions.set(connection.session.id, connection.session);
+    this.hangGuard.accepted(connection.session);
     if (this.#adopting !== undefined) {
       connection.hold(this.#adopting.then(() => connection.session.switchTo(this.accounts.anonymous)));
     }

@@ -13,6 +13,9 @@ import type { World } from "../platform/ports.ts";
  */
 export type Placement = "lone" | "proxy" | "node";
 
+/** After a hang, a former primary looks this many times for the present one before it takes itself for replaced. */
+const LOOKUPS_MAX = 3;
+
 /** A connection of the front end. */
 interface Client {
   readonly id: number;
@@ -20,21 +23,23 @@ interface Client {
   readonly subscriptionBytes: number;
   readonly link: {
     readonly requestBytes: number;
-    readonly presence: { hung(durationMs: number): void; release(): void };
+    readonly presence: { doubt(): void; judge(hungMs: number): void };
+    /** Whether the connection is known to have reached this machine after that time. */
+    isNewerThan(ms: number): boolean;
     abandon(): void;
   };
 }
 
 /**
- * Holds all connections after the process has hung. No command starts, and no unit is sent, until each connection has
- * been kept or closed.
+ * Judges each connection that may have input from the time of a hang. Until it has been kept or closed, none of its
+ * commands starts, and none of its units is sent. It does not wait for the verdicts on others.
  */
 export class HangGuard {
-  #watch: HangWatch | undefined = undefined;
-  /** The number of running lookups that ask, after a hang, whether this node has been replaced as the primary. */
-  #lookups = 0;
-  /** Whether this node was the primary at the last sign of life before a hang. */
+  #watch: HangWatch<Client> | undefined = undefined;
+  /** Whether this node was the primary before the latest hang, or before one that it had not caught up with by then. */
   #wasPrimary = false;
+  /** Whether another node has become the primary. That is looked up once for each hang, at the first verdict. */
+  #isReplaced: Promise<boolean> | undefined = undefined;
 
   constructor(
     readonly placement: Placement,
@@ -49,8 +54,8 @@ export class HangGuard {
   start(): void {
     if (this.placement === "lone") return;
     this.#watch = new HangWatch(this.world.clock, {
-      woke: () => this.#wasPrimary = this.sentinel.latest?.primary?.isSelf === true,
-      caughtUp: (hang) => void this.#judge(hang),
+      woke: (hang, hadCaughtUp) => this.#woke(hang, hadCaughtUp),
+      judge: (sessions, hang) => void this.#judge(sessions, hang),
     });
   }
 
@@ -58,20 +63,20 @@ export class HangGuard {
     this.#watch?.stop();
   }
 
-  /**
-   * Whether all commands must wait, because the process has just hung and its connections are still being checked.
-   * `nowMs` must have been read in this turn of the event loop.
-   */
-  holds(nowMs: number): boolean {
-    return this.#watch !== undefined && (this.#watch.isCatchingUp(nowMs) || this.#lookups > 0);
+  /** Checks for a hang, which puts all connections in doubt. `nowMs` must have been read in this turn. */
+  check(nowMs: number): void {
+    this.#watch?.recentHang(nowMs);
   }
 
-  /**
-   * Notes a new connection. After the process has stalled, commands stay paused until all connections that queued up at
-   * the port meanwhile have been accepted.
-   */
-  accepted(): void {
-    this.#watch?.accepted();
+  /** Puts a new connection in doubt if it may have waited in the port's backlog during a hang. */
+  accepted(session: Client): void {
+    const hang = this.#watch?.recentHang(this.world.clock.monotonicMs());
+    if (hang !== undefined && this.#doubt(session, hang)) this.arrived();
+  }
+
+  /** Notes that a connection from the time of a hang has turned up, so that the process is still catching up. */
+  arrived(): void {
+    this.#watch?.arrived();
   }
 
   /** Checks for a hang now. This also notices a suspended machine, whose monotonic clock has stood still. */
@@ -79,30 +84,42 @@ export class HangGuard {
     this.#watch?.readClocks();
   }
 
-  async #judge({ certainMs, possibleMs }: Hang): Promise<void> {
-    const sessions = [...this.sessions.values()];
+  #woke(hang: Hang, hadCaughtUp: boolean): void {
+    const isPrimary = this.sentinel.latest?.primary?.isSelf === true;
+    this.#wasPrimary = isPrimary || (this.#wasPrimary && !hadCaughtUp);
+    this.#isReplaced = undefined;
+    for (const session of this.sessions.values()) this.#doubt(session, hang);
+  }
+
+  /** Puts the connection in doubt. Returns false instead if it was opened after the hang. */
+  #doubt(session: Client, { wokeMs }: Hang): boolean {
+    if (session.link.isNewerThan(wokeMs)) return false;
+    if (this.#watch?.suspect(session)) session.link.presence.doubt();
+    return true;
+  }
+
+  async #judge(sessions: readonly Client[], { certainMs, possibleMs }: Hang): Promise<void> {
     if (this.placement === "node") {
-      if (certainMs >= LONG_HANG_MS) this.#close(sessions, possibleMs);
-      else if (this.#wasPrimary && sessions.length > 0) await this.#closeIfReplaced(sessions, possibleMs);
+      const mayHaveLeft = certainMs >= LONG_HANG_MS ||
+        (this.#wasPrimary && await (this.#isReplaced ??= this.#findsSuccessor()));
+      if (mayHaveLeft) this.#close(sessions, possibleMs);
     }
-    for (const { link } of sessions) link.presence.hung(possibleMs);
-    for (const { link } of this.sessions.values()) link.presence.release();
+    for (const { link } of sessions) link.presence.judge(possibleMs);
   }
 
   /**
-   * Closes the connections if this node is no longer the primary. Sentinel clients and cluster clients have then gone
-   * to the new one, however short the hang was.
+   * Finds out whether this node is no longer the primary. Sentinel clients and cluster clients have then gone to the
+   * new one, however short the hang was. A busy cluster may show no primary for a while, which decides nothing.
    */
-  async #closeIfReplaced(sessions: readonly Client[], hungMs: number): Promise<void> {
-    this.#lookups++;
-    try {
-      // The first lookup may have begun before the hang.
-      await this.sentinel.lookUp();
-      const { primary } = await this.sentinel.lookUp();
-      if (primary?.isSelf !== true) this.#close(sessions, hungMs);
-    } finally {
-      this.#lookups--;
+  async #findsSuccessor(): Promise<boolean> {
+    // The first lookup may have begun before the hang.
+    await this.sentinel.lookUp();
+    for (let lookups = 0; lookups < LOOKUPS_MAX; lookups++) {
+      const { primary, isCutOff } = await this.sentinel.lookUp();
+      if (primary !== undefined) return !primary.isSelf;
+      if (isCutOff) break;
     }
+    return true;
   }
 
   #close(sessions: readonly Client[], hungMs: number): void {

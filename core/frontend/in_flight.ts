@@ -2,6 +2,7 @@
 
 import { ExpectedReplies } from "./expected_replies.ts";
 import type { Server } from "./session.ts";
+import type { Window } from "./window.ts";
 import type { Flagged } from "../keyspace/redis/command.ts";
 import { assert } from "../platform/assert.ts";
 
@@ -15,15 +16,36 @@ export class InFlight {
   /** The total size of the commands' requests. */
   bytes = 0;
   readonly expected: ExpectedReplies;
+  readonly #window: Window;
+  /** The number of commands that the front end's window counts for this connection. */
+  #reported = 0;
 
   constructor(server: Server) {
     this.expected = new ExpectedReplies(server);
+    this.#window = server.window;
   }
 
   /** Whether another command may start, given the size of the connection's unread replies. */
   hasRoom(unreadBytes: number): boolean {
     return this.count < IN_FLIGHT_MAX && this.bytes < IN_FLIGHT_BYTES_MAX &&
-      this.expected.hasRoom(this.count, unreadBytes);
+      this.#window.hasRoom(this.count, this.#reported) && this.expected.hasRoom(this.count, unreadBytes);
+  }
+
+  /**
+   * Updates the front end's window. It is called before and after the connection starts commands, so a command that
+   * completes at once never counts. Nor does a blocking one, which is no work while it waits.
+   */
+  report(mayBlock: boolean): void {
+    const count = mayBlock ? this.count - 1 : this.count;
+    if (count === this.#reported) return;
+    this.#window.report(this.#reported, count);
+    this.#reported = count;
+  }
+
+  close(): void {
+    this.#window.report(this.#reported, 0);
+    this.#reported = 0;
+    this.expected.close();
   }
 
   started(command: Flagged, bytes: number): void {

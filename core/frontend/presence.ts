@@ -6,6 +6,7 @@
 
 import type { HangGuard } from "./hang_guard.ts";
 import type { Stall } from "../router/backend.ts";
+import { assert } from "../platform/assert.ts";
 import type { Cancel, World } from "../platform/ports.ts";
 
 /** The commands of a closed connection are dropped when they have made no progress for this long. */
@@ -50,14 +51,14 @@ export class Presence {
   #suspectUntilMs = 0;
   /** Cancels the check of whether the input is about to end. It is defined while that check runs. */
   #cancelCheck: Cancel | undefined = undefined;
+  /** The number of verdicts of the hang guard that the connection waits for. */
+  #doubts = 0;
   #isClosed = false;
 
   constructor(
     private readonly server: { readonly hangGuard: HangGuard; readonly world: Pick<World, "clock"> },
     private readonly link: PresenceLink,
-  ) {
-    server.hangGuard.accepted();
-  }
+  ) {}
 
   /**
    * Whether the connection's commands must neither start nor be sent now, because the process has stalled and their
@@ -69,7 +70,8 @@ export class Presence {
   }
 
   #isInDoubt(nowMs: number): boolean {
-    return this.server.hangGuard.holds(nowMs) || this.#cancelCheck !== undefined;
+    this.server.hangGuard.check(nowMs);
+    return this.#doubts > 0 || this.#cancelCheck !== undefined;
   }
 
   /** Whether the connection's waiting commands would be dropped if the client closed its side now. */
@@ -80,7 +82,8 @@ export class Presence {
 
   /** Notes that input has come. Soon after a hang, it holds the commands to see whether a close follows. */
   received(): void {
-    if (this.#suspectUntilMs === 0) return;
+    if (this.#suspectUntilMs === 0 && this.#doubts === 0) return;
+    this.server.hangGuard.arrived();
     const isSuspect = this.server.world.clock.monotonicMs() < this.#suspectUntilMs;
     this.#suspectUntilMs = 0;
     if (isSuspect) this.#check();
@@ -111,12 +114,21 @@ export class Presence {
     return waitedMs >= (stall.cause === "outage" ? OBSTRUCTED_MS_MAX : STALL_MS_MAX);
   }
 
-  /**
-   * Decides about the connection after the front end has hung for `durationMs`, and has read what was waiting in its
-   * sockets.
-   */
-  hung(durationMs: number): void {
+  /** Holds the connection's commands after a hang, until the matching call of {@link judge}. */
+  doubt(): void {
+    this.#doubts++;
+  }
+
+  /** Drops the commands or lets them proceed, once the input from a hang of `hungMs` has been read. */
+  judge(hungMs: number): void {
+    assert(this.#doubts > 0, "only a connection in doubt is judged");
+    this.#doubts--;
     if (this.#isClosed) return;
+    this.#hung(hungMs);
+    this.link.proceed();
+  }
+
+  #hung(durationMs: number): void {
     if (this.link.isEnded) return this.link.abandon();
     // The end of a long pipeline may still wait at the client.
     if (this.link.waitingBytes >= MUCH_BYTES) return this.#check();
@@ -124,11 +136,6 @@ export class Presence {
     // A machine that hung as a whole has taken no packet. TCP doubles its delay, so the next try is about as far away.
     const delayMs = Math.min(2 * durationMs, RETRANSMISSION_MS_MAX);
     this.#suspectUntilMs = this.server.world.clock.monotonicMs() + delayMs;
-  }
-
-  /** Lets the connection proceed, once the front end no longer holds all connections. */
-  release(): void {
-    if (!this.#isClosed) this.link.proceed();
   }
 
   close(): void {

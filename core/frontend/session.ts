@@ -17,6 +17,7 @@ import type { Sentinel } from "./sentinel.ts";
 import type { ShardMap } from "./shards.ts";
 import type { DumpFile, SnapshotRequest } from "./snapshots.ts";
 import type { Stats } from "./stats.ts";
+import type { Window } from "./window.ts";
 import {
   type Args,
   type CommandSpec,
@@ -155,6 +156,7 @@ export interface Server {
   readonly sentinel: Sentinel;
   /** The master and the replicas of each shard. It is undefined without shard ports. */
   readonly shardMap: ShardMap | undefined;
+  readonly window: Window;
   readonly hangGuard: HangGuard;
   readonly outageWatch: OutageWatch;
   readonly trackingBudget: TrackingBudget;
@@ -226,6 +228,8 @@ export interface ClientConnection extends LaneListener {
   readonly isHeldByPause: boolean;
   /** Whether the connection holds no request and no reply, and waits for nothing. */
   readonly isIdle: boolean;
+  /** Whether the connection is known to have reached this machine after that time of the monotonic clock. */
+  isNewerThan(ms: number): boolean;
   /** Runs a unit for the command that began last. */
   run(unit: RedisUnit, done: Done<Completion>): void;
   /** Sends a push message, by default behind the commands that have begun. */

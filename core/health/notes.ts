@@ -11,6 +11,7 @@ import { membersOf } from "../ring/ring.ts";
 export function notesOn(view: ClusterView, isAvailable: boolean): string[] {
   return [
     ...isAvailable ? whatItSurvives(view) : [],
+    ...overload(view),
     ...drains(view),
     ...buildNotes(view),
     ...following(view),
@@ -19,6 +20,15 @@ export function notesOn(view: ClusterView, isAvailable: boolean): string[] {
     ...archiveNotes(view),
     ...finalExport(view),
   ];
+}
+
+/** A note if clients ask more of some nodes than these can do. They still serve at their full rate. */
+function overload({ servers }: ClusterView): string[] {
+  const busy = servers.filter(({ reply }) => reply?.waitingClients !== undefined);
+  if (busy.length === 0) return [];
+  const places = busy.map(({ address, reply }) => `${reply?.waitingClients} at ${address}`).toSorted();
+  const what = `The cluster is overloaded, and client connections wait for their turn: ${places.join(", ")}.`;
+  return [`${what} Send less, or add CPU or shards.`];
 }
 
 function finalExport({ ring: { finalExport } }: ClusterView): string[] {

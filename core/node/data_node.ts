@@ -30,6 +30,7 @@ import { MEMORY_SHARES, SINGLE_SLOT } from "../platform/limits.ts";
 import { Listeners } from "../platform/listeners.ts";
 import { type Metric } from "../platform/metrics.ts";
 import type { Address, Call, Caller, Cancel, Listener, Services } from "../platform/ports.ts";
+import { RunQueue } from "../platform/run_queue.ts";
 import { type Ownership, whyUnusable } from "../replication/ownership.ts";
 import { hasLeft, isDrained, recordsDrains } from "../ring/departures.ts";
 import { checkSlots } from "../ring/keys.ts";
@@ -592,6 +593,7 @@ export class DataNode {
       minInSync: minInSyncOf(this.#rings.ring, minInSync),
       transferBytesPerSecond,
       longestPauseMs: replica.watch.time.longestPauseMs,
+      waitingClients: RunQueue.of(clock).overload.waitingClients(clock.monotonicMs()) || undefined,
       traffic: this.#slots.senders.metrics.traffic.read(clock.monotonicMs(), STATUS_STEPS),
       name: this.options.directory.split("/").findLast((part) => part !== "" && part !== "."),
       freeBytes,

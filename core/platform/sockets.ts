@@ -11,6 +11,12 @@ export interface ByteStream {
   /** Bytes that were written, and that the network has not taken yet. */
   readonly unsentBytes: number;
   /**
+   * Whether an accepted connection is known to have reached this machine after that time of the monotonic clock, and so
+   * has not waited in the port's backlog since before. The first question about a time only makes the listener find
+   * that out for its later connections.
+   */
+  isNewerThan?(ms: number): boolean;
+  /**
    * Queues the bytes, which must not change afterwards. Returns false if much is unsent, and then `drained` follows.
    */
   write(bytes: Uint8Array): boolean;

@@ -4,7 +4,7 @@
  */
 
 import { KvError, UnreachableError } from "../platform/errors.ts";
-import { type Hang, HangWatch, LONG_HANG_MS } from "../platform/hang_watch.ts";
+import { HangWatch, LONG_HANG_MS } from "../platform/hang_watch.ts";
 import type { Clock, Services, StreamHandler, Transport, UnaryHandler } from "../platform/ports.ts";
 import { kv } from "./messages.ts";
 
@@ -29,18 +29,29 @@ export function gatedListen(listen: Transport["listen"], clock: Clock): Transpor
   };
 }
 
+/** A call or a stream that may have waited during a hang. */
+interface Suspect {
+  /** Ends the hold. After a long hang the requests are stale, and must not run. */
+  release(isStale: boolean): void;
+}
+
 /**
  * Keeps a server from running requests that their clients gave up while its process was stalled (a hang). Afterwards it
- * holds requests until it has read all waiting input, including cancellations. After a long hang it refuses them all,
- * because a machine that was stopped as a whole has not received the cancellations.
+ * holds each call and stream until it has read that one's input, including a cancellation. After a long hang it refuses
+ * them, because a machine that was stopped as a whole has not received the cancellations.
  */
 class HangGate {
-  readonly #watch: HangWatch;
-  /** The functions that release the held requests, in the order of their arrival. */
-  #held: ((isStale: boolean) => void)[] = [];
+  readonly #watch: HangWatch<Suspect>;
+  /** For each open stream, the function that begins to hold its messages. */
+  readonly #streams = new Set<() => void>();
 
   constructor(private readonly clock: Clock) {
-    this.#watch = new HangWatch(clock, { caughtUp: (hang) => this.#release(hang) });
+    this.#watch = new HangWatch(clock, {
+      woke: () => this.#streams.forEach((hold) => hold()),
+      judge(suspects, { certainMs }) {
+        for (const suspect of suspects) suspect.release(certainMs >= LONG_HANG_MS);
+      },
+    });
   }
 
   around(services: Services): Services {
@@ -58,17 +69,11 @@ class HangGate {
     this.#watch.stop();
   }
 
-  #release({ certainMs }: Hang): void {
-    const held = this.#held;
-    this.#held = [];
-    for (const proceed of held) proceed(certainMs >= LONG_HANG_MS);
-  }
-
   #gatedCall<Q, A>(handler: UnaryHandler<Q, A>): UnaryHandler<Q, A> {
     return (request, caller, call) => {
       this.#watch.readClocks();
-      if (!this.#isHolding) return handler(request, caller, call);
-      return new Promise<boolean>((proceed) => this.#held.push(proceed)).then((isStale) => {
+      if (!this.#checkForHang()) return handler(request, caller, call);
+      return new Promise<boolean>((release) => this.#watch.suspect({ release })).then((isStale) => {
         if (isStale || call.timeLeftMs() <= 0) {
           throw new KvError("unavailable", `${HAS_HUNG}; nothing was done`);
         }
@@ -79,33 +84,50 @@ class HangGate {
 
   /**
    * Wraps a stream's handler so that its messages are held after a hang, and the stream is cancelled after a long one.
-   * Its client then resends what it still waits for, under the same write IDs.
+   * Its client then resends what it still waits for, under the same write IDs. A stream that seems idle is cancelled
+   * too: it may be paused, with old requests in its socket.
    */
   #gatedStream<Q, A>(handler: StreamHandler<Q, A>): StreamHandler<Q, A> {
     return (replies, caller) => {
       const incoming = handler(replies, caller);
       let isOver = false;
-      const hold = (deliver: () => void) =>
-        void this.#held.push((isStale) => {
-          if (isOver) return;
-          if (!isStale) return deliver();
+      /** The deliveries that wait for the verdict on this stream, or undefined if it needs none. */
+      let held: (() => void)[] | undefined;
+      const pass = (deliver: () => void) => {
+        this.#checkForHang();
+        if (held !== undefined) held.push(deliver);
+        else if (!isOver) deliver();
+      };
+      const suspect: Suspect = {
+        release(isStale) {
+          const deliveries = held ?? [];
+          held = undefined;
+          if (!isStale) return deliveries.forEach(pass);
           isOver = true;
           replies.cancel(new UnreachableError(HAS_HUNG));
-        });
+        },
+      };
+      const hold = () => {
+        held ??= [];
+        this.#watch.suspect(suspect);
+      };
+      if (this.#checkForHang()) hold();
+      this.#streams.add(hold);
       return {
-        message: (message) =>
-          this.#isHolding ? hold(() => incoming.message(message)) : incoming.message(message),
-        ended: () => this.#isHolding ? hold(() => incoming.ended?.()) : incoming.ended?.(),
+        message: (message) => pass(() => incoming.message(message)),
+        ended: () => pass(() => incoming.ended?.()),
         drained: () => incoming.drained?.(),
-        closed(error) {
+        closed: (error) => {
           isOver = true;
+          this.#streams.delete(hold);
           incoming.closed(error);
         },
       };
     };
   }
 
-  get #isHolding(): boolean {
-    return this.#watch.isCatchingUp(this.clock.recentMs());
+  /** Notices a hang, and returns whether a call or a stream that begins now may have waited during one. */
+  #checkForHang(): boolean {
+    return this.#watch.recentHang(this.clock.recentMs()) !== undefined;
   }
 }

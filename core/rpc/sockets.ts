@@ -8,6 +8,7 @@ import { verifiedServer } from "../platform/certificates/verification.ts";
 import { afterPolling } from "../platform/polling.ts";
 import type { Address, Clock, Listener } from "../platform/ports.ts";
 import type { ByteReceiver, ByteStream, Sockets } from "../platform/sockets.ts";
+import { BacklogMarker } from "./backlog_marker.ts";
 import { DRAIN_TIMEOUT_MS, isSocketFile, listenAt } from "./connections.ts";
 import { Handshakes, type TlsPolicy } from "./handshakes.ts";
 import { isAdmitted, keepAccepting } from "./listening.ts";
@@ -78,11 +79,19 @@ async function listen(
   const { clock, log, certificates, tls = () => ANY_CLIENT, keepaliveMs, backlog, refusal } = options;
   certificates?.checkServer();
   const open = new Map<Socket, TcpStream>();
+  const marker = new BacklogMarker(clock);
+  /** For each TLS client, by its address, the value of `marker.drainedMs` before its handshake. */
+  const beforeHandshake = new Map<Address, number>();
   const enter = (socket: Socket) => {
     const remote = isSocketFile(address)
       ? `${address}:0`
       : addressOf(socket.remoteAddress, socket.remotePort);
     const stream = new TcpStream(socket, clock, remote, certificates !== undefined);
+    const arrivedAfterMs = certificates ? beforeHandshake.get(remote) ?? -Infinity : marker.drainedMs;
+    stream.isNewerThan = (ms) => {
+      marker.sendAfter(ms, socket);
+      return arrivedAfterMs >= ms;
+    };
     open.set(socket, stream);
     socket.once("close", () => open.delete(socket));
     stream.start(accept(stream));
@@ -91,11 +100,15 @@ async function listen(
   const limits = { perHostMax, silentMs: undefined, timeoutMs: HANDSHAKE_MS };
   const handshakes = certificates && new Handshakes(certificates, { clock, log }, enter, tls, limits);
   const server = createServer({ allowHalfOpen: true }, (socket) => {
+    if (marker.takes(socket)) return void socket.destroy();
     if (!isAdmitted(socket, "redis", handshakes === undefined ? refusal : undefined)) return;
     const idleMs = keepaliveMs?.() ?? KEEPALIVE_MS;
     socket.setNoDelay().setKeepAlive(idleMs > 0, idleMs);
-    if (handshakes === undefined) enter(socket);
-    else handshakes.add(socket);
+    if (handshakes === undefined) return enter(socket);
+    const remote = addressOf(socket.remoteAddress, socket.remotePort);
+    beforeHandshake.set(remote, marker.drainedMs);
+    socket.once("close", () => beforeHandshake.delete(remote));
+    handshakes.add(socket);
   });
   const bound = await listenAt(server, address, backlog);
   const stopWatching = keepAccepting(server, log);
@@ -103,6 +116,7 @@ async function listen(
     address: bound,
     async close() {
       stopWatching();
+      marker.close();
       server.close();
       handshakes?.close();
       const closed = [...open.keys()].map((socket) => new Promise((done) => socket.once("close", done)));
@@ -115,6 +129,7 @@ async function listen(
 }
 
 class TcpStream implements ByteStream {
+  isNewerThan = (_ms: number) => false;
   #isEnded = false;
   #isPaused = false;
   /** The bytes read since the stream last let the event loop turn. From TURN_BYTES on, the socket is paused. */

@@ -7,6 +7,7 @@ import { readBinary } from "../../platform/bytes.ts";
 import { KvError, messageOf } from "../../platform/errors.ts";
 import { type Caller, type Clock, type Incoming, MEMBER, type Replies } from "../../platform/ports.ts";
 import { inMicrotask } from "../../platform/microtask.ts";
+import { type Runnable, RunQueue } from "../../platform/run_queue.ts";
 import { asKvError, errorToDetail } from "../../rpc/errors.ts";
 import { REQUEST_ELEMENTS_MAX } from "../../rpc/messages.ts";
 import type { Executor, Reader, Writer } from "./executor.ts";
@@ -67,6 +68,15 @@ const DEFERRED_GETS_MAX = 64;
  * put off its reads as a get does.
  */
 const UNSENT_BYTES_MAX = 8 << 20;
+/**
+ * A stream's backlog has ended if no operation has had to wait for this long. The stream does not read ahead, so it
+ * cannot see whether further messages wait in its socket.
+ */
+const CAUGHT_UP_MS = 100;
+const EXPIRED = new KvError(
+  "unavailable",
+  "the node is overloaded, and the operation's time ran out in its queue",
+);
 
 /**
  * The state that all native clients' operation streams at a node share: whether several are active, which have unsent
@@ -115,7 +125,7 @@ export class Senders {
  * While the client does not read its replies, no operation starts and no message is read. Only writes in flight add
  * replies then, and those are small.
  */
-export class OperateStream implements Incoming<OperationBatch> {
+export class OperateStream implements Incoming<OperationBatch>, Runnable {
   /**
    * The client's messages that still have operations to start, oldest first. `#next` is the index of the next operation
    * in the first one.
@@ -150,6 +160,12 @@ export class OperateStream implements Incoming<OperationBatch> {
   #waitingGets = 0;
   /** The reads that can continue as soon as the client accepts replies. See {@link Reader.resume}. */
   #resumed: (() => void)[] = [];
+  readonly #runQueue: RunQueue;
+  /** The stream's number among the clients of the process. */
+  readonly #client: number;
+  /** When the stream's present backlog began. `#waitedMs` is when it last started an operation that had waited. */
+  #backlogSinceMs = 0;
+  #waitedMs = -Infinity;
 
   constructor(
     private readonly executor: Pick<Executor, "read" | "write" | "transact">,
@@ -157,12 +173,20 @@ export class OperateStream implements Incoming<OperationBatch> {
     private readonly outgoing: Replies<ReplyBatch>,
     private readonly senders = new Senders(),
     private readonly caller: Caller = MEMBER,
-  ) {}
+  ) {
+    this.#runQueue = RunQueue.of(clock);
+    this.#client = this.#runQueue.overload.newClient();
+  }
 
   message(batch: OperationBatch): void {
     const arrivedMs = this.clock.monotonicMs();
     this.#limits = this.senders.sent(this, arrivedMs);
     this.#batches.push({ batch, arrivedMs });
+    if (arrivedMs - this.#waitedMs > CAUGHT_UP_MS) this.#backlogSinceMs = arrivedMs;
+    this.#begin(arrivedMs);
+  }
+
+  takeTurn(): void {
     this.#begin();
   }
 
@@ -180,6 +204,7 @@ export class OperateStream implements Incoming<OperationBatch> {
 
   closed(): void {
     this.#closed = true;
+    this.#runQueue.leave(this);
     this.#batches = [];
     this.#replies = [];
     this.#resumed = [];
@@ -213,11 +238,11 @@ export class OperateStream implements Incoming<OperationBatch> {
   }
 
   /** Starts as many operations as the limits allow. While any are left, no further message is read. */
-  #begin(): void {
+  #begin(nowMs = this.clock.monotonicMs()): void {
     if (this.#beginning || this.#closed) return;
     this.#beginning = true;
     try {
-      while (this.#mayBegin() && this.#batches.length > 0) this.#beginNext();
+      while (this.#batches.length > 0 && this.#mayBegin(nowMs)) this.#beginNext(nowMs);
     } finally {
       this.#beginning = false;
     }
@@ -229,9 +254,10 @@ export class OperateStream implements Incoming<OperationBatch> {
     else this.outgoing.resume();
   }
 
-  #mayBegin(): boolean {
+  #mayBegin(nowMs: number): boolean {
     return !this.#blocked && this.#inFlight - this.#waitingGets < this.#limits.writesMax &&
-      this.#waitingGets < WAITING_GETS_MAX && this.#begun < this.#limits.perTurnMax;
+      this.#waitingGets < WAITING_GETS_MAX && this.#begun < this.#limits.perTurnMax &&
+      this.#runQueue.mayStart(this, nowMs);
   }
 
   #awaitTurn(): void {
@@ -244,13 +270,17 @@ export class OperateStream implements Incoming<OperationBatch> {
   }
 
   /** Starts operations of the oldest queued message, as far as the stream's limits allow. */
-  #beginNext(): void {
+  #beginNext(nowMs: number): void {
+    if (this.#paused) {
+      this.#waitedMs = nowMs;
+      this.#runQueue.overload.served(this.#client, this.#backlogSinceMs, nowMs);
+    }
     const { batch, arrivedMs } = this.#batches[0]!;
     const told = readBinary(batch.clientId);
     if (told !== this.#clientId) this.#clientId = told;
     const clientId = this.#clientId;
     const { operations, lowestUnfinished } = batch;
-    while (this.#mayBegin() && this.#next < operations.length) {
+    while (this.#next < operations.length && this.#mayBegin(nowMs)) {
       const operation = operations[this.#next++]!;
       this.#begun++;
       const command = commandOf(operation.kind);
@@ -266,6 +296,7 @@ export class OperateStream implements Incoming<OperationBatch> {
       if (command.access === "read") this.#waitingGets++;
       const refusal = command.run && this.caller.refusal(command.access, operation.key);
       if (refusal !== undefined) reply.failed(refusal);
+      else if (untilMs <= nowMs) reply.failed(EXPIRED);
       else if (command.run === undefined) {
         void this.#transact(command, operation, clientId, lowestUnfinished, reply);
       } else if (command.access === "write") {

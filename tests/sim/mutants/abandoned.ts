@@ -83,9 +83,23 @@ export const ABANDONED_MUTANTS: readonly Mutant[] = [
     [
       "abandoned: a replaced primary keeps its connections after a short hang",
       "frontend/hang_guard.ts",
-      "if (primary?.isSelf !== true) this.#close(sessions, hungMs);",
-      "",
+      "return !primary.isSelf;",
+      "return false;",
       LANDS,
+    ],
+    [
+      "abandoned: a primary that is slow to serve counts as replaced",
+      "frontend/hang_guard.ts",
+      "if (isCutOff) break;",
+      "break;",
+      "a busy node closes its waiting clients",
+    ],
+    [
+      "abandoned: a connection waits for all that arrive behind it",
+      "platform/hang_watch.ts",
+      "dueRound <= round)",
+      "dueRound <= round && round >= this.#catchUpRound)",
+      "held clients reconnect, and so prolong the hold",
     ],
     [
       "abandoned: every close drops the commands before it",
@@ -127,8 +141,8 @@ export const ABANDONED_MUTANTS: readonly Mutant[] = [
     [
       "abandoned: old requests run after a long hang",
       "hang_gate.ts",
-      "proceed(certainMs >= LONG_HANG_MS)",
-      "proceed(false)",
+      "release(certainMs >= LONG_HANG_MS)",
+      "release(false)",
       LANDS,
     ],
   ]),

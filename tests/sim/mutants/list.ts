@@ -56,6 +56,7 @@ import { LEASE_MUTANTS } from "./leases.ts";
 import { REQUEST_PATH_MUTANTS } from "./request_path.ts";
 import { DIRECTIVE_MUTANTS } from "./directives.ts";
 import { ABANDONED_MUTANTS } from "./abandoned.ts";
+import { OVERLOAD_MUTANTS } from "./overload.ts";
 import { SECRET_MUTANTS } from "./secrets.ts";
 import { SHORTAGE_MUTANTS } from "./shortages.ts";
 import { TLS_MUTANTS } from "./tls.ts";
@@ -72,6 +73,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...PEEK_MUTANTS,
   ...ROUTER_MUTANTS,
   ...ABANDONED_MUTANTS,
+  ...OVERLOAD_MUTANTS,
   ...PARAMETER_MUTANTS,
   ...COMPATIBILITY_MUTANTS,
   ...DIRECT_MUTANTS,

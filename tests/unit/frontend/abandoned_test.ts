@@ -1,73 +1,9 @@
 /** What becomes of commands whose client has closed its connection, or whose front end has hung. */
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
-import { discoverSelf } from "../../../core/frontend/discovery.ts";
-import type { Placement } from "../../../core/frontend/hang_guard.ts";
-import { startFrontEnd } from "../../../core/frontend/start.ts";
-import { bytesFromBinary } from "../../../core/platform/bytes.ts";
-import type { Sockets } from "../../../core/platform/sockets.ts";
 import { Deadlines } from "../../../core/router/deadlines.ts";
-import { world } from "../router/world.ts";
-import { FrontWorld, TestClient } from "./front_world.ts";
-
-/** A front end on the client machine of a simulated cluster. Its own timeout is too long to end any command. */
-async function scene(placement: Placement, { timeoutMs = 60_000, beginsCutOff = false } = {}) {
-  const base = await world({ msn: 1 });
-  const { ports, stage } = base;
-  const { network, nodes, masters, clients } = stage.cluster;
-  const machine = clients[0]!;
-  const cutOff = () => [...nodes, ...masters].forEach(({ name }) => network.cut(machine.name, name));
-  const primary = { isSelf: true };
-  let accept: Parameters<Sockets["listen"]>[1];
-  const listen: Sockets["listen"] = (address, given) => {
-    accept = given;
-    return Promise.resolve({ address, close: () => Promise.resolve() });
-  };
-  if (beginsCutOff) cutOff();
-  const frontEnd = await startFrontEnd({
-    ...ports,
-    sockets: { listen } as Sockets,
-    address: "a:6379",
-    transportOf: () => ports.transport,
-    timeoutMs,
-    placement,
-    sentinel: { name: "mymaster", discover: discoverSelf(() => Promise.resolve(primary.isSelf)) },
-  });
-  await frontEnd.sentinel.lookUp();
-  /** Connects, and sends these commands. */
-  const connect = (...lines: string[]) => {
-    const client = new TestClient("a:1");
-    client.receiver = accept(client);
-    send(client, ...lines);
-    return client;
-  };
-  if (!beginsCutOff) {
-    connect("set warm 1");
-    await stage.pass(500);
-  }
-  /** What a test does right afterwards is what has waited in the sockets. */
-  const hang = async (ms: number, how: "paused" | "suspended" = "paused") => {
-    machine.pause(how);
-    stage.cluster.scheduler.after(ms, () => {});
-    await stage.pass(ms);
-    machine.resume();
-  };
-  /** Ends all faults, and returns the elements of the list `q`. */
-  const outcome = async () => {
-    network.healAll();
-    await stage.pass(8000);
-    return await base.call("lrange q 0 -1");
-  };
-  return { ...base, frontEnd, machine, primary, connect, cutOff, hang, outcome };
-}
-
-function send(client: TestClient, ...lines: string[]): void {
-  if (lines.length > 0) client.receiver.data(bytesFromBinary(lines.map((line) => `${line}\r\n`).join("")));
-}
-
-function leave(client: TestClient): void {
-  client.receiver.ended!();
-}
+import { FrontWorld } from "./front_world.ts";
+import { leave, scene, send } from "./scene.ts";
 
 Deno.test("closed: a write that a pause holds never runs", async () => {
   const world = await FrontWorld.start();
@@ -243,6 +179,47 @@ Deno.test("hung: after a short hang a node closes its connections only if it is 
   send(client, "rpush q old");
   assertEquals(await outcome(), "kept");
   assert(client.isClosed);
+});
+
+Deno.test("hung: a node keeps its connections if it is slow to serve again, but not if it never does", async () => {
+  const { connect, hang, outcome, primary, stage } = await scene("node");
+  const client = connect();
+  await hang(1500);
+  primary.lookupsInVain = 3;
+  send(client, "rpush q kept");
+  await stage.pass(5000);
+  await hang(1500);
+  primary.lookupsInVain = Infinity;
+  send(client, "rpush q old");
+  assertEquals(await outcome(), "kept");
+});
+
+Deno.test("hung: clients are served while a storm of connections goes on, each of which is still judged", async () => {
+  const { connect, hang, outcome, stage } = await scene("node");
+  const old = connect();
+  await hang(1500);
+  send(old, "ping");
+  const waiting = [old];
+  for (let round = 0; round < 50; round++) {
+    const gone = Array.from({ length: 20 }, () => connect("rpush q gone"));
+    waiting.push(connect("ping"));
+    await stage.pass(20);
+    gone.forEach(leave);
+    if (round >= 10) assertEquals(await waiting.shift()!.ask(), "+PONG");
+  }
+  assertEquals(await outcome(), "");
+});
+
+Deno.test("hung: after a long hang a node closes its whole backlog, and serves at once who is behind it", async () => {
+  const { backlog, connect, hang, outcome, ports, stage } = await scene("node");
+  await hang(3500);
+  for (let round = 0; round < 30; round++) {
+    for (let i = 0; i < 20; i++) connect("rpush q old");
+    await stage.pass(20);
+  }
+  backlog.drainedMs = ports.clock.monotonicMs();
+  assertEquals(await connect("ping", "rpush q new").ask(), "+PONG");
+  assertEquals(await outcome(), "new");
 });
 
 Deno.test("hung: a busy node drops nothing", async () => {

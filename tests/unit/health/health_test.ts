@@ -370,3 +370,13 @@ Deno.test("verdict: a refused login is not taken for a cluster that is down", ()
   assertMatch(whatOf(connectionLost("a:1", "received a TLS alert")), /cannot log in: .*set KV_TLS/);
   assertEquals(whatOf(connectionLost("a:1", "ECONNREFUSED")), "no server answers");
 });
+
+Deno.test("an overloaded node gets a note, and the cluster stays healthy", () => {
+  const { ring, servers } = new Told();
+  const busy = servers.map((server) =>
+    server.address === "a:1" ? { ...server, reply: { ...server.reply!, waitingClients: 50 } } : server
+  );
+  const { state, notes } = healthOf(ring, busy);
+  assertEquals(state, "healthy");
+  assertMatch(notes.join(" "), /is overloaded.*: 50 at a:1\./);
+});

@@ -4,6 +4,7 @@ import { Executor, type IncomingWrite, type Reader } from "../../../core/node/na
 import { OperateStream, Senders } from "../../../core/node/native/operate_stream.ts";
 import { readBinary } from "../../../core/platform/bytes.ts";
 import { KvError } from "../../../core/platform/errors.ts";
+import { RunQueue } from "../../../core/platform/run_queue.ts";
 import { systemClock, uuidV7 } from "../../../core/platform/system.ts";
 import type { Ownership } from "../../../core/replication/ownership.ts";
 import { Uncommitted } from "../../../core/replication/pending.ts";
@@ -163,6 +164,30 @@ Deno.test("operate: while the client does not read, no operation is started and 
   stream.ended();
   stream.drained();
   assertEquals([operations.executed, sent.messages.length, sent.paused], [128, 128, false]);
+});
+
+Deno.test("operate: an operation whose time has run out in the queue is not started", () => {
+  const operations = new Answering(1, "at once");
+  const clock = new TestClock();
+  const batch = gets(1500);
+  const timed = batch.operations.map((operation) => ({ ...operation, timeLeftMs: 100 }));
+  new OperateStream(operations, clock, new Sent()).message({ ...batch, operations: timed });
+  clock.advance(100);
+  assertEquals(operations.executed, 1024);
+});
+
+Deno.test("operate: many streams together let the event loop turn, and count as overload", () => {
+  const operations = new Answering(1, "at once");
+  const clock = new TestClock();
+  for (let i = 0; i < 100; i++) {
+    new OperateStream(operations, clock, new Sent()).message(gets(64));
+    void clock.sleep(10);
+  }
+  assert(operations.executed < 10 * 64, `${operations.executed} operations have run in one turn`);
+  clock.advance(0);
+  clock.advance(1);
+  assertEquals(operations.executed, 100 * 64);
+  assert(RunQueue.of(clock).overload.waitingClients(clock.monotonicMs()) > 0);
 });
 
 Deno.test("operate: replies to operations started before the client stopped reading go out in small messages", async () => {

@@ -9,13 +9,12 @@ class ClockWithoutTicks extends TestClock {
 /** The rounds of 20 ms after which a hung process has caught up, if it accepts that many connections in each. */
 function roundsToCatchUp(acceptedIn: (round: number) => number): number {
   const clock = new ClockWithoutTicks();
-  let hasCaughtUp = false;
-  const watch = new HangWatch(clock, { caughtUp: () => void (hasCaughtUp = true) });
+  const watch = new HangWatch(clock, { woke() {}, judge() {} });
   clock.advance(HANG_MS);
   watch.readClocks();
   let rounds = 0;
-  for (; !hasCaughtUp; rounds++) {
-    for (let i = 0; i < acceptedIn(rounds); i++) watch.accepted();
+  for (; watch.recentHang(clock.monotonicMs()) !== undefined; rounds++) {
+    for (let i = 0; i < acceptedIn(rounds); i++) watch.arrived();
     clock.advance(20);
   }
   return rounds;
@@ -34,6 +33,6 @@ Deno.test("a trickle of new connections does not prolong the wait after a hang",
   assertEquals(roundsToCatchUp(() => 2), roundsToCatchUp(() => 0));
 });
 
-Deno.test("new connections that never stop do not hold a process for ever after a hang", () => {
+Deno.test("new connections that never stop are not suspect for ever after a hang", () => {
   assert(roundsToCatchUp(() => 128) <= 200);
 });

@@ -110,3 +110,26 @@ Deno.test("a busy server holds no request", async () => {
   put(1);
   assertEquals(ran, ["put 1"]);
 });
+
+Deno.test("a call that is read late after a hang gets its own time for its cancellation", async () => {
+  const { hang, pass, put, ran } = await gatedServer();
+  await hang(1500);
+  put(1);
+  await pass(90);
+  const late = put(2);
+  await pass(50);
+  assertEquals(ran, ["put 1"]);
+  late.leftMs = 0;
+  await pass(500);
+  assertEquals(ran, ["put 1"]);
+});
+
+Deno.test("after a long hang, a stream that was paused delivers nothing old", async () => {
+  const { hang, open, pass, ran } = await gatedServer();
+  const paused = open();
+  await hang(4000);
+  await pass(500);
+  paused.incoming.message(batch(1));
+  open().incoming.message(batch(2));
+  assertEquals([ran, paused.state.isCancelled], [["batch 2"], true]);
+});

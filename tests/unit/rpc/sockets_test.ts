@@ -1,4 +1,4 @@
-/** Real sockets under a fast sender. */
+/** Real sockets under a fast sender, and with a backlog of connections. */
 
 import { assert, assertEquals } from "@std/assert";
 import { systemClock } from "../../../core/platform/system.ts";
@@ -25,4 +25,29 @@ Deno.test("other sockets are read while one never runs empty", async () => {
   await listener.close();
   assertEquals(total, sent);
   assert(beforeOther <= 3 << 20, `${beforeOther} bytes were read first`);
+});
+
+Deno.test("a listener tells new connections from those that have waited in its backlog", async () => {
+  const sockets = tcpSockets({ clock: systemClock, log() {} });
+  const waited = 300;
+  const isNew: boolean[] = [];
+  let wokeMs = 0;
+  const listener = await sockets.listen("127.0.0.1:0", (stream) => {
+    isNew.push(stream.isNewerThan!(wokeMs));
+    return { data() {}, closed() {} };
+  });
+  const connectWhileBlocked = (count: number) => {
+    const script = `for ((i = 0; i < ${count}; i++)); do : >/dev/tcp/${
+      listener.address.replace(":", "/")
+    }; done`;
+    new Deno.Command("bash", { args: ["-c", script] }).outputSync();
+  };
+  connectWhileBlocked(waited);
+  wokeMs = systemClock.monotonicMs();
+  for (let tries = 0; tries < 500 && !isNew.includes(true); tries++) {
+    await systemClock.sleep(10);
+    connectWhileBlocked(1);
+  }
+  await listener.close();
+  assert(isNew.indexOf(true) >= waited, `connection ${isNew.indexOf(true)} is the first new one`);
 });

@@ -730,6 +730,10 @@ export interface StatusReply {
     | undefined;
   /** The longest stall of the event loop within the last one to two minutes. */
   longestPauseMs: number;
+  /** Data nodes and standbys: the client connections that overload keeps waiting in their process. Absent without overload. */
+  waitingClients?:
+    | number
+    | undefined;
   /** Data nodes and standbys only. */
   traffic:
     | Traffic
@@ -4519,6 +4523,7 @@ function createBaseStatusReply(): StatusReply {
     halted: "",
     foreign: undefined,
     longestPauseMs: 0,
+    waitingClients: undefined,
     traffic: undefined,
     keyBytesMax: undefined,
     valueBytesMax: undefined,
@@ -4612,6 +4617,9 @@ export const StatusReply = {
     }
     if (message.longestPauseMs !== 0) {
       writer.uint32(169).double(message.longestPauseMs);
+    }
+    if (message.waitingClients !== undefined) {
+      writer.uint32(1128).uint32(message.waitingClients);
     }
     if (message.traffic !== undefined) {
       Traffic.encode(message.traffic, writer.uint32(178).fork()).ldelim();
@@ -4854,6 +4862,13 @@ export const StatusReply = {
           }
 
           message.longestPauseMs = reader.double();
+          continue;
+        case 141:
+          if (tag !== 1128) {
+            break;
+          }
+
+          message.waitingClients = reader.uint32();
           continue;
         case 22:
           if (tag !== 178) {

@@ -1,0 +1,67 @@
+/** Limits the commands in flight of all connections together, by the time that the cluster needs for them. */
+
+import type { Clock } from "../platform/ports.ts";
+
+/** The smallest window. It has room for all that one connection may have in flight. */
+export const WINDOW_MIN = 1024;
+const WINDOW_MAX = 1 << 16;
+/** The window is sized so that its commands complete within this time. */
+const TARGET_MS = 200;
+/**
+ * Where even the smallest window takes long, the target is this multiple of that time. A slow disk or a distant replica
+ * takes no longer for more commands, so the window still grows there.
+ */
+const TARGET_FACTOR = 1.5;
+const GROWTH_MAX = 2;
+/**
+ * Every connection may have this many commands in flight. So none ever waits for the commands of others, which may be
+ * stuck at a slot that is down.
+ */
+const SHARE_MIN = 4;
+
+/**
+ * The number of commands that a front end keeps in flight. Further ones stay unparsed, where they cost no CPU time and
+ * can still be dropped. Once the window is full, each connection has an equal share of it.
+ */
+export class Window {
+  size = WINDOW_MIN;
+  /** The sum of the counts that the connections have reported. `#connections` is the number of those above 0. */
+  #commands = 0;
+  #connections = 0;
+  /** The commands that have completed in the present round. A round ends when they would fill the window. */
+  #completed = 0;
+  #roundStartMs: number;
+  /** The duration of the shortest round since the window last had its smallest size. */
+  #baseMs = 0;
+
+  constructor(private readonly clock: Pick<Clock, "monotonicMs">) {
+    this.#roundStartMs = clock.monotonicMs();
+  }
+
+  /** Whether a connection with `count` commands in flight, of which it has reported `reported`, may start another. */
+  hasRoom(count: number, reported: number): boolean {
+    if (count < SHARE_MIN || this.#commands - reported + count < this.size) return true;
+    return count * (this.#connections + (reported === 0 ? 1 : 0)) < this.size;
+  }
+
+  /** Takes a connection's new number of commands in flight. A fall counts as that many completions. */
+  report(before: number, now: number): void {
+    this.#commands += now - before;
+    if (before === 0) this.#connections++;
+    if (now === 0) this.#connections--;
+    if (now >= before) return;
+    this.#completed += before - now;
+    if (this.#completed >= this.size) this.#endRound();
+  }
+
+  #endRound(): void {
+    const nowMs = this.clock.monotonicMs();
+    const tookMs = nowMs - this.#roundStartMs;
+    this.#baseMs = this.size === WINDOW_MIN ? tookMs : Math.min(this.#baseMs, tookMs);
+    const targetMs = Math.max(TARGET_MS, TARGET_FACTOR * this.#baseMs);
+    const size = Math.floor(this.size * Math.min(GROWTH_MAX, targetMs / tookMs));
+    this.size = Math.max(WINDOW_MIN, Math.min(size, WINDOW_MAX));
+    this.#completed = 0;
+    this.#roundStartMs = nowMs;
+  }
+}

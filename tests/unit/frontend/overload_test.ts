@@ -1,0 +1,174 @@
+/** What a front end does when its clients send more than the cluster can run. */
+
+import { assert, assertEquals } from "@std/assert";
+import { Window, WINDOW_MIN } from "../../../core/frontend/window.ts";
+import { BUSY_MS_MAX, RunQueue } from "../../../core/platform/run_queue.ts";
+import { TestClock } from "../fixtures/clock.ts";
+import { FrontWorld, settled } from "./front_world.ts";
+import { leave, scene, send } from "./scene.ts";
+
+const times = (count: number, line: string) => Array<string>(count).fill(line);
+
+/** A front end whose cluster runs 1,000 commands a second, in the order of their start. */
+async function slowCluster() {
+  const world = await FrontWorld.start();
+  const held: (() => void)[] = world.held = [];
+  return {
+    world,
+    held,
+    pipe(count: number, line: string) {
+      const client = world.connect();
+      send(client, ...times(count, line));
+      return client;
+    },
+    async pass(ms: number) {
+      for (let passed = 0; passed < ms; passed += 100) {
+        world.clock.advance(100);
+        for (const run of held.splice(0, 100)) run();
+        await settled();
+      }
+    },
+    started: (key: string) => world.units.filter(({ calls }) => calls[0]![1] === key).length,
+    waiting: () => RunQueue.of(world.clock).overload.waitingClients(world.clock.monotonicMs()),
+  };
+}
+
+Deno.test("window: many deep pipelines share it, and a newcomer starts at once", async () => {
+  const { held, pass, pipe, started } = await slowCluster();
+  for (let i = 0; i < 20; i++) pipe(2000, `set k${i} v`);
+  assert(held.length < 4 * WINDOW_MIN, `${held.length} commands have started`);
+  await pass(6000);
+  assert(held.length < 2 * WINDOW_MIN, `${held.length} commands are in flight`);
+  const before = started("k19");
+  await pass(4000);
+  assert(started("k19") - before >= 4000 / 20 / 2, "the last pipeline gets its share");
+  pipe(1, "get new");
+  assertEquals(started("new"), 1);
+});
+
+Deno.test("window: blocked clients and closed connections take no room", async () => {
+  const { pipe, started, world } = await slowCluster();
+  for (let i = 0; i < 20; i++) pipe(100, "set gone v");
+  for (const { link } of world.frontEnd.sessions.values()) link.kill();
+  for (let i = 0; i < WINDOW_MIN; i++) pipe(1, "blpop jobs 0");
+  pipe(50, "set k v");
+  assertEquals(started("k"), 50);
+});
+
+Deno.test("window: it grows while that adds no latency, and otherwise holds a fifth of a second", () => {
+  const sizeWith = (roundMs: (commands: number) => number) => {
+    const clock = new TestClock();
+    const window = new Window(clock);
+    for (let round = 0; round < 20; round++) {
+      window.report(0, window.size);
+      clock.advance(roundMs(window.size));
+      window.report(window.size, 0);
+    }
+    return window.size;
+  };
+  assertEquals(sizeWith((commands) => commands / 32), 6400);
+  assertEquals(sizeWith(() => 800), 65_536, "a slow disk");
+});
+
+Deno.test("reset: the backlog of a client that has timed out is dropped while others wait", async () => {
+  const { pass, pipe, started, waiting, world } = await slowCluster();
+  const gone = pipe(6000, "set gone v");
+  const halfClosed = pipe(6000, "set half v");
+  await pass(3000);
+  assertEquals(waiting(), 2);
+  leave(halfClosed);
+  const before = started("gone");
+  gone.receiver.closed(new Error("reset"));
+  await pass(12_000);
+  assertEquals([started("gone"), started("half")], [before, 6000]);
+  assertEquals([world.frontEnd.stats.shed, waiting(), gone.isClosed], [1, 0, true]);
+});
+
+Deno.test("reset: under overload a script gets a moment, and starts nothing after 2 s", async () => {
+  const { pass, pipe, started } = await slowCluster();
+  pipe(20_000, "set other v");
+  await pass(1000);
+  pipe(100, "set short v").receiver.closed(undefined);
+  pipe(6000, "set long v").receiver.closed(undefined);
+  await pass(2000);
+  const before = started("long");
+  await pass(5000);
+  assertEquals([started("short"), started("long")], [100, before]);
+});
+
+Deno.test("reset: scripts run to their ends if no other client is backlogged", async () => {
+  const { pass, pipe, started } = await slowCluster();
+  const first = pipe(4000, "set first v");
+  const light = pipe(1, "ping");
+  await pass(2000);
+  first.receiver.closed(undefined);
+  pipe(3000, "set second v").receiver.closed(undefined);
+  for (let second = 0; second < 8; second++) {
+    send(light, "get light");
+    await pass(1000);
+  }
+  assertEquals([started("first"), started("second")], [4000, 3000]);
+});
+
+/** A front end whose commands complete at once, and each take a millisecond of the event loop. */
+async function busyLoop() {
+  const world = await FrontWorld.start();
+  const { clock, frontEnd } = world;
+  world.connect();
+  const { stats } = frontEnd.sessions.values().next().value!;
+  const called = stats.called.bind(stats);
+  stats.called = (...what) => {
+    void clock.sleep(1);
+    return called(...what);
+  };
+  const poll = async () => {
+    clock.advance(0);
+    clock.advance(1);
+    await settled();
+  };
+  return { world, stats, poll };
+}
+
+Deno.test("run queue: pipelines let the event loop turn, and take turns with other clients", async () => {
+  const { world, stats, poll } = await busyLoop();
+  for (let i = 0; i < 5; i++) await world.connect().ask(...times(400, "ping"));
+  assert(stats.calls < 200, `${stats.calls} commands have run in one turn`);
+  const light = world.connect();
+  assertEquals(await light.ask("echo hello"), "");
+  await poll();
+  await poll();
+  assertEquals(await light.ask(), "$5 hello");
+  for (let turn = 0; turn < 100; turn++) {
+    const before = stats.calls;
+    await poll();
+    assert(stats.calls - before <= 2 * BUSY_MS_MAX);
+  }
+  assertEquals(stats.calls, 2001);
+  assertEquals(await light.ask("ping"), "+PONG");
+});
+
+Deno.test("run queue: the replies of a transaction that waits for its turn still leave together", async () => {
+  for (let pings = 95; pings < 110; pings++) {
+    const { world, poll } = await busyLoop();
+    const client = world.connect();
+    const packets = [await client.ask(...times(pings, "ping"), "multi", "incr n", "exec")];
+    await poll();
+    packets.push(await client.ask());
+    assert(packets.some((packet) => packet.endsWith("+OK +QUEUED *1 :1")), `behind ${pings} commands`);
+  }
+});
+
+Deno.test("run queue: a command whose client has closed does not start after a long wait in it", async () => {
+  const { connect, outcome, ports: { clock }, stage } = await scene("proxy");
+  const queue = RunQueue.of(clock);
+  const other = { takeTurn() {} };
+  // The event loop takes 1.5 s to get to the queue.
+  const afterTurn = clock.afterTurn;
+  clock.afterTurn = (fire) => void clock.after(1500, fire);
+  for (let nowMs = clock.monotonicMs(); queue.mayStart(other, nowMs);) nowMs++;
+  clock.afterTurn = afterTurn;
+  leave(connect("rpush q gone"));
+  connect("rpush q waiting");
+  await stage.pass(2000);
+  assertEquals(await outcome(), "waiting");
+});
