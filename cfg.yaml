@@ -94,6 +94,12 @@
 # From 1s to 1min. For nodes.
 #lagMsMax: 5s
 
+# With `step-aside`, a node whose disk, CPU or network is much slower than those of the other
+# replicas gives up its slots, and writes stop waiting for it. With `stay`, it stays in sync, and
+# sets the pace.
+# One of step-aside, stay. For masters.
+#stragglers: step-aside
+
 # After a restart, a data node compares its slots with the other replicas, and the most complete one
 # leads. If it had not stopped in order and no other in-sync replica answers, it waits this long,
 # and then serves alone (an unclean election). 0: it does not wait. never: it waits until a replica

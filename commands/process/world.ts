@@ -35,6 +35,7 @@ export async function realWorld(
   ]);
   const log = stderrLog(logLevel, name);
   const { systemThreads } = await import("../../core/platform/threads.ts");
+  const { systemProcessor } = await import("../../core/platform/processor.ts");
   const { systemMemoryGuard } = await import("../../core/platform/memory/system.ts");
   const certificates = certificatesIn(tls, { clock: systemClock, log });
   certificates?.checkServer();
@@ -50,6 +51,7 @@ export async function realWorld(
     random: systemRandom,
     disk: systemDisk,
     threads: systemThreads,
+    processor: systemProcessor,
     memoryGuard: systemMemoryGuard(memoryBytesMax, { clock: systemClock, log }),
     log,
     // A lone server may run stale requests after a hang, since nobody can have written newer data meanwhile.

@@ -246,7 +246,7 @@ async function removeIfThere(session: Session, path: string): Promise<boolean> {
 }
 
 /** The nodes of all requests, ordered by the ten digits at their end. */
-async function queueOf(session: Session, lockPath: string, changed?: () => void): Promise<string[]> {
+export async function queueOf(session: Session, lockPath: string, changed?: () => void): Promise<string[]> {
   try {
     const numberOf = (name: string) => name.slice(-10);
     const names = (await session.children(lockPath, changed)).filter((name) => name.startsWith("_c_"));

@@ -2,8 +2,9 @@
 
 import { ClusterView } from "./cluster_view.ts";
 import { archiveProblems } from "./archive.ts";
+import { asideFor } from "./aside.ts";
 import { commandsIn } from "./commands.ts";
-import { fullDisks, sickDisks } from "./disks.ts";
+import { fullDisks } from "./disks.ts";
 import type { Finding } from "./finding.ts";
 import { displacedNodes } from "./foreign.ts";
 import { failedIndexes } from "./indexes.ts";
@@ -57,12 +58,15 @@ const CHECKS: readonly (readonly [kind: string, check: (view: ClusterView) => Fi
   ["memory", fullMemory],
   ["memory", reachedMaxmemory],
   ["coordinator", noActiveMaster],
-  ["disks", sickDisks],
+  ["disks", asideFor("full-disk")],
+  ["disks", asideFor("slow-disk")],
   ["memory", lowMemory],
   ["quarantine", quarantinedReplicas],
   ["links", brokenLinks],
   ["links", cutOffNodes],
+  ["links", asideFor("slow-link")],
   ["servers", silentNodes],
+  ["servers", asideFor("slow-cpu")],
   ["coordinator", weakFailover],
   ["replicas", missingReplicas],
   ["replicas", divergedReplicas],

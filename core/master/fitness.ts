@@ -45,18 +45,22 @@ export interface Check {
  */
 export function isOutdone(
   ref: NodeRef,
-  { ring, known }: Evidence,
+  evidence: Evidence,
   needed: number,
   isBetter: (other: Inspection | undefined) => boolean,
 ): boolean {
+  return peersBySlot(ref, evidence).some((peers) => peers.filter(isBetter).length >= needed);
+}
+
+/** Yields, for each slot that the member owns or follows, the latest reports of the slot's other replicas. */
+export function* peersBySlot(ref: NodeRef, { ring, known }: Evidence): Generator<(Inspection | undefined)[]> {
   const placement = placementOf(ring);
-  return ring.slots.some(({ owner }, slot) => {
-    if (owner === undefined) return false;
+  for (const [slot, { owner }] of ring.slots.entries()) {
+    if (owner === undefined) continue;
     const replicas = [owner, ...followersOf(ring, slot, placement)];
     const others = replicas.filter((each) => !sameRef(each, ref));
-    if (others.length === replicas.length) return false;
-    return others.filter((other) => isBetter(answerOf(known, other))).length >= needed;
-  });
+    if (others.length < replicas.length) yield others.map((other) => answerOf(known, other));
+  }
 }
 
 /** The latest result of one fitness check on one member, and since when that result has not changed. */
@@ -73,7 +77,7 @@ interface Probation {
 }
 
 /**
- * Decides which ring members are unfit, by checking their disks, memory and links. It starts from the verdicts in the
+ * Decides which ring members are unfit, by checking their disks, CPUs, memory and links. It starts from the verdicts in the
  * ring, so a new master keeps them until it has watched the members for long enough itself.
  */
 export class Fitness {
@@ -85,7 +89,7 @@ export class Fitness {
   /** Takes the checks in order of precedence: if a member fails several, the first one names the cause. */
   constructor(private readonly checks: readonly Check[]) {}
 
-  /** The members that the next ring should mark as unfit, by node ID. Call it at least once a second. */
+  /** The members that the next ring should mark as unfit, by node ID. Call it about once a second, or more often. */
   judge(evidence: Evidence, nowMs: number): Map<string, Unfitness> {
     this.#observe(evidence, nowMs);
     this.#noteRelapses(evidence.ring, nowMs);

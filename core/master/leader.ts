@@ -28,11 +28,9 @@ import {
   withWantedDatabases,
 } from "./members.ts";
 import { changeText } from "./changes.ts";
-import { FULL_DISK, SLOW_DISK, wantsProbes } from "./disks.ts";
-import { Fitness } from "./fitness.ts";
+import { FitnessWatch } from "./fitness_watch.ts";
 import { foreignNodes } from "./foreign.ts";
-import { isAtBrokenLink, LINK_CHECK } from "./links.ts";
-import { FULL_MEMORY } from "./memory.ts";
+import { isAtBrokenLink } from "./links.ts";
 import type { NodeWatch } from "./node_watch.ts";
 import { passLaterEpochs } from "./later_epochs.ts";
 import { force, ringToAccept, withHigherVersions } from "./operator.ts";
@@ -53,7 +51,6 @@ import {
 import { known } from "../platform/assert.ts";
 import { type Config, replicationFactor } from "../platform/config.ts";
 import { KvError, messageOf } from "../platform/errors.ts";
-import type { OwnTime } from "../platform/own_time.ts";
 import type { Address, World } from "../platform/ports.ts";
 import { RPC_TIMEOUT_MS } from "../platform/timing.ts";
 import { contradiction, ringToMessage } from "../ring/document.ts";
@@ -98,7 +95,6 @@ interface LeaderOptions {
   /** The master's address, which the ring names as its writer. */
   readonly address: Address;
   readonly session: Session;
-  readonly time: OwnTime;
   /** The failure detector, which may be running already. The leader stops it. */
   readonly watch: NodeWatch;
   /** The path of the master's node in the lock `master`. */
@@ -144,7 +140,7 @@ interface Waiting {
 export class Leader {
   readonly #writer: RingWriter;
   readonly #watch: NodeWatch;
-  readonly #fitness = new Fitness([FULL_DISK, FULL_MEMORY, SLOW_DISK, LINK_CHECK]);
+  readonly #fitness: FitnessWatch;
   /** The requests since the last decision. They are batched into one write of the ring. */
   #waiting: Waiting[] = [];
   /** The ring as last read or written; undefined after a failed write. */
@@ -162,6 +158,8 @@ export class Leader {
     const { world, session, paths, lockNode, address, watch } = options;
     this.#writer = new RingWriter(session, paths.ring, lockNode, address, world.random, world.clock);
     this.#watch = watch;
+    const ringToJudge = () => this.inCharge ? this.#stored?.ring : undefined;
+    this.#fitness = new FitnessWatch(world.clock, options.config, watch, ringToJudge);
   }
 
   /** Whether this master has written the ring and is not halted. */
@@ -208,7 +206,7 @@ export class Leader {
     const view = this.#view();
     const areAllWell = view.lost.size === 0 && view.unfit.size === 0 &&
       view.known.size === view.registered.length;
-    return areAllWell && !wantsProbes(view) && !this.#watch.probesDisks && toAsk(view).length === 0 &&
+    return areAllWell && !this.#watch.probes.isComparing && toAsk(view).length === 0 &&
       reconcile(view, view.known) === undefined;
   }
 
@@ -287,7 +285,6 @@ export class Leader {
     await this.serve();
     if (this.halted !== undefined) return false;
     const view = this.#view();
-    this.#watch.probesDisks = wantsProbes(view);
     const answers = await this.#watch.ask(toAsk(view));
     const decision = reconcile(view, answers);
     if (decision !== undefined) await this.#execute(decision);
@@ -446,7 +443,7 @@ export class Leader {
       ended: this.#watch.ended(),
       silentMs: this.#watch.silentMs(),
       healAfterMs: this.options.config.healAfterMs,
-      unfit: this.#fitness.judge(evidence, this.options.time.nowMs()),
+      unfit: this.#fitness.judge(evidence),
       policy: this.options.policy,
     };
   }

@@ -18,7 +18,7 @@ import { bindRouting, messageFor, RingKeeper } from "../cluster/rings.ts";
 import { VERSION } from "../platform/version.ts";
 import { type ServerOptions, SessionLoop, type SessionUser } from "../cluster/session.ts";
 import type { Session } from "../coordination/coordinator.ts";
-import { breakLock, lockHolder, LockRequest } from "../coordination/lock.ts";
+import { breakLock, lockHolder, LockRequest, queueOf } from "../coordination/lock.ts";
 import { type ArchiverHost, Archiving, type HostedArchiver } from "./archiving.ts";
 import { HolderWatch } from "./holder_watch.ts";
 import { Leader, notInCharge, type RingRequest } from "./leader.ts";
@@ -29,7 +29,7 @@ import { Listeners } from "../platform/listeners.ts";
 import { eventLoopDelay, type Metric } from "../platform/metrics.ts";
 import { OwnTime } from "../platform/own_time.ts";
 import { type Address, type Cancel, type Listener, MEMBER, type Services } from "../platform/ports.ts";
-import { checkSameSettings, clusterSettingsOf, membersOf, type NodeRef } from "../ring/ring.ts";
+import { checkSameSettings, clusterSettingsOf, isStraggler, membersOf, type NodeRef } from "../ring/ring.ts";
 import { admin } from "../rpc/messages.ts";
 import { cluster } from "../rpc/server_messages.ts";
 import { Health } from "../rpc/health.ts";
@@ -56,6 +56,16 @@ const RESIGNATIONS = {
     level: "warn",
     text: "this master cannot reach a node that has restarted; resigning",
   },
+  besideStraggler: {
+    periodMs: 30_000,
+    level: "warn",
+    text: "this machine is much slower than others; making way for another master",
+  },
+  waitingBesideStraggler: {
+    periodMs: 30_000,
+    level: "debug",
+    text: "this machine is much slower than others; letting the other waiting masters go first",
+  },
   besideOwner: {
     periodMs: 3000,
     level: "info",
@@ -75,6 +85,8 @@ interface MasterOptions extends ServerOptions {
    * machine died with both, the failover would have to wait for a new master.
    */
   readonly isBesideOwner?: () => boolean;
+  /** Returns whether the ring marks the node on this machine as a straggler. This master is then slow too, and resigns. */
+  readonly isBesideStraggler?: () => boolean;
   /** The rules for a cluster of `kv server --peers`. It is undefined in other layouts. */
   readonly policy?: MachinePolicy | undefined;
   /** Makes the archiver, if the master has an archive. */
@@ -224,6 +236,7 @@ export class Master implements SessionUser {
       ]);
       this.#masters = [...new Set([...masters, this.address])].sort();
       this.#lock ??= this.#enterLock(session);
+      if (leader === undefined && this.options.isBesideStraggler?.()) await this.#queueLast(session);
       if (leader === undefined || registered === undefined || leader !== this.#leader) return;
       if (stored instanceof UnreadableRing) return await leader.halt(stored, registered);
       if (stored === undefined && this.options.checkFounding !== undefined) {
@@ -356,12 +369,23 @@ export class Master implements SessionUser {
     if (leader.unreachedRestarts.some((key) => !this.#leftToOthers.includes(key))) {
       return "unreachedRestart";
     }
-    if (!this.options.isBesideOwner?.()) return undefined;
     if (this.#time.nowMs() - this.#inChargeSinceMs < FIRST_DUTIES_MS) return undefined;
-    // While a link is broken, the owner's machine may be the only one that reaches all nodes.
+    if (this.options.isBesideStraggler?.()) return "besideStraggler";
+    if (!this.options.isBesideOwner?.()) return undefined;
+    // While a link is broken, the owner's machine may be the only one that reaches all nodes. And a straggler's
+    // master may be the next in the queue.
     const { ring } = this.#rings;
-    const hasBrokenLink = ring !== undefined && membersOf(ring).some(({ unfit }) => unfit === "broken-link");
-    return hasBrokenLink ? undefined : "besideOwner";
+    const members = ring === undefined ? [] : membersOf(ring);
+    const mayBeBest = members.some((member) => member.unfit === "broken-link" || isStraggler(member));
+    return mayBeBest ? undefined : "besideOwner";
+  }
+
+  /** Moves to the end of the queue for the lock, so that a faster master runs the next failover. */
+  async #queueLast(session: Session): Promise<void> {
+    const path = this.#lock?.path;
+    if (path === undefined) return;
+    const queue = await queueOf(session, this.#paths.masterLock);
+    if (queue.at(-1) !== path) await this.#resign(session, "waitingBesideStraggler");
   }
 
   /** Releases the lock if another master is waiting, which may do better. */
@@ -441,7 +465,6 @@ export class Master implements SessionUser {
       paths: this.#paths,
       rings: this.#rings,
       address: this.address,
-      time: this.#time,
       wake: this.#loop.wake,
       policy: this.options.policy,
     });

@@ -2,8 +2,10 @@
 
 import type { Registered } from "../cluster/registry.ts";
 import { hasSpareMemory, isMemoryFull } from "./memory.ts";
+import { NO_PROBES } from "./stragglers/stragglers.ts";
 import { type Inspection, type Inspections, type Loss, newestById } from "./view.ts";
 import { isAbsence } from "../platform/errors.ts";
+import { Listeners } from "../platform/listeners.ts";
 import { AdaptiveTimeout, type OwnTime, timeoutAfter } from "../platform/own_time.ts";
 import type { Address, Cancel, World } from "../platform/ports.ts";
 import type { RingMark } from "../ring/document.ts";
@@ -77,6 +79,7 @@ export interface Met {
 export class NodeWatch {
   readonly #time: OwnTime;
   readonly #stopTicking: Cancel;
+  readonly #tickListeners = new Listeners<[]>();
   #watched = new Map<string, Watched>();
   #ring: Ring | undefined;
   /** Until this time, a process that has never replied is not lost. A cluster that starts all at once needs a while. */
@@ -86,8 +89,8 @@ export class NodeWatch {
   /** The state of all processes at the last call of `changed`. */
   #notifiedState = "";
   #ticks = 0;
-  /** Whether inspections ask idle nodes to measure their disks. */
-  probesDisks = false;
+  /** The measurements that inspections ask for. */
+  probes = NO_PROBES;
 
   constructor(private readonly options: NodeWatchOptions) {
     this.#time = options.time;
@@ -97,6 +100,11 @@ export class NodeWatch {
 
   stop(): void {
     this.#stopTicking();
+  }
+
+  /** Calls the listener before each round of inspections. */
+  onTick(listener: () => void): Cancel {
+    return this.#tickListeners.add(listener);
   }
 
   /** Sets the processes to watch: the ring's members and the registered ones. */
@@ -181,6 +189,16 @@ export class NodeWatch {
     );
   }
 
+  /** The last replies of the processes whose next ones have missed their deadlines, but may still come. */
+  overdue(): Inspections {
+    const nowMs = this.#time.nowMs();
+    return new Map(
+      [...this.#watched].flatMap(([key, { answer, gone, failingSinceMs = -Infinity }]) =>
+        answer !== undefined && !gone && nowMs - failingSinceMs < LATE_REPLY_MS ? [[key, answer]] : []
+      ),
+    );
+  }
+
   /** The newest ring of each process that has reported one. */
   met(): Met[] {
     return [...this.#watched.values()].flatMap(({ ref, address, answer }) =>
@@ -245,6 +263,7 @@ export class NodeWatch {
     const isSettled = this.options.isAlone && all.every(({ metAlive, inRing }) => metAlive && inRing);
     this.#ticks++;
     if (isSettled && this.#ticks % ALONE_TICKS !== 0) return;
+    this.#tickListeners.emit();
     for (const seen of isSettled ? all : this.#due(all)) if (!seen.asking) void this.#inspectInTurn(seen);
     // After a restart the ring still lists the earlier incarnations. A new ring lists no node.
     const listed = new Set(all.filter(({ inRing }) => inRing).map(({ ref }) => ref.id));
@@ -262,7 +281,7 @@ export class NodeWatch {
    */
   #due(all: readonly Watched[]): readonly Watched[] {
     const nowMs = this.#time.nowMs();
-    const isCalm = !this.probesDisks &&
+    const isCalm = !this.probes.isComparing &&
       all.every((seen) => seen.inRing && !seen.asking && seen.isWell(nowMs));
     if (!isCalm || this.#ticks % FOLLOWER_TICKS === 0) return all;
     return all.filter(({ ref }) => this.#ring?.slots.some(({ owner }) => owner?.id === ref.id));
@@ -290,7 +309,7 @@ export class NodeWatch {
 
   async #call(seen: Watched, startMs: number, isSecond = false): Promise<Inspection | undefined> {
     const { ref, address } = seen;
-    const request = { node: ref, probeDisk: this.probesDisks };
+    const request = { node: ref, probeDisk: this.probes.isComparing, probeCpu: this.probes.cpus.has(ref.id) };
     try {
       const reply = await this.options.transport.call(address, cluster.inspect, request, LATE_REPLY_MS);
       const { stuck, ringVersion: version, ringNonce: nonce, clusterId } = reply;
@@ -303,6 +322,8 @@ export class NodeWatch {
         stuck,
         unusable,
         disk: reply.disk,
+        cpu: reply.cpu,
+        delays: reply.delays,
         memoryShare: reply.memoryShare,
         unbuilt: reply.unbuilt?.slots,
         pausedMs: reply.pausedMs,

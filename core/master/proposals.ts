@@ -29,10 +29,11 @@ export interface Judged {
 
 /**
  * The processes to inspect before owners' proposals are decided: the proposers, and the nodes that would join an
- * in-sync set or become an owner.
+ * in-sync set or become an owner. An empty request only asks whether the master replies. A slow node keeps sending
+ * those, and all other decisions would wait for its inspections.
  */
 export function toAskForProposals(requests: readonly ProposeRequest[]): NodeRef[] {
-  return requests.flatMap(({ owner, proposals }) => [
+  return requests.filter(({ proposals }) => proposals.length > 0).flatMap(({ owner, proposals }) => [
     owner,
     ...proposals.map(({ kind, node }) => kind === ProposalKind.REMOVE ? undefined : node),
   ]).filter((ref) => ref !== undefined);

@@ -15,7 +15,7 @@ import {
   sameRef,
   type Unfitness,
 } from "../ring/ring.ts";
-import type { DiskReport } from "../../proto/gen/kv/v1/cluster.ts";
+import type { CpuReport, DiskReport, LinkDelays } from "../../proto/gen/kv/v1/cluster.ts";
 import type { Succession } from "../../proto/gen/kv/v1/cluster.ts";
 
 /** The cluster as the master knows it before it inspects any node. */
@@ -79,6 +79,10 @@ export interface Inspection {
   readonly unreached?: readonly NodeRef[];
   /** The free space and fsync latency of the node's disk. It is undefined if the process is of an earlier release. */
   readonly disk?: DiskReport | undefined;
+  /** The lag of its event loop, and the CPU time that it can get. Undefined for a node of 0.7 or older. */
+  readonly cpu?: CpuReport | undefined;
+  /** How long other nodes take to answer it. Undefined for a node of 0.7 or older. */
+  readonly delays?: LinkDelays | undefined;
   /** The share of its memory budget that is in use. Undefined for a node of 0.6 or older. */
   readonly memoryShare?: number | undefined;
   /**

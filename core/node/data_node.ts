@@ -41,11 +41,13 @@ import {
   checkSameSettings,
   clusterSettingsOf,
   isBlank,
+  isStraggler,
   membersOf,
   minInSyncOf,
   type NodeRef,
   type Ring,
   sameRef,
+  unfitnessOf,
 } from "../ring/ring.ts";
 import { Health } from "../rpc/health.ts";
 import { admin, kv } from "../rpc/messages.ts";
@@ -242,6 +244,13 @@ export class DataNode {
   get ownsAll(): boolean {
     const owners = this.#opened?.ownership.owners;
     return this.#rings.ring?.slots.every((_, slot) => owners?.get(slot)?.state === "serving") ?? false;
+  }
+
+  /** Whether the ring marks the node as much slower than the other replicas. */
+  get isStraggler(): boolean {
+    const { ring } = this.#rings;
+    const self = this.#opened?.self;
+    return ring !== undefined && self !== undefined && isStraggler({ unfit: unfitnessOf(ring, self) });
   }
 
   /** The node's metrics, for monitoring. */
@@ -522,8 +531,8 @@ export class DataNode {
   /**
    * Reports the node's disk, memory, links and replicas. The master asks for that before it gives the node anything.
    */
-  #inspect({ node, probeDisk = false }: InspectRequest): InspectReply {
-    checkMeant(node, this.self);
+  #inspect(request: InspectRequest): InspectReply {
+    checkMeant(request.node, this.self);
     const { engine, ownership } = this.#slots;
     const { ring } = this.#rings;
     // A blank ring is not reported, since it cannot contradict the master's: see `contradiction`.
@@ -533,7 +542,9 @@ export class DataNode {
     const { unbuiltSlots } = this.#slots.builds;
     return {
       stuck: engine.failure !== undefined || this.#slots.disk.isStuck(),
-      disk: this.#slots.disk.report(probeDisk),
+      disk: this.#slots.disk.report(request.probeDisk ?? false),
+      cpu: this.#slots.cpu.report(request),
+      delays: { followers: this.#slots.replicator.delays(), pinged: this.#slots.peers.delays() },
       memoryShare: engine.memory.share,
       unusable: slots.filter((slot) => whyUnusable(engine.slot(slot)) !== ""),
       unbuilt: unbuiltSlots.length === 0 ? undefined : { slots: unbuiltSlots },

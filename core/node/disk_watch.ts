@@ -3,6 +3,7 @@
 import type { OwnTime } from "../platform/own_time.ts";
 import { messageOf } from "../platform/errors.ts";
 import type { DiskFile, World } from "../platform/ports.ts";
+import { RecentDurations } from "../platform/recent_durations.ts";
 import { SLOW_SYNC_MS } from "../platform/timing.ts";
 import type { Engine } from "../storage/engine.ts";
 import type { DiskReport } from "../../proto/gen/kv/v1/cluster.ts";
@@ -47,6 +48,7 @@ class Period {
 export class DiskWatch {
   #current = new Period(-Infinity);
   #previous = new Period(-Infinity);
+  readonly #durations = new RecentDurations();
   #logSync: Start | undefined;
   #probe: Start | undefined;
   #endedMs = -Infinity;
@@ -90,7 +92,8 @@ export class DiskWatch {
     const { clock, engine, minInSync } = this.parts;
     const isIdle = (this.#logSync ?? this.#probe) === undefined &&
       clock.monotonicMs() - this.#endedMs >= IDLE_MS;
-    const report = { ...engine.space, syncMs: this.syncMs, minInSync };
+    const medianSyncMs = this.#durations.medianMs(clock.monotonicMs());
+    const report = { ...engine.space, syncMs: this.syncMs, medianSyncMs, minInSync };
     if (wantsProbe && isIdle) void this.#syncProbe();
     return report;
   }
@@ -126,6 +129,7 @@ export class DiskWatch {
       this.#current = new Period(nowMs);
     }
     this.#endedMs = nowMs;
+    this.#durations.add(tookMs, nowMs);
     this.#current.sumMs += tookMs;
     this.#current.sumOfSquares += tookMs * tookMs;
   }

@@ -7,6 +7,7 @@
 import { PacketWatch } from "./packet_watch.ts";
 import { AdaptiveTimeout, type OwnTime } from "../platform/own_time.ts";
 import type { Cancel, Services, World } from "../platform/ports.ts";
+import { RecentDurations } from "../platform/recent_durations.ts";
 import { RPC_TIMEOUT_MS } from "../platform/timing.ts";
 import type { Ownership } from "../replication/ownership.ts";
 import {
@@ -20,6 +21,7 @@ import {
 } from "../ring/ring.ts";
 import { routing } from "../rpc/messages.ts";
 import { cluster } from "../rpc/server_messages.ts";
+import type { LinkDelay } from "../../proto/gen/kv/v1/cluster.ts";
 import type { Links } from "../../proto/gen/kv/v1/kv.ts";
 
 const TICK_MS = 250;
@@ -75,6 +77,7 @@ class Peer {
   /** The start of the first ping since its last reply; undefined if it owes none. */
   silentSinceMs: number | undefined;
   hasReplied = false;
+  readonly roundTrips = new RecentDurations();
   /** The end of the latest lease that the peer has granted to this node, by the monotonic clock. */
   leaseUntilMs = 0;
   /**
@@ -145,6 +148,15 @@ export class PeerWatch {
       narrow: narrow.map(({ to }) => to),
       isCutOff: this.isCutOff,
     };
+  }
+
+  /** The typical round trips of this node's recent pings. */
+  delays(): LinkDelay[] {
+    const nowMs = this.parts.time.nowMs();
+    return [...this.#peers.values()].flatMap(({ member, roundTrips }) => {
+      const roundTripMs = roundTrips.medianMs(nowMs);
+      return roundTripMs === undefined ? [] : { to: member.ref, roundTripMs };
+    });
   }
 
   /** Whether this node's links to most others lose large packets, while their links to each other do not. */
@@ -298,7 +310,10 @@ export class PeerWatch {
     peer.silentSinceMs ??= peer.pingedMs;
     const hasAnswered = await this.#answers(peer.member.ref, peer.member.address);
     peer.isPinged = false;
-    if (hasAnswered) this.#heard(peer);
+    if (!hasAnswered) return;
+    const nowMs = this.parts.time.nowMs();
+    peer.roundTrips.add(nowMs - peer.pingedMs, nowMs);
+    this.#heard(peer);
   }
 
   async #answers(ref: NodeRef, address: string): Promise<boolean> {

@@ -3,6 +3,7 @@
 import { isBookkeeping } from "../keyspace/redis/scripting/stamps.ts";
 import { Space } from "../keyspace/rows.ts";
 import { Collector } from "./collector.ts";
+import { CpuWatch } from "./cpu_watch.ts";
 import { DiskWatch } from "./disk_watch.ts";
 import { MasterCalls } from "./membership.ts";
 import { Senders } from "./native/operate_stream.ts";
@@ -47,6 +48,7 @@ export class NodeSlots {
   readonly peers: PeerWatch;
   readonly orphans: Orphans;
   readonly disk: DiskWatch;
+  readonly cpu: CpuWatch;
   readonly watches: Watches;
   readonly transactions: Transactions;
   readonly settle: Settle = (slot, range, isWanted) => this.transactions.settle(slot, range, isWanted);
@@ -114,6 +116,7 @@ export class NodeSlots {
     const replica = this.replica = new Replica({ ...common, builds, recent, ownership, suspect });
     this.peers = new PeerWatch({ ...common, ownership, suspect, time: replica.watch.time }, changed);
     this.disk = new DiskWatch({ ...common, time: replica.watch.time });
+    this.cpu = new CpuWatch({ ...world, time: replica.watch.time });
     this.#mender = new Mender({ ...common, ownership });
     this.orphans = new Orphans({ ...common, ownership, replica });
     this.transactions = new Transactions({
@@ -242,6 +245,7 @@ export class NodeSlots {
     this.orphans.stop();
     this.#mender.stop();
     this.peers.stop();
+    this.cpu.stop();
     this.ownership.salvages.stop();
     this.replica.stop();
     this.replicator.stop();

@@ -13,6 +13,8 @@ export interface World {
   readonly log: Log;
   /** The port that starts worker threads. A simulation has none. */
   readonly threads?: Threads | undefined;
+  /** The port that measures the CPU. Without it, a node never counts as starved of CPU time. */
+  readonly processor?: Processor | undefined;
   /** The memory guard of the whole process. Without it, as in a simulation, memory has no bound. */
   readonly memoryGuard?: MemoryGuard | undefined;
   /**
@@ -20,6 +22,11 @@ export interface World {
    * no lease.
    */
   readonly isAlone?: boolean | undefined;
+}
+
+export interface Processor {
+  /** Tries to keep one core busy for this long, and returns the share of a core that the process got: from 0 to 1. */
+  availableCores(forMs: number): Promise<number>;
 }
 
 export interface Threads {

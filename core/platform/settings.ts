@@ -188,6 +188,12 @@ export const SETTINGS = {
     about: "A follower that lacks a write of this age leaves the in-sync set, and writes stop waiting for " +
       "it. A follower that acknowledges nothing at all leaves after a second.",
   }, { default: 5000, min: 1000, max: 60_000, unit: "ms" }),
+  stragglers: choice({
+    ...replication,
+    commands: MASTERS,
+    about: "With `step-aside`, a node whose disk, CPU or network is much slower than those of the other " +
+      "replicas gives up its slots, and writes stop waiting for it. With `stay`, it stays in sync, and sets the pace.",
+  }, { default: "step-aside", choices: ["step-aside", "stay"] }),
   waitForCopiesMs: orNever(integer({
     ...replication,
     about: "After a restart, a data node compares its slots with the other replicas, and the most complete " +

@@ -14,7 +14,7 @@ export const SKEW_MS = 50;
 /** The share of a lease that the owner relies on. */
 export const LEASE_SHARE = 0.8;
 
-/** A disk whose fsyncs take less than this never counts as slow. */
+/** A disk may count as slow if its fsyncs take this long, by a mean in which the long ones weigh more. */
 export const SLOW_SYNC_MS = 100;
 
 /** How long writes to a slot are held off for its hand-over. */

@@ -9,6 +9,7 @@ import { inMicrotask } from "../platform/microtask.ts";
 import { OUTAGE_MS } from "../platform/timing.ts";
 import { Bypass } from "./bypass.ts";
 import type { IndexBuilds } from "./index_builds.ts";
+import { RecentDurations } from "../platform/recent_durations.ts";
 import type { Ownership } from "./ownership.ts";
 import { type Owner, type Progress, STUCK_REFUSALS } from "./progress.ts";
 import { type Beginning, SnapshotSender, type TransferBudget } from "./snapshot_sender.ts";
@@ -19,6 +20,7 @@ import { type EncodedRecord, joined } from "../storage/log/record.ts";
 import type {
   Heartbeat,
   HeartbeatReply,
+  LinkDelay,
   ReplicateBatch,
   ReplicateReply,
   SlotDigest,
@@ -115,6 +117,7 @@ interface Mark {
 
 interface SentBatch {
   readonly number: number;
+  readonly sentMs: number;
   readonly bytes: number;
   readonly marks: readonly Mark[];
   readonly isOfSnapshot: boolean;
@@ -148,6 +151,9 @@ export class Link implements Incoming<ReplicateReply> {
   /** A lower bound on how far the follower's wall clock is ahead of this node's, from its last reply. */
   #wallAheadMs: number | undefined;
   readonly #patience = new AdaptiveTimeout();
+  readonly #roundTrips = new RecentDurations();
+  /** How long the follower has taken to acknowledge batches. */
+  readonly #ackTimes = new RecentDurations();
   #blocked = false;
   #flushing = false;
   #closed = false;
@@ -163,6 +169,14 @@ export class Link implements Incoming<ReplicateReply> {
 
   get slots(): ReadonlyMap<number, Progress> {
     return this.#slots;
+  }
+
+  /** How long the follower typically takes to reply; undefined if it has not replied lately. */
+  get delay(): LinkDelay | undefined {
+    const nowMs = this.parts.clock.monotonicMs();
+    const roundTripMs = this.#roundTrips.medianMs(nowMs);
+    if (roundTripMs === undefined) return undefined;
+    return { to: this.to, roundTripMs, ackMs: this.#ackTimes.medianMs(nowMs) };
   }
 
   /** The snapshots in progress; undefined if there are none. */
@@ -375,6 +389,7 @@ export class Link implements Incoming<ReplicateReply> {
     for (const earlier of this.#heartbeats.keys()) if (earlier <= number) this.#heartbeats.delete(earlier);
     const nowMs = this.parts.clock.monotonicMs();
     this.#patience.answered(nowMs - heartbeat.sentMs, nowMs);
+    this.#roundTrips.add(nowMs - heartbeat.sentMs, nowMs);
     this.parts.roundTrips.observe(nowMs - heartbeat.sentMs);
     const refused = new Map(refusedSlots.map((slot, i) => [slot, refusedEpochs[i]!]));
     const released = new Set(releasedSlots);
@@ -576,7 +591,7 @@ export class Link implements Incoming<ReplicateReply> {
   /** Registers a batch as in flight, and returns its number. The caller must send it at once. */
   #sending({ length: bytes }: Uint8Array, marks: readonly Mark[], isOfSnapshot: boolean): number {
     const number = ++this.#sentNumber;
-    this.#sent.push({ number, bytes, marks, isOfSnapshot });
+    this.#sent.push({ number, sentMs: this.parts.clock.recentMs(), bytes, marks, isOfSnapshot });
     this.#unackedBytes += bytes;
     return number;
   }
@@ -587,6 +602,7 @@ export class Link implements Incoming<ReplicateReply> {
     const acked = this.#sent.splice(0, count);
     const nowMs = this.parts.clock.monotonicMs();
     this.#ackedMs = nowMs;
+    if (count > 0) this.#ackTimes.add(nowMs - acked[0]!.sentMs, nowMs);
     const owners: Owner[] = [];
     for (const { bytes, marks } of acked) {
       this.#unackedBytes -= bytes;

@@ -27,6 +27,7 @@ import {
   unfitnessOf,
 } from "../ring/ring.ts";
 import {
+  type LinkDelay,
   type Proposal,
   ProposalKind,
   RefusalReason,
@@ -106,6 +107,11 @@ export class Replicator {
         return { node: to, address, slots: copies.length, inSync, lag, transfer };
       },
     );
+  }
+
+  /** How long the followers typically take to reply. */
+  delays(): LinkDelay[] {
+    return [...this.#links.values()].flatMap(({ delay }) => delay ?? []);
   }
 
   /** Replicas of this node's slots that were found to differ. */
@@ -445,7 +451,7 @@ interface Wanted {
    * are in sync.
    */
   readonly superfluous: readonly NodeRef[];
-  /** Followers that stay out of the in-sync set because of their disks or their memory. */
+  /** Followers that stay out of the in-sync set because they are slow or full. */
   readonly excused?: readonly Progress[];
   /**
    * The nodes that are leaving the cluster. Their removal from the in-sync set does not wait for a replacement that

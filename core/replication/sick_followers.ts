@@ -1,4 +1,4 @@
-/** Which followers with a full or slow disk, or with full memory, stay out of a slot's in-sync set. */
+/** Which stragglers, and which followers with a full disk or full memory, stay out of a slot's in-sync set. */
 
 import type { Progress } from "./progress.ts";
 import {
@@ -7,43 +7,47 @@ import {
   type NodeRef,
   type Ring,
   sameRef,
+  STRAGGLINGS,
   type Unfitness,
 } from "../ring/ring.ts";
 
-/** The nodes that the ring marks as unfit because of their disks or their memory. */
+/** The nodes that the ring marks as unfit because they are slow or full. */
 export interface SickMembers {
-  /** The nodes with a slow or full disk. The slow ones come first, because they still take every write. */
-  readonly forDisks: readonly NodeRef[];
+  /** The stragglers, and the nodes with a full disk. The stragglers come first, because they still take every write. */
+  readonly forPaceOrDisk: readonly NodeRef[];
   readonly forMemory: readonly NodeRef[];
 }
 
 export function sickMembersOf(ring: Ring): SickMembers {
   const marked = (cause: Unfitness) =>
     membersOf(ring).filter(({ unfit }) => unfit === cause).map(({ ref }) => ref);
-  return { forDisks: [...marked("slow-disk"), ...marked("full-disk")], forMemory: marked("full-memory") };
+  return {
+    forPaceOrDisk: [...STRAGGLINGS.flatMap(marked), ...marked("full-disk")],
+    forMemory: marked("full-memory"),
+  };
 }
 
 /**
- * Returns the followers with a slow or full disk, or full memory, that may stay out of the slot's in-sync set. They go
+ * Returns the slow or full followers that may stay out of the slot's in-sync set. They go
  * on receiving its log, so they can rejoin at once when they are needed.
  *
  * @param superfluous the members that are about to leave the set in any case
  */
 export function excusedOf(
   followers: readonly Progress[],
-  { forDisks, forMemory }: SickMembers,
+  { forPaceOrDisk, forMemory }: SickMembers,
   superfluous: readonly NodeRef[],
   minInSync: number,
   nowMs: number,
 ): Progress[] {
-  if (forDisks.length + forMemory.length === 0) return [];
+  if (forPaceOrDisk.length + forMemory.length === 0) return [];
   // A follower that has fallen silent may be dead, so a sick one must stand by.
   const stays = (follower: Progress) =>
     follower.inRing && !follower.isStopping && follower.inTouchUntilMs > nowMs &&
     !superfluous.some((ref) => sameRef(ref, follower.ref));
   const among = (refs: readonly NodeRef[]) =>
     refs.flatMap((ref) => followers.filter((follower) => sameRef(follower.ref, ref)));
-  const ailing = among(forDisks);
+  const ailing = among(forPaceOrDisk);
   const full = among(forMemory);
   const healthy = followers.filter((each) => stays(each) && !ailing.includes(each) && !full.includes(each));
   const lacking = Math.max(IN_SYNC_MIN_WITHOUT_SICK, minInSync) - 1 - healthy.length;
@@ -54,7 +58,7 @@ export function excusedOf(
 }
 
 /**
- * Returns those of `sick`, the followers with a slow or full disk or full memory, that may stay out of the in-sync set.
+ * Returns those of `sick`, the slow or full followers, that may stay out of the in-sync set.
  * The set needs `lacking` of them, which are taken from those for which `stays` is true. If those are too few, none may
  * stay out.
  */

@@ -83,6 +83,10 @@ export const LONG_KEYS_LEVEL = 5;
 export const UNFIT_LEVEL = 5;
 /** From this level on, the ring may mark a member as unfit because its memory is full. */
 export const FULL_MEMORY_LEVEL = 7;
+/** From this level on, the ring may mark a member as unfit because of a slow CPU or a slow link. */
+export const STRAGGLERS_LEVEL = 8;
+/** From this level on, placement evens out the replicas of nodes that share a zone. */
+export const EVEN_REPLICAS_LEVEL = 8;
 /** From this level on, the ring says for which data node a standby stands in. */
 export const STAND_IN_LEVEL = 7;
 /** From this level on, the ring may have `departed` and `lastMember`. */
@@ -236,13 +240,17 @@ export interface Departure {
   readonly isDrained: boolean;
 }
 
+/** The reasons for which a member can be much slower than the other replicas. */
+export const STRAGGLINGS = ["slow-disk", "slow-cpu", "slow-link"] as const;
+/** One of {@link STRAGGLINGS}. */
+export type Straggling = typeof STRAGGLINGS[number];
 /** The reasons for which the master marks a member as unfit. */
-export const UNFITNESSES = ["full-disk", "slow-disk", "broken-link", "full-memory"] as const;
+export const UNFITNESSES = ["full-disk", "broken-link", "full-memory", ...STRAGGLINGS] as const;
 /** One of {@link UNFITNESSES}. */
 export type Unfitness = typeof UNFITNESSES[number];
 /** The ring marks no more members than this as unfit, which bounds its size. */
 export const UNFIT_MAX = 100;
-/** A follower with a slow or full disk stays in an in-sync set that would otherwise have fewer members than this. */
+/** A straggler, or a follower with a full disk, stays in an in-sync set that would otherwise have fewer members than this. */
 export const IN_SYNC_MIN_WITHOUT_SICK = 2;
 
 /** A data node: a member with a label. */
@@ -473,14 +481,14 @@ export function unfitnessOf(ring: Ring, ref: NodeRef): Unfitness | undefined {
   return (ring.nodes.find(isIt) ?? ring.standbys.find(isIt))?.unfit;
 }
 
-/** Whether the member is unfit because of its disk, which makes it a poor follower too. */
-export function hasSickDisk({ unfit }: RingMember): boolean {
-  return unfit === "full-disk" || unfit === "slow-disk";
+/** Whether the member is unfit because it is much slower than the other replicas. */
+export function isStraggler({ unfit }: Pick<RingMember, "unfit">): boolean {
+  return STRAGGLINGS.some((cause) => cause === unfit);
 }
 
-/** Whether the member is unfit because of its disk or its memory. Writes go on without it where they can. */
+/** Whether the member is unfit because it is slow or full. Writes go on without it where they can. */
 export function isSick(member: RingMember): boolean {
-  return hasSickDisk(member) || member.unfit === "full-memory";
+  return isStraggler(member) || member.unfit === "full-disk" || member.unfit === "full-memory";
 }
 
 /** The standby that holds the label of the data node at this address. */

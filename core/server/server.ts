@@ -165,6 +165,7 @@ export class Server<W extends World> {
       credentials,
       ...machine.master,
       isBesideOwner: () => node.ownsAll,
+      isBesideStraggler: () => node.isStraggler,
       policy: isAlone ? undefined : { hasVoters: peer !== undefined },
     });
     for (const part of [master, node]) {

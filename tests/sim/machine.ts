@@ -123,7 +123,8 @@ export class Machine<P extends Program> {
     this.clock = clock;
     const transport = new SimTransport(network, process);
     const disk = this.#disk?.mount(process, clock) ?? NO_DISK;
-    const world = this.world = { clock, random: random.fork("program"), disk, transport, log };
+    const processor = { availableCores: (forMs: number) => clock.sleep(forMs).then(() => process.cores) };
+    const world = this.world = { clock, random: random.fork("program"), disk, processor, transport, log };
     this.surroundings.trace(`${this.name}: started`);
     const program = this.make(world, new SimCoordinator(ensemble, process, log), this);
     this.program = program;

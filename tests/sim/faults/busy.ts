@@ -21,6 +21,10 @@ export const BUSY_FAULTS: readonly Fault[] = [
   },
 ];
 
+/** The mean length of a time slice. */
+const RUN_MS = 20;
+const HELD_MS_MIN = 50;
+
 /** The machines that are starved now. Starving one twice would amount to a pause. */
 const busy = new WeakSet<Machine<Program>>();
 
@@ -33,12 +37,16 @@ export function keepBusy(
 ): End | undefined {
   const machines = some.filter((machine) => !busy.has(machine));
   if (machines.length === 0) return undefined;
+  const cores = RUN_MS / (RUN_MS + (HELD_MS_MIN + heldMsMax) / 2);
   let over = false;
   const wait = (machine: Machine<Program>) => {
     if (over) return;
-    const heldMs = random.between(50, heldMsMax);
-    if (machine.process !== undefined) machine.process.heldUntilMs = scheduler.nowMs + heldMs;
-    scheduler.after(heldMs + random.between(10, 30), () => wait(machine));
+    const heldMs = random.between(HELD_MS_MIN, heldMsMax);
+    if (machine.process !== undefined) {
+      machine.process.heldUntilMs = scheduler.nowMs + heldMs;
+      machine.process.cores = cores;
+    }
+    scheduler.after(heldMs + random.between(RUN_MS / 2, 1.5 * RUN_MS), () => wait(machine));
   };
   for (const machine of machines) {
     busy.add(machine);
@@ -46,6 +54,9 @@ export function keepBusy(
   }
   return () => {
     over = true;
-    for (const machine of machines) busy.delete(machine);
+    for (const machine of machines) {
+      busy.delete(machine);
+      if (machine.process !== undefined) machine.process.cores = 1;
+    }
   };
 }

@@ -35,8 +35,8 @@ export const SICK_MUTANTS: readonly Mutant[] = [
   },
   ...mutantsOf("core", { test: DISKS, filter: "nothing moves" }, [[
     "sick: a disk is slow whatever the others are",
-    "master/disks.ts",
-    " && isOutdone(ref, evidence, needed, byDisk(isFaster))",
+    "master/stragglers/disk.ts",
+    " && trails(own, evidence, isFaster)",
     "",
     "all nodes step aside when all disks are slow",
   ], [
@@ -47,8 +47,8 @@ export const SICK_MUTANTS: readonly Mutant[] = [
     "slots move although they still cannot be written",
   ], [
     "sick: one stall makes a disk slow",
-    "master/disks.ts",
-    "afterMs: 4000",
+    "master/stragglers/disk.ts",
+    "afterMs: LASTING_MS",
     "afterMs: 0",
     "slots move needlessly",
   ], [
@@ -84,6 +84,44 @@ export const SICK_MUTANTS: readonly Mutant[] = [
     "    if (ownMs < SLOW_SYNC_MS / 2) return ownMs;\n",
     "    if (ownMs >= 0) return this.parts.clock.monotonicMs() - start.atMs;\n",
     "slots follow their load from node to node",
+  ]]),
+  ...mutantsOf("core/master/stragglers", { test: "tests/unit/master/stragglers_test.ts" }, [[
+    "straggler: a late event loop passes for a slow disk or link",
+    "comparison.ts",
+    "LAGS_PER_DELAY * cpu.lagMs <= delayMs",
+    "LAGS_PER_DELAY <= delayMs",
+    "overload causes a failover",
+  ], [
+    "straggler: a node that lags is starved, whatever CPU time the others could get",
+    "cpu.ts",
+    ">= SLOW_TIMES * cores.most",
+    ">= 0",
+    "slots follow their load from node to node",
+  ], [
+    "straggler: distance does not excuse late acknowledgements",
+    "network.ts",
+    "ackMs - STEPS_PER_ACK * stepMs",
+    "ackMs - stepMs",
+    "a replica in another region leaves the in-sync set",
+  ], [
+    "straggler: a cause is written before all servers know it",
+    "stragglers.ts",
+    "ring.level >= level",
+    "level > 0",
+    "servers disagree on the placement during an upgrade",
+  ]]),
+  ...mutantsOf("core", { test: "tests/unit/tests/slow_test.ts", filter: "late packets to it" }, [[
+    "straggler: writes go on waiting for a node behind a slow link",
+    "replication/sick_followers.ts",
+    "STRAGGLINGS.flatMap(marked)",
+    "marked(STRAGGLINGS[0])",
+    "it sets the pace of all writes",
+  ], [
+    "straggler: its master stays active",
+    "master/master.ts",
+    'if (this.options.isBesideStraggler?.()) return "besideStraggler";',
+    "",
+    "every failover is slow",
   ]]),
   ...mutantsOf("core/master", { test: "tests/unit/master/deposing_test.ts" }, [[
     "sick: a master that never replied is deposed",

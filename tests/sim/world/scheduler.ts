@@ -16,6 +16,8 @@ export class SimProcess {
   busyUntilMs = 0;
   /** True time until which other programs have the CPU. Unlike in a blocking call, no part of the process runs. */
   heldUntilMs = 0;
+  /** The share of a core that the process would get if it always had work. */
+  cores = 1;
 
   constructor(readonly scheduler: Scheduler, readonly name: string) {}
 

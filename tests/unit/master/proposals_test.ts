@@ -1,6 +1,6 @@
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { withHigherVersions } from "../../../core/master/operator.ts";
-import { applyProposals } from "../../../core/master/proposals.ts";
+import { applyProposals, toAskForProposals } from "../../../core/master/proposals.ts";
 import { newestById } from "../../../core/master/view.ts";
 import type { NodeRef } from "../../../core/ring/ring.ts";
 import {
@@ -158,4 +158,8 @@ Deno.test("raise: versions continue far above a backup's, and all slots keep the
     return typeof ring === "string" ? ring : ring.level;
   };
   assertEquals([0, 2, 3, 9].map(levelAfter), [2, 2, 3, 3], "small skips need every member to know them");
+});
+
+Deno.test("an empty request makes the master inspect nobody, so a slow node cannot hold it up", () => {
+  assertEquals(toAskForProposals([{ owner: { id: "a", incarnation: 1 }, proposals: [] }]), []);
 });

@@ -198,11 +198,13 @@ Deno.test("sick disks: nothing moves when followers reach their reserve with a w
 });
 
 Deno.test("sick disks: a node that waits for the CPU does not pass for one with a slow disk", async () => {
-  const { stage, owner, unfit } = await threeNodes({ syncNowBytesMax: 0 } as Partial<Config>);
+  const { stage, owner, ring } = await threeNodes({ syncNowBytesMax: 0 } as Partial<Config>);
   owner.disk!.delaySyncs(40);
   keepBusy(stage.cluster, [owner], new SeededRandom(1), 300);
-  for (let seconds = 0; seconds < 15; seconds++) {
+  const causes = new Set<string>();
+  for (let seconds = 0; seconds < 20; seconds++) {
     await stage.pass(1000);
-    assertEquals(unfit(), []);
+    for (const { unfit } of membersOf(ring())) if (unfit !== undefined) causes.add(unfit);
   }
+  assertEquals([...causes], ["slow-cpu"]);
 });

@@ -91,8 +91,11 @@ Deno.test("starvation: busy nodes find a broken link, and do not forget it", asy
 Deno.test("starvation: one slow node does not lose and regain its slots in circles", async () => {
   const { cluster, observe } = await underWrites();
   keepBusy(cluster, cluster.nodes.slice(0, 1), new SeededRandom(1), 2500);
-  const { leastInSync, moves } = await observe(90_000);
-  assert(leastInSync >= 2 && moves <= 2, `${leastInSync} in sync, ${moves} changes of an owner`);
+  // Its first long wait looks like a death. It returns from that, and then steps aside for good.
+  const { leastInSync, moves } = await observe(45_000);
+  assert(leastInSync >= 2 && moves <= 3, `${leastInSync} in sync, ${moves} changes of an owner`);
+  assert(cluster.nodes[0]!.program!.isStraggler);
+  assertEquals(await observe(45_000), { leastInSync, moves });
 });
 
 for (const minInSync of [1, 2]) {

@@ -44,8 +44,15 @@ export interface InspectRequest {
   node:
     | NodeRef
     | undefined;
-  /** Some disk is slow, and the master needs recent figures of the others: the node fsyncs a probe if it is idle. */
-  probeDisk?: boolean | undefined;
+  /**
+   * Some node seems slow, and the master needs recent figures of all: the node fsyncs a probe if it is idle, and samples
+   * the lag of its event loop.
+   */
+  probeDisk?:
+    | boolean
+    | undefined;
+  /** The node should measure how much CPU time it can get. */
+  probeCpu?: boolean | undefined;
 }
 
 export interface InspectReply {
@@ -80,7 +87,38 @@ export interface InspectReply {
     | SlotList
     | undefined;
   /** The share of its memory budget that is in use; 0 without a budget. Absent before level 7. */
-  memoryShare?: number | undefined;
+  memoryShare?:
+    | number
+    | undefined;
+  /** Both are absent before level 8. */
+  cpu?: CpuReport | undefined;
+  delays?: LinkDelays | undefined;
+}
+
+/** How promptly a node runs, which the master compares with the other replicas. */
+export interface CpuReport {
+  /** How late its recent timers were. Absent: it has taken no samples. */
+  lagMs?:
+    | number
+    | undefined;
+  /** The share of a core that it got in each of its latest probes. Empty: it has made too few. */
+  cores: number[];
+}
+
+/** How long other nodes have lately taken to answer a node. */
+export interface LinkDelays {
+  /** By heartbeats and records. */
+  followers: LinkDelay[];
+  /** By pings. */
+  pinged: LinkDelay[];
+}
+
+/** The figures are medians. */
+export interface LinkDelay {
+  to: NodeRef | undefined;
+  roundTripMs: number;
+  /** From sending records until their acknowledgement. Absent: there were none. */
+  ackMs?: number | undefined;
 }
 
 /** What the master must know of a node to choose the next owners and epochs. */
@@ -107,6 +145,8 @@ export interface DiskReport {
   hasRoom: boolean;
   /** How many replicas the node's writes need. */
   minInSync: number;
+  /** The median duration of its recent fsyncs. Absent: there were none, or the node is below level 8. */
+  medianSyncMs?: number | undefined;
 }
 
 export interface GiveUpRequest {
@@ -498,7 +538,7 @@ export const OfferRingReply = {
 };
 
 function createBaseInspectRequest(): InspectRequest {
-  return { node: undefined, probeDisk: undefined };
+  return { node: undefined, probeDisk: undefined, probeCpu: undefined };
 }
 
 export const InspectRequest = {
@@ -508,6 +548,9 @@ export const InspectRequest = {
     }
     if (message.probeDisk !== undefined) {
       writer.uint32(16).bool(message.probeDisk);
+    }
+    if (message.probeCpu !== undefined) {
+      writer.uint32(24).bool(message.probeCpu);
     }
     return writer;
   },
@@ -533,6 +576,13 @@ export const InspectRequest = {
 
           message.probeDisk = reader.bool();
           continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+
+          message.probeCpu = reader.bool();
+          continue;
       }
       reader.skip(tag);
     }
@@ -556,6 +606,8 @@ function createBaseInspectReply(): InspectReply {
     pausedMs: undefined,
     unbuilt: undefined,
     memoryShare: undefined,
+    cpu: undefined,
+    delays: undefined,
   };
 }
 
@@ -605,6 +657,12 @@ export const InspectReply = {
     }
     if (message.memoryShare !== undefined) {
       writer.uint32(177).double(message.memoryShare);
+    }
+    if (message.cpu !== undefined) {
+      CpuReport.encode(message.cpu, writer.uint32(242).fork()).ldelim();
+    }
+    if (message.delays !== undefined) {
+      LinkDelays.encode(message.delays, writer.uint32(250).fork()).ldelim();
     }
     return writer;
   },
@@ -746,6 +804,179 @@ export const InspectReply = {
 
           message.memoryShare = reader.double();
           continue;
+        case 30:
+          if (tag !== 242) {
+            break;
+          }
+
+          message.cpu = CpuReport.decode(reader, reader.uint32(), message.cpu);
+          continue;
+        case 31:
+          if (tag !== 250) {
+            break;
+          }
+
+          message.delays = LinkDelays.decode(reader, reader.uint32(), message.delays);
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseCpuReport(): CpuReport {
+  return { lagMs: undefined, cores: [] };
+}
+
+export const CpuReport = {
+  encode(message: CpuReport, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.lagMs !== undefined) {
+      writer.uint32(9).double(message.lagMs);
+    }
+    writer.uint32(18).fork();
+    for (const v of message.cores) {
+      writer.double(v);
+    }
+    writer.ldelim();
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: CpuReport): CpuReport {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseCpuReport();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 9) {
+            break;
+          }
+
+          message.lagMs = reader.double();
+          continue;
+        case 2:
+          if (tag === 17) {
+            reader.countElement();
+            message.cores.push(reader.double());
+
+            continue;
+          }
+
+          if (tag === 18) {
+            const end2 = reader.uint32() + reader.pos;
+            while (reader.pos < end2) {
+              reader.countElement();
+              message.cores.push(reader.double());
+            }
+            reader.expectEnd(end2);
+
+            continue;
+          }
+
+          break;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseLinkDelays(): LinkDelays {
+  return { followers: [], pinged: [] };
+}
+
+export const LinkDelays = {
+  encode(message: LinkDelays, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    for (const v of message.followers) {
+      LinkDelay.encode(v!, writer.uint32(10).fork()).ldelim();
+    }
+    for (const v of message.pinged) {
+      LinkDelay.encode(v!, writer.uint32(18).fork()).ldelim();
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: LinkDelays): LinkDelays {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseLinkDelays();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          reader.countElement();
+          message.followers.push(LinkDelay.decode(reader, reader.uint32()));
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+
+          reader.countElement();
+          message.pinged.push(LinkDelay.decode(reader, reader.uint32()));
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseLinkDelay(): LinkDelay {
+  return { to: undefined, roundTripMs: 0, ackMs: undefined };
+}
+
+export const LinkDelay = {
+  encode(message: LinkDelay, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.to !== undefined) {
+      NodeRef.encode(message.to, writer.uint32(10).fork()).ldelim();
+    }
+    if (message.roundTripMs !== 0) {
+      writer.uint32(17).double(message.roundTripMs);
+    }
+    if (message.ackMs !== undefined) {
+      writer.uint32(25).double(message.ackMs);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: LinkDelay): LinkDelay {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseLinkDelay();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          message.to = NodeRef.decode(reader, reader.uint32(), message.to);
+          continue;
+        case 2:
+          if (tag !== 17) {
+            break;
+          }
+
+          message.roundTripMs = reader.double();
+          continue;
+        case 3:
+          if (tag !== 25) {
+            break;
+          }
+
+          message.ackMs = reader.double();
+          continue;
       }
       reader.skip(tag);
     }
@@ -850,7 +1081,7 @@ export const Succession = {
 };
 
 function createBaseDiskReport(): DiskReport {
-  return { syncMs: 0, spareBytes: 0, isFull: false, hasRoom: false, minInSync: 0 };
+  return { syncMs: 0, spareBytes: 0, isFull: false, hasRoom: false, minInSync: 0, medianSyncMs: undefined };
 }
 
 export const DiskReport = {
@@ -869,6 +1100,9 @@ export const DiskReport = {
     }
     if (message.minInSync !== 0) {
       writer.uint32(40).uint32(message.minInSync);
+    }
+    if (message.medianSyncMs !== undefined) {
+      writer.uint32(49).double(message.medianSyncMs);
     }
     return writer;
   },
@@ -914,6 +1148,13 @@ export const DiskReport = {
           }
 
           message.minInSync = reader.uint32();
+          continue;
+        case 6:
+          if (tag !== 49) {
+            break;
+          }
+
+          message.medianSyncMs = reader.double();
           continue;
       }
       reader.skip(tag);

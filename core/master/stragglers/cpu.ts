@@ -1,0 +1,56 @@
+/**
+ * The check for a node that gets too little CPU time. A late event loop does not prove that: an overloaded owner has one
+ * too, and its load would follow its slots. So the nodes probe how much of a core they can get, and those shares decide.
+ */
+
+import { RECOVERED_TIMES, SLOW_TIMES, type StragglerCheck, trails } from "./comparison.ts";
+import type { Evidence, Finding } from "../fitness.ts";
+import type { Inspection } from "../view.ts";
+import { STRAGGLERS_LEVEL, unfitnessOf } from "../../ring/ring.ts";
+
+/** A node whose event loop lags by less than this holds nobody up, however little CPU time it has. */
+const SLOW_LAG_MS = 20;
+
+/** Finds a starved node. It waits less than the other checks, because the probes have taken seconds already. */
+export const SLOW_CPU: StragglerCheck = {
+  cause: "slow-cpu",
+  level: STRAGGLERS_LEVEL,
+  afterMs: 2000,
+  suspects: lags,
+  find,
+};
+
+/**
+ * Returns those of the members that should probe their CPUs. A probe costs an idle node CPU time. So a lagging node goes
+ * first, and the others follow only if they could do clearly better.
+ */
+export function toProbeCpus(members: readonly Inspection[], evidence: Evidence): readonly Inspection[] {
+  if (members.some(({ ref }) => unfitnessOf(evidence.ring, ref) === "slow-cpu")) return members;
+  const lagging = members.filter((own) => lags(own, evidence));
+  return lagging.some((own) => SLOW_TIMES * (coresOf(own)?.most ?? 1) <= 1) ? members : lagging;
+}
+
+function find(own: Inspection, evidence: Evidence): Finding {
+  const cores = coresOf(own);
+  if (cores === undefined) return "unclear";
+  const hasMore = (other: Inspection | undefined) => (coresOf(other)?.least ?? -1) >= SLOW_TIMES * cores.most;
+  if (lags(own, evidence) && trails(own, evidence, hasMore)) return "unfit";
+  // The lag does not count here, since it may have ended only because the node has lost its load.
+  const mayHaveMore = (other: Inspection | undefined) =>
+    (coresOf(other)?.least ?? 1) >= RECOVERED_TIMES * cores.most;
+  return trails(own, evidence, mayHaveMore) ? "unclear" : "fit";
+}
+
+/** Whether the node's event loop is late, and clearly more so than those of other replicas. */
+function lags(own: Inspection, evidence: Evidence): boolean {
+  const lagMs = own.cpu?.lagMs ?? 0;
+  const isPrompter = (other: Inspection | undefined) =>
+    other !== undefined && (other.cpu?.lagMs ?? 0) * RECOVERED_TIMES <= lagMs;
+  return lagMs >= SLOW_LAG_MS && trails(own, evidence, isPrompter);
+}
+
+/** The range of the node's latest probes; undefined if it reports none. */
+function coresOf(report: Inspection | undefined): { least: number; most: number } | undefined {
+  const cores = report?.cpu?.cores ?? [];
+  return cores.length === 0 ? undefined : { least: Math.min(...cores), most: Math.max(...cores) };
+}

@@ -1,0 +1,83 @@
+/** Measures how late a node's event loop is and how much CPU time it can get, so that the master can compare nodes. */
+
+import type { OwnTime } from "../platform/own_time.ts";
+import type { Cancel, Processor, World } from "../platform/ports.ts";
+import { RECENT_MS, RecentDurations } from "../platform/recent_durations.ts";
+import type { CpuReport, InspectRequest } from "../../proto/gen/kv/v1/cluster.ts";
+
+/** A process that was paused for this share of the time between two reports samples its event loop unasked. */
+const PAUSED_SHARE = 0.05;
+/** Samples are this far apart, and at random up to twice that, so that they hit all phases of a CPU quota's period. */
+const SAMPLE_EVERY_MS = 100;
+/** The quantile of the timers' lateness that is reported. A median would miss a process that runs half of the time. */
+const LAG_QUANTILE = 0.75;
+/** The length of a probe of the CPU. It spans three periods of a container's quota. */
+const PROBE_MS = 300;
+/** The pause after a probe. It doubles each time, so that lasting probes take 3 % of the time. */
+const PROBE_PAUSE_MS = { min: 500, max: 10_000 };
+/** The number of probes that are reported. One alone may have met a stall. */
+const PROBES = 2;
+
+interface CpuWatchParts extends Pick<World, "clock" | "random" | "processor" | "isAlone"> {
+  readonly time: OwnTime;
+}
+
+/** Measures only while some node seems slow, so it costs nothing in a cluster that is well. */
+export class CpuWatch {
+  readonly #lags = new RecentDurations();
+  #samplesUntilMs = -Infinity;
+  #cancelSample: Cancel | undefined;
+  /** The time of the last report, and the total of the process's pauses until then. */
+  #reported = { atMs: -Infinity, pausedMs: 0 };
+  /** The results of the latest probes, oldest first. */
+  #cores: number[] = [];
+  /** When the next probe may begin. It is Infinity during a probe. */
+  #probeAtMs = -Infinity;
+  #probePauseMs = PROBE_PAUSE_MS.min;
+
+  constructor(private readonly parts: CpuWatchParts) {}
+
+  /** Returns the figures for the master, and starts the measurements that it wants for later reports. */
+  report({ probeDisk, probeCpu }: InspectRequest): CpuReport {
+    const { clock, isAlone, processor, time: { pausedMs } } = this.parts;
+    const nowMs = clock.monotonicMs();
+    const wasPaused = pausedMs - this.#reported.pausedMs > PAUSED_SHARE * (nowMs - this.#reported.atMs);
+    this.#reported = { atMs: nowMs, pausedMs };
+    if (probeDisk || (wasPaused && !isAlone)) this.#samplesUntilMs = nowMs + RECENT_MS;
+    if (this.#cancelSample === undefined) this.#sample();
+    if (nowMs - this.#probeAtMs > PROBE_PAUSE_MS.max) {
+      this.#cores = [];
+      this.#probePauseMs = PROBE_PAUSE_MS.min;
+    }
+    if (probeCpu && processor !== undefined && nowMs >= this.#probeAtMs) void this.#probe(processor);
+    return {
+      lagMs: this.#lags.quantileMs(LAG_QUANTILE, nowMs),
+      cores: this.#cores.length === PROBES ? this.#cores : [],
+    };
+  }
+
+  stop(): void {
+    this.#cancelSample?.();
+  }
+
+  #sample(): void {
+    const { clock, random } = this.parts;
+    const startMs = clock.monotonicMs();
+    this.#cancelSample = undefined;
+    if (startMs >= this.#samplesUntilMs) return;
+    const delayMs = SAMPLE_EVERY_MS + random.below(SAMPLE_EVERY_MS);
+    this.#cancelSample = clock.after(delayMs, () => {
+      const nowMs = clock.monotonicMs();
+      this.#lags.add(Math.max(0, nowMs - startMs - delayMs), nowMs);
+      this.#sample();
+    });
+  }
+
+  async #probe(processor: Processor): Promise<void> {
+    this.#probeAtMs = Infinity;
+    const cores = await processor.availableCores(PROBE_MS);
+    this.#cores = [...this.#cores, cores].slice(-PROBES);
+    this.#probeAtMs = this.parts.clock.monotonicMs() + this.#probePauseMs;
+    this.#probePauseMs = Math.min(2 * this.#probePauseMs, PROBE_PAUSE_MS.max);
+  }
+}
