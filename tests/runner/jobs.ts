@@ -66,6 +66,7 @@ const SIMULATORS: readonly Simulator[] = [
   { args: ["following"], full: [1, 8], long: [2, 50] },
   { args: ["verdict"], full: [1, 20], long: [2, 100] },
   { args: ["partitions", "--draw"], full: [1, 6], long: [4, 25] },
+  { args: ["slow", "--draw"], full: [1, 3], long: [4, 25] },
   { args: ["hangs"], full: [1, 1], long: [2, 5] },
 ];
 /** More than a simulator runs in a night. */

@@ -23,6 +23,10 @@ await drive("sim", {
     about: "every user is served in time while a partition lasts",
     run: () => import("./partitions/main.ts"),
   },
+  slow: {
+    about: "every user is served in time while a link, a disk or a process stays slow",
+    run: () => import("./slow/main.ts"),
+  },
   hangs: {
     about:
       "a machine returns from a pause or a partition, and no write that a client has abandoned lands late",

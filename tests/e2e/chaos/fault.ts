@@ -5,6 +5,7 @@ import type { Random } from "../../../core/platform/ports.ts";
 import { mayTakeLong, restartAll, returnOlder } from "./restarts.ts";
 import { between, type Draw, type Fault, type Plan, type Scene, seconds } from "./draw.ts";
 import { comeBack, drain, join, mayComeBack, mayGrow, mayShrink } from "./membership.ts";
+import { type Slowdown, SLOWDOWNS } from "./slowdowns.ts";
 import { type Target, TARGET_KINDS } from "./target.ts";
 import { statusOf } from "../harness/health.ts";
 import type { Host } from "../harness/network.ts";
@@ -27,6 +28,8 @@ const ACTIONS = new Map<string, Action>([
   ["return", { weight: 2, plan: comeBack, possible: mayComeBack }],
   ["drain", { weight: 3, plan: drain, possible: mayShrink }],
   ["old copy", { weight: 2, plan: returnOlder, possible: mayTakeLong }],
+  ["starve", { weight: 1, plan: slowDown(SLOWDOWNS.cpu), possible: mayTakeLong }],
+  ["throttle", { weight: 1, plan: slowDown(SLOWDOWNS.network), possible: mayTakeLong }],
   ["restart all", { weight: 1, plan: restartAll, possible: mayTakeLong }],
 ]);
 
@@ -80,6 +83,20 @@ function stop({ target, random }: Draw): Plan {
   return {
     description: `SIGSTOP ${target.name} for ${seconds(ms)}`,
     run: () => during(ms, () => target.signal("SIGSTOP"), () => target.signal("SIGCONT")),
+  };
+}
+
+/** The fault may last long enough for the node to step aside. */
+function slowDown({ description, begin }: Slowdown): Action["plan"] {
+  return ({ target, random }) => {
+    const ms = between(random, 5000, 20_000);
+    return {
+      description: `${target.name} ${description} for ${seconds(ms)}`,
+      async run() {
+        await using _slowdown = begin(target.host);
+        await pause(ms);
+      },
+    };
   };
 }
 

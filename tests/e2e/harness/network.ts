@@ -121,6 +121,14 @@ export class Host {
     this.configure("neigh", "del", other.address, "dev", "eth0");
   }
 
+  /** Limits the rate at which packets arrive here, with a queue of half a second. Undefined lifts the limit. */
+  limitBandwidth(kilobitsPerSecond: number | undefined): void {
+    const qdisc = (verb: string, ...args: string[]) =>
+      run("tc", "-n", this.network.name, "qdisc", verb, "dev", this.name, "root", ...args);
+    if (kilobitsPerSecond === undefined) qdisc("del");
+    else qdisc("replace", "tbf", "rate", `${kilobitsPerSecond}kbit`, "burst", "4k", "latency", "500ms");
+  }
+
   /** Replaces the rules of nftables for the packets that arrive here. */
   filter(...rules: string[]): void {
     const chain = "add chain ip wall input { type filter hook input priority 0; }";
@@ -173,6 +181,12 @@ function pidsIn(namespace: string): number[] {
 /** Sends the signal to every process in the namespace. Returns how many there were. */
 function signalAll(namespace: string, signal: Deno.Signal): number {
   const pids = pidsIn(namespace);
+  signalEach(pids, signal);
+  return pids.length;
+}
+
+/** Sends the signal to those of the processes that still run. */
+export function signalEach(pids: readonly number[], signal: Deno.Signal): void {
   for (const pid of pids) {
     try {
       Deno.kill(pid, signal);
@@ -180,7 +194,6 @@ function signalAll(namespace: string, signal: Deno.Signal): number {
       if (!(error instanceof Deno.errors.NotFound)) throw error;
     }
   }
-  return pids.length;
 }
 
 /** Names the network that this process is inside of. */

@@ -48,7 +48,7 @@ export async function runScenario(
   onTrace?: (line: string) => void,
 ): Promise<Report> {
   const random = new SeededRandom(seed);
-  const site = new Site(3, scenario.msn, random, onTrace);
+  const site = new Site(3, { msn: scenario.msn }, random, onTrace);
   site.cluster.network.outlastPauses.add(BYTES.path);
   await site.start();
   const masters = site.hosts.map(addressOf);

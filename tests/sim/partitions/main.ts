@@ -4,10 +4,8 @@ import { readFlags } from "../../runner/driver.ts";
 import { integer, text, toggle, UsageError } from "../../runner/flags.ts";
 import { SEED_FLAGS } from "../seed_loop.ts";
 import { SeededRandom } from "../world/random.ts";
-import { isOfOneLink, KINDS, nameOf, type Partition, type Role } from "./partition.ts";
+import { isOfOneLink, KINDS, nameOf, type Partition, ROLES } from "./partition.ts";
 import { runPartition } from "./run.ts";
-
-const ROLES: readonly Role[] = ["owner", "master", "third"];
 
 function allPartitions(): Partition[] {
   return [1, 13].flatMap((msn) =>

@@ -5,7 +5,8 @@ import type { End } from "../faults/fault.ts";
 import type { Host, Site } from "./site.ts";
 
 /** A machine by what it does when the partition begins. The owner is never the master's machine. */
-export type Role = "owner" | "master" | "third";
+export const ROLES = ["owner", "master", "third"] as const;
+export type Role = typeof ROLES[number];
 
 /** What happens to the first machine. */
 export const KINDS = [
@@ -33,6 +34,12 @@ export interface Partition {
   readonly first: Role;
   readonly second: Role;
   readonly msn: number;
+}
+
+export function rolesOf(site: Site): Record<Role, Host> {
+  const master = site.masterHost;
+  const [owner, third] = new Set([site.ownerOf(0), ...site.hosts].filter((host) => host !== master));
+  return { master, owner: owner!, third: third! };
 }
 
 export function isOfOneLink(kind: Kind): boolean {

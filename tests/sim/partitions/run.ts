@@ -1,16 +1,12 @@
 /** One lasting partition under all kinds of users. It checks liveness while the partition lasts. */
 
-import { createClient } from "../../../core/client/client.ts";
-import { healthOf } from "../../../core/health/health.ts";
 import { known } from "../../../core/platform/assert.ts";
-import { KvError } from "../../../core/platform/errors.ts";
-import type { World } from "../../../core/platform/ports.ts";
 import { membersOf } from "../../../core/ring/ring.ts";
-import type { Program } from "../machine.ts";
 import { SeededRandom } from "../world/random.ts";
-import { cut, isOfOneLink, type Kind, machinesFor, type Partition, type Role } from "./partition.ts";
+import { checkStatus, startOperator, startUsers } from "./application.ts";
+import { cut, isOfOneLink, type Kind, machinesFor, type Partition, rolesOf } from "./partition.ts";
 import { addressOf, type Host, Site } from "./site.ts";
-import { type Round, sentinelUser, type Setting, SOCKET_TIMEOUT_MS, USERS } from "./users.ts";
+import { SOCKET_TIMEOUT_MS } from "./users.ts";
 
 /** No round may take longer, in simulated time. */
 const PAUSE_MS_MAX = 2500;
@@ -18,7 +14,6 @@ const PAUSE_MS_MAX = 2500;
 const SESSION_PAUSE_MS_MAX = 5000;
 /** The same if both ends of a link own slots, and one has just restarted. The link takes 4 s to prove broken. */
 const RESTART_PAUSE_MS_MAX = 5000;
-const THINK_MS = 300;
 const WARM_UP_MS = 2000;
 /** From then on no slot changes its owner, although the partition lasts. */
 const SETTLED_MS = 10_000;
@@ -34,49 +29,6 @@ export interface Report {
   readonly pausesMs: ReadonlyMap<string, number>;
 }
 
-/** A user's process, which repeats its round. */
-class User implements Program {
-  readonly stopped = new Promise<undefined>(() => {});
-  #longestMs = 0;
-  /** When the present round was first tried; undefined between rounds. */
-  #sinceMs: number | undefined;
-  isStopped = false;
-
-  constructor(private readonly world: World, private readonly round: Round) {}
-
-  /** The present round counts too. */
-  get longestMs(): number {
-    const nowMs = this.world.clock.monotonicMs();
-    return Math.max(this.#longestMs, nowMs - (this.#sinceMs ?? nowMs));
-  }
-
-  async start(): Promise<void> {
-    const { clock, random } = this.world;
-    while (!this.isStopped) {
-      await clock.sleep(THINK_MS * (0.5 + random.number()));
-      this.#sinceMs = clock.monotonicMs();
-      while (!await this.#isServed()) await clock.sleep(50);
-      this.#longestMs = this.longestMs;
-      this.#sinceMs = undefined;
-    }
-  }
-
-  stop(): Promise<void> {
-    this.isStopped = true;
-    return Promise.resolve();
-  }
-
-  async #isServed(): Promise<boolean> {
-    try {
-      await this.round();
-      return true;
-    } catch (error) {
-      if (error instanceof KvError || error instanceof AggregateError) return false;
-      throw error;
-    }
-  }
-}
-
 /** The seed decides the timing, and which machine has which role. */
 export async function runPartition(
   partition: Partition,
@@ -85,14 +37,16 @@ export async function runPartition(
 ): Promise<Report> {
   const { kind, msn } = partition;
   const random = new SeededRandom(seed);
-  const site = new Site(machinesFor(kind), msn, random, onTrace);
+  const site = new Site(machinesFor(kind), { msn }, random, onTrace);
   const { cluster } = site;
   await site.start();
   await site.pass(WARM_UP_MS);
   const roles = rolesOf(site);
   const first = roles[partition.first];
   const second = roles[partition.second];
-  const users = startUsers(site, kind, first, second);
+  // A real machine that restarts takes no clients until it has rejoined, but the simulated port would.
+  const open = site.hosts.filter((host) => host !== first || kind !== "broken link and a restart");
+  const users = startUsers(site, first, second, open);
   const operator = startOperator(site, kind === "silent" ? second : first);
   await site.pass(WARM_UP_MS + random.below(1000));
 
@@ -126,62 +80,6 @@ export async function runPartition(
 
   const pausesMs = new Map(users.entries().map(([name, user]) => [name, user.longestMs]));
   return { violations: [...longPauses(partition, pausesMs), ...cluster.violations], pausesMs };
-}
-
-function rolesOf(site: Site): Record<Role, Host> {
-  const master = site.masterHost;
-  const [owner, third] = new Set([site.ownerOf(0), ...site.hosts].filter((host) => host !== master));
-  return { master, owner: owner!, third: third! };
-}
-
-/** They all name `first` first. Each machine also has a Sentinel client. */
-function startUsers(site: Site, kind: Kind, first: Host, second: Host): Map<string, User> {
-  const { cluster } = site;
-  const beginningWith = (host: Host) => [...new Set([host, second, ...site.hosts])];
-  const keyIn = (slots: readonly number[], prefix: string) => {
-    for (let i = 0;; i++) if (slots.includes(cluster.slotOf(`${prefix}${i}`))) return `${prefix}${i}`;
-  };
-  const owned = cluster.slots.filter((slot) => site.ownerOf(slot) === first);
-  const users = new Map<string, User>();
-  const start = (name: string, roundOf: (setting: Setting) => Round, host: Host) => {
-    const setting = {
-      site,
-      hosts: beginningWith(host),
-      sound: beginningWith(first).at(-1)!,
-      key: (prefix: string) => keyIn(owned.length > 0 ? owned : cluster.slots, prefix),
-      keys: cluster.slots.map((slot) => keyIn([slot], `${name} `)),
-    };
-    users.set(name, site.launch(name, (world) => new User(world, roundOf({ ...setting, world }))));
-  };
-  for (const [name, roundOf] of Object.entries(USERS)) start(name, roundOf, first);
-  // A real machine that restarts takes no clients until it has rejoined, but the simulated port would.
-  const open = site.hosts.filter((host) => host !== first || kind !== "broken link and a restart");
-  for (const host of open) start(`a Sentinel client at ${host.node.name}`, sentinelUser, host);
-  return users;
-}
-
-/** Returns what `kv status` does, with `first` as its address. */
-function startOperator(site: Site, first: Host): () => Promise<string[]> {
-  const stopped = new Promise<undefined>(() => {});
-  const idle = () => Promise.resolve();
-  const { world } = site.launch("operator", (world) => ({ world, stopped, start: idle, stop: idle }));
-  return async () => {
-    const client = createClient({ ...world, masters: [addressOf(first)] });
-    const { ring, servers } = await client.status().finally(() => client.close());
-    const isStale = site.ownerOf(0).node.program?.self.id !== ring?.slots[0]?.owner?.id;
-    if (isStale) site.cluster.violated("the status shows a former owner");
-    return healthOf(ring, servers).problems.map(({ state, what }) => `${state}: ${what}`);
-  };
-}
-
-/** The status must name the fault, and report no key as unavailable. */
-async function checkStatus(site: Site, status: () => Promise<string[]>, fault: string): Promise<void> {
-  let problems: string[] = [];
-  void status().then((found) => problems = found);
-  await site.until(() => problems.length > 0, RECOVERY_MS_MAX);
-  const isNamed = problems.some((problem) => problem.includes(fault));
-  if (isNamed && problems.every((problem) => problem.startsWith("degraded"))) return;
-  site.cluster.violated(`the status is wrong: ${problems.join("; ")}`);
 }
 
 function faultOf(kind: Kind, first: Host, second: Host): string {

@@ -7,7 +7,7 @@ import { known } from "../../../core/platform/assert.ts";
 import type { Address, World } from "../../../core/platform/ports.ts";
 import { Cluster } from "../cluster.ts";
 import { Machine, type Program } from "../machine.ts";
-import { quietPlan } from "../plan.ts";
+import { type Plan, quietPlan } from "../plan.ts";
 import { differences } from "../run.ts";
 import { SimFrontEnd } from "../transactions/front_end.ts";
 import type { SeededRandom } from "../world/random.ts";
@@ -36,11 +36,11 @@ export class Site {
 
   constructor(
     count: number,
-    msn: number,
+    settings: Partial<Plan["config"]>,
     private readonly random: SeededRandom,
     onTrace?: (line: string) => void,
   ) {
-    const config = { msn, copies: count, minInSync: 2, healAfterMs: HEAL_AFTER_MS };
+    const config = { copies: count, minInSync: 2, healAfterMs: HEAL_AFTER_MS, ...settings };
     const plan = quietPlan({ masters: 0, dataNodes: count, standbys: 0, clients: 0, config });
     this.cluster = new Cluster(plan, random, onTrace);
     this.hosts = this.cluster.dataNodes.map((node, i) => this.#host(node, i + 1));
@@ -111,6 +111,7 @@ export class Site {
       config,
       address: `10.0.1.${number}:9666`,
       isBesideOwner: () => node.program?.ownsAll ?? false,
+      isBesideStraggler: () => node.program?.isStraggler ?? false,
     };
     const master = new Machine(
       node.surroundings,

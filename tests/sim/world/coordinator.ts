@@ -34,12 +34,12 @@ export class SimCoordinator implements Coordinator {
         "zk open limit",
       );
       scheduler.after(
-        ensemble.latencyMs(),
+        ensemble.latencyMs(process.name),
         () => {
           if (!ensemble.reachable(process.name, server) || server.isolated) return;
           const session = new SimSession(this, server);
           scheduler.after(
-            ensemble.latencyMs(),
+            ensemble.latencyMs(process.name),
             () => {
               giveUp();
               session.begin();
@@ -174,7 +174,7 @@ class SimSession extends SessionBase {
   #breakConnection(when: "before" | "after"): void {
     this.#ensemble.count(`coordinator connection lost ${when} the call`);
     const connection = this.#connection;
-    this.#after(this.#ensemble.latencyMs(), () => {
+    this.#after(this.#ensemble.latencyMs(this.#process.name), () => {
       if (this.#connection === connection) this.#disconnected("connection broken");
     }, "zk loss");
   }
@@ -240,7 +240,11 @@ class SimSession extends SessionBase {
     for (const change of changes) {
       for (const callback of this.#watches.takeFor(change)) {
         const lateMs = this.#ensemble.random.between(0, this.#ensemble.settings.watchLateMsMax);
-        this.#after(lateMs + this.#ensemble.latencyMs(), () => this.callLater(callback), "zk watch");
+        this.#after(
+          lateMs + this.#ensemble.latencyMs(this.#process.name),
+          () => this.callLater(callback),
+          "zk watch",
+        );
       }
     }
   }
@@ -248,7 +252,10 @@ class SimSession extends SessionBase {
   /** Runs `arrive` at the server, in the order of sending, if it can be reached then. */
   #request(server: Replica, arrive: () => void): void {
     const { scheduler } = this.#ensemble;
-    this.#lastArrivalMs = Math.max(scheduler.nowMs + this.#ensemble.latencyMs(), this.#lastArrivalMs + 1e-3);
+    this.#lastArrivalMs = Math.max(
+      scheduler.nowMs + this.#ensemble.latencyMs(this.#process.name),
+      this.#lastArrivalMs + 1e-3,
+    );
     scheduler.at(
       this.#lastArrivalMs,
       () => {
@@ -266,7 +273,10 @@ class SimSession extends SessionBase {
 
   #arrive(arrive: () => void): void {
     const { scheduler } = this.#ensemble;
-    this.#lastReplyMs = Math.max(scheduler.nowMs + this.#ensemble.latencyMs(), this.#lastReplyMs + 1e-3);
+    this.#lastReplyMs = Math.max(
+      scheduler.nowMs + this.#ensemble.latencyMs(this.#process.name),
+      this.#lastReplyMs + 1e-3,
+    );
     scheduler.at(this.#lastReplyMs, arrive, this.#process, "zk reply");
   }
 

@@ -94,6 +94,8 @@ export class SimEnsemble {
   readonly #sessions = new Map<string, ServerSession>();
   readonly #listeners = new Set<(write: CommittedWrite) => void>();
   readonly #cuts = new Set<string>();
+  /** The extra latency of clients, by name. */
+  readonly #slow = new Map<string, number>();
   #opened = 0;
   #outage = false;
 
@@ -210,8 +212,14 @@ export class SimEnsemble {
     return this.random.pick(this.#replicas);
   }
 
-  latencyMs(): number {
-    return this.settings.latencyMsMin + this.random.exponential(this.settings.latencyTailMs);
+  latencyMs(client: string): number {
+    const { latencyMsMin, latencyTailMs } = this.settings;
+    return latencyMsMin + this.random.exponential(latencyTailMs) + (this.#slow.get(client) ?? 0);
+  }
+
+  /** Adds latency to each message from and to the client; 0 removes it. */
+  slow(client: string, moreMs: number): void {
+    this.#slow.set(client, moreMs);
   }
 
   openSession(

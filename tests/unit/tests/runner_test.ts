@@ -73,6 +73,7 @@ Deno.test("runner: each simulator gets seeds in the full tier, and others each n
       "following",
       "verdict",
       "partitions",
+      "slow",
       "hangs",
     ]);
   }

@@ -1,0 +1,189 @@
+/** One lasting slowness under all kinds of users. It checks progress while the fault lasts. */
+
+import { known } from "../../../core/platform/assert.ts";
+import type { Config } from "../../../core/platform/config.ts";
+import { membersOf, type Ring, type Straggling } from "../../../core/ring/ring.ts";
+import { checkStatus, startOperator, startUsers, type User } from "../partitions/application.ts";
+import { type Role, rolesOf } from "../partitions/partition.ts";
+import { addressOf, type Host, Site } from "../partitions/site.ts";
+import { USERS } from "../partitions/users.ts";
+import { SeededRandom } from "../world/random.ts";
+import { type Slowness, SLOWNESSES } from "./faults.ts";
+import { impatientPool } from "./pool.ts";
+
+/** By name. */
+export const LAYOUTS = {
+  "one slot": { msn: 1 },
+  "3 shards": { msn: 3, hash: "crc16" },
+  "13 slots": { msn: 13 },
+} as const satisfies Record<string, Partial<Config>>;
+
+export interface Scenario {
+  readonly fault: keyof typeof SLOWNESSES;
+  readonly role: Role;
+  readonly layout: keyof typeof LAYOUTS;
+  /** The degree of the fault. By default, the seed picks one. */
+  readonly delayMs?: number;
+}
+
+export interface Report {
+  readonly violations: readonly string[];
+  /** What the run has measured, for people. */
+  readonly figures: readonly string[];
+}
+
+const WARM_UP_MS = 2000;
+/** A straggler has left all in-sync sets within this time. */
+const ASIDE_MS_MAX = 30_000;
+/** The time in which users finish the rounds that the straggler has held up. */
+const SETTLING_MS = 5000;
+/** The ring must rest for this long, which is more than a first probation. */
+const QUIET_MS = 15_000;
+/** The longest pause of a plain client, and by how many times the fault's delay it may be longer. */
+const PAUSE = { ms: 3000, delays: 8 };
+/** Once the straggler stands aside, no round may take longer. Some users sleep for 200 ms of that. */
+const ROUND_MS_MAX = 1000;
+/** The timeout of the pool's connections beside a straggler. */
+const POOL_TIMEOUT_MS = 150;
+/** When another machine dies, the straggler is in sync again and a plain client is served within this time. */
+const REJOIN_MS_MAX = 20_000;
+const RECOVERY_MS_MAX = 120_000;
+/** The user whose round is one write to each slot, side by side. The rounds of most others have many steps. */
+const PLAIN_USER = "kv's client";
+
+const SYMPTOMS: Readonly<Record<Straggling, string>> = {
+  "slow-disk": "a slow disk",
+  "slow-cpu": "a slow CPU",
+  "slow-link": "a slow network",
+};
+
+export function nameOf({ fault, role, layout }: Scenario): string {
+  return `${fault}: ${role}, ${layout}`;
+}
+
+/** The seed decides the timing, the degree of the fault, and which machine has which role. */
+export async function runSlow(
+  scenario: Scenario,
+  seed: number,
+  onTrace?: (line: string) => void,
+): Promise<Report> {
+  const random = new SeededRandom(seed);
+  const { cause, delaysMs, begin }: Slowness = SLOWNESSES[scenario.fault];
+  const delayMs = scenario.delayMs ?? random.fork(nameOf(scenario)).pick(delaysMs);
+  const site = new Site(3, { ...LAYOUTS[scenario.layout], syncNowBytesMax: 0 }, random, onTrace);
+  await site.start();
+  await site.pass(2 * WARM_UP_MS);
+  const slow = rolesOf(site)[scenario.role];
+  const run = new Run(site, slow, delayMs, cause);
+  await site.pass(WARM_UP_MS + random.below(1000));
+
+  site.cluster.trace(`${slow.node.name} becomes slow by ${delayMs} ms`);
+  const end = begin(site, slow, delayMs);
+  if (cause === undefined) await run.staysAsItIs();
+  else {
+    await run.stepsAside(cause);
+    await run.rejoinsWithout(random.pick(site.hosts.filter((host) => host !== slow)));
+  }
+  site.cluster.trace("the slowness ends");
+  end();
+  await run.recovers();
+  // Time stops at the first violation, so the later ones mean nothing.
+  return { violations: site.cluster.violations.slice(0, 1), figures: [`by ${delayMs} ms`, ...run.figures] };
+}
+
+/** The phases of a run, each with its checks. */
+class Run {
+  readonly figures: string[] = [];
+  readonly #users: ReadonlyMap<string, User>;
+  readonly #status: () => Promise<string[]>;
+  readonly #pauseMsMax: number;
+
+  constructor(private readonly site: Site, private readonly slow: Host, delayMs: number, cause?: Straggling) {
+    this.#pauseMsMax = PAUSE.ms + PAUSE.delays * delayMs;
+    const sound = site.hosts.filter((host) => host !== slow);
+    const pool = impatientPool(cause === undefined ? this.#pauseMsMax : POOL_TIMEOUT_MS);
+    // Where nothing steps aside, a round of many steps would outlast a Sentinel client's timeout.
+    const open = cause === undefined ? [] : sound;
+    this.#users = startUsers(site, slow, sound[0]!, open, { ...USERS, "an impatient pool": pool });
+    this.#status = startOperator(site, sound[0]!);
+  }
+
+  /** No replica could do better. So the ring must rest, and all users must be served, however slowly. */
+  async staysAsItIs(): Promise<void> {
+    await this.#rests(QUIET_MS);
+    this.#checkRounds("pause", [PLAIN_USER], this.#pauseMsMax);
+    await this.#reaches("all served", this.#haveAllGoneOn([...this.#users.keys()]), RECOVERY_MS_MAX);
+  }
+
+  /** The straggler must leave the in-sync sets and stay out, and all users must be served at full speed. */
+  async stepsAside(cause: Straggling): Promise<void> {
+    const { site, slow } = this;
+    const isMarked = () => membersOf(this.#ring).some(({ unfit }) => unfit === cause);
+    await this.#reaches(
+      "aside",
+      () => isMarked() && this.#lacksOnly(slow) && site.masterHost !== slow,
+      ASIDE_MS_MAX,
+    );
+    await site.pass(SETTLING_MS);
+    this.#checkRounds("pause", [PLAIN_USER], this.#pauseMsMax);
+    await this.#rests(QUIET_MS);
+    this.#checkRounds("round", [...this.#users.keys()], ROUND_MS_MAX);
+    await checkStatus(site, this.#status, `${addressOf(slow)} has stepped aside for ${SYMPTOMS[cause]}`);
+  }
+
+  /** A sound machine dies, so writes need the straggler. */
+  async rejoinsWithout(dead: Host): Promise<void> {
+    for (const [name, user] of this.#users) if (name !== PLAIN_USER) void user.stop();
+    await this.site.pass(WARM_UP_MS);
+    for (const machine of [dead.master, dead.node]) machine.kill("power");
+    await this.#reaches("served after a death", this.#haveAllGoneOn([PLAIN_USER]), REJOIN_MS_MAX);
+    for (const machine of [dead.master, dead.node]) machine.start();
+  }
+
+  async recovers(): Promise<void> {
+    for (const user of this.#users.values()) void user.stop();
+    const isFit = () => membersOf(this.#ring).every(({ unfit }) => unfit === undefined);
+    await this.#reaches("whole", () => isFit() && this.site.isWhole, RECOVERY_MS_MAX);
+  }
+
+  get #ring(): Ring {
+    return known(this.site.cluster.rings.ring, "the ring");
+  }
+
+  /** Whether every in-sync set consists of all machines but this one. */
+  #lacksOnly({ node }: Host): boolean {
+    const { cluster, hosts } = this.site;
+    return this.#ring.slots.every(({ isr }) =>
+      isr.length === hosts.length - 1 && isr.every(({ id }) => cluster.machineOf(id) !== node)
+    );
+  }
+
+  /** Returns a test of whether each of these users has finished a round that began after this call. */
+  #haveAllGoneOn(names: readonly string[]): () => boolean {
+    const users = names.map((name) => known(this.#users.get(name), name));
+    const wanted = users.map(({ rounds }) => rounds + 2);
+    return () => users.every(({ rounds }, i) => rounds >= wanted[i]!);
+  }
+
+  async #reaches(state: string, isDone: () => boolean, withinMs: number): Promise<void> {
+    const { site } = this;
+    const startMs = site.nowMs;
+    if (await site.until(isDone, withinMs)) {
+      this.figures.push(`${state} in ${(site.nowMs - startMs).toFixed()} ms`);
+    } else site.cluster.violated(`not ${state} within ${withinMs} ms`);
+  }
+
+  async #rests(forMs: number): Promise<void> {
+    const { version } = this.#ring;
+    const hasChanged = await this.site.until(() => this.#ring.version !== version, forMs);
+    if (hasChanged) this.site.cluster.violated("the ring has changed, although the machines have not");
+  }
+
+  /** Checks the rounds of these users since the last check. */
+  #checkRounds(figure: string, names: readonly string[], limitMs: number): void {
+    const rounds = [...this.#users].map(([name, user]) => ({ name, ms: user.takeLongestMs() }));
+    const { name, ms } = rounds.filter(({ name }) => names.includes(name)).sort((a, b) => b.ms - a.ms)[0]!;
+    this.figures.push(`longest ${figure} ${ms.toFixed()} ms`);
+    if (ms > limitMs) this.site.cluster.violated(`${name} was not served for ${ms.toFixed()} ms`);
+  }
+}
