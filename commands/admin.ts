@@ -90,7 +90,8 @@ Routine:
                  makes NODE, or any server that is in sync, the primary: the owner of slot 0, to
                  which Sentinel clients are sent. Clients continue
   can-stop NODE  reports whether you may stop this machine, node or master now, or what would stop
-                 without it. The exit code is 0 for yes and 1 for no
+                 without it. NODE may also be a host or a zone, with all its servers. The exit code
+                 is 0 for yes and 1 for no
   rebalance      gives every data node the same number of slots, also when nodes join or leave later.
                  kv plan rebalance shows what will move; --undo reverts it
   rotate-secret  gives the machines of kv server --peers a new secret. Run it after you have revoked

@@ -2,7 +2,7 @@
 
 import { archiveNotes } from "./archive.ts";
 import { buildNotes } from "./indexes.ts";
-import { indispensable } from "./survival.ts";
+import { indispensable, indispensableZones } from "./survival.ts";
 import type { ClusterView } from "./cluster_view.ts";
 import { isDrained } from "../ring/departures.ts";
 import { membersOf } from "../ring/ring.ts";
@@ -49,7 +49,9 @@ function whatItSurvives(view: ClusterView): string[] {
     return ["This server has the only replica. Its data survives a crash, but not the loss of its disk."];
   }
   if (!view.isMachines) return [];
-  const needed = indispensable(view).map(({ address }) => address).toSorted();
+  const machines = indispensable(view).map(({ address }) => address);
+  const needed = (machines.length > 0 ? machines : indispensableZones(view).map(({ name }) => name))
+    .toSorted();
   if (needed.length === 0) return ["The cluster survives the loss of any one machine."];
   return [`The cluster would not survive the loss of ${needed.join(" or ")} now.`];
 }

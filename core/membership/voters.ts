@@ -3,6 +3,7 @@
 import { hasMoved, keepsData, latestOf, present, type Survey } from "./greetings.ts";
 import { VOTER_ID_MAX, type VoterList } from "./zookeeper.ts";
 import type { Address } from "../platform/ports.ts";
+import { zoneOf } from "../ring/ring.ts";
 import type { Greeting, Voter } from "../../proto/gen/kv/v1/peers.ts";
 
 /** The fewest voters that survive the loss of one machine. */
@@ -118,8 +119,8 @@ export function goneVoters(survey: Survey): Voter[] {
 
 /**
  * Returns the list of voters that should replace the present one, or undefined if that is right. The number of voters
- * grows to three and to five. Only a drain lowers it, and never below three. A spare machine replaces a voter that is
- * drained or gone.
+ * grows to three and to five. A drain lowers it, but never below three. A spare machine replaces a voter that is
+ * drained or gone. No zone gets most votes, if three or five voters can be chosen so.
  */
 export function wantedVoters(survey: Survey): Voter[] | undefined {
   const { voters } = newestVoters(survey);
@@ -133,8 +134,43 @@ export function wantedVoters(survey: Survey): Voter[] | undefined {
   const kept = bestOf(survey, staying, count, []);
   const added = bestOf(survey, spares, count - kept.length, kept);
   const lacking = count - kept.length - added.length;
-  const wanted = [...kept, ...added, ...bestOf(survey, [...gone, ...drained], lacking, [])];
-  return wanted.length === voters.length && added.length === 0 ? undefined : wanted;
+  const fullest = [...kept, ...added, ...bestOf(survey, [...gone, ...drained], lacking, [])];
+  const isSpread = withinZoneLimit(survey, fullest, count).length === count;
+  const wanted = isSpread ? fullest : spreadOverZones(survey, staying, spares) ?? fullest;
+  return wanted.length === voters.length && wanted.every((voter) => voters.includes(voter))
+    ? undefined
+    : wanted;
+}
+
+/**
+ * Returns five voters, or else three, of which no zone has most; undefined if there are none. Present voters are
+ * preferred. None loses its vote while another is down, since the new list might then have no majority.
+ */
+function spreadOverZones(
+  survey: Survey,
+  staying: readonly Voter[],
+  spares: readonly Voter[],
+): Voter[] | undefined {
+  const areAllServing = staying.every((voter) => machineOf(survey, voter)?.serves);
+  // The first voter makes the changes. It keeps its vote, or one of an earlier release could take over and undo them.
+  const candidates = [...staying.toSorted((a, b) => a.address < b.address ? -1 : 1), ...spares];
+  for (const count of [VOTERS_MAX, VOTERS_MIN]) {
+    const chosen = withinZoneLimit(survey, candidates, count);
+    const isSafe = areAllServing || staying.every((voter) => chosen.includes(voter));
+    if (chosen.length === count && isSafe) return chosen;
+  }
+  return undefined;
+}
+
+/** Takes up to `count` candidates in their order, but from each zone fewer than half of `count`. */
+function withinZoneLimit(survey: Survey, candidates: readonly Voter[], count: number): Voter[] {
+  const zones = candidates.map((voter) => machineOf(survey, voter)?.zone || zoneOf(voter));
+  const rankInZone = (i: number) => zones.slice(0, i + 1).filter((zone) => zone === zones[i]).length;
+  return candidates.filter((_, i) => 2 * rankInZone(i) < count).slice(0, count);
+}
+
+function machineOf(survey: Survey, voter: Voter): Greeting | undefined {
+  return generationMates(survey).find(({ address }) => address === voter.address);
 }
 
 /**
@@ -147,13 +183,11 @@ function bestOf(
   count: number,
   others: readonly Voter[],
 ): Voter[] {
-  const mates = generationMates(survey);
-  const machineOf = (voter: Voter) => mates.find(({ address }) => address === voter.address);
   const chosen: Voter[] = [];
   const costOf = (voter: Voter): number => {
-    const machine = machineOf(voter);
+    const machine = machineOf(survey, voter);
     if (!machine?.serves) return VOTER_ID_MAX;
-    return [...others, ...chosen].filter((other) => machineOf(other)?.zone === machine.zone).length;
+    return [...others, ...chosen].filter((other) => machineOf(survey, other)?.zone === machine.zone).length;
   };
   while (chosen.length < Math.min(count, candidates.length)) {
     const left = candidates.filter((voter) => !chosen.includes(voter));

@@ -6,9 +6,11 @@
 import { hasRanges, SINGLE_SLOT } from "../platform/limits.ts";
 import { known } from "../platform/assert.ts";
 import { bytesFromText } from "../platform/bytes.ts";
+import { evenFollowers } from "./even_replicas.ts";
 import { fnv1a32 } from "./keys.ts";
 import {
   asMember,
+  EVEN_REPLICAS_LEVEL,
   membersOf,
   NO_LABEL,
   type NodeRef,
@@ -29,7 +31,8 @@ export interface Placement {
   /**
    * For each slot, the nodes that should follow that owner. Nodes in zones without a replica come first, then all
    * others. Within each group, standbys come before data nodes, and near labels before far ones. So a standby on the
-   * owner's host is used only when no other host is left. Among shards, data nodes come before standbys.
+   * owner's host is used only when no other host is left. Among shards, data nodes come before standbys. If the
+   * owners have even shares, `even_replicas.ts` then evens out the followers.
    */
   readonly copies: readonly (readonly NodeRef[])[];
 }
@@ -38,8 +41,8 @@ export interface Placement {
 export function placementOf(ring: Ring): Placement {
   let placement = placements.get(ring);
   if (placement !== undefined) return placement;
-  const { settings, nodes, standbys, assigned, copies } = ring;
-  const cacheKey = JSON.stringify([settings.msn, nodes, standbys, assigned, copies]);
+  const { settings, level, nodes, standbys, assigned, copies } = ring;
+  const cacheKey = JSON.stringify([settings, level, nodes, standbys, assigned, copies]);
   placement = cacheKey === last?.cacheKey ? last.placement : computePlacement(ring);
   // Where no owner is wanted, the followers depend on the current owner, which the cache key omits.
   if (!placement.wanted.includes(undefined)) last = { cacheKey, placement };
@@ -98,7 +101,9 @@ function computePlacement(ring: Ring): Placement {
     const free = isShard ? [...others, ...standbys] : [...standbys, ...others];
     return freshZonesFirst(free, owner, zones).slice(0, ring.copies - 1);
   });
-  return { wanted, copies };
+  // The nearest-label rule gives unequal shares by design.
+  const isEven = ring.level >= EVEN_REPLICAS_LEVEL && (settings.hash === "crc16" || assigned.length > 0);
+  return { wanted, copies: isEven ? evenFollowers(ring, wanted.map((node) => node?.ref), copies) : copies };
 }
 
 /**

@@ -321,4 +321,17 @@ export const MEMBERSHIP_MUTANTS: readonly Mutant[] = [
     'of ["zookeeper"]',
     "its ring dates from before the server had peers",
   ]]),
+  ...mutantsOf("core/membership", { test: "tests/unit/membership/zones_test.ts", filter: "most" }, [[
+    "zones: one zone gets most votes",
+    "voters.ts",
+    "2 * rankInZone(i) < count",
+    "rankInZone(i) <= count",
+    "the loss of one host stops the cluster",
+  ], [
+    "zones: votes are withdrawn while a voter is down",
+    "voters.ts",
+    "areAllServing ||",
+    "true ||",
+    "the new voters may have no majority",
+  ]]),
 ];

@@ -91,8 +91,8 @@ export const VERDICT_MUTANTS: readonly Mutant[] = [
   ...foundBy("survival", "a voter that cannot vote", [
     "can-stop counts a voter that does not vote",
     "health/survival.ts",
-    "voter !== lost && isVoting(view.servers, voter)",
-    "voter !== lost",
+    "!lost.includes(voter) && isVoting(view.servers, voter)",
+    "!lost.includes(voter)",
     "the majority is lost",
   ]),
   ...foundBy("survival", "holds a rolling restart up", [

@@ -29,6 +29,7 @@ export interface Host {
   address: string;
   peers: readonly string[];
   directives: Directives;
+  zone?: string;
 }
 
 const WRITE_PAUSE_MS = 200;
@@ -108,7 +109,12 @@ export class Fleet {
             machine.process!,
             nodeAddress(host.address),
           );
-          return new SimServer(world, zooKeeper, this.config, host);
+          return new SimServer(
+            world,
+            zooKeeper,
+            { ...this.config, zone: host.zone ?? this.config.zone },
+            host,
+          );
         },
       );
       const peers = [...addresses, ...others.map((other) => other.address)];

@@ -12,7 +12,7 @@ import { overviewOf } from "../../../core/console/overview.ts";
 import { Past } from "../../../core/console/past.ts";
 import { KvError, UnreachableError } from "../../../core/platform/errors.ts";
 import { textOf } from "../../../core/platform/metrics.ts";
-import { createRing, membersOf, type Ring } from "../../../core/ring/ring.ts";
+import { createRing, membersOf, type Ring, type RingMember } from "../../../core/ring/ring.ts";
 import type { StatusReply } from "../../../proto/gen/kv/v1/kv.ts";
 import { ref, REPLY } from "../client/insight_world.ts";
 import { FakeClient, recordingIo } from "../commands/fake.ts";
@@ -186,6 +186,21 @@ Deno.test("machines: the verdict is healthy only if any one may fail, whatever t
     assertEquals(machines.health.state, "degraded");
     assertStringIncludes(machines.health.problems[0]!.what, cause);
   }
+});
+
+Deno.test("machines: the verdict is degraded while one of three zones has most votes", () => {
+  const hosts = ["db1", "db2", "db3", "db4", "db5"];
+  const machines = new Machines(hosts);
+  const inZone = <T extends RingMember>(each: T) =>
+    /db[145]/.test(each.ref.id) ? { ...each, zone: "east" } : each;
+  const { ring } = machines;
+  machines.ring = { ...ring, nodes: ring.nodes.map(inZone), standbys: ring.standbys.map(inZone) };
+  assertEquals(machines.health.state, "healthy");
+  for (const { machine } of machines.replies.values()) machine!.voters = hosts.map((host) => `${host}:9666`);
+  assertEquals(machines.health.problems.map(({ what }) => what), [
+    "the cluster would not survive the loss of zone east: " +
+    "no majority would be left: only 2 of the 5 voters would be connected",
+  ]);
 });
 
 Deno.test("machines: a replica that is in sync but has no room does not count", () => {
