@@ -1,7 +1,7 @@
-/** Cuts text into words and tags, and finds their stems. Documents and queries follow the same rules. */
+/** Folds and stems words, and cuts text into tags. Documents and queries follow the same rules. */
 
 import { stem } from "porter2";
-import { binaryFromText, byteAt, bytesFromBinary } from "../../platform/bytes.ts";
+import { binaryFromText, bytesFromBinary } from "../../platform/bytes.ts";
 import { utf8 } from "../../platform/text.ts";
 
 /** The stop words of an index that names none. */
@@ -15,15 +15,6 @@ export const STEMMED_BYTES_MIN = 4;
 /** The longest word that is stemmed. No language has a longer one, and the stemmer cannot pause. */
 const STEMMED_BYTES_MAX = 256;
 const NON_ASCII = /[\x80-\xff]/;
-const BACKSLASH = 0x5c;
-
-/** The kinds of bytes that need care in a text, as bits. A newline is a control character, and ends no word. */
-const SEPARATOR = 1;
-const CONTROL = 2;
-const FOLDABLE = 4;
-const BYTE_KINDS = new Uint8Array(256).fill(CONTROL, 0, 0x20).fill(FOLDABLE, 0x41, 0x5b).fill(FOLDABLE, 0x80);
-for (const character of "\\\x7f") BYTE_KINDS[character.charCodeAt(0)] = CONTROL;
-for (const character of " \t,./(){}[]:;~!@#$%^&*-=+|'`\"<>?") BYTE_KINDS[character.charCodeAt(0)] = SEPARATOR;
 
 /** Applies a function of Unicode text to a binary string. Bytes that are no UTF-8 stay as they are. */
 export function throughUnicode(text: string, change: (text: string) => string): string {
@@ -49,23 +40,6 @@ export function stemOf(word: string): string {
 /** Removes the backslashes that protect punctuation and blanks. */
 export function unescaped(text: string): string {
   return text.includes("\\") ? text.replaceAll(/\\([\t-\r -/:-@[-`{-~])/g, "$1") : text;
-}
-
-/** The words of a text, in lower case and without control characters. */
-export function* wordsOf(text: string): Iterable<string> {
-  const { length } = text;
-  for (let start = 0, end = 0; start < length; start = ++end) {
-    let kinds = 0;
-    for (; end < length; end++) {
-      const byte = byteAt(text, end);
-      if (BYTE_KINDS[byte] === SEPARATOR) break;
-      kinds |= BYTE_KINDS[byte]!;
-      if (byte === BACKSLASH) end++;
-    }
-    const raw = text.slice(start, end);
-    const word = (kinds & CONTROL) === 0 ? raw : raw.replaceAll(/\\(\\)|\\|[^ -~\x80-\xff]/g, "$1");
-    if (word !== "") yield kinds === 0 ? word : folded(word);
-  }
 }
 
 /** The parts between separators, without blanks around them. Empty parts are among them. */

@@ -476,6 +476,8 @@ export class Indexes implements IndexPort {
     if (index.isBuilding || !index.isReadable || index.backlog > UNIT_STALE_MAX) {
       return clock.sleep(BLOCKED_MS);
     }
+    // That document may be too large for the unit to index it itself.
+    if (index.isFinishingDocument) return clock.sleep(BLOCKED_MS);
     // The unit reads the clock a little later.
     const due = index.dueAt(clocks.now(0) + GATHER_MS, UNIT_DUE_MAX);
     if (due.length === UNIT_DUE_MAX) return clock.sleep(BLOCKED_MS);

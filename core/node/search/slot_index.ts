@@ -184,6 +184,12 @@ export class SlotIndex {
     return this.#changed.size + (this.#pass?.keys.size ?? 0) + (this.cursor?.found.length ?? 0);
   }
 
+  /** Whether a document is half indexed, and will not be stale once that is done. */
+  get isFinishingDocument(): boolean {
+    const key = this.#pass?.job?.key;
+    return key !== undefined && !this.#changed.has(key);
+  }
+
   staleKeys(): string[] {
     return [...this.#changed.keys(), ...this.#pass?.keys.keys() ?? []];
   }

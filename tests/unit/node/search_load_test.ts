@@ -169,6 +169,15 @@ Deno.test("a node indexes one large document at a time, and none beyond its shar
   assertMatch(await ask("info"), / num_docs 0 .*memory that one document may take/);
 });
 
+Deno.test("a transaction waits for a large document, instead of indexing it itself", async () => {
+  const { call, work, indexes } = await owner();
+  await call(CREATE);
+  work();
+  await call(`hset doc:1 text ${wordsOf(12_000)}`);
+  assert(indexes.view(indexes.all[0]!.entry, undefined) instanceof Promise);
+  assertEquals(await call("ft.search idx w11999 NOCONTENT"), "1 doc:1");
+});
+
 Deno.test("beyond the room for copies, only the largest snapshot fails, and only for changed documents", async () => {
   const { call, read } = await owner({ memoryBytesMax: 8 << 20 });
   await call(`${CREATE}; hset doc:same tag a; hset doc:small tag a`);

@@ -79,9 +79,10 @@ Deno.test("a snapshot counts a term's documents exactly while one is half added 
   const slots = new Slots("SCHEMA t TEXT");
   const index = slots.indexes[0]!;
   const dear = { spend: (fuel: number) => slots.fuel.spend(1e4 * fuel), spent: slots.fuel.spent };
-  for (let i = 0; i < 50; i++) slots.put(`k${i}`, hash({ t: "red green blue" }));
+  const filler = Array.from({ length: 300 }, (_, i) => `w${i}`);
+  for (let i = 0; i < 50; i++) slots.put(`k${i}`, hash({ t: `red green ${filler} blue` }));
   const { words } = index.tables;
-  for (const _ of index.put(dear, "k7", hash({ t: "blue green red" }))) {
+  for (const _ of index.put(dear, "k7", hash({ t: `blue green red ${filler}` }))) {
     using snapshot = index.snapshot();
     for (const word of ["red", "green", "blue"]) {
       assertEquals(snapshot.countOf(slots.fuel, words, words.terms.find(word)), 50);
@@ -113,6 +114,18 @@ Deno.test("a word that takes a deleted word's place gets its own stem", () => {
   slots.delete("k");
   slots.put("k", hash({ t: "connected happy" }));
   assertEquals(slots.keys("connection happiness"), ["k"]);
+});
+
+Deno.test("words of each length are found, and so are their stems when they come again", () => {
+  const slots = new Slots("SCHEMA t TEXT");
+  const roots = [1, 2, 3, 4, 5, 1019, 1020, 1021].map((length) => `${"b".repeat(length)}ake`);
+  const t = roots.map((root) => `${root.toUpperCase()}S, \n ${root}\\-x`).join(" ");
+  for (const key of ["first", "second"]) slots.put(key, hash({ t }));
+  for (const root of roots) {
+    for (const query of [`${root}s`, `${root}\\-x`, ...root.length < 10 ? [root] : []]) {
+      assertEquals(slots.keys(query), ["first", "second"], query);
+    }
+  }
 });
 
 Deno.test("a document that needs too much memory fails, and leaves nothing behind", () => {

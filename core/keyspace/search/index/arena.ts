@@ -126,11 +126,14 @@ export class Column {
   /** All pages but the last have `PAGE_WORDS`. `#length` is the sum of their lengths. */
   readonly #pages: Uint32Array[] = [];
   #length = 0;
+  /** The first page, which has all words of most columns. */
+  #first = NO_WORDS;
 
   /** @param owner the object in whose `bytes` the column's memory is counted */
   constructor(private readonly owner: { bytes: number }) {}
 
   get(id: number): number {
+    if (id < this.#first.length) return this.#first[id]!;
     return id < this.#length ? this.#pages[id >>> PAGE_BITS]![offsetOf(id)]! : 0;
   }
 
@@ -146,6 +149,7 @@ export class Column {
     const grown = new Uint32Array(Math.min(PAGE_WORDS, words));
     grown.set(former);
     this.#pages[page] = grown;
+    if (page === 0) this.#first = grown;
     this.#length += grown.length - former.length;
     this.owner.bytes += grown.byteLength - former.byteLength;
   }

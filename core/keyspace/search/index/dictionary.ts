@@ -1,18 +1,13 @@
 /** Binary strings in an arena, and a hash table that numbers them. */
 
-import { byteAt, readBinary } from "../../../platform/bytes.ts";
+import { byteAt } from "../../../platform/bytes.ts";
 import { type Arena, Column, offsetOf } from "./arena.ts";
+import { PackedText, unpackedText } from "./packed_text.ts";
 
-/** A shared buffer for reading texts. A longer text gets its own. */
-const scratch = new Uint8Array(1024);
+const scratch = new PackedText();
 
-/**
- * Reads four bytes of a binary string as a big-endian integer, padded with zeros. Such integers sort as their bytes do.
- */
-function wordAt(text: string, at: number): number {
-  let word = 0;
-  for (let i = at; i < at + 4; i++) word = word << 8 | (i < text.length ? text.charCodeAt(i) : 0);
-  return word >>> 0;
+function packed(text: string | PackedText): PackedText {
+  return typeof text === "string" ? scratch.set(text) : text;
 }
 
 function blockWords(bytes: number): number {
@@ -36,19 +31,17 @@ export class Texts {
     const address = this.#addresses.get(id);
     const page = this.arena.pageOf(address);
     const start = offsetOf(address);
-    const length = page[start]!;
-    const bytes = length <= scratch.length ? scratch : new Uint8Array(length);
-    for (let i = 0; i < length; i++) bytes[i] = page[start + 1 + (i >>> 2)]! >>> 24 - 8 * (i & 3);
-    return readBinary(bytes, 0, length);
+    return unpackedText(page, start + 1, page[start]!);
   }
 
   /** Stores the text of an ID, which must have none yet. */
-  set(id: number, text: string): void {
-    const address = this.arena.allocate(blockWords(text.length));
+  set(id: number, text: string | PackedText): void {
+    const { words, length } = packed(text);
+    const address = this.arena.allocate(blockWords(length));
     const page = this.arena.pageOf(address);
     let at = offsetOf(address);
-    page[at++] = text.length;
-    for (let i = 0; i < text.length; i += 4) page[at++] = wordAt(text, i);
+    page[at++] = length;
+    for (let i = 0; 4 * i < length; i++) page[at++] = words[i]!;
     this.#addresses.set(id, address);
   }
 
@@ -60,6 +53,15 @@ export class Texts {
 
   lengthOf(id: number): number {
     return this.arena.word(this.#addresses.get(id), 0);
+  }
+
+  equals(id: number, { words, length }: PackedText): boolean {
+    const address = this.#addresses.get(id);
+    const page = this.arena.pageOf(address);
+    const start = offsetOf(address);
+    if (page[start] !== length) return false;
+    for (let i = 0; 4 * i < length; i++) if (page[start + 1 + i] !== words[i]) return false;
+    return true;
   }
 
   startsWith(id: number, prefix: string): boolean {
@@ -85,14 +87,6 @@ export class Texts {
     }
     return arena.word(first, 0) - arena.word(second, 0);
   }
-}
-
-/** FNV-1a, with a last step that spreads the high bits over the low ones. */
-function hashOf(text: string): number {
-  let hash = 0x811c9dc5;
-  for (let i = 0, { length } = text; i < length; i++) hash = Math.imul(hash ^ byteAt(text, i), 0x01000193);
-  hash = Math.imul(hash ^ hash >>> 16, 0x85ebca6b);
-  return (hash ^ hash >>> 13) >>> 2;
 }
 
 /**
@@ -124,27 +118,30 @@ export class Dictionary {
   }
 
   /** Returns the text's ID, or 0 if it has none. Of several IDs, it returns one that is `among` the given ones. */
-  find(text: string, among?: { has(id: number): boolean }, hash = hashOf(text)): number {
-    const { texts } = this;
+  find(text: string | PackedText, among?: { has(id: number): boolean }): number {
+    const sought = packed(text);
+    const hash = sought.hash();
     for (let id = this.#buckets.get(this.#bucketOf(hash)); id !== 0; id = this.#next.get(id)) {
-      if (this.#hashes.get(id) !== hash || among?.has(id) === false) continue;
-      if (texts.lengthOf(id) === text.length && texts.startsWith(id, text)) return id;
+      if (this.#hashes.get(id) === hash && this.texts.equals(id, sought) && among?.has(id) !== false) {
+        return id;
+      }
     }
     return 0;
   }
 
   /** Returns the text's ID, after giving it one if it had none. */
-  intern(text: string): number {
-    const hash = hashOf(text);
-    return this.find(text, undefined, hash) || this.add(text, hash);
+  intern(text: string | PackedText): number {
+    const sought = packed(text);
+    return this.find(sought) || this.add(sought);
   }
 
   /** Gives the text a new ID, even if it has one already. */
-  add(text: string, hash = hashOf(text)): number {
+  add(text: string | PackedText): number {
+    const added = packed(text);
     const id = this.#firstFree || this.end++;
     this.#firstFree = this.#next.get(id);
-    this.texts.set(id, text);
-    this.#hashes.set(id, hash);
+    this.texts.set(id, added);
+    this.#hashes.set(id, added.hash());
     this.#link(id);
     if (++this.size > this.#round + this.#split) this.#splitBucket();
     return id;

@@ -1,6 +1,6 @@
 /** Tells whether the indexed fields of a document have changed, without keeping their values. */
 
-import { byteAt } from "../../../platform/bytes.ts";
+import { writeBinary } from "../../../platform/bytes.ts";
 import type { Pace } from "../../json/work.ts";
 import type { Steps } from "../../steps.ts";
 import { type Arena, Column } from "./arena.ts";
@@ -8,6 +8,8 @@ import type { RawFields } from "./extract.ts";
 
 const STEP_BYTES = 64 << 10;
 const BYTES_PER_FUEL = 512;
+const words = new Int32Array(1 + STEP_BYTES / 4);
+const bytes = new Uint8Array(words.buffer);
 
 /** A hash of 64 bits. Each step permutes its state, so inputs that differ in a single word never collide. */
 export class Fingerprint {
@@ -15,22 +17,28 @@ export class Fingerprint {
   low = 2;
 
   addWord(word: number): void {
-    // These are three rounds of a Feistel network, so each bit of the word reaches all bits of both halves.
-    const high = this.high ^ word;
-    const low = this.low + mixed(high) | 0;
-    this.high = high + mixed(low) | 0;
-    this.low = low + mixed(this.high) | 0;
+    words[0] = word;
+    this.#addWords(1);
   }
 
-  addText(text: string, from: number, to: number): void {
-    let at = from;
-    for (; at + 4 <= to; at += 4) {
-      this.addWord(
-        byteAt(text, at) | byteAt(text, at + 1) << 8 | byteAt(text, at + 2) << 16 |
-          byteAt(text, at + 3) << 24,
-      );
+  /** Adds a text of at most `STEP_BYTES`, padded with zeros. */
+  addText(text: string): void {
+    words[text.length >>> 2] = 0;
+    writeBinary(text, bytes, 0);
+    this.#addWords(text.length + 3 >>> 2);
+  }
+
+  #addWords(count: number): void {
+    let { high, low } = this;
+    for (let i = 0; i < count; i++) {
+      // These are three rounds of a Feistel network, so each bit of the word reaches both halves.
+      high ^= words[i]!;
+      low = low + mixed(high) | 0;
+      high = high + mixed(low) | 0;
+      low = low + mixed(high) | 0;
     }
-    for (; at < to; at++) this.addWord(byteAt(text, at));
+    this.high = high;
+    this.low = low;
   }
 }
 
@@ -47,7 +55,7 @@ export function* fingerprintOf(pace: Pace, fields: RawFields): Steps<Fingerprint
       fingerprint.addWord(value.length);
       for (let from = 0; from < value.length; from += STEP_BYTES) {
         const to = Math.min(value.length, from + STEP_BYTES);
-        fingerprint.addText(value, from, to);
+        fingerprint.addText(value.slice(from, to));
         if (pace.isDueAfter((to - from) / BYTES_PER_FUEL)) yield;
       }
     }

@@ -4,14 +4,19 @@ import { byteAt } from "../../../platform/bytes.ts";
 import type { Pace } from "../../json/work.ts";
 import type { Steps } from "../../steps.ts";
 import type { Field } from "../definition.ts";
-import { folded, partsOf, STEMMED_BYTES_MIN, stemOf, wordsOf } from "../text.ts";
+import { folded, partsOf, STEMMED_BYTES_MIN, stemOf } from "../text.ts";
+import { Arena } from "./arena.ts";
+import { Dictionary } from "./dictionary.ts";
 import type { Allowance, FieldContents } from "./extract.ts";
 import { bitOf, missingMark, SHARED_BIT, wordMark } from "./marks.ts";
+import { PackedText } from "./packed_text.ts";
 import { Occurrences, type Postings } from "./postings.ts";
 import type { FieldIndex, Tables } from "./tables.ts";
+import { WordReader } from "./word_reader.ts";
 
 const TAG_FUEL = 1;
 const WORD_FUEL = 0.3;
+const STEP_WORDS = 256;
 /** Storing this many bytes of a vector costs 1 fuel. */
 const VECTOR_BYTES_PER_FUEL = 256;
 /** About what each different term of a document takes in memory while it is indexed, and what each word takes. */
@@ -19,6 +24,38 @@ const TERM_BYTES = 96;
 const WORD_BYTES = 12;
 /** The words of a document are collected in lists of this length, so that no long list is ever copied. */
 const SEQUENCE_PART_WORDS = 1 << 14;
+
+/**
+ * Two values in `Tables.stemEndings`. Any other is 256 times the stem's length plus its last byte; the bytes before are
+ * those of the word.
+ */
+const UNKNOWN_STEM = 0;
+const OWN_STEM = 1;
+
+/** The word that is being added. No step ends within a word, so all insertions share it. */
+const word = new PackedText();
+const stopWordDictionaries = new WeakMap<ReadonlySet<string>, Dictionary>();
+
+function dictionaryOf(stopWords: ReadonlySet<string>): Dictionary {
+  let dictionary = stopWordDictionaries.get(stopWords);
+  if (dictionary === undefined) {
+    dictionary = new Dictionary(new Arena());
+    for (const each of stopWords) dictionary.add(each);
+    stopWordDictionaries.set(stopWords, dictionary);
+  }
+  return dictionary;
+}
+
+/** How the words of one TEXT field are counted. */
+interface TextField {
+  /** The number of TEXT fields before it. */
+  readonly ordinal: number;
+  readonly frequency: number;
+  readonly hasStems: boolean;
+  readonly stopWords: Dictionary;
+  readonly foundWords: Occurrences;
+  readonly foundStems: Occurrences;
+}
 
 /** The insertion of one document. Its terms go straight into the dictionaries, and only their IDs are collected. */
 export class Insertion {
@@ -90,49 +127,71 @@ export class Insertion {
   }
 
   *#addWords({ flags, weight }: Field, ordinal: number, text: string): Steps<void> {
-    const { words, stems, stemEndings } = this.tables;
-    const foundWords = this.#foundIn(words);
-    const foundStems = this.#foundIn(stems);
-    const frequency = Math.max(1, Math.trunc(weight));
-    const hasStems = !flags.includes("NOSTEM");
-    const bit = bitOf(ordinal);
-    for (const word of text === "" && flags.includes("INDEXEMPTY") ? [""] : wordsOf(text)) {
-      if (this.pace.isDueAfter(WORD_FUEL)) yield;
-      if (this.stopWords.has(word)) continue;
-
-      this.#length += frequency;
-      const known = words.terms.size;
-      const term = this.#note(words, foundWords, word, frequency, bit);
-      // A new word may have got the ID of a deleted one.
-      if (words.terms.size > known) stemEndings.set(term, 0);
-      if (bit === SHARED_BIT) this.#mark(wordMark(ordinal, words.name, word));
-      const stem = hasStems && word.length >= STEMMED_BYTES_MIN ? this.#stemOf(word, term) : word;
-      this.#append(2 * term + Number(stem !== word));
-      if (stem === word) continue;
-      this.#note(stems, foundStems, stem, 1, bit);
-      if (bit === SHARED_BIT) this.#mark(wordMark(ordinal, stems.name, stem));
+    const field: TextField = {
+      ordinal,
+      frequency: Math.max(1, Math.trunc(weight)),
+      hasStems: !flags.includes("NOSTEM"),
+      stopWords: dictionaryOf(this.stopWords),
+      foundWords: this.#foundIn(this.tables.words),
+      foundStems: this.#foundIn(this.tables.stems),
+    };
+    if (text === "" && flags.includes("INDEXEMPTY")) {
+      word.set("");
+      this.#addWord(field);
+    }
+    const reader = new WordReader(text);
+    for (let count = STEP_WORDS; count === STEP_WORDS;) {
+      for (count = 0; count < STEP_WORDS && reader.next(word); count++) this.#addWord(field);
+      if (this.pace.isDueAfter(count * WORD_FUEL)) yield;
     }
   }
 
-  #stemOf(word: string, term: number): string {
+  #addWord(field: TextField): void {
+    const { words, stems, stemEndings } = this.tables;
+    const { ordinal, frequency } = field;
+    let term = words.terms.find(word);
+    if (term === 0) {
+      if (field.stopWords.find(word) !== 0) return;
+      term = words.terms.add(word);
+      // The word may have got the ID of a deleted one.
+      stemEndings.set(term, UNKNOWN_STEM);
+    }
+    const bit = bitOf(ordinal);
+    this.#length += frequency;
+    if (words.note(field.foundWords, term, frequency, bit)) this.allowance.take(TERM_BYTES + word.length);
+    if (bit === SHARED_BIT) this.#mark(wordMark(ordinal, words.name, word.toString()));
+    const hasStem = field.hasStems && word.length >= STEMMED_BYTES_MIN && this.#stem(term);
+    this.#append(hasStem ? 2 * term + 1 : 2 * term);
+    if (!hasStem) return;
+    if (stems.note(field.foundStems, stems.terms.intern(word), 1, bit)) {
+      this.allowance.take(TERM_BYTES + word.length);
+    }
+    if (bit === SHARED_BIT) this.#mark(wordMark(ordinal, stems.name, word.toString()));
+  }
+
+  /** Replaces `word`, whose ID is `term`, by its stem. Returns whether that differs from it. */
+  #stem(term: number): boolean {
     const { stemEndings } = this.tables;
     const ending = stemEndings.get(term);
-    if (ending !== 0) {
-      const length = ending >>> 8;
-      const last = ending & 0xff;
-      if (byteAt(word, length - 1) === last) return word.slice(0, length);
-      return word.slice(0, length - 1) + String.fromCharCode(last);
+    if (ending === OWN_STEM) return false;
+    if (ending !== UNKNOWN_STEM) {
+      word.cut(ending >>> 8, ending & 0xff);
+      return true;
     }
-    const stem = stemOf(word);
-    const isCacheable = stem.length > 0 && stem.length < 2 ** 16 && word.startsWith(stem.slice(0, -1));
-    if (isCacheable) stemEndings.set(term, stem.length << 8 | byteAt(stem, stem.length - 1));
-    return stem;
+    const text = word.toString();
+    const stem = stemOf(text);
+    if (stem === text) stemEndings.set(term, OWN_STEM);
+    else if (stem !== "" && text.startsWith(stem.slice(0, -1))) {
+      stemEndings.set(term, stem.length << 8 | byteAt(stem, stem.length - 1));
+    }
+    word.set(stem);
+    return stem !== text;
   }
 
   #append(item: number): void {
     this.allowance.take(WORD_BYTES);
     if (this.#sequenceLength++ % SEQUENCE_PART_WORDS === 0) this.#sequence.push([]);
-    this.#sequence.at(-1)!.push(item);
+    this.#sequence[this.#sequence.length - 1]!.push(item);
   }
 
   #mark(text: string): void {
@@ -140,11 +199,10 @@ export class Insertion {
     this.#note(marks, this.#foundIn(marks), text);
   }
 
-  #note(postings: Postings, found: Occurrences, text: string, frequency = 1, fields = 0): number {
-    const { length } = found.terms;
-    const term = postings.note(found, text, frequency, fields);
-    if (found.terms.length > length) this.allowance.take(TERM_BYTES + text.length);
-    return term;
+  #note(postings: Postings, found: Occurrences, text: string): void {
+    if (postings.note(found, postings.terms.intern(text), 1, 0)) {
+      this.allowance.take(TERM_BYTES + text.length);
+    }
   }
 
   #foundIn(postings: Postings): Occurrences {

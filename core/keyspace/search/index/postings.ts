@@ -16,6 +16,8 @@ const FIELDS = 3;
 const TERM_FUEL = 0.25;
 /** A document with more different terms than this sorts them in steps. */
 const SORTED_AT_ONCE_MAX = 16_384;
+/** A document is added to the postings of this many terms in one step. */
+const STEP_TERMS = 256;
 const UINT32_MAX = 2 ** 32 - 1;
 
 /** The different terms of a document that is being added. The three lists have one item for each. */
@@ -109,27 +111,21 @@ export class Postings {
   }
 
   /**
-   * Counts one occurrence of a term in the document that is being added, and returns the term's ID. The caller must
+   * Counts one occurrence of a term in the document that is being added, and returns whether it is the first. The caller must
    * pass `found` to {@link add} before any other change.
    */
-  note(found: Occurrences, text: string, frequency = 1, fields = 0): number {
-    const term = this.terms.intern(text);
-    if (this.#isAmong(found, term)) {
-      const at = this.#noted.get(term);
+  note(found: Occurrences, term: number, frequency: number, fields: number): boolean {
+    const at = this.#noted.get(term);
+    if (at < found.terms.length && found.terms[at] === term) {
       found.frequencies[at]! += frequency;
       found.fields[at]! |= fields;
-    } else {
-      this.#noted.set(term, found.terms.length);
-      found.terms.push(term);
-      found.frequencies.push(frequency);
-      found.fields.push(fields);
+      return false;
     }
-    return term;
-  }
-
-  #isAmong({ terms }: Occurrences, term: number): boolean {
-    const at = this.#noted.get(term);
-    return at < terms.length && terms[at] === term;
+    this.#noted.set(term, found.terms.length);
+    found.terms.push(term);
+    found.frequencies.push(frequency);
+    found.fields.push(fields);
+    return true;
   }
 
   /** Adds the terms of a document, which must have no entries yet. */
@@ -140,9 +136,10 @@ export class Postings {
     else if (length > 1) terms = new Uint32Array(terms).sort();
     this.#adding = document;
     this.#entries.create(document, length * this.#entryWords);
-    for (let entry = 0; entry < length; entry++) {
-      this.#post(document, entry, terms[entry]!, found);
-      if (pace.isDueAfter(TERM_FUEL)) yield;
+    for (let from = 0; from < length; from += STEP_TERMS) {
+      const to = Math.min(length, from + STEP_TERMS);
+      this.#post(document, found, terms, from, to);
+      if (pace.isDueAfter((to - from) * TERM_FUEL)) yield;
     }
     this.#adding = 0;
   }
@@ -151,27 +148,32 @@ export class Postings {
   *#sortInSteps(pace: Pace, found: Occurrences): Steps<Uint32Array> {
     const sorted = new Uint32Array(found.terms.length);
     for (let term = 1, count = 0; count < sorted.length; term++) {
-      if (this.#isAmong(found, term)) sorted[count++] = term;
+      if (found.terms[this.#noted.get(term)] === term) sorted[count++] = term;
       if (term % 64 === 0 && pace.isDueAfter(1)) yield;
     }
     return sorted;
   }
 
-  /** Appends the document to a term's postings, and writes its entry for that term. */
-  #post(document: number, entry: number, term: number, found: Occurrences): void {
-    const count = this.#counts.get(term);
-    if (count === this.#capacities.get(term)) this.#resize(term, count + (count >>> 1) + 1);
-    this.arena.setWord(this.#addresses.get(term), count, document);
-    this.#counts.set(term, count + 1);
+  /** Appends the document to the postings of some of its sorted terms, and writes its entries for them. */
+  #post(document: number, found: Occurrences, terms: ArrayLike<number>, from: number, to: number): void {
+    const { arena } = this;
     const address = this.#entries.addressOf(document);
-    const page = this.arena.pageOf(address);
-    const at = offsetOf(address) + 1 + entry * this.#entryWords;
-    page[at] = term;
-    page[at + PLACE] = count;
-    if (this.kind === "tags") return;
-    const noted = this.#noted.get(term);
-    page[at + FREQUENCY] = Math.min(found.frequencies[noted]!, UINT32_MAX);
-    page[at + FIELDS] = found.fields[noted]!;
+    const page = arena.pageOf(address);
+    const isText = this.kind === "text";
+    for (let entry = from; entry < to; entry++) {
+      const term = terms[entry]!;
+      const count = this.#counts.get(term);
+      if (count === this.#capacities.get(term)) this.#resize(term, count + (count >>> 1) + 1);
+      arena.setWord(this.#addresses.get(term), count, document);
+      this.#counts.set(term, count + 1);
+      const at = offsetOf(address) + 1 + entry * this.#entryWords;
+      page[at] = term;
+      page[at + PLACE] = count;
+      if (!isText) continue;
+      const noted = this.#noted.get(term);
+      page[at + FREQUENCY] = Math.min(found.frequencies[noted]!, UINT32_MAX);
+      page[at + FIELDS] = found.fields[noted]!;
+    }
   }
 
   *delete(pace: Pace, document: number): Steps<void> {

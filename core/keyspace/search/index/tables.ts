@@ -41,7 +41,7 @@ export class Tables {
   /** The index of each field, in the order of the schema. */
   readonly fields: readonly FieldIndex[];
   readonly fingerprints = new Fingerprints(this.arena);
-  /** A cache of each word's stem: 256 times its length plus its last byte, if the word has the bytes before. Else 0. */
+  /** A cache of how each word's stem ends, which `insertion.ts` encodes. */
   readonly stemEndings = new Column(this.arena);
 
   constructor(fields: readonly Field[]) {

@@ -3,7 +3,8 @@
 import { type Field, fieldNamed, suffixFieldsOf } from "../definition.ts";
 import { stopWordsOf } from "../index/search_index.ts";
 import { DEPTH_MAX, PHRASE_WORDS_MAX } from "../limits.ts";
-import { folded, wordsOf } from "../text.ts";
+import { wordsOf } from "../index/word_reader.ts";
+import { folded } from "../text.ts";
 import { amountOf, countOf, refuse, shown, unsupported } from "../words.ts";
 import { checkEmpty, Clauses, type Setting, setVectorOption } from "./clauses.ts";
 import { syntaxError, type Token } from "./lexer.ts";
