@@ -1,6 +1,6 @@
 /** `kv export`: prints keys as JSON lines or as an RDB file; `kv import` reads both. Or copies them to a Redis. */
 
-import { linesOf } from "../core/bulk/content.ts";
+import { ContentWriter } from "../core/bulk/content.ts";
 import { ttlOf } from "../core/bulk/entry.ts";
 import { presentIndexes, warnOfUnsavedIndexes } from "../core/bulk/indexes.ts";
 import { keyFields } from "../core/bulk/json.ts";
@@ -86,6 +86,7 @@ was killed, run kv admin unseal.`,
     if (flags.text("format") === "rdb") return await exportRdb(context, { prefix, db });
     const client = await connect();
     const bar = new Bar(io, io.progress === undefined || (db ?? 0) > 0 ? 0 : await client.count(prefix));
+    const contents = new ContentWriter();
     let lines = 0;
     let keys = 0;
     let expiring = 0;
@@ -95,7 +96,14 @@ was killed, run kv admin unseal.`,
       ) {
         const ttlMs = ttlOf(expiresMs, systemClock);
         if (ttlMs !== undefined) expiring++;
-        for (const line of linesOf(keyFields(space, key), { value, part }, { ttlMs }, systemClock.wallMs())) {
+        for (
+          const line of contents.lines(
+            keyFields(space, key),
+            { value, part },
+            { ttlMs },
+            systemClock.wallMs(),
+          )
+        ) {
           io.out(line);
         }
         lines++;

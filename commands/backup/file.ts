@@ -83,7 +83,7 @@ export class BackupFile implements Disposable {
     afterSlot?: () => Promise<void>,
     take?: (keys: readonly SavedKey[]) => void,
   ): Promise<Summary> {
-    const keys = parseBackup(this.chunks(), this.name, afterSlot);
+    const keys = parseBackup(this.chunks(), this.name, openNameless, afterSlot);
     for (;;) {
       const next = await keys.next();
       if (next.done) return next.value;
@@ -93,7 +93,7 @@ export class BackupFile implements Disposable {
 
   /** Yields the backup's keys before their checksum is known, so call {@link verify} first. */
   keys(): AsyncIterable<readonly SavedKey[]> {
-    return parseBackup(this.chunks(), this.name);
+    return parseBackup(this.chunks(), this.name, openNameless);
   }
 
   /** Returns the backup as the source of a restore, which reads it several times. */

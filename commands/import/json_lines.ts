@@ -1,7 +1,7 @@
 /** Reads the lines of `kv export`, also as people and other programs write them. */
 
 import { PART_FIELDS } from "../../core/bulk/collections/json.ts";
-import { ContentParser } from "../../core/bulk/content.ts";
+import { ContentParser, type LineContent } from "../../core/bulk/content.ts";
 import { type Entry, expiryOf } from "../../core/bulk/entry.ts";
 import { bytesField, FieldError, type Fields, fromLine, integerField } from "../../core/bulk/json.ts";
 import { sourceKeyOf } from "../../core/bulk/load.ts";
@@ -16,6 +16,7 @@ import { excerpt } from "../../core/platform/text.ts";
 import { type Line, lineBatches } from "../../core/platform/text_input.ts";
 import { REDIS_SIGNATURE_BYTES, redisFileAdvice } from "../../core/bulk/redis_files.ts";
 import { systemClock } from "../../core/platform/system.ts";
+import { openNameless } from "../../core/platform/disk.ts";
 
 /** The error for a wrong line of the input. All entries before that line have been yielded. */
 export class InputError extends Error {
@@ -98,7 +99,7 @@ export async function* entriesOf(
   io: Pick<Io, "err">,
 ): AsyncGenerator<SourceKey[]> {
   const ignored = new Set<string>();
-  const contents = new ContentParser(systemClock);
+  using contents = new ContentParser(openNameless, systemClock);
   let entries: SourceKey[] = [];
   try {
     for await (const lines of batches) {
@@ -110,7 +111,12 @@ export async function* entriesOf(
           io.err(`warning: ${line.place}: the field "${name}" is ignored, here and in later lines`);
         };
         const found = fromLine(line, (fields) => entryOf(fields, contents, ignore));
-        if (found !== undefined) entries.push({ ...sourceKeyOf(found), place: () => line.place });
+        if (found === undefined) continue;
+        const entry = { ...sourceKeyOf(found), place: () => line.place };
+        entries.push(entry);
+        if (found.further === undefined) continue;
+        yield entries.splice(0);
+        for (const content of found.further) yield [{ ...entry, ...content }];
       }
       yield entries;
       entries = [];
@@ -124,7 +130,11 @@ export async function* entriesOf(
   }
 }
 
-function entryOf(fields: Fields, contents: ContentParser, ignore: (name: string) => void): Entry | undefined {
+function entryOf(
+  fields: Fields,
+  contents: ContentParser,
+  ignore: (name: string) => void,
+): Entry & LineContent | undefined {
   if ("kvBackup" in fields) {
     throw new FieldError("this is an uncompressed backup. kv restore reads the original");
   }
@@ -135,9 +145,12 @@ function entryOf(fields: Fields, contents: ContentParser, ignore: (name: string)
   const content = contents.parse(fields, rowName(space, readBinary(key)));
   if (content === undefined) return undefined;
   const { value, part } = content;
+  const stringBytes = part === undefined ? value.length : part.stringBytes;
   for (const name in fields) {
     if (KNOWN_FIELDS.has(name) || (name === "type" && fields[name] === "string")) continue;
-    if (part === undefined ? name === "long" && fields[name] === value.length : PART_FIELDS.includes(name)) {
+    if (
+      stringBytes !== undefined ? name === "long" && fields[name] === stringBytes : PART_FIELDS.includes(name)
+    ) {
       continue;
     }
     const shown = excerpt(name);
@@ -149,7 +162,7 @@ function entryOf(fields: Fields, contents: ContentParser, ignore: (name: string)
   }
   const ttlMs = fields["ttlMs"] ?? undefined;
   if (ttlMs === undefined || (typeof ttlMs === "number" && ttlMs > 0)) {
-    return { space, key, value, part, expiresMs: expiryOf(ttlMs, systemClock) };
+    return { space, key, ...content, expiresMs: expiryOf(ttlMs, systemClock) };
   }
   if (typeof ttlMs === "string") throw new FieldError('"ttlMs" is a string. Write a number, without quotes');
   throw new FieldError('"ttlMs" is not a number above 0. Leave it out for a key that does not expire');

@@ -4,16 +4,18 @@
  */
 
 import { type Notation, PartParser, partToJson } from "./collections/json.ts";
-import { largestElement } from "../keyspace/serial/parts.ts";
-import { type Entry, NO_VALUE } from "./entry.ts";
+import { itemOfRecord, largestElement, type Part, SECTIONS } from "../keyspace/serial/parts.ts";
+import { type Content, NO_VALUE } from "./entry.ts";
 import { bytesField, FieldError, type Fields, integerField } from "./json.ts";
 import { bytesFromBinary } from "../platform/bytes.ts";
 import { jsonLine } from "../platform/escapes.ts";
 import { STRING_BYTES_MAX, VALUE_BYTES_MAX } from "../platform/limits.ts";
-import type { Clock } from "../platform/ports.ts";
+import type { Clock, DiskFile } from "../platform/ports.ts";
 import { jsonField } from "../platform/text.ts";
-
-export type Content = Pick<Entry, "value" | "part">;
+import { ValueBuffer } from "./slices/buffer.ts";
+import { StreamParser } from "../keyspace/json/stream_parser.ts";
+import { JsonError } from "../keyspace/json/text.ts";
+import { DOCUMENT, documentParts, isSlice, SLICE_BYTES, sliceIn } from "../keyspace/serial/slices.ts";
 
 const PIECE_BYTES = 1 << 20;
 /**
@@ -22,11 +24,46 @@ const PIECE_BYTES = 1 << 20;
  */
 const PIECES_MAX = 1 << 16;
 
-/**
- * Yields the JSON lines for a string, or for a batch of a collection's members. Each line begins with the properties in
- * `name`, which identify the key. The last line ends with those in `rest`.
- */
-export function* linesOf(
+/** Writes the contents of keys as JSON lines, one key after another. */
+export class ContentWriter {
+  /** The bytes of a string or document in slices that have arrived, and those of them that are not written yet. */
+  #length = 0;
+  #unwritten = "";
+
+  /**
+   * Yields the lines for a string, or for a part. Each line begins with the properties in `name`, which identify the
+   * key. Unless it has a piece, it ends with those in `rest`.
+   */
+  lines(name: Fields, content: Content, rest: Fields, nowMs?: Notation["nowMs"]): Iterable<string> {
+    const { part } = content;
+    if (part !== undefined && isSlice(part)) return this.#linesOfSlice(name, part, rest);
+    return linesOf(name, content, rest, nowMs);
+  }
+
+  /** The lines of all slices together are those that the whole value would have. */
+  *#linesOfSlice(name: Fields, part: Part, rest: Fields): Generator<string> {
+    const { type, isFirst, isLast } = part;
+    this.#length = (isFirst ? 0 : this.#length) + sliceIn(part).length;
+    this.#unwritten = (isFirst ? "" : this.#unwritten) + sliceIn(part);
+    if (type === DOCUMENT && this.#length <= VALUE_BYTES_MAX) {
+      const whole = { ...part, items: [itemOfRecord([this.#unwritten])] };
+      if (isLast) yield* linesOf(name, { value: NO_VALUE, part: whole }, rest);
+      return;
+    }
+    while (this.#unwritten.length >= (isLast ? 1 : PIECE_BYTES)) {
+      yield pieceLine(name, bytesFromBinary(this.#unwritten.slice(0, PIECE_BYTES)));
+      this.#unwritten = this.#unwritten.slice(PIECE_BYTES);
+    }
+    const long = { long: this.#length };
+    if (isLast) yield jsonLine({ ...name, ...type === DOCUMENT ? { type, members: [long] } : long, ...rest });
+  }
+}
+
+function pieceLine(name: Fields, piece: Uint8Array): string {
+  return jsonLine({ ...name, ...jsonField("piece", piece) });
+}
+
+function* linesOf(
   name: Fields,
   { value, part }: Content,
   rest: Fields,
@@ -47,22 +84,28 @@ export function* linesOf(
   const content = part === undefined ? { long: value.length } : partToJson(part, { nowMs, element: asLong });
   const bytes = part === undefined ? value : bytesFromBinary(words.join(""));
   for (let at = 0; at < bytes.length; at += PIECE_BYTES) {
-    yield jsonLine({ ...name, ...jsonField("piece", bytes.subarray(at, at + PIECE_BYTES)) });
+    yield pieceLine(name, bytes.subarray(at, at + PIECE_BYTES));
   }
   yield jsonLine({ ...name, ...content, ...rest });
 }
 
-/** Parses the JSON lines of one export or backup into the contents of keys: strings, and parts of collections. */
-export class ContentParser {
+/** The content of one line, with the pieces before it. */
+export interface LineContent extends Content {
+  /** The further slices of a long string or document. They can be read until the next line is parsed. */
+  readonly further?: Iterable<Content>;
+}
+
+/** Parses the JSON lines of one export or backup into the contents of keys: strings, and parts. */
+export class ContentParser implements Disposable {
   readonly #parts: PartParser;
-  /**
-   * The pieces of a long value that have been read, and wait for the line of their key. `bytes`, their total size, is
-   * at most `STRING_BYTES_MAX`.
-   */
-  #long: { readonly name: string; readonly pieces: Uint8Array[]; bytes: number } | undefined;
+  /** The key whose pieces are being read, and their number. Only the line after them tells what they are. */
+  #long: { readonly name: string; pieces: number } | undefined;
+  /** The pieces of the latest long value. */
+  #buffer: ValueBuffer;
 
   /** Makes a parser. Give `clock` for an export, whose TTLs count from now. */
-  constructor(clock?: Clock) {
+  constructor(private readonly openScratch: () => DiskFile, clock?: Clock) {
+    this.#buffer = new ValueBuffer(openScratch);
     this.#parts = new PartParser(clock);
   }
 
@@ -81,7 +124,7 @@ export class ContentParser {
    * @param name tells keys apart, with their databases
    * @throws FieldError
    */
-  parse(fields: Fields, name: string): Content | undefined {
+  parse(fields: Fields, name: string): LineContent | undefined {
     if (this.#long !== undefined && this.#long.name !== name) {
       throw new FieldError('the line before it has a "piece", but this one does not continue that key');
     }
@@ -89,36 +132,76 @@ export class ContentParser {
     if (!hasContent && ("piece" in fields || "pieceBase64" in fields)) {
       return void this.#addPiece(name, bytesField(fields, "piece"));
     }
-    if (this.#long !== undefined) return this.#parseLong(fields, name, Buffer.concat(this.#long.pieces));
+    if (this.#long !== undefined) return this.#parseLong(fields, name);
     const part = this.#parts.parse(fields, name);
-    return { part, value: part === undefined ? bytesField(fields, "value") : NO_VALUE };
+    if (part === undefined) return { part, value: bytesField(fields, "value") };
+    if (part.type !== DOCUMENT || sliceIn(part).length <= SLICE_BYTES) return { part, value: NO_VALUE };
+    return firstOf(documentParts([sliceIn(part)]).map((slice) => ({ part: slice, value: NO_VALUE })));
+  }
+
+  [Symbol.dispose](): void {
+    this.#buffer[Symbol.dispose]();
   }
 
   #addPiece(name: string, piece: Uint8Array): void {
-    const long = this.#long ??= { name, pieces: [], bytes: 0 };
-    if (long.bytes + piece.length > STRING_BYTES_MAX || long.pieces.length === PIECES_MAX) {
-      throw new FieldError(
-        `the key has over ${PIECES_MAX} pieces, or over ${STRING_BYTES_MAX} bytes in them`,
-      );
+    if (this.#long === undefined) {
+      this.#long = { name, pieces: 0 };
+      this.#buffer[Symbol.dispose]();
+      this.#buffer = new ValueBuffer(this.openScratch);
     }
-    long.pieces.push(piece);
-    long.bytes += piece.length;
+    if (++this.#long.pieces > PIECES_MAX) throw new FieldError(`the key has over ${PIECES_MAX} pieces`);
+    this.#buffer.append(piece);
   }
 
-  #parseLong(fields: Fields, name: string, bytes: Uint8Array): Content {
+  #parseLong(fields: Fields, name: string): LineContent {
     this.#long = undefined;
+    const buffer = this.#buffer;
+    if (!this.#parts.isOpen && isLongDocument(fields, buffer.length)) {
+      checkDocument(buffer.fragments());
+      return firstOf(buffer.contents(DOCUMENT));
+    }
+    if (buffer.length > STRING_BYTES_MAX) {
+      throw new FieldError(`its pieces have over ${STRING_BYTES_MAX} bytes`);
+    }
+    let bytes: Uint8Array | undefined;
     let used = 0;
-    const take = (json: Fields) =>
-      bytes.subarray(used, used += integerField(json, "long", 0, STRING_BYTES_MAX));
+    const lengthIn = (json: Fields) => integerField(json, "long", 0, STRING_BYTES_MAX);
     const resolve = (json: unknown, depth: number): unknown => {
       if (Array.isArray(json)) return depth === 0 ? json : json.map((each) => resolve(each, depth - 1));
-      return typeof json === "object" && json !== null && "long" in json ? take(json as Fields) : json;
+      if (typeof json !== "object" || json === null || !("long" in json)) return json;
+      bytes ??= buffer.whole();
+      return bytes.subarray(used, used += lengthIn(json));
     };
     const members = resolve(fields["members"], 2);
     const entries = resolve(fields["entries"], 2);
     const part = this.#parts.parse({ ...fields, members, entries }, name);
-    const value = part === undefined ? take(fields) : NO_VALUE;
-    if (used === bytes.length) return { part, value };
-    throw new FieldError(`it needs ${used} bytes, but the pieces before it have ${bytes.length}`);
+    if (part === undefined) used = lengthIn(fields);
+    if (used !== buffer.length) {
+      throw new FieldError(`it needs ${used} bytes, but the pieces before it have ${buffer.length}`);
+    }
+    return part === undefined ? firstOf(buffer.contents("string")) : { part, value: NO_VALUE };
+  }
+}
+
+function firstOf(contents: IteratorObject<Content, undefined>): LineContent {
+  return { ...contents.next().value!, further: contents };
+}
+
+/** Whether the line has nothing but a document whose text is in pieces of this total length. */
+function isLongDocument(fields: Fields, length: number): boolean {
+  const { type, members, more = false } = fields;
+  if (type !== DOCUMENT || more !== false || !Array.isArray(members) || members.length !== 1) return false;
+  return members[0]?.long === length && SECTIONS.every((name) => name === "members" || !(name in fields));
+}
+
+function checkDocument(fragments: Iterable<string>): void {
+  const ignore = () => {};
+  const parser = new StreamParser({ value: ignore, open: ignore, characters: ignore, close: ignore });
+  try {
+    for (const fragment of fragments) parser.add(fragment);
+    parser.end();
+  } catch (error) {
+    if (!(error instanceof JsonError)) throw error;
+    throw new FieldError(`it is no JSON document: its text is not JSON (${error.message})`);
   }
 }

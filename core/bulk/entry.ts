@@ -17,7 +17,7 @@ export interface Entry {
   /** The Redis database. Default: 0. */
   readonly space?: number | undefined;
   readonly key: Uint8Array;
-  /** The value of a string; empty for a collection. */
+  /** The value of a string; empty if the key comes in parts. */
   readonly value: Uint8Array;
   readonly part?: Part | undefined;
   /**
@@ -26,6 +26,9 @@ export interface Entry {
    */
   readonly expiresMs?: number | undefined;
 }
+
+/** What a key holds, or a part of that. */
+export type Content = Pick<Entry, "value" | "part">;
 
 /** When a TTL ends that was read just now. */
 export function expiryOf(ttlMs: number | undefined, clock: Clock): number | undefined {
@@ -67,6 +70,7 @@ export function heapBytesOfItems(items: readonly Item[]): number {
 
 export function sizesOf({ key, value, part }: Entry): Sizes {
   if (part === undefined) return { keyBytes: key.length, valueBytes: value.length };
+  if (part.stringBytes !== undefined) return { keyBytes: key.length, valueBytes: part.stringBytes };
   return {
     keyBytes: key.length,
     valueBytes: largestElement(part),

@@ -54,8 +54,9 @@ export class Admission {
     const { capacity, scope: { prefix, db = space } } = this;
     if (db >= databasesOf(capacity)) return lacksDatabaseText(databasesOf(capacity), db);
     if (expiresMs > EXPIRY_MS_MAX) return "the TTL ends after the last date that Redis can store";
-    if (!capacity.hasTypes && (db !== 0 || part !== undefined)) {
-      const what = part === undefined ? "lies outside database 0" : `is a ${part.type}`;
+    const type = part?.type ?? "string";
+    if (!capacity.hasTypes && (db !== 0 || type !== "string")) {
+      const what = type === "string" ? "lies outside database 0" : `is a ${type}`;
       return `it ${what}, which older servers cannot store: upgrade all servers first`;
     }
     if (!capacity.hasTypes && expiresMs - capacity.clock.wallMs() > TTL_MS_MAX) {

@@ -3,20 +3,21 @@
 import { damaged, Prefix, RdbError } from "./format.ts";
 import { bytesFromBinary, readBinary } from "../platform/bytes.ts";
 import { TEXT_BYTES_MAX } from "../platform/limits.ts";
+import { LzfReader } from "./lzf.ts";
 
 /** Returns `length` bytes from `position` on. They must not change afterwards. */
 export type ReadAt = (position: number, length: number) => Uint8Array;
 
 const WINDOW_BYTES = 1 << 18;
+/** A string up to this length is read at once even if it is needed only later, which saves a read of the file. */
+const SHORT_STRING_BYTES = 4 << 10;
 /** The longest string, which is Redis' own limit. */
 const STRING_BYTES_MAX = 512 << 20;
-/** The most that LZF can expand its input: a reference of 3 bytes copies 264. */
-const LZF_RATIO_MAX = 88;
 
 /** A string of the input that has been skipped, and can be read later. */
 export interface PassedString {
   readonly length: number;
-  /** An input that stands at the first byte of the string's content. */
+  /** Returns an input that has just the string's content left. It must be read in order. */
   open(): Input;
 }
 
@@ -95,33 +96,50 @@ export class Input {
     if (first !== Prefix.Compressed) return this.bytes(within(this.length(first), bytesMax));
     const stored = this.length();
     const plain = within(this.length(), bytesMax);
-    return decompress(this.bytes(within(stored, STRING_BYTES_MAX)), plain);
+    this.#require(within(stored, STRING_BYTES_MAX));
+    return new LzfReader((count) => this.bytes(count), stored, plain).read(0, plain);
   }
 
-  /**
-   * Skips a string in any encoding, so that it can be read later. Unless it is compressed, it may have any length, and
-   * can be read in parts.
-   */
-  passString(): PassedString {
+  /** Whether the next string has more than `bytes`, which must exceed any integer's digits. It consumes nothing. */
+  hasStringOver(bytes: number): boolean {
     const start = this.position;
-    const inputAt = (position: number) => Object.assign(new Input(this.readAt, this.size), { position });
     const first = this.byte();
-    const whole = () => Input.of(inputAt(start).string());
-    if (first >= Prefix.Int8 && first <= Prefix.Int32) {
-      return { length: this.signed(1 << first - Prefix.Int8).length, open: whole };
+    const isInteger = first >= Prefix.Int8 && first <= Prefix.Int32;
+    const isOver = !isInteger && this.#sizesOfString(first).length > bytes;
+    this.position = start;
+    return isOver;
+  }
+
+  /** Skips a string in any encoding and of any length, so that it can be read later, and in parts. */
+  passString(): PassedString {
+    if (!this.hasStringOver(SHORT_STRING_BYTES)) {
+      const bytes = this.string();
+      return { length: bytes.length, open: () => Input.of(bytes) };
     }
-    const isCompressed = first === Prefix.Compressed;
-    const stored = isCompressed ? this.length() : this.length(first);
-    const length = isCompressed ? this.length() : stored;
-    const contentAt = this.position;
+    const first = this.byte();
+    const { stored, length } = this.#sizesOfString(first);
+    const { position } = this;
     this.#require(stored);
     this.position += stored;
-    return { length, open: isCompressed ? whole : () => inputAt(contentAt) };
+    const open = () => {
+      const content = Object.assign(new Input(this.readAt, position + stored), { position });
+      if (first !== Prefix.Compressed) return content;
+      const lzf = new LzfReader((count) => content.bytes(count), stored, length);
+      return new Input((at, count) => lzf.read(at, count), length);
+    };
+    return { length, open };
   }
 
   /** Reads a string in any encoding, as a binary string. */
   word(): string {
     return readBinary(this.string(TEXT_BYTES_MAX));
+  }
+
+  /** Reads the length of a string that is no integer, and the bytes that it takes in the input. */
+  #sizesOfString(first: number): { readonly stored: number; readonly length: number } {
+    if (first === Prefix.Compressed) return { stored: this.length(), length: this.length() };
+    const length = this.length(first);
+    return { stored: length, length };
   }
 
   #require(count: number): void {
@@ -146,25 +164,4 @@ export class TooLongError extends RdbError {}
 function within(bytes: number, max: number): number {
   if (bytes <= max) return bytes;
   throw new TooLongError(`a string has ${bytes} bytes, over the limit of ${max}`);
-}
-
-/** Decompresses LZF, which consists of runs of literal bytes, and references to earlier output. */
-function decompress(input: Uint8Array, length: number): Uint8Array {
-  const fail = () => damaged("a compressed string does not expand to its length");
-  if (length > LZF_RATIO_MAX * input.length) fail();
-  const output = new Uint8Array(length);
-  let at = 0;
-  let written = 0;
-  const next = () => input[at++] ?? fail();
-  while (at < input.length) {
-    const control = next();
-    const isLiteral = control < 0x20;
-    const count = isLiteral ? control + 1 : (control >> 5) + (control >= 0xe0 ? next() : 0) + 2;
-    const distance = isLiteral ? 0 : ((control & 0x1f) << 8 | next()) + 1;
-    if (distance > written || written + count > length) fail();
-    for (const end = written + count; written < end; written++) {
-      output[written] = isLiteral ? next() : output[written - distance]!;
-    }
-  }
-  return written === length ? output : fail();
 }

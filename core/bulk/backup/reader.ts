@@ -1,4 +1,4 @@
-/** Reads and validates a backup as a stream. Memory is bounded by the longest value, whatever the file claims. */
+/** Reads and validates a backup as a stream. Memory is bounded by the longest element, whatever the file claims. */
 
 import {
   COLLECTIONS_FORMAT,
@@ -11,20 +11,21 @@ import {
 } from "./format.ts";
 import { LeftOut } from "./left_out.ts";
 import { usersFromJson } from "./users.ts";
-import { ContentParser } from "../content.ts";
-import { type Entry, NO_VALUE, sizesOf } from "../entry.ts";
+import { ContentParser, type LineContent } from "../content.ts";
+import { type Content, type Entry, NO_VALUE, sizesOf } from "../entry.ts";
 import { bytesField, expiryField, FieldError, type Fields, fromLine, integerField } from "../json.ts";
 import { HIGHEST_LIMITS, limitViolation } from "../limits.ts";
 import { DATABASES_MAX, spaceNumber, spaceWithNumber } from "../../platform/spaces.ts";
 import { redisFileAdvice } from "../redis_files.ts";
 import { isKeySpace, rowName, Space } from "../../keyspace/rows.ts";
-import { readBinary } from "../../platform/bytes.ts";
+import { bytesFromBinary, joined, readBinary } from "../../platform/bytes.ts";
 import { KvError, messageOf } from "../../platform/errors.ts";
 import { MSN_MAX } from "../../platform/limits.ts";
-import { DiskError } from "../../platform/ports.ts";
+import { DiskError, type DiskFile } from "../../platform/ports.ts";
 import { type Line, lineBatches } from "../../platform/text_input.ts";
 import { RAISED_VERSION_MAX } from "../../ring/ring.ts";
 import { newSha256 } from "../../platform/sha256.ts";
+import { sliceIn } from "../../keyspace/serial/slices.ts";
 
 /** A key of a backup, or a part of one. It may also be a row of `Space.System`, such as a function library. */
 export type SavedKey = Entry;
@@ -88,13 +89,15 @@ export async function hasSignature(chunks: Chunks): Promise<boolean> {
 export async function* parseBackup(
   chunks: Chunks,
   name: string,
+  openScratch: () => DiskFile,
   afterSlot?: () => Promise<void>,
 ): AsyncGenerator<SavedKey[], Summary> {
-  const parser = new Parser();
+  using contents = new ContentParser(openScratch);
+  const parser = new Parser(contents);
   try {
     for await (const lines of lineBatches(decompressed(chunks), "the uncompressed text")) {
       const slotsBefore = parser.slots;
-      yield parser.take(lines);
+      yield* parser.take(lines);
       if (parser.slots > slotsBefore) await afterSlot?.();
     }
     return parser.summary();
@@ -143,32 +146,42 @@ class Parser {
   #functionRows = 0;
   readonly #totals = { keys: 0, otherKeys: 0, versions: 0, longestKeyBytes: 0, longestValueBytes: 0 };
   #slot = newSlot();
-  readonly #contents = new ContentParser();
+  /** The further slices of the key in the latest line, if it has any. */
+  #further: Iterable<Content> | undefined;
 
-  /** Returns the keys among the lines. */
-  take(lines: readonly Line[]): SavedKey[] {
+  constructor(private readonly contents: ContentParser) {}
+
+  /** Yields the keys among the lines, in batches. */
+  *take(lines: readonly Line[]): Generator<SavedKey[]> {
     const keys: SavedKey[] = [];
     for (const line of lines) {
-      fromLine(line, (fields) => {
-        if (this.#hasEnded) throw new FieldError("it comes after the end of the backup");
-        if (this.#header === undefined) this.#takeHeader(fields);
-        else if ("key" in fields || "keyBase64" in fields || "space" in fields) {
-          const key = this.#takeKey(fields, line);
-          if (key !== undefined) keys.push(key);
-        } else if (this.#contents.unfinished !== undefined) {
-          throw new FieldError(`the line before it ${this.#contents.unfinished}, but the key ends`);
-        } else if ("end" in fields) this.#takeEnd(fields);
-        else this.#takeSlotEnd(fields);
-      });
+      const key = fromLine(line, (fields) => this.#takeLine(fields, line));
+      if (key === undefined) continue;
+      keys.push(key);
+      if (this.#further === undefined) continue;
+      yield keys.splice(0);
+      for (const content of this.#further) yield [{ ...key, ...content }];
     }
     this.#hashLines();
-    return keys;
+    yield keys;
   }
 
   summary(): Summary {
     if (this.#header === undefined || !this.#hasEnded) throw new KvError("invalid", "its end is missing");
     const keys = this.#totals.keys - this.#functionRows;
     return { ...this.#header, ...this.#totals, keys, leftOut: this.#leftOut };
+  }
+
+  #takeLine(fields: Fields, line: Line): SavedKey | undefined {
+    if (this.#hasEnded) throw new FieldError("it comes after the end of the backup");
+    if (this.#header === undefined) this.#takeHeader(fields);
+    else if ("key" in fields || "keyBase64" in fields || "space" in fields) {
+      return this.#takeKey(fields, line);
+    } else if (this.contents.unfinished !== undefined) {
+      throw new FieldError(`the line before it ${this.contents.unfinished}, but the key ends`);
+    } else if ("end" in fields) this.#takeEnd(fields);
+    else this.#takeSlotEnd(fields);
+    return undefined;
   }
 
   #takeHeader(fields: Fields): void {
@@ -208,9 +221,10 @@ class Parser {
     const key = bytesField(fields, isRow ? "row" : "key");
     const name = rowName(space, readBinary(key));
     this.#slot.unhashed.push(line.text());
-    const content = this.#contents.parse(fields, name);
+    const content = this.contents.parse(fields, name);
     if (content === undefined) return undefined;
-    const { value, part } = content;
+    const { value, part, further } = isRow ? joinedString(content) : content;
+    this.#further = further;
     if (part !== undefined && isRow) throw new FieldError('a line with "space" is not a string');
     // The limit of values does not apply to function libraries.
     const sizes = sizesOf({ key, part, value: space === Space.System ? NO_VALUE : value });
@@ -222,7 +236,7 @@ class Parser {
     totals.longestValueBytes = Math.max(totals.longestValueBytes, sizes.valueBytes);
     if (part?.isFirst ?? true) {
       this.#checkUnique(name);
-      if (space > 0 || part !== undefined) totals.otherKeys++;
+      if (space > 0 || (part?.type ?? "string") !== "string") totals.otherKeys++;
       if (space === Space.System) this.#functionRows++;
       this.#slot.keys++;
     }
@@ -282,6 +296,13 @@ class Parser {
     const { hash, unhashed } = this.#slot;
     if (unhashed.length > 0) hash.update(unhashed.splice(0).join("\n") + "\n");
   }
+}
+
+/** Joins the slices of a string, for a row that is needed whole, such as the code of a function library. */
+function joinedString(content: LineContent): LineContent {
+  if (content.part?.type !== "string") return content;
+  const slices = [content, ...content.further ?? []].map(({ part }) => bytesFromBinary(sliceIn(part!)));
+  return { value: joined(slices) };
 }
 
 function newSlot() {

@@ -1,9 +1,10 @@
 /** Writes the lines of a backup, and compresses them. */
 
-import { type Header } from "./format.ts";
+import type { Header } from "./format.ts";
 import { LeftOut } from "./left_out.ts";
 import { userToJson } from "./users.ts";
-import { type Content, linesOf } from "../content.ts";
+import { ContentWriter } from "../content.ts";
+import type { Content } from "../entry.ts";
 import { keyFields } from "../json.ts";
 import { jsonLine } from "../../platform/escapes.ts";
 import type { SavedRow } from "../../client/api.ts";
@@ -30,6 +31,7 @@ export interface BackupOutput {
 export class BackupWriter implements AsyncDisposable {
   readonly #lines: WritableStreamDefaultWriter<Uint8Array<ArrayBuffer>>;
   readonly #written: Promise<void>;
+  readonly #contents = new ContentWriter();
   #keys = 0;
   /** The number of keys and rows of function libraries written so far. */
   #rows = 0;
@@ -76,11 +78,11 @@ export class BackupWriter implements AsyncDisposable {
       keys++;
       if (row.space !== Space.System) this.#keys++;
       if (row.type === undefined) {
-        for (const line of linesOfRow(row, row)) if (add(line)) await step();
+        for (const line of this.#linesOf(row, row)) if (add(line)) await step();
         continue;
       }
       for await (const content of read(row)) {
-        for (const line of linesOfRow(row, content)) if (add(line)) await step();
+        for (const line of this.#linesOf(row, content)) if (add(line)) await step();
       }
     }
     hash.update(text);
@@ -101,11 +103,11 @@ export class BackupWriter implements AsyncDisposable {
   #write(text: string): Promise<void> {
     return this.#lines.write(encoder.encode(text));
   }
-}
 
-function linesOfRow({ space, key, version, expiresMs }: SavedRow, content: Content): Iterable<string> {
-  const name = space === Space.System
-    ? { space: spaceNumber(space), ...jsonField("row", key) }
-    : keyFields(space, key);
-  return linesOf(name, content, { version, expiresMs });
+  #linesOf({ space, key, version, expiresMs }: SavedRow, content: Content): Iterable<string> {
+    const name = space === Space.System
+      ? { space: spaceNumber(space), ...jsonField("row", key) }
+      : keyFields(space, key);
+    return this.#contents.lines(name, content, { version, expiresMs });
+  }
 }

@@ -53,7 +53,7 @@ export function partToJson({ type, items, isLast }: Part, notation: Notation): F
 }
 
 function itemToJson(
-  type: CollectionType,
+  type: Part["type"],
   { section, words, expiresMs, isReleased }: Item,
   { nowMs, element = textOf }: Notation,
 ): unknown {

@@ -1,7 +1,7 @@
 /**
  * Sorts the members of a large hash or set into the order in which kv stores them. A load then only appends to the tree,
  * and writes each page once. In any other order, nearly every member would rewrite a page. A sorted set has no
- * such order, so its parts are joined instead.
+ * such order, so its parts are joined instead. The slices of a long string or document become small writes.
  */
 
 import { JoinedParts } from "./joined_parts.ts";
@@ -14,6 +14,8 @@ import { keyOf } from "../../keyspace/tree/member_map.ts";
 import { decodeUint, encodeUint } from "../../keyspace/tree/page.ts";
 import { readBinary } from "../../platform/bytes.ts";
 import { DiskError } from "../../platform/ports.ts";
+import { SliceEdits } from "../slices/edits.ts";
+import { isSlice } from "../../keyspace/serial/slices.ts";
 
 /**
  * The bytes of members that are sorted in memory at once. That takes a few tens of milliseconds, which a node in this
@@ -47,6 +49,7 @@ export class PageOrder implements Disposable {
   #runs: Extent[] = [];
   #file: ScratchFile;
   readonly #joined: JoinedParts;
+  readonly #edits = new SliceEdits();
 
   constructor(private readonly room: SortingRoom, private readonly runBytes = RUN_BYTES) {
     this.#file = new ScratchFile(room.openScratch);
@@ -61,6 +64,9 @@ export class PageOrder implements Disposable {
   *take(entry: Entry): Generator<Entry> {
     const { part } = entry;
     if (part === undefined || (part.isFirst && part.isLast)) return yield entry;
+    if (isSlice(part)) {
+      return yield* this.#edits.take(entry, part).map((edits) => ({ ...entry, part: edits }));
+    }
     if (part.type === "zset") return yield* this.#joined.take(entry);
     if (part.type !== "hash" && part.type !== "set") return yield entry;
     if (part.isFirst) this.#begin();

@@ -45,6 +45,16 @@ export class ChangedError extends KvError {
   }
 }
 
+/** Returns the first word of an error reply, or undefined for any other error. */
+export function replyKindOf(error: unknown): string | undefined {
+  return (error as { kind?: string }).kind;
+}
+
+/** Whether a read has failed because its reply exceeds a limit, or the server's free memory. */
+export function lacksRoom(error: unknown): boolean {
+  return replyKindOf(error) === "OOM" || (error instanceof KvError && error.code === "too-large");
+}
+
 export interface Reading {
   readonly call: Call;
   readonly key: string;
@@ -53,6 +63,8 @@ export interface Reading {
   readonly nowMs: () => number;
   /** The most members to ask for in the first read of the collection. It is set if they may be very large. */
   readonly firstPageItems?: number | undefined;
+  /** The size that pages should have, if it is not the default. */
+  readonly pageBytes?: number;
   /** Is called before each command that reads a page, with the number of items that it asks for. */
   readonly asksFor?: (items: number) => void;
   /** Runs HPEXPIRETIME. Without it, or if it resolves with null, no field of a hash has a TTL. */
@@ -100,11 +112,12 @@ class Pager {
       try {
         this.reading.asksFor?.(count);
         const items = await readPage(count);
-        const fitting = Math.floor(PAGE_BYTES * items.length / bytesOfItems(items)) || count;
+        const fitting =
+          Math.floor((this.reading.pageBytes ?? PAGE_BYTES) * items.length / bytesOfItems(items)) || count;
         this.count = Math.max(1, Math.min(this.countMax, fitting, 2 * count));
         return { items, isFull: items.length >= count };
       } catch (error) {
-        if (!(error instanceof KvError) || error.code !== "too-large" || count === 1) throw error;
+        if (!lacksRoom(error) || count === 1) throw error;
         this.count = Math.ceil(count / 4);
       }
     }

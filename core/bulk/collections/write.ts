@@ -10,6 +10,8 @@ import { readBinary } from "../../platform/bytes.ts";
 import { KvError } from "../../platform/errors.ts";
 import { VALUE_BYTES_MAX } from "../../platform/limits.ts";
 import { addingCalls, fieldTtlCalls } from "../../keyspace/serial/calls.ts";
+import { readSlices, stringParts } from "../../keyspace/serial/slices.ts";
+import { SliceEdits } from "../slices/edits.ts";
 
 /** The TTL of a temporary key, which each step renews. After `kill -9` the key stays this long. */
 const TEMPORARY_TTL_MS = 600_000;
@@ -20,9 +22,6 @@ const RANDOM_CHARS = 12;
  * comparison is inexact, since it takes time itself.
  */
 const CLOCKS_APART_MS = 10_000;
-
-/** A long string is written in ranges of this size. */
-const RANGE_BYTES = 1 << 20;
 
 /** The condition of a write. If no field is set, the key is overwritten. */
 export interface Condition {
@@ -39,7 +38,10 @@ export async function putString(
 ): Promise<boolean> {
   const { redis, clock } = to;
   const { space = 0, value, expiresMs } = entry;
-  if (value.length > VALUE_BYTES_MAX) return await putLongString(to, entry, condition);
+  if (value.length > VALUE_BYTES_MAX) {
+    const slices = readSlices(value.length, (from, until) => value.subarray(from, until));
+    return await putParts(to, entry, stringParts(slices, value.length), condition);
+  }
   const ttlMs = ttlOf(expiresMs, clock);
   const key = readBinary(entry.key);
   const expiry = isDated(to, expiresMs) ? ["PXAT", dateWord(expiresMs)] : ["PX", `${ttlMs}`];
@@ -51,22 +53,26 @@ export async function putString(
   return replies?.[0] === "OK";
 }
 
-/** Writes a long string range by range. Ranges of zeros are left out, so that a sparse bitmap stays small. */
-async function putLongString(
+/** Writes one key from all its parts. Resolves with whether the condition held. */
+export async function putParts(
   to: Destination,
-  { space = 0, key, value, expiresMs }: Entry,
+  entry: Omit<Entry, "value" | "part">,
+  parts: Iterable<Part> | AsyncIterable<Part>,
   condition: Condition,
 ): Promise<boolean> {
-  const writer = new CollectionWriter(to, space, key, "string");
-  const zeros = new Uint8Array(RANGE_BYTES);
-  function* ranges(): Generator<Item> {
-    for (let at = 0; at < value.length; at += RANGE_BYTES) {
-      const range = value.subarray(at, at + RANGE_BYTES);
-      const isHole = at + RANGE_BYTES < value.length && Buffer.compare(range, zeros) === 0;
-      if (!isHole) yield { section: "members", words: [`${at}`, readBinary(range)] };
+  const edits = new SliceEdits();
+  let writer: CollectionWriter | undefined;
+  try {
+    for await (const part of parts) {
+      writer ??= new CollectionWriter(to, entry.space ?? 0, entry.key, part.type);
+      for (const { items } of edits.take(entry, part)) await writer.add(items);
     }
+  } catch (error) {
+    await writer?.discard();
+    throw error;
   }
-  return await writer.write(ranges(), expiresMs, condition);
+  if (writer === undefined) throw new KvError("invalid", "it has no content");
+  return await writer.write([], entry.expiresMs, condition);
 }
 
 /**

@@ -1,15 +1,13 @@
 /** Decides which writes of a quarantined replica return, and writes them unless a client comes first. */
 
 import type { OldKey, OldWrite } from "./file.ts";
-import { readStored } from "../collections/stored.ts";
-import { CollectionWriter, type Condition, putString, runIf } from "../collections/write.ts";
+import { shortStringOf, storedParts } from "../collections/stored.ts";
+import { type Condition, putParts, putString, runIf } from "../collections/write.ts";
 import type { Destination } from "../destination.ts";
 import { isDistant } from "../entry.ts";
 import { Admission } from "../load.ts";
 import { inBatches } from "../put.ts";
 import type { Client, Listed, WriteOptions } from "../../client/api.ts";
-import { LONG_STRING } from "../../keyspace/rows.ts";
-import { PagedString } from "../../keyspace/tree/paged_string.ts";
 import { readBinary } from "../../platform/bytes.ts";
 import { KvError } from "../../platform/errors.ts";
 import type { Clock } from "../../platform/ports.ts";
@@ -145,20 +143,10 @@ async function writeByRedis(
 ): Promise<boolean> {
   const name = readBinary(key);
   if (old === undefined) return await runIf(to.redis, db, name, condition, [["DEL", name]]) !== undefined;
-  if (collection === undefined || collection.type === LONG_STRING) {
-    const whole = collection === undefined
-      ? value!
-      : PagedString.stored(collection.root, collection.page).read();
-    return await putString(to, { space: db, key, value: whole, expiresMs }, condition);
-  }
-  const writer = new CollectionWriter(to, db, key, collection.type);
-  try {
-    for await (const { part } of readStored(collection, to.clock.wallMs())) await writer.add(part!.items);
-  } catch (error) {
-    await writer.discard();
-    throw error;
-  }
-  return await writer.write([], expiresMs, condition);
+  const entry = { space: db, key, expiresMs };
+  const whole = collection === undefined ? value : shortStringOf(collection);
+  if (whole !== undefined) return await putString(to, { ...entry, value: whole }, condition);
+  return await putParts(to, entry, storedParts(collection!, to.clock.wallMs()), condition);
 }
 
 /** Runs `work` for the keys in batches, and gives a result for each. A key that fails does not hold back the others. */

@@ -22,6 +22,8 @@ import { Checksum, CHECKSUM_BYTES } from "../../rdb/checksum.ts";
 import { damaged, HASH_TEMPLATES, isOfHashTemplate, Opcode, RdbError, ValueType } from "../../rdb/format.ts";
 import { Input, type ReadAt } from "../../rdb/input.ts";
 import { readModuleId } from "../../rdb/module.ts";
+import { slicesOf, stringParts } from "../../keyspace/serial/slices.ts";
+import { VALUE_BYTES_MAX } from "../../platform/limits.ts";
 
 const HEADER_BYTES = 9;
 const FIRST_VERSION_WITH_CHECKSUM = 5;
@@ -103,8 +105,10 @@ export class RdbReader {
         const expiresMs = this.#expiresMs;
         const key = this.#key = input.string();
         const encoding = code === ValueType.Module ? moduleEncodingIn(input) : fixed;
-        if (encoding === undefined) yield { space, key, expiresMs, value: input.string() };
-        else yield* this.#parts({ space, key, expiresMs, value: NO_VALUE }, encoding);
+        const entry = { space, key, expiresMs, value: NO_VALUE };
+        if (encoding !== undefined) yield* this.#parts(entry, encoding);
+        else if (input.hasStringOver(VALUE_BYTES_MAX)) yield* this.#longString(entry);
+        else yield { space, key, expiresMs, value: input.string() };
         this.#key = this.#expiresMs = undefined;
       }
       if (Number(version) >= FIRST_VERSION_WITH_CHECKSUM) this.#verify();
@@ -115,6 +119,11 @@ export class RdbReader {
       const where = `${this.file.name} cannot be read at byte ${input.position}${key}`;
       throw new KvError("invalid", `${where}: ${cause.message}`, {}, { cause });
     }
+  }
+
+  *#longString(entry: Entry): Generator<RdbKey> {
+    const string = this.#input.passString();
+    for (const part of stringParts(slicesOf(string), string.length)) yield { ...entry, part };
   }
 
   /** Yields the parts of a collection. An empty one, which old servers could write, has no part; Redis skips it too. */

@@ -4,7 +4,7 @@ import type { Pacer } from "../../platform/pacer.ts";
 import { RdbWriter } from "./writer.ts";
 import { checkWhole, firstDeadlineOf, savedLibraries, storedOf } from "../backup/saved_keys.ts";
 import { type SlotRows, SnapshotBuffer } from "../backup/spool.ts";
-import { readStored } from "../collections/stored.ts";
+import { storedParts } from "../collections/stored.ts";
 import type { Entry } from "../entry.ts";
 import { savedIndexes } from "../indexes.ts";
 import { KeyList, keyName } from "../key_list.ts";
@@ -12,9 +12,8 @@ import type { ModuleType } from "../../keyspace/modules/module_type.ts";
 import { moduleTypeNamed } from "../../keyspace/modules/types.ts";
 import type { ScratchFile } from "../scratch_file.ts";
 import type { Client, SavedRow } from "../../client/api.ts";
-import { LONG_STRING, Space } from "../../keyspace/rows.ts";
+import { Space } from "../../keyspace/rows.ts";
 import type { Steps } from "../../keyspace/steps.ts";
-import { PagedString } from "../../keyspace/tree/paged_string.ts";
 
 /** The bytes of rows that are sorted in one step. */
 const SPOOL_BYTES = 4 << 20;
@@ -95,11 +94,9 @@ async function writeKey(
 ): Promise<boolean> {
   if (row.type === undefined) writer.addString(row);
   else if (!await pacer.run(checkWhole(row, rows, damaged))) return false;
-  else if (row.type === LONG_STRING) {
-    await pacer.run(writer.addPaged(row, PagedString.stored(row.value, rows.page)));
-  } else {
-    for await (const { part } of readStored(storedOf(row, rows), pacer.clock.wallMs())) {
-      await pacer.run(writer.addPart(row, part!, firstDeadlineOf(row)));
+  else {
+    for await (const part of storedParts(storedOf(row, rows), pacer.clock.wallMs())) {
+      await pacer.run(writer.addPart(row, part, firstDeadlineOf(row)));
     }
   }
   return true;

@@ -14,7 +14,7 @@ import { type Catalog, encodeCatalog } from "../../keyspace/redis/search/catalog
 import { INDEXES_PROPERTY } from "./indexes.ts";
 import { OWN_PROPERTY } from "../redis_files.ts";
 import type { Steps } from "../../keyspace/steps.ts";
-import type { PagedString } from "../../keyspace/tree/paged_string.ts";
+import { sliceIn } from "../../keyspace/serial/slices.ts";
 
 const BUFFER_BYTES = 1 << 16;
 
@@ -56,21 +56,19 @@ export class RdbWriter {
     this.#writeBytes(entry.value);
   }
 
-  *addPaged(entry: Entry, string: PagedString): Steps<void> {
-    this.#begin(entry, ValueType.String, encodeLength(string.length));
-    for (let at = 0; at < string.length; at += BUFFER_BYTES) {
-      yield this.#writeBytes(string.read(at, at + BUFFER_BYTES));
-    }
-  }
-
   end(): void {
     this.#write(encodeByte(Opcode.End));
     this.#flush();
     this.out(bytesFromBinary(this.#checksum.text));
   }
 
-  /** Adds a part of a collection. For a hash with TTLs on fields, `firstMs` is when the first of them expires. */
-  *addPart(entry: Entry, { type, items, isFirst, isLast }: Part, firstMs: number | undefined): Steps<void> {
+  /** Adds a part of a key. For a hash with TTLs on fields, `firstMs` is when the first of them expires. */
+  *addPart(entry: Entry, part: Part, firstMs: number | undefined): Steps<void> {
+    const { type, items, isFirst, isLast } = part;
+    if (type === "string") {
+      if (isFirst) this.#begin(entry, ValueType.String, encodeLength(part.stringBytes!));
+      return this.#write(sliceIn(part));
+    }
     if (isFirst) this.#open = { encoder: encoderFor(type, this.nowMs, firstMs), parts: [] };
     const { encoder, parts } = known(this.#open, "the first part of a collection");
     const text = encoder.encode(items);
@@ -79,7 +77,7 @@ export class RdbWriter {
     for (const how of encoder.differences ?? []) this.differs(entry, how);
     this.#begin(entry, encoder.code, encoder.head);
     for (const extent of parts) yield this.#writeBytes(this.scratch.read(extent));
-    this.#write(text);
+    this.#write(text + (encoder.tail ?? ""));
   }
 
   #begin({ space = 0, key, expiresMs }: Entry, type: number, head: string): void {

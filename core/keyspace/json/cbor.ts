@@ -1,9 +1,9 @@
 /** Reads the CBOR (RFC 8949) in which Redis 8.8 saves a document. Arrays of numbers may be packed, as in RFC 8746. */
 
-import { readBinary } from "../../platform/bytes.ts";
 import { bfloatOf, narrowText } from "./narrow.ts";
 import { floatText } from "./numbers.ts";
 import { JsonError, quoted } from "./text.ts";
+import type { Input } from "../../rdb/input.ts";
 
 const Major = { Unsigned: 0, Negative: 1, Bytes: 2, Text: 3, Array: 4, Map: 5, Tag: 6, Simple: 7 } as const;
 /**
@@ -11,6 +11,8 @@ const Major = { Unsigned: 0, Negative: 1, Bytes: 2, Text: 3, Array: 4, Map: 5, T
  * A lower value is that number itself.
  */
 const FIRST_SIZED = 24;
+/** Long strings and packed arrays are read in steps of this size, which is a multiple of every element's. */
+const STEP_BYTES = 16 << 10;
 const WORDS: ReadonlyMap<number, string> = new Map([[20, "false"], [21, "true"], [22, "null"]]);
 
 /** The size of a packed array's elements, and how to read one. */
@@ -43,7 +45,7 @@ interface Open {
  * The JSON text of the document, in parts of about one value. The joined text must still be parsed, which checks its
  * depth and its UTF-8. Throws a {@link JsonError} for anything that is not a JSON value.
  */
-export function* partsOfCbor(bytes: Uint8Array): Generator<string, void> {
+export function* partsOfCbor(bytes: Input): Generator<string, void> {
   const input = new CborInput(bytes);
   const open: Open[] = [];
   do {
@@ -61,37 +63,34 @@ export function* partsOfCbor(bytes: Uint8Array): Generator<string, void> {
       open.push({ isMap, count: (isMap ? 2 : 1) * Number(input.argument()), read: 0 });
       yield isMap ? "{" : "[";
     } else if (major === Major.Tag) yield* input.packedArray();
+    else if (major === Major.Text) yield* input.string();
     else yield input.scalar();
   } while (open.length > 0);
   if (!input.isAtEnd) throw malformed("bytes follow the document");
 }
 
 class CborInput {
-  readonly #view: DataView;
-  #at = 0;
-
-  constructor(private readonly bytes: Uint8Array) {
-    this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
-  }
+  constructor(private readonly input: Input) {}
 
   get isAtEnd(): boolean {
-    return this.#at === this.bytes.length;
+    return this.input.left === 0;
   }
 
   /** Returns the major type of the next item, without consuming it. */
   major(): number {
-    if (this.isAtEnd) throw malformed("it ends too early");
-    return this.bytes[this.#at]! >> 5;
+    const first = this.#having(1).byte();
+    this.input.position--;
+    return first >> 5;
   }
 
   /** Consumes the head of an item, and returns its number: an integer, a length or a tag. */
   argument(): number | bigint {
-    const info = this.bytes[this.#take(1)]! & 0x1f;
+    const info = this.#having(1).byte() & 0x1f;
     if (info < FIRST_SIZED) return info;
-    if (info === FIRST_SIZED) return this.#view.getUint8(this.#take(1));
-    if (info === FIRST_SIZED + 1) return this.#view.getUint16(this.#take(2));
-    if (info === FIRST_SIZED + 2) return this.#view.getUint32(this.#take(4));
-    if (info === FIRST_SIZED + 3) return this.#view.getBigUint64(this.#take(8));
+    if (info === FIRST_SIZED) return this.#view(1).getUint8(0);
+    if (info === FIRST_SIZED + 1) return this.#view(2).getUint16(0);
+    if (info === FIRST_SIZED + 2) return this.#view(4).getUint32(0);
+    if (info === FIRST_SIZED + 3) return this.#view(8).getBigUint64(0);
     throw malformed("an item has no definite length");
   }
 
@@ -101,9 +100,15 @@ class CborInput {
     const argument = this.argument();
     if (major === Major.Unsigned) return String(argument);
     if (major === Major.Negative) return String(-1n - BigInt(argument));
-    if (major !== Major.Text) throw malformed("it has a byte string");
-    const start = this.#take(Number(argument));
-    return quoted(readBinary(this.bytes, start, this.#at));
+    throw malformed("it has a byte string");
+  }
+
+  *string(): Generator<string, void> {
+    yield '"';
+    for (let left = Number(this.argument()); left > 0; left -= STEP_BYTES) {
+      yield quoted(this.#having(left).text(Math.min(left, STEP_BYTES))).slice(1, -1);
+    }
+    yield '"';
   }
 
   *packedArray(): Generator<string, void> {
@@ -111,11 +116,11 @@ class CborInput {
     if (packing === undefined || this.major() !== Major.Bytes) throw malformed("it has an unknown tag");
     const [size, read] = packing;
     const length = Number(this.argument());
-    const start = this.#take(length);
     if (length % size !== 0) throw malformed("a packed array ends within a number");
     yield "[";
-    for (let at = start; at < start + length; at += size) {
-      yield `${at > start ? "," : ""}${read(this.#view, at)}`;
+    for (let done = 0; done < length; done += STEP_BYTES) {
+      const view = this.#view(Math.min(length - done, STEP_BYTES));
+      for (let at = 0; at < view.byteLength; at += size) yield `${done + at > 0 ? "," : ""}${read(view, at)}`;
     }
     yield "]";
   }
@@ -125,22 +130,26 @@ class CborInput {
    * loses nothing.
    */
   #simple(): string {
-    const info = this.bytes[this.#take(1)]! & 0x1f;
+    const info = this.#having(1).byte() & 0x1f;
     const word = WORDS.get(info);
     if (word !== undefined) return word;
     let value = NaN;
-    if (info === FIRST_SIZED + 1) value = this.#view.getFloat16(this.#take(2));
-    else if (info === FIRST_SIZED + 2) value = this.#view.getFloat32(this.#take(4));
-    else if (info === FIRST_SIZED + 3) value = this.#view.getFloat64(this.#take(8));
+    if (info === FIRST_SIZED + 1) value = this.#view(2).getFloat16(0);
+    else if (info === FIRST_SIZED + 2) value = this.#view(4).getFloat32(0);
+    else if (info === FIRST_SIZED + 3) value = this.#view(8).getFloat64(0);
     if (!Number.isFinite(value)) throw malformed("it has a value that JSON lacks");
     return floatText(value);
   }
 
-  /** Consumes this many bytes, and returns where they begin. */
-  #take(bytes: number): number {
-    if (this.#at + bytes > this.bytes.length) throw malformed("it ends too early");
-    this.#at += bytes;
-    return this.#at - bytes;
+  /** Consumes this many bytes. */
+  #view(bytes: number): DataView {
+    return this.#having(bytes).view(bytes);
+  }
+
+  /** Returns the input, after checking that it has this many bytes left. */
+  #having(bytes: number): Input {
+    if (bytes > this.input.left) throw malformed("it ends too early");
+    return this.input;
   }
 }
 

@@ -7,6 +7,7 @@ import type { Collection } from "../tree/collection.ts";
 import { type Container, TextContainer } from "./containers.ts";
 import { Node, Nodes } from "./nodes.ts";
 import {
+  CLOSINGS,
   endOfItem,
   endOfString,
   isContainer,
@@ -35,8 +36,6 @@ const JOINED_PART_BYTES_MAX = 1024;
  * stays short.
  */
 const JOINED_PARTS = 1024;
-
-const CLOSINGS: Readonly<Record<string, string>> = { "[": "]", "{": "}", '"': '"' };
 
 /** Collects a text from its parts, within the limits of a reply. */
 export class TextBuilder {

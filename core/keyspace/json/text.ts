@@ -20,6 +20,16 @@ export type Kind = "null" | "boolean" | "integer" | "number" | "string" | "array
  */
 export const REFERENCE = "\0";
 
+/** The first character of an array, an object or a string. */
+export type Opening = "[" | "{" | '"';
+
+/** The last character of an array, an object or a string, by its first one. */
+export const CLOSINGS: Readonly<Record<Opening, string> & Record<string, string>> = {
+  "[": "]",
+  "{": "}",
+  '"': '"',
+};
+
 export const QUOTE = 0x22;
 export const COMMA = 0x2c;
 export const COLON = 0x3a;

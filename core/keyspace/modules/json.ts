@@ -1,20 +1,23 @@
-/** JSON documents for the tools. A document is one record, which has its text. */
+/**
+ * JSON documents for the tools. A record that is read has one word, a slice of the text. A record that is written has the
+ * whole text, or an edit that `SliceEdits` has made from slices: a command's name, a path, and values.
+ */
 
-import { ValueType } from "../../rdb/format.ts";
 import { parse } from "../json/parser.ts";
 import { floatText } from "../json/numbers.ts";
-import { roundedAsInRedis, spelledForRedis } from "../json/rounding.ts";
+import { roundedAsInRedis, type Rounding, spelledForRedis } from "../json/rounding.ts";
 import { endOfString, isContainer, itemsOf, JsonError, nameOf, valueOf } from "../json/text.ts";
 import type { Args } from "../redis/command.ts";
 import { readJsonText } from "../redis/json/key.ts";
-import { encodeJsonValue, readJsonValue } from "../serial/json.ts";
+import { checkLength, DocumentEncoder, readJsonValue } from "../serial/json.ts";
 import { finished } from "../steps.ts";
-import type { ModuleType, RecordChecker } from "./module_type.ts";
+import type { ModuleRecord, ModuleType, RecordChecker } from "./module_type.ts";
+import { inSlices, Slicer } from "../serial/slices.ts";
 
 /** The canonical form of a text, or why it has none. */
-function canonical(text: string): string | JsonError {
+function canonical(text: string, rounding: Rounding = "nearest"): string | JsonError {
   try {
-    return finished(parse({ spend: () => {} }, text, "nearest")).text;
+    return finished(parse({ spend: () => {} }, text, rounding)).text;
   } catch (error) {
     if (error instanceof JsonError) return error;
     throw error;
@@ -51,6 +54,17 @@ function exportedFloat(float: string): string {
   return Number.isFinite(value) ? floatText(value) : float;
 }
 
+/** Whether a command without the option EXACT stores each float of this canonical text unchanged. */
+export function survivesRounding(text: string): boolean {
+  const result = /\d[.e]/.test(text) ? canonical(text, "redis") : text;
+  return result === text;
+}
+
+function writeCall(key: string, record: ModuleRecord): Args {
+  const [command, ...words] = record.length === 1 ? ["JSON.SET", "$", ...record] : record;
+  return command === "JSON.SET" ? [command, key, ...words, "EXACT"] : [command!, key, ...words];
+}
+
 /** Rewrites the call that writes a document for a Redis, which lacks the option EXACT. */
 export function jsonCallForRedis([name, key, path, text]: Args): Args {
   return [name!, key!, path!, withFloats(text!, spelledForRedis)];
@@ -78,24 +92,24 @@ export const JSON_TYPE: ModuleType = {
   },
   async *read(ask, key) {
     const text = await ask("JSON.GET", key);
-    if (text !== null) yield [[text as string]];
+    if (text !== null) yield inSlices([text as string]).map((slice) => [slice]).toArray();
   },
-  writeCalls: (key, [text]) => [["JSON.SET", key, "$", text!, "EXACT"]],
+  writeCalls: (key, record) => [writeCall(key, record)],
+  joined(records) {
+    checkLength(records.reduce((sum, [slice]) => sum + slice!.length, 0));
+    return [[records.flat().join("")]];
+  },
   newChecker,
 
   *readRdb(fields, version) {
-    const parts: string[] = [];
-    for (const part of readJsonValue(fields, version)) {
-      parts.push(part);
+    const slicer = new Slicer();
+    for (const fragment of readJsonValue(fields, version)) {
+      for (const slice of slicer.add(fragment)) yield [slice];
       yield;
     }
-    yield [parts.join("")];
+    yield [slicer.rest];
   },
-  newRdbEncoder: () => ({
-    code: ValueType.Module,
-    head: "",
-    encode: (items) => items.flatMap(({ words }) => encodeJsonValue(words[0]!)).join(""),
-  }),
+  newRdbEncoder: () => new DocumentEncoder(),
 
   comparable([text]) {
     const result = canonical(text!);

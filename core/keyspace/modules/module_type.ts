@@ -52,6 +52,8 @@ export interface ModuleType {
    * the key.
    */
   writeCalls(key: string, record: ModuleRecord): Args[];
+  /** Joins all records of a value, if they cannot be written one by one as they are. Throws an `RdbError`. */
+  joined?(records: readonly ModuleRecord[]): ModuleRecord[];
   newChecker(): RecordChecker;
 
   /**

@@ -14,7 +14,7 @@ import {
   itemOfRecord,
 } from "../serial/parts.ts";
 import { windowItems } from "../serial/window.ts";
-import { StreamEncoder } from "../serial/write_stream.ts";
+import { type Encoder, StreamEncoder } from "../serial/write_stream.ts";
 import { encoderFor } from "../serial/write_values.ts";
 import { collected, type Steps } from "../steps.ts";
 import { openCollection } from "./collection.ts";
@@ -89,7 +89,8 @@ export function stateItem(stream: Stream): Item {
   };
 }
 
-const ITEMS: Readonly<Record<CoreType, (session: Session, key: string) => Iterable<Item>>> = {
+/** For each of Redis' own types, a function that yields all items of a key. */
+export const ITEMS: Readonly<Record<CoreType, (session: Session, key: string) => Iterable<Item>>> = {
   hash: hashItems,
   list: (session, key) =>
     openCollection(session, key, RowType.List).tree.ascending().map(({ value }) => member(value)),
@@ -118,7 +119,7 @@ function* dump(session: Session, [, key = ""]: Args): Steps<Reply> {
     : yield* collected(ITEMS[type](session, key));
   const firstMs = items.reduce((least, { expiresMs = Infinity }) => Math.min(least, expiresMs), Infinity);
   const isExtended = items.some(isStreamExtension);
-  const encoder = isExtended
+  const encoder: Encoder = isExtended
     ? new StreamEncoder(session.nowMs, true)
     : encoderFor(type, session.nowMs, firstMs < Infinity ? firstMs : undefined);
   const texts = yield* collected(
@@ -129,7 +130,7 @@ function* dump(session: Session, [, key = ""]: Args): Steps<Reply> {
   );
   return sealed(
     session,
-    [encodeByte(encoder.code), encoder.head, ...texts],
+    [encodeByte(encoder.code), encoder.head, ...texts, encoder.tail ?? ""],
     isExtended ? RELEASES_VERSION : firstMs < Infinity ? FIELD_TTLS_VERSION : RDB_VERSION,
   );
 }

@@ -30,6 +30,7 @@ import type { KeyUse } from "../rows.ts";
 import type { ConsumerTimes } from "../serial/read_stream.ts";
 import { requireGroup } from "./streams/group.ts";
 import { Stream } from "./streams/stream.ts";
+import type { ModuleRecord } from "../modules/module_type.ts";
 
 function parseOptions(
   args: Args,
@@ -62,13 +63,13 @@ function* moduleCalls(session: Session, key: string, input: Input): Steps<Args[]
   const { name, version } = readModuleId(input);
   const type = moduleTypeNamed(name);
   if (type === undefined) throw new CommandError(`ERR kv cannot store a value of the module type ${name}`);
-  const calls: Args[] = [];
+  const records: ModuleRecord[] = [];
   for (const record of type.readRdb(new ModuleFields(input), version)) {
     session.spend(1 + (record === undefined ? 0 : bytesOfItems([itemOfRecord(record)]) >> 7));
-    if (record !== undefined) calls.push(...type.writeCalls(key, record));
+    if (record !== undefined) records.push(record);
     yield;
   }
-  return calls;
+  return (type.joined?.(records) ?? records).flatMap((record) => type.writeCalls(key, record));
 }
 
 /** The commands that store the payload's value under an absent key. */

@@ -38,6 +38,7 @@ import { QUERY_COMMANDS } from "./search/queries.ts";
 import { DUMP_COMMAND } from "./dump.ts";
 import { RESTORE_COMMAND } from "./restore.ts";
 import { BLOOM_COMMANDS } from "./bloom/commands.ts";
+import { SLICE_COMMAND } from "./slice.ts";
 
 const FAMILIES: readonly (readonly RedisCommand[])[] = [
   WHOLE_DATABASE_COMMANDS,
@@ -46,7 +47,7 @@ const FAMILIES: readonly (readonly RedisCommand[])[] = [
   SCRIPTING_COMMANDS,
   KEY_COMMANDS,
   RENAME_COMMANDS,
-  [DUMP_COMMAND, RESTORE_COMMAND],
+  [DUMP_COMMAND, RESTORE_COMMAND, SLICE_COMMAND],
   OBJECT_COMMANDS,
   EXPIRY_COMMANDS,
   LIST_END_COMMANDS,

@@ -10,7 +10,7 @@ const ADDS = { string: "SETRANGE", hash: "HSET", list: "RPUSH", set: "SADD", zse
 
 /**
  * Returns the commands that add a run of items to a key, without the TTLs of fields. A string's items are offsets with
- * their bytes.
+ * their bytes. The slices of a document must first pass through `SliceEdits`.
  */
 export function addingCalls(
   key: string,

@@ -2,13 +2,16 @@
 
 import { readBinary } from "../../platform/bytes.ts";
 import { TEXT_BYTES_MAX } from "../../platform/limits.ts";
-import { damaged, RdbError } from "../../rdb/format.ts";
+import { damaged, RdbError, ValueType } from "../../rdb/format.ts";
 import { encodeModuleId, ModuleField, type ModuleFields } from "../../rdb/module.ts";
 import { encodeLength } from "../../rdb/output.ts";
 import { partsOfCbor } from "../json/cbor.ts";
 import { floatText } from "../json/numbers.ts";
 import { JsonError, quoted } from "../json/text.ts";
 import { RowType, TYPE_NAMES } from "../rows.ts";
+import type { Item } from "./parts.ts";
+import { slicesOf } from "./slices.ts";
+import type { Encoder } from "./write_stream.ts";
 
 /** The versions of RedisJSON's encoding in RDB files. */
 const Version = {
@@ -33,14 +36,22 @@ const NodeKind = {
   Member: 128,
 } as const;
 
-/** Encodes a JSON document as an RDB value, without the leading type code. The parts are binary strings. */
-export function encodeJsonValue(text: string): string[] {
-  const id = encodeModuleId({ name: TYPE_NAMES[RowType.Json], version: Version.Text });
-  return [
-    id + encodeLength(ModuleField.String) + encodeLength(text.length),
-    text,
-    encodeLength(ModuleField.End),
-  ];
+/** Encodes a JSON document as an RDB value, from the slices of its text. */
+export class DocumentEncoder implements Encoder {
+  readonly code = ValueType.Module;
+  readonly tail = encodeLength(ModuleField.End);
+  #length = 0;
+
+  get head(): string {
+    const id = encodeModuleId({ name: TYPE_NAMES[RowType.Json], version: Version.Text });
+    return id + encodeLength(ModuleField.String) + encodeLength(this.#length);
+  }
+
+  encode(items: readonly Item[]): string {
+    const text = items.map(({ words }) => words[0]).join("");
+    this.#length += text.length;
+    return text;
+  }
 }
 
 /**
@@ -48,12 +59,8 @@ export function encodeJsonValue(text: string): string[] {
  * The input is behind the value once all parts have been taken. Throws an {@link RdbError}.
  */
 export function* readJsonValue(fields: ModuleFields, version: number): Generator<string, void> {
-  let length = 0;
   try {
-    for (const part of partsOf(fields, version)) {
-      checkLength(length += part.length);
-      yield part;
-    }
+    yield* partsOf(fields, version);
   } catch (error) {
     if (error instanceof JsonError) damaged("a JSON document is malformed");
     throw error;
@@ -61,22 +68,23 @@ export function* readJsonValue(fields: ModuleFields, version: number): Generator
   fields.end();
 }
 
-function checkLength(length: number): void {
+/** Throws an {@link RdbError} unless one string can hold a text of this length. */
+export function checkLength(length: number): void {
   if (length > TEXT_BYTES_MAX) throw new RdbError(`a JSON document has more than ${TEXT_BYTES_MAX} bytes`);
 }
 
 function partsOf(fields: ModuleFields, version: number): Iterable<string> {
   if (version === Version.Nodes) return partsOfNodes(fields);
-  if (version === Version.Cbor) return partsOfCbor(fields.string());
+  if (version === Version.Cbor) return partsOfCbor(fields.passString().open());
   if (version !== Version.Text && version !== Version.IndexedText) {
     throw new RdbError(`a JSON document has the format ${version}, which kv does not know`);
   }
-  const text = textField(fields);
+  const text = fields.passString();
   if (version === Version.IndexedText && fields.integer() > 0n) {
     const _index = fields.string();
     const _key = fields.string();
   }
-  return [text];
+  return slicesOf(text);
 }
 
 function textField(fields: ModuleFields): string {

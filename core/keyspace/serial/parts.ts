@@ -26,7 +26,7 @@ export type Section = typeof SECTIONS[number];
  * One element of a collection in transit, as a list of binary strings. Its section decides what these words are. A word
  * in brackets is empty if it is unknown.
  *
- * - members: element; or field, value; or member, score; or a record of a module's type
+ * - members: element; or field, value; or member, score; or a record of a module's type; or offset, slice of a string
  * - groups: name, last delivered ID, [entries read]
  * - consumers: group, name
  * - pending: group, consumer, ID, Unix time of the delivery, number of deliveries. Sorted by ID within a group, except
@@ -52,13 +52,15 @@ export interface Item {
 
 /**
  * A bounded portion of one collection's elements in an export or import. The portions of one collection follow each
- * other directly.
+ * other directly. A long string comes in parts too: see `slices.ts`.
  */
 export interface Part {
-  readonly type: CollectionType;
+  readonly type: CollectionType | "string";
   readonly items: readonly Item[];
   readonly isFirst: boolean;
   readonly isLast: boolean;
+  /** The length of the whole value, if it is a string. */
+  readonly stringBytes?: number;
   /**
    * True if the items go to the end of the collection's tree, and so change few pages. Such a part may have more items.
    */

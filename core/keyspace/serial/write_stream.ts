@@ -17,6 +17,8 @@ export interface Encoder {
    * elements, so read it last.
    */
   readonly head: string;
+  /** The end of the RDB value, if `encode` cannot tell which item is the last. */
+  readonly tail?: string;
   /** What the RDB encoding could not express of the items so far, as texts from `STREAM_DIFFERENCES`. */
   readonly differences?: ReadonlySet<string>;
   encode(items: readonly Item[]): string;

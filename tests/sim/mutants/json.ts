@@ -39,8 +39,8 @@ export const JSON_MUTANTS: readonly Mutant[] = [
     [
       "a copied JSON document is rounded like a client's text",
       "modules/json.ts",
-      'text!, "EXACT"]]',
-      "text!]]",
+      '...words, "EXACT"]',
+      "...words]",
       "a restore changes its floats",
     ],
   ]),

@@ -19,6 +19,7 @@ import { SimDisk } from "../../sim/world/disk.ts";
 import { PartialFile } from "../../../core/bulk/backup/partial_file.ts";
 import { BackupWriter } from "../../../core/bulk/backup/writer.ts";
 import { systemClock } from "../../../core/platform/system.ts";
+import { openNameless } from "../../../core/platform/disk.ts";
 
 const APP: User = {
   name: "app",
@@ -222,7 +223,7 @@ function backupText(entries: readonly object[], header: object = HEADER, version
 /** The keys of a file, or the reason why it is refused. */
 async function parsed(file: Uint8Array): Promise<SavedKey[] | string> {
   try {
-    return (await Array.fromAsync(parseBackup([new Uint8Array(file)], "file"))).flat();
+    return (await Array.fromAsync(parseBackup([new Uint8Array(file)], "file", openNameless))).flat();
   } catch (error) {
     if (!(error instanceof KvError) || error.code !== "invalid") throw error;
     assertMatch(error.message, /^file is no complete backup: /);

@@ -8,6 +8,7 @@ import { finished } from "../../../../core/keyspace/steps.ts";
 import { binaryFromText, bytesFromBinary } from "../../../../core/platform/bytes.ts";
 import { fuzz } from "../../fuzz.ts";
 import { print, printLoosely, randomValue, spoiled } from "./model.ts";
+import { Input } from "../../../../core/rdb/input.ts";
 
 const canonical = (source: string) => finished(parse({ spend: () => {} }, source, "nearest")).text;
 
@@ -82,7 +83,7 @@ const CBOR_SAMPLES = {
   "d8565084e94637dd9abf3f9c7500883ce4377e": "[0.1234567890123,1e300]",
 };
 
-const fromCbor = (bytes: Uint8Array) => canonical([...partsOfCbor(bytes)].join(""));
+const fromCbor = (bytes: Uint8Array) => canonical([...partsOfCbor(Input.of(bytes))].join(""));
 
 Deno.test("CBOR: a document has the text that Redis prints for it", () => {
   for (const [hex, text] of Object.entries(CBOR_SAMPLES)) {
