@@ -63,6 +63,7 @@ With --into-existing the cluster may have keys: they stay as they are, and only 
 written. That also finishes an interrupted restore.
 With --replace the keys and function libraries become those that were saved: all others are deleted.
 With --only or --db, no other key is written or deleted, and libraries and users stay as they are.
+The search indexes come back with all of database 0.
 Each key appears whole, but not all at once: stop their writers first. --replace warns if
 the cluster is taking writes.
 Keys expire when they would have expired.

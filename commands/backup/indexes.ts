@@ -33,7 +33,10 @@ export async function loadIndexes(
     const title = `the search index ${excerpt(index.name)}`;
     const former = present.find(({ name }) => name === index.name);
     if (former !== undefined && !replaces) {
-      if (former.id !== index.id) warn(`${title} differs from the source, and stays without --replace`);
+      const lacksAlias = index.aliases.some((alias) => !former.aliases.includes(alias));
+      if (former.id !== index.id || lacksAlias) {
+        warn(`${title} differs from the source, and stays without --replace`);
+      }
       continue;
     }
     try {

@@ -19,6 +19,7 @@ import { keyOfName, rowName, spaceOfName } from "../../core/keyspace/rows.ts";
 import { bytesFromBinary, readBinary } from "../../core/platform/bytes.ts";
 import { openNameless } from "../../core/platform/disk.ts";
 import { systemClock } from "../../core/platform/system.ts";
+import { coversIndexes, warnOfMissingIndexes } from "./indexes.ts";
 
 /** The two sides that a dry run compares: the keys in the cluster, and the saved ones. */
 interface Sides {
@@ -35,8 +36,8 @@ export async function printDryRun(restore: Restore, users: UserOptions): Promise
   using scratch = new ScratchFile(openNameless);
   const sides = await readSides(restore, scratch);
   const totals = printKeys(restore, sides);
+  await printDefinitions(restore, sides.functions);
   if (isEverything(scope)) {
-    await printDefinitions(restore, sides.functions);
     for (const { name } of await usersToAdd(users, to.client, summary)) io.out(`add the user ${name}\n`);
   }
   io.out(`${totals}\n`);
@@ -105,10 +106,21 @@ function printKeys({ options: { io, isVerbose, replaces } }: Restore, sides: Sid
 /** Prints the function libraries and search indexes that the restore would create, change, delete or keep. */
 async function printDefinitions(restore: Restore, rows: readonly SavedKey[]): Promise<void> {
   const { options, target: { to }, hasLibraries } = restore;
-  const libraries = hasLibraries ? await presentLibraries(to.redis.callIn(0)) : new Map<string, string>();
-  printChanges(options, "function library", libraries, savedLibraries(rows));
-  const indexes = hasLibraries ? await presentIndexes(to.client) : [];
-  printChanges(options, "search index", textsOf(indexes), textsOf(savedIndexes(rows)));
+  const isWhole = isEverything(options.scope);
+  if (isWhole) {
+    const libraries = hasLibraries ? await presentLibraries(to.redis.callIn(0)) : new Map<string, string>();
+    printChanges(options, "function library", libraries, savedLibraries(rows));
+  }
+  const indexes = savedIndexes(rows);
+  if (!coversIndexes(options.scope)) return await warnOfMissingIndexes(options, to.client, indexes);
+  const saved = textsOf(indexes);
+  const present = hasLibraries ? await presentIndexes(to.client) : [];
+  printChanges(
+    options,
+    "search index",
+    textsOf(present.filter(({ name }) => isWhole || saved.has(name))),
+    saved,
+  );
 }
 
 /** The definition of each search index as text, by the index's name. */

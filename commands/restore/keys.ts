@@ -14,7 +14,7 @@ import { raiseVersions } from "../../core/bulk/backup/versions.ts";
 import { type KeyList, keyName } from "../../core/bulk/key_list.ts";
 import { limitViolation } from "../../core/bulk/limits.ts";
 import { isEverything, type Scope } from "../../core/bulk/listing.ts";
-import { AS_THEY_ARE } from "../../core/bulk/load.ts";
+import { AS_THEY_ARE, placeOf } from "../../core/bulk/load.ts";
 import { BulkPut } from "../../core/bulk/put.ts";
 import { servedSlots } from "../../core/bulk/served_slots.ts";
 import type { Client } from "../../core/client/api.ts";
@@ -23,6 +23,9 @@ import { countOf } from "../../core/platform/quantities.ts";
 import { systemClock } from "../../core/platform/system.ts";
 import { FINE_SKIPPING_LEVEL, TRANSACTIONS_LEVEL } from "../../core/ring/ring.ts";
 import type { SlotStatus } from "../../proto/gen/kv/v1/kv.ts";
+import { coversIndexes, warnOfMissingIndexes } from "./indexes.ts";
+import { databasesOf } from "../../core/ring/databases.ts";
+import type { SourceKey } from "../../core/bulk/source.ts";
 
 export interface RestoreOptions extends LoadOptions {
   /**
@@ -41,6 +44,9 @@ export async function checkSaved({ io, scope }: RestoreOptions, saved: SavedData
 
 /** A restore that has passed its checks, and has written nothing yet. */
 export class Restore implements Disposable {
+  /** Whether the keys that the cluster cannot store were looked for, and named, before the first write. */
+  #hasNamedRejected = false;
+
   private constructor(
     readonly options: RestoreOptions,
     readonly saved: SavedData,
@@ -115,9 +121,7 @@ export class Restore implements Disposable {
       await withRoom(options, client, { isWhole }, async () => {
         const rows = await this.#writeKeys(puts, kept);
         await extraKeys.settle(puts);
-        if (!isWhole || (!this.hasLibraries && rows.length === 0)) return;
-        await restoreLibraries(options, to, rows);
-        await loadIndexes(options, to, savedIndexes(rows), "drop");
+        await this.#writeDefinitions(rows);
       });
       await finish();
     } catch (error) {
@@ -158,16 +162,20 @@ export class Restore implements Disposable {
   async #checkLimits(): Promise<void> {
     const { options, summary, target: { to: limits, admission } } = this;
     const longest = { keyBytes: summary.longestKeyBytes, valueBytes: summary.longestValueBytes };
-    if (limits.hasLongValues && limitViolation(limits, longest) === undefined) return;
+    const hasOlderServers = limits.lacksWideTags === true;
+    const lacksDatabases = summary.highestDatabase >= databasesOf(limits);
+    if (!hasOlderServers && !lacksDatabases && limitViolation(limits, longest) === undefined) return;
     const rejected = keyListFor(options);
     await admission.inspect(this.selectedKeys(), rejected);
     rejected.print();
+    this.#hasNamedRejected = true;
     if (rejected.count === 0 || options.skips) return;
     const ways = [
       ...summary.longestKeyBytes > limits.keyBytesMax
         ? [`start its nodes with --key-bytes-max ${summary.longestKeyBytes}`]
         : [],
-      ...limits.hasLongValues ? [] : ["upgrade all its servers"],
+      ...lacksDatabases ? [`restart a server with --databases ${summary.highestDatabase + 1}`] : [],
+      ...hasOlderServers ? ["upgrade all its servers"] : [],
     ];
     const problem = `this cluster cannot store ${rejected.count} of ${summary.keys} keys`;
     throw new UsageError(
@@ -175,11 +183,30 @@ export class Restore implements Disposable {
     );
   }
 
+  /** Restores the function libraries and search indexes in these rows, as far as the scope has them. */
+  async #writeDefinitions(rows: readonly SavedKey[]): Promise<void> {
+    const { options, options: { scope }, target: { to } } = this;
+    if (!this.hasLibraries && rows.length === 0) return;
+    const isWhole = isEverything(scope);
+    const indexes = savedIndexes(rows);
+    if (isWhole) await restoreLibraries(options, to, rows);
+    if (coversIndexes(scope)) await loadIndexes(options, to, indexes, isWhole ? "drop" : "keep");
+    else await warnOfMissingIndexes(options, to.client, indexes);
+  }
+
   /** Writes the keys, and returns the rows of the function libraries, which it does not write. */
   async #writeKeys(puts: BulkPut, kept: KeyList): Promise<SavedKey[]> {
     const keys = this.selectedKeys();
     let skipped = this.summary.leftOut.count;
-    await puts.run(this.target.entries(keys, () => skipped++));
+    const { skips, skipAdvice } = this.options;
+    const rejected = keyListFor(this.options);
+    const reject = (key: SourceKey, obstacle: string) => {
+      if (!skips) throw new KvError("invalid", `${placeOf(key)}: ${obstacle}. ${skipAdvice} leaves it out`);
+      if (!this.#hasNamedRejected) rejected.add(placeOf(key), obstacle);
+      skipped++;
+    };
+    await puts.run(this.target.entries(keys, reject));
+    rejected.print();
     const others = [
       [kept.count, "had a value already"],
       [keys.expired, "have expired"],

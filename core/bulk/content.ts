@@ -4,10 +4,16 @@
  */
 
 import { type Notation, PartParser, partToJson } from "./collections/json.ts";
-import { itemOfRecord, largestElement, type Part, SECTIONS } from "../keyspace/serial/parts.ts";
+import {
+  ITEM_WORDS_MAX,
+  itemOfRecord,
+  largestElement,
+  type Part,
+  SECTIONS,
+} from "../keyspace/serial/parts.ts";
 import { type Content, NO_VALUE } from "./entry.ts";
 import { bytesField, FieldError, type Fields, integerField } from "./json.ts";
-import { bytesFromBinary } from "../platform/bytes.ts";
+import { bytesFromBinary, ByteWriter, readBinary } from "../platform/bytes.ts";
 import { jsonLine } from "../platform/escapes.ts";
 import { STRING_BYTES_MAX, VALUE_BYTES_MAX } from "../platform/limits.ts";
 import type { Clock, DiskFile } from "../platform/ports.ts";
@@ -23,6 +29,8 @@ const PIECE_BYTES = 1 << 20;
  * memory than their bytes.
  */
 const PIECES_MAX = 1 << 16;
+/** The most words of a stream's entry in pieces. Empty ones, too, take memory. */
+const PACKED_WORDS_MAX = 20_000_000;
 
 /** Writes the contents of keys as JSON lines, one key after another. */
 export class ContentWriter {
@@ -37,6 +45,9 @@ export class ContentWriter {
   lines(name: Fields, content: Content, rest: Fields, nowMs?: Notation["nowMs"]): Iterable<string> {
     const { part } = content;
     if (part !== undefined && isSlice(part)) return this.#linesOfSlice(name, part, rest);
+    if (part !== undefined && part.items[0]!.words.length > ITEM_WORDS_MAX) {
+      return packedLines(name, part, rest);
+    }
     return linesOf(name, content, rest, nowMs);
   }
 
@@ -51,7 +62,7 @@ export class ContentWriter {
       return;
     }
     while (this.#unwritten.length >= (isLast ? 1 : PIECE_BYTES)) {
-      yield pieceLine(name, bytesFromBinary(this.#unwritten.slice(0, PIECE_BYTES)));
+      yield* pieceLines(name, bytesFromBinary(this.#unwritten.slice(0, PIECE_BYTES)));
       this.#unwritten = this.#unwritten.slice(PIECE_BYTES);
     }
     const long = { long: this.#length };
@@ -59,8 +70,36 @@ export class ContentWriter {
   }
 }
 
-function pieceLine(name: Fields, piece: Uint8Array): string {
-  return jsonLine({ ...name, ...jsonField("piece", piece) });
+function* pieceLines(name: Fields, bytes: Uint8Array): Generator<string> {
+  for (let at = 0; at < bytes.length; at += PIECE_BYTES) {
+    yield jsonLine({ ...name, ...jsonField("piece", bytes.subarray(at, at + PIECE_BYTES)) });
+  }
+}
+
+/**
+ * Yields the lines for a stream's entry with more fields than a line can list. Such an entry is alone in its part, and
+ * the stream's state follows it.
+ */
+function* packedLines(name: Fields, { type, items }: Part, rest: Fields): Generator<string> {
+  const packed = new ByteWriter();
+  for (const word of items[0]!.words) packed.text(word);
+  yield* pieceLines(name, packed.take());
+  yield jsonLine({ ...name, type, entries: [{ long: packed.length }], more: true, ...rest });
+}
+
+/** Reads the entry that {@link packedLines} has written: its ID, and the bytes of its fields and values. */
+function unpackedEntry(bytes: Uint8Array): unknown[] {
+  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+  const words: Uint8Array[] = [];
+  for (let at = 0; at < bytes.length;) {
+    const start = at + Uint32Array.BYTES_PER_ELEMENT;
+    at = start > bytes.length ? Infinity : start + view.getUint32(at, true);
+    if (at > bytes.length) throw new FieldError("the entry in its pieces is cut off");
+    if (words.push(bytes.subarray(start, at)) > PACKED_WORDS_MAX) {
+      throw new FieldError(`an entry has over ${PACKED_WORDS_MAX / 2} fields`);
+    }
+  }
+  return words.map((word, i) => i === 0 ? readBinary(word) : word);
 }
 
 function* linesOf(
@@ -83,9 +122,7 @@ function* linesOf(
   };
   const content = part === undefined ? { long: value.length } : partToJson(part, { nowMs, element: asLong });
   const bytes = part === undefined ? value : bytesFromBinary(words.join(""));
-  for (let at = 0; at < bytes.length; at += PIECE_BYTES) {
-    yield pieceLine(name, bytes.subarray(at, at + PIECE_BYTES));
-  }
+  yield* pieceLines(name, bytes);
   yield jsonLine({ ...name, ...content, ...rest });
 }
 
@@ -173,7 +210,10 @@ export class ContentParser implements Disposable {
       return bytes.subarray(used, used += lengthIn(json));
     };
     const members = resolve(fields["members"], 2);
-    const entries = resolve(fields["entries"], 2);
+    const resolved = resolve(fields["entries"], 2);
+    const entries = Array.isArray(resolved)
+      ? resolved.map((entry) => entry instanceof Uint8Array ? unpackedEntry(entry) : entry)
+      : resolved;
     const part = this.#parts.parse({ ...fields, members, entries }, name);
     if (part === undefined) used = lengthIn(fields);
     if (used !== buffer.length) {

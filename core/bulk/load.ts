@@ -62,8 +62,8 @@ export class Admission {
     if (!capacity.hasTypes && expiresMs - capacity.clock.wallMs() > TTL_MS_MAX) {
       return "the TTL is over 100 years, which older servers cannot store: upgrade all servers first";
     }
-    if (part?.items.some(({ words }) => words.length > ITEM_WORDS_MAX)) {
-      return `an entry has over ${ITEM_WORDS_MAX / 2} fields`;
+    if (capacity.lacksWideTags && part?.items.some(({ words }) => words.length > ITEM_WORDS_MAX)) {
+      return `an entry has over ${ITEM_WORDS_MAX / 2} fields: upgrade all servers first`;
     }
     const sizes = part === undefined ? { valueBytes } : sizesOf({ key, value: NO_VALUE, part });
     return limitViolation(capacity, { ...sizes, keyBytes: prefix.length + key.length });

@@ -44,6 +44,19 @@ Deno.test("search indexes in a server and its tools", async (t) => {
     await succeeds(source, "archive", "mark", "full");
     await succeeds(target, "restore", `${path}/archive`, "--at", "full");
   });
+  for (const from of [[`${path}/all.kvb`], [`${path}/archive`, "--at", "full"]]) {
+    await copies(
+      `a restore of database 0 from ${from.length > 1 ? "the archive" : "a backup"}`,
+      BY_ALIAS,
+      async () => {
+        const some = await target.kv("restore", ...from, "--only", "none:");
+        assertMatch(some.err, /the search index "?books"? is left out/);
+        const dry = await target.kv("restore", ...from, "--db", "0", "--dry-run");
+        assertStringIncludes(dry.out, "create the search index books\n");
+        await succeeds(target, "restore", ...from, "--db", "0", "--replace");
+      },
+    );
+  }
   await copies("import from a server", BY_ALIAS, async () => {
     await succeeds(target, "import", `redis://${await source.server.process.ready("redis")}`);
   });

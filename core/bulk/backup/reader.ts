@@ -44,6 +44,8 @@ export interface Summary extends Header {
    * The Unix time at which the upper bound `versions` was measured, if that was later than the backup's moment, `atMs`.
    */
   readonly versionsAtMs?: number;
+  /** The highest database that has keys. */
+  readonly highestDatabase: number;
   readonly longestKeyBytes: number;
   readonly longestValueBytes: number;
   readonly leftOut: LeftOut;
@@ -144,7 +146,14 @@ class Parser {
   #hasEnded = false;
   #leftOut = new LeftOut();
   #functionRows = 0;
-  readonly #totals = { keys: 0, otherKeys: 0, versions: 0, longestKeyBytes: 0, longestValueBytes: 0 };
+  readonly #totals = {
+    keys: 0,
+    otherKeys: 0,
+    versions: 0,
+    highestDatabase: 0,
+    longestKeyBytes: 0,
+    longestValueBytes: 0,
+  };
   #slot = newSlot();
   /** The further slices of the key in the latest line, if it has any. */
   #further: Iterable<Content> | undefined;
@@ -238,6 +247,7 @@ class Parser {
       this.#checkUnique(name);
       if (space > 0 || (part?.type ?? "string") !== "string") totals.otherKeys++;
       if (space === Space.System) this.#functionRows++;
+      else totals.highestDatabase = Math.max(totals.highestDatabase, space);
       this.#slot.keys++;
     }
     return { space, key, value, part, expiresMs: expiryField(fields) };

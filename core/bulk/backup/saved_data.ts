@@ -18,7 +18,10 @@ export interface SavedData {
    * scope.
    */
   check(scope: Scope, progress: (keys: number) => void): Promise<Summary>;
-  /** Yields the keys of the scope, and perhaps others, in groups of bounded size. Call it after {@link check}. */
+  /**
+   * Yields the keys of the scope, the rows of `Space.System`, and perhaps others, in groups of bounded size. Call it
+   * after {@link check}.
+   */
   keys(scope: Scope): AsyncIterable<readonly SavedKey[]>;
 }
 
@@ -41,7 +44,7 @@ export interface Selection {
 
 /** One pass over the selected keys that have not expired. */
 export class SelectedKeys implements AsyncIterable<(SavedKey & SourceKey)[]> {
-  /** The rows of the function libraries, which are no keys. */
+  /** The rows of the function libraries and search indexes, whatever the scope. They are no keys. */
   readonly functions: SavedKey[] = [];
   expired = 0;
 
@@ -58,11 +61,13 @@ export class SelectedKeys implements AsyncIterable<(SavedKey & SourceKey)[]> {
       const nowMs = Math.floor(this.clock.wallMs());
       const live: (SavedKey & SourceKey)[] = [];
       for (const found of keys) {
+        if (found.space === Space.System) {
+          if (!isBookkeeping(readBinary(found.key))) this.functions.push(found);
+          continue;
+        }
         if (!keyFilter.isOpenFor(found) || !isIn(scope, found)) continue;
         const saved = remainingAtMs === undefined ? found : this.#postponed(found, nowMs - remainingAtMs);
-        if (saved.space === Space.System) {
-          if (!isBookkeeping(readBinary(saved.key))) this.functions.push(saved);
-        } else if ((saved.expiresMs ?? Infinity) <= nowMs) {
+        if ((saved.expiresMs ?? Infinity) <= nowMs) {
           keyFilter.drop();
           this.expired++;
         } else {

@@ -31,7 +31,7 @@ export class SpooledData implements SavedData {
   async check(scope: Scope, progress: (keys: number) => void): Promise<Summary> {
     const { pacer, facts } = this;
     const leftOut = new LeftOut();
-    const totals = { keys: 0, otherKeys: 0, longestKeyBytes: 0, longestValueBytes: 0 };
+    const totals = { keys: 0, otherKeys: 0, highestDatabase: 0, longestKeyBytes: 0, longestValueBytes: 0 };
     for (const slot of slotOrder(facts.slots)) {
       const rows = await pacer.run(this.spool.rowsOf(slot));
       for (const row of rows.keys()) {
@@ -48,6 +48,7 @@ export class SpooledData implements SavedData {
           continue;
         }
         totals.keys++;
+        totals.highestDatabase = Math.max(totals.highestDatabase, row.space);
         const nameBytes = row.type === "stream" ? await this.#longestName(row, rows) : 0;
         totals.longestKeyBytes = Math.max(totals.longestKeyBytes, row.key.length, nameBytes);
         // Elements are not measured: a cluster that has stored them had the fixed limits that all newer ones have.
@@ -75,7 +76,7 @@ export class SpooledData implements SavedData {
       const rows = await pacer.run(this.spool.rowsOf(slot));
       for (const row of rows.keys()) {
         if (pacer.isDue) await pacer.pause();
-        if (!isIn(scope, row)) continue;
+        if (row.space !== Space.System && !isIn(scope, row)) continue;
         const { space, key, expiresMs } = row;
         if (row.type === undefined) {
           if (isFullWith(row)) yield taken();

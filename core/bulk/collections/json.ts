@@ -7,7 +7,6 @@ import {
   type CollectionType,
   isCollectionType,
   type Item,
-  ITEM_WORDS_MAX,
   type Part,
   type Section,
   SECTIONS,
@@ -242,7 +241,6 @@ class StreamParser {
   #entry(json: unknown): string[] {
     const fits = (length: number) => length >= 3 && length % 2 === 1;
     const words = arrayOf(json, "an entry is not [ID, field, value, ...]", fits);
-    if (words.length > ITEM_WORDS_MAX) throw new FieldError(`an entry has over ${ITEM_WORDS_MAX / 2} fields`);
     const id = idOf(words[0]);
     if (id <= this.#lastId) throw new FieldError("the IDs of the entries do not ascend");
     this.#lastId = id;
