@@ -117,7 +117,12 @@ async function readBoth(
   const bar = new Bar(io, 2 * await keysExpected(io, client));
   let read = 0;
   try {
-    for await (const entries of entryGroupsIn(client, systemClock, { prefix: NO_VALUE, db })) {
+    for await (
+      const entries of entryGroupsIn(client, { clock: systemClock, openScratch: openNameless }, {
+        prefix: NO_VALUE,
+        db,
+      })
+    ) {
       for (const entry of entries) here.add(entry);
       bar.show(read += entries.filter(({ part }) => part?.isLast ?? true).length, read);
     }

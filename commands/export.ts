@@ -17,6 +17,7 @@ import type { Client } from "../core/client/api.ts";
 import { KvError } from "../core/platform/errors.ts";
 import { systemClock } from "../core/platform/system.ts";
 import { keysIn } from "../core/bulk/listing.ts";
+import { openNameless } from "../core/platform/disk.ts";
 
 const URL_FLAGS = [
   flag("follow", "for a URL: keep copying the keys that change"),
@@ -86,13 +87,14 @@ was killed, run kv admin unseal.`,
     if (flags.text("format") === "rdb") return await exportRdb(context, { prefix, db });
     const client = await connect();
     const bar = new Bar(io, io.progress === undefined || (db ?? 0) > 0 ? 0 : await client.count(prefix));
+    const surroundings = { clock: systemClock, openScratch: openNameless };
     const contents = new ContentWriter();
     let lines = 0;
     let keys = 0;
     let expiring = 0;
     try {
       for await (
-        const { space = 0, key, value, part, expiresMs } of entriesIn(client, systemClock, { prefix, db })
+        const { space = 0, key, value, part, expiresMs } of entriesIn(client, surroundings, { prefix, db })
       ) {
         const ttlMs = ttlOf(expiresMs, systemClock);
         if (ttlMs !== undefined) expiring++;

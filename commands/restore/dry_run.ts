@@ -64,7 +64,7 @@ async function readSides(restore: Restore, scratch: ScratchFile): Promise<Sides>
   for await (const group of admission.admit(keys, skip)) {
     for (const entry of group) add(saved, entry);
   }
-  for await (const entry of entriesIn(to.client, systemClock, scope)) add(present, entry);
+  for await (const entry of entriesIn(to.client, to, scope)) add(present, entry);
   return { present, saved, skipped, expired: keys.expired, functions: keys.functions };
 }
 

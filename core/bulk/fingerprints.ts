@@ -8,9 +8,12 @@ import type { Extent, ScratchFile } from "./scratch_file.ts";
 import { parseDouble } from "../keyspace/redis/numbers.ts";
 import { encodeSketch, isSketch, mergeSketch, REGISTERS } from "../keyspace/redis/strings/sketch.ts";
 import { isModuleTypeName, type RowName, rowName } from "../keyspace/rows.ts";
-import { readBinary } from "../platform/bytes.ts";
+import { bytesFromBinary, readBinary } from "../platform/bytes.ts";
 import { KEY_BYTES_MAX } from "../platform/limits.ts";
 import { newSha256 } from "../platform/sha256.ts";
+import { known } from "../platform/assert.ts";
+import { DocumentDigest } from "./slices/document_digest.ts";
+import { DOCUMENT, sliceIn } from "../keyspace/serial/slices.ts";
 
 const RUN_BYTES = 16 << 20;
 /** What a fingerprint takes in memory beside its name and text. */
@@ -49,6 +52,7 @@ export class Fingerprints {
   #bytes = 0;
   /** The running totals of the collection that is being added. */
   #open = new Totals();
+  #sliced: SlicedDigest | undefined;
   #fields: Fingerprints | undefined;
 
   constructor(private readonly file: ScratchFile) {}
@@ -64,6 +68,9 @@ export class Fingerprints {
   add({ space = 0, key, value, part, expiresMs }: Entry, obstacle?: string): void {
     // A key of Redis may be too long for a run. No key of kv is as long as what is left of it.
     const name = rowName(space, readBinary(key, 0, Math.min(key.length, KEY_BYTES_MAX + 1)));
+    if (part?.type === "string" || part?.type === DOCUMENT) {
+      return this.#addSlice(name, part, expiresMs, obstacle);
+    }
     if (part !== undefined) this.#addItems(name, part);
     if (part?.isLast === false && obstacle === undefined) return;
     if (part !== undefined) return this.#keep(name, this.#open.fingerprint(part.type, expiresMs, obstacle));
@@ -98,6 +105,24 @@ export class Fingerprints {
     }
   }
 
+  /** Adds a slice of a string or document. A string gets the same fingerprint as if it had come whole. */
+  #addSlice(name: RowName, part: Part, expiresMs: number | undefined, obstacle: string | undefined): void {
+    const { type, stringBytes: size = 1 } = part;
+    if (part.isFirst) this.#sliced = type === DOCUMENT ? new DocumentDigest() : stringDigest();
+    const sliced = known(this.#sliced, "the first slice of a value");
+    sliced.add(sliceIn(part));
+    if (obstacle !== undefined) this.#keep(name, { type, size, digest: "", expiresMs, obstacle });
+    else if (part.isLast) {
+      const digest = sliced.end();
+      this.#keep(name, {
+        type,
+        size,
+        digest: digest.length <= SHORT_BYTES ? digest : sha256(digest),
+        expiresMs,
+      });
+    }
+  }
+
   #addItems(name: RowName, { type, items, isFirst }: Part): void {
     const open = this.#open = isFirst ? new Totals() : this.#open;
     for (const item of items) {
@@ -127,6 +152,14 @@ export class Fingerprints {
       yield { name: record.name, text: readBinary(record.content ?? this.file.read(record)) };
     }
   }
+}
+
+/** The digest of a value that comes in slices. */
+type SlicedDigest = Pick<DocumentDigest, "add" | "end">;
+
+function stringDigest(): SlicedDigest {
+  const hash = newSha256();
+  return { add: (slice) => void hash.update(bytesFromBinary(slice)), end: () => hash.digest("hex") };
 }
 
 /** What a fingerprint needs of a collection's items. The digest depends neither on their order nor on their parts. */

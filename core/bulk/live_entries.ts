@@ -17,6 +17,9 @@ import { RedisCalls, ReplyError, type Value } from "../router/calls.ts";
 import { GONE, NO_TTL } from "./collections/read.ts";
 import { slotOfKey } from "../ring/keys.ts";
 import { LARGE_LEVEL } from "../ring/ring.ts";
+import type { Destination } from "./destination.ts";
+import { type LiveContent, readInSlices } from "./slices/live.ts";
+import { DOCUMENT } from "../keyspace/serial/slices.ts";
 
 /** The number of collections that are read at once. It is `small` only after a batch of small ones. */
 const COLLECTIONS_AT_ONCE = { any: 32, small: 256 };
@@ -28,19 +31,30 @@ const BATCH = { keys: 1024, bytes: 1 << 20 };
  */
 const RANGE_BYTES = 64 << 20;
 
+/** What a reader needs of its process. Long values wait in temporary files. */
+type Surroundings = Pick<Destination, "clock" | "openScratch">;
+
 /**
  * Yields the keys of a scope with their contents, sorted by database and then by key. Several collections are read at
  * once.
  */
-export async function* entriesIn(client: Client, clock: Clock, scope: Scope): AsyncGenerator<Entry> {
-  for await (const group of entryGroupsIn(client, clock, scope)) yield* group;
+export async function* entriesIn(
+  client: Client,
+  surroundings: Surroundings,
+  scope: Scope,
+): AsyncGenerator<Entry> {
+  for await (const group of entryGroupsIn(client, surroundings, scope)) yield* group;
 }
 
 /** Yields the entries of {@link entriesIn} in groups of bounded size. */
-export async function* entryGroupsIn(client: Client, clock: Clock, scope: Scope): AsyncGenerator<Entry[]> {
+export async function* entryGroupsIn(
+  client: Client,
+  surroundings: Surroundings,
+  scope: Scope,
+): AsyncGenerator<Entry[]> {
   const { level, settings } = await client.ring();
-  const batch = new Batch(new RedisCalls(client), clock, settings, level >= LARGE_LEVEL);
-  for await (const listed of keysIn({ client, clock }, scope)) {
+  const batch = new Batch(new RedisCalls(client), surroundings, settings, level >= LARGE_LEVEL);
+  for await (const listed of keysIn({ client, clock: surroundings.clock }, scope)) {
     if (!batch.takes(listed)) yield* batch.read();
     if (listed.type === "string" && batch.isEmpty) yield [listed];
     else batch.add(listed);
@@ -57,7 +71,7 @@ class Batch {
 
   constructor(
     private readonly redis: RedisCalls,
-    private readonly clock: Clock,
+    private readonly surroundings: Surroundings,
     private readonly layout: KeyLayout,
     private readonly hasFieldTtls: boolean,
   ) {}
@@ -82,7 +96,7 @@ class Batch {
 
   /** Yields the entries of all keys in their order, and empties the batch. */
   async *read(): AsyncGenerator<Entry[]> {
-    const { redis, clock, hasFieldTtls } = this;
+    const { redis, surroundings, hasFieldTtls } = this;
     const keys = this.#keys.splice(0);
     this.#bytes = 0;
     this.#collections = 0;
@@ -92,7 +106,7 @@ class Batch {
     this.#collectionsMax = COLLECTIONS_AT_ONCE[isComplete && bytes < BATCH.bytes ? "small" : "any"];
     if (isComplete) return yield known;
     const readers = keys.map(async function* (listed, i) {
-      yield* known[i] === undefined ? entriesOf(redis, clock, listed, hasFieldTtls) : [known[i]];
+      yield* known[i] === undefined ? entriesOf(redis, surroundings, listed, hasFieldTtls) : [known[i]];
     });
     while (readers.length > 0) yield* inTurn(readers.splice(0, COLLECTIONS_AT_ONCE.any));
   }
@@ -102,7 +116,7 @@ class Batch {
     const names = keys.map(({ key, type }) => ({ name: type === "string" ? "" : readBinary(key), type }));
     const small = await readSmall({
       pipeline: (calls) => this.#bySlot(keys[0]?.space ?? 0, calls),
-      nowMs: () => this.clock.wallMs(),
+      nowMs: () => this.surroundings.clock.wallMs(),
       hasFieldTtls: this.hasFieldTtls,
     }, names);
     return keys.map((listed, i) => {
@@ -133,23 +147,29 @@ class Batch {
 
 async function* entriesOf(
   redis: RedisCalls,
-  clock: Clock,
+  { clock, openScratch }: Surroundings,
   listed: ListedKey,
   hasFieldTtls: boolean,
 ): AsyncGenerator<Entry> {
-  const { space, key, value, type } = listed;
+  const { space, key, value } = listed;
+  const type = listed.type === LONG_STRING ? "string" : listed.type;
   try {
-    if (type === LONG_STRING) return yield* longString(redis, clock, listed);
-    if (!isCollectionType(type)) throw new KvError("refused", "only a newer kv can read its type");
+    if (type !== "string" && !isCollectionType(type)) {
+      throw new KvError("refused", "only a newer kv can read its type");
+    }
     const reading = {
       call: redis.callIn(space),
       askFieldTimes: hasFieldTtls ? redis.callIn(space) : undefined,
       key: readBinary(key),
-      type,
       nowMs: () => clock.wallMs(),
     };
+    const plainly = (): AsyncIterable<Partial<LiveContent>> =>
+      type === "string" ? longString(redis, clock, listed) : readLive({ ...reading, type });
+    const contents = type === "string" || type === DOCUMENT
+      ? readInSlices({ ...reading, type, openScratch }, plainly)
+      : plainly();
     // A key that has gone meanwhile still needs its last line, and then expires at once.
-    for await (const live of readLive(reading)) yield { space, key, value, ...live };
+    for await (const live of contents) yield { space, key, value, ...live };
   } catch (cause) {
     if (!(cause instanceof KvError)) throw cause;
     throw new KvError(cause.code, `${keyName(key, space)}: ${cause.message}`, {}, { cause });

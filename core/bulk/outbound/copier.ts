@@ -17,13 +17,12 @@ import { keyOfName, keyStartIn, LONG_STRING, type RowName, Space, spaceOfName } 
 import { addingCalls, fieldTtlCalls } from "../../keyspace/serial/calls.ts";
 import { decodeHead } from "../../keyspace/tree/collection.ts";
 import { DamagedCollection } from "../../keyspace/tree/page.ts";
-import { PagedString } from "../../keyspace/tree/paged_string.ts";
 import { readBinary } from "../../platform/bytes.ts";
 import { KvError } from "../../platform/errors.ts";
 import type { KeyLayout } from "../../platform/limits.ts";
 import { slotOfKey } from "../../ring/keys.ts";
+import { SliceEdits } from "../slices/edits.ts";
 
-const STRING_PART_BYTES = 1 << 20;
 /** A collection with fewer members than this is copied whole, because a patch must wait for a reply first. */
 const PATCHED_MEMBERS_MIN = 200;
 
@@ -160,7 +159,7 @@ export class Copier implements Disposable {
           !await this.#patch(name, { old: stored(old, 1), now, isWritten })
         ) {
           if (old !== undefined || !this.#wasEmpty) await this.#send(name, ["DEL", key]);
-          for await (const args of wholeCalls(key, now, this.parts.pacer.clock.wallMs())) {
+          for await (const args of wholeCalls(row, now, this.parts)) {
             await this.#send(name, args);
           }
         }
@@ -225,20 +224,21 @@ function isExpiry({ row, hasExpired }: KeyChange, old: SavedRow | undefined, now
  * Yields the commands that write a whole key, which must be absent. It avoids RESTORE: servers differ in the payloads that they take, and
  * hosted ones may lack it.
  */
-async function* wholeCalls(key: string, stored: Stored, nowMs: number): AsyncGenerator<Args> {
-  if (stored.type === LONG_STRING) {
-    const string = PagedString.stored(stored.root, stored.page);
-    for (let at = 0; at < string.length; at += STRING_PART_BYTES) {
-      yield ["SETRANGE", key, `${at}`, readBinary(string.read(at, at + STRING_PART_BYTES))];
-    }
-    return;
-  }
+async function* wholeCalls(
+  row: SavedRow,
+  stored: Stored,
+  { pacer, target }: CopyParts,
+): AsyncGenerator<Args> {
+  const key = readBinary(row.key);
+  const edits = new SliceEdits(target.wholeDocumentBytesMax);
   const last: Args[] = [];
-  for await (const { part } of readStored(stored, nowMs)) {
-    const { type, items, isFirst } = part!;
-    yield* [...addingCalls(key, type, items, isFirst), ...fieldTtlCalls(key, items)];
+  for await (const { value, part } of readStored(stored, pacer.clock.wallMs())) {
+    if (part === undefined) return yield ["SET", key, readBinary(value)];
+    for (const { type, items, isFirst } of edits.take(row, part)) {
+      yield* [...addingCalls(key, type, items, isFirst), ...fieldTtlCalls(key, items)];
+    }
     // Redis 8 cuts a group's count to the entries that the stream has had so far.
-    for (const { section, words: [group, id, read] } of items) {
+    for (const { section, words: [group, id, read] } of part.items) {
       if (section === "groups" && read) last.push(["XGROUP", "SETID", key, group!, id!, "ENTRIESREAD", read]);
     }
   }

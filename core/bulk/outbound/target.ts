@@ -17,6 +17,8 @@ export interface Needs {
 export interface Target {
   /** Rejects if the target is known to lack any of this. It changes nothing. */
   check(needs: Needs): Promise<void>;
+  /** A JSON document up to this size is sent by one command. By default, one of several slices is built by edits. */
+  readonly wholeDocumentBytesMax?: number;
   /** Whether this database is copied. */
   takes(db: number): boolean;
   /** Yields the target's keys in the databases that are copied. It misses no key that exists throughout the scan. */

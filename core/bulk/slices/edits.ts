@@ -5,7 +5,6 @@ import { CLOSINGS, JsonError, type Opening, unquoted } from "../../keyspace/json
 import { survivesRounding } from "../../keyspace/modules/json.ts";
 import { inRuns, type Item, itemOfRecord, type Part } from "../../keyspace/serial/parts.ts";
 import { isSlice, SLICE_BYTES, sliceIn } from "../../keyspace/serial/slices.ts";
-import { known } from "../../platform/assert.ts";
 import { KvError } from "../../platform/errors.ts";
 import type { Entry } from "../entry.ts";
 import { keyName } from "../key_list.ts";
@@ -16,7 +15,12 @@ const ZEROS = "\0".repeat(SLICE_BYTES);
 
 /** Prepares parts for `addingCalls`. It takes one value after another, and changes only slices. */
 export class SliceEdits {
+  /** The edits of the present document, or undefined while it may still be written whole. Its slices are held then. */
   #document: DocumentEdits | undefined;
+  #held: Part[] = [];
+
+  /** @param wholeBytesMax a document up to this size is joined, and written by one command */
+  constructor(private readonly wholeBytesMax = 0) {}
 
   /**
    * Yields the parts to write in place of this part of a key. A value's first and last results are marked as such.
@@ -26,9 +30,21 @@ export class SliceEdits {
   *take({ key, space }: Pick<Entry, "key" | "space">, part: Part): Generator<Part> {
     if (!isSlice(part)) return yield part;
     if (part.type === "string") return yield* withoutZeros(part);
-    if (part.isFirst) this.#document = new DocumentEdits();
+    if (part.isFirst) {
+      this.#document = undefined;
+      this.#held = [];
+    }
+    if (this.#held.push(part) * SLICE_BYTES > this.wholeBytesMax) this.#document ??= new DocumentEdits();
+    if (this.#document === undefined) {
+      if (!part.isLast) return;
+      return yield {
+        ...part,
+        isFirst: true,
+        items: [itemOfRecord([this.#held.splice(0).map(sliceIn).join("")])],
+      };
+    }
     try {
-      yield* known(this.#document, "the first slice of a document").take(part);
+      for (const slice of this.#held.splice(0)) yield* this.#document.take(slice);
     } catch (cause) {
       if (!(cause instanceof JsonError)) throw cause;
       throw new KvError("invalid", `${keyName(key, space)}: its text is not JSON (${cause.message})`, {}, {

@@ -17,6 +17,10 @@ import { bytesFromBinary } from "../../platform/bytes.ts";
 import { KvError } from "../../platform/errors.ts";
 import { systemClock } from "../../platform/system.ts";
 import { excerpt } from "../../platform/text.ts";
+import { readInSlices, type SlicedReading } from "../../bulk/slices/live.ts";
+import { DOCUMENT } from "../../keyspace/serial/slices.ts";
+import { openNameless } from "../../platform/disk.ts";
+import { VALUE_BYTES_MAX } from "../../platform/limits.ts";
 
 /** The most attempts to read a key that keeps gaining and losing its TTL. */
 const READ_ATTEMPTS = 10;
@@ -40,6 +44,7 @@ export interface Keyspace {
   readonly fieldTtls: FieldTtls;
   /** Whether nobody writes to it. */
   readonly isStill: boolean;
+  readonly isKv: boolean;
 }
 
 /** A key as a binary string, with the reply of TYPE. */
@@ -158,7 +163,36 @@ async function* readBatch(keyspace: Keyspace, batch: readonly Described[]): Asyn
     const whole = await withValue(keyspace, found);
     if (whole !== undefined) yield whole;
   }
-  yield* inTurn(batch.filter(({ name }) => !small.has(name)).map(read));
+  yield* inTurn(
+    batch.filter(({ name }) => !small.has(name)).map((found) => slicedIfLong(keyspace, found, read)),
+  );
+}
+
+/** Reads a long string or document in slices if the server is a kv, which may have no room to send it whole. */
+async function* slicedIfLong(
+  keyspace: Keyspace,
+  found: Described,
+  read: (found: Described) => AsyncGenerator<SourceKey>,
+): AsyncGenerator<SourceKey> {
+  const { redis, space } = keyspace;
+  const { key, name, type, valueBytes } = found;
+  const mayBeLong = type === DOCUMENT || (type === "string" && valueBytes > VALUE_BYTES_MAX);
+  if (!keyspace.isKv || !mayBeLong) return yield* read(found);
+  const call: Call = (...words) => redis.send(...words);
+  const reading: SlicedReading = {
+    call,
+    key: name,
+    type,
+    nowMs: () => systemClock.wallMs(),
+    openScratch: openNameless,
+  };
+  try {
+    for await (const content of readInSlices(reading, () => read(found))) {
+      yield { space, key, valueBytes: content.value?.length ?? 0, ...content };
+    }
+  } catch (error) {
+    yield unreadable(keyspace, key, error);
+  }
 }
 
 function sizeCalls({ name, type }: Typed): Args[] {

@@ -109,11 +109,12 @@ async function serverAt(
   if (left.length > 0) {
     warn(`the URL names one database, so the keys of database ${left.join(", ")} are left out`);
   }
+  const isKv = facts.has("kv_version");
   const keyspaces = new Map<number, Keyspace>();
   for (const database of databases) {
     await select(redis, database, shard !== undefined);
     const fieldTtls = new FieldTtls(facts.get(`db${database}`));
-    keyspaces.set(database, { redis, space: only === undefined ? database : 0, fieldTtls, isStill });
+    keyspaces.set(database, { redis, space: only === undefined ? database : 0, fieldTtls, isStill, isKv });
   }
   const check = async () => {
     if (shard !== undefined) await checkShard(redis, shard);

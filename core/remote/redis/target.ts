@@ -26,6 +26,9 @@ import { isDatabase } from "../../platform/spaces.ts";
 import { systemClock, systemRandom } from "../../platform/system.ts";
 import { excerpt } from "../../platform/text.ts";
 
+/** The largest JSON document that a server other than kv gets by one command. */
+const WHOLE_DOCUMENT_BYTES_MAX = 64 << 20;
+
 /**
  * The size of a batch of pipelined commands to the target Redis. Two batches are in flight. Each command counts as the
  * size of its arguments plus {@link COMMAND_BYTES}.
@@ -147,6 +150,11 @@ export class RedisTarget implements Target, Disposable {
     } finally {
       await redis.send("DEL", key);
     }
+  }
+
+  /** Another server has all its data in memory anyway, and may index a document anew after each edit. */
+  get wholeDocumentBytesMax(): number {
+    return this.#isKv ? 0 : WHOLE_DOCUMENT_BYTES_MAX;
   }
 
   takes(db: number): boolean {
