@@ -1,6 +1,6 @@
 /** What the restore of a part of the keys does with the saved search indexes. They belong to database 0. */
 
-import type { RestoreOptions } from "./keys.ts";
+import type { Io } from "../framework/io.ts";
 import type { Client } from "../../core/client/api.ts";
 import { presentIndexes } from "../../core/bulk/indexes.ts";
 import type { Scope } from "../../core/bulk/listing.ts";
@@ -14,7 +14,7 @@ export function coversIndexes({ prefix, db = 0 }: Scope): boolean {
 
 /** Names the saved indexes that the cluster lacks, for a restore that does not bring them back. */
 export async function warnOfMissingIndexes(
-  { io, scope: { db = 0 } }: RestoreOptions,
+  { io, scope: { db = 0 } }: { readonly io: Io; readonly scope: Scope },
   client: Client,
   saved: Catalog,
 ): Promise<void> {

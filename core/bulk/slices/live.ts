@@ -9,7 +9,7 @@ import type { DiskFile } from "../../platform/ports.ts";
 
 /** How often a value is read in slices before it counts as too busy for that. */
 const ATTEMPTS_MAX = 3;
-/** The errors of a server that lacks KV.SLICE, denies it to the user, or finds another type. */
+/** The errors of a server that lacks GETSLICE, denies it to the user, or finds another type. */
 const REFUSALS: readonly unknown[] = ["ERR", "NOPERM", "WRONGTYPE"];
 
 export interface SlicedReading extends Pick<Reading, "call" | "key" | "nowMs"> {
@@ -55,7 +55,7 @@ async function fill(
   let cursor = "";
   try {
     do {
-      const reply = await reading.call("KV.SLICE", reading.key, cursor) as SliceReply;
+      const reply = await reading.call("GETSLICE", reading.key, cursor) as SliceReply;
       if (reply === null) return "gone";
       const [type, version, next, slice] = reply;
       if (type !== reading.type) return "refused";

@@ -1,4 +1,4 @@
-/** KV.SLICE, which Redis lacks. kv's tools use it to read a string or JSON document that may not fit into memory. */
+/** GETSLICE, which Redis lacks. kv's tools use it to read a string or JSON document that may not fit into memory. */
 
 import { DEPTH_MAX } from "../json/parser.ts";
 import { sliceOfText } from "../json/slices.ts";
@@ -38,7 +38,7 @@ function* slice(session: Session, [, key = "", cursor = ""]: Args): Steps<Reply>
 }
 
 export const SLICE_COMMAND: RedisCommand = {
-  name: "kv.slice",
+  name: "getslice",
   arity: 3,
   flags: ["readonly"],
   keys: [1, 1, 1],

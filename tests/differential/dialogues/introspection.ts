@@ -51,9 +51,9 @@ function keysIn({ items }: Resp): string {
 }
 
 async function keySpecs(ask: Ask): Promise<void> {
-  // The Redis that is recorded has no modules.
-  const titles = REDIS_COMMANDS.values().filter(({ keys, findKeys, group }) =>
-    (keys ?? findKeys) && moduleOf({ group }) === undefined
+  // The Redis that is recorded has no modules, and only kv has GETSLICE.
+  const titles = REDIS_COMMANDS.values().filter(({ name, keys, findKeys, group }) =>
+    (keys ?? findKeys) && moduleOf({ group }) === undefined && name !== "getslice"
   )
     .flatMap((
       { name, subcommands },

@@ -44,6 +44,31 @@ export const JSON_MUTANTS: readonly Mutant[] = [
       "a restore changes its floats",
     ],
   ]),
+  ...mutantsOf("core/bulk", { test: "tests/unit/bulk/slices_test.ts", filter: "every file" }, [
+    [
+      "a large document is written by one command",
+      "slices/edits.ts",
+      "wholeBytesMax = 0",
+      "wholeBytesMax = Infinity",
+      "a grown document cannot be restored",
+    ],
+    [
+      "a large document's floats are appended like a client's",
+      "slices/edits.ts",
+      "if (survivesRounding(text))",
+      "if (text)",
+      "a restore changes its floats",
+    ],
+  ]),
+  ...mutantsOf("core/bulk", { test: "tests/unit/bulk/slices_test.ts", filter: "two versions" }, [
+    [
+      "slices of different versions are joined",
+      "slices/live.ts",
+      'if (version !== firstVersion) return "changed";',
+      "",
+      "an export has a value that the key never had",
+    ],
+  ]),
   ...mutantsOf("core/keyspace", { test: `${TESTS}/costs_test.ts` }, [
     [
       "work on a JSON document never pauses",

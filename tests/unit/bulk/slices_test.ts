@@ -198,12 +198,12 @@ Deno.test("slices: an export never mixes two versions of a value", async () => {
   }
 });
 
-Deno.test("slices: a server without KV.SLICE is read whole, and one with room is written whole", async () => {
+Deno.test("slices: a server without GETSLICE is read whole, and one with room is written whole", async () => {
   const source = newCluster();
   source.redis(1, "JSON.SET", "document", "$", TEXT, "EXACT");
   const expected = await source.kv(["export"]);
   source.onUnit = ([call]) => {
-    if (call![0] === "KV.SLICE") throw new Error("ERR unknown command");
+    if (call![0] === "GETSLICE") throw new Error("ERR unknown command");
   };
   assert((await source.kv(["export"])).out === expected.out);
   const written = (edits: SliceEdits) =>
@@ -214,18 +214,18 @@ Deno.test("slices: a server without KV.SLICE is read whole, and one with room is
   assertEquals(written(new SliceEdits(TEXT.length / 2)).length, written(new SliceEdits()).length);
 });
 
-Deno.test("slices: KV.SLICE answers any cursor, and RESTORE joins a document's slices", () => {
+Deno.test("slices: GETSLICE answers any cursor, and RESTORE joins a document's slices", () => {
   const kv = new MemoryKeyspace();
   kv.budget = Infinity;
   kv.call("JSON.SET", "document", "$", TEXT, "EXACT");
   kv.call("SET string abc");
   kv.call("RPUSH list a");
-  assertEquals(kv.call("KV.SLICE missing 0"), null);
-  assertMatch(`${kv.call("KV.SLICE list 0")}`, /^-WRONGTYPE/);
-  assertEquals(kv.call("KV.SLICE string -1"), "-ERR invalid cursor");
+  assertEquals(kv.call("GETSLICE missing 0"), null);
+  assertMatch(`${kv.call("GETSLICE list 0")}`, /^-WRONGTYPE/);
+  assertEquals(kv.call("GETSLICE string -1"), "-ERR invalid cursor");
   for (const key of ["document", "string"]) {
     for (const cursor of ["9999999999", "0.0.0.0", "2.9999.1"]) {
-      assert(Array.isArray(kv.call("KV.SLICE", key, cursor)));
+      assert(Array.isArray(kv.call("GETSLICE", key, cursor)));
     }
   }
   kv.call("RESTORE", "copy", "0", kv.call("DUMP document") as string);

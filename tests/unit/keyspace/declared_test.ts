@@ -88,8 +88,9 @@ Deno.test("every command touches only the keys that it declares, and writes only
     const keyspace = new WatchedKeyspace();
     // No family draws it: what it shows depends on the history of a value.
     for (const line of ["pfadd sketch a", "pfdebug todense sketch"]) keyspace.check(line.split(" "));
-    // Nor this one, which only Valkey has.
+    // Nor these, which only Valkey or kv has.
     keyspace.check(["delifeq", "string:0", ""]);
+    keyspace.check(["getslice", "sketch", ""]);
     for (let n = 0; n < ROUND_DRAWS; n++) {
       for (
         const args of draw(dice, dice.chance(0.7) ? families[seed % families.length]! : dice.pick(families))

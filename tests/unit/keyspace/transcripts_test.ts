@@ -23,8 +23,8 @@ Deno.test("every command that kv runs succeeds in a transcript", () => {
   );
   const missing = [...ALL_COMMANDS].flatMap(([name, { command }]) =>
     // A standalone Redis has no SENTINEL or CLUSTER, and gives no reply to SHUTDOWN, and many to MONITOR. RDB files need a real process.
-    // FAILOVER succeeds only with replicas. The modules' commands have recorded replies of their own. Only kv has KV.SLICE.
-    covered.has(name) || /^(shutdown|monitor|save|bgsave|sync|replconf|failover|kv\.slice)$/.test(name) ||
+    // FAILOVER succeeds only with replicas. The modules' commands have recorded replies of their own. Only kv has GETSLICE.
+    covered.has(name) || /^(shutdown|monitor|save|bgsave|sync|replconf|failover|getslice)$/.test(name) ||
       ["refused", "sentinel", "cluster", "json", "bloom", "search"].includes(command.group)
       ? []
       : [name]
