@@ -44,8 +44,8 @@ const PARTS = mutantsOf("commands", { test: "tests/unit/bulk/restore_test.ts" },
   [
     "--only --replace touches a library",
     "restore/keys.ts",
-    "!isWhole || (!this.hasLibraries",
-    "(!this.hasLibraries",
+    "if (isWhole) await restoreLibraries",
+    "await restoreLibraries",
     "all functions are deleted",
   ],
   [
@@ -101,4 +101,22 @@ const COSTS = [
   ]]),
 ];
 
-export const RESTORE_MUTANTS: readonly Mutant[] = [...LOADING, ...PARTS, ...HEAD, ...KEPT_ROWS, ...COSTS];
+const LEFT_OUT = mutantsOf("commands", {
+  test: "tests/unit/bulk/restore_test.ts",
+  filter: "no database or type",
+}, [[
+  "a restore does not check the number of databases",
+  "restore/keys.ts",
+  " && !lacksDatabases",
+  "",
+  "it stops halfway, at a key that it could have named first",
+]]);
+
+export const RESTORE_MUTANTS: readonly Mutant[] = [
+  ...LOADING,
+  ...PARTS,
+  ...HEAD,
+  ...KEPT_ROWS,
+  ...COSTS,
+  ...LEFT_OUT,
+];
