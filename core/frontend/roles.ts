@@ -30,8 +30,10 @@ export function announcesRoles({ sentinel, hangGuard }: Server): boolean {
 type Port = number | undefined;
 
 /** Returns the front end's ports that announce roles, and are masters according to this lookup. */
-function masterPortsOf(server: Server, { primary }: Topology): Set<Port> {
+function masterPortsOf(server: Server, { primary, ring }: Topology): Set<Port> {
   const ports = new Set<Port>();
+  // While the cluster follows a Redis, all its ports call themselves replicas.
+  if (ring?.following !== undefined) return ports;
   if (announcesRoles(server) && primary?.isSelf) ports.add(undefined);
   for (const [shard, { master }] of server.shardMap?.holders.entries() ?? []) {
     if (master?.isSelf) ports.add(shard);

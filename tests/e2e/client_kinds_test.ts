@@ -2,7 +2,7 @@
 
 import { assertEquals, assertMatch } from "@std/assert";
 import { freePort } from "./harness/ports.ts";
-import { runKv, TempDirectory } from "./harness/process.ts";
+import { KvProcess, runKv, TempDirectory } from "./harness/process.ts";
 import { ServerMachine } from "./harness/servers.ts";
 import { redisReplies } from "./redis/inline.ts";
 import { startLibraries } from "./redis/programs.ts";
@@ -40,6 +40,13 @@ Deno.test("clients: a node of a Redis Cluster does not start as kv, nor a Sentin
   Deno.writeTextFileSync(`${directory.path}/nodes.conf`, "vars currentEpoch 3 lastVoteEpoch 0\n");
   assertMatch((await runKv([...command, "--cluster-enabled", "yes"])).err, /nodes\.conf .* kv import/);
   assertMatch((await runKv([...command, "--sentinel-port", port])).err, new RegExp(`:${port}\\b`));
+});
+
+Deno.test("clients: kv redis takes the version that it reports as a flag", async () => {
+  const command = ["redis", "--listen", "127.0.0.1:", "--addr", `127.0.0.1:${freePort()}`];
+  assertMatch((await runKv([...command, "--redis-version", "eight"])).err, /--redis-version takes a version/);
+  await using proxy = new KvProcess([...command, "--redis-version", "8.4"]);
+  assertMatch(await redisReplies(await proxy.ready("redis"), "HELLO"), / 8\.4\.0 /);
 });
 
 Deno.test("clients: at the shard ports, Socket.IO's adapters count their servers", async () => {

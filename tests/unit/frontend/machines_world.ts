@@ -9,7 +9,7 @@ import { startSentinelPort } from "../../../core/frontend/sentinel_port.ts";
 import type { Address, Transport } from "../../../core/platform/ports.ts";
 import type { Sockets } from "../../../core/platform/sockets.ts";
 import { ringToMessage } from "../../../core/ring/document.ts";
-import { createRing } from "../../../core/ring/ring.ts";
+import { createRing, type Ring } from "../../../core/ring/ring.ts";
 import { routing } from "../../../core/rpc/messages.ts";
 
 const NUMBERS = [1, 2, 3];
@@ -61,6 +61,7 @@ export class Machines {
   inSync = NUMBERS;
   /** As in the ring. */
   formerPrimary: string | undefined;
+  following: Ring["following"];
   /** How long each node takes to answer. Infinity: it hangs. */
   readonly delaysMs = new Map<number, number>();
   /** Those that run release 0.4. */
@@ -145,6 +146,7 @@ export class Machines {
     return {
       ...empty,
       formerPrimary: this.formerPrimary,
+      following: this.following,
       nodes: [{ ...members[0]!, label: 0 }],
       standbys: members.slice(1),
       slots: [{ ...empty.slots[0]!, epoch: 1, owner: refOf(this.owner), isr: this.inSync.map(refOf) }],

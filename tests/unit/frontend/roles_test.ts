@@ -39,6 +39,18 @@ Deno.test("roles: only a promoted port closes connections, and only those that r
   assertEquals(await closedBySwitch(new Machines({}), 2), []);
 });
 
+Deno.test("roles: the end of following a Redis is a promotion too", async () => {
+  const machines = new Machines({ sentinelPort: 26379 });
+  machines.following = { source: "10.0.0.9:6379", runner: "server", writer: "1" };
+  const client = (await machines.start(1)).redis.connect();
+  assertMatch(await machines.ask(client, STACK_EXCHANGE, "HELLO"), / role replica /);
+  await machines.pass(1500);
+  assert(!client.isClosed);
+  machines.following = undefined;
+  await machines.pass(1500);
+  assert(client.isClosed);
+});
+
 Deno.test("roles: the Redis port is promoted by the time that its Sentinel port names it", async () => {
   const machines = new Machines({ sentinelPort: 26379 });
   const { redis, sentinel } = await machines.start(2);
