@@ -27,9 +27,8 @@ export function parseDatabase(text: string, subject: string): number {
 
 /** Throws UsageError if the cluster lacks the database, which would otherwise look empty. */
 export async function checkDatabaseExists(client: Client, db: number): Promise<void> {
-  if (db < LOW_DATABASES || db < databasesOf(await client.ring())) return;
-  // A shell's client may know only an old ring.
-  const databases = databasesOf(await client.admin.latestRing());
+  if (db < LOW_DATABASES) return;
+  const databases = databasesOf(await client.ring());
   if (db >= databases) throw new UsageError(lacksDatabaseText(databases, db));
 }
 
