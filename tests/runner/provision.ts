@@ -43,13 +43,34 @@ export function provision(jobs: readonly Runnable[]): ToolName[] {
 }
 
 function install(packages: readonly string[]): void {
-  console.error(`test: installing ${packages.join(" ")} with apt-get (once)`);
+  const log = Deno.makeTempFileSync({ prefix: "kv-apt-", suffix: ".log" });
+  console.error(`test: installing ${packages.join(" ")} with apt-get (once); its output is in ${log}`);
   // With this run level the packages start no services. The timeout is for another apt, as at boot.
-  const apt = "DEBIAN_FRONTEND=noninteractive RUNLEVEL=1 apt-get -qq -o DPkg::Lock::Timeout=300";
-  if (!shell(`${apt} update && ${apt} install -y --no-install-recommends "$@"`, ...packages)) {
-    console.error(`test: apt-get could not install ${packages.join(" ")} (its message is above)`);
+  const apt = "LC_ALL=C DEBIAN_FRONTEND=noninteractive RUNLEVEL=1 apt-get -qq -o DPkg::Lock::Timeout=300";
+  const logged = (script: string, words: readonly string[]) =>
+    shell(`exec >>"$1" 2>&1; shift; ${script}`, log, ...words);
+  if (!logged(`${apt} update && ${apt} install -y --no-install-recommends "$@"`, packages)) {
+    console.error(`test: apt-get could not install ${packages.join(" ")}: see ${log}`);
+  }
+  // Only the packages that this run has added, with their dependencies. The machine's own services stay as they are.
+  const added = Deno.readTextFileSync(log).matchAll(/^Selecting previously unselected package (\S+)\.\s*$/gm);
+  if (!logged(DISABLE_SERVICES, Array.from(added, (match) => match[1]!))) {
+    console.error(`test: a service that was installed may start at the next boot: see ${log}`);
   }
 }
+
+/** A script that keeps the services of the given packages from starting at boot, where a Redis would take kv's port. */
+const DISABLE_SERVICES = `
+code=0
+for package; do
+  for file in $(dpkg -L "$package"); do
+    case $file in
+      /etc/init.d/*) update-rc.d "\${file##*/}" disable || code=1 ;;
+      */systemd/system/*.service) rm -f "/etc/systemd/system/multi-user.target.wants/\${file##*/}" || code=1 ;;
+    esac
+  done
+done
+exit $code`;
 
 /** Whether the script succeeds. All its output goes to standard error. */
 function shell(script: string, ...words: string[]): boolean {
