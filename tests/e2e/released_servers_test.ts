@@ -5,6 +5,7 @@ import { systemDisk } from "../../core/platform/disk.ts";
 import { bytesOf, type Fixture, loadFixture, unpack } from "../releases/fixtures.ts";
 import {
   assertUser,
+  DATABASES,
   describeServer,
   logIn,
   PASSWORD,
@@ -19,10 +20,11 @@ import { needs } from "../runner/tools.ts";
 // kv's commands read it there.
 Deno.env.set("KV_REDIS_PASSWORD", PASSWORD);
 
-const RELEASES = ["218f556b", "c75d28e5", "4ac975fb"] as const;
+const RELEASES = ["218f556b", "c75d28e5", "4ac975fb", "d014fc13"] as const;
+const LONE_SERVERS = [...RELEASES.map((release) => `${release}-server`), "d014fc13-shards"];
 
 /** 218f556b computed the expiry times in its backup from TTLs, so its latency has moved them. */
-const RESTORE_SLACK_MS = { "218f556b": 60_000, "c75d28e5": 0, "4ac975fb": 0 };
+const RESTORE_SLACK_MS: Record<string, number> = { "218f556b-server": 60_000 };
 
 /** The server has every key, value, expiry time, function and user that the release had. */
 async function assertWhole(server: ServerMachine, { notes }: Fixture, slackMs = 0): Promise<void> {
@@ -42,6 +44,7 @@ async function assertWhole(server: ServerMachine, { notes }: Fixture, slackMs = 
     assertAlmostEquals(found.fieldExpiryTimes[key]![1], expires, slackMs, key);
   }
   assertEquals(found.functions, expected.functions);
+  assertEquals(found.searches, expected.searches);
   await assertUser(address, 0);
   await assertUser(address, 1);
 }
@@ -50,17 +53,17 @@ function startAlone(directory: string, ...flags: string[]): ServerMachine {
   return new ServerMachine(["--bind", ownHost(1), "--addr", "127.0.0.1:", "--dir", directory, ...flags]);
 }
 
-for (const release of RELEASES) {
-  Deno.test(`a lone server of ${release} has all its data after kill -9`, async () => {
-    const fixture = loadFixture(`${release}-server`);
+for (const name of LONE_SERVERS) {
+  Deno.test(`${name} has all its data after kill -9`, async () => {
+    const fixture = loadFixture(name);
     await using directory = await TempDirectory.make();
     unpack(fixture, systemDisk, directory.path);
-    await using server = startAlone(directory.path);
+    await using server = startAlone(directory.path, ...fixture.flags);
     await assertWhole(server, fixture);
   });
 }
 
-for (const name of ["archive-1", "c75d28e5-archive", "4ac975fb-archive"]) {
+for (const name of ["archive-1", "c75d28e5-archive", "4ac975fb-archive", "d014fc13-archive"]) {
   Deno.test(`${name} is verified, and restored whole`, async () => {
     const fixture = loadFixture(name);
     await using directory = await TempDirectory.make();
@@ -87,24 +90,25 @@ for (const name of ["archive-1", "c75d28e5-archive", "4ac975fb-archive"]) {
       keys,
       "--at",
       "round-1",
+      ...DATABASES,
     );
     await assertWhole(server, fixture);
   });
 }
 
-for (const release of RELEASES) {
-  Deno.test(`a backup of ${release} is verified, and restored whole`, async () => {
-    const fixture = loadFixture(`${release}-server`);
+for (const name of LONE_SERVERS) {
+  Deno.test(`a backup of ${name} is verified, and restored whole`, async () => {
+    const fixture = loadFixture(name);
     await using directory = await TempDirectory.make();
     const path = `${directory.path}/backup.kv`;
     Deno.writeFileSync(path, bytesOf(fixture.notes["backup"]!));
-    await using server = startAlone(directory.path);
+    await using server = startAlone(directory.path, ...DATABASES);
     const [, address] = await server.process.errorLine(/KV_ADDR=([^;]+)/);
     for (const args of [["backup", path, "--verify"], ["restore", path, "--addr", address!]]) {
       const { code, err } = await runKv(args);
       assertEquals(code, 0, err);
     }
-    await assertWhole(server, fixture, RESTORE_SLACK_MS[release]);
+    await assertWhole(server, fixture, RESTORE_SLACK_MS[name]);
   });
 }
 

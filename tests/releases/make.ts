@@ -14,7 +14,15 @@ import { binary, bytesOf, filesIn, type Fixture, packed, type Recorded, saveFixt
 import { Connection } from "./connection.ts";
 import { QueueLoad } from "./queue.ts";
 import { describe, writeAllTypes } from "./redis_data.ts";
-import { describeServer, logIn, PASSWORD, PEER_HOSTS, peerFlags, writeDataOf } from "./server_data.ts";
+import {
+  DATABASES,
+  describeServer,
+  logIn,
+  PASSWORD,
+  PEER_HOSTS,
+  peerFlags,
+  writeDataOf,
+} from "./server_data.ts";
 import { checkOut } from "./sources.ts";
 
 /** Ten years: the tests must find these keys alive. */
@@ -207,11 +215,12 @@ function busyQueue(tree: string, cwd: string): Promise<Fixture> {
 }
 
 /** A lone `kv server` with a password, and a backup of it. Its first run ends with SIGTERM, the second with kill -9. */
-async function loneServer(tree: string, cwd: string): Promise<Fixture> {
+async function loneServer(tree: string, cwd: string, layout: string[] = []): Promise<Fixture> {
   const options = { program: `${tree}/scripts/kv`, cwd, via: ["env", `KV_REDIS_PASSWORD=${PASSWORD}`] };
   const notes = { backup: "", description: "" };
   for (const round of [0, 1]) {
-    await using server = new ServerMachine(["--bind", ownHost(1), "--addr", "127.0.0.1:"], options);
+    const flags = ["--bind", ownHost(1), "--addr", "127.0.0.1:", ...DATABASES, ...layout];
+    await using server = new ServerMachine(flags, options);
     using redis = await logIn(await server.process.ready("redis"));
     await writeDataOf(basename(tree), redis, round);
     if (round === 0) {
@@ -224,7 +233,7 @@ async function loneServer(tree: string, cwd: string): Promise<Fixture> {
     if (code !== 0) throw new Error(err);
     notes.backup = binary(Deno.readFileSync(`${cwd}/backup.kv`));
   }
-  return { files: filesIn(`${cwd}/kv-server`, "kv-server/"), flags: [], entries: [], deleted: [], notes };
+  return { files: filesIn(`${cwd}/kv-server`, "kv-server/"), flags: layout, entries: [], deleted: [], notes };
 }
 
 /**
@@ -271,6 +280,12 @@ const MAKERS: Readonly<Record<string, (tree: string, cwd: string) => Promise<Fix
   "4ac975fb-server": loneServer,
   "4ac975fb-peers": threeMachines,
   "4ac975fb-archive": archiveOfLoneServer,
+  "d014fc13-up": upWithAllTypes,
+  "d014fc13-queue": busyQueue,
+  "d014fc13-server": loneServer,
+  "d014fc13-shards": (tree, cwd) => loneServer(tree, cwd, ["--shards", "3"]),
+  "d014fc13-peers": threeMachines,
+  "d014fc13-archive": archiveOfLoneServer,
 };
 
 /** Runs this script again with the release's deno.json, so that the release's modules find their libraries. */

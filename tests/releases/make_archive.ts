@@ -3,7 +3,7 @@
 import { assertEquals } from "@std/assert";
 import { basename } from "node:path";
 import { filesIn, type Fixture } from "./fixtures.ts";
-import { describeServer, logIn, PASSWORD, writeDataOf } from "./server_data.ts";
+import { DATABASES, describeServer, logIn, PASSWORD, writeDataOf } from "./server_data.ts";
 import { runKv } from "../e2e/harness/process.ts";
 import { ownHost, ServerMachine } from "../e2e/harness/servers.ts";
 
@@ -57,7 +57,7 @@ export async function archiveOfLoneServer(tree: string, cwd: string): Promise<Fi
     Deno.writeTextFileSync(`${cwd}/keys`, notes.keys);
     const host = ownHost(1);
     const flags = ["--bind", host, "--addr", `${host}:9666`, "--archive", "archive", "--archive-key", "keys"];
-    await using server = new ServerMachine(flags, options);
+    await using server = new ServerMachine([...flags, ...DATABASES], options);
     using redis = await logIn(await server.process.ready("redis"));
     await writeDataOf(basename(tree), redis, round);
     notes.description = JSON.stringify(await describeServer(redis));

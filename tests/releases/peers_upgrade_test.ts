@@ -4,7 +4,13 @@ import { assert, assertEquals } from "@std/assert";
 import { existsSync } from "node:fs";
 import { basename } from "node:path";
 import { Connection } from "./connection.ts";
-import { describeServer, type ServerDescription, writeDataOf } from "./server_data.ts";
+import {
+  DATABASES,
+  describeServer,
+  searchReplies,
+  type ServerDescription,
+  writeDataOf,
+} from "./server_data.ts";
 import { checkOut } from "./sources.ts";
 import { Counter } from "../e2e/harness/counter.ts";
 import { Jobs } from "../e2e/harness/jobs.ts";
@@ -25,6 +31,7 @@ function assertKept(after: ServerDescription, before: ServerDescription): void {
     assertEquals([after.values[key], after.expiryTimes[key]], [value, before.expiryTimes[key]], key);
   }
   assertEquals([after.functions, after.fieldExpiryTimes], [before.functions, before.fieldExpiryTimes]);
+  assertEquals(after.searches, before.searches);
 }
 
 /** Its ZooKeeper has restarted with the certificate that the machines have made among themselves. */
@@ -43,12 +50,20 @@ async function upgrade(
   tree: string,
   tls: boolean,
   owner: "first" | "last",
+  layout: { shards?: number } = {},
 ): Promise<void> {
   await using stack = new AsyncDisposableStack();
   const directory = stack.use(await TempDirectory.make()).path;
   const program = `${tree}/scripts/kv`;
   const peers = stack.use(
-    await Peers.prepare(loopbackPlaces(), { directory, tls, program, timeoutMs: CLIENT_TIMEOUT_MS }),
+    await Peers.prepare(loopbackPlaces(), {
+      directory,
+      tls,
+      program,
+      timeoutMs: CLIENT_TIMEOUT_MS,
+      flags: DATABASES,
+      ...layout,
+    }),
   );
   const [firstOwner] = peers.owners(await peers.start());
   const proxy = await stack.use(peers.startProxy(program)).ready("redis");
@@ -63,6 +78,11 @@ async function upgrade(
     machine.start();
     await peers.whole();
     await jobs.served();
+    assertEquals(await searchReplies(redis), before.searches);
+    if (tls) return;
+    // Unlike the proxy, this machine has today's front end.
+    using direct = await connect(`${machine.place.host}:6379`, peers);
+    assertEquals(await searchReplies(direct), before.searches);
   };
   const step = async (name: string, act: () => Promise<void>) => {
     const hasPassed = await t.step(name, act);
@@ -75,6 +95,7 @@ async function upgrade(
       assert(levelOf(machine) < LEVEL, "the level has risen while a released machine is left");
       await machine.stop();
       await jobs.served();
+      assertEquals(await searchReplies(redis), before.searches);
       machine.program = undefined;
       await restart(machine);
     }
@@ -106,7 +127,7 @@ async function upgrade(
   });
 }
 
-for (const release of ["218f556b", "c75d28e5", "4ac975fb"]) {
+for (const release of ["218f556b", "c75d28e5", "4ac975fb", "d014fc13"]) {
   for (const [tls, owner] of [[false, "first"], [true, "last"]] as const) {
     const name = `a rolling upgrade of three machines of ${release}, ${tls ? "with" : "without"} TLS`;
     Deno.test(name, needs("zookeeper", "history"), async (t) => {
@@ -115,3 +136,8 @@ for (const release of ["218f556b", "c75d28e5", "4ac975fb"]) {
     });
   }
 }
+
+Deno.test("a rolling upgrade of three shards of d014fc13", needs("zookeeper", "history"), async (t) => {
+  await using directory = await TempDirectory.make();
+  await upgrade(t, await checkOut("d014fc13", directory.path), false, "first", { shards: 3 });
+});

@@ -60,10 +60,10 @@ export interface Description {
   readonly functions: unknown;
 }
 
-export async function describe(redis: Connection): Promise<Description> {
+export async function describe(redis: Connection, databases = 16): Promise<Description> {
   const functions = await redis.send("FUNCTION", "LIST", "WITHCODE");
   const found: Description = { values: {}, expiryTimes: {}, functions };
-  for (const db of range(16).reverse()) {
+  for (const db of range(databases).reverse()) {
     await redis.send("SELECT", `${db}`);
     for (const key of await redis.send("KEYS", "*") as string[]) {
       const type = await redis.send("TYPE", key) as string;
@@ -82,6 +82,11 @@ const CONTENT: Readonly<Record<string, (redis: Connection, key: string) => Promi
   list: (redis, key) => redis.send("LRANGE", key, "0", "-1"),
   set: async (redis, key) => (await redis.send("SMEMBERS", key) as string[]).sort(),
   zset: (redis, key) => redis.send("ZRANGE", key, "0", "-1", "WITHSCORES"),
+  "ReJSON-RL": (redis, key) => redis.send("JSON.GET", key),
+  "MBbloom--": async (redis, key) => [
+    await redis.send("BF.INFO", key),
+    await redis.send("BF.MEXISTS", key, ...range(400).map((i) => `item ${i}`)),
+  ],
   async stream(redis, key) {
     const info = fieldsOf(await redis.send("XINFO", "STREAM", key));
     const groups = (await redis.send("XINFO", "GROUPS", key) as unknown[]).map(fieldsOf);

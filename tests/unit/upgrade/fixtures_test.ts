@@ -28,6 +28,10 @@ const RELEASED = [
   ["4ac975fb-up", "data1", [10, 6, 2]],
   ["4ac975fb-server", "kv-server/node", [10, 6, 3]],
   ["4ac975fb-peers", "127.254.0.1/kv-server/node", [10, 6, undefined]],
+  ["d014fc13-up", "data1", [11, 7, 2]],
+  ["d014fc13-server", "kv-server/node", [11, 7, 4]],
+  ["d014fc13-shards", "kv-server/node", [11, 7, 4]],
+  ["d014fc13-peers", "127.254.0.1/kv-server/node", [11, 7, undefined]],
 ] as const;
 
 Deno.test("fixtures: each released format of directory, ring and backup has one", () => {
@@ -43,11 +47,9 @@ Deno.test("fixtures: each released format of directory, ring and backup has one"
 });
 
 Deno.test("fixtures: each released format of the archive has one", () => {
-  for (
-    const [name, format] of [["archive-1", 1], ["c75d28e5-archive", 1], ["4ac975fb-archive", 1]] as const
-  ) {
+  for (const name of ["archive-1", "c75d28e5-archive", "4ac975fb-archive", "d014fc13-archive"]) {
     const [, start] = loadFixture(name).files[logName(1)]!;
-    assertEquals(start.slice(0, 9), `kvArchiv${String.fromCharCode(format)}`, name);
+    assertEquals(start.slice(0, 9), "kvArchiv\x01", name);
   }
 });
 
@@ -59,6 +61,8 @@ const FILLED_SPACES = [
   ["c75d28e5-queue", ["Grants", "Outbox", "Replies"]],
   ["4ac975fb-up", ["Pages", "System"]],
   ["4ac975fb-queue", ["Grants", "Outbox", "Replies"]],
+  ["d014fc13-up", ["Pages", "System"]],
+  ["d014fc13-queue", ["Grants", "Outbox", "Replies"]],
 ] as const;
 
 for (const [name, spaces] of FILLED_SPACES) {
