@@ -1,6 +1,6 @@
-/** Types the commands of the manual's tutorials into bash, and compares what they print with the pages. */
+/** Types the commands of the README and the tutorials into one bash, and compares what they print with the pages. */
 
-import { assertEquals } from "@std/assert";
+import { assertEquals, assertMatch } from "@std/assert";
 import { kvProgram, settles, TempDirectory } from "../harness/process.ts";
 import { needs } from "../../runner/tools.ts";
 
@@ -15,10 +15,16 @@ interface Step {
   readonly output: string;
 }
 
-function stepsOf(page: string): Step[] {
-  const text = Deno.readTextFileSync(`${PROJECT}/${page}`);
-  const blocks = [...text.matchAll(/^```console\n(.*?)^```/gms)].map((match) => match[1]!);
-  return blocks.flatMap((block) => block.split(/^\$ /m).slice(1)).map((step) => {
+const read = (page: string): string => Deno.readTextFileSync(`${PROJECT}/${page}`);
+
+function blocksOf(text: string, language: string): string[] {
+  return [...text.matchAll(/^```(\w+)\n(.*?)^```/gms)].flatMap((match) =>
+    match[1] === language ? match[2]! : []
+  );
+}
+
+function stepsOf(text: string): Step[] {
+  return blocksOf(text, "console").flatMap((block) => block.split(/^\$ /m).slice(1)).map((step) => {
     const [command, ...lines] = step.split("\n");
     return { command: command!, output: lines.join("\n") };
   });
@@ -44,7 +50,7 @@ class Terminal implements AsyncDisposable {
     this.#child = new Deno.Command("unshare", {
       args: ["--net", "--pid", "--fork", "--kill-child", "--mount-proc", "bash", "--norc"],
       cwd: directory,
-      env: { PATH: `${directory}/.bin:${Deno.env.get("PATH")}` },
+      env: { PATH: `${directory}/bin:${Deno.env.get("PATH")}`, TMPDIR: directory },
       stdin: "piped",
       stdout: "piped",
       stderr: "null",
@@ -55,7 +61,7 @@ class Terminal implements AsyncDisposable {
 
   async run(command: string): Promise<string> {
     await this.#input.write(
-      new TextEncoder().encode(`{ ${command}\n} </dev/null 2>.errors\necho '${END}'\n`),
+      new TextEncoder().encode(`{ ${command}\n} </dev/null 2>${this.directory}/.errors\necho '${END}'\n`),
     );
     let text = "";
     while (!text.includes(END)) {
@@ -78,25 +84,91 @@ class Terminal implements AsyncDisposable {
   }
 }
 
-for (const page of ["commands/manual/tutorial-queue.md", "commands/manual/tutorial-cluster.md"]) {
-  Deno.test(`tutorials: ${page} prints what it shows`, needs("zookeeper", "network", "redis"), async () => {
+/** Types the steps of a tutorial, and compares their output. */
+async function follow(terminal: Terminal, text: string): Promise<void> {
+  for (const { command, output } of stepsOf(text)) {
+    const check = async () =>
+      assertEquals(
+        comparable(await terminal.run(command)),
+        comparable(output),
+        `${command}\n${terminal.errors()}`,
+      );
+    await (IS_REPEATED.test(command) ? settles(command, check) : check());
+  }
+}
+
+/** Runs a server in the background during `use`, where the reader has a second terminal. */
+async function beside(terminal: Terminal, command: string, use: () => Promise<void>): Promise<void> {
+  await terminal.run(`${command} > server.log 2>&1 &`);
+  await settles(command, async () => assertMatch(await terminal.run("cat server.log"), /^ready redis/m));
+  await use();
+  await terminal.run("kill $(jobs -p); wait");
+}
+
+async function followReadme(terminal: Terminal): Promise<void> {
+  const readme = read("README.md").replaceAll("/tmp/", "$TMPDIR/").replaceAll("./scripts/kv", "kv");
+  const linesWith = (word: string) => {
+    const block = blocksOf(readme, "sh").find((block) => block.includes(word))!;
+    return block.replaceAll(/ *#.*/g, "").split("\n").filter(Boolean);
+  };
+  const succeeds = async (command: string) =>
+    assertMatch(
+      await terminal.run(`${command}\necho "code $?"`),
+      /^code 0$/m,
+      `${command}\n${terminal.errors()}`,
+    );
+
+  const [server, write] = stepsOf(readme);
+  await beside(
+    terminal,
+    server!.command,
+    async () => assertEquals(await terminal.run(write!.command), write!.output),
+  );
+  await beside(terminal, linesWith("kv up")[0]!, () => succeeds("kv put greeting hello --timeout-ms 1m"));
+
+  // The runner has built the binary.
+  for (const line of linesWith("kv standby").filter((line) => line !== "scripts/build")) {
+    if (line === "bin/kv status") await settles(line, () => succeeds(line));
+    else await succeeds(line === "bin/kv shell" ? `echo put a 1 | ${line}` : line);
+  }
+
+  const [prepare, archiving] = linesWith("--archive");
+  await succeeds(prepare!);
+  await beside(terminal, archiving!, async () => {
+    // A reader is slower than the archive's first copy.
+    await settles("the archive has a moment", () => succeeds("kv archive mark begun"));
+    for (const line of linesWith("before-flush")) await succeeds(line);
+    assertEquals(await terminal.run("redis-cli get greeting"), '"hello"\n');
+  });
+}
+
+async function followAgentTutorial(terminal: Terminal): Promise<void> {
+  const text = read("commands/manual/tutorial-agent.md");
+  await follow(terminal, read("commands/manual/tutorial-queue.md").split("## 3.")[0]!);
+  const cwd = (await terminal.run("pwd")).trim();
+  // The terminal has no network.
+  const install = await new Deno.Command("sh", { args: ["-c", blocksOf(text, "sh")[0]!], cwd }).output();
+  assertEquals(install.code, 0, new TextDecoder().decode(install.stderr));
+  Deno.writeTextFileSync(`${cwd}/agent.mjs`, blocksOf(text, "js")[0]!);
+  await follow(terminal, text);
+}
+
+Deno.test(
+  "the README and all tutorials run in one checkout",
+  needs("zookeeper", "network", "redis", "node"),
+  async (t) => {
     await using directory = await TempDirectory.make();
     const { path } = directory;
-    Deno.mkdirSync(`${path}/.bin`);
-    Deno.symlinkSync(kvProgram, `${path}/.bin/kv`);
+    Deno.mkdirSync(`${path}/bin`);
+    Deno.symlinkSync(kvProgram, `${path}/bin/kv`);
     Deno.symlinkSync(`${PROJECT}/scripts`, `${path}/scripts`);
     await using terminal = new Terminal(path);
     await terminal.run("ip link set lo up");
     // At a terminal, redis-cli shows the types of replies.
     await terminal.run('redis-cli() { command redis-cli --no-raw "$@"; }');
-    for (const { command, output } of stepsOf(page)) {
-      const check = async () =>
-        assertEquals(
-          comparable(await terminal.run(command)),
-          comparable(output),
-          `${command}\n${terminal.errors()}`,
-        );
-      await (IS_REPEATED.test(command) ? settles(command, check) : check());
-    }
-  });
-}
+    await t.step("the README", () => followReadme(terminal));
+    await t.step("the queue", () => follow(terminal, read("commands/manual/tutorial-queue.md")));
+    await t.step("the agent", () => followAgentTutorial(terminal));
+    await t.step("the labelled ring", () => follow(terminal, read("commands/manual/tutorial-cluster.md")));
+  },
+);
