@@ -13,8 +13,12 @@ const SAMPLE_EVERY_MS = 100;
 const LAG_QUANTILE = 0.75;
 /** The length of a probe of the CPU. It spans three periods of a container's quota. */
 const PROBE_MS = 300;
-/** The pause after a probe. It doubles each time, so that lasting probes take 3 % of the time. */
+/** The pause after a probe. It doubles while the results agree, so that lasting probes take 3 % of the time. */
 const PROBE_PAUSE_MS = { min: 500, max: 10_000 };
+/** Two probes disagree if one has got this many times as much CPU time as the other. */
+const CHANGE_TIMES = 2;
+/** The probes are forgotten when the master has not asked for any for this long. */
+const FORGET_MS = 5000;
 /** The number of probes that are reported. One alone may have met a stall. */
 const PROBES = 2;
 
@@ -31,8 +35,9 @@ export class CpuWatch {
   #reported = { atMs: -Infinity, pausedMs: 0 };
   /** The results of the latest probes, oldest first. */
   #cores: number[] = [];
-  /** When the next probe may begin. It is Infinity during a probe. */
-  #probeAtMs = -Infinity;
+  /** When the last probe ended. It is Infinity during a probe. */
+  #probedMs = -Infinity;
+  #askedMs = -Infinity;
   #probePauseMs = PROBE_PAUSE_MS.min;
 
   constructor(private readonly parts: CpuWatchParts) {}
@@ -45,11 +50,9 @@ export class CpuWatch {
     this.#reported = { atMs: nowMs, pausedMs };
     if (probeDisk || (wasPaused && !isAlone)) this.#samplesUntilMs = nowMs + RECENT_MS;
     if (this.#cancelSample === undefined) this.#sample();
-    if (nowMs - this.#probeAtMs > PROBE_PAUSE_MS.max) {
-      this.#cores = [];
-      this.#probePauseMs = PROBE_PAUSE_MS.min;
-    }
-    if (probeCpu && processor !== undefined && nowMs >= this.#probeAtMs) void this.#probe(processor);
+    if (probeCpu) this.#askedMs = nowMs;
+    if (nowMs - this.#askedMs > FORGET_MS) this.#cores = [];
+    if (probeCpu && processor !== undefined && this.#isProbeDue(nowMs)) void this.#probe(processor);
     return {
       lagMs: this.#lags.quantileMs(LAG_QUANTILE, nowMs),
       cores: this.#cores.length === PROBES ? this.#cores : [],
@@ -73,11 +76,17 @@ export class CpuWatch {
     });
   }
 
+  #isProbeDue(nowMs: number): boolean {
+    return nowMs - this.#probedMs >= (this.#cores.length === 0 ? 0 : this.#probePauseMs);
+  }
+
   async #probe(processor: Processor): Promise<void> {
-    this.#probeAtMs = Infinity;
+    this.#probedMs = Infinity;
     const cores = await processor.availableCores(PROBE_MS);
+    this.#probedMs = this.parts.clock.monotonicMs();
     this.#cores = [...this.#cores, cores].slice(-PROBES);
-    this.#probeAtMs = this.parts.clock.monotonicMs() + this.#probePauseMs;
-    this.#probePauseMs = Math.min(2 * this.#probePauseMs, PROBE_PAUSE_MS.max);
+    const agree = this.#cores.length === PROBES &&
+      Math.max(...this.#cores) < CHANGE_TIMES * Math.min(...this.#cores);
+    this.#probePauseMs = agree ? Math.min(2 * this.#probePauseMs, PROBE_PAUSE_MS.max) : PROBE_PAUSE_MS.min;
   }
 }

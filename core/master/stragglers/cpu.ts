@@ -3,13 +3,17 @@
  * too, and its load would follow its slots. So the nodes probe how much of a core they can get, and those shares decide.
  */
 
-import { RECOVERED_TIMES, SLOW_TIMES, type StragglerCheck, trails } from "./comparison.ts";
+import { RECOVERED_TIMES, type StragglerCheck, trails } from "./comparison.ts";
 import type { Evidence, Finding } from "../fitness.ts";
 import type { Inspection } from "../view.ts";
 import { STRAGGLERS_LEVEL, unfitnessOf } from "../../ring/ring.ts";
 
 /** A node whose event loop lags by less than this holds nobody up, however little CPU time it has. */
 const SLOW_LAG_MS = 20;
+/** A starved node gets at most this share of a core. */
+const STARVED_CORES = 0.25;
+/** The other replicas get this many times as much. It compares their worst probes with the node's best. */
+const MORE_TIMES = 3;
 
 /** Finds a starved node. It waits less than the other checks, because the probes have taken seconds already. */
 export const SLOW_CPU: StragglerCheck = {
@@ -27,18 +31,22 @@ export const SLOW_CPU: StragglerCheck = {
 export function toProbeCpus(members: readonly Inspection[], evidence: Evidence): readonly Inspection[] {
   if (members.some(({ ref }) => unfitnessOf(evidence.ring, ref) === "slow-cpu")) return members;
   const lagging = members.filter((own) => lags(own, evidence));
-  return lagging.some((own) => SLOW_TIMES * (coresOf(own)?.most ?? 1) <= 1) ? members : lagging;
+  return lagging.some(getsLittle) ? members : lagging;
 }
 
 function find(own: Inspection, evidence: Evidence): Finding {
   const cores = coresOf(own);
   if (cores === undefined) return "unclear";
-  const hasMore = (other: Inspection | undefined) => (coresOf(other)?.least ?? -1) >= SLOW_TIMES * cores.most;
-  if (lags(own, evidence) && trails(own, evidence, hasMore)) return "unfit";
+  const hasMore = (other: Inspection | undefined) => (coresOf(other)?.least ?? -1) >= MORE_TIMES * cores.most;
+  if (getsLittle(own) && lags(own, evidence) && trails(own, evidence, hasMore)) return "unfit";
   // The lag does not count here, since it may have ended only because the node has lost its load.
   const mayHaveMore = (other: Inspection | undefined) =>
     (coresOf(other)?.least ?? 1) >= RECOVERED_TIMES * cores.most;
   return trails(own, evidence, mayHaveMore) ? "unclear" : "fit";
+}
+
+function getsLittle(own: Inspection): boolean {
+  return (coresOf(own)?.most ?? 1) <= STARVED_CORES;
 }
 
 /** Whether the node's event loop is late, and clearly more so than those of other replicas. */

@@ -94,7 +94,7 @@ export const SICK_MUTANTS: readonly Mutant[] = [
   ], [
     "straggler: a node that lags is starved, whatever CPU time the others could get",
     "cpu.ts",
-    ">= SLOW_TIMES * cores.most",
+    ">= MORE_TIMES * cores.most",
     ">= 0",
     "slots follow their load from node to node",
   ], [

@@ -117,7 +117,7 @@ Deno.test("stragglers: one slow link counts only if writes wait for it", () => {
 Deno.test("stragglers: an overloaded owner is none, although its fsyncs and replies are late", () => {
   const { unfit, probes } = judged(distant("a", 200, { lagMs: 90, syncMs: 45 }));
   assertEquals(unfit, []);
-  assertEquals([...probes.cpus], ["a"], "no other node could have four times its CPU time");
+  assertEquals([...probes.cpus], ["a"], "it has a whole core, so the others need not probe");
   const quota = { cores: [0.12, 0.12] };
   assertEquals(judged({ a: STARVED, b: quota, c: quota }).unfit, []);
   assertEquals(judged({ a: { ...STARVED, cores: [0.5, 0.1] } }).unfit, [], "one probe may have met a stall");
