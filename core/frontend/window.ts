@@ -6,7 +6,7 @@ import type { Clock } from "../platform/ports.ts";
 export const WINDOW_MIN = 1024;
 const WINDOW_MAX = 1 << 16;
 /** The window is sized so that its commands complete within this time. */
-const TARGET_MS = 200;
+const TARGET_MS = 100;
 /**
  * Where even the smallest window takes long, the target is this multiple of that time. A slow disk or a distant replica
  * takes no longer for more commands, so the window still grows there.

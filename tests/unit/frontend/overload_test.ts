@@ -55,7 +55,7 @@ Deno.test("window: blocked clients and closed connections take no room", async (
   assertEquals(started("k"), 50);
 });
 
-Deno.test("window: it grows while that adds no latency, and otherwise holds a fifth of a second", () => {
+Deno.test("window: it grows while that adds no latency, and otherwise holds a tenth of a second", () => {
   const sizeWith = (roundMs: (commands: number) => number) => {
     const clock = new TestClock();
     const window = new Window(clock);
@@ -66,7 +66,7 @@ Deno.test("window: it grows while that adds no latency, and otherwise holds a fi
     }
     return window.size;
   };
-  assertEquals(sizeWith((commands) => commands / 32), 6400);
+  assertEquals(sizeWith((commands) => commands / 32), 3200);
   assertEquals(sizeWith(() => 800), 65_536, "a slow disk");
 });
 
