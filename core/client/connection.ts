@@ -126,7 +126,7 @@ export class Connection implements Carrier {
 
   /** The number of further operations that may be in flight. */
   get #room(): number {
-    return Math.ceil(this.#window.size) - this.#inFlight.size;
+    return this.#window.size - this.#inFlight.size;
   }
 
   #setLateAside(): void {
@@ -163,10 +163,11 @@ export class Connection implements Carrier {
       if (!this.#isQueued(operation)) continue;
       if (operation.deadlineMs <= nowMs) continue;
       if (bytes > 0 && bytes + operation.bytes > BATCH_BYTES_MAX) break;
-      if (operations.length >= Math.min(BATCH_OPERATIONS_MAX, this.#window.size)) break;
+      if (operations.length === BATCH_OPERATIONS_MAX || this.#room <= 0) break;
       if (operation.ids !== undefined && operation.ids !== (ids ??= operation.ids)) break;
       bytes += operation.bytes;
       const id = this.#takeAttemptId();
+      operation.sentBehind = this.#inFlight.size;
       this.#inFlight.set(id, operation);
       operations.push(operation.attempt(id, nowMs));
     }

@@ -102,6 +102,8 @@ export class Operation {
   attemptId = 0;
   /** When the operation was last sent, by the monotonic clock. */
   sentMs = 0;
+  /** The number of operations that were in flight on its connection then. */
+  sentBehind = 0;
   /** The number of attempts that may have taken effect: no reply has said that they did nothing. Always 0 for a get. */
   unsettled = 0;
   /**

@@ -61,7 +61,7 @@ export const OVERLOAD_MUTANTS: readonly Mutant[] = [
     [
       "overload: the client's window does not shrink",
       "send_window.ts",
-      "this.size - 0.5",
+      "Math.min(this.size, fitting)",
       "this.size",
       IN_VAIN,
     ],

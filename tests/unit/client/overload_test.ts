@@ -66,9 +66,9 @@ const sum = (counts: number[]) => counts.reduce((a, b) => a + b);
 
 Deno.test("at three times a node's capacity, nearly all of its replies come in time", async () => {
   // At the lower capacity, the largest window alone would take longer than the timeout.
-  for (const capacity of [100, 10]) {
+  for (const capacity of [100, 10, 5]) {
     const counts = await timelyReplies(capacity, () => 3 * capacity);
-    const share = sum(counts.slice(-100)) / (100 * capacity);
+    const share = sum(counts) / (counts.length * capacity);
     assert(share >= 0.9, `${share} of a capacity of ${capacity}`);
   }
 });
