@@ -46,6 +46,7 @@ import {
 import { clientTransport } from "../../core/rpc/client.ts";
 import { presentToken, type Token } from "../../core/rpc/options.ts";
 import { databases } from "../../core/rpc/messages.ts";
+import { redisBacklog } from "../../core/rpc/listening.ts";
 import { onTrial } from "../../core/rpc/port_trial.ts";
 import { redis } from "../../core/rpc/server_messages.ts";
 import { KEEPALIVE_MS, type SocketOptions, tcpSockets } from "../../core/rpc/sockets.ts";
@@ -117,7 +118,7 @@ export interface PortSockets {
 }
 
 function sameSockets(options: SocketOptions): PortSockets {
-  const sockets = tcpSockets(options);
+  const sockets = tcpSockets({ ...options, backlog: redisBacklog() });
   const ignore = () => ({ data() {}, closed() {} });
   return {
     redis: sockets,
@@ -171,7 +172,9 @@ export class RedisPort {
     };
     this.certificates = certificatesIn(tls, this.#world);
     this.#parameters = server?.parameters ?? new ParameterStore();
-    if (server === undefined) this.#parameters.assume({ "tcp-keepalive": KEEPALIVE_MS / 1000 });
+    if (server === undefined) {
+      this.#parameters.assume({ "tcp-keepalive": KEEPALIVE_MS / 1000, "tcp-backlog": redisBacklog() });
+    }
     this.#parameters.assume(options.directives ?? {});
     followLogLevel(this.#parameters, logLevel);
     const socketsOf: ServerPort["socketsOf"] = server?.socketsOf ?? sameSockets;

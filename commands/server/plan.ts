@@ -22,6 +22,7 @@ import { systemDisk } from "../../core/platform/disk.ts";
 import { KvError, messageOf, quietly } from "../../core/platform/errors.ts";
 import { passwordOfEnvironment } from "../../core/platform/password.ts";
 import { systemRandom } from "../../core/platform/system.ts";
+import { redisBacklog } from "../../core/rpc/listening.ts";
 
 export interface Plan extends Context, ReadConf {
   readonly instance: Instance;
@@ -60,7 +61,10 @@ export async function planOf(context: Context): Promise<Plan> {
   const directives = await readDirectives(args, { stdin });
   const read = confOf(directives, flags);
   const hasRedisDefaults = context.flags.boolean("redis-defaults");
-  const defaults: Partial<Conf> = hasRedisDefaults ? { "protected-mode": "no" } : {};
+  const defaults: Partial<Conf> = {
+    "tcp-backlog": redisBacklog(),
+    ...hasRedisDefaults && { "protected-mode": "no" },
+  };
   const conf = { ...read.conf, ...defaults, ...read.given };
   const { places } = read;
   const minInSync = Math.max(config.minInSync, conf["min-replicas-to-write"] + 1);

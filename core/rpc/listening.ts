@@ -10,6 +10,19 @@ import { systemClock } from "../platform/system.ts";
  * does not fit waits a second.
  */
 export const BACKLOG = 4096;
+/** The backlog of a Redis port in a process that has less than two cores, and so perhaps only a part of one. */
+const SMALL_BACKLOG = 128;
+
+/**
+ * Returns the default backlog of a Redis port. The process must get through it within a client's timeout. Otherwise a
+ * pool that reconnects keeps it full, and each connection is accepted only after its client has given up. Beyond the
+ * backlog, the kernel turns connections away at no cost. Deno cannot resize it while the port is open.
+ *
+ * @param cores the whole cores of the process, within its container's quota
+ */
+export function redisBacklog(cores = navigator.hardwareConcurrency): number {
+  return cores < 2 ? SMALL_BACKLOG : BACKLOG;
+}
 
 const WATCH_PERIOD_MS = 1000;
 /**

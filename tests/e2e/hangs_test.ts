@@ -7,6 +7,7 @@ import { bytesFromText } from "../../core/platform/bytes.ts";
 import { HANG_MS, LONG_HANG_MS } from "../../core/platform/hang_watch.ts";
 import { systemClock } from "../../core/platform/system.ts";
 import { clientTransport } from "../../core/rpc/client.ts";
+import { redisBacklog } from "../../core/rpc/listening.ts";
 import { kv } from "../../core/rpc/messages.ts";
 import { Connection } from "../differential/resp.ts";
 import { freePort } from "./harness/ports.ts";
@@ -16,7 +17,7 @@ import { redisReplies as ask } from "./redis/inline.ts";
 import { portOf } from "./redis/programs.ts";
 
 /** The runtime accepts these in many batches, between which the process must not take itself for caught up. */
-const UNACCEPTED = 3000;
+const UNACCEPTED = Math.min(3000, redisBacklog() - 10);
 
 /** Connects, sends the text, and closes. Resolves when the kernel has taken it all. */
 function sendAndLeave(address: string, text: string): Promise<void> {
