@@ -25,6 +25,10 @@ await drive("bench", {
     about: "sustained load, overload, many clients, and a soak test",
     run: () => import("./steady.ts"),
   },
+  pressure: {
+    about: "slow machines and overload, beside Redis with Sentinel",
+    run: () => import("./pressure.ts"),
+  },
   growth: {
     about: "what ten times the keys, members, bytes or connections cost",
     run: () => import("./growth.ts"),

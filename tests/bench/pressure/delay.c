@@ -1,0 +1,54 @@
+// Usage: delay DEVICE MS. It takes the IPv4 packets that are routed to a TUN device, and sends them through eth0 after
+// that time. Unlike netem, it needs no optional module of the kernel.
+
+#include <err.h>
+#include <fcntl.h>
+#include <linux/if_tun.h>
+#include <net/if.h>
+#include <netinet/ip.h>
+#include <poll.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/ioctl.h>
+#include <time.h>
+#include <unistd.h>
+
+#define HELD_MAX 16384
+
+static struct packet {
+  long due_ms;
+  ssize_t length;
+  union {
+    struct iphdr head;
+    char bytes[1500];
+  };
+} held[HELD_MAX];
+
+static long now_ms(void) {
+  struct timespec now;
+  clock_gettime(CLOCK_MONOTONIC, &now);
+  return now.tv_sec * 1000 + now.tv_nsec / 1000000;
+}
+
+int main(int argc, char **argv) {
+  if (argc != 3) errx(2, "usage: delay DEVICE MS");
+  struct ifreq device = {.ifr_flags = IFF_TUN | IFF_NO_PI};
+  strncpy(device.ifr_name, argv[1], IFNAMSIZ - 1);
+  struct pollfd in = {.fd = open("/dev/net/tun", O_RDWR), .events = POLLIN};
+  if (ioctl(in.fd, TUNSETIFF, &device) != 0) err(1, "cannot create %s", argv[1]);
+  int out = socket(AF_INET, SOCK_RAW, IPPROTO_RAW);
+  if (setsockopt(out, SOL_SOCKET, SO_BINDTODEVICE, "eth0", 5) != 0) err(1, "cannot bind to eth0");
+  for (long taken = 0, sent = 0;;) {
+    if (poll(&in, taken - sent < HELD_MAX, 2) > 0) {
+      struct packet *packet = &held[taken % HELD_MAX];
+      packet->length = read(in.fd, packet->bytes, sizeof packet->bytes);
+      packet->due_ms = now_ms() + atol(argv[2]);
+      if (packet->length > 0 && packet->head.version == 4) taken++;
+    }
+    while (sent < taken && held[sent % HELD_MAX].due_ms <= now_ms()) {
+      struct packet *packet = &held[sent++ % HELD_MAX];
+      struct sockaddr_in to = {.sin_family = AF_INET, .sin_addr = {packet->head.daddr}};
+      if (sendto(out, packet->bytes, packet->length, 0, (struct sockaddr *)&to, sizeof to) < 0) err(1, "cannot send");
+    }
+  }
+}

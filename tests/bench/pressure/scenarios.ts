@@ -1,0 +1,82 @@
+/** The kinds of pressure. Each returns its figures by their titles. */
+
+import { setTimeout as sleep } from "node:timers/promises";
+import type { Fleet } from "./fleets.ts";
+import { Load, type Measured, type Shape } from "./load.ts";
+
+const BUSY = { connections: 50, timeoutMs: 5000 };
+const LIGHT = { connections: 10, timeoutMs: 5000, perSecond: 100 };
+const POOL = { connections: 500, timeoutMs: 500, perSecond: 1000 };
+const STALL_MS = 1500;
+
+type Scenario = (fleet: Fleet, seconds: number) => Promise<Record<string, number>>;
+
+/** Runs a load for twice the time, and measures the second half. */
+async function steady({ target }: Fleet, shape: Shape, seconds: number): Promise<Measured> {
+  using load = new Load(target, shape);
+  await load.measure(seconds);
+  return await load.measure(seconds);
+}
+
+/** Measures the capacity, and then the timely replies when three times as much is offered. */
+async function overload(fleet: Fleet, seconds: number): Promise<{ capacity: number; timely: number }> {
+  const { perSecond: capacity } = await steady(fleet, { ...BUSY, pipeline: 16 }, seconds);
+  const { perSecond: timely } = await steady(fleet, { ...BUSY, perSecond: 3 * capacity }, seconds);
+  return { capacity, timely };
+}
+
+/** The seconds before the first one in which a light load gets most of its replies; Infinity after a minute. */
+async function recoverySeconds({ target }: Fleet): Promise<number> {
+  using load = new Load(target, { ...LIGHT, timeoutMs: 1000 });
+  for (let seconds = 0; seconds < 60; seconds++) {
+    if ((await load.measure(1)).perSecond >= 0.8 * LIGHT.perSecond) return seconds;
+  }
+  return Infinity;
+}
+
+export const SCENARIOS: Readonly<Record<string, Scenario>> = {
+  async "late-follower"({ target, follower }, seconds) {
+    using load = new Load(target, LIGHT);
+    await load.measure(seconds / 2);
+    await using _ = await follower.slowNetwork(500);
+    const { pauseMs } = await load.measure(2 * seconds);
+    return { "longest pause with one follower 0.5 s late, s": pauseMs / 1000 };
+  },
+
+  async overload(fleet, seconds) {
+    const { capacity, timely } = await overload(fleet, seconds);
+    return {
+      "capacity, writes/s": capacity,
+      "timely replies at three times that, as a share of it": timely / capacity,
+      "time until a light load is served again, s": await recoverySeconds(fleet),
+    };
+  },
+
+  async "slow-disk"(fleet, seconds) {
+    const before = await steady(fleet, { ...BUSY, pipeline: 1 }, seconds);
+    using _ = fleet.follower.slowDisk(60);
+    const after = await steady(fleet, { ...BUSY, pipeline: 1 }, seconds);
+    return { "writes with one follower's fsync at 60 ms, as a share": after.perSecond / before.perSecond };
+  },
+
+  async stall({ target, machines }, seconds) {
+    using load = new Load(target, POOL);
+    await load.measure(seconds);
+    const measured = load.measure(STALL_MS / 1000 + seconds);
+    using stalls = new DisposableStack();
+    for (const machine of machines) stalls.use(machine.slowDisk(STALL_MS));
+    await sleep(STALL_MS);
+    stalls.dispose();
+    return { "pause after all disks stall for 1.5 s, s": (await measured).pauseMs / 1000 };
+  },
+
+  async starved(fleet, seconds) {
+    const before = await fleet.epochs();
+    await using throttles = new AsyncDisposableStack();
+    for (const machine of fleet.machines) throttles.use(machine.slowProcessor(0.25));
+    await overload(fleet, seconds);
+    await throttles.disposeAsync();
+    const changes = (await fleet.epochs()).map((epoch, slot) => epoch - before[slot]!);
+    return { "changes of primary under overload, at a quarter of the CPU time": Math.max(...changes) };
+  },
+};
