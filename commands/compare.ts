@@ -8,7 +8,7 @@ import { openRdb } from "./import/rdb.ts";
 import type { Source } from "../core/bulk/source.ts";
 import { databaseOf } from "./keyspace/stored.ts";
 import { otherDefinitions } from "../core/bulk/definitions.ts";
-import { NO_VALUE, SkippedKeyFilter } from "../core/bulk/entry.ts";
+import { type Entry, NO_VALUE } from "../core/bulk/entry.ts";
 import { difference, fieldDifferences } from "../core/bulk/differences.ts";
 import { Fingerprints } from "../core/bulk/fingerprints.ts";
 import { KeyList, keyName } from "../core/bulk/key_list.ts";
@@ -54,14 +54,18 @@ type Opener = (
 ) => Promise<{ source: Source; db: number | undefined }>;
 
 /** Prints the keys that differ, and resolves with the exit code. */
-export async function compareWith(context: Context, openOther: Opener): Promise<number> {
+export async function compareWith(
+  context: Context,
+  openOther: Opener,
+  signal?: AbortSignal,
+): Promise<number> {
   const { io, flags } = context;
   const doubts = new Set<string>();
   const { source, db } = await openOther((text) => void doubts.add(text));
   using _ = source;
   using scratch = new ScratchFile(openNameless);
   const client = await context.connect();
-  const [here, there] = await readBoth(context, client, source, db, scratch);
+  const [here, there] = await readBoth(context, client, source, db, scratch, signal);
   const differing = new KeyList((line) => io.out(`${line}\n`), flags.boolean("verbose"));
   const nowMs = systemClock.wallMs();
   const ofFields = fieldDifferences(here, there, nowMs);
@@ -104,39 +108,45 @@ async function open({ args: [word], flags, config }: Context, warnOfMissedKeys: 
   return { source, db: isOneDatabase ? db ?? 0 : undefined };
 }
 
+/** Reads both sides at the same time. It stops as soon as one fails. */
 async function readBoth(
   { io }: Context,
   client: Client,
   source: Source,
   db: number | undefined,
   scratch: ScratchFile,
+  signal: AbortSignal | undefined,
 ) {
   const here = new Fingerprints(scratch);
   const there = new Fingerprints(scratch);
-  const keyFilter = new SkippedKeyFilter();
   const bar = new Bar(io, 2 * await keysExpected(io, client));
   let read = 0;
-  try {
-    for await (
-      const entries of entryGroupsIn(client, { clock: systemClock, openScratch: openNameless }, {
-        prefix: NO_VALUE,
-        db,
-      })
-    ) {
-      for (const entry of entries) here.add(entry);
-      bar.show(read += entries.filter(({ part }) => part?.isLast ?? true).length, read);
-    }
-    for await (const keys of source.read(({ obstacle }) => obstacle === undefined)) {
-      for (const found of keys) {
-        if (!keyFilter.isOpenFor(found)) continue;
-        if (found.obstacle !== undefined) keyFilter.drop();
-        const space = db ?? Math.min(found.space ?? 0, DATABASES_MAX - 1);
-        const { key, value = NO_VALUE, part, expiresMs } = found;
-        there.add({ space, key, value, part, expiresMs }, found.obstacle);
+  const surroundings = { clock: systemClock, openScratch: openNameless };
+  let isOver = false;
+  async function addAll<Key extends Pick<Entry, "part">>(
+    groups: AsyncIterable<readonly Key[]>,
+    add: (key: Key) => void,
+  ) {
+    for await (const keys of groups) {
+      signal?.throwIfAborted();
+      if (isOver) return;
+      for (const key of keys) {
+        add(key);
+        if (key.part?.isLast ?? true) read++;
       }
-      bar.show(read += keys.filter(({ part }) => part?.isLast ?? true).length, read);
+      bar.show(read, read);
     }
+  }
+  try {
+    await Promise.all([
+      addAll(entryGroupsIn(client, surroundings, { prefix: NO_VALUE, db }), (entry) => here.add(entry)),
+      addAll(
+        source.read(({ obstacle }) => obstacle === undefined),
+        (found) => there.addFound(found, db ?? Math.min(found.space ?? 0, DATABASES_MAX - 1)),
+      ),
+    ]);
   } finally {
+    isOver = true;
     bar.end();
   }
   return [here, there] as const;

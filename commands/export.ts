@@ -21,8 +21,10 @@ import { openNameless } from "../core/platform/disk.ts";
 
 const URL_FLAGS = [
   flag("follow", "for a URL: keep copying the keys that change"),
-  flag("final", "with --follow: seal this cluster against writes, copy the rest, and compare all keys"),
-  flag("no-compare", "with --final: skip the comparison, during which no client can write"),
+  flag("final", "with --follow: verify each key, seal this cluster against writes, and copy the rest"),
+  flag("pause-max DURATION", "with --final: seal only when the rest will take at most this long"),
+  flag("no-compare", "with --final: do not read the keys back"),
+  flag("compare-all", "with --final: compare all keys under the seal, while no client can write"),
   flag("replace", "for a URL: overwrite its keys, and delete those that only it has"),
   ...endpointFlags("target"),
 ];
@@ -47,9 +49,10 @@ With a URL, as for kv import, it copies such a snapshot into an empty Redis, Val
 ends it after a last round: with 0 if the two are equal, and with 4 if clients still write.
 Versions, users and settings are not copied.
 
---follow --final moves the cluster while clients still write. When the copy has caught up, it seals
-the cluster, which then refuses writes. It copies the rest, compares all keys, and exits with 0:
-switch the clients then. A target that is kv gives out only higher versions than this cluster has.
+--follow --final moves the cluster while clients still write, and reads back each key that it copies.
+When it has caught up, it seals the cluster, which then refuses writes. It copies the rest, and exits
+with 0: switch the clients then. A target that is kv gets the users and settings that it lacks, and
+gives out only higher versions than this cluster has.
 After a failure or Ctrl-C it unseals the cluster, and exits with 4, or with 1 if keys differ. If it
 was killed, run kv admin unseal.`,
   examples: [
@@ -57,7 +60,7 @@ was killed, run kv admin unseal.`,
     "kv export user: --db 0 > users.jsonl",
     "kv export --format rdb > dump.rdb",
     "kv export redis://127.0.0.1:6380 --follow",
-    "kv export redis://127.0.0.1:6380 --follow --final",
+    "kv export redis://127.0.0.1:6380 --follow --final --pause-max 1s",
   ],
   arity: [0, 1],
   flags: [

@@ -4,8 +4,7 @@ import { Pacer } from "../../core/platform/pacer.ts";
 import { CopyReport } from "./report.ts";
 import { keysExpected, withProgressLines } from "../bulk/progress.ts";
 import type { Context } from "../framework/command.ts";
-import { FinalExport } from "../../core/bulk/outbound/final.ts";
-import { copyCluster } from "../../core/bulk/outbound/follow.ts";
+import { copyCluster, type CopyJob } from "../../core/bulk/outbound/follow.ts";
 import type { Client } from "../../core/client/api.ts";
 import { openNameless } from "../../core/platform/disk.ts";
 import { systemClock } from "../../core/platform/system.ts";
@@ -17,28 +16,41 @@ const LAYER_BYTES = 16 << 20;
 /** The delay before a failed copy starts over. */
 export const RETRY_MS = 3000;
 
+/** Connects to the target of an attempt. */
+export async function openTarget({ io }: Context, options: TargetOptions): Promise<RedisTarget> {
+  using opened = new DisposableStack();
+  const target = opened.use(new RedisTarget(options, (text) => io.err(`warning: ${text}`)));
+  await target.open();
+  opened.move();
+  return target;
+}
+
+interface Course extends Pick<CopyJob, "stop"> {
+  /** A signal that ends the copy at once. */
+  readonly signal?: AbortSignal;
+  /** Whether each round is read back. */
+  readonly verifies?: boolean;
+}
+
 /** Copies the cluster into the target, and resolves with whether the two are equal at the end. */
 export async function copy(
   context: Context,
   client: Client,
-  options: TargetOptions,
-  stop: AbortSignal | FinalExport | undefined,
+  target: RedisTarget,
+  { stop, signal, verifies }: Course,
 ): Promise<boolean> {
   const io = withProgressLines(context.io);
-  using target = new RedisTarget(options, (text) => io.err(`warning: ${text}`));
+  const { options } = target;
   using listener = new CopyReport(io, addressOf(options.endpoint), await keysExpected(io, client));
-  await target.open();
-  if (stop instanceof FinalExport && target.versioned !== undefined) {
-    await stop.raiseVersions(target.versioned);
-  }
   return await copyCluster({
     client,
     target,
+    reader: verifies ? target : undefined,
     listener,
     stop,
     timeoutMs: options.timeoutMs,
     layout: (await client.ring()).settings,
-    pacer: new Pacer(systemClock, SLICE_MS),
+    pacer: new Pacer(systemClock, SLICE_MS, signal),
     spilling: { open: openNameless, memoryBytes: LAYER_BYTES },
   }).catch((error) => {
     listener.failed();

@@ -1,83 +1,201 @@
 /** `kv export URL --follow --final`: moves the cluster, and leaves it sealed only if the target has all its writes. */
 
-import { copy, RETRY_MS } from "./copy.ts";
+import { copy, openTarget, RETRY_MS } from "./copy.ts";
+import { Setup } from "./setup.ts";
 import { compareWith } from "../compare.ts";
 import { type Context, ExitCode } from "../framework/command.ts";
 import { stopSignal } from "../framework/io.ts";
-import { FinalExport } from "../../core/bulk/outbound/final.ts";
+import { KeyList, keyName } from "../../core/bulk/key_list.ts";
+import { FinalExport, type FinalListener } from "../../core/bulk/outbound/final.ts";
+import { KeysDiffer } from "../../core/bulk/outbound/verifier.ts";
 import type { Client } from "../../core/client/api.ts";
+import { keyOfName, spaceOfName } from "../../core/keyspace/rows.ts";
 import { Bug } from "../../core/platform/assert.ts";
+import { bytesFromBinary } from "../../core/platform/bytes.ts";
 import { KvError, messageOf } from "../../core/platform/errors.ts";
+import { duration } from "../../core/platform/quantities.ts";
 import { systemClock, systemRandom } from "../../core/platform/system.ts";
 import { addressOf } from "../../core/remote/endpoint.ts";
 import { openRedis } from "../../core/remote/redis/source.ts";
-import type { TargetOptions } from "../../core/remote/redis/target.ts";
+import type { RedisTarget, TargetOptions } from "../../core/remote/redis/target.ts";
 
 const AGAIN = "Keep the clients on this cluster, and run this again with --replace";
+const CALLING_OFF = "calling off the move; a second signal stops at once, and may leave the cluster sealed";
 
-export async function moveCluster(context: Context, client: Client, options: TargetOptions): Promise<number> {
-  const { io } = context;
-  const target = addressOf(options.endpoint);
-  const stop = new AbortController();
-  const { signal } = stop;
-  const calledOff = "calling off the move; a second signal stops at once, and may leave the cluster sealed";
-  void stopSignal(io, ["SIGINT", "SIGTERM"], calledOff).then(() => stop.abort());
-  for (;; await systemClock.sleep(RETRY_MS)) {
-    const final = new FinalExport({
-      client,
-      target,
-      signal,
-      clock: systemClock,
-      exporter: systemRandom.uuid(),
-      timeoutMs: options.timeoutMs,
-      onSealed: () => io.err("sealed: this cluster refuses writes. Copying the rest"),
-    });
-    let code: number;
-    try {
-      await copy(context, client, options, final);
-      code = context.flags.boolean("no-compare") ? ExitCode.done : await compare(context, options);
-      if (code === ExitCode.done) await final.confirm();
-    } catch (cause) {
-      await undo(context, final, messageOf(cause));
-      if (cause instanceof Bug) throw cause;
-      if (signal.aborted || !isOutage(cause)) {
-        io.err(`the move is called off: ${messageOf(cause)}. ${AGAIN}`);
-        return ExitCode.unfinished;
+export function moveCluster(context: Context, client: Client, options: TargetOptions): Promise<number> {
+  return new Move(context, client, options).run();
+}
+
+class Move {
+  readonly #address: string;
+  readonly #stop = new AbortController();
+  readonly #setup: Setup;
+  /** The target of the running attempt, once that has connected. */
+  #target: RedisTarget | undefined;
+  #hangUp: Promise<void> | undefined;
+  #sealedMs = 0;
+
+  constructor(
+    private readonly context: Context,
+    private readonly client: Client,
+    private readonly options: TargetOptions,
+  ) {
+    this.#address = addressOf(options.endpoint);
+    this.#setup = new Setup((line) => context.io.err(line));
+  }
+
+  /** Makes one attempt after another, for as long as they fail by outages. Resolves with the exit code. */
+  async run(): Promise<number> {
+    const { io, flags } = this.context;
+    const { signal } = this.#stop;
+    void stopSignal(io, ["SIGINT", "SIGTERM"], CALLING_OFF).then(() => this.#interrupt());
+    for (;; await systemClock.sleep(RETRY_MS)) {
+      const final = new FinalExport({
+        client: this.client,
+        target: this.#address,
+        signal,
+        clock: systemClock,
+        exporter: systemRandom.uuid(),
+        timeoutMs: this.options.timeoutMs,
+        pauseMaxMs: flags.duration("pause-max"),
+        listener: this.#listener,
+      });
+      let code: number = ExitCode.unfinished;
+      let problem = `the comparison has not shown that ${this.#address} has the same keys`;
+      let failure: unknown;
+      try {
+        code = await this.#attempt(final);
+      } catch (error) {
+        failure = error;
+        problem = signal.aborted ? "it was interrupted" : messageOf(error);
       }
-      io.err(`warning: ${messageOf(cause)}. The copy starts over`);
-      continue;
-    }
-    if (code !== ExitCode.done) {
-      const problem = `the comparison has not shown that ${target} has the same keys`;
-      await undo(context, final, problem);
+      if (code === ExitCode.done) return this.#reportMove();
+      await this.#undo(final, problem);
+      if (failure instanceof Bug) throw failure;
+      if (!signal.aborted && isOutage(failure)) {
+        io.err(`warning: ${problem}. The copy starts over`);
+        continue;
+      }
+      if (failure instanceof KeysDiffer) code = this.#reportDifferences(failure);
       io.err(`the move is called off: ${problem}. ${AGAIN}`);
       return code;
     }
-    io.out(`moved: ${target} has every write. Switch all clients to it\n`);
-    io.err("This cluster stays sealed. To call off the move before they switch, run kv admin unseal");
-    io.err("not copied: users, settings, and the scripts of SCRIPT LOAD");
+  }
+
+  readonly #listener: FinalListener = {
+    waiting: (pauseMs) =>
+      this.context.io.err(
+        `writes would pause for about ${duration(pauseMs)}, which is over --pause-max. The copy goes on`,
+      ),
+    sealing: (pauseMs) => {
+      const { io, flags } = this.context;
+      // Until now a hang-up leaves no seal behind, and nohup may ignore it.
+      this.#hangUp ??= stopSignal(io, ["SIGHUP"], CALLING_OFF, []).then(() => this.#interrupt());
+      const more = flags.boolean("compare-all") ? ", and for the comparison of all keys" : "";
+      io.err(`writes will pause for about ${duration(pauseMs)}${more}`);
+    },
+    sealed: () => {
+      this.#sealedMs = systemClock.monotonicMs();
+      this.#target?.limitSilence(this.context.config.timeoutMs);
+      this.context.io.err("sealed: this cluster refuses writes. Copying the rest");
+    },
+    postponed: () => {
+      this.#target?.limitSilence(this.options.timeoutMs);
+      this.context.io.err("unsealed: the rest takes too long for --pause-max. The copy goes on");
+    },
+  };
+
+  #interrupt(): void {
+    this.#stop.abort();
+    // This ends every wait for the target.
+    this.#target?.[Symbol.dispose]();
+  }
+
+  async #attempt(final: FinalExport): Promise<number> {
+    const { context, client, options } = this;
+    const { flags, io } = context;
+    const comparesAll = flags.boolean("compare-all");
+    const verifies = !comparesAll && !flags.boolean("no-compare");
+    this.#stop.signal.throwIfAborted();
+    using target = this.#target = await openTarget(context, options);
+    if (target.versioned !== undefined) await final.raiseVersions(target.versioned);
+    await this.#setup.align(await client.admin.latestRing(), target.firstServer);
+    await copy(context, client, target, { stop: final, signal: this.#stop.signal, verifies });
+    const code = comparesAll ? await this.#compareAll() : ExitCode.done;
+    if (code !== ExitCode.done) return code;
+    await this.#setup.align(await client.admin.latestRing(), target.firstServer);
+    const keys = verifies ? await this.#countKeys(target) : undefined;
+    // This notices an eviction since the last round.
+    await target.settle();
+    if (keys !== undefined) io.out(`all ${keys} keys are equal\n`);
+    await final.finish();
+    this.#target = undefined;
+    await this.#setup.finish(target.firstServer);
     return ExitCode.done;
+  }
+
+  /** Resolves with the number of the cluster's keys. Rejects if the target has lost some since they were verified. */
+  async #countKeys(target: RedisTarget): Promise<number> {
+    const { databases } = this.client;
+    const options = { timeoutMs: this.options.timeoutMs, signal: this.#stop.signal };
+    const [exact, estimated] = await Promise.all(
+      [false, true].map((estimate) => databases.sizes({ estimate, flush: false }, options)),
+    );
+    const keys = exact!.reduce((sum, { keys }) => sum + keys, 0);
+    const expiring = exact!.reduce((sum, { expiring }) => sum + expiring, 0);
+    // A hash goes with its last field.
+    const expiringHashes = estimated!.reduce((sum, { expiringHashes }) => sum + expiringHashes, 0);
+    const there = await target.count(exact!.flatMap(({ keys }, db) => keys > 0 ? [db] : []));
+    if (there >= keys - expiring - Math.ceil(expiringHashes)) return keys;
+    throw new KvError(
+      "refused",
+      `${this.#address} has only ${there} of ${keys} keys, so some were deleted there`,
+    );
+  }
+
+  #compareAll(): Promise<number> {
+    const { endpoint } = this.options;
+    const { timeoutMs } = this.context.config;
+    return compareWith(this.context, async (warnOfMissedKeys) => ({
+      source: await openRedis(endpoint, { timeoutMs, isStill: true, warn: () => {}, warnOfMissedKeys }),
+      db: undefined,
+    }), this.#stop.signal);
+  }
+
+  async #undo(final: FinalExport, problem: string): Promise<void> {
+    try {
+      if (await final.undo() === "unsealed") {
+        this.context.io.err("unsealed: this export no longer stops writes");
+      }
+    } catch (cause) {
+      const message = `the move has failed (${problem}), and the cluster may still be sealed (${
+        messageOf(cause)
+      }). Keep the clients on it, and run kv admin unseal`;
+      throw new KvError("outcome-unknown", message, {}, { cause });
+    }
+  }
+
+  #reportMove(): number {
+    const { io } = this.context;
+    const sealedFor = duration(systemClock.monotonicMs() - this.#sealedMs);
+    io.out(`moved: ${this.#address} has every write. Switch all clients to it\n`);
+    io.err(
+      `This cluster has been sealed for ${sealedFor}, and stays so. To call off the move before they switch, run kv admin unseal`,
+    );
+    return ExitCode.done;
+  }
+
+  #reportDifferences({ differences }: KeysDiffer): number {
+    const { io, flags } = this.context;
+    const list = new KeyList((line) => io.out(`${line}\n`), flags.boolean("verbose"));
+    for (const [name, how] of differences) {
+      list.add(keyName(bytesFromBinary(keyOfName(name)), spaceOfName(name)), how);
+    }
+    list.print();
+    return ExitCode.differs;
   }
 }
 
 function isOutage(error: unknown): boolean {
   return error instanceof KvError && (error.code === "unavailable" || error.code === "outcome-unknown");
-}
-
-function compare(context: Context, { endpoint, timeoutMs }: TargetOptions): Promise<number> {
-  return compareWith(context, async (warnOfMissedKeys) => ({
-    source: await openRedis(endpoint, { timeoutMs, warn: () => {}, warnOfMissedKeys }),
-    db: undefined,
-  }));
-}
-
-async function undo({ io }: Context, final: FinalExport, problem: string): Promise<void> {
-  try {
-    if (await final.undo() === "unsealed") io.err("unsealed: this export no longer stops writes");
-  } catch (cause) {
-    const message = `the move has failed (${problem}), and the cluster may still be sealed (${
-      messageOf(cause)
-    }). Keep the clients on it, and run kv admin unseal`;
-    throw new KvError("outcome-unknown", message, {}, { cause });
-  }
 }

@@ -4,10 +4,10 @@ import { keyOfName, spaceOfName } from "../../core/keyspace/rows.ts";
 import { RedisTarget, type TargetOptions } from "../../core/remote/redis/target.ts";
 import { UnfitTarget } from "../../core/remote/redis/target_errors.ts";
 import { TargetNodes } from "../../core/remote/redis/target_nodes.ts";
-import { copy, RETRY_MS } from "./copy.ts";
+import { copy, openTarget, RETRY_MS } from "./copy.ts";
 import { moveCluster } from "./final.ts";
 import { copyTimeoutMs } from "../bulk/options.ts";
-import { type Context, ExitCode, UsageError } from "../framework/command.ts";
+import { type Context, ExitCode, refuseTyped, UsageError } from "../framework/command.ts";
 import { stopSignal } from "../framework/io.ts";
 import { endpointOf } from "../import/endpoint_flags.ts";
 import { addressOf } from "../../core/remote/endpoint.ts";
@@ -33,7 +33,17 @@ export async function exportToRedis(context: Context, client: Client): Promise<n
   const db = databaseOf(flags) ?? (endpoint.database === undefined ? undefined : 0);
   const isFinal = flags.boolean("final");
   if (isFinal && !flags.boolean("follow")) throw new UsageError("--final needs --follow");
-  if (!isFinal && flags.boolean("no-compare")) throw new UsageError("--no-compare needs --final");
+  if (!isFinal) {
+    refuseTyped(context.typed, ["no-compare", "compare-all", "pause-max"], (flag) => `${flag} needs --final`);
+  }
+  if (flags.boolean("compare-all")) {
+    refuseTyped(
+      context.typed,
+      ["no-compare", "pause-max"],
+      (flag) => `${flag} does not go with --compare-all`,
+    );
+  }
+  if (flags.duration("pause-max") === 0) throw new UsageError("--pause-max must be above 0, such as 1s");
   if (isFinal && db !== undefined) {
     throw new UsageError("--final moves all databases: leave out --db, and the number in the URL");
   }
@@ -58,7 +68,8 @@ export async function exportToRedis(context: Context, client: Client): Promise<n
   const stop = flags.boolean("follow") ? stopRequest(context) : undefined;
   for (let isFirst = true;; isFirst = false, await systemClock.sleep(RETRY_MS)) {
     try {
-      if (await copy(context, client, options, stop) || stop === undefined) break;
+      using target = await openTarget(context, options);
+      if (await copy(context, client, target, { stop }) || stop === undefined) break;
       io.err(
         `clients still write to this cluster, so ${address} lacks their latest writes. Stop them, and run this again with --replace`,
       );

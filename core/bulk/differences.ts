@@ -57,8 +57,13 @@ export function difference(
   if (there.counters !== undefined && here.counters !== there.counters) {
     return `its entries-added and max-deleted-entry-id are ${here.counters} here, and ${there.counters} there`;
   }
-  if (Math.abs((here.expiresMs ?? 0) - (there.expiresMs ?? 0)) <= SAME_EXPIRY_MS) return undefined;
+  if (isSameExpiry(here.expiresMs, there.expiresMs)) return undefined;
   const ttl = ({ expiresMs }: Fingerprint) =>
     expiresMs === undefined ? "none" : `${Math.round((expiresMs - nowMs) / 1000)} s`;
   return `its TTL is ${ttl(here)} here, and ${ttl(there)} there`;
+}
+
+/** Whether two expiry times count as equal. Undefined stands for none. */
+export function isSameExpiry(hereMs: number | undefined, thereMs: number | undefined): boolean {
+  return Math.abs((hereMs ?? 0) - (thereMs ?? 0)) <= SAME_EXPIRY_MS;
 }

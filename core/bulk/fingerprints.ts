@@ -2,7 +2,8 @@
 
 import { MODULE_TYPES } from "../keyspace/modules/types.ts";
 import { type Item, type Part, SECTIONS } from "../keyspace/serial/parts.ts";
-import type { Entry } from "./entry.ts";
+import { type Entry, NO_VALUE, SkippedKeyFilter } from "./entry.ts";
+import type { SourceKey } from "./source.ts";
 import { mergeRuns, writeRun } from "./runs.ts";
 import type { Extent, ScratchFile } from "./scratch_file.ts";
 import { parseDouble } from "../keyspace/redis/numbers.ts";
@@ -53,6 +54,7 @@ export class Fingerprints {
   /** The running totals of the collection that is being added. */
   #open = new Totals();
   #sliced: SlicedDigest | undefined;
+  readonly #unreadable = new SkippedKeyFilter();
   #fields: Fingerprints | undefined;
 
   constructor(private readonly file: ScratchFile) {}
@@ -77,6 +79,14 @@ export class Fingerprints {
     if (isSketch(value)) value = plainSketch(value);
     const digest = value.length <= SHORT_BYTES ? `=${readBinary(value)}` : sha256(value);
     this.#keep(name, { type: "string", size: value.length, digest, expiresMs, obstacle });
+  }
+
+  /** Adds what a source has yielded, as a key of this database. The parts behind an obstacle do not count. */
+  addFound(found: SourceKey, space: number): void {
+    const { key, value = NO_VALUE, part, expiresMs, obstacle } = found;
+    if (!this.#unreadable.isOpenFor(found)) return;
+    if (obstacle !== undefined) this.#unreadable.drop();
+    this.add({ space, key, value, part, expiresMs }, obstacle);
   }
 
   #keep(name: string, print: Fingerprint): void {

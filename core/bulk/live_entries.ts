@@ -113,7 +113,11 @@ class Batch {
 
   /** Resolves with the entry of each string and small collection, and with undefined in the place of any other key. */
   async #smallOnes(keys: readonly ListedKey[]): Promise<(Entry | undefined)[]> {
-    const names = keys.map(({ key, type }) => ({ name: type === "string" ? "" : readBinary(key), type }));
+    const names = keys.map(({ key, type, expiresMs }) => ({
+      name: type === "string" ? "" : readBinary(key),
+      type,
+      isPersistent: expiresMs === undefined,
+    }));
     const small = await readSmall({
       pipeline: (calls) => this.#bySlot(keys[0]?.space ?? 0, calls),
       nowMs: () => this.surroundings.clock.wallMs(),

@@ -13,6 +13,7 @@ import { unfinishedLoad } from "./loading.ts";
 import { fullMemory, lowMemory, reachedMaxmemory } from "./memory.ts";
 import { notesOn } from "./notes.ts";
 import { divergedReplicas, missingReplicas, overloadedOwners, quarantinedReplicas } from "./replicas.ts";
+import { unfinishedMove } from "./seal.ts";
 import { noActiveMaster, oldRing, silentNodes, weakFailover, whyNoRing } from "./servers.ts";
 import { unavailableKeys } from "./slots.ts";
 import { singlePointsOfFailure } from "./survival.ts";
@@ -53,6 +54,7 @@ const CHECKS: readonly (readonly [kind: string, check: (view: ClusterView) => Fi
   ["coordinator", oldRing],
   ["coordinator", displacedNodes],
   ["keys", unfinishedLoad],
+  ["seal", unfinishedMove],
   ["keys", unavailableKeys],
   ["disks", fullDisks],
   ["memory", fullMemory],

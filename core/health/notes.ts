@@ -32,7 +32,7 @@ function overload({ servers }: ClusterView): string[] {
 }
 
 function finalExport({ ring: { finalExport } }: ClusterView): string[] {
-  if (finalExport === undefined) return [];
+  if (finalExport === undefined || finalExport.isUnfinished) return [];
   const { seal, target } = finalExport;
   const state = seal === undefined
     ? `The cluster is being sealed for a move to ${target}, and refuses blocking pops.`

@@ -134,6 +134,8 @@ export const BARRIERS_LEVEL = 7;
 export const FORMER_PRIMARY_LEVEL = 7;
 /** From this level on, an export can seal the cluster. An older owner would go on taking writes. */
 export const FINAL_EXPORT_LEVEL = 7;
+/** From this level on, the ring says whether a final export has finished. */
+export const FINISHED_EXPORT_LEVEL = 8;
 /** A cluster of shards is founded at this level or above. Older servers and clients refuse its ring. */
 export const SHARDS_LEVEL = 7;
 

@@ -3,12 +3,13 @@
  * need it, and it lasts until both have ended.
  */
 
-import { FINAL_EXPORT_LEVEL, type Ring } from "./ring.ts";
+import { FINAL_EXPORT_LEVEL, FINISHED_EXPORT_LEVEL, type Ring } from "./ring.ts";
 import { KvError, READ_ONLY } from "../platform/errors.ts";
 import type { FinalExportRequest } from "../../proto/gen/kv/v1/admin.ts";
 
 const EXPORTER = /^[\w-]{1,64}$/;
 const TARGET = /^[!-~]{1,300}$/;
+const CALLED_OFF = "kv admin unseal has called off the move";
 
 export type Sealing = Pick<Ring, "archiving" | "finalExport">;
 
@@ -40,7 +41,10 @@ export function alreadySealed(target: string): string {
  * Returns the ring after one step of a final export, or a message if the step is refused. A repeated request changes
  * nothing.
  */
-export function withFinalExport(ring: Ring, { step, exporter, target }: FinalExportRequest): Ring | string {
+export function withFinalExport(
+  ring: Ring,
+  { step, exporter, target, willFinish }: FinalExportRequest,
+): Ring | string {
   const { finalExport } = ring;
   const isOwn = finalExport?.exporter === exporter;
   switch (step) {
@@ -50,11 +54,18 @@ export function withFinalExport(ring: Ring, { step, exporter, target }: FinalExp
         return "a final export needs every server to run this version: finish the upgrade (see kv status)";
       }
       if (!EXPORTER.test(exporter) || !TARGET.test(target)) return "the exporter or the target is not valid";
-      return { ...ring, finalExport: { exporter, target } };
+      if (!willFinish || ring.level < FINISHED_EXPORT_LEVEL) {
+        return { ...ring, finalExport: { exporter, target } };
+      }
+      return { ...ring, finalExport: { exporter, target, isUnfinished: true } };
     case "seal":
-      if (finalExport === undefined || !isOwn) return "kv admin unseal has called off the move";
+      if (finalExport === undefined || !isOwn) return CALLED_OFF;
       if (finalExport.seal !== undefined) return ring;
       return { ...ring, finalExport: { ...finalExport, seal: sealOf(ring) ?? ring.version } };
+    case "finish":
+      if (!isOwn || finalExport.seal === undefined) return CALLED_OFF;
+      if (!finalExport.isUnfinished) return ring;
+      return { ...ring, finalExport: { exporter, target: finalExport.target, seal: finalExport.seal } };
     case "undo":
       return isOwn ? { ...ring, finalExport: undefined } : ring;
     default:

@@ -15,6 +15,12 @@ groups:
         labels: { severity: page }
         annotations:
           summary: "Some keys cannot be read or written. kv status says why"
+      - alert: KvMoveUnfinished
+        expr: max(kv_cluster_problems{kind="seal"}) > 0
+        for: 30s
+        labels: { severity: page }
+        annotations:
+          summary: "An export has sealed the cluster against writes, and has not finished. kv admin unseal calls it off"
       - alert: KvDegraded
         expr: max by (kind) (kv_cluster_problems) > 0
         for: 10m

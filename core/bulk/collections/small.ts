@@ -27,6 +27,8 @@ export interface SmallReading {
 export interface TypedName {
   readonly name: string;
   readonly type: string;
+  /** True if the key is known to have no TTL. */
+  readonly isPersistent?: boolean;
 }
 
 /**
@@ -39,13 +41,17 @@ export async function readSmall(
 ): Promise<Map<string, LivePart>> {
   const asked = keys.filter(({ type }) => Object.hasOwn(FIRST_PAGES, type));
   const calls: Args[] = [];
-  for (const { name, type } of asked) calls.push(FIRST_PAGES[type]!(name), ["PTTL", name]);
+  for (const { name, type, isPersistent } of asked) {
+    calls.push(FIRST_PAGES[type]!(name));
+    if (!isPersistent) calls.push(["PTTL", name]);
+  }
   const replies = await reading.pipeline(calls);
   const nowMs = reading.nowMs();
   const found = new Map<string, LivePart>();
-  asked.forEach(({ name, type }, i) => {
-    const [items, more] = inRuns(membersIn(type, replies[2 * i]));
-    const ttlMs = replies[2 * i + 1];
+  let at = 0;
+  asked.forEach(({ name, type, isPersistent }) => {
+    const [items, more] = inRuns(membersIn(type, replies[at++]));
+    const ttlMs = isPersistent ? NO_TTL : replies[at++];
     if (items === undefined || more !== undefined) return;
     if (typeof ttlMs !== "number" || ttlMs === GONE || ttlMs === 0) return;
     const part = { type: type as CollectionType, items, isFirst: true, isLast: true };

@@ -4,11 +4,12 @@ import type { Pacer } from "../../platform/pacer.ts";
 import { Layer, Layers, type Spilling, TOMBSTONE } from "./layers.ts";
 import { PATCHES } from "./patch.ts";
 import { type KeyChange, pageIn, type Round } from "./round.ts";
-import type { Target } from "./target.ts";
+import { Verifier } from "./verifier.ts";
+import type { Target, TargetReader } from "./target.ts";
 import type { Versions } from "./tree_diff.ts";
 import { firstDeadlineOf, savedLibraries, storedOf } from "../backup/saved_keys.ts";
 import { decodeRow, encodeRow } from "../backup/spool.ts";
-import { readStored, type Stored } from "../collections/stored.ts";
+import { readStored, smallContentOf, type Stored } from "../collections/stored.ts";
 import { savedIndexes } from "../indexes.ts";
 import { keyName } from "../key_list.ts";
 import type { SavedRow } from "../../client/api.ts";
@@ -20,14 +21,19 @@ import { DamagedCollection } from "../../keyspace/tree/page.ts";
 import { readBinary } from "../../platform/bytes.ts";
 import { KvError } from "../../platform/errors.ts";
 import type { KeyLayout } from "../../platform/limits.ts";
+import type { Clock } from "../../platform/ports.ts";
 import { slotOfKey } from "../../ring/keys.ts";
 import { SliceEdits } from "../slices/edits.ts";
 
 /** A collection with fewer members than this is copied whole, because a patch must wait for a reply first. */
 const PATCHED_MEMBERS_MIN = 200;
+/** The clock is read for progress and pauses once in this many small keys. */
+const KEYS_PER_STEP = 64;
 
 export interface CopyParts {
   readonly target: Target;
+  /** If this is given, each round is read back through it, and fails with `KeysDiffer` unless it has arrived. */
+  readonly reader?: TargetReader | undefined;
   readonly pacer: Pacer;
   readonly spilling: Spilling;
   /** How the cluster that is being copied divides its keys into slots. */
@@ -36,7 +42,7 @@ export interface CopyParts {
 
 /** Receives the progress of a copy. Each pass counts keys from 0, and `total` is 0 if it is unknown. */
 export type Progress = (
-  pass: "found there" | "checked there" | "written",
+  pass: "found there" | "checked there" | "written" | "verified",
   done: number,
   total: number,
 ) => void;
@@ -63,6 +69,8 @@ export class Copier implements Disposable {
    */
   readonly #roots: Layers;
   readonly #functionRows = new Map<RowName, SavedRow>();
+  /** The keys that this round has patched. */
+  readonly #patched = new Set<RowName>();
   #isFirstRound = true;
   /** Whether the target had no keys before this round, so that none has to be deleted before it is written. */
   #wasEmpty = false;
@@ -78,32 +86,43 @@ export class Copier implements Disposable {
     const roots = this.#roots.push(new Layer(spilling));
     using changed = round.keys;
     await pacer.run(this.#pages.push(round.pages).seal());
-    await pacer.run(changed.seal());
     if (this.#isFirstRound) await target.check(round);
     this.#isFirstRound = false;
     this.#wasEmpty = false;
+    this.#patched.clear();
     const swept = await this.#sweep(round, progress);
     let keys = 0;
     let done = 0;
     for (const change of round.changes()) {
       const { name, row } = change;
-      progress("written", done++, changed.size);
+      if (done++ % KEYS_PER_STEP === 0) {
+        progress("written", done - 1, changed.size);
+        if (pacer.isDue) await pacer.pause();
+      }
       if (spaceOfName(name) === Space.System) {
         if (row === undefined) this.#functionRows.delete(name);
         else this.#functionRows.set(name, row);
         continue;
       }
-      const content = this.#roots.get(name, 1);
-      const old = content && decodeRow(name, content);
-      await this.#copy(round, change, old);
+      const old = this.#formerRow(name);
+      const calls = this.#smallCalls(change);
+      if (calls === undefined) await this.#copyLarge(round, change, old);
+      for (const args of calls ?? []) {
+        const room = target.send(name, args);
+        if (room !== undefined) await room;
+      }
+      if (row?.expiresMs !== undefined) {
+        await target.send(name, ["PEXPIREAT", keyOfName(name), `${Math.ceil(row.expiresMs)}`]);
+      }
       if (row !== undefined && isRemembered(row)) roots.set(name, encodeRow(row));
       else if (old !== undefined) roots.set(name, TOMBSTONE);
-      if (!isExpiry(change, old, pacer.clock.wallMs())) keys++;
+      if (!isExpiry(change, old, pacer.clock)) keys++;
     }
     const systemRows = [...this.#functionRows.values()];
     const hasNewLibraries = await target.setLibraries(savedLibraries(systemRows));
     const hasNewIndexes = await target.setIndexes(savedIndexes(systemRows));
     await target.settle();
+    await this.#verify(round, progress);
     await pacer.run(roots.seal());
     for (const layers of [this.#pages, this.#roots]) await pacer.run(layers.compact());
     return { keys, swept, hasNewDefinitions: hasNewLibraries || hasNewIndexes };
@@ -123,7 +142,6 @@ export class Copier implements Disposable {
     const { target, layout, spilling, pacer } = this.parts;
     const isGone = (name: RowName) =>
       listings.has(slotOfKey(layout, name, keyStartIn(name))) && !keys.has(name);
-    for (const name of this.#functionRows.keys()) if (isGone(name)) this.#functionRows.delete(name);
     // This layer sorts the target's keys. Lookups in the order of SCAN would each read a block of the index.
     using there = new Layer(spilling);
     for await (const name of target.keys()) {
@@ -132,6 +150,9 @@ export class Copier implements Disposable {
     }
     await pacer.run(there.seal());
     this.#wasEmpty = there.size === 0;
+    if (this.#wasEmpty && this.#functionRows.size === 0) return 0;
+    await pacer.run(keys.seal());
+    for (const name of this.#functionRows.keys()) if (isGone(name)) this.#functionRows.delete(name);
     let swept = 0;
     let done = 0;
     for (const [name] of there.entries()) {
@@ -144,34 +165,70 @@ export class Copier implements Disposable {
     return swept;
   }
 
-  async #copy({ pages }: Round, { name, slot, row }: KeyChange, old: SavedRow | undefined): Promise<void> {
+  /** Returns the commands for a change, without the key's TTL, or undefined unless they are few and need no pages. */
+  #smallCalls(change: KeyChange): Args[] | undefined {
+    const { name, row } = change;
     const key = keyOfName(name);
-    if (row === undefined) return await this.#send(name, ["DEL", key]);
-    const stored = (row: SavedRow, skipped: number) =>
-      storedOf(row, { page: (page) => this.#pages.get(pageIn(slot, page), skipped) });
+    if (row === undefined) return [["DEL", key]];
+    if (row.type === undefined) return [["SET", key, readBinary(row.value)]];
+    if (row.type === LONG_STRING) return undefined;
     try {
-      if (row.type === undefined) await this.#send(name, ["SET", key, readBinary(row.value)]);
-      else {
-        const now = stored(row, 0);
-        const isWritten = (page: string) => pages.has(pageIn(slot, page));
-        if (
-          old === undefined || !isPatchable(old, row) ||
-          !await this.#patch(name, { old: stored(old, 1), now, isWritten })
-        ) {
-          if (old !== undefined || !this.#wasEmpty) await this.#send(name, ["DEL", key]);
-          for await (const args of wholeCalls(row, now, this.parts)) {
-            await this.#send(name, args);
-          }
-        }
+      const part = smallContentOf(this.#stored(change))?.part;
+      if (part === undefined) return undefined;
+      const calls = addingCalls(key, part.type, part.items, true);
+      return this.#wasEmpty ? calls : [["DEL", key], ...calls];
+    } catch (error) {
+      throw namingDamage(row, error);
+    }
+  }
+
+  /** Writes a key that has a type, and leaves it without a TTL. */
+  async #copyLarge(round: Round, change: KeyChange, old: SavedRow | undefined): Promise<void> {
+    const { name } = change;
+    const row = change.row!;
+    try {
+      if (
+        old !== undefined && isPatchable(old, row) && await this.#patch(name, this.#versions(round, change))
+      ) {
+        return void this.#patched.add(name);
       }
-    } catch (cause) {
-      if (!(cause instanceof DamagedCollection)) throw cause;
-      const message = `the ${row.type} ${keyName(row.key, row.space)} is damaged: delete or restore it`;
-      throw new KvError("refused", message, {}, { cause });
+      if (!this.#wasEmpty) await this.#send(name, ["DEL", keyOfName(name)]);
+      for await (const args of wholeCalls(row, this.#stored(change), this.parts)) {
+        await this.#send(name, args);
+      }
+    } catch (error) {
+      throw namingDamage(row, error);
     }
-    if (row.expiresMs !== undefined) {
-      await this.#send(name, ["PEXPIREAT", key, `${Math.ceil(row.expiresMs)}`]);
-    }
+  }
+
+  async #verify(round: Round, progress: Progress): Promise<void> {
+    const { reader } = this.parts;
+    if (reader === undefined) return;
+    await new Verifier(this.parts, reader).verify({
+      changes: () => round.changes().filter(({ name }) => spaceOfName(name) !== Space.System),
+      stored: (change) => this.#stored(change),
+      versions: (change) => this.#patched.has(change.name) ? this.#versions(round, change) : undefined,
+    }, (done) => progress("verified", done, round.keys.size));
+  }
+
+  /** Returns the row that a key had before this round, if it is one of those that are kept. */
+  #formerRow(name: RowName): SavedRow | undefined {
+    const content = this.#roots.get(name, 1);
+    return content && decodeRow(name, content);
+  }
+
+  /** Returns the content of a row with a type, by the pages as they were `roundsAgo`: 0 or 1. */
+  #stored({ slot, row }: Pick<KeyChange, "slot" | "row">, roundsAgo = 0): Stored {
+    return storedOf(row!, { page: (page) => this.#pages.get(pageIn(slot, page), roundsAgo) });
+  }
+
+  #versions({ pages }: Round, change: KeyChange): Versions {
+    const { name, slot } = change;
+    return {
+      old: this.#stored({ slot, row: this.#formerRow(name) }, 1),
+      now: this.#stored(change),
+      isWritten: (page) => pages.has(pageIn(slot, page)),
+    };
   }
 
   /**
@@ -195,6 +252,14 @@ export class Copier implements Disposable {
   }
 }
 
+/** Returns the error, or one that names the key if its pages are damaged. */
+function namingDamage({ type, key, space }: SavedRow, cause: unknown): unknown {
+  if (!(cause instanceof DamagedCollection)) return cause;
+  return new KvError("refused", `the ${type} ${keyName(key, space)} is damaged: delete or restore it`, {}, {
+    cause,
+  });
+}
+
 const membersOf = ({ value }: SavedRow) => decodeHead(value).roots[0].count;
 
 function isLarge(row: SavedRow): boolean {
@@ -215,8 +280,10 @@ function isPatchable(old: SavedRow, row: SavedRow): boolean {
  * Whether a key has changed only because it, or some of its hash fields, have expired. Such changes happen even when no
  * client writes.
  */
-function isExpiry({ row, hasExpired }: KeyChange, old: SavedRow | undefined, nowMs: number): boolean {
-  if (hasExpired || old === undefined || (firstDeadlineOf(old) ?? Infinity) > nowMs) return hasExpired;
+function isExpiry({ row, hasExpired }: KeyChange, old: SavedRow | undefined, clock: Clock): boolean {
+  if (hasExpired || old === undefined || (firstDeadlineOf(old) ?? Infinity) > clock.wallMs()) {
+    return hasExpired;
+  }
   return row === undefined || (row.type === old.type && membersOf(row) < membersOf(old));
 }
 

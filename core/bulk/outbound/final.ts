@@ -2,6 +2,7 @@
 
 import { nextVersion, versionFloor } from "../backup/versions.ts";
 import { servedSlots } from "../served_slots.ts";
+import { abortable } from "../../client/abort.ts";
 import type { Client, Cut } from "../../client/api.ts";
 import { KvError } from "../../platform/errors.ts";
 import type { Clock } from "../../platform/ports.ts";
@@ -14,6 +15,10 @@ const SHORT_ROUND_MS = 1000;
  * since gone.
  */
 const PUSH_BACK_MS = 2000;
+/** A seal is lifted when it has lasted this many times the longest pause that the user allows. */
+const OVERRUN_FACTOR = 3;
+/** While the pause would be too long, the export says so this often. It also waits this long after lifting a seal. */
+const PATIENCE_MS = 10_000;
 
 /** A target that is itself kv, and so gives its keys versions. */
 export interface VersionedTarget {
@@ -21,6 +26,17 @@ export interface VersionedTarget {
   readonly versionsAbove: number;
   /** Makes the target give all further writes versions higher than `above`, and resolves when that holds. */
   raiseVersions(above: number): Promise<void>;
+}
+
+/** Hears of the steps of a final export. `pauseMs` is how long the rest is expected to take under a seal. */
+export interface FinalListener {
+  /** The pause would be too long, so the copy goes on. */
+  waiting(pauseMs: number): void;
+  /** Blocking pops are about to be stopped. */
+  sealing(pauseMs: number): void;
+  sealed(): void;
+  /** The pause has turned out too long, so clients may write again, and the copy goes on. */
+  postponed(): void;
 }
 
 export interface FinalParts {
@@ -34,25 +50,41 @@ export interface FinalParts {
   readonly timeoutMs: number;
   /** A signal that calls off the move to the target. */
   readonly signal: AbortSignal;
-  onSealed(): void;
+  /** The longest pause of writes to accept. Without it, the export seals when its rounds stop getting shorter. */
+  readonly pauseMaxMs?: number | undefined;
+  readonly listener: FinalListener;
 }
 
+/** What the cluster refuses: nothing, blocking pops, or all writes. A phase lasts at least until its `untilMs`. */
+type Phase =
+  | { readonly name: "open" | "closing"; readonly untilMs: number }
+  | { readonly name: "sealed"; readonly seal: number; readonly sinceMs: number };
+
 /**
- * One attempt at a final export, which seals the cluster against writes. Unless {@link confirm} has succeeded, call
+ * One attempt at a final export, which seals the cluster against writes. Unless {@link finish} has succeeded, call
  * {@link undo}.
  */
 export class FinalExport {
   /** Whether this export may have been recorded in the ring. */
   #hasBegun = false;
-  #seal: { readonly number: number; readonly sinceMs: number } | undefined;
-  #formerRoundMs = Infinity;
+  #phase: Phase = { name: "open", untilMs: -Infinity };
+  /** When the last round ended, or the export began. */
+  #roundEndMs: number;
+  /** How long the last two rounds took, the later one first. That includes the wait for their cuts. */
+  #roundsMs: readonly [number, number] = [Infinity, Infinity];
+  #toldMs = -Infinity;
+  #cancelOverrun = () => {};
+  /** The request that lifts a seal which has lasted too long. No other request may overtake it. */
+  #lifting: Promise<void> = Promise.resolve();
   /**
    * The version above which the target numbers all writes of this export. It is Infinity until the target's versions
    * are raised.
    */
   #versionsAbove = Infinity;
 
-  constructor(private readonly parts: FinalParts) {}
+  constructor(private readonly parts: FinalParts) {
+    this.#roundEndMs = parts.clock.monotonicMs();
+  }
 
   /**
    * Raises the target's versions above the source's. Call it before the first round, so that no copied key gets a
@@ -68,53 +100,90 @@ export class FinalExport {
     await target.raiseVersions(this.#versionsAbove);
   }
 
-  /**
-   * Decides whether the export is complete, once the target has all changes up to this cut, which took `roundMs` to
-   * copy. It seals the cluster against writes as soon as that time is short, or stops shrinking.
-   */
-  async afterRound(cut: Cut, roundMs: number): Promise<"go on" | "complete"> {
+  /** Takes the next step, once the target has all changes up to this cut, and decides whether the copy is complete. */
+  async afterRound(cut: Cut): Promise<"go on" | "complete"> {
     const { clock, timeoutMs } = this.parts;
+    await this.#lifting;
     this.#checkSignal();
-    if (this.#seal === undefined) {
-      if (roundMs < SHORT_ROUND_MS || roundMs >= this.#formerRoundMs) await this.#sealCluster();
-      this.#formerRoundMs = roundMs;
-      return "go on";
-    }
-    if (cut.seal === this.#seal.number) {
+    const phase = this.#phase;
+    const nowMs = clock.monotonicMs();
+    this.#roundsMs = [nowMs - this.#roundEndMs, this.#roundsMs[0]];
+    if (phase.name !== "sealed") {
+      if (nowMs >= phase.untilMs) {
+        await (phase.name === "open" ? this.#closeIfCaughtUp() : this.#sealIfInTime());
+      }
+    } else if (cut.seal === phase.seal) {
+      this.#cancelOverrun();
       this.#checkVersions(cut);
       return "complete";
+    } else {
+      // This fails if the operator has unsealed the cluster, or this export has just done so.
+      await this.#request("seal").catch((error) => this.#phase === phase ? Promise.reject(error) : undefined);
+      if (nowMs - phase.sinceMs >= timeoutMs) {
+        throw new KvError("refused", "some owners have not stopped their writes in time: see kv status");
+      }
     }
-    await this.confirm();
-    if (clock.monotonicMs() - this.#seal.sinceMs < timeoutMs) return "go on";
-    throw new KvError("refused", "some owners have not stopped their writes in time: see kv status");
+    this.#roundEndMs = clock.monotonicMs();
+    return "go on";
   }
 
   /**
-   * Confirms that the cluster has refused writes ever since this export sealed it. Rejects if the export has been
-   * cancelled.
+   * Confirms that the cluster has refused writes ever since this export sealed it, and records that the move has ended.
+   * Rejects if the export has been cancelled.
    */
-  async confirm(): Promise<void> {
+  async finish(): Promise<void> {
     this.#checkSignal();
-    await this.#request("seal");
+    const { finalExport } = await this.#request("seal");
+    if (finalExport!.isUnfinished) await this.#request("finish");
   }
 
   /** Removes this export's seal, and no other. */
   async undo(): Promise<"unsealed" | "never sealed"> {
+    this.#cancelOverrun();
     if (!this.#hasBegun) return "never sealed";
     await this.#request("undo");
     return "unsealed";
   }
 
-  async #sealCluster(): Promise<void> {
-    const { client, clock } = this.parts;
+  /** Whether both of the last two rounds have kept to the longest pause, if there is one. */
+  #isInTime(): boolean {
+    return Math.max(...this.#roundsMs) <= (this.parts.pauseMaxMs ?? Infinity);
+  }
+
+  async #closeIfCaughtUp(): Promise<void> {
+    const { client, clock, listener, pauseMaxMs, signal } = this.parts;
+    const [lastMs, formerMs] = this.#roundsMs;
+    if (pauseMaxMs === undefined && lastMs >= SHORT_ROUND_MS && lastMs < formerMs) return;
+    if (!this.#isInTime()) {
+      // Rounds that still get shorter say little of the pause.
+      if (lastMs < formerMs || clock.monotonicMs() - this.#toldMs < PATIENCE_MS) return;
+      this.#toldMs = clock.monotonicMs();
+      return listener.waiting(lastMs);
+    }
+    listener.sealing(lastMs);
     this.#hasBegun = true;
     const { version } = await this.#request("begin");
-    await servedSlots(client, clock, version);
-    await clock.sleep(PUSH_BACK_MS);
-    this.#checkSignal();
+    await abortable(servedSlots(client, clock, version), signal);
+    this.#phase = { name: "closing", untilMs: clock.monotonicMs() + PUSH_BACK_MS };
+  }
+
+  async #sealIfInTime(): Promise<void> {
+    const { clock, listener, pauseMaxMs } = this.parts;
+    if (!this.#isInTime()) return this.#postpone();
     const { finalExport } = await this.#request("seal");
-    this.#seal = { number: finalExport!.seal!, sinceMs: clock.monotonicMs() };
-    this.parts.onSealed();
+    this.#phase = { name: "sealed", seal: finalExport!.seal!, sinceMs: clock.monotonicMs() };
+    if (pauseMaxMs !== undefined) {
+      this.#cancelOverrun = clock.after(OVERRUN_FACTOR * pauseMaxMs, () => this.#postpone());
+    }
+    listener.sealed();
+  }
+
+  #postpone(): void {
+    const { clock, listener } = this.parts;
+    this.#phase = { name: "open", untilMs: clock.monotonicMs() + PATIENCE_MS };
+    this.#lifting = this.#request("undo").then(() => listener.postponed());
+    // The end of the round reports a failure.
+    this.#lifting.catch(() => {});
   }
 
   /**
@@ -130,8 +199,8 @@ export class FinalExport {
     if (this.parts.signal.aborted) throw new KvError("refused", "it was interrupted");
   }
 
-  #request(step: "begin" | "seal" | "undo"): Promise<Ring> {
+  #request(step: "begin" | "seal" | "finish" | "undo"): Promise<Ring> {
     const { client, exporter, target } = this.parts;
-    return client.admin.finalExport({ step, exporter, target });
+    return client.admin.finalExport({ step, exporter, target, willFinish: true });
   }
 }

@@ -45,7 +45,7 @@ export interface CopyJob extends CopyParts {
  */
 export async function copyCluster(job: CopyJob): Promise<boolean> {
   await using rounds = new Rounds(job);
-  await job.client.snapshot(rounds.sink, { timeoutMs: job.timeoutMs });
+  await job.client.snapshot(rounds.sink, { timeoutMs: job.timeoutMs, signal: job.pacer.signal });
   return rounds.isEqual;
 }
 
@@ -102,7 +102,7 @@ class Rounds implements AsyncDisposable {
     const roundMs = clock.monotonicMs() - cutMs;
     if (stop instanceof FinalExport) {
       if (hasWrites) listener.applied(applied, roundMs);
-      this.isEqual = await stop.afterRound(cut, roundMs) === "complete";
+      this.isEqual = await stop.afterRound(cut) === "complete";
       return !this.isEqual;
     }
     this.#setEqual(!hasWrites);

@@ -19,7 +19,7 @@ export interface Spilling {
 
 /**
  * One layer of {@link Layers}, a small LSM tree: a map of binary strings that spills to a file. It is first written,
- * then sealed, and then read.
+ * and then read. It must be sealed before a name is looked up.
  */
 export class Layer implements Disposable {
   /** The number of names. Until the layer is sealed, a name may count repeatedly. */
@@ -70,6 +70,7 @@ export class Layer implements Disposable {
 
   /** Yields all entries, sorted by name. */
   *entries(): Generator<[name: string, content: Uint8Array]> {
+    if (this.#runs.length > 0) this.#spill();
     for (const name of [...this.#contents.keys()].sort()) yield [name, this.get(name)!];
     for (const record of mergeRuns(this.#file, this.#runs)) {
       yield [record.name, record.content ?? this.#file.read(record)];
@@ -81,6 +82,7 @@ export class Layer implements Disposable {
   }
 
   #spill(): void {
+    if (this.#contents.size === 0) return;
     this.#runs.push(writeRun(this.#file, this.#contents));
     this.#contents = new Map();
     this.#spilledBytes = this.bytes;

@@ -1,5 +1,6 @@
 /** A server of Redis' protocol that a cluster is copied into. Databases have the cluster's numbers, and strings are binary. */
 
+import type { SourceKey } from "../source.ts";
 import type { Args } from "../../keyspace/redis/command.ts";
 import type { Catalog } from "../../keyspace/redis/search/catalog.ts";
 import type { ModuleTypeName, RowName } from "../../keyspace/rows.ts";
@@ -23,7 +24,10 @@ export interface Target {
   takes(db: number): boolean;
   /** Yields the target's keys in the databases that are copied. It misses no key that exists throughout the scan. */
   keys(): AsyncIterable<RowName>;
-  /** Pipelines a command on this key, and returns a promise if there is no room for more yet. If it fails, a later call rejects. */
+  /**
+   * Pipelines a command on this key. Until {@link settle}, those on one key must follow each other directly.
+   * Returns a promise if there is no room for more yet. If it fails, a later call rejects.
+   */
   send(name: RowName, args: Args): Promise<void> | void;
   /** Whether the target has the key, after all commands sent so far. */
   has(name: RowName): Promise<boolean>;
@@ -36,4 +40,12 @@ export interface Target {
   setIndexes(indexes: Catalog): Promise<boolean>;
   /** Resolves when all commands have succeeded. */
   settle(): Promise<void>;
+}
+
+/** Reads keys back from a target that has settled. Only one read may be in progress. */
+export interface TargetReader {
+  /** Yields the contents of those of these keys that exist, in groups. */
+  read(db: number, keys: readonly string[]): AsyncIterable<readonly SourceKey[]>;
+  /** Runs reads of one key. A read that fails has a reply that no successful one has. */
+  ask(name: RowName, calls: readonly Args[]): Promise<readonly unknown[]>;
 }

@@ -30,7 +30,7 @@ interface Pending {
 export class RedisConnection implements Disposable {
   readonly address: string;
   readonly #socket: Socket;
-  readonly #stopWatchdog: () => void;
+  #stopWatchdog = () => {};
   readonly #decoder = new ReplyDecoder({
     bulkForm: () => this.#pending[0]?.form ?? "text",
     reply: (reply) => this.#take(reply),
@@ -55,6 +55,13 @@ export class RedisConnection implements Disposable {
       data: (chunk) => this.#receive(chunk),
       closed: (error) => this.#fail(error === undefined ? "it has closed the connection" : messageOf(error)),
     });
+    this.limitSilence(timeoutMs);
+  }
+
+  /** Sets how long the server may be silent before the connection fails. */
+  limitSilence(timeoutMs: number): void {
+    if (this.#failure !== undefined) return;
+    this.#stopWatchdog();
     this.#stopWatchdog = systemClock.every(Math.ceil(timeoutMs / TICKS_PER_TIMEOUT), () => {
       // With its `timeout` setting, Redis would close this connection while another shard is being read.
       if (this.#isConnected && this.#pending.length === 0) this.send("PING").catch(() => {});

@@ -52,3 +52,14 @@ export async function hidesKeys(redis: RedisConnection, facts: Facts): Promise<b
   const [reply] = await redis.pipeline([["STRLEN", UNLIKELY_KEY]]);
   return reply instanceof ErrorReply && /^NOPERM.*key/.test(reply.text);
 }
+
+/**
+ * Whether INFO shows that no key and no field of the server has a TTL. A kv with several slots cannot show that, since
+ * its counts may lack the keys that one slot has lent to another.
+ */
+export function hasNoTtls(facts: Facts): boolean {
+  const counts = [...facts].filter(([name]) => /^db\d+$/.test(name));
+  const isExact = !facts.has("kv_version") || facts.get("kv_slots") === "1";
+  return isExact && counts.length > 0 &&
+    counts.every(([, line]) => /\bexpires=0,.*\bsubexpiry=0\b/.test(line));
+}

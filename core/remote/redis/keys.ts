@@ -44,6 +44,8 @@ export interface Keyspace {
   readonly fieldTtls: FieldTtls;
   /** Whether nobody writes to it. */
   readonly isStill: boolean;
+  /** True if it is still, and no key or field in it has a TTL. Then small keys are not asked for theirs. */
+  readonly isPersistent?: boolean;
   readonly isKv: boolean;
 }
 
@@ -92,7 +94,7 @@ async function withTypes({ redis }: Keyspace, names: readonly string[]): Promise
  * error. An empty one counts as changed, since GETRANGE gives the same for a key that has gone.
  */
 async function readShort(
-  { redis, space, isStill }: Keyspace,
+  { redis, space, isStill, isPersistent }: Keyspace,
   strings: readonly Typed[],
 ): Promise<(SourceKey | undefined)[]> {
   const lastByte = `${SHORT_BYTES - 1}`;
@@ -100,20 +102,20 @@ async function readShort(
   for (const { name } of strings) {
     // See `withValue`.
     if (!isStill) calls.push(["PTTL", name]);
-    calls.push(["GETRANGE", name, "0", lastByte], ["PTTL", name]);
+    calls.push(["GETRANGE", name, "0", lastByte]);
+    if (!isPersistent) calls.push(["PTTL", name]);
   }
   const replies = await redis.pipeline(calls, "bytes");
-  const width = isStill ? 2 : 3;
-  return strings.map(({ name }, i) => {
-    const end = width * (i + 1);
-    const value = replies[end - 2];
-    const after = replies[end - 1];
-    const before = isStill ? after : replies[end - 3];
+  let at = 0;
+  return strings.map(({ name }) => {
+    const before = isStill ? undefined : replies[at++];
+    const value = replies[at++];
+    const after = isPersistent ? NO_TTL : replies[at++];
     if (!(value instanceof Uint8Array) || value.length === 0 || value.length === SHORT_BYTES) {
       return undefined;
     }
     if (typeof after !== "number" || after === GONE || after === 0) return undefined;
-    if ((before === NO_TTL) !== (after === NO_TTL)) return undefined;
+    if (!isStill && (before === NO_TTL) !== (after === NO_TTL)) return undefined;
     return {
       space,
       key: bytesFromBinary(name),
@@ -148,12 +150,19 @@ async function* readBySize(
 }
 
 async function* readBatch(keyspace: Keyspace, batch: readonly Described[]): AsyncGenerator<SourceKey[]> {
-  const { redis, space, fieldTtls } = keyspace;
-  const small = await readSmall({
-    pipeline: (calls) => redis.pipeline(calls),
-    nowMs: () => systemClock.wallMs(),
-    hasFieldTtls: fieldTtls.mayExist,
-  }, batch.filter(({ valueBytes }) => valueBytes <= SMALL_BYTES));
+  const { redis, space, fieldTtls, isPersistent = false } = keyspace;
+  const small = await readSmall(
+    {
+      pipeline: (calls) => redis.pipeline(calls),
+      nowMs: () => systemClock.wallMs(),
+      hasFieldTtls: fieldTtls.mayExist && !isPersistent,
+    },
+    batch.filter(({ valueBytes }) => valueBytes <= SMALL_BYTES).map(({ name, type }) => ({
+      name,
+      type,
+      isPersistent,
+    })),
+  );
   yield batch.filter(({ name }) => small.has(name)).map(({ name, key }) => {
     const { part, expiresMs } = small.get(name)!;
     return { space, key, value: NO_VALUE, valueBytes: 0, part, expiresMs };

@@ -16,8 +16,8 @@ export interface Shard extends HostPort {
 }
 
 /** The fields of INFO; or, if that is not allowed, the few that HELLO has. Empty if neither is allowed. */
-export async function serverFacts(redis: RedisConnection): Promise<Facts> {
-  const info = await redis.optional<string>("INFO");
+export async function serverFacts(redis: RedisConnection, ...sections: string[]): Promise<Facts> {
+  const info = await redis.optional<string>("INFO", ...sections);
   if (info !== undefined) {
     return new Map(info.matchAll(/^(\w+):(.*?)\r?$/gm).map(([, name, value]) => [name!, value!]));
   }

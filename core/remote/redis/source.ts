@@ -4,7 +4,7 @@ import type { Endpoint, HostPort } from "../endpoint.ts";
 import { RedisConnection } from "./connection.ts";
 import { RedisError } from "./error.ts";
 import { FieldTtls } from "./field_ttls.ts";
-import { databasesWithKeys, hidesKeys } from "./databases.ts";
+import { databasesWithKeys, hasNoTtls, hidesKeys } from "./databases.ts";
 import { inspectKeys, type Keyspace, readKeys } from "./keys.ts";
 import { checkReplica, checkShard, type Facts, modeOf, serverFacts, type Shard, shardsOf } from "./layout.ts";
 import { indexesOf, librariesOf, warnOfLeftovers } from "./leftovers.ts";
@@ -110,11 +110,19 @@ async function serverAt(
     warn(`the URL names one database, so the keys of database ${left.join(", ")} are left out`);
   }
   const isKv = facts.has("kv_version");
+  const isPersistent = isStill && hasNoTtls(facts);
   const keyspaces = new Map<number, Keyspace>();
   for (const database of databases) {
     await select(redis, database, shard !== undefined);
     const fieldTtls = new FieldTtls(facts.get(`db${database}`));
-    keyspaces.set(database, { redis, space: only === undefined ? database : 0, fieldTtls, isStill, isKv });
+    keyspaces.set(database, {
+      redis,
+      space: only === undefined ? database : 0,
+      fieldTtls,
+      isStill,
+      isPersistent,
+      isKv,
+    });
   }
   const check = async () => {
     if (shard !== undefined) await checkShard(redis, shard);

@@ -7,13 +7,16 @@ import { scan } from "./source.ts";
 import { RedisConnection } from "./connection.ts";
 import { RedisError } from "./error.ts";
 import { databasesWithKeys, hidesKeys } from "./databases.ts";
+import { FieldTtls } from "./field_ttls.ts";
+import { readKeys } from "./keys.ts";
+import type { SourceKey } from "../../bulk/source.ts";
 import { serverFacts } from "./layout.ts";
 import { FEATURES, named, OUTAGES, UnfitTarget } from "./target_errors.ts";
 import type { TargetNodes } from "./target_nodes.ts";
 import { TargetServer } from "./target_server.ts";
 import { keyName } from "../../bulk/key_list.ts";
 import type { VersionedTarget } from "../../bulk/outbound/final.ts";
-import type { Needs, Target } from "../../bulk/outbound/target.ts";
+import type { Needs, Target, TargetReader } from "../../bulk/outbound/target.ts";
 import { jsonCallForRedis } from "../../keyspace/modules/json.ts";
 import type { Args } from "../../keyspace/redis/command.ts";
 import type { Catalog } from "../../keyspace/redis/search/catalog.ts";
@@ -54,10 +57,13 @@ export interface TargetOptions {
   readonly replaces: boolean;
 }
 
-export class RedisTarget implements Target, Disposable {
-  readonly #opened = new DisposableStack();
+export class RedisTarget implements Target, TargetReader, Disposable {
+  readonly #connections: RedisConnection[] = [];
+  #isClosed = false;
+  #timeoutMs: number;
   readonly #servers: TargetServer[] = [];
   #serverOf = (_key: string) => 0;
+  readonly #fieldTtls = new FieldTtls(undefined);
   #isKv = false;
   #hasStreamCounters = true;
   /** The commands of {@link NEWER_CALLS} and {@link FEATURES} that the target lacks. */
@@ -72,9 +78,11 @@ export class RedisTarget implements Target, Disposable {
   #batchBytes = 0;
 
   constructor(
-    private readonly options: TargetOptions,
+    readonly options: TargetOptions,
     private readonly warn: (text: string) => void = () => {},
-  ) {}
+  ) {
+    this.#timeoutMs = options.timeoutMs;
+  }
 
   async open(): Promise<void> {
     const { endpoint, nodes } = this.options;
@@ -195,6 +203,42 @@ export class RedisTarget implements Target, Disposable {
     return await redis.send("EXISTS", key) === 1;
   }
 
+  async *read(db: number, keys: readonly string[]): AsyncGenerator<SourceKey[]> {
+    for (const [server, own] of Map.groupBy(keys, (key) => this.#servers[this.#serverOf(key)]!)) {
+      const redis = await server.controlIn(db);
+      const keyspace = { redis, space: db, fieldTtls: this.#fieldTtls, isStill: true, isKv: this.#isKv };
+      yield* readKeys(keyspace, own, () => true);
+    }
+  }
+
+  async ask(name: RowName, calls: readonly Args[]): Promise<readonly unknown[]> {
+    const redis = await this.#servers[this.#serverOf(keyOfName(name))]!.controlIn(spaceOfName(name));
+    return await redis.pipeline(calls);
+  }
+
+  /** Resolves with the number of keys in these databases, or with Infinity if the user may not count them. */
+  async count(databases: readonly number[]): Promise<number> {
+    const counts = await Promise.all(this.#servers.map(async (server) => {
+      let count = 0;
+      for (const db of databases) {
+        count += await (await server.controlIn(db)).optional<number>("DBSIZE") ?? Infinity;
+      }
+      return count;
+    }));
+    return counts.reduce((sum, count) => sum + count);
+  }
+
+  /** A connection for commands without keys. */
+  get firstServer(): { readonly redis: RedisConnection; readonly isKv: boolean } {
+    return { redis: this.#servers[0]!.control, isKv: this.#isKv };
+  }
+
+  /** Sets how long a server may be silent before the copy fails. */
+  limitSilence(timeoutMs: number): void {
+    this.#timeoutMs = timeoutMs;
+    for (const redis of this.#connections) redis.limitSilence(timeoutMs);
+  }
+
   async setLibraries(libraries: ReadonlyMap<string, string>): Promise<boolean> {
     // The shards of a kv share their libraries.
     const servers = this.#isKv ? this.#servers.slice(0, 1) : this.#servers;
@@ -276,7 +320,7 @@ export class RedisTarget implements Target, Disposable {
   async settle(): Promise<void> {
     await this.#drain();
     for (const { control, facts } of this.#servers) {
-      const evicted = Number((await serverFacts(control)).get("evicted_keys")) -
+      const evicted = Number((await serverFacts(control, "stats")).get("evicted_keys")) -
         Number(facts.get("evicted_keys"));
       if (evicted > 0) {
         throw new KvError(
@@ -288,7 +332,8 @@ export class RedisTarget implements Target, Disposable {
   }
 
   [Symbol.dispose](): void {
-    this.#opened.dispose();
+    this.#isClosed = true;
+    for (const redis of this.#connections) redis[Symbol.dispose]();
   }
 
   /**
@@ -324,9 +369,9 @@ export class RedisTarget implements Target, Disposable {
   }
 
   async #connect(place: HostPort): Promise<RedisConnection> {
-    const redis = await RedisConnection.open(this.options.endpoint, place, this.options.timeoutMs);
-    if (this.#opened.disposed) redis[Symbol.dispose]();
-    else this.#opened.use(redis);
+    const redis = await RedisConnection.open(this.options.endpoint, place, this.#timeoutMs);
+    if (this.#isClosed) redis[Symbol.dispose]();
+    else this.#connections.push(redis);
     return redis;
   }
 

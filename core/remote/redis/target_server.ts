@@ -3,8 +3,9 @@
 import type { RedisConnection } from "./connection.ts";
 import type { Facts } from "./layout.ts";
 import { ErrorReply } from "./replies.ts";
-import { named } from "./target_errors.ts";
+import { named, OUTAGES } from "./target_errors.ts";
 import { keyName } from "../../bulk/key_list.ts";
+import { inBatches } from "../../bulk/put.ts";
 import type { Args } from "../../keyspace/redis/command.ts";
 import { bytesFromBinary } from "../../platform/bytes.ts";
 import { type KeyLayout, layoutOfShards } from "../../platform/limits.ts";
@@ -12,7 +13,9 @@ import { DATABASES_MAX } from "../../platform/spaces.ts";
 import { slotOfKey } from "../../ring/keys.ts";
 
 /** The most connections that write to one server. Only a kv with several slots gets more than one. */
-export const LANES_MAX = 16;
+const LANES_MAX = 16;
+/** The most strings in one MSET, which costs a kv half as much as their SETs. */
+const JOINED_MAX = 100;
 
 /**
  * The commands of a batch for one database. At a kv they also keep to one slot, so that no write needs a transaction
@@ -22,7 +25,7 @@ interface Pipeline {
   readonly db: number;
   readonly slot: number;
   readonly calls: Args[];
-  /** The key of each command, for errors. */
+  /** The key of each command. The commands on one key follow each other directly. */
   readonly keys: string[];
 }
 
@@ -83,13 +86,36 @@ export class TargetServer {
     return this.control;
   }
 
-  async #write(redis: RedisConnection, { db, calls, keys }: Pipeline): Promise<RedisConnection> {
+  async #write(redis: RedisConnection, pipeline: Pipeline): Promise<RedisConnection> {
+    const { db, calls, keys } = pipeline;
+    const run = async (places: readonly number[]) => {
+      const replies = await redis.pipeline(places.map((at) => calls[at]!));
+      const failed = replies.findIndex((reply) => reply instanceof ErrorReply);
+      if (failed < 0) return;
+      const at = places[failed]!;
+      throw named(
+        keyName(bytesFromBinary(keys[at]!), db),
+        redis.errorOf(calls[at]![0]!, replies[failed] as ErrorReply),
+      );
+    };
+    const runJoined = async (places: readonly number[]) => {
+      const call = ["MSET"];
+      for (const at of places) call.push(keys[at]!, calls[at]![2]!);
+      const [reply] = await redis.pipeline([call]);
+      if (!(reply instanceof ErrorReply)) return;
+      const error = redis.errorOf("MSET", reply);
+      if (OUTAGES.test(error.kind)) throw error;
+      // Single commands show which key is refused, and the user may be allowed only those.
+      await run(places);
+    };
+    const isKv = this.facts.has("kv_version");
+    const { lone = [], others = [] } = Object.groupBy(
+      calls.keys(),
+      (at) => isKv && isLoneSet(pipeline, at) ? "lone" : "others",
+    );
     await this.#select(redis, db);
-    const replies = await redis.pipeline(calls);
-    const at = replies.findIndex((reply) => reply instanceof ErrorReply);
-    if (at < 0) return redis;
-    const error = redis.errorOf(calls[at]![0]!, replies[at] as ErrorReply);
-    throw named(keyName(bytesFromBinary(keys[at]!), db), error);
+    await Promise.all([...inBatches(lone, () => 0, Infinity, JOINED_MAX).map(runJoined), run(others)]);
+    return redis;
   }
 
   #select(redis: RedisConnection, db: number): Promise<void> {
@@ -97,4 +123,10 @@ export class TargetServer {
       Promise.reject(named(`database ${db}`, error))
     );
   }
+}
+
+/** Whether a command is a plain SET, and the only one on its key. Its place in the pipeline then does not matter. */
+function isLoneSet({ calls, keys }: Pipeline, at: number): boolean {
+  const call = calls[at]!;
+  return call[0] === "SET" && call.length === 3 && keys[at - 1] !== keys[at] && keys[at + 1] !== keys[at];
 }

@@ -49,18 +49,19 @@ async function restart({ server }: Lone): Promise<void> {
 }
 
 /** Resolves with the IDs of the jobs that the source has acknowledged. `disturb` runs once the source is sealed. */
-async function move(from: Lone, to: Lone, disturb = () => Promise.resolve()): Promise<string[]> {
+async function move(from: Lone, to: Lone, disturb?: () => Promise<void>): Promise<string[]> {
   await using application = startLibraries("sealed.mjs", from.port);
   await application.lines(/^added /, 30);
   assertEquals(await from.server.ask("SET token 1"), "+OK");
   const version = await versionOf(from, "token");
   const token = await nextToken(from);
   assertEquals((await kv(to, "admin", "unseal")).code, 0);
-  await using copy = new KvProcess(exportArgs(from, to));
+  // Comparing all keys makes the seal last until the disturbance.
+  await using copy = new KvProcess([...exportArgs(from, to), ...disturb ? ["--compare-all"] : []]);
   await copy.errorLine(/^sealed: /);
-  await disturb();
+  await disturb?.();
   assertEquals(await copy.ended(), 0, copy.err);
-  assertMatch(copy.out, /^all \d+ keys are equal\nmoved: /);
+  assertMatch(copy.out, /^all \d+ keys are equal\nmoved: /m);
   assertMatch(await from.server.ask("SET token 2"), /^-READONLY .*kv admin unseal/);
   assert(await versionOf(to, "token") > version, "a version has gone back");
   assert(await nextToken(to) > token, "a fencing token has gone back");
@@ -78,7 +79,7 @@ Deno.test("a busy queue moves from one slot and from 137 slots to shards, and ba
   await killed.errorLine(/^sealed: /);
   await killed.kill();
   await restart(single);
-  assertMatch((await kv(single, "status")).out, /sealed for a move to[^]*kv admin\s+unseal/);
+  assertMatch((await kv(single, "status")).out, /sealed for a move to[^]*kv\s+admin\s+unseal/);
   assertMatch((await runKv(exportArgs(single, shards))).err, /already sealed/);
   assertMatch((await kv(single, "admin", "unseal")).out, /is called off/);
   await single.server.replies("SET token 0", /OK/);

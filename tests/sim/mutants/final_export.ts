@@ -9,7 +9,7 @@ export const FINAL_EXPORT_MUTANTS: readonly Mutant[] = [
     [
       "final export: the last cut lacks the seal",
       "bulk/outbound/final.ts",
-      "if (cut.seal === this.#seal.number) {",
+      "if (cut.seal === phase.seal) {",
       "if (cut.seal !== 0) {",
       "the target lacks acknowledged writes",
     ],
@@ -38,7 +38,7 @@ export const FINAL_EXPORT_MUTANTS: readonly Mutant[] = [
     [
       "final export: push backs get no time",
       "bulk/outbound/final.ts",
-      "await clock.sleep(PUSH_BACK_MS);",
+      " + PUSH_BACK_MS",
       "",
       "a popped element is in neither cluster",
     ],
@@ -77,6 +77,42 @@ export const FINAL_EXPORT_MUTANTS: readonly Mutant[] = [
       "a fencing token goes back",
     ],
   ]),
+  ...mutantsOf("core/bulk/outbound", { test, filter: "with a longest pause" }, [[
+    "final export: a slow copy seals despite --pause-max",
+    "final.ts",
+    "(this.parts.pauseMaxMs ?? Infinity)",
+    "Infinity",
+    "writes pause for longer than the user allows",
+  ]]),
+  ...mutantsOf("core/bulk/outbound", {
+    test: "tests/unit/bulk/export_redis_test.ts",
+    filter: "reading a round back",
+  }, [[
+    "final export: a patch is not verified",
+    "verifier.ts",
+    "!areRight || ",
+    "",
+    "a move succeeds with a wrong key",
+  ]]),
+  ...mutantsOf("core/remote/redis", { test: "tests/unit/remote/redis_test.ts" }, [[
+    "import: a shard port counts as the whole cluster",
+    "layout.ts",
+    "|| isKvWithoutShards)",
+    "|| isKv)",
+    "--replace deletes the keys of the other shards",
+  ], [
+    "import: a kv whose INFO is incomplete has only database 0",
+    "databases.ts",
+    "listed.length > 0",
+    "true",
+    "--replace deletes the keys of the other databases",
+  ], [
+    "export: only the node in the URL is asked",
+    "target_nodes.ts",
+    'host !== ""',
+    "false",
+    "the way back ends with that node",
+  ]]),
   ...mutantsOf("core", { test, filter: "XADD IDMP" }, [
     [
       "final export: a patch lacks the messages of XADD IDMP",

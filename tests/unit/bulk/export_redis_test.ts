@@ -1,6 +1,6 @@
 /** Rounds of an export to a URL, from an in-memory cluster into real servers. */
 
-import { assert, assertEquals, assertMatch } from "@std/assert";
+import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
 import { Pacer } from "../../../core/platform/pacer.ts";
 import { MemoryCluster, tempDirectory } from "./bulk_world.ts";
 import { contentOf, drawKeys, readsOf, type TypedKey } from "./typed_keys.ts";
@@ -17,6 +17,7 @@ import { TargetNodes } from "../../../core/remote/redis/target_nodes.ts";
 import { FlagValues } from "../../../commands/framework/command.ts";
 import { endpointOf } from "../../../commands/import/endpoint_flags.ts";
 import { Copier } from "../../../core/bulk/outbound/copier.ts";
+import { KeysDiffer } from "../../../core/bulk/outbound/verifier.ts";
 import { Round } from "../../../core/bulk/outbound/round.ts";
 import type { SavedRow } from "../../../core/client/api.ts";
 import { readBinary } from "../../../core/platform/bytes.ts";
@@ -47,15 +48,24 @@ async function startCopy(stack: AsyncDisposableStack, program: string) {
   );
   await target.open();
   const copier = stack.use(
-    new Copier({ target, spilling, layout: layoutOfShards(1), pacer: new Pacer(systemClock, 100) }),
+    new Copier({
+      target,
+      reader: target,
+      spilling,
+      layout: layoutOfShards(1),
+      pacer: new Pacer(systemClock, 100),
+    }),
   );
   let former = new Map<string, SavedRow>();
-  const received = async () => Number(/total_net_input_bytes:(\d+)/.exec(`${await redis.send("INFO")}`)![1]);
-  /** Resolves with the bytes that it has sent. */
+  async function traffic(): Promise<number> {
+    const counts = `${await redis.send("INFO", "stats")}`.matchAll(/total_net_(?:in|out)put_bytes:(\d+)/g);
+    return counts.reduce((sum, [, bytes]) => sum + Number(bytes), 0);
+  }
+  /** Copies and verifies the changes. Resolves with the bytes that it has sent and received. */
   async function round(isListed = false): Promise<number> {
     const rows = new Map<string, SavedRow>();
     const next = new Round(spilling, () => true);
-    const before = await received();
+    const before = await traffic();
     await cluster.snapshot({
       clear() {},
       setClocks() {},
@@ -75,7 +85,7 @@ async function startCopy(stack: AsyncDisposableStack, program: string) {
     }
     former = rows;
     await copier.apply(next, () => {});
-    return await received() - before;
+    return await traffic() - before;
   }
   async function assertSame(keys: readonly TypedKey[]): Promise<void> {
     for (const key of keys) {
@@ -91,7 +101,7 @@ async function startCopy(stack: AsyncDisposableStack, program: string) {
   const run = (commands: string) => commands.split(/;\s+/).forEach((command) => cluster.redis(2, command));
   for (const i of range(MEMBERS)) run(additions(i));
   run("XGROUP CREATE stream g 0");
-  return { cluster, redis, url, round, run, assertSame };
+  return { cluster, redis, url, round, run, assertSame, target };
 }
 
 const member = (i: number) => `${i}`.padEnd(40, "m");
@@ -232,6 +242,24 @@ Deno.test(
     assert(await total("commands_processed") - commands < 3.5 * 1600);
   },
 );
+
+Deno.test("export: reading a round back finds each write that went wrong", needs("redis-8"), async () => {
+  await using stack = new AsyncDisposableStack();
+  const { round, run, target } = await startCopy(stack, REFERENCE_REDIS);
+  run("SET gone 1");
+  await round(true);
+  const send = target.send.bind(target);
+  // This keeps all lengths.
+  const garbled = (word: string) => word.replaceAll("mmm", "xxx");
+  target.send = (name, args) =>
+    /^(DEL|PEXPIREAT)$/.test(args[0]!) ? undefined : send(name, args.map(garbled));
+  run(`${additions(MEMBERS)}; DEL gone; SET short mmm; SADD small mmm; SET timed 1 EX 9000; SET right 1`);
+  const { differences } = await assertRejects(() => round(), KeysDiffer);
+  assertEquals(
+    [...differences.keys()].map((name) => name.slice(1)),
+    [...LARGE.map(({ key }) => key), "gone", "short", "small", "timed"].sort(),
+  );
+});
 
 Deno.test("export to a Redis Cluster: a key goes by its hash tag", () => {
   const shardOf = shardFinder(

@@ -7,6 +7,7 @@ import { MemoryKeyspace } from "../keyspace/memory.ts";
 import { FinalExport } from "../../../core/bulk/outbound/final.ts";
 import { copyCluster } from "../../../core/bulk/outbound/follow.ts";
 import type { Target } from "../../../core/bulk/outbound/target.ts";
+import { healthOf } from "../../../core/health/health.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 import { layoutOfShards } from "../../../core/platform/limits.ts";
 import { SimDisk } from "../../sim/world/disk.ts";
@@ -37,9 +38,11 @@ async function moving(config: Parameters<typeof world>[0] = { msn: 1 }) {
   const layout = (await run(client.ring())).settings;
   const copy = new MemoryKeyspace();
   copy.nowMs = Math.floor(clock.wallMs());
-  const events = { sealed() {}, applied() {} };
+  const events = { sealed() {}, applied() {}, waiting() {}, sealing() {}, postponed() {} };
+  /** The target takes this long for each round. */
+  const pace = { roundMs: 0 };
   const stop = new AbortController();
-  const newExport = (exporter: string) =>
+  const newExport = (exporter: string, pauseMaxMs?: number) =>
     new FinalExport({
       client,
       clock,
@@ -47,7 +50,8 @@ async function moving(config: Parameters<typeof world>[0] = { msn: 1 }) {
       target: "new:6379",
       timeoutMs: 30_000,
       signal: stop.signal,
-      onSealed: () => events.sealed(),
+      pauseMaxMs,
+      listener: events,
     });
   const final = newExport("first");
   return {
@@ -56,18 +60,24 @@ async function moving(config: Parameters<typeof world>[0] = { msn: 1 }) {
     events,
     final,
     newExport,
+    pace,
     stop,
-    move: (stop = final) =>
-      run(copyCluster({
+    async move(stop = final) {
+      const copying = copyCluster({
         client,
         layout,
         stop,
-        target: targetOver(copy),
+        target: { ...targetOver(copy), settle: () => clock.sleep(pace.roundMs) },
         pacer: new Pacer(clock, 100),
         spilling: { open: () => new SimDisk(clock, random).open("temporary", "new"), memoryBytes: 1 << 20 },
         timeoutMs: 30_000,
         listener: { reading() {}, applying() {}, equal() {}, applied: () => events.applied() },
-      })),
+      });
+      let isOver = false;
+      copying.then(() => isOver = true, () => isOver = true);
+      await stage.until("the copy ends", () => isOver, 60_000);
+      return await copying;
+    },
     /** Repeats the command until the seal refuses it, and resolves with the last number that it has replied. */
     async untilSealed(command: string): Promise<number> {
       const connection = connect();
@@ -178,9 +188,9 @@ Deno.test("a move that is called off does not complete, and no export removes an
   await stage.pass(1000);
   assertMatch(await call("set a 1"), SEALED);
   await run(client.admin.finalExport({ step: "undo", exporter: "first", target: "" }));
-  await assertRejects(() => run(final.confirm()), KvError, "called off");
+  await assertRejects(() => run(final.finish()), KvError, "called off");
   await move(second);
-  await assertRejects(() => run(final.confirm()), KvError, "called off");
+  await assertRejects(() => run(final.finish()), KvError, "called off");
 });
 
 Deno.test("an interrupted export does not seal", async () => {
@@ -188,6 +198,40 @@ Deno.test("an interrupted export does not seal", async () => {
   stop.abort();
   await assertRejects(() => move(), KvError, "interrupted");
   assertEquals(await call("set a 1"), "OK");
+});
+
+Deno.test("with a longest pause, a slow copy does not seal, and a seal that overruns is lifted", async () => {
+  const { call, connect, copy, events, move, newExport, pace, ports: { clock } } = await moving();
+  const steps: string[] = [];
+  pace.roundMs = 1500;
+  events.waiting = () => {
+    steps.push("waiting");
+    pace.roundMs = 0;
+  };
+  events.sealed = () => {
+    pace.roundMs = steps.includes("sealed") ? 0 : 6000;
+    steps.push("sealed");
+  };
+  events.postponed = () => {
+    pace.roundMs = 0;
+    clock.after(500, async () => steps.push(await connect().send("incr a")));
+  };
+  await move(newExport("patient", 1000));
+  assertEquals([steps, copy.call("GET", "a")], [["waiting", "sealed", "1", "sealed"], "1"]);
+  assertMatch(await call("incr a"), SEALED);
+});
+
+Deno.test("a seal is a problem until its move has finished", async () => {
+  const { client, final, move, run, stage } = await moving();
+  const isProblem = async () => {
+    await stage.pass(1000);
+    const { ring, servers } = await run(client.status());
+    return healthOf(ring, servers).problems.some(({ kind }) => kind === "seal");
+  };
+  await move();
+  assert(await isProblem());
+  await run(final.finish());
+  assert(!await isProblem());
 });
 
 Deno.test("the target's versions begin above the source's, and must stay there", async () => {

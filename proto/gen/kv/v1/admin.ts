@@ -222,10 +222,12 @@ export interface SetKeyspaceEventsRequest {
 }
 
 export interface FinalExportRequest {
-  /** "begin", "seal" or "undo". The last two apply only to the export with this ID. */
+  /** "begin", "seal", "finish" or "undo". All but the first apply only to the export with this ID. */
   step: string;
   exporter: string;
   target: string;
+  /** With "begin": the export will send "finish", which one of release 0.7 does not. */
+  willFinish?: boolean | undefined;
 }
 
 export interface SetLoaderRequest {
@@ -1675,7 +1677,7 @@ export const SetKeyspaceEventsRequest = {
 };
 
 function createBaseFinalExportRequest(): FinalExportRequest {
-  return { step: "", exporter: "", target: "" };
+  return { step: "", exporter: "", target: "", willFinish: undefined };
 }
 
 export const FinalExportRequest = {
@@ -1688,6 +1690,9 @@ export const FinalExportRequest = {
     }
     if (message.target !== "") {
       writer.uint32(26).string(message.target);
+    }
+    if (message.willFinish !== undefined) {
+      writer.uint32(32).bool(message.willFinish);
     }
     return writer;
   },
@@ -1719,6 +1724,13 @@ export const FinalExportRequest = {
           }
 
           message.target = reader.string();
+          continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+
+          message.willFinish = reader.bool();
           continue;
       }
       reader.skip(tag);

@@ -391,7 +391,11 @@ export interface FinalExport {
   /** HOST:PORT, for messages. */
   target: string;
   /** Present once the owners refuse all writes. It equals the seal of a final mark, if there is one. */
-  seal?: number | undefined;
+  seal?:
+    | number
+    | undefined;
+  /** From level 8 on: the export has yet to say that the target has every write. */
+  isUnfinished?: boolean | undefined;
 }
 
 export interface Archiving {
@@ -2784,7 +2788,7 @@ export const Loading = {
 };
 
 function createBaseFinalExport(): FinalExport {
-  return { exporter: "", target: "", seal: undefined };
+  return { exporter: "", target: "", seal: undefined, isUnfinished: undefined };
 }
 
 export const FinalExport = {
@@ -2797,6 +2801,9 @@ export const FinalExport = {
     }
     if (message.seal !== undefined) {
       writer.uint32(24).uint64(message.seal);
+    }
+    if (message.isUnfinished !== undefined) {
+      writer.uint32(32).bool(message.isUnfinished);
     }
     return writer;
   },
@@ -2829,6 +2836,13 @@ export const FinalExport = {
 
           message.seal = reader.uint64();
           continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+
+          message.isUnfinished = reader.bool();
+          continue;
       }
       reader.skip(tag);
     }
@@ -2841,6 +2855,7 @@ export const FinalExport = {
       exporter: isSet(object.exporter) ? globalThis.String(object.exporter) : "",
       target: isSet(object.target) ? globalThis.String(object.target) : "",
       seal: isSet(object.seal) ? globalThis.Number(object.seal) : undefined,
+      isUnfinished: isSet(object.isUnfinished) ? globalThis.Boolean(object.isUnfinished) : undefined,
     };
   },
 
@@ -2854,6 +2869,9 @@ export const FinalExport = {
     }
     if (message.seal !== undefined) {
       obj.seal = Math.round(message.seal);
+    }
+    if (message.isUnfinished !== undefined) {
+      obj.isUnfinished = message.isUnfinished;
     }
     return obj;
   },
