@@ -26,7 +26,7 @@ export function isIn(scope: Scope, { space = 0, key }: Pick<Entry, "space" | "ke
   return space === db && prefix.every((byte, at) => key[at] === byte);
 }
 
-/** A key as a listing gives it: a string with its value, or a collection with only its type. */
+/** A key as a listing gives it: a string with its value, or a collection with its type and, if `roots` is asked for, perhaps its row. */
 export interface ListedKey {
   readonly space: number;
   readonly key: Uint8Array;
@@ -42,7 +42,7 @@ export interface ListedKey {
 export async function* keysIn(
   { client, clock }: { readonly client: Client; readonly clock: Clock },
   { prefix, db }: Scope,
-  options: Pick<ListOptions, "keysOnly" | "timeoutMs"> = {},
+  options: Pick<ListOptions, "keysOnly" | "roots" | "timeoutMs"> = {},
 ): AsyncGenerator<ListedKey> {
   const { level } = await client.ring();
   // No range has the empty key.

@@ -2,9 +2,10 @@
 
 import { inTurn, readLive } from "./collections/live.ts";
 import { readSmall } from "./collections/small.ts";
+import { smallContentOf } from "./collections/stored.ts";
 import type { Args } from "../keyspace/redis/command.ts";
 import { bytesOfItems, isCollectionType } from "../keyspace/serial/parts.ts";
-import type { Entry } from "./entry.ts";
+import { type Entry, NO_VALUE } from "./entry.ts";
 import { keyName } from "./key_list.ts";
 import { keysIn, type ListedKey, type Scope } from "./listing.ts";
 import type { Client } from "../client/api.ts";
@@ -43,23 +44,50 @@ export async function* entriesIn(
   surroundings: Surroundings,
   scope: Scope,
 ): AsyncGenerator<Entry> {
-  for await (const group of entryGroupsIn(client, surroundings, scope)) yield* group;
+  const batch = await Batch.open(client, surroundings);
+  for await (const listed of keysIn({ client, clock: surroundings.clock }, scope)) {
+    if (!batch.takes(listed)) { for await (const group of batch.read()) yield* group; }
+    if (listed.type === "string" && batch.isEmpty) yield listed;
+    else batch.add(listed);
+  }
+  for await (const group of batch.read()) yield* group;
 }
 
-/** Yields the entries of {@link entriesIn} in groups of bounded size. */
+/**
+ * Yields the entries of {@link entriesIn} in groups of bounded size, with keys and members in any order. That is cheaper,
+ * since most small collections then come with the listing.
+ */
 export async function* entryGroupsIn(
   client: Client,
   surroundings: Surroundings,
   scope: Scope,
 ): AsyncGenerator<Entry[]> {
-  const { level, settings } = await client.ring();
-  const batch = new Batch(new RedisCalls(client), surroundings, settings, level >= LARGE_LEVEL);
-  for await (const listed of keysIn({ client, clock: surroundings.clock }, scope)) {
-    if (!batch.takes(listed)) yield* batch.read();
-    if (listed.type === "string" && batch.isEmpty) yield [listed];
-    else batch.add(listed);
+  const batch = await Batch.open(client, surroundings);
+  const group: Entry[] = [];
+  let bytes = 0;
+  for await (const listed of keysIn({ client, clock: surroundings.clock }, scope, { roots: true })) {
+    const entry = listedEntryOf(listed);
+    if (entry === undefined) {
+      if (!batch.takes(listed)) yield* batch.read();
+      batch.add({ ...listed, value: NO_VALUE });
+      continue;
+    }
+    bytes += listed.value.length;
+    if (group.push(entry) < BATCH.keys && bytes < BATCH.bytes) continue;
+    yield group.splice(0);
+    bytes = 0;
   }
+  yield group;
   yield* batch.read();
+}
+
+/** Returns the key's entry, or undefined unless the listing has brought all its content. */
+function listedEntryOf(listed: ListedKey): Entry | undefined {
+  const { space, key, type, value, expiresMs } = listed;
+  if (type === "string") return listed;
+  if (value.length === 0 || !isCollectionType(type)) return undefined;
+  const part = smallContentOf({ type, root: value, page: () => undefined })?.part;
+  return part && { space, key, value: NO_VALUE, part, expiresMs };
 }
 
 /** Listed keys of one database, whose collections are read together. */
@@ -69,12 +97,17 @@ class Batch {
   #collections = 0;
   #collectionsMax = COLLECTIONS_AT_ONCE.any;
 
-  constructor(
+  private constructor(
     private readonly redis: RedisCalls,
     private readonly surroundings: Surroundings,
     private readonly layout: KeyLayout,
     private readonly hasFieldTtls: boolean,
   ) {}
+
+  static async open(client: Client, surroundings: Surroundings): Promise<Batch> {
+    const { level, settings } = await client.ring();
+    return new Batch(new RedisCalls(client), surroundings, settings, level >= LARGE_LEVEL);
+  }
 
   get isEmpty(): boolean {
     return this.#keys.length === 0;

@@ -255,6 +255,8 @@ export interface ListOptions extends CallOptions {
   readonly keysOnly?: boolean;
   /** Whether to list the keys that are not strings too, such as hashes and sets. */
   readonly collections?: boolean;
+  /** For kv's own tools: a small collection may have its stored form as its value. That form is not stable. */
+  readonly roots?: boolean;
   /** If some slots cannot be read, yield all other keys before throwing. */
   readonly partial?: boolean;
 }

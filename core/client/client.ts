@@ -179,12 +179,13 @@ class KvClient implements Client {
   }
 
   list(prefix: Key, options: ListOptions = {}): AsyncIterable<Listed> {
-    const { after, limit = Infinity, keysOnly = false, partial = false, collections = false } = options;
+    const { after, limit = Infinity, keysOnly = false, partial = false, collections = false, roots = false } =
+      options;
     if (!(limit >= 0)) throw new KvError("invalid", `limit ${limit} is not a number of keys`);
     const range = rangeOfPrefix(prefix);
     const next = after === undefined ? range.from : Buffer.concat([boundOf(after, "after"), ZERO]);
     const from = Buffer.compare(next, range.from) > 0 ? next : range.from;
-    const settings = { limit: Math.floor(limit), keysOnly, partial, collections, hides: isTicket };
+    const settings = { limit: Math.floor(limit), keysOnly, partial, collections, roots, hides: isTicket };
     return list(this.#context(options), { ...range, from }, settings, options.signal);
   }
 

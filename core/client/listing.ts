@@ -32,6 +32,7 @@ interface ListSettings {
   /** Continue without the slots that cannot be read, and throw at the end. */
   readonly partial: boolean;
   readonly collections?: boolean;
+  readonly roots?: boolean;
   /** The slots to list. Default: all. */
   readonly slots?: readonly number[];
   /** Tells which keys to leave out of the list. They do not count against the limit. */
@@ -91,6 +92,7 @@ async function* mergedPages(
       limit: share > UINT32_MAX ? 0 : share,
       keysOnly: settings.keysOnly,
       ...settings.collections ? { types: true } : {},
+      ...settings.roots ? { roots: true } : {},
     };
     const pages = await Promise.all(drained.map((cursor) => nextPages(context, cursor, query, deadlineMs)));
     failure ??= pages.find((page) => page.failure !== undefined)?.failure;

@@ -6,6 +6,7 @@ import { listedEntry } from "./listed.ts";
 import { flattened, pagedLength } from "./paged_strings.ts";
 import type { Settle } from "./settle.ts";
 import { RowType, STORED_TYPE_NAMES } from "../keyspace/rows.ts";
+import { lacksId } from "../keyspace/tree/collection.ts";
 import { known } from "../platform/assert.ts";
 import { bytesFromBinary, readBinary } from "../platform/bytes.ts";
 import { KEY_BYTES_MAX, type KeyLayout } from "../platform/limits.ts";
@@ -31,7 +32,7 @@ import type {
   ListRequest,
 } from "../../proto/gen/kv/v1/kv.ts";
 
-/** A page of a listing without values may have this many times as many entries as one with values (`listedMax`). */
+/** A page without values, or for a tool that reads all keys, may have this many times the usual entries (`listedMax`). */
 const KEYS_PER_ENTRY = 8;
 /** A page ends after the entry that reaches this size. With the largest value it still fits into a message. */
 const PAGE_BYTES = 256 * 1024;
@@ -224,7 +225,7 @@ export class Lists {
     const { listedMax } = this.engine.limits;
     const limit = Math.min(
       request.limit || Infinity,
-      request.keysOnly ? KEYS_PER_ENTRY * listedMax : listedMax,
+      request.keysOnly || request.roots ? KEYS_PER_ENTRY * listedMax : listedMax,
     );
     const merge = new KeyMerge();
     for (const slot of asked.slots) {
@@ -312,18 +313,25 @@ export class Lists {
   }
 
   /** The key's entry in a list, or undefined if it is a collection and the request does not ask for those. */
-  #entryOf({ keysOnly, types }: ListRequest, slot: number, key: string): ListedEntry | undefined {
+  #entryOf(
+    { keysOnly, types, roots = false }: ListRequest,
+    slot: number,
+    key: string,
+  ): ListedEntry | undefined {
     const { engine } = this;
     const type = engine.typeOf(slot, key);
-    const isRead = type === RowType.PagedString || (type === RowType.String && !keysOnly);
+    const isRead = type === RowType.PagedString || ((type === RowType.String || roots) && !keysOnly);
     const row = known(
-      isRead ? engine.read(slot, key) : engine.rowInfo(slot, 0, key),
+      isRead
+        ? (roots ? engine.readUncached(slot, key) : engine.read(slot, key))
+        : engine.rowInfo(slot, 0, key),
       "the row of a listed key",
     );
     const shown = flattened(engine, { slot, space: 0, key }, { value: EMPTY, ...row }, !keysOnly);
     const isString = shown.type === RowType.String;
     if (!isString && !types) return undefined;
-    return listedEntry(key, shown, this.slots.ownerAt(slot).wireTtlMs(row.expiresAtMs));
+    const ttlMs = this.slots.ownerAt(slot).wireTtlMs(row.expiresAtMs);
+    return listedEntry(key, shown, ttlMs, roots && lacksId(shown.value));
   }
 }
 

@@ -313,7 +313,14 @@ export interface ListRequest {
     | boolean
     | undefined;
   /** Count only: leave out the keys that hold a place in the queue of a lock. */
-  withoutWaiters?: boolean | undefined;
+  withoutWaiters?:
+    | boolean
+    | undefined;
+  /**
+   * For kv's tools, with `types`: longer pages, in which a collection without pages has its stored row as its value.
+   * Nodes of 0.7 ignore this.
+   */
+  roots?: boolean | undefined;
 }
 
 export interface ListedEntry {
@@ -2340,6 +2347,7 @@ function createBaseListRequest(): ListRequest {
     keysOnly: false,
     types: undefined,
     withoutWaiters: undefined,
+    roots: undefined,
   };
 }
 
@@ -2367,6 +2375,9 @@ export const ListRequest = {
     }
     if (message.withoutWaiters !== undefined) {
       writer.uint32(56).bool(message.withoutWaiters);
+    }
+    if (message.roots !== undefined) {
+      writer.uint32(64).bool(message.roots);
     }
     return writer;
   },
@@ -2439,6 +2450,13 @@ export const ListRequest = {
           }
 
           message.withoutWaiters = reader.bool();
+          continue;
+        case 8:
+          if (tag !== 64) {
+            break;
+          }
+
+          message.roots = reader.bool();
           continue;
       }
       reader.skip(tag);
