@@ -1,7 +1,6 @@
 /** The RDB files of a Redis port, on the real disk. The code that writes them is loaded at first use. */
 
 import { basename, dirname } from "node:path";
-import { Pacer } from "../../core/platform/pacer.ts";
 import { ifExists } from "../framework/io.ts";
 import { KeyList } from "../../core/bulk/key_list.ts";
 import { isWrittenByKv, OWN_START_BYTES, RDB_SIGNATURE } from "../../core/bulk/redis_files.ts";
@@ -14,6 +13,7 @@ import { openNameless, systemDisk } from "../../core/platform/disk.ts";
 import { KvError, quietly } from "../../core/platform/errors.ts";
 import type { DiskFile } from "../../core/platform/ports.ts";
 import { systemClock } from "../../core/platform/system.ts";
+import { TidyPacer } from "../../core/platform/memory/system.ts";
 
 /** The longest slice of a snapshot's work, and so the longest that commands wait for it. */
 const SLICE_MS = 2;
@@ -40,7 +40,7 @@ async function writeInto(
   const { isOfOneMoment } = await writeRdb({
     client,
     scratch,
-    pacer: new Pacer(systemClock, SLICE_MS, signal),
+    pacer: new TidyPacer(systemClock, SLICE_MS, signal),
     damaged: new KeyList(refuse, true),
     warn,
     isWanted: ({ key }) => hasKey(key),

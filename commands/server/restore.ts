@@ -1,6 +1,5 @@
 /** `kv server --restore-from`: the machine that owns slot 0 loads the cut that the ring names, and the others wait. */
 
-import { Pacer } from "../../core/platform/pacer.ts";
 import { openSource } from "./founding.ts";
 import type { Plan } from "./plan.ts";
 import { copyTimeoutMs } from "../bulk/options.ts";
@@ -25,6 +24,7 @@ import { asLoader } from "../../core/server/loader.ts";
 import { ringOf, type ServerParts } from "../../core/server/parts.ts";
 import type { DeclaredUsers } from "../../core/server/users.ts";
 import type { Loading } from "../../proto/gen/kv/v1/ring.ts";
+import { TidyPacer } from "../../core/platform/memory/system.ts";
 
 const POLL_MS = 50;
 const RETRY_MS = 2000;
@@ -97,7 +97,7 @@ async function load(
   };
   const { io } = options;
   using scratch = new ScratchFile(() => openNameless(plan.directory));
-  const pacer = new Pacer(systemClock, SLICE_MS, signal);
+  const pacer = new TidyPacer(systemClock, SLICE_MS, signal);
   const catalog = await Catalog.open(archive);
   const saved = await downloadMoment(io, catalog, await momentToLoad(catalog, loading), { scratch, pacer });
   const summary = await checkSaved(options, saved);

@@ -84,10 +84,29 @@ const KEYS = TYPES.flatMap((type) => [
   { key: `large-${type}`, type, items: LARGE },
 ]);
 
+/** Under this budget a request has at most 4 MiB, so no single command could write a value of `GROWN_MIB`. */
+const SMALL_BUDGET = ["--memory-bytes-max", "144MiB"];
+const GROWN_MIB = 5;
+const STEP_BYTES = 64 << 10;
+
+/** For the types that appends grow: how to add an item of `STEP_BYTES`, and how to read it back. */
+const GROWN: readonly { append(item: string): Words; read(i: number): Words }[] = [
+  {
+    append: (item) => ["JSON.ARRAPPEND", "document", ".log", item],
+    read: (i) => ["JSON.GET", "document", `.log[${i}]`],
+  },
+  {
+    append: (item) => ["APPEND", "string", item],
+    read: (i) => ["GETRANGE", "string", `${i * STEP_BYTES}`, `${(i + 1) * STEP_BYTES - 1}`],
+  },
+  { append: (item) => ["RPUSH", "list", item], read: (i) => ["LINDEX", "list", `${i}`] },
+];
+
 async function startServer(stack: AsyncDisposableStack, ...flags: string[]) {
   const { server, kv: run } = await startTarget(stack, ...flags);
   const address = await server.process.ready("redis");
   const addr = ["--addr", server.args[server.args.indexOf("--addr") + 1]!];
+  const directory = server.args[server.args.indexOf("--dir") + 1]!;
   const redis = stack.use(await Connection.open(Number(address.split(":")[1])));
   async function send(commands: readonly Words[]) {
     const replies = await redis.send(commands);
@@ -115,7 +134,7 @@ async function startServer(stack: AsyncDisposableStack, ...flags: string[]) {
     return stdout;
   }
   const trySend = (commands: readonly Words[]) => redis.send(commands);
-  return { url: `redis://${address}`, addr, run, send, trySend, kv, content, rdb };
+  return { url: `redis://${address}`, addr, directory, run, send, trySend, kv, content, rdb };
 }
 
 Deno.test("every type passes through every tool", async (t) => {
@@ -227,5 +246,58 @@ Deno.test("every type passes through every tool", async (t) => {
     assertMatch(show(info!), /"json\.set".*"FT\.SEARCH"/);
     const [refusal] = await source.trySend([["CF.ADD", "k", "v"]]);
     assertEquals(refusal!.text, "ERR unknown command 'CF.ADD': kv does not have cuckoo filters");
+  });
+});
+
+Deno.test("values that have grown beyond what the budget lets a command hold pass through every tool", async (t) => {
+  await using stack = new AsyncDisposableStack();
+  const { path } = stack.use(await TempDirectory.make());
+  const archive = `${path}/archive`;
+  await Deno.mkdir(archive);
+  const source = await startServer(stack, "--archive", archive, ...SMALL_BUDGET);
+  const target = await startServer(stack, ...SMALL_BUDGET);
+  const items = range((GROWN_MIB << 20) / STEP_BYTES).map((i) => `"${"".padEnd(STEP_BYTES - 2, `${i} `)}"`);
+  await source.send([["JSON.SET", "document", "$", '{"log":[]}']]);
+  for (const item of items) await source.send(GROWN.map(({ append }) => append(item)));
+  const copies = (name: string, copy: () => Promise<unknown>) =>
+    t.step(name, async () => {
+      await target.send([["FLUSHALL"]]);
+      await copy();
+      for (const [i, item] of items.entries()) {
+        const replies = await target.send(GROWN.map(({ read }) => read(i)));
+        assert(replies.every(({ text }) => text === item), `item ${i} differs`);
+      }
+      assertEquals((await target.send([["DBSIZE"]]))[0]!.text, `${GROWN.length}`);
+    });
+
+  await copies("backup and restore", async () => {
+    await source.kv("backup", `${path}/all.kvb`);
+    await target.kv("restore", `${path}/all.kvb`);
+  });
+  await copies("the archive", async () => {
+    await source.kv("archive", "mark", "full");
+    await target.kv("restore", archive, "--at", "full");
+  });
+  await copies("export and import of lines", async () => {
+    await Deno.writeTextFile(`${path}/all.jsonl`, await source.kv("export"));
+    await target.kv("import", `${path}/all.jsonl`);
+  });
+  await copies("SAVE and import", async () => {
+    await source.send([["SAVE"]]);
+    await target.kv("import", `${source.directory}/dump.rdb`);
+  });
+  await copies("export to a server", () => source.kv("export", target.url));
+  await copies("import from a server, and compare", async () => {
+    await target.kv("import", source.url);
+    await target.kv("compare", source.url);
+  });
+  await copies("following a primary", async () => {
+    const snapshot = await Deno.readFile(`${source.directory}/dump.rdb`);
+    const primary = stack.use(stagedPrimary(snapshot, [["SET", "last", ""]]));
+    await target.send([["REPLICAOF", "127.0.0.1", `${primary.port}`]]);
+    await settles("the last command has come", async () => {
+      assertEquals((await target.trySend([["EXISTS", "last"]]))[0]!.text, "1");
+    });
+    await target.send([["REPLICAOF", "NO", "ONE"], ["DEL", "last"]]);
   });
 });

@@ -83,6 +83,7 @@ export class SpooledData implements SavedData {
         } else if (!this.#damaged.has(nameOf(row))) {
           for await (const { value, part } of readStored(storedOf(row, rows), facts.atMs)) {
             if (isFullWith({ space, key, value, part, expiresMs })) yield taken();
+            if (pacer.isDue) await pacer.pause();
           }
         }
       }

@@ -33,6 +33,8 @@ const PAGE_ITEMS_MAX = 1000;
 const LIST_PAGE_ITEMS_MAX = 20_000;
 /** Pages of large items get shorter, to about this size. */
 const PAGE_BYTES = 8 << 20;
+/** The size of pages that fits into any memory budget. */
+export const SMALL_PAGE_BYTES = 256 << 10;
 
 const SCANS = { hash: "HSCAN", set: "SSCAN", zset: "ZSCAN" } as const;
 const SEQUENCE_MAX = 2n ** 64n - 1n;
@@ -100,8 +102,10 @@ async function* readRecords({ call, key }: Reading, type: ModuleType): AsyncGene
 /** Chooses the length of pages by the size of their items. */
 class Pager {
   count: number;
+  #pageBytes: number;
 
   constructor(private readonly countMax: number, private readonly reading: Reading) {
+    this.#pageBytes = reading.pageBytes ?? PAGE_BYTES;
     this.count = Math.min(reading.firstPageItems ?? countMax, countMax);
   }
 
@@ -112,13 +116,15 @@ class Pager {
       try {
         this.reading.asksFor?.(count);
         const items = await readPage(count);
-        const fitting =
-          Math.floor((this.reading.pageBytes ?? PAGE_BYTES) * items.length / bytesOfItems(items)) || count;
+        const fitting = Math.floor(this.#pageBytes * items.length / bytesOfItems(items)) || count;
         this.count = Math.max(1, Math.min(this.countMax, fitting, 2 * count));
         return { items, isFull: items.length >= count };
       } catch (error) {
         if (!lacksRoom(error) || count === 1) throw error;
-        this.count = Math.ceil(count / 4);
+        // Each attempt beyond a server's memory makes its other large commands wait.
+        const lacksMemory = replyKindOf(error) === "OOM";
+        if (lacksMemory) this.#pageBytes = SMALL_PAGE_BYTES;
+        this.count = lacksMemory ? 1 : Math.ceil(count / 4);
       }
     }
   }

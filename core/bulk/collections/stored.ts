@@ -1,7 +1,7 @@
 /** Reads a collection or a paged string from its stored rows, as a backup and a quarantine file have them, by running kv's own commands. */
 
 import type { CollectionType, Part } from "../../keyspace/serial/parts.ts";
-import { readCollection, type Reading } from "./read.ts";
+import { readCollection, type Reading, SMALL_PAGE_BYTES } from "./read.ts";
 import { type Content, NO_VALUE } from "../entry.ts";
 import { type Call, valueOf } from "../../router/calls.ts";
 import { type Context, NO_SKEW, type Rows } from "../../keyspace/context.ts";
@@ -37,8 +37,8 @@ import {
 
 /** The most bytes of pages that one command may read. One that needs more is retried with fewer items. */
 const READ_BYTES_MAX = 1 << 20;
-/** The size of the items that one command should return. A server reads them beside its clients' commands. */
-const PAGE_BYTES = 256 << 10;
+/** The length of the first page, before the size of the items is known. */
+const FIRST_PAGE_ITEMS = 256;
 /** The name by which commands refer to the stored key. */
 const KEY = "key";
 
@@ -146,7 +146,8 @@ function readByCommands(
     key: KEY,
     type,
     nowMs: () => nowMs,
-    pageBytes: PAGE_BYTES,
+    pageBytes: SMALL_PAGE_BYTES,
+    firstPageItems: FIRST_PAGE_ITEMS,
     asksFor,
     askFieldTimes,
     producers: () => producerItems(new Stream(session, KEY)).toArray(),

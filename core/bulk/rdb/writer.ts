@@ -1,11 +1,11 @@
 /** Writes an RDB file that Redis 7.0 and its successors load, as a stream. TTLs on fields need Redis 7.4. */
 
-import type { Encoder } from "../../keyspace/serial/write_stream.ts";
+import type { Encoder, Stash } from "../../keyspace/serial/write_stream.ts";
 import type { Part } from "../../keyspace/serial/parts.ts";
 import type { Entry } from "../entry.ts";
 import type { Extent, ScratchFile } from "../scratch_file.ts";
 import { known } from "../../platform/assert.ts";
-import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
+import { bytesFromBinary, readBinary, writeBinary } from "../../platform/bytes.ts";
 import { Checksum } from "../../rdb/checksum.ts";
 import { FIELD_TTLS_VERSION, Opcode, RDB_VERSION, ValueType } from "../../rdb/format.ts";
 import { encodeByte, encodeLength, encodeString, littleEndian } from "../../rdb/output.ts";
@@ -21,13 +21,20 @@ const BUFFER_BYTES = 1 << 16;
 /** Writes keys as an RDB file, in one pass. No key may be added twice. */
 export class RdbWriter {
   readonly #checksum = new Checksum();
-  #buffered: string;
+  /** The output that has not been passed on is in the first `#length` bytes. */
+  readonly #buffer = new Uint8Array(BUFFER_BYTES);
+  #length = 0;
   #space = 0;
   /**
    * The collection whose members are still arriving. RDB puts the number of members before them, so they wait in a
    * temporary file.
    */
   #open: { readonly encoder: Encoder; readonly parts: Extent[] } | undefined;
+
+  readonly #stash: Stash = (text) => {
+    const extent = this.scratch.append(bytesFromBinary(text));
+    return () => readBinary(this.scratch.read(extent));
+  };
 
   constructor(
     private readonly out: (bytes: Uint8Array) => void,
@@ -37,7 +44,7 @@ export class RdbWriter {
     /** Is called for each key that the file cannot represent exactly. */
     private readonly differs: (entry: Entry, how: string) => void = () => {},
   ) {
-    this.#buffered = `REDIS${String(hasFieldTtls ? FIELD_TTLS_VERSION : RDB_VERSION).padStart(4, "0")}`;
+    this.#write(`REDIS${String(hasFieldTtls ? FIELD_TTLS_VERSION : RDB_VERSION).padStart(4, "0")}`);
     this.#write(OWN_PROPERTY);
     this.#property("ctime", `${Math.floor(nowMs / 1000)}`);
     this.#write(encodeByte(Opcode.Database) + encodeLength(this.#space));
@@ -69,7 +76,7 @@ export class RdbWriter {
       if (isFirst) this.#begin(entry, ValueType.String, encodeLength(part.stringBytes!));
       return this.#write(sliceIn(part));
     }
-    if (isFirst) this.#open = { encoder: encoderFor(type, this.nowMs, firstMs), parts: [] };
+    if (isFirst) this.#open = { encoder: encoderFor(type, this.nowMs, firstMs, this.#stash), parts: [] };
     const { encoder, parts } = known(this.#open, "the first part of a collection");
     const text = encoder.encode(items);
     if (!isLast) return void parts.push(this.scratch.append(bytesFromBinary(text)));
@@ -77,7 +84,8 @@ export class RdbWriter {
     for (const how of encoder.differences ?? []) this.differs(entry, how);
     this.#begin(entry, encoder.code, encoder.head);
     for (const extent of parts) yield this.#writeBytes(this.scratch.read(extent));
-    this.#write(text + (encoder.tail ?? ""));
+    this.#write(text);
+    for (const rest of encoder.tail?.() ?? []) yield this.#write(rest);
   }
 
   #begin({ space = 0, key, expiresMs }: Entry, type: number, head: string): void {
@@ -85,7 +93,9 @@ export class RdbWriter {
     if (expiresMs !== undefined) {
       this.#write(encodeByte(Opcode.ExpiryMs) + littleEndian(Math.ceil(expiresMs), 8));
     }
-    this.#write(encodeByte(type) + encodeString(readBinary(key)) + head);
+    this.#write(encodeByte(type) + encodeLength(key.length));
+    this.#writeBytes(key);
+    this.#write(head);
   }
 
   #property(name: string, value: string): void {
@@ -93,18 +103,22 @@ export class RdbWriter {
   }
 
   #write(text: string): void {
-    if ((this.#buffered += text).length >= BUFFER_BYTES) this.#flush();
+    if (text.length > BUFFER_BYTES) return this.#writeBytes(bytesFromBinary(text));
+    if (this.#length + text.length > BUFFER_BYTES) this.#flush();
+    writeBinary(text, this.#buffer, this.#length);
+    this.#length += text.length;
   }
 
   #writeBytes(bytes: Uint8Array): void {
-    if (bytes.length < BUFFER_BYTES) return this.#write(readBinary(bytes));
-    this.#flush();
-    this.#emit(bytes);
+    if (this.#length + bytes.length > BUFFER_BYTES) this.#flush();
+    if (bytes.length > BUFFER_BYTES) return this.#emit(bytes);
+    this.#buffer.set(bytes, this.#length);
+    this.#length += bytes.length;
   }
 
   #flush(): void {
-    this.#emit(bytesFromBinary(this.#buffered));
-    this.#buffered = "";
+    if (this.#length > 0) this.#emit(this.#buffer.slice(0, this.#length));
+    this.#length = 0;
   }
 
   #emit(bytes: Uint8Array): void {

@@ -37,7 +37,7 @@ function* hashItems(session: Session, key: string): Generator<Item> {
   const hash = Hash.at(session, key);
   for (const { name, value } of hash) {
     const atMs = hash.expiryOf(name);
-    yield { ...member(name, value), expiresMs: atMs < Infinity ? atMs : undefined };
+    yield { section: "members", words: [name, value], expiresMs: atMs < Infinity ? atMs : undefined };
   }
 }
 
@@ -130,7 +130,7 @@ function* dump(session: Session, [, key = ""]: Args): Steps<Reply> {
   );
   return sealed(
     session,
-    [encodeByte(encoder.code), encoder.head, ...texts, encoder.tail ?? ""],
+    [encodeByte(encoder.code), encoder.head, ...texts, ...encoder.tail?.() ?? []],
     isExtended ? RELEASES_VERSION : firstMs < Infinity ? FIELD_TTLS_VERSION : RDB_VERSION,
   );
 }

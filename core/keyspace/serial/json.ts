@@ -39,7 +39,6 @@ const NodeKind = {
 /** Encodes a JSON document as an RDB value, from the slices of its text. */
 export class DocumentEncoder implements Encoder {
   readonly code = ValueType.Module;
-  readonly tail = encodeLength(ModuleField.End);
   #length = 0;
 
   get head(): string {
@@ -51,6 +50,10 @@ export class DocumentEncoder implements Encoder {
     const text = items.map(({ words }) => words[0]).join("");
     this.#length += text.length;
     return text;
+  }
+
+  tail(): string[] {
+    return [encodeLength(ModuleField.End)];
   }
 }
 

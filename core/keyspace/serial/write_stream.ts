@@ -17,11 +17,38 @@ export interface Encoder {
    * elements, so read it last.
    */
   readonly head: string;
-  /** The end of the RDB value, if `encode` cannot tell which item is the last. */
-  readonly tail?: string;
   /** What the RDB encoding could not express of the items so far, as texts from `STREAM_DIFFERENCES`. */
   readonly differences?: ReadonlySet<string>;
   encode(items: readonly Item[]): string;
+  /** Yields the end of the RDB value, which follows all that `encode` has returned. */
+  tail?(): Iterable<string>;
+}
+
+/** Keeps a text for later, perhaps on disk, and returns the function that gets it back. */
+export type Stash = (text: string) => () => string;
+
+/** The elements of an {@link EncodedList} are stashed this many at a time. */
+const STASHED_ELEMENTS = 64;
+
+/** Encoded elements that must wait, because RDB has them later than they arrive, and after their number. */
+class EncodedList {
+  count = 0;
+  readonly #stashed: (() => string)[] = [];
+  readonly #latest: string[] = [];
+
+  constructor(private readonly stash: Stash) {}
+
+  push(element: string): void {
+    this.count++;
+    if (this.#latest.push(element) < STASHED_ELEMENTS) return;
+    this.#stashed.push(this.stash(this.#latest.splice(0).join("")));
+  }
+
+  *encoded(): Generator<string> {
+    yield encodeLength(this.count);
+    for (const read of this.#stashed) yield read();
+    yield this.#latest.join("");
+  }
 }
 
 /** The most entries in a stream's node. It is Redis' default, and Redis also trims by such nodes. */
@@ -30,13 +57,13 @@ const NODE_ENTRIES_MAX = 100;
 /** A consumer group that is being written. Its strings are already encoded for RDB. */
 interface Group {
   readonly head: string;
-  readonly pending: string[];
-  readonly released: string[];
+  readonly pending: EncodedList;
+  readonly released: EncodedList;
   /** The group's consumers by name, with their times and pending IDs. */
-  readonly consumers: Map<string, { readonly times: string; readonly ids: string[] }>;
+  readonly consumers: Map<string, { readonly times: string; readonly ids: EncodedList }>;
 }
 
-/** Encodes a stream for an RDB file. It buffers the groups and the producers until the stream's last item. */
+/** Encodes a stream for an RDB file. The groups and the producers come first, and wait for the tail. */
 export class StreamEncoder implements Encoder {
   readonly differences = new Set<string>();
   #nodes = 0;
@@ -45,14 +72,18 @@ export class StreamEncoder implements Encoder {
   readonly #groups = new Map<string, Group>();
   #window = [DEFAULT_WINDOW.seconds, DEFAULT_WINDOW.count];
   /** The encoded messages of each producer, by its name. */
-  readonly #producers = new Map<string, string[]>();
+  readonly #producers = new Map<string, EncodedList>();
 
   /**
    * @param nowMs the time at which consumers count as last seen, unless their items give one
    * @param isExtended true for the encoding of Redis 8.8, which has producers and released entries; false for that of
    * 7.0
    */
-  constructor(private readonly nowMs: number, private readonly isExtended = false) {}
+  constructor(
+    private readonly nowMs: number,
+    private readonly isExtended = false,
+    private readonly stash: Stash = (text) => () => text,
+  ) {}
 
   get code(): number {
     return this.isExtended ? ValueType.StreamWithReleases : ValueType.StreamWithCounters;
@@ -83,13 +114,33 @@ export class StreamEncoder implements Encoder {
     return text;
   }
 
+  *tail(): Generator<string> {
+    yield encodeLength(this.#groups.size);
+    for (const { head, pending, released, consumers } of this.#groups.values()) {
+      yield head;
+      yield* pending.encoded();
+      yield encodeLength(consumers.size);
+      for (const [name, { times, ids }] of consumers) {
+        yield encodeString(name) + times;
+        yield* ids.encoded();
+      }
+      if (this.isExtended) yield* released.encoded();
+    }
+    if (this.isExtended) yield* this.#encodeProducers();
+  }
+
   #note(difference: keyof typeof STREAM_DIFFERENCES): void {
     if (!this.isExtended) this.differences.add(STREAM_DIFFERENCES[difference]);
   }
 
   #addGroup([name, lastId, read]: readonly string[]): void {
     const head = encodeString(name!) + encodeId(lastId!) + encodeLength(read ? BigInt(read) : UNKNOWN_COUNT);
-    this.#groups.set(name!, { head, pending: [], released: [], consumers: new Map() });
+    this.#groups.set(name!, {
+      head,
+      pending: new EncodedList(this.stash),
+      released: new EncodedList(this.stash),
+      consumers: new Map(),
+    });
   }
 
   #addToGroup({ words, seenMs = this.nowMs, activeMs = seenMs, isReleased }: Item): void {
@@ -101,7 +152,7 @@ export class StreamEncoder implements Encoder {
       const times = (this.isExtended ? [seenMs, activeMs] : [seenMs]).map((ms) =>
         littleEndian(Math.floor(ms), 8)
       );
-      ids = [];
+      ids = new EncodedList(this.stash);
       consumers.set(consumer!, { times: times.join(""), ids });
     }
     if (id === undefined) return;
@@ -110,28 +161,25 @@ export class StreamEncoder implements Encoder {
   }
 
   #addMessage([producer, iid, id]: readonly string[]): void {
-    const messages = this.#producers.get(producer!) ?? [];
+    const messages = this.#producers.get(producer!) ?? new EncodedList(this.stash);
     messages.push(encodeString(iid!) + encodeId(id!));
     this.#producers.set(producer!, messages);
   }
 
   #end([lastId, added, maxDeletedId]: readonly string[]): string {
-    const groups = [...this.#groups.values()].map(({ head, pending, released, consumers }) =>
-      head + counted(pending) +
-      counted([...consumers].map(([name, { times, ids }]) => encodeString(name) + times + counted(ids))) +
-      (this.isExtended ? counted(released) : "")
-    );
     const ids = [lastId, this.#firstId, maxDeletedId].map((id) => encodeId(id || "0-0")).join("");
-    return encodeLength(this.#length) + ids + encodeLength(BigInt(added || this.#length)) + counted(groups) +
-      (this.isExtended ? this.#encodeProducers() : "");
+    return encodeLength(this.#length) + ids + encodeLength(BigInt(added || this.#length));
   }
 
   /** Encodes the deduplication window and the producers. The counts of added messages and of duplicates start anew. */
-  #encodeProducers(): string {
-    const producers = [...this.#producers].map(([name, messages]) => encodeString(name) + counted(messages));
-    const added = this.#producers.values().reduce((sum, { length }) => sum + length, 0);
-    return this.#window.map(encodeLength).join("") + counted(producers) + encodeLength(added) +
-      encodeLength(0);
+  *#encodeProducers(): Generator<string> {
+    yield this.#window.map(encodeLength).join("") + encodeLength(this.#producers.size);
+    for (const [name, messages] of this.#producers) {
+      yield encodeString(name);
+      yield* messages.encoded();
+    }
+    const added = this.#producers.values().reduce((sum, { count }) => sum + count, 0);
+    yield encodeLength(added) + encodeLength(0);
   }
 }
 
@@ -151,10 +199,6 @@ function encodeNode(entries: readonly (readonly string[])[], isForOlder: boolean
   });
   const node = encodeListpack([entries.length, 0, shared.length, ...shared, 0, ...words], isForOlder);
   return encodeString(rawId(first[0]!)) + encodeString(node);
-}
-
-function counted(encoded: readonly string[]): string {
-  return encodeLength(encoded.length) + encoded.join("");
 }
 
 function halvesOf(id: string): bigint[] {

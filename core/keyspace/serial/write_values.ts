@@ -5,7 +5,7 @@ import { ValueType } from "../../rdb/format.ts";
 import { encodeDouble, encodeLength, encodeString, littleEndian } from "../../rdb/output.ts";
 import { parseDouble } from "../redis/numbers.ts";
 import type { CollectionType, CoreType, Item } from "./parts.ts";
-import { type Encoder, StreamEncoder } from "./write_stream.ts";
+import { type Encoder, type Stash, StreamEncoder } from "./write_stream.ts";
 import { isModuleTypeName } from "../rows.ts";
 
 type MemberType = Exclude<CoreType, "stream">;
@@ -19,9 +19,14 @@ const TYPES: Readonly<Record<MemberType, number>> = {
 };
 
 /** Returns an RDB encoder for the type. `firstMs` is the earliest expiry time of a hash's fields, if any has a TTL. */
-export function encoderFor(type: CollectionType, nowMs: number, firstMs: number | undefined): Encoder {
+export function encoderFor(
+  type: CollectionType,
+  nowMs: number,
+  firstMs: number | undefined,
+  stash?: Stash,
+): Encoder {
   if (isModuleTypeName(type)) return MODULE_TYPES[type].newRdbEncoder();
-  return type === "stream" ? new StreamEncoder(nowMs) : new MemberEncoder(type, firstMs);
+  return type === "stream" ? new StreamEncoder(nowMs, false, stash) : new MemberEncoder(type, firstMs);
 }
 
 class MemberEncoder implements Encoder {
@@ -39,11 +44,13 @@ class MemberEncoder implements Encoder {
 
   encode(items: readonly Item[]): string {
     this.#count += items.length;
-    return items.flatMap(({ words, expiresMs }) =>
-      this.type === "zset"
-        ? [encodeString(words[0]!), encodeDouble(parseDouble(words[1]!))]
-        : [this.#expiryOf(expiresMs), ...words.map(encodeString)]
-    ).join("");
+    let text = "";
+    for (const { words, expiresMs } of items) {
+      text += this.#expiryOf(expiresMs) + encodeString(words[0]!);
+      if (this.type === "zset") text += encodeDouble(parseDouble(words[1]!));
+      else if (this.type === "hash") text += encodeString(words[1]!);
+    }
+    return text;
   }
 
   #expiryOf(expiresMs: number | undefined): string {

@@ -66,6 +66,13 @@ export class HeapGuard implements MemoryGuard {
     if (this.#freeBytes() < marginBytes && this.#hasGrown) this.#collect(2 * marginBytes);
   }
 
+  /** Collects garbage long before the heap reaches its limit, unless half of the room is free. */
+  tidyEarly(): void {
+    if (this.#freeBytes() >= this.#limitBytes / 2 || !this.#hasGrown) return;
+    this.heap.collect("young");
+    if (this.#hasGrown) this.#collect(Infinity);
+  }
+
   passed(bytes: number): void {
     if ((this.#passedBytes += bytes) < PASSED_BYTES_MAX) return;
     this.#passedBytes = 0;

@@ -6,6 +6,7 @@ import { containerBytes } from "./container.ts";
 import { HeapGuard } from "./guard.ts";
 import { systemHeap } from "./heap.ts";
 import { BUDGET_BYTES_MIN, DEFAULT_BUDGET_SHARE, youngBytesMax } from "./sizes.ts";
+import { Pacer } from "../pacer.ts";
 
 /**
  * The interval at which the memory guard checks the heap grows by 1 ms for each this many bytes of the memory budget.
@@ -14,7 +15,7 @@ import { BUDGET_BYTES_MIN, DEFAULT_BUDGET_SHARE, youngBytesMax } from "./sizes.t
 const BUDGET_BYTES_PER_MS = 16 << 20;
 const PERIOD_MS_MAX = 1000;
 
-let guard: MemoryGuard | undefined;
+let guard: HeapGuard | undefined;
 /** The memory of the other processes that this one starts in its container. */
 let childrenBytes = 0;
 
@@ -37,6 +38,17 @@ export function systemMemoryGuard(memoryBytesMax: number, world: Pick<World, "cl
   const periodMs = Math.min(PERIOD_MS_MAX, budgetBytes / BUDGET_BYTES_PER_MS);
   Deno.unrefTimer(setInterval(() => made.tidy(), periodMs));
   return guard = made;
+}
+
+/**
+ * A pacer for work that passes all data through a server, such as SAVE. It has the garbage collected early, between
+ * slices: see README.md.
+ */
+export class TidyPacer extends Pacer {
+  override async pause(): Promise<void> {
+    await super.pause();
+    guard?.tidyEarly();
+  }
 }
 
 /** The budget of this process's guard. In a command that has none, the default budget. */

@@ -13,13 +13,19 @@ import { SliceEdits } from "../../../core/bulk/slices/edits.ts";
 import { DEPTH_MAX, parse } from "../../../core/keyspace/json/parser.ts";
 import { StreamParser } from "../../../core/keyspace/json/stream_parser.ts";
 import { CLOSINGS, JsonError } from "../../../core/keyspace/json/text.ts";
-import { itemOfRecord, type Part } from "../../../core/keyspace/serial/parts.ts";
+import { type Item, itemOfRecord, type Part } from "../../../core/keyspace/serial/parts.ts";
 import { DOCUMENT, documentParts, SLICE_BYTES, slicesOf } from "../../../core/keyspace/serial/slices.ts";
 import { finished } from "../../../core/keyspace/steps.ts";
 import { binaryFromText, bytesFromBinary, readBinary } from "../../../core/platform/bytes.ts";
 import { Prefix, RdbError } from "../../../core/rdb/format.ts";
 import { Input } from "../../../core/rdb/input.ts";
 import { encodeByte, encodeLength } from "../../../core/rdb/output.ts";
+import { readStored, type Stored } from "../../../core/bulk/collections/stored.ts";
+import { STORED_TYPE_NAMES } from "../../../core/keyspace/rows.ts";
+import { ScratchFile } from "../../../core/bulk/scratch_file.ts";
+import { openNameless } from "../../../core/platform/disk.ts";
+import { RdbWriter } from "../../../core/bulk/rdb/writer.ts";
+import { RdbReader } from "../../../core/bulk/rdb/reader.ts";
 
 const times = <T>(count: number, make: (i: number) => T) => Array.from({ length: count }, (_, i) => make(i));
 const canonical = (text: string) => finished(parse({ spend: () => {} }, text, "nearest")).text;
@@ -245,3 +251,82 @@ Deno.test("slices: a compressed string of an RDB file is expanded slice by slice
     assert(read(expected.length) === expected);
     for (const wrong of [-264, -1, 1]) assertThrows(() => read(expected.length + wrong), RdbError);
   }));
+
+Deno.test("parts: a stored value of any type is read with few of its pages at a time", async () => {
+  const item = "i".repeat(10_000);
+  const appends: Record<string, (i: number) => string[]> = {
+    "APPEND": () => [item],
+    "RPUSH": () => [item],
+    "HSET": (i) => [`${i}`, item],
+    "SADD": (i) => [i + item],
+    "XADD": () => ["*", "f", item],
+    "JSON.ARRAPPEND": () => ["$", `"${item}"`],
+  };
+  for (const [command, wordsOf] of Object.entries(appends)) {
+    const kv = new MemoryKeyspace();
+    if (command === "JSON.ARRAPPEND") kv.call("JSON.SET k $ []");
+    for (let i = 0; i < 500; i++) kv.call(command, "k", ...wordsOf(i));
+    const [row] = kv.keys.values();
+    let readBytes = 0;
+    const page = (name: string) => {
+      const bytes = kv.pages.get(String.fromCharCode(kv.slotOf("k")) + name);
+      readBytes += bytes?.length ?? 0;
+      return bytes;
+    };
+    const stored = { type: STORED_TYPE_NAMES[row!.type] as Stored["type"], root: row!.value, page };
+    let parts = 0;
+    for await (const _ of readStored(stored, 0)) {
+      // The first part includes the attempts that find the size of the items.
+      assert(
+        readBytes < (parts++ === 0 ? 4 : 1.5) * 2 ** 20,
+        `${command}: ${readBytes} bytes for part ${parts}`,
+      );
+      readBytes = 0;
+    }
+    assert(parts > 15, command);
+  }
+});
+
+Deno.test("parts: a list is exported in smaller pages from a server that lacks the memory for a large one", async () => {
+  const source = newCluster();
+  source.redis(1, "RPUSH", "list", ...times(1500, (i) => `${i}`.padEnd(1000)));
+  const expected = await source.kv(["export"]);
+  source.onUnit = (calls) => {
+    const isLarge = calls.some(([name, , from, to]) => name === "LRANGE" && Number(to) - Number(from) > 300);
+    if (isLarge) throw new Error("OOM the command needs more memory");
+  };
+  assert((await source.kv(["export"])).out === expected.out);
+});
+
+Deno.test("parts: a stream's pending entries wait on disk while an RDB file is written", () => {
+  using scratch = new ScratchFile(openNameless);
+  const chunks: Uint8Array[] = [];
+  const writer = new RdbWriter((bytes) => chunks.push(bytes), scratch, 0, false);
+  const pending = times(
+    1000,
+    (i): Item => ({ section: "pending", words: ["g", "c", `${i + 1}-1`, "5", "1"] }),
+  );
+  const items: Item[] = [{ section: "groups", words: ["g", "1000-1", ""] }, ...pending, {
+    section: "state",
+    words: ["1000-1", "1000", ""],
+  }];
+  finished(
+    writer.addPart(
+      { key: NO_VALUE, value: NO_VALUE },
+      { type: "stream", items, isFirst: true, isLast: true },
+      undefined,
+    ),
+  );
+  writer.end();
+  const file = Buffer.concat(chunks);
+  assert(scratch.append(NO_VALUE).position > 0.9 * file.length);
+  const readAt = (at: number, length: number) => file.subarray(at, at + length);
+  const reader = new RdbReader({ name: "file", size: file.length, readAt }, {
+    warn() {},
+    warnOfMissedKeys() {},
+  });
+  const read = reader.keys().flatMap(({ part }) => part!.items).filter(({ section }) =>
+    section === "pending"
+  );
+  assertEquals(read.map(({ words }) => words).toArray(), pending.map(({ words }) => words));
+});
