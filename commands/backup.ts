@@ -11,7 +11,6 @@ import { SnapshotBuffer } from "../core/bulk/backup/spool.ts";
 import { usersOf } from "../core/bulk/backup/users.ts";
 import { nextVersion } from "../core/bulk/backup/versions.ts";
 import { BackupWriter } from "../core/bulk/backup/writer.ts";
-import { readStored } from "../core/bulk/collections/stored.ts";
 import { keyList, verboseFlag } from "./bulk/options.ts";
 import { Bar } from "./framework/bar.ts";
 import { clientFlags, type Command, type Context, ExitCode, flag } from "./framework/command.ts";
@@ -105,11 +104,11 @@ async function save(context: Context, path: string): Promise<number> {
       const rows = finished(spool.rowsOf(slot));
       const whole = rows.keys().filter((row) => {
         bar.show(total + writer.keys, writer.keys);
-        const isWhole = finished(checkWhole(row, rows, damaged));
+        const isWhole = row.type === undefined || finished(checkWhole(row, rows, damaged));
         if (!isWhole) leftOut.add(row);
         return isWhole;
       });
-      await writer.slot(slot, whole, (row) => readStored(storedOf(row, rows), systemClock.wallMs()));
+      await writer.slot(slot, whole, (row) => storedOf(row, rows));
     }
     await writer.end(versions, leftOut);
   } finally {

@@ -56,7 +56,7 @@ export class Target implements Disposable {
         }
         const place = this.#placeOf(found);
         if (part?.isLast ?? true) this.extraKeys.exclude(place);
-        entries.push({ ...place, value, part, expiresMs });
+        entries.push({ space: place.space, key: place.key, value, part, expiresMs });
       }
       yield entries;
     }

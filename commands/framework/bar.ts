@@ -24,10 +24,11 @@ export class Bar implements Disposable {
   }
 
   show(done: number, keys: number, more = ""): void {
+    if (this.io.progress === undefined) return;
     const nowMs = performance.now();
     if (keys < this.#keys) this.#passMs = nowMs;
     this.#keys = keys;
-    if (this.io.progress === undefined || nowMs - this.#shownMs < SHOW_EVERY_MS) return;
+    if (nowMs - this.#shownMs < SHOW_EVERY_MS) return;
     this.#shownMs = nowMs;
     const share = Math.min(1, done / this.total);
     const full = Math.round(BAR_WIDTH * share);

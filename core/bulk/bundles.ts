@@ -17,7 +17,7 @@ import { slotOfBytes } from "../ring/keys.ts";
  * The most small keys that a load writes in one transaction. With `BUNDLE_BYTES_MAX`, it keeps that transaction well
  * below what counts as a large command.
  */
-const BUNDLE_KEYS_MAX = 128;
+const BUNDLE_KEYS_MAX = 512;
 const BUNDLE_BYTES_MAX = 128 << 10;
 const BUNDLED_BYTES_MAX = 8 << 10;
 
@@ -36,7 +36,8 @@ export function inBundles(to: Destination, entries: Iterable<Entry>): Entry[][] 
       bundles.push([entry]);
       continue;
     }
-    const place = slotOfBytes(to.layout, entry.key) * DATABASES_MAX + (entry.space ?? 0);
+    const database = slotOfBytes(to.layout, entry.key) * DATABASES_MAX + (entry.space ?? 0);
+    const place = 2 * database + (isPlainString(entry) ? 0 : 1);
     let bundle = open.get(place);
     if (
       bundle === undefined || bundle.entries.length === BUNDLE_KEYS_MAX || bundle.bytes > BUNDLE_BYTES_MAX
@@ -49,6 +50,11 @@ export function inBundles(to: Destination, entries: Iterable<Entry>): Entry[][] 
     bundle.bytes += bytes;
   }
   return bundles;
+}
+
+/** Whether MSET can write the key. Such keys get bundles of their own. */
+function isPlainString({ part, expiresMs }: Entry): boolean {
+  return part === undefined && expiresMs === undefined;
 }
 
 /**
@@ -72,7 +78,7 @@ export async function putBundle(
   { ifAbsent = false }: Pick<Condition, "ifAbsent">,
 ): Promise<boolean[]> {
   const db = bundle[0]!.space ?? 0;
-  if (bundle.every(({ part, expiresMs }) => part === undefined && expiresMs === undefined)) {
+  if (bundle.every(isPlainString)) {
     const words = [ifAbsent ? "MSETNX" : "MSET"];
     for (const { key, value } of bundle) words.push(readBinary(key), readBinary(value));
     const [reply] = (await to.redis.multi(db, [words]))!;
@@ -80,16 +86,19 @@ export async function putBundle(
     if (reply !== 0) return bundle.map(() => true);
   }
   const calls: Args[] = [];
-  const deciding = bundle.map((entry) => addCalls(calls, to, entry, ifAbsent));
+  // Each further name would cost the node a row. The user has the right to this one, as to the key that it is made from.
+  const first = bundle.find(({ part }) => part !== undefined);
+  const temporary = first === undefined ? "" : temporaryKey(readBinary(first.key), to);
+  const deciding = bundle.map((entry) => addCalls(calls, temporary, entry, ifAbsent));
   const replies = (await to.redis.multi(db, calls))!;
   return deciding.map((at) => replies[at] === "OK" || replies[at] === 1);
 }
 
 /**
  * Appends the calls that write an entry, and returns the index of the one whose reply tells whether the key was
- * written.
+ * written. A collection is built under the name `temporary`, which is free again afterwards, even if a call fails.
  */
-function addCalls(calls: Args[], to: Destination, entry: Entry, ifAbsent: boolean): number {
+function addCalls(calls: Args[], temporary: string, entry: Entry, ifAbsent: boolean): number {
   const { part, expiresMs } = entry;
   const key = readBinary(entry.key);
   if (part === undefined) {
@@ -98,10 +107,9 @@ function addCalls(calls: Args[], to: Destination, entry: Entry, ifAbsent: boolea
     if (expiresMs !== undefined) call.push("PXAT", dateWord(expiresMs));
     return calls.push(call) - 1;
   }
-  const temporary = temporaryKey(key, to);
   calls.push(...addingCalls(temporary, part.type, part.items, true));
   if (expiresMs !== undefined) calls.push(["PEXPIREAT", temporary, dateWord(expiresMs)]);
   const deciding = calls.push([ifAbsent ? "RENAMENX" : "RENAME", temporary, key]) - 1;
-  if (ifAbsent) calls.push(["DEL", temporary]);
+  calls.push(["DEL", temporary]);
   return deciding;
 }

@@ -35,7 +35,7 @@ export function fromLine<T>(line: Line, read: (fields: Fields) => T): T {
 }
 
 function parseObject(text: string): Fields {
-  if (/^\s*\[/.test(text)) {
+  if (text[0] !== "{" && /^\s*\[/.test(text)) {
     throw new FieldError("found a JSON array, not one object per line. jq -c '.[]' converts it");
   }
   if (text.length > SYNTAX_CHARS_MAX && syntaxChars(text) > SYNTAX_CHARS_MAX) {

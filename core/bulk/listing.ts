@@ -23,7 +23,7 @@ export function isEverything({ prefix, db }: Scope): boolean {
 export function isIn(scope: Scope, { space = 0, key }: Pick<Entry, "space" | "key">): boolean {
   const { prefix, db = space } = scope;
   if (!isDatabase(space)) return isEverything(scope);
-  return space === db && prefix.every((byte, at) => key[at] === byte);
+  return space === db && (prefix.length === 0 || prefix.every((byte, at) => key[at] === byte));
 }
 
 /** A key as a listing gives it: a string with its value, or a collection with its type and, if `roots` is asked for, perhaps its row. */

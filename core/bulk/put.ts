@@ -18,7 +18,7 @@ const BATCH_KEYS_MAX = 128;
  * The most keys in a batch if small keys are written together, in shared transactions. That costs the nodes far less
  * than single puts, so such a batch may have more keys.
  */
-const BUNDLED_BATCH_KEYS_MAX = 512;
+const BUNDLED_BATCH_KEYS_MAX = 1024;
 /** The most bytes in a batch. It keeps the bytes in flight far below the limit at which the client refuses calls. */
 const BATCH_BYTES_MAX = 4 * 2 ** 20;
 /**
@@ -168,9 +168,8 @@ export class BulkPut {
   async #start(whole: readonly Entry[], inFlight: Batch[]): Promise<void> {
     const keysMax = this.to.sharesClock ? BUNDLED_BATCH_KEYS_MAX : BATCH_KEYS_MAX;
     for (const batch of inBatches(whole, sizeOf, BATCH_BYTES_MAX, keysMax)) {
-      const entries = new Map(
-        batch.map((entry) => [rowName(entry.space ?? 0, readBinary(entry.key)), entry]),
-      );
+      const entries = new Map<string, Entry>();
+      for (const entry of batch) entries.set(rowName(entry.space ?? 0, readBinary(entry.key)), entry);
       // Two puts of one key must not be in flight together: a retry could reorder them.
       const overlaps = (other: Batch) => entries.keys().some((name) => other.entries.has(name));
       const isFull = () => inFlight.reduce((sum, { load }) => sum + load, 0) > BATCHES_AHEAD;

@@ -13,6 +13,7 @@ const HEAD_BYTES = 6;
  * `max`. A buffer grows if a record's name does not fit.
  */
 const WINDOW_BYTES = { max: 16 << 10, min: 512, total: 4 << 20 };
+const BUFFER_BYTES_MIN = 4 << 10;
 const INDEX_BLOCK_NAMES = 128;
 const INDEX_CACHE_BYTES = 16 << 20;
 /** The estimated bytes of memory that one record's entry takes in the cache of a {@link RunIndex}. */
@@ -43,6 +44,61 @@ export function writeRun(file: ScratchFile, contents: ReadonlyMap<string, string
     at += content.length;
   }
   return file.append(bytes);
+}
+
+/**
+ * Records in memory, encoded as a run has them. Contents that arrive as bytes never become strings here, and the
+ * garbage collector has no work with them.
+ */
+export class RecordBuffer {
+  #bytes = new Uint8Array(BUFFER_BYTES_MIN);
+  #view = new DataView(this.#bytes.buffer);
+  #length = 0;
+
+  get length(): number {
+    return this.#length;
+  }
+
+  /** Adds a record whose content is `start` followed by `rest`, and returns its offset. */
+  add(name: string, start: Uint8Array, rest: Uint8Array): number {
+    const at = this.#length;
+    const contentAt = at + HEAD_BYTES + name.length;
+    this.#length = contentAt + start.length + rest.length;
+    if (this.#length > this.#bytes.length) {
+      this.#bytes = new Uint8Array(this.#bytes.buffer.transfer(Math.ceil(1.5 * this.#length)));
+      this.#view = new DataView(this.#bytes.buffer);
+    }
+    this.#view.setUint16(at, name.length);
+    this.#view.setUint32(at + 2, start.length + rest.length);
+    writeBinary(name, this.#bytes, at + HEAD_BYTES);
+    this.#bytes.set(start, contentAt);
+    this.#bytes.set(rest, contentAt + start.length);
+    return at;
+  }
+
+  /** Appends some of the records to the file as one run. `offsets` has their offsets by name. */
+  writeRun(file: ScratchFile, offsets: ReadonlyMap<string, number>): Extent {
+    let length = 0;
+    for (const offset of offsets.values()) length += this.#lengthAt(offset);
+    const run = new Uint8Array(length);
+    let at = 0;
+    for (const name of [...offsets.keys()].sort()) {
+      const offset = offsets.get(name)!;
+      const record = this.#bytes.subarray(offset, offset + this.#lengthAt(offset));
+      run.set(record, at);
+      at += record.length;
+    }
+    return file.append(run);
+  }
+
+  /** Drops all records, and keeps their memory for the next ones. */
+  clear(): void {
+    this.#length = 0;
+  }
+
+  #lengthAt(offset: number): number {
+    return HEAD_BYTES + this.#view.getUint16(offset) + this.#view.getUint32(offset + 2);
+  }
 }
 
 function* readRun(

@@ -59,9 +59,10 @@ const PROGRESS_MS = 500;
 /** A reply is full at this size. It exceeds it by one entry at most, which keeps it below the message limit. */
 const REPLY_BYTES = 64 * 1024;
 /**
- * The size at which a reply to a backup's watch is full. It is larger, because a backup must keep up with all writes.
+ * A reply to a backup's watch may have this many times the bytes, entries and time of another. A backup must keep up
+ * with all writes, and sending a small reply costs as much as filling it.
  */
-const BACKUP_REPLY_BYTES = 256 * 1024;
+const BACKUP_REPLY_FACTOR = 4;
 /** The time of work after which a reply is full, whatever its size. Values may have to come from the disk. */
 const REPLY_MS = 0.8;
 /** After a full reply, a stream yields for this multiple of the time that the reply took. */
@@ -356,8 +357,8 @@ class WatchStream implements Incoming<WatchRequest> {
       const news: SlotNews[] = [];
       const budget = new ReplyBudget(
         clock,
-        this.#pages ? BACKUP_REPLY_BYTES : REPLY_BYTES,
         this.watches.engine.limits.listedMax,
+        this.#pages ? BACKUP_REPLY_FACTOR : 1,
       );
       // A copy, because emptying an old Set leaves long-lived garbage: see `NumberMap`.
       this.#awake = new Set(this.#awake);
@@ -683,7 +684,7 @@ class WatchStream implements Incoming<WatchRequest> {
     if (version !== undefined && version <= namesThrough) {
       return { key: bytesFromBinary(key), value: EMPTY, version, ttlMs: 0, isKept: true };
     }
-    const stored = engine.readUncached(slot, key, space);
+    const stored = engine.readUncached(slot, key, space, watch.unlisted?.isDense);
     return stored && this.#entryOf(key, this.#shown(slot, space, key, stored), owner);
   }
 }
@@ -742,19 +743,25 @@ function unreadable(slot: number, what: string): KvError {
  */
 class ReplyBudget {
   readonly startMs: number;
+  bytesLeft: number;
+  #entriesLeft: number;
+  readonly #endMs: number;
 
-  constructor(private readonly clock: Clock, public bytesLeft: number, private entriesLeft: number) {
+  constructor(private readonly clock: Clock, entriesMax: number, factor: number) {
     this.startMs = clock.monotonicMs();
+    this.bytesLeft = factor * REPLY_BYTES;
+    this.#entriesLeft = factor * entriesMax;
+    this.#endMs = this.startMs + factor * REPLY_MS;
   }
 
   get isSpent(): boolean {
-    return this.bytesLeft <= 0 || this.entriesLeft <= 0;
+    return this.bytesLeft <= 0 || this.#entriesLeft <= 0;
   }
 
   /** Accounts for a listed entry. */
   spend(bytes: number): void {
     this.bytesLeft -= bytes;
-    this.entriesLeft--;
-    if (this.clock.monotonicMs() - this.startMs >= REPLY_MS) this.entriesLeft = 0;
+    this.#entriesLeft--;
+    if (this.clock.monotonicMs() >= this.#endMs) this.#entriesLeft = 0;
   }
 }

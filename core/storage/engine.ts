@@ -6,7 +6,7 @@ import { KvError } from "../platform/errors.ts";
 import { KEY_BYTES_MAX } from "../platform/limits.ts";
 import { Listeners } from "../platform/listeners.ts";
 import { ONE_STEP, Pacer } from "../platform/pacer.ts";
-import { type Cancel, type Disk } from "../platform/ports.ts";
+import type { Cancel, Disk } from "../platform/ports.ts";
 import type { Histogram } from "../platform/metrics.ts";
 import { inMicrotask } from "../platform/microtask.ts";
 import { slotOfHashed } from "../ring/keys.ts";
@@ -17,7 +17,7 @@ import { DiskBudget } from "./disk_budget.ts";
 import { DiskReserve, type DiskSpace } from "./disk_reserve.ts";
 import { Compaction } from "./entries/compaction.ts";
 import type { FileLock } from "./entries/data_files.ts";
-import type { Entry } from "./entries/entries.ts";
+import type { Entry, ReadManner } from "./entries/entries.ts";
 import type { RowInfo } from "./entries/key_index.ts";
 import type { Observers } from "./entries/observers.ts";
 import { packedKey } from "./entries/packed_key.ts";
@@ -459,29 +459,29 @@ export class Engine {
 
   /** Reads the committed entry. Its value must not be modified. Throws KvError `damaged` if the record is corrupt. */
   read(slot: number, key: string): Entry | undefined {
-    return this.#read(slot, 0, key, true);
+    return this.#read(slot, 0, key, "cached");
   }
 
   /** Reads a committed row of any space, like {@link read}. */
   readRow(slot: number, space: number, key: string): Entry | undefined {
-    return this.#read(slot, space, key, true);
+    return this.#read(slot, space, key, "cached");
   }
 
   /** Reads a committed row like {@link read}, but bypasses the cache, so that a scan does not evict hot keys. */
-  readUncached(slot: number, key: string, space = 0): Entry | undefined {
-    return this.#read(slot, space, key, false);
+  readUncached(slot: number, key: string, space = 0, withNeighbors = false): Entry | undefined {
+    return this.#read(slot, space, key, withNeighbors ? "with-neighbors" : "alone");
   }
 
   #read(
     slot: number,
     space: number,
     key: string,
-    usesCache: boolean,
+    manner: ReadManner,
   ): Entry | undefined {
     if (this.#closed) throw this.#unavailable();
     const state = this.#intact(slot);
     if (state.hasFloors && this.#rowOf(state, space, key) < 0) return undefined;
-    return this.recovered.entries.read(state, space, key, usesCache);
+    return this.recovered.entries.read(state, space, key, manner);
   }
 
   /**

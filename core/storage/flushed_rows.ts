@@ -19,7 +19,7 @@ export class FlushedRows {
 
   /** Reads the key's flushed row, which must exist. Throws a `LostValue` if it is corrupt. */
   read(slot: number, db: number, key: string): Entry {
-    return this.entries.read(this.intact(slot), db, key, false)!;
+    return this.entries.read(this.intact(slot), db, key, "alone")!;
   }
 
   /** The flushed keys among about `count` from a scan position on, and the position to continue at; 0 at the end. */

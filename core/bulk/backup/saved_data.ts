@@ -3,7 +3,6 @@
 import type { SavedKey, Summary } from "./reader.ts";
 import { isDistant, SkippedKeyFilter } from "../entry.ts";
 import { isIn, type Scope } from "../listing.ts";
-import { sourceKeyOf } from "../load.ts";
 import type { SourceKey } from "../source.ts";
 import { isBookkeeping } from "../../keyspace/redis/scripting/stamps.ts";
 import { Space } from "../../keyspace/rows.ts";
@@ -71,7 +70,8 @@ export class SelectedKeys implements AsyncIterable<(SavedKey & SourceKey)[]> {
           keyFilter.drop();
           this.expired++;
         } else {
-          live.push(sourceKeyOf(saved));
+          const { space, key, value, part, expiresMs } = saved;
+          live.push({ space, key, value, valueBytes: value.length, part, expiresMs });
         }
       }
       yield live;

@@ -2,7 +2,7 @@
 
 import { COLLECTIONS_FORMAT, FORMAT, LONG_VALUES_FORMAT, STRINGS_FORMAT } from "./format.ts";
 import { isHighDatabase } from "../../platform/spaces.ts";
-import { mergeRuns, RunIndex, type RunRecord, writeRun } from "../runs.ts";
+import { mergeRuns, RecordBuffer, RunIndex, type RunRecord } from "../runs.ts";
 import type { Extent, ScratchFile } from "../scratch_file.ts";
 import type { SavedRow, SnapshotSink } from "../../client/api.ts";
 import {
@@ -22,13 +22,14 @@ import { KvError } from "../../platform/errors.ts";
 import { VALUE_BYTES_MAX } from "../../platform/limits.ts";
 import { hasDeadlines, shiftDeadlines } from "../../keyspace/tree/deadlines.ts";
 import type { Steps } from "../../keyspace/steps.ts";
+import { NO_VALUE } from "../entry.ts";
 
 /**
  * The memory for rows that have not been written to the file yet. A row that changes again meanwhile is written only
  * once.
  */
-const MEMORY_BYTES_MAX = 32 * 2 ** 20;
-/** What a row takes in memory beside its name and content. */
+const MEMORY_BYTES_MAX = 8 * 2 ** 20;
+/** What a row takes in memory beside its record. */
 const ENTRY_BYTES = 150;
 
 /** The byte offsets of the fields in an encoded row. The row's value follows these fields. */
@@ -39,7 +40,7 @@ const HEAD_BYTES = 17;
 /** The flag that is added to the type of a row with `hasStoredDeadlines`. */
 const STORED_DEADLINES = 0x80;
 /** The content of a deleted row. */
-const DELETED = "";
+const DELETED = NO_VALUE;
 /**
  * The length of the placeholder that {@link SnapshotBuffer.keep} stores for an unchanged row. It has only the row's
  * version.
@@ -53,8 +54,8 @@ const headView = new DataView(head.buffer);
 interface Table {
   /** The ranges of the temporary file to which the table has spilled its rows, oldest first. Each is sorted by name. */
   readonly runs: Extent[];
-  /** The rows that are still in memory, which are newer than those in the runs. */
-  contents: Map<RowName, string>;
+  /** The offsets in the record buffer of the rows that are still in memory. They are newer than those in the runs. */
+  offsets: Map<RowName, number>;
 }
 
 /** The rows of one slot, read from the file. */
@@ -73,8 +74,9 @@ export class SnapshotBuffer implements SnapshotSink {
   /** The number of keys received so far. A key that has changed counts again. */
   keysRead = 0;
   readonly #slots = new Map<number, { readonly keys: Table; readonly pages: Table }>();
-  /** An upper bound on the memory that the tables' `contents` take. */
-  #memoryBytes = 0;
+  readonly #records = new RecordBuffer();
+  /** An upper bound on the memory that the tables' `offsets` take. */
+  #offsetBytes = 0;
   #aheadMs: readonly number[] = [];
   /**
    * The ranges of the temporary file that held each slot's rows at the last {@link remember}. The file is append-only,
@@ -103,7 +105,7 @@ export class SnapshotBuffer implements SnapshotSink {
       this.hasFieldTtls || key.length === 0 ? LONG_VALUES_FORMAT : STRINGS_FORMAT,
       formatFor(space, code, value),
     );
-    this.#add(slot, space, key, encodeRow(row));
+    this.#add(slot, space, key, headOf(row), value);
     if (space !== Space.Pages) this.progress(++this.keysRead);
   }
 
@@ -149,9 +151,9 @@ export class SnapshotBuffer implements SnapshotSink {
           yield;
           if (record.length !== KEPT_BYTES) continue;
           while (old !== undefined && old.name < record.name) old = remembered.next().value;
-          const content = old?.name === record.name ? readBinary(old.content ?? file.read(old)) : DELETED;
+          const content = old?.name === record.name ? old.content ?? file.read(old) : DELETED;
           const version = readBinary(record.content ?? file.read(record));
-          if (content.slice(VERSION, EXPIRES) !== version) return false;
+          if (readBinary(content.subarray(VERSION, EXPIRES)) !== version) return false;
           this.#set(this.#table(slot, space), record.name, content);
         }
       }
@@ -202,43 +204,52 @@ export class SnapshotBuffer implements SnapshotSink {
     return space === Space.Pages ? tables.pages : tables.keys;
   }
 
-  #add(slot: number, space: number, key: Uint8Array, content: string): void {
-    this.#set(this.#table(slot, space), rowName(space, readBinary(key)), content);
+  #add(slot: number, space: number, key: Uint8Array, start: Uint8Array, rest?: Uint8Array): void {
+    this.#set(this.#table(slot, space), rowName(space, readBinary(key)), start, rest);
   }
 
-  #set({ contents }: Table, name: RowName, content: string): void {
-    this.#memoryBytes += content.length - (contents.get(name)?.length ?? -ENTRY_BYTES - name.length);
-    contents.set(name, content);
-    if (this.#memoryBytes > this.memoryBytesMax) this.#flush();
+  /** Stores a row whose content is `start` followed by `rest`. */
+  #set({ offsets }: Table, name: RowName, start: Uint8Array, rest: Uint8Array = NO_VALUE): void {
+    const { size } = offsets;
+    offsets.set(name, this.#records.add(name, start, rest));
+    if (offsets.size > size) this.#offsetBytes += ENTRY_BYTES + name.length;
+    if (this.#offsetBytes + this.#records.length > this.memoryBytesMax) this.#flush();
   }
 
   #flush(): void {
     for (const table of this.#slots.values().flatMap(({ keys, pages }) => [keys, pages])) {
-      if (table.contents.size === 0) continue;
-      table.runs.push(writeRun(this.file, table.contents));
-      table.contents = new Map();
+      if (table.offsets.size === 0) continue;
+      table.runs.push(this.#records.writeRun(this.file, table.offsets));
+      table.offsets = new Map();
     }
-    this.#memoryBytes = 0;
+    this.#records.clear();
+    this.#offsetBytes = 0;
   }
 }
 
-function codeOf({ type = "string" }: SavedRow): number {
+function codeOf({ type }: SavedRow): number {
+  if (type === undefined) return RowType.String;
   const code = STORED_TYPE_NAMES.findIndex((name) => name === type);
   if (code < 0) throw new KvError("refused", "the cluster has a data type that only a newer kv can save");
   return code;
 }
 
-function encodeVersion(version: number): string {
+function encodeVersion(version: number): Uint8Array {
   headView.setFloat64(VERSION, version);
-  return readBinary(head, VERSION, EXPIRES);
+  return head.subarray(VERSION, EXPIRES);
 }
 
 /** Encodes a row, except for its name, as a binary string. */
 export function encodeRow(row: SavedRow): string {
+  return readBinary(headOf(row)) + readBinary(row.value);
+}
+
+/** Encodes the fields before a row's value, in bytes that the next row overwrites. */
+function headOf(row: SavedRow): Uint8Array {
   head[TYPE] = codeOf(row) | (row.hasStoredDeadlines ? STORED_DEADLINES : 0);
   headView.setFloat64(VERSION, row.version);
   headView.setFloat64(EXPIRES, row.expiresMs ?? NaN);
-  return readBinary(head) + readBinary(row.value);
+  return head;
 }
 
 /**
@@ -246,7 +257,7 @@ export function encodeRow(row: SavedRow): string {
  * expiry time and deadlines become Unix times.
  */
 export function decodeRow(name: RowName, content: Uint8Array, aheadMs?: number): SavedRow {
-  head.set(content.subarray(0, HEAD_BYTES));
+  for (let i = 0; i < HEAD_BYTES; i++) head[i] = content[i]!;
   const type = head[TYPE]! & ~STORED_DEADLINES;
   const expiresMs = headView.getFloat64(EXPIRES);
   const row = {
@@ -272,5 +283,5 @@ function formatFor(space: number, type: number, value: Uint8Array): number {
 }
 
 function newTable(): Table {
-  return { runs: [], contents: new Map() };
+  return { runs: [], offsets: new Map() };
 }

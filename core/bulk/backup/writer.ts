@@ -15,10 +15,15 @@ import type { Clock } from "../../platform/ports.ts";
 import { newSha256 } from "../../platform/sha256.ts";
 import { spaceNumber } from "../../platform/spaces.ts";
 import { jsonField } from "../../platform/text.ts";
+import { readStored, smallContentOf, type Stored } from "../collections/stored.ts";
+import { bytesOfItems, type Part } from "../../keyspace/serial/parts.ts";
+import { VALUE_BYTES_MAX } from "../../platform/limits.ts";
 
 /** The most lines that are written in one step. Between steps, servers on this machine get the CPU. */
 const STEP_LINES = 1024;
 const STEP_CHARS = 2 ** 20;
+/** A longer string is not worth trying as ASCII first. */
+const PLAIN_BYTES_MAX = 1024;
 const encoder = new TextEncoder();
 
 /** Takes the compressed bytes of a backup. Its errors say what has become of the backup. */
@@ -54,12 +59,12 @@ export class BackupWriter implements AsyncDisposable {
 
   /**
    * Writes the keys of a slot, and its checksum. Slots must come in `slotOrder`, and their rows sorted by space and
-   * key. `read` gives the content of a row with a type.
+   * key. `storedOf` adds its pages to a row with a type.
    */
   async slot(
     slot: number,
     rows: Iterable<SavedRow>,
-    read: (row: SavedRow) => AsyncIterable<Content>,
+    storedOf: (row: SavedRow) => Stored,
   ): Promise<void> {
     const hash = newSha256();
     let keys = 0;
@@ -67,8 +72,9 @@ export class BackupWriter implements AsyncDisposable {
     let text = "";
     const add = (line: string) => (text += line).length >= STEP_CHARS || ++lines >= STEP_LINES;
     const step = async () => {
-      hash.update(text);
-      await this.#write(text);
+      const bytes = encoder.encode(text);
+      hash.update(bytes);
+      await this.#lines.write(bytes);
       lines = 0;
       text = "";
       await this.clock.nextSlice();
@@ -77,11 +83,12 @@ export class BackupWriter implements AsyncDisposable {
       if (row.space === Space.System && isBookkeeping(readBinary(row.key))) continue;
       keys++;
       if (row.space !== Space.System) this.#keys++;
-      if (row.type === undefined) {
-        for (const line of this.#linesOf(row, row)) if (add(line)) await step();
+      const whole = row.type === undefined ? row : smallContentOf(storedOf(row));
+      if (whole !== undefined) {
+        for (const line of this.#linesOf(row, whole)) if (add(line)) await step();
         continue;
       }
-      for await (const content of read(row)) {
+      for await (const content of readStored(storedOf(row), this.clock.wallMs())) {
         for (const line of this.#linesOf(row, content)) if (add(line)) await step();
       }
     }
@@ -104,10 +111,44 @@ export class BackupWriter implements AsyncDisposable {
     return this.#lines.write(encoder.encode(text));
   }
 
-  #linesOf({ space, key, version, expiresMs }: SavedRow, content: Content): Iterable<string> {
+  #linesOf(row: SavedRow, content: Content): Iterable<string> {
+    const plain = plainLine(row, content);
+    if (plain !== undefined) return [plain];
+    const { space, key, version, expiresMs } = row;
     const name = space === Space.System
       ? { space: spaceNumber(space), ...jsonField("row", key) }
       : keyFields(space, key);
     return this.#contents.lines(name, content, { version, expiresMs });
   }
+}
+
+/**
+ * Returns the line of a small key that is all ASCII, or undefined for any other. Such bytes need no decoding, so this
+ * makes the same line as `ContentWriter` at a fraction of the cost.
+ */
+function plainLine(
+  { space, key, version, expiresMs }: SavedRow,
+  { value, part }: Content,
+): string | undefined {
+  if (space === Space.System || value.length > PLAIN_BYTES_MAX) return undefined;
+  const members = part && plainMembers(part);
+  if (part !== undefined && members === undefined) return undefined;
+  const line = JSON.stringify({
+    db: space || undefined,
+    key: readBinary(key),
+    value: part === undefined ? readBinary(value) : undefined,
+    type: part?.type,
+    members,
+    version,
+    expiresMs,
+  });
+  return /[\x7f-\xff]/.test(line) ? undefined : `${line}\n`;
+}
+
+/** Returns the members of a small hash, list or set as its line has them, unless they need more than their words. */
+function plainMembers({ type, items, isLast }: Part): unknown[] | undefined {
+  if (!isLast || bytesOfItems(items) > VALUE_BYTES_MAX) return undefined;
+  if (type === "list" || type === "set") return items.map(({ words }) => words[0]);
+  const isPlainHash = type === "hash" && items.every(({ expiresMs }) => expiresMs === undefined);
+  return isPlainHash ? items.map(({ words }) => words) : undefined;
 }

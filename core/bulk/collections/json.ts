@@ -267,7 +267,7 @@ class StreamParser {
 interface Open {
   readonly name: string;
   readonly type: CollectionType;
-  readonly stream: StreamParser;
+  readonly stream: StreamParser | undefined;
   /** The checker of the value's records, if its type is a module's. */
   readonly checker: RecordChecker | undefined;
 }
@@ -308,20 +308,31 @@ export class PartParser {
     }
     if (typeof more !== "boolean") throw new FieldError('"more" is not true or false');
     const moduleType = moduleTypeNamed(type);
-    const open = before ?? { name, type, stream: new StreamParser(), checker: moduleType?.newChecker() };
-    const items = SECTIONS.flatMap((section) => {
-      if (fields[section] === undefined) return [];
+    const open = before ??
+      {
+        name,
+        type,
+        stream: type === "stream" ? new StreamParser() : undefined,
+        checker: moduleType?.newChecker(),
+      };
+    const items: Item[] = [];
+    for (const section of SECTIONS) {
+      if (fields[section] === undefined) continue;
       if ((section === "members") === (type === "stream")) {
         throw new FieldError(`a ${type} has no "${section}"`);
       }
       const all = isSingle(section)
         ? [fields[section]]
         : arrayOf(fields[section], `"${section}" is not an array`);
-      return all.map((json): Item =>
-        section === "members" ? memberOf(type, json, this.clock?.wallMs()) : open.stream.item(section, json)
-      );
-    });
-    if (type === "stream" && open.stream.hasEnded === more) {
+      for (const json of all) {
+        items.push(
+          section === "members"
+            ? memberOf(type, json, this.clock?.wallMs())
+            : open.stream!.item(section, json),
+        );
+      }
+    }
+    if (open.stream?.hasEnded === more) {
       throw new FieldError('a stream needs "state" in its last line, as in "state":{"lastId":"5-0"}');
     }
     if (items.length === 0) throw new FieldError(`it has no ${type === "stream" ? "entries" : "members"}`);

@@ -4,7 +4,7 @@ import type { Pacer } from "../../platform/pacer.ts";
 import { RdbWriter } from "./writer.ts";
 import { checkWhole, firstDeadlineOf, savedLibraries, storedOf } from "../backup/saved_keys.ts";
 import { type SlotRows, SnapshotBuffer } from "../backup/spool.ts";
-import { storedParts } from "../collections/stored.ts";
+import { isWhole, smallContentOf, storedParts } from "../collections/stored.ts";
 import type { Entry } from "../entry.ts";
 import { savedIndexes } from "../indexes.ts";
 import { KeyList, keyName } from "../key_list.ts";
@@ -13,7 +13,8 @@ import { moduleTypeNamed } from "../../keyspace/modules/types.ts";
 import type { ScratchFile } from "../scratch_file.ts";
 import type { Client, SavedRow } from "../../client/api.ts";
 import { Space } from "../../keyspace/rows.ts";
-import type { Steps } from "../../keyspace/steps.ts";
+import { finished, type Steps } from "../../keyspace/steps.ts";
+import { lacksId } from "../../keyspace/tree/collection.ts";
 
 /** The bytes of rows that are sorted in one step. */
 const SPOOL_BYTES = 4 << 20;
@@ -59,7 +60,9 @@ export async function writeRdb(job: RdbJob): Promise<RdbSummary> {
     for (const row of rows.keys()) {
       if (pacer.isDue) await pacer.pause();
       if (row.space === Space.System) functionRows.push(row);
-      else if (isWanted(row) && await writeKey(job, writer, row, rows)) {
+      else if (
+        isWanted(row) && (writeSmallKey(writer, row, rows) || await writeKey(job, writer, row, rows))
+      ) {
         keys++;
         const moduleType = moduleTypeNamed(row.type ?? "string");
         if (moduleType !== undefined) moduleTypes.add(moduleType);
@@ -85,19 +88,28 @@ function* findFieldTtl(spool: SnapshotBuffer, slots: number, { isWanted }: RdbJo
   return false;
 }
 
-/** Writes one key to the file. Resolves with false if the key is damaged, and so is left out. */
+/** Writes a key that needs no pause, and returns whether it is one. */
+function writeSmallKey(writer: RdbWriter, row: SavedRow, rows: SlotRows): boolean {
+  if (row.type === undefined) {
+    writer.addString(row);
+    return true;
+  }
+  const stored = storedOf(row, rows);
+  const part = lacksId(row.value) && finished(isWhole(stored)) ? smallContentOf(stored)?.part : undefined;
+  if (part !== undefined) finished(writer.addPart(row, part, undefined));
+  return part !== undefined;
+}
+
+/** Writes a key with a type to the file. Resolves with false if the key is damaged, and so is left out. */
 async function writeKey(
   { pacer, damaged }: RdbJob,
   writer: RdbWriter,
   row: SavedRow,
   rows: SlotRows,
 ): Promise<boolean> {
-  if (row.type === undefined) writer.addString(row);
-  else if (!await pacer.run(checkWhole(row, rows, damaged))) return false;
-  else {
-    for await (const part of storedParts(storedOf(row, rows), pacer.clock.wallMs())) {
-      await pacer.run(writer.addPart(row, part, firstDeadlineOf(row)));
-    }
+  if (!await pacer.run(checkWhole(row, rows, damaged))) return false;
+  for await (const part of storedParts(storedOf(row, rows), pacer.clock.wallMs())) {
+    await pacer.run(writer.addPart(row, part, firstDeadlineOf(row)));
   }
   return true;
 }

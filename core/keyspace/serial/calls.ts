@@ -44,7 +44,9 @@ export function fieldTtlCalls(key: string, items: readonly Item[]): Args[] {
 }
 
 function memberCall(key: string, type: keyof typeof ADDS, items: readonly Item[]): Args {
-  return [ADDS[type], key, ...items.flatMap(({ words }) => type === "zset" ? words.toReversed() : words)];
+  const call = [ADDS[type], key];
+  for (const { words } of items) call.push(...type === "zset" ? words.toReversed() : words);
+  return call;
 }
 
 function streamCalls(key: string, items: readonly Item[], isFirst: boolean): Args[] {

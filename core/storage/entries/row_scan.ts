@@ -10,6 +10,7 @@ import { SCAN_END } from "./key_index.ts";
 import type { SlotState } from "./slot_state.ts";
 import type { Disk } from "../../platform/ports.ts";
 import { DATABASES_MAX, isDatabase, isHighDatabase, LOW_DATABASES } from "../../platform/spaces.ts";
+import { STRETCH_BYTES } from "./data_files.ts";
 
 /**
  * A scan of a slot collects at most one in this many of its rows at a time, and then reads them grouped by their place
@@ -39,6 +40,8 @@ export interface ScannedSpaces {
 export class RowScan {
   /** The pending prefetch of the next values, while threads read them. */
   prefetching: Promise<unknown> | undefined;
+  /** Whether the present rows lie so close together on disk that one read should fetch several. */
+  isDense = false;
   /** The value that `cursor` gets once the rows that have been collected so far are read. */
   #next: number;
   #gathered = 0;
@@ -129,7 +132,8 @@ export class RowScan {
     ) {
       taken.push(rows);
     }
-    this.#rows = taken.flat();
+    this.isDense = taken.every(({ length }) => length >= DENSE_ROWS);
+    this.#rows = this.isDense ? taken.flatMap((rows) => this.#byStretch(rows)) : taken.flat();
     if (taken.length === 0) {
       this.#advance();
       this.#regions = undefined;
@@ -138,6 +142,17 @@ export class RowScan {
         this.prefetching = undefined
       );
     }
+  }
+
+  /** Orders the rows of a region so that those which one read fetches follow each other. */
+  #byStretch(region: readonly number[]): number[] {
+    const { places } = this.entries;
+    const stretches = Array.from({ length: REGION_BYTES / STRETCH_BYTES }, (): number[] => []);
+    for (const row of region) {
+      if (!places.isOf(row, this.slot.slot)) continue;
+      stretches[Math.floor(places.offset(row) % REGION_BYTES / STRETCH_BYTES)]!.push(row);
+    }
+    return stretches.flat();
   }
 
   #prefetch(region: readonly number[]): (Promise<void> | undefined)[] {
