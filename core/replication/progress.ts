@@ -52,6 +52,8 @@ export interface Owner extends KnownLog {
   readonly lacksReplicas?: boolean;
   /** The last LSN in the owner's log file. A full disk cannot take back records up to here, so they may be sent. */
   readonly writtenLsn: number;
+  /** The last LSN that the owner has fsynced. */
+  readonly durableLsn: number;
   /** The record that has this LSN, or has skipped it, if it is still kept. */
   recordAt(lsn: number): EncodedRecord | undefined;
   /** Renews the follower's lease: it has replied to a heartbeat that was sent at this time. */
@@ -389,6 +391,8 @@ export class Progress {
     if (this.isAbsent && this.isDown(nowMs)) return "it cannot be reached";
     const silentMs = nowMs - (this.downSinceMs ?? this.askedMs ?? nowMs);
     if (silentMs >= this.#allowedMs(promiseMs, followers, nowMs)) return "it replies to no heartbeat";
+    // Nothing would commit sooner without a follower that has all that the owner has fsynced.
+    if (ackedLsn >= this.owner.durableLsn) return undefined;
     const stalledMs = this.#allowedMs(STALLED_MS, followers, nowMs);
     const isStalled = nowMs - ackedMs >= stalledMs;
     if (isStalled && ackedLsn < due.through(nowMs, stalledMs)) return "it acknowledges nothing";

@@ -32,7 +32,6 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
       ["a scan", "node/databases.ts"],
       ["a dump", "node/dump.ts"],
       ["a watch", "node/watches.ts"],
-      ["a search", "node/search/query.ts"],
     ].map(([what, file]) => skipped(what!, file!, ".confirm({ failed }, resolve)", " && resolve()")),
     skipped("tracking", "node/redis/tracked_keys.ts", "owner.confirm({ failed: ended }, ", "inMicrotask("),
     skipped("a cut", "node/stream_cut.ts", "owner.confirm({ failed }, ", "clock.after(0, "),
@@ -52,6 +51,9 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
       "|| !this.#leaseHolds())",
       STOPPED,
     ],
+  ]),
+  ...mutantsOf("core", { test, filter: "a search is confirmed" }, [
+    skipped("a search", "node/search/query.ts", ".confirm({ failed }, resolve)", " && resolve()"),
   ]),
   ...mutantsOf("core", { test, filter: "hears nothing" }, [
     [

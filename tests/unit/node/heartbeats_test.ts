@@ -3,6 +3,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { cluster as methods } from "../../../core/rpc/server_messages.ts";
 import type { ReplicateBatch } from "../../../proto/gen/kv/v1/cluster.ts";
+import { cluster } from "./cluster.ts";
 import { ThreeReplicas } from "./three_replicas.ts";
 
 /** Advances the simulation, and asserts that the owner keeps its lease all the time. */
@@ -89,4 +90,14 @@ Deno.test("heartbeats: the bypass brings no lease from a follower that knows a l
   three.nodes[2].program!.ownership.heard(0, three.ring.slots[0]!.epoch + 1);
   await three.stage.pass(600);
   assertEquals(three.owner?.name, undefined);
+});
+
+Deno.test("heartbeats: a stall of all disks drives no follower out", async () => {
+  const { stage } = await cluster({ msn: 1, syncNowBytesMax: 0 });
+  const { nodes, rings } = stage.cluster;
+  await stage.pass(2000);
+  const { isrSeq } = rings.ring!.slots[0]!;
+  for (const { disk } of nodes) disk!.delaySyncs(1500);
+  await stage.put("key", "1");
+  assertEquals(rings.ring!.slots[0]!.isrSeq, isrSeq);
 });

@@ -70,6 +70,13 @@ function unlogged(
   ];
 }
 
+/** Lets the owner's replies keep coming, but all to heartbeats from long ago. So it may have a successor. */
+function withholdConfirmations(owner: World["owners"][number]): void {
+  const renew = owner.leaseRenewed.bind(owner);
+  owner.inSync.voidLeases();
+  owner.leaseRenewed = (follower) => renew(follower, 0, 0);
+}
+
 for (const [layout, config] of Object.entries({ "one slot": { msn: 1 }, "many slots": {} })) {
   Deno.test(`late followers, ${layout}: all operations succeed without a lease, and the nodes stay ready`, async () => {
     const world = await masterless(config);
@@ -90,12 +97,7 @@ for (const [layout, config] of Object.entries({ "one slot": { msn: 1 }, "many sl
   Deno.test(`late followers, ${layout}: nothing is answered before it is confirmed`, async () => {
     const world = await masterless(config);
     const { stage, owners } = world;
-    // The replies keep coming, but all are to heartbeats from long ago. So these owners may have successors.
-    for (const owner of owners) {
-      const renew = owner.leaseRenewed.bind(owner);
-      owner.inSync.voidLeases();
-      owner.leaseRenewed = (follower) => renew(follower, 0, 0);
-    }
+    owners.forEach(withholdConfirmations);
     const answered: string[] = [];
     for (const [name, result] of unlogged(world)) result.then(() => answered.push(name), () => {});
     const { program, clock } = stage.cluster.nodes[0]!;
@@ -107,6 +109,15 @@ for (const [layout, config] of Object.entries({ "one slot": { msn: 1 }, "many sl
     assertEquals([answered, cut.note], [[], undefined]);
   });
 }
+
+Deno.test("late followers: a search is confirmed at the slots of its documents", async () => {
+  const { stage, owners, redis } = await masterless({});
+  withholdConfirmations(owners.find(({ slot }) => slot === stage.cluster.slotOf("doc"))!);
+  let reply: string | undefined;
+  void redis("FT.SEARCH index * NOCONTENT").then((text) => reply = text);
+  await stage.pass(250);
+  assertEquals(reply, undefined);
+});
 
 Deno.test("late followers: an owner that hears nothing refuses reads and writes", async () => {
   const { stage, run, client, owners: [owner], links } = await masterless({ msn: 1 });

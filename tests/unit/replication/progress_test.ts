@@ -35,6 +35,7 @@ function withoutTerms(lastLsn: number) {
 const OWNER: Owner = {
   isUnconfirmed: false,
   awaitedMs: -1,
+  durableLsn: Infinity,
   members: [SELF],
   historyFrom: withoutTerms(0),
   outrun: () => false,
