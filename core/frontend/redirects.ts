@@ -10,6 +10,9 @@ import type { KnownFrontEnd } from "./discovery.ts";
 import { type Args, type CommandSpec, hasArity } from "../keyspace/redis/command.ts";
 import { hashSlotOf } from "../platform/hash_slots.ts";
 
+/** How long a library that needs `MOVED` to find a lost master may go without one. */
+const STRAYING_MS_MAX = 2000;
+
 /**
  * The state of a connection that decides whether its commands may get `MOVED`. Positions count the bytes of its input.
  */
@@ -48,6 +51,8 @@ export class Redirects {
    * port's own shard is behind them.
    */
   #servedUntil = 0;
+  /** When a foreign command was first served for the sake of those behind it. It is undefined again after a `MOVED`. */
+  #strayedMs: number | undefined = undefined;
   /** The `MOVED` error of the pipeline that is being moved, by shard. */
   readonly #errors = new Map<number, string>();
 
@@ -77,10 +82,23 @@ export class Redirects {
     if (isOwnChannel || this.#mustStay(shard) || this.#isOwn(shard, nowMs)) return undefined;
     if (!this.map.isFresh(nowMs)) return this.map.refresh();
     if (this.map.holders[shard]?.master === undefined) return undefined;
-    this.#servedUntil = this.#endOfOwnCommands(nowMs);
+    this.#strayedMs ??= nowMs;
+    if (!this.#needsMoved(nowMs - this.#strayedMs)) {
+      this.#servedUntil = this.#endOfOwnCommands(nowMs);
+    }
     if (requestStart < this.#servedUntil) return undefined;
+    this.#strayedMs = undefined;
     this.#errors.clear();
     return this.#moved(word, shard);
+  }
+
+  /**
+   * Whether a foreign command is moved although this port's own may be behind it, which then still run. A library that
+   * has lost a master would otherwise never find it under a steady load. It normally has a connection for each shard, so
+   * its application cannot rely on an order between them.
+   */
+  #needsMoved(strayingMs: number): boolean {
+    return strayingMs >= STRAYING_MS_MAX && traitsOf(this.session).pipelinesByShard === true;
   }
 
   /**

@@ -51,6 +51,13 @@ export const SHARD_PORT_MUTANTS: readonly Mutant[] = [
   ]),
   ...mutantsOf("core/frontend", { test, filter: "ioredis is moved" }, [
     [
+      "shard ports: own commands keep ioredis from ever being moved",
+      "redirects.ts",
+      "strayingMs >= STRAYING_MS_MAX",
+      "false",
+      "under a steady load, ioredis never finds a lost master again",
+    ],
+    [
       "shard ports: a busy ioredis is served at any port",
       "redirects.ts",
       "return shard === this.session.shard || !traitsOf(this.session).pipelinesByShard;",

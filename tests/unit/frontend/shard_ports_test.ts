@@ -128,6 +128,17 @@ Deno.test("shard ports: ioredis is moved from another shard's port, also behind 
   assertEquals(await main("EXISTS {a}1"), "0");
 });
 
+Deno.test("shard ports: ioredis is moved in the end, even if the port's own commands always follow", async () => {
+  const { connect, stage } = await machine();
+  for (const [library, wanted] of [["ioredis", "MOVED 15495 10.0.0.2:7002 OK"], ["SE.Redis", "OK OK"]]) {
+    const send = connect(0);
+    await send(`CLIENT SETINFO LIB-NAME ${library}`);
+    assertEquals(await send("SET {a}1 x", "SET {b}1 x"), "OK OK");
+    await stage.pass(SETTLED_MS);
+    assertEquals(await send("SET {a}1 x", "SET {b}1 x"), wanted);
+  }
+});
+
 Deno.test("shard ports: clients follow a hand-over and a failure, and are not sent back and forth", async () => {
   const { connect, state, stage } = await machine();
   const send = connect(0);
