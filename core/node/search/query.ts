@@ -147,7 +147,7 @@ export class NodeQuery {
         if (reading.index === undefined && !isNeeded && !index.isBuilding) return undefined;
         if (!expires || reading.due.length === 0) return await this.#read(index, reading, nowMs);
         await this.#expire(slot, reading.due);
-        if (!this.#isPatient()) throw notReady(index);
+        if (this.#hasWaitedEnough()) throw notReady(index);
       } catch (error) {
         if (!(error instanceof SnapshotLost)) throw error;
         if (!this.#isPatient()) throw outrun(index);
@@ -177,10 +177,14 @@ export class NodeQuery {
       if (reader.reading !== undefined) break;
       if (progress === "blocked") await clock.sleep(BLOCKED_MS);
       const isInPass = source.isReadable && !source.isBuilding;
-      if (isInPass ? clock.monotonicMs() >= this.#waitsUntilMs : !this.#isPatient()) throw notReady(source);
+      if (isInPass ? this.#hasWaitedEnough() : !this.#isPatient()) throw notReady(source);
       await this.#pause(indexes.slices.next());
     } while (this.#sourceFor(index) === source && reader.reading === undefined);
     return reader.reading;
+  }
+
+  #hasWaitedEnough(): boolean {
+    return this.parts.clock.monotonicMs() >= this.#waitsUntilMs || this.call.timeLeftMs() <= 0;
   }
 
   /** Performs the task on snapshots of the index and its documents. Rejects with {@link SnapshotLost}. */
@@ -256,7 +260,7 @@ export class NodeQuery {
   #expire(slot: number, keys: readonly string[]): Promise<unknown> {
     const units = keys.map(expiryUnit);
     const batch = { slot, units, caller: MEMBER, identity: NO_IDENTITY, requestHash: 1, untilMs: Infinity };
-    const isAbandoned = () => !this.#isPatient();
+    const isAbandoned = () => this.#hasWaitedEnough();
     return new Promise((done, failed) =>
       this.parts.transactions.run({ ...batch, kind: "read", isAbandoned }, { done, failed })
     );
