@@ -35,7 +35,9 @@ export interface Report {
 const WARM_UP_MS = 2000;
 /** A straggler has left all in-sync sets within this time. */
 const ASIDE_MS_MAX = 30_000;
-/** The time in which users finish the rounds that the straggler has held up. */
+/** From then on, users finish the rounds that the straggler has held up within this time. A lock may have to expire. */
+const SERVED_MS_MAX = 20_000;
+/** The time in which a new master takes charge, and the ring comes to rest. */
 const SETTLING_MS = 5000;
 /** The ring must rest for this long, which is more than a first probation. */
 const QUIET_MS = 15_000;
@@ -124,6 +126,7 @@ class Run {
       () => isMarked() && this.#lacksOnly(slow) && site.masterHost !== slow,
       ASIDE_MS_MAX,
     );
+    await this.#reaches("all served", this.#haveAllGoneOn([...this.#users.keys()]), SERVED_MS_MAX);
     await site.pass(SETTLING_MS);
     this.#checkRounds("pause", [PLAIN_USER], this.#pauseMsMax);
     await this.#rests(QUIET_MS);
