@@ -13,8 +13,10 @@ const SAMPLE_EVERY_MS = 100;
 const LAG_QUANTILE = 0.75;
 /** The length of a probe of the CPU. It spans three periods of a container's quota. */
 const PROBE_MS = 300;
-/** The pause after a probe. It doubles while the results agree, so that lasting probes take 3 % of the time. */
-const PROBE_PAUSE_MS = { min: 500, max: 10_000 };
+/** The pause after a probe. It is long, because probes add to the load of a crowded host. */
+const PROBE_PAUSE_MS = 10_000;
+/** The pause before a probe that is to confirm a first or a changed result. */
+const CONFIRMATION_PAUSE_MS = 500;
 /** Two probes disagree if one has got this many times as much CPU time as the other. */
 const CHANGE_TIMES = 2;
 /** The probes are forgotten when the master has not asked for any for this long. */
@@ -38,7 +40,8 @@ export class CpuWatch {
   /** When the last probe ended. It is Infinity during a probe. */
   #probedMs = -Infinity;
   #askedMs = -Infinity;
-  #probePauseMs = PROBE_PAUSE_MS.min;
+  /** Whether the next probe is to confirm the last one. No confirmation gets another, so noise causes few probes. */
+  #isToConfirm = false;
 
   constructor(private readonly parts: CpuWatchParts) {}
 
@@ -51,7 +54,10 @@ export class CpuWatch {
     if (probeDisk || (wasPaused && !isAlone)) this.#samplesUntilMs = nowMs + RECENT_MS;
     if (this.#cancelSample === undefined) this.#sample();
     if (probeCpu) this.#askedMs = nowMs;
-    if (nowMs - this.#askedMs > FORGET_MS) this.#cores = [];
+    if (nowMs - this.#askedMs > FORGET_MS) {
+      this.#cores = [];
+      this.#isToConfirm = false;
+    }
     if (probeCpu && processor !== undefined && this.#isProbeDue(nowMs)) void this.#probe(processor);
     return {
       lagMs: this.#lags.quantileMs(LAG_QUANTILE, nowMs),
@@ -77,7 +83,8 @@ export class CpuWatch {
   }
 
   #isProbeDue(nowMs: number): boolean {
-    return nowMs - this.#probedMs >= (this.#cores.length === 0 ? 0 : this.#probePauseMs);
+    const pauseMs = this.#isToConfirm ? CONFIRMATION_PAUSE_MS : PROBE_PAUSE_MS;
+    return nowMs - this.#probedMs >= (this.#cores.length === 0 ? 0 : pauseMs);
   }
 
   async #probe(processor: Processor): Promise<void> {
@@ -87,6 +94,6 @@ export class CpuWatch {
     this.#cores = [...this.#cores, cores].slice(-PROBES);
     const agree = this.#cores.length === PROBES &&
       Math.max(...this.#cores) < CHANGE_TIMES * Math.min(...this.#cores);
-    this.#probePauseMs = agree ? Math.min(2 * this.#probePauseMs, PROBE_PAUSE_MS.max) : PROBE_PAUSE_MS.min;
+    this.#isToConfirm = !agree && !this.#isToConfirm;
   }
 }

@@ -34,6 +34,16 @@ Deno.test("CPU probes: none runs unasked, and lasting ones become rare", async (
   assertEquals(node.reported, [1, 1]);
 });
 
+Deno.test("CPU probes: results that never agree do not keep a crowded host probing", async () => {
+  const { node, pass } = inspected();
+  node.probeCpu = true;
+  await pass(100_000, () => {
+    node.cores = node.probes % 2 === 0 ? 0.05 : 0.2;
+    return false;
+  });
+  assert(node.probes <= 20, `${node.probes} probes`);
+});
+
 Deno.test("CPU probes: a change is confirmed at once, and old results do not delay a new comparison", async () => {
   const { node, pass } = inspected();
   node.probeCpu = true;
