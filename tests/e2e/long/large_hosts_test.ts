@@ -21,7 +21,7 @@ Deno.test(
     const start = (host: string, number: number) => {
       const root = `${directory.path}/${host}`;
       Deno.mkdirSync(`${root}/var/lib/kv/${number}`, { recursive: true });
-      const variables = { KV_BIND: host, KV_MEMORY: "256MiB", KV_ARGS: `--peers ${peers} --shards 6` };
+      const variables = { KV_BIND: host, KV_MEMORY: "1GiB", KV_ARGS: `--peers ${peers} --shards 6` };
       return running.use(new KvProcess(unitCommand(`kv-server@${number}`, root, variables).slice(1)));
     };
     const servers = hosts.map((host) => NUMBERS.map((number) => start(host, number)));

@@ -62,7 +62,7 @@ export const VERDICT_MUTANTS: readonly Mutant[] = [
   ]),
   ...foundByProbe("steps aside, and returns", [
     "memory: a full follower stays in sync",
-    "master/leader.ts",
+    "master/fitness_watch.ts",
     "FULL_DISK, FULL_MEMORY, ",
     "FULL_DISK, ",
     "one small standby stops all new keys",

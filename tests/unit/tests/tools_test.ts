@@ -64,8 +64,8 @@ Deno.test("faults: the same seed draws the same faults, and all kinds occur", ()
   };
   const descriptions = (seed: string) => draws(seed).map(({ description }) => description);
   assertEquals(descriptions("s"), descriptions("s"));
-  // Joins, drains, returns and restarts are of data nodes alone.
-  assertEquals(new Set(draws("s").map(({ kind }) => kind)).size, 5 * KINDS.length + 5);
+  // Joins, drains, returns, restarts and slowdowns are of data nodes alone.
+  assertEquals(new Set(draws("s").map(({ kind }) => kind)).size, 5 * KINDS.length + 7);
 });
 
 Deno.test("faults: the cluster grows and shrinks within bounds, and only a node that has left returns", () => {
