@@ -202,6 +202,7 @@ const NO_ROWS: Rows = {
   ...{ readDraft: refuse, writeTimer: refuse, asExpiry: refuse },
   // No field expires while it is read.
   clock: () => ({ earliestMs: 0, latestMs: 0, skew: NO_SKEW }),
+  version: () => 0,
   clockOffsetMs: () => 0,
-  ...{ shareSlot: refuse, version: refuse, position: refuse, isUnchangedSince: refuse },
+  ...{ shareSlot: refuse, position: refuse, isUnchangedSince: refuse },
 };

@@ -3,7 +3,7 @@
 import { ValueBuffer } from "./buffer.ts";
 import { ChangedError, GONE, lacksRoom, NO_TTL, type Reading, replyKindOf } from "../collections/read.ts";
 import type { Entry } from "../entry.ts";
-import type { SlicedType } from "../../keyspace/serial/slices.ts";
+import type { SlicedType, SliceReply } from "../../keyspace/serial/slices.ts";
 import { bytesFromBinary } from "../../platform/bytes.ts";
 import type { DiskFile } from "../../platform/ports.ts";
 
@@ -19,8 +19,6 @@ export interface SlicedReading extends Pick<Reading, "call" | "key" | "nowMs"> {
 
 /** A string or a part, with the key's expiry time if it is the last one. */
 export type LiveContent = Pick<Entry, "value" | "part" | "expiresMs">;
-
-type SliceReply = [type: string, version: string, cursor: string, slice: string] | null;
 
 /**
  * Yields the content of a key, or nothing if it has gone. The slices wait in a temporary file until all have proved to

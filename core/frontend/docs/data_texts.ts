@@ -79,7 +79,7 @@ expire 1.0.0 <key> <seconds> ${IF} -- Give a key a TTL in seconds
 expireat 1.2.0 <key> <unix-seconds> ${IF} -- Let a key expire at a given second
 expiretime 7.0.0 <key> -- Read the second at which a key expires
 keys 1.0.0 <pattern> -- List all matching keys in one reply
-getslice 8.8.0 <key> <cursor> -- Read the next slice of a long string or JSON document
+getslice 8.8.0 <key> <cursor> -- Read the next slice of a string, JSON document or Bloom filter
 move 1.0.0 <key> <db> -- Put a key into another database, unless it exists there
 object 2.2.3 -- Inspect a key
 object|encoding 2.2.3 <key> -- Name the encoding that Redis would use

@@ -28,6 +28,7 @@ import type { Item } from "../serial/parts.ts";
 import type { Encoder } from "../serial/write_stream.ts";
 import type { Steps } from "../steps.ts";
 import type { Ask, ModuleRecord, ModuleType, RecordChecker, Shown } from "./module_type.ts";
+import { SLICE_BYTES, type SliceReply } from "../serial/slices.ts";
 
 /**
  * The most bytes of a Bloom filter's bit array that one record of an export or copy carries. The chunks of
@@ -90,12 +91,19 @@ function* recordsIn(session: Session, key: string, row: Row): Steps<ModuleRecord
 }
 
 /**
- * Reads a Bloom filter for an export or copy, by calls of `BF.SCANDUMP`. Bits are never cleared, so the copy has every
+ * Reads a Bloom filter for an export or copy, chunk by chunk. Bits are never cleared, so the copy has every
  * item that was there at its start. It leaves out layers that are added later.
  */
 async function* read(ask: Ask, key: string, changed: () => never): AsyncGenerator<ModuleRecord[]> {
   const scan = async (cursor: number) => (await ask("BF.SCANDUMP", key, `${cursor}`) as [number, string])[1];
   const shape = parseShape(await scan(0)) ?? changed();
+  // A chunk of BF.SCANDUMP has up to 16 MiB, for which a kv may have no room. Other servers refuse GETSLICE.
+  let takesSlices = bytesOf(shape) > SLICE_BYTES;
+  const chunkFrom = async (at: number) => {
+    const reply = takesSlices ? await ask("GETSLICE", key, `${at}`).catch(() => null) as SliceReply : null;
+    takesSlices = reply?.[0] === TYPE_NAMES[RowType.Bloom];
+    return takesSlices ? reply![3] : await scan(SHAPE_CURSOR + at) ?? "";
+  };
   let records = [shapeRecord(shape)];
   let chunk = "";
   let chunkAt = 0;
@@ -104,7 +112,7 @@ async function* read(ask: Ask, key: string, changed: () => never): AsyncGenerato
       yield records;
       records = [];
       chunkAt = range.from;
-      chunk = await scan(SHAPE_CURSOR + chunkAt) ?? "";
+      chunk = await chunkFrom(chunkAt);
       if (range.to > chunkAt + chunk.length) changed();
     }
     records.push(rangeRecord(range, chunk.slice(range.from - chunkAt, range.to - chunkAt)));

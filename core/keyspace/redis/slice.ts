@@ -1,4 +1,4 @@
-/** GETSLICE, which Redis lacks. kv's tools use it to read a string or JSON document that may not fit into memory. */
+/** GETSLICE, which Redis lacks. kv's tools use it to read a string, document or Bloom filter that may not fit into memory. */
 
 import { DEPTH_MAX } from "../json/parser.ts";
 import { sliceOfText } from "../json/slices.ts";
@@ -9,8 +9,11 @@ import type { Args, RedisCommand, Session } from "./command.ts";
 import { JsonKey } from "./json/key.ts";
 import { CommandError, type Reply } from "./reply.ts";
 import { openString } from "./strings/value.ts";
+import { bytesOf } from "../bloom/shape.ts";
+import { layerEndAfter } from "./bloom/chunks.ts";
+import { filterIn } from "./bloom/key.ts";
 
-/** A cursor is empty, or has numbers between dots: a string's offset, or the `Places` in a document. */
+/** A cursor is empty, or has numbers between dots: an offset in a string or a filter's bits, or the `Places` in a document. */
 const CURSOR = new RegExp(String.raw`^(\d{1,10}(\.\d{1,10}){0,${DEPTH_MAX}})?$`);
 
 /**
@@ -30,6 +33,14 @@ function* slice(session: Session, [, key = "", cursor = ""]: Args): Steps<Reply>
       SLICE_BYTES,
     );
     return [...identity, next.join("."), text];
+  }
+  if (row.type === RowType.Bloom) {
+    const { shape, bits } = filterIn(session, key, row);
+    const start = from[0] ?? 0;
+    const layerEnd = layerEndAfter(shape, start);
+    if (layerEnd === undefined) return [...identity, "", ""];
+    const end = Math.min(layerEnd, start + SLICE_BYTES);
+    return [...identity, end < bytesOf(shape) ? `${end}` : "", yield* bits.read(start, end)];
   }
   const string = openString(session, key);
   const start = Math.min(from[0] ?? 0, string.length);

@@ -16,6 +16,9 @@ export const DOCUMENT = "ReJSON-RL";
 /** The types whose values travel in slices. */
 export type SlicedType = "string" | typeof DOCUMENT;
 
+/** The reply of GETSLICE. It is null if the key does not exist. */
+export type SliceReply = [type: string, version: string, cursor: string, slice: string] | null;
+
 /** Whether the part is one of several slices of a value. */
 export function isSlice({ type, isFirst, isLast }: Part): boolean {
   return type === "string" || (type === DOCUMENT && !(isFirst && isLast));

@@ -85,6 +85,22 @@ const KEPT_ROWS = mutantsOf("core/archive/restore", { test: "tests/unit/archive/
 ]);
 
 const COSTS = [
+  ...mutantsOf("core", { test: "tests/unit/bulk/slices_test.ts", filter: "few of its pages" }, [
+    [
+      "a stored filter is read in chunks of 16 MiB",
+      "keyspace/modules/bloom.ts",
+      "bytesOf(shape) > SLICE_BYTES",
+      "false",
+      "SAVE exceeds the memory budget",
+    ],
+    [
+      "a stored document is read whole",
+      "bulk/collections/stored.ts",
+      "from, SLICE_BYTES)",
+      "from, Infinity)",
+      "SAVE exceeds the memory budget",
+    ],
+  ]),
   ...mutantsOf("core/bulk", { test: "tests/unit/archive/rebuilt_test.ts", filter: "rows wait" }, [[
     "each run of a merge has a whole window",
     "runs.ts",

@@ -207,6 +207,7 @@ Deno.test("slices: an export never mixes two versions of a value", async () => {
 Deno.test("slices: a server without GETSLICE is read whole, and one with room is written whole", async () => {
   const source = newCluster();
   source.redis(1, "JSON.SET", "document", "$", TEXT, "EXACT");
+  source.redis(1, "BF.INSERT", "filter", "CAPACITY", "500000", "ITEMS", ...times(100, String));
   const expected = await source.kv(["export"]);
   source.onUnit = ([call]) => {
     if (call![0] === "GETSLICE") throw new Error("ERR unknown command");
@@ -260,11 +261,13 @@ Deno.test("parts: a stored value of any type is read with few of its pages at a 
     "HSET": (i) => [`${i}`, item],
     "SADD": (i) => [i + item],
     "XADD": () => ["*", "f", item],
+    "BF.LOADCHUNK": (i) => [`${1 + (i + 1) * item.length}`, item],
     "JSON.ARRAPPEND": () => ["$", `"${item}"`],
   };
   for (const [command, wordsOf] of Object.entries(appends)) {
     const kv = new MemoryKeyspace();
     if (command === "JSON.ARRAPPEND") kv.call("JSON.SET k $ []");
+    if (command === "BF.LOADCHUNK") kv.call("BF.RESERVE k 0.01 5000000");
     for (let i = 0; i < 500; i++) kv.call(command, "k", ...wordsOf(i));
     const [row] = kv.keys.values();
     let readBytes = 0;

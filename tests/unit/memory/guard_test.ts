@@ -76,3 +76,17 @@ Deno.test("workers: a run collects its garbage, then asks for more, and is refus
   heap.liveBytes = 60 * MIB;
   assertThrows(() => allowance.check(), Refusal, "out of memory");
 });
+
+Deno.test("guard: a job that passes all data has its garbage collected early, unless there is ample room", () => {
+  for (const [budgetMib, garbageMib] of [[192, 0], [1024, 10]] as const) {
+    const { heap, guard } = guardedHeap(budgetMib * MIB);
+    heap.liveBytes = 50 * MIB;
+    heap.garbageBytes = 10 * MIB;
+    guard.tidy();
+    assertEquals(heap.fullCollections, 0);
+    guard.tidyEarly();
+    guard.tidyEarly();
+    assertEquals(heap.garbageBytes, garbageMib * MIB);
+    assert(heap.fullCollections <= 1);
+  }
+});

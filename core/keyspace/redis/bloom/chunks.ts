@@ -16,7 +16,7 @@ const CHUNK_BYTES_MAX = 16 << 20;
 const COPIED_BYTES_PER_FUEL = 256;
 
 /** The end of the layer that has the byte at this offset; undefined if none has it. */
-function layerEndAfter({ layers }: Shape, offset: number): number | undefined {
+export function layerEndAfter({ layers }: Shape, offset: number): number | undefined {
   let end = 0;
   for (const { bytes } of offset < 0 ? [] : layers) {
     end += bytes;
