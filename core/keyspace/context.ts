@@ -187,6 +187,8 @@ export interface Context {
     readonly lacksWideTags?: boolean | undefined;
     /** True if the cluster has nodes that take a search index's field named `weight`, for example, for an option. */
     readonly lacksOptionLikeFields?: boolean | undefined;
+    /** The memory that indexing one document for a search may take. By default there is no limit. */
+    readonly documentBytesMax?: number | undefined;
     /** The number of Redis databases. The default is 16. */
     readonly databases?: number | undefined;
     /** True if a disk or the memory is full, so that a write that adds data may be refused. */

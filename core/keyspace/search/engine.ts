@@ -26,6 +26,7 @@ export type { IndexStatistics } from "./index/statistics.ts";
 export type { IndexSnapshot } from "./index/versions.ts";
 export { addsFieldsTo, canRunOn } from "./query/altered.ts";
 export { infoReply } from "./info.ts";
+export { DOCUMENT_SHARE } from "./limits.ts";
 export { sumStatistics, type TermStatistics } from "./query/binding.ts";
 export type { Source } from "./query/matches.ts";
 export { type Listing, type Plan, planQuery, timedOut } from "./query/plan.ts";

@@ -22,3 +22,5 @@ export const EXPANSIONS_MAX = 200_000;
 export const ROWS_MAX = 1_000_000;
 /** A function of an expression makes a text of at most this many bytes. */
 export const COMPUTED_BYTES_MAX = 1 << 20;
+/** Indexing one document may take this share of the node's memory budget. A larger one stays out of the index. */
+export const DOCUMENT_SHARE = 1 / 16;

@@ -6,6 +6,7 @@ import type { Steps } from "../../keyspace/steps.ts";
 import {
   covers,
   type Definition,
+  DOCUMENT_SHARE,
   DueKeys,
   type IndexSnapshot,
   SearchIndex,
@@ -23,8 +24,6 @@ import { ScanCursor, type SlotScan } from "./slot_scan.ts";
 const BUILD_PASS_KEYS = 128;
 /** About what a stale key takes in memory. */
 const ENTRY_BYTES = 80;
-/** Indexing one document may take this share of the node's memory budget. */
-const DOCUMENT_SHARE = 1 / 16;
 /** A document is large once its indexing has cost 1 fuel for this many bytes of the budget. A fuel reads about 128 bytes. */
 const BUDGET_BYTES_PER_FUEL = 64 << 10;
 const LARGE_FUEL_MIN = 2000;

@@ -1,6 +1,7 @@
 /** What commands may store. That follows from the settings, and from what the oldest node of the cluster can read. */
 
 import type { Context } from "../../keyspace/context.ts";
+import { DOCUMENT_SHARE } from "../../keyspace/search/engine.ts";
 import type { Config } from "../../platform/config.ts";
 import { keyBytesMaxAt } from "../../ring/key_limit.ts";
 import {
@@ -19,11 +20,12 @@ export type WriteLimits = Omit<Context["limits"], "replyBytesMax" | "scriptBytes
 
 interface Parts {
   readonly config: Pick<Config, "msn" | "hash" | "keyBytesMax" | "valueBytesMax" | "pieceBytes">;
+  readonly engine: { readonly memory: { readonly bytesMax: number } };
   readonly owner: { readonly slot: number };
   readonly ownership: { readonly ring: Pick<Ring, "level" | "databases"> | undefined };
 }
 
-export function writeLimitsOf({ config, owner, ownership }: Parts): WriteLimits {
+export function writeLimitsOf({ config, engine, owner, ownership }: Parts): WriteLimits {
   const level = ownership.ring?.level ?? 0;
   return {
     keyBytesMax: Math.min(config.keyBytesMax, keyBytesMaxAt(level)),
@@ -35,6 +37,7 @@ export function writeLimitsOf({ config, owner, ownership }: Parts): WriteLimits 
     stampKeys: level >= LIBRARY_STAMPS_LEVEL ? stampKeysOf(owner.slot, config) : undefined,
     lacksWideTags: level < WIDE_TAGS_LEVEL,
     lacksOptionLikeFields: level < OPTION_LIKE_FIELDS_LEVEL,
+    documentBytesMax: DOCUMENT_SHARE * engine.memory.bytesMax,
     databases: ownership.ring?.databases,
   };
 }

@@ -103,3 +103,13 @@ Deno.test("TIMEOUT ends a query with an error, at the front end, at the owner an
   };
   await assertRejects(() => search("* TIMEOUT 100"), Error, "Timeout limit was reached");
 });
+
+Deno.test("a document beyond the memory limit is left out in every way of searching, but DD deletes it", async () => {
+  const { call, search } = await searchable({ msn: 13, memoryBytesMax: 16 << 20 });
+  const text = Array.from({ length: 12_000 }, (_, i) => `w${i}`).join();
+  await call(`ft.create idx PREFIX 1 doc: SCHEMA t TEXT; hset doc:small t w1; hset doc:large t ${text}`);
+  assertEquals(await search("w1 NOCONTENT"), "1 doc:small");
+  assertEquals(await call("ft.search idx w1 NOCONTENT"), "1 doc:small");
+  await call("ft.dropindex idx DD");
+  assertEquals(await call("exists doc:small doc:large"), "0");
+});

@@ -96,7 +96,10 @@ function* drop(session: Session, args: Args, documents: "delete" | "keep"): Step
   return OK;
 }
 
-/** Deletes the keys of an index's documents. A document that the index cannot take is not in it, and so stays. */
+/**
+ * Deletes the keys of an index's documents. One with a bad field is not in the index, and so stays. One that is only too
+ * large goes, since what is deleted must not depend on a node's memory.
+ */
 function* deleteDocuments(session: Session, definition: Definition): Steps<void> {
   for (const key of keysUnder(session, definition)) {
     const document = openDocument(session, definition, key);

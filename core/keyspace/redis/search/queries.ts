@@ -113,7 +113,7 @@ function* partsOf(
     parts.push({ index: snapshot, source: filter === undefined ? { load } : { load, admits: filter } });
     if (outdated.size === 0) return parts;
   }
-  const index = new SearchIndex(definition, view?.index.documentBytesMax);
+  const index = new SearchIndex(definition, session.limits.documentBytesMax);
   for (const key of outdated) {
     const document = load(key);
     if (document !== undefined) yield* index.put(session, key, document);

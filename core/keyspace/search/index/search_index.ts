@@ -26,7 +26,7 @@ export function stopWordsOf({ stopWords = DEFAULT_STOP_WORDS }: Definition): Rea
   return set;
 }
 
-/** Whether an index of this definition takes the document, which it does unless that has a bad field. */
+/** Whether an index of this definition takes the document, given enough memory. It does unless that has a bad field. */
 export function* isIndexable(fuel: Fuel, definition: Definition, document: Document): Steps<boolean> {
   const pace = new Pace(fuel);
   const allowance = new Allowance(Infinity);
@@ -49,7 +49,7 @@ export class SearchIndex {
   #lastErrorKey: string | undefined;
 
   /** @param documentBytesMax a document fails if indexing it would take more memory than this */
-  constructor(readonly definition: Definition, readonly documentBytesMax = Infinity) {
+  constructor(readonly definition: Definition, private readonly documentBytesMax = Infinity) {
     this.#versions = new Versions(new Tables(definition.fields));
   }
 
