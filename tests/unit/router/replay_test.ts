@@ -114,6 +114,27 @@ for (const config of [{ msn: 1 }, { msn: 13 }, { msn: 13, largeRows: 0 }]) {
     assertEquals(await call("JSON.GET b"), "[9.223372036854776e18]");
   });
 
+  Deno.test(`modules: Valkey has its own rules for setting, clearing and trimming JSON: ${name}`, async () => {
+    const { call, commit, run, writer } = await replica(config);
+    await run(writer.commit({ jsonDialect: "valkey-json" }));
+    const cases = [
+      ['[{"x":1},{},5]', "JSON.SET a $[*].x 2", '[{"x":2},{"x":2},5]'],
+      ["[{},{}]", "JSON.MSET a $[*].x 2", '[{"x":2},{"x":2}]'],
+      ['[{"x":1},{}]', "JSON.SET a $..x 2", '[{"x":2},{}]'],
+      ["[{}]", "JSON.SET a $..x 2", "[{}]"],
+      ['["s",true,1.5,7,null,[1]]', "JSON.CLEAR a $[*]", '["",false,0.0,0,null,[]]'],
+      ["[[1]]", "JSON.CLEAR a $..*", "[[]]"],
+      ["[1,2,3]", "JSON.ARRTRIM a $ -2 1", "[1,2]"],
+      ["[1,2,3]", "JSON.ARRTRIM a $ 0 -1", "[]"],
+      ["[]", "JSON.ARRINSERT a $ -1 7", "[7]"],
+      ["[1]", "JSON.NUMINCRBY a $[0,-1] 1", "[2]"],
+    ];
+    for (const [before, command, after] of cases) {
+      await commit(1, `JSON.SET a $ ${before}; ${command}`);
+      assertEquals(await call("JSON.GET a"), after, command);
+    }
+  });
+
   Deno.test(`replay: the offset commits with the keys, and an old writer is fenced off: ${name}`, async () => {
     const { commit, call, run, stage, writer, newWriter } = await replica(config);
     await assertRejects(() => commit(1, "INCR a; LPUSH a x"), Error, "LPUSH a has failed: WRONGTYPE");

@@ -9,7 +9,7 @@ import { DEPTH_MAX, parse, type Parsed, parseShort, STEP_BYTES } from "../../jso
 import { isStatic, JsonPath } from "../../json/path.ts";
 import type { Rounding } from "../../json/rounding.ts";
 import { select } from "../../json/select.ts";
-import { isContainer, isNumber, type Json, JsonError, kindOf } from "../../json/text.ts";
+import { isContainer, isNumber, type Json, JsonError, type Kind, kindOf } from "../../json/text.ts";
 import { RowType } from "../../rows.ts";
 import type { Steps } from "../../steps.ts";
 import { discardPages, readAllDrafts } from "../access.ts";
@@ -35,6 +35,8 @@ interface Targets {
   readonly locations: readonly Location[];
   /** The name of the new member, if one is added. The locations are then those of its object. */
   readonly name?: string;
+  /** True if an object that has the member `name` already gets the new value too. */
+  readonly overwrites?: true;
 }
 
 const NO_TARGETS: Targets = { locations: [] };
@@ -127,7 +129,7 @@ function* setBelowRoot(
   const value = yield* parseValue(session, source, options);
   if (json === undefined && condition === "xx") return null;
   if (json === undefined) throw notAtRoot();
-  const targets = yield* targetsOf(json, path, condition);
+  const targets = yield* targetsOfSet(json, path, condition);
   checkTargets(targets, value);
   return yield* json.edit("json.set", (editor) => setTargets(editor, targets, value.text));
 }
@@ -151,6 +153,28 @@ function* targetsOf(json: JsonKey, path: JsonPath, condition: Condition): Steps<
   return { locations: yield* locationsOf(json.document, parents), name: last.names[0]! };
 }
 
+function targetsOfSet(json: JsonKey, path: JsonPath, condition: Condition): Steps<Targets> {
+  return json.session.jsonDialect === "valkey-json"
+    ? targetsInValkey(json, path)
+    : targetsOf(json, path, condition);
+}
+
+/**
+ * Finds where Valkey has set a value. Unless the path has `..`, it adds a missing member to each object that the path
+ * reaches. It logs the command only if NX or XX has held.
+ */
+function* targetsInValkey(json: JsonKey, path: JsonPath): Steps<Targets> {
+  const { document } = json;
+  const steps = path.steps(json.session);
+  const last = steps.at(-1);
+  if (last?.type !== "names" || last.names.length > 1 || steps.some(({ type }) => type === "descendants")) {
+    return { locations: yield* locationsOf(document, yield* json.select(path)) };
+  }
+  const parents = yield* select(document, steps.slice(0, -1));
+  const objects = parents.filter(({ value }) => kindOf(value) === "object");
+  return { locations: yield* locationsOf(document, objects), name: last.names[0]!, overwrites: true };
+}
+
 function checkTargets({ locations, name }: Targets, { depth }: Parsed): void {
   for (const location of locations) {
     checkDepth(location.length + (name === undefined ? 0 : 1) + depth);
@@ -165,10 +189,12 @@ export function checkDepth(depth: number): void {
   );
 }
 
-function* setTargets(editor: Editor, { locations, name }: Targets, text: string): Steps<Reply> {
+function* setTargets(editor: Editor, { locations, name, overwrites }: Targets, text: string): Steps<Reply> {
   for (const location of outermost(editor.document, locations)) {
     if (name === undefined) yield* editor.replace(location, text);
-    else yield* editor.add(location, name, text);
+    else if ((yield* editor.add(location, name, text)) === "skipped" && overwrites) {
+      yield* editor.replace([...location, name], text);
+    }
   }
   return editor.isChanged ? OK : null;
 }
@@ -187,7 +213,7 @@ export function* mset(session: Session, args: Args): Steps<Reply> {
     const path = new JsonPath(args[i + 1]);
     const json = openJson(session, key);
     if (json === undefined && !path.isRoot) throw notAtRoot();
-    const targets = path.isRoot ? undefined : yield* targetsOf(json!, path, undefined);
+    const targets = path.isRoot ? undefined : yield* targetsOfSet(json!, path, undefined);
     const value = yield* parse(session, args[i + 2]!, roundingOf(session.jsonDialect));
     checkTargets(targets ?? NO_TARGETS, value);
     writes.push({ key, targets, text: value.text });
@@ -253,6 +279,10 @@ function* removeAll(editor: Editor, locations: readonly Location[]): Steps<numbe
 export function* clear(session: Session, args: Args): Steps<Reply> {
   const json = openExisting(session, args[1]!);
   const { document } = json;
+  if (session.jsonDialect === "valkey-json") {
+    const matched = yield* locationsOf(document, yield* json.select(new JsonPath(args[2])));
+    return yield* json.edit("json.clear", (editor) => clearAsValkey(editor, outermost(document, matched)));
+  }
   const locations: Location[] = [];
   for (const match of yield* json.select(new JsonPath(args[2]))) {
     const { value } = match;
@@ -277,4 +307,27 @@ function* clearAll(editor: Editor, locations: readonly Location[]): Steps<number
 function emptied(value: Json): string {
   if (isNumber(value)) return "0";
   return kindOf(value) === "object" ? "{}" : "[]";
+}
+
+/** What JSON.CLEAR of Valkey makes of each kind of value. */
+const CLEARED_IN_VALKEY: Readonly<Record<Kind, string>> = {
+  null: "null",
+  boolean: "false",
+  integer: "0",
+  number: "0.0",
+  string: '""',
+  array: "[]",
+  object: "{}",
+};
+
+function* clearAsValkey(editor: Editor, locations: readonly Location[]): Steps<number> {
+  let cleared = 0;
+  for (const location of locations) {
+    const value = (yield* editor.get(location))!;
+    const empty = CLEARED_IN_VALKEY[kindOf(value)];
+    if (value === empty || value === "-0.0") continue;
+    yield* editor.replace(location, empty);
+    cleared++;
+  }
+  return cleared;
 }

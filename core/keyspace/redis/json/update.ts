@@ -71,10 +71,14 @@ function* changeEach<T>(
   const json = openExisting(session, args[1]!);
   const matches = yield* json.select(path);
   const targets: Target[] = [];
+  // Valkey changes a value only once, even if the path reaches it twice.
+  const seen = session.jsonDialect === "valkey-json" ? new Set<string>() : undefined;
   for (const [index, match] of matches.entries()) {
-    if (subject.includes(match.value)) {
-      targets.push({ index, location: yield* locationOf(json.document, match) });
-    }
+    if (!subject.includes(match.value)) continue;
+    const location = yield* locationOf(json.document, match);
+    if (seen?.has(location.join())) continue;
+    seen?.add(location.join());
+    targets.push({ index, location });
   }
   const ordered = subject.shifts ? inSafeOrder(json.document, targets, ({ location }) => location) : targets;
   const results: Results<T> = { all: matches.map(() => null), last: undefined };
@@ -202,13 +206,14 @@ function* insert(session: Session, args: Args, index: number | undefined, source
   }
   const change: Change<number> = (editor, location) => {
     checkDepth(location.length + 1 + deepest);
-    return insertAt(editor, location, index, texts);
+    return insertAt(session, editor, location, index, texts);
   };
   const subject = index === undefined ? ARRAYS : SHIFTED_ARRAYS;
   return replyOf(yield* changeEach(session, args, path, subject, change), path, subject);
 }
 
 function* insertAt(
+  { jsonDialect }: Session,
   editor: Editor,
   location: Location,
   index: number | undefined,
@@ -216,6 +221,8 @@ function* insertAt(
 ): Steps<number> {
   const array = (yield* editor.open(location))!;
   index ??= array.length;
+  // Valkey takes any negative index for an empty array.
+  if (jsonDialect === "valkey-json" && array.length === 0) index = Math.max(0, index);
   const place = index < 0 ? array.length + index : index;
   if (place < 0 || place > array.length) throw new JsonError("ERR index out of bounds");
   yield* editor.insert(array, place, texts);
@@ -257,8 +264,10 @@ function clamped(index: number, length: number): number {
 /** JSON.ARRTRIM. */
 export function* arrtrim(session: Session, args: Args): Steps<Reply> {
   const path = new JsonPath(args[2]);
-  const start = parseInteger(args[3]!);
+  let start = parseInteger(args[3]!);
   const stop = parseInteger(args[4]!);
+  // Valkey does not count from the end: a negative start means 0, and a negative stop empties the array.
+  if (session.jsonDialect === "valkey-json") start = stop < 0 ? Infinity : Math.max(0, start);
   const trim: Change<number> = (editor, location) => trimAt(editor, location, start, stop);
   return replyOf(yield* changeEach(session, args, path, SHIFTED_ARRAYS, trim), path, ARRAYS);
 }
