@@ -6,7 +6,6 @@ import type { Account } from "../frontend/command.ts";
 import { CommandError, type Decoded, decodeReply, replyTextOf } from "../keyspace/redis/reply.ts";
 import { joined } from "../platform/bytes.ts";
 import { KvError } from "../platform/errors.ts";
-import { SliceQueue } from "../platform/polling.ts";
 import type { Clock } from "../platform/ports.ts";
 import { Searches } from "../router/search.ts";
 
@@ -17,7 +16,7 @@ const SHOWN_BYTES = 300;
 const UNREADABLE = { on: "HASH", prefixes: [], fields: [], documents: 0, failures: 1, bytes: 0 } as const;
 
 export async function indexList({ client }: Account, clock: Clock): Promise<IndexList> {
-  const searches = new Searches(client, clock, new SliceQueue({ clock }));
+  const searches = new Searches(client, { clock });
   const indexes: IndexList["indexes"][number][] = [];
   for (const entry of await searches.catalog()) {
     if (entry.problem !== undefined) {
@@ -47,7 +46,7 @@ export async function indexList({ client }: Account, clock: Clock): Promise<Inde
 
 export async function searchResults({ client }: Account, clock: Clock, query: Query): Promise<SearchResults> {
   const args = [query.text("query") || "*", "LIMIT", "0", String(SHOWN_DOCUMENTS), "DIALECT", "2"];
-  const reply = await new Searches(client, clock, new SliceQueue({ clock })).run(
+  const reply = await new Searches(client, { clock }).run(
     "search",
     query.text("index"),
     args,

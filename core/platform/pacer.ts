@@ -31,14 +31,14 @@ export class Pacer {
   async pause(): Promise<void> {
     await this.clock.nextSlice();
     this.signal.throwIfAborted();
-    this.#beginSlice();
+    this.beginSlice();
   }
 
   /** Calls `fire` after this turn, or in the next slice if this one is over. So a short job costs no timer. */
   afterTurn(fire: () => void): void {
     if (!this.isDue) return this.clock.afterTurn(fire);
     this.clock.inSlice(() => {
-      this.#beginSlice();
+      this.beginSlice();
       fire();
     });
   }
@@ -55,7 +55,7 @@ export class Pacer {
     }
   }
 
-  #beginSlice(): void {
+  protected beginSlice(): void {
     this.#dueMs = this.clock.monotonicMs() + this.sliceMs;
   }
 }

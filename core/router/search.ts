@@ -15,7 +15,7 @@ import type { Query, Question, Results, Task } from "../keyspace/redis/search/me
 import type { QueryKind } from "../keyspace/redis/search/queries.ts";
 import { type IndexParts, Rounds } from "../keyspace/redis/search/rounds.ts";
 import { INDEXES_KEY } from "../keyspace/redis/search/row.ts";
-import { SlicedWork } from "../keyspace/sliced_work.ts";
+import { SlicedWork, type SlicePorts } from "../keyspace/sliced_work.ts";
 import type { Steps } from "../keyspace/steps.ts";
 import { readBinary } from "../platform/bytes.ts";
 import {
@@ -25,8 +25,6 @@ import {
   planQuery,
   timedOut,
 } from "../keyspace/search/engine.ts";
-import { SliceQueue } from "../platform/polling.ts";
-import type { Clock } from "../platform/ports.ts";
 import { PAGE_LOADS_LEVEL } from "../ring/ring.ts";
 
 /** The most attempts of a search, which begins again if its index is altered meanwhile. */
@@ -41,8 +39,7 @@ const TIMER_MS_MAX = 2 ** 31;
 export class Searches {
   constructor(
     private readonly client: Client,
-    private readonly clock: Clock,
-    private readonly slices: SliceQueue,
+    private readonly ports: SlicePorts,
     private readonly options: Pick<CallOptions, "timeoutMs"> = {},
   ) {}
 
@@ -87,7 +84,7 @@ export class Searches {
     const plan = planQuery(entry.definition, query.kind, query.args);
     const { slots, level } = await this.client.ring(this.options);
     const timeout = plan.timeoutMs < TIMER_MS_MAX ? new AbortController() : undefined;
-    const cancel = timeout && this.clock.after(plan.timeoutMs, () => timeout.abort(timedOut(plan)));
+    const cancel = timeout && this.ports.clock.after(plan.timeoutMs, () => timeout.abort(timedOut(plan)));
     const owners = this.#ownersOf(entry, timeout?.signal);
     const parts: IndexParts = {
       count: slots.length,
@@ -101,7 +98,7 @@ export class Searches {
 
   #ownersOf({ id }: CatalogEntry, signal?: AbortSignal): IndexOwners {
     const options = signal === undefined ? this.options : { ...this.options, signal };
-    return new IndexOwners(this.client, id, new SlicedWork(this.slices), options);
+    return new IndexOwners(this.client, id, new SlicedWork(this.ports), options);
   }
 }
 

@@ -1,7 +1,6 @@
 /** FT.SEARCH, FT.AGGREGATE and FT.INFO outside a transaction or script, and the commands of search that kv lacks. */
 
 import { timeoutOf } from "./databases.ts";
-import { SliceQueue } from "../../platform/polling.ts";
 import { type ClientSession, Encoded, type Outcome, type SessionCommand } from "../session.ts";
 import type { Args } from "../../keyspace/redis/command.ts";
 import { QUERY_SPECS, type QueryKind } from "../../keyspace/redis/search/queries.ts";
@@ -50,15 +49,9 @@ function query(session: ClientSession, args: Args, kind: QueryKind): Outcome {
   return askOwners(session, args, kind);
 }
 
-/** The queue that all searches of a front end share for their merges. */
-class Merges {
-  slices: SliceQueue | undefined;
-}
-
 async function askOwners(session: ClientSession, args: Args, kind: QueryKind): Promise<Encoded> {
   const { account, protocol, world } = session;
-  const slices = session.shared(Merges).slices ??= new SliceQueue(world);
-  const searches = new Searches(account.client, world.clock, slices, { timeoutMs: timeoutOf(session) });
+  const searches = new Searches(account.client, world, { timeoutMs: timeoutOf(session) });
   const [first, ...rest] = await searches.run(kind, args[1]!, args.slice(2), protocol);
   return new Encoded(first!, undefined, rest.length > 0 ? rest : undefined);
 }

@@ -6,11 +6,11 @@ import { typeIndexedBy } from "../../keyspace/redis/search/documents.ts";
 import type { Identified, IndexPort, IndexView } from "../../keyspace/redis/search/port.ts";
 import { INDEXES_KEY } from "../../keyspace/redis/search/row.ts";
 import { type Effect, Space } from "../../keyspace/rows.ts";
+import { beginSlice, type Slice } from "../../keyspace/sliced_work.ts";
 import { readBinary } from "../../platform/bytes.ts";
 import { KvError, messageOf, OUT_OF_MEMORY } from "../../platform/errors.ts";
 import { MEMORY_SHARES, SINGLE_SLOT } from "../../platform/limits.ts";
 import { inMicrotask } from "../../platform/microtask.ts";
-import { type Slice, SliceQueue } from "../../platform/polling.ts";
 import type { Cancel, World } from "../../platform/ports.ts";
 import { size } from "../../platform/quantities.ts";
 import type { SlotClocks } from "../../replication/slot_clocks.ts";
@@ -91,8 +91,6 @@ export interface IndexBuild {
  */
 export class Indexes implements IndexPort {
   readonly meter = new Meter();
-  /** The queue in which the background work and all searches of the node wait for their next slices. */
-  readonly slices: SliceQueue;
   /** The slot that stores the catalog: the row with the definitions of all search indexes. */
   readonly catalogSlot: number;
   /** The fuel that all builds have spent. It rises as long as one makes progress. */
@@ -126,7 +124,6 @@ export class Indexes implements IndexPort {
   constructor(private readonly parts: Parts) {
     const { engine } = parts;
     const { msn } = engine.options.settings;
-    this.slices = new SliceQueue(parts);
     this.catalogSlot = slotOfKey(engine.options.settings, INDEXES_KEY);
     const copies = new CopyBudget(Math.min(COPIES_BYTES_MAX, COPIES_SHARE * engine.memory.bytesMax));
     this.#rows = Array.from(
@@ -357,7 +354,7 @@ export class Indexes implements IndexPort {
 
   #schedule(delayMs: number): void {
     if (this.#isStopped || this.#cancel !== undefined) return;
-    const work = () => void this.slices.next().then(() => this.#isStopped || this.#work());
+    const work = () => void this.parts.clock.nextSlice().then(() => this.#isStopped || this.#work());
     if (delayMs > 0) this.#cancel = this.parts.clock.after(delayMs, work);
     else {
       this.#cancel = () => {};
@@ -367,7 +364,7 @@ export class Indexes implements IndexPort {
 
   /** Begins a slice of indexing or searching. */
   beginSlice(fuel = SLICE_FUEL): Slice {
-    return this.slices.begin(this.meter, fuel);
+    return beginSlice(this.parts.clock, this.meter, fuel);
   }
 
   /** Updates the search indexes that are behind their slots' keys, in rotation, for one slice. */

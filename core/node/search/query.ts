@@ -6,12 +6,12 @@ import { loadRows, perform, statisticsFor } from "../../keyspace/redis/search/ta
 import type { KeyFilter } from "../../keyspace/context.ts";
 import { openSession } from "../../keyspace/redis/session.ts";
 import { rowName } from "../../keyspace/rows.ts";
+import { checkRoomForResult, type Slice, type SlicePorts } from "../../keyspace/sliced_work.ts";
 import type { Steps } from "../../keyspace/steps.ts";
 import { assert } from "../../platform/assert.ts";
 import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
 import { KvError } from "../../platform/errors.ts";
-import type { Slice } from "../../platform/polling.ts";
-import { type Call, type Caller, type Clock, MEMBER } from "../../platform/ports.ts";
+import { type Call, type Caller, MEMBER } from "../../platform/ports.ts";
 import type { Ownership } from "../../replication/ownership.ts";
 import { NO_IDENTITY } from "../../replication/write.ts";
 import { rangeOf, slotOfKey } from "../../ring/keys.ts";
@@ -47,9 +47,8 @@ const LOAD_FUEL = 8;
 const WAITING_SHARE = 0.8;
 const NO_BYTES = new Uint8Array(0);
 
-export interface QueryParts {
+export interface QueryParts extends SlicePorts {
   readonly engine: Engine;
-  readonly clock: Clock;
   readonly ownership: Pick<Ownership, "ownerAt" | "clocks" | "ring">;
   readonly transactions: Pick<Transactions, "run" | "settle">;
   readonly indexes: Indexes;
@@ -154,7 +153,7 @@ export class NodeQuery {
       } finally {
         indexes.sweep(source);
       }
-      await this.#pause(indexes.slices.next());
+      await this.#pause();
     }
   }
 
@@ -178,7 +177,7 @@ export class NodeQuery {
       if (progress === "blocked") await clock.sleep(BLOCKED_MS);
       const isInPass = source.isReadable && !source.isBuilding;
       if (isInPass ? this.#hasWaitedEnough() : !this.#isPatient()) throw notReady(source);
-      await this.#pause(indexes.slices.next());
+      await this.#pause();
     } while (this.#sourceFor(index) === source && reader.reading === undefined);
     return reader.reading;
   }
@@ -240,12 +239,14 @@ export class NodeQuery {
       const step = steps.next();
       if (step.done) return step.value;
       this.parts.indexes.meter.spend(1);
-      if (this.#slice.isOver()) await this.#pause(this.parts.indexes.slices.nextForResult());
+      if (!this.#slice.isOver()) continue;
+      checkRoomForResult(this.parts);
+      await this.#pause();
     }
   }
 
-  async #pause(nextSlice: Promise<void>): Promise<void> {
-    await nextSlice;
+  async #pause(): Promise<void> {
+    await this.parts.clock.nextSlice();
     if (this.parts.clock.monotonicMs() >= this.#endMs) throw timedOut(this.#plan!);
     if (this.call.timeLeftMs() <= 0) {
       throw new KvError("unavailable", "the search has taken longer than its timeout");

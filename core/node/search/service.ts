@@ -155,9 +155,8 @@ export class SearchService {
     if (ticket !== 0) return this.#firstPart(this.#take(ticket, caller), caller);
     checkSlots(slots, this.#parts.engine.options.settings.msn);
     this.#questions++;
-    const { slices } = this.#parts.indexes;
     const encode = (answer: Answer<object>) => {
-      const work = new SlicedWork(slices);
+      const work = new SlicedWork(this.#parts);
       return work.run(encodeAnswer(work, answer));
     };
     const answer = this.#answer(slots, parseQuestion(question), caller, call);

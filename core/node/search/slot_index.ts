@@ -2,6 +2,7 @@
 
 import { typeIndexedBy } from "../../keyspace/redis/search/documents.ts";
 import { type Effect, type Row, rowName, type RowType } from "../../keyspace/rows.ts";
+import type { Slice } from "../../keyspace/sliced_work.ts";
 import type { Steps } from "../../keyspace/steps.ts";
 import {
   covers,
@@ -13,7 +14,6 @@ import {
 } from "../../keyspace/search/engine.ts";
 import { LargeMap } from "../../platform/large_map.ts";
 import { MEMORY_SHARES } from "../../platform/limits.ts";
-import type { Slice } from "../../platform/polling.ts";
 import { meetsPrefix, prefixName } from "../../txn/delegation/names.ts";
 import { isWhole } from "../../txn/slot.ts";
 import { type CommittedRows, dueTimeOf } from "./committed.ts";

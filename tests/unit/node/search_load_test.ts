@@ -10,7 +10,6 @@ import { PrefixTable } from "../../../core/node/search/prefix_table.ts";
 import { SnapshotLost } from "../../../core/node/search/row_snapshot.ts";
 import { Reader } from "../../../core/node/search/slot_index.ts";
 import { joined } from "../../../core/platform/bytes.ts";
-import { SliceQueue } from "../../../core/platform/polling.ts";
 import { Searches } from "../../../core/router/search.ts";
 import type { Machine } from "../../sim/machine.ts";
 import { fuzz } from "../fuzz.ts";
@@ -23,7 +22,7 @@ async function owner(config: Parameters<typeof world>[0] = {}) {
   await resetScripting();
   const base = await world({ msn: 1, ...config });
   const { indexes, storage } = (base.stage.ownerOf("doc:1") as Machine<DataNode>).program!;
-  const searches = new Searches(base.client, base.ports.clock, new SliceQueue(base.ports), {
+  const searches = new Searches(base.client, base.ports, {
     timeoutMs: 20_000,
   });
   indexes.stop();

@@ -6,7 +6,6 @@ import { decodeReply, replyTextOf } from "../../../core/keyspace/redis/reply.ts"
 import { floorKey } from "../../../core/keyspace/floors.ts";
 import { RowType, Space } from "../../../core/keyspace/rows.ts";
 import { joined } from "../../../core/platform/bytes.ts";
-import { SliceQueue } from "../../../core/platform/polling.ts";
 import { type LogRecord, RecordKind } from "../../../core/storage/engine.ts";
 import type { DataNode } from "../../../core/node/data_node.ts";
 import { Searches } from "../../../core/router/search.ts";
@@ -22,8 +21,7 @@ async function indexed(config: Parameters<typeof world>[0]) {
   const { stage, run, call } = base;
   const searches = new Searches(
     stage.cluster.clients[0]!.program!.client,
-    base.ports.clock,
-    new SliceQueue(base.ports),
+    base.ports,
     {
       timeoutMs: 20_000,
     },

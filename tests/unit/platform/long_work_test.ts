@@ -4,7 +4,6 @@ import { assertEquals, assertRejects } from "@std/assert";
 import { SlicedWork } from "../../../core/keyspace/sliced_work.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 import { ONE_STEP, Pacer } from "../../../core/platform/pacer.ts";
-import { SliceQueue as SearchSlices } from "../../../core/platform/polling.ts";
 import type { Clock, MemoryGuard } from "../../../core/platform/ports.ts";
 import { SliceQueue } from "../../../core/platform/slice_queue.ts";
 import { systemClock } from "../../../core/platform/system.ts";
@@ -76,7 +75,7 @@ Deno.test("long work: a chain of turns sets a timer only when its slice is over"
 
 Deno.test("long work: a slice ends when it has taken long, although it has spent no fuel", async () => {
   const { clock, steps, history } = recorder();
-  const work = new SlicedWork(new SearchSlices({ clock }));
+  const work = new SlicedWork({ clock });
   await work.run(steps("quick", 3, 1));
   await work.run(steps("slow", 3, 20));
   assertEquals(history(), "quick quick quick slow poll slow poll slow");
@@ -85,6 +84,6 @@ Deno.test("long work: a slice ends when it has taken long, although it has spent
 Deno.test("long work: building up a result ends when memory runs out", async () => {
   const { clock, steps } = recorder();
   const memoryGuard = { hasRoom: (_: number): boolean => false } as MemoryGuard;
-  const work = new SlicedWork(new SearchSlices({ clock, memoryGuard }));
+  const work = new SlicedWork({ clock, memoryGuard });
   await assertRejects(() => work.run(steps("a", 2, 20)), KvError, "the result does not fit");
 });

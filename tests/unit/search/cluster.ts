@@ -4,7 +4,6 @@ import type { Client } from "../../../core/client/api.ts";
 import type { QueryKind } from "../../../core/keyspace/redis/search/queries.ts";
 import type { DataNode } from "../../../core/node/data_node.ts";
 import { joined } from "../../../core/platform/bytes.ts";
-import { SliceQueue } from "../../../core/platform/polling.ts";
 import { Searches } from "../../../core/router/search.ts";
 import type { Machine } from "../../sim/machine.ts";
 import { plain, world } from "../router/world.ts";
@@ -23,7 +22,7 @@ export async function searchable(config: Parameters<typeof world>[0]) {
     search: (question, options) => wire.search(question, options),
   };
   const ring = async () => ({ ...await client.ring(), level: wire.level });
-  const searches = new Searches({ databases, ring } as Client, ports.clock, new SliceQueue(ports), {
+  const searches = new Searches({ databases, ring } as Client, ports, {
     timeoutMs: 20_000,
   });
   const replyTo = async (kind: QueryKind, args: readonly string[]) =>
