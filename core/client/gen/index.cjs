@@ -3001,7 +3001,8 @@ function createBaseFinalExport() {
   return {
     exporter: "",
     target: "",
-    seal: void 0
+    seal: void 0,
+    isUnfinished: void 0
   };
 }
 var FinalExport = {
@@ -3014,6 +3015,9 @@ var FinalExport = {
     }
     if (message.seal !== void 0) {
       writer.uint32(24).uint64(message.seal);
+    }
+    if (message.isUnfinished !== void 0) {
+      writer.uint32(32).bool(message.isUnfinished);
     }
     return writer;
   },
@@ -3042,6 +3046,12 @@ var FinalExport = {
           }
           message.seal = reader.uint64();
           continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+          message.isUnfinished = reader.bool();
+          continue;
       }
       reader.skip(tag);
     }
@@ -3052,7 +3062,8 @@ var FinalExport = {
     return {
       exporter: isSet(object.exporter) ? globalThis.String(object.exporter) : "",
       target: isSet(object.target) ? globalThis.String(object.target) : "",
-      seal: isSet(object.seal) ? globalThis.Number(object.seal) : void 0
+      seal: isSet(object.seal) ? globalThis.Number(object.seal) : void 0,
+      isUnfinished: isSet(object.isUnfinished) ? globalThis.Boolean(object.isUnfinished) : void 0
     };
   },
   toJSON(message) {
@@ -3065,6 +3076,9 @@ var FinalExport = {
     }
     if (message.seal !== void 0) {
       obj.seal = Math.round(message.seal);
+    }
+    if (message.isUnfinished !== void 0) {
+      obj.isUnfinished = message.isUnfinished;
     }
     return obj;
   }
@@ -4484,7 +4498,8 @@ function createBaseFinalExportRequest() {
   return {
     step: "",
     exporter: "",
-    target: ""
+    target: "",
+    willFinish: void 0
   };
 }
 var FinalExportRequest = {
@@ -4497,6 +4512,9 @@ var FinalExportRequest = {
     }
     if (message.target !== "") {
       writer.uint32(26).string(message.target);
+    }
+    if (message.willFinish !== void 0) {
+      writer.uint32(32).bool(message.willFinish);
     }
     return writer;
   },
@@ -4524,6 +4542,12 @@ var FinalExportRequest = {
             break;
           }
           message.target = reader.string();
+          continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+          message.willFinish = reader.bool();
           continue;
       }
       reader.skip(tag);
@@ -6322,7 +6346,8 @@ function createBaseListRequest() {
     limit: 0,
     keysOnly: false,
     types: void 0,
-    withoutWaiters: void 0
+    withoutWaiters: void 0,
+    roots: void 0
   };
 }
 var ListRequest = {
@@ -6349,6 +6374,9 @@ var ListRequest = {
     }
     if (message.withoutWaiters !== void 0) {
       writer.uint32(56).bool(message.withoutWaiters);
+    }
+    if (message.roots !== void 0) {
+      writer.uint32(64).bool(message.roots);
     }
     return writer;
   },
@@ -6410,6 +6438,12 @@ var ListRequest = {
             break;
           }
           message.withoutWaiters = reader.bool();
+          continue;
+        case 8:
+          if (tag !== 64) {
+            break;
+          }
+          message.roots = reader.bool();
           continue;
       }
       reader.skip(tag);
@@ -8363,6 +8397,7 @@ function createBaseStatusReply() {
     halted: "",
     foreign: void 0,
     longestPauseMs: 0,
+    waitingClients: void 0,
     traffic: void 0,
     keyBytesMax: void 0,
     valueBytesMax: void 0,
@@ -8379,7 +8414,8 @@ function createBaseStatusReply() {
     links: void 0,
     syncMs: void 0,
     wallMs: void 0,
-    launch: void 0
+    launch: void 0,
+    indexes: void 0
   };
 }
 var StatusReply = {
@@ -8455,6 +8491,9 @@ var StatusReply = {
     if (message.longestPauseMs !== 0) {
       writer.uint32(169).double(message.longestPauseMs);
     }
+    if (message.waitingClients !== void 0) {
+      writer.uint32(1128).uint32(message.waitingClients);
+    }
     if (message.traffic !== void 0) {
       Traffic.encode(message.traffic, writer.uint32(178).fork()).ldelim();
     }
@@ -8505,6 +8544,9 @@ var StatusReply = {
     }
     if (message.launch !== void 0) {
       Launch.encode(message.launch, writer.uint32(498).fork()).ldelim();
+    }
+    if (message.indexes !== void 0) {
+      IndexesStatus.encode(message.indexes, writer.uint32(874).fork()).ldelim();
     }
     return writer;
   },
@@ -8667,6 +8709,12 @@ var StatusReply = {
           }
           message.longestPauseMs = reader.double();
           continue;
+        case 141:
+          if (tag !== 1128) {
+            break;
+          }
+          message.waitingClients = reader.uint32();
+          continue;
         case 22:
           if (tag !== 178) {
             break;
@@ -8768,6 +8816,12 @@ var StatusReply = {
             break;
           }
           message.launch = Launch.decode(reader, reader.uint32(), message.launch);
+          continue;
+        case 109:
+          if (tag !== 874) {
+            break;
+          }
+          message.indexes = IndexesStatus.decode(reader, reader.uint32(), message.indexes);
           continue;
       }
       reader.skip(tag);
@@ -9651,6 +9705,113 @@ var ArchiveStatus = {
             break;
           }
           message.baseAtMs = reader.double();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseIndexesStatus() {
+  return {
+    unready: [],
+    awaitedSlots: []
+  };
+}
+var IndexesStatus = {
+  encode(message, writer = Writer.create()) {
+    for (const v of message.unready) {
+      UnreadyIndex.encode(v, writer.uint32(10).fork()).ldelim();
+    }
+    writer.uint32(18).fork();
+    for (const v of message.awaitedSlots) {
+      writer.uint32(v);
+    }
+    writer.ldelim();
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseIndexesStatus();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          reader.countElement();
+          message.unready.push(UnreadyIndex.decode(reader, reader.uint32()));
+          continue;
+        case 2:
+          if (tag === 16) {
+            reader.countElement();
+            message.awaitedSlots.push(reader.uint32());
+            continue;
+          }
+          if (tag === 18) {
+            const end22 = reader.uint32() + reader.pos;
+            while (reader.pos < end22) {
+              reader.countElement();
+              message.awaitedSlots.push(reader.uint32());
+            }
+            reader.expectEnd(end22);
+            continue;
+          }
+          break;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseUnreadyIndex() {
+  return {
+    name: "",
+    share: 0,
+    problem: ""
+  };
+}
+var UnreadyIndex = {
+  encode(message, writer = Writer.create()) {
+    if (message.name !== "") {
+      writer.uint32(10).string(message.name);
+    }
+    if (message.share !== 0) {
+      writer.uint32(17).double(message.share);
+    }
+    if (message.problem !== "") {
+      writer.uint32(26).string(message.problem);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseUnreadyIndex();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          message.name = reader.string();
+          continue;
+        case 2:
+          if (tag !== 17) {
+            break;
+          }
+          message.share = reader.double();
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+          message.problem = reader.string();
           continue;
       }
       reader.skip(tag);
@@ -12105,6 +12266,10 @@ var Operation2 = class {
   carrier;
   /** The ID under which the operation was last sent on its connection. The reply repeats it. */
   attemptId;
+  /** When the operation was last sent, by the monotonic clock. */
+  sentMs;
+  /** The number of operations that were in flight on its connection then. */
+  sentBehind;
   /** The number of attempts that may have taken effect: no reply has said that they did nothing. Always 0 for a get. */
   unsettled;
   /**
@@ -12141,6 +12306,8 @@ var Operation2 = class {
     this.state = "waiting";
     this.carrier = void 0;
     this.attemptId = 0;
+    this.sentMs = 0;
+    this.sentBehind = 0;
     this.unsettled = 0;
     this.failures = 0;
     this.#refusedBy = void 0;
@@ -12182,6 +12349,7 @@ var Operation2 = class {
     const retry = this.unsettled > 0;
     this.state = "sent";
     this.attemptId = attemptId;
+    this.sentMs = nowMs;
     if (this.ids !== void 0) this.unsettled++;
     const { kind, key, value, condition, sequence, ttlMs } = this;
     const timeLeftMs = Math.ceil(this.deadlineMs - nowMs);
@@ -12339,6 +12507,50 @@ function inMicrotask(work) {
   void RESOLVED.then(work);
 }
 
+// core/platform/slice_queue.ts
+var ROUND_MS_MAX = 4;
+var ROUND_SLICES_MAX = 64;
+var POLL_MS = 1;
+var SliceQueue = class {
+  clock;
+  /** The requests, oldest first. While there are any, `#isRunning` holds. */
+  #waiting;
+  #isRunning;
+  constructor(clock) {
+    this.clock = clock;
+    this.#waiting = /* @__PURE__ */ new Set();
+    this.#isRunning = false;
+  }
+  add(fire) {
+    const request = {
+      fire
+    };
+    this.#waiting.add(request);
+    if (!this.#isRunning) this.#scheduleRound();
+    return () => void this.#waiting.delete(request);
+  }
+  /** Starts a round after the next poll, if any request is waiting at the end of this turn. */
+  #scheduleRound() {
+    this.#isRunning = true;
+    this.clock.afterTurn(() => {
+      this.#isRunning = this.#waiting.size > 0;
+      if (this.#isRunning) this.clock.after(POLL_MS, () => this.#runRound());
+    });
+  }
+  #runRound() {
+    const { clock } = this;
+    let endMs;
+    for (const request of this.#waiting.values().take(ROUND_SLICES_MAX)) {
+      clock.afterTurn(() => {
+        const nowMs = clock.monotonicMs();
+        endMs ??= nowMs + ROUND_MS_MAX;
+        if (nowMs < endMs && this.#waiting.delete(request)) request.fire();
+      });
+    }
+    this.#scheduleRound();
+  }
+};
+
 // core/platform/text.ts
 var EXCERPT_CHARACTERS = 80;
 var strict = new TextDecoder("utf-8", {
@@ -12432,6 +12644,8 @@ function clockWith(setTimer) {
     after,
     afterTurn: (fire) => void setImmediate(fire),
     sleep: (delayMs) => new Promise((resolve) => after(delayMs, resolve)),
+    inSlice: (fire) => slices.add(fire),
+    nextSlice: () => new Promise((resolve) => slices.add(resolve)),
     every(periodMs, fire) {
       const added = {
         periodMs,
@@ -12445,6 +12659,7 @@ function clockWith(setTimer) {
       };
     }
   };
+  const slices = new SliceQueue(clock);
   return clock;
 }
 var systemRandom = {
@@ -12516,11 +12731,16 @@ var NOTED_CUTS_LEVEL = 5;
 var SEARCH_LEVEL = 7;
 var STORED_DRAINS_LEVEL = 7;
 var SHARDS_LEVEL = 7;
+var STRAGGLINGS = [
+  "slow-disk",
+  "slow-cpu",
+  "slow-link"
+];
 var UNFITNESSES = [
   "full-disk",
-  "slow-disk",
   "broken-link",
-  "full-memory"
+  "full-memory",
+  ...STRAGGLINGS
 ];
 var SKIPPED_LSNS = 10 ** 9;
 var SKIP_STEP = 10 ** 6;
@@ -13075,10 +13295,37 @@ var NodeStream = class {
   }
 };
 
+// core/client/send_window.ts
+var SIZE_MAX = 1024;
+var SIZE_MIN = 32;
+var TIMEOUT_SHARE = 0.25;
+var BASE_FACTOR = 1.5;
+var ROUND_TRIPS = 2;
+var GAIN = 1 / 16;
+var SendWindow = class {
+  size = SIZE_MAX;
+  #roundTripMs = 0;
+  /** The shortest round trip since the last operation that had few others ahead of it. */
+  #baseMs = 0;
+  /** Adapts the size to a reply. A node that is overloaded takes time in proportion to the operations in flight. */
+  replied({ timeoutMs, sentMs, sentBehind }, nowMs) {
+    const tookMs = nowMs - sentMs;
+    this.#roundTripMs += GAIN * (tookMs - this.#roundTripMs);
+    if (sentBehind < SIZE_MIN || tookMs < this.#baseMs) this.#baseMs = tookMs;
+    const targetMs = Math.max(TIMEOUT_SHARE * timeoutMs, BASE_FACTOR * this.#baseMs);
+    const fitting = Math.floor((sentBehind + 1) * targetMs / tookMs);
+    if (tookMs > targetMs) this.size = Math.max(SIZE_MIN, Math.min(this.size, fitting));
+    else if (fitting > this.size) this.size = Math.min(SIZE_MAX, fitting);
+  }
+  /** Whether the operation has spent most of its time waiting, and would probably time out in flight. */
+  isLate({ timeoutMs, deadlineMs }, nowMs) {
+    return deadlineMs - nowMs < Math.min(ROUND_TRIPS * this.#roundTripMs, timeoutMs / 2);
+  }
+};
+
 // core/client/connection.ts
 var BATCH_BYTES_MAX = 1024 * 1024;
 var BATCH_OPERATIONS_MAX = 128;
-var IN_FLIGHT_MAX = 1024;
 var LINGER_MS = 1;
 var ATTEMPT_ID_MAX = 2 ** 30 - 1;
 var NO_CLIENT_ID = new Uint8Array(0);
@@ -13088,6 +13335,12 @@ var Connection = class {
   listener;
   #stream;
   #queue;
+  /**
+   * The queued operations that have little time left, oldest first. They are sent only when no other waits. In strict
+   * order, an overloaded node would get each operation just before its deadline, and none would succeed.
+   */
+  #late;
+  #window;
   #flushScheduled;
   /** The operations that were sent on this stream and have no reply yet, by the ID that the reply will carry. */
   #inFlight;
@@ -13098,13 +13351,15 @@ var Connection = class {
     this.ports = ports;
     this.listener = listener;
     this.#queue = [];
+    this.#late = [];
+    this.#window = new SendWindow();
     this.#flushScheduled = false;
     this.#inFlight = new NumberMap();
     this.#lastAttemptId = 0;
     this.#linger = void 0;
     this.#flush = () => {
       this.#flushScheduled = false;
-      if (this.#queue.length === 0) return;
+      if (this.#queue.length + this.#late.length === 0) return;
       this.#stream.open();
       if (!this.#stream.isOpen) return;
       if (2 * this.#queue.length >= this.#inFlight.size) return this.#send();
@@ -13113,6 +13368,7 @@ var Connection = class {
         this.#send();
       });
     };
+    this.#isQueued = (operation) => operation.state === "queued" && operation.carrier === this;
     this.#stream = new NodeStream(node, kv.operate, ports, {
       opened: this.#flush,
       received: (batch) => this.#receive(batch),
@@ -13143,9 +13399,13 @@ var Connection = class {
     this.#stream.close();
     this.#takeInFlight();
     this.#queue = [];
+    this.#late = [];
   }
   #flush;
   #send() {
+    if (!this.#maySend) return;
+    if (this.#queue.length > this.#room) this.#setLateAside();
+    else if (this.#late.length > 0) this.#takeLateBack(this.#room - this.#queue.length);
     const queue = this.#queue;
     this.#queue = [];
     let next = 0;
@@ -13154,8 +13414,24 @@ var Connection = class {
     }
     if (next < queue.length) this.#queue = queue.slice(next).concat(this.#queue);
   }
+  /** The number of further operations that may be in flight. */
+  get #room() {
+    return this.#window.size - this.#inFlight.size;
+  }
+  #setLateAside() {
+    const nowMs = this.ports.clock.monotonicMs();
+    const timely = this.#queue.findIndex((each) => !this.#window.isLate(each, nowMs));
+    if (timely <= 0) return;
+    this.#late = this.#late.concat(this.#queue.splice(0, timely)).filter(this.#isQueued);
+  }
+  /** Puts up to this many late operations back into the queue: the newest, which have the most time left. */
+  #takeLateBack(count2) {
+    const late = this.#late = this.#late.filter(this.#isQueued);
+    this.#queue = late.splice(Math.max(0, late.length - count2)).concat(this.#queue);
+  }
+  #isQueued;
   get #maySend() {
-    return !this.#stream.isBlocked && this.#inFlight.size < IN_FLIGHT_MAX;
+    return !this.#stream.isBlocked && this.#inFlight.size < this.#window.size;
   }
   /** Sends one message with operations from `queue[from]` on; returns where the next one begins. */
   #sendBatch(queue, from) {
@@ -13166,13 +13442,14 @@ var Connection = class {
     const nowMs = this.ports.clock.monotonicMs();
     for (; next < queue.length; next++) {
       const operation = queue[next];
-      if (operation.state !== "queued" || operation.carrier !== this) continue;
+      if (!this.#isQueued(operation)) continue;
       if (operation.deadlineMs <= nowMs) continue;
       if (bytes > 0 && bytes + operation.bytes > BATCH_BYTES_MAX) break;
-      if (operations.length === BATCH_OPERATIONS_MAX) break;
+      if (operations.length === BATCH_OPERATIONS_MAX || this.#room <= 0) break;
       if (operation.ids !== void 0 && operation.ids !== (ids ??= operation.ids)) break;
       bytes += operation.bytes;
       const id = this.#takeAttemptId();
+      operation.sentBehind = this.#inFlight.size;
       this.#inFlight.set(id, operation);
       operations.push(operation.attempt(id, nowMs));
     }
@@ -13193,9 +13470,11 @@ var Connection = class {
     return this.#lastAttemptId;
   }
   #receive({ replies }) {
+    const nowMs = this.ports.clock.monotonicMs();
     for (const reply of replies) {
       const operation = this.#inFlight.take(reply.id);
       if (operation === void 0) continue;
+      this.#window.replied(operation, nowMs);
       this.listener.replied(operation, reply, this.#isLatest(operation, reply.id));
     }
     this.#flush();
@@ -13205,7 +13484,7 @@ var Connection = class {
   }
   #failed(error) {
     const inFlight = this.#takeInFlight();
-    this.#queue = this.#queue.filter((each) => each.state === "queued" && each.carrier === this);
+    this.#queue = this.#late.splice(0).concat(this.#queue).filter(this.#isQueued);
     const refused = error.code === "forbidden" ? this.#queue.splice(0) : [];
     for (const operation of refused) this.listener.lost(operation, error);
     for (const [id, operation] of inFlight.entries()) {
@@ -13522,6 +13801,9 @@ async function* mergedPages(context, range, settings) {
       keysOnly: settings.keysOnly,
       ...settings.collections ? {
         types: true
+      } : {},
+      ...settings.roots ? {
+        roots: true
       } : {}
     };
     const pages = await Promise.all(drained.map((cursor) => nextPages(context, cursor, query, deadlineMs)));
@@ -13841,7 +14123,7 @@ function numberOf({ value, version }) {
 
 // core/client/lock.ts
 var DEFAULT_TTL_MS = 1e4;
-var POLL_MS = 250;
+var POLL_MS2 = 250;
 var Locks = class {
   context;
   /** This client's waiters for each lock name, in the order of their calls. No set is empty. */
@@ -14022,7 +14304,7 @@ var Waiter = class {
       await pause({
         clock,
         signal
-      }, POLL_MS);
+      }, POLL_MS2);
     }
     signal.throwIfAborted();
   }
@@ -16758,7 +17040,7 @@ var KvClient = class {
     return this.#unlessFull(() => putAll(entries.map(put)));
   }
   list(prefix, options = {}) {
-    const { after, limit = Infinity, keysOnly = false, partial = false, collections = false } = options;
+    const { after, limit = Infinity, keysOnly = false, partial = false, collections = false, roots = false } = options;
     if (!(limit >= 0)) throw new KvError("invalid", `limit ${limit} is not a number of keys`);
     const range = rangeOfPrefix(prefix);
     const next = after === void 0 ? range.from : Buffer.concat([
@@ -16771,6 +17053,7 @@ var KvClient = class {
       keysOnly,
       partial,
       collections,
+      roots,
       hides: isTicket
     };
     return list(this.#context(options), {
