@@ -38,6 +38,7 @@ export class InFlight {
   report(mayBlock: boolean): void {
     const count = mayBlock ? this.count - 1 : this.count;
     if (count === this.#reported) return;
+    assert(count >= 0, "a command finishes once");
     this.#window.report(this.#reported, count);
     this.#reported = count;
   }
@@ -55,7 +56,6 @@ export class InFlight {
   }
 
   finished(command: Flagged, bytes: number): void {
-    assert(this.count > 0, "a command finishes once");
     this.count--;
     this.bytes -= bytes;
     this.expected.finished(command);

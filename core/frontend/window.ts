@@ -40,7 +40,7 @@ export class Window {
 
   /** Whether a connection with `count` commands in flight, of which it has reported `reported`, may start another. */
   hasRoom(count: number, reported: number): boolean {
-    if (count < SHARE_MIN || this.#commands - reported + count < this.size) return true;
+    if (this.#commands - reported + count < this.size || count < SHARE_MIN) return true;
     return count * (this.#connections + (reported === 0 ? 1 : 0)) < this.size;
   }
 

@@ -9,7 +9,7 @@ export const BUSY_MS_MAX = 40;
 /** The delay of the timer that shows that the event loop still turns. */
 const PROBE_MS = 10;
 /** That timer is set only after this many requests, so that a light load causes hardly any wake-ups. */
-const UNTIMED_REQUESTS = 64;
+export const UNTIMED_REQUESTS = 256;
 /** The least time that a waiting client gets in one go. With less, its requests would share too few system calls. */
 const QUANTUM_MS_MIN = 0.5;
 

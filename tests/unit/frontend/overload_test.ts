@@ -2,7 +2,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { Window, WINDOW_MIN } from "../../../core/frontend/window.ts";
-import { BUSY_MS_MAX, RunQueue } from "../../../core/platform/run_queue.ts";
+import { BUSY_MS_MAX, RunQueue, UNTIMED_REQUESTS } from "../../../core/platform/run_queue.ts";
 import { TestClock } from "../fixtures/clock.ts";
 import { FrontWorld, settled } from "./front_world.ts";
 import { leave, scene, send } from "./scene.ts";
@@ -132,7 +132,7 @@ async function busyLoop() {
 Deno.test("run queue: pipelines let the event loop turn, and take turns with other clients", async () => {
   const { world, stats, poll } = await busyLoop();
   for (let i = 0; i < 5; i++) await world.connect().ask(...times(400, "ping"));
-  assert(stats.calls < 200, `${stats.calls} commands have run in one turn`);
+  assert(stats.calls < UNTIMED_REQUESTS + 2 * BUSY_MS_MAX, `${stats.calls} commands have run in one turn`);
   const light = world.connect();
   assertEquals(await light.ask("echo hello"), "");
   await poll();
@@ -148,7 +148,8 @@ Deno.test("run queue: pipelines let the event loop turn, and take turns with oth
 });
 
 Deno.test("run queue: the replies of a transaction that waits for its turn still leave together", async () => {
-  for (let pings = 95; pings < 110; pings++) {
+  const inFirstTurn = UNTIMED_REQUESTS + BUSY_MS_MAX;
+  for (let pings = inFirstTurn - 8; pings < inFirstTurn + 4; pings++) {
     const { world, poll } = await busyLoop();
     const client = world.connect();
     const packets = [await client.ask(...times(pings, "ping"), "multi", "incr n", "exec")];
