@@ -100,9 +100,23 @@ const writeChat = (
   user,
   title,
 ) => ["JSON.SET", key, "$", JSON.stringify({ user, title, turn: 0, messages: [] })];
-await redis.call(...`FT.CREATE chats ON JSON PREFIX 1 chat: SCHEMA ${SCHEMA}`.split(" "));
-for (let i = 0; i < BUSY.chats; i++) await redis.call(...writeChat(`chat:busy${i}`, "busy", "busy"));
+const searcher = new Redis({ ...connection, protocol: 2 }).on("error", countError);
+const reporter = searcher.duplicate().on("error", countError);
 let turns = 0;
+
+/** Creates the index and the busy chats. As in the load, an error is counted and ends nothing. */
+async function prepareIndex() {
+  while (!isEnding) {
+    try {
+      for (let i = 0; i < BUSY.chats; i++) await redis.call(...writeChat(`chat:busy${i}`, "busy", "busy"));
+      if ((await searcher.call("FT._LIST")).includes("chats")) return;
+      await redis.call(...`FT.CREATE chats ON JSON PREFIX 1 chat: SCHEMA ${SCHEMA}`.split(" "));
+    } catch (error) {
+      countError(error);
+      await sleep(TICK_MS);
+    }
+  }
+}
 
 /** Adds a chat with new words, for eviction to take. It also appends to a busy chat, which a search must then find. */
 async function useIndex() {
@@ -114,12 +128,10 @@ async function useIndex() {
   await redis.call("JSON.ARRAPPEND", busy, "$.messages", JSON.stringify(title));
   await redis.call("JSON.ARRTRIM", busy, "$.messages", -BUSY.messages, -1);
   await redis.call("JSON.SET", busy, "$.turn", turn);
-  const found = await redis.call("FT.SEARCH", "chats", `@turn:[${turn} ${turn}]`, "RETURN", 1, "turn");
+  const found = await searcher.call("FT.SEARCH", "chats", `@turn:[${turn} ${turn}]`, "RETURN", 1, "turn");
   audit[found.join() === `1,${busy},turn,${turn}` ? "searches" : "wrongResults"]++;
   if (turn % SEARCHES_PER_REPORT === 0) report().catch(countError);
 }
-
-const reporter = new Redis(connection).on("error", countError);
 
 /** Reads all chats beside the other calls. It must count each busy one once. */
 async function report() {
@@ -162,7 +174,7 @@ async function drain() {
 const loads = [
   pace(jobsPerSecond, addJob),
   pace(callsPerSecond, useCache),
-  pace(searchesPerSecond, useIndex),
+  prepareIndex().then(() => pace(searchesPerSecond, useIndex)),
 ];
 for await (const line of createInterface({ input: process.stdin })) {
   isEnding = true;
