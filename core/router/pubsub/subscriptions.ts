@@ -348,8 +348,11 @@ export class Subscriptions {
   #gap(reason: string, among: Iterable<Subscriber> = this.#byName.values().flatMap((each) => each)): void {
     for (const subscriber of new Set(among)) {
       if (!subscriber.names.values().some((isConfirmed) => isConfirmed)) continue;
+      const waiting = [...this.#unconfirmed].filter((change) => change.subscriber === subscriber);
       this.leave(subscriber);
       subscriber.listener.gap(reason);
+      // The connection closes only when each of its commands has a result.
+      for (const { done } of waiting) done(tryAgain(reason));
     }
   }
 }

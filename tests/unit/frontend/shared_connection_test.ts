@@ -2,6 +2,7 @@
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { FrontWorld, wire } from "./front_world.ts";
+import { scene, send } from "./scene.ts";
 import { machine } from "./shards_world.ts";
 import type { Limits } from "../../../core/frontend/limits.ts";
 import { bytesFromBinary } from "../../../core/platform/bytes.ts";
@@ -74,6 +75,24 @@ Deno.test("shared connection: a blocked command times out, so that those behind 
   for (const { link } of frontEnd.sessions.values()) link.gap("a node has gone");
   await stage.until("the connection closes", () => main.client.isClosed);
   assertEquals(await main(), "_ 1");
+});
+
+Deno.test("shared connection: a SUBSCRIBE that waits when messages are lost fails, so that the close comes", async () => {
+  for (const protocol of [3, 2]) {
+    const { connect, cutOff, stage } = await scene("proxy");
+    const client = connect(
+      `HELLO ${protocol}`,
+      "CONFIG SET notify-keyspace-events KEA",
+      "SUBSCRIBE __keyevent@0__:expired",
+    );
+    await stage.pass(3000);
+    assertMatch(await client.ask(), /\+OK .*expired :1$/);
+    cutOff();
+    send(client, "SUBSCRIBE news");
+    await stage.pass(20_000);
+    assertMatch(await client.ask(), /^-TRYAGAIN /);
+    assert(client.isClosed);
+  }
 });
 
 Deno.test("shared connection: unread messages close it, but a large reply beside a message does not", async () => {
