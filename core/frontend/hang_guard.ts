@@ -35,6 +35,8 @@ interface Client {
  * commands starts, and none of its units is sent. It does not wait for the verdicts on others.
  */
 export class HangGuard {
+  /** How many times the process has noticed a hang. */
+  hangs = 0;
   #watch: HangWatch<Client> | undefined = undefined;
   /** Whether this node was the primary before the latest hang, or before one that it had not caught up with by then. */
   #wasPrimary = false;
@@ -85,6 +87,7 @@ export class HangGuard {
   }
 
   #woke(hang: Hang, hadCaughtUp: boolean): void {
+    this.hangs++;
     const isPrimary = this.sentinel.latest?.primary?.isSelf === true;
     this.#wasPrimary = isPrimary || (this.#wasPrimary && !hadCaughtUp);
     this.#isReplaced = undefined;

@@ -53,6 +53,8 @@ export class Presence {
   #cancelCheck: Cancel | undefined = undefined;
   /** The number of verdicts of the hang guard that the connection waits for. */
   #doubts = 0;
+  /** The guard's count of hangs when CLIENT KILL dismissed the connection, or Infinity if it has not. */
+  #hangsAtDismissal = Infinity;
   #isClosed = false;
 
   constructor(
@@ -70,8 +72,9 @@ export class Presence {
   }
 
   #isInDoubt(nowMs: number): boolean {
-    this.server.hangGuard.check(nowMs);
-    return this.#doubts > 0 || this.#cancelCheck !== undefined;
+    const { hangGuard } = this.server;
+    hangGuard.check(nowMs);
+    return this.#doubts > 0 || this.#cancelCheck !== undefined || hangGuard.hangs > this.#hangsAtDismissal;
   }
 
   /** Whether the connection's waiting commands would be dropped if the client closed its side now. */
@@ -93,6 +96,11 @@ export class Presence {
   ended(): void {
     this.server.hangGuard.readClocks();
     if (this.dependsOnEnd) this.link.abandon();
+  }
+
+  /** Notes that the connection has left the sessions that the hang guard judges. Any later hang drops its commands. */
+  dismissed(): void {
+    this.#hangsAtDismissal = this.server.hangGuard.hangs;
   }
 
   /** Drops the commands of a client that has closed, if they have stalled since then. */

@@ -138,6 +138,18 @@ Deno.test("hung: a write that was queued just before the hang is not sent after 
   assertEquals(await outcome(), "");
 });
 
+Deno.test("hung: a killed connection that awaits a write's reply sends no further write after the hang", async () => {
+  const { connect, frontEnd, hang, machine, outcome, stage } = await scene("node");
+  stage.cluster.network.slow(machine.name, stage.ownerOf("q").name, 100);
+  const killed = connect("rpush q sent");
+  await stage.pass(20);
+  send(killed, "rpush q unsent");
+  for (const { link } of frontEnd.sessions.values()) link.dismiss();
+  await hang(3500, "suspended");
+  frontEnd.hangGuard.readClocks();
+  assertEquals(await outcome(), "sent");
+});
+
 Deno.test("hung: a command that TCP delivers only later is dropped with its connection", async () => {
   const { connect, hang, outcome, stage } = await scene("proxy");
   const gone = connect();
