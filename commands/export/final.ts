@@ -6,6 +6,7 @@ import { compareWith } from "../compare.ts";
 import { type Context, ExitCode } from "../framework/command.ts";
 import { stopSignal } from "../framework/io.ts";
 import { KeyList, keyName } from "../../core/bulk/key_list.ts";
+import { countKeys } from "../../core/bulk/outbound/count.ts";
 import { FinalExport, type FinalListener } from "../../core/bulk/outbound/final.ts";
 import { KeysDiffer } from "../../core/bulk/outbound/verifier.ts";
 import type { Client } from "../../core/client/api.ts";
@@ -91,12 +92,12 @@ class Move {
       const { io, flags } = this.context;
       // Until now a hang-up leaves no seal behind, and nohup may ignore it.
       this.#hangUp ??= stopSignal(io, ["SIGHUP"], CALLING_OFF, []).then(() => this.#interrupt());
+      this.#target?.limitSilence(this.context.config.timeoutMs);
       const more = flags.boolean("compare-all") ? ", and for the comparison of all keys" : "";
       io.err(`writes will pause for about ${duration(pauseMs)}${more}`);
     },
     sealed: () => {
       this.#sealedMs = systemClock.monotonicMs();
-      this.#target?.limitSilence(this.context.config.timeoutMs);
       this.context.io.err("sealed: this cluster refuses writes. Copying the rest");
     },
     postponed: () => {
@@ -134,23 +135,9 @@ class Move {
     return ExitCode.done;
   }
 
-  /** Resolves with the number of the cluster's keys. Rejects if the target has lost some since they were verified. */
-  async #countKeys(target: RedisTarget): Promise<number> {
-    const { databases } = this.client;
+  #countKeys(target: RedisTarget): Promise<number> {
     const options = { timeoutMs: this.options.timeoutMs, signal: this.#stop.signal };
-    const [exact, estimated] = await Promise.all(
-      [false, true].map((estimate) => databases.sizes({ estimate, flush: false }, options)),
-    );
-    const keys = exact!.reduce((sum, { keys }) => sum + keys, 0);
-    const expiring = exact!.reduce((sum, { expiring }) => sum + expiring, 0);
-    // A hash goes with its last field.
-    const expiringHashes = estimated!.reduce((sum, { expiringHashes }) => sum + expiringHashes, 0);
-    const there = await target.count(exact!.flatMap(({ keys }, db) => keys > 0 ? [db] : []));
-    if (there >= keys - expiring - Math.ceil(expiringHashes)) return keys;
-    throw new KvError(
-      "refused",
-      `${this.#address} has only ${there} of ${keys} keys, so some were deleted there`,
-    );
+    return countKeys({ client: this.client, options, target, address: this.#address });
   }
 
   #compareAll(): Promise<number> {

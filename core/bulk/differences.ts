@@ -6,7 +6,7 @@ import { type Fingerprint, type Fingerprints, keyOfField } from "./fingerprints.
  * When a cluster is compared with a copy, expiry times that are this close count as equal. Both report TTLs, which age
  * in transit.
  */
-const SAME_EXPIRY_MS = 2000;
+export const SAME_EXPIRY_MS = 2000;
 
 /**
  * Compares the hash fields that have a TTL in this cluster (`here`) and in a copy (`there`). Returns a description of

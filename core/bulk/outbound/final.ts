@@ -135,6 +135,7 @@ export class FinalExport {
     this.#checkSignal();
     const { finalExport } = await this.#request("seal");
     if (finalExport!.isUnfinished) await this.#request("finish");
+    this.#checkSignal();
   }
 
   /** Removes this export's seal, and no other. */
@@ -165,17 +166,24 @@ export class FinalExport {
     const { version } = await this.#request("begin");
     await abortable(servedSlots(client, clock, version), signal);
     this.#phase = { name: "closing", untilMs: clock.monotonicMs() + PUSH_BACK_MS };
+    this.#watchForOverrun(PUSH_BACK_MS);
   }
 
   async #sealIfInTime(): Promise<void> {
-    const { clock, listener, pauseMaxMs } = this.parts;
+    const { clock, listener } = this.parts;
+    this.#cancelOverrun();
     if (!this.#isInTime()) return this.#postpone();
     const { finalExport } = await this.#request("seal");
     this.#phase = { name: "sealed", seal: finalExport!.seal!, sinceMs: clock.monotonicMs() };
-    if (pauseMaxMs !== undefined) {
-      this.#cancelOverrun = clock.after(OVERRUN_FACTOR * pauseMaxMs, () => this.#postpone());
-    }
+    this.#watchForOverrun(0);
     listener.sealed();
+  }
+
+  /** Postpones the move if the phase that begins now, and must last `leastMs`, overruns the longest pause. */
+  #watchForOverrun(leastMs: number): void {
+    const { clock, pauseMaxMs } = this.parts;
+    if (pauseMaxMs === undefined) return;
+    this.#cancelOverrun = clock.after(leastMs + OVERRUN_FACTOR * pauseMaxMs, () => this.#postpone());
   }
 
   #postpone(): void {

@@ -4,6 +4,7 @@ import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
 import { Pacer } from "../../../core/platform/pacer.ts";
 import { world } from "./world.ts";
 import { MemoryKeyspace } from "../keyspace/memory.ts";
+import { countKeys } from "../../../core/bulk/outbound/count.ts";
 import { FinalExport } from "../../../core/bulk/outbound/final.ts";
 import { copyCluster } from "../../../core/bulk/outbound/follow.ts";
 import type { Target } from "../../../core/bulk/outbound/target.ts";
@@ -219,6 +220,46 @@ Deno.test("with a longest pause, a slow copy does not seal, and a seal that over
   await move(newExport("patient", 1000));
   assertEquals([steps, copy.call("GET", "a")], [["waiting", "sealed", "1", "sealed"], "1"]);
   assertMatch(await call("incr a"), SEALED);
+});
+
+Deno.test("with a longest pause, blocking pops resume while the target stalls before the seal", async () => {
+  const { call, connect, events, move, newExport, pace, ports: { clock } } = await moving();
+  await call("rpush q job");
+  let popped = "";
+  events.sealing = () => {
+    events.sealing = () => {};
+    pace.roundMs = 20_000;
+    clock.after(7000, async () => {
+      pace.roundMs = 0;
+      popped = await connect().send("blpop q 1");
+    });
+  };
+  await move(newExport("patient", 1000));
+  assertMatch(popped, /job/);
+});
+
+Deno.test("a signal calls off a move that waits for the master to record its end", async () => {
+  const { final, move, run, stop } = await moving();
+  await move();
+  const finishing = final.finish();
+  stop.abort();
+  await assertRejects(() => run(finishing), KvError, "interrupted");
+});
+
+Deno.test("the last count tells keys that have expired at the target from deleted ones", async () => {
+  const { call, client, copy, move, run, stage } = await moving(layoutOfShards(3));
+  await call("set session 1 ex 9000; set brief 1 ex 20; hset h f v; hexpire h 20 fields 1 f");
+  await move();
+  await stage.pass(Number(await call("pttl brief")) - 1000);
+  const target = {
+    ...targetOver(copy),
+    count: () => Promise.resolve(Number(copy.call("EXISTS", "session"))),
+  };
+  const count = () => run(countKeys({ client, options: {}, target, address: "new:6379" }));
+  copy.call("DEL", "brief", "h");
+  assertEquals(await count(), 3);
+  copy.call("DEL", "session");
+  await assertRejects(count, KvError, "has only 0 of 3 keys");
 });
 
 Deno.test("a seal is a problem until its move has finished", async () => {
