@@ -268,7 +268,6 @@ class WatchStream implements Incoming<WatchRequest> {
     const below = claimed === "" ? undefined : claimed < this.#from ? this.#from : claimed;
     const before = this.#slots.get(slot);
     if (before !== undefined) this.#remove(before);
-    // A watch that resumes has waited before. A backup's cut waits for the write-backs, and takes no key from a hot queue.
     const watch: SlotWatch = {
       stream: this,
       slot,
@@ -477,6 +476,7 @@ class WatchStream implements Incoming<WatchRequest> {
       until: this.#until,
     };
     const isWanted = () => this.#slots.get(watch.slot) === watch;
+    // A watch that resumes has waited before. A backup's cut waits for the write-backs, and takes no key from a hot queue.
     const needsWriteBacks = watch.lsn === 0 && !this.#pages;
     const writtenBack = needsWriteBacks ? this.watches.settle(watch.slot, range, isWanted) : undefined;
     if (writtenBack === undefined && !owner.mustConfirm) {

@@ -48,12 +48,12 @@ export interface Owner extends KnownLog {
    * reply waits.
    */
   readonly awaitedMs: number;
-  /** Whether the ring's in-sync set is so small that even a slow follower is wanted in it. */
-  readonly lacksReplicas?: boolean;
   /** The last LSN in the owner's log file. A full disk cannot take back records up to here, so they may be sent. */
   readonly writtenLsn: number;
   /** The last LSN that the owner has fsynced. */
   readonly durableLsn: number;
+  /** Whether the in-sync set has so few dependable members that even a slow follower is wanted in it. */
+  lacksReplicas?(nowMs: number): boolean;
   /** The record that has this LSN, or has skipped it, if it is still kept. */
   recordAt(lsn: number): EncodedRecord | undefined;
   /** Renews the follower's lease: it has replied to a heartbeat that was sent at this time. */
@@ -353,13 +353,18 @@ export class Progress {
     return nowMs - this.#refusedMs < REFUSED_MS;
   }
 
+  /** Whether the follower is in the ring's in-sync set, and likely to stay. One that has fallen silent may be dead. */
+  isDependable(nowMs: number): boolean {
+    return this.inRing && !this.isStopping && this.inTouchUntilMs > nowMs;
+  }
+
   /**
    * Whether the follower may join the in-sync set. One whose leases arrive expired would slow all reads, so it joins
    * only if the slot lacks replicas.
    */
   isReady(neededLsn: number, nowMs: number): boolean {
     const answers = this.leaseUntilMs > nowMs ||
-      (this.owner.lacksReplicas === true && this.inTouchUntilMs > nowMs);
+      (this.inTouchUntilMs > nowMs && this.owner.lacksReplicas?.(nowMs) === true);
     return this.phase === "streaming" && this.ackedLsn >= neededLsn && answers &&
       !this.isRefused(nowMs) && !this.isStopping;
   }

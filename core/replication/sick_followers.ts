@@ -41,10 +41,8 @@ export function excusedOf(
   nowMs: number,
 ): Progress[] {
   if (forPaceOrDisk.length + forMemory.length === 0) return [];
-  // A follower that has fallen silent may be dead, so a sick one must stand by.
   const stays = (follower: Progress) =>
-    follower.inRing && !follower.isStopping && follower.inTouchUntilMs > nowMs &&
-    !superfluous.some((ref) => sameRef(ref, follower.ref));
+    follower.isDependable(nowMs) && !superfluous.some((ref) => sameRef(ref, follower.ref));
   const among = (refs: readonly NodeRef[]) =>
     refs.flatMap((ref) => followers.filter((follower) => sameRef(follower.ref, ref)));
   const ailing = among(forPaceOrDisk);

@@ -193,8 +193,9 @@ export class SlotOwner implements Owner {
     return this.election.outrun(follower, epoch, lsn);
   }
 
-  get lacksReplicas(): boolean {
-    return this.inSync.ringMembers < Math.max(IN_SYNC_MIN_WITHOUT_SICK, this.#minInSync);
+  lacksReplicas(nowMs: number): boolean {
+    const dependable = this.inSync.followers.filter((follower) => follower.isDependable(nowMs));
+    return 1 + dependable.length < Math.max(IN_SYNC_MIN_WITHOUT_SICK, this.#minInSync);
   }
 
   get awaitedMs(): number {

@@ -68,7 +68,7 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
     [
       "no lease: a needed follower stays out",
       "replication/progress.ts",
-      "this.owner.lacksReplicas === true",
+      "this.owner.lacksReplicas?.(nowMs) === true",
       "false",
       STOPPED,
     ],

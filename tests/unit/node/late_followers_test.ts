@@ -142,3 +142,22 @@ for (const lost of ["owner", "prompt follower"]) {
     assertEquals(stage.cluster.violations, []);
   });
 }
+
+for (const minInSync of [1, 2]) {
+  Deno.test(`late followers: a straggler rejoins as soon as another stops, with minInSync ${minInSync}`, async () => {
+    const three = await ThreeReplicas.start({ minInSync });
+    const { stage, nodes: [owner, prompt, late] } = three;
+    for (const { name } of [owner, prompt]) stage.cluster.network.slow(name, late.name, LATE_MS);
+    await stage.pass(15_000);
+    assertEquals(three.ring.slots[0]!.isr.length, 2);
+    prompt.restartAfterMs = 3_600_000;
+    void prompt.program!.stop();
+    for (let ms = 0; ms < 5000; ms += 20) {
+      await stage.pass(20);
+      const refusal = owner.program!.ownership.ownerAt(0).writeRefusal();
+      assertEquals(refusal?.message, undefined);
+      assert(three.ring.slots[0]!.isr.length >= 2, `only the owner is in sync after ${ms} ms`);
+    }
+    assertEquals([prompt.alive, stage.cluster.violations], [false, []]);
+  });
+}
