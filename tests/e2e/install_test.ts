@@ -74,7 +74,7 @@ async function withCluster(
   const args = ["up", "--addr", "127.0.0.1:", "--dir", `data-${crypto.randomUUID()}`];
   await using up = new KvProcess(patient(args), {
     program: kv.at(-1),
-    via: getslice(0, -1),
+    via: kv.slice(0, -1),
     cwd,
     group: true,
   });

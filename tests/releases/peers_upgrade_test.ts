@@ -81,7 +81,7 @@ async function upgrade(
     assertEquals(await searchReplies(redis), before.searches);
     if (tls) return;
     // Unlike the proxy, this machine has today's front end.
-    using direct = await connect(`${machine.place.host}:6379`, peers);
+    using direct = await connect(`${machine.place.address}:6379`, peers);
     assertEquals(await searchReplies(direct), before.searches);
   };
   const step = async (name: string, act: () => Promise<void>) => {

@@ -47,7 +47,8 @@ Deno.test("a slow store slows a first copy that is larger than the queue, and ge
     config: { listedMax: 1 },
     limits: NO_UPKEEP,
   });
-  for (let i = 0; i < 80; i++) await put(`key${i}`, scene.random.bytes(1000));
+  // Each reply of the owner has four of these keys.
+  for (let i = 0; i < 320; i++) await put(`key${i}`, scene.random.bytes(250));
   await scene.finish(production.activeMaster.program!.stopArchiver());
   for (const objects of [bucket.present.objects, bucket.ever.objects, bucket.headers]) objects.clear();
   bucket.faults.delayMs = 30;
@@ -56,7 +57,7 @@ Deno.test("a slow store slows a first copy that is larger than the queue, and ge
     assert(production.status!.queuedBytes < 45_000);
     return production.status!.cut > 0;
   });
-  assertEquals([...(await audit(scene)).values()][0]!.size, 80);
+  assertEquals([...(await audit(scene)).values()][0]!.size, 320);
 });
 
 Deno.test("an idle cluster stores one object for each empty round, and a busy one for each cut", async () => {

@@ -272,7 +272,9 @@ Deno.test("backup: a power loss leaves the old file or the new one, and after su
       { length: keys },
       (_, i) => ({ ...row, key: bytes(`${i}`), value: random.bytes(900) }),
     );
-    await writer.slot(0, rows, () => ReadableStream.from([]));
+    await writer.slot(0, rows, () => {
+      throw new Error("no row has pages");
+    });
     await writer.end(1);
   };
   const old = new SimDisk(clock, random);

@@ -21,7 +21,7 @@ async function timelyReplies(capacity: number, offeredIn: (tick: number) => numb
     replies = incoming;
     return { send: ({ operations }: OperationBatch) => atNode.push(...operations.map(({ id }) => id)) > 0 };
   };
-  const node = { ref: { id: "a", incarnation: 1 }, address: "a:1", leaving: false };
+  const node = { ref: { id: "a", incarnation: 1 }, address: "a:1", leaving: false, label: 0 };
   let timely = 0;
   const connection = new Connection(node, { clock, transport: { stream } } as unknown as StreamPorts, {
     replied: ({ deadlineMs }) => void (timely += Number(clock.monotonicMs() < deadlineMs)),

@@ -111,6 +111,8 @@ function steppingClock(operationMs: number): Clock {
     after: unused,
     afterTurn: unused,
     every: unused,
+    inSlice: unused,
+    nextSlice: unused,
     sleep(delayMs) {
       nowMs += delayMs;
       return Promise.resolve();
