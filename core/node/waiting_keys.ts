@@ -5,7 +5,7 @@ import { bytesFromBinary } from "../platform/bytes.ts";
 import type { Caller } from "../platform/ports.ts";
 import { isDatabase } from "../platform/spaces.ts";
 import { rangeOf } from "../ring/keys.ts";
-import { isGroup, isPrefix, type Name } from "../txn/delegation/names.ts";
+import { type GrantScope, isGroup, isPrefix } from "../txn/delegation/names.ts";
 import type { Transactions } from "../txn/transactions.ts";
 import type { WaitingKeys } from "../../proto/gen/kv/v1/kv.ts";
 
@@ -41,7 +41,7 @@ export function waitingKeys(
   };
 }
 
-function mayRead(caller: Caller, name: Name): boolean {
+function mayRead(caller: Caller, name: GrantScope): boolean {
   if (!isDatabase(spaceOfName(name))) return false;
   const key = bytesFromBinary(keyOfName(name));
   const { from, until } = rangeOf(key);

@@ -11,7 +11,7 @@ import type { OutgoingSnapshot } from "../storage/snapshot.ts";
 import type { PartialSnapshot, SnapshotEnd } from "../../proto/gen/kv/v1/cluster.ts";
 import type { TransferStatus } from "../../proto/gen/kv/v1/kv.ts";
 
-interface Pace {
+interface PartLimits {
   readonly partBytes: number;
   /** About the longest time for which building one part of a snapshot blocks the event loop. */
   readonly partMs: number;
@@ -23,12 +23,12 @@ interface Pace {
 }
 
 /** The pace while no client writes, or while clients write so much that the snapshot must hurry. */
-const SWIFT: Pace = { partBytes: 256 << 10, partMs: 4, partsMax: 12 };
+const SWIFT: PartLimits = { partBytes: 256 << 10, partMs: 4, partsMax: 12 };
 /**
  * The limits for sending snapshots while clients write. They are so low that one part of a snapshot delays a client, at
  * the owner or the follower, by no more than a write takes.
  */
-const GENTLE: Pace = { partBytes: 64 << 10, partMs: 1, partsMax: 3 };
+const GENTLE: PartLimits = { partBytes: 64 << 10, partMs: 1, partsMax: 3 };
 /** Clients count as writing for this long after a write, so ten per second are no load yet. */
 const WRITING_MS = 100;
 /**
@@ -70,7 +70,7 @@ interface Part {
   readonly number: number;
   readonly records: Uint8Array;
   readonly startMs: number;
-  readonly pace: Pace;
+  readonly pace: PartLimits;
   /** Whether the part ends its snapshot. Such a part is smaller than others. */
   readonly last: boolean;
 }
@@ -251,7 +251,7 @@ export class SnapshotSender {
     return this.#waiting.size + this.#group.size;
   }
 
-  get #pace(): Pace {
+  get #pace(): PartLimits {
     const { spool, limits } = this.engine;
     if (spool.bytes > SPOOL_SHARE * Math.max(limits.checkpointBytes, this.#bytesSent)) return SWIFT;
     return this.clock.monotonicMs() - this.#writtenMs >= WRITING_MS ? SWIFT : GENTLE;
@@ -323,7 +323,7 @@ export class SnapshotSender {
 
   /** Reads until a part is full or a slot ends. Returns undefined if it is time to yield first. */
   #read(
-    { partBytes }: Pace,
+    { partBytes }: PartLimits,
     untilMs: number,
   ): { readonly sending: Sending; readonly last: boolean } | undefined {
     for (let i = 1; this.#group.size > 0; i++) {

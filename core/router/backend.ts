@@ -1,7 +1,7 @@
 /** What the front end needs of the cluster. `router/` implements it, once for each user. */
 
 import type { Args } from "../keyspace/redis/command.ts";
-import type { Moment } from "../keyspace/redis/direct_path.ts";
+import type { ArrivalTime } from "../keyspace/redis/direct_path.ts";
 import { CommandError, type Reply } from "../keyspace/redis/reply.ts";
 import type { RowName } from "../keyspace/rows.ts";
 import type { TrackingBudget } from "./tracking/budget.ts";
@@ -14,7 +14,7 @@ import type {
 } from "../../proto/gen/kv/v1/redis.ts";
 
 /** When and how a unit has arrived from its client. It is valid only until `Lane.run` returns. */
-export interface Arrival extends Moment {
+export interface Arrival extends ArrivalTime {
   /** Whether more of the connection's input waits behind the unit. */
   readonly isFollowed: boolean;
 }
@@ -141,7 +141,7 @@ export interface Lane {
    * Tries to answer a read at once, at an owner in this process. Returns undefined, having done nothing, if the caller
    * must run it another way.
    */
-  readDirectly?(unit: RedisUnit, moment: Moment): Completion | undefined;
+  readDirectly?(unit: RedisUnit, moment: ArrivalTime): Completion | undefined;
   /**
    * Resolves when the blocked clients that this lane's last write can serve have been served, or returns undefined if
    * there are none. It is for reads that do not go through `run`. Nothing else of this lane may be in flight.

@@ -2,7 +2,7 @@
 
 import type { ClientOptions } from "../client/api.ts";
 import { type Args, canBlock, mayWrite } from "../keyspace/redis/command.ts";
-import type { Moment } from "../keyspace/redis/direct_path.ts";
+import type { ArrivalTime } from "../keyspace/redis/direct_path.ts";
 import { CommandError } from "../keyspace/redis/reply.ts";
 import { commandNamed } from "../keyspace/redis/table.ts";
 import {
@@ -319,7 +319,7 @@ class RouterLane implements Lane {
     if (key !== "") this.#queue.streak.note(this.router.upstreams.slotOf(key)!);
   }
 
-  readDirectly(content: RedisUnit, moment: Moment): Completion | undefined {
+  readDirectly(content: RedisUnit, moment: ArrivalTime): Completion | undefined {
     const { upstreams, holds } = this.router;
     if (this.#queue.units.length > 0 || content.watched.length > 0 || content.replay) return undefined;
     let words = 0;

@@ -1,7 +1,7 @@
 /** A router's connection to one data node or standby: numbers requests, and matches replies to them. */
 
 import { NodeStream, type StreamPorts } from "../client/node_stream.ts";
-import { DirectPath, type Moment, type OpenBatch } from "../keyspace/redis/direct_path.ts";
+import { type ArrivalTime, DirectPath, type OpenBatch } from "../keyspace/redis/direct_path.ts";
 import { REQUEST_BYTES_MAX } from "../keyspace/redis/unit.ts";
 import { known } from "../platform/assert.ts";
 import { KvError, UnreachableError } from "../platform/errors.ts";
@@ -175,7 +175,7 @@ export class Upstream {
    */
   openBatch(
     batch: RedisBatch,
-    moment: Moment,
+    moment: ArrivalTime,
     done: OnResponse,
     progress: () => void,
   ): OpenBatch<RedisUnit> | undefined {

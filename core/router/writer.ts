@@ -4,7 +4,7 @@
  * is not lost in a failover, and no pop is repeated for a client that has gone.
  */
 
-import type { Moment, OpenBatch } from "../keyspace/redis/direct_path.ts";
+import type { ArrivalTime, OpenBatch } from "../keyspace/redis/direct_path.ts";
 import { assert } from "../platform/assert.ts";
 import { KvError } from "../platform/errors.ts";
 import type { Cancel, World } from "../platform/ports.ts";
@@ -74,7 +74,7 @@ export class SlotWriter {
   open(
     upstream: Upstream,
     first: RedisUnit,
-    moment: Moment,
+    moment: ArrivalTime,
     listener: BatchListener,
   ): OpenBatch<RedisUnit> | undefined {
     return upstream.openBatch(

@@ -6,7 +6,7 @@
 import type { RowName } from "../keyspace/rows.ts";
 import { type Grantor, isAtLargeUnit, isOverdue } from "./delegation/grantor.ts";
 import type { Holder } from "./delegation/holder.ts";
-import type { Name } from "./delegation/names.ts";
+import type { GrantScope } from "./delegation/names.ts";
 import type { SlotParts } from "./slot.ts";
 import { hasRanges } from "../platform/limits.ts";
 
@@ -16,7 +16,7 @@ export interface Claim {
   /** The key's own slot. */
   readonly slot: number;
   /** The name to ask a grant for if the key belongs to another slot: the key itself, or its group. */
-  readonly name: Name;
+  readonly name: GrantScope;
   readonly writes: boolean;
 }
 

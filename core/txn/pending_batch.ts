@@ -415,7 +415,7 @@ export class PendingBatch implements Waiting {
 
   /** Logs the run, if it has effects, and replies. If it cannot be logged yet, the batch waits, and runs again. */
   #finish(run: Run, isStuck: boolean, nowMs: number): PollOutcome {
-    const { batch, parts: { owner, access, waiters, engine, pace } } = this;
+    const { batch, parts: { owner, access, waiters, engine, latency } } = this;
     // Other batches were admitted before their run. To check again would take a long run for silence of the followers.
     const refusal = run.isReadOnly && run.hasEffects ? owner.writeRefusal() : undefined;
     if (refusal !== undefined) return this.#waitUnless(nowMs - this.#arrivedMs >= UNSERVED_WAIT_MS, refusal);
@@ -447,7 +447,7 @@ export class PendingBatch implements Waiting {
     for (const claim of run.claims) access.holder.find(claim.slot)?.used(claim.rowName, nowMs);
     if (batch.kind === "reserve") {
       const writable = run.claims.filter(({ writes }) => writes);
-      waiters.reserve(this.priority, writable, nowMs + pace.stretch(READ_RESERVED_MS), () => {});
+      waiters.reserve(this.priority, writable, nowMs + latency.stretch(READ_RESERVED_MS), () => {});
     }
     if (run.misses.all.length === 0 || isStuck) return "done";
     const oldest = Math.min(
@@ -458,7 +458,7 @@ export class PendingBatch implements Waiting {
     waiters.reserve(
       priorityOf(oldest, batch.slot),
       run.misses.claims,
-      nowMs + pace.stretch(RESERVED_MS),
+      nowMs + latency.stretch(RESERVED_MS),
       renew,
     );
     return "done";
@@ -526,7 +526,7 @@ export class PendingBatch implements Waiting {
 
   /** Appends one record: the effects on this slot, an outbox row with those on others, and the reply. */
   #log(run: Run, own: Effect[], foreign: ReadonlyMap<number, Effect[]>, outcome: number): void {
-    const { batch, parts: { owner, access: { holder }, subscribers, clock, pace } } = this;
+    const { batch, parts: { owner, access: { holder }, subscribers, clock, latency } } = this;
     const reply = batch.kind === "write" && outcome === Outcome.Replied
       ? this.#replyRow(run.results)
       : undefined;
@@ -550,7 +550,7 @@ export class PendingBatch implements Waiting {
     const { messages, results, isReadOnly } = run;
     const answer = this.#validating(run, () => this.#reply(outcome, results));
     const done = () => {
-      pace.committed(clock.recentMs() - appendedMs);
+      latency.committed(clock.recentMs() - appendedMs);
       messages.send(subscribers(), { slot: batch.slot, epoch: owner.epoch, lsn });
       answer();
     };
@@ -655,10 +655,10 @@ export class PendingBatch implements Waiting {
  * grants, and would otherwise lose its age and its keys to a rival after every few units. Under overload all batches
  * wait longer, since no retry would get a grant sooner.
  */
-function waitMsOf({ kind, units }: Batch, { pace }: SlotParts): number {
+function waitMsOf({ kind, units }: Batch, { latency }: SlotParts): number {
   const isGathered = kind === "write" &&
     units.some(({ stay, connection }, i) => stay && units[i - 1]?.connection === connection);
-  return isGathered || pace.isOverloaded ? STUCK_MS : pace.scale(WAIT_MS);
+  return isGathered || latency.isOverloaded ? STUCK_MS : latency.scale(WAIT_MS);
 }
 
 function graceMs(claims: readonly Claim[]): number {

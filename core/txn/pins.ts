@@ -3,7 +3,7 @@
 import { groupOf } from "../keyspace/groups.ts";
 import type { RowName } from "../keyspace/rows.ts";
 import { type KeyLayout, MSN_MAX } from "../platform/limits.ts";
-import { isGroup, isPrefix, type Name, partOf, startOf } from "./delegation/names.ts";
+import { type GrantScope, isGroup, isPrefix, partOf, startOf } from "./delegation/names.ts";
 
 /**
  * The highest value to which an age sent by a client can advance the node's Lamport clock. A priority packs an age and
@@ -91,7 +91,7 @@ export class Pins {
   }
 
   /** Whether a unit that is older than `priority` has pinned a key that the name covers in this slot. */
-  defends(name: Name, slot: number, priority: number): boolean {
+  defends(name: GrantScope, slot: number, priority: number): boolean {
     if (this.isEmpty) return false;
     if (isPrefix(name)) {
       const start = startOf(name);

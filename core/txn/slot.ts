@@ -26,7 +26,7 @@ import { packedKey } from "../storage/entries/packed_key.ts";
 import type { Subscribers } from "./batch.ts";
 import type { LargeQueue } from "./staged/queue.ts";
 import type { Reruns } from "./staged/reruns.ts";
-import type { Pace } from "./pace.ts";
+import type { CommitLatency } from "./commit_latency.ts";
 import type { PausedRuns, Turns } from "./execution/slices.ts";
 import type { Readers } from "./peeks/readers.ts";
 import type { Ages, Pins } from "./pins.ts";
@@ -51,7 +51,7 @@ export interface NodeParts extends Pick<World, "clock" | "random" | "log" | "mem
    * counted.
    */
   readonly expired: { fields: number };
-  readonly pace: Pace;
+  readonly latency: CommitLatency;
   readonly readers: Readers;
   readonly turns: Turns;
   readonly workers: Workers;

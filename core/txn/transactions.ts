@@ -19,7 +19,7 @@ import { DEFERRED_MS, LargeQueue } from "./staged/queue.ts";
 import { Turns } from "./execution/slices.ts";
 import type { KeyRange } from "./delegation/names.ts";
 import { Microseconds } from "../keyspace/microseconds.ts";
-import { Pace } from "./pace.ts";
+import { CommitLatency } from "./commit_latency.ts";
 import { preloadedRows } from "./peeks/preload.ts";
 import { Readers } from "./peeks/readers.ts";
 import { Validator } from "./peeks/validator.ts";
@@ -81,7 +81,7 @@ export class Transactions {
   constructor(private readonly parts: TransactionsParts) {
     const { engine, ownership, self } = parts;
     const ages = new Ages();
-    const pace = new Pace(parts.clock);
+    const latency = new CommitLatency(parts.clock);
     this.#channel = new SlotChannel(
       parts,
       self,
@@ -95,8 +95,8 @@ export class Transactions {
       ages,
       microseconds: new Microseconds(),
       expired: this.expired,
-      pace,
-      readers: new Readers({ ...parts, pace, send: (message) => this.#channel.send(message) }),
+      latency,
+      readers: new Readers({ ...parts, latency, send: (message) => this.#channel.send(message) }),
       turns: new Turns(parts.clock, parts.memoryGuard),
       subscribers: () => this.subscribers,
       nextExchange: () => ++this.#exchanges,
@@ -193,7 +193,7 @@ export class Transactions {
 
   /** Whether this node's commits have been very slow for a while. It is exposed for the checkers of tests. */
   get isOverloaded(): boolean {
-    return this.#node.pace.isOverloaded;
+    return this.#node.latency.isOverloaded;
   }
 
   /**

@@ -2,6 +2,7 @@
 
 import { TEXT_BYTES_MAX } from "../../platform/limits.ts";
 import { checkReplyBytes, type Context, Refusal } from "../context.ts";
+import { Pace } from "../pace.ts";
 import type { Steps } from "../steps.ts";
 import type { Collection } from "../tree/collection.ts";
 import { type Container, TextContainer } from "./containers.ts";
@@ -18,7 +19,7 @@ import {
   unquoted,
   unquotedLength,
 } from "./text.ts";
-import { Pace, type Surroundings } from "./work.ts";
+import type { Surroundings } from "./surroundings.ts";
 
 /** The elements or members of a long JSON value are inserted into its tree in batches of about this many bytes. */
 const BATCH_BYTES = 32 << 10;

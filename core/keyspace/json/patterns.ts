@@ -3,7 +3,7 @@
 import type { RE2JS } from "re2js";
 import { bytesFromBinary } from "../../platform/bytes.ts";
 import { LazyLibrary } from "../library.ts";
-import type { Surroundings } from "./work.ts";
+import type { Surroundings } from "./surroundings.ts";
 
 export const RE2 = new LazyLibrary("regular expression", () => import("re2js"));
 

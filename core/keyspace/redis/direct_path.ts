@@ -6,7 +6,7 @@ import type { Completion, RedisBatch, RedisUnit } from "../../../proto/gen/kv/v1
  * A reading of the monotonic clock that a front end shares with the node in its process. It is from this turn, and
  * later than the unit's arrival. The node renews it after running the unit, so each command costs one reading.
  */
-export interface Moment {
+export interface ArrivalTime {
   nowMs: number;
 }
 
@@ -20,7 +20,7 @@ export interface OpenBatch<Unit> {
    * may do at any time.
    */
   readonly hasRoom: boolean;
-  add(unit: Unit, moment: Moment): void;
+  add(unit: Unit, moment: ArrivalTime): void;
   /** Closes the batch, and logs its record. This must be called by the end of the turn; a second call does nothing. */
   close(): void;
 }
@@ -36,12 +36,12 @@ export abstract class DirectPath {
    * Runs a read at once. Returns undefined, and does nothing, unless the unit is short and all that it reads is
    * committed and at hand.
    */
-  abstract read(slot: number, unit: RedisUnit, moment: Moment): Completion | undefined;
+  abstract read(slot: number, unit: RedisUnit, moment: ArrivalTime): Completion | undefined;
   /**
    * Runs the unit of a WATCH at once, and returns the log positions of its keys as an encoded `KeyPositions`. Returns
    * undefined in the same cases as {@link read}.
    */
-  abstract positions(slot: number, unit: RedisUnit, moment: Moment): Uint8Array | undefined;
+  abstract positions(slot: number, unit: RedisUnit, moment: ArrivalTime): Uint8Array | undefined;
   /** Starts a write batch as the request with this ID. Returns it, or undefined if it takes no further units. */
-  abstract open(id: number, batch: RedisBatch, moment: Moment): OpenBatch<RedisUnit> | undefined;
+  abstract open(id: number, batch: RedisBatch, moment: ArrivalTime): OpenBatch<RedisUnit> | undefined;
 }

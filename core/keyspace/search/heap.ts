@@ -1,6 +1,6 @@
 /** A binary heap, and a sort that can pause. */
 
-import type { Pace } from "../json/work.ts";
+import type { Pace } from "../pace.ts";
 import type { Steps } from "../steps.ts";
 
 /** The fuel that one item costs on its way into or out of a heap. */

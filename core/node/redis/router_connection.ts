@@ -1,6 +1,6 @@
 /** The stream of one Redis front end and user. Any user may open it, so it trusts no field and bounds all that it keeps. */
 
-import { DirectPath, type Moment, type OpenBatch } from "../../keyspace/redis/direct_path.ts";
+import { type ArrivalTime, DirectPath, type OpenBatch } from "../../keyspace/redis/direct_path.ts";
 import { UNITS_MAX } from "../../keyspace/redis/unit.ts";
 import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
 import { KvError } from "../../platform/errors.ts";
@@ -130,16 +130,16 @@ export class RouterConnection extends DirectPath implements Incoming<RedisReques
     return this.#queue.length === 0 && this.#mayStart();
   }
 
-  read(slot: number, message: RedisUnit, moment: Moment): Completion | undefined {
+  read(slot: number, message: RedisUnit, moment: ArrivalTime): Completion | undefined {
     const unit = new DirectRead(message);
     return this.#read(slot, unit, moment) && unit.completion;
   }
 
-  positions(slot: number, message: RedisUnit, moment: Moment): Uint8Array | undefined {
+  positions(slot: number, message: RedisUnit, moment: ArrivalTime): Uint8Array | undefined {
     return this.#read(slot, new RunnableRedisUnit(message), moment);
   }
 
-  #read(slot: number, unit: RunnableRedisUnit, moment: Moment): Uint8Array | undefined {
+  #read(slot: number, unit: RunnableRedisUnit, moment: ArrivalTime): Uint8Array | undefined {
     const { transactions, metrics } = this.parts;
     const startMs = moment.nowMs;
     const result = transactions.read(slot, this.caller, unit, startMs);
@@ -148,7 +148,7 @@ export class RouterConnection extends DirectPath implements Incoming<RedisReques
     return result;
   }
 
-  open(id: number, request: RedisBatch, moment: Moment): OpenBatch<RedisUnit> | undefined {
+  open(id: number, request: RedisBatch, moment: ArrivalTime): OpenBatch<RedisUnit> | undefined {
     const { transactions } = this.parts;
     try {
       const batch = this.#validated(id, request);
@@ -228,7 +228,7 @@ export class RouterConnection extends DirectPath implements Incoming<RedisReques
       this.#busyMs < TURN_MS;
   }
 
-  #workedSince(moment: Moment): void {
+  #workedSince(moment: ArrivalTime): void {
     const nowMs = this.parts.clock.monotonicMs();
     this.#busyMs += nowMs - moment.nowMs;
     moment.nowMs = nowMs;

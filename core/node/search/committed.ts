@@ -12,7 +12,7 @@ import { type Document, READING_LIMITS } from "../../keyspace/search/engine.ts";
 import type { Engine } from "../../storage/engine.ts";
 import type { Entry } from "../../storage/entries/entries.ts";
 import { isLargeHolder } from "../../txn/delegation/holder_numbers.ts";
-import type { Name } from "../../txn/delegation/names.ts";
+import type { GrantScope } from "../../txn/delegation/names.ts";
 import { type CopyBudget, RowSnapshot } from "./row_snapshot.ts";
 import { Grant } from "../../../proto/gen/kv/v1/txn.ts";
 
@@ -34,7 +34,7 @@ function unused(): never {
 /** Reads the committed rows of one replica. Its methods throw KvError if the replica, or a row, cannot be read. */
 export class CommittedRows {
   /** The cached value of {@link heldByLargeUnits}, or undefined until it is needed. */
-  #held: readonly Name[] | undefined;
+  #held: readonly GrantScope[] | undefined;
   /** The open snapshots, which must see each record before it is applied. */
   readonly snapshots = new Set<RowSnapshot>();
 
@@ -106,7 +106,7 @@ export class CommittedRows {
    * The keys and groups of keys in this slot that are granted to large units, which run in worker threads. Such a unit
    * commits in several records, so these keys may be half written.
    */
-  get heldByLargeUnits(): readonly Name[] {
+  get heldByLargeUnits(): readonly GrantScope[] {
     const { engine, slot } = this;
     return this.#held ??= engine.slot(slot).keysIn(Space.Grants)
       .filter((holder) => isLargeHolder(Number(holder), engine.options.settings.msn))

@@ -259,12 +259,12 @@ export class ForeignRows {
    * fetch is brief: it brings only small values.
    */
   fetch(space: number, key: string, of: RowName, need: Need, upcoming?: () => Iterable<string>): void {
-    const { clock, send, owner, pace } = this.parts;
+    const { clock, send, owner, latency } = this.parts;
     const name = rowName(space, key);
     const nowMs = clock.monotonicMs();
     const last = this.#fetching.get(name);
     if (last !== undefined && nowMs < last.dueMs) return;
-    const waitMs = Math.min(REFETCH_MS_MAX, Math.max(pace.stretch(REFETCH_MS), 2 * (last?.waitMs ?? 0)));
+    const waitMs = Math.min(REFETCH_MS_MAX, Math.max(latency.stretch(REFETCH_MS), 2 * (last?.waitMs ?? 0)));
     this.#fetching.set(name, { dueMs: nowMs + waitMs, waitMs });
     const likely = space === Space.Pages ? upcoming?.() ?? this.#neighbours(key, nowMs) : [];
     const others = Iterator.from(likely).take(UPCOMING_MAX).map((page) => rowName(space, page))

@@ -17,11 +17,11 @@ import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
 import { KvError } from "../../platform/errors.ts";
 import { packedKey } from "../../storage/entries/packed_key.ts";
 import {
+  type GrantScope,
   intersects,
   isGroup,
   isPrefix,
   type KeyRange,
-  type Name,
   NameMap,
   overlapping,
   prefixName,
@@ -71,7 +71,7 @@ const NO_GRANT: Grant = { id: NO_MARK, through: NO_MARK, names: [], lost: false,
  * ends it has committed.
  */
 export interface Delegation {
-  readonly name: Name;
+  readonly name: GrantScope;
   readonly holder: number;
   readonly startLsn: number;
   /** The LSN of the record that ends the delegation, or Infinity while no such record has been appended. */
@@ -87,8 +87,11 @@ export interface Delegation {
 }
 
 /** Whether the delegation has been recalled in vain for long enough that its holder is probably unavailable. */
-export function isOverdue({ endLsn, recalledMs, wantedSinceMs }: Delegation, { pace }: NodeParts): boolean {
-  return endLsn === Infinity && recalledMs - wantedSinceMs >= pace.scale(STUCK_MS);
+export function isOverdue(
+  { endLsn, recalledMs, wantedSinceMs }: Delegation,
+  { latency }: NodeParts,
+): boolean {
+  return endLsn === Infinity && recalledMs - wantedSinceMs >= latency.scale(STUCK_MS);
 }
 
 /**
@@ -164,7 +167,7 @@ export class Grantor {
   }
 
   /** Asks the holder to return the name, unless it was already asked within `everyMs` for a unit at least as old. */
-  recall(delegation: Delegation, priority: number, everyMs = this.parts.pace.scale(RECALL_MS)): void {
+  recall(delegation: Delegation, priority: number, everyMs = this.parts.latency.scale(RECALL_MS)): void {
     const { clock, send, owner } = this.parts;
     const nowMs = clock.monotonicMs();
     const silentMs = nowMs - delegation.recalledMs;
@@ -215,7 +218,7 @@ export class Grantor {
 
   /** Applies an exchange once, and replies when it has committed. The holder repeats one that gets no reply. */
   exchange(holder: number, exchange: Exchange): void {
-    const { clock, engine, owner, pace } = this.parts;
+    const { clock, engine, owner, latency } = this.parts;
     const before = this.#grantOf(holder);
     const order = compareMarks(exchange.id, before.id);
     if (order < 0) return;
@@ -225,7 +228,7 @@ export class Grantor {
     const appendedMs = position.number > owner.committedLsn ? clock.monotonicMs() : undefined;
     const reply = () => {
       const keptMs = appendedMs === undefined ? 0 : clock.monotonicMs() - appendedMs;
-      if (appendedMs !== undefined) pace.committed(keptMs);
+      if (appendedMs !== undefined) latency.committed(keptMs);
       assert(position.number <= owner.committedLsn, "a holder learns only of committed grants");
       this.#dropEnded();
       const { slot } = owner;
@@ -339,7 +342,7 @@ export class Grantor {
     const lost = isBehindBase || writesWithoutGrant || keepsWithoutGrant;
     const last = exchange.records.at(-1)?.position;
     const through = compareMarks(last, before.through) > 0 ? last : before.through;
-    const grantOf = (names: Iterable<Name>): Grant => (
+    const grantOf = (names: Iterable<GrantScope>): Grant => (
       { id: exchange.id, through, names: [...new Set(names)].map(bytesFromBinary), lost, lsn: 0 }
     );
     if (lost) return this.#log(holder, held, grantOf([]), []);
@@ -359,7 +362,7 @@ export class Grantor {
    */
   #log(
     holder: number,
-    held: ReadonlyMap<Name, unknown>,
+    held: ReadonlyMap<GrantScope, unknown>,
     grant: Grant,
     effects: Effect[],
   ): Grant | undefined {
@@ -417,8 +420,8 @@ export class Grantor {
    * Returns whether the name can be granted to the holder now. The grantor never waits: if another holder has the name,
    * it recalls the name, and remembers the refused ask as a wish.
    */
-  #mayGrant(name: Name, holder: number, priority: number): boolean {
-    const { clock, pace, pins, owner } = this.parts;
+  #mayGrant(name: GrantScope, holder: number, priority: number): boolean {
+    const { clock, latency, pins, owner } = this.parts;
     const nowMs = clock.monotonicMs();
     const others = this.#rivals(name, holder);
     for (const other of others) this.recall(other, priority);
@@ -430,12 +433,17 @@ export class Grantor {
     const mayGrant = others.length === 0 && !isWished && !pins.defends(name, owner.slot, priority);
     const wish = this.#wishes.get(name);
     if (!mayGrant && (wish === undefined || !isOlder(wish))) {
-      this.#wishes.set(name, { holder, priority, untilMs: nowMs + pace.stretch(WISH_MS), isOffered: false });
+      this.#wishes.set(name, {
+        holder,
+        priority,
+        untilMs: nowMs + latency.stretch(WISH_MS),
+        isOffered: false,
+      });
     }
     return mayGrant;
   }
 
-  #add(name: Name, holder: number, startLsn: number): void {
+  #add(name: GrantScope, holder: number, startLsn: number): void {
     assert(this.#rivals(name, holder).length === 0, "a key has one holder at a time");
     this.parts.pausedRuns.changed(name, this.parts.owner.slot);
     const delegation = {
@@ -461,11 +469,11 @@ export class Grantor {
   }
 
   /** Returns the delegations of the name's keys to other holders, in the appended state. */
-  #rivals(name: Name, holder: number): Delegation[] {
+  #rivals(name: GrantScope, holder: number): Delegation[] {
     return this.#overlapping(name).filter((each) => each.holder !== holder && each.endLsn === Infinity);
   }
 
-  #overlapping(name: Name): readonly Delegation[] {
+  #overlapping(name: GrantScope): readonly Delegation[] {
     const names = overlapping(this.#delegations, name, this.parts.config);
     // This runs several times for each key of a batch, and `flatMap` is slow.
     if (names.length <= 1) return names.length === 0 ? [] : this.#delegations.get(names[0]!)!;

@@ -98,7 +98,7 @@ export class GrantorClock {
 
   isFresh(atMs: number): boolean {
     const ageMs = atMs - (this.#reading?.atMs ?? -Infinity);
-    return this.#delayed !== 1 && ageMs <= this.parts.pace.stretch(CLOCK_AGE_MS_MAX);
+    return this.#delayed !== 1 && ageMs <= this.parts.latency.stretch(CLOCK_AGE_MS_MAX);
   }
 
   /** Whether the latest reading will soon be too old to use. */
@@ -128,10 +128,10 @@ export class GrantorClock {
   }
 
   #take({ nowMs, dueMs, offsetMs }: SlotTimes, sentMs: number): Reading {
-    const { clock, pace } = this.parts;
+    const { clock, latency } = this.parts;
     const wallMs = Math.floor(clock.wallMs());
     const atMs = clock.monotonicMs();
-    this.#delayed = atMs - sentMs > pace.stretch(CLOCK_AGE_MS_MAX) ? this.#delayed + 1 : 0;
+    this.#delayed = atMs - sentMs > latency.stretch(CLOCK_AGE_MS_MAX) ? this.#delayed + 1 : 0;
     const leastMs = Math.floor(nowMs - offsetMs - wallMs);
     const mostMs = Math.ceil(dueMs - offsetMs - wallMs + (1 + CLOCK_DRIFT) * (atMs - sentMs));
     // Unless the grantor is provably ahead, a TTL counts from this node's time, and does not grow by the latency.

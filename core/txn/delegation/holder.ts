@@ -8,7 +8,7 @@ import { assert, known } from "../../platform/assert.ts";
 import { KvError } from "../../platform/errors.ts";
 import { CLOCK_AGE_MS_MAX } from "./grantor_clock.ts";
 import { Holding } from "./holding.ts";
-import type { Name } from "./names.ts";
+import type { GrantScope } from "./names.ts";
 import { compareMarks, fromForeignRow, NO_MARK, type SlotParts, toForeignRow } from "../slot.ts";
 import { type Mark, Outbox } from "../../../proto/gen/kv/v1/txn.ts";
 
@@ -52,7 +52,7 @@ export class Holder {
   /**
    * The hot groups, each with the time until which it stays hot. This slot is their home, and asks for each as a whole.
    */
-  readonly #hotGroups = new Map<Name, number>();
+  readonly #hotGroups = new Map<GrantScope, number>();
   /**
    * The current round of the write-back rate limit: when it began, and how many more write-backs of groups may start in
    * it.
@@ -100,11 +100,11 @@ export class Holder {
     return holding;
   }
 
-  heat(group: Name, nowMs: number): void {
+  heat(group: GrantScope, nowMs: number): void {
     this.#hotGroups.set(group, nowMs + HOT_MS);
   }
 
-  isHot(group: Name): boolean {
+  isHot(group: GrantScope): boolean {
     return this.#hotGroups.has(group);
   }
 

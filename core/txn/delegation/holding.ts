@@ -8,7 +8,7 @@ import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
 import type { Ring } from "../../ring/ring.ts";
 import { ForeignRows } from "./foreign_rows.ts";
 import { GrantorClock } from "./grantor_clock.ts";
-import { isGroup, type Name, overlapping } from "./names.ts";
+import { type GrantScope, isGroup, overlapping } from "./names.ts";
 import { quarantineRefused, someKeysOf } from "./refused.ts";
 import { bytesOf, compareMarks, NO_MARK, type SlotParts, STUCK_MS, toForeignRow } from "../slot.ts";
 import type { Exchange, ExchangeReply, FetchReply, Mark, Outbox } from "../../../proto/gen/kv/v1/txn.ts";
@@ -102,17 +102,17 @@ export class Holding {
    * The names that units may use. Each is in the grantor's committed row for this holder, under this epoch, and none is
    * in `#leaving`.
    */
-  readonly #inUse = new Map<Name, Use>();
+  readonly #inUse = new Map<GrantScope, Use>();
   /**
    * The names that are no longer used, each with an LSN. A name is returned once the holder's log has committed through
    * that LSN.
    */
-  readonly #leaving = new Map<Name, number>();
+  readonly #leaving = new Map<GrantScope, number>();
   /**
    * The names to ask the grantor for, each with its priority. Units that still wait renew their asks after each
    * exchange.
    */
-  readonly #asks = new Map<Name, number>();
+  readonly #asks = new Map<GrantScope, number>();
   /** The records whose effects the grantor has yet to acknowledge, in log order. */
   #unsent: Unsent[] = [];
   #unsentBytes = 0;
@@ -121,7 +121,7 @@ export class Holding {
   /** Keys that a client may be blocked on at the grantor, until their next write. Only a hint. */
   readonly #awaited = new Set<RowName>();
   /** The names in `#asks` that a blocking command has asked for. */
-  readonly #awaitedAsks = new Set<Name>();
+  readonly #awaitedAsks = new Set<GrantScope>();
   #inFlight: InFlight | undefined;
   /**
    * The ID of this holder's last exchange that the grantor has applied, according to the grantor's last reply. The next
@@ -209,7 +209,7 @@ export class Holding {
     this.#awaited.delete(this.#awaited.values().next().value!);
   }
 
-  ask(name: Name, priority: number): void {
+  ask(name: GrantScope, priority: number): void {
     this.#asks.set(name, Math.min(priority, this.#asks.get(name) ?? Infinity));
   }
 
@@ -284,7 +284,7 @@ export class Holding {
     for (const record of kept) this.wrote(record);
   }
 
-  recalled(wanted: Name, priority: number): void {
+  recalled(wanted: GrantScope, priority: number): void {
     const names = overlapping(this.#inUse, wanted, this.parts.config);
     // A former owner of this slot held the name. Any complete exchange ends that grant.
     if (names.length === 0 && overlapping(this.#leaving, wanted, this.parts.config).length === 0) {
@@ -308,7 +308,7 @@ export class Holding {
   /** Whether the grantor, or the key's present holder, does not reply. */
   isStuck(key: RowName, nowMs: number): boolean {
     if (this.has(key)) return false;
-    if (nowMs - (this.#inFlight?.exchange.sentMs ?? nowMs) >= this.parts.pace.scale(STUCK_MS)) return true;
+    if (nowMs - (this.#inFlight?.exchange.sentMs ?? nowMs) >= this.parts.latency.scale(STUCK_MS)) return true;
     if (this.#reply === undefined || this.#reply.message.overdue.length === 0) return false;
     return overlapping(
       new Map(this.#reply.message.overdue.map((name) => [readBinary(name), true])),
@@ -335,11 +335,11 @@ export class Holding {
       this.parts.send(this.parts.owner.slot, this.grantor, { $case: "keepAlive", keepAlive: {} });
     }
     const isCrowded = this.#nameBytes() > NAME_BYTES_MAX;
-    const unusedMs = this.parts.pace.stretch(IDLE_MS.unused);
-    const longMs = this.parts.pace.isOverloaded ? IDLE_MS.overloaded : IDLE_MS.groupOrAwaited;
+    const unusedMs = this.parts.latency.stretch(IDLE_MS.unused);
+    const longMs = this.parts.latency.isOverloaded ? IDLE_MS.overloaded : IDLE_MS.groupOrAwaited;
     for (const [name, use] of this.#inUse) {
       const { count, atMs, pinnedMs = -Infinity } = use;
-      const keyMs = count > 1 ? this.parts.pace.scale(IDLE_MS.key) : count === 1 ? 0 : unusedMs;
+      const keyMs = count > 1 ? this.parts.latency.scale(IDLE_MS.key) : count === 1 ? 0 : unusedMs;
       const isLongLived = isGroup(name) || use.isAwaited;
       if (!isLongLived) this.#restsUntilMs = 0;
       const idleMs = isLongLived ? longMs : keyMs;
@@ -358,10 +358,12 @@ export class Holding {
   }
 
   #resendIfDue(inFlight: InFlight, nowMs: number): void {
-    const { pace, ownership } = this.parts;
+    const { latency, ownership } = this.parts;
     // An overloaded grantor is only slow. A new ring may mean that it has failed over, and lost the exchange.
-    const isQueued = pace.isOverloaded && ownership.ring === inFlight.ring;
-    const waitMs = isQueued ? OVERLOADED_RESEND_MS : Math.max(inFlight.resendMs, pace.scale(RESEND_MS_MIN));
+    const isQueued = latency.isOverloaded && ownership.ring === inFlight.ring;
+    const waitMs = isQueued
+      ? OVERLOADED_RESEND_MS
+      : Math.max(inFlight.resendMs, latency.scale(RESEND_MS_MIN));
     if (nowMs - inFlight.sentMs < waitMs) return;
     inFlight.resendMs = Math.min(RESEND_MS_MAX, 2 * inFlight.resendMs);
     this.#send(inFlight, nowMs);
@@ -406,7 +408,7 @@ export class Holding {
    * Asserts that no grant is returned while changes to its keys still await write-back, in the unsent records from
    * index `first` on. A former owner's records are all committed, so they are skipped.
    */
-  #assertCovered(first: number, staying: readonly Name[]): void {
+  #assertCovered(first: number, staying: readonly GrantScope[]): void {
     const names = new Map(staying.map((name) => [name, true]));
     for (const { position, effects } of this.#unsent.slice(first)) {
       if (position.epoch !== this.parts.owner.epoch) continue;
@@ -444,7 +446,7 @@ export class Holding {
   }
 
   /** Ends the names that the exchange has returned, and starts to use those that it was granted. */
-  #adopt({ keep, asks }: Exchange, granted: ReadonlySet<Name>, nowMs: number): void {
+  #adopt({ keep, asks }: Exchange, granted: ReadonlySet<GrantScope>, nowMs: number): void {
     const kept = new Set(keep.map((name) => readBinary(name)));
     const ended = [...this.#leaving.keys().filter((name) => !kept.has(name))];
     for (const name of ended) this.#leaving.delete(name);
@@ -509,7 +511,7 @@ export class Holding {
     this.#hasRecalls = this.#inUse.values().some(({ recall }) => recall !== undefined);
   }
 
-  #leave(name: Name): void {
+  #leave(name: GrantScope): void {
     const { owner: { appender }, wake } = this.parts;
     this.#inUse.delete(name);
     this.parts.pausedRuns.changed(name, this.grantor);
@@ -593,7 +595,7 @@ function countUse(use: Use | undefined, nowMs: number): void {
   use.pinnedMs = undefined;
 }
 
-function bytesOfNames(names: ReadonlyMap<Name, unknown>): number {
+function bytesOfNames(names: ReadonlyMap<GrantScope, unknown>): number {
   let bytes = 0;
   if (names.size > 0) { for (const { length } of names.keys()) bytes += length; }
   return bytes;

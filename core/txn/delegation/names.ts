@@ -10,10 +10,10 @@ import { slotOfKey } from "../../ring/keys.ts";
  * What one grant covers: a key or a group. A key's name is its `RowName`. A group's has {@link GROUP_BIT} set in the
  * space, and the group's prefix in place of the key.
  */
-export type Name = string;
+export type GrantScope = string;
 
 /** Whether the name stands for a group, not for one key. */
-export function isGroup(name: Name): boolean {
+export function isGroup(name: GrantScope): boolean {
   return name.charCodeAt(0) >= GROUP_BIT;
 }
 
@@ -24,17 +24,17 @@ export function isGroup(name: Name): boolean {
 const PREFIX_BIT = 0x40;
 
 /** Whether the name stands for all keys that begin with it. Only large units hold those. */
-export function isPrefix(name: Name): boolean {
+export function isPrefix(name: GrantScope): boolean {
   return (name.charCodeAt(0) & PREFIX_BIT) !== 0;
 }
 
 /** Returns the name that stands for all keys that begin with `start`. */
-export function prefixName(start: RowName): Name {
+export function prefixName(start: RowName): GrantScope {
   return String.fromCharCode(start.charCodeAt(0) | PREFIX_BIT) + start.slice(1);
 }
 
 /** Returns the common start of the `RowName`s of all keys that the name covers. */
-export function startOf(name: Name): RowName {
+export function startOf(name: GrantScope): RowName {
   return String.fromCharCode(codeOf(name)) + name.slice(1);
 }
 
@@ -42,7 +42,7 @@ export function startOf(name: Name): RowName {
  * Returns the longest key prefixes that cover the names: one for each of the databases 0 to 15 that occurs, and one for
  * all higher databases.
  */
-export function commonPrefixes(names: readonly Name[], lengthMax: number): Name[] {
+export function commonPrefixes(names: readonly GrantScope[], lengthMax: number): GrantScope[] {
   return [...Map.groupBy(names, codeOf).values()].map((ofSpace) => {
     const starts = ofSpace.map(startOf).sort();
     const first = starts[0]!;
@@ -53,41 +53,41 @@ export function commonPrefixes(names: readonly Name[], lengthMax: number): Name[
   });
 }
 
-function isUnder(name: Name, prefix: Name): boolean {
+function isUnder(name: GrantScope, prefix: GrantScope): boolean {
   return codeOf(name) === codeOf(prefix) && name.startsWith(prefix.slice(1), 1);
 }
 
 /** Whether the name is a group or a prefix, as opposed to a single key. */
-function coversManyKeys(name: Name): boolean {
+function coversManyKeys(name: GrantScope): boolean {
   return isGroup(name) || isPrefix(name);
 }
 
 /** Whether the name shares a key with the prefix. */
-export function meetsPrefix(name: Name, prefix: Name): boolean {
+export function meetsPrefix(name: GrantScope, prefix: GrantScope): boolean {
   return isUnder(name, prefix) || (coversManyKeys(name) && isUnder(prefix, name));
 }
 
 /** A map from names that also lists the prefixes among them separately, since no lookup of a key would find those. */
-export class NameMap<V> extends Map<Name, V> {
-  readonly prefixes = new Set<Name>();
+export class NameMap<V> extends Map<GrantScope, V> {
+  readonly prefixes = new Set<GrantScope>();
 
-  static of(names: Iterable<Name>): NameMap<true> {
+  static of(names: Iterable<GrantScope>): NameMap<true> {
     const map = new NameMap<true>();
     for (const name of names) map.set(name, true);
     return map;
   }
 
   /** Whether the map contains the name itself, or a prefix that covers it. */
-  covers(name: Name): boolean {
+  covers(name: GrantScope): boolean {
     return this.has(name) || this.prefixes.values().some((prefix) => isUnder(name, prefix));
   }
 
-  override set(name: Name, value: V): this {
+  override set(name: GrantScope, value: V): this {
     if (isPrefix(name)) this.prefixes.add(name);
     return super.set(name, value);
   }
 
-  override delete(name: Name): boolean {
+  override delete(name: GrantScope): boolean {
     this.prefixes.delete(name);
     return super.delete(name);
   }
@@ -102,24 +102,28 @@ export class NameMap<V> extends Map<Name, V> {
  * Returns the number by which the name's first character encodes its space, without the bits that mark a group or a
  * prefix.
  */
-function codeOf(name: Name): number {
+function codeOf(name: GrantScope): number {
   return name.charCodeAt(0) & CODE_MASK;
 }
 
 /** The slot of a key, or the home of a group. */
-export function slotOfName(name: Name, layout: KeyLayout): number {
+export function slotOfName(name: GrantScope, layout: KeyLayout): number {
   return slotOfKey(layout, name, keyStartIn(name));
 }
 
 /** Returns an identifier for the part of a group that lies in one slot. It never equals a name. */
-export function partOf(group: Name, slot: number): string {
+export function partOf(group: GrantScope, slot: number): string {
   return String.fromCharCode(0x100 + slot) + group;
 }
 
 /**
  * Returns those of `names` that share a key with `name`. If `names` may contain prefixes, it must be a {@link NameMap}.
  */
-export function overlapping(names: ReadonlyMap<Name, unknown>, name: Name, layout: KeyLayout): Name[] {
+export function overlapping(
+  names: ReadonlyMap<GrantScope, unknown>,
+  name: GrantScope,
+  layout: KeyLayout,
+): GrantScope[] {
   if (names.size === 0) return [];
   if (isPrefix(name)) return [...names.keys().filter((other) => meetsPrefix(other, name))];
   const found = keysAndGroupsOf(names, name, layout);
@@ -129,7 +133,11 @@ export function overlapping(names: ReadonlyMap<Name, unknown>, name: Name, layou
   return found;
 }
 
-function keysAndGroupsOf(names: ReadonlyMap<Name, unknown>, name: Name, layout: KeyLayout): Name[] {
+function keysAndGroupsOf(
+  names: ReadonlyMap<GrantScope, unknown>,
+  name: GrantScope,
+  layout: KeyLayout,
+): GrantScope[] {
   if (isGroup(name)) {
     return [
       ...names.keys().filter((other) =>
@@ -152,7 +160,7 @@ export interface KeyRange {
 }
 
 /** Whether the name may cover a key of the range. */
-export function intersects(name: Name, { space, from = "", until = "" }: KeyRange): boolean {
+export function intersects(name: GrantScope, { space, from = "", until = "" }: KeyRange): boolean {
   if (name.length < keyStartIn(name)) return space === undefined || isHighDatabase(space);
   const key = keyOfName(name);
   if (space !== undefined && space !== spaceOfName(name)) return false;

@@ -12,7 +12,7 @@ import { readingOf } from "../delegation/grantor_clock.ts";
 import { checkRight, isTooNew, isValid } from "../execution/key_checks.ts";
 import { Overlay } from "../execution/overlay.ts";
 import { RunDatabases } from "../execution/run_databases.ts";
-import { isCurrent, type Moment } from "../peeks/peeker.ts";
+import { type ClockReadings, isCurrent } from "../peeks/peeker.ts";
 import { isFileFree, type SlotParts } from "../slot.ts";
 import { type FoundRow, type RowPart, UnitRows } from "../unit_rows.ts";
 
@@ -38,7 +38,7 @@ export interface Reading extends Pick<Context, "limits" | "following" | "notify"
  */
 export class DirectRows extends UnitRows {
   /** The time of the current unit, read after it had arrived. */
-  readonly #at: Moment = { nowMs: Infinity, wallMs: Infinity };
+  readonly #at: ClockReadings = { nowMs: Infinity, wallMs: Infinity };
   /** Whether the current unit counts as a use of its keys, for eviction. */
   #isUse = false;
   /**

@@ -7,7 +7,7 @@ import { PendingRow } from "../../replication/pending.ts";
 import type { PackedKey } from "../../storage/entries/packed_key.ts";
 import type { Claim } from "../access.ts";
 import type { ForeignRows, HeldRow, Need } from "../delegation/foreign_rows.ts";
-import type { Name } from "../delegation/names.ts";
+import type { GrantScope } from "../delegation/names.ts";
 
 /**
  * All that a run knows of one row, in one object with three roles. It is the current command's claim on the key, which
@@ -39,7 +39,7 @@ export class Cell extends PendingRow<Value> implements Claim {
   next: Cell | undefined = undefined;
 
   #rowName: RowName | undefined = undefined;
-  #name: Name | undefined = undefined;
+  #name: GrantScope | undefined = undefined;
 
   constructor(readonly slot: number, space: number, key: PackedKey) {
     super(space, key, undefined, false);
@@ -50,11 +50,11 @@ export class Cell extends PendingRow<Value> implements Claim {
     return this.#rowName ??= rowName(this.space, this.key);
   }
 
-  get name(): Name {
+  get name(): GrantScope {
     return this.#name ?? this.rowName;
   }
 
-  set name(name: Name) {
+  set name(name: GrantScope) {
     this.#name = name;
   }
 

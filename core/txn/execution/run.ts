@@ -12,7 +12,7 @@ import type { Batch, RunnableUnit } from "../batch.ts";
 import type { Cell } from "./cell.ts";
 import { checkChannel } from "./key_checks.ts";
 import { isLargeWork } from "../staged/thresholds.ts";
-import type { Name } from "../delegation/names.ts";
+import type { GrantScope } from "../delegation/names.ts";
 import { SHORT_KEYS_MAX } from "../peeks/peeker.ts";
 import { BATCH_FUEL, RunFuel, TOO_LONG } from "./run_fuel.ts";
 import { growsFullIndex, limitsOf, RunMemory, SMALL_REPLY_BYTES } from "./run_memory.ts";
@@ -257,7 +257,7 @@ export class Run implements RunHooks {
     if (isHopeless(this.rows.overlay, this.messages.publishedBytes)) throw TOO_LARGE;
   }
 
-  nameFor(key: RowName): Name {
+  nameFor(key: RowName): GrantScope {
     return this.#placement.nameFor(key, this.#unit!);
   }
 

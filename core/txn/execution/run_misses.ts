@@ -130,7 +130,7 @@ export class RunMisses {
     const nowMs = this.parts.clock.monotonicMs();
     const lacking = claims.filter((claim) => claim.peek === undefined && !this.access.holds(claim));
     // A fetch without a reply shows in no claim. Only under overload is it more likely to be slow than lost.
-    if (lacking.length === 0) return this.parts.pace.isOverloaded;
+    if (lacking.length === 0) return this.parts.latency.isOverloaded;
     return !lacking.some((claim) => this.access.isStuck(claim, nowMs));
   }
 

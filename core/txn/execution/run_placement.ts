@@ -10,7 +10,7 @@ import type { Caller } from "../../platform/ports.ts";
 import { rangeOf } from "../../ring/keys.ts";
 import type { KeyAccess } from "../access.ts";
 import type { RunnableUnit } from "../batch.ts";
-import { type Name, slotOfName } from "../delegation/names.ts";
+import { type GrantScope, slotOfName } from "../delegation/names.ts";
 import type { Peeker } from "../peeks/peeker.ts";
 import type { RunMode } from "./run_mode.ts";
 import type { SlotParts } from "../slot.ts";
@@ -39,7 +39,7 @@ export class RunPlacement {
    * The group that this run has told its holder to borrow as a whole, after checking the caller's right to all its
    * keys. This slot is the group's home.
    */
-  #heated: Name | undefined;
+  #heated: GrantScope | undefined;
 
   constructor(
     private readonly parts: SlotParts,
@@ -82,7 +82,7 @@ export class RunPlacement {
    * Returns the name to ask a grant for: the key, or its whole group. A script that works on its first key's group as a
    * whole runs at the group's home, so this may throw a `Redirect`.
    */
-  nameFor(key: RowName, unit: RunnableUnit): Name {
+  nameFor(key: RowName, unit: RunnableUnit): GrantScope {
     const { owner, config, clock } = this.parts;
     const group = config.msn === 1 ? undefined : groupOf(key, config);
     if (group === undefined) return key;
@@ -106,7 +106,7 @@ export class RunPlacement {
  * Whether the unit looks like a job queue's script: it declares many keys, all of this group. A worker that polls an
  * empty queue touches no undeclared key, but would otherwise borrow and return all its keys each time.
  */
-function declaresQueue(unit: RunnableUnit, group: Name, config: KeyLayout): boolean {
+function declaresQueue(unit: RunnableUnit, group: GrantScope, config: KeyLayout): boolean {
   const { keys } = unit;
   return keys.length >= QUEUE_KEYS.min && keys.length <= QUEUE_KEYS.max && unit.hasScript?.() === true &&
     keys.every((key) => groupOf(key, config) === group);

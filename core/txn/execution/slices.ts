@@ -7,10 +7,10 @@ import { type Budgeted, scaled } from "../../platform/memory/sizes.ts";
 import type { Clock } from "../../platform/ports.ts";
 import type { PendingRecords } from "../../replication/pending.ts";
 import {
+  type GrantScope,
   isGroup,
   isPrefix,
   meetsPrefix,
-  type Name,
   partOf,
   prefixName,
   startOf,
@@ -52,7 +52,7 @@ export class PausedRun {
     if (group !== undefined) this.#used.add(partOf(group, slot));
   }
 
-  uses(name: Name, slot: number): boolean {
+  uses(name: GrantScope, slot: number): boolean {
     if (this.scanned?.values().some((start) => meetsPrefix(name, prefixName(start)))) return true;
     if (isPrefix(name)) {
       const start = startOf(name);
@@ -142,7 +142,7 @@ export class PausedRuns {
    * Abandons the runs that have used the name's keys in `slot`, because those were written or may no longer be used
    * here. Pages need no call, since they change only with their key.
    */
-  changed(name: Name, slot: number): void {
+  changed(name: GrantScope, slot: number): void {
     for (const run of this.#runs) run.isAbandoned ||= run.uses(name, slot);
   }
 

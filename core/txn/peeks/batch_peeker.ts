@@ -13,7 +13,7 @@ import { slotOfName } from "../delegation/names.ts";
 import { isWhole, type SlotParts } from "../slot.ts";
 import { FetchedKeys } from "./fetched_keys.ts";
 import { FetchedPeek, LocalPeek, ReplicaPeek } from "./peek.ts";
-import { isCurrent, type Moment, type Peeker, SHORT_KEYS_MAX } from "./peeker.ts";
+import { type ClockReadings, isCurrent, type Peeker, SHORT_KEYS_MAX } from "./peeker.ts";
 import { PATIENCE_MS } from "./readers.ts";
 import type { Mark, PeekedKey } from "../../../proto/gen/kv/v1/txn.ts";
 
@@ -45,7 +45,7 @@ export class BatchPeeker implements Peeker {
   /** When the batch's peeks last made progress: they gave a reason for a further run, or waited for a reply. */
   activeMs = -Infinity;
   #attemptsLeft: number;
-  readonly #runAt: Moment = { nowMs: Infinity, wallMs: Infinity };
+  readonly #runAt: ClockReadings = { nowMs: Infinity, wallMs: Infinity };
   /** Whether the keys of the batch's own slot are peeked at too, so that it need not wait for their commits. */
   readonly #includesOwn: boolean;
   #borrowed: Set<RowName> | undefined;
@@ -210,7 +210,7 @@ export class BatchPeeker implements Peeker {
 
   poll({ rowName: key, slot, peek }: Cell, pollRows?: (rows: ForeignRows) => boolean): boolean {
     if (this.#isClosed || this.#borrowed?.has(key)) return true;
-    const { clock, pace, readers } = this.parts;
+    const { clock, latency, readers } = this.parts;
     const rows = peek!.fetched;
     const fetched = this.#fetchedKeys;
     if (rows !== undefined && this.#isTooMuch(key, rows)) {
@@ -219,7 +219,7 @@ export class BatchPeeker implements Peeker {
     }
     if (pollRows === undefined ? fetched.pollClock(key, slot) : pollRows(rows!)) return true;
     const nowMs = this.activeMs = clock.monotonicMs();
-    if (nowMs - (fetched.awaitedMs ??= nowMs) > pace.scale(PATIENCE_MS)) {
+    if (nowMs - (fetched.awaitedMs ??= nowMs) > latency.scale(PATIENCE_MS)) {
       readers.noteSilent(readers.nodeOf(slot));
       this.borrow(key);
     }

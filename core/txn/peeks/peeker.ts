@@ -27,13 +27,18 @@ export interface Peeker {
 export const SHORT_KEYS_MAX = 4096;
 
 /** A reading of the monotonic clock and the wall clock, made after the request had arrived. */
-export interface Moment {
+export interface ClockReadings {
   nowMs: number;
   wallMs: number;
 }
 
 /** Whether this node has the latest committed state of the key, and may show it in this turn. */
-export function isCurrent(parts: NodeParts, key: RowName, slot: number, { nowMs, wallMs }: Moment): boolean {
+export function isCurrent(
+  parts: NodeParts,
+  key: RowName,
+  slot: number,
+  { nowMs, wallMs }: ClockReadings,
+): boolean {
   const owner = parts.ownership.owners.get(slot);
   return owner !== undefined && owner.mayReadAt(nowMs, wallMs) &&
     parts.isHome(owner, key);

@@ -3,7 +3,7 @@
 import type { RowName } from "../../keyspace/rows.ts";
 import type { Cancel, Clock, World } from "../../platform/ports.ts";
 import type { Ownership } from "../../replication/ownership.ts";
-import type { Pace } from "../pace.ts";
+import type { CommitLatency } from "../commit_latency.ts";
 import { KeptRows } from "./kept_rows.ts";
 import type { FetchReply, Mark, PeekedKey, PeekReply, SlotMessage } from "../../../proto/gen/kv/v1/txn.ts";
 
@@ -37,7 +37,7 @@ interface Request {
 
 interface ReadersParts extends Pick<World, "memoryGuard"> {
   readonly clock: Clock;
-  readonly pace: Pace;
+  readonly latency: CommitLatency;
   readonly ownership: Pick<Ownership, "ring">;
   readonly send: (message: SlotMessage) => void;
 }
@@ -140,9 +140,9 @@ export class Readers {
   }
 
   #sweep(): void {
-    const { clock, pace } = this.parts;
+    const { clock, latency } = this.parts;
     for (const [number, request] of [...this.#requests]) {
-      if ((request.waitedMs += SWEEP_MS) <= pace.scale(PATIENCE_MS)) continue;
+      if ((request.waitedMs += SWEEP_MS) <= latency.scale(PATIENCE_MS)) continue;
       this.#requests.delete(number);
       this.noteSilent(request.node);
       request.done(undefined);

@@ -64,7 +64,7 @@ export class Validator {
       return this.#refuse(index);
     }
     slot.wait(name, false, {
-      untilMs: parts.clock.monotonicMs() + parts.pace.scale(PATIENCE_MS) / 2,
+      untilMs: parts.clock.monotonicMs() + parts.latency.scale(PATIENCE_MS) / 2,
       resume: () => this.#check(index),
       failed: () => this.#refuse(index),
     });

@@ -4,7 +4,7 @@ import { assert } from "../../platform/assert.ts";
 import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
 import type { Ring } from "../../ring/ring.ts";
 import { NAME_BYTES_MAX } from "../delegation/holding.ts";
-import { commonPrefixes, isPrefix, type Name, NameMap } from "../delegation/names.ts";
+import { commonPrefixes, type GrantScope, isPrefix, NameMap } from "../delegation/names.ts";
 import { quarantineRefused } from "../delegation/refused.ts";
 import { compareMarks, type MessageBody, NO_MARK, type SlotParts, STUCK_MS } from "../slot.ts";
 import type { Part, Staged } from "./parts.ts";
@@ -97,7 +97,7 @@ export class StagingHolding {
   }
 
   /** Returns whether the name is held, and asks for it if not. */
-  acquire(name: Name, priority: number): boolean {
+  acquire(name: GrantScope, priority: number): boolean {
     assert(this.isDelivered, "a holder number serves one unit at a time");
     if (this.#held.covers(name)) return true;
     if (this.#asks.covers(name)) return false;
@@ -120,7 +120,7 @@ export class StagingHolding {
     for (const name of prefixes) if (!this.#held.covers(name)) this.#asks.set(name, true);
   }
 
-  holds(name: Name): boolean {
+  holds(name: GrantScope): boolean {
     return this.#held.has(name);
   }
 
@@ -140,7 +140,7 @@ export class StagingHolding {
     this.#isDue = true;
   }
 
-  recalled(name: Name, nowMs: number): void {
+  recalled(name: GrantScope, nowMs: number): void {
     if (!this.#held.has(name) && this.isDelivered) {
       // A former owner of the slot held the name. Any complete exchange ends that grant.
       this.#isDue ||= this.#inFlight === undefined;
@@ -160,7 +160,7 @@ export class StagingHolding {
   }
 
   #isSilent(nowMs: number): boolean {
-    return nowMs - (this.#inFlight?.exchange.sentMs ?? nowMs) >= this.parts.pace.scale(STUCK_MS);
+    return nowMs - (this.#inFlight?.exchange.sentMs ?? nowMs) >= this.parts.latency.scale(STUCK_MS);
   }
 
   /**
@@ -211,12 +211,12 @@ export class StagingHolding {
    * A new ring resets the delay, since it may bring a new grantor that has not seen the exchange.
    */
   #resendIfDue(inFlight: InFlight, nowMs: number): void {
-    const { pace, ownership: { ring } } = this.parts;
+    const { latency, ownership: { ring } } = this.parts;
     if (ring !== inFlight.ring) {
       inFlight.ring = ring;
       inFlight.resendMs = RESEND_MS_MIN;
     }
-    if (nowMs - inFlight.sentMs < pace.stretch(inFlight.resendMs)) return;
+    if (nowMs - inFlight.sentMs < latency.stretch(inFlight.resendMs)) return;
     if (this.#backsOff) inFlight.resendMs = Math.min(RESEND_MS_MAX, 2 * inFlight.resendMs);
     this.#transmit(inFlight, nowMs);
   }

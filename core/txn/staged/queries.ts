@@ -1,7 +1,7 @@
 /** The queries of one run of a large unit: each waits for its names, and then for its grantor's answer. */
 
 import { errorFromDetail } from "../../rpc/errors.ts";
-import { type Name, prefixName } from "../delegation/names.ts";
+import { type GrantScope, prefixName } from "../delegation/names.ts";
 import { type SlotParts, STUCK_MS } from "../slot.ts";
 import type { Query } from "../worker/port.ts";
 import type { StagingHolding } from "./holding.ts";
@@ -28,7 +28,7 @@ interface Open {
   /**
    * The keys and key prefixes whose grants this request for rows still waits for. It is sent only when none is left.
    */
-  readonly names: Name[];
+  readonly names: GrantScope[];
   /** Since when the query has been without a reply, or undefined until it is sent. */
   silentSinceMs: number | undefined;
   dueMs: number;
@@ -43,7 +43,7 @@ export class Queries {
   readonly #open = new Map<number, Open>();
   #inFlight = 0;
   /** The number of queries that have waited for each prefix. */
-  readonly #waits = new Map<Name, number>();
+  readonly #waits = new Map<GrantScope, number>();
 
   constructor(
     private readonly parts: SlotParts,
@@ -73,7 +73,7 @@ export class Queries {
     return answer.promise;
   }
 
-  #spread(prefix: Name): void {
+  #spread(prefix: GrantScope): void {
     const waits = (this.#waits.get(prefix) ?? 0) + 1;
     this.#waits.set(prefix, waits);
     if (waits !== SPREAD_WAITS) return;
@@ -87,7 +87,7 @@ export class Queries {
    */
   stuck(nowMs: number): Query | undefined {
     return this.#open.values().find(({ holding, names, silentSinceMs = nowMs }) =>
-      names.length > 0 ? holding.isStuck(nowMs) : nowMs - silentSinceMs >= this.parts.pace.scale(STUCK_MS)
+      names.length > 0 ? holding.isStuck(nowMs) : nowMs - silentSinceMs >= this.parts.latency.scale(STUCK_MS)
     )?.query;
   }
 
@@ -101,7 +101,7 @@ export class Queries {
         this.#inFlight++;
         open.silentSinceMs = nowMs;
       }
-      open.dueMs = nowMs + this.parts.pace.stretch(RESEND_MS);
+      open.dueMs = nowMs + this.parts.latency.stretch(RESEND_MS);
       const id = { epoch: this.parts.owner.epoch, number };
       holding.send({ $case: "query", query: { id, lsn: holding.reply?.position?.number ?? 0, body } });
     }

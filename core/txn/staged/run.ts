@@ -110,7 +110,7 @@ export class StagedRun {
     }
     this.#stalledSinceMs = this.#obstacle && (this.#stalledSinceMs ?? nowMs);
     const stalledMs = nowMs - (this.#stalledSinceMs ?? nowMs);
-    if (stalledMs < STALLED_PERIODS_MAX * this.parts.pace.scale(STUCK_MS)) return "waiting";
+    if (stalledMs < STALLED_PERIODS_MAX * this.parts.latency.scale(STUCK_MS)) return "waiting";
     return this.#refuse(this.#obstacle!);
   }
 

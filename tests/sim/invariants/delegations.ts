@@ -5,7 +5,7 @@ import type { DataNode } from "../../../core/node/data_node.ts";
 import { readBinary } from "../../../core/platform/bytes.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 import type { KeyLayout } from "../../../core/platform/limits.ts";
-import { type Name, NameMap, overlapping } from "../../../core/txn/delegation/names.ts";
+import { type GrantScope, NameMap, overlapping } from "../../../core/txn/delegation/names.ts";
 import { Grant } from "../../../proto/gen/kv/v1/txn.ts";
 
 /** Reads the rows themselves, not what the transaction layer remembers of them. */
@@ -56,12 +56,12 @@ export class Delegations {
 }
 
 /** Undefined if the replica cannot be read now. */
-function grantsOf({ storage }: DataNode, slot: number): [Name, holder: string][] | undefined {
+function grantsOf({ storage }: DataNode, slot: number): [GrantScope, holder: string][] | undefined {
   try {
     return [...storage.scans.rowKeys(slot, Space.Grants)].flatMap((holder) =>
       Grant.decode(storage.readRow(slot, Space.Grants, holder)!.value).names.map((
         name,
-      ): [Name, string] => [readBinary(name), holder])
+      ): [GrantScope, string] => [readBinary(name), holder])
     );
   } catch (error) {
     if (error instanceof KvError) return undefined;

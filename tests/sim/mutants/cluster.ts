@@ -524,10 +524,10 @@ export const CLUSTER_MUTANTS: readonly Mutant[] = [
   {
     name: "a busy slot is taken for unavailable",
     file: "core/txn/delegation/holding.ts",
-    find: "this.parts.pace.scale(STUCK_MS)",
+    find: "this.parts.latency.scale(STUCK_MS)",
     replace: "STUCK_MS",
     why: "starved commands take each other's keys, and none finishes",
-    test: "tests/unit/txn/pace_test.ts",
+    test: "tests/unit/txn/commit_latency_test.ts",
     filter: "on a starved node",
   },
   {

@@ -72,7 +72,7 @@ export const JSON_MUTANTS: readonly Mutant[] = [
   ...mutantsOf("core/keyspace", { test: `${TESTS}/costs_test.ts` }, [
     [
       "work on a JSON document never pauses",
-      "json/work.ts",
+      "pace.ts",
       "if (spent - this.#stepStart < STEP_FUEL) return false;",
       "if (spent > 0) return false;",
       "a large document holds up other clients",

@@ -16,7 +16,7 @@ import type { Engine } from "../../../core/storage/engine.ts";
 import { RecentRecords } from "../../../core/storage/log/recent.ts";
 import { bareRecord, RecordKind } from "../../../core/storage/log/record.ts";
 import type { Batch, BatchReply, RunnableUnit } from "../../../core/txn/batch.ts";
-import { Pace } from "../../../core/txn/pace.ts";
+import { CommitLatency } from "../../../core/txn/commit_latency.ts";
 import { LargeQueue } from "../../../core/txn/staged/queue.ts";
 import { Turns } from "../../../core/txn/execution/slices.ts";
 import { Readers } from "../../../core/txn/peeks/readers.ts";
@@ -51,7 +51,7 @@ const microtasks = async () => {
 export class Node {
   readonly clock = new TestClock();
   readonly clocks = clocksOn(this.clock);
-  readonly pace = new Pace(this.clock);
+  readonly latency = new CommitLatency(this.clock);
   readonly logged: string[] = [];
   engine!: Engine;
   owner!: SlotOwner;
@@ -121,11 +121,16 @@ export class Node {
         ages: this.bench.ages,
         microseconds: new Microseconds(),
         expired: { fields: 0 },
-        pace: this.pace,
+        latency: this.latency,
         subscribers: () => ({ count: () => 0, publish: () => {}, wants: () => false, notify: () => {} }),
         nextExchange: () => ++this.#exchanges,
         send: (from, to, body) => void this.bench.inFlight.push({ from, to, body }),
-        readers: new Readers({ clock, pace: this.pace, ownership: { ring: undefined }, send: () => {} }),
+        readers: new Readers({
+          clock,
+          latency: this.latency,
+          ownership: { ring: undefined },
+          send: () => {},
+        }),
         isHome: () => false,
         awaitsRecount: () => false,
         commitThrough: () => {},

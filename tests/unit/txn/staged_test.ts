@@ -10,7 +10,7 @@ import { databases } from "../../../core/rpc/messages.ts";
 import { redis } from "../../../core/rpc/server_messages.ts";
 import { effectsOf } from "../../../core/storage/log/effects.ts";
 import { commonPrefixes, NameMap, overlapping, prefixName } from "../../../core/txn/delegation/names.ts";
-import { Pace } from "../../../core/txn/pace.ts";
+import { CommitLatency } from "../../../core/txn/commit_latency.ts";
 import { StagingHolding } from "../../../core/txn/staged/holding.ts";
 import { BatchKind } from "../../../proto/gen/kv/v1/redis.ts";
 import { Delegations } from "../../sim/invariants/delegations.ts";
@@ -253,10 +253,10 @@ Deno.test("an unanswered exchange with many names is repeated less and less ofte
 Deno.test("where commits are slow, a large unit waits longer for a silent slot", async () => {
   const { connect, run, call, stage } = await largeWorld();
   const { send } = StagingHolding.prototype;
-  const { committed } = Pace.prototype;
+  const { committed } = CommitLatency.prototype;
   let reply;
   try {
-    Pace.prototype.committed = function () {
+    CommitLatency.prototype.committed = function () {
       for (let i = 0; i < 50; i++) committed.call(this, 250);
     };
     await call(INCREMENT);
@@ -266,7 +266,7 @@ Deno.test("where commits are slow, a large unit waits longer for a silent slot",
     await stage.pass(12_000);
   } finally {
     StagingHolding.prototype.send = send;
-    Pace.prototype.committed = committed;
+    CommitLatency.prototype.committed = committed;
   }
   assertEquals(await run(reply), all(2, "; "));
 });

@@ -3,7 +3,7 @@
  * the JSON of several values, so that a million values are not a million objects.
  */
 
-import { Pace } from "../../json/work.ts";
+import { Pace } from "../../pace.ts";
 import type { Steps } from "../../steps.ts";
 import { identityOf, type Packed } from "../values.ts";
 import type { Fuel } from "../words.ts";

@@ -1,6 +1,6 @@
 /** The groups of one GROUPBY, while rows or the groups of other slots are added. */
 
-import { Pace } from "../../json/work.ts";
+import { Pace } from "../../pace.ts";
 import { isSteps, type Steps } from "../../steps.ts";
 import { ROWS_MAX } from "../limits.ts";
 import type { Row } from "../query/columns.ts";

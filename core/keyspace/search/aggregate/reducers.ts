@@ -1,6 +1,6 @@
 /** The reducers of GROUPBY. Each slot reduces its own rows, and the states of the slots are merged. */
 
-import { Pace } from "../../json/work.ts";
+import { Pace } from "../../pace.ts";
 import { andThen, type Steps } from "../../steps.ts";
 import { firstOf, ITEM_FUEL } from "../results/top.ts";
 import { compareSortValues, numberOf, type Packed, packed, unpackedNumber, type Value } from "../values.ts";

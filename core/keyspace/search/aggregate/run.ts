@@ -1,6 +1,6 @@
 /** FT.AGGREGATE: each slot runs the stages up to the first that needs all rows, and the merge runs the rest. */
 
-import { Pace } from "../../json/work.ts";
+import { Pace } from "../../pace.ts";
 import type { Steps } from "../../steps.ts";
 import { record } from "../info.ts";
 import type { Row } from "../query/columns.ts";

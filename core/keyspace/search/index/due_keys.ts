@@ -1,6 +1,6 @@
 /** Tells which keys of an index have expired, or have an expired field, although no record says so yet. */
 
-import { Pace } from "../../json/work.ts";
+import { Pace } from "../../pace.ts";
 import { Arena } from "./arena.ts";
 import { Dictionary } from "./dictionary.ts";
 import { Numbers } from "./numbers.ts";

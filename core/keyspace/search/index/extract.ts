@@ -1,8 +1,8 @@
 /** Finds what a document adds to an index. This changes nothing, so a bad field can still keep the document out. */
 
 import { endOfItem, isNumber, type Json, kindOf, unquoted } from "../../json/text.ts";
-import { Pace } from "../../json/work.ts";
 import { size } from "../../../platform/quantities.ts";
+import { Pace } from "../../pace.ts";
 import { doubleOf } from "../../redis/numbers.ts";
 import type { Steps } from "../../steps.ts";
 import type { Definition, Field } from "../definition.ts";

@@ -1,7 +1,7 @@
 /** Tells whether the indexed fields of a document have changed, without keeping their values. */
 
 import { writeBinary } from "../../../platform/bytes.ts";
-import type { Pace } from "../../json/work.ts";
+import type { Pace } from "../../pace.ts";
 import type { Steps } from "../../steps.ts";
 import { type Arena, Column } from "./arena.ts";
 import type { RawFields } from "./extract.ts";

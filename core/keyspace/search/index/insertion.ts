@@ -1,7 +1,7 @@
 /** Writes one version of a document into the tables of an index. */
 
 import { byteAt } from "../../../platform/bytes.ts";
-import type { Pace } from "../../json/work.ts";
+import type { Pace } from "../../pace.ts";
 import type { Steps } from "../../steps.ts";
 import type { Field } from "../definition.ts";
 import { folded, partsOf, STEMMED_BYTES_MIN, stemOf } from "../text.ts";

@@ -1,7 +1,7 @@
 /** The index of a NUMERIC field: all its values in order, and the values of each document. */
 
+import type { Pace } from "../../pace.ts";
 import type { Steps } from "../../steps.ts";
-import type { Pace } from "../../json/work.ts";
 import { type Arena, ARRAY_BYTES, Lists } from "./arena.ts";
 
 /** The most values in a leaf. A full leaf of this size is split. */

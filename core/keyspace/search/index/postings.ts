@@ -1,7 +1,7 @@
 /** An inverted index: the documents of each term, and the terms of each document. */
 
+import type { Pace } from "../../pace.ts";
 import type { Steps } from "../../steps.ts";
-import type { Pace } from "../../json/work.ts";
 import { type Arena, Column, Lists, offsetOf } from "./arena.ts";
 import { Dictionary } from "./dictionary.ts";
 

@@ -1,6 +1,6 @@
 /** The index of one set of documents, in memory. */
 
-import { Pace } from "../../json/work.ts";
+import { Pace } from "../../pace.ts";
 import type { Steps } from "../../steps.ts";
 import type { Definition, Field } from "../definition.ts";
 import type { Document } from "../documents.ts";

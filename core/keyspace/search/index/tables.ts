@@ -1,6 +1,6 @@
 /** The data structures of an index. They hold every version of a document that some query may still read. */
 
-import type { Pace } from "../../json/work.ts";
+import type { Pace } from "../../pace.ts";
 import type { Steps } from "../../steps.ts";
 import type { Field } from "../definition.ts";
 import { Arena, Column, Lists } from "./arena.ts";

@@ -1,7 +1,7 @@
 /** The vectors of one field, as rows in WebAssembly memory, and their distances from a query. */
 
+import type { Pace } from "../../pace.ts";
 import type { Steps } from "../../steps.ts";
-import type { Pace } from "../../json/work.ts";
 import type { VectorOptions } from "../definition.ts";
 import { Column } from "./arena.ts";
 import { hasNorms, paddedBytes, type Vector } from "./elements.ts";

@@ -2,7 +2,7 @@
 
 import { assert } from "../../../platform/assert.ts";
 import { LargeMap } from "../../../platform/large_map.ts";
-import type { Pace } from "../../json/work.ts";
+import type { Pace } from "../../pace.ts";
 import type { Steps } from "../../steps.ts";
 import type { Fuel } from "../words.ts";
 import { Column } from "./arena.ts";

@@ -1,6 +1,6 @@
 /** Binds a query to an index: looks its terms up, expands its patterns, and weighs them by their rarity. */
 
-import { Pace } from "../../json/work.ts";
+import { Pace } from "../../pace.ts";
 import type { Steps } from "../../steps.ts";
 import { type Field, suffixFieldsOf } from "../definition.ts";
 import { bitOf, missingMark, SHARED_BIT, wordMark } from "../index/marks.ts";

@@ -1,7 +1,7 @@
 /** The values that a result takes from a document, as RETURN and LOAD name them. */
 
 import { isNumber, type Json, unquoted } from "../../json/text.ts";
-import { Pace } from "../../json/work.ts";
+import { Pace } from "../../pace.ts";
 import { doubleOf } from "../../redis/numbers.ts";
 import type { Steps } from "../../steps.ts";
 import { type Definition, fieldNamed } from "../definition.ts";

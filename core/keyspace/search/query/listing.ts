@@ -1,6 +1,6 @@
 /** FT.SEARCH: each slot lists its first hits, and their lists are merged into the reply. */
 
-import { Pace } from "../../json/work.ts";
+import { Pace } from "../../pace.ts";
 import { doubleReply } from "../../redis/numbers.ts";
 import type { Reply } from "../../redis/reply.ts";
 import type { Steps } from "../../steps.ts";

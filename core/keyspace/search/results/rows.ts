@@ -1,6 +1,6 @@
 /** Rows on their way between slots, and in the replies of both commands. */
 
-import { Pace } from "../../json/work.ts";
+import { Pace } from "../../pace.ts";
 import type { Steps } from "../../steps.ts";
 import type { Fuel } from "../words.ts";
 import type { Reply } from "../../redis/reply.ts";

@@ -1,6 +1,6 @@
 /** Keeps the first items of an order, and sorts them in steps. */
 
-import { Pace } from "../../json/work.ts";
+import { Pace } from "../../pace.ts";
 import type { Steps } from "../../steps.ts";
 import type { Fuel } from "../words.ts";
 import { Heap, type Order } from "../heap.ts";

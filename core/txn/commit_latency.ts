@@ -21,7 +21,7 @@ const OVERLOADED_COMMIT_MS = 100;
  */
 const OVERLOADED_FOR_MS = 500;
 /**
- * The most that `Pace.scale` lengthens a timeout to when commits are slow. A slot that does not reply is thus still
+ * The most that `CommitLatency.scale` lengthens a timeout to when commits are slow. A slot that does not reply is thus still
  * noticed within a client's default timeout.
  */
 const SCALED_MS_MAX = 4000;
@@ -33,7 +33,7 @@ const GAIN = 1 / 16;
  * lose its keys between two attempts wherever commits are slow: on a saturated machine, or across regions. Keys would
  * then move back and forth without any unit finishing.
  */
-export class Pace {
+export class CommitLatency {
   #commitMs = 0;
   /** When the last commit ended. */
   #committedMs = 0;

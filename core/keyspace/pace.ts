@@ -1,15 +1,12 @@
-/** How the JSON code spends fuel, and when it pauses. */
+/** When the steps of a long loop yield. */
 
-import type { Context } from "../context.ts";
+import type { Context } from "./context.ts";
 
 /**
- * The approximate fuel that a JSON command spends between two yields. A yield passes through every generator of a
+ * The approximate fuel that a loop spends between two yields. A yield passes through every generator of a
  * recursion, so one for each value would be too slow.
  */
 const STEP_FUEL = 500;
-
-/** What the JSON code needs of a command's context. */
-export type Surroundings = Pick<Context, "spend" | "spent" | "retryAfter">;
 
 /** Tells a loop when to yield. */
 export class Pace {
