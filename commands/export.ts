@@ -101,16 +101,9 @@ was killed, run kv admin unseal.`,
       ) {
         const ttlMs = ttlOf(expiresMs, systemClock);
         if (ttlMs !== undefined) expiring++;
-        for (
-          const line of contents.lines(
-            keyFields(space, key),
-            { value, part },
-            { ttlMs },
-            systemClock.wallMs(),
-          )
-        ) {
-          io.out(line);
-        }
+        const name = keyFields(space, key);
+        const nowMs = systemClock.wallMs();
+        for (const line of contents.lines(name, { value, part }, { ttlMs }, nowMs)) io.out(line);
         lines++;
         if (part?.isLast ?? true) bar.show(++keys, keys);
       }

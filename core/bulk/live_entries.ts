@@ -46,7 +46,9 @@ export async function* entriesIn(
 ): AsyncGenerator<Entry> {
   const batch = await Batch.open(client, surroundings);
   for await (const listed of keysIn({ client, clock: surroundings.clock }, scope)) {
-    if (!batch.takes(listed)) { for await (const group of batch.read()) yield* group; }
+    if (!batch.takes(listed)) {
+      for await (const group of batch.read()) yield* group;
+    }
     if (listed.type === "string" && batch.isEmpty) yield listed;
     else batch.add(listed);
   }

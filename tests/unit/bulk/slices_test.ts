@@ -54,7 +54,8 @@ function smallCluster(): MemoryCluster {
   const cluster = newCluster();
   cluster.onUnit = (calls) => {
     const isLarge = calls.flat().join("").length > 2 * SLICE_BYTES;
-    if (isLarge || /^(JSON\.)?GET/.test(calls[0]![0]!)) throw new Error("OOM the command needs more memory");
+    const readsWhole = ["GET", "GETRANGE", "JSON.GET"].includes(calls[0]![0]!);
+    if (isLarge || readsWhole) throw new Error("OOM the command needs more memory");
   };
   return cluster;
 }
