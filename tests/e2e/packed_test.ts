@@ -132,9 +132,9 @@ function hashIn(cache: string): string {
 
 Deno.test("packed: it has the terms of Deno, of Lua and of every library", needs("packed"), async () => {
   const sections = (await runKv(["licenses"])).out.split(/^==== /m).slice(1);
-  const libraries = Object.values(config.imports).flatMap((target) =>
-    /^npm:(.[^@]*@)/.exec(target)?.[1] ?? []
-  );
+  // Only tests use the Redis client, so the binary lacks it.
+  const { "@redis/client": _, ...shipped } = config.imports;
+  const libraries = Object.values(shipped).flatMap((target) => /^npm:(.[^@]*@)/.exec(target)?.[1] ?? []);
   for (const name of ["kv", "Deno", "Lua", ...libraries]) {
     assert(sections.some((text) => text.startsWith(name)), name);
   }

@@ -144,7 +144,9 @@ Deno.test("process: SIGUSR1 leaves no debugger open", needs("network"), async ()
 processTest(
   "a server with one core has a backlog that it gets through in time",
   async (_, address, flags) => {
-    const core = Deno.readTextFileSync("/proc/self/status").match(/Cpus_allowed_list:\s*(\d+)/)![1]!;
+    // Deno reads /proc only with all permissions.
+    const status = await new Deno.Command("cat", { args: ["/proc/self/status"] }).output();
+    const core = new TextDecoder().decode(status.stdout).match(/Cpus_allowed_list:\s*(\d+)/)![1]!;
     await using server = new KvProcess(["server", ...flags], { via: ["taskset", "-c", core] });
     await server.ready("redis");
     assertEquals(await redisReplies(address, "CONFIG GET tcp-backlog"), "*2 $11 tcp-backlog $3 128");
