@@ -1,6 +1,6 @@
 /** Compares what a cluster ("here") and another side ("there") have beside their keys: function libraries and search indexes. */
 
-import { presentIndexes, supportedIndexes } from "./indexes.ts";
+import { madePermanent, presentIndexes, supportedIndexes } from "./indexes.ts";
 import type { Source } from "./source.ts";
 import type { Client } from "../client/api.ts";
 import { CATALOG_KEY, type LibraryInfo } from "../keyspace/redis/scripting/libraries.ts";
@@ -12,13 +12,18 @@ import { RedisCalls } from "../router/calls.ts";
 /** Definitions by name. Equal texts mean equal definitions. */
 type Definitions = ReadonlyMap<string, string | undefined>;
 
-/** Describes each library and index that differs. The source's keys must have been read. */
+/**
+ * Describes each library and index that differs. The source's keys must have been read. TEMPORARY is not
+ * compared, since a Redis does not report it.
+ */
 export async function otherDefinitions(client: Client, source: Source): Promise<string[]> {
   const libraries = new Map(
     source.libraries?.().map((code) => [/name=(\w*)/.exec(code)?.[1] ?? "", sha1Hex(code)]),
   );
   const indexes = new Map(
-    source.indexes?.().map((index) => [index.words[0]!, supportedIndexes([index], () => {})[0]?.id]),
+    source.indexes?.().map((
+      index,
+    ) => [index.words[0]!, supportedIndexes([index], () => {}).map(madePermanent)[0]?.id]),
   );
   return [
     ...await differences("function library", () => librariesIn(client), libraries),
@@ -33,7 +38,7 @@ async function librariesIn(client: Client): Promise<Definitions> {
 }
 
 async function indexesIn(client: Client): Promise<Definitions> {
-  return new Map((await presentIndexes(client)).map(({ name, id }) => [name, id]));
+  return new Map((await presentIndexes(client)).map(madePermanent).map(({ name, id }) => [name, id]));
 }
 
 async function differences(

@@ -39,6 +39,12 @@ export function supportedIndexes(indexes: readonly StoredIndex[], warn: (text: s
   });
 }
 
+/** Returns the index without the option TEMPORARY. That is the same object if it has no such option. */
+export function madePermanent(index: CatalogEntry): CatalogEntry {
+  if (index.problem !== undefined || index.definition.temporarySeconds === undefined) return index;
+  return new CatalogEntry(createWords({ ...index.definition, temporarySeconds: undefined }), index.aliases);
+}
+
 /** The calls that create the index and its aliases. A definition that kv cannot read goes as it is, for the target to judge. */
 export function creatingCalls({ words, aliases }: StoredIndex): Args[] {
   const entry = new CatalogEntry(words);

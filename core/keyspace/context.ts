@@ -187,6 +187,8 @@ export interface Context {
     readonly lacksWideTags?: boolean | undefined;
     /** True if the cluster has nodes that take a search index's field named `weight`, for example, for an option. */
     readonly lacksOptionLikeFields?: boolean | undefined;
+    /** True if the cluster has nodes that lack the newer options of searches, such as FILTER and LANGUAGE. */
+    readonly lacksSearchOptions?: boolean | undefined;
     /** The memory that indexing one document for a search may take. By default there is no limit. */
     readonly documentBytesMax?: number | undefined;
     /** The number of Redis databases. The default is 16. */

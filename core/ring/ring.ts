@@ -121,6 +121,8 @@ export const WIDE_TAGS_LEVEL = 7;
 export const SEARCH_LEVEL = 7;
 /** From this level on, a field of a search index may be named like an option of the field before it. */
 export const OPTION_LIKE_FIELDS_LEVEL = 8;
+/** From this level on, searches have cursors, and indexes have options such as FILTER and LANGUAGE. */
+export const SEARCH_OPTIONS_LEVEL = 8;
 /** From this level on, a search loads the documents of its page in a round of their own. */
 export const PAGE_LOADS_LEVEL = 8;
 /** From this level on, the ring records the drain of any node. Before, a live node that is no voter drains itself. */

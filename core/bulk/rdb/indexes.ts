@@ -2,6 +2,7 @@
 
 import { CommandError } from "../../keyspace/redis/reply.ts";
 import { type Catalog, decodeCatalog, type StoredIndex } from "../../keyspace/redis/search/catalog.ts";
+import { LANGUAGES } from "../../keyspace/search/engine.ts";
 import { readBinary } from "../../platform/bytes.ts";
 import { damaged } from "../../rdb/format.ts";
 import type { Input } from "../../rdb/input.ts";
@@ -145,18 +146,19 @@ function readIndex(values: Values, version: number): StoredIndex {
     if (values.number() !== 0) words.push(option, values.text());
   }
   words.push("SCORE", String(values.number()));
-  if (values.number() !== 0) words.push("LANGUAGE", "other than English");
+  const language = values.number();
+  if (language !== 0) words.push("LANGUAGE", LANGUAGES[language] ?? `number ${language}`);
   if (version >= INDEX_ALL_VERSION && values.number() !== 0) words.push("INDEXALL");
   if (flags & INDEX_FLAGS.stopWords) words.push("STOPWORDS", ...counted(values.list(() => values.text())));
   if (flags & INDEX_FLAGS.synonyms) {
     values.list(() => [values.text(), values.list(() => values.text())]);
     words.push("synonyms");
   }
-  if (flags & INDEX_FLAGS.temporary) words.push("TEMPORARY");
   if (!(flags & INDEX_FLAGS.offsets)) words.push("NOOFFSETS");
   if (!(flags & INDEX_FLAGS.fields)) words.push("NOFIELDS");
   if (!(flags & INDEX_FLAGS.frequencies)) words.push("NOFREQS");
-  const _timeout = values.number();
+  const idleMs = values.number();
+  if (flags & INDEX_FLAGS.temporary) words.push("TEMPORARY", String(Math.max(0, Math.ceil(idleMs / 1000))));
   return { words: [...words, "SCHEMA", ...schema], aliases: values.list(() => values.text()) };
 }
 

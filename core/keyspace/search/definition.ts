@@ -1,7 +1,9 @@
 /** The definition of an index: what FT.CREATE and FT.ALTER say, and the words in which it is stored. */
 
 import { CommandError } from "../redis/reply.ts";
+import { parseExpression } from "./aggregate/expression.ts";
 import { checkPath } from "./documents.ts";
+import { DEFAULT_LANGUAGE, type Language, parseLanguage } from "./language_names.ts";
 import { DIMENSIONS_MAX, FIELDS_MAX } from "./limits.ts";
 import { folded } from "./text.ts";
 import { amountOf, refuse, shown, unsupported, Words } from "./words.ts";
@@ -20,6 +22,8 @@ const FLAGS = [
   "INDEXEMPTY",
   "INDEXMISSING",
 ] as const;
+/** The options of FT.CREATE by which Redis stores less about words, in the order in which FT.INFO lists them. */
+const OPTIONS = ["NOFREQS", "NOFIELDS", "NOOFFSETS"] as const;
 
 export type FieldType = typeof FIELD_TYPES[number];
 export type ElementType = typeof ELEMENT_TYPES[number];
@@ -44,18 +48,7 @@ const TUNING = {
   HNSW: ["INITIAL_CAP", "M", "EF_CONSTRUCTION", "EF_RUNTIME", "EPSILON"],
 };
 /** The options of FT.CREATE that kv lacks and refuses, since ignoring them would change answers. */
-const LACKING_OPTIONS = new Set([
-  "FILTER",
-  "LANGUAGE_FIELD",
-  "SCORE_FIELD",
-  "PAYLOAD_FIELD",
-  "TEMPORARY",
-  "NOOFFSETS",
-  "NOFIELDS",
-  "NOFREQS",
-  "SKIPINITIALSCAN",
-  "INDEXALL",
-]);
+const LACKING_OPTIONS = new Set(["SCORE_FIELD", "PAYLOAD_FIELD", "SKIPINITIALSCAN", "INDEXALL"]);
 
 /** The shape of a field's vectors. */
 export interface VectorOptions {
@@ -91,6 +84,15 @@ export interface Definition {
   readonly score: number;
   /** The index's stop words, or undefined for the default list. */
   readonly stopWords: readonly string[] | undefined;
+  /** The expression that a document must satisfy to be in the index, if there is one. */
+  readonly filter: string | undefined;
+  /** The language of the documents that name none, and of queries. */
+  readonly language: Language;
+  /** Where a document may name its own language: a field of a hash, or a JSON path. */
+  readonly languageField: string | undefined;
+  readonly options: readonly typeof OPTIONS[number][];
+  /** The value of TEMPORARY. It is kept only to be reported, since kv deletes nothing for being idle. */
+  readonly temporarySeconds: number | undefined;
   readonly fields: readonly Field[];
 }
 
@@ -138,26 +140,64 @@ export function parseStored(words: readonly string[]): Definition {
 }
 
 function parseDefinition(words: SchemaWords): Definition {
-  const name = words.value("FT.CREATE");
-  let on: Definition["on"] = "HASH";
-  let prefixes: readonly string[] = [];
-  let score = 1;
-  let stopWords: string[] | undefined;
+  let definition: Definition = {
+    name: words.value("FT.CREATE"),
+    on: "HASH",
+    prefixes: [""],
+    score: 1,
+    stopWords: undefined,
+    filter: undefined,
+    language: DEFAULT_LANGUAGE,
+    languageField: undefined,
+    options: [],
+    temporarySeconds: undefined,
+    fields: [],
+  };
   while (!words.accept("schema")) {
     if (!words.hasMore) refuse("No schema found");
-    const option = words.next().toUpperCase();
-    if (option === "ON") on = words.choice(option, ["HASH", "JSON"]);
-    else if (option === "PREFIX") prefixes = words.list(option);
-    else if (option === "SCORE") score = amountOf(words.value(option), option);
-    else if (option === "STOPWORDS") stopWords = [...new Set(words.list(option).map(folded))].sort();
-    else if (option === "LANGUAGE") words.choice(option, ["ENGLISH"]);
-    else if (LACKING_OPTIONS.has(option)) unsupported(`the option ${option} of FT.CREATE`);
-    // These two change nothing: kv does not highlight, and any field may be TEXT.
-    else if (option !== "NOHL" && option !== "MAXTEXTFIELDS") refuse(`Unknown argument ${shown(option)}`);
+    definition = { ...definition, ...parseOption(words, definition) };
   }
+  const { on, score, filter, languageField } = definition;
   if (score > 1) refuse("SCORE must be between 0 and 1");
-  if (prefixes.length === 0) prefixes = [""];
-  return withFields({ name, on, prefixes, score, stopWords, fields: [] }, words);
+  const filtered = filter === undefined ? [] : parseExpression(filter).properties;
+  if (on === "JSON") filtered.filter((name) => name.startsWith("$")).forEach(checkPath);
+  if (on === "JSON" && languageField !== undefined) checkPath(languageField);
+  return withFields(definition, words);
+}
+
+/** Parses one of the options before SCHEMA, and returns what it changes in the definition. */
+function parseOption(words: Words, { options }: Definition): Partial<Definition> {
+  const option = words.next().toUpperCase();
+  switch (option) {
+    case "ON":
+      return { on: words.choice(option, ["HASH", "JSON"]) };
+    case "PREFIX": {
+      const prefixes = words.list(option);
+      return { prefixes: prefixes.length === 0 ? [""] : prefixes };
+    }
+    case "SCORE":
+      return { score: amountOf(words.value(option), option) };
+    case "STOPWORDS":
+      return { stopWords: [...new Set(words.list(option).map(folded))].sort() };
+    case "FILTER":
+      return { filter: words.value(option) };
+    case "LANGUAGE":
+      return { language: parseLanguage(words.value(option)) };
+    case "LANGUAGE_FIELD":
+      return { languageField: words.value(option) };
+    case "TEMPORARY":
+      return { temporarySeconds: Math.min(words.count(option), Number.MAX_SAFE_INTEGER) };
+    case "NOFREQS":
+    case "NOFIELDS":
+    case "NOOFFSETS":
+      return { options: OPTIONS.filter((each) => each === option || options.includes(each)) };
+    case "NOHL":
+    case "MAXTEXTFIELDS":
+      // These change nothing: kv stores nothing for highlighting, and any field may be TEXT.
+      return {};
+  }
+  if (LACKING_OPTIONS.has(option)) unsupported(`the option ${option} of FT.CREATE`);
+  refuse(`Unknown argument ${shown(option)}`);
 }
 
 /**
@@ -249,10 +289,22 @@ function parseVector(outer: Words): VectorOptions {
 }
 
 /** The stored form of a definition: the words from which {@link parseStored} makes the same one. */
-export function createWords({ name, on, prefixes, score, stopWords, fields }: Definition): string[] {
+export function createWords(definition: Definition): string[] {
+  const { name, on, prefixes, score, stopWords, fields } = definition;
   const head = [name, "ON", on, "PREFIX", ...counted(prefixes), "SCORE", String(score)];
   const stops = stopWords === undefined ? [] : ["STOPWORDS", ...counted(stopWords)];
-  return [...head, ...stops, "SCHEMA", ...fields.flatMap(fieldWords)];
+  return [...head, ...stops, ...newerOptionWords(definition), "SCHEMA", ...fields.flatMap(fieldWords)];
+}
+
+/** The words for those options of a definition that release 0.7 cannot read. An option at its default has none. */
+export function newerOptionWords(definition: Definition): string[] {
+  const { filter, language, languageField, options, temporarySeconds } = definition;
+  const words: string[] = [...options];
+  if (filter !== undefined) words.push("FILTER", filter);
+  if (language !== DEFAULT_LANGUAGE) words.push("LANGUAGE", language);
+  if (languageField !== undefined) words.push("LANGUAGE_FIELD", languageField);
+  if (temporarySeconds !== undefined) words.push("TEMPORARY", String(temporarySeconds));
+  return words;
 }
 
 /**

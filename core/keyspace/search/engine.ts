@@ -15,6 +15,7 @@ export {
   definingCalls,
   type Definition,
   type Field,
+  newerOptionWords,
   parseAlter,
   parseCreate,
   parseStored,
@@ -26,6 +27,7 @@ export type { IndexStatistics } from "./index/statistics.ts";
 export type { IndexSnapshot } from "./index/versions.ts";
 export { addsFieldsTo, canRunOn } from "./query/altered.ts";
 export { infoReply } from "./info.ts";
+export { LANGUAGES } from "./language_names.ts";
 export { DOCUMENT_SHARE } from "./limits.ts";
 export { sumStatistics, type TermStatistics } from "./query/binding.ts";
 export type { Source } from "./query/matches.ts";

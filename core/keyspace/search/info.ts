@@ -4,6 +4,7 @@ import { doubleReply } from "../redis/numbers.ts";
 import type { Protocol, Reply } from "../redis/reply.ts";
 import type { Definition, Field } from "./definition.ts";
 import type { IndexStatistics } from "./index/statistics.ts";
+import { DEFAULT_LANGUAGE } from "./language_names.ts";
 
 const MEGABYTE = 1 << 20;
 
@@ -42,14 +43,18 @@ export function infoReply(
 ): Reply {
   const sum = (name: "documents" | "failures" | "terms" | "bytes" | "vectorBytes") =>
     parts.reduce((total, part) => total + part[name], 0);
+  const { filter, language, languageField, temporarySeconds } = definition;
   const failed = parts.find(({ lastError }) => lastError !== undefined);
   const indexedShare = parts.reduce((total, part) => total + (part.indexedShare ?? 1), 0) / parts.length;
   return record({
     index_name: status(definition.name),
-    index_options: [],
+    index_options: definition.options.map(status),
     index_definition: record({
       key_type: status(definition.on),
       prefixes: definition.prefixes.map(status),
+      ...filter !== undefined && { filter: status(filter) },
+      ...language !== DEFAULT_LANGUAGE && { default_language: status(language) },
+      ...languageField !== undefined && { language_field: status(languageField) },
       default_score: doubleReply(definition.score),
       indexes_all: status("false"),
     }),
@@ -76,8 +81,9 @@ export function infoReply(
       "last indexing error key": failed?.lastErrorKey ?? "N/A",
       "background indexing status": status("OK"),
     }),
-    // Redis lacks this member. An import from another kv reads it.
+    // Redis lacks these members. An import from another kv reads them.
     aliases: [...aliases],
+    ...temporarySeconds !== undefined && { temporary_seconds: temporarySeconds },
   });
 }
 

@@ -235,6 +235,11 @@ export class Indexes implements IndexPort {
       this.parts.log("error", "the definition of a search index cannot be read; drop it", { name, problem });
       return undefined;
     }
+    if (entry.definition.temporarySeconds !== undefined) {
+      this.parts.log("warn", "TEMPORARY has no effect: kv keeps an idle search index and its documents", {
+        name,
+      });
+    }
     const slots = this.#rows.map((rows) =>
       new SlotIndex(entry.definition, rows, this.#scans[rows.slot]!, this.#largeJobs)
     );

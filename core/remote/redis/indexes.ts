@@ -44,8 +44,11 @@ export function indexOfInfo(reply: unknown): StoredIndex {
   if (rule.has("default_language")) words.push("LANGUAGE", textOf(rule.get("default_language")));
   for (const name of ["filter", "language_field", "score_field", "payload_field"]) {
     const value = textOf(rule.get(name));
-    if (value !== "" && !DEFAULT_FIELDS.has(value)) words.push(name.toUpperCase(), value);
+    // A version that reports the default for the language also reports that for the score.
+    const isDefault = DEFAULT_FIELDS.has(value) && (name !== "language_field" || rule.has("score_field"));
+    if (value !== "" && !isDefault) words.push(name.toUpperCase(), value);
   }
+  if (info.has("temporary_seconds")) words.push("TEMPORARY", textOf(info.get("temporary_seconds")));
   if (info.has("stopwords_list")) words.push("STOPWORDS", ...counted(info.get("stopwords_list")));
   words.push("SCHEMA", ...listOf(info.get("attributes")).flatMap(fieldWords));
   return { words, aliases: listOf(info.get("aliases")).map(textOf) };

@@ -1,7 +1,7 @@
 /** A Redis, a Redis Cluster or another kv as the target of an export. */
 
 import { shardFinder } from "./hash_slots.ts";
-import { creatingCalls, warnOfUnsavedIndexes } from "../../bulk/indexes.ts";
+import { creatingCalls, madePermanent, warnOfUnsavedIndexes } from "../../bulk/indexes.ts";
 import type { Endpoint, HostPort } from "../endpoint.ts";
 import { scan } from "./source.ts";
 import { RedisConnection } from "./connection.ts";
@@ -308,10 +308,14 @@ export class RedisTarget implements Target, TargetReader, Disposable {
     // An earlier attempt of this export may have created them.
     for (const { name } of [...dropped, ...created]) await call(["ft.dropindex", name]);
     for (const index of created) {
-      let refusal: RedisError | undefined;
-      for (const args of creatingCalls(index)) refusal ??= await call(args);
-      if (refusal === undefined) continue;
       const title = `the search index ${excerpt(index.name)}`;
+      const copy = this.#isKv ? index : madePermanent(index);
+      if (copy !== index) {
+        this.warn(`${title} is copied without TEMPORARY, by which Redis would delete its documents`);
+      }
+      let refusal: RedisError | undefined;
+      for (const args of creatingCalls(copy)) refusal ??= await call(args);
+      if (refusal === undefined) continue;
       if (this.#isKv) throw named(title, refusal);
       this.warn(`${title} is left out: ${refusal.message}`);
     }

@@ -51,6 +51,7 @@ export function limitsOf(parts: SlotParts): Context["limits"] & { readonly reply
     stampKeys: limits.stampKeys,
     lacksWideTags: limits.lacksWideTags,
     lacksOptionLikeFields: limits.lacksOptionLikeFields,
+    lacksSearchOptions: limits.lacksSearchOptions,
     documentBytesMax: limits.documentBytesMax,
     databases: limits.databases,
     isShortOfSpace: engine.isShort || owner.followerShortage !== undefined ||

@@ -10,6 +10,7 @@ import {
   LONG_KEYS_LEVEL,
   OPTION_LIKE_FIELDS_LEVEL,
   type Ring,
+  SEARCH_OPTIONS_LEVEL,
   SHORT_CURSORS_LEVEL,
   STREAM_EXTENSIONS_LEVEL,
   WIDE_TAGS_LEVEL,
@@ -37,6 +38,7 @@ export function writeLimitsOf({ config, engine, owner, ownership }: Parts): Writ
     stampKeys: level >= LIBRARY_STAMPS_LEVEL ? stampKeysOf(owner.slot, config) : undefined,
     lacksWideTags: level < WIDE_TAGS_LEVEL,
     lacksOptionLikeFields: level < OPTION_LIKE_FIELDS_LEVEL,
+    lacksSearchOptions: level < SEARCH_OPTIONS_LEVEL,
     documentBytesMax: DOCUMENT_SHARE * engine.memory.bytesMax,
     databases: ownership.ring?.databases,
   };

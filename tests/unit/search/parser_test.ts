@@ -120,7 +120,7 @@ Deno.test("what kv lacks is refused by name", () => {
   refuses("german", () => slots.keys("red", "LANGUAGE", "german"));
   refuses("WITHCURSOR", () => slots.run("aggregate", "*", "WITHCURSOR"));
   refuses("geodistance", () => slots.run("aggregate", "*", "APPLY", "geodistance(1, 2)", "AS", "x"));
-  refuses("FILTER", () => new Slots("FILTER @n>1 SCHEMA n NUMERIC"));
+  refuses("SCORE_FIELD", () => new Slots("SCORE_FIELD n SCHEMA n NUMERIC"));
   refuses("PHONETIC", () => new Slots("SCHEMA t TEXT PHONETIC dm:en"));
 });
 

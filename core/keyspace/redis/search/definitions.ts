@@ -1,7 +1,14 @@
 /** The commands that create, change and drop indexes and their aliases. They change only the catalog's row. */
 
 import { OUT_OF_MEMORY } from "../../../platform/errors.ts";
-import { createWords, definingCalls, type Definition, parseAlter, parseCreate } from "../../search/engine.ts";
+import {
+  createWords,
+  definingCalls,
+  type Definition,
+  newerOptionWords,
+  parseAlter,
+  parseCreate,
+} from "../../search/engine.ts";
 import { notUpgraded, Refusal } from "../../context.ts";
 import { isIndexable } from "../../search/index/search_index.ts";
 import type { Steps } from "../../steps.ts";
@@ -31,6 +38,10 @@ function checkRight(session: Session, args: Args, entry: CatalogEntry): void {
 function entryOf({ limits }: Session, definition: Definition, aliases: readonly string[]): CatalogEntry {
   if (limits.lacksOptionLikeFields === true && definingCalls(definition).length > 1) {
     throw notUpgraded("a field that is named like an option");
+  }
+  const [newer] = newerOptionWords(definition);
+  if (limits.lacksSearchOptions === true && newer !== undefined) {
+    throw notUpgraded(`the option ${newer} of FT.CREATE`);
   }
   return new CatalogEntry(createWords(definition), aliases);
 }
@@ -97,13 +108,13 @@ function* drop(session: Session, args: Args, documents: "delete" | "keep"): Step
 }
 
 /**
- * Deletes the keys of an index's documents. One with a bad field is not in the index, and so stays. One that is only too
- * large goes, since what is deleted must not depend on a node's memory.
+ * Deletes the keys of an index's documents. One that the filter or a bad field keeps out of the index stays. One that is
+ * only too large goes, since what is deleted must not depend on a node's memory.
  */
 function* deleteDocuments(session: Session, definition: Definition): Steps<void> {
   for (const key of keysUnder(session, definition)) {
     const document = openDocument(session, definition, key);
-    if (document !== undefined && (yield* isIndexable(session, definition, document))) {
+    if (document !== undefined && (yield* isIndexable(session, definition, key, document))) {
       deleteKey(session, key);
     }
     yield;

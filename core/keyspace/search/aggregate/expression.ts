@@ -2,7 +2,6 @@
 
 import { DEPTH_MAX, QUERY_BYTES_MAX, TOKENS_MAX } from "../limits.ts";
 import { syntaxError } from "../query/lexer.ts";
-import type { Row } from "../query/columns.ts";
 import { unescaped } from "../text.ts";
 import { compareValues, numberOf, type Value } from "../values.ts";
 import { type Fuel, refuse, shown, unsupported } from "../words.ts";
@@ -17,7 +16,16 @@ const BYTES_PER_FUEL = 64;
 const TOKEN =
   /\s*(@(?:[\w\x80-\xff]|\\.)+|[-+]?(?:\d+\.?\d*|\.\d+)(?:e[-+]?\d+)?|\w+|"(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'|[<>=!]=|&&|\|\||\S)/isy;
 
-type Evaluate = (row: Row, fuel: Fuel) => Value;
+type Evaluate = (row: ReadonlyMap<string, Value>, fuel: Fuel) => Value;
+
+/**
+ * Where an expression stands: in a stage of FT.AGGREGATE, or as the FILTER of an index. In a stage, a missing property is
+ * an error. In an index it makes a comparison false, as in Redis.
+ */
+type Place = "stage" | "index";
+
+/** The value of a missing property in the FILTER of an index. It is told from an empty list by its identity. */
+const MISSING: Value = [];
 
 /** A parsed expression. */
 export interface Expression {
@@ -33,7 +41,7 @@ export function isTrue(value: Value): boolean {
   return Array.isArray(value) ? value.length > 0 : value !== null && value !== 0 && value !== "";
 }
 
-type Operator = (left: Evaluate, right: Evaluate) => Evaluate;
+type Operator = (left: Evaluate, right: Evaluate, place: Place) => Evaluate;
 
 function arithmetic(calculate: (a: number, b: number) => number): Operator {
   const operand = (value: Value) => numberOf(value) ?? refuse("Error converting an operand to a number");
@@ -41,7 +49,18 @@ function arithmetic(calculate: (a: number, b: number) => number): Operator {
 }
 
 function comparison(holds: (order: number) => boolean): Operator {
-  return (left, right) => (row, fuel) => Number(holds(compareValues(left(row, fuel), right(row, fuel))));
+  return (left, right, place) => (row, fuel) => {
+    const a = left(row, fuel);
+    const b = right(row, fuel);
+    if (a === MISSING || b === MISSING) return 0;
+    return Number(holds(place === "index" && areUnordered(a, b) ? NaN : compareValues(a, b)));
+  };
+}
+
+/** Whether one value is a number, and the other does not spell one. */
+function areUnordered(a: Value, b: Value): boolean {
+  if (typeof a === "number") return numberOf(b) === undefined;
+  return typeof b === "number" && numberOf(a) === undefined;
 }
 
 const NOT_PRECEDENCE = 3;
@@ -65,9 +84,9 @@ const OPERATORS = new Map<string, readonly [number, Operator]>([
 ]);
 
 /** Parses one expression. */
-export function parseExpression(text: string): Expression {
+export function parseExpression(text: string, place: Place = "stage"): Expression {
   if (text.length > QUERY_BYTES_MAX) refuse(`an expression has at most ${QUERY_BYTES_MAX} bytes`);
-  const parser = new Parser(text);
+  const parser = new Parser(text, place);
   const evaluate = parser.expression(0, 0);
   parser.expect("");
   return { evaluate, properties: [...parser.properties], fuel: parser.tokens * TOKEN_FUEL };
@@ -80,7 +99,7 @@ class Parser {
   #token = "";
   #end = 0;
 
-  constructor(private readonly text: string) {
+  constructor(private readonly text: string, private readonly place: Place) {
     this.#next();
   }
 
@@ -99,7 +118,7 @@ class Parser {
       if (operator === undefined || precedence <= above) break;
       this.#next();
       const right = this.expression(precedence === POWER_PRECEDENCE ? precedence - 1 : precedence, depth + 1);
-      links.push(operator(() => sofar, right));
+      links.push(operator(() => sofar, right, this.place));
     }
     if (links.length === 0) return first;
     return (row, fuel) => {
@@ -122,10 +141,11 @@ class Parser {
       return (row, fuel) => Number(!isTrue(inner(row, fuel)));
     }
     if (token === "-" || token === "+") {
-      return OPERATORS.get(token)![1](() => 0, this.expression(POWER_PRECEDENCE, depth));
+      return OPERATORS.get(token)![1](() => 0, this.expression(POWER_PRECEDENCE, depth), this.place);
     }
     if (token.startsWith("@")) {
       const name = this.#property(token);
+      if (this.place === "index") return (row) => row.has(name) ? row.get(name)! : MISSING;
       return (row) =>
         row.has(name)
           ? row.get(name)!

@@ -4,6 +4,7 @@ import { Pace } from "../../pace.ts";
 import type { Steps } from "../../steps.ts";
 import type { Definition, Field } from "../definition.ts";
 import type { Document } from "../documents.ts";
+import { IndexFilter } from "../filter.ts";
 import { DEFAULT_STOP_WORDS } from "../text.ts";
 import type { Fuel } from "../words.ts";
 import { paddedBytes } from "./elements.ts";
@@ -26,8 +27,15 @@ export function stopWordsOf({ stopWords = DEFAULT_STOP_WORDS }: Definition): Rea
   return set;
 }
 
-/** Whether an index of this definition takes the document, given enough memory. It does unless that has a bad field. */
-export function* isIndexable(fuel: Fuel, definition: Definition, document: Document): Steps<boolean> {
+/** Whether an index of this definition takes the document, given enough memory. It must pass the filter, and have no bad field. */
+export function* isIndexable(
+  fuel: Fuel,
+  definition: Definition,
+  key: string,
+  document: Document,
+): Steps<boolean> {
+  const filter = IndexFilter.of(definition);
+  if (filter !== undefined && !(yield* filter.admits(fuel, key, document))) return false;
   const pace = new Pace(fuel);
   const allowance = new Allowance(Infinity);
   try {
@@ -92,15 +100,22 @@ export class SearchIndex {
 
   /**
    * Replaces the key's document, of which it reads only the indexed fields. If one is bad, or they are too large, the
-   * key is left without a document.
+   * key is left without a document. So it is if the filter excludes the document, which is no failure.
    */
-  *put(fuel: Fuel, key: string, document: Document): Steps<"indexed" | "unchanged" | "failed"> {
+  *put(fuel: Fuel, key: string, document: Document): Steps<"indexed" | "unchanged" | "excluded" | "failed"> {
     while (this.#advanceChange() === "unfinished") yield;
     const { definition } = this;
     const pace = new Pace(fuel);
     const allowance = new Allowance(this.documentBytesMax);
     const failures = this.#failures;
+    const filter = IndexFilter.of(definition);
     try {
+      if (
+        filter !== undefined && !(yield* filter.admits(fuel, key, document, (bytes) => allowance.take(bytes)))
+      ) {
+        yield* this.delete(fuel, key);
+        return "excluded";
+      }
       const fields = yield* readFields(pace, definition, document, allowance);
       const fingerprint = yield* fingerprintOf(pace, fields);
       const former = this.#versions.find(key);

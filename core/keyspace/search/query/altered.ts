@@ -1,6 +1,7 @@
 /** Tells which queries the former index can answer while the one that FT.ALTER has defined is being built. */
 
 import type { Definition, Field } from "../definition.ts";
+import { IndexFilter } from "../filter.ts";
 import type { Plan } from "./plan.ts";
 import { hasSuffixes, type Node } from "./tree.ts";
 
@@ -14,6 +15,7 @@ export function addsFieldsTo(altered: Definition, former: Definition): boolean {
 export function canRunOn({ definition, query, inFields, output }: Plan, former: Definition): boolean {
   const sortFields = "stages" in output ? [...output.indexed] : [output.sort?.field];
   return definition.fields.slice(former.fields.length).every((field) => {
+    if (IndexFilter.of(definition)?.reads(field)) return false;
     if (sortFields.includes(field) || query.nearest?.probe.field === field) return false;
     if (field.flags.includes("WITHSUFFIXTRIE") && hasSuffixes(query.root)) return false;
     return !searches(query.root, field, field.type === "TEXT" && (inFields?.includes(field) ?? true));

@@ -72,16 +72,18 @@ export function* readColumns(
   document: Document,
   columns: readonly Column[],
   row: Row,
+  charge?: (bytes: number) => void,
 ): Steps<void> {
   const source = isJson(document) ? new JsonReader(document) : document;
   fuel.spend(columns.length / 4);
   for (const { name, from, identifier, isNumeric } of columns) {
     if (from !== "document") continue;
     if (source instanceof JsonReader) {
-      const [first] = yield* source.matches(identifier, 1);
+      const [first] = yield* source.matches(identifier, 1, charge);
       if (first !== undefined) row.set(name, valueOfJson(first));
     } else {
       const text = source.get(identifier);
+      charge?.(text?.length ?? 0);
       if (text !== undefined) row.set(name, isNumeric ? doubleOf(text) ?? text : text);
     }
   }

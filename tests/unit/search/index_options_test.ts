@@ -1,0 +1,93 @@
+/** The options of FT.CREATE: what FILTER admits, and how all of them are stored and copied. */
+
+import { assertEquals, assertMatch, assertThrows } from "@std/assert";
+import { madePermanent } from "../../../core/bulk/indexes.ts";
+import { Refusal } from "../../../core/keyspace/context.ts";
+import { CatalogEntry } from "../../../core/keyspace/redis/search/catalog.ts";
+import {
+  canRunOn,
+  createWords,
+  parseAlter,
+  parseCreate,
+  parseStored,
+  planQuery,
+} from "../../../core/keyspace/search/engine.ts";
+import { MemoryKeyspace } from "../keyspace/memory.ts";
+
+const OPTIONS = [
+  "FILTER @n>1",
+  "LANGUAGE German",
+  "LANGUAGE_FIELD __language",
+  "TEMPORARY 60",
+  "NOOFFSETS",
+  "NOFIELDS",
+  "NOFREQS",
+];
+const FULL = `i ${OPTIONS.join(" ")} SCHEMA n NUMERIC`;
+
+function keysOf(kv: MemoryKeyspace): string {
+  return (kv.call("FT.SEARCH i * NOCONTENT") as string[]).slice(1).join(" ");
+}
+
+Deno.test("FILTER admits the documents for which its expression is true", () => {
+  const cases = {
+    '@kind=="cat"': "a",
+    '@kind!="cat"': "b",
+    "@n<10": "a",
+    "@n==5||@size==7": "a c",
+    "@size>1": "c",
+    "@size!=1": "b c",
+    "@none==@other": "",
+    "!exists(@kind)": "c",
+    'startswith(@__key,"b")': "b",
+    "@size*2>0": "c",
+  };
+  for (const [filter, keys] of Object.entries(cases)) {
+    const kv = new MemoryKeyspace();
+    for (const hash of ["a kind cat count 5", "b kind Cat count 50 size big", "c size 7"]) {
+      kv.call(`HSET ${hash}`);
+    }
+    kv.call(`FT.CREATE i FILTER ${filter} SCHEMA count AS n NUMERIC`);
+    assertEquals(keysOf(kv), keys, filter);
+  }
+  assertMatch(new MemoryKeyspace().wire("FT.CREATE i FILTER @n> SCHEMA n TAG"), /^-Syntax error/);
+});
+
+Deno.test("an excluded document is no failure, and FT.DROPINDEX DD keeps it", () => {
+  const kv = new MemoryKeyspace();
+  kv.call('FT.CREATE i ON JSON FILTER @kind=="cat" SCHEMA $.kind AS kind TAG $.n AS n NUMERIC');
+  kv.call('JSON.SET a $ {"kind":"cat"}');
+  kv.call('JSON.SET b $ {"kind":"dog"}');
+  kv.call('JSON.SET c $ {"kind":"dog","n":"many"}');
+  assertEquals(keysOf(kv), "a");
+  assertMatch(kv.wire("FT.INFO i"), /hash_indexing_failures\r\n:0/);
+  kv.call("FT.DROPINDEX i DD");
+  assertEquals([kv.call("EXISTS a"), kv.call("EXISTS b c")], [0, 2]);
+});
+
+Deno.test("the former index answers nothing once FT.ALTER has changed what its filter reads", () => {
+  const former = parseCreate("i FILTER @n>1 SCHEMA t TAG".split(" "));
+  const answers = (field: string) =>
+    canRunOn(planQuery(parseAlter(former, `SCHEMA ADD ${field}`.split(" ")), "search", ["*"]), former);
+  assertEquals([answers("count AS n NUMERIC"), answers("count NUMERIC")], [false, true]);
+});
+
+Deno.test("all options come back from the stored words, and a copy can leave out TEMPORARY", () => {
+  const definition = parseCreate(FULL.split(" "));
+  assertEquals(parseStored(createWords(definition)), definition);
+  const copy = madePermanent(new CatalogEntry(createWords(definition)));
+  assertEquals(copy.definition, { ...definition, temporarySeconds: undefined });
+});
+
+Deno.test("options that nodes of 0.7 cannot read wait for the end of the upgrade", () => {
+  const kv = new MemoryKeyspace();
+  Object.assign(kv.limits, { lacksSearchOptions: true });
+  for (const option of OPTIONS) {
+    assertThrows(
+      () => kv.call(`FT.CREATE i ${option} SCHEMA n TAG`),
+      Refusal,
+      `option ${option.split(" ")[0]} of`,
+    );
+  }
+  assertEquals(kv.wire("FT.CREATE i NOHL LANGUAGE english SCHEMA n TAG"), "+OK\r\n");
+});
