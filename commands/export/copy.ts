@@ -1,5 +1,6 @@
 /** One attempt to copy the cluster into a server of Redis' protocol. */
 
+import { onAbort } from "../../core/client/abort.ts";
 import { Pacer } from "../../core/platform/pacer.ts";
 import { CopyReport } from "./report.ts";
 import { keysExpected, withProgressLines } from "../bulk/progress.ts";
@@ -16,11 +17,15 @@ const LAYER_BYTES = 16 << 20;
 /** The delay before a failed copy starts over. */
 export const RETRY_MS = 3000;
 
-/** Connects to the target of an attempt. */
-export async function openTarget({ io }: Context, options: TargetOptions): Promise<RedisTarget> {
+/** Connects to the target of an attempt. The signal ends the wait for that. */
+export async function openTarget(
+  { io }: Context,
+  options: TargetOptions,
+  signal?: AbortSignal,
+): Promise<RedisTarget> {
   using opened = new DisposableStack();
   const target = opened.use(new RedisTarget(options, (text) => io.err(`warning: ${text}`)));
-  await target.open();
+  await target.open().finally(onAbort(signal, () => target[Symbol.dispose]()));
   opened.move();
   return target;
 }

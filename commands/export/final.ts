@@ -6,12 +6,12 @@ import { compareWith } from "../compare.ts";
 import { type Context, ExitCode } from "../framework/command.ts";
 import { stopSignal } from "../framework/io.ts";
 import { KeyList, keyName } from "../../core/bulk/key_list.ts";
-import { countKeys } from "../../core/bulk/outbound/count.ts";
+import { countBoth, countKeys, type CountParts } from "../../core/bulk/outbound/count.ts";
 import { FinalExport, type FinalListener } from "../../core/bulk/outbound/final.ts";
 import { KeysDiffer } from "../../core/bulk/outbound/verifier.ts";
 import type { Client } from "../../core/client/api.ts";
 import { keyOfName, spaceOfName } from "../../core/keyspace/rows.ts";
-import { Bug } from "../../core/platform/assert.ts";
+import { Bug, known } from "../../core/platform/assert.ts";
 import { bytesFromBinary } from "../../core/platform/bytes.ts";
 import { KvError, messageOf } from "../../core/platform/errors.ts";
 import { duration } from "../../core/platform/quantities.ts";
@@ -35,6 +35,8 @@ class Move {
   #target: RedisTarget | undefined;
   #hangUp: Promise<void> | undefined;
   #sealedMs = 0;
+  /** The number of keys that the last checks have found, if the move verifies keys. */
+  #keys: number | undefined;
 
   constructor(
     private readonly context: Context,
@@ -59,6 +61,7 @@ class Move {
         exporter: systemRandom.uuid(),
         timeoutMs: this.options.timeoutMs,
         pauseMaxMs: flags.duration("pause-max"),
+        checks: { rehearse: () => this.#check(countBoth), run: () => this.#checkSealed() },
         listener: this.#listener,
       });
       let code: number = ExitCode.unfinished;
@@ -112,32 +115,45 @@ class Move {
     this.#target?.[Symbol.dispose]();
   }
 
+  /** Whether each round is read back. */
+  get #verifies(): boolean {
+    const { flags } = this.context;
+    return !flags.boolean("compare-all") && !flags.boolean("no-compare");
+  }
+
   async #attempt(final: FinalExport): Promise<number> {
     const { context, client, options } = this;
     const { flags, io } = context;
-    const comparesAll = flags.boolean("compare-all");
-    const verifies = !comparesAll && !flags.boolean("no-compare");
-    this.#stop.signal.throwIfAborted();
-    using target = this.#target = await openTarget(context, options);
+    const { signal } = this.#stop;
+    signal.throwIfAborted();
+    using target = this.#target = await openTarget(context, options, signal);
     if (target.versioned !== undefined) await final.raiseVersions(target.versioned);
     await this.#setup.align(await client.admin.latestRing(), target.firstServer);
-    await copy(context, client, target, { stop: final, signal: this.#stop.signal, verifies });
-    const code = comparesAll ? await this.#compareAll() : ExitCode.done;
-    if (code !== ExitCode.done) return code;
-    await this.#setup.align(await client.admin.latestRing(), target.firstServer);
-    const keys = verifies ? await this.#countKeys(target) : undefined;
-    // This notices an eviction since the last round.
-    await target.settle();
-    if (keys !== undefined) io.out(`all ${keys} keys are equal\n`);
+    await copy(context, client, target, { stop: final, signal, verifies: this.#verifies });
+    if (flags.boolean("compare-all")) {
+      const code = await this.#compareAll();
+      if (code !== ExitCode.done) return code;
+      await this.#checkSealed();
+    }
+    if (this.#keys !== undefined) io.out(`all ${this.#keys} keys are equal\n`);
     await final.finish();
     this.#target = undefined;
     await this.#setup.finish(target.firstServer);
     return ExitCode.done;
   }
 
-  #countKeys(target: RedisTarget): Promise<number> {
+  #checkSealed(): Promise<void> {
+    return this.#check(async (parts) => this.#keys = await countKeys(parts));
+  }
+
+  /** Aligns the users and settings again, counts the keys by `count`, and looks for evictions at the target. */
+  async #check(count: (parts: CountParts) => Promise<unknown>): Promise<void> {
+    const { client } = this;
+    const target = known(this.#target, "a copy has its target");
     const options = { timeoutMs: this.options.timeoutMs, signal: this.#stop.signal };
-    return countKeys({ client: this.client, options, target, address: this.#address });
+    await this.#setup.align(await client.admin.latestRing(), target.firstServer);
+    if (this.#verifies) await count({ client, options, target, address: this.#address });
+    await target.settle();
   }
 
   #compareAll(): Promise<number> {

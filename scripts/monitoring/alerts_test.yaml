@@ -231,3 +231,16 @@ tests:
           - exp_labels: { severity: page }
             exp_annotations:
               summary: "Nothing is archived: no master with an archive is active, or the archive has another history"
+  - name: a short seal, and later one that a killed export has left
+    interval: 15s
+    input_series:
+      - { series: 'kv_cluster_problems{instance="a",kind="seal"}', values: "0 1 0x5 1x20" }
+    alert_rule_test:
+      - { eval_time: 15s, alertname: KvMoveUnfinished, exp_alerts: [] }
+      - { eval_time: 1m, alertname: KvMoveUnfinished, exp_alerts: [] }
+      - eval_time: 3m
+        alertname: KvMoveUnfinished
+        exp_alerts:
+          - exp_labels: { severity: page }
+            exp_annotations:
+              summary: "An export has sealed the cluster against writes, and has not finished. kv admin unseal calls it off"

@@ -80,8 +80,12 @@ export class Copier implements Disposable {
     this.#roots = new Layers(parts.spilling);
   }
 
-  /** Brings the target to the round's cut. The copier takes over the round's layers, and disposes of them. */
-  async apply(round: Round, progress: Progress): Promise<Applied> {
+  /**
+   * Brings the target to the round's cut. The copier takes over the round's layers, and disposes of them.
+   *
+   * @param isUrgent leaves the merging of layers to a later round, since that may rewrite the pages of all collections
+   */
+  async apply(round: Round, progress: Progress, isUrgent = false): Promise<Applied> {
     const { target, pacer, spilling } = this.parts;
     const roots = this.#roots.push(new Layer(spilling));
     using changed = round.keys;
@@ -124,7 +128,7 @@ export class Copier implements Disposable {
     await target.settle();
     await this.#verify(round, progress);
     await pacer.run(roots.seal());
-    for (const layers of [this.#pages, this.#roots]) await pacer.run(layers.compact());
+    for (const layers of isUrgent ? [] : [this.#pages, this.#roots]) await pacer.run(layers.compact());
     return { keys, swept, hasNewDefinitions: hasNewLibraries || hasNewIndexes };
   }
 

@@ -11,7 +11,6 @@ import { KvError } from "../../platform/errors.ts";
 const SAMPLE_KEYS = 100;
 
 export interface CountParts {
-  /** The client of the cluster, which must be sealed. */
   readonly client: Client;
   readonly options: CallOptions;
   readonly target: Pick<Target, "has"> & { count(databases: readonly number[]): Promise<number> };
@@ -19,9 +18,18 @@ export interface CountParts {
   readonly address: string;
 }
 
-/** Resolves with the number of the cluster's keys. Rejects if the target is found to have lost some. */
-export async function countKeys(parts: CountParts): Promise<number> {
-  const { client, options, target, address } = parts;
+/** The cluster's keys, those of them with TTLs of either kind, and the databases that they are in. */
+interface Counts {
+  readonly keys: number;
+  readonly expiring: number;
+  readonly expiringHashes: number;
+  readonly databases: readonly number[];
+  /** The number of the target's keys in those databases. */
+  readonly there: number;
+}
+
+/** Counts the keys of both sides. Without a seal the counts prove nothing, but take as long. */
+export async function countBoth({ client, options, target }: CountParts): Promise<Counts> {
   const [exact, estimated] = await Promise.all(
     [false, true].map((estimate) => client.databases.sizes({ estimate, flush: false }, options)),
   );
@@ -30,7 +38,13 @@ export async function countKeys(parts: CountParts): Promise<number> {
   // A hash goes with its last field.
   const expiringHashes = Math.ceil(estimated!.reduce((sum, { expiringHashes }) => sum + expiringHashes, 0));
   const databases = exact!.flatMap(({ keys }, db) => keys > 0 ? [db] : []);
-  const there = await target.count(databases);
+  return { keys, expiring, expiringHashes, databases, there: await target.count(databases) };
+}
+
+/** Resolves with the number of the sealed cluster's keys. Rejects if the target is found to have lost some. */
+export async function countKeys(parts: CountParts): Promise<number> {
+  const { address } = parts;
+  const { keys, expiring, expiringHashes, databases, there } = await countBoth(parts);
   if (there >= keys) return keys;
   // Each side counts an expired key until it gets round to deleting it.
   const mayHaveExpired = there >= keys - expiring - expiringHashes;

@@ -2,10 +2,10 @@
 
 import { nextVersion, versionFloor } from "../backup/versions.ts";
 import { servedSlots } from "../served_slots.ts";
-import { abortable } from "../../client/abort.ts";
+import { abortable, onAbort } from "../../client/abort.ts";
 import type { Client, Cut } from "../../client/api.ts";
 import { KvError } from "../../platform/errors.ts";
-import type { Clock } from "../../platform/ports.ts";
+import type { Cancel, Clock } from "../../platform/ports.ts";
 import type { Ring } from "../../ring/ring.ts";
 
 /** The copy has caught up when a round takes less than this. */
@@ -19,6 +19,8 @@ const PUSH_BACK_MS = 2000;
 const OVERRUN_FACTOR = 3;
 /** While the pause would be too long, the export says so this often. It also waits this long after lifting a seal. */
 const PATIENCE_MS = 10_000;
+/** The least time between two rehearsals of the last checks. An exact count of the keys slows transactions down. */
+const REHEARSAL_GAP_MS = 2000;
 
 /** A target that is itself kv, and so gives its keys versions. */
 export interface VersionedTarget {
@@ -39,6 +41,14 @@ export interface FinalListener {
   postponed(): void;
 }
 
+/** What must be checked under the seal, after the last round. */
+export interface LastChecks {
+  /** Does the same work while clients still write, which shows how long it takes. */
+  rehearse(): Promise<void>;
+  /** Rejects if the move must not end. */
+  run(): Promise<void>;
+}
+
 export interface FinalParts {
   readonly client: Client;
   readonly clock: Clock;
@@ -52,6 +62,7 @@ export interface FinalParts {
   readonly signal: AbortSignal;
   /** The longest pause of writes to accept. Without it, the export seals when its rounds stop getting shorter. */
   readonly pauseMaxMs?: number | undefined;
+  readonly checks: LastChecks;
   readonly listener: FinalListener;
 }
 
@@ -72,7 +83,11 @@ export class FinalExport {
   #roundEndMs: number;
   /** How long the last two rounds took, the later one first. That includes the wait for their cuts. */
   #roundsMs: readonly [number, number] = [Infinity, Infinity];
+  /** How long the last checks took when they were last rehearsed. */
+  #checksMs = 0;
   #toldMs = -Infinity;
+  /** Keeps a signal from lifting the seal, once this attempt has ended. */
+  readonly #ignoreSignal: Cancel;
   #cancelOverrun = () => {};
   /** The request that lifts a seal which has lasted too long. No other request may overtake it. */
   #lifting: Promise<void> = Promise.resolve();
@@ -84,6 +99,15 @@ export class FinalExport {
 
   constructor(private readonly parts: FinalParts) {
     this.#roundEndMs = parts.clock.monotonicMs();
+    // Clients must not wait until the round has been wound up. The caller's own `undo` reports a failure.
+    this.#ignoreSignal = onAbort(parts.signal, () => {
+      if (this.#hasBegun) this.#request("undo").catch(() => {});
+    });
+  }
+
+  /** Whether the cluster refuses any commands for this export. */
+  get holdsClientsUp(): boolean {
+    return this.#phase.name !== "open";
   }
 
   /**
@@ -113,12 +137,15 @@ export class FinalExport {
         await (phase.name === "open" ? this.#closeIfCaughtUp() : this.#sealIfInTime());
       }
     } else if (cut.seal === phase.seal) {
-      this.#cancelOverrun();
       this.#checkVersions(cut);
-      return "complete";
+      await this.#during(phase, this.parts.checks.run());
+      if (this.#phase === phase) {
+        this.#cancelOverrun();
+        return "complete";
+      }
     } else {
-      // This fails if the operator has unsealed the cluster, or this export has just done so.
-      await this.#request("seal").catch((error) => this.#phase === phase ? Promise.reject(error) : undefined);
+      // This fails if the operator has unsealed the cluster.
+      await this.#during(phase, this.#request("seal"));
       if (nowMs - phase.sinceMs >= timeoutMs) {
         throw new KvError("refused", "some owners have not stopped their writes in time: see kv status");
       }
@@ -133,35 +160,57 @@ export class FinalExport {
    */
   async finish(): Promise<void> {
     this.#checkSignal();
-    const { finalExport } = await this.#request("seal");
-    if (finalExport!.isUnfinished) await this.#request("finish");
-    this.#checkSignal();
+    try {
+      const { finalExport } = await this.#request("seal");
+      if (finalExport!.isUnfinished) await this.#request("finish");
+    } finally {
+      // A signal lifts the seal, and so is also the cause if a request has been refused.
+      this.#checkSignal();
+    }
+    this.#ignoreSignal();
   }
 
   /** Removes this export's seal, and no other. */
   async undo(): Promise<"unsealed" | "never sealed"> {
     this.#cancelOverrun();
+    this.#ignoreSignal();
     if (!this.#hasBegun) return "never sealed";
     await this.#request("undo");
     return "unsealed";
   }
 
-  /** Whether both of the last two rounds have kept to the longest pause, if there is one. */
-  #isInTime(): boolean {
-    return Math.max(...this.#roundsMs) <= (this.parts.pauseMaxMs ?? Infinity);
+  /** Awaits work that needs the seal. Its failure means nothing if this export has lifted the seal meanwhile. */
+  async #during(phase: Phase, work: Promise<unknown>): Promise<void> {
+    try {
+      await work;
+    } catch (error) {
+      if (this.#phase === phase || !(error instanceof KvError)) throw error;
+    }
+  }
+
+  /** Whether each of the last two rounds, with checks of this length, keeps to the longest pause, if there is one. */
+  #isInTime(checksMs: number): boolean {
+    return Math.max(...this.#roundsMs) + checksMs <= (this.parts.pauseMaxMs ?? Infinity);
   }
 
   async #closeIfCaughtUp(): Promise<void> {
-    const { client, clock, listener, pauseMaxMs, signal } = this.parts;
+    const { checks, client, clock, listener, pauseMaxMs, signal } = this.parts;
     const [lastMs, formerMs] = this.#roundsMs;
     if (pauseMaxMs === undefined && lastMs >= SHORT_ROUND_MS && lastMs < formerMs) return;
-    if (!this.#isInTime()) {
+    if (!this.#isInTime(0)) {
       // Rounds that still get shorter say little of the pause.
-      if (lastMs < formerMs || clock.monotonicMs() - this.#toldMs < PATIENCE_MS) return;
-      this.#toldMs = clock.monotonicMs();
-      return listener.waiting(lastMs);
+      if (lastMs >= formerMs) this.#tellOfWait(lastMs);
+      return;
     }
-    listener.sealing(lastMs);
+    const startMs = clock.monotonicMs();
+    await checks.rehearse();
+    this.#checkSignal();
+    this.#checksMs = clock.monotonicMs() - startMs;
+    if (!this.#isInTime(this.#checksMs)) {
+      this.#phase = { name: "open", untilMs: clock.monotonicMs() + REHEARSAL_GAP_MS };
+      return this.#tellOfWait(Math.max(lastMs, formerMs) + this.#checksMs);
+    }
+    listener.sealing(lastMs + this.#checksMs);
     this.#hasBegun = true;
     const { version } = await this.#request("begin");
     await abortable(servedSlots(client, clock, version), signal);
@@ -169,10 +218,17 @@ export class FinalExport {
     this.#watchForOverrun(PUSH_BACK_MS);
   }
 
+  #tellOfWait(pauseMs: number): void {
+    const { clock, listener } = this.parts;
+    if (clock.monotonicMs() - this.#toldMs < PATIENCE_MS) return;
+    this.#toldMs = clock.monotonicMs();
+    listener.waiting(pauseMs);
+  }
+
   async #sealIfInTime(): Promise<void> {
     const { clock, listener } = this.parts;
     this.#cancelOverrun();
-    if (!this.#isInTime()) return this.#postpone();
+    if (!this.#isInTime(this.#checksMs)) return this.#postpone();
     const { finalExport } = await this.#request("seal");
     this.#phase = { name: "sealed", seal: finalExport!.seal!, sinceMs: clock.monotonicMs() };
     this.#watchForOverrun(0);

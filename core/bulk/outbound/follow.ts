@@ -97,7 +97,8 @@ class Rounds implements AsyncDisposable {
     const round = this.#next;
     const cutMs = clock.monotonicMs();
     this.#next = this.#newRound();
-    const applied = await this.#copier.apply(round, listener.applying);
+    const isUrgent = stop instanceof FinalExport && stop.holdsClientsUp;
+    const applied = await this.#copier.apply(round, listener.applying, isUrgent);
     const hasWrites = isFirst || applied.keys + applied.swept > 0 || applied.hasNewDefinitions;
     const roundMs = clock.monotonicMs() - cutMs;
     if (stop instanceof FinalExport) {

@@ -1,5 +1,6 @@
 /** One connection to one Redis server: login, TLS, pipelines, a timeout for silence, and errors that hold no password. */
 
+import { onAbort } from "../../client/abort.ts";
 import { RedisError } from "./error.ts";
 import { BadReply, type BulkForm, ErrorReply, type RemoteReply, ReplyDecoder } from "./replies.ts";
 import { addressOf, connectionHint, type Endpoint, type HostPort, withoutPassword } from "../endpoint.ts";
@@ -71,9 +72,19 @@ export class RedisConnection implements Disposable {
     });
   }
 
-  /** Connects to `server` with the login and certificates of `endpoint`. */
-  static async open(endpoint: Endpoint, server: HostPort, timeoutMs: number): Promise<RedisConnection> {
+  /**
+   * Connects to `server` with the login and certificates of `endpoint`.
+   *
+   * @param signal closes the connection, during the login or at any later time
+   */
+  static async open(
+    endpoint: Endpoint,
+    server: HostPort,
+    timeoutMs: number,
+    signal?: AbortSignal,
+  ): Promise<RedisConnection> {
     const connection = new RedisConnection(endpoint, server, timeoutMs);
+    onAbort(signal, () => connection[Symbol.dispose]());
     try {
       await connection.#logIn();
       return connection;

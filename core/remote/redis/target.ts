@@ -59,7 +59,8 @@ export interface TargetOptions {
 
 export class RedisTarget implements Target, TargetReader, Disposable {
   readonly #connections: RedisConnection[] = [];
-  #isClosed = false;
+  /** Closes all connections, also those that are still being opened. */
+  readonly #closing = new AbortController();
   #timeoutMs: number;
   readonly #servers: TargetServer[] = [];
   #serverOf = (_key: string) => 0;
@@ -86,7 +87,7 @@ export class RedisTarget implements Target, TargetReader, Disposable {
 
   async open(): Promise<void> {
     const { endpoint, nodes } = this.options;
-    const shards = await nodes.shards();
+    const shards = await nodes.shards(this.#closing.signal);
     for (const place of shards ?? [endpoint]) this.#servers.push(await this.#server(place));
     if (shards !== undefined) this.#serverOf = shardFinder(shards);
     const { control, facts } = this.#servers[0]!;
@@ -336,8 +337,7 @@ export class RedisTarget implements Target, TargetReader, Disposable {
   }
 
   [Symbol.dispose](): void {
-    this.#isClosed = true;
-    for (const redis of this.#connections) redis[Symbol.dispose]();
+    this.#closing.abort();
   }
 
   /**
@@ -373,9 +373,13 @@ export class RedisTarget implements Target, TargetReader, Disposable {
   }
 
   async #connect(place: HostPort): Promise<RedisConnection> {
-    const redis = await RedisConnection.open(this.options.endpoint, place, this.#timeoutMs);
-    if (this.#isClosed) redis[Symbol.dispose]();
-    else this.#connections.push(redis);
+    const redis = await RedisConnection.open(
+      this.options.endpoint,
+      place,
+      this.#timeoutMs,
+      this.#closing.signal,
+    );
+    this.#connections.push(redis);
     return redis;
   }
 

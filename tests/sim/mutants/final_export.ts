@@ -84,6 +84,33 @@ export const FINAL_EXPORT_MUTANTS: readonly Mutant[] = [
     "Infinity",
     "writes pause for longer than the user allows",
   ]]),
+  ...mutantsOf("core/bulk/outbound", { test, filter: "covers the last checks" }, [[
+    "final export: the expected pause leaves out the last checks",
+    "final.ts",
+    " + checksMs <=",
+    " <=",
+    "writes pause for longer than the user allows",
+  ], [
+    "final export: checks that outlast the seal complete the copy",
+    "final.ts",
+    "if (this.#phase === phase) {",
+    "if (phase.seal > 0) {",
+    "a move that was only postponed fails",
+  ]]),
+  ...mutantsOf("core/bulk/outbound", { test, filter: "a signal under the seal" }, [[
+    "final export: a signal waits for the last round",
+    "final.ts",
+    'if (this.#hasBegun) this.#request("undo").catch(() => {});',
+    "",
+    "Ctrl-C does not end the outage",
+  ]]),
+  ...mutantsOf("core/bulk/outbound", { test, filter: "no round merges" }, [[
+    "final export: layers are merged under the seal",
+    "final.ts",
+    'return this.#phase.name !== "open";',
+    "return false;",
+    "the pause grows with all collections",
+  ]]),
   ...mutantsOf("core/bulk/outbound", {
     test: "tests/unit/bulk/export_redis_test.ts",
     filter: "reading a round back",

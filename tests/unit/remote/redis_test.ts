@@ -47,7 +47,9 @@ Deno.test("replies do not depend on where chunks end", () => {
 /** Starts a server that has these strings in its databases. The test may change its `replies`, by command. */
 async function serve(stack: AsyncDisposableStack, info: string, ...databases: string[][]) {
   const replies: Record<string, Reply> = { INFO: info, TYPE: "string", STRLEN: 1, PTTL: -1, GETRANGE: "v" };
+  const state = { isHung: false };
   const server = createServer((socket) => {
+    if (state.isHung) return void socket.on("error", () => {}).resume();
     let keys = databases[0]!;
     const answer = ([name, word]: string[]): Reply => {
       if (name === "SCAN") return ["0", keys];
@@ -64,7 +66,7 @@ async function serve(stack: AsyncDisposableStack, info: string, ...databases: st
   const stop = () => new Promise<void>((resolve) => server.close(() => resolve()));
   stack.defer(stop);
   const { port } = server.address() as AddressInfo;
-  return { port, replies, endpoint: endpointOf(`redis://127.0.0.1:${port}`, new FlagValues([], {})) };
+  return { port, replies, state, endpoint: endpointOf(`redis://127.0.0.1:${port}`, new FlagValues([], {})) };
 }
 
 type Server = Awaited<ReturnType<typeof serve>>;
@@ -131,4 +133,22 @@ Deno.test("a target is found again by another of its nodes, but not by a strange
   assertEquals(await masters(), [second.port]);
   join([second], ["0-16383"], "stranger");
   await assertRejects(masters, KvError, "LOADING");
+});
+
+Deno.test("a target is found again while the node in its URL hangs, and a signal ends the search", async () => {
+  await using stack = new AsyncDisposableStack();
+  const first = await serve(stack, "cluster_enabled:1", []);
+  const second = await serve(stack, "cluster_enabled:1", []);
+  const nodes = new TargetNodes(first.endpoint, 10 * TIMEOUT_MS);
+  const stop = new AbortController();
+  // A search that waits for the hung node's timeout is ended before that, and fails.
+  stack.adopt(setTimeout(() => stop.abort(), TIMEOUT_MS), clearTimeout);
+  join([first, second], ["", "0-16383"]);
+  await nodes.shards();
+  first.state.isHung = true;
+  assertEquals((await nodes.shards(stop.signal))!.map(({ port }) => port), [second.port]);
+  second.state.isHung = true;
+  const searching = nodes.shards(stop.signal);
+  stop.abort();
+  await assertRejects(() => searching, KvError, "the connection was closed");
 });

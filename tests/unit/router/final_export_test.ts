@@ -1,6 +1,9 @@
 /** A final export of a simulated cluster into a keyspace in memory, while clients write. */
 
-import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
+import { assert, assertEquals, assertMatch, assertRejects, assertStringIncludes } from "@std/assert";
+import { Layers } from "../../../core/bulk/outbound/layers.ts";
+import { healthMetrics } from "../../../core/health/metrics.ts";
+import { textOf } from "../../../core/platform/metrics.ts";
 import { Pacer } from "../../../core/platform/pacer.ts";
 import { world } from "./world.ts";
 import { MemoryKeyspace } from "../keyspace/memory.ts";
@@ -42,6 +45,7 @@ async function moving(config: Parameters<typeof world>[0] = { msn: 1 }) {
   const events = { sealed() {}, applied() {}, waiting() {}, sealing() {}, postponed() {} };
   /** The target takes this long for each round. */
   const pace = { roundMs: 0 };
+  const checks = { rehearse: () => Promise.resolve(), run: () => Promise.resolve() };
   const stop = new AbortController();
   const newExport = (exporter: string, pauseMaxMs?: number) =>
     new FinalExport({
@@ -52,11 +56,13 @@ async function moving(config: Parameters<typeof world>[0] = { msn: 1 }) {
       timeoutMs: 30_000,
       signal: stop.signal,
       pauseMaxMs,
+      checks,
       listener: events,
     });
   const final = newExport("first");
   return {
     ...base,
+    checks,
     copy,
     events,
     final,
@@ -238,6 +244,76 @@ Deno.test("with a longest pause, blocking pops resume while the target stalls be
   assertMatch(popped, /job/);
 });
 
+Deno.test("the longest pause covers the last checks, before the seal and under it", async () => {
+  const { checks, connect, copy, events, move, newExport, ports: { clock } } = await moving();
+  const steps: string[] = [];
+  events.waiting = () => void steps.push("waiting");
+  events.sealed = () => void steps.push("sealed");
+  checks.rehearse = () => clock.sleep(steps.length === 0 ? 1500 : 0);
+  // The first checks fail, as a count would once clients write again. The second pass, but too late.
+  const outcomes = [
+    () => Promise.reject(new KvError("refused", "keys are missing")),
+    () => Promise.resolve(),
+  ];
+  checks.run = async () => {
+    const outcome = outcomes.shift();
+    if (outcome === undefined) return;
+    await clock.sleep(4000);
+    steps.push(await connect().send("incr a"));
+    await outcome();
+  };
+  await move(newExport("patient", 1000));
+  assertEquals([steps, copy.call("GET", "a")], [["waiting", "sealed", "1", "sealed", "2", "sealed"], "2"]);
+});
+
+Deno.test("a move whose last checks fail does not complete", async () => {
+  const { checks, move } = await moving();
+  checks.run = () => Promise.reject(new KvError("refused", "keys are missing"));
+  await assertRejects(() => move(), KvError, "keys are missing");
+});
+
+Deno.test("a signal under the seal lifts it while the last round still runs", async () => {
+  const { connect, events, move, pace, ports: { clock }, stop } = await moving();
+  const replies: string[] = [];
+  events.sealed = async () => {
+    pace.roundMs = 10_000;
+    await clock.sleep(1000);
+    replies.push(await connect().send("incr a"));
+    stop.abort();
+    await clock.sleep(500);
+    replies.push(await connect().send("incr a"));
+  };
+  await assertRejects(() => move(), KvError, "interrupted");
+  assertMatch(replies[0]!, SEALED);
+  assertEquals(replies[1], "1");
+});
+
+Deno.test("a signal after the move has ended leaves the seal", async () => {
+  const { call, final, move, run, stage, stop } = await moving();
+  await move();
+  await run(final.finish());
+  stop.abort();
+  await stage.pass(1000);
+  assertMatch(await call("incr a"), SEALED);
+});
+
+Deno.test("no round merges the copier's layers while clients are held up", async () => {
+  const { events, move } = await moving();
+  const { compact } = Layers.prototype;
+  using cleanup = new DisposableStack();
+  cleanup.defer(() => void (Layers.prototype.compact = compact));
+  let merges = 0;
+  Layers.prototype.compact = function () {
+    merges++;
+    return compact.call(this);
+  };
+  let before = 0;
+  events.sealing = () => void (before = merges);
+  await move();
+  assert(before > 0);
+  assertEquals(merges, before);
+});
+
 Deno.test("a signal calls off a move that waits for the master to record its end", async () => {
   const { final, move, run, stop } = await moving();
   await move();
@@ -266,8 +342,14 @@ Deno.test("a seal is a problem until its move has finished", async () => {
   const { client, final, move, run, stage } = await moving();
   const isProblem = async () => {
     await stage.pass(1000);
-    const { ring, servers } = await run(client.status());
-    return healthOf(ring, servers).problems.some(({ kind }) => kind === "seal");
+    const status = await run(client.status());
+    const isNamed = healthOf(status.ring, status.servers).problems.some(({ kind }) => kind === "seal");
+    // The alert KvMoveUnfinished reads this series.
+    assertStringIncludes(
+      textOf(healthMetrics(status)),
+      `kv_cluster_problems{kind="seal"} ${Number(isNamed)}`,
+    );
+    return isNamed;
   };
   await move();
   assert(await isProblem());
