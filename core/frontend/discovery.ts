@@ -49,6 +49,8 @@ export interface Topology {
   readonly isCutOff: boolean;
   /** The ring that this front end's node has. A front end outside a node has none. */
   readonly ring?: Ring | undefined;
+  /** The highest version of the ring among the nodes that have answered. It may be ahead of `ring`. */
+  readonly newestRingVersion?: number | undefined;
 }
 
 /**
@@ -78,7 +80,11 @@ export function discoverNodes(node: Address, transport: Transport, clock: Clock)
   let last: { readonly topology: Topology; readonly ringVersion: number; readonly atMs: number } | undefined;
   const lookUp = async () => {
     const lookup = new Lookup(node, transport, clock, memory);
-    const topology = { ...await lookup.run(), ring: lookup.ring };
+    const topology = {
+      ...await lookup.run(),
+      ring: lookup.ring,
+      newestRingVersion: lookup.newestRingVersion,
+    };
     last = { topology, ringVersion: lookup.ring?.version ?? 0, atMs: clock.monotonicMs() };
     return topology;
   };
@@ -115,6 +121,7 @@ interface Answer {
 }
 
 class Lookup {
+  newestRingVersion = 0;
   readonly #answers = new Map<Address, Answer>();
   readonly #asking = new Map<Address, Promise<void>>();
   #ring: Ring | undefined;
@@ -230,6 +237,7 @@ class Lookup {
   }
 
   #note(node: Address, reply: StatusReply): void {
+    this.newestRingVersion = Math.max(this.newestRingVersion, reply.ringVersion);
     this.#answers.set(node, { isServing: isServingIn(reply), isCutOff: reply.links?.isCutOff ?? false });
     const announcement = announcementIn(reply, splitAddress(node).host);
     this.memory.set(node, {

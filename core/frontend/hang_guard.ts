@@ -1,5 +1,8 @@
 /** What a front end does with its connections after it has hung, so that no old command lands on newer data. */
 
+import { known } from "../platform/assert.ts";
+import { ownerAddress } from "../ring/ring.ts";
+import type { Topology } from "./discovery.ts";
 import type { Sentinel } from "./sentinel.ts";
 import { type Hang, HangWatch, LONG_HANG_MS } from "../platform/hang_watch.ts";
 import type { World } from "../platform/ports.ts";
@@ -15,6 +18,9 @@ export type Placement = "lone" | "proxy" | "node";
 
 /** After a hang, a former primary looks this many times for the present one before it takes itself for replaced. */
 const LOOKUPS_MAX = 3;
+/** After a hang, a former owner waits this long for the newest ring before it takes itself for replaced. */
+const RING_WAIT_MS = 3000;
+const RING_POLL_MS = 50;
 
 /** A connection of the front end. */
 interface Client {
@@ -40,14 +46,16 @@ export class HangGuard {
   #watch: HangWatch<Client> | undefined = undefined;
   /** Whether this node was the primary before the latest hang, or before one that it had not caught up with by then. */
   #wasPrimary = false;
-  /** Whether another node has become the primary. That is looked up once for each hang, at the first verdict. */
+  /** The slots that this node owned at that time, if its clients can go to other machines. */
+  #formerSlots: ReadonlySet<number> = new Set();
+  /** Whether another node has become the primary, or owns one of those slots. That is looked up once for each hang, at the first verdict. */
   #isReplaced: Promise<boolean> | undefined = undefined;
 
   constructor(
     readonly placement: Placement,
     private readonly world: Pick<World, "clock" | "log">,
     private readonly sessions: ReadonlyMap<number, Client>,
-    private readonly sentinel: Pick<Sentinel, "latest" | "lookUp">,
+    private readonly sentinel: Pick<Sentinel, "latest" | "lookUp" | "options">,
   ) {}
 
   /**
@@ -90,6 +98,8 @@ export class HangGuard {
     this.hangs++;
     const isPrimary = this.sentinel.latest?.primary?.isSelf === true;
     this.#wasPrimary = isPrimary || (this.#wasPrimary && !hadCaughtUp);
+    const slots = ownSlotsIn(this.sentinel.options.hasOthers ? this.sentinel.latest : undefined);
+    this.#formerSlots = hadCaughtUp ? slots : slots.union(this.#formerSlots);
     this.#isReplaced = undefined;
     for (const session of this.sessions.values()) this.#doubt(session, hang);
   }
@@ -103,20 +113,41 @@ export class HangGuard {
 
   async #judge(sessions: readonly Client[], { certainMs, possibleMs }: Hang): Promise<void> {
     if (this.placement === "node") {
+      const hadRole = this.#wasPrimary || this.#formerSlots.size > 0;
       const mayHaveLeft = certainMs >= LONG_HANG_MS ||
-        (this.#wasPrimary && await (this.#isReplaced ??= this.#findsSuccessor()));
+        (hadRole && await (this.#isReplaced ??= this.#findsSuccessor()));
       if (mayHaveLeft) this.#close(sessions, possibleMs);
     }
     for (const { link } of sessions) link.presence.judge(possibleMs);
   }
 
   /**
-   * Finds out whether this node is no longer the primary. Sentinel clients and cluster clients have then gone to the
-   * new one, however short the hang was. A busy cluster may show no primary for a while, which decides nothing.
+   * Finds out whether this node was replaced. Sentinel clients and cluster clients have then gone to its successor,
+   * however short the hang was.
    */
   async #findsSuccessor(): Promise<boolean> {
     // The first lookup may have begun before the hang.
     await this.sentinel.lookUp();
+    if (this.#wasPrimary && await this.#findsOtherPrimary()) return true;
+    return this.#formerSlots.size > 0 && await this.#findsOtherOwner();
+  }
+
+  /** Finds out whether this node has lost a slot. Its own ring may still be the one from before the hang. */
+  async #findsOtherOwner(): Promise<boolean> {
+    const { clock } = this.world;
+    let topology = await this.sentinel.lookUp();
+    const { newestRingVersion = 0 } = topology;
+    const untilMs = clock.monotonicMs() + RING_WAIT_MS;
+    while ((topology.ring?.version ?? -1) < newestRingVersion) {
+      if (clock.monotonicMs() >= untilMs) return true;
+      await clock.sleep(RING_POLL_MS);
+      topology = await this.sentinel.lookUp();
+    }
+    return !this.#formerSlots.isSubsetOf(ownSlotsIn(topology));
+  }
+
+  /** Finds out whether this node is no longer the primary. A busy cluster may show none for a while. */
+  async #findsOtherPrimary(): Promise<boolean> {
     for (let lookups = 0; lookups < LOOKUPS_MAX; lookups++) {
       const { primary, isCutOff } = await this.sentinel.lookUp();
       if (primary !== undefined) return !primary.isSelf;
@@ -134,6 +165,14 @@ export class HangGuard {
     });
     for (const { link } of closing) link.abandon();
   }
+}
+
+/** The slots that the ring of a lookup gives to this front end's node. */
+function ownSlotsIn(topology: Topology | undefined): Set<number> {
+  if (topology?.ring === undefined) return new Set();
+  const { ring, frontEnds } = topology;
+  const self = known(frontEnds.find(({ isSelf }) => isSelf), "the front end that has made the lookup");
+  return new Set(ring.slots.keys().filter((slot) => ownerAddress(ring, slot) === self.node));
 }
 
 /**

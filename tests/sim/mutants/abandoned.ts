@@ -88,6 +88,13 @@ export const ABANDONED_MUTANTS: readonly Mutant[] = [
       LANDS,
     ],
     [
+      "abandoned: a shard's owner judges by its ring from before the hang",
+      "frontend/hang_guard.ts",
+      "const { newestRingVersion = 0 } = topology;",
+      "const newestRingVersion = 0;",
+      LANDS,
+    ],
+    [
       "abandoned: a primary that is slow to serve counts as replaced",
       "frontend/hang_guard.ts",
       "if (isCutOff) break;",

@@ -193,6 +193,33 @@ Deno.test("hung: after a short hang a node closes its connections only if it is 
   assert(client.isClosed);
 });
 
+Deno.test("hung: the owner of any shard closes its connections if it was replaced, and hears of that late", async () => {
+  const { connect, hang, outcome, primary, stage, topology } = await scene("node", { hasOthers: true });
+  const nodes = [{ ref: { id: "other", incarnation: 1 }, address: "b:1" }, {
+    ref: { id: "self", incarnation: 1 },
+    address: "",
+  }];
+  const ringOf = (version: number, owners: number[]) => ({
+    version,
+    nodes,
+    standbys: [],
+    slots: owners.map((i) => ({ owner: nodes[i]!.ref })),
+  });
+  primary.isSelf = false;
+  Object.assign(topology, { ring: ringOf(1, [0, 1]) });
+  const client = connect();
+  for (const [version, owners, element] of [[2, [0, 1], "kept"], [3, [0, 0], "old"]] as const) {
+    await stage.pass(5000);
+    await hang(1500);
+    Object.assign(topology, { newestRingVersion: version });
+    send(client, `rpush q ${element}`);
+    await stage.pass(500);
+    Object.assign(topology, { ring: ringOf(version, [...owners]) });
+  }
+  assertEquals(await outcome(), "kept");
+  assert(client.isClosed);
+});
+
 Deno.test("hung: a node keeps its connections if it is slow to serve again, but not if it never does", async () => {
   const { connect, hang, outcome, primary, stage } = await scene("node");
   const client = connect();

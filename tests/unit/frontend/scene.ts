@@ -1,6 +1,6 @@
 /** A front end on a simulated cluster, with clients that pipe commands and leave. */
 
-import { type Discover, discoverSelf } from "../../../core/frontend/discovery.ts";
+import { type Discover, discoverSelf, type Topology } from "../../../core/frontend/discovery.ts";
 import type { Placement } from "../../../core/frontend/hang_guard.ts";
 import { startFrontEnd } from "../../../core/frontend/start.ts";
 import { bytesFromBinary } from "../../../core/platform/bytes.ts";
@@ -9,7 +9,10 @@ import { world } from "../router/world.ts";
 import { TestClient } from "./front_world.ts";
 
 /** A front end on the client machine of a simulated cluster. Its own timeout is too long to end any command. */
-export async function scene(placement: Placement, { timeoutMs = 60_000, beginsCutOff = false } = {}) {
+export async function scene(
+  placement: Placement,
+  { timeoutMs = 60_000, beginsCutOff = false, hasOthers = false } = {},
+) {
   const base = await world({ msn: 1 });
   const { ports, stage } = base;
   const { network, nodes, masters, clients } = stage.cluster;
@@ -17,9 +20,11 @@ export async function scene(placement: Placement, { timeoutMs = 60_000, beginsCu
   const cutOff = () => [...nodes, ...masters].forEach(({ name }) => network.cut(machine.name, name));
   /** Whom lookups find as the primary. The next `lookupsInVain` of them find none. */
   const primary = { isSelf: true, lookupsInVain: 0 };
+  /** What else lookups find. */
+  const topology: Partial<Topology> = {};
   const discover: Discover = async () => {
     const found = await discoverSelf(() => Promise.resolve(primary.lookupsInVain-- <= 0))();
-    return { ...found, primary: found.primary && { ...found.primary, isSelf: primary.isSelf } };
+    return { ...found, ...topology, primary: found.primary && { ...found.primary, isSelf: primary.isSelf } };
   };
   let accept: Parameters<Sockets["listen"]>[1];
   const listen: Sockets["listen"] = (address, given) => {
@@ -34,7 +39,7 @@ export async function scene(placement: Placement, { timeoutMs = 60_000, beginsCu
     transportOf: () => ports.transport,
     timeoutMs,
     placement,
-    sentinel: { name: "mymaster", discover },
+    sentinel: { name: "mymaster", discover, hasOthers },
   });
   await frontEnd.sentinel.lookUp();
   /** New connections are known to have reached the machine after `drainedMs`. */
@@ -64,7 +69,7 @@ export async function scene(placement: Placement, { timeoutMs = 60_000, beginsCu
     await stage.pass(8000);
     return await base.call("lrange q 0 -1");
   };
-  return { ...base, frontEnd, machine, primary, backlog, connect, cutOff, hang, outcome };
+  return { ...base, frontEnd, machine, primary, topology, backlog, connect, cutOff, hang, outcome };
 }
 
 export function send(client: TestClient, ...lines: string[]): void {
