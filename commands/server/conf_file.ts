@@ -29,17 +29,21 @@ interface Edit {
 export class RedisConfFile implements ConfFile {
   constructor(
     private readonly path: string,
-    private readonly declaredUsers: Pick<UserFiles, "replacementOf" | "rewritten">,
+    private readonly declaredUsers: Pick<UserFiles, "commands" | "replacementOf" | "rewritten">,
   ) {}
 
-  rewrite(values: Partial<Conf>, users: readonly User[]): void {
+  rewrite(values: Partial<Conf>, users: readonly User[]): Promise<void> {
+    return this.declaredUsers.commands.run(() => this.#rewrite(values, users));
+  }
+
+  async #rewrite(values: Partial<Conf>, users: readonly User[]): Promise<void> {
     const editsOf = (directives: readonly Directive[]) => [
       ...parameterEdits(directives, values),
       ...this.#userEdits(directives, users),
     ];
     try {
-      const directives = replaceConf(ifExists(this.path, Deno.realPathSync) ?? this.path, editsOf);
-      this.declaredUsers.rewritten(directives.filter(isUserLine), values.requirepass);
+      const directives = await replaceConf(ifExists(this.path, Deno.realPathSync) ?? this.path, editsOf);
+      await this.declaredUsers.rewritten(directives.filter(isUserLine), values.requirepass);
     } catch (cause) {
       throw new KvError("refused", `Rewriting config file: ${this.path}: ${messageOf(cause)}`, {}, { cause });
     }
@@ -96,7 +100,10 @@ function parameterEdits(directives: readonly Directive[], values: Partial<Conf>)
  * Applies the edits to the file, and returns its new directives. After a crash at any moment, the file has its old
  * content or the new one.
  */
-function replaceConf(path: string, editsOf: (directives: readonly Directive[]) => Edit[]): Directive[] {
+async function replaceConf(
+  path: string,
+  editsOf: (directives: readonly Directive[]) => Edit[],
+): Promise<Directive[]> {
   const info = ifExists(path, Deno.statSync);
   if (info?.isFile === false) throw new Error("it is not a regular file");
   const before = info === undefined ? [] : directivesInFile(path);
@@ -115,9 +122,9 @@ function replaceConf(path: string, editsOf: (directives: readonly Directive[]) =
       quietly(() => Deno.chownSync(draft, info.uid, info.gid));
       Deno.chmodSync(draft, info.mode! & 0o777);
     }
-    file.syncSync();
-    Deno.renameSync(draft, path);
-    systemDisk.syncDirectoryNow(dirname(path));
+    await file.sync();
+    await Deno.rename(draft, path);
+    await systemDisk.syncDirectory(dirname(path));
     return after;
   } finally {
     quietly(() => Deno.removeSync(draft));

@@ -1,6 +1,7 @@
 /** Reads and writes the `user` lines or the `aclfile` of `kv server`. */
 
 import { dirname } from "node:path";
+import { Serial } from "../../core/platform/serial.ts";
 import { lastEditOf } from "./conf.ts";
 import { editTimeOf } from "./conf_syntax.ts";
 import { hasPeers } from "./machine.ts";
@@ -25,6 +26,8 @@ import type { User } from "../../proto/gen/kv/v1/ring.ts";
 
 export class UserFiles implements AclFile {
   readonly declared: DeclaredUsers;
+  /** The commands that use the files: ACL LOAD, ACL SAVE and CONFIG REWRITE. */
+  readonly commands = new Serial();
   /** Whether the files give a client without a login less than all rights. */
   readonly restrictsDefault: boolean;
   readonly #path: string | undefined;
@@ -61,11 +64,15 @@ export class UserFiles implements AclFile {
     return this.#path === undefined ? undefined : this;
   }
 
-  async load(...[users, account]: Parameters<AclFile["load"]>): Promise<void> {
-    await this.declared.load(this.#read(), users, account);
+  load(...[users, account]: Parameters<AclFile["load"]>): Promise<void> {
+    return this.commands.run(() => this.declared.load(this.#read(), users, account));
   }
 
-  save(users: readonly User[]): void {
+  save(users: readonly User[]): Promise<void> {
+    return this.commands.run(() => this.#save(users));
+  }
+
+  async #save(users: readonly User[]): Promise<void> {
     const content = bytesFromBinary(users.map((user) => `${lineOf(user)}\n`).join(""));
     const declared = users.map((user) => ({ name: user.name, rules: Acl.shown(user).rules }));
     const path = this.#path!;
@@ -76,13 +83,13 @@ export class UserFiles implements AclFile {
       // A pattern that ends in a parenthesis can end its selector early, and the next start would fail.
       this.#read(draft);
       using file = Deno.openSync(draft);
-      file.syncSync();
-      Deno.renameSync(draft, path);
-      systemDisk.syncDirectoryNow(dirname(path));
+      await file.sync();
+      await Deno.rename(draft, path);
+      await systemDisk.syncDirectory(dirname(path));
     } catch (cause) {
       throw new KvError("refused", `${path} was not saved: ${messageOf(cause)}`, {}, { cause });
     }
-    this.declared.record(declared);
+    await this.declared.record(declared);
   }
 
   /**
@@ -99,8 +106,8 @@ export class UserFiles implements AclFile {
     throw new KvError("refused", `${line.place}: a pattern of this user is not UTF-8`);
   }
 
-  rewritten(lines: readonly UserLine[], requirepass: string | undefined): void {
-    this.declared.rewritten(this.#path === undefined ? this.#parse(lines) : undefined, requirepass);
+  rewritten(lines: readonly UserLine[], requirepass: string | undefined): Promise<void> {
+    return this.declared.rewritten(this.#path === undefined ? this.#parse(lines) : undefined, requirepass);
   }
 
   #read(path = this.#path): Declaration[] {

@@ -1,5 +1,6 @@
 /** The timeline of the archive, for the console's page. */
 
+import { Serial } from "../platform/serial.ts";
 import type { ArchiveTimeline } from "./api.ts";
 import type { Query } from "./query.ts";
 import { timelineOf } from "../archive/inspection/timeline.ts";
@@ -23,14 +24,12 @@ const CATALOG_MS = 5000;
 export class ArchiveTimelines {
   #archive: Archive | undefined;
   #catalog: { readonly value: Catalog; readonly openedMs: number } | undefined;
-  #last: Promise<unknown> = Promise.resolve();
+  readonly #reads = new Serial();
 
   constructor(private readonly clock: Clock, private readonly openArchive: OpenArchive | undefined) {}
 
   read(query: Query): Promise<ArchiveTimeline | null> {
-    const result = this.#last.then(() => this.#read(query));
-    this.#last = result.catch(() => {});
-    return result;
+    return this.#reads.run(() => this.#read(query));
   }
 
   async #read(query: Query): Promise<ArchiveTimeline | null> {

@@ -76,5 +76,5 @@ export interface AccountOptions extends Omit<ClientOptions, "transport" | "close
  */
 export interface AclFile {
   load(users: readonly User[], account: Pick<Account, "changeUsers">): Promise<void>;
-  save(users: readonly User[]): void;
+  save(users: readonly User[]): Promise<void>;
 }

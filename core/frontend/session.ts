@@ -183,7 +183,7 @@ export interface EventSetting {
 /** The redis.conf that `kv server` was started with. */
 export interface ConfFile {
   /** Makes the file give these values, and the defaults of all other parameters. Throws a `KvError`. */
-  rewrite(values: Partial<Conf>, users: readonly User[]): void;
+  rewrite(values: Partial<Conf>, users: readonly User[]): Promise<void>;
 }
 
 /** The process, for INFO, CONFIG and SHUTDOWN. */

@@ -1,5 +1,6 @@
 /** One machine of `kv server --peers`. In each round it greets the others, decides, and carries that out. */
 
+import { Serial } from "../platform/serial.ts";
 import { decide } from "./decide.ts";
 import { Founder } from "./founder.ts";
 import { Gate } from "./gate.ts";
@@ -59,11 +60,8 @@ export class Peer {
   #answers: Answers | undefined;
   /** When each machine last greeted this one, by address. */
   readonly #callers = new Map<Address, number>();
-  /**
-   * The end of the queue in which rounds of greetings and requests of `kv admin recover` run one at a time. It never
-   * rejects.
-   */
-  #last: Promise<unknown> = Promise.resolve();
+  /** The queue in which rounds of greetings and requests of `kv admin recover` run one at a time. */
+  readonly #changes = new Serial();
   #cancelPause: Cancel = () => {};
   /** Whether this machine has stopped greeting the others for good. */
   #isHalted = false;
@@ -120,7 +118,7 @@ export class Peer {
       return this.#greeting();
     });
     services.unary(peers.report, (request) => state.report(request));
-    services.unary(admin.recover, (request) => this.#inTurn(() => this.#recover(request)));
+    services.unary(admin.recover, (request) => this.#changes.run(() => this.#recover(request)));
     this.#pause(0);
   }
 
@@ -156,7 +154,7 @@ export class Peer {
   /** Changes the cluster's secret. Resolves when all members have the new one, and accept no other. */
   async rotateSecret(call: Call): Promise<void> {
     const { clock, log } = this.options.world;
-    const generation = await this.#inTurn(async () => {
+    const generation = await this.#changes.run(async () => {
       if (this.#isHalted) {
         throw new KvError("refused", "this machine is stopping, or has been told to run alone");
       }
@@ -177,7 +175,7 @@ export class Peer {
   async stop(): Promise<void> {
     this.#halt();
     await this.#server.abortTrial();
-    await this.#last;
+    await this.#changes.ended();
     await (this.#attached?.state.files.isDrained() ? this.#server.clear() : this.#server.stop());
   }
 
@@ -194,17 +192,11 @@ export class Peer {
     this.#cancelPause();
   }
 
-  #inTurn<T>(work: () => Promise<T>): Promise<T> {
-    const result = this.#last.then(work);
-    this.#last = result.catch(() => {});
-    return result;
-  }
-
   #pause(pauseMs: number): void {
     if (this.#isHalted) return;
     this.#cancelPause = this.options.world.clock.after(pauseMs, async () => {
       try {
-        await this.#inTurn(() => this.#round());
+        await this.#changes.run(() => this.#round());
         const isCalm = this.coordinator.isOpen && this.#server.session &&
           this.#problem(this.#lastSurvey()) === undefined;
         this.#pause(isCalm ? CALM_PAUSE_MS : BUSY_PAUSE_MS);

@@ -4,7 +4,7 @@ import { type Declaration, lineFor } from "./declarations.ts";
 import { bytesFromText } from "../platform/bytes.ts";
 import { hashOfToken } from "../platform/certificates.ts";
 import type { Disk } from "../platform/ports.ts";
-import { readWhole, replaceFileNow } from "../platform/replace_file.ts";
+import { readWhole, replaceFile } from "../platform/replace_file.ts";
 
 /**
  * The name of the file in which a machine records the users and the password of its last start. Each line has a digest,
@@ -55,12 +55,12 @@ export function readRecord(disk: Disk, directory: string): LoginRecord | undefin
   return { users, password: digests.get(PASSWORD), overruled };
 }
 
-/** Saves the machine's record, unless the file says the same already. */
-export function writeRecord(disk: Disk, directory: string, record: LoginRecord): void {
+/** Saves the machine's record, unless the file says the same already. Calls must not overlap. */
+export async function writeRecord(disk: Disk, directory: string, record: LoginRecord): Promise<void> {
   const before = readRecord(disk, directory);
   const text = textOf(record);
   if (before === undefined || textOf(before) !== text) {
-    replaceFileNow(disk, directory, FILE, bytesFromText(text));
+    await replaceFile(disk, directory, FILE, [bytesFromText(text)]);
   }
 }
 

@@ -6,7 +6,7 @@ import type { DataNode } from "../node/data_node.ts";
 import { bytesFromText } from "../platform/bytes.ts";
 import { KvError, messageOf } from "../platform/errors.ts";
 import type { World } from "../platform/ports.ts";
-import { readWhole, replaceFileNow } from "../platform/replace_file.ts";
+import { readWhole, replaceFile } from "../platform/replace_file.ts";
 import { NO_MAXMEMORY, withMaxmemory } from "../ring/maxmemory.ts";
 import { ownerAddress, type Ring } from "../ring/ring.ts";
 import type { SetMaxmemoryRequest } from "../../proto/gen/kv/v1/admin.ts";
@@ -53,7 +53,7 @@ export class MaxmemoryDirectives {
     const ring = this.#ring;
     const change = sparingRaise(isAlone ? this.#all(ring) : this.#edited(ring), ring.maxmemory);
     if (withMaxmemory(ring, change) === ring) {
-      this.#record();
+      await this.#record();
       if (!isAlone) this.#warnIfPassedOver(ring);
     } else if (isAlone || this.#isPrimary) await this.#apply(change);
     else {
@@ -118,7 +118,7 @@ export class MaxmemoryDirectives {
    */
   async #applyAsPrimary(change: SetMaxmemoryRequest, atStart: Maxmemory | undefined): Promise<void> {
     for (; !this.#isStopped; await this.parts.clock.sleep(POLL_MS)) {
-      if (JSON.stringify(this.#ring.maxmemory) !== JSON.stringify(atStart)) return this.#record();
+      if (JSON.stringify(this.#ring.maxmemory) !== JSON.stringify(atStart)) return await this.#record();
       if (this.#isPrimary) return await this.#apply(change);
     }
   }
@@ -128,7 +128,7 @@ export class MaxmemoryDirectives {
     for (const untilMs = clock.monotonicMs() + PATIENCE_MS;;) {
       try {
         await this.parts.set(change);
-        return this.#record();
+        return await this.#record();
       } catch (error) {
         if (!(error instanceof KvError) || clock.monotonicMs() >= untilMs || this.#isStopped) throw error;
       }
@@ -153,12 +153,15 @@ export class MaxmemoryDirectives {
     return { bytes: bytes === "" ? undefined : Number(bytes), policy: policy || undefined };
   }
 
-  #record(): void {
+  async #record(): Promise<void> {
     const before = this.#recorded();
     const text = textOf(this.declared);
     if (before !== undefined && textOf(before) === text) return;
     const { disk, directory } = this.parts;
-    recordIfPossible(this.parts, () => replaceFileNow(disk, directory, RECORD, bytesFromText(`${text}\n`)));
+    await recordIfPossible(
+      this.parts,
+      () => replaceFile(disk, directory, RECORD, [bytesFromText(`${text}\n`)]),
+    );
   }
 }
 

@@ -30,9 +30,12 @@ export function ringOf({ node }: { readonly node: Pick<DataNode, "ring"> }): Rin
  * Runs `record`, and only warns if the disk refuses it: a server must start with a full disk too. Without the new
  * record, its next start decides again.
  */
-export function recordIfPossible({ log }: Pick<World, "log">, record: () => void): void {
+export async function recordIfPossible(
+  { log }: Pick<World, "log">,
+  record: () => Promise<void>,
+): Promise<void> {
   try {
-    record();
+    await record();
   } catch (error) {
     if (!isRefusal(error)) throw error;
     log("warn", "the record of this start's directives was not saved", { error: error.message });

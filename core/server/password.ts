@@ -29,7 +29,7 @@ export class PasswordAnnouncer {
   constructor(
     private readonly parts: ServerParts,
     private configured: ConfiguredPassword,
-    private readonly announced: () => void,
+    private readonly announced: () => Promise<void>,
   ) {}
 
   start(): Cancel {
@@ -62,7 +62,7 @@ export class PasswordAnnouncer {
     const { configured } = this;
     const request = { ...editing([]), passwords: { added: [], configured } };
     await withClient(this.parts, ({ admin }) => admin.changeUser(request));
-    if (configured.isChanged) this.announced();
+    if (configured.isChanged) await this.announced();
     this.configured = { ...configured, isChanged: false };
   }
 

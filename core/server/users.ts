@@ -1,5 +1,6 @@
 /** Brings the `user` lines or the `aclfile` of `kv server` into the cluster, which stores the users. */
 
+import { Serial } from "../platform/serial.ts";
 import { type Declaration, lineFor, requestFor } from "./declarations.ts";
 import { chooseLogins, type LoginChoice, pastUserOf, type Start } from "./login_choice.ts";
 import { type LoginRecord, readRecord, recordOf, writeRecord } from "./login_record.ts";
@@ -58,6 +59,7 @@ export class DeclaredUsers {
   #password: string | undefined;
   /** The state by which logins are checked during the load. It is read at the first login. */
   #early: EarlyState | undefined;
+  readonly #writes = new Serial();
 
   constructor(private readonly options: UserOptions) {
     this.#atStart = options.declared;
@@ -142,7 +144,7 @@ export class DeclaredUsers {
     const overruled = new Set(isAlone ? choice.overruled : []);
     const record = () => recordIfPossible(parts, () => this.#write({ ...start.now, overruled }));
     const isPending = isChange(start, choice) && !isPasswordStored;
-    if (!isPending) record();
+    if (!isPending) await record();
     return new PasswordAnnouncer(parts, this.#configured(parts, isPending), record).start();
   }
 
@@ -224,7 +226,7 @@ export class DeclaredUsers {
       .map(({ name }) => name);
     const lines = [...now.users.keys(), ...dropped].map((name) => pastUserOf(name, now));
     await account.changeUsers({ ...requestFor(changedAmong(declared, users), dropped), file: { lines } });
-    this.#write(now);
+    await this.#write(now);
   }
 
   /**
@@ -232,15 +234,18 @@ export class DeclaredUsers {
    *
    * @param declared undefined if the users are in an ACL file, which CONFIG REWRITE leaves alone
    */
-  rewritten(declared: readonly Declaration[] | undefined, requirepass: string | undefined): void {
+  async rewritten(
+    declared: readonly Declaration[] | undefined,
+    requirepass: string | undefined,
+  ): Promise<void> {
     this.#password = requirepass || this.options.password;
     const now = recordOf(declared ?? [], this.#password);
-    this.#write(declared === undefined ? { ...this.#recorded() ?? now, password: now.password } : now);
+    await this.#write(declared === undefined ? { ...this.#recorded() ?? now, password: now.password } : now);
   }
 
   /** Notes that the files now declare these users, and that the cluster has them. */
-  record(declared: readonly Declaration[]): void {
-    this.#write(recordOf(declared, this.#password));
+  record(declared: readonly Declaration[]): Promise<void> {
+    return this.#write(recordOf(declared, this.#password));
   }
 
   #startAfter(before: LoginRecord | undefined): Start {
@@ -269,8 +274,8 @@ export class DeclaredUsers {
     return readRecord(this.options.disk, this.options.directory);
   }
 
-  #write(record: LoginRecord): void {
-    writeRecord(this.options.disk, this.options.directory, record);
+  #write(record: LoginRecord): Promise<void> {
+    return this.#writes.run(() => writeRecord(this.options.disk, this.options.directory, record));
   }
 }
 

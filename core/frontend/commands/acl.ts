@@ -147,7 +147,7 @@ async function load(session: ClientSession): Promise<Reply> {
 async function save(session: ClientSession): Promise<Reply> {
   const file = fileOf(session);
   const ring = await session.account.client.admin.latestRing();
-  file.save(byName(session.server.accounts.usersIn(ring)));
+  await file.save(byName(session.server.accounts.usersIn(ring)));
   return OK;
 }
 

@@ -206,7 +206,7 @@ async function rewrite(session: ClientSession): Promise<Reply> {
   // The next start acts on the file, so it must not get a login or a source that the cluster has dropped.
   const ring = await session.account.client.admin.latestRing();
   const users = await usersAsOf(session, ring);
-  confFile.rewrite({ ...parameters.given, ...valuesInRing(session, ring) }, users);
+  await confFile.rewrite({ ...parameters.given, ...valuesInRing(session, ring) }, users);
   return OK;
 }
 

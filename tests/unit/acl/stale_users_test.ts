@@ -31,7 +31,7 @@ Deno.test("stale users: ACL LOAD compares the file with the master's users", asy
   const compared: string[] = [];
   const aclFile: AclFile = {
     load: (users) => Promise.resolve(void compared.push(...users.map(({ name }) => name))),
-    save() {},
+    save: () => Promise.resolve(),
   };
   const world = await FrontWorld.start({}, false, { process: { aclFile } });
   const ring = { users: [userWith("intern")] };

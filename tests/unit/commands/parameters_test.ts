@@ -1,6 +1,7 @@
 /** Redis' parameters on all their routes: redis.conf, flags, CONFIG GET, CONFIG SET and CONFIG REWRITE. */
 
 import { assert, assertEquals, assertMatch, assertRejects, assertThrows } from "@std/assert";
+import { Serial } from "../../../core/platform/serial.ts";
 import { databasesFor } from "../../../core/ring/databases.ts";
 import { TempDirectory } from "../../e2e/harness/process.ts";
 import { FrontWorld, wire } from "../frontend/front_world.ts";
@@ -18,7 +19,11 @@ import {
 } from "../../../core/frontend/parameters.ts";
 import { binaryFromText, bytesFromBinary, readBinary } from "../../../core/platform/bytes.ts";
 
-const NO_USERS = { replacementOf: () => undefined, rewritten() {} };
+const NO_USERS = {
+  replacementOf: () => undefined,
+  rewritten: () => Promise.resolve(),
+  commands: new Serial(),
+};
 
 async function read(...args: string[]) {
   return confOf(await readDirectives(args, { stdin: () => ReadableStream.from([]) }));
@@ -32,7 +37,11 @@ async function started(path: string, ...flags: string[]) {
     process: { isServer: true, confFile: new RedisConfFile(path, NO_USERS) },
   });
   const client = world.connect();
-  const config = (...words: string[]) => client.send(wire("config", ...words.map(binaryFromText)));
+  const config = async (...words: string[]) => {
+    const reply = await client.send(wire("config", ...words.map(binaryFromText)));
+    await NO_USERS.commands.ended();
+    return reply || await client.ask();
+  };
   const get = async (name: string) => (await config("get", name)).replace(/^\*2 \$\d+ \S+ \$\d+ ?/, "");
   return { world, config, get };
 }
@@ -219,6 +228,20 @@ Deno.test("CONFIG REWRITE takes a file in UTF-16, makes a deleted one anew, and 
   Deno.writeTextFileSync(path, 'hz "13\n');
   assertMatch(await config("rewrite"), /^-ERR Rewriting config file: .*line 1: its quotes are unbalanced/);
   assertEquals(Deno.readTextFileSync(path), 'hz "13\n');
+});
+
+Deno.test("CONFIG REWRITE leaves the event loop free while it syncs, and the last of several wins", async () => {
+  await using directory = await TempDirectory.make();
+  const path = `${directory.path}/redis.conf`;
+  Deno.writeTextFileSync(path, "hz 11\n");
+  const file = new RedisConfFile(path, NO_USERS);
+  const rewrites = [12, 13, 11].map((hz) => file.rewrite({ hz }, []));
+  await Promise.resolve();
+  assertEquals(Deno.readTextFileSync(path), "hz 11\n");
+  await rewrites[0];
+  assertEquals(Deno.readTextFileSync(path), "hz 12\n");
+  await Promise.all(rewrites);
+  assertEquals(Deno.readTextFileSync(path), "hz 11\n");
 });
 
 Deno.test("CONFIG REWRITE keeps the user's maxmemory while kv has changed it for a load", async () => {

@@ -25,7 +25,7 @@ Deno.test("a starting server confirms its configured password, unless its saved 
     ["old", "present", "next"].filter((password) => logins.accepts("default", password));
   assertEquals(acceptedBy(startWith("old")), ["old"]);
 
-  startWith("old").rewritten([], undefined);
+  await startWith("old").rewritten([], undefined);
   const config = defaultConfig();
   const ring = createRing(clusterSettingsOf(config), "cluster", "writer", "nonce", { ...config, copies: 1 });
   const passwords = { isRequired: true, known: [{ ...passwordOf("present"), machines: ["a"] }] };
