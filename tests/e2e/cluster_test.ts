@@ -41,13 +41,16 @@ Deno.test("two masters and three data nodes on ZooKeeper", needs("zookeeper"), a
 
   await t.step("keys lie at the label nearest to their slot", async () => {
     await client.putMany(Object.keys(SLOTS).map((key) => [key, key]));
-    const lines = (await runKv(["dump", "--output", "json", "--addr", addr])).out.trimEnd().split("\n");
-    const placed = lines.map((line) => JSON.parse(line)).flatMap(({ label, entries }) =>
-      entries.map(({ key, slot }: { key: string; slot: number }) => ({ key, slot, label }))
-    );
-    const expected = Object.entries(SLOTS).map(([key, slot]) => ({ key, slot, label: ownerLabel(slot) }));
-    const byKey = (a: { key: string }, b: { key: string }) => a.key < b.key ? -1 : 1;
-    assertEquals(placed.toSorted(byKey), expected.toSorted(byKey));
+    // A node that stalls loses its slots for a while.
+    await settles("each key is at its label", async () => {
+      const lines = (await runKv(["dump", "--output", "json", "--addr", addr])).out.trimEnd().split("\n");
+      const placed = lines.map((line) => JSON.parse(line)).flatMap(({ label, entries }) =>
+        entries.map(({ key, slot }: { key: string; slot: number }) => ({ key, slot, label }))
+      );
+      const expected = Object.entries(SLOTS).map(([key, slot]) => ({ key, slot, label: ownerLabel(slot) }));
+      const byKey = (a: { key: string }, b: { key: string }) => a.key < b.key ? -1 : 1;
+      assertEquals(placed.toSorted(byKey), expected.toSorted(byKey));
+    }, 1000);
   });
 
   await t.step(`${KEYS} keys are there after a SIGKILL of all processes`, async () => {
