@@ -12,6 +12,8 @@ import { STRAGGLERS_LEVEL, unfitnessOf } from "../../ring/ring.ts";
 const SLOW_LAG_MS = 20;
 /** A starved node gets at most this share of a core. */
 const STARVED_CORES = 0.25;
+/** A node has recovered if it gets this share of a core, however much the others get. */
+const RECOVERED_CORES = 0.4;
 /** The other replicas get this many times as much. It compares their worst probes with the node's best. */
 const MORE_TIMES = 3;
 
@@ -37,6 +39,7 @@ export function toProbeCpus(members: readonly Inspection[], evidence: Evidence):
 function find(own: Inspection, evidence: Evidence): Finding {
   const cores = coresOf(own);
   if (cores === undefined) return "unclear";
+  if (cores.least >= RECOVERED_CORES) return "fit";
   const hasMore = (other: Inspection | undefined) => (coresOf(other)?.least ?? -1) >= MORE_TIMES * cores.most;
   if (getsLittle(own) && lags(own, evidence) && trails(own, evidence, hasMore)) return "unfit";
   // The lag does not count here, since it may have ended only because the node has lost its load.

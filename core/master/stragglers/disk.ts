@@ -18,6 +18,8 @@ import { UNFIT_LEVEL } from "../../ring/ring.ts";
 
 /** A disk may count as slow if most of its fsyncs take this long. */
 const SLOW_MEDIAN_MS = 20;
+/** A disk has recovered if most of its fsyncs take less than this, however fast the others are. */
+const RECOVERED_MEDIAN_MS = 16;
 
 /** Finds a disk of which some fsyncs take very long, or most take rather long. */
 export const SLOW_DISK: StragglerCheck = {
@@ -42,7 +44,7 @@ function findByMean(own: Inspection, evidence: Evidence): Finding {
 
 function findByMedian(own: Inspection, evidence: Evidence): Finding {
   const medianMs = medianOf(own);
-  if (medianMs < SLOW_MEDIAN_MS / 2) return "fit";
+  if (medianMs < RECOVERED_MEDIAN_MS) return "fit";
   if (hasSlowMedian(own, evidence) && isLoopBlameless(own, medianMs) && !isCatchingUp(own, evidence)) {
     return "unfit";
   }

@@ -128,6 +128,10 @@ Deno.test("stragglers: a starved node has not recovered merely because it has lo
   assertEquals(judged({ b: { cores: [0.1, 0.6] } }).unclear, []);
 });
 
+Deno.test("stragglers: a modest machine recovers, although the others stay faster", () => {
+  assertEquals(judged({ b: { syncMs: 14, cores: [0.5, 0.5] } }), judged({}));
+});
+
 Deno.test("stragglers: the replies that one stall has held up do not change the median", () => {
   const durations = new RecentDurations();
   for (const atMs of [0, 150, 300]) durations.add(1, atMs);
