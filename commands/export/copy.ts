@@ -13,7 +13,7 @@ import { addressOf } from "../../core/remote/endpoint.ts";
 import { RedisTarget, type TargetOptions } from "../../core/remote/redis/target.ts";
 
 const SLICE_MS = 20;
-const LAYER_BYTES = 16 << 20;
+const LAYER_BYTES = 8 << 20;
 /** The delay before a failed copy starts over. */
 export const RETRY_MS = 3000;
 

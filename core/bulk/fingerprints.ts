@@ -4,8 +4,8 @@ import { MODULE_TYPES } from "../keyspace/modules/types.ts";
 import { type Item, type Part, SECTIONS } from "../keyspace/serial/parts.ts";
 import { type Entry, NO_VALUE, SkippedKeyFilter } from "./entry.ts";
 import type { SourceKey } from "./source.ts";
-import { mergeRuns, writeRun } from "./runs.ts";
-import type { Extent, ScratchFile } from "./scratch_file.ts";
+import { RecordSorter } from "./runs.ts";
+import type { ScratchFile } from "./scratch_file.ts";
 import { parseDouble } from "../keyspace/redis/numbers.ts";
 import { encodeSketch, isSketch, mergeSketch, REGISTERS } from "../keyspace/redis/strings/sketch.ts";
 import { isModuleTypeName, type RowName, rowName } from "../keyspace/rows.ts";
@@ -16,9 +16,7 @@ import { known } from "../platform/assert.ts";
 import { DocumentDigest } from "./slices/document_digest.ts";
 import { DOCUMENT, sliceIn } from "../keyspace/serial/slices.ts";
 
-const RUN_BYTES = 16 << 20;
-/** What a fingerprint takes in memory beside its name and text. */
-const ENTRY_BYTES = 200;
+const RUN_BYTES = 4 << 20;
 const DIGEST_CHARS = 64;
 /** A content up to this length is its own digest, which is cheaper to sort than to hash. */
 const SHORT_BYTES = 200;
@@ -48,16 +46,16 @@ export interface Fingerprint {
 
 /** The fingerprints of one side's keys, sorted on disk. If a key is added repeatedly, the last one counts. */
 export class Fingerprints {
-  readonly #runs: Extent[] = [];
-  #unwritten = new Map<RowName, string>();
-  #bytes = 0;
+  readonly #sorter: RecordSorter;
   /** The running totals of the collection that is being added. */
   #open = new Totals();
   #sliced: SlicedDigest | undefined;
   readonly #unreadable = new SkippedKeyFilter();
   #fields: Fingerprints | undefined;
 
-  constructor(private readonly file: ScratchFile) {}
+  constructor(private readonly file: ScratchFile) {
+    this.#sorter = new RecordSorter(file, RUN_BYTES);
+  }
 
   /**
    * The separate fingerprints of the hash fields that have a TTL. Such fields expire one by one, so each is compared
@@ -68,7 +66,7 @@ export class Fingerprints {
   }
 
   add({ space = 0, key, value, part, expiresMs }: Entry, obstacle?: string): void {
-    // A key of Redis may be too long for a run. No key of kv is as long as what is left of it.
+    // A key of Redis may have megabytes. No key of kv is as long as what is left of it.
     const name = rowName(space, readBinary(key, 0, Math.min(key.length, KEY_BYTES_MAX + 1)));
     if (part?.type === "string" || part?.type === DOCUMENT) {
       return this.#addSlice(name, part, expiresMs, obstacle);
@@ -77,6 +75,9 @@ export class Fingerprints {
     if (part?.isLast === false && obstacle === undefined) return;
     if (part !== undefined) return this.#keep(name, this.#open.fingerprint(part.type, expiresMs, obstacle));
     if (isSketch(value)) value = plainSketch(value);
+    if (value.length <= SHORT_BYTES && (expiresMs ?? obstacle) === undefined) {
+      return this.#sorter.add(name, plainStart(value.length), value);
+    }
     const digest = value.length <= SHORT_BYTES ? `=${readBinary(value)}` : sha256(value);
     this.#keep(name, { type: "string", size: value.length, digest, expiresMs, obstacle });
   }
@@ -90,28 +91,26 @@ export class Fingerprints {
   }
 
   #keep(name: string, print: Fingerprint): void {
-    const text = encodeFingerprint(print);
-    this.#unwritten.set(name, text);
-    if ((this.#bytes += name.length + text.length + ENTRY_BYTES) >= RUN_BYTES) this.#flush();
+    this.#sorter.add(name, encodeFingerprint(print));
   }
 
   /** Yields each key of either side once, sorted, with its fingerprints here and there. */
   *beside(other: Fingerprints): Generator<[RowName, Fingerprint | undefined, Fingerprint | undefined]> {
-    const others = other.#sorted();
+    const others = other.#sorter.entries();
     let next = others.next().value;
-    for (const { name, text } of this.#sorted()) {
-      for (; next !== undefined && next.name < name; next = others.next().value) {
-        yield [next.name, undefined, decodeFingerprint(next.text)];
+    for (const [name, bytes] of this.#sorter.entries()) {
+      for (; next !== undefined && next[0] < name; next = others.next().value) {
+        yield [next[0], undefined, decodeFingerprint(next[1])];
       }
-      const print = decodeFingerprint(text);
-      if (next?.name !== name) yield [name, print, undefined];
+      const print = decodeFingerprint(bytes);
+      if (next?.[0] !== name) yield [name, print, undefined];
       else {
-        yield [name, print, next.text === text ? print : decodeFingerprint(next.text)];
+        yield [name, print, areEqual(bytes, next[1]) ? print : decodeFingerprint(next[1])];
         next = others.next().value;
       }
     }
     for (; next !== undefined; next = others.next().value) {
-      yield [next.name, undefined, decodeFingerprint(next.text)];
+      yield [next[0], undefined, decodeFingerprint(next[1])];
     }
   }
 
@@ -147,19 +146,6 @@ export class Fingerprints {
       if (item.section === "groups") open.reads += hashOf(textOf(words));
       if (item.section === "state" && words[2]) open.counters = words.slice(1).join(" and ");
       if (item.section === "members" || item.section === "entries") open.size++;
-    }
-  }
-
-  #flush(): void {
-    if (this.#unwritten.size > 0) this.#runs.push(writeRun(this.file, this.#unwritten));
-    this.#unwritten = new Map();
-    this.#bytes = 0;
-  }
-
-  *#sorted(): Generator<{ readonly name: RowName; readonly text: string }, undefined> {
-    this.#flush();
-    for (const record of mergeRuns(this.file, this.#runs)) {
-      yield { name: record.name, text: readBinary(record.content ?? this.file.read(record)) };
     }
   }
 }
@@ -212,7 +198,24 @@ function encodeFingerprint(print: Fingerprint): string {
   return [type, size, rare, digest].join("\n");
 }
 
-function decodeFingerprint(text: string): Fingerprint {
+function areEqual(a: Uint8Array, b: Uint8Array): boolean {
+  let at = 0;
+  while (at < a.length && a[at] === b[at]) at++;
+  return at === a.length && at === b.length;
+}
+
+/** The results of {@link plainStart}, by size. */
+const plainStarts = new Array<Uint8Array | undefined>(SHORT_BYTES + 1);
+
+/** Returns what precedes the value in the encoded fingerprint of a short string without a TTL. */
+function plainStart(size: number): Uint8Array {
+  return plainStarts[size] ??= bytesFromBinary(
+    encodeFingerprint({ type: "string", size, digest: "=", expiresMs: undefined }),
+  );
+}
+
+function decodeFingerprint(bytes: Uint8Array): Fingerprint {
+  const text = readBinary(bytes);
   const sizeAt = text.indexOf("\n") + 1;
   const rareAt = text.indexOf("\n", sizeAt) + 1;
   const digestAt = text.indexOf("\n", rareAt) + 1;

@@ -1,19 +1,17 @@
 /** Sorted runs of named records in a temporary file: the parts of an external merge sort, and an index over its result. */
 
+import { CONTENT_LENGTH_AT, HEAD_BYTES, RecordBuffer } from "./record_buffer.ts";
 import type { Extent, ScratchFile } from "./scratch_file.ts";
-import { readBinary, writeBinary } from "../platform/bytes.ts";
+import { readBinary } from "../platform/bytes.ts";
 import { LruCache } from "../platform/lru_cache.ts";
 import { firstWhere } from "../platform/search.ts";
 import type { Steps } from "../keyspace/steps.ts";
 
-/** The size of a record's head: the lengths of its name (u16) and of its content (u32). Those two follow it. */
-const HEAD_BYTES = 6;
 /**
  * The size of the read buffer for each sorted run in a merge. The runs share `total`, and each gets between `min` and
  * `max`. A buffer grows if a record's name does not fit.
  */
 const WINDOW_BYTES = { max: 16 << 10, min: 512, total: 4 << 20 };
-const BUFFER_BYTES_MIN = 4 << 10;
 const INDEX_BLOCK_NAMES = 128;
 const INDEX_CACHE_BYTES = 16 << 20;
 /** The estimated bytes of memory that one record's entry takes in the cache of a {@link RunIndex}. */
@@ -30,74 +28,51 @@ export interface RunRecord extends Extent {
 
 /** Appends the records to the file as one run, sorted by name. Names and contents are binary strings. */
 export function writeRun(file: ScratchFile, contents: ReadonlyMap<string, string>): Extent {
-  let length = 0;
-  for (const [name, content] of contents) length += HEAD_BYTES + name.length + content.length;
-  const bytes = new Uint8Array(length);
-  const view = new DataView(bytes.buffer);
-  let at = 0;
-  for (const name of [...contents.keys()].sort()) {
-    const content = contents.get(name)!;
-    view.setUint16(at, name.length);
-    view.setUint32(at + 2, content.length);
-    writeBinary(name, bytes, at += HEAD_BYTES);
-    writeBinary(content, bytes, at += name.length);
-    at += content.length;
-  }
-  return file.append(bytes);
+  const records = new RecordBuffer();
+  return records.writeRun(file, Array.from(contents, ([name, content]) => records.add(name, content)));
 }
 
-/**
- * Records in memory, encoded as a run has them. Contents that arrive as bytes never become strings here, and the
- * garbage collector has no work with them.
- */
-export class RecordBuffer {
-  #bytes = new Uint8Array(BUFFER_BYTES_MIN);
-  #view = new DataView(this.#bytes.buffer);
-  #length = 0;
+/** An external merge sort of named records. Of those with the same name, the last one counts. */
+export class RecordSorter {
+  /** The memory that all records so far would need. */
+  bytes = 0;
+  readonly #runs: Extent[] = [];
+  #records = new RecordBuffer();
+  #offsets: number[] = [];
 
-  get length(): number {
-    return this.#length;
+  constructor(private readonly file: ScratchFile, private readonly memoryBytesMax: number) {}
+
+  get hasSpilled(): boolean {
+    return this.#runs.length > 0;
   }
 
-  /** Adds a record whose content is `start` followed by `rest`, and returns its offset. */
-  add(name: string, start: Uint8Array, rest: Uint8Array): number {
-    const at = this.#length;
-    const contentAt = at + HEAD_BYTES + name.length;
-    this.#length = contentAt + start.length + rest.length;
-    if (this.#length > this.#bytes.length) {
-      this.#bytes = new Uint8Array(this.#bytes.buffer.transfer(Math.ceil(1.5 * this.#length)));
-      this.#view = new DataView(this.#bytes.buffer);
-    }
-    this.#view.setUint16(at, name.length);
-    this.#view.setUint32(at + 2, start.length + rest.length);
-    writeBinary(name, this.#bytes, at + HEAD_BYTES);
-    this.#bytes.set(start, contentAt);
-    this.#bytes.set(rest, contentAt + start.length);
-    return at;
+  /** Adds a record whose content is `start` followed by `rest`. Strings are binary. */
+  add(name: string, start: Uint8Array | string, rest?: Uint8Array): void {
+    const records = this.#records;
+    const { memoryBytes } = records;
+    this.#offsets.push(records.add(name, start));
+    if (rest !== undefined) records.extend(rest);
+    this.bytes += records.memoryBytes - memoryBytes;
+    if (records.memoryBytes > this.memoryBytesMax) this.#spill();
   }
 
-  /** Appends some of the records to the file as one run. `offsets` has their offsets by name. */
-  writeRun(file: ScratchFile, offsets: ReadonlyMap<string, number>): Extent {
-    let length = 0;
-    for (const offset of offsets.values()) length += this.#lengthAt(offset);
-    const run = new Uint8Array(length);
-    let at = 0;
-    for (const name of [...offsets.keys()].sort()) {
-      const offset = offsets.get(name)!;
-      const record = this.#bytes.subarray(offset, offset + this.#lengthAt(offset));
-      run.set(record, at);
-      at += record.length;
-    }
-    return file.append(run);
+  /** Yields all records, sorted by name. Those that fit into memory need no file. */
+  *entries(): Generator<[name: string, content: Uint8Array], undefined> {
+    if (!this.hasSpilled) return yield* this.#records.entries(this.#offsets);
+    for (const record of this.inFile()) yield [record.name, record.content ?? this.file.read(record)];
   }
 
-  /** Drops all records, and keeps their memory for the next ones. */
-  clear(): void {
-    this.#length = 0;
+  /** Moves all records to the file, and yields them sorted by name. */
+  inFile(): Generator<RunRecord, undefined> {
+    this.#spill();
+    this.#records = new RecordBuffer();
+    return mergeRuns(this.file, this.#runs);
   }
 
-  #lengthAt(offset: number): number {
-    return HEAD_BYTES + this.#view.getUint16(offset) + this.#view.getUint32(offset + 2);
+  #spill(): void {
+    if (this.#offsets.length > 0) this.#runs.push(this.#records.writeRun(this.file, this.#offsets));
+    this.#records.clear();
+    this.#offsets = [];
   }
 }
 
@@ -113,15 +88,15 @@ function* readRun(
     const view = new DataView(window.buffer);
     let at = 0;
     while (at + HEAD_BYTES <= window.length) {
-      const contentAt = at + HEAD_BYTES + view.getUint16(at);
-      const length = view.getUint32(at + 2);
+      const contentAt = at + HEAD_BYTES + view.getUint32(at);
+      const length = view.getUint32(at + CONTENT_LENGTH_AT);
       if (contentAt > window.length) break;
       const name = readBinary(window, at + HEAD_BYTES, contentAt);
       at = contentAt + length;
       const content = at <= window.length ? window.subarray(contentAt, at) : undefined;
       yield { name, position: position + contentAt, length, content };
     }
-    windowBytes = usualBytes + (at === 0 ? view.getUint16(0) : 0);
+    windowBytes = usualBytes + (at === 0 ? view.getUint32(0) : 0);
     position += at;
   }
 }

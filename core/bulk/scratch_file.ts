@@ -16,6 +16,10 @@ export class ScratchFile implements Disposable {
 
   constructor(private readonly open: () => DiskFile) {}
 
+  get length(): number {
+    return this.#bytes;
+  }
+
   append(bytes: Uint8Array): Extent {
     const position = this.#bytes;
     (this.#file ??= this.open()).write(bytes, position);

@@ -1,8 +1,9 @@
 /** Holds a snapshot of the cluster while it is taken: the latest changes in memory, all else in a temporary file. */
 
+import { RecordBuffer } from "../record_buffer.ts";
 import { COLLECTIONS_FORMAT, FORMAT, LONG_VALUES_FORMAT, STRINGS_FORMAT } from "./format.ts";
 import { isHighDatabase } from "../../platform/spaces.ts";
-import { mergeRuns, RecordBuffer, RunIndex, type RunRecord } from "../runs.ts";
+import { mergeRuns, RunIndex, type RunRecord } from "../runs.ts";
 import type { Extent, ScratchFile } from "../scratch_file.ts";
 import type { SavedRow, SnapshotSink } from "../../client/api.ts";
 import {
@@ -28,15 +29,13 @@ import { NO_VALUE } from "../entry.ts";
  * The memory for rows that have not been written to the file yet. A row that changes again meanwhile is written only
  * once.
  */
-const MEMORY_BYTES_MAX = 8 * 2 ** 20;
-/** What a row takes in memory beside its record. */
-const ENTRY_BYTES = 150;
+const MEMORY_BYTES_MAX = 4 * 2 ** 20;
 
 /** The byte offsets of the fields in an encoded row. The row's value follows these fields. */
 const TYPE = 0;
 const VERSION = 1;
 const EXPIRES = 9;
-const HEAD_BYTES = 17;
+export const ROW_HEAD_BYTES = 17;
 /** The flag that is added to the type of a row with `hasStoredDeadlines`. */
 const STORED_DEADLINES = 0x80;
 /** The content of a deleted row. */
@@ -47,7 +46,7 @@ const DELETED = NO_VALUE;
  */
 const KEPT_BYTES = 8;
 
-const head = new Uint8Array(HEAD_BYTES);
+const head = new Uint8Array(ROW_HEAD_BYTES);
 const headView = new DataView(head.buffer);
 
 /** The buffered rows of one slot: either those of its keys, or the pages of its collections. */
@@ -55,7 +54,7 @@ interface Table {
   /** The ranges of the temporary file to which the table has spilled its rows, oldest first. Each is sorted by name. */
   readonly runs: Extent[];
   /** The offsets in the record buffer of the rows that are still in memory. They are newer than those in the runs. */
-  offsets: Map<RowName, number>;
+  offsets: number[];
 }
 
 /** The rows of one slot, read from the file. */
@@ -75,8 +74,6 @@ export class SnapshotBuffer implements SnapshotSink {
   keysRead = 0;
   readonly #slots = new Map<number, { readonly keys: Table; readonly pages: Table }>();
   readonly #records = new RecordBuffer();
-  /** An upper bound on the memory that the tables' `offsets` take. */
-  #offsetBytes = 0;
   #aheadMs: readonly number[] = [];
   /**
    * The ranges of the temporary file that held each slot's rows at the last {@link remember}. The file is append-only,
@@ -105,7 +102,7 @@ export class SnapshotBuffer implements SnapshotSink {
       this.hasFieldTtls || key.length === 0 ? LONG_VALUES_FORMAT : STRINGS_FORMAT,
       formatFor(space, code, value),
     );
-    this.#add(slot, space, key, headOf(row), value);
+    this.#add(slot, space, key, encodeRowHead(row), value);
     if (space !== Space.Pages) this.progress(++this.keysRead);
   }
 
@@ -187,7 +184,7 @@ export class SnapshotBuffer implements SnapshotSink {
         ),
       page: (name) => {
         const extent = pages.find(rowName(Space.Pages, name));
-        return extent && file.read(extent).subarray(HEAD_BYTES);
+        return extent && file.read(extent).subarray(ROW_HEAD_BYTES);
       },
     };
   }
@@ -210,20 +207,18 @@ export class SnapshotBuffer implements SnapshotSink {
 
   /** Stores a row whose content is `start` followed by `rest`. */
   #set({ offsets }: Table, name: RowName, start: Uint8Array, rest: Uint8Array = NO_VALUE): void {
-    const { size } = offsets;
-    offsets.set(name, this.#records.add(name, start, rest));
-    if (offsets.size > size) this.#offsetBytes += ENTRY_BYTES + name.length;
-    if (this.#offsetBytes + this.#records.length > this.memoryBytesMax) this.#flush();
+    offsets.push(this.#records.add(name, start));
+    this.#records.extend(rest);
+    if (this.#records.memoryBytes > this.memoryBytesMax) this.#flush();
   }
 
   #flush(): void {
     for (const table of this.#slots.values().flatMap(({ keys, pages }) => [keys, pages])) {
-      if (table.offsets.size === 0) continue;
+      if (table.offsets.length === 0) continue;
       table.runs.push(this.#records.writeRun(this.file, table.offsets));
-      table.offsets = new Map();
+      table.offsets = [];
     }
     this.#records.clear();
-    this.#offsetBytes = 0;
   }
 }
 
@@ -239,13 +234,8 @@ function encodeVersion(version: number): Uint8Array {
   return head.subarray(VERSION, EXPIRES);
 }
 
-/** Encodes a row, except for its name, as a binary string. */
-export function encodeRow(row: SavedRow): string {
-  return readBinary(headOf(row)) + readBinary(row.value);
-}
-
 /** Encodes the fields before a row's value, in bytes that the next row overwrites. */
-function headOf(row: SavedRow): Uint8Array {
+export function encodeRowHead(row: SavedRow): Uint8Array {
   head[TYPE] = codeOf(row) | (row.hasStoredDeadlines ? STORED_DEADLINES : 0);
   headView.setFloat64(VERSION, row.version);
   headView.setFloat64(EXPIRES, row.expiresMs ?? NaN);
@@ -253,17 +243,17 @@ function headOf(row: SavedRow): Uint8Array {
 }
 
 /**
- * Decodes what {@link encodeRow} has made. With `aheadMs`, the lead of the slot's clock over the wall clock, the row's
+ * Decodes a row's head and value. With `aheadMs`, the lead of the slot's clock over the wall clock, the row's
  * expiry time and deadlines become Unix times.
  */
 export function decodeRow(name: RowName, content: Uint8Array, aheadMs?: number): SavedRow {
-  for (let i = 0; i < HEAD_BYTES; i++) head[i] = content[i]!;
+  for (let i = 0; i < ROW_HEAD_BYTES; i++) head[i] = content[i]!;
   const type = head[TYPE]! & ~STORED_DEADLINES;
   const expiresMs = headView.getFloat64(EXPIRES);
   const row = {
     space: spaceOfName(name),
     key: bytesFromBinary(keyOfName(name)),
-    value: content.subarray(HEAD_BYTES),
+    value: content.subarray(ROW_HEAD_BYTES),
     version: headView.getFloat64(VERSION),
     type: type === 0 ? undefined : STORED_TYPE_NAMES[type],
     expiresMs: Number.isNaN(expiresMs) ? undefined : Math.max(1, expiresMs - (aheadMs ?? 0)),
@@ -283,5 +273,5 @@ function formatFor(space: number, type: number, value: Uint8Array): number {
 }
 
 function newTable(): Table {
-  return { runs: [], offsets: new Map() };
+  return { runs: [], offsets: [] };
 }

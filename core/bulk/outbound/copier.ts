@@ -8,7 +8,7 @@ import { Verifier } from "./verifier.ts";
 import type { Target, TargetReader } from "./target.ts";
 import type { Versions } from "./tree_diff.ts";
 import { firstDeadlineOf, savedLibraries, storedOf } from "../backup/saved_keys.ts";
-import { decodeRow, encodeRow } from "../backup/spool.ts";
+import { decodeRow, encodeRowHead } from "../backup/spool.ts";
 import { readStored, smallContentOf, type Stored } from "../collections/stored.ts";
 import { savedIndexes } from "../indexes.ts";
 import { keyName } from "../key_list.ts";
@@ -118,7 +118,7 @@ export class Copier implements Disposable {
       if (row?.expiresMs !== undefined) {
         await target.send(name, ["PEXPIREAT", keyOfName(name), `${Math.ceil(row.expiresMs)}`]);
       }
-      if (row !== undefined && isRemembered(row)) roots.set(name, encodeRow(row));
+      if (row !== undefined && isRemembered(row)) roots.set(name, encodeRowHead(row), row.value);
       else if (old !== undefined) roots.set(name, TOMBSTONE);
       if (!isExpiry(change, old, pacer.clock)) keys++;
     }

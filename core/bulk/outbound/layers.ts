@@ -1,15 +1,13 @@
-/** A map of binary strings that need not fit in memory, and is changed by whole layers: a small LSM tree. */
+/** A map from names to bytes that need not fit in memory, and is changed by whole layers: a small LSM tree. */
 
-import { mergeRuns, RunIndex, writeRun } from "../runs.ts";
+import { known } from "../../platform/assert.ts";
+import { RecordSorter, RunIndex } from "../runs.ts";
 import { type Extent, ScratchFile } from "../scratch_file.ts";
 import type { Steps } from "../../keyspace/steps.ts";
-import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
 import type { DiskFile } from "../../platform/ports.ts";
 
 /** The value by which a layer marks an entry as deleted, and hides it in older layers. */
 export const TOMBSTONE = "";
-/** What an entry takes in memory beside its name and content. */
-const ENTRY_BYTES = 100;
 
 export interface Spilling {
   readonly open: () => DiskFile;
@@ -18,75 +16,64 @@ export interface Spilling {
 }
 
 /**
- * One layer of {@link Layers}, a small LSM tree: a map of binary strings that spills to a file. It is first written,
+ * One layer of {@link Layers}, a small LSM tree: a map from names to bytes that spills to a file. It is first written,
  * and then read. It must be sealed before a name is looked up.
  */
 export class Layer implements Disposable {
   /** The number of names. Until the layer is sealed, a name may count repeatedly. */
   size = 0;
-  #contents = new Map<string, string>();
-  #memoryBytes = 0;
-  #spilledBytes = 0;
-  readonly #runs: Extent[] = [];
   readonly #file: ScratchFile;
-  /**
-   * The index of the layer's temporary file. It is built when writing ends, if the layer has spilled. `#contents` is
-   * then empty.
-   */
-  #index: RunIndex | undefined;
+  readonly #sorter: RecordSorter;
+  /** What finds a name once the layer is sealed: the index of its file if it has spilled, or else all its entries. */
+  #lookup: RunIndex | Map<string, Uint8Array> | undefined;
 
-  constructor(private readonly spilling: Spilling) {
-    this.#file = new ScratchFile(spilling.open);
+  constructor({ open, memoryBytes }: Spilling) {
+    this.#file = new ScratchFile(open);
+    this.#sorter = new RecordSorter(this.#file, memoryBytes);
   }
 
+  /** The size of all that was set, including what has been overwritten. */
   get bytes(): number {
-    return this.#spilledBytes + this.#memoryBytes;
+    return this.#sorter.bytes;
   }
 
-  set(name: string, content: string): void {
-    const former = this.#contents.get(name);
-    if (former === undefined) this.size++;
-    this.#memoryBytes += content.length - (former?.length ?? -ENTRY_BYTES - name.length);
-    this.#contents.set(name, content);
-    if (this.#memoryBytes > this.spilling.memoryBytes) this.#spill();
+  /** Sets a name's content to `start` followed by `rest`. */
+  set(name: string, start: Uint8Array | string, rest?: Uint8Array): void {
+    this.size++;
+    this.#sorter.add(name, start, rest);
   }
 
   *seal(): Steps<void> {
-    if (this.#runs.length === 0) return;
-    this.#spill();
-    this.#index = new RunIndex(this.#file);
-    this.size = yield* this.#index.fill(mergeRuns(this.#file, this.#runs));
+    if (this.#sorter.hasSpilled) {
+      this.#lookup = new RunIndex(this.#file);
+      this.size = yield* this.#lookup.fill(this.#sorter.inFile());
+    } else {
+      this.#lookup = new Map(this.#sorter.entries());
+      this.size = this.#lookup.size;
+    }
   }
 
   has(name: string): boolean {
-    return this.#contents.has(name) || this.#index?.find(name) !== undefined;
+    return this.#find(name) !== undefined;
   }
 
   get(name: string): Uint8Array | undefined {
-    const content = this.#contents.get(name);
-    const extent = this.#index?.find(name);
-    return content === undefined ? extent && this.#file.read(extent) : bytesFromBinary(content);
+    const found = this.#find(name);
+    return found === undefined || found instanceof Uint8Array ? found : this.#file.read(found);
   }
 
   /** Yields all entries, sorted by name. */
-  *entries(): Generator<[name: string, content: Uint8Array]> {
-    if (this.#runs.length > 0) this.#spill();
-    for (const name of [...this.#contents.keys()].sort()) yield [name, this.get(name)!];
-    for (const record of mergeRuns(this.#file, this.#runs)) {
-      yield [record.name, record.content ?? this.#file.read(record)];
-    }
+  entries(): Iterable<[name: string, content: Uint8Array]> {
+    return this.#lookup instanceof Map ? this.#lookup : this.#sorter.entries();
   }
 
   [Symbol.dispose](): void {
     this.#file[Symbol.dispose]();
   }
 
-  #spill(): void {
-    if (this.#contents.size === 0) return;
-    this.#runs.push(writeRun(this.#file, this.#contents));
-    this.#contents = new Map();
-    this.#spilledBytes = this.bytes;
-    this.#memoryBytes = 0;
+  #find(name: string): Uint8Array | Extent | undefined {
+    const lookup = known(this.#lookup, "the lookup of a layer, which must be sealed");
+    return lookup instanceof Map ? lookup.get(name) : lookup.find(name);
   }
 }
 
@@ -124,7 +111,7 @@ export class Layers implements Disposable {
         for (const [name, content] of layer.entries()) {
           const isOverwritten = layer === older && newer.has(name);
           const isNeedlessTombstone = isOldest && content.length === TOMBSTONE.length;
-          if (!isOverwritten && !isNeedlessTombstone) merged.set(name, readBinary(content));
+          if (!isOverwritten && !isNeedlessTombstone) merged.set(name, content);
           yield;
         }
       }

@@ -5,10 +5,10 @@ import type { Feature, Needs } from "./target.ts";
 import { firstDeadlineOf } from "../backup/saved_keys.ts";
 import { keyName } from "../key_list.ts";
 import { CATALOG_KEY } from "../../keyspace/redis/scripting/libraries.ts";
-import { decodeRow, encodeRow } from "../backup/spool.ts";
+import { decodeRow, encodeRowHead, ROW_HEAD_BYTES } from "../backup/spool.ts";
 import type { SavedRow, SnapshotSink } from "../../client/api.ts";
 import { isModuleTypeName, type RowName, rowName, Space } from "../../keyspace/rows.ts";
-import { decodeUint, encodeUint } from "../../keyspace/tree/page.ts";
+import { encodeUint } from "../../keyspace/tree/page.ts";
 import { readBinary } from "../../platform/bytes.ts";
 import { isDatabase } from "../../platform/spaces.ts";
 
@@ -19,6 +19,10 @@ import { isDatabase } from "../../platform/spaces.ts";
 const LISTING_AT = 2;
 const EXPIRED_AT = 4;
 const ROW_AT = 5;
+
+/** The change that is being encoded or decoded, up to its row's value. */
+const head = new Uint8Array(ROW_AT + ROW_HEAD_BYTES);
+const headView = new DataView(head.buffer);
 
 export interface KeyChange {
   readonly name: RowName;
@@ -62,17 +66,11 @@ export class Round implements SnapshotSink, Needs {
 
   put(slot: number, row: SavedRow): void {
     this.#noteNeeds(row);
-    this.#set(
-      slot,
-      row.space,
-      row.key,
-      row.space === Space.Pages ? readBinary(row.value) : encodeRow(row),
-      false,
-    );
+    this.#set(slot, row.space, row.key, row, false);
   }
 
   delete(slot: number, space: number, key: Uint8Array, hasExpired = false): void {
-    this.#set(slot, space, key, TOMBSTONE, hasExpired);
+    this.#set(slot, space, key, undefined, hasExpired);
   }
 
   setClocks(aheadMs: readonly number[]): void {
@@ -85,9 +83,9 @@ export class Round implements SnapshotSink, Needs {
    */
   *changes(): Generator<KeyChange> {
     for (const [name, content] of this.keys.entries()) {
-      const head = readBinary(content, 0, ROW_AT);
-      const slot = decodeUint(head, 0, 2);
-      const exists = content.length > ROW_AT && decodeUint(head, LISTING_AT, 2) === this.#listingOf(slot);
+      for (let i = 0; i < ROW_AT; i++) head[i] = content[i]!;
+      const slot = headView.getUint16(0);
+      const exists = content.length > ROW_AT && headView.getUint16(LISTING_AT) === this.#listingOf(slot);
       const row = exists ? decodeRow(name, content.subarray(ROW_AT), this.#aheadMs[slot]) : undefined;
       yield { name, slot, row, hasExpired: content[EXPIRED_AT] === 1 };
     }
@@ -109,13 +107,17 @@ export class Round implements SnapshotSink, Needs {
     if (feature !== undefined && !this.features.has(feature)) this.features.set(feature, keyName(key, space));
   }
 
-  #set(slot: number, space: number, key: Uint8Array, content: string, hasExpired: boolean): void {
-    if (space === Space.Pages) return this.pages.set(pageIn(slot, readBinary(key)), content);
+  #set(slot: number, space: number, key: Uint8Array, row: SavedRow | undefined, hasExpired: boolean): void {
+    if (space === Space.Pages) return this.pages.set(pageIn(slot, readBinary(key)), row?.value ?? TOMBSTONE);
     if (isDatabase(space) && !this.isWanted(space)) return;
     if (isDatabase(space) && !hasExpired) this.writes++;
-    const head = encodeUint(slot, 2) + encodeUint(this.#listingOf(slot), 2) +
-      encodeUint(Number(hasExpired), 1);
-    this.keys.set(rowName(space, readBinary(key)), head + content);
+    headView.setUint16(0, slot);
+    headView.setUint16(LISTING_AT, this.#listingOf(slot));
+    head[EXPIRED_AT] = Number(hasExpired);
+    const name = rowName(space, readBinary(key));
+    if (row === undefined) return this.keys.set(name, head.subarray(0, ROW_AT));
+    head.set(encodeRowHead(row), ROW_AT);
+    this.keys.set(name, head, row.value);
   }
 
   #listingOf(slot: number): number {
