@@ -61,14 +61,13 @@ export class Batch implements BatchListener {
   }
 
   add(lane: LaneQueue, unit: PendingUnit): void {
-    assert(unit.state === "queued", "a unit is in one batch at a time");
     assert(
       lane.order !== "strict" || lane.units[0] === unit || this.entries.at(-1)?.lane === lane,
       "in strict order a connection has one batch in flight",
     );
     this.entries.push({ unit, lane });
     this.bytes += unit.bytes;
-    unit.state = "sent";
+    unit.send();
   }
 
   hasSpaceForAll({ units, bytes }: Gathering): boolean {

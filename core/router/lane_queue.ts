@@ -82,7 +82,7 @@ export class LaneQueue {
   abandon(): void {
     for (const unit of this.units) {
       if (unit.state === "over" || unit.patience !== "limited") continue;
-      if (unit.isWriteInFlight) unit.isLastAttempt = true;
+      if (unit.isWriteInFlight) unit.forbidRetry();
       else unit.finish(abandoned());
     }
     this.wake();
@@ -98,23 +98,12 @@ export class LaneQueue {
   /** Queues a unit again after an attempt that has done nothing, or fails it if that was its last attempt. */
   requeue(unit: PendingUnit, reason: string): void {
     if (unit.state !== "sent") return;
-    unit.lastReason = reason;
     if (unit.isLastAttempt) this.fail(unit, tryAgain(reason));
-    else if (unit.split !== undefined) this.#replace(unit, unit.split());
-    else unit.state = "queued";
+    else if (unit.split === undefined) unit.requeue(reason);
+    else this.#replace(unit, unit.dissolve(reason));
   }
 
-  /**
-   * Replaces a bundle by a unit for each of its commands, since a bundle has only one attempt. The first of them keeps
-   * the bundle's age.
-   */
   #replace(bundle: PendingUnit, members: readonly PendingUnit[]): void {
-    for (const member of members) {
-      member.queuedMs = bundle.queuedMs;
-      member.lastReason = bundle.lastReason;
-    }
-    members[0]!.age = bundle.age;
-    bundle.state = "over";
     this.units = this.units.toSpliced(this.units.indexOf(bundle), 1, ...members);
   }
 
@@ -158,7 +147,7 @@ export class LaneQueue {
 
   #timeOutInFlight(unit: PendingUnit, reason: string): void {
     // One more sweep lets an owner that replies say that nothing was done.
-    if (!unit.isLastAttempt) return void (unit.isLastAttempt = true);
+    if (!unit.isLastAttempt) return unit.forbidRetry();
     this.#failBehind(unit);
     unit.report(unknown(reason));
   }
@@ -172,7 +161,7 @@ export class LaneQueue {
     this.listener?.failing?.();
     for (const unit of this.units.slice(this.units.indexOf(failed) + 1)) {
       if (unit.state === "over" || unit.patience === "unlimited") continue;
-      if (unit.isWriteInFlight) unit.isLastAttempt = true;
+      if (unit.isWriteInFlight) unit.forbidRetry();
       else unit.finish(behindFailure());
     }
   }

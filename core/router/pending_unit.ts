@@ -6,6 +6,7 @@ import { commandNamed } from "../keyspace/redis/table.ts";
 import { declaredKeys, isLargeRequest, keysOfCall, wordsOf } from "../keyspace/redis/unit.ts";
 import { keyOfName, type RowName, rowName } from "../keyspace/rows.ts";
 import type { BlockedOn, RedisUnit } from "../../proto/gen/kv/v1/redis.ts";
+import { assert } from "../platform/assert.ts";
 import type { Relay } from "./relay.ts";
 
 /** The most bytes that encoding a field adds to a message, beside its content. */
@@ -45,12 +46,18 @@ export type Patience = "limited" | "unless-behind-failure" | "unlimited";
  */
 export type Role = "ordinary" | "first try" | "unordered";
 
+type UnitState = "queued" | "sent" | "over";
+
 /**
- * A unit in the router, through all its attempts. Its state alternates between `queued` and `sent` until it is `over`.
- * A write stays `sent` until its outcome is settled.
+ * A unit in the router, through all its attempts. Only these methods change its state:
+ *
+ * - `send`: from `queued` to `sent`.
+ * - `requeue`: from `sent` to `queued`.
+ * - `dissolve`: from `sent` to `over`, for a bundle.
+ * - `finish` and `withdraw`: to `over`, which is final. A write stays `sent` until its outcome is settled.
  */
 export class PendingUnit {
-  state: "queued" | "sent" | "over" = "queued";
+  #state: UnitState = "queued";
   patience: Patience = "limited";
   role: Role = "ordinary";
   /**
@@ -101,7 +108,8 @@ export class PendingUnit {
   failures = 0;
   /** Whether an attempt has failed with its whole batch, for a transient reason. */
   hasMetOutage = false;
-  lastReason: string | undefined;
+  /** Why the latest attempt has done nothing, or undefined if none has ended. */
+  #lastReason: string | undefined;
   sendsScripts = false;
   relay: Relay | undefined;
   /**
@@ -116,7 +124,7 @@ export class PendingUnit {
   /** Whether the unit has had to wait for a long unit, which lengthens its timeout. */
   isBehindLong = false;
   /** Whether the unit gets no retry if the attempt in flight does nothing. */
-  isLastAttempt = false;
+  #isLastAttempt = false;
   /**
    * If this unit runs a blocked client's command again, the keys that the client is blocked on. They are sent as
    * `RedisUnit.awaited`.
@@ -165,6 +173,18 @@ export class PendingUnit {
     this.writes = writes;
     this.isScripted = isScripted;
     this.signals = writes && (multi || !first?.onlyStores);
+  }
+
+  get state(): UnitState {
+    return this.#state;
+  }
+
+  get isLastAttempt(): boolean {
+    return this.#isLastAttempt;
+  }
+
+  get lastReason(): string | undefined {
+    return this.#lastReason;
   }
 
   /**
@@ -217,7 +237,7 @@ export class PendingUnit {
 
   /** Whether the unit is a write that has been sent, and so may take effect whatever the front end does now. */
   get isWriteInFlight(): boolean {
-    return this.state === "sent" && this.writes;
+    return this.#state === "sent" && this.writes;
   }
 
   get isReported(): boolean {
@@ -259,6 +279,45 @@ export class PendingUnit {
     return message;
   }
 
+  /** Begins an attempt. */
+  send(): void {
+    assert(this.#state === "queued", "a unit is in one batch at a time");
+    this.#state = "sent";
+  }
+
+  /** Queues the unit again after an attempt that has done nothing. */
+  requeue(reason: string): void {
+    assert(
+      this.#state === "sent" && !this.#isLastAttempt,
+      "a retry follows an attempt that was not the last",
+    );
+    assert(this.split === undefined, "a bundle has only one attempt");
+    this.#lastReason = reason;
+    this.#state = "queued";
+  }
+
+  /**
+   * Ends a bundle whose only attempt has done nothing, and returns a unit for each of its commands. The first of them
+   * keeps the bundle's age.
+   */
+  dissolve(reason: string): PendingUnit[] {
+    assert(this.#state === "sent" && this.split !== undefined, "only a bundle that was sent is dissolved");
+    const members = this.split();
+    for (const member of members) {
+      member.queuedMs = this.queuedMs;
+      member.#lastReason = reason;
+    }
+    members[0]!.age = this.age;
+    this.#state = "over";
+    return members;
+  }
+
+  /** Makes the attempt in flight the last one. It is all that can be done against a write that has been sent. */
+  forbidRetry(): void {
+    assert(this.isWriteInFlight, "any other unit can be ended at once");
+    this.#isLastAttempt = true;
+  }
+
   /** Reports the result, unless one has been reported. A write in flight still holds back the units behind it. */
   report(result: Uint8Array | CommandError): void {
     const done = this.#done;
@@ -266,8 +325,9 @@ export class PendingUnit {
     done?.(result);
   }
 
+  /** Ends the unit with a result. That of a read which has been withdrawn or has timed out is dropped. */
   finish(result: Uint8Array | CommandError): void {
-    this.state = "over";
+    this.#state = "over";
     this.report(result);
   }
 
@@ -276,9 +336,9 @@ export class PendingUnit {
    * the write gets its result but no retry.
    */
   withdraw(): boolean {
-    this.isLastAttempt = true;
+    this.#isLastAttempt = true;
     if (this.isWriteInFlight) return false;
-    this.state = "over";
+    this.#state = "over";
     this.#done = undefined;
     return true;
   }

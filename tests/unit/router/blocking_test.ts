@@ -239,7 +239,7 @@ Deno.test("holds: a unit waits for a second at most, and briefly for the feeds o
   const unitOf = (text: string) => new PendingUnit(newUnit([text.split(" ")], 0), () => {});
   const push = (key: string): PendingUnit => {
     const unit = unitOf(`rpush ${key} job`);
-    unit.state = "sent";
+    unit.send();
     holds.entered(lane, unit);
     return unit;
   };
@@ -258,7 +258,7 @@ Deno.test("holds: a unit waits for a second at most, and briefly for the feeds o
   assertEquals(waitOf(read), 1000);
   holds.entered(lane, own);
   holds.began(unitOf("blpop busy 0"));
-  own.state = "over";
+  own.finish(new Uint8Array(0));
   assertEquals(waitOf(read), 1000, "a feed that is sent again is no new one");
   push("busy");
   assertEquals(waitOf(read), 50);
