@@ -53,7 +53,9 @@ export function buildJob(binary: Binary): Job {
 }
 
 /** The unit files that have taken this long are left to the full tier. */
-const SLOW_UNIT_SECONDS = 12;
+const SLOW_UNIT_SECONDS = 7;
+/** The checks of the house rules stay in the quick tier, since any change can break them. */
+const TIDY_TESTS = "tests/unit/tidy/";
 /** The end-to-end files of the quick tier. */
 const SMOKE_TESTS = ["server", "peers", "redis", "sentinel", "restore", "transcript"]
   .map((name) => `tests/e2e/${name}_test.ts`);
@@ -118,7 +120,7 @@ export function stages(binary: Binary = "packed", nowMs = Date.now()): Stage[] {
   const env = { KV_FUZZ_SECONDS: Deno.env.get("KV_FUZZ_SECONDS") ?? FUZZ_SECONDS };
   const durations = readDurations();
   const isSlow = ({ name }: Unstaged) =>
-    (durations[labelOf({ stage: "unit", name })] ?? 0) >= SLOW_UNIT_SECONDS;
+    !name.startsWith(TIDY_TESTS) && (durations[labelOf({ stage: "unit", name })] ?? 0) >= SLOW_UNIT_SECONDS;
   const page = ["--config", "core/console/page/deno.json", "core/console/page/main.js"];
   const built = withEnv(binary === "packed" ? e2e : unpacked, { KV_TEST_SEED: `${hash}` })
     .map((job) => ({ ...job, needsBuild: true }));
