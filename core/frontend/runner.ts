@@ -133,7 +133,7 @@ export class CommandRunner {
     const { session } = this;
     if (session.transaction !== undefined) this.#holdReplies();
     if (row !== undefined) session.stats.of(row.command, args).rejected++;
-    const wouldBlock = row !== undefined && !isQueued(session, row) && isOutage(text) &&
+    const wouldBlock = row !== undefined && !isQueued(session, row) && this.#closesInsteadOf(text) &&
       canBlock(row.command, args);
     if (wouldBlock) return this.link.quit();
     if (row?.command.runsTransaction) {
@@ -245,9 +245,16 @@ export class CommandRunner {
     this.#finishWithError(flight, text);
   }
 
-  /** Fails a command. In an outage a blocking one ends the connection: workers reconnect, but stop at errors. */
+  /**
+   * Whether a blocking command ends the connection instead of getting this error: workers reconnect, but stop at errors.
+   * A connection with a subscription is shared with other tasks, which need their replies.
+   */
+  #closesInsteadOf(error: string): boolean {
+    return isOutage(error) && !this.session.isSubscribed;
+  }
+
   #finishWithError(flight: Flight, text: string): void {
-    if (!flight.mayBlock || !isOutage(text)) return this.#finish(flight, encodeError(text));
+    if (!flight.mayBlock || !this.#closesInsteadOf(text)) return this.#finish(flight, encodeError(text));
     this.link.startNoMore();
     this.#finish(flight, NO_BYTES);
   }

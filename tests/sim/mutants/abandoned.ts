@@ -132,7 +132,7 @@ export const ABANDONED_MUTANTS: readonly Mutant[] = [
     [
       "outage: a blocking command gets an error",
       "frontend/runner.ts",
-      "if (!flight.mayBlock || !isOutage(text)) return",
+      "if (!flight.mayBlock || !this.#closesInsteadOf(text)) return",
       "if (true) return",
       "a worker stops for good",
     ],

@@ -77,6 +77,18 @@ Deno.test("shared connection: a blocked command times out, so that those behind 
   assertEquals(await main(), "_ 1");
 });
 
+Deno.test("shared connection: a blocking command that an outage fails is answered, like those behind it", async () => {
+  const { connect, cutOff, stage } = await scene("proxy", { timeoutMs: 2000 });
+  const client = connect("HELLO 3", "SUBSCRIBE news");
+  await stage.pass(1000);
+  await client.ask();
+  cutOff();
+  await stage.pass(5000);
+  send(client, "INCR n", "BLPOP jobs 0", "INCR m");
+  await stage.pass(20_000);
+  assertEquals((await client.ask()).match(/-(TRYAGAIN|UNKNOWN)/g)?.length, 3);
+});
+
 Deno.test("shared connection: a SUBSCRIBE that waits when messages are lost fails, so that the close comes", async () => {
   for (const protocol of [3, 2]) {
     const { connect, cutOff, stage } = await scene("proxy");
