@@ -1,5 +1,6 @@
 /** INFO. Figures on keys are of the cluster, and all others of this front end. A shard port reports its share. */
 
+import { isOutage } from "../errors.ts";
 import { modeOf } from "./cluster.ts";
 import { keyspaceInfo } from "./databases.ts";
 import { BusySessions } from "../busy_sessions.ts";
@@ -14,7 +15,7 @@ import { reportedStats, reports, reportsClusterCounters, shareOfLimit, shareOfPr
 import type { Topic } from "../../router/backend.ts";
 import type { ClusterCounter } from "../stats.ts";
 import type { Args } from "../../keyspace/redis/command.ts";
-import type { Reply } from "../../keyspace/redis/reply.ts";
+import { CommandError, type Reply } from "../../keyspace/redis/reply.ts";
 import { splitAddress } from "../../platform/address.ts";
 import { sha1Hex } from "../../platform/sha1.ts";
 import { isArchiveHealthy } from "../../ring/archiving.ts";
@@ -370,12 +371,19 @@ function isAsked(args: Args, title: string): boolean {
  * sections stay available for diagnosis.
  */
 async function checkedInfo(session: ClientSession, args: Args): Promise<Reply | Encoded> {
-  const { outageWatch } = session.server;
-  const refusal = outageWatch.isOutage && isAsked(args, "Server") ? await outageWatch.refusal() : undefined;
-  if (refusal === undefined) return await info(session, args, SECTIONS);
-  if (!traitsOf(session).failsQueueAfterInfoError) throw refusal;
-  session.link.quit();
-  return new Encoded(NO_BYTES);
+  if (!isAsked(args, "Server")) return await info(session, args, SECTIONS);
+  try {
+    const { outageWatch } = session.server;
+    const refusal = outageWatch.isOutage ? await outageWatch.refusal() : undefined;
+    if (refusal !== undefined) throw refusal;
+    // An outage may also begin while the sections wait for the cluster.
+    return await info(session, args, SECTIONS);
+  } catch (error) {
+    const isTransient = error instanceof CommandError && isOutage(error.message);
+    if (!isTransient || !traitsOf(session).failsQueueAfterInfoError) throw error;
+    session.link.quit();
+    return new Encoded(NO_BYTES);
+  }
 }
 
 async function info(session: ClientSession, args: Args, sections: Sections): Promise<Reply> {

@@ -21,7 +21,7 @@ async function watched(options: ConstructorParameters<typeof Machines>[0] = {}) 
   const readiness = new Readiness(accounts, [], { call } as unknown as Transport);
   frontEnd.outageWatch.start(() => readiness.reachesOwner(), 5000);
   const ask = (...lines: string[]) => machines.ask(redis.connect(), ...lines);
-  return { machines, redis, sentinel, down, ask };
+  return { machines, frontEnd, redis, sentinel, down, ask };
 }
 
 Deno.test("outage: health checks fail after the timeout, although standbys answer, and pass at once after it", async () => {
@@ -62,5 +62,22 @@ Deno.test("outage: the Sentinel port answers, roles are still stated, and ioredi
   assertMatch(await ask("INFO replication"), /role:slave .*master_link_status:down/);
   const ioredis = redis.connect();
   assertEquals(await machines.ask(ioredis, "CLIENT SETINFO LIB-NAME ioredis", "INFO"), "+OK");
+  assert(ioredis.isClosed);
+});
+
+Deno.test("outage: ioredis gets no error either if the outage begins during its INFO", async () => {
+  const { machines, frontEnd, redis, down } = await watched();
+  down.add("10.0.0.1:9666");
+  // The section on memory comes before that on replication, which fails in an outage.
+  const memoryBytes = () => {
+    frontEnd.outageWatch.isOutage = true;
+    return 1;
+  };
+  Object.defineProperty(frontEnd, "process", { value: { ...frontEnd.process, memoryBytes } });
+  const ioredis = redis.connect();
+  assertEquals(
+    await machines.ask(ioredis, "CLIENT SETINFO LIB-NAME ioredis", "INFO server memory replication"),
+    "+OK",
+  );
   assert(ioredis.isClosed);
 });
