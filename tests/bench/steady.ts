@@ -2,8 +2,8 @@
  * Measures a cluster under sustained mixed load, under overload, with many clients, and during backups and
  * catch-up. Prints a Markdown table.
  *
- * `--only soak --minutes 60` runs a queue and a cache on both layouts at a fixed rate, and exits with 1 unless the
- * audit is clean and memory and disk level off.
+ * `--only soak --minutes 60` runs a queue, a cache and searches on both layouts at a fixed rate. It exits with 1 unless
+ * the audit is clean, no call fails or waits long, and memory and disk level off.
  */
 
 import { integer, positive, subset } from "../runner/flags.ts";

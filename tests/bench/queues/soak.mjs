@@ -37,15 +37,20 @@ function countError({ message }) {
   audit.errors[kind] = (audit.errors[kind] ?? 0) + 1;
 }
 
+/** Runs the calls side by side, and counts their errors and the wait for the last of them. */
+async function timed(count, call) {
+  const startMs = performance.now();
+  await Promise.all(Array.from({ length: count }, () => call().catch(countError)));
+  const takenMs = performance.now() - startMs;
+  if (takenMs > stallMs) audit.stalls++;
+  audit.longestMs = Math.max(audit.longestMs, takenMs);
+}
+
 /** It does not make up for ticks that a stall has cost. */
 async function pace(perSecond, call) {
   while (!isEnding) {
-    const startMs = performance.now();
     const tick = sleep(TICK_MS);
-    await Promise.all(Array.from({ length: perSecond * TICK_MS / 1000 }, () => call().catch(countError)));
-    const takenMs = performance.now() - startMs;
-    if (takenMs > stallMs) audit.stalls++;
-    audit.longestMs = Math.max(audit.longestMs, takenMs);
+    await timed(perSecond * TICK_MS / 1000, call);
     await tick;
   }
 }
@@ -103,6 +108,7 @@ const writeChat = (
 const searcher = new Redis({ ...connection, protocol: 2 }).on("error", countError);
 const reporter = searcher.duplicate().on("error", countError);
 let turns = 0;
+let lastReport;
 
 /** Creates the index and the busy chats. As in the load, an error is counted and ends nothing. */
 async function prepareIndex() {
@@ -130,7 +136,7 @@ async function useIndex() {
   await redis.call("JSON.SET", busy, "$.turn", turn);
   const found = await searcher.call("FT.SEARCH", "chats", `@turn:[${turn} ${turn}]`, "RETURN", 1, "turn");
   audit[found.join() === `1,${busy},turn,${turn}` ? "searches" : "wrongResults"]++;
-  if (turn % SEARCHES_PER_REPORT === 0) report().catch(countError);
+  if (turn % SEARCHES_PER_REPORT === 0) lastReport = timed(1, report);
 }
 
 /** Reads all chats beside the other calls. It must count each busy one once. */
@@ -147,8 +153,14 @@ const runs = new Map();
 const stalled = new Map();
 const countIn = (counts, id) => void counts.set(id, (counts.get(id) ?? 0) + 1);
 const queue = new Queue("soak", { connection, defaultJobOptions: RETENTION }).on("error", countError);
-new Worker(queue.name, ({ id }) => Promise.resolve(countIn(runs, id)), { connection, concurrency: 5 })
+const runJob = ({ id }) => Promise.resolve(countIn(runs, id));
+const worker = new Worker(queue.name, runJob, { connection, concurrency: 5 })
   .on("error", countError).on("stalled", (id) => countIn(stalled, id));
+// A worker whose first INFO has failed spins forever, and no timer or socket gets a turn.
+await worker.waitUntilReady().catch((error) => {
+  console.error(`BullMQ could not start: ${error.message}`);
+  process.exit(1);
+});
 let next = 0;
 
 async function addJob() {
@@ -179,6 +191,7 @@ const loads = [
 for await (const line of createInterface({ input: process.stdin })) {
   isEnding = true;
   await Promise.all(loads);
+  await lastReport;
   console.log(JSON.stringify({ id: JSON.parse(line).id, result: { ...await drain(), ...audit } }));
 }
 process.exit(0);

@@ -1,4 +1,4 @@
-/** A queue, a cache and an index on both layouts at once, at a fixed, low rate. Stalls and failovers are counted, and end nothing. */
+/** A queue, a cache and an index on both layouts at once, at a fixed, low rate. Errors and stalls are judged at the end. */
 
 import { messageOf } from "../../../core/platform/errors.ts";
 import type { Ring } from "../../../core/ring/ring.ts";
@@ -17,8 +17,12 @@ import { trendOf } from "./trend.ts";
 
 /** For each layout. The drain allows for BullMQ's check for stalled jobs. */
 const LOAD = { jobsPerSecond: 4, callsPerSecond: 36, searchesPerSecond: 4, stallMs: 1000, drainMs: 90_000 };
-/** The load fills it in three minutes. */
-const CACHE = ["maxmemory", "16mb", "maxmemory-policy", "volatile-lru"];
+/** The load fills 16 MiB in three minutes. A short run has a smaller cache, so that it evicts too. */
+const CACHE_MIB = { perMinute: 2, min: 2, max: 16 };
+/** The longest wait that passes. It is kv's default timeout. */
+const WAIT_MS_MAX = 5000;
+/** A shorter run shows its trends without a verdict, since its log and its buffers are still filling up. */
+const TREND_MINUTES_MIN = 30;
 const NODES = { "single slot": { data: 1, standbys: 1 }, "sharded": { data: 2, standbys: 0 } };
 const SAMPLE_MS = 5000;
 /** One sample in this many also has the servers' memory, and is printed. */
@@ -77,7 +81,7 @@ async function* soakLayout(layout: Layout, minutes: number, stop: AbortSignal): 
   await using parts = new AsyncDisposableStack();
   const { path } = parts.use(await TempDirectory.make());
   const kv = await startKv(parts, path, { ...LAYOUTS[layout], ...NODES[layout], frontEnd: "node" });
-  await eventually("the cache has its limit", () => prepareWith(kv, [["CONFIG", "SET", ...CACHE]]));
+  await eventually("the cache has its limit", () => prepareWith(kv, [cacheCommand(minutes)]));
   const { client } = parts.use(openObserver(kv.cluster.masterAddresses));
   const connection = { host: "127.0.0.1", port: kv.redisPort };
   const program = parts.use(new Program(Deno.execPath(), denoArgsOf("soak.mjs", { connection, ...LOAD })));
@@ -106,16 +110,21 @@ async function* soakLayout(layout: Layout, minutes: number, stop: AbortSignal): 
     await pause(SAMPLE_MS);
   }
   yield { what: "minutes; samples", measured: `${rounded(elapsedMs() / 60_000)}; ${samples.length}` };
-  yield* trends(samples);
+  yield* trends(samples, minutes);
+  if (minutes < TREND_MINUTES_MIN) {
+    yield { what: "whether these level off", measured: `not judged below ${TREND_MINUTES_MIN} minutes` };
+  }
   const dead = servers.find(hasEnded);
   if (dead !== undefined) throw new Error(`${dead.name} has ended: ${dead.process.err.slice(-2000)}`);
   yield* audited(await within(2 * LOAD.drainMs, program.ask<Audit>({})));
   yield changes(firstRing, await ring());
-  yield {
-    what: "keys evicted; expired",
-    measured: (await infoOf(kv, "evicted_keys", "expired_keys")).join("; "),
-  };
+  yield counted("keys evicted; expired", "some", ...await infoOf(kv, "evicted_keys", "expired_keys"));
   yield { what: "cores used by kv and the client", measured: rounded((cpuMs() - startCpuMs) / elapsedMs()) };
+}
+
+function cacheCommand(minutes: number): string[] {
+  const mib = Math.min(CACHE_MIB.max, Math.max(CACHE_MIB.min, Math.floor(CACHE_MIB.perMinute * minutes)));
+  return ["CONFIG", "SET", "maxmemory", `${mib}mb`, "maxmemory-policy", "volatile-lru"];
 }
 
 async function infoOf(kv: KvServers, ...fields: string[]): Promise<number[]> {
@@ -138,7 +147,7 @@ async function sampleOf(kv: KvServers, servers: readonly Server[]): Promise<Reco
   return sample;
 }
 
-function trends(samples: readonly Record<string, number>[]): Finding[] {
+function trends(samples: readonly Record<string, number>[], minutes: number): Finding[] {
   if (samples.length === 0) throw new Error("no sample succeeded");
   return Object.keys(samples[0]!).map((name) => {
     const { means, peaks, isLevel } = trendOf(samples.flatMap((sample) => sample[name] ?? []));
@@ -146,7 +155,7 @@ function trends(samples: readonly Record<string, number>[]): Finding[] {
     return {
       what: `${name}, mean (peak) of each third`,
       measured,
-      goal: { text: "levels off", isMet: isLevel },
+      ...minutes >= TREND_MINUTES_MIN && { goal: { text: "levels off", isMet: isLevel } },
     };
   });
 }
@@ -160,11 +169,12 @@ function changes(first: Ring, last: Ring): Finding {
   };
 }
 
+function counted(what: string, text: "none" | "some", ...counts: number[]): Finding {
+  const isMet = counts.every((count) => text === "none" ? count === 0 : count > 0);
+  return { what, measured: counts.join("; "), goal: { text, isMet } };
+}
+
 function audited(audit: Audit): Finding[] {
-  const counted = (what: string, text: "none" | "some", ...counts: number[]): Finding => {
-    const isMet = counts.every((count) => text === "none" ? count === 0 : count > 0);
-    return { what, measured: counts.join("; "), goal: { text, isMet } };
-  };
   const errors = Object.entries(audit.errors).map(([kind, times]) => `${times} x ${kind}`);
   return [
     counted("jobs; cache calls; values read", "some", audit.jobs, audit.calls, audit.hits),
@@ -176,7 +186,12 @@ function audited(audit: Audit): Finding[] {
     {
       what: `stalls over ${LOAD.stallMs} ms; longest wait`,
       measured: `${audit.stalls}; ${rounded(audit.longestMs)} ms`,
+      goal: { text: `${WAIT_MS_MAX} ms at most`, isMet: audit.longestMs <= WAIT_MS_MAX },
     },
-    { what: "errors", measured: errors.join("; ") || "0" },
+    {
+      what: "errors",
+      measured: errors.join("; ") || "0",
+      goal: { text: "none", isMet: errors.length === 0 },
+    },
   ];
 }
