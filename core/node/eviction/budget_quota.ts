@@ -2,7 +2,6 @@
 
 import { MEMORY_SHARES } from "../../platform/limits.ts";
 import type { Indexes } from "../search/indexes.ts";
-import type { SlotIndex } from "../search/slot_index.ts";
 import type { EvictorParts } from "./evictor.ts";
 
 /**
@@ -19,36 +18,53 @@ const HEAD_START_SHARE = 0.02;
 const ROUND_SHARE_MAX = 1 / 8;
 
 export interface BudgetParts extends Pick<EvictorParts, "engine" | "ownership"> {
-  readonly indexes: Pick<Indexes, "all">;
+  readonly indexes: Pick<Indexes, "all" | "expectsKeys">;
 }
 
 /** Returns the bytes that the owned slots may store, given that they store `storedBytes` now. */
 export function budgetQuotaOf(parts: BudgetParts, storedBytes: number): number {
   const { share, bytesMax, usedBytes, liveBytes, lostBytes, searchBytes } = parts.engine.memory;
   const roomBytes = BUDGET_SHARE * bytesMax - usedBytes;
+  const hasRoom = roomBytes >= HEAD_START_SHARE * bytesMax && !parts.indexes.expectsKeys;
   // Without a search index, a key takes less memory than it stores. So this never evicts too much.
-  if (searchBytes === 0 || roomBytes >= HEAD_START_SHARE * bytesMax) return storedBytes + roomBytes;
+  if (searchBytes === 0 || hasRoom) return storedBytes + roomBytes;
   // Deletes do not win fragmented memory back. It counts only once it stops writes: an emptier index is then built anew.
   const excusedBytes = share < MEMORY_SHARES.full ? lostBytes : 0;
-  const unfreedBytes = memoryOf(parts, (index) => index.unfreedKeys);
-  const excess = headStartOf(parts, storedBytes) * bytesMax - roomBytes - excusedBytes - unfreedBytes;
+  const { growthBytes, duplicateBytes, backlogBytes } = forecastOf(parts);
+  const futureRoomBytes = roomBytes + excusedBytes + duplicateBytes - growthBytes;
+  const excess = headStartOf(parts, storedBytes) * bytesMax - futureRoomBytes;
   if (excess <= 0) return storedBytes - excess;
   // An index may take many times the bytes of its documents. So the data shrink by the share that the excess has of all
   // their memory, including that of the keys which have yet to be indexed.
-  const excessShare = excess / (liveBytes + memoryOf(parts, (index) => index.backlog));
+  const excessShare = excess / (liveBytes - duplicateBytes + backlogBytes);
   return storedBytes * (1 - Math.min(excessShare, ROUND_SHARE_MAX));
 }
 
-/** Estimates the memory of some documents of each index. */
-function memoryOf({ indexes }: BudgetParts, countIn: (index: SlotIndex) => number): number {
-  let sum = 0;
+/** Estimates of how the memory of the search indexes will change without further writes. */
+interface Forecast {
+  /** What expected documents will take, less what deleted ones will free. */
+  growthBytes: number;
+  /** The smaller copy of each altered index. Only one copy remains, so no key is evicted for the other. */
+  duplicateBytes: number;
+  /** The memory of all documents that wait to be indexed. */
+  backlogBytes: number;
+}
+
+function forecastOf({ indexes }: BudgetParts): Forecast {
+  const forecast = { growthBytes: 0, duplicateBytes: 0, backlogBytes: 0 };
   for (const { slots } of indexes.all) {
     for (const index of slots) {
-      const count = countIn(index);
-      if (count > 0) sum += count * index.documentBytes;
+      const { former } = index;
+      if (former !== undefined) forecast.duplicateBytes += Math.min(former.liveBytes, index.liveBytes);
+      const larger = former !== undefined && former.liveBytes > index.liveBytes ? former : index;
+      const { backlog, unfreedKeys } = larger;
+      if (backlog + unfreedKeys === 0) continue;
+      const { documentBytes, expectedKeys } = larger;
+      forecast.growthBytes += (expectedKeys - unfreedKeys) * documentBytes;
+      forecast.backlogBytes += backlog * documentBytes;
     }
   }
-  return sum;
+  return forecast;
 }
 
 function headStartOf({ engine, ownership }: BudgetParts, storedBytes: number): number {

@@ -31,7 +31,7 @@ import { isWhole } from "../../txn/slot.ts";
 import { CommittedRows, Meter } from "./committed.ts";
 import { PrefixTable } from "./prefix_table.ts";
 import { CopyBudget } from "./row_snapshot.ts";
-import { type Progress, SlotIndex } from "./slot_index.ts";
+import { NEARLY_FULL_SHARE, type Progress, SlotIndex } from "./slot_index.ts";
 import { SlotScan } from "./slot_scan.ts";
 
 /** Indexing and searching let the event loop turn after this much work. */
@@ -57,6 +57,8 @@ const REBUILT_FREE_SHARE = 0.1;
 const SAMPLED_ROWS = 2048;
 /** A build that has taken less fuel than this is short, and even FT.INFO waits for it. So a small index is never seen half built. */
 const SHORT_BUILD_FUEL = 12_000;
+/** FT.INFO waits for stale keys that need no more fuel than this. So its counts are exact after ordinary writes. */
+export const INFO_FUEL = 100_000;
 /** The rows that are copied for running searches take at most this share of the memory budget, and this many bytes. */
 const COPIES_SHARE = 1 / 8;
 const COPIES_BYTES_MAX = 512 << 20;
@@ -142,6 +144,11 @@ export class Indexes implements IndexPort {
     return [...this.#indexes.values()];
   }
 
+  /** Whether eviction must make room for documents that are not indexed yet. */
+  get expectsKeys(): boolean {
+    return this.#busy.values().some(({ expectedKeys }) => expectedKeys > 0);
+  }
+
   /** Lists what cannot serve searches. An altered index whose old fields are served is not listed. */
   builds(): IndexBuild[] {
     this.#readCatalog();
@@ -162,16 +169,22 @@ export class Indexes implements IndexPort {
   }
 
   /** Whether the index is being built, and will not be done in a moment. */
-  isInLongBuild(index: SlotIndex): boolean {
+  #isInLongBuild(index: SlotIndex): boolean {
     if (!index.isBuilding) return false;
     return this.#failed.has(index) || !index.isReadable ||
       (this.#buildFuel.get(index.definition) ?? 0) > SHORT_BUILD_FUEL;
   }
 
+  /** Whether the index is in a long build, or cannot index its stale keys with this much fuel. */
+  isFarBehind(index: SlotIndex, fuel: number): boolean {
+    if (index.isBuilding) return this.#isInLongBuild(index);
+    return index.backlog > 0 && (this.#failed.has(index) || index.backlogFuel > fuel);
+  }
+
   /** Returns the index that answers a query, or FT.INFO if there is no plan: this one, or the one from before FT.ALTER. */
   sourceFor(index: SlotIndex, plan: Plan | undefined): SlotIndex {
     const { former } = index;
-    if (former === undefined || !this.isInLongBuild(index)) return index;
+    if (former === undefined || !this.#isInLongBuild(index)) return index;
     return plan === undefined || canRunOn(plan, former.definition) ? former : index;
   }
 
@@ -231,7 +244,8 @@ export class Indexes implements IndexPort {
     const { id, name, problem } = entry;
     if (this.#invalid.has(id)) return undefined;
     if (problem !== undefined) {
-      this.#invalid.set(id, { name, slot: this.catalogSlot, state: "failed", share: 0, problem });
+      const cause = `its definition cannot be read (${problem})`;
+      this.#invalid.set(id, { name, slot: this.catalogSlot, state: "failed", share: 0, problem: cause });
       this.parts.log("error", "the definition of a search index cannot be read; drop it", { name, problem });
       return undefined;
     }
@@ -418,8 +432,8 @@ export class Indexes implements IndexPort {
   advance(index: SlotIndex, slice: Slice): Progress {
     const { memory } = this.parts.engine;
     this.#resetSlots.delete(index.rows.slot);
-    // Two copies of an altered index must not make the node refuse writes.
-    if (memory.share >= MEMORY_SHARES.full || index.former?.isBuilding) this.#endFormer(index);
+    if (index.former?.isBuilding) this.#endFormer(index);
+    this.#shedFormer(index);
     if (this.#isWorthRebuilding(index)) this.#reset(index);
     const { isBuilding, definition } = index;
     const fuelBefore = this.meter.spent();
@@ -438,12 +452,18 @@ export class Indexes implements IndexPort {
     } finally {
       if (!index.isBuilding) this.#endFormer(index);
       this.#count(index);
+      this.#shedFormer(index);
     }
     const problem = index.isFull
       ? "has reached the largest size for one shard; index fewer fields or keys, or use more shards"
       : `does not fit into a node's memory budget; ${WAY_OUT}`;
     const message = `${OUT_OF_MEMORY}: the index ${index.definition.name} ${problem}`;
     throw new KvError("disk-full", message, { reason: "out-of-memory" });
+  }
+
+  /** Drops the index from before an FT.ALTER if the two copies are about to make the node refuse writes. */
+  #shedFormer(index: SlotIndex): void {
+    if (this.parts.engine.memory.share >= NEARLY_FULL_SHARE) this.#endFormer(index);
   }
 
   /** Whether room is short, and deletes have freed much of the index's memory. Only building it anew gives that back. */
@@ -471,10 +491,10 @@ export class Indexes implements IndexPort {
     const target = this.find(id)?.slots[0];
     if (target === undefined) return undefined;
     const index = this.sourceFor(target, plan);
-    if (plan === undefined && this.isInLongBuild(index)) {
-      return { index: index.index, stale: new Set(), indexedShare: index.builtShare };
-    }
     this.#tryAdvance(index, this.beginSlice(UNIT_FUEL));
+    if (plan === undefined && this.isFarBehind(index, INFO_FUEL)) {
+      return { index: index.index, stale: new Set(), indexedShare: target.indexedShare };
+    }
     if (index.isBuilding || !index.isReadable || index.backlog > UNIT_STALE_MAX) {
       return clock.sleep(BLOCKED_MS);
     }

@@ -30,7 +30,7 @@ import { permissionsOf } from "../../acl/rights.ts";
 import { isWhole } from "../../txn/slot.ts";
 import type { Transactions } from "../../txn/transactions.ts";
 import { patienceOf } from "../databases.ts";
-import { BLOCKED_MS, type Indexes, type NodeIndex } from "./indexes.ts";
+import { BLOCKED_MS, type Indexes, INFO_FUEL, type NodeIndex } from "./indexes.ts";
 import { documentAt } from "./page.ts";
 import { SnapshotLost } from "./row_snapshot.ts";
 import { Reader, type Reading, type SlotIndex } from "./slot_index.ts";
@@ -45,6 +45,8 @@ const EXPIRED_FIELDS = 256;
 const LOAD_FUEL = 8;
 /** A search waits for a built index for this share of its time, and then tells its client to ask again. */
 const WAITING_SHARE = 0.8;
+/** FT.INFO waits this long for a large unit, for another index's large document, or for many expired keys. */
+const INFO_WAIT_MS = 250;
 const NO_BYTES = new Uint8Array(0);
 
 export interface QueryParts extends SlicePorts {
@@ -74,6 +76,10 @@ export class NodeQuery {
   readonly #endMs: number;
   /** When the search stops waiting for a pass of a built index. A new request would need a later pass. */
   readonly #waitsUntilMs: number;
+  /** When `INFO_WAIT_MS` ends. It is Infinity for a query. */
+  readonly #infoDueMs: number;
+  /** The fuel that the request has spent on indexing. */
+  #indexingFuel = 0;
   #slice: Slice;
 
   /** Plans the query. Throws CommandError if it is invalid. */
@@ -91,6 +97,7 @@ export class NodeQuery {
     this.#mayRead = permissionsOf(caller)?.searchFilter(command, target.entry.definition.prefixes);
     this.#endMs = parts.clock.monotonicMs() + (this.#plan?.timeoutMs ?? Infinity);
     this.#waitsUntilMs = parts.clock.monotonicMs() + WAITING_SHARE * call.timeLeftMs();
+    this.#infoDueMs = task.phase === "info" ? parts.clock.monotonicMs() + INFO_WAIT_MS : Infinity;
     this.#isPatient = patienceOf(call, parts.clock);
     this.#slice = parts.indexes.beginSlice();
   }
@@ -104,13 +111,16 @@ export class NodeQuery {
     if (this.task.phase === "load") return [await this.#load(slots, this.task)];
     if (this.task.phase === "status") {
       const shown = indexes.filter((index, i) => i === 0 || !index.isEmpty || index.isBuilding);
-      return await Array.fromAsync(shown, (index) => this.#statistics(index));
+      return await Array.fromAsync(shown, (index) => this.#statistics(index, index.builtShare));
     }
     await Promise.all(slots.map((slot) => this.#settle(slot)));
+    // The slots are read one by one. With a later time for each, each might have to commit an expiry in turn.
+    const timesMs = slots.map((slot) => this.parts.ownership.clocks.now(slot));
+    await Promise.all(indexes.flatMap((index, i) => this.#expireKnown(index, timesMs[i]!) ?? []));
     const results: Result[] = [];
-    for (const index of indexes) {
+    for (const [i, index] of indexes.entries()) {
       const isNeeded = results.length === 0 && index === indexes.at(-1);
-      const result = await this.#ask(index, isNeeded);
+      const result = await this.#ask(index, timesMs[i]!, isNeeded);
       if (result !== undefined) results.push(result);
     }
     return results;
@@ -119,32 +129,39 @@ export class NodeQuery {
   /** Waits until the slot's committed rows have all writes that were acknowledged before the search request arrived. */
   async #settle(slot: number): Promise<void> {
     const { transactions, ownership } = this.parts;
+    const isSkipped = () => this.#skipsBlocked(this.target.slots[slot]!);
+    const isWanted = () => this.#isPatient() && !isSkipped();
     await Promise.all(this.target.entry.definition.prefixes.map((prefix) => {
       const until = readBinary(rangeOf(bytesFromBinary(prefix)).until);
-      return transactions.settle(slot, { space: 0, from: prefix, until }, this.#isPatient);
-    }));
+      return transactions.settle(slot, { space: 0, from: prefix, until }, isWanted);
+    })).catch((error) => {
+      if (!isSkipped()) throw error;
+    });
     await new Promise<void>((resolve, failed) => ownership.ownerAt(slot).confirm({ failed }, resolve));
   }
 
   /**
    * Brings one slot's search index up to date, and runs the search on it. Returns undefined for a slot without
    * documents, unless `isNeeded` asks for a result even then.
+   *
+   * @param nowMs the time of the search, by the slot's clock
    */
-  async #ask(index: SlotIndex, isNeeded: boolean): Promise<Result | undefined> {
-    const { ownership, indexes } = this.parts;
+  async #ask(index: SlotIndex, nowMs: number, isNeeded: boolean): Promise<Result | undefined> {
+    const { indexes } = this.parts;
     const { slot } = index.rows;
-    const nowMs = ownership.clocks.now(slot);
-    // Only the source deletes keys while the cluster follows a Redis.
-    const expires = ownership.ring?.following === undefined;
+    const expires = this.#mayExpire();
     for (;;) {
       const source = this.#sourceFor(index);
-      if (source === undefined) return await this.#statistics(index);
+      if (source === undefined) return await this.#statistics(index, index.indexedShare);
       try {
         using reader = new Reader(source, nowMs, expires ? EXPIRED_KEYS : Infinity);
         const reading = await this.#wait(index, reader);
         if (reading === undefined) continue;
         if (reading.index === undefined && !isNeeded && !index.isBuilding) return undefined;
         if (!expires || reading.due.length === 0) return await this.#read(index, reading, nowMs);
+        if (reading.due.length === EXPIRED_KEYS && this.#isInfoOverdue()) {
+          return await this.#statistics(index, index.indexedShare);
+        }
         await this.#expire(slot, reading.due);
         if (this.#hasWaitedEnough()) throw notReady(index);
       } catch (error) {
@@ -157,13 +174,24 @@ export class NodeQuery {
     }
   }
 
-  /** Returns the index to wait for and read, or undefined if the task is FT.INFO, and would have to wait for a build. */
+  /** Returns the index to wait for and read, or undefined if the task is FT.INFO, and would have to wait long. */
   #sourceFor(index: SlotIndex): SlotIndex | undefined {
     const { ownership, indexes } = this.parts;
     if (indexes.find(this.target.entry.id) !== this.target) throw new IndexDropped();
     ownership.ownerAt(index.rows.slot).checkServing();
     const source = indexes.sourceFor(index, this.#plan);
-    return this.#plan === undefined && indexes.isInLongBuild(source) ? undefined : source;
+    if (this.task.phase !== "info") return source;
+    const isFarBehind = indexes.isFarBehind(source, INFO_FUEL - this.#indexingFuel);
+    return isFarBehind || this.#skipsBlocked(source) ? undefined : source;
+  }
+
+  /** Whether the task is FT.INFO, and no longer waits for this index, which cannot work now. */
+  #skipsBlocked(index: SlotIndex): boolean {
+    return this.#isInfoOverdue() && (index.isLocked || index.waitsForLargeJob);
+  }
+
+  #isInfoOverdue(): boolean {
+    return this.parts.clock.monotonicMs() >= this.#infoDueMs;
   }
 
   /** Works on the reader's index until it may read. Returns undefined if the search should no longer use that index. */
@@ -172,7 +200,9 @@ export class NodeQuery {
     const { source } = reader;
     const slice = { isOver: () => reader.reading !== undefined || this.#slice.isOver() };
     do {
+      const fuelBefore = indexes.meter.spent();
       const progress = indexes.advance(source, slice);
+      this.#indexingFuel += indexes.meter.spent() - fuelBefore;
       if (reader.reading !== undefined) break;
       if (progress === "blocked") await clock.sleep(BLOCKED_MS);
       const isInPass = source.isReadable && !source.isBuilding;
@@ -191,7 +221,7 @@ export class NodeQuery {
     const { task, parts: { indexes: { meter } } } = this;
     snapshot ??= new SearchIndex(index.definition).snapshot();
     for (const key of due) if (rows.expiryOf(key) <= nowMs) snapshot.hide(key);
-    if (this.#plan === undefined) return this.#statisticsOf(index, snapshot);
+    if (this.#plan === undefined) return this.#statisticsOf(snapshot, index.builtShare);
     assert(task.phase === "terms" || task.phase === "execute", "only a query reads a snapshot");
     const load = (key: string) => {
       meter.spend(LOAD_FUEL);
@@ -219,19 +249,19 @@ export class NodeQuery {
   }
 
   /** Returns the statistics of the index as it is, however far it is behind. */
-  async #statistics(index: SlotIndex): Promise<Result> {
+  async #statistics(index: SlotIndex, indexedShare: number | undefined): Promise<Result> {
     const source = index.former ?? index;
     try {
       using snapshot = (source.isEmpty ? new SearchIndex(source.definition) : source.index).snapshot();
-      return await this.#statisticsOf(index, snapshot);
+      return await this.#statisticsOf(snapshot, indexedShare);
     } finally {
       this.parts.indexes.sweep(source);
     }
   }
 
-  async #statisticsOf({ builtShare }: SlotIndex, snapshot: IndexSnapshot): Promise<Result> {
+  async #statisticsOf(snapshot: IndexSnapshot, indexedShare: number | undefined): Promise<Result> {
     const statistics = await this.#inSlices(statisticsFor(this.parts.indexes.meter, snapshot, this.#mayRead));
-    return { ...statistics, indexedShare: builtShare };
+    return { ...statistics, indexedShare };
   }
 
   async #inSlices<T>(steps: Steps<T>): Promise<T> {
@@ -252,6 +282,17 @@ export class NodeQuery {
       throw new KvError("unavailable", "the search has taken longer than its timeout");
     }
     this.#slice = this.parts.indexes.beginSlice();
+  }
+
+  /** Whether the search deletes expired keys. While the cluster follows a Redis, only that source does. */
+  #mayExpire(): boolean {
+    return this.parts.ownership.ring?.following === undefined;
+  }
+
+  /** Deletes one batch of the keys that the index already knows to have expired. Returns undefined if there are none. */
+  #expireKnown(index: SlotIndex, nowMs: number): Promise<unknown> | undefined {
+    const due = this.#mayExpire() ? (index.former ?? index).dueAt(nowMs, EXPIRED_KEYS) : [];
+    return due.length > 0 && index.isReadable ? this.#expire(index.rows.slot, due) : undefined;
   }
 
   /**

@@ -12,13 +12,13 @@ import {
   type IndexSnapshot,
   SearchIndex,
 } from "../../keyspace/search/engine.ts";
-import { LargeMap } from "../../platform/large_map.ts";
 import { MEMORY_SHARES } from "../../platform/limits.ts";
 import { meetsPrefix, prefixName } from "../../txn/delegation/names.ts";
 import { isWhole } from "../../txn/slot.ts";
 import { type CommittedRows, dueTimeOf } from "./committed.ts";
 import { type RowSnapshot, SnapshotLost } from "./row_snapshot.ts";
 import { ScanCursor, type SlotScan } from "./slot_scan.ts";
+import { StaleKeys } from "./stale_keys.ts";
 
 /** During a build, a pass waits for this many keys. So a few busy documents cannot hold up the scan. */
 const BUILD_PASS_KEYS = 128;
@@ -29,8 +29,10 @@ const BUDGET_BYTES_PER_FUEL = 64 << 10;
 const LARGE_FUEL_MIN = 2000;
 /** At a node that is low on memory, deletes do not wait for their pass once they are this share of the documents. */
 const URGENT_DELETES_SHARE = 1 / 32;
-/** An index that is being built never reports more than this share as done. */
-const BUILDING_SHARE_MAX = 0.99;
+/** From this share of the memory budget on, an index frees memory even if searches must then wait. */
+export const NEARLY_FULL_SHARE = 0.97;
+/** An index that has work left never reports more than this share as done. */
+const UNFINISHED_SHARE_MAX = 0.99;
 
 /**
  * How far an index is. A `current` one has all committed records. One that is `behind` needs more work. A `blocked` one
@@ -67,19 +69,19 @@ export class Reader implements Disposable {
   }
 }
 
-type Keys = LargeMap<string, null>;
-
 /** Keys that are indexed as they were at one LSN. Later writes do not add to a pass, so it always ends. */
 interface Pass {
   /** The keys that are left, and the position among them. */
-  readonly keys: Keys;
+  readonly keys: StaleKeys;
   readonly unvisited: Iterator<string, undefined>;
   readonly rows: RowSnapshot;
   /** The searches that read the index at the end of the pass. There are none once a key has been put off. */
   readers: readonly Reader[];
   /** The key that is being indexed, the work that remains, and the fuel spent so far. */
   job?: { readonly key: string; steps: Steps<void>; fuel: number } | undefined;
-  /** The paused work of taking deleted keys out of the index, ahead of their turn. */
+  /** The keys that are done, and the fuel that they have taken. */
+  readonly done: { keys: number; fuel: number };
+  /** The paused work of taking keys out of the index that were deleted after the pass began. */
   purge?: Steps<void> | undefined;
   /** Whether a key has been put off for lack of memory. */
   lacksRoom?: boolean;
@@ -103,14 +105,14 @@ export class SlotIndex {
   #index: SearchIndex | undefined;
   #due: DueKeys | undefined;
   /** The stale keys that wait for the next pass. */
-  #changed: Keys = new LargeMap();
+  #changed = new StaleKeys();
   #pass: Pass | undefined;
   /** During a build, passes of changed keys take turns with those of the scan. */
   #isTurnOfScan = true;
   /** The paused work of freeing old versions of documents. */
   #sweep: Steps<void> | undefined;
-  /** The stale keys that have been deleted, and that the index still has. */
-  #deleted: Keys | undefined;
+  /** Whether searches have lost their pass because its documents did not fit, and no pass has been short since. */
+  #hasOverflowed = false;
 
   /**
    * @param largeJobs the node's indexes that have met a large document, in that order. Only the first works on its
@@ -146,9 +148,22 @@ export class SlotIndex {
     return this.#index?.freeBytes ?? 0;
   }
 
+  /** The part of `bytes` that is in use. */
+  get liveBytes(): number {
+    return this.bytes - this.freeBytes;
+  }
+
   /** The number of deleted keys and old versions whose memory has not been freed yet. */
   get unfreedKeys(): number {
-    return (this.#deleted?.size ?? 0) + (this.#index?.oldVersions ?? 0);
+    return this.#changed.removals + (this.#pass?.keys.removals ?? 0) + (this.#index?.oldVersions ?? 0);
+  }
+
+  /**
+   * The number of documents for which eviction must make room before they are indexed. Their size is only a guess, so
+   * there are none until that has proved necessary.
+   */
+  get expectedKeys(): number {
+    return this.#hasOverflowed ? this.#changed.additions + (this.#pass?.keys.additions ?? 0) : 0;
   }
 
   /** The mean memory that a document takes in the index. */
@@ -173,14 +188,25 @@ export class SlotIndex {
 
   /** An estimate of the share of the build that is done, or undefined if the index is built. */
   get builtShare(): number | undefined {
-    if (this.cursor === undefined) return undefined;
+    return this.isBuilding ? this.indexedShare : undefined;
+  }
+
+  /** An estimate of the share of its documents that an index with work left has. It is below 1. */
+  get indexedShare(): number {
     const done = 1 + (this.#index?.statistics().documents ?? 0);
-    return Math.min(BUILDING_SHARE_MAX, this.cursor.share * done / (done + this.backlog));
+    return Math.min(UNFINISHED_SHARE_MAX, (this.cursor?.share ?? 1) * done / (done + this.backlog));
   }
 
   /** The number of keys that wait to be indexed. */
   get backlog(): number {
     return this.#changed.size + (this.#pass?.keys.size ?? 0) + (this.cursor?.found.length ?? 0);
+  }
+
+  /** An estimate of the fuel that the backlog needs, from what the current pass has taken so far. */
+  get backlogFuel(): number {
+    if (this.#pass === undefined) return 0;
+    const { done, job } = this.#pass;
+    return (job?.fuel ?? 0) + this.backlog * done.fuel / Math.max(1, done.keys);
   }
 
   /** Whether a document is half indexed, and will not be stale once that is done. */
@@ -220,8 +246,7 @@ export class SlotIndex {
     const { key, row } = effect;
     const isStale = this.#changed.has(key) || this.#pass?.keys.has(key) === true;
     if (row?.type !== this.type) {
-      if (this.#index?.has(key)) (this.#deleted ??= new LargeMap()).set(key, null);
-      else if (!isStale) {
+      if (!isStale && !this.#index?.has(key)) {
         // A failed document has an expiry time too. If that outlived its key, searches would wait for it forever.
         this.#noteExpiry(key, undefined);
         return false;
@@ -230,8 +255,16 @@ export class SlotIndex {
       this.#noteExpiry(key, row);
       return true;
     }
-    this.#changed.set(key, null);
+    this.#markStale(key, row?.type === this.type);
     return true;
+  }
+
+  /** Enters a key for the next pass. Call it again when the index has gained or lost that key. */
+  #markStale(key: string, isStored: boolean): void {
+    const isIndexed = this.#index?.has(key) === true;
+    this.#pass?.keys.discount(key);
+    if (isStored === isIndexed) this.#changed.set(key, "keeps");
+    else this.#changed.set(key, isStored ? "adds" : "removes");
   }
 
   /** Forgets everything, and begins with a new scan. */
@@ -249,10 +282,10 @@ export class SlotIndex {
     this.cursor = undefined;
     this.#index = undefined;
     this.#due = undefined;
-    this.#changed = new LargeMap();
+    this.#changed = new StaleKeys();
     this.#pass = undefined;
     this.#sweep = undefined;
-    this.#deleted = undefined;
+    this.#hasOverflowed = false;
   }
 
   /**
@@ -265,7 +298,7 @@ export class SlotIndex {
       this.largeJobs.delete(this);
       return "blocked";
     }
-    if (this.#waitsForLargeJob) return "blocked";
+    if (this.waitsForLargeJob) return "blocked";
     for (;;) {
       const pass = this.#pass;
       if (pass?.keys.size === 0) {
@@ -289,7 +322,8 @@ export class SlotIndex {
     }
   }
 
-  get #waitsForLargeJob(): boolean {
+  /** Whether its large document must wait for that of another index. */
+  get waitsForLargeJob(): boolean {
     return this.largeJobs.has(this) && this.largeJobs.values().next().value !== this;
   }
 
@@ -299,7 +333,7 @@ export class SlotIndex {
     const largeFuel = Math.max(LARGE_FUEL_MIN, this.rows.engine.memory.bytesMax / BUDGET_BYTES_PER_FUEL);
     if (pass?.job === undefined || pass.job.fuel < largeFuel) return "behind";
     this.largeJobs.add(this);
-    if (!this.#waitsForLargeJob) return "behind";
+    if (!this.waitsForLargeJob) return "behind";
     pass.job.steps = this.#refresh(pass.job.key, pass.rows);
     return "blocked";
   }
@@ -315,27 +349,29 @@ export class SlotIndex {
       return this.#takeChanged();
     }
     if (cursor.share < 1 && cursor.found.length < BUILD_PASS_KEYS) return this.scan.step(cursor);
-    const keys: Keys = new LargeMap();
-    for (const key of cursor.found.splice(0)) keys.set(key, null);
+    const keys = new StaleKeys();
+    for (const key of cursor.found.splice(0)) keys.set(key, "adds");
     this.#isTurnOfScan = false;
     this.#beginPass(keys, []);
   }
 
   #takeChanged(): void {
+    if (this.#changed.size < BUILD_PASS_KEYS) this.#hasOverflowed = false;
     this.#beginPass(this.#changed, this.isBuilding ? [] : [...this.waiting]);
-    this.#changed = new LargeMap();
+    this.#changed = new StaleKeys();
   }
 
-  #beginPass(keys: Keys, readers: readonly Reader[]): void {
+  #beginPass(keys: StaleKeys, readers: readonly Reader[]): void {
     // Without readers, a key that changes again before its turn is left to the next pass, and needs no copy.
     const wants = (key: string) =>
       pass.readers.length > 0 ? covers(this.definition, key) : key === pass.job?.key;
-    const pass: Pass = { keys, unvisited: keys.keys(), readers, rows: this.rows.snapshot(wants) };
+    const rows = this.rows.snapshot(wants);
+    const pass: Pass = { keys, unvisited: keys.keys(), readers, rows, done: { keys: 0, fuel: 0 } };
     this.#pass = pass;
   }
 
   #stepPass(pass: Pass, mayGrow: boolean): void {
-    if (pass.job === undefined && this.#hasUrgentDeletes()) pass.purge ??= this.#purge(pass);
+    if (pass.job === undefined && this.#hasUrgentDeletes(pass)) pass.purge ??= this.#purge(pass);
     if (pass.purge !== undefined) {
       if (pass.purge.next().done) pass.purge = undefined;
       return;
@@ -355,6 +391,8 @@ export class SlotIndex {
       const { done } = steps.next();
       pass.job.fuel += this.rows.meter.spent() - fuelBefore;
       if (!done) return;
+      pass.done.keys++;
+      pass.done.fuel += pass.job.fuel;
       pass.keys.delete(key);
     } catch (error) {
       if (!(error instanceof SnapshotLost)) pass.error = error;
@@ -365,28 +403,30 @@ export class SlotIndex {
   }
 
   /** Whether eviction makes room for a long pass, which would outgrow the budget if the deletes waited for its end. */
-  #hasUrgentDeletes(): boolean {
-    const deleted = this.#deleted?.size ?? 0;
-    return deleted > 0 && this.rows.engine.memory.share >= MEMORY_SHARES.low &&
-      deleted >= URGENT_DELETES_SHARE * this.index.statistics().documents &&
-      this.#pass!.keys.size >= BUILD_PASS_KEYS;
+  #hasUrgentDeletes({ keys, readers }: Pass): boolean {
+    const { removals } = this.#changed;
+    if (removals === 0 || keys.removals > 0 || keys.size < BUILD_PASS_KEYS) return false;
+    const urgentShare = readers.length > 0 ? NEARLY_FULL_SHARE : MEMORY_SHARES.low;
+    return this.rows.engine.memory.share >= urgentShare &&
+      removals >= URGENT_DELETES_SHARE * this.index.statistics().documents;
   }
 
   /** Takes the deleted keys out of the index. They stay stale, and the readers wait for the next pass. */
   *#purge(pass: Pass): Steps<void> {
+    this.#hasOverflowed ||= pass.readers.length > 0;
     pass.readers = [];
-    for (const key of this.#deleted!.keys()) {
+    for (const key of this.#changed.removedKeys()) {
       yield* this.index.delete(this.rows.meter, key);
-      this.#deleted!.delete(key);
+      this.#markStale(key, this.rows.has(key, this.type));
       yield;
     }
   }
 
   /** Leaves a key to the next pass, and with it the readers. */
   #putOff(pass: Pass, key: string): void {
+    if (!this.#changed.has(key)) this.#changed.set(key, pass.keys.get(key)!);
     pass.keys.delete(key);
     pass.readers = [];
-    this.#changed.set(key, null);
   }
 
   #endPass(pass: Pass): void {
@@ -404,7 +444,7 @@ export class SlotIndex {
     const { meter } = this.rows;
     if (row !== undefined) yield* this.index.put(meter, key, rows.open(row));
     else if (this.#index !== undefined) yield* this.#index.delete(meter, key);
-    this.#deleted?.delete(key);
+    if (this.#changed.has(key)) this.#markStale(key, this.rows.has(key, this.type));
     // The time is noted for a document that has failed too: it may be accepted once its bad field has expired.
     this.#noteExpiry(key, row);
   }

@@ -11,8 +11,8 @@ export const SEARCH_MUTANTS: readonly Mutant[] = [
     [
       "an index keeps a key that has changed its type",
       "slot_index.ts",
-      "if (this.#index?.has(key))",
-      "if (row === undefined && this.#index?.has(key))",
+      "!this.#index?.has(key)",
+      "(row !== undefined || !this.#index?.has(key))",
       "a search finds a string",
     ],
     [
@@ -54,7 +54,7 @@ export const SEARCH_MUTANTS: readonly Mutant[] = [
     [
       "a search does not recall borrowed keys",
       "query.ts",
-      "return transactions.settle(slot, { space: 0, from: prefix, until }, this.#isPatient);",
+      "return transactions.settle(slot, { space: 0, from: prefix, until }, isWanted);",
       "return undefined;",
       "a search misses an acknowledged transaction",
     ],

@@ -3,6 +3,8 @@
 import { type Mutant, mutantsOf } from "./mutant.ts";
 
 const test = "tests/unit/node/search_load_test.ts";
+const cacheTest = "tests/unit/search/eviction_test.ts";
+const slowTest = "tests/unit/search/slow_commits_test.ts";
 const engineTest = "tests/unit/search/snapshots_test.ts";
 
 export const SEARCH_LOAD_MUTANTS: readonly Mutant[] = [
@@ -103,5 +105,40 @@ export const SEARCH_LOAD_MUTANTS: readonly Mutant[] = [
     "this.#leftBytes >= 0",
     "true",
     "one document kills every replica at each start",
+  ]]),
+  ...mutantsOf("core/node/search", { test: cacheTest, filter: "backlog of 250" }, [[
+    "full cache: eviction takes each pass from its searches",
+    "slot_index.ts",
+    "readers.length > 0 ? NEARLY_FULL_SHARE : MEMORY_SHARES.low",
+    "MEMORY_SHARES.low",
+    "searches wait for further passes",
+  ]]),
+  ...mutantsOf("core/node/search", { test: cacheTest, filter: "backlog of 900" }, [[
+    "full cache: eviction makes no room for a backlog",
+    "slot_index.ts",
+    "this.#hasOverflowed ||= pass.readers.length > 0;",
+    "",
+    "searches time out",
+  ]]),
+  ...mutantsOf("core/node/eviction", { test: cacheTest, filter: "second copy" }, [[
+    "full cache: both copies of an altered index count",
+    "budget_quota.ts",
+    "Math.min(former.liveBytes, index.liveBytes)",
+    "0",
+    "FT.ALTER evicts keys that would have fitted",
+  ]]),
+  ...mutantsOf("core/node/search", { test, filter: "short backlog" }, [[
+    "busy index: FT.INFO waits for any backlog",
+    "indexes.ts",
+    "index.backlogFuel > fuel",
+    "false",
+    "FT.INFO hangs after a bulk load",
+  ]]),
+  ...mutantsOf("core/node/search", { test: slowTest, filter: "all slots together" }, [[
+    "busy index: the slots of a search expire their keys in turn",
+    "query.ts",
+    "this.#ask(index, timesMs[i]!, isNeeded)",
+    "this.#ask(index, this.parts.ownership.clocks.now(index.rows.slot), isNeeded)",
+    "a search takes a commit for each slot",
   ]]),
 ];

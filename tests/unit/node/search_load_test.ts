@@ -11,6 +11,7 @@ import { SnapshotLost } from "../../../core/node/search/row_snapshot.ts";
 import { Reader } from "../../../core/node/search/slot_index.ts";
 import { joined } from "../../../core/platform/bytes.ts";
 import { Searches } from "../../../core/router/search.ts";
+import { StagedRun } from "../../../core/txn/staged/run.ts";
 import type { Machine } from "../../sim/machine.ts";
 import { fuzz } from "../fuzz.ts";
 import { world } from "../router/world.ts";
@@ -266,6 +267,34 @@ Deno.test("FT.INFO reports a long build, and after FT.ALTER the old fields serve
   assertEquals(await ask("search", "* NOCONTENT SORTBY n DESC LIMIT 0 1"), "400 doc:399");
   assertMatch(await ask("info"), / indexing 0 percent_indexed 1 /);
   assertEquals(storage.memory.searchBytes, index().bytes, "the former indexes are gone");
+});
+
+Deno.test("FT.INFO counts a short backlog, and reports a long one without working it off", async () => {
+  const { call, repeat, ask, index, work } = await owner({ copies: 1 });
+  await call(CREATE);
+  work();
+  await repeat(600, (i) => `hset doc:${i} tag a`);
+  assertMatch(await ask("info"), / num_docs 600 .* indexing 0 /);
+  await repeat(600, (i) => `hset doc:${i} text ${wordsOf(1000)}`);
+  for (const reply of [await ask("info"), await call("ft.info idx")]) {
+    assertMatch(reply, / indexing 1 percent_indexed 0\.[1-8]/);
+  }
+  assert(index().backlog > 500);
+});
+
+Deno.test("FT.INFO does not wait for the end of a large unit", async () => {
+  const { call, ask, index, connect, stage } = await owner({ largeRows: 64 });
+  await call(`${CREATE}; hset doc:1 tag a`);
+  assertMatch(await ask("info"), / indexing 0 /);
+  void connect().send(wordsOf(200).map((word) => `hset doc:${word} tag a`).join("; "));
+  await stage.until("keys are locked", () => index().isLocked);
+  const { poll } = StagedRun.prototype;
+  StagedRun.prototype.poll = () => "waiting";
+  try {
+    assertMatch(await ask("info"), / num_docs 1 .* indexing 1 /);
+  } finally {
+    StagedRun.prototype.poll = poll;
+  }
 });
 
 Deno.test("a definition that cannot be read harms no other index", async () => {

@@ -4,10 +4,14 @@ import { assert, assertEquals, assertMatch } from "@std/assert";
 import { viewOf } from "../../../core/health/cluster_view.ts";
 import { healthOf } from "../../../core/health/health.ts";
 import { reasonsAgainstStop } from "../../../core/health/survival.ts";
+import { CatalogEntry, readCatalog, writeCatalog } from "../../../core/keyspace/redis/search/catalog.ts";
 import type { DataNode } from "../../../core/node/data_node.ts";
 import { STALLED_MS } from "../../../core/node/search/build_watch.ts";
 import { SlotIndex } from "../../../core/node/search/slot_index.ts";
 import { KvError } from "../../../core/platform/errors.ts";
+import { MEMBER } from "../../../core/platform/ports.ts";
+import { NO_IDENTITY } from "../../../core/replication/write.ts";
+import type { RunnableUnit } from "../../../core/txn/batch.ts";
 import type { Machine } from "../../sim/machine.ts";
 import { searchable } from "./cluster.ts";
 
@@ -106,6 +110,43 @@ for (const build of ["stalled", "failing"] as const) {
       problems.find(({ kind }) => kind === "indexes")!.what,
       /idx cannot be searched.*a row is unreadable/,
     );
+  });
+}
+
+/** Adds a definition to the stored catalog that no command would accept. */
+function storeUnreadable(machines: readonly Node[]): Promise<unknown> {
+  const slot = machines[0]!.program!.indexes.catalogSlot;
+  const { transactions } = machines.find(({ program }) => program!.ownership.owners.has(slot))!.program!;
+  const run: RunnableUnit["run"] = (context) => {
+    writeCatalog(context, [new CatalogEntry(["bad", "NONSENSE"]), ...readCatalog(context)]);
+    return new Uint8Array(0);
+  };
+  const units = [{ keys: [], connection: 0, age: 0, stay: true, run }];
+  const batch = { slot, units, caller: MEMBER, identity: NO_IDENTITY, requestHash: 1, untilMs: Infinity };
+  return new Promise((done, failed) =>
+    transactions.run({ ...batch, kind: "write", isAbandoned: () => false }, { done, failed })
+  );
+}
+
+for (const config of [{ msn: 1 }, { msn: 13, copies: 2 }]) {
+  Deno.test(`the status shows an unreadable definition until it is dropped (${config.msn} slots)`, async () => {
+    using cluster = await staged(config);
+    const { owner, owned, stage } = cluster;
+    const problems = async () => {
+      await stage.pass(6000);
+      return (await cluster.health()).problems.filter(({ kind }) => kind === "indexes");
+    };
+    await cluster.run(storeUnreadable(cluster.machines));
+    await cluster.restart(owner, "slow");
+    cluster.builds.clear();
+    await stage.until("the node has its slots back", () => owned(owner) > 0 && owner.program!.hasRejoined);
+    const found = await problems();
+    assertEquals(found.length, 1);
+    assertMatch(found[0]!.what, /index bad cannot be searched at .*: its definition cannot be read/);
+    assertEquals(await cluster.againstStop(owner), "");
+    await cluster.assertSearches();
+    assertEquals(await cluster.call("ft.dropindex bad"), "OK");
+    assertEquals(await problems(), []);
   });
 }
 
