@@ -1,6 +1,7 @@
 /** Runs `kv server`: a master, a node and a front end in this process, until a signal or SHUTDOWN. */
 
 import { resolve } from "node:path";
+import { hostBytes } from "../../core/platform/memory/container.ts";
 import { loneMachine } from "./alone.ts";
 import { announcedAddress, clusterEndpoint, dataEndpoint } from "./announcement.ts";
 import { lastEditOf } from "./conf.ts";
@@ -126,6 +127,7 @@ function serverOf(
       editedAtMs: lastEditOf(plan, "maxmemory", "maxmemory-policy"),
     },
     announcedAddress: announcedAddress(plan, machine),
+    hostMemoryBytes: hostBytes(),
     disk: systemDisk,
     worldOf: (name) => realWorld(config, name, credentials, machine.isAlone),
     connect: (node, loader) => connectTo(plan, node, loader),

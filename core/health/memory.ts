@@ -1,5 +1,7 @@
 /** The nodes whose memory runs out, and data that have reached `maxmemory`. */
 
+import { splitAddress } from "../platform/address.ts";
+import { BUDGET_BYTES_MIN, DEFAULT_BUDGET_SHARE, JAVA_BYTES } from "../platform/memory/sizes.ts";
 import { degraded, type Finding } from "./finding.ts";
 import type { ClusterView } from "./cluster_view.ts";
 import { OUT_OF_MEMORY } from "../platform/errors.ts";
@@ -59,6 +61,29 @@ function steppedAside(view: ClusterView, { ref }: RingMember): Finding {
     `${MORE_MEMORY}, or delete keys. The node returns by itself, 10 to 80 s after it uses less than ` +
       `${100 * MEMORY_SHARES.low} % of its budget`,
   );
+}
+
+/**
+ * A note for each host whose servers may together take more memory than it has. That is no problem yet: each budget is
+ * only a limit.
+ */
+export function overbookedHosts(view: ClusterView): string[] {
+  const byHost = Map.groupBy(membersOf(view.ring), ({ address }) => splitAddress(address).host);
+  return [...byHost].flatMap(([host, members]) => {
+    const replies = members.flatMap(({ ref }) => view.replyOf(ref) ?? []);
+    const hostBytes = Math.min(...replies.map(({ launch }) => launch?.hostMemoryBytes ?? Infinity));
+    const javaBytes = replies.some(({ machine }) => machine !== undefined) ? JAVA_BYTES : 0;
+    const bytes = replies.reduce((sum, { memoryBytesMax = 0 }) => sum + memoryBytesMax + javaBytes, 0);
+    if (replies.length < 2 || bytes <= hostBytes) return [];
+    const fairBytes = Math.floor(DEFAULT_BUDGET_SHARE * hostBytes / members.length) - javaBytes;
+    const way = fairBytes < BUDGET_BYTES_MIN
+      ? "Run fewer servers there"
+      : `Give each a --memory-bytes-max of about ${size(fairBytes)}`;
+    return `By their memory budgets, the ${replies.length} servers on host ${host} may take ${
+      size(bytes)
+    }, ` +
+      `but it has only ${size(hostBytes)}, so the kernel may kill them. ${way}.`;
+  });
 }
 
 /** The slots whose owners refuse new keys because of `maxmemory`. */

@@ -2,6 +2,7 @@
 
 import { archiveNotes } from "./archive.ts";
 import { buildNotes } from "./indexes.ts";
+import { overbookedHosts } from "./memory.ts";
 import { indispensable, indispensableZones } from "./survival.ts";
 import type { ClusterView } from "./cluster_view.ts";
 import { isDrained } from "../ring/departures.ts";
@@ -12,6 +13,7 @@ export function notesOn(view: ClusterView, isAvailable: boolean): string[] {
   return [
     ...isAvailable ? whatItSurvives(view) : [],
     ...overload(view),
+    ...overbookedHosts(view),
     ...drains(view),
     ...buildNotes(view),
     ...following(view),

@@ -214,5 +214,5 @@ function keptMembers(ring: Ring): Participant[] {
   const isInSync = (id: string) => ring.slots.some(({ isr }) => isr.some((ref) => ref.id === id));
   return membersOf(ring)
     .filter(({ ref, leaving }) => !leaving || isInSync(ref.id))
-    .map(({ ref, address }) => ({ nodeId: ref.id, address }));
+    .map(({ ref, address, zone }) => ({ nodeId: ref.id, address, ...zone !== undefined && { zone } }));
 }

@@ -164,9 +164,16 @@ function spreadOverZones(
 
 /** Takes up to `count` candidates in their order, but from each zone fewer than half of `count`. */
 function withinZoneLimit(survey: Survey, candidates: readonly Voter[], count: number): Voter[] {
-  const zones = candidates.map((voter) => machineOf(survey, voter)?.zone || zoneOf(voter));
+  const zones = candidates.map((voter) => zoneOfVoter(survey, voter));
   const rankInZone = (i: number) => zones.slice(0, i + 1).filter((zone) => zone === zones[i]).length;
   return candidates.filter((_, i) => 2 * rankInZone(i) < count).slice(0, count);
+}
+
+/** Returns a voter's zone. If its machine does not answer, the ring still has that. */
+function zoneOfVoter(survey: Survey, voter: Voter): string {
+  const { address } = voter;
+  const member = survey.own.ringMembers.find((each) => each.address === address);
+  return machineOf(survey, voter)?.zone || member?.zone || zoneOf({ address });
 }
 
 function machineOf(survey: Survey, voter: Voter): Greeting | undefined {
@@ -185,9 +192,9 @@ function bestOf(
 ): Voter[] {
   const chosen: Voter[] = [];
   const costOf = (voter: Voter): number => {
-    const machine = machineOf(survey, voter);
-    if (!machine?.serves) return VOTER_ID_MAX;
-    return [...others, ...chosen].filter((other) => machineOf(survey, other)?.zone === machine.zone).length;
+    if (!machineOf(survey, voter)?.serves) return VOTER_ID_MAX;
+    return [...others, ...chosen].filter((other) => zoneOfVoter(survey, other) === zoneOfVoter(survey, voter))
+      .length;
   };
   while (chosen.length < Math.min(count, candidates.length)) {
     const left = candidates.filter((voter) => !chosen.includes(voter));

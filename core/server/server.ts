@@ -33,6 +33,8 @@ export interface ServerOptions<W extends World> {
   readonly maxmemory: DeclaredMaxmemory;
   /** The address that Sentinel clients are sent to. If it is undefined, they are sent to where they have asked. */
   readonly announcedAddress: Address | undefined;
+  /** The memory of the host, which other servers may share. */
+  readonly hostMemoryBytes?: number;
 
   readonly disk: Disk;
   /** Creates the ports of one part of the server, whose name appears in the log. */
@@ -241,6 +243,7 @@ export class Server<W extends World> {
       redis: joinAddress({ host, port: splitAddress(port.address).port }),
       isRedisOpen: port.isOpen,
       sentinelName: config.sentinelName,
+      hostMemoryBytes: this.options.hostMemoryBytes,
     };
   }
 }

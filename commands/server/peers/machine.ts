@@ -1,8 +1,9 @@
 /** One of several machines: its addresses, and its way into the cluster. */
 
+import { JAVA_BYTES } from "../../../core/platform/memory/sizes.ts";
 import { addressBeside, listedVotersOf, type Peers } from "./addresses.ts";
 import { JavaZooKeeper } from "./ensemble.ts";
-import { JAVA_BYTES, memoryWarning } from "./memory.ts";
+import { memoryWarning } from "./memory.ts";
 import { checkFounding } from "../founding.ts";
 import { portBeside } from "../machine.ts";
 import type { Plan } from "../plan.ts";

@@ -1,11 +1,8 @@
 /** Shares a machine's memory between kv and the Java process that runs its ZooKeeper. */
 
-import { BUDGET_BYTES_MIN, DEFAULT_BUDGET_SHARE } from "../../../core/platform/memory/sizes.ts";
+import { BUDGET_BYTES_MIN, DEFAULT_BUDGET_SHARE, JAVA_BYTES } from "../../../core/platform/memory/sizes.ts";
 
 const MIB = 2 ** 20;
-
-/** What ZooKeeper's process takes in a cluster whose users and settings seldom change. */
-export const JAVA_BYTES = 96 * MIB;
 
 /**
  * Returns a warning if the container is too small for kv and Java together, and otherwise undefined.

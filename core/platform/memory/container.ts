@@ -5,9 +5,14 @@ import { askShell } from "../shell.ts";
 
 let knownBytes: number | undefined;
 
+/** The machine's memory, which all its containers share. */
+export function hostBytes(): number {
+  return Deno.systemMemoryInfo().total;
+}
+
 /** The machine's memory, or the lowest limit of the process's control groups if that is less. */
 export function containerBytes(): number {
-  return knownBytes ??= Math.min(Deno.systemMemoryInfo().total, ...cgroupLimits());
+  return knownBytes ??= Math.min(hostBytes(), ...cgroupLimits());
 }
 
 function cgroupLimits(): number[] {

@@ -52,3 +52,6 @@ export function youngBytesMax(budgeted: Budgeted): number {
   const bytes = scaled(YOUNG_BYTES, budgeted);
   return bytes < YOUNG_BYTES ? bytes : Infinity;
 }
+
+/** What ZooKeeper's process takes in a cluster whose users and settings seldom change. */
+export const JAVA_BYTES = 96 << 20;

@@ -367,3 +367,24 @@ Deno.test("advice: a command ends where the prose goes on", () => {
     "kv admin salvage 7 --tls 'my certs' saves it, or kv standby --data DIR",
   );
 });
+
+Deno.test("machines: a note warns of a host whose servers' budgets exceed its memory", () => {
+  const GIB = 2 ** 30;
+  const notesWith = (memoryBytesMax: number, secondAddress: string) => {
+    const machines = new Machines();
+    const [second, third] = machines.ring.standbys;
+    machines.ring = { ...machines.ring, standbys: [{ ...second!, address: secondAddress }, third!] };
+    for (const reply of machines.replies.values()) {
+      reply.memoryBytesMax = memoryBytesMax;
+      reply.launch!.hostMemoryBytes = 8 * GIB;
+    }
+    return machines.health.notes.filter((note) => note.includes("budgets")).join();
+  };
+  assertMatch(
+    notesWith(6 * GIB, "db1:9667"),
+    /2 servers on host db1 may take 13.1 GB.* only 8.6 GB.* about 3.1 GB/,
+  );
+  assertMatch(notesWith(4 * GIB, "db1:9667"), /host db1/, "Java needs memory too");
+  assertEquals(notesWith(3 * GIB, "db1:9667"), "");
+  assertEquals(notesWith(6 * GIB, "db2:9666"), "");
+});

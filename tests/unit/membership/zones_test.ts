@@ -78,3 +78,21 @@ Deno.test("zones: a cluster that has grown in one zone survives its loss once it
   start(...east);
   await assertWhole(fleet);
 });
+
+Deno.test("zones: a voter that is down still counts for its named zone", async () => {
+  const fleet = new Fleet(1);
+  const founders = fleet.add(["10.0.0.1", "10.0.0.2", "10.0.0.3"], []);
+  founders.forEach((host, i) => host.zone = ["west", "north", "east"][i]!);
+  start(...founders);
+  await assertWhole(fleet);
+  const spares = fleet.add(["10.0.0.4", "10.0.0.5"], founders);
+  for (const host of spares) host.zone = "east";
+  start(...spares);
+  await fleet.pass(15_000);
+  await assertWhole(fleet);
+  founders[2]!.machine.kill("power");
+  for (let second = 0; second < 30; second++) {
+    await fleet.pass(1000);
+    assertEquals(votersOf(founders[0]!).length, 3, "east has three of five votes");
+  }
+});

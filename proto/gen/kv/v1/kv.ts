@@ -817,6 +817,8 @@ export interface Launch {
   isRedisOpen: boolean;
   /** The name for which clients in Sentinel mode ask. */
   sentinelName: string;
+  /** The memory of the whole host, whatever limits its containers have. Release 0.7 does not send it. */
+  hostMemoryBytes?: number | undefined;
 }
 
 /** How clients reach a node's front end. The other front ends pass this on to Sentinel and cluster clients. */
@@ -833,7 +835,11 @@ export interface Announcement {
     | number
     | undefined;
   /** The port of shard 0, which those of the other shards follow. Absent without the flag --shard-port. */
-  shards?: Endpoint | undefined;
+  shards?:
+    | Endpoint
+    | undefined;
+  /** Its `notify-keyspace-events`, which the ring lacks if a directive has set it. Release 0.7 does not send it. */
+  keyspaceEvents?: string | undefined;
 }
 
 export interface Endpoint {
@@ -5023,7 +5029,15 @@ export const StatusReply = {
 };
 
 function createBaseLaunch(): Launch {
-  return { kind: "", master: "", directory: "", redis: "", isRedisOpen: false, sentinelName: "" };
+  return {
+    kind: "",
+    master: "",
+    directory: "",
+    redis: "",
+    isRedisOpen: false,
+    sentinelName: "",
+    hostMemoryBytes: undefined,
+  };
 }
 
 export const Launch = {
@@ -5045,6 +5059,9 @@ export const Launch = {
     }
     if (message.sentinelName !== "") {
       writer.uint32(50).string(message.sentinelName);
+    }
+    if (message.hostMemoryBytes !== undefined) {
+      writer.uint32(56).uint64(message.hostMemoryBytes);
     }
     return writer;
   },
@@ -5098,6 +5115,13 @@ export const Launch = {
 
           message.sentinelName = reader.string();
           continue;
+        case 7:
+          if (tag !== 56) {
+            break;
+          }
+
+          message.hostMemoryBytes = reader.uint64();
+          continue;
       }
       reader.skip(tag);
     }
@@ -5107,7 +5131,7 @@ export const Launch = {
 };
 
 function createBaseAnnouncement(): Announcement {
-  return { data: undefined, cluster: undefined, sentinelPort: undefined, shards: undefined };
+  return { data: undefined, cluster: undefined, sentinelPort: undefined, shards: undefined, keyspaceEvents: undefined };
 }
 
 export const Announcement = {
@@ -5123,6 +5147,9 @@ export const Announcement = {
     }
     if (message.shards !== undefined) {
       Endpoint.encode(message.shards, writer.uint32(34).fork()).ldelim();
+    }
+    if (message.keyspaceEvents !== undefined) {
+      writer.uint32(42).string(message.keyspaceEvents);
     }
     return writer;
   },
@@ -5161,6 +5188,13 @@ export const Announcement = {
           }
 
           message.shards = Endpoint.decode(reader, reader.uint32(), message.shards);
+          continue;
+        case 5:
+          if (tag !== 42) {
+            break;
+          }
+
+          message.keyspaceEvents = reader.string();
           continue;
       }
       reader.skip(tag);

@@ -111,6 +111,8 @@ export interface Generation {
 export interface Participant {
   nodeId: string;
   address: string;
+  /** Only for a member of the ring whose zone has a name. Release 0.7 does not send it. */
+  zone?: string | undefined;
 }
 
 export interface Voter {
@@ -636,7 +638,7 @@ export const Generation = {
 };
 
 function createBaseParticipant(): Participant {
-  return { nodeId: "", address: "" };
+  return { nodeId: "", address: "", zone: undefined };
 }
 
 export const Participant = {
@@ -646,6 +648,9 @@ export const Participant = {
     }
     if (message.address !== "") {
       writer.uint32(18).string(message.address);
+    }
+    if (message.zone !== undefined) {
+      writer.uint32(26).string(message.zone);
     }
     return writer;
   },
@@ -670,6 +675,13 @@ export const Participant = {
           }
 
           message.address = reader.string();
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+
+          message.zone = reader.string();
           continue;
       }
       reader.skip(tag);
