@@ -45,6 +45,10 @@ the environment variable KV_REDIS_PASSWORD can set a password.`,
       "no TLS between Redis clients and this process; then the directory of --tls needs only ca.crt",
     ),
     sentinelPortFlag,
+    flag(
+      "shard-port PORTS",
+      "after a move: serve cluster clients at the shard ports of the former server, such as 7000-7005",
+    ),
     ...directiveFlags,
     httpFlag,
     insecureFlag,
@@ -58,8 +62,17 @@ the environment variable KV_REDIS_PASSWORD can set a password.`,
     const servers = clusterAddresses(flags.text("addr"), hasTls);
     const { RedisPort } = await import("./redis/port.ts");
     const { directivesOf } = await import("./redis/flag_directives.ts");
+    const { formerPortsOf } = await import("./redis/shard_ports.ts");
+    const formerPorts = formerPortsOf(flags.text("shard-port"), address);
     const sentinelPort = flags.integer(sentinelPortFlag.name);
-    const port = new RedisPort({ address, config, isPlain, sentinelPort, directives: directivesOf(flags) });
+    const port = new RedisPort({
+      address,
+      config,
+      isPlain,
+      sentinelPort,
+      formerPorts,
+      directives: directivesOf(flags),
+    });
     await using cleanup = new AsyncDisposableStack();
     cleanup.defer(() => port.close());
     const stop = redisStopRequest(context);

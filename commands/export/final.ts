@@ -128,6 +128,7 @@ class Move {
     signal.throwIfAborted();
     using target = this.#target = await openTarget(context, options, signal);
     if (target.versioned !== undefined) await final.raiseVersions(target.versioned);
+    this.#setup.noteServers(await client.status());
     await this.#setup.align(await client.admin.latestRing(), target.firstServer);
     await copy(context, client, target, { stop: final, signal, verifies: this.#verifies });
     if (flags.boolean("compare-all")) {

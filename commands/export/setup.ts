@@ -2,11 +2,15 @@
 
 import { defaultUserOf } from "../../core/acl/passwords.ts";
 import { Acl, lineOf } from "../../core/acl/rules.ts";
+import { wholeUserRule } from "../../core/acl/whole_user.ts";
+import { isSameUser } from "../../core/bulk/backup/users.ts";
+import type { ClusterStatus } from "../../core/client/api.ts";
 import { DEFAULT_USER } from "../../core/platform/password.ts";
 import { excerpt } from "../../core/platform/text.ts";
 import { messageOf } from "../../core/platform/errors.ts";
 import type { RedisConnection } from "../../core/remote/redis/connection.ts";
 import { databasesOf } from "../../core/ring/databases.ts";
+import { eventsText } from "../../core/ring/keyspace_events.ts";
 import { NO_MAXMEMORY } from "../../core/ring/maxmemory.ts";
 import type { Ring } from "../../core/ring/ring.ts";
 import type { User } from "../../proto/gen/kv/v1/ring.ts";
@@ -17,41 +21,58 @@ export interface SetupTarget {
   readonly isKv: boolean;
 }
 
+const EVENTS = "notify-keyspace-events";
+
 /** The cluster's settings, each with the value by which a target lacks it. No command changes one without such a value. */
-function settingsOf(ring: Ring): { name: string; value: string; unset?: string }[] {
-  const { maxmemory = NO_MAXMEMORY, keyspaceEvents } = ring;
+function settingsOf(
+  ring: Ring,
+  events: string | undefined,
+): { name: string; value: string; unset?: string }[] {
+  const { maxmemory = NO_MAXMEMORY } = ring;
   return [
     { name: "maxmemory", value: `${maxmemory.bytes}`, unset: `${NO_MAXMEMORY.bytes}` },
     { name: "maxmemory-policy", value: maxmemory.policy, unset: NO_MAXMEMORY.policy },
-    // The ring has this only after a CONFIG SET. A directive is known only to its server.
-    ...keyspaceEvents === undefined
-      ? []
-      : [{ name: "notify-keyspace-events", value: keyspaceEvents, unset: "" }],
+    ...events === undefined ? [] : [{ name: EVENTS, value: eventsText(events), unset: "" }],
     { name: "databases", value: `${databasesOf(ring)}` },
   ];
 }
 
 /** The users and settings of one move. It never changes what the target had of its own. */
 export class Setup {
-  /** The names of the users that this has created at the target. */
-  readonly #created = new Set<string>();
+  /** The users that this has created at the target, by name, as they were then. */
+  readonly #created = new Map<string, User>();
+  /** The notifications that the servers have announced, and what the ring had at that time. */
+  #events: { readonly announced: string; readonly inRing: string | undefined } | undefined;
   /** The names and values of the settings that the target lacks, in turn. */
   #lacking: string[] = [];
   readonly #said = new Set<string>();
 
   constructor(private readonly print: (line: string) => void) {}
 
+  /** Notes the servers' `notify-keyspace-events`. The ring has that only after a CONFIG SET, and not from a directive. */
+  noteServers({ ring, servers }: ClusterStatus): void {
+    const values = new Set(servers.flatMap(({ reply }) => reply?.announcement?.keyspaceEvents ?? []));
+    if (values.size === 0) return;
+    if (values.size > 1) this.#say(`warning: the servers differ in ${EVENTS}, so all their classes count`);
+    this.#events = { announced: [...values].join(""), inRing: ring?.keyspaceEvents };
+  }
+
   /** Copies the users that the target lacks, and names all differences. A further call adds what has changed since. */
   async align(ring: Ring, target: SetupTarget): Promise<void> {
     await this.#alignUsers(ring, target);
-    this.#say(
-      "not copied: directives, such as a notify-keyspace-events in redis.conf, and the scripts of SCRIPT LOAD",
-    );
+    const directives = `directives such as ${this.#events === undefined ? `${EVENTS} and ` : ""}maxclients`;
+    this.#say(`not copied: ${directives}, and the scripts of SCRIPT LOAD`);
+    const isSetAnew = ring.keyspaceEvents !== this.#events?.inRing;
+    const events = isSetAnew ? ring.keyspaceEvents : this.#events?.announced;
     this.#lacking = [];
     await Promise.all(
-      settingsOf(ring).map(async ({ name, value, unset }) => {
+      settingsOf(ring, events).map(async ({ name, value, unset }) => {
         const there = (await target.redis.optional<string[]>("CONFIG", "GET", name))?.[1];
-        if (there === value) return;
+        if (there !== undefined && (name === EVENTS ? eventsText(there) : there) === value) {
+          // The target may have this from a directive, but `kv redis` knows only what CONFIG SET has stored.
+          if (name === EVENTS && value !== unset && target.isKv) this.#lacking.push(name, value);
+          return;
+        }
         if (there === undefined) {
           return this.#say(`warning: ${name} is "${value}" here, and the target does not show it`);
         }
@@ -59,7 +80,7 @@ export class Setup {
           return this.#say(`warning: ${name} is "${value}" here, and stays "${there}" at the target`);
         }
         this.#lacking.push(name, value);
-        this.#say(`the target gets ${name} ${value} when the move ends`);
+        this.#say(`the target gets ${name} ${value} when the move ends; add that to its directives too`);
       }),
     );
   }
@@ -83,13 +104,15 @@ export class Setup {
     for (const user of users) {
       const title = `the user ${excerpt(user.name)}`;
       const line = there.get(user.name);
-      if (line !== undefined && comparable(line) === comparable(lineOf(user))) continue;
+      // A line shows neither the token nor the exact prefixes.
+      const hasChanged = !isSameUser(user, this.#created.get(user.name) ?? user);
+      if (!hasChanged && line !== undefined && comparable(line) === comparable(lineOf(user))) continue;
       if (line !== undefined && !this.#created.has(user.name)) {
         this.#say(`warning: ${title} has other rules or passwords at the target, and keeps them`);
       } else if (isKv && await this.#copy(redis, user)) this.#say(`${title} was copied`);
       else this.#say(`warning: ${title} is not copied: create it at the target`);
     }
-    for (const name of this.#created.difference(new Set(users.map(({ name }) => name)))) {
+    for (const name of new Set(this.#created.keys()).difference(new Set(users.map(({ name }) => name)))) {
       await redis.send("ACL", "DELUSER", name);
       this.#created.delete(name);
     }
@@ -98,10 +121,13 @@ export class Setup {
   /** Resolves with whether the target has taken the user. */
   async #copy(redis: SetupTarget["redis"], user: User): Promise<boolean> {
     const { name, rules, tokenHash } = user;
-    if (await redis.optional("ACL", "SETUSER", name, "reset", ...Acl.shown(user).rules) === undefined) {
-      return false;
-    }
-    this.#created.add(name);
+    const takes = async (...words: string[]) =>
+      await redis.optional("ACL", "SETUSER", name, ...words) !== undefined;
+    // Release 0.7 takes only Redis' rules.
+    const isWhole = await takes(wholeUserRule(user));
+    if (!isWhole && !await takes("reset", ...Acl.shown(user).rules)) return false;
+    this.#created.set(name, user);
+    if (isWhole) return true;
     const warning = `warning: at the target, the user ${excerpt(name)}`;
     if (tokenHash !== "") {
       this.#say(`${warning} has its token only as a password. kv's own client needs a new token`);

@@ -1,6 +1,7 @@
 /** The Redis port of a process, on the real network. Only a command that opens one loads this file. */
 
 import process from "node:process";
+import type { PortRange } from "../../core/frontend/former_ports.ts";
 import { followLogLevel } from "./log_level.ts";
 import { fitMaxClients } from "./max_clients.ts";
 import { shardAddresses } from "./shard_ports.ts";
@@ -75,6 +76,8 @@ export interface PortOptions {
   readonly sentinelPort?: number | undefined;
   /** The value of `--shard-port`: the first of the ports that serve one shard each. */
   readonly shardPort?: number | undefined;
+  /** The shard ports of the server that `kv redis` replaces. */
+  readonly formerPorts?: PortRange | undefined;
   /** The parameters that flags have set, in a process that has no redis.conf. */
   readonly directives?: Partial<Conf>;
   /** True if other machines have front ends too, so that clients can go elsewhere. */
@@ -245,7 +248,8 @@ export class RedisPort {
     const own = { host, hostname: "", port, tlsPort: port };
     const { data, cluster } = server?.endpoints ?? { data: own, cluster: own };
     const shards = shardPort === undefined ? undefined : { ...cluster!, port: shardPort, tlsPort: shardPort };
-    return { data, cluster: this.#isCluster ? cluster : undefined, sentinelPort, shards };
+    const keyspaceEvents = this.#listening?.keyspaceEvents.text;
+    return { data, cluster: this.#isCluster ? cluster : undefined, sentinelPort, shards, keyspaceEvents };
   }
 
   /** Whether clients must log in, or undefined while that is not known. */
@@ -361,8 +365,8 @@ export class RedisPort {
     return clientTransport({ ...this.#world, certificates: this.certificates?.withoutIdentity(), token });
   }
 
-  async #bind(accept: Parameters<Sockets["listen"]>[1]): Promise<Listener> {
-    const { host, port: first } = splitAddress(this.address);
+  async #bind(...[address, accept]: Parameters<Sockets["listen"]>): Promise<Listener> {
+    const { host, port: first } = splitAddress(address);
     for (let port = first;; port++) {
       try {
         return await this.#sockets.redis.listen(
@@ -409,9 +413,10 @@ export class RedisPort {
     fitMaxClients(this.#parameters, descriptors(), this.#world.log);
     return {
       ...this.#world,
-      sockets: { ...this.#sockets.redis, listen: (_, accept) => this.#bind(accept) },
+      sockets: { ...this.#sockets.redis, listen: (address, accept) => this.#bind(address, accept) },
       address: this.address,
       shardPorts: addresses.length === 0 ? undefined : { sockets: this.#sockets.shards, addresses },
+      formerPorts: this.options.formerPorts,
       answersSurveys: true,
       placement: this.#placement,
       sentinel: {

@@ -6,7 +6,7 @@ import { sizeText, WORD_BYTES_MAX } from "./limits.ts";
 import { loadingRefusal, rowWhileLoading } from "./loading/rules.ts";
 import type { Request } from "./parser.ts";
 import { replicaRefusal } from "./queue_refusals.ts";
-import type { Redirects } from "./redirects.ts";
+import { movedFromVacantPort, type Redirects } from "./redirects.ts";
 import type { ClientSession, CommandRow } from "./session.ts";
 import { MASTER_DOWN, readsData, SourceLink } from "./stale_reads.ts";
 import { type Args, hasArity } from "../keyspace/redis/command.ts";
@@ -63,6 +63,7 @@ export function admit(
   const row = isLoading && !queues ? rowWhileLoading(session, named, args) : named;
   if (row === undefined) return new Wait("loaded");
   let obstacle = isLoading ? undefined : redirects?.verdictOn(row, args, arrival.nowMs);
+  if (session.formerPort !== undefined) obstacle ??= movedFromVacantPort(session, row, args);
   if (session.server.limits.refusesStaleReads) obstacle ??= staleReadRefusal(session, row);
   if (queues) obstacle ??= replicaRefusal(session, row, args);
   if (obstacle === undefined) return row;

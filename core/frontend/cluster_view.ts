@@ -6,6 +6,7 @@
 
 import { addressAt, type HostAndPort, preferredEndpoint } from "./addresses.ts";
 import type { KnownFrontEnd } from "./discovery.ts";
+import type { FormerPort } from "./former_ports.ts";
 import type { ClientSession } from "./session.ts";
 import { shardAddress } from "./shards.ts";
 import { sha1Hex } from "../platform/sha1.ts";
@@ -58,6 +59,7 @@ export function nodesOf({ master, replicas, lost = [], outsider }: Shard): Clust
  * does not know the ring yet.
  */
 export async function shardsOf(session: ClientSession): Promise<readonly Shard[]> {
+  if (session.formerPort !== undefined) return [await formerShard(session, session.formerPort)];
   return session.shard === undefined ? [await onlyShard(session)] : await allShards(session);
 }
 
@@ -86,6 +88,21 @@ async function onlyShard(session: ClientSession): Promise<Shard> {
     epoch: 1,
     master: primary && await nodeOf(primary),
     replicas: await Promise.all(others.map(nodeOf)),
+  };
+}
+
+/** The only shard of the former shard ports. It has a master while the Redis port has one. */
+async function formerShard(session: ClientSession, { master, isVacant }: FormerPort): Promise<Shard> {
+  const whole = await onlyShard(session);
+  const shardId = await shardIdOf(session);
+  const nodeAt = (address: HostAndPort, isSelf: boolean): ClusterNode => (
+    { id: sha1Hex(`${shardId} ${address.join(" ")}`), ...placeOf(session, address), isSelf, isFailed: false }
+  );
+  return {
+    ...whole,
+    master: whole.master && nodeAt(master, !isVacant),
+    replicas: [],
+    outsider: isVacant ? nodeAt(addressAt(undefined, session.link), true) : undefined,
   };
 }
 

@@ -9,6 +9,7 @@ import type { World } from "../platform/ports.ts";
 import type { Ring } from "../ring/ring.ts";
 import type { ChangeUserRequest } from "../../proto/gen/kv/v1/admin.ts";
 import type { Completion } from "../../proto/gen/kv/v1/redis.ts";
+import type { FormerPort } from "./former_ports.ts";
 
 /** One user's clients of the cluster, with that user's rights. All connections of the user share them. */
 export interface Account {
@@ -30,6 +31,7 @@ export interface CommandContext {
   readonly protocol: Protocol;
   /** The shard at whose port the connection has arrived. It is undefined at the Redis port, which shows all keys. */
   readonly shard?: number | undefined;
+  readonly formerPort?: FormerPort | undefined;
   readonly account: Account;
   readonly world: Pick<World, "clock" | "random" | "log" | "memoryGuard">;
   /**

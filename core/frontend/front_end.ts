@@ -12,6 +12,7 @@ import { Observer } from "./diagnosis/observer.ts";
 import { Respondents } from "./diagnosis/respondents.ts";
 import { discoverSelf } from "./discovery.ts";
 import { encodeError } from "./errors.ts";
+import { addressesIn, type PortRange } from "./former_ports.ts";
 import { HangGuard, type Placement } from "./hang_guard.ts";
 import { CLIENT_IDS, DELAY_MS_MAX, DISCOVERY_WORDS_MAX, type Limits, limitsFor } from "./limits.ts";
 import { LoadingAccounts } from "./loading/accounts.ts";
@@ -73,6 +74,8 @@ export interface FrontEndOptions extends Pick<World, "clock" | "random" | "log" 
   /** How the front end answers Sentinel clients. By default it names itself as the primary. */
   readonly sentinel?: SentinelOptions;
   readonly shardPorts?: ShardPorts | undefined;
+  /** The shard ports of a server that this front end replaces. They are opened at the host of `address`. */
+  readonly formerPorts?: PortRange | undefined;
 }
 
 /** The ports of `--shard-port`. Their connections share the users and limits of the Redis port. */
@@ -107,6 +110,7 @@ export class FrontEnd implements Server {
   readonly keyspaceEvents: EventSetting;
   readonly sentinel: Sentinel;
   readonly shardMap: ShardMap | undefined;
+  readonly formerPorts: PortRange | undefined;
   readonly window: Window;
   readonly hangGuard: HangGuard;
   readonly outageWatch: OutageWatch;
@@ -151,6 +155,7 @@ export class FrontEnd implements Server {
       this.sessions,
       () => this.loading !== undefined,
     );
+    this.formerPorts = world.formerPorts;
     this.shardMap = world.shardPorts &&
       new ShardMap(world.shardPorts.addresses.length, this.sentinel, world.clock);
     this.window = new Window(world.clock);
@@ -182,7 +187,9 @@ export class FrontEnd implements Server {
 
   async #listen(): Promise<void> {
     const { sockets, address, shardPorts } = this.world;
-    this.#listeners.push(await sockets.listen(address, (stream) => this.accept(stream)));
+    for (const each of [address, ...this.formerPorts ? addressesIn(this.formerPorts, address) : []]) {
+      this.#listeners.push(await sockets.listen(each, (stream) => this.accept(stream)));
+    }
     if (shardPorts === undefined) return;
     for (const [shard, address] of shardPorts.addresses.entries()) {
       this.#listeners.push(await shardPorts.sockets.listen(address, (stream) => this.accept(stream, shard)));

@@ -32,6 +32,20 @@ function routingWordOf({ keys, findKeys, namesShardChannel }: CommandSpec, args:
   return namesShardChannel ? args[1] : undefined;
 }
 
+/** Returns the `MOVED` error for a command on a key at a vacant port (see former_ports.ts), and otherwise undefined. */
+export function movedFromVacantPort(
+  { formerPort, server }: ClientSession,
+  { command }: CommandRow,
+  args: Args,
+): string | undefined {
+  // Libraries subscribe again where they were, before they have read the new map.
+  if (!formerPort?.isVacant || command.namesShardChannel) return undefined;
+  const word = routingWordOf(command, args);
+  if (word === undefined) return undefined;
+  const [host, port] = formerPort.master;
+  return `MOVED ${hashSlotOf(word)} ${preferredEndpoint(server.parameters, host, "") ?? ""}:${port}`;
+}
+
 function isRouted({ row, args }: Queued): boolean {
   return routingWordOf(row.command, args) !== undefined;
 }

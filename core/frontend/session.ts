@@ -6,6 +6,7 @@ import type { Done, Lane, LaneListener, Topic, Tracker } from "../router/backend
 import type { TrackingBudget } from "../router/tracking/budget.ts";
 import type { Account, CommandContext, Prepared, RunsAtOwner } from "./command.ts";
 import type { ParameterStore } from "./config/store.ts";
+import { type FormerPort, formerPortOf, type PortRange } from "./former_ports.ts";
 import type { HangGuard } from "./hang_guard.ts";
 import type { LoadingAccounts } from "./loading/accounts.ts";
 import type { Limits } from "./limits.ts";
@@ -156,6 +157,8 @@ export interface Server {
   readonly sentinel: Sentinel;
   /** The master and the replicas of each shard. It is undefined without shard ports. */
   readonly shardMap: ShardMap | undefined;
+  /** The shard ports of the server that this front end has replaced, if any. */
+  readonly formerPorts: PortRange | undefined;
   readonly window: Window;
   readonly hangGuard: HangGuard;
   readonly outageWatch: OutageWatch;
@@ -376,6 +379,7 @@ export class ClientSession implements CommandContext {
   /** The session's queue in the router. It is opened at first use, with the rights of `#account`. */
   #lane: Lane | undefined = undefined;
   #isClosed = false;
+  readonly formerPort: FormerPort | undefined;
 
   /** Creates the session of a new connection. `shard` is the shard at whose port it has arrived, if any. */
   constructor(
@@ -384,6 +388,7 @@ export class ClientSession implements CommandContext {
     readonly link: ClientConnection,
     readonly shard: number | undefined = undefined,
   ) {
+    this.formerPort = formerPortOf(server.formerPorts, link);
     this.#account = server.accounts.anonymous;
     this.openedMs = this.activeMs = server.world.clock.monotonicMs();
   }
@@ -460,7 +465,8 @@ export class ClientSession implements CommandContext {
    * those of its own shard, since cluster clients join the replies of all masters.
    */
   isShown(name: string): boolean {
-    return this.shard === undefined || this.server.shardMap!.shardOf(name) === this.shard;
+    if (this.shard === undefined) return !this.formerPort?.isVacant;
+    return this.server.shardMap!.shardOf(name) === this.shard;
   }
 
   /** Whether the account is this session's. */

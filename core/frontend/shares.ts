@@ -50,6 +50,7 @@ export async function reportsClusterCounters(session: ClientSession): Promise<bo
  * all of them, wherever they are connected, so the sum is true over the masters and over all nodes alike.
  */
 export async function reportedChannels(session: ClientSession): Promise<(name: string) => boolean> {
+  if (session.formerPort !== undefined) return (name) => session.isShown(name);
   // At the Redis port, only READONLY tells a cluster client from one that asks no other machine.
   if (session.shard === undefined && !session.isReadOnly) return () => true;
   const { sentinel } = session.server;

@@ -3,7 +3,7 @@
 import { LARGE_LEVEL, type Ring } from "./ring.ts";
 
 /** The classes of keyspace notifications that the letter `A` stands for. */
-export const ALL_CLASSES = "g$lshzxetd";
+const ALL_CLASSES = "g$lshzxetd";
 /** All letters of `notify-keyspace-events` but `A`, in the order in which Redis prints them. */
 const LETTERS = `${ALL_CLASSES}nocKEm`;
 
@@ -15,6 +15,11 @@ export function isEventClasses(text: string): boolean {
 export function lettersOf(classes: string): string {
   const given = classes.replaceAll("A", () => ALL_CLASSES);
   return [...LETTERS].filter((letter) => given.includes(letter)).join("");
+}
+
+/** Returns a value of `notify-keyspace-events` as CONFIG GET reports it. */
+export function eventsText(classes: string): string {
+  return lettersOf(classes).replace(ALL_CLASSES, "A");
 }
 
 /** Returns the ring with this value of `notify-keyspace-events`, or a message if the change is refused. */

@@ -1,5 +1,6 @@
 /** Changes a user for a client. */
 
+import { wholeUserIn } from "../../acl/whole_user.ts";
 import { checkedRules } from "./given_rules.ts";
 import { quotable } from "../errors.ts";
 import type { ClientSession } from "../session.ts";
@@ -23,6 +24,11 @@ export async function setUser(
   const { account, server: { accounts, commands } } = session;
   const fault = nameFault(name);
   if (fault !== undefined) throw new CommandError(`ERR ${fault}`);
+  const whole = name === DEFAULT_USER ? undefined : wholeUserIn(given);
+  if (whole?.name === name) {
+    await account.changeUsers(editing([{ name, remove: true }, { name, initial: whole }]));
+    return await accounts.refresh();
+  }
   const opensChannels = session.server.parameters.get("acl-pubsub-default") === "allchannels";
   const blank = userWith(name, opensChannels ? ["&*"] : []);
   // Such a change is derived from the present passwords, so outdated ones would bring a revoked password back.

@@ -19,10 +19,11 @@ import { CommandError, OK, type Reply } from "../../keyspace/redis/reply.ts";
 
 /** What INFO and HELLO call the server. Some clients choose their way of connecting by it. */
 export function modeOf(
-  { server: { sentinel, parameters }, shard }: ClientSession,
+  { server: { sentinel, parameters }, shard, formerPort }: ClientSession,
 ): "standalone" | "cluster" | "sentinel" {
   if (sentinel.identity === "sentinel") return "sentinel";
-  return shard !== undefined || parameters.get("cluster-enabled") === "yes" ? "cluster" : "standalone";
+  if (shard !== undefined || formerPort !== undefined) return "cluster";
+  return parameters.get("cluster-enabled") === "yes" ? "cluster" : "standalone";
 }
 
 function requireCluster(session: ClientSession): void {

@@ -47,7 +47,8 @@ async function ringOf(context: CommandContext, timeoutMs = timeoutOf(context)): 
  * Returns the slots whose keys the connection sees. A shard port shows only its own, since cluster clients ask every
  * shard's port and join the replies.
  */
-function slotsOf({ shard }: CommandContext, ring: Ring): number[] {
+function slotsOf({ shard, formerPort }: CommandContext, ring: Ring): number[] {
+  if (formerPort?.isVacant) return [];
   return shard === undefined ? [...ring.slots.keys()] : [shard];
 }
 
@@ -148,7 +149,7 @@ async function keys(context: CommandContext, args: Args): Promise<Encoded> {
 async function dbsize(context: CommandContext): Promise<Reply> {
   const { db } = context;
   try {
-    return (await sizes(context, { estimate: false, flush: false, db }))[db]!.keys;
+    return (await sizes(context, { estimate: false, flush: false, db }))[db]?.keys ?? 0;
   } catch (error) {
     if (!(error instanceof KvError && error.code === "forbidden")) throw error;
   }
@@ -162,6 +163,7 @@ async function dbsize(context: CommandContext): Promise<Reply> {
 async function randomkey(context: CommandContext): Promise<Reply> {
   const { db, world: { random } } = context;
   const slots = slotsOf(context, await ringOf(context));
+  if (slots.length === 0) return null;
   const first = random.below(slots.length);
   const cursors = [
     { slots: slots.slice(first), position: random.below(POSITIONS) },

@@ -54,7 +54,8 @@ async function roleAtShardPort({ server, link }: ClientSession, shard: number): 
  * find a master.
  */
 export async function presentRole(session: ClientSession): Promise<Role> {
-  const { server, shard } = session;
+  const { server, shard, formerPort } = session;
+  if (formerPort?.isVacant) return { kind: "replica", primary: formerPort.master };
   if (shard !== undefined) return await roleAtShardPort(session, shard);
   return announcesRoles(server) ? roleIn(await server.sentinel.forOwnRole(), session) : { kind: "master" };
 }
@@ -65,7 +66,8 @@ export async function presentRole(session: ClientSession): Promise<Role> {
  */
 export async function handshakeRole(session: ClientSession): Promise<Role> {
   const { sentinel } = session.server;
-  const isKnown = session.shard === undefined && announcesRoles(session.server) &&
+  const isRedisPort = session.shard === undefined && session.formerPort === undefined;
+  const isKnown = isRedisPort && announcesRoles(session.server) &&
     sentinel.latest?.primary !== undefined &&
     !sentinel.isLatestOld;
   return isKnown ? roleIn(sentinel.latest, session) : await presentRole(session);

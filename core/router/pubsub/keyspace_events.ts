@@ -2,7 +2,7 @@
 
 import type { Client } from "../../client/api.ts";
 import type { Cancel } from "../../platform/ports.ts";
-import { ALL_CLASSES, lettersOf } from "../../ring/keyspace_events.ts";
+import { eventsText, lettersOf } from "../../ring/keyspace_events.ts";
 import { LARGE_LEVEL, type Ring } from "../../ring/ring.ts";
 
 /** A front end's setting `notify-keyspace-events`, which the routers of all its users share. */
@@ -81,7 +81,7 @@ export class KeyspaceEvents {
 
   /** The setting as CONFIG GET reports it. */
   get text(): string {
-    return this.letters.replace(ALL_CLASSES, "A");
+    return eventsText(this.letters);
   }
 
   /** Changes the setting in this front end, and resolves when the owners know the new value. */

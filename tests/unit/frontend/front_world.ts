@@ -33,7 +33,7 @@ export function settled(): Promise<void> {
 
 /** The server's end of a connection, with the means to play its client. */
 export class TestClient implements ByteStream {
-  readonly local = "127.0.0.1:6379";
+  local = "127.0.0.1:6379";
   readonly unsentBytes = 0;
   receiver!: ByteReceiver;
   isReading = true;

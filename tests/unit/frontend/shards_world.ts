@@ -2,7 +2,7 @@
 
 import { TestClient } from "./front_world.ts";
 import { plain, world } from "../router/world.ts";
-import { shardAddresses } from "../../../commands/redis/shard_ports.ts";
+import { formerPortsOf, shardAddresses } from "../../../commands/redis/shard_ports.ts";
 import type { KnownFrontEnd, Topology } from "../../../core/frontend/discovery.ts";
 import type { ProcessFacts } from "../../../core/frontend/session.ts";
 import { startFrontEnd } from "../../../core/frontend/start.ts";
@@ -33,8 +33,8 @@ export function encoded(command: string | readonly string[]): string {
   return `*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join("")}`;
 }
 
-/** The front end is that of machine 0. Machine N has the host 10.0.0.N, and at first owns shard N. */
-export async function machine(process: Partial<ProcessFacts> = {}) {
+/** The front end is that of machine 0. Machine N has the host 10.0.0.N, and at first owns shard N. With `isReplacement`, it is a `kv redis` at that machine's ports. */
+export async function machine(process: Partial<ProcessFacts> = {}, isReplacement = false) {
   await resetScripting();
   const base = await world(LAYOUT);
   const state = { owners: [0, 1, 2], inSync: [0, 1, 2], failed: new Set<number>(), isCutOff: false };
@@ -77,13 +77,16 @@ export async function machine(process: Partial<ProcessFacts> = {}) {
       ...process,
     },
     transportOf: () => base.ports.transport,
-    sentinel: { name: "mymaster", discover, hasOthers: true },
-    shardPorts: { sockets, addresses },
+    ...isReplacement
+      ? { formerPorts: formerPortsOf("7000-7002", address) }
+      : { sentinel: { name: "mymaster", discover, hasOthers: true }, shardPorts: { sockets, addresses } },
   });
   /** Connects to a shard's port, or else to the Redis port. The result sends one packet, and returns what arrives. */
   const connect = (shard?: number) => {
     const client = new Client("10.0.1.1:50000");
-    client.receiver = accepts.get(shard === undefined ? address : addresses[shard]!)!(client);
+    const local = shard === undefined ? address : addresses[shard]!;
+    if (isReplacement) client.local = local;
+    client.receiver = accepts.get(local)!(client);
     const send = async (...commands: (string | readonly string[])[]) => {
       if (commands.length > 0) client.receiver.data(bytesFromBinary(commands.map(encoded).join("")));
       await base.stage.until("a reply arrives", () => commands.length === 0 || client.replies.length > 0);

@@ -125,3 +125,16 @@ Deno.test("shares: the ports share a save, whose file is newer than each request
   await stage.pass(400);
   assertMatch(await main("INFO persistence"), /rdb_bgsave_in_progress:0 rdb_saves:2 /);
 });
+
+Deno.test("shares: a flush that is sent to all masters at once runs at one slot, and succeeds at each", async () => {
+  const { main, ports, stage, batches } = await masterOfAll();
+  for (const command of ["FLUSHALL", "FLUSHDB ASYNC"]) {
+    await main(...TAGS.map((tag) => `SET ${tag} 1`));
+    batches.length = 0;
+    for (const { client } of ports) client.receiver.data(bytesFromBinary(`${command}\r\n`));
+    await stage.until("all ports reply", () => ports.every(({ client }) => client.replies.length > 0), 2000);
+    for (const send of ports) assertEquals(await send(), "OK");
+    assertEquals(new Set(batches.map(({ slot }) => slot)), new Set([0]));
+    assertEquals(await main("DBSIZE"), "0");
+  }
+});
