@@ -12,6 +12,15 @@ const COMPARISON_FUEL = 0.125;
 /** The keys that lead from the root to a value. An earlier change of the same command may have removed that value. */
 export type Location = readonly Key[];
 
+/** Where a value is to go: in place of existing values, or into a new member of an object. */
+export interface Targets {
+  readonly locations: readonly Location[];
+  /** The name of the new member, if one is added. The locations are then those of its object. */
+  readonly name?: string;
+  /** True if an object that has the member `name` already gets the new value too. */
+  readonly overwrites?: true;
+}
+
 /** Returns the names and indexes that lead from the document's root to a value that a JSON path has matched. */
 export function* locationOf(document: JsonDocument, match: Match): Steps<Location> {
   const keys: Key[] = [];

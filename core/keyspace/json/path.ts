@@ -3,10 +3,9 @@
 import { bytesFromBinary } from "../../platform/bytes.ts";
 import type { Context } from "../context.ts";
 import { numberText } from "./numbers.ts";
+import { PathScanner } from "./path_scanner.ts";
 import { type Json, JsonError, quoted } from "./text.ts";
 
-/** The deepest nesting of steps and parentheses in a path. It bounds the recursion of the parser and the engine. */
-export const PATH_DEPTH_MAX = 512;
 const BYTES_PER_FUEL = 4;
 
 /** One step of a path. Names are canonical text. */
@@ -65,7 +64,7 @@ export class JsonPath {
     fuel.spend(text.length / BYTES_PER_FUEL);
     checkUtf8(text);
     const prefix = !this.isLegacy ? "" : text.startsWith(".") ? "$" : "$.";
-    return this.#steps = new PathParser(prefix + text).path();
+    return this.#steps = new PathParser(prefix + text, "$".length).path();
   }
 
   /** Whether the path can be parsed. It is for the commands that treat a malformed path as one without a match. */
@@ -98,42 +97,38 @@ export function isStatic(steps: readonly Step[]): boolean {
   });
 }
 
-/** Parses by recursive descent. Blanks may stand between any two tokens. */
-class PathParser {
-  #at = "$".length;
-
-  constructor(private readonly text: string) {}
-
+/** Parses by recursive descent. */
+class PathParser extends PathScanner {
   path(): Step[] {
     const steps = this.#steps([], 0);
-    if (this.#at < this.text.length) throw this.#error("`.`, `..` or `[`");
+    if (this.at < this.text.length) throw this.error("`.`, `..` or `[`");
     return steps;
   }
 
   /** Adds steps for as long as there are any. */
   #steps(steps: Step[], depth: number): Step[] {
     for (;;) {
-      this.#checkDepth(depth + steps.length);
-      if (this.#accept("..")) steps.push(DESCENDANTS);
-      else if (!this.#accept(".") && this.text[this.#at] !== "[") return steps;
-      const step = this.#accept("[") ? this.#bracket(depth + steps.length + 1) : this.#bareStep();
-      if (step === undefined) throw this.#error("a name, `*` or `[`");
+      this.checkDepth(depth + steps.length);
+      if (this.accept("..")) steps.push(DESCENDANTS);
+      else if (!this.accept(".") && this.text[this.at] !== "[") return steps;
+      const step = this.accept("[") ? this.#bracket(depth + steps.length + 1) : this.#bareStep();
+      if (step === undefined) throw this.error("a name, `*` or `[`");
       steps.push(step);
     }
   }
 
   #bareStep(): Step | undefined {
-    if (this.#accept("*")) return CHILDREN;
-    const name = this.#match(NAME);
+    if (this.accept("*")) return CHILDREN;
+    const name = this.match(NAME);
     return name === undefined ? undefined : { type: "names", names: [`"${name}"`] };
   }
 
   #bracket(depth: number): Step {
     let step: Step;
-    if (this.#accept("*")) step = CHILDREN;
-    else if (this.#accept("?")) step = { type: "filter", condition: this.#condition(depth) };
+    if (this.accept("*")) step = CHILDREN;
+    else if (this.accept("?")) step = { type: "filter", condition: this.#condition(depth) };
     else step = this.#names() ?? this.#indexes();
-    this.#expect("]");
+    this.expect("]");
     return step;
   }
 
@@ -141,68 +136,68 @@ class PathParser {
     const first = this.#string();
     if (first === undefined) return undefined;
     const names = [first];
-    while (this.#accept(",")) names.push(this.#string() ?? this.#fail("a name in quotes"));
+    while (this.accept(",")) names.push(this.#string() ?? this.fail("a name in quotes"));
     return { type: "names", names };
   }
 
   #indexes(): Step {
     const first = this.#integer();
-    if (this.#accept(":")) {
+    if (this.accept(":")) {
       const end = this.#integer() ?? Infinity;
-      const stride = this.#accept(":") ? Number(this.#match(STRIDE) ?? 1) : 1;
+      const stride = this.accept(":") ? Number(this.match(STRIDE) ?? 1) : 1;
       return { type: "slice", start: first ?? 0, end, stride };
     }
-    const indexes = [first ?? this.#fail("an index, a slice, a name in quotes, `*` or `?`")];
-    while (this.#accept(",")) indexes.push(this.#integer() ?? this.#fail("an index"));
+    const indexes = [first ?? this.fail("an index, a slice, a name in quotes, `*` or `?`")];
+    while (this.accept(",")) indexes.push(this.#integer() ?? this.fail("an index"));
     return { type: "indexes", indexes };
   }
 
   /** Parses a filter's condition, in which `&&` binds more tightly than `||`. */
   #condition(depth: number): Condition {
-    this.#checkDepth(depth);
+    this.checkDepth(depth);
     const alternatives: Condition[] = [];
     do {
       const parts: Condition[] = [];
-      do parts.push(this.#test(depth)); while (this.#accept("&&"));
+      do parts.push(this.#test(depth)); while (this.accept("&&"));
       alternatives.push(parts.length === 1 ? parts[0]! : { type: "all", parts });
-    } while (this.#accept("||"));
+    } while (this.accept("||"));
     return alternatives.length === 1 ? alternatives[0]! : { type: "any", parts: alternatives };
   }
 
   #test(depth: number): Condition {
-    if (this.#accept("(")) {
+    if (this.accept("(")) {
       const condition = this.#condition(depth + 1);
-      this.#expect(")");
+      this.expect(")");
       return condition;
     }
     const left = this.#operand(depth + 1);
-    const operator = OPERATORS.find((each) => this.#accept(each));
+    const operator = OPERATORS.find((each) => this.accept(each));
     if (operator === undefined) return { type: "exists", operand: left };
     return { type: "compare", operator, left, right: this.#operand(depth + 1) };
   }
 
   #operand(depth: number): Operand {
     for (const from of ["@", "$"] as const) {
-      if (!this.#accept(from)) continue;
+      if (!this.accept(from)) continue;
       const first = this.#bareStep();
       return { from, steps: this.#steps(first === undefined ? [] : [first], depth) };
     }
-    const value = this.#number() ?? this.#string() ?? this.#match(WORD);
+    const value = this.#number() ?? this.#string() ?? this.match(WORD);
     return {
       from: "literal",
-      value: value ?? this.#fail("`@`, `$`, a number, a string, true, false or null"),
+      value: value ?? this.fail("`@`, `$`, a number, a string, true, false or null"),
     };
   }
 
   #number(): Json | undefined {
-    const text = this.#match(NUMBER);
+    const text = this.match(NUMBER);
     return text === undefined
       ? undefined
-      : numberText(text, "nearest") ?? this.#fail("a number that a double can hold");
+      : numberText(text, "nearest") ?? this.fail("a number that a double can hold");
   }
 
   #integer(): number | undefined {
-    const text = this.#match(INTEGER);
+    const text = this.match(INTEGER);
     // Adding 0 turns -0 into 0.
     return text === undefined ? undefined : Number(text) + 0;
   }
@@ -212,51 +207,16 @@ class PathParser {
    * string's own quote.
    */
   #string(): string | undefined {
-    const quote = this.#accept('"') ? '"' : this.#accept("'") ? "'" : undefined;
+    const quote = this.accept('"') ? '"' : this.accept("'") ? "'" : undefined;
     if (quote === undefined) return undefined;
     const { text } = this;
-    const start = this.#at;
-    for (; text[this.#at] !== quote; this.#at++) {
-      if (this.#at >= text.length) throw this.#error("a closing quote");
-      if (text[this.#at] !== "\\") continue;
-      const escaped = text[++this.#at];
-      if (escaped !== quote && escaped !== "\\") throw this.#error("a quote or a backslash");
+    const start = this.at;
+    for (; text[this.at] !== quote; this.at++) {
+      if (this.at >= text.length) throw this.error("a closing quote");
+      if (text[this.at] !== "\\") continue;
+      const escaped = text[++this.at];
+      if (escaped !== quote && escaped !== "\\") throw this.error("a quote or a backslash");
     }
-    return quoted(text.slice(start, this.#at++).replaceAll(/\\(.)/g, "$1"));
-  }
-
-  #skipBlanks(): void {
-    while (this.text[this.#at] === " ") this.#at++;
-  }
-
-  #accept(token: string): boolean {
-    this.#skipBlanks();
-    if (!this.text.startsWith(token, this.#at)) return false;
-    this.#at += token.length;
-    return true;
-  }
-
-  #expect(token: string): void {
-    if (!this.#accept(token)) throw this.#error(`\`${token}\``);
-  }
-
-  #match(pattern: RegExp): string | undefined {
-    this.#skipBlanks();
-    pattern.lastIndex = this.#at;
-    const token = pattern.exec(this.text)?.[0];
-    this.#at += token?.length ?? 0;
-    return token;
-  }
-
-  #checkDepth(depth: number): void {
-    if (depth > PATH_DEPTH_MAX) throw this.#error(`at most ${PATH_DEPTH_MAX} nested steps and parentheses`);
-  }
-
-  #fail(expected: string): never {
-    throw this.#error(expected);
-  }
-
-  #error(expected: string): JsonError {
-    return new JsonError(`Error occurred at position ${this.#at}, expected ${expected}`);
+    return quoted(text.slice(start, this.at++).replaceAll(/\\(.)/g, "$1"));
   }
 }

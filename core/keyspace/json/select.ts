@@ -184,7 +184,8 @@ class Search {
   }
 }
 
-function* range(
+/** Yields the values of a container at the places from `from` to before `to`. */
+export function* range(
   container: Container,
   parent: Match,
   from: number,

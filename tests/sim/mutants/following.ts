@@ -61,6 +61,12 @@ export const FOLLOWING_MUTANTS: readonly Mutant[] = [
     "return true;",
     "a document of Valkey is lost",
   ], [
+    "following: a path of Valkey selects as in Redis",
+    "redis/json/key.ts",
+    'this.session.jsonDialect === "valkey-json"',
+    "false",
+    "JSON.DEL with a filter deletes other elements",
+  ], [
     "following: an index that kv cannot build stops the replay",
     "redis/search/replay.ts",
     "!session.isReplay || !isLack",

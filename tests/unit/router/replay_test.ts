@@ -114,7 +114,7 @@ for (const config of [{ msn: 1 }, { msn: 13 }, { msn: 13, largeRows: 0 }]) {
     assertEquals(await call("JSON.GET b"), "[9.223372036854776e18]");
   });
 
-  Deno.test(`modules: Valkey has its own rules for setting, clearing and trimming JSON: ${name}`, async () => {
+  Deno.test(`modules: Valkey has its own paths, and rules for changing JSON: ${name}`, async () => {
     const { call, commit, run, writer } = await replica(config);
     await run(writer.commit({ jsonDialect: "valkey-json" }));
     const cases = [
@@ -128,6 +128,23 @@ for (const config of [{ msn: 1 }, { msn: 13 }, { msn: 13, largeRows: 0 }]) {
       ["[1,2,3]", "JSON.ARRTRIM a $ 0 -1", "[]"],
       ["[]", "JSON.ARRINSERT a $ -1 7", "[7]"],
       ["[1]", "JSON.NUMINCRBY a $[0,-1] 1", "[2]"],
+      ["[1,2,3]", "JSON.DEL a $[0,0,-9]", "[2,3]"],
+      ["[1,2]", "JSON.DEL a $[-9,+1]", "[1]"],
+      ["[0,1,2,3,4]", "JSON.DEL a $[9:0:-2]", "[0,2,4]"],
+      ['[{"x":1},{"x":2},{"x":"s"},{}]', "JSON.DEL a $[?(@.x!=1)]", '[{"x":1},{"x":"s"},{}]'],
+      ['[{"x":1},{"x":20}]', "JSON.DEL a $[*][?(1e1<@['x'])]", '[{"x":1}]'],
+      ["[1,2,null]", "JSON.DEL a $.*.[?(@>$[0]||@>=null)]", "[1,null]"],
+      ['{"x":1,"o":{"x":1}}', "JSON.SET a $[?(@.x==1&&(@.o))].x 2", '{"x":2,"o":{"x":1}}'],
+      ['{"x":1}', "JSON.DEL a $[?(@.x)]", '{"x":1}'],
+      ['{"x":1}', "JSON.NUMINCRBY a $.x[?(@<5)] 1", '{"x":2}'],
+      ['[{"t":["u","v"]},{"t":[7]},{}]', "JSON.DEL a $[?(@.t[?(@=='v')]||@.t[-1]==7)]", "[{}]"],
+      ["{}", "JSON.SET a $.me@home,1 1", '{"me@home,1":1}'],
+      ['{"A":{}}', String.raw`JSON.SET a ["\u0041"]['\t'] 1`, String.raw`{"A":{"\t":1}}`],
+      ["{}", "JSON.DEL a $.x[?(@.y=~1)]", "{}"],
+      ['{"o":{"x":1}}', 'JSON.MSET a $.o {"y":1} a $.o.* 2', '{"o":{"y":2}}'],
+      ['[{"o":{"x":1}},{}]', 'JSON.MERGE a $[*].o {"x":null}', '[{"o":{}},{"o":{"x":null}}]'],
+      ['{"x":1}', 'JSON.MERGE a $ {"x":{"n":null},"y":{"n":null}}', '{"x":{"n":null},"y":{}}'],
+      ['{"o":{"o":{}}}', 'JSON.MERGE a $..o {"x":1}', '{"o":{"o":{},"x":1}}'],
     ];
     for (const [before, command, after] of cases) {
       await commit(1, `JSON.SET a $ ${before}; ${command}`);

@@ -7,6 +7,8 @@ import { Editor } from "../../json/editor.ts";
 import type { JsonPath } from "../../json/path.ts";
 import { type Match, select } from "../../json/select.ts";
 import { JsonError } from "../../json/text.ts";
+import { parseValkeyPath } from "../../json/valkey/path.ts";
+import { selectAsValkey } from "../../json/valkey/select.ts";
 import { type Row, RowType } from "../../rows.ts";
 import type { Steps } from "../../steps.ts";
 import { jsonTextBytesMax } from "../../thresholds.ts";
@@ -31,6 +33,9 @@ export class JsonKey {
 
   /** The matches of a path, up to a limit. */
   select(path: JsonPath, limit?: number): Steps<Match[]> {
+    if (this.session.jsonDialect === "valkey-json") {
+      return selectAsValkey(this.document, parseValkeyPath(path.text));
+    }
     return select(this.document, path.steps(this.session), limit);
   }
 

@@ -3,13 +3,20 @@
 import { MODULE_EVENTS } from "../collection.ts";
 import { readBinary } from "../../../platform/bytes.ts";
 import { deletesEmptied, roundingOf } from "../../json/dialect.ts";
-import { type Editor, type Location, locationOf, locationsOf, outermost } from "../../json/editor.ts";
+import {
+  type Editor,
+  type Location,
+  locationOf,
+  locationsOf,
+  outermost,
+  type Targets,
+} from "../../json/editor.ts";
 import { narrowed, type Width, WIDTHS } from "../../json/narrow.ts";
 import { DEPTH_MAX, parse, type Parsed, parseShort, STEP_BYTES } from "../../json/parser.ts";
 import { isStatic, JsonPath } from "../../json/path.ts";
 import type { Rounding } from "../../json/rounding.ts";
 import { select } from "../../json/select.ts";
-import { isContainer, isNumber, type Json, JsonError, type Kind, kindOf } from "../../json/text.ts";
+import { isContainer, isNumber, type Json, JsonError, kindOf } from "../../json/text.ts";
 import { RowType } from "../../rows.ts";
 import type { Steps } from "../../steps.ts";
 import { discardPages, readAllDrafts } from "../access.ts";
@@ -27,17 +34,9 @@ import {
   storeJsonText,
   storeShortText,
 } from "./key.ts";
+import { clearAsValkey, mergeAsValkey, targetsInValkey } from "./valkey.ts";
 
 type Condition = "nx" | "xx" | undefined;
-
-/** Where a value is to go: in place of existing values, or into a new member of an object. */
-interface Targets {
-  readonly locations: readonly Location[];
-  /** The name of the new member, if one is added. The locations are then those of its object. */
-  readonly name?: string;
-  /** True if an object that has the member `name` already gets the new value too. */
-  readonly overwrites?: true;
-}
 
 const NO_TARGETS: Targets = { locations: [] };
 
@@ -159,22 +158,6 @@ function targetsOfSet(json: JsonKey, path: JsonPath, condition: Condition): Step
     : targetsOf(json, path, condition);
 }
 
-/**
- * Finds where Valkey has set a value. Unless the path has `..`, it adds a missing member to each object that the path
- * reaches. It logs the command only if NX or XX has held.
- */
-function* targetsInValkey(json: JsonKey, path: JsonPath): Steps<Targets> {
-  const { document } = json;
-  const steps = path.steps(json.session);
-  const last = steps.at(-1);
-  if (last?.type !== "names" || last.names.length > 1 || steps.some(({ type }) => type === "descendants")) {
-    return { locations: yield* locationsOf(document, yield* json.select(path)) };
-  }
-  const parents = yield* select(document, steps.slice(0, -1));
-  const objects = parents.filter(({ value }) => kindOf(value) === "object");
-  return { locations: yield* locationsOf(document, objects), name: last.names[0]!, overwrites: true };
-}
-
 function checkTargets({ locations, name }: Targets, { depth }: Parsed): void {
   for (const location of locations) {
     checkDepth(location.length + (name === undefined ? 0 : 1) + depth);
@@ -207,6 +190,11 @@ function notAtRoot(): JsonError {
 export function* mset(session: Session, args: Args): Steps<Reply> {
   if (args.length % 3 !== 1) throw wrongArity("json.mset");
   readAllDrafts(session, args.filter((_, i) => i % 3 === 1));
+  if (session.jsonDialect === "valkey-json" && args.length > 4) {
+    // In Valkey, a path sees the writes before it.
+    for (let i = 1; i < args.length; i += 3) yield* mset(session, [args[0]!, ...args.slice(i, i + 3)]);
+    return OK;
+  }
   const writes: { key: string; targets: Targets | undefined; text: string }[] = [];
   for (let i = 1; i < args.length; i += 3) {
     const key = args[i]!;
@@ -236,8 +224,12 @@ export function* merge(session: Session, args: Args): Steps<Reply> {
   const patch = yield* parse(session, args[3]!, roundingOf(session.jsonDialect));
   if (json === undefined && !path.isRoot) throw notAtRoot();
   if (json === undefined) return yield* setRoot(session, key, patch.text, "json.merge");
-  const targets = yield* targetsOf(json, path, undefined);
+  const targets = yield* targetsOfSet(json, path, undefined);
   checkTargets(targets, patch);
+  if (session.jsonDialect === "valkey-json") {
+    yield* json.edit("json.merge", (editor) => mergeAsValkey(editor, targets, patch.text));
+    return OK;
+  }
   return yield* json.edit("json.merge", (editor) => mergeTargets(editor, targets, patch.text));
 }
 
@@ -256,7 +248,9 @@ export function* del(session: Session, args: Args): Steps<Reply> {
   let deleted = 1;
   if (!path.isRoot) {
     const { document } = json;
-    const locations = outermost(document, yield* locationsOf(document, yield* json.select(path)));
+    // A filter of Valkey can match the root, which then stays.
+    const matches = (yield* json.select(path)).filter(({ parent }) => parent !== undefined);
+    const locations = outermost(document, yield* locationsOf(document, matches));
     deleted = yield* json.edit("json.del", (editor) => removeAll(editor, locations));
     const isEmptied = deleted > 0 && document.open(document.root).length === 0;
     if (!isEmptied || !deletesEmptied(session.jsonDialect)) return deleted;
@@ -307,27 +301,4 @@ function* clearAll(editor: Editor, locations: readonly Location[]): Steps<number
 function emptied(value: Json): string {
   if (isNumber(value)) return "0";
   return kindOf(value) === "object" ? "{}" : "[]";
-}
-
-/** What JSON.CLEAR of Valkey makes of each kind of value. */
-const CLEARED_IN_VALKEY: Readonly<Record<Kind, string>> = {
-  null: "null",
-  boolean: "false",
-  integer: "0",
-  number: "0.0",
-  string: '""',
-  array: "[]",
-  object: "{}",
-};
-
-function* clearAsValkey(editor: Editor, locations: readonly Location[]): Steps<number> {
-  let cleared = 0;
-  for (const location of locations) {
-    const value = (yield* editor.get(location))!;
-    const empty = CLEARED_IN_VALKEY[kindOf(value)];
-    if (value === empty || value === "-0.0") continue;
-    yield* editor.replace(location, empty);
-    cleared++;
-  }
-  return cleared;
 }

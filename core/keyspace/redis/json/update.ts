@@ -71,13 +71,9 @@ function* changeEach<T>(
   const json = openExisting(session, args[1]!);
   const matches = yield* json.select(path);
   const targets: Target[] = [];
-  // Valkey changes a value only once, even if the path reaches it twice.
-  const seen = session.jsonDialect === "valkey-json" ? new Set<string>() : undefined;
   for (const [index, match] of matches.entries()) {
     if (!subject.includes(match.value)) continue;
     const location = yield* locationOf(json.document, match);
-    if (seen?.has(location.join())) continue;
-    seen?.add(location.join());
     targets.push({ index, location });
   }
   const ordered = subject.shifts ? inSafeOrder(json.document, targets, ({ location }) => location) : targets;

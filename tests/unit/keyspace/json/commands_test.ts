@@ -2,7 +2,7 @@
 
 import { assert, assertEquals, assertMatch, assertThrows } from "@std/assert";
 import { Refusal } from "../../../../core/keyspace/context.ts";
-import { PATH_DEPTH_MAX } from "../../../../core/keyspace/json/path.ts";
+import { PATH_DEPTH_MAX } from "../../../../core/keyspace/json/path_scanner.ts";
 import { RE2 } from "../../../../core/keyspace/json/patterns.ts";
 import { JSON_COMMANDS } from "../../../../core/keyspace/redis/json/commands.ts";
 import type { Protocol } from "../../../../core/keyspace/redis/reply.ts";
