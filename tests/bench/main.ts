@@ -57,6 +57,10 @@ await drive("bench", {
     about: "backup and restore of a large slot under writes",
     run: () => import("./backup.ts"),
   },
+  copies: {
+    about: "the CPU time of export, compare, backup, SAVE and restore",
+    run: () => import("./copies.ts"),
+  },
   restore: {
     about: "a restore from an archive",
     run: () => import("./restore.ts"),
