@@ -3,13 +3,13 @@
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { BINARY_ENV, kvProgram, runKv, settles, TempDirectory } from "./harness/process.ts";
 import { freePort } from "./harness/ports.ts";
+import { startCopiedServer, type Words } from "./redis/copied_server.ts";
+import { copyGrownValues } from "./redis/grown_values.ts";
 import { stagedPrimary } from "./redis/staged_primary.ts";
-import { startTarget } from "./redis/following.ts";
-import { Connection, show } from "../differential/resp.ts";
+import { show } from "../differential/resp.ts";
 import { range } from "../releases/connection.ts";
 import { TYPE_NAMES } from "../../core/keyspace/rows.ts";
 
-type Words = readonly string[];
 type TypeName = typeof TYPE_NAMES[number];
 
 interface Sample {
@@ -84,40 +84,9 @@ const KEYS = TYPES.flatMap((type) => [
   { key: `large-${type}`, type, items: LARGE },
 ]);
 
-/** Under this budget a request has at most 4 MiB, so no single command could write a value of `GROWN_MIB`. */
-const SMALL_BUDGET = ["--memory-bytes-max", "144MiB"];
-const GROWN_MIB = 5;
-const STEP_BYTES = 64 << 10;
-
-/** For the types that appends grow: how to add an item of `STEP_BYTES`, and how to read it back. */
-const GROWN: readonly { append(item: string): Words; read(i: number): Words }[] = [
-  {
-    append: (item) => ["JSON.ARRAPPEND", "document", ".log", item],
-    read: (i) => ["JSON.GET", "document", `.log[${i}]`],
-  },
-  {
-    append: (item) => ["APPEND", "string", item],
-    read: (i) => ["GETRANGE", "string", `${i * STEP_BYTES}`, `${(i + 1) * STEP_BYTES - 1}`],
-  },
-  { append: (item) => ["RPUSH", "list", item], read: (i) => ["LINDEX", "list", `${i}`] },
-];
-
 async function startServer(stack: AsyncDisposableStack, ...flags: string[]) {
-  const { server, kv: run } = await startTarget(stack, ...flags);
-  const address = await server.process.ready("redis");
-  const addr = ["--addr", server.args[server.args.indexOf("--addr") + 1]!];
-  const directory = server.args[server.args.indexOf("--dir") + 1]!;
-  const redis = stack.use(await Connection.open(Number(address.split(":")[1])));
-  async function send(commands: readonly Words[]) {
-    const replies = await redis.send(commands);
-    assertEquals(replies.filter(({ mark }) => mark === "-"), []);
-    return replies;
-  }
-  async function kv(...words: string[]): Promise<string> {
-    const { code, out, err } = await run(...words);
-    assertEquals(code, 0, `${words.join(" ")}: ${out}${err}`);
-    return out;
-  }
+  const server = await startCopiedServer(stack, ...flags);
+  const { send, addr } = server;
   /** By key: its type, whether it has a TTL, and its value. */
   async function content(): Promise<Map<string, string>> {
     const all = new Map<string, string>();
@@ -133,8 +102,16 @@ async function startServer(stack: AsyncDisposableStack, ...flags: string[]) {
     assertMatch(new TextDecoder().decode(stderr), /has a Bloom filter, so it needs Redis 8/);
     return stdout;
   }
-  const trySend = (commands: readonly Words[]) => redis.send(commands);
-  return { url: `redis://${address}`, addr, directory, run, send, trySend, kv, content, rdb };
+  return { ...server, content, rdb };
+}
+
+/** Creates a user without these commands, and returns the URL with its login. */
+async function narrowUrl(
+  { send, url }: Awaited<ReturnType<typeof startServer>>,
+  ...denied: string[]
+): Promise<string> {
+  await send([["ACL", "SETUSER", "narrow", "on", ">secret", "~*", "+@all", ...denied]]);
+  return url.replace("//", "//narrow:secret@");
 }
 
 Deno.test("every type passes through every tool", async (t) => {
@@ -183,6 +160,12 @@ Deno.test("every type passes through every tool", async (t) => {
     await target.kv("restore", archive, "--at", "full");
   });
   await copies("export to a server", () => source.kv("export", target.url));
+  await copies("export by a user who may neither append to documents nor run MSET", async () => {
+    await source.kv("export", await narrowUrl(target, "-json.arrappend", "-json.strappend", "-mset"));
+  });
+  await copies("import by a user who may read only whole values", async () => {
+    await target.kv("import", await narrowUrl(source, "-getslice", "-getrange"));
+  });
   await copies("import from a server", () => target.kv("import", source.url));
 
   await t.step("compare finds a copy equal, and then each changed key", async () => {
@@ -249,55 +232,5 @@ Deno.test("every type passes through every tool", async (t) => {
   });
 });
 
-Deno.test("values that have grown beyond what the budget lets a command hold pass through every tool", async (t) => {
-  await using stack = new AsyncDisposableStack();
-  const { path } = stack.use(await TempDirectory.make());
-  const archive = `${path}/archive`;
-  await Deno.mkdir(archive);
-  const source = await startServer(stack, "--archive", archive, ...SMALL_BUDGET);
-  const target = await startServer(stack, ...SMALL_BUDGET);
-  const items = range((GROWN_MIB << 20) / STEP_BYTES).map((i) => `"${"".padEnd(STEP_BYTES - 2, `${i} `)}"`);
-  await source.send([["JSON.SET", "document", "$", '{"log":[]}']]);
-  for (const item of items) await source.send(GROWN.map(({ append }) => append(item)));
-  const copies = (name: string, copy: () => Promise<unknown>) =>
-    t.step(name, async () => {
-      await target.send([["FLUSHALL"]]);
-      await copy();
-      for (const [i, item] of items.entries()) {
-        const replies = await target.send(GROWN.map(({ read }) => read(i)));
-        assert(replies.every(({ text }) => text === item), `item ${i} differs`);
-      }
-      assertEquals((await target.send([["DBSIZE"]]))[0]!.text, `${GROWN.length}`);
-    });
-
-  await copies("backup and restore", async () => {
-    await source.kv("backup", `${path}/all.kvb`);
-    await target.kv("restore", `${path}/all.kvb`);
-  });
-  await copies("the archive", async () => {
-    await source.kv("archive", "mark", "full");
-    await target.kv("restore", archive, "--at", "full");
-  });
-  await copies("export and import of lines", async () => {
-    await Deno.writeTextFile(`${path}/all.jsonl`, await source.kv("export"));
-    await target.kv("import", `${path}/all.jsonl`);
-  });
-  await copies("SAVE and import", async () => {
-    await source.send([["SAVE"]]);
-    await target.kv("import", `${source.directory}/dump.rdb`);
-  });
-  await copies("export to a server", () => source.kv("export", target.url));
-  await copies("import from a server, and compare", async () => {
-    await target.kv("import", source.url);
-    await target.kv("compare", source.url);
-  });
-  await copies("following a primary", async () => {
-    const snapshot = await Deno.readFile(`${source.directory}/dump.rdb`);
-    const primary = stack.use(stagedPrimary(snapshot, [["SET", "last", ""]]));
-    await target.send([["REPLICAOF", "127.0.0.1", `${primary.port}`]]);
-    await settles("the last command has come", async () => {
-      assertEquals((await target.trySend([["EXISTS", "last"]]))[0]!.text, "1");
-    });
-    await target.send([["REPLICAOF", "NO", "ONE"], ["DEL", "last"]]);
-  });
-});
+Deno.test("values that have grown beyond what the budget lets a command hold pass through every tool", (t) =>
+  copyGrownValues(t, ["document", "string", "list"], 5));
