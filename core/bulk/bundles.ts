@@ -3,6 +3,7 @@
  * are most of what a small write costs.
  */
 
+import { replyKindOf } from "./collections/read.ts";
 import { type Condition, temporaryKey } from "./collections/write.ts";
 import type { Destination } from "./destination.ts";
 import { dateWord, type Entry, sizeOf } from "./entry.ts";
@@ -85,20 +86,34 @@ export async function putBundle(
     // MSETNX writes none if any of the keys exists.
     if (reply !== 0) return bundle.map(() => true);
   }
-  const calls: Args[] = [];
+  const write = async (shared: string | undefined) => {
+    const calls: Args[] = [];
+    const deciding = bundle.map((entry) => addCalls(calls, to, entry, { ifAbsent, shared }));
+    const replies = (await to.redis.multi(db, calls))!;
+    return deciding.map((at) => replies[at] === "OK" || replies[at] === 1);
+  };
   // Each further name would cost the node a row. The user has the right to this one, as to the key that it is made from.
   const first = bundle.find(({ part }) => part !== undefined);
-  const temporary = first === undefined ? "" : temporaryKey(readBinary(first.key), to);
-  const deciding = bundle.map((entry) => addCalls(calls, temporary, entry, ifAbsent));
-  const replies = (await to.redis.multi(db, calls))!;
-  return deciding.map((at) => replies[at] === "OK" || replies[at] === 1);
+  try {
+    return await write(first && temporaryKey(readBinary(first.key), to));
+  } catch (error) {
+    // With a name each, collections overwrite their keys without the right to DEL.
+    if (first === undefined || ifAbsent || replyKindOf(error) !== "NOPERM") throw error;
+    return await write(undefined);
+  }
 }
 
 /**
  * Appends the calls that write an entry, and returns the index of the one whose reply tells whether the key was
- * written. A collection is built under the name `temporary`, which is free again afterwards, even if a call fails.
+ * written. A collection is built under a temporary name. If that is `shared`, it is free again afterwards, even if a
+ * call fails.
  */
-function addCalls(calls: Args[], temporary: string, entry: Entry, ifAbsent: boolean): number {
+function addCalls(
+  calls: Args[],
+  to: Destination,
+  entry: Entry,
+  { ifAbsent, shared }: { readonly ifAbsent: boolean; readonly shared: string | undefined },
+): number {
   const { part, expiresMs } = entry;
   const key = readBinary(entry.key);
   if (part === undefined) {
@@ -107,9 +122,10 @@ function addCalls(calls: Args[], temporary: string, entry: Entry, ifAbsent: bool
     if (expiresMs !== undefined) call.push("PXAT", dateWord(expiresMs));
     return calls.push(call) - 1;
   }
+  const temporary = shared ?? temporaryKey(key, to);
   calls.push(...addingCalls(temporary, part.type, part.items, true));
   if (expiresMs !== undefined) calls.push(["PEXPIREAT", temporary, dateWord(expiresMs)]);
   const deciding = calls.push([ifAbsent ? "RENAMENX" : "RENAME", temporary, key]) - 1;
-  calls.push(["DEL", temporary]);
+  if (shared !== undefined) calls.push(["DEL", temporary]);
   return deciding;
 }

@@ -3,7 +3,7 @@
 import { inBundles, putBundle } from "./bundles.ts";
 import { writeOrSplit } from "./collections/joined_parts.ts";
 import { PageOrder } from "./collections/page_order.ts";
-import { CollectionWriter, putString, runIf } from "./collections/write.ts";
+import { CollectionWriter, probeOf, putString, runIf } from "./collections/write.ts";
 import { type Destination, isDated } from "./destination.ts";
 import { type Entry, sizeOf, ttlOf } from "./entry.ts";
 import { type KeyList, keyName } from "./key_list.ts";
@@ -153,6 +153,7 @@ export class BulkPut {
           await this.#start(whole, inFlight);
           whole = [];
           for (const { settled } of inFlight.splice(0)) await settled;
+          await order.edits.checkRights(entry.part!, probeOf(this.to, entry));
           for (const sorted of order.take(entry)) {
             if (this.#failure !== undefined) return;
             await this.#count(sorted, writeOrSplit(sorted, (each) => this.#putPart(each)));

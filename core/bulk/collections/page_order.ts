@@ -49,7 +49,7 @@ export class PageOrder implements Disposable {
   #runs: Extent[] = [];
   #file: ScratchFile;
   readonly #joined: JoinedParts;
-  readonly #edits = new SliceEdits();
+  readonly edits = new SliceEdits();
 
   constructor(private readonly room: SortingRoom, private readonly runBytes = RUN_BYTES) {
     this.#file = new ScratchFile(room.openScratch);
@@ -65,7 +65,7 @@ export class PageOrder implements Disposable {
     const { part } = entry;
     if (part === undefined || (part.isFirst && part.isLast)) return yield entry;
     if (isSlice(part)) {
-      return yield* this.#edits.take(entry, part).map((edits) => ({ ...entry, part: edits }));
+      return yield* this.edits.take(entry, part).map((edits) => ({ ...entry, part: edits }));
     }
     if (part.type === "zset") return yield* this.#joined.take(entry);
     if (part.type !== "hash" && part.type !== "set") return yield entry;

@@ -11,7 +11,7 @@ import { KvError } from "../../platform/errors.ts";
 import { VALUE_BYTES_MAX } from "../../platform/limits.ts";
 import { addingCalls, fieldTtlCalls } from "../../keyspace/serial/calls.ts";
 import { readSlices, stringParts } from "../../keyspace/serial/slices.ts";
-import { SliceEdits } from "../slices/edits.ts";
+import { type Probe, SliceEdits } from "../slices/edits.ts";
 
 /** The TTL of a temporary key, which each step renews. After `kill -9` the key stays this long. */
 const TEMPORARY_TTL_MS = 600_000;
@@ -65,6 +65,7 @@ export async function putParts(
   try {
     for await (const part of parts) {
       writer ??= new CollectionWriter(to, entry.space ?? 0, entry.key, part.type);
+      await edits.checkRights(part, probeOf(to, entry));
       for (const { items } of edits.take(entry, part)) await writer.add(items);
     }
   } catch (error) {
@@ -73,6 +74,11 @@ export async function putParts(
   }
   if (writer === undefined) throw new KvError("invalid", "it has no content");
   return await writer.write([], entry.expiresMs, condition);
+}
+
+/** Returns the probe of the user's rights to a key's temporary names. */
+export function probeOf(to: Destination, { space = 0, key }: Pick<Entry, "space" | "key">): Probe {
+  return (command, ...words) => to.redis.callIn(space)(command, temporaryKey(readBinary(key), to), ...words);
 }
 
 /**

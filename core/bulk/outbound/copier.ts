@@ -14,7 +14,15 @@ import { savedIndexes } from "../indexes.ts";
 import { keyName } from "../key_list.ts";
 import type { SavedRow } from "../../client/api.ts";
 import type { Args } from "../../keyspace/redis/command.ts";
-import { keyOfName, keyStartIn, LONG_STRING, type RowName, Space, spaceOfName } from "../../keyspace/rows.ts";
+import {
+  keyOfName,
+  keyStartIn,
+  LONG_STRING,
+  type RowName,
+  rowName,
+  Space,
+  spaceOfName,
+} from "../../keyspace/rows.ts";
 import { addingCalls, fieldTtlCalls } from "../../keyspace/serial/calls.ts";
 import { decodeHead } from "../../keyspace/tree/collection.ts";
 import { DamagedCollection } from "../../keyspace/tree/page.ts";
@@ -23,7 +31,7 @@ import { KvError } from "../../platform/errors.ts";
 import type { KeyLayout } from "../../platform/limits.ts";
 import type { Clock } from "../../platform/ports.ts";
 import { slotOfKey } from "../../ring/keys.ts";
-import { SliceEdits } from "../slices/edits.ts";
+import { type Probe, SliceEdits } from "../slices/edits.ts";
 
 /** A collection with fewer members than this is copied whole, because a patch must wait for a reply first. */
 const PATCHED_MEMBERS_MIN = 200;
@@ -302,9 +310,12 @@ async function* wholeCalls(
 ): AsyncGenerator<Args> {
   const key = readBinary(row.key);
   const edits = new SliceEdits(target.wholeDocumentBytesMax);
+  const probe: Probe = async (command, ...words) =>
+    await target.probe?.(rowName(row.space, key), [command, key, ...words]);
   const last: Args[] = [];
   for await (const { value, part } of readStored(stored, pacer.clock.wallMs())) {
     if (part === undefined) return yield ["SET", key, readBinary(value)];
+    await edits.checkRights(part, probe);
     for (const { type, items, isFirst } of edits.take(row, part)) {
       yield* [...addingCalls(key, type, items, isFirst), ...fieldTtlCalls(key, items)];
     }

@@ -20,6 +20,8 @@ export interface Target {
   check(needs: Needs): Promise<void>;
   /** A JSON document up to this size is sent by one command. By default, one of several slices is built by edits. */
   readonly wholeDocumentBytesMax?: number;
+  /** Runs a command on this key at once, to learn whether the user may. It rejects if the reply is an error. */
+  probe?(name: RowName, args: Args): Promise<unknown>;
   /** Whether this database is copied. */
   takes(db: number): boolean;
   /** Yields the target's keys in the databases that are copied. It misses no key that exists throughout the scan. */

@@ -4,23 +4,46 @@ import { type JsonListener, StreamParser } from "../../keyspace/json/stream_pars
 import { CLOSINGS, JsonError, type Opening, unquoted } from "../../keyspace/json/text.ts";
 import { survivesRounding } from "../../keyspace/modules/json.ts";
 import { inRuns, type Item, itemOfRecord, type Part } from "../../keyspace/serial/parts.ts";
-import { isSlice, SLICE_BYTES, sliceIn } from "../../keyspace/serial/slices.ts";
-import { KvError } from "../../platform/errors.ts";
+import { DOCUMENT, isSlice, SLICE_BYTES, sliceIn } from "../../keyspace/serial/slices.ts";
+import { KvError, messageOf } from "../../platform/errors.ts";
+import { replyKindOf } from "../collections/read.ts";
 import type { Entry } from "../entry.ts";
 import { keyName } from "../key_list.ts";
 
 /** The most elements that one command appends to an array. */
 const APPENDED_ELEMENTS_MAX = 4000;
 const ZEROS = "\0".repeat(SLICE_BYTES);
+const APPENDS = ["JSON.ARRAPPEND", "JSON.STRAPPEND"];
+
+/** Runs a command on the key that a document will be built under, and rejects if the reply is an error. */
+export type Probe = (command: string, ...words: string[]) => Promise<unknown>;
 
 /** Prepares parts for `addingCalls`. It takes one value after another, and changes only slices. */
 export class SliceEdits {
   /** The edits of the present document, or undefined while it may still be written whole. Its slices are held then. */
   #document: DocumentEdits | undefined;
   #held: Part[] = [];
+  #mayAppend = true;
 
   /** @param wholeBytesMax a document up to this size is joined, and written by one command */
   constructor(private readonly wholeBytesMax = 0) {}
+
+  /**
+   * Call this before {@link take} if the user's rights may be narrow. A document is written by one command, whatever its
+   * size, unless the user may append to it.
+   */
+  async checkRights(part: Part, probe: Probe): Promise<void> {
+    if (part.type !== DOCUMENT || !part.isFirst || part.isLast) return;
+    this.#mayAppend = true;
+    for (const command of APPENDS) {
+      // An empty value is no JSON, so the command changes nothing.
+      await probe(command, "$", "").catch((error) => {
+        const kind = replyKindOf(error);
+        if (kind === undefined) throw error;
+        if (kind === "NOPERM" || messageOf(error).includes("unknown command")) this.#mayAppend = false;
+      });
+    }
+  }
 
   /**
    * Yields the parts to write in place of this part of a key. A value's first and last results are marked as such.
@@ -34,7 +57,9 @@ export class SliceEdits {
       this.#document = undefined;
       this.#held = [];
     }
-    if (this.#held.push(part) * SLICE_BYTES > this.wholeBytesMax) this.#document ??= new DocumentEdits();
+    if (this.#held.push(part) * SLICE_BYTES > this.wholeBytesMax && this.#mayAppend) {
+      this.#document ??= new DocumentEdits();
+    }
     if (this.#document === undefined) {
       if (!part.isLast) return;
       return yield {

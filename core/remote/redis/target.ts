@@ -204,6 +204,11 @@ export class RedisTarget implements Target, TargetReader, Disposable {
     return await redis.send("EXISTS", key) === 1;
   }
 
+  async probe(name: RowName, args: Args): Promise<unknown> {
+    const redis = await this.#servers[this.#serverOf(keyOfName(name))]!.controlIn(spaceOfName(name));
+    return await redis.send(...args);
+  }
+
   async *read(db: number, keys: readonly string[]): AsyncGenerator<SourceKey[]> {
     for (const [server, own] of Map.groupBy(keys, (key) => this.#servers[this.#serverOf(key)]!)) {
       const redis = await server.controlIn(db);

@@ -101,6 +101,13 @@ const COSTS = [
       "SAVE exceeds the memory budget",
     ],
   ]),
+  ...mutantsOf("core/bulk", { test: "tests/unit/bulk/slices_test.ts", filter: "rights:" }, [[
+    "a document is built by appends, whatever the user's rights",
+    "slices/edits.ts",
+    " && this.#mayAppend",
+    "",
+    "a user with only JSON.SET cannot restore",
+  ]]),
   ...mutantsOf("core/bulk", { test: "tests/unit/archive/rebuilt_test.ts", filter: "rows wait" }, [[
     "each run of a merge has a whole window",
     "runs.ts",

@@ -1,5 +1,6 @@
 /** An in-memory cluster with TTLs, size limits and a status, for the tests of backup, restore, export and import. */
 
+import { systemClock } from "../../../core/platform/system.ts";
 import { MemoryKeyspace, type Plain } from "../keyspace/memory.ts";
 import { bytes, FakeClient, nameOf } from "../commands/fake.ts";
 import type { Io } from "../../../commands/framework/io.ts";
@@ -37,6 +38,8 @@ const NOTHING = new Uint8Array();
 
 /** Its clock stands still: a key keeps the TTL that it was put with. */
 export class MemoryCluster extends FakeClient {
+  /** Whether the status has the node's clock, so that loads write small keys in bundles. */
+  tellsTime = false;
   readonly stored = new Map<string, Listed>();
   limits = { keyBytesMax: KEY_BYTES_MAX, valueBytesMax: VALUE_BYTES_MAX };
   /** False: like an older server, it names its limits only in errors. */
@@ -132,6 +135,7 @@ export class MemoryCluster extends FakeClient {
     const functionRows = this.#typed(Space.System, "").length;
     const reply = {
       ...StatusReply.decode(NOTHING),
+      wallMs: this.tellsTime ? Math.floor(systemClock.wallMs()) : undefined,
       role: "data",
       ringVersion: ring.version,
       slots: ring.slots.map((_, slot) => ({

@@ -222,6 +222,30 @@ Deno.test("slices: a server without GETSLICE is read whole, and one with room is
   assertEquals(written(new SliceEdits(TEXT.length / 2)).length, written(new SliceEdits()).length);
 });
 
+Deno.test("rights: a load needs neither appends for a long document, nor DEL for small collections", async () => {
+  const text = JSON.stringify(["s".repeat(2 * SLICE_BYTES)]);
+  const document = [["JSON.SET", "document", "$", text]];
+  const hashes = times(130, (i) => ["HSET", `hash${i}`, `${i}`, "1"]);
+  for (
+    const [denied, writes] of [["JSON.ARRAPPEND", document], ["JSON.STRAPPEND", document], [
+      "DEL",
+      hashes,
+    ]] as const
+  ) {
+    const source = newCluster();
+    for (const words of writes) source.redis(1, ...words);
+    const { out } = await source.kv(["export"]);
+    const target = newCluster();
+    target.tellsTime = true;
+    target.onUnit = (calls) => {
+      if (calls.some(([name]) => name === denied)) throw new Error("NOPERM this user may not run it");
+    };
+    const { code, err } = await target.kv(["import"], out);
+    assertEquals(code, 0, `${denied}: ${err}`);
+    assert((await target.kv(["export"])).out === out, denied);
+  }
+});
+
 Deno.test("slices: GETSLICE answers any cursor, and RESTORE joins a document's slices", () => {
   const kv = new MemoryKeyspace();
   kv.budget = Infinity;
