@@ -78,6 +78,20 @@ function xxHashText(all: readonly Library[]): string {
   return terms.replaceAll(/^ \* ?/gm, "");
 }
 
+/** Snowball has the same three clauses as protobufjs, whose package has their text. */
+function snowballText(all: readonly Library[]): string {
+  const { text } = all.find(({ id }) => id.startsWith("protobufjs@"))!;
+  const [terms] = /Redistribution and use.*?SUCH DAMAGE\./s.exec(text)!;
+  const holders = [
+    "2001, Dr Martin Porter",
+    "2004,2005, Richard Boulton",
+    "2013, Yoshiki Shibukawa",
+    "2006-2025, Olly Betts",
+  ];
+  const notices = holders.map((holder) => `Copyright (c) ${holder}\n`).join("");
+  return `${notices}All rights reserved.\n\n${terms.replace("its author,", "the Snowball project")}`;
+}
+
 const all = libraries();
 const { deno, v8 } = Deno.version;
 const sections = [
@@ -92,6 +106,12 @@ without their notices, which are in the sources that https://github.com/denoland
   ["Lua 5.1.5 (MIT)", mit("Copyright (C) 1994-2012 Lua.org, PUC-Rio")],
   ["Emscripten and musl (MIT)", mit("Copyright the Emscripten authors\nCopyright Rich Felker, et al.")],
   ["xxHash (BSD-2-Clause)", xxHashText(all)],
+  // These are compiled into the WebAssembly module of multilingual-stemmer.
+  ["Snowball (BSD-3-Clause)", snowballText(all)],
+  [
+    "rust-stemmers, wasm-bindgen, dlmalloc and Rust's library (MIT)",
+    mit("Copyright CurrySoftware\nCopyright Alex Crichton\nCopyright The Rust Project Contributors"),
+  ],
   ...all.map((each) =>
     [`${each.id} (${each.license ?? "see below"})`, each.text || declaredText(each, all)] as const
   ),

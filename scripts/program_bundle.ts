@@ -7,6 +7,7 @@
  */
 
 import { relative, resolve } from "node:path";
+import { locationOf, SNOWBALL_FILES } from "../core/platform/snowball.ts";
 
 /** CommonJS libraries load Node's modules with `require`, which a split bundle lacks. */
 const REQUIRE = "globalThis.require = (name) => process.getBuiltinModule(name);\n";
@@ -59,4 +60,8 @@ deno(
 );
 for (const { name } of [...Deno.readDirSync(directory)]) {
   if (name.endsWith(".js")) finish(name);
+}
+// The bundler does not see these files, which kv loads by their paths.
+for (const file of Object.values(SNOWBALL_FILES)) {
+  Deno.copyFileSync(locationOf(file), `${directory}/${file.packedName}`);
 }

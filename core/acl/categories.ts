@@ -47,6 +47,7 @@ const EXCEPTIONS = byCommand({
   "read set sortedset list dangerous": "sort_ro",
   "write set sortedset list dangerous": "sort",
   "search read admin": "ft._list",
+  "search read dangerous": "ft.tagvals",
   "search write dangerous": "ft.drop ft.dropindex",
   "scripting": "eval_ro evalsha_ro fcall_ro script function",
   "scripting write": "function|load function|delete function|flush function|restore",

@@ -39,7 +39,7 @@ const SENT_FOR: ReadonlyMap<string, readonly string[]> = new Map(Object.entries(
 }));
 
 /** The commands that query a search index. */
-export const INDEX_READERS = ["ft.search", "ft.aggregate", "ft.info"];
+export const INDEX_READERS = ["ft.search", "ft.aggregate", "ft.tagvals", "ft.info"];
 
 const accessFor = (need: number) => need & Right.Write ? KeyAccess.WRITE : KeyAccess.READ;
 

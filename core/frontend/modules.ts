@@ -35,7 +35,7 @@ const LACKED: readonly (readonly [feature: string, commands: RegExp])[] = [
   ["hybrid queries", /^ft\.hybrid$/],
   ["query plans or profiles", /^ft\.(explain|profile$)/],
   ["search settings or debugging", /^_?(ft\.(config|debug)$|search\.)/],
-  ["deprecated search commands", /^ft\.(add|del|get|mget|tagvals)$/],
+  ["deprecated search commands", /^ft\.(add|del|get|mget)$/],
   ["time series", /^_?(ts|timeseries)\./],
   ["cuckoo filters", /^cf\./],
   ["count-min sketches", /^cms\./],

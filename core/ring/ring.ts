@@ -125,6 +125,8 @@ export const OPTION_LIKE_FIELDS_LEVEL = 8;
 export const SEARCH_OPTIONS_LEVEL = 8;
 /** From this level on, a search loads the documents of its page in a round of their own. */
 export const PAGE_LOADS_LEVEL = 8;
+/** From this level on, a front end may ask the owners for the tags of a field, for FT.TAGVALS. */
+export const TAG_VALUES_LEVEL = 8;
 /** From this level on, the ring records the drain of any node. Before, a live node that is no voter drains itself. */
 export const STORED_DRAINS_LEVEL = 7;
 /**

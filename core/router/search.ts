@@ -1,6 +1,7 @@
 /** Runs a search outside a unit: it asks the owners of all slots, and merges their results. */
 
 import type { CallOptions, Client } from "../client/api.ts";
+import { notUpgraded } from "../keyspace/context.ts";
 import type { Args } from "../keyspace/redis/command.ts";
 import { CommandError, encodeReply, type Protocol } from "../keyspace/redis/reply.ts";
 import { decodeAnswers } from "../keyspace/redis/search/answers.ts";
@@ -25,7 +26,7 @@ import {
   planQuery,
   timedOut,
 } from "../keyspace/search/engine.ts";
-import { PAGE_LOADS_LEVEL } from "../ring/ring.ts";
+import { PAGE_LOADS_LEVEL, TAG_VALUES_LEVEL } from "../ring/ring.ts";
 
 /** The most attempts of a search, which begins again if its index is altered meanwhile. */
 const ATTEMPTS_MAX = 5;
@@ -83,6 +84,9 @@ export class Searches {
   async #query(entry: CatalogEntry, query: Query, protocol: Protocol): Promise<Uint8Array[] | undefined> {
     const plan = planQuery(entry.definition, query.kind, query.args);
     const { slots, level } = await this.client.ring(this.options);
+    if (query.kind === "tagvals" && level < TAG_VALUES_LEVEL) {
+      throw new CommandError(`ERR ${notUpgraded("FT.TAGVALS").message}`);
+    }
     const timeout = plan.timeoutMs < TIMER_MS_MAX ? new AbortController() : undefined;
     const cancel = timeout && this.ports.clock.after(plan.timeoutMs, () => timeout.abort(timedOut(plan)));
     const owners = this.#ownersOf(entry, timeout?.signal);

@@ -59,5 +59,6 @@ async function askOwners(session: ClientSession, args: Args, kind: QueryKind): P
 export const SEARCH_COMMANDS: readonly SessionCommand[] = [
   { ...QUERY_SPECS.search, run: (session, args) => query(session, args, "search") },
   { ...QUERY_SPECS.aggregate, run: (session, args) => query(session, args, "aggregate") },
+  { ...QUERY_SPECS.tagvals, run: (session, args) => query(session, args, "tagvals") },
   { ...QUERY_SPECS.info, run: (session, args) => query(session, args, "info") },
 ];

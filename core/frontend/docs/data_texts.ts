@@ -316,4 +316,5 @@ ft.drop 1.0.0 <index> [KEEPDOCS] -- Drop an index, and by default its documents
 ft.dropindex 2.0.0 <index> [DD] -- Drop an index, and with DD its documents
 ft.info 1.0.0 <index> -- Get the definition and the size of an index
 ft.search 1.0.0 <index> <query> [<option>] ... -- Find the documents that match a query
+ft.tagvals 1.0.0 <index> <field> -- List the different tags of a field
 `;

@@ -7,6 +7,7 @@ import { Binding, type TermStatistics } from "./query/binding.ts";
 import { list, type Paging, type PartialListing } from "./query/listing.ts";
 import { Matches, type Source } from "./query/matches.ts";
 import type { Plan } from "./query/plan.ts";
+import { listTags, type PartialTags } from "./query/tag_values.ts";
 import type { Fuel } from "./words.ts";
 
 export {
@@ -27,7 +28,7 @@ export type { IndexStatistics } from "./index/statistics.ts";
 export type { IndexSnapshot } from "./index/versions.ts";
 export { addsFieldsTo, canRunOn } from "./query/altered.ts";
 export { infoReply } from "./info.ts";
-export { LANGUAGES } from "./language_names.ts";
+export { type Language, LANGUAGES } from "./language_names.ts";
 export { DOCUMENT_SHARE } from "./limits.ts";
 export { sumStatistics, type TermStatistics } from "./query/binding.ts";
 export type { Source } from "./query/matches.ts";
@@ -35,11 +36,12 @@ export { type Listing, type Plan, planQuery, timedOut } from "./query/plan.ts";
 export { mergeAggregations } from "./aggregate/run.ts";
 export { addHits, loadRow, type Page, pageOf } from "./query/listing.ts";
 export { BytesBuilder, type ReplyBuilder, ValueBuilder } from "./results/reply_builder.ts";
+export { mergeTags } from "./query/tag_values.ts";
 export { ChunkedList } from "./results/chunked_list.ts";
 export type { Fuel } from "./words.ts";
 
 /** One slot's result of a query. It consists of numbers and chunked lists, so it can be sent to another node. */
-export type PartialResult = PartialListing | PartialAggregation;
+export type PartialResult = PartialListing | PartialAggregation | PartialTags;
 
 /**
  * Counts the documents of one slot's index, their total length, and how many have each term of the query. Scores need
@@ -63,6 +65,7 @@ export function* execute(
 ): Steps<PartialResult> {
   const { query, output } = plan;
   const binding = new Binding(fuel, snapshot, plan, statistics);
+  if ("tagField" in output) return yield* listTags(binding, output, source);
   const matches = new Matches(binding, plan, yield* binding.bind(query.root), source);
   return "stages" in output
     ? yield* aggregate(matches, plan, output)

@@ -12,13 +12,21 @@ export const TOKENS_MAX = 32_768;
 export const DEPTH_MAX = 256;
 /** A phrase has at most this many words. */
 export const PHRASE_WORDS_MAX = 1024;
+/** A fuzzy word allows at most this many edits. */
+export const FUZZY_EDITS_MAX = 3;
+/** A fuzzy word has at most this many bytes. */
+export const FUZZY_BYTES_MAX = 1024;
+/** The words and phrases of a Chinese query have at most this many bytes, since cutting them cannot pause. */
+export const CHINESE_BYTES_MAX = 16 << 10;
+/** The tags of HIGHLIGHT add at most this many bytes to a reply. */
+export const HIGHLIGHT_BYTES_MAX = 16 << 20;
 /** A list, such as that of PREFIX, RETURN or INKEYS, has at most this many words. */
 export const LIST_MAX = 32_768;
 /** An aggregation has at most this many stages. */
 export const STAGES_MAX = 256;
-/** The prefixes, suffixes and patterns of a query stand for at most this many terms in one slot. */
+/** The prefixes, suffixes, patterns and fuzzy words of a query stand for at most this many terms in one slot. */
 export const EXPANSIONS_MAX = 200_000;
-/** LIMIT and KNN reach at most this many rows, and an aggregation holds at most this many rows or groups. */
+/** LIMIT, KNN and FT.TAGVALS reach at most this many rows, and an aggregation holds at most this many rows or groups. */
 export const ROWS_MAX = 1_000_000;
 /** A function of an expression makes a text of at most this many bytes. */
 export const COMPUTED_BYTES_MAX = 1 << 20;

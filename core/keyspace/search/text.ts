@@ -1,6 +1,5 @@
-/** Folds and stems words, and cuts text into tags. Documents and queries follow the same rules. */
+/** Folds words, and cuts text into tags. Documents and queries follow the same rules. */
 
-import { stem } from "porter2";
 import { binaryFromText, bytesFromBinary } from "../../platform/bytes.ts";
 import { utf8 } from "../../platform/text.ts";
 
@@ -10,10 +9,6 @@ export const DEFAULT_STOP_WORDS: readonly string[] = (
   "this to was will with"
 ).split(" ");
 
-/** The shortest word of a document that is stemmed. */
-export const STEMMED_BYTES_MIN = 4;
-/** The longest word that is stemmed. No language has a longer one, and the stemmer cannot pause. */
-const STEMMED_BYTES_MAX = 256;
 const NON_ASCII = /[\x80-\xff]/;
 
 /** Applies a function of Unicode text to a binary string. Bytes that are no UTF-8 stay as they are. */
@@ -32,9 +27,9 @@ export function folded(text: string): string {
   return throughUnicode(text.replaceAll(/[A-Z]+/g, toLowerCase), toLowerCase);
 }
 
-/** The English stem of a word in lower case. */
-export function stemOf(word: string): string {
-  return word.length > STEMMED_BYTES_MAX ? word : throughUnicode(word, stem);
+/** Protects punctuation and blanks with backslashes. */
+export function escaped(text: string): string {
+  return text.replaceAll(/[^\w\x80-\xff]/g, "\\$&");
 }
 
 /** Removes the backslashes that protect punctuation and blanks. */

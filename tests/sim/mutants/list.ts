@@ -64,6 +64,7 @@ import { VERDICT_MUTANTS } from "./verdict.ts";
 import { FOLLOWING_MUTANTS } from "./following.ts";
 import { BLOOM_MUTANTS } from "./bloom.ts";
 import { SEARCH_ROUNDS_MUTANTS } from "./search_rounds.ts";
+import { SEARCH_WORDS_MUTANTS } from "./search_words.ts";
 import { SEARCH_MUTANTS } from "./search.ts";
 import { SEARCH_LOAD_MUTANTS } from "./search_load.ts";
 
@@ -89,6 +90,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...BLOOM_MUTANTS,
   ...SEARCH_MUTANTS,
   ...SEARCH_ROUNDS_MUTANTS,
+  ...SEARCH_WORDS_MUTANTS,
   ...SEARCH_LOAD_MUTANTS,
   ...DATABASE_MUTANTS,
   ...FLUSH_MUTANTS,

@@ -70,7 +70,7 @@ async function owner(config: Parameters<typeof world>[0] = {}) {
 /** The fields of a document, as the reader's snapshot has them. */
 function fieldsOf({ reading, source }: Reader, key: string) {
   const row: Row = new Map();
-  finished(readWhole(source.rows.meter, reading!.rows.document(key, source.type)!, row));
+  finished(readWhole(source.rows.meter, source.definition, reading!.rows.document(key, source.type)!, row));
   return Object.fromEntries(row);
 }
 

@@ -2,8 +2,9 @@
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { CommandError } from "../../../core/keyspace/redis/reply.ts";
-import { createWords, parseCreate, parseStored } from "../../../core/keyspace/search/engine.ts";
+import { createWords, LANGUAGES, parseCreate, parseStored } from "../../../core/keyspace/search/engine.ts";
 import { DEPTH_MAX, QUERY_BYTES_MAX, TOKENS_MAX } from "../../../core/keyspace/search/limits.ts";
+import { binaryFromText } from "../../../core/platform/bytes.ts";
 import type { SeededRandom } from "../../sim/world/random.ts";
 import { fuzz } from "../fuzz.ts";
 import { floats, hash, Slots } from "./slots.ts";
@@ -51,16 +52,21 @@ const QUERIES = [
   "(@g:{red})=>[KNN $n @v $q EF_RUNTIME 5 AS d]",
   "*=>[KNN 2 @v $q]=>{$yield_distance_as: d}",
   "@v:[VECTOR_RANGE 0.5 $q]=>{$yield_distance_as: d} | @n:[1 2]",
+  "%rad% @t:(%%$w%% | -%%%12%%%)",
+  "@p:[1 2.5 100 km] | -@p:[-$n $n 1e9 ft] @p:[180 -90 inf mi]",
+  binaryFromText('我们喜欢red音乐* "喜欢。音乐" | %книги% Häuser'),
 ];
 const EXPRESSIONS = [
   "@n * 2 ^ -1 % 3 > 1 && !exists(@g) || @t == 'red'",
   `format("%s %s", upper(@t), substr(timefmt(@n, "%F"), 1, -1))`,
   "case(contains(@t, 'r'), split(@t, ' '), floor(log(@n)))",
+  `geodistance("1,2", @n, 3) + geodistance(@t, @n) + geodistance(1, 2, 3, 4)`,
 ];
 const OPTIONS = {
   search: [
     "WITHSCORES WITHSORTKEYS RETURN 4 t n AS m SORTBY g DESC LIMIT 0 5",
     "NOCONTENT VERBATIM INKEYS 1 k1 INFIELDS 1 t SLOP 1 INORDER FILTER n 0 (9",
+    "HIGHLIGHT FIELDS 2 t g TAGS < > RETURN 3 t AS u GEOFILTER p 1 2 3 km LANGUAGE german HIGHLIGHT",
   ],
   aggregate: [
     "ADDSCORES GROUPBY 2 @g @x REDUCE TOLIST 1 @t AS l REDUCE QUANTILE 2 @n 0.5 SORTBY 2 @l DESC MAX 3",
@@ -88,6 +94,8 @@ Deno.test("any query is answered, or refused with an error reply", () => {
         "x",
       ];
       outcomes.add(outcomeOf(() => slots.run("search", query, ...common)));
+      const language = random.below(2) === 0 ? "chinese" : LANGUAGES[random.below(LANGUAGES.length)]!;
+      outcomeOf(() => slots.run("search", query, ...common, "HIGHLIGHT", "LANGUAGE", language));
       outcomeOf(() => slots.run("search", "red", ...mutated(random, OPTIONS.search, /\S+/g)));
       outcomeOf(() => slots.run("aggregate", "*", ...apply, ...mutated(random, OPTIONS.aggregate, /\S+/g)));
     }
@@ -112,14 +120,9 @@ Deno.test("any definition is refused, or comes back from its stored words", () =
 Deno.test("what kv lacks is refused by name", () => {
   const slots = sample();
   const refuses = (name: string, action: () => unknown) => assertThrows(action, CommandError, name);
-  refuses("GEO", () => slots.keys("@p:[1 2 3 km]"));
-  refuses("fuzzy", () => slots.keys("%red%"));
-  refuses("HIGHLIGHT", () => slots.keys("red", "HIGHLIGHT"));
   refuses("DIALECT 3", () => slots.keys("red", "DIALECT", "3"));
   refuses("TFIDF", () => slots.keys("red", "SCORER", "TFIDF"));
-  refuses("german", () => slots.keys("red", "LANGUAGE", "german"));
   refuses("WITHCURSOR", () => slots.run("aggregate", "*", "WITHCURSOR"));
-  refuses("geodistance", () => slots.run("aggregate", "*", "APPLY", "geodistance(1, 2)", "AS", "x"));
   refuses("SCORE_FIELD", () => new Slots("SCORE_FIELD n SCHEMA n NUMERIC"));
   refuses("PHONETIC", () => new Slots("SCHEMA t TEXT PHONETIC dm:en"));
 });

@@ -4,6 +4,7 @@ import { assert, fail } from "@std/assert";
 import { JsonDocument } from "../../../core/keyspace/json/document.ts";
 import { Collection } from "../../../core/keyspace/tree/collection.ts";
 import { decodeAnswers, encodeAnswer } from "../../../core/keyspace/redis/search/answers.ts";
+import type { Query } from "../../../core/keyspace/redis/search/messages.ts";
 import { type IndexParts, Rounds } from "../../../core/keyspace/redis/search/rounds.ts";
 import { atHand } from "../../../core/keyspace/redis/search/tasks.ts";
 import type { ReplyBuilder } from "../../../core/keyspace/search/results/reply_builder.ts";
@@ -87,12 +88,12 @@ export class Slots {
   }
 
   /** The reply in RESP2. */
-  run(command: "search" | "aggregate", ...args: string[]): unknown[] {
+  run(command: Query["kind"], ...args: string[]): unknown[] {
     const parts = this.replyOf(new BytesBuilder(this.fuel, 2), command, args);
     return decodeReply(readBinary(joined(parts)), (error) => error)![0] as unknown[];
   }
 
-  replyOf<R>(builder: ReplyBuilder<R>, command: "search" | "aggregate", args: string[]): R {
+  replyOf<R>(builder: ReplyBuilder<R>, command: Query["kind"], args: string[]): R {
     const { fuel, indexes } = this;
     const plan = planQuery(this.definition, command, args);
     using snapshots = new DisposableStack();

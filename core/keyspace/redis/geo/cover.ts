@@ -43,6 +43,11 @@ export function* membersNear(set: SortedSet, area: Area): Generator<Scored> {
   for (const cell of cellsAround(area)) yield* visit(cell, 0);
 }
 
+/** Returns a few half-open ranges of scores that include those of all points in the area. */
+export function scoresNear(area: Area): [from: number, below: number][] {
+  return cellsAround(area).filter((cell) => touches(area, cell)).map(scoresOf);
+}
+
 /**
  * Returns the geohash cell of the searched area's center and its neighbors, at a cell size at which they cover the
  * area.

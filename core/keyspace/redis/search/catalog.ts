@@ -128,9 +128,9 @@ export function findIndex(catalog: Catalog, name: string): CatalogEntry | undefi
 
 /** The error of a command whose index does not exist. Libraries test for these older texts of Redis. */
 export function noSuchIndex(
-  command: "search" | "aggregate" | "info" | "alter" | "drop",
+  command: "search" | "aggregate" | "tagvals" | "info" | "alter" | "drop",
   name: string,
 ): CommandError {
-  if (command === "drop") return new CommandError("Unknown Index name");
+  if (command === "drop" || command === "tagvals") return new CommandError("Unknown Index name");
   return new CommandError(command === "info" ? "Unknown index name" : `${name}: no such index`);
 }

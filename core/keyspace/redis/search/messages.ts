@@ -4,14 +4,15 @@
  * a new one must be optional. `tests/unit/search/wire_test.ts` replays the messages of earlier releases.
  */
 
-import type { ChunkedList } from "../../search/engine.ts";
+import type { ChunkedList, Language } from "../../search/engine.ts";
 import type { Args } from "../command.ts";
 
 /** The limit on one node's answer. */
 export const ANSWER_BYTES_MAX = 128 << 20;
 
 export interface Query {
-  readonly kind: "search" | "aggregate";
+  /** Release 0.7 would take `tagvals` for `aggregate`, so that is sent only from `TAG_VALUES_LEVEL` on. */
+  readonly kind: "search" | "aggregate" | "tagvals";
   /** The command's arguments after the index's name. */
   readonly args: Args;
 }
@@ -97,13 +98,22 @@ interface Statistics {
   readonly indexedShare?: number | undefined;
 }
 
+/** The terms by which a document has matched a search with HIGHLIGHT, and the name of its language. */
+interface Matched {
+  readonly language: Language;
+  readonly words: readonly string[];
+  readonly stems: readonly string[];
+}
+
 /** One slot's result of FT.SEARCH. */
 export interface Hits {
   readonly total: number;
   /** True if `hits` has exactly those of the page. Otherwise it begins with the slot's first. */
   readonly isPage?: boolean;
   /** A hit whose document has not been loaded has the slot's LSN in `unloadedAt`. */
-  readonly hits: ChunkedList<Position & { readonly row: Row; readonly unloadedAt?: number }>;
+  readonly hits: ChunkedList<
+    Position & { readonly row: Row; readonly unloadedAt?: number; readonly matched?: Matched | undefined }
+  >;
 }
 
 export interface KeyedRow {
@@ -119,12 +129,17 @@ export interface Aggregated {
   readonly groups: ChunkedList<readonly [identity: string, states: Value]>;
 }
 
+/** One slot's result of FT.TAGVALS: its different tags, in the order of their bytes. */
+export interface Tags {
+  readonly tags: ChunkedList<string>;
+}
+
 /** The type of a part of the answer to each `phase` of a {@link Task}. */
 export interface Results {
   info: Statistics;
   status: Statistics;
   terms: Terms;
-  execute: Hits | Aggregated;
+  execute: Hits | Aggregated | Tags;
   load: { readonly rows: ChunkedList<KeyedRow> };
 }
 

@@ -1,5 +1,5 @@
 /**
- * FT.SEARCH, FT.AGGREGATE and FT.INFO within a unit: a transaction, a script, or a short direct read. Otherwise the front
+ * The commands that read an index, within a unit: a transaction, a script, or a short direct read. Otherwise the front
  * end asks the owners (`router/search.ts`).
  */
 
@@ -38,6 +38,7 @@ const READS = {
 export const QUERY_SPECS = {
   search: { name: "ft.search", arity: -3, ...READS },
   aggregate: { name: "ft.aggregate", arity: -3, ...READS },
+  tagvals: { name: "ft.tagvals", arity: 3, ...READS },
   info: { name: "ft.info", arity: 2, ...READS },
 } satisfies Record<string, CommandSpec>;
 
@@ -135,5 +136,6 @@ function allKeys(session: Session, { definition }: CatalogEntry): Set<string> {
 export const QUERY_COMMANDS: readonly RedisCommand[] = [
   { ...QUERY_SPECS.search, run: (session, args) => run(session, args, "search") },
   { ...QUERY_SPECS.aggregate, run: (session, args) => run(session, args, "aggregate") },
+  { ...QUERY_SPECS.tagvals, run: (session, args) => run(session, args, "tagvals") },
   { ...QUERY_SPECS.info, run: (session, args) => run(session, args, "info") },
 ];

@@ -8,6 +8,7 @@ import {
   type Fuel,
   type Listing,
   mergeAggregations,
+  mergeTags,
   type Page,
   pageOf,
   type Plan,
@@ -15,7 +16,7 @@ import {
   sumStatistics,
 } from "../../search/engine.ts";
 import { isSteps, type Steps } from "../../steps.ts";
-import type { Aggregated, Hits, Loading, Query, QueryTask, Results, Row, Terms } from "./messages.ts";
+import type { Aggregated, Hits, Loading, Query, QueryTask, Results, Row, Tags, Terms } from "./messages.ts";
 
 /** The most keys that a question names, and their most bytes. A longer page is loaded by executing the query again. */
 const NAMED_KEYS_MAX = 1024;
@@ -36,7 +37,7 @@ export interface IndexParts {
   ask<T extends QueryTask>(task: T): Steps<readonly Results[T["phase"]][]>;
 }
 
-/** One FT.SEARCH or FT.AGGREGATE. Each part's share of the reply is that of one moment. */
+/** One FT.SEARCH, FT.AGGREGATE or FT.TAGVALS. Each part's share of the reply is that of one moment. */
 export class Rounds {
   #statistics: Terms | undefined;
 
@@ -50,6 +51,7 @@ export class Rounds {
 
   *reply<R>(builder: ReplyBuilder<R>): Steps<R> {
     const { fuel, parts, query, plan } = this;
+    if ("tagField" in plan.output) return yield* this.#tags(builder);
     if (plan.needsStatistics && parts.count > 1) {
       this.#statistics = sumStatistics(yield* parts.ask({ phase: "terms", query }));
     }
@@ -57,6 +59,12 @@ export class Rounds {
       ? yield* mergeAggregations(fuel, plan, plan.output, (yield* this.#execute()) as Aggregated[], builder)
       : yield* this.#list(plan.output, builder);
     const reply = builder.finish(total);
+    return isSteps(reply) ? yield* reply : reply;
+  }
+
+  *#tags<R>(builder: ReplyBuilder<R>): Steps<R> {
+    yield* mergeTags(this.fuel, (yield* this.#execute()) as Tags[], builder);
+    const reply = builder.finishSet();
     return isSteps(reply) ? yield* reply : reply;
   }
 

@@ -40,13 +40,15 @@ export function perform(
 export function* loadRows(
   fuel: Fuel,
   source: Source,
-  { output }: Plan,
+  { definition, output }: Plan,
   keys: Iterable<string>,
 ): Steps<Results["load"]> {
   const rows = new ChunkedList<KeyedRow>(fuel);
-  if ("stages" in output) return { rows };
+  if ("stages" in output || "tagField" in output) return { rows };
   for (const key of keys) {
-    const row = source.admits?.(key) === false ? undefined : yield* loadRow(fuel, output, source, key);
+    const row = source.admits?.(key) === false
+      ? undefined
+      : yield* loadRow(fuel, definition, output, source, key);
     if (row !== undefined) rows.push({ key, row });
     yield;
   }

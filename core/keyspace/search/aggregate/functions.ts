@@ -1,6 +1,9 @@
 /** The functions of expressions. */
 
+import { type Point, pointOf } from "../../redis/geo/grid.ts";
+import { distanceBetween } from "../../redis/geo/shapes.ts";
 import { COMPUTED_BYTES_MAX } from "../limits.ts";
+import { pointIn } from "../points.ts";
 import { folded, throughUnicode } from "../text.ts";
 import { numberOf, textOf, type Value } from "../values.ts";
 import { refuse, shown, unsupported } from "../words.ts";
@@ -135,6 +138,22 @@ function split([value, separators = ",", padding = " "]: readonly Value[]): stri
   return parts;
 }
 
+/** Reads a point from two numbers, or from one value: a text, or a geohash such as the score of a GEOADD. */
+function pointArgument([first, second]: readonly Value[]): Point | undefined {
+  if (second !== undefined) return { longitude: numberOf(first) ?? NaN, latitude: numberOf(second) ?? NaN };
+  if (typeof first === "string") return pointIn(first);
+  return typeof first === "number" ? pointOf(first) : undefined;
+}
+
+/** The meters between two points, rounded to centimeters. As in Redis, it is NaN if either is no point. */
+function geodistance(args: readonly Value[]): number {
+  const beginsWithPair = args.length === 4 || (args.length === 3 && numberOf(args[0]) !== undefined);
+  const cut = beginsWithPair ? 2 : 1;
+  const from = pointArgument(args.slice(0, cut));
+  const to = pointArgument(args.slice(cut));
+  return from && to ? Math.round(100 * distanceBetween(from, to)) / 100 : NaN;
+}
+
 /**
  * The functions of expressions, by name in lower case. `exists` and `case` are not here, since they do not evaluate all
  * arguments.
@@ -162,6 +181,7 @@ export const FUNCTIONS: ReadonlyMap<string, Builtin> = new Map(Object.entries<Bu
   substr: { min: 3, max: 3, call: substring },
   format: { min: 1, max: Infinity, call: format },
   split: { min: 1, max: 3, call: split },
+  geodistance: { min: 2, max: 4, call: geodistance },
   timefmt: {
     min: 1,
     max: 2,

@@ -2,7 +2,7 @@
 
 import { byteAt } from "../../../platform/bytes.ts";
 import { type Arena, Column, offsetOf } from "./arena.ts";
-import { PackedText, unpackedText } from "./packed_text.ts";
+import { PackedText, unpackBytes, unpackedText } from "./packed_text.ts";
 
 const scratch = new PackedText();
 
@@ -32,6 +32,14 @@ export class Texts {
     const page = this.arena.pageOf(address);
     const start = offsetOf(address);
     return unpackedText(page, start + 1, page[start]!);
+  }
+
+  /** Writes the bytes of an ID's text to `into`, from `offset` on. */
+  copy(id: number, into: Uint8Array, offset: number): void {
+    const address = this.#addresses.get(id);
+    const page = this.arena.pageOf(address);
+    const start = offsetOf(address);
+    unpackBytes(page, start + 1, page[start]!, into, offset);
   }
 
   /** Stores the text of an ID, which must have none yet. */

@@ -7,6 +7,8 @@ import { doubleOf } from "../../redis/numbers.ts";
 import type { Steps } from "../../steps.ts";
 import type { Definition, Field } from "../definition.ts";
 import { type Document, isJson, JsonReader } from "../documents.ts";
+import { type Language, languageNamed } from "../language_names.ts";
+import { geohashIn } from "../points.ts";
 import { shown } from "../words.ts";
 import { type Vector, vectorOf } from "./elements.ts";
 
@@ -42,19 +44,23 @@ export class Allowance {
   }
 }
 
-/** What a document has for each field of a schema: the matches of its JSON path, or the value in a hash, if any. */
+/**
+ * What a document has for each field of a schema: the matches of its JSON path, or the value in a hash, if any. If the
+ * index has a LANGUAGE_FIELD, that comes last.
+ */
 export type RawFields = readonly (readonly string[])[];
 
 /** Reads the indexed fields of a document, and nothing else of it. */
 export function* readFields(
   pace: Pace,
-  { fields }: Definition,
+  { fields, languageField }: Definition,
   document: Document,
   allowance: Allowance,
 ): Steps<RawFields> {
   const source = isJson(document) ? new JsonReader(document) : document;
   const raw: string[][] = [];
-  for (const { identifier } of fields) {
+  const read = languageField === undefined ? fields : [...fields, { identifier: languageField }];
+  for (const { identifier } of read) {
     if (source instanceof JsonReader) {
       raw.push(yield* source.matches(identifier, Infinity, (bytes) => allowance.take(bytes)));
     } else {
@@ -67,7 +73,17 @@ export function* readFields(
   return raw;
 }
 
-/** The checked values of one field of a document. The field's type decides which list has them. */
+/** Returns the language of a document. As in Redis, one that names no known language has that of the index. */
+export function languageIn(raw: RawFields, { fields, on, language }: Definition): Language {
+  const value = raw[fields.length]?.[0];
+  if (value === undefined) return language;
+  return languageNamed(on === "JSON" && kindOf(value) === "string" ? unquoted(value) : value) ?? language;
+}
+
+/**
+ * The checked values of one field of a document. The field's type decides which list has them. A GEO field has texts, by
+ * which it sorts, and their geohashes as numbers.
+ */
 export interface FieldContents {
   readonly field: Field;
   readonly isMissing: boolean;
@@ -96,7 +112,10 @@ export function* contentsOf(
       if (field.type === "VECTOR" || typeof value !== "string") {
         contents.vectors.push(vectorOf(field.vector!, value) ?? reject(field));
       } else if (field.type === "NUMERIC") contents.numbers.push(doubleOf(value) ?? reject(field));
-      else contents.texts.push(value);
+      else {
+        contents.texts.push(value);
+        if (field.type === "GEO") contents.numbers.push(geohashIn(value) ?? reject(field));
+      }
     }
   }
   return all;

@@ -4,7 +4,9 @@ import { byteAt } from "../../../platform/bytes.ts";
 import type { Pace } from "../../pace.ts";
 import type { Steps } from "../../steps.ts";
 import type { Field } from "../definition.ts";
-import { folded, partsOf, STEMMED_BYTES_MIN, stemOf } from "../text.ts";
+import type { Language } from "../language_names.ts";
+import { stemFuelOf, STEMMED_BYTES_MIN, stemOf } from "../stems.ts";
+import { folded, partsOf } from "../text.ts";
 import { Arena } from "./arena.ts";
 import { Dictionary } from "./dictionary.ts";
 import type { Allowance, FieldContents } from "./extract.ts";
@@ -15,7 +17,7 @@ import type { FieldIndex, Tables } from "./tables.ts";
 import { WordReader } from "./word_reader.ts";
 
 const TAG_FUEL = 1;
-const WORD_FUEL = 0.3;
+const TEXT_FUEL = 0.3;
 const STEP_WORDS = 256;
 /** Storing this many bytes of a vector costs 1 fuel. */
 const VECTOR_BYTES_PER_FUEL = 256;
@@ -32,6 +34,13 @@ const SEQUENCE_PART_WORDS = 1 << 14;
 const UNKNOWN_STEM = 0;
 const OWN_STEM = 1;
 
+/** Encodes a word's stem for `Tables.stemEndings`. One that differs before its last byte cannot be cached. */
+function endingOf(text: string, stem: string): number {
+  if (stem === text) return OWN_STEM;
+  if (stem === "" || !text.startsWith(stem.slice(0, -1))) return UNKNOWN_STEM;
+  return stem.length << 8 | byteAt(stem, stem.length - 1);
+}
+
 /** The word that is being added. No step ends within a word, so all insertions share it. */
 const word = new PackedText();
 const stopWordDictionaries = new WeakMap<ReadonlySet<string>, Dictionary>();
@@ -44,6 +53,14 @@ function dictionaryOf(stopWords: ReadonlySet<string>): Dictionary {
     stopWordDictionaries.set(stopWords, dictionary);
   }
   return dictionary;
+}
+
+/** How the text of one document becomes terms. */
+interface TextRules {
+  readonly language: Language;
+  /** Whether that is the index's own language, the only one whose stems are cached. */
+  readonly isIndexLanguage: boolean;
+  readonly stopWords: ReadonlySet<string>;
 }
 
 /** How the words of one TEXT field are counted. */
@@ -65,18 +82,21 @@ export class Insertion {
   #sequenceLength = 0;
   /** The document's length for scoring: the number of its words, each counted with its field's weight. */
   #length = 0;
+  /** The number of words that have gone through the stemmer in this step. */
+  #stemmed = 0;
 
   constructor(
     private readonly tables: Tables,
     private readonly id: number,
     private readonly pace: Pace,
     private readonly allowance: Allowance,
-    private readonly stopWords: ReadonlySet<string>,
+    private readonly rules: TextRules,
   ) {}
 
   /** Adds the contents of all fields. Throws `BadDocument` beyond the allowance; the caller must then remove the ID. */
   *run(contents: readonly FieldContents[]): Steps<void> {
     const { tables, pace, id } = this;
+    tables.setLanguage(id, this.rules.language);
     try {
       for (let i = 0, ordinal = 0; i < contents.length; i++) {
         yield* this.#addField(contents[i]!, tables.fields[i]!, ordinal);
@@ -100,7 +120,7 @@ export class Insertion {
     const { field, texts, numbers, vectors } = contents;
     const { type, flags } = field;
     if (contents.isMissing && flags.includes("INDEXMISSING")) this.#mark(missingMark(field));
-    if (numbers.length > 0) yield* index.numbers!.add(pace, id, numbers);
+    if (numbers.length > 0) yield* (index.numbers ?? index.geohashes!).add(pace, id, numbers);
     for (const vector of vectors) {
       index.vectors!.add(id, vector);
       if (pace.isDueAfter(1 + vector.bytes.length / VECTOR_BYTES_PER_FUEL)) yield;
@@ -112,7 +132,7 @@ export class Insertion {
       if (type !== "TEXT") continue;
       if (i > 0) this.#append(0);
       yield* this.#addWords(field, ordinal, texts[i]!);
-      if (pace.isDueAfter(WORD_FUEL)) yield;
+      if (pace.isDueAfter(TEXT_FUEL)) yield;
     }
   }
 
@@ -131,7 +151,7 @@ export class Insertion {
       ordinal,
       frequency: Math.max(1, Math.trunc(weight)),
       hasStems: !flags.includes("NOSTEM"),
-      stopWords: dictionaryOf(this.stopWords),
+      stopWords: dictionaryOf(this.rules.stopWords),
       foundWords: this.#foundIn(this.tables.words),
       foundStems: this.#foundIn(this.tables.stems),
     };
@@ -139,10 +159,14 @@ export class Insertion {
       word.set("");
       this.#addWord(field);
     }
-    const reader = new WordReader(text);
+    const { language } = this.rules;
+    const reader = new WordReader(text, language);
     for (let count = STEP_WORDS; count === STEP_WORDS;) {
-      for (count = 0; count < STEP_WORDS && reader.next(word); count++) this.#addWord(field);
-      if (this.pace.isDueAfter(count * WORD_FUEL)) yield;
+      this.#stemmed = 0;
+      for (count = 0; count < STEP_WORDS && reader.next(word); count++) {
+        if (word.length > 0) this.#addWord(field);
+      }
+      if (this.pace.isDueAfter(count * reader.wordFuel + this.#stemmed * stemFuelOf(language))) yield;
     }
   }
 
@@ -172,18 +196,17 @@ export class Insertion {
   /** Replaces `word`, whose ID is `term`, by its stem. Returns whether that differs from it. */
   #stem(term: number): boolean {
     const { stemEndings } = this.tables;
-    const ending = stemEndings.get(term);
+    const { language, isIndexLanguage } = this.rules;
+    const ending = isIndexLanguage ? stemEndings.get(term) : UNKNOWN_STEM;
     if (ending === OWN_STEM) return false;
     if (ending !== UNKNOWN_STEM) {
       word.cut(ending >>> 8, ending & 0xff);
       return true;
     }
     const text = word.toString();
-    const stem = stemOf(text);
-    if (stem === text) stemEndings.set(term, OWN_STEM);
-    else if (stem !== "" && text.startsWith(stem.slice(0, -1))) {
-      stemEndings.set(term, stem.length << 8 | byteAt(stem, stem.length - 1));
-    }
+    const stem = stemOf(text, language);
+    this.#stemmed++;
+    if (isIndexLanguage) stemEndings.set(term, endingOf(text, stem));
     word.set(stem);
     return stem !== text;
   }

@@ -6,10 +6,21 @@ import { byteAt, readBinary } from "../../../platform/bytes.ts";
 export const SHORT_TEXT_BYTES = 1024;
 const scratch = new Uint8Array(SHORT_TEXT_BYTES);
 
+/** Writes `length` bytes, which are packed in `words` from the index `start` on, to `into` at `offset`. */
+export function unpackBytes(
+  words: Uint32Array,
+  start: number,
+  length: number,
+  into: Uint8Array,
+  offset: number,
+): void {
+  for (let i = 0; i < length; i++) into[offset + i] = words[start + (i >>> 2)]! >>> 24 - 8 * (i & 3);
+}
+
 /** Returns the binary string of this length that is packed in `words`, from the index `start` on. */
 export function unpackedText(words: Uint32Array, start: number, length: number): string {
   const bytes = length <= scratch.length ? scratch : new Uint8Array(length);
-  for (let i = 0; i < length; i++) bytes[i] = words[start + (i >>> 2)]! >>> 24 - 8 * (i & 3);
+  unpackBytes(words, start, length, bytes, 0);
   return readBinary(bytes, 0, length);
 }
 

@@ -5,10 +5,11 @@ import type { Steps } from "../../steps.ts";
 import type { Definition, Field } from "../definition.ts";
 import type { Document } from "../documents.ts";
 import { IndexFilter } from "../filter.ts";
+import type { Language } from "../language_names.ts";
 import { DEFAULT_STOP_WORDS } from "../text.ts";
 import type { Fuel } from "../words.ts";
 import { paddedBytes } from "./elements.ts";
-import { Allowance, BadDocument, contentsOf, type FieldContents, readFields } from "./extract.ts";
+import { Allowance, BadDocument, contentsOf, type FieldContents, languageIn, readFields } from "./extract.ts";
 import { type Fingerprint, fingerprintOf } from "./fingerprints.ts";
 import { Insertion } from "./insertion.ts";
 import type { IndexStatistics } from "./statistics.ts";
@@ -121,7 +122,14 @@ export class SearchIndex {
       const former = this.#versions.find(key);
       if (former !== 0 && this.tables.fingerprints.matches(former, fingerprint)) return "unchanged";
       const contents = yield* contentsOf(pace, definition, fields, allowance);
-      this.#change = this.#replace(pace, key, contents, fingerprint, allowance);
+      this.#change = this.#replace(
+        pace,
+        key,
+        contents,
+        languageIn(fields, definition),
+        fingerprint,
+        allowance,
+      );
     } catch (error) {
       this.#fail(key, error);
     }
@@ -155,13 +163,19 @@ export class SearchIndex {
     pace: Pace,
     key: string,
     contents: readonly FieldContents[],
+    language: Language,
     fingerprint: Fingerprint,
     allowance: Allowance,
   ): Steps<void> {
     const { tables, definition } = this;
     const id = this.#versions.begin(key);
+    const rules = {
+      language,
+      isIndexLanguage: language === definition.language,
+      stopWords: stopWordsOf(definition),
+    };
     try {
-      yield* new Insertion(tables, id, pace, allowance, stopWordsOf(definition)).run(contents);
+      yield* new Insertion(tables, id, pace, allowance, rules).run(contents);
     } catch (error) {
       this.#versions.abandon(id);
       return this.#fail(key, error);
@@ -209,7 +223,7 @@ function emptyBytes({ fields }: Definition): number {
 }
 
 /** The approximate bytes that a document's key, and a field of each type, take in an index. */
-const ESTIMATES = { key: 92, TAG: 50, NUMERIC: 40, TEXT: 20, GEO: 0, VECTOR: 20 };
+const ESTIMATES = { key: 92, TAG: 50, NUMERIC: 40, TEXT: 20, GEO: 40, VECTOR: 20 };
 /** The index of prose takes about this many times the size of its text. */
 const TEXT_FACTOR = 4;
 

@@ -3,6 +3,7 @@
 import type { Pace } from "../../pace.ts";
 import type { Steps } from "../../steps.ts";
 import type { Field } from "../definition.ts";
+import { type Language, LANGUAGES } from "../language_names.ts";
 import { Arena, Column, Lists } from "./arena.ts";
 import { Dictionary, Texts } from "./dictionary.ts";
 import { Fingerprints } from "./fingerprints.ts";
@@ -16,6 +17,8 @@ import { Vectors } from "./vectors.ts";
 export interface FieldIndex {
   readonly tags: Postings | undefined;
   readonly numbers: Numbers | undefined;
+  /** The points of a GEO field. */
+  readonly geohashes: Numbers | undefined;
   readonly vectors: Vectors | undefined;
   readonly sortTexts: Texts | undefined;
 }
@@ -41,17 +44,28 @@ export class Tables {
   /** The index of each field, in the order of the schema. */
   readonly fields: readonly FieldIndex[];
   readonly fingerprints = new Fingerprints(this.arena);
-  /** A cache of how each word's stem ends, which `insertion.ts` encodes. */
+  /** A cache of how each word's stem ends in the index's own language, which `insertion.ts` encodes. */
   readonly stemEndings = new Column(this.arena);
+  /** The position of each document's language in `LANGUAGES`. It takes no memory while all are English. */
+  readonly #languages = new Column(this.arena);
 
   constructor(fields: readonly Field[]) {
     const { arena } = this;
     this.fields = fields.map(({ type, flags, vector }, i) => ({
       tags: type === "TAG" ? new Postings(arena, `tags${i}`, "tags") : undefined,
       numbers: type === "NUMERIC" ? new Numbers(arena) : undefined,
+      geohashes: type === "GEO" ? new Numbers(arena) : undefined,
       vectors: vector === undefined ? undefined : new Vectors(vector),
       sortTexts: type !== "NUMERIC" && flags.includes("SORTABLE") ? new Texts(arena) : undefined,
     }));
+  }
+
+  languageOf(id: number): Language {
+    return LANGUAGES[this.#languages.get(id)]!;
+  }
+
+  setLanguage(id: number, language: Language): void {
+    if (language !== this.languageOf(id)) this.#languages.set(id, LANGUAGES.indexOf(language));
   }
 
   /** Removes a version of a document, and frees its ID. */
@@ -61,9 +75,10 @@ export class Tables {
     }
     this.sequences.delete(id);
     if (this.lengths.get(id) > 0) this.lengths.set(id, 0);
-    for (const { tags, numbers, vectors, sortTexts } of this.fields) {
+    for (const { tags, numbers, geohashes, vectors, sortTexts } of this.fields) {
       if (tags !== undefined) yield* tags.delete(pace, id);
       if (numbers !== undefined) yield* numbers.delete(pace, id);
+      if (geohashes !== undefined) yield* geohashes.delete(pace, id);
       if (vectors !== undefined) yield* vectors.delete(pace, id);
       sortTexts?.delete(id);
     }

@@ -13,13 +13,19 @@ export function addsFieldsTo(altered: Definition, former: Definition): boolean {
 
 /** Whether the plan needs no index of the fields that its definition adds to `former`. It may return their values. */
 export function canRunOn({ definition, query, inFields, output }: Plan, former: Definition): boolean {
-  const sortFields = "stages" in output ? [...output.indexed] : [output.sort?.field];
+  const outputFields = indexedFieldsOf(output);
   return definition.fields.slice(former.fields.length).every((field) => {
     if (IndexFilter.of(definition)?.reads(field)) return false;
-    if (sortFields.includes(field) || query.nearest?.probe.field === field) return false;
+    if (outputFields.includes(field) || query.nearest?.probe.field === field) return false;
     if (field.flags.includes("WITHSUFFIXTRIE") && hasSuffixes(query.root)) return false;
     return !searches(query.root, field, field.type === "TEXT" && (inFields?.includes(field) ?? true));
   });
+}
+
+/** Returns the fields whose values a plan's output takes from the index. */
+function indexedFieldsOf(output: Plan["output"]): readonly (Field | undefined)[] {
+  if ("tagField" in output) return [output.tagField];
+  return "stages" in output ? output.indexed : [output.sort?.field];
 }
 
 /** Whether the node searches the field. `isInScope` says whether a word at this node counts in that field. */

@@ -8,8 +8,10 @@ import type { Postings } from "../index/postings.ts";
 import type { FieldIndex, Tables } from "../index/tables.ts";
 import type { IndexSnapshot } from "../index/versions.ts";
 import { EXPANSIONS_MAX } from "../limits.ts";
-import { stemOf } from "../text.ts";
+import { stemFuelOf, stemOf } from "../stems.ts";
 import { type Fuel, refuse } from "../words.ts";
+import { FuzzyWord } from "./fuzzy.ts";
+import { inCircle } from "./geo.ts";
 import {
   AnyTerm,
   type Corpus,
@@ -61,6 +63,7 @@ function common(fields: readonly Field[], others: readonly Field[] | undefined):
 export class Binding implements Corpus {
   readonly tables: Tables;
   readonly meanLength: number;
+  readonly hasFrequencies: boolean;
   readonly pace: Pace;
   /** The matchers of the query's VECTOR_RANGE clauses whose distances have an alias, by which results can show them. */
   readonly radii: InRadius[] = [];
@@ -79,6 +82,7 @@ export class Binding implements Corpus {
     private readonly statistics?: TermStatistics,
   ) {
     this.tables = snapshot.tables;
+    this.hasFrequencies = !plan.definition.options.includes("NOFREQS");
     this.pace = new Pace(fuel);
     this.meanLength = (statistics ?? snapshot).totalLength /
       (statistics?.documents ?? snapshot.size);
@@ -114,6 +118,9 @@ export class Binding implements Corpus {
       case "numbers":
         if (node.field.flags.includes("NOINDEX")) return listed(new Set());
         return inRange(this.indexOf(node.field).numbers!, node.range);
+      case "geo":
+        if (node.field.flags.includes("NOINDEX")) return listed(new Set());
+        return inCircle(this.fuel, this.indexOf(node.field).geohashes!, node.area);
       case "radius": {
         const matcher = new InRadius(this.indexOf(node.probe.field).vectors!, node.probe, node.radius);
         if (node.probe.alias !== undefined) this.radii.push(matcher);
@@ -145,7 +152,7 @@ export class Binding implements Corpus {
    */
   *#text(term: Term, fields: readonly Field[] | undefined, weight: number): Steps<Matcher> {
     const { words, stems } = this.tables;
-    const { inFields, isVerbatim, definition } = this.plan;
+    const { inFields, isVerbatim, definition, language } = this.plan;
     const scope = this.#scopeOf(fields === undefined ? inFields : common(fields, inFields));
     if (term.form === "suffix" || term.form === "infix") {
       const declared = suffixFieldsOf(definition);
@@ -158,14 +165,16 @@ export class Binding implements Corpus {
     }
     const literal = yield* this.#anyOf(words, [term], scope);
     const matchers = [weight === 1 ? literal : weighted(literal, weight)];
-    // Redis keeps stems among the words, behind a plus sign. So a pattern that begins with a star finds them too.
-    if (term.form === "wildcard" && term.text.startsWith("*")) {
+    // Redis keeps stems among the words, behind a plus sign. So a fuzzy word finds them too, as does a pattern that
+    // begins with a star.
+    if (term.form === "fuzzy" || (term.form === "wildcard" && term.text.startsWith("*"))) {
       matchers.push(weighted(yield* this.#anyOf(stems, [term], scope), weight));
     }
     if (term.form === "word" && !isVerbatim) {
       const stemmed = fields?.filter(({ flags }) => !flags.includes("NOSTEM"));
       const stemScope = stemmed === undefined ? scope : this.#scopeOf(common(stemmed, inFields));
-      const stem: Term = { form: "exact", text: stemOf(term.text) };
+      this.fuel.spend(stemFuelOf(language));
+      const stem: Term = { form: "exact", text: stemOf(term.text, language) };
       matchers.push(yield* this.#anyOf(stems, [stem], stemScope));
       if (stem.text !== term.text) matchers.push(yield* this.#anyOf(words, [stem], stemScope));
     }
@@ -219,30 +228,43 @@ export class Binding implements Corpus {
   }
 
   /**
-   * Adds the terms that fit a pattern. It reads all terms of the postings.
+   * Adds the terms that fit a pattern or a fuzzy word. It reads all terms of the postings.
    *
    * @param declared if it is given, only words that occur in these fields are added
    */
-  *#expand(matcher: AnyTerm, postings: Postings, { form, text }: Term, declared?: Scope): Steps<void> {
-    if (form !== "wildcard" && text.length < AFFIX_BYTES_MIN) return;
+  *#expand(matcher: AnyTerm, postings: Postings, pattern: Term, declared?: Scope): Steps<void> {
+    const isAffix = pattern.form !== "wildcard" && pattern.form !== "fuzzy";
+    if (isAffix && pattern.text.length < AFFIX_BYTES_MIN) return;
     const { texts, end } = postings.terms;
+    const fits = this.#testOf(postings, pattern);
+    for (let id = 1; id < end; id++) {
+      if (this.pace.isDueAfter(TEST_FUEL)) yield;
+      if (!texts.has(id) || !fits(id)) continue;
+      if (++this.#expansions > EXPANSIONS_MAX) {
+        refuse(
+          `the patterns and fuzzy words of the query match more than ${EXPANSIONS_MAX} terms; make them longer`,
+        );
+      }
+      const rarity = this.#rarityOf(postings, id);
+      if (declared === undefined || (yield* this.#isDeclared(id, declared))) matcher.add(id, rarity);
+    }
+  }
+
+  /** Returns the test for the IDs of the terms that fit a pattern or a fuzzy word. */
+  #testOf(postings: Postings, { form, text, edits }: Term): (id: number) => boolean {
+    const { texts } = postings.terms;
+    if (form === "fuzzy") {
+      const word = new FuzzyWord(this.fuel, text, edits!, postings === this.tables.stems ? "+" : "");
+      return (id) => word.fits(texts, id);
+    }
     const fitsWildcard = wildcardOf(text);
-    const fits = (id: number) => {
+    return (id: number) => {
       if (form === "prefix") return texts.startsWith(id, text);
       const term = texts.get(id);
       this.fuel.spend(TEST_FUEL * (4 + term.length * (form === "wildcard" ? 1 + text.length / 8 : 1 / 8)));
       if (form === "wildcard") return fitsWildcard(term);
       return form === "suffix" ? term.endsWith(text) : term.includes(text);
     };
-    for (let id = 1; id < end; id++) {
-      if (this.pace.isDueAfter(TEST_FUEL)) yield;
-      if (!texts.has(id) || !fits(id)) continue;
-      if (++this.#expansions > EXPANSIONS_MAX) {
-        refuse(`the patterns of the query match more than ${EXPANSIONS_MAX} terms; make them longer`);
-      }
-      const rarity = this.#rarityOf(postings, id);
-      if (declared === undefined || (yield* this.#isDeclared(id, declared))) matcher.add(id, rarity);
-    }
   }
 
   /** The inverse document frequency of BM25. */

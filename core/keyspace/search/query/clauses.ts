@@ -5,9 +5,11 @@ import { type Definition, type Field, fieldNamed, type FieldType } from "../defi
 import { ELEMENT_BYTES, vectorOf } from "../index/elements.ts";
 import type { Range } from "../index/numbers.ts";
 import { stopWordsOf } from "../index/search_index.ts";
+import type { Language } from "../language_names.ts";
 import { QUERY_BYTES_MAX, ROWS_MAX } from "../limits.ts";
 import { folded, unescaped } from "../text.ts";
-import { amountOf, countOf, refuse, shown, unsupported } from "../words.ts";
+import { amountOf, countOf, refuse, shown } from "../words.ts";
+import { readCircle } from "./geo.ts";
 import { type Dialect, syntaxError, type Token, tokensOf } from "./lexer.ts";
 import type { Node, Probe, Query, Term } from "./tree.ts";
 
@@ -15,10 +17,11 @@ import type { Node, Probe, Query, Term } from "./tree.ts";
 const SUBSTITUTED_BYTES_MAX = 8 * QUERY_BYTES_MAX;
 const NONE: Node = { type: "none" };
 
-/** What the meaning of a query depends on: the index's definition, the dialect and the parameters. */
+/** What the meaning of a query depends on: the index's definition, the dialect, the language and the parameters. */
 export interface Setting {
   readonly definition: Definition;
   readonly dialect: Dialect;
+  readonly language: Language;
   readonly parameters: ReadonlyMap<string, string>;
 }
 
@@ -100,7 +103,6 @@ export class Clauses {
    */
   protected fieldOf(token: Token, type?: FieldType): Field | undefined {
     const field = fieldNamed(this.setting.definition, unescaped(token.text));
-    if (field?.type === "GEO") unsupported(`queries on the GEO field ${shown(field.name)}`);
     if (field !== undefined && field.type === (type ?? field.type)) return field;
     if (this.setting.dialect === 1) return undefined;
     const problem = field === undefined ? "Unknown field" : `Expected a ${type} field`;
@@ -137,6 +139,7 @@ export class Clauses {
       this.expect("]");
       return { type: "radius", probe, radius };
     }
+    if (this.#isAtCircle()) return this.#circle(name);
     const field = this.fieldOf(name, "NUMERIC");
     const excludesMin = this.accept("(");
     const min = this.#number();
@@ -146,6 +149,23 @@ export class Clauses {
     this.expect("]");
     if (field === undefined) return NONE;
     return { type: "numbers", field, range: rangeOf(min, max, excludesMin, excludesMax) };
+  }
+
+  /** Whether four values stand before the next `]`. A numeric range has at most two. */
+  #isAtCircle(): boolean {
+    let values = 0;
+    for (let ahead = 0; !this.isAt("]", ahead) && this.peek(ahead).kind !== "end"; ahead++) {
+      if (this.peek(ahead).kind !== "symbol") values++;
+    }
+    return values === 4;
+  }
+
+  /** Parses `longitude latitude radius unit]`. */
+  #circle(name: Token): Node {
+    const field = this.fieldOf(name, "GEO");
+    const area = readCircle(() => this.isAt("-") ? String(this.#number()) : this.valueOf(this.next()));
+    this.expect("]");
+    return field === undefined ? NONE : { type: "geo", field, area };
   }
 
   /** Parses what follows the field in `@field>=1`. */

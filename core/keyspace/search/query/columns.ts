@@ -89,12 +89,20 @@ export function* readColumns(
   }
 }
 
-/** Adds the whole document to the row: all fields of a hash, or JSON as the field `$`. */
-export function* readWhole(fuel: Fuel, document: Document, row: Row): Steps<void> {
+/**
+ * Adds the whole document to the row: all fields of a hash, or JSON as the field `$`. As in Redis, the LANGUAGE_FIELD of a
+ * hash is left out.
+ */
+export function* readWhole(
+  fuel: Fuel,
+  { languageField }: Definition,
+  document: Document,
+  row: Row,
+): Steps<void> {
   if (isJson(document)) return void row.set("$", yield* document.textOf(document.root));
   const pace = new Pace(fuel);
   for (const [name, value] of document.entries()) {
-    row.set(name, value);
+    if (name !== languageField) row.set(name, value);
     if (pace.isDueAfter(1 / 8)) yield;
   }
 }

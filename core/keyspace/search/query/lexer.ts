@@ -32,6 +32,12 @@ export function syntaxError({ offset, text }: Pick<Token, "offset" | "text">): n
   refuse(`Syntax error at offset ${offset} near ${shown(text)}`);
 }
 
+/** Returns the form of a word that has a star behind it (`isPrefix`), before it (`isSuffix`), both or neither. */
+export function affixForm(isPrefix: boolean, isSuffix: boolean): Term["form"] {
+  if (isPrefix) return isSuffix ? "infix" : "prefix";
+  return isSuffix ? "suffix" : "word";
+}
+
 /** The tokens of a query. The last is of the kind `end`. */
 export function tokensOf(query: string, dialect: Dialect): Token[] {
   if (query.length > QUERY_BYTES_MAX) refuse(`a query has at most ${QUERY_BYTES_MAX} bytes`);
@@ -103,10 +109,8 @@ class Lexer {
   #addAffixed(kind: Token["kind"], start: number, end: number, behind: number, isName: boolean): void {
     const isSuffix = this.query[this.at] === "*";
     const isPrefix = this.query[behind] === "*";
-    const closedForm = isSuffix ? "suffix" : "word";
-    const openForm = isSuffix ? "infix" : "prefix";
     const text = this.query.slice(start, end);
-    this.add(kind, text, behind + Number(isPrefix), isPrefix ? openForm : closedForm, isName);
+    this.add(kind, text, behind + Number(isPrefix), affixForm(isPrefix, isSuffix), isName);
   }
 
   #match(pattern: RegExp, at = this.at): string {

@@ -4,6 +4,7 @@ import { Pace } from "../../pace.ts";
 import { doubleReply } from "../../redis/numbers.ts";
 import type { Reply } from "../../redis/reply.ts";
 import type { Steps } from "../../steps.ts";
+import type { Definition } from "../definition.ts";
 import { record } from "../info.ts";
 import {
   comparePackedSortValues,
@@ -16,6 +17,7 @@ import {
   type Value,
 } from "../values.ts";
 import { readColumns, readWhole, type Row } from "./columns.ts";
+import { Highlighter, type MatchedTerms } from "./highlight.ts";
 import type { Matches, Source } from "./matches.ts";
 import type { Listing, Plan } from "./plan.ts";
 import { compareDistances } from "./scan.ts";
@@ -49,6 +51,8 @@ export interface Hit extends Position {
   readonly row: PackedRow;
   /** It is set if the row lacks what comes from the document, to the slot's LSN at which the document was found. */
   readonly unloadedAt?: number;
+  /** It is set if the search has HIGHLIGHT. */
+  readonly matched?: MatchedTerms | undefined;
 }
 
 /** What one slot answers to FT.SEARCH. */
@@ -165,13 +169,14 @@ function* hitsOf(
       continue;
     }
     const row: Row = new Map();
+    const matched = listing.highlighting && matches.termsOf(document);
     if (isWhole) matches.addDistances(document, row);
     if (isWhole && sortValue !== undefined) row.set(sort!.column.name, unpacked(sortValue));
     if (mayDefer && !isLoaded(listing, paging.loading, hit, total)) {
       if (indexed.length > 0) yield* matches.read(document, indexed, false, row);
-      hits.push({ key, score, sortValue, distance, row: packedRow(row), unloadedAt: paging.lsn });
+      hits.push({ key, score, sortValue, distance, matched, row: packedRow(row), unloadedAt: paging.lsn });
     } else if ((yield* matches.read(document, columns, isWhole, row)) === "gone") total--;
-    else hits.push({ key, score, sortValue, distance, row: packedRow(row) });
+    else hits.push({ key, score, sortValue, distance, matched, row: packedRow(row) });
   }
   return isOnlySlot ? { total, hits, isPage: true } : { total, hits };
 }
@@ -191,6 +196,7 @@ function isLoaded(listing: Listing, loading: Loading, hit: Position, total: numb
 /** Reads what the row of an unloaded hit lacks. Returns undefined if the source has no such document. */
 export function* loadRow(
   fuel: Fuel,
+  definition: Definition,
   { columns }: Listing,
   source: Source,
   key: string,
@@ -198,7 +204,7 @@ export function* loadRow(
   const document = source.load(key);
   if (document === undefined) return undefined;
   const row: Row = new Map();
-  if (columns === undefined) yield* readWhole(fuel, document, row);
+  if (columns === undefined) yield* readWhole(fuel, definition, document, row);
   else yield* readColumns(fuel, document, columns, row);
   return packedRow(row);
 }
@@ -281,11 +287,12 @@ export function* addHits(
   builder: ReplyBuilder<unknown>,
 ): Steps<void> {
   const pace = new Pace(fuel);
+  const highlighter = listing.highlighting && new Highlighter(fuel, listing.highlighting);
   for (const hit of hits) {
     const row = hit.unloadedAt === undefined
       ? hit.row
       : packedRow(unpackedRow(hit.row.concat(loaded.get(hit.key)!)));
-    addHit(listing, hit, row, builder);
+    addHit(listing, hit, highlighter ? yield* highlighter.row(row, hit.matched!) : row, builder);
     if (pace.isDueAfter(1 + row.length / 8)) yield* builder.pause();
   }
 }

@@ -5,7 +5,7 @@ import type { Numbers, Range } from "../index/numbers.ts";
 import type { Postings } from "../index/postings.ts";
 import type { Tables } from "../index/tables.ts";
 import type { Vectors } from "../index/vectors.ts";
-import { stemOf } from "../text.ts";
+import { stemFuelOf, stemOf } from "../stems.ts";
 import type { Fuel } from "../words.ts";
 import type { Probe, Proximity } from "./tree.ts";
 
@@ -49,8 +49,12 @@ export interface Matcher {
    * Whether this word of a document, encoded as in `Tables.sequences`, is one that the matcher searches for. It serves
    * to check phrases, and is undefined if the matcher is not for words.
    */
-  readonly wants?: ((word: number) => boolean) | undefined;
+  readonly wants?: ((word: number, document: number) => boolean) | undefined;
+  /** Reports the terms by which a document has matched, for HIGHLIGHT. The document must match. */
+  report?(document: number, visit: TermVisitor): void;
 }
+
+type TermVisitor = (postings: Postings, term: number) => void;
 
 /**
  * What all parts of a running query share: the search index's tables, the fuel account, and the statistics for scores.
@@ -60,6 +64,8 @@ export interface Corpus {
   readonly fuel: Fuel;
   /** The mean length of the documents of all slots. */
   readonly meanLength: number;
+  /** False with the option NOFREQS, by which a term counts once in a score, however often a document has it. */
+  readonly hasFrequencies: boolean;
 }
 
 function bm25({ tables, meanLength }: Corpus, document: number, frequency: number): number {
@@ -111,10 +117,11 @@ export class AnyTerm implements Matcher {
     const { words, stems } = corpus.tables;
     if (postings === words) this.wants = (word) => this.#weights.has(word >>> 1);
     if (postings === stems) {
-      this.wants = (word) => {
+      this.wants = (word, document) => {
         if (word % 2 === 0) return false;
-        corpus.fuel.spend(1);
-        return this.#weights.has(stems.terms.find(stemOf(words.terms.texts.get(word >>> 1))));
+        const language = corpus.tables.languageOf(document);
+        corpus.fuel.spend(stemFuelOf(language));
+        return this.#weights.has(stems.terms.find(stemOf(words.terms.texts.get(word >>> 1), language)));
       };
     }
   }
@@ -140,8 +147,15 @@ export class AnyTerm implements Matcher {
     return this.#sum(document, true);
   }
 
-  /** Returns the document's score if `isScored`. Otherwise it returns 1 as soon as a term is found, and else 0. */
-  #sum(document: number, isScored: boolean): number {
+  report(document: number, visit: TermVisitor): void {
+    this.#sum(document, true, visit);
+  }
+
+  /**
+   * Returns the document's score if `isScored`, and shows each term that adds to it to `visit`. Otherwise it returns 1 as
+   * soon as a term is found, and else 0.
+   */
+  #sum(document: number, isScored: boolean, visit?: TermVisitor): number {
     const { postings, scope } = this;
     const isSearched = this.#terms.length <= SEARCHED_TERMS_MAX;
     const count = isSearched ? this.#terms.length : postings.termCountOf(document);
@@ -155,8 +169,10 @@ export class AnyTerm implements Matcher {
       if (fields === 0) continue;
       if (fields === SHARED_BIT && scope.isMarked?.(document, postings, term) === false) continue;
       if (!isScored) return 1;
+      visit?.(postings, term);
+      const frequency = this.corpus.hasFrequencies ? postings.frequencyAt(document, entry) : 1;
       const score = this.#weights.get(term)! *
-        bm25(this.corpus, document, postings.frequencyAt(document, entry));
+        bm25(this.corpus, document, frequency);
       sum += Math.round(score / SCORE_UNIT) * SCORE_UNIT;
     }
     return sum;
@@ -218,7 +234,12 @@ function fuelOf(children: readonly Matcher[]): number {
 
 function wantsOf(children: readonly Matcher[]): Matcher["wants"] {
   if (children.every(({ wants }) => wants === undefined)) return undefined;
-  return (word) => children.some(({ wants }) => wants?.(word));
+  return (word, document) => children.some(({ wants }) => wants?.(word, document));
+}
+
+/** Reports the terms of those children that match the document. */
+function reportMatching(children: readonly Matcher[], document: number, visit: TermVisitor): void {
+  for (const child of children) if (child.matches(document)) child.report?.(document, visit);
 }
 
 /** Matches what any child matches. */
@@ -234,6 +255,7 @@ export function union(all: readonly Matcher[]): Matcher {
     matches: (document) => children.some((child) => child.matches(document)),
     score: (document) =>
       children.reduce((sum, child) => sum + (child.matches(document) ? child.score(document) : 0), 0),
+    report: (document, visit) => reportMatching(children, document, visit),
     wants: wantsOf(children),
   };
 }
@@ -246,7 +268,7 @@ export function intersection(corpus: Corpus, children: readonly Matcher[], proxi
   const isClose = (document: number) => {
     const words = corpus.tables.sequences.view(document);
     corpus.fuel.spend(placed.length * words.length * TEST_FUEL);
-    const places = placed.map((wants) => placesOf(words, wants)).filter(({ length }) => length > 0);
+    const places = placed.map((wants) => placesOf(document, words, wants)).filter(({ length }) => length > 0);
     return places.length < 2 || (isInOrder ? followEachOther(places, slop) : lieTogether(places, slop));
   };
   return {
@@ -256,15 +278,16 @@ export function intersection(corpus: Corpus, children: readonly Matcher[], proxi
     matches: (document) =>
       rarestFirst.every((child) => child.matches(document)) && (placed.length < 2 || isClose(document)),
     score: (document) => children.reduce((sum, child) => sum + child.score(document), 0),
+    report: (document, visit) => children.forEach((child) => child.report?.(document, visit)),
     wants: wantsOf(children),
   };
 }
 
-function placesOf(words: Uint32Array, wants: (word: number) => boolean): number[] {
+function placesOf(document: number, words: Uint32Array, wants: NonNullable<Matcher["wants"]>): number[] {
   const places: number[] = [];
   let place = 0;
   for (const word of words) {
-    if (word !== 0 && wants(word)) places.push(place);
+    if (word !== 0 && wants(word, document)) places.push(place);
     place += word === 0 ? VALUE_GAP - 1 : 1;
   }
   return places;
@@ -315,7 +338,8 @@ export function negation(child: Matcher): Matcher {
 /** Matches all documents, and scores those that the child matches. */
 export function optional(child: Matcher): Matcher {
   const score = (document: number) => child.matches(document) ? child.score(document) : 0;
-  return { estimate: Infinity, fuel: child.fuel, candidates: () => [], matches: () => true, score };
+  const report = (document: number, visit: TermVisitor) => reportMatching([child], document, visit);
+  return { estimate: Infinity, fuel: child.fuel, candidates: () => [], matches: () => true, score, report };
 }
 
 /** Multiplies the child's scores. */
@@ -326,6 +350,7 @@ export function weighted(child: Matcher, weight: number): Matcher {
     candidates: () => child.candidates(),
     matches: (document) => child.matches(document),
     score: (document) => weight * child.score(document),
+    report: (document, visit) => child.report?.(document, visit),
     wants: child.wants,
   };
 }

@@ -7,6 +7,7 @@ import type { Document } from "../documents.ts";
 import { unpackedNumber, type Value } from "../values.ts";
 import type { Binding } from "./binding.ts";
 import { type Column, readColumns, readWhole, type Row } from "./columns.ts";
+import type { MatchedTerms } from "./highlight.ts";
 import type { Matcher } from "./matchers.ts";
 import type { Plan } from "./plan.ts";
 import { eachMatch, nearestMatches } from "./scan.ts";
@@ -59,6 +60,20 @@ export class Matches {
     return this.plan.isScored ? this.plan.definition.score * this.matcher.score(document) : 0;
   }
 
+  /** Returns the words and stems by which the document has matched. */
+  termsOf(document: number): MatchedTerms {
+    const { tables, fuel } = this.binding;
+    const words = new Set<string>();
+    const stems = new Set<string>();
+    fuel.spend(ROW_FUEL + 2 * this.matcher.fuel);
+    this.matcher.report?.(document, (postings, term) => {
+      fuel.spend(ROW_FUEL);
+      if (postings === tables.words) words.add(postings.terms.texts.get(term));
+      if (postings === tables.stems) stems.add(postings.terms.texts.get(term));
+    });
+    return { language: tables.languageOf(document), words: [...words], stems: [...stems] };
+  }
+
   /** The distance by which KNN has chosen the document, or 0 without KNN. */
   nearnessOf(document: number): number {
     return this.#distances.get(document) ?? 0;
@@ -107,7 +122,7 @@ export class Matches {
     const loaded = this.source.load(key);
     if (loaded === undefined) return "gone";
     if (columns.length > 0) yield* readColumns(fuel, loaded, columns, row);
-    if (isWhole) yield* readWhole(fuel, loaded, row);
+    if (isWhole) yield* readWhole(fuel, this.plan.definition, loaded, row);
     return "read";
   }
 }

@@ -2,19 +2,25 @@
 
 import { type Field, fieldNamed, suffixFieldsOf } from "../definition.ts";
 import { stopWordsOf } from "../index/search_index.ts";
-import { DEPTH_MAX, PHRASE_WORDS_MAX } from "../limits.ts";
+import {
+  CHINESE_BYTES_MAX,
+  DEPTH_MAX,
+  FUZZY_BYTES_MAX,
+  FUZZY_EDITS_MAX,
+  PHRASE_WORDS_MAX,
+} from "../limits.ts";
 import { wordsOf } from "../index/word_reader.ts";
-import { folded } from "../text.ts";
+import { escaped, folded } from "../text.ts";
 import { amountOf, countOf, refuse, shown, unsupported } from "../words.ts";
 import { checkEmpty, Clauses, type Setting, setVectorOption } from "./clauses.ts";
-import { syntaxError, type Token } from "./lexer.ts";
-import type { Node, Query } from "./tree.ts";
+import { affixForm, syntaxError, type Token } from "./lexer.ts";
+import type { Node, Query, Term } from "./tree.ts";
 
 /**
  * How tightly each token binds, by dialect. An operand goes on while the next token binds more tightly than the
  * operator before it. In dialect 1 that depends on how the next operand begins: `-x y` negates both words, and `@t:x
- * @u:y` has two fields side by side. In dialect 2, `-x y` negates one word, unless the second is a number, a parameter
- * or a pattern.
+ * @u:y` has two fields side by side. In dialect 2, `-x y` negates one word, unless the second is a number, a parameter,
+ * a pattern or a fuzzy word.
  */
 const PRECEDENCE = {
   1: { "~": 1, '"': 2, "-": 3, number: 4, term: 5, special: 5, "(": 6, field: 7, and: 8, "|": 9, "=>": 10 },
@@ -45,6 +51,8 @@ function isText(node: Node | undefined): boolean {
 
 class Parser extends Clauses {
   #depth = 0;
+  /** The size of the Chinese text that has been cut into words. */
+  #chineseBytes = 0;
   /** The TEXT fields that the innermost `@field:` names. */
   #fields: readonly Field[] | undefined;
 
@@ -88,8 +96,8 @@ class Parser extends Clauses {
     const { kind, text, form, isName } = this.peek();
     const table: Readonly<Record<string, number>> = PRECEDENCE[this.setting.dialect];
     if (this.isAt("=>") && this.isAt("[", 1)) return 0;
-    if (isName || form !== "word") return table.special!;
-    if (kind === "quoted" || this.isAt("%")) return table.term!;
+    if (isName || form !== "word" || this.isAt("%")) return table.special!;
+    if (kind === "quoted") return table.term!;
     return table[kind === "symbol" ? text : kind] ?? 0;
   }
 
@@ -144,10 +152,10 @@ class Parser extends Clauses {
     const token = this.next();
     if (token.kind === "field") return this.#field(token);
     if (token.kind === "quoted" && token.form === "word") {
-      return this.#phrase([...wordsOf(token.text)], token);
+      return this.#phrase(this.#wordsOf(token.text), token);
     }
     if (token.kind !== "symbol") return this.#words(token);
-    if (token.text === "%") unsupported("fuzzy matching with %");
+    if (token.text === "%") return this.#fuzzy();
     if (token.text === "-" || token.text === "~") {
       const child = this.#expression(table[token.text]);
       return child && { type: token.text === "-" ? "not" : "optional", child };
@@ -189,7 +197,48 @@ class Parser extends Clauses {
         refuse("Contains query on fields without WITHSUFFIXTRIE support");
       }
     }
-    return { type: "text", term: { form, text } };
+    if (form === "wildcard" || !this.#isChinese(text)) return { type: "text", term: { form, text } };
+    return this.#chineseTerm(text, form);
+  }
+
+  /** Whether a term may consist of several words without blanks. */
+  #isChinese(text: string): boolean {
+    return this.setting.language === "chinese" && /[\x80-\xff]/.test(text);
+  }
+
+  /** Makes the intersection of a Chinese term's words. A star at either end applies to the word next to it. */
+  #chineseTerm(text: string, form: Term["form"]): Node | undefined {
+    const words = this.#wordsOf(escaped(text));
+    let node: Node | undefined;
+    for (const [i, word] of words.entries()) {
+      const isSuffix = i === 0 && (form === "suffix" || form === "infix");
+      const isPrefix = i === words.length - 1 && (form === "prefix" || form === "infix");
+      const term = { form: affixForm(isPrefix, isSuffix), text: word };
+      if (term.form === "word" && stopWordsOf(this.setting.definition).has(word)) continue;
+      node = joined("and", node, { type: "text", term });
+    }
+    return node;
+  }
+
+  /** Cuts a text into words, as that of a document in the query's language would be. */
+  #wordsOf(text: string): string[] {
+    if (this.#isChinese(text)) this.#chineseBytes += text.length;
+    if (this.#chineseBytes > CHINESE_BYTES_MAX) {
+      refuse(`a query has at most ${CHINESE_BYTES_MAX} bytes of Chinese`);
+    }
+    return [...wordsOf(text, this.setting.language)];
+  }
+
+  /** Parses what follows the first `%` of a fuzzy word. That may be a stop word. */
+  #fuzzy(): Node {
+    let edits = 1;
+    while (edits < FUZZY_EDITS_MAX && this.accept("%")) edits++;
+    const token = this.next();
+    if (token.form !== "word" || token.kind === "quoted") syntaxError(token);
+    const text = this.termOf(token);
+    if (text.length > FUZZY_BYTES_MAX) refuse(`a fuzzy word has at most ${FUZZY_BYTES_MAX} bytes`);
+    for (let i = 0; i < edits; i++) this.expect("%");
+    return { type: "text", term: { form: "fuzzy", text: folded(text), edits } };
   }
 
   /** Parses what follows the opening quote in dialect 1, where a stop word may come only behind two other words. */
@@ -201,7 +250,8 @@ class Parser extends Clauses {
       const word = folded(this.valueOf(token));
       const isStopWord = token.kind !== "number" && stopWordsOf(this.setting.definition).has(word);
       if (token.form !== "word" || (isStopWord && words.length < 2)) syntaxError(token);
-      if (!isStopWord) words.push(word);
+      if (isStopWord) continue;
+      words.push(...this.#isChinese(word) ? this.#wordsOf(escaped(word)) : [word]);
     } while (!this.accept('"'));
     return this.#phrase(words, first);
   }

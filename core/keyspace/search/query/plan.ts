@@ -4,17 +4,18 @@ import { doubleOf } from "../../redis/numbers.ts";
 import { CommandError } from "../../redis/reply.ts";
 import { type Pipeline, PipelineParser } from "../aggregate/pipeline.ts";
 import { type Definition, type Field, fieldNamed, suffixFieldsOf } from "../definition.ts";
+import { type Language, parseLanguage } from "../language_names.ts";
 import { ROWS_MAX } from "../limits.ts";
 import { refuse, shown, unsupported, Words } from "../words.ts";
 import { rangeOf } from "./clauses.ts";
 import { type Column, columnOf, namedSources } from "./columns.ts";
 import type { Dialect } from "./lexer.ts";
+import { readCircle } from "./geo.ts";
+import { type Highlighting, HighlightParser } from "./highlight.ts";
 import { parseQuery } from "./parser.ts";
 import { hasSuffixes, hasTerms, type Node, type Proximity, type Query } from "./tree.ts";
 
 const LACKING_OPTIONS = new Set([
-  "GEOFILTER",
-  "HIGHLIGHT",
   "SUMMARIZE",
   "EXPANDER",
   "EXPLAINSCORE",
@@ -48,12 +49,20 @@ export interface Listing {
   hasContent: boolean;
   hasScores: boolean;
   hasSortKeys: boolean;
+  highlighting: Highlighting | undefined;
 }
 
-/** A parsed and checked FT.SEARCH or FT.AGGREGATE. It can run on any slot's index that has this definition. */
+/** What FT.TAGVALS lists. */
+export interface TagValues {
+  readonly tagField: Field;
+}
+
+/** A parsed and checked FT.SEARCH, FT.AGGREGATE or FT.TAGVALS. It can run on any slot's index that has this definition. */
 export interface Plan {
   readonly definition: Definition;
   readonly query: Query;
+  /** The language in which the query's words are cut and stemmed. */
+  readonly language: Language;
   readonly isVerbatim: boolean;
   /** The fields of INFIELDS. If it is defined, words count only in these. */
   readonly inFields: readonly Field[] | undefined;
@@ -68,13 +77,14 @@ export interface Plan {
   readonly needsStatistics: boolean;
   /** The option TIMEOUT, or Infinity without it. */
   readonly timeoutMs: number;
-  readonly output: Listing | Pipeline;
+  readonly output: Listing | Pipeline | TagValues;
 }
 
 /** The options that FT.SEARCH and FT.AGGREGATE share. */
 class CommonOptions {
   dialect: Dialect = 1;
   readonly parameters = new Map<string, string>();
+  language: Language | undefined;
   isVerbatim = false;
   readonly proximity: Proximity = {};
   scorer = "BM25STD";
@@ -88,7 +98,7 @@ class CommonOptions {
     else if (option === "INORDER") this.proximity.isInOrder = true;
     else if (option === "SLOP") this.proximity.slop = words.accept("-1") ? Infinity : words.count(option);
     else if (option === "SCORER") this.scorer = words.choice(option, SCORERS);
-    else if (option === "LANGUAGE") words.choice(option, ["ENGLISH"]);
+    else if (option === "LANGUAGE") this.language = parseLanguage(words.value(option));
     else if (option === "FORMAT") words.choice(option, ["STRING"]);
     else if (option === "TIMEOUT") this.timeoutMs = words.count(option) || Infinity;
     else if (LACKING_OPTIONS.has(option)) unsupported(`the option ${option}`);
@@ -127,17 +137,24 @@ export function timedOut({ timeoutMs }: Plan): CommandError {
   );
 }
 
-/** Makes the plan of an FT.SEARCH or FT.AGGREGATE from the arguments after the index's name. */
+/** Makes the plan of a command from the arguments after the index's name. */
 export function planQuery(
   definition: Definition,
-  command: "search" | "aggregate",
+  command: "search" | "aggregate" | "tagvals",
   args: readonly string[],
 ): Plan {
   const words = new Words(args);
+  if (command === "tagvals") return planTagValues(definition, words.value("the field"));
   const text = words.value("the query");
   const options = new CommonOptions();
+  const language = () => options.language ?? definition.language;
   const parse = () =>
-    parseQuery(text, { definition, dialect: options.dialect, parameters: options.parameters });
+    parseQuery(text, {
+      definition,
+      dialect: options.dialect,
+      language: language(),
+      parameters: options.parameters,
+    });
   const { query, output, isShown, isScored } = command === "search"
     ? planSearch(definition, words, options, parse)
     : planAggregation(definition, words, options, parse);
@@ -150,6 +167,7 @@ export function planQuery(
   return {
     definition,
     query,
+    language: language(),
     isVerbatim,
     inFields,
     proximity,
@@ -158,6 +176,12 @@ export function planQuery(
     timeoutMs: options.timeoutMs,
     output,
   };
+}
+
+function planTagValues(definition: Definition, name: string): Plan {
+  const tagField = fieldNamed(definition, name) ?? refuse("No such field");
+  if (tagField.type !== "TAG") refuse("Not a tag field");
+  return { ...planQuery(definition, "search", ["*"]), output: { tagField } };
 }
 
 /** Returns the aliases under which the query's KNN and VECTOR_RANGE clauses put vector distances into the results. */
@@ -186,11 +210,12 @@ function planSearch(definition: Definition, words: Words, options: CommonOptions
     hasContent: true,
     hasScores: false,
     hasSortKeys: false,
+    highlighting: undefined,
   };
   let returned: readonly string[] | undefined;
   let sortName: string | undefined;
   let isDescending = false;
-
+  let highlights: HighlightParser | undefined;
   const filters: Node[] = [];
   while (words.hasMore) {
     const option = words.next().toUpperCase();
@@ -201,6 +226,8 @@ function planSearch(definition: Definition, words: Words, options: CommonOptions
     else if (option === "WITHSORTKEYS") output.hasSortKeys = true;
     else if (option === "INKEYS") filters.push({ type: "keys", keys: words.list(option) });
     else if (option === "FILTER") filters.push(readFilter(definition, words));
+    else if (option === "GEOFILTER") filters.push(readGeoFilter(definition, words));
+    else if (option === "HIGHLIGHT") (highlights ??= new HighlightParser()).read(words);
     else if (option === "INFIELDS") {
       const names = new Set(words.list(option));
       const named = definition.fields.filter(({ name, type }) => type === "TEXT" && names.has(name));
@@ -223,8 +250,8 @@ function planSearch(definition: Definition, words: Words, options: CommonOptions
   if (returned?.length === 0) output.hasContent = false;
   output.columns = returned &&
     namedSources(returned, "RETURN").map(([source, name]) => columnOf(definition, aliases, source, name));
+  if (output.hasContent) output.highlighting = highlights?.finish(definition, output.columns);
   let { root } = parsed;
-
   if (filters.length > 0) root = { type: "and", children: [root, ...filters], proximity: {} };
   const isScored = output.sort === undefined && output.count > 0;
   return { query: { ...parsed, root }, output, isShown: output.hasScores, isScored };
@@ -240,4 +267,13 @@ function readFilter(definition: Definition, words: Words): Node {
   const field = fieldNamed(definition, name);
   if (field?.type !== "NUMERIC") refuse(`FILTER needs a NUMERIC field, which ${shown(name)} is not`);
   return { type: "numbers", field, range };
+}
+
+/** Reads the `field longitude latitude radius unit` of the option GEOFILTER. */
+function readGeoFilter(definition: Definition, words: Words): Node {
+  const name = words.value("GEOFILTER");
+  const area = readCircle(() => words.value("GEOFILTER"));
+  const field = fieldNamed(definition, name);
+  if (field?.type !== "GEO") refuse(`GEOFILTER needs a GEO field, which ${shown(name)} is not`);
+  return { type: "geo", field, area };
 }

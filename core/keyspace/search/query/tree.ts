@@ -1,5 +1,6 @@
 /** A parsed query. Its fields are checked, and its parameters are filled in. */
 
+import type { Area } from "../../redis/geo/shapes.ts";
 import type { Field } from "../definition.ts";
 import type { Vector } from "../index/elements.ts";
 import type { Range } from "../index/numbers.ts";
@@ -10,8 +11,10 @@ export interface Term {
    * How the text is matched. An `exact` word is not stemmed. In a `wildcard`, `*` stands for any text and `?` for one
    * character.
    */
-  readonly form: "word" | "exact" | "prefix" | "suffix" | "infix" | "wildcard";
+  readonly form: "word" | "exact" | "prefix" | "suffix" | "infix" | "wildcard" | "fuzzy";
   readonly text: string;
+  /** The most characters by which a term may differ from a `fuzzy` word. */
+  readonly edits?: number;
 }
 
 /** A vector with which the documents' vectors are compared. */
@@ -34,6 +37,7 @@ export type Node =
   | { readonly type: "text"; readonly term: Term }
   | { readonly type: "tags"; readonly field: Field; readonly terms: readonly Term[] }
   | { readonly type: "numbers"; readonly field: Field; readonly range: Range }
+  | { readonly type: "geo"; readonly field: Field; readonly area: Area }
   | { readonly type: "radius"; readonly probe: Probe; readonly radius: number }
   | { readonly type: "missing"; readonly field: Field }
   | { readonly type: "keys"; readonly keys: readonly string[] }

@@ -1,4 +1,4 @@
-/** Builds the reply of FT.SEARCH or FT.AGGREGATE from its results, as a value or as bytes. */
+/** Builds the reply of FT.SEARCH, FT.AGGREGATE or FT.TAGVALS from its results, as a value or as bytes. */
 
 import { bytesFromBinary, joined } from "../../../platform/bytes.ts";
 import { encodeReply, headOf, partsOf, type Protocol, type Reply } from "../../redis/reply.ts";
@@ -17,6 +17,8 @@ export interface ReplyBuilder<R> {
   /** Does the work that the items so far have left, and yields at least once. */
   pause(): Steps<void>;
   finish(total: number): R | Steps<R>;
+  /** Finishes a reply that is just the set of its items. */
+  finishSet(): R | Steps<R>;
 }
 
 /** The members of a RESP3 reply that stand before its list of results. */
@@ -44,6 +46,10 @@ export class ValueBuilder implements ReplyBuilder<Reply> {
 
   *pause(): Steps<void> {
     yield;
+  }
+
+  finishSet(): Reply {
+    return { type: "set", items: this.#items };
   }
 
   finish(total: number): Reply {
@@ -84,9 +90,17 @@ export class BytesBuilder implements ReplyBuilder<Uint8Array[]> {
 
   *finish(total: number): Steps<Uint8Array[]> {
     if (this.protocol === 3) this.#unencoded.push(...trailingMembers(total));
+    return yield* this.#partsBehind(this.#header(total));
+  }
+
+  finishSet(): Steps<Uint8Array[]> {
+    return this.#partsBehind([bytesFromBinary(headOf("set", this.#count, this.protocol))]);
+  }
+
+  *#partsBehind(header: readonly Uint8Array[]): Steps<Uint8Array[]> {
     yield* this.pause();
     this.#closeTail();
-    return this.#parts.with(0, joined([...this.#header(total), this.#parts[0]!]));
+    return this.#parts.with(0, joined([...header, this.#parts[0]!]));
   }
 
   #closeTail(): void {
