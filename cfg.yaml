@@ -168,6 +168,11 @@
 # From 0 to 1TiB. For nodes.
 #cacheBytesMax: 32MiB
 
+# With `yes`, KNN on vector fields that declare HNSW is several times faster, but may rarely miss
+# one of the nearest. Give all nodes the same.
+# One of no, yes. For nodes.
+#searchApproximate: no
+
 # With less free disk space than this, a node refuses writes and serves only reads. So there is
 # always space for a checkpoint.
 # From 0 to 1TiB. For nodes.

@@ -63,9 +63,13 @@ export async function planOf(context: Context): Promise<Plan> {
   const hasRedisDefaults = context.flags.boolean("redis-defaults");
   const defaults: Partial<Conf> = {
     "tcp-backlog": redisBacklog(),
+    "search-approximate": config.searchApproximate,
     ...hasRedisDefaults && { "protected-mode": "no" },
   };
-  const conf = { ...read.conf, ...defaults, ...read.given };
+  // The flag belongs to the setting, and overrides the directive of the same name.
+  const given = { ...read.given };
+  if ("search-approximate" in typed) given["search-approximate"] = config.searchApproximate;
+  const conf = { ...read.conf, ...defaults, ...given };
   const { places } = read;
   const minInSync = Math.max(config.minInSync, conf["min-replicas-to-write"] + 1);
   const logLevel = places.has("loglevel") && !("log-level" in typed)
@@ -76,7 +80,7 @@ export async function planOf(context: Context): Promise<Plan> {
   } catch (error) {
     throw wrongDirective(read, "rename-command", messageOf(error));
   }
-  const parameters = new ParameterStore(read.given);
+  const parameters = new ParameterStore(given);
   parameters.assume({ ...defaults, dir: resolve(".") });
   const instance = instanceOf(conf, directives);
   const directory = storeOf(conf.dir, instance);
@@ -92,6 +96,7 @@ export async function planOf(context: Context): Promise<Plan> {
       ...config,
       logLevel,
       minInSync,
+      searchApproximate: conf["search-approximate"],
       databases: databasesFor(Math.max(config.databases, conf.databases)),
       copies: Math.max(config.copies, minInSync),
     },

@@ -170,6 +170,8 @@ export const PARAMETERS = {
   "locale-collate": { value: anything(), scope: "ignored" },
   "import-mode": { value: anything("no"), scope: "refused", advice: "keys always expire in kv" },
   "loadmodule": { value: MODULE_FILES, scope: "start", isUnlisted: true, caveat: moduleArgumentsCaveat },
+  // Redis has no such parameter. It stands for the setting `searchApproximate`.
+  "search-approximate": { value: yesOrNo("no"), scope: "start" },
   "bf-error-rate": { value: anything("0.01"), scope: "ignored", advice: RESERVE_FILTERS },
   "bf-initial-size": { value: anything("100"), scope: "ignored", advice: RESERVE_FILTERS },
   "bf-expansion-factor": { value: anything("2"), scope: "ignored", advice: RESERVE_FILTERS },

@@ -101,7 +101,14 @@ export class NodeSlots {
     this.#collector = new Collector(engine, ownership, world.clock);
     this.#sweeper = new Sweeper(engine, ownership, world.clock, config);
     const grown = () => this.eviction.consider();
-    const indexes = this.indexes = new Indexes({ ...world, engine, clocks: ownership.clocks, grown });
+    const isApproximate = config.searchApproximate === "yes";
+    const indexes = this.indexes = new Indexes({
+      ...world,
+      engine,
+      clocks: ownership.clocks,
+      isApproximate,
+      grown,
+    });
     const awaitsCatalog = () => this.search.awaitsCatalog;
     const builds = this.builds = new BuildWatch({ ...common, ownership, indexes, awaitsCatalog });
     const propose = (proposals: Proposal[]) => master.propose(proposals);

@@ -278,6 +278,12 @@ export const SETTINGS = {
     max: 1024 * GIB,
     unit: "bytes",
   }),
+  searchApproximate: choice({
+    ...storage,
+    about:
+      "With `yes`, KNN on vector fields that declare HNSW is several times faster, but may rarely miss one " +
+      "of the nearest. Give all nodes the same.",
+  }, { default: "no", choices: ["no", "yes"] }),
   reserveBytes: integer({
     ...storage,
     about: "With less free disk space than this, a node refuses writes and serves only reads. So there is " +

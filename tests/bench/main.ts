@@ -41,6 +41,10 @@ await drive("bench", {
     about: "building indexes, searches and indexed writes, and other clients' waits",
     run: () => import("./search.ts"),
   },
+  vectors: {
+    about: "approximate vector search, beside the exact one and hnswlib",
+    run: () => import("./vectors.ts"),
+  },
   cache: {
     about: "hit rates under maxmemory, beside Redis",
     run: () => import("./cache.ts"),

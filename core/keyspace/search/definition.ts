@@ -40,8 +40,7 @@ const TYPE_FLAGS: Readonly<Record<FieldType, readonly Flag[]>> = {
 /** The flags that may come last in the definition of a field in FT.CREATE, unless its type is VECTOR. */
 const CLOSING_FLAGS: readonly Flag[] = ["SORTABLE", "UNF", "NOINDEX"];
 /**
- * The tuning options of a VECTOR field, by its algorithm. They have no effect, since kv compares a query with every
- * vector.
+ * The tuning options of a VECTOR field, by its algorithm. They have no effect, since kv builds no graph.
  */
 const TUNING = {
   FLAT: ["INITIAL_CAP", "BLOCK_SIZE"],

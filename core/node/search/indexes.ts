@@ -66,6 +66,8 @@ const COPIES_BYTES_MAX = 512 << 20;
 interface Parts extends Pick<World, "clock" | "log" | "memoryGuard"> {
   readonly engine: Engine;
   readonly clocks: Pick<SlotClocks, "now">;
+  /** The setting `searchApproximate`. */
+  readonly isApproximate: boolean;
   /** Called when an index has come to use more memory. */
   readonly grown?: () => void;
 }
@@ -255,7 +257,13 @@ export class Indexes implements IndexPort {
       });
     }
     const slots = this.#rows.map((rows) =>
-      new SlotIndex(entry.definition, rows, this.#scans[rows.slot]!, this.#largeJobs)
+      new SlotIndex(
+        entry.definition,
+        rows,
+        this.#scans[rows.slot]!,
+        this.#largeJobs,
+        this.parts.isApproximate,
+      )
     );
     for (const index of slots) this.#wake(index);
     return { entry, slots };
@@ -528,7 +536,9 @@ export class Indexes implements IndexPort {
       documents += weight * covered.length;
       documentBytes += weight * covered.length * meanBytes;
     }
-    const bytes = documents === 0 ? 0 : estimateBytes(definition, Math.ceil(documents), documentBytes);
+    const bytes = documents === 0
+      ? 0
+      : estimateBytes(definition, Math.ceil(documents), documentBytes, this.parts.isApproximate);
     if (bytes === 0 || usedBytes + bytes < MEMORY_SHARES.full * bytesMax) return undefined;
     return `the index needs about ${size(bytes)}, and ${size(usedBytes)} of ${
       size(bytesMax)

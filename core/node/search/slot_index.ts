@@ -123,6 +123,7 @@ export class SlotIndex {
     readonly rows: CommittedRows,
     private readonly scan: SlotScan,
     private readonly largeJobs: Set<SlotIndex>,
+    private readonly isApproximate: boolean,
   ) {
     this.type = typeIndexedBy(definition);
     this.reset();
@@ -132,6 +133,7 @@ export class SlotIndex {
     return this.#index ??= new SearchIndex(
       this.definition,
       DOCUMENT_SHARE * this.rows.engine.memory.bytesMax,
+      this.isApproximate,
     );
   }
 

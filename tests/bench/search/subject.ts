@@ -22,8 +22,8 @@ export class Subject {
     private readonly connection: Connection,
   ) {}
 
-  static async start(parts: AsyncDisposableStack): Promise<Subject> {
-    const server = parts.use(new LoneServer({ title: "kv", isKv: true }));
+  static async start(parts: AsyncDisposableStack, ...flags: string[]): Promise<Subject> {
+    const server = parts.use(new LoneServer({ title: "kv", isKv: true }, flags));
     await server.start();
     return new Subject(
       server,
@@ -32,7 +32,7 @@ export class Subject {
     );
   }
 
-  get #usedUs(): number {
+  get usedUs(): number {
     return usedUs([this.server])[0]!;
   }
 
@@ -47,21 +47,21 @@ export class Subject {
     commandOf: (i: number) => Command,
     last?: Command,
   ): Promise<number> {
-    const beforeUs = this.#usedUs;
+    const beforeUs = this.usedUs;
     for (let start = 0; start < count; start += depth) {
       const length = Math.min(depth, count - start);
       await this.pipeline.call(...Array.from({ length }, (_, i) => commandOf(start + i)));
     }
     if (last !== undefined) await this.pipeline.call(last);
-    return (this.#usedUs - beforeUs) / count;
+    return (this.usedUs - beforeUs) / count;
   }
 
   /** Waits for at most 15 s until the server has finished what the writes have left, such as compaction. */
   async settle(): Promise<void> {
     for (let left = 30; left > 0; left--) {
-      const beforeUs = this.#usedUs;
+      const beforeUs = this.usedUs;
       await sleep(500);
-      if (this.#usedUs - beforeUs < 15_000) return;
+      if (this.usedUs - beforeUs < 15_000) return;
     }
   }
 
@@ -86,6 +86,13 @@ export class Subject {
     });
   }
 
+  /** Runs an FT.SEARCH that has NOCONTENT, and returns its keys. */
+  async keysOf(index: string, args: readonly string[]): Promise<string[]> {
+    const { items, text } = (await this.connection.send([["FT.SEARCH", index, ...args]]))[0]!;
+    if (!items) throw new Error(`a search has failed: ${text}`);
+    return items.slice(1).map((item) => item.text!);
+  }
+
   async bytesOf(index: string): Promise<number> {
     const info = (await this.connection.send([["FT.INFO", index]]))[0]!.items!;
     const at = info.findIndex(({ text }) => text === "total_index_memory_sz_mb");
@@ -94,8 +101,8 @@ export class Subject {
 
   async #costOf(work: () => Promise<void>): Promise<Cost> {
     await using pinger = new Pinger(this.server);
-    const beforeUs = this.#usedUs;
+    const beforeUs = this.usedUs;
     const { loopMs } = await pinger.during(work);
-    return { cpuMs: (this.#usedUs - beforeUs) / 1000, waitMs: loopMs };
+    return { cpuMs: (this.usedUs - beforeUs) / 1000, waitMs: loopMs };
   }
 }

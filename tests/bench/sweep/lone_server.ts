@@ -42,7 +42,7 @@ export class LoneServer implements AsyncDisposable {
   readonly #directory = Deno.makeTempDirSync({ prefix: "kv-bench-" });
   #process: KvProcess | undefined;
 
-  constructor(readonly store: Store) {}
+  constructor(readonly store: Store, private readonly flags: readonly string[] = []) {}
 
   get pid(): number {
     return this.#process!.pid;
@@ -52,7 +52,7 @@ export class LoneServer implements AsyncDisposable {
   async start(): Promise<number> {
     await this.#process?.kill();
     const startMs = performance.now();
-    const flags = ["--port", `${this.port}`, "--bind", "127.0.0.1", "--dir", this.#directory];
+    const flags = ["--port", `${this.port}`, "--bind", "127.0.0.1", "--dir", this.#directory, ...this.flags];
     const process = new KvProcess(
       this.store.isKv ? ["server", ...flags] : [...flags, ...REDIS_FLAGS],
       this.store,

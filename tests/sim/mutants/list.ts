@@ -60,6 +60,7 @@ import { OVERLOAD_MUTANTS } from "./overload.ts";
 import { SECRET_MUTANTS } from "./secrets.ts";
 import { SHORTAGE_MUTANTS } from "./shortages.ts";
 import { TLS_MUTANTS } from "./tls.ts";
+import { VECTOR_MUTANTS } from "./vectors.ts";
 import { VERDICT_MUTANTS } from "./verdict.ts";
 import { FOLLOWING_MUTANTS } from "./following.ts";
 import { BLOOM_MUTANTS } from "./bloom.ts";
@@ -89,6 +90,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...JSON_MUTANTS,
   ...BLOOM_MUTANTS,
   ...SEARCH_MUTANTS,
+  ...VECTOR_MUTANTS,
   ...SEARCH_ROUNDS_MUTANTS,
   ...SEARCH_WORDS_MUTANTS,
   ...SEARCH_LOAD_MUTANTS,

@@ -55,9 +55,12 @@ export class Slots {
   source: Source = { load: (key) => this.open(key) };
 
   /** @param create the words behind the index's name, as a list or separated by blanks */
-  constructor(create: string | readonly string[], count = 1) {
+  constructor(create: string | readonly string[], count = 1, isApproximate = false) {
     this.definition = parseCreate(["i", ...typeof create === "string" ? create.split(" ") : create]);
-    this.indexes = Array.from({ length: count }, () => new SearchIndex(this.definition));
+    this.indexes = Array.from(
+      { length: count },
+      () => new SearchIndex(this.definition, Infinity, isApproximate),
+    );
   }
 
   put(key: string, document: Document | string): "indexed" | "unchanged" | "failed" {

@@ -44,9 +44,22 @@ const ARRAYS = {
   UINT8: Uint8Array,
 };
 
-function decoded(type: ElementType, buffer: ArrayBuffer): ArrayLike<number> {
-  if (type !== "BFLOAT16") return new ARRAYS[type](buffer);
-  return new Float32Array(Uint32Array.from(new Uint16Array(buffer), (bits) => bits << 16).buffer);
+/** Writes a vector's elements, divided by its `norm`, to the start of `into`. */
+export function readElements(
+  { elementType, dimensions }: VectorOptions,
+  { bytes, norm }: Vector,
+  into: Float64Array,
+): void {
+  const buffer = bytes.buffer as ArrayBuffer;
+  if (elementType === "BFLOAT16") {
+    const elements = new Uint16Array(buffer, bytes.byteOffset, dimensions);
+    for (let i = 0; i < dimensions; i++) {
+      floatBits[0] = elements[i]! << 16;
+      into[i] = float[0]!;
+    }
+  } else into.set(new ARRAYS[elementType](buffer, bytes.byteOffset, dimensions));
+  if (norm === 1) return;
+  for (let i = 0; i < dimensions; i++) into[i]! /= norm;
 }
 
 function encode(type: ElementType, numbers: ArrayLike<number>, buffer: ArrayBuffer): void {
@@ -68,7 +81,8 @@ export function vectorOf(options: VectorOptions, source: string | readonly numbe
   if (isBlob) writeBinary(source, bytes, 0);
   else encode(elementType, source, bytes.buffer);
   if (metric !== "COSINE") return { bytes, norm: 1 };
-  const numbers = new Float64Array(decoded(elementType, bytes.buffer));
+  const numbers = new Float64Array(dimensions);
+  readElements(options, { bytes, norm: 1 }, numbers);
   let squares = 0;
   for (let i = 0; i < dimensions; i++) squares += numbers[i]! * numbers[i]!;
   const norm = Math.sqrt(squares);

@@ -55,6 +55,29 @@ export function writeHalves(vector: Uint8Array, into: Uint8Array, highAt: number
   }
 }
 
+/** Writes the elements of the vector whose halves lie at two addresses of `from` to the start of `into`. */
+export function readHalves(
+  from: Uint8Array,
+  highAt: number,
+  lowAt: number,
+  dimensions: number,
+  into: Float64Array,
+): void {
+  const words = new Int32Array(from.buffer);
+  let high = highAt >>> 2;
+  let low = lowAt >>> 2;
+  for (let group = 0; group < dimensions; group += 8) {
+    for (let i = group; i < group + 4; i++) {
+      const highWord = words[high++]!;
+      const lowWord = words[low++]!;
+      floatBits[0] = highWord & HIGH_BITS | lowWord & ~HIGH_BITS;
+      into[i] = float[0]!;
+      floatBits[0] = highWord << 16 | lowWord >>> 16;
+      into[i + 4] = float[0]!;
+    }
+  }
+}
+
 /**
  * Returns a vector's _slack_, as the bits of a float. That is its Euclidean distance from its high half, plus a margin
  * for rounding.

@@ -122,7 +122,7 @@ export class Insertion {
     if (contents.isMissing && flags.includes("INDEXMISSING")) this.#mark(missingMark(field));
     if (numbers.length > 0) yield* (index.numbers ?? index.geohashes!).add(pace, id, numbers);
     for (const vector of vectors) {
-      index.vectors!.add(id, vector);
+      yield* index.vectors!.add(pace, id, vector);
       if (pace.isDueAfter(1 + vector.bytes.length / VECTOR_BYTES_PER_FUEL)) yield;
     }
     if (texts.length > 0) index.sortTexts?.set(id, flags.includes("UNF") ? texts[0]! : folded(texts[0]!));

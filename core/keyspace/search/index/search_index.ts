@@ -8,6 +8,7 @@ import { IndexFilter } from "../filter.ts";
 import type { Language } from "../language_names.ts";
 import { DEFAULT_STOP_WORDS } from "../text.ts";
 import type { Fuel } from "../words.ts";
+import { codeBytesOf, takesCodes } from "./codes/codes.ts";
 import { paddedBytes } from "./elements.ts";
 import { Allowance, BadDocument, contentsOf, type FieldContents, languageIn, readFields } from "./extract.ts";
 import { type Fingerprint, fingerprintOf } from "./fingerprints.ts";
@@ -57,9 +58,16 @@ export class SearchIndex {
   #lastError: string | undefined;
   #lastErrorKey: string | undefined;
 
-  /** @param documentBytesMax a document fails if indexing it would take more memory than this */
-  constructor(readonly definition: Definition, private readonly documentBytesMax = Infinity) {
-    this.#versions = new Versions(new Tables(definition.fields));
+  /**
+   * @param documentBytesMax a document fails if indexing it would take more memory than this
+   * @param isApproximate whether KNN on HNSW fields scans one-bit codes
+   */
+  constructor(
+    readonly definition: Definition,
+    private readonly documentBytesMax = Infinity,
+    private readonly isApproximate = false,
+  ) {
+    this.#versions = new Versions(new Tables(definition.fields, isApproximate));
   }
 
   /** The index's data. Nothing outside the search engine reads it. */
@@ -149,7 +157,9 @@ export class SearchIndex {
     while (this.#advanceChange() === "unfinished") yield;
     this.#change = this.#versions.sweep(new Pace(fuel));
     while (this.#advanceChange() === "unfinished") yield;
-    if (this.tables.keys.size === 0) this.#versions = new Versions(new Tables(this.definition.fields));
+    if (this.tables.keys.size === 0) {
+      this.#versions = new Versions(new Tables(this.definition.fields, this.isApproximate));
+    }
   }
 
   /** Takes one step of the change that has begun, if there is one. */
@@ -232,7 +242,12 @@ const TEXT_FACTOR = 4;
  *
  * @param documentBytes the size of all documents together
  */
-export function estimateBytes(definition: Definition, documents: number, documentBytes: number): number {
+export function estimateBytes(
+  definition: Definition,
+  documents: number,
+  documentBytes: number,
+  isApproximate = false,
+): number {
   const { fields, on } = definition;
   const sum = (bytesOf: (field: Field) => number) =>
     fields.reduce((bytes, field) => bytes + bytesOf(field), 0);
@@ -241,5 +256,7 @@ export function estimateBytes(definition: Definition, documents: number, documen
   const otherBytes = Math.max(0, documentBytes - vectorBytes * (on === "JSON" ? 5 : 1));
   const textBytes = fields.some(({ type }) => type === "TEXT") ? TEXT_FACTOR * otherBytes : 0;
   const fixedBytes = documents * (ESTIMATES.key + sum(({ type }) => ESTIMATES[type]));
-  return Math.ceil(emptyBytes(definition) + fixedBytes + 1.1 * vectorBytes + textBytes);
+  const codesBytes = documents *
+    sum(({ vector }) => isApproximate && vector && takesCodes(vector) ? codeBytesOf(vector) : 0);
+  return Math.ceil(emptyBytes(definition) + fixedBytes + codesBytes + 1.1 * vectorBytes + textBytes);
 }

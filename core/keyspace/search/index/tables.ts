@@ -49,13 +49,13 @@ export class Tables {
   /** The position of each document's language in `LANGUAGES`. It takes no memory while all are English. */
   readonly #languages = new Column(this.arena);
 
-  constructor(fields: readonly Field[]) {
+  constructor(fields: readonly Field[], isApproximate: boolean) {
     const { arena } = this;
     this.fields = fields.map(({ type, flags, vector }, i) => ({
       tags: type === "TAG" ? new Postings(arena, `tags${i}`, "tags") : undefined,
       numbers: type === "NUMERIC" ? new Numbers(arena) : undefined,
       geohashes: type === "GEO" ? new Numbers(arena) : undefined,
-      vectors: vector === undefined ? undefined : new Vectors(vector),
+      vectors: vector === undefined ? undefined : new Vectors(vector, isApproximate),
       sortTexts: type !== "NUMERIC" && flags.includes("SORTABLE") ? new Texts(arena) : undefined,
     }));
   }

@@ -4,15 +4,16 @@ import type { Pace } from "../../pace.ts";
 import type { Steps } from "../../steps.ts";
 import type { VectorOptions } from "../definition.ts";
 import { Column } from "./arena.ts";
-import { hasNorms, paddedBytes, type Vector } from "./elements.ts";
-import { boundDistances, boundedNormOf, hasHalves, slackBitsOf, writeHalves } from "./halves.ts";
+import { grown } from "./assembler.ts";
+import { codeBytesOf, Codes, takesCodes } from "./codes/codes.ts";
+import { hasNorms, paddedBytes, readElements, type Vector } from "./elements.ts";
+import { boundDistances, boundedNormOf, hasHalves, readHalves, slackBitsOf, writeHalves } from "./halves.ts";
 import { type Kernel, kernelIn, kernelName, type Precision, QUERY_AT, SUMS_BYTES } from "./kernels.ts";
 
 /** The most vectors that one call of `Vectors.measure` compares. */
 export const MEASURED_MAX = 256;
 /** The fuel of deleting one vector. */
 const DELETE_FUEL = 0.05;
-const WASM_PAGE_BYTES = 1 << 16;
 /**
  * The most bytes in one segment, a block of stored vectors. They are split up because one WebAssembly memory holds only
  * 4 GiB.
@@ -45,9 +46,7 @@ class Machine {
   }
 
   growTo(bytes: number): void {
-    const missing = bytes - this.memory.buffer.byteLength;
-    if (missing > 0) this.memory.grow(Math.ceil(missing / WASM_PAGE_BYTES));
-    const { buffer } = this.memory;
+    const buffer = grown(this.memory, bytes);
     this.bytes = new Uint8Array(buffer);
     this.sums = this.options.elementType === "FLOAT64"
       ? new Float64Array(buffer, 0, SUMS_BYTES / 8)
@@ -107,9 +106,11 @@ const estimated: { query: Vector | undefined; norm: number } = { query: undefine
  * numbered from 1, free ones are reused, and a document may have several.
  */
 export class Vectors {
-  bytes = 0;
-  /** The part of `bytes` that lies in freed rows. */
-  freeBytes = 0;
+  /** The one-bit codes of the vectors, if the field is searched approximately. */
+  readonly codes: Codes | undefined;
+  /** The memory of the segments and columns. */
+  readonly #stored = { bytes: 0 };
+  #freeRows = 0;
   /** An exclusive upper bound on the row numbers in use. */
   end = 1;
   /** Whether a document has ever had more than one row. */
@@ -120,10 +121,10 @@ export class Vectors {
   readonly #segmentRows: number;
   readonly #segments: Segment[] = [];
   /** For each numbered place for a vector, the ID of the document whose vector is stored there, or 0 if it is free. */
-  readonly #owners = new Column(this);
+  readonly #owners = new Column(this.#stored);
   /** The next row of the same document, or the next free row. */
-  readonly #next = new Column(this);
-  readonly #firstRows = new Column(this);
+  readonly #next = new Column(this.#stored);
+  readonly #firstRows = new Column(this.#stored);
   /** The squared norms of integer vectors, which are integers too. */
   readonly #squares: Column | undefined;
   /** The slack of each vector, if vectors are stored as halves. */
@@ -133,15 +134,30 @@ export class Vectors {
   #firstFree = 0;
   #shared: Machine | undefined;
 
-  constructor(readonly options: VectorOptions) {
+  constructor(readonly options: VectorOptions, isApproximate: boolean) {
+    this.codes = isApproximate && takesCodes(options) ? new Codes(this) : undefined;
     this.rowBytes = paddedBytes(options);
     this.#segmentBits = Math.floor(Math.log2(SEGMENT_BYTES / this.rowBytes));
     this.#segmentRows = 1 << this.#segmentBits;
-    this.#squares = hasNorms(options) ? new Column(this) : undefined;
-    this.#slacks = hasHalves(options) ? new Column(this) : undefined;
+    this.#squares = hasNorms(options) ? new Column(this.#stored) : undefined;
+    this.#slacks = hasHalves(options) ? new Column(this.#stored) : undefined;
     this.#stride = hasHalves(options) ? this.rowBytes / 2 : this.rowBytes;
   }
 
+  get bytes(): number {
+    return this.#stored.bytes + (this.codes?.bytes ?? 0);
+  }
+
+  /** The part of `bytes` that lies in freed rows. */
+  get freeBytes(): number {
+    const codesBytes = Math.min(
+      this.codes?.bytes ?? 0,
+      Math.floor(this.#freeRows * codeBytesOf(this.options)),
+    );
+    return this.#freeRows * this.rowBytes + codesBytes;
+  }
+
+  /** The document that has this row, or 0 if the row is free. */
   ownerOf(row: number): number {
     return this.#owners.get(row);
   }
@@ -159,8 +175,21 @@ export class Vectors {
     return this.#next.get(row);
   }
 
-  add(document: number, { bytes, norm }: Vector): void {
-    if (this.#firstFree !== 0) this.freeBytes -= this.rowBytes;
+  /** Writes the elements of a row to the start of `into`. For COSINE they have a length of 1. */
+  read(row: number, into: Float64Array): void {
+    const segment = this.#segmentOf(row);
+    const address = this.#addressOf(segment, row);
+    if (this.#slacks === undefined) {
+      const norm = Math.sqrt(this.#squares?.get(row) ?? 1);
+      readElements(this.options, { bytes: segment.bytes.subarray(address), norm }, into);
+    } else {
+      const lowAt = address + segment.capacity * this.#stride;
+      readHalves(segment.bytes, address, lowAt, this.options.dimensions, into);
+    }
+  }
+
+  *add(pace: Pace, document: number, { bytes, norm }: Vector): Steps<void> {
+    if (this.#firstFree !== 0) this.#freeRows--;
     const row = this.#firstFree || this.#addRow();
     this.#firstFree = this.#next.get(row);
     const segment = this.#segmentOf(row);
@@ -175,6 +204,7 @@ export class Vectors {
     this.#next.set(row, this.#firstRows.get(document));
     this.#firstRows.set(document, row);
     this.#squares?.set(row, Math.round(norm * norm));
+    if (this.codes !== undefined) yield* this.codes.update(pace, row);
   }
 
   *delete(pace: Pace, document: number): Steps<void> {
@@ -183,7 +213,8 @@ export class Vectors {
       this.#owners.set(row, 0);
       this.#next.set(row, this.#firstFree);
       this.#firstFree = row;
-      this.freeBytes += this.rowBytes;
+      this.#freeRows++;
+      if (this.codes !== undefined) yield* this.codes.update(pace, row);
       if (pace.isDueAfter(DELETE_FUEL)) yield;
     }
   }
@@ -216,19 +247,33 @@ export class Vectors {
 
   /** Writes the kernel's sum for each of the first `count` rows. */
   #sum(precision: Precision, query: Vector, rows: Uint32Array, count: number, sums: Float64Array): void {
-    if (count === 0) return;
+    for (let start = 0; start < count;) {
+      const end = this.#locate(rows, start, count);
+      this.#sumInSegment(precision, query, rows, start, end, sums);
+      start = end;
+    }
+  }
+
+  #sumInSegment(
+    precision: Precision,
+    query: Vector,
+    rows: Uint32Array,
+    start: number,
+    end: number,
+    sums: Float64Array,
+  ): void {
     const { rowBytes } = this;
-    const segment = this.#segmentOf(rows[0]!);
-    const isInPlace = segment.machine !== undefined && this.#locate(segment, rows, count) === "all";
+    const segment = this.#segmentOf(rows[start]!);
+    const isInPlace = segment.machine !== undefined;
     const machine = isInPlace ? segment.machine! : this.#shared ??= sharedMachine(this.options);
     const kernel = machine.kernels[precision];
     const lowOffset = (isInPlace ? segment.capacity : 1) * this.#stride;
     if (machine.query !== query) machine.bytes.set(query.bytes, QUERY_AT);
     machine.query = query;
     // Each lane takes a quarter of the rows. A scan then reads four straight runs, which the processor prefetches.
-    const quarter = count + 3 >>> 2;
-    const last = count - 1;
-    for (let a = 0; a < quarter; a++) {
+    const quarter = end - start + 3 >>> 2;
+    const last = end - 1;
+    for (let a = start; a < start + quarter; a++) {
       const b = Math.min(last, a + quarter);
       const c = Math.min(last, b + quarter);
       const d = Math.min(last, c + quarter);
@@ -255,17 +300,21 @@ export class Vectors {
     }
   }
 
-  /** Writes the addresses of the rows to `addresses`, unless some lie in another segment than the first. */
-  #locate({ start }: Segment, rows: Uint32Array, count: number): "all" | "some" {
+  /**
+   * Writes the addresses of the rows from index `first` on to `addresses`, as long as they lie in one segment. Returns the
+   * index at which it has stopped.
+   */
+  #locate(rows: Uint32Array, first: number, count: number): number {
+    const { start } = this.#segmentOf(rows[first]!);
     const stride = this.#stride;
     const segmentRows = this.#segmentRows;
-    const firstRow = 1 + (rows[0]! - 1 & -segmentRows);
-    for (let i = 0; i < count; i++) {
+    const firstRow = 1 + (rows[first]! - 1 & -segmentRows);
+    for (let i = first; i < count; i++) {
       const place = rows[i]! - firstRow;
-      if (place < 0 || place >= segmentRows) return "some";
+      if (place < 0 || place >= segmentRows) return i;
       addresses[i] = start + place * stride;
     }
-    return "all";
+    return count;
   }
 
   /** Copies the rows at these four indexes into the machine's memory, and writes their addresses to `addresses`. */
@@ -328,6 +377,6 @@ export class Vectors {
       segment.bytes.copyWithin(segment.start + capacity * this.#stride, lowAt, lowEnd);
     }
     segment.capacity = capacity;
-    this.bytes += segment.bytes.length - formerBytes;
+    this.#stored.bytes += segment.bytes.length - formerBytes;
   }
 }

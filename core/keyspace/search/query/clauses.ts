@@ -245,7 +245,7 @@ export function checkEmpty(fields: readonly Field[]): void {
   refuse("Use `INDEXEMPTY` in field creation in order to index and query for empty strings");
 }
 
-/** Takes an option of KNN or VECTOR_RANGE. Those that tune an approximate search are checked, and have no effect. */
+/** Takes an option of KNN or VECTOR_RANGE. Those that tune the search of a graph are checked, and have no effect. */
 export function setVectorOption(probe: Probe, option: string, value: string): void {
   const isHnsw = probe.field.vector!.algorithm === "HNSW";
   if (option === "yield_distance_as") probe.alias = value;

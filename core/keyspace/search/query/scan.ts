@@ -1,7 +1,9 @@
 /** Finds the documents of one index that a query matches, or the nearest of them. */
 
 import type { Steps } from "../../steps.ts";
-import { MEASURED_MAX } from "../index/vectors.ts";
+import type { Codes } from "../index/codes/codes.ts";
+import { Shortlist } from "../index/codes/shortlist.ts";
+import { MEASURED_MAX, type Vectors } from "../index/vectors.ts";
 import type { IndexSnapshot } from "../index/versions.ts";
 import type { Binding } from "./binding.ts";
 import { type Matcher, TEST_FUEL, VECTOR_BYTES_PER_FUEL } from "./matchers.ts";
@@ -16,6 +18,10 @@ const BATCH = MEASURED_MAX;
  * cheaper.
  */
 const SET_MAX = 2048;
+/** If a filter has fewer candidates than this share of the vectors, comparing them all is faster than a scan of the codes. */
+const SHORTLIST_SHARE_MIN = 1 / 16;
+/** It is faster too if KNN asks for more than this share of the vectors. */
+const NEAREST_SHARE_MAX = 1 / 16;
 
 /** Whether a key may appear in the result. */
 export type Admits = ((key: string) => boolean) | undefined;
@@ -98,7 +104,33 @@ export function compareDistances(a: Pick<Neighbour, "distance">, b: Pick<Neighbo
   return unpackedNumber(a.distance) - unpackedNumber(b.distance);
 }
 
-/** The nearest documents that match and are admitted, nearest first. It compares every one of them. */
+/** Returns the field's codes, if it has some and scanning them is likely to save time. */
+function usefulCodes(
+  { codes, end }: Vectors,
+  { tables }: Binding,
+  matcher: Matcher,
+  count: number,
+): Codes | undefined {
+  const isFilterBroad = matcher.estimate >= SHORTLIST_SHARE_MIN * Math.min(end, tables.keys.end);
+  return isFilterBroad && count <= NEAREST_SHARE_MAX * end && codes?.chunks.length !== 0 ? codes : undefined;
+}
+
+/** The snapshot's documents that have a row on the shortlist, each once, in batches. */
+function* documentsOn(shortlist: Shortlist, vectors: Vectors, snapshot: IndexSnapshot): Iterable<number[]> {
+  const seen = vectors.hasSeveralRows ? new Bits(snapshot.end) : undefined;
+  for (const rows of shortlist.batches()) {
+    const documents: number[] = [];
+    for (const row of rows) {
+      const document = vectors.ownerOf(row);
+      if (!snapshot.has(document) || seen?.has(document)) continue;
+      seen?.add(document);
+      documents.push(document);
+    }
+    yield documents;
+  }
+}
+
+/** The nearest documents that match and are admitted, nearest first. It compares all that no code has ruled out. */
 export function* nearestMatches(
   binding: Binding,
   matcher: Matcher,
@@ -108,7 +140,8 @@ export function* nearestMatches(
   if (nearest.count === 0) return [];
   const scan = new NearestScan(binding, admits, nearest);
   const vectors = binding.indexOf(nearest.probe.field).vectors!;
-  if (matcher.matchesAll && !vectors.hasSeveralRows) {
+  const codes = usefulCodes(vectors, binding, matcher, nearest.count);
+  if (codes === undefined && matcher.matchesAll && !vectors.hasSeveralRows) {
     for (let row = 1, { end } = vectors; row < end; row += BATCH) {
       scan.addRows(row, Math.min(end, row + BATCH));
       if (scan.top.needsSpill) yield* scan.top.spill();
@@ -118,15 +151,21 @@ export function* nearestMatches(
   }
   // A costly filter is tested on fewer documents between two chances to pause.
   const stride = Math.ceil(BATCH / (1 + matcher.fuel));
-  for (const batch of candidatesOf(binding, matcher)) {
+  const shortlist = codes && new Shortlist(binding.fuel, vectors, codes, nearest.probe.vector, scan);
+  const batches = shortlist
+    ? documentsOn(shortlist, vectors, binding.snapshot)
+    : candidatesOf(binding, matcher);
+  for (const batch of batches) {
     for (let start = 0; start === 0 || start < batch.length; start += stride) {
       const end = Math.min(batch.length, start + stride);
       scan.add(matcher, batch, start, end);
       if (scan.top.needsSpill) yield* scan.top.spill();
       if (binding.pace.isDueAfter(1 + (end - start) * matcher.fuel)) yield;
     }
+    // The shortlist chooses its next batch by the bar.
+    if (shortlist !== undefined) scan.flush();
   }
-  scan.finish();
+  scan.flush();
   return yield* scan.top.sorted();
 }
 
@@ -143,7 +182,7 @@ class NearestScan {
   #document = 0;
   #least = Infinity;
   /** The greatest distance at which a document can still be among the nearest ones, which `top` collects. */
-  #bar = Infinity;
+  bar = Infinity;
 
   constructor(
     private readonly binding: Binding,
@@ -182,19 +221,21 @@ class NearestScan {
     this.#measure(end - start);
     const distances = this.#distances;
     for (let i = 0; i < end - start; i++) {
-      if (distances[i]! <= this.#bar) this.#offer(vectors.ownerOf(start + i), distances[i]!);
+      if (distances[i]! <= this.bar) this.#offer(vectors.ownerOf(start + i), distances[i]!);
     }
   }
 
-  finish(): void {
+  /** Compares and offers all documents that have been added. */
+  flush(): void {
     this.#compare();
-    this.#offer(this.#document, this.#least);
+    if (this.#least <= this.bar) this.#offer(this.#document, this.#least);
+    this.#document = 0;
   }
 
   #measure(count: number): void {
     const vectors = this.#vectors;
     this.binding.fuel.spend(count * (TEST_FUEL + vectors.rowBytes / VECTOR_BYTES_PER_FUEL));
-    vectors.measure(this.nearest.probe.vector, this.#rows, count, this.#distances, this.#bar);
+    vectors.measure(this.nearest.probe.vector, this.#rows, count, this.#distances, this.bar);
   }
 
   #compare(): void {
@@ -204,7 +245,7 @@ class NearestScan {
       const document = vectors.ownerOf(this.#rows[i]!);
       const distance = this.#distances[i]!;
       if (document !== this.#document) {
-        if (this.#least <= this.#bar) this.#offer(this.#document, this.#least);
+        if (this.#least <= this.bar) this.#offer(this.#document, this.#least);
         this.#document = document;
         this.#least = distance;
       } else if (distance < this.#least) this.#least = distance;
@@ -219,6 +260,6 @@ class NearestScan {
     if (!this.binding.snapshot.has(document)) return;
     if (this.admits?.(this.binding.tables.keys.texts.get(document)) === false) return;
     this.top.add({ document, distance: packed(distance) });
-    this.#bar = unpackedNumber(this.top.bar?.distance ?? Infinity);
+    this.bar = unpackedNumber(this.top.bar?.distance ?? Infinity);
   }
 }
