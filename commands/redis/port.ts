@@ -464,7 +464,14 @@ function aboutProcess(ofServer: ProcessFacts["about"]): Record<string, string> {
  * The RPC methods that bypass the network if their node is in this process. INFO, DBSIZE, SCAN, FT.SEARCH and their
  * relatives call them.
  */
-const LOCAL_CALLS = [databases.scan, databases.sizes, databases.usage, databases.indexes, databases.search]
+const LOCAL_CALLS = [
+  databases.scan,
+  databases.sizes,
+  databases.usage,
+  databases.indexes,
+  databases.search,
+  databases.cursor,
+]
   .map(({ path }) => path);
 
 /** Wraps a transport so that commands for a node of this process need no socket and no encoding. */

@@ -1,6 +1,7 @@
 /** Reads the directives of a redis.conf by the table of parameters, and says what kv does not do of them. */
 
 import { COMMAND_LINE, type Directive } from "./conf_syntax.ts";
+import { dialectArgumentOf } from "../../core/frontend/config/module_files.ts";
 import { splitWords } from "../../core/frontend/config/values.ts";
 import {
   type Conf,
@@ -39,6 +40,15 @@ export interface ReadConf {
   readonly remarks: readonly string[];
 }
 
+/** Adds the directives that arguments of `loadmodule` stand for. They come first, so that a real directive overrides them. */
+export function withModuleArguments(directives: readonly Directive[]): Directive[] {
+  const implied = directives.flatMap((directive) => {
+    const dialect = directive.name === "loadmodule" ? dialectArgumentOf(directive.values) : undefined;
+    return dialect === undefined ? [] : { ...directive, name: "search-default-dialect", values: [dialect] };
+  });
+  return [...implied, ...directives];
+}
+
 /** The values that the directives give, and the directives whose words are not valid. */
 export function valuesOf(
   directives: readonly Directive[],
@@ -66,7 +76,8 @@ export function valuesOf(
  * @param flags the names of kv's own flags, for suggestions
  * @throws ConfigError with the place of every directive that is wrong or refused
  */
-export function confOf(directives: readonly Directive[], flags: readonly string[] = []): ReadConf {
+export function confOf(written: readonly Directive[], flags: readonly string[] = []): ReadConf {
+  const directives = withModuleArguments(written);
   const { given, invalid } = valuesOf(directives);
   const places = new Map<ParameterName, string>();
   const problems: string[] = [];

@@ -1,7 +1,7 @@
 /** CONFIG REWRITE: brings the file that `kv server` was started with up to date, and keeps all other lines as they are. */
 
 import { dirname } from "node:path";
-import { valuesOf } from "./conf.ts";
+import { valuesOf, withModuleArguments } from "./conf.ts";
 import { type Directive, directivesInFile, lineOfWords } from "./conf_syntax.ts";
 import type { UserFiles } from "./user_files.ts";
 import { ifExists } from "../framework/io.ts";
@@ -76,7 +76,7 @@ const REWRITTEN = PARAMETER_NAMES.filter((name) =>
 );
 
 function parameterEdits(directives: readonly Directive[], values: Partial<Conf>): Edit[] {
-  const inFile = valuesOf(directives).given;
+  const inFile = valuesOf(withModuleArguments(directives)).given;
   const byName = Map.groupBy(directives, ({ name }) => SPELLINGS.get(name));
   return REWRITTEN.flatMap((name) => {
     const kind = parameterOf(name).value;

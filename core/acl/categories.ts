@@ -46,6 +46,8 @@ const EXCEPTIONS = byCommand({
   "keyspace write dangerous fast": "swapdb",
   "read set sortedset list dangerous": "sort_ro",
   "write set sortedset list dangerous": "sort",
+  "search admin": "ft.config|get",
+  "search admin dangerous": "ft.config|set",
   "search read admin": "ft._list",
   "search read dangerous": "ft.tagvals",
   "search write dangerous": "ft.drop ft.dropindex",

@@ -21,7 +21,14 @@ import type {
   SetMaxmemoryRequest,
 } from "../../proto/gen/kv/v1/admin.ts";
 import type { ArchiveStatus, StatusReply } from "../../proto/gen/kv/v1/kv.ts";
-import type { ScanReply, ScanRequest, SizesRequest, UsageReply } from "../../proto/gen/kv/v1/databases.ts";
+import type {
+  CursorReply,
+  CursorRequest,
+  ScanReply,
+  ScanRequest,
+  SizesRequest,
+  UsageReply,
+} from "../../proto/gen/kv/v1/databases.ts";
 
 /** A key: 1 byte to 60 KiB, or less if the cluster is configured so. A string stands for its UTF-8. */
 export type Key = string | Uint8Array;
@@ -340,6 +347,8 @@ export interface Databases {
    * encoded answers, of which a long one comes in several pieces.
    */
   search(question: string, options?: CallOptions): Promise<Uint8Array[]>;
+  /** Sends a request about a cursor of FT.AGGREGATE to the node at this address. */
+  cursor(address: string, request: CursorRequest, options?: CallOptions): Promise<CursorReply>;
   /** Resolves with the memory usage that counts against `maxmemory`, from each owner that replies. */
   usage(options?: CallOptions): Promise<UsageReply[]>;
   /** Ends the long scripts that have not committed, and returns their number. Only an admin ends those of others. */

@@ -45,7 +45,7 @@ import type { LockStore } from "./lock/store.ts";
 import { isTicket } from "../ring/tickets.ts";
 import { type Answer, Operation, versioned } from "./operation.ts";
 import { RingSource } from "./ring_source.ts";
-import { indexes, search } from "./search.ts";
+import { cursor, indexes, search } from "./search.ts";
 import { Servers } from "./servers.ts";
 import { takeSnapshot } from "./snapshot.ts";
 import { TransactionRunner, type TransactionStore } from "./transaction.ts";
@@ -106,6 +106,8 @@ class KvClient implements Client {
     sizes: (request, options) => this.#scoped(options, (context) => sizes(context, request)),
     indexes: (key, options) => this.#scoped(options, (context) => indexes(context, key)),
     search: (question, options) => this.#scoped(options, (context) => search(context, question)),
+    cursor: (address, request, options) =>
+      this.#scoped(options, (context) => cursor(context, address, request)),
     usage: (options) => this.#scoped(options, usage),
     killScripts: (options) => this.#scoped(options, killScripts),
     pauseExpiry: (durationMs, options) =>

@@ -1,17 +1,22 @@
 /** The calls about search indexes. Their contents are opaque here: `router/search.ts` makes and reads them. */
 
-import { askFirstOwner, askOwners, type CallContext, deadlineOf, waitForRing } from "./owners.ts";
-import { KvError } from "../platform/errors.ts";
+import { abortable } from "./abort.ts";
+import { isPermanent } from "./operation.ts";
+import { askFirstOwner, askOwners, type CallContext, deadlineOf, pause, waitForRing } from "./owners.ts";
+import { KvError, messageOf } from "../platform/errors.ts";
+import { backoffMs } from "../platform/system.ts";
 import { slotOfKey } from "../ring/keys.ts";
 import { SEARCH_LEVEL } from "../ring/ring.ts";
 import { databases } from "../rpc/messages.ts";
-import type { SearchReply } from "../../proto/gen/kv/v1/databases.ts";
+import type { CursorReply, CursorRequest, SearchReply } from "../../proto/gen/kv/v1/databases.ts";
 
 /**
  * The factor by which the timeout of a query of a search index exceeds the client's usual one, as that of a long
  * command does.
  */
 const TIMEOUT_FACTOR = 6;
+/** No other node can stand in for the one that keeps a cursor, so retries only bridge a broken connection. */
+const CURSOR_ATTEMPTS = 3;
 
 /** Returns the value of the row `key`, which defines the search indexes. It is empty if there are none. */
 export async function indexes(context: CallContext, key: string): Promise<Uint8Array> {
@@ -57,4 +62,27 @@ async function wholeAnswer(context: CallContext, slot: number, first: SearchRepl
     ticket = reply.ticket;
   }
   return pieces;
+}
+
+/** Sends a request about a cursor to one node. Rejects with `unavailable` if that does not answer. */
+export async function cursor(
+  context: CallContext,
+  address: string,
+  request: CursorRequest,
+): Promise<CursorReply> {
+  const { clock, random, signal, transport } = context;
+  const deadlineMs = deadlineOf(context);
+  for (let attempt = 1;; attempt++) {
+    try {
+      const timeoutMs = Math.max(1, Math.ceil(deadlineMs - clock.monotonicMs()));
+      return await abortable(transport.call(address, databases.cursor, request, timeoutMs), signal);
+    } catch (cause) {
+      const isFull = cause instanceof KvError && cause.code === "disk-full";
+      if (signal.aborted || isFull || isPermanent(cause)) throw cause;
+      if (attempt === CURSOR_ATTEMPTS || clock.monotonicMs() >= deadlineMs) {
+        throw new KvError("unavailable", `${address} does not answer (${messageOf(cause)})`, {}, { cause });
+      }
+      await pause(context, backoffMs(attempt, random));
+    }
+  }
 }

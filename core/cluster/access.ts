@@ -37,6 +37,7 @@ const COMMANDS: Readonly<Record<string, readonly string[]>> = {
   "/kv.v1.Databases/Sizes": ["dbsize", "info", "flushall"],
   "/kv.v1.Databases/Indexes": INDEX_READERS,
   "/kv.v1.Databases/Search": INDEX_READERS,
+  "/kv.v1.Databases/Cursor": ["ft.aggregate"],
   "/kv.v1.Databases/KillScripts": ["script|kill", "function|kill"],
   "/kv.v1.Databases/PauseExpiry": ["client|pause"],
   "/kv.v1.Databases/ResumeExpiry": ["client|unpause"],

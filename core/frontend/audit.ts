@@ -11,7 +11,7 @@ import type { Actor } from "../platform/ports.ts";
 
 const TITLES = new Set(words(`
   flushall flushdb function|flush script|flush acl|setuser acl|deluser acl|load config|set config|rewrite
-  replicaof slaveof failover sentinel|failover shutdown
+  replicaof slaveof failover sentinel|failover shutdown ft.config|set
 `));
 const NAMES = new Set(TITLES.values().map((title) => title.split("|")[0]));
 const SECRET_PARAMETER = /pass$|auth$/i;

@@ -16,6 +16,7 @@ import { MONITOR_COMMAND } from "./commands/monitor.ts";
 import { REPLICATION_COMMANDS } from "./commands/replication.ts";
 import { FUNCTION_COMMAND, INVOKING_ROWS, SCRIPT_COMMAND } from "./commands/scripting.ts";
 import { SEARCH_COMMANDS } from "./commands/search.ts";
+import { SEARCH_CONFIG_COMMAND } from "./commands/search_config.ts";
 import { SENTINEL_COMMAND } from "./commands/sentinel.ts";
 import { SERVER_COMMANDS } from "./commands/server.ts";
 import { SAVE_COMMANDS } from "./commands/save.ts";
@@ -58,6 +59,7 @@ const LOCAL_COMMANDS = [
   ...DATABASE_COMMANDS,
   ...FLUSH_COMMANDS,
   ...SEARCH_COMMANDS,
+  SEARCH_CONFIG_COMMAND,
 ];
 
 const ROWS: readonly CommandRow[] = [

@@ -28,13 +28,12 @@ export const MODULES: readonly Module[] = [
  * cuckoo filters, count-min sketches, top-k and t-digests belong to the module `bf`.
  */
 const LACKED: readonly (readonly [feature: string, commands: RegExp])[] = [
-  ["search cursors", /^ft\.cursor$/],
   ["suggestions", /^ft\.sug/],
   ["synonyms", /^ft\.syn/],
   ["spell checking", /^ft\.(spellcheck$|dict)/],
   ["hybrid queries", /^ft\.hybrid$/],
   ["query plans or profiles", /^ft\.(explain|profile$)/],
-  ["search settings or debugging", /^_?(ft\.(config|debug)$|search\.)/],
+  ["search debugging", /^_?(ft\.debug$|search\.)/],
   ["deprecated search commands", /^ft\.(add|del|get|mget)$/],
   ["time series", /^_?(ts|timeseries)\./],
   ["cuckoo filters", /^cf\./],

@@ -109,6 +109,10 @@ export const PARAMETERS = {
   // Redis has no such parameter. Libraries choose their commands by the version that a server reports.
   "redis-version": { value: VERSION, scope: "front-end" },
 
+  // Search. Redis has no `search-compatibility`.
+  "search-default-dialect": { value: integer(1, 1, 2), scope: "front-end" },
+  "search-compatibility": { value: choice("auto", ["auto", "redis", "valkey"]), scope: "front-end" },
+
   // TLS.
   "tls-port": { value: port(), scope: "start" },
   "tls-cert-file": { value: text(), scope: "process" },

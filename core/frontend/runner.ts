@@ -295,6 +295,8 @@ export class CommandRunner {
     if (scripts !== undefined) unit.scripts = scripts;
     if (this.#observer.feed.isWanted) unit.isMonitored = true;
     if (flight.row.where === "prepared") unit.renames = this.server.renames;
+    const maySearch = flight.row.where === "prepared" || flight.row.command.group === "search";
+    if (maySearch) unit.searchDefaults = this.session.searchDefaults;
     this.link.run(unit, (result) => this.#complete(flight, result, conclude));
   }
 

@@ -32,7 +32,13 @@ import { rowName } from "../keyspace/rows.ts";
 import { STRING_BYTES_MAX } from "../platform/limits.ts";
 import { known } from "../platform/assert.ts";
 import type { Address, DiskFile } from "../platform/ports.ts";
-import type { Completion, KeyPosition, RedisUnit, Renames } from "../../proto/gen/kv/v1/redis.ts";
+import type {
+  Completion,
+  KeyPosition,
+  RedisUnit,
+  Renames,
+  SearchDefaults,
+} from "../../proto/gen/kv/v1/redis.ts";
 import type { User } from "../../proto/gen/kv/v1/ring.ts";
 import type { Texts } from "./script_texts.ts";
 import type { Client } from "../client/api.ts";
@@ -535,6 +541,18 @@ export class ClientSession implements CommandContext {
     const unit = newUnit([args]);
     unit.shard = this.shard;
     return Promise.resolve(completed<Completion>((done) => this.link.run(unit, done)));
+  }
+
+  /** How the settings apply to this connection's searches, or undefined if they change nothing. */
+  get searchDefaults(): SearchDefaults | undefined {
+    const { parameters } = this.server;
+    const dialect = parameters.get("search-default-dialect");
+    const compatibility = parameters.get("search-compatibility");
+    // In RESP3, Valkey GLIDE cannot read the replies of Redis' module at all.
+    const followsValkey = compatibility === "auto"
+      ? this.protocol === 3 && this.library["lib-name"].startsWith("Glide")
+      : compatibility === "valkey";
+    return dialect === 1 && !followsValkey ? undefined : { dialect, followsValkey };
   }
 
   /** A unit of these calls, with the session's settings. */

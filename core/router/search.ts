@@ -1,5 +1,6 @@
 /** Runs a search outside a unit: it asks the owners of all slots, and merges their results. */
 
+import { Cursors } from "./cursors.ts";
 import type { CallOptions, Client } from "../client/api.ts";
 import { notUpgraded } from "../keyspace/context.ts";
 import type { Args } from "../keyspace/redis/command.ts";
@@ -21,12 +22,13 @@ import type { Steps } from "../keyspace/steps.ts";
 import { readBinary } from "../platform/bytes.ts";
 import {
   BytesBuilder,
+  cursorOf,
   type IndexStatistics,
   infoReply,
   planQuery,
   timedOut,
 } from "../keyspace/search/engine.ts";
-import { PAGE_LOADS_LEVEL, TAG_VALUES_LEVEL } from "../ring/ring.ts";
+import { PAGE_LOADS_LEVEL, SEARCH_OPTIONS_LEVEL, TAG_VALUES_LEVEL } from "../ring/ring.ts";
 
 /** The most attempts of a search, which begins again if its index is altered meanwhile. */
 const ATTEMPTS_MAX = 5;
@@ -74,6 +76,17 @@ export class Searches {
     throw new CommandError("TRYAGAIN the definition of the index keeps changing");
   }
 
+  /** Returns the cursors of the index with this name or alias. */
+  async cursorsOf(name: string): Promise<Cursors> {
+    const entry = findIndex(await this.catalog(), name);
+    if (entry === undefined) throw noSuchIndex("aggregate", name);
+    return this.#cursorsOf(entry);
+  }
+
+  #cursorsOf({ name }: CatalogEntry): Cursors {
+    return new Cursors(this.client, this.ports, this.options, name);
+  }
+
   async #info(entry: CatalogEntry, protocol: Protocol): Promise<Uint8Array[] | undefined> {
     const { definition, aliases } = entry;
     const owners = this.#ownersOf(entry);
@@ -87,6 +100,10 @@ export class Searches {
     if (query.kind === "tagvals" && level < TAG_VALUES_LEVEL) {
       throw new CommandError(`ERR ${notUpgraded("FT.TAGVALS").message}`);
     }
+    const cursor = cursorOf(plan);
+    if (cursor !== undefined && level < SEARCH_OPTIONS_LEVEL) {
+      throw new CommandError(`ERR ${notUpgraded("WITHCURSOR").message}`);
+    }
     const timeout = plan.timeoutMs < TIMER_MS_MAX ? new AbortController() : undefined;
     const cancel = timeout && this.ports.clock.after(plan.timeoutMs, () => timeout.abort(timedOut(plan)));
     const owners = this.#ownersOf(entry, timeout?.signal);
@@ -96,8 +113,12 @@ export class Searches {
       ask: (task) => owners.ask(task),
     };
     const { work } = owners;
-    return await owners.run(new Rounds(work, parts, query, plan).reply(new BytesBuilder(work, protocol)))
-      .finally(cancel);
+    const rounds = new Rounds(work, parts, query, plan);
+    if (cursor === undefined) {
+      return await owners.run(rounds.reply(new BytesBuilder(work, protocol))).finally(cancel);
+    }
+    const result = await owners.run(rounds.aggregation()).finally(cancel);
+    return result && await this.#cursorsOf(entry).open(work, result, cursor, protocol);
   }
 
   #ownersOf({ id }: CatalogEntry, signal?: AbortSignal): IndexOwners {

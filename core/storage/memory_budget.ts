@@ -49,6 +49,8 @@ export class MemoryBudget {
   searchBytes = 0;
   /** The part of `searchBytes` that deletes have freed, and that only the same index can use again. */
   searchFreeBytes = 0;
+  /** The memory that the cursors of FT.AGGREGATE hold. */
+  cursorBytes = 0;
   readonly #fixedBytes: number;
   /** The last threshold of memory use whose crossing was logged, as a share of the budget, or 0 if there is none. */
   #loggedShare = 0;
@@ -60,7 +62,7 @@ export class MemoryBudget {
   }
 
   get usedBytes(): number {
-    return this.#fixedBytes + this.liveBytes + this.lostBytes;
+    return this.#fixedBytes + this.liveBytes + this.lostBytes + this.cursorBytes;
   }
 
   /** The memory that the present keys take, in the index of keys and in the search indexes. */
@@ -74,9 +76,9 @@ export class MemoryBudget {
     return Math.max(0, Math.floor(fragmentedBytes - FRAGMENTED_SHARE * this.bytesMax));
   }
 
-  /** All that the index of keys and the search indexes have allocated. */
+  /** All that the index of keys, the search indexes and their cursors have allocated. */
   get indexBytes(): number {
-    return this.places.liveBytes + this.places.fragmentedBytes + this.searchBytes;
+    return this.places.liveBytes + this.places.fragmentedBytes + this.searchBytes + this.cursorBytes;
   }
 
   /** The share of the budget that is in use. {@link MEMORY_SHARES} has the thresholds for it. */

@@ -8,6 +8,10 @@ import { stagedPrimary } from "./redis/staged_primary.ts";
 import { snapshotWithIndex } from "./search/snapshot.ts";
 
 const BOOK = "HSET book:1 genre travel year 2004";
+const OPTIONS =
+  "FILTER !exists(@draft) LANGUAGE german LANGUAGE_FIELD __language NOFREQS NOFIELDS NOOFFSETS TEMPORARY 1";
+const OPTIONS_IN_INFO =
+  /NOFREQS .NOFIELDS .NOOFFSETS .*filter .!exists.@draft. .*german .*__language .*temporary_seconds :1$/;
 const SEARCH = "FT.SEARCH books @genre:{travel} NOCONTENT";
 const BY_ALIAS = SEARCH.replace("books", "shelf");
 const FOUND = "*2 :1 $6 book:1";
@@ -21,7 +25,7 @@ Deno.test("search indexes in a server and its tools", async (t) => {
   const source = await startTarget(stack, ...flags);
   const target = await startTarget(stack);
   await source.server.ask(
-    "FT.CREATE books PREFIX 1 book: SCHEMA genre TAG year NUMERIC",
+    `FT.CREATE books PREFIX 1 book: ${OPTIONS} SCHEMA genre TAG year NUMERIC`,
     "FT.ALIASADD shelf books",
     BOOK,
   );
@@ -34,6 +38,7 @@ Deno.test("search indexes in a server and its tools", async (t) => {
       assertEquals(await target.server.ask("FLUSHALL", "FT._LIST"), "+OK *0");
       await copy();
       assertEquals(await target.server.ask(search), FOUND);
+      assertMatch(await target.server.ask("FT.INFO books"), OPTIONS_IN_INFO);
     });
 
   await copies("backup and restore", BY_ALIAS, async () => {
@@ -103,13 +108,17 @@ Deno.test("search indexes in a server and its tools", async (t) => {
       "FT._DROPINDEXIFX first _FORCEKEEPDOCS",
       "FT._DROPINDEXIFX unknown",
       BOOK,
-      "FT._CREATEIFNX second SCHEMA a TAG",
+      `FT._CREATEIFNX second ${OPTIONS} SCHEMA a TAG`,
     ];
     const primary = stack.use(stagedPrimary(snapshotWithIndex(), commands.map((text) => text.split(" "))));
     await target.server.ask(`REPLICAOF 127.0.0.1 ${primary.port}`);
     await target.server.replies("FT._LIST", /^\*2 \+books \+second$/);
     assertEquals(await target.server.ask(SEARCH), FOUND);
     await target.server.ask("REPLICAOF NO ONE");
+  });
+
+  await t.step("the log says that TEMPORARY has no effect", () => {
+    assertMatch(source.server.process.err, /TEMPORARY has no effect.*books/);
   });
 
   await t.step("the console lists the indexes, and runs a query", async () => {

@@ -1,9 +1,13 @@
-/** FT.SEARCH, FT.AGGREGATE and FT.INFO outside a transaction or script, and the commands of search that kv lacks. */
+/** FT.SEARCH, FT.AGGREGATE and FT.INFO outside a transaction or script, and FT.CURSOR. */
 
 import { timeoutOf } from "./databases.ts";
+import { withSubcommands } from "./subcommands.ts";
 import { type ClientSession, Encoded, type Outcome, type SessionCommand } from "../session.ts";
 import type { Args } from "../../keyspace/redis/command.ts";
+import { CommandError, OK, type Protocol, type Reply } from "../../keyspace/redis/reply.ts";
+import { withDefaults } from "../../keyspace/redis/search/defaults.ts";
 import { QUERY_SPECS, type QueryKind } from "../../keyspace/redis/search/queries.ts";
+import { ROWS_MAX } from "../../keyspace/search/engine.ts";
 import { Searches } from "../../router/search.ts";
 
 /**
@@ -33,7 +37,9 @@ export class DirectSearches {
   attempt(session: ClientSession, args: Args): Encoded | undefined {
     if (args[1] === this.#name && this.#skips-- > 0) return undefined;
     const nowMs = session.world.clock.monotonicMs();
-    const completion = session.lane.readDirectly?.(session.unitOf([args]), { nowMs });
+    const unit = session.unitOf([args]);
+    unit.searchDefaults = session.searchDefaults;
+    const completion = session.lane.readDirectly?.(unit, { nowMs });
     if (completion !== undefined || args[1] !== this.#name) this.#nextSkips = SKIPPED_SEARCHES.first;
     if (completion !== undefined) return new Encoded(completion.replies[0]!);
     this.#name = args[1]!;
@@ -44,19 +50,59 @@ export class DirectSearches {
 }
 
 function query(session: ClientSession, args: Args, kind: QueryKind): Outcome {
-  const direct = session.shared(DirectSearches).attempt(session, args);
+  // The direct path runs a unit, which cannot keep a cursor.
+  const mayHaveCursor = kind === "aggregate" && args.some((word) => /^withcursor$/i.test(word));
+  const direct = mayHaveCursor ? undefined : session.shared(DirectSearches).attempt(session, args);
   if (direct !== undefined) return direct;
   return askOwners(session, args, kind);
 }
 
 async function askOwners(session: ClientSession, args: Args, kind: QueryKind): Promise<Encoded> {
-  const { account, protocol, world } = session;
-  const searches = new Searches(account.client, world, { timeoutMs: timeoutOf(session) });
-  const [first, ...rest] = await searches.run(kind, args[1]!, args.slice(2), protocol);
+  const words = withDefaults(session.searchDefaults, kind, args.slice(2));
+  return encoded(await searchesOf(session).run(kind, args[1]!, words, replyProtocolOf(session)));
+}
+
+function searchesOf(session: ClientSession): Searches {
+  return new Searches(session.account.client, session.world, { timeoutMs: timeoutOf(session) });
+}
+
+function replyProtocolOf({ searchDefaults, protocol }: ClientSession): Protocol {
+  return searchDefaults?.followsValkey ? 2 : protocol;
+}
+
+function encoded([first, ...rest]: readonly Uint8Array[]): Encoded {
   return new Encoded(first!, undefined, rest.length > 0 ? rest : undefined);
 }
 
+function cursorIdOf(args: Args): number {
+  if (!/^-?\d{1,19}$/.test(args[3]!)) throw new CommandError("Bad cursor ID");
+  return Number(args[3]);
+}
+
+async function readCursor(session: ClientSession, args: Args): Promise<Encoded> {
+  const id = cursorIdOf(args);
+  const hasCount = args.length === 6 && args[4]!.toUpperCase() === "COUNT";
+  if (args.length > 4 && !hasCount) {
+    throw new CommandError("Unknown argument: only COUNT n may follow the cursor");
+  }
+  if (hasCount && !/^\d{1,19}$/.test(args[5]!)) throw new CommandError("Bad value for COUNT");
+  const pageRows = hasCount ? Math.min(Number(args[5]), ROWS_MAX) : 0;
+  const cursors = await searchesOf(session).cursorsOf(args[2]!);
+  return encoded(await cursors.read(id, pageRows, replyProtocolOf(session), session.world.random));
+}
+
+async function deleteCursor(session: ClientSession, args: Args): Promise<Reply> {
+  const id = cursorIdOf(args);
+  const cursors = await searchesOf(session).cursorsOf(args[2]!);
+  await cursors.delete(id);
+  return OK;
+}
+
 export const SEARCH_COMMANDS: readonly SessionCommand[] = [
+  withSubcommands({ name: "ft.cursor", arity: -2, flags: ["readonly", "noscript"], group: "search" }, {
+    read: { arity: -4, usage: "<index> <cursor> [COUNT <count>]", run: readCursor },
+    del: { arity: 4, usage: "<index> <cursor>", run: deleteCursor },
+  }),
   { ...QUERY_SPECS.search, run: (session, args) => query(session, args, "search") },
   { ...QUERY_SPECS.aggregate, run: (session, args) => query(session, args, "aggregate") },
   { ...QUERY_SPECS.tagvals, run: (session, args) => query(session, args, "tagvals") },

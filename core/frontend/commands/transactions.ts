@@ -152,6 +152,7 @@ function* submit(
   unit.multi = true;
   unit.watched = watched;
   unit.renames = session.server.renames;
+  unit.searchDefaults = session.searchDefaults;
   unit.isMonitored = session.shared(Observer).feed.isWanted || undefined;
   if (scripts !== undefined) unit.scripts = [...scripts];
   if (steps.length > TURN_COMMANDS) yield nextTurn(session);
@@ -220,7 +221,9 @@ async function prepareHere(
 
 async function replyOf(session: ClientSession, command: SessionCommand, args: Args): Promise<Uint8Array> {
   const reply = await (command.runInMulti ?? command.run)(session, args);
-  return reply instanceof Encoded ? reply.bytes : encodeReply(reply, session.protocol);
+  return reply instanceof Encoded
+    ? joined([reply.bytes, ...reply.rest ?? []])
+    : encodeReply(reply, session.protocol);
 }
 
 async function runHere(session: ClientSession, command: SessionCommand, args: Args): Promise<Uint8Array> {

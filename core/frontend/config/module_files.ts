@@ -15,8 +15,18 @@ export const MODULE_FILES: Value<Lines> = {
   text: (lines) => JSON.stringify(lines),
 };
 
-/** Returns a warning if a `loadmodule` line has arguments, since kv ignores them. */
+/** Returns the value of the search module's DEFAULT_DIALECT in a `loadmodule` line, if the line has that argument. */
+export function dialectArgumentOf([path = "", ...args]: readonly string[]): string | undefined {
+  const at = args.findLastIndex((word) => word.toUpperCase() === "DEFAULT_DIALECT");
+  return at >= 0 && moduleAt(path)?.name === "search" ? args[at + 1] ?? "" : undefined;
+}
+
+/** Returns a warning if a `loadmodule` line has arguments that kv ignores. */
 export function moduleArgumentsCaveat(lines: Lines): string | undefined {
-  const names = lines.filter((words) => words.length > 1).map(([path]) => moduleAt(path!)!.name);
+  const names = lines.flatMap((words) => {
+    const { name } = moduleAt(words[0]!)!;
+    if (dialectArgumentOf(words) === undefined) return words.length > 1 ? name : [];
+    return words.length > 3 ? `${name} (except DEFAULT_DIALECT)` : [];
+  });
   return names.length === 0 ? undefined : `kv ignores the arguments for ${names.join(" and ")}`;
 }

@@ -310,8 +310,14 @@ ft.aliasadd 1.0.0 <alias> <index> -- Give an index a further name
 ft.aliasdel 1.0.0 <alias> -- Remove an alias of an index
 ft.aliasupdate 1.0.0 <alias> <index> -- Add an alias, or move it to another index
 ft.alter 1.0.0 <index> SCHEMA ADD <field> ... -- Add fields to an index
+ft.config 1.0.0 -- Inspect and change the settings of search
+ft.config|get 1.0.0 -- Read the matching settings
+ft.config|set 1.0.0 -- Change the default dialect
 ft.create 1.0.0 <index> [ON (HASH|JSON)] [PREFIX <count> <prefix> ...] SCHEMA <field> ...
   -- Create a search index over hashes or JSON documents
+ft.cursor 1.1.0 -- Use a cursor of FT.AGGREGATE
+ft.cursor|del 1.1.0 -- Close a cursor
+ft.cursor|read 1.1.0 -- Get the next rows of a cursor
 ft.drop 1.0.0 <index> [KEEPDOCS] -- Drop an index, and by default its documents
 ft.dropindex 2.0.0 <index> [DD] -- Drop an index, and with DD its documents
 ft.info 1.0.0 <index> -- Get the definition and the size of an index

@@ -9,7 +9,7 @@ import type { Steps } from "../steps.ts";
 import type { RangeReply } from "./range_reply.ts";
 import type { Protocol, Reply } from "./reply.ts";
 import type { Trace } from "./trace.ts";
-import type { Relayed, Renames } from "../../../proto/gen/kv/v1/redis.ts";
+import type { Relayed, Renames, SearchDefaults } from "../../../proto/gen/kv/v1/redis.ts";
 
 /** A command's name and arguments, as binary strings. */
 export type Args = readonly string[];
@@ -33,6 +33,8 @@ export interface Session extends Context {
   stringBytesMax: number;
   /** The only shard whose keys commands such as KEYS and SCAN show, or undefined for all. See `RedisUnit.shard`. */
   shard: number | undefined;
+  /** The front end's settings for searches, or undefined if they are at their defaults. */
+  searchDefaults: SearchDefaults | undefined;
   /**
    * The commands that the configuration has renamed or turned off, if any. Scripts must call them by their new names.
    */

@@ -73,6 +73,7 @@ export function openSession(context: Context, db: number, protocol: Protocol): S
     jsonDialect: OWN_DIALECT,
     stringBytesMax: STRING_BYTES_MAX,
     shard: undefined,
+    searchDefaults: undefined,
     trace: undefined,
     commandNamed,
     call:
@@ -215,6 +216,7 @@ export function runUnit(
   session.relayed = unit.relayed;
   session.renames = unit.renames;
   session.shard = unit.shard;
+  session.searchDefaults = unit.searchDefaults;
   session.isWoken = unit.awaited !== undefined;
   session.isReplay = unit.replay !== undefined;
   if (unit.replay !== undefined) session.jsonDialect = dialectNamed(unit.replay.jsonDialect);

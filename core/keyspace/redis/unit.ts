@@ -67,6 +67,7 @@ export function newUnit(calls: readonly Args[], db = 0, protocol: Protocol = 2):
     numbersCalls: undefined,
     isLarge: undefined,
     shard: undefined,
+    searchDefaults: undefined,
   };
 }
 

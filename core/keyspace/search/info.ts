@@ -5,6 +5,7 @@ import type { Protocol, Reply } from "../redis/reply.ts";
 import type { Definition, Field } from "./definition.ts";
 import type { IndexStatistics } from "./index/statistics.ts";
 import { DEFAULT_LANGUAGE } from "./language_names.ts";
+import { CURSORS_MAX } from "./limits.ts";
 
 const MEGABYTE = 1 << 20;
 
@@ -44,6 +45,8 @@ export function infoReply(
   const sum = (name: "documents" | "failures" | "terms" | "bytes" | "vectorBytes") =>
     parts.reduce((total, part) => total + part[name], 0);
   const { filter, language, languageField, temporarySeconds } = definition;
+  const cursors = (name: "all" | "ofIndex") =>
+    parts.reduce((total, part) => total + (part.cursors?.[name] ?? 0), 0);
   const failed = parts.find(({ lastError }) => lastError !== undefined);
   const indexedShare = parts.reduce((total, part) => total + (part.indexedShare ?? 1), 0) / parts.length;
   return record({
@@ -72,7 +75,12 @@ export function infoReply(
     indexing: Number(indexedShare < 1),
     percent_indexed: doubleReply(indexedShare),
     gc_stats: record(zeros("bytes_collected total_ms_run total_cycles")),
-    cursor_stats: record(zeros("global_idle global_total index_capacity index_total")),
+    cursor_stats: record({
+      global_idle: cursors("all"),
+      global_total: cursors("all"),
+      index_capacity: CURSORS_MAX,
+      index_total: cursors("ofIndex"),
+    }),
     ...definition.stopWords === undefined ? {} : { stopwords_list: definition.stopWords },
     total_index_memory_sz_mb: doubleReply(sum("bytes") / MEGABYTE),
     "Index Errors": record({

@@ -28,6 +28,10 @@ export const STAGES_MAX = 256;
 export const EXPANSIONS_MAX = 200_000;
 /** LIMIT, KNN and FT.TAGVALS reach at most this many rows, and an aggregation holds at most this many rows or groups. */
 export const ROWS_MAX = 1_000_000;
+/** A node keeps at most this many cursors for one index. */
+export const CURSORS_MAX = 128;
+/** A cursor expires after this time without a read. As in Redis, a longer MAXIDLE is lowered to it. */
+export const CURSOR_IDLE_MS_MAX = 300_000;
 /** A function of an expression makes a text of at most this many bytes. */
 export const COMPUTED_BYTES_MAX = 1 << 20;
 /** Indexing one document may take this share of the node's memory budget. A larger one stays out of the index. */

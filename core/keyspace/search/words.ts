@@ -20,6 +20,11 @@ export function unsupported(feature: string): never {
   refuse(`kv does not support ${feature} in searches`);
 }
 
+/** Refuses a query or an expression at this token. */
+export function syntaxError({ offset, text }: { readonly offset: number; readonly text: string }): never {
+  refuse(`Syntax error at offset ${offset} near ${shown(text)}`);
+}
+
 /** A user's text as part of an error: short, in ASCII, and on one line. */
 export function shown(text: string): string {
   return `\`${excerpt(text.slice(0, 200).replaceAll(/[^ -~]/g, "?"))}\``;

@@ -24,7 +24,8 @@ export interface BudgetParts extends Pick<EvictorParts, "engine" | "ownership"> 
 /** Returns the bytes that the owned slots may store, given that they store `storedBytes` now. */
 export function budgetQuotaOf(parts: BudgetParts, storedBytes: number): number {
   const { share, bytesMax, usedBytes, liveBytes, lostBytes, searchBytes } = parts.engine.memory;
-  const roomBytes = BUDGET_SHARE * bytesMax - usedBytes;
+  // No key is evicted for a cursor. Cursors fit into the part of the budget that lies above `BUDGET_SHARE`.
+  const roomBytes = BUDGET_SHARE * bytesMax - usedBytes + parts.engine.memory.cursorBytes;
   const hasRoom = roomBytes >= HEAD_START_SHARE * bytesMax && !parts.indexes.expectsKeys;
   // Without a search index, a key takes less memory than it stores. So this never evicts too much.
   if (searchBytes === 0 || hasRoom) return storedBytes + roomBytes;

@@ -29,6 +29,7 @@ import type { LogRecord } from "../../storage/log/record.ts";
 import { isLargeHolder } from "../../txn/delegation/holder_numbers.ts";
 import { isWhole } from "../../txn/slot.ts";
 import { CommittedRows, Meter } from "./committed.ts";
+import { KeptCursors } from "./cursors.ts";
 import { PrefixTable } from "./prefix_table.ts";
 import { CopyBudget } from "./row_snapshot.ts";
 import { NEARLY_FULL_SHARE, type Progress, SlotIndex } from "./slot_index.ts";
@@ -63,7 +64,7 @@ export const INFO_FUEL = 100_000;
 const COPIES_SHARE = 1 / 8;
 const COPIES_BYTES_MAX = 512 << 20;
 
-interface Parts extends Pick<World, "clock" | "log" | "memoryGuard"> {
+interface Parts extends Pick<World, "clock" | "log" | "memoryGuard" | "random"> {
   readonly engine: Engine;
   readonly clocks: Pick<SlotClocks, "now">;
   /** The setting `searchApproximate`. */
@@ -95,6 +96,7 @@ export interface IndexBuild {
  */
 export class Indexes implements IndexPort {
   readonly meter = new Meter();
+  readonly cursors: KeptCursors;
   /** The slot that stores the catalog: the row with the definitions of all search indexes. */
   readonly catalogSlot: number;
   /** The fuel that all builds have spent. It rises as long as one makes progress. */
@@ -129,6 +131,11 @@ export class Indexes implements IndexPort {
     const { engine } = parts;
     const { msn } = engine.options.settings;
     this.catalogSlot = slotOfKey(engine.options.settings, INDEXES_KEY);
+    this.cursors = new KeptCursors({
+      ...parts,
+      memory: engine.memory,
+      definitionOf: (name) => this.all.find(({ entry }) => entry.name === name)?.entry.definition,
+    });
     const copies = new CopyBudget(Math.min(COPIES_BYTES_MAX, COPIES_SHARE * engine.memory.bytesMax));
     this.#rows = Array.from(
       { length: msn },
@@ -234,6 +241,7 @@ export class Indexes implements IndexPort {
       for (const prefix of index.entry.definition.prefixes) this.#prefixes.add(prefix, index);
     }
     for (const index of dropped) this.#retire(index);
+    this.cursors.keepOnly(new Set(catalog.map(({ name }) => name)));
     if (catalog.length === 0) this.#rows.forEach((rows) => rows.invalidateSnapshots());
     const { observers } = this.parts.engine;
     // Grants have changed unseen while there was no index.
@@ -547,6 +555,7 @@ export class Indexes implements IndexPort {
 
   stop(): void {
     this.#isStopped = true;
+    this.cursors.keepOnly(new Set());
     this.#cancel?.();
     this.#cancelRetry?.();
   }

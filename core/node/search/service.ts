@@ -1,4 +1,4 @@
-/** Serves `Databases.Indexes` and `Databases.Search`, and fetches the catalog where this node has no replica of it. */
+/** Serves the calls of `Databases` about search, and fetches the catalog where this node has no replica of it. */
 
 import { encodeAnswer } from "../../keyspace/redis/search/answers.ts";
 import { CommandError } from "../../keyspace/redis/reply.ts";
@@ -57,6 +57,7 @@ export class SearchService {
   bind(services: Services): void {
     services.unary(databases.indexes, (_, __, call) => this.#catalog(call));
     services.unary(databases.search, (request, caller, call) => this.#search(request, caller, call));
+    services.unary(databases.cursor, (request, caller) => this.#parts.indexes.cursors.serve(request, caller));
   }
 
   /**
@@ -107,6 +108,8 @@ export class SearchService {
         "Indexes that are being built from the stored keys.",
         indexes.all.filter(({ slots }) => slots.some(({ isBuilding }) => isBuilding)).length,
       ),
+      gauge("kv_search_cursors", "Open cursors of FT.AGGREGATE.", indexes.cursors.size),
+      gauge("kv_search_cursor_bytes", "Memory of the open cursors.", engine.memory.cursorBytes),
       counter("kv_search_requests_total", "Requests of front ends to search an index.", this.#questions),
     ];
   }
@@ -173,10 +176,11 @@ export class SearchService {
     if (indexes.find(id) === undefined) await this.#fetchCatalog();
     const target = indexes.find(id);
     if (target === undefined) return { outcome: "dropped" };
-    return {
-      outcome: "done",
-      parts: await new NodeQuery(this.#parts, target, task, caller, call).run(slots),
-    };
+    const parts: object[] = await new NodeQuery(this.#parts, target, task, caller, call).run(slots);
+    if (task.phase === "info") {
+      parts[0] &&= { ...parts[0], cursors: indexes.cursors.countsFor(target.entry.name) };
+    }
+    return { outcome: "done", parts };
   }
 
   /** Takes the next part off the front of `pieces`, and keeps the rest for the caller to fetch. */

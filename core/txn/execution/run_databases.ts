@@ -64,6 +64,7 @@ export class RunDatabases implements IndexedDatabases {
   indexes(): IndexPort {
     const { indexes } = this.parts;
     return {
+      cursors: indexes.cursors,
       view: (index, plan) => this.#view(index, plan),
       shortageFor: (definition) => indexes.shortageFor(definition),
     };

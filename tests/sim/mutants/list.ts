@@ -64,6 +64,7 @@ import { VECTOR_MUTANTS } from "./vectors.ts";
 import { VERDICT_MUTANTS } from "./verdict.ts";
 import { FOLLOWING_MUTANTS } from "./following.ts";
 import { BLOOM_MUTANTS } from "./bloom.ts";
+import { SEARCH_CLIENTS_MUTANTS } from "./search_clients.ts";
 import { SEARCH_ROUNDS_MUTANTS } from "./search_rounds.ts";
 import { SEARCH_WORDS_MUTANTS } from "./search_words.ts";
 import { SEARCH_MUTANTS } from "./search.ts";
@@ -91,6 +92,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...BLOOM_MUTANTS,
   ...SEARCH_MUTANTS,
   ...VECTOR_MUTANTS,
+  ...SEARCH_CLIENTS_MUTANTS,
   ...SEARCH_ROUNDS_MUTANTS,
   ...SEARCH_WORDS_MUTANTS,
   ...SEARCH_LOAD_MUTANTS,

@@ -50,6 +50,8 @@ async function started(path: string, ...flags: string[]) {
 const CANDIDATES = [
   ..."7 300 3145728 yes no optional allchannels warning allkeys-lru relaxed swapdb panic hostname best-effort"
     .split(" "),
+  "2",
+  "valkey",
   "TLSv1.3",
   "Ex",
   "8.4.0",
@@ -242,6 +244,23 @@ Deno.test("CONFIG REWRITE leaves the event loop free while it syncs, and the las
   assertEquals(Deno.readTextFileSync(path), "hz 12\n");
   await Promise.all(rewrites);
   assertEquals(Deno.readTextFileSync(path), "hz 11\n");
+});
+
+Deno.test("the search module's DEFAULT_DIALECT holds unless a directive overrides it", async () => {
+  await using directory = await TempDirectory.make();
+  const path = `${directory.path}/redis.conf`;
+  const line = "loadmodule redisearch.so DEFAULT_DIALECT 2\n";
+  Deno.writeTextFileSync(path, line);
+  assertEquals((await read(path)).remarks, []);
+  const { config, get } = await started(path);
+  assertEquals(await get("search-default-dialect"), "2");
+  assertEquals([await config("rewrite"), Deno.readTextFileSync(path)], ["+OK", line]);
+  await config("set", "search-default-dialect", "1");
+  await config("rewrite");
+  assertEquals((await read(path)).conf["search-default-dialect"], 1);
+  assertEquals(Deno.readTextFileSync(path).slice(0, line.length), line);
+  Deno.writeTextFileSync(path, line.replace("2", "3"));
+  assertMatch(await read(path).then(String, String), /search-default-dialect takes an integer from 1 to 2/);
 });
 
 Deno.test("CONFIG REWRITE keeps the user's maxmemory while kv has changed it for a load", async () => {

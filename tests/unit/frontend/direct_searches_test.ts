@@ -13,7 +13,11 @@ Deno.test("long searches try the direct path ever more rarely, until a short one
       tried.push(i);
       return i === short ? { replies: [new Uint8Array(1)] } : undefined;
     };
-    const session = { world: { clock: { monotonicMs: () => 0 } }, unitOf() {}, lane: { readDirectly } };
+    const session = {
+      world: { clock: { monotonicMs: () => 0 } },
+      unitOf: () => ({}),
+      lane: { readDirectly },
+    };
     searches.attempt(session as unknown as ClientSession, ["ft.search", "i", "*"]);
   }
   assertEquals(tried, [0, 9, 26, 59, 124, 253, short, 383, 392]);

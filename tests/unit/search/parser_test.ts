@@ -70,6 +70,7 @@ const OPTIONS = {
   ],
   aggregate: [
     "ADDSCORES GROUPBY 2 @g @x REDUCE TOLIST 1 @t AS l REDUCE QUANTILE 2 @n 0.5 SORTBY 2 @l DESC MAX 3",
+    "WITHCURSOR COUNT 2 MAXIDLE 9 SORTBY 0 SORTBY 1 @n",
     "LOAD * FILTER @x LIMIT 0 1 GROUPBY 0 REDUCE FIRST_VALUE 4 @t BY @n ASC REDUCE STDDEV 1 @x",
   ],
 };
@@ -122,7 +123,7 @@ Deno.test("what kv lacks is refused by name", () => {
   const refuses = (name: string, action: () => unknown) => assertThrows(action, CommandError, name);
   refuses("DIALECT 3", () => slots.keys("red", "DIALECT", "3"));
   refuses("TFIDF", () => slots.keys("red", "SCORER", "TFIDF"));
-  refuses("WITHCURSOR", () => slots.run("aggregate", "*", "WITHCURSOR"));
+  refuses("at least 1", () => slots.run("aggregate", "*", "WITHCURSOR", "COUNT", "0"));
   refuses("SCORE_FIELD", () => new Slots("SCORE_FIELD n SCHEMA n NUMERIC"));
   refuses("PHONETIC", () => new Slots("SCHEMA t TEXT PHONETIC dm:en"));
 });

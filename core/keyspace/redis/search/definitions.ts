@@ -16,6 +16,7 @@ import { deleteKey } from "../access.ts";
 import type { Args, RedisCommand, Session } from "../command.ts";
 import { CommandError, OK, type Reply } from "../reply.ts";
 import { type Catalog, CatalogEntry, findIndex, noSuchIndex, readCatalog, writeCatalog } from "./catalog.ts";
+import { defaultsIn } from "./defaults.ts";
 import { keysUnder, openDocument } from "./documents.ts";
 import { indexesOf } from "./port.ts";
 
@@ -158,7 +159,7 @@ function list(session: Session): Reply {
   const items = readCatalog(session).map(({ name }): Reply =>
     /[\r\n]/.test(name) ? name : { type: "status", text: name }
   );
-  return { type: "set", items };
+  return defaultsIn(session)?.followsValkey ? items : { type: "set", items };
 }
 
 const ADDS = { flags: ["write", "denyoom"], group: "search" } as const;

@@ -96,6 +96,8 @@ interface Statistics {
   readonly vectorBytes: number;
   /** The share of the build that is done, while the index is being built. Release 0.7 sends none. */
   readonly indexedShare?: number | undefined;
+  /** The open cursors of the node, in its first part, if it has any. */
+  readonly cursors?: { readonly ofIndex: number; readonly all: number } | undefined;
 }
 
 /** The terms by which a document has matched a search with HIGHLIGHT, and the name of its language. */

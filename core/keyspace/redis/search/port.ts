@@ -1,6 +1,6 @@
 /** What a command needs of the indexes that its node keeps in memory. */
 
-import type { Definition, Plan, SearchIndex } from "../../search/engine.ts";
+import type { CursorCounts, Definition, Plan, SearchIndex } from "../../search/engine.ts";
 import type { Databases, Rows } from "../../context.ts";
 
 /**
@@ -22,6 +22,7 @@ export interface Identified {
 }
 
 export interface IndexPort {
+  readonly cursors: { countsFor(index: string): CursorCounts | undefined };
   /**
    * Returns the node's index in a single-slot cluster, or undefined if its definition has not committed. It returns a
    * promise if the index is not ready, and the command should run again when that settles.

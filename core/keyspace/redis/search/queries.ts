@@ -4,6 +4,7 @@
  */
 
 import {
+  cursorOf,
   type IndexSnapshot,
   infoReply,
   type Plan,
@@ -17,6 +18,7 @@ import { finished, type Steps } from "../../steps.ts";
 import type { Args, CommandSpec, RedisCommand, Session } from "../command.ts";
 import type { Reply } from "../reply.ts";
 import { type CatalogEntry, findIndex, noSuchIndex, readCatalog } from "./catalog.ts";
+import { defaultsIn, inResp2Types, withDefaults } from "./defaults.ts";
 import { keysUnder, openDocument } from "./documents.ts";
 import type { Query } from "./messages.ts";
 import { indexesOf, type IndexView } from "./port.ts";
@@ -45,10 +47,12 @@ export const QUERY_SPECS = {
 export type QueryKind = keyof typeof QUERY_SPECS;
 
 function run(caller: Session, args: Args, kind: QueryKind): Reply | Steps<Reply> {
-  const session = caller.db === 0 ? caller : { ...caller, db: 0 };
+  const defaults = defaultsIn(caller);
+  const protocol = defaults?.followsValkey ? 2 : caller.protocol;
+  const session = caller.db === 0 && protocol === caller.protocol ? caller : { ...caller, db: 0, protocol };
   const entry = findIndex(readCatalog(session), args[1]!);
   if (entry === undefined) throw noSuchIndex(kind, args[1]!);
-  const query = kind === "info" ? undefined : { kind, args: args.slice(2) };
+  const query = kind === "info" ? undefined : { kind, args: withDefaults(defaults, kind, args.slice(2)) };
   const { definition } = entry;
   const plan = query && planQuery(definition, query.kind, query.args);
   const view = indexesOf(session.rows)?.view(entry, plan);
@@ -59,8 +63,13 @@ function run(caller: Session, args: Args, kind: QueryKind): Reply | Steps<Reply>
   const steps = query === undefined || plan === undefined
     ? info(session, entry, parts, filter, view?.indexedShare)
     : inTime(session, plan, answer(session, parts, query, plan));
+  const typed = protocol === caller.protocol ? steps : inResp2(steps);
   // Paused steps may be dropped, which would leave the snapshot open.
-  return view === undefined ? steps : finished(steps);
+  return view === undefined ? typed : finished(typed);
+}
+
+function* inResp2(steps: Steps<Reply>): Steps<Reply> {
+  return inResp2Types(yield* steps);
 }
 
 function* info(
@@ -71,15 +80,18 @@ function* info(
   indexedShare: number | undefined,
 ): Steps<Reply> {
   const statistics = [];
-  for (const { index } of yield* parts) {
-    statistics.push({ ...yield* statisticsFor(session, index, filter), indexedShare });
+  for (const [i, { index }] of (yield* parts).entries()) {
+    const cursors = i === 0 ? indexesOf(session.rows)?.cursors.countsFor(entry.name) : undefined;
+    statistics.push({ ...yield* statisticsFor(session, index, filter), indexedShare, cursors });
   }
   return infoReply(entry, statistics, session.protocol);
 }
 
 function* answer(session: Session, parts: Steps<IndexPart[]>, query: Query, plan: Plan): Steps<Reply> {
   const rounds = new Rounds(session, atHand(session, yield* parts, plan), query, plan);
-  return yield* rounds.reply(new ValueBuilder(session.protocol));
+  const reply = yield* rounds.reply(new ValueBuilder(session.protocol));
+  // A unit may run several times, and so must leave nothing behind. Its first page has all rows.
+  return cursorOf(plan) === undefined ? reply : [reply, 0];
 }
 
 /** Takes the steps of a query, and ends them with an error at its TIMEOUT. */

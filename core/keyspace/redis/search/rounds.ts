@@ -3,8 +3,11 @@
  * front end that asks the owners, and for a unit that has the index at hand.
  */
 
+import { assert } from "../../../platform/assert.ts";
 import {
   addHits,
+  addRows,
+  type Aggregation,
   type Fuel,
   type Listing,
   mergeAggregations,
@@ -50,14 +53,9 @@ export class Rounds {
   ) {}
 
   *reply<R>(builder: ReplyBuilder<R>): Steps<R> {
-    const { fuel, parts, query, plan } = this;
-    if ("tagField" in plan.output) return yield* this.#tags(builder);
-    if (plan.needsStatistics && parts.count > 1) {
-      this.#statistics = sumStatistics(yield* parts.ask({ phase: "terms", query }));
-    }
-    const total = "stages" in plan.output
-      ? yield* mergeAggregations(fuel, plan, plan.output, (yield* this.#execute()) as Aggregated[], builder)
-      : yield* this.#list(plan.output, builder);
+    const { output } = this.plan;
+    if ("tagField" in output) return yield* this.#tags(builder);
+    const total = "stages" in output ? yield* this.#addRows(builder) : yield* this.#list(output, builder);
     const reply = builder.finish(total);
     return isSteps(reply) ? yield* reply : reply;
   }
@@ -68,8 +66,25 @@ export class Rounds {
     return isSteps(reply) ? yield* reply : reply;
   }
 
-  #execute(loading?: Loading): Steps<readonly Results["execute"][]> {
-    return this.parts.ask({ phase: "execute", query: this.query, statistics: this.#statistics, loading });
+  /** Returns the rows of an FT.AGGREGATE instead of its reply. */
+  *aggregation(): Steps<Aggregation> {
+    const { fuel, plan } = this;
+    assert("stages" in plan.output, "only an aggregation has rows");
+    return yield* mergeAggregations(fuel, plan, plan.output, (yield* this.#execute()) as Aggregated[]);
+  }
+
+  *#addRows(builder: ReplyBuilder<unknown>): Steps<number> {
+    const { rows, total } = yield* this.aggregation();
+    yield* addRows(this.fuel, rows, builder);
+    return total;
+  }
+
+  *#execute(loading?: Loading): Steps<readonly Results["execute"][]> {
+    const { parts, query, plan } = this;
+    if (plan.needsStatistics && parts.count > 1) {
+      this.#statistics ??= sumStatistics(yield* parts.ask({ phase: "terms", query }));
+    }
+    return yield* parts.ask({ phase: "execute", query, statistics: this.#statistics, loading });
   }
 
   /** Adds the hits of the page to `builder`, and returns the number of all matches. */

@@ -1,10 +1,9 @@
 /** Parses the expressions of APPLY and FILTER into functions of a row. */
 
 import { DEPTH_MAX, QUERY_BYTES_MAX, TOKENS_MAX } from "../limits.ts";
-import { syntaxError } from "../query/lexer.ts";
 import { unescaped } from "../text.ts";
 import { compareValues, numberOf, type Value } from "../values.ts";
-import { type Fuel, refuse, shown, unsupported } from "../words.ts";
+import { type Fuel, refuse, shown, syntaxError, unsupported } from "../words.ts";
 import { FUNCTIONS } from "./functions.ts";
 
 const TOKEN_FUEL = 0.05;

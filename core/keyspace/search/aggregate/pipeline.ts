@@ -1,7 +1,7 @@
 /** Reads the stages of FT.AGGREGATE, and works out which values they need of each document. */
 
 import { type Definition, type Field, fieldNamed } from "../definition.ts";
-import { QUERY_BYTES_MAX, STAGES_MAX } from "../limits.ts";
+import { CURSOR_IDLE_MS_MAX, QUERY_BYTES_MAX, ROWS_MAX, STAGES_MAX } from "../limits.ts";
 import { type Column, columnOf, namedSources } from "../query/columns.ts";
 import { refuse, shown, type Words } from "../words.ts";
 import { type Expression, parseExpression } from "./expression.ts";
@@ -10,6 +10,8 @@ import type { Reducer } from "./reducer.ts";
 
 /** As in Redis, SORTBY keeps this many rows unless MAX or LIMIT says otherwise. */
 const SORTED_ROWS = 10;
+/** The rows on a page of a cursor, unless COUNT says otherwise. */
+const PAGE_ROWS = 1000;
 /** The name under which ADDSCORES adds the score. */
 export const SCORE = "__score";
 
@@ -40,6 +42,12 @@ export interface Arrangement {
 
 export type Stage = Evaluation | Grouping | Arrangement;
 
+/** The values of WITHCURSOR. */
+export interface CursorOptions {
+  readonly pageRows: number;
+  readonly idleMs: number;
+}
+
 /** What FT.AGGREGATE does with the matches. */
 export interface Pipeline {
   /**
@@ -51,6 +59,7 @@ export interface Pipeline {
   readonly loadsAll: boolean;
   readonly hasScores: boolean;
   readonly stages: readonly Stage[];
+  readonly cursor: CursorOptions | undefined;
 }
 
 /** Collects the options of a pipeline. */
@@ -60,6 +69,9 @@ export class PipelineParser {
   #loadsAll = false;
   #hasScores = false;
   #expressionBytes = 0;
+  #cursor: CursorOptions | undefined;
+  /** The last stage whose count the query has given, by LIMIT or MAX. */
+  #limited: Arrangement | undefined;
 
   constructor(private readonly definition: Definition, private readonly words: Words) {}
 
@@ -68,6 +80,7 @@ export class PipelineParser {
    */
   read(option: string): "read" | "unknown" {
     if (option === "ADDSCORES") this.#hasScores = true;
+    else if (option === "WITHCURSOR") this.#readCursor();
     else if (option === "LOAD") this.#load();
     else if (option === "GROUPBY") this.#group();
     else if (option === "SORTBY") this.#sort();
@@ -78,7 +91,21 @@ export class PipelineParser {
   }
 
   limit(limit: Pick<Arrangement, "offset" | "count">): void {
-    Object.assign(this.#lastArrangement() ?? this.#addArrangement(), limit);
+    this.#limited = Object.assign(this.#lastArrangement() ?? this.#addArrangement(), limit);
+  }
+
+  #readCursor(): void {
+    const { words } = this;
+    const read = (option: string, max: number) =>
+      Math.min(words.count(option), max) || refuse(`Bad arguments for ${option}: it must be at least 1`);
+    let pageRows = PAGE_ROWS;
+    let idleMs = CURSOR_IDLE_MS_MAX;
+    for (;;) {
+      if (words.accept("count")) pageRows = read("COUNT", ROWS_MAX);
+      else if (words.accept("maxidle")) idleMs = read("MAXIDLE", CURSOR_IDLE_MS_MAX);
+      else break;
+    }
+    this.#cursor = { pageRows, idleMs };
   }
 
   /**
@@ -122,10 +149,14 @@ export class PipelineParser {
       else if (keys.length > 0 && /^(asc|desc)$/i.test(word)) keys.at(-1)!.isDescending = /^desc/i.test(word);
       else refuse(`MISSING ASC or DESC after sort field (${shown(word)})`);
     }
+    const max = this.words.accept("max") ? this.words.count("MAX") : undefined;
+    // `SORTBY 0` neither sorts nor cuts.
+    if (keys.length === 0 && !max) return;
     const last = this.#lastArrangement();
     const stage = last?.keys.length === 0 ? last : this.#addArrangement();
     stage.keys = keys;
-    if (this.words.accept("max")) stage.count = this.words.count("MAX") || SORTED_ROWS;
+    if (max !== undefined) stage.count = max || SORTED_ROWS;
+    if (max) this.#limited = stage;
   }
 
   #group(): void {
@@ -186,6 +217,17 @@ export class PipelineParser {
         isGrouped = true;
       }
     }
-    return { columns, indexed, loadsAll: this.#loadsAll, hasScores: this.#hasScores, stages: this.#stages };
+    const cursor = this.#cursor;
+    const last = this.#lastArrangement();
+    // A cursor walks all sorted rows. The extra row makes a result that is too long fail, instead of being cut.
+    if (cursor !== undefined && last !== undefined && last !== this.#limited) last.count = ROWS_MAX + 1;
+    return {
+      cursor,
+      columns,
+      indexed,
+      loadsAll: this.#loadsAll,
+      hasScores: this.#hasScores,
+      stages: this.#stages,
+    };
   }
 }

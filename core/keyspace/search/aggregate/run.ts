@@ -96,14 +96,20 @@ export function* aggregate(matches: Matches, plan: Plan, pipeline: Pipeline): St
 /** Rows whose number is known. */
 type Rows = Iterable<Keyed> & { readonly length: number };
 
-/** Adds the results of FT.AGGREGATE to `builder`. Returns the number of rows before the last SORTBY or LIMIT has cut them. */
+/** The result of FT.AGGREGATE. */
+export interface Aggregation {
+  readonly rows: Rows;
+  /** The number of rows before the last SORTBY or LIMIT has cut them. */
+  readonly total: number;
+}
+
+/** Combines the results of all slots, and runs the remaining stages. */
 export function* mergeAggregations(
   fuel: Fuel,
   plan: Plan,
   pipeline: Pipeline,
   parts: readonly PartialAggregation[],
-  builder: ReplyBuilder<unknown>,
-): Steps<number> {
+): Steps<Aggregation> {
   const [{ length: done }, begun] = slotStagesOf(plan, pipeline);
   let rows = yield* rowsOf(fuel, plan, parts);
   let total = begun?.type === "arrange" ? parts.reduce((sum, part) => sum + part.total, 0) : undefined;
@@ -125,13 +131,21 @@ export function* mergeAggregations(
       total = undefined;
     }
   }
+  return { rows, total: total ?? rows.length };
+}
+
+/** Adds rows of FT.AGGREGATE to a reply. */
+export function* addRows(
+  fuel: Fuel,
+  rows: Iterable<Pick<Keyed, "row">>,
+  builder: ReplyBuilder<unknown>,
+): Steps<void> {
   const pace = new Pace(fuel);
   for (const { row } of rows) {
     const fields = row.some(Array.isArray) ? yield* longFieldsReply(fuel, row) : fieldsReply(row);
     builder.add(builder.protocol === 2 ? fields : record({ extra_attributes: fields, values: [] }));
     if (pace.isDueAfter(1 + row.length / 8)) yield* builder.pause();
   }
-  return total ?? rows.length;
 }
 
 /**

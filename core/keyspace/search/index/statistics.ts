@@ -14,4 +14,12 @@ export interface IndexStatistics {
   readonly vectorBytes: number;
   /** The share of the slot's documents that are indexed, while that is below 1. */
   readonly indexedShare?: number | undefined;
+  /** The cursors at the slot's node. Only one slot of each node reports them. */
+  readonly cursors?: CursorCounts | undefined;
+}
+
+/** How many cursors a node keeps for one index, and for all. */
+export interface CursorCounts {
+  readonly ofIndex: number;
+  readonly all: number;
 }

@@ -8,9 +8,9 @@ import { stopWordsOf } from "../index/search_index.ts";
 import type { Language } from "../language_names.ts";
 import { QUERY_BYTES_MAX, ROWS_MAX } from "../limits.ts";
 import { folded, unescaped } from "../text.ts";
-import { amountOf, countOf, refuse, shown } from "../words.ts";
+import { amountOf, countOf, refuse, shown, syntaxError } from "../words.ts";
 import { readCircle } from "./geo.ts";
-import { type Dialect, syntaxError, type Token, tokensOf } from "./lexer.ts";
+import { type Dialect, type Token, tokensOf } from "./lexer.ts";
 import type { Node, Probe, Query, Term } from "./tree.ts";
 
 /** A query may name a parameter many times, so all its uses together have at most this many bytes. */

@@ -1,7 +1,7 @@
 /** Cuts a query into tokens. As in Redis, punctuation that means nothing only separates words. */
 
 import { QUERY_BYTES_MAX, TOKENS_MAX } from "../limits.ts";
-import { refuse, shown } from "../words.ts";
+import { refuse } from "../words.ts";
 import type { Term } from "./tree.ts";
 
 export type Dialect = 1 | 2;
@@ -26,11 +26,6 @@ const IS_WORD_BYTE = Uint8Array.from(
   { length: 256 },
   (_, byte) => Number(WORD_BYTE.test(String.fromCharCode(byte))),
 );
-
-/** Refuses the query at this token. */
-export function syntaxError({ offset, text }: Pick<Token, "offset" | "text">): never {
-  refuse(`Syntax error at offset ${offset} near ${shown(text)}`);
-}
 
 /** Returns the form of a word that has a star behind it (`isPrefix`), before it (`isSuffix`), both or neither. */
 export function affixForm(isPrefix: boolean, isSuffix: boolean): Term["form"] {

@@ -11,9 +11,9 @@ import {
 } from "../limits.ts";
 import { wordsOf } from "../index/word_reader.ts";
 import { escaped, folded } from "../text.ts";
-import { amountOf, countOf, refuse, shown, unsupported } from "../words.ts";
+import { amountOf, countOf, refuse, shown, syntaxError, unsupported } from "../words.ts";
 import { checkEmpty, Clauses, type Setting, setVectorOption } from "./clauses.ts";
-import { affixForm, syntaxError, type Token } from "./lexer.ts";
+import { affixForm, type Token } from "./lexer.ts";
 import type { Node, Query, Term } from "./tree.ts";
 
 /**

@@ -2,7 +2,7 @@
 
 import { doubleOf } from "../../redis/numbers.ts";
 import { CommandError } from "../../redis/reply.ts";
-import { type Pipeline, PipelineParser } from "../aggregate/pipeline.ts";
+import { type CursorOptions, type Pipeline, PipelineParser } from "../aggregate/pipeline.ts";
 import { type Definition, type Field, fieldNamed, suffixFieldsOf } from "../definition.ts";
 import { type Language, parseLanguage } from "../language_names.ts";
 import { ROWS_MAX } from "../limits.ts";
@@ -21,10 +21,14 @@ const LACKING_OPTIONS = new Set([
   "EXPLAINSCORE",
   "PAYLOAD",
   "WITHPAYLOADS",
-  "WITHCURSOR",
   "NOSTOPWORDS",
   "WITHSCHEMA",
 ]);
+/**
+ * The option by which a front end asks for Valkey's rules in FT.SEARCH: KNN gives the nearest first, and its distance
+ * keeps its name in RETURN.
+ */
+export const VALKEY_OPTION = "_VALKEY";
 const SCORERS = [
   "BM25STD",
   "TFIDF",
@@ -130,6 +134,11 @@ function readLimit(words: Words): { offset: number; count: number } {
   return { offset, count };
 }
 
+/** Returns the options of the plan's WITHCURSOR, or undefined if it has none. */
+export function cursorOf({ output }: Plan): CursorOptions | undefined {
+  return "stages" in output ? output.cursor : undefined;
+}
+
 /** The error of a query that has run for longer than its TIMEOUT. A query never gives a part of its result. */
 export function timedOut({ timeoutMs }: Plan): CommandError {
   return new CommandError(
@@ -216,11 +225,13 @@ function planSearch(definition: Definition, words: Words, options: CommonOptions
   let sortName: string | undefined;
   let isDescending = false;
   let highlights: HighlightParser | undefined;
+  let followsValkey = false;
   const filters: Node[] = [];
   while (words.hasMore) {
     const option = words.next().toUpperCase();
     if (option === "LIMIT") Object.assign(output, readLimit(words));
     else if (option === "RETURN") returned = [...returned ?? [], ...words.list(option)];
+    else if (option === VALKEY_OPTION) followsValkey = true;
     else if (option === "NOCONTENT") output.hasContent = false;
     else if (option === "WITHSCORES") output.hasScores = true;
     else if (option === "WITHSORTKEYS") output.hasSortKeys = true;
@@ -240,6 +251,8 @@ function planSearch(definition: Definition, words: Words, options: CommonOptions
   }
   const parsed = parse();
   const aliases = aliasesOf(parsed);
+  const valkeyDistance = followsValkey ? parsed.nearest?.probe.alias : undefined;
+  sortName ??= valkeyDistance;
   if (sortName !== undefined) {
     const field = fieldNamed(definition, sortName);
     if (field === undefined && !aliases.includes(sortName)) {
@@ -249,7 +262,9 @@ function planSearch(definition: Definition, words: Words, options: CommonOptions
   }
   if (returned?.length === 0) output.hasContent = false;
   output.columns = returned &&
-    namedSources(returned, "RETURN").map(([source, name]) => columnOf(definition, aliases, source, name));
+    namedSources(returned, "RETURN").map(([source, name]) =>
+      columnOf(definition, aliases, source, source === valkeyDistance ? source : name)
+    );
   if (output.hasContent) output.highlighting = highlights?.finish(definition, output.columns);
   let { root } = parsed;
   if (filters.length > 0) root = { type: "and", children: [root, ...filters], proximity: {} };

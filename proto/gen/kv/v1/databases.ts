@@ -33,6 +33,71 @@ export interface SearchReply {
   ticket: number;
 }
 
+/** A cursor holds rows as lines of text, which the node does not interpret. */
+export interface CursorRequest {
+  /** 0 with `open`. */
+  id: number;
+  step?:
+    | { $case: "open"; open: OpenCursor }
+    | { $case: "fill"; fill: FillCursor }
+    | { $case: "read"; read: ReadCursor }
+    | { $case: "advance"; advance: AdvanceCursor }
+    | { $case: "close"; close: CloseCursor }
+    | undefined;
+}
+
+export interface OpenCursor {
+  /** The index's name, one character per byte. */
+  index: string;
+  /** The size of all rows. The cursor can be read once they have arrived. */
+  bytes: number;
+  /** The number of results that each page reports. */
+  total: number;
+  pageRows: number;
+  idleMs: number;
+}
+
+export interface FillCursor {
+  offset: number;
+  piece: Uint8Array;
+}
+
+/** Locks the cursor for the reader, and returns a piece of its next page. */
+export interface ReadCursor {
+  /** A random number above 0, which is new for each page. */
+  reader: number;
+  /** The size of this and later pages; 0: as before. */
+  pageRows: number;
+  /** The bytes and the whole rows of the page that the reader has already. */
+  bytes: number;
+  rows: number;
+}
+
+/** Drops the bytes that the reader has taken, and unlocks the cursor. */
+export interface AdvanceCursor {
+  reader: number;
+  bytes: number;
+}
+
+export interface CloseCursor {
+}
+
+export interface CursorReply {
+  /** 0 if the node has no such cursor for the caller. */
+  id: number;
+  /** After `read`, unless another reader has locked the cursor. */
+  piece?: CursorPiece | undefined;
+}
+
+export interface CursorPiece {
+  bytes: Uint8Array;
+  /** How many rows end in these bytes. */
+  rows: number;
+  endsPage: boolean;
+  endsCursor: boolean;
+  total: number;
+}
+
 export interface PauseExpiryRequest {
   durationMs: number;
 }
@@ -395,6 +460,460 @@ export const SearchReply = {
           }
 
           message.ticket = reader.uint64();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseCursorRequest(): CursorRequest {
+  return { id: 0, step: undefined };
+}
+
+export const CursorRequest = {
+  encode(message: CursorRequest, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.id !== 0) {
+      writer.uint32(8).uint32(message.id);
+    }
+    switch (message.step?.$case) {
+      case "open":
+        OpenCursor.encode(message.step.open, writer.uint32(18).fork()).ldelim();
+        break;
+      case "fill":
+        FillCursor.encode(message.step.fill, writer.uint32(26).fork()).ldelim();
+        break;
+      case "read":
+        ReadCursor.encode(message.step.read, writer.uint32(34).fork()).ldelim();
+        break;
+      case "advance":
+        AdvanceCursor.encode(message.step.advance, writer.uint32(42).fork()).ldelim();
+        break;
+      case "close":
+        CloseCursor.encode(message.step.close, writer.uint32(50).fork()).ldelim();
+        break;
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: CursorRequest): CursorRequest {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseCursorRequest();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+
+          message.id = reader.uint32();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+
+          message.step = { $case: "open", open: OpenCursor.decode(reader, reader.uint32(), message.step?.$case === "open" ? message.step.open : undefined) };
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+
+          message.step = { $case: "fill", fill: FillCursor.decode(reader, reader.uint32(), message.step?.$case === "fill" ? message.step.fill : undefined) };
+          continue;
+        case 4:
+          if (tag !== 34) {
+            break;
+          }
+
+          message.step = { $case: "read", read: ReadCursor.decode(reader, reader.uint32(), message.step?.$case === "read" ? message.step.read : undefined) };
+          continue;
+        case 5:
+          if (tag !== 42) {
+            break;
+          }
+
+          message.step = { $case: "advance", advance: AdvanceCursor.decode(reader, reader.uint32(), message.step?.$case === "advance" ? message.step.advance : undefined) };
+          continue;
+        case 6:
+          if (tag !== 50) {
+            break;
+          }
+
+          message.step = { $case: "close", close: CloseCursor.decode(reader, reader.uint32(), message.step?.$case === "close" ? message.step.close : undefined) };
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseOpenCursor(): OpenCursor {
+  return { index: "", bytes: 0, total: 0, pageRows: 0, idleMs: 0 };
+}
+
+export const OpenCursor = {
+  encode(message: OpenCursor, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.index !== "") {
+      writer.uint32(10).string(message.index);
+    }
+    if (message.bytes !== 0) {
+      writer.uint32(16).uint64(message.bytes);
+    }
+    if (message.total !== 0) {
+      writer.uint32(24).uint64(message.total);
+    }
+    if (message.pageRows !== 0) {
+      writer.uint32(32).uint32(message.pageRows);
+    }
+    if (message.idleMs !== 0) {
+      writer.uint32(40).uint32(message.idleMs);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: OpenCursor): OpenCursor {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseOpenCursor();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          message.index = reader.string();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+
+          message.bytes = reader.uint64();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+
+          message.total = reader.uint64();
+          continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+
+          message.pageRows = reader.uint32();
+          continue;
+        case 5:
+          if (tag !== 40) {
+            break;
+          }
+
+          message.idleMs = reader.uint32();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseFillCursor(): FillCursor {
+  return { offset: 0, piece: _m0.EMPTY_BYTES };
+}
+
+export const FillCursor = {
+  encode(message: FillCursor, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.offset !== 0) {
+      writer.uint32(8).uint64(message.offset);
+    }
+    if (message.piece.length !== 0) {
+      writer.uint32(18).bytes(message.piece);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: FillCursor): FillCursor {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseFillCursor();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+
+          message.offset = reader.uint64();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+
+          message.piece = reader.bytes();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseReadCursor(): ReadCursor {
+  return { reader: 0, pageRows: 0, bytes: 0, rows: 0 };
+}
+
+export const ReadCursor = {
+  encode(message: ReadCursor, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.reader !== 0) {
+      writer.uint32(8).uint64(message.reader);
+    }
+    if (message.pageRows !== 0) {
+      writer.uint32(16).uint32(message.pageRows);
+    }
+    if (message.bytes !== 0) {
+      writer.uint32(24).uint64(message.bytes);
+    }
+    if (message.rows !== 0) {
+      writer.uint32(32).uint32(message.rows);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: ReadCursor): ReadCursor {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseReadCursor();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+
+          message.reader = reader.uint64();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+
+          message.pageRows = reader.uint32();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+
+          message.bytes = reader.uint64();
+          continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+
+          message.rows = reader.uint32();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseAdvanceCursor(): AdvanceCursor {
+  return { reader: 0, bytes: 0 };
+}
+
+export const AdvanceCursor = {
+  encode(message: AdvanceCursor, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.reader !== 0) {
+      writer.uint32(8).uint64(message.reader);
+    }
+    if (message.bytes !== 0) {
+      writer.uint32(16).uint64(message.bytes);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: AdvanceCursor): AdvanceCursor {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseAdvanceCursor();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+
+          message.reader = reader.uint64();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+
+          message.bytes = reader.uint64();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseCloseCursor(): CloseCursor {
+  return {};
+}
+
+export const CloseCursor = {
+  encode(_: CloseCursor, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: CloseCursor): CloseCursor {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseCloseCursor();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseCursorReply(): CursorReply {
+  return { id: 0, piece: undefined };
+}
+
+export const CursorReply = {
+  encode(message: CursorReply, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.id !== 0) {
+      writer.uint32(8).uint32(message.id);
+    }
+    if (message.piece !== undefined) {
+      CursorPiece.encode(message.piece, writer.uint32(18).fork()).ldelim();
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: CursorReply): CursorReply {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseCursorReply();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+
+          message.id = reader.uint32();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+
+          message.piece = CursorPiece.decode(reader, reader.uint32(), message.piece);
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseCursorPiece(): CursorPiece {
+  return { bytes: _m0.EMPTY_BYTES, rows: 0, endsPage: false, endsCursor: false, total: 0 };
+}
+
+export const CursorPiece = {
+  encode(message: CursorPiece, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.bytes.length !== 0) {
+      writer.uint32(10).bytes(message.bytes);
+    }
+    if (message.rows !== 0) {
+      writer.uint32(16).uint32(message.rows);
+    }
+    if (message.endsPage !== false) {
+      writer.uint32(24).bool(message.endsPage);
+    }
+    if (message.endsCursor !== false) {
+      writer.uint32(32).bool(message.endsCursor);
+    }
+    if (message.total !== 0) {
+      writer.uint32(40).uint64(message.total);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: CursorPiece): CursorPiece {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseCursorPiece();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          message.bytes = reader.bytes();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+
+          message.rows = reader.uint32();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+
+          message.endsPage = reader.bool();
+          continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+
+          message.endsCursor = reader.bool();
+          continue;
+        case 5:
+          if (tag !== 40) {
+            break;
+          }
+
+          message.total = reader.uint64();
           continue;
       }
       reader.skip(tag);
@@ -2028,6 +2547,15 @@ export const DatabasesDefinition = {
       requestType: SearchRequest,
       requestStream: false,
       responseType: SearchReply,
+      responseStream: false,
+      options: {},
+    },
+    /** From level 8 on: one step on a cursor of FT.AGGREGATE that this node keeps for the caller. It can be repeated. */
+    cursor: {
+      name: "Cursor",
+      requestType: CursorRequest,
+      requestStream: false,
+      responseType: CursorReply,
       responseStream: false,
       options: {},
     },

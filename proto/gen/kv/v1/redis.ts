@@ -272,7 +272,19 @@ export interface RedisUnit {
     | boolean
     | undefined;
   /** The shard at whose port the client has sent it. The reads of whole databases see only the keys of that shard. */
-  shard?: number | undefined;
+  shard?:
+    | number
+    | undefined;
+  /** Absent: searches have dialect 1, and follow Redis. Nodes of 0.7 ignore this. */
+  searchDefaults?: SearchDefaults | undefined;
+}
+
+/** How a front end's settings apply to the searches of one connection. */
+export interface SearchDefaults {
+  /** The dialect of a query that names none. */
+  dialect: number;
+  /** Outside scripts, searches follow Valkey's module instead of that of Redis. */
+  followsValkey: boolean;
 }
 
 /** All names are in lower case. */
@@ -1695,6 +1707,7 @@ function createBaseRedisUnit(): RedisUnit {
     numbersCalls: undefined,
     isLarge: undefined,
     shard: undefined,
+    searchDefaults: undefined,
   };
 }
 
@@ -1771,6 +1784,9 @@ export const RedisUnit = {
     }
     if (message.shard !== undefined) {
       writer.uint32(120).uint32(message.shard);
+    }
+    if (message.searchDefaults !== undefined) {
+      SearchDefaults.encode(message.searchDefaults, writer.uint32(562).fork()).ldelim();
     }
     return writer;
   },
@@ -1952,6 +1968,57 @@ export const RedisUnit = {
           }
 
           message.shard = reader.uint32();
+          continue;
+        case 70:
+          if (tag !== 562) {
+            break;
+          }
+
+          message.searchDefaults = SearchDefaults.decode(reader, reader.uint32(), message.searchDefaults);
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseSearchDefaults(): SearchDefaults {
+  return { dialect: 0, followsValkey: false };
+}
+
+export const SearchDefaults = {
+  encode(message: SearchDefaults, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.dialect !== 0) {
+      writer.uint32(8).uint32(message.dialect);
+    }
+    if (message.followsValkey !== false) {
+      writer.uint32(16).bool(message.followsValkey);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: SearchDefaults): SearchDefaults {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseSearchDefaults();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+
+          message.dialect = reader.uint32();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+
+          message.followsValkey = reader.bool();
           continue;
       }
       reader.skip(tag);
