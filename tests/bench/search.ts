@@ -175,8 +175,8 @@ async function measureCheckpoints(): Promise<void> {
   let step = 1;
   const write = (): Command => ["JSON.SET", `indexed:${step}`, "$", checkpointOf(step++)];
   for (const [how, count, depth] of [["in pipelines of 50", 4000, 50], ["one at a time", 800, 1]] as const) {
-    // FT.INFO waits until all writes are indexed.
-    const indexedUs = () => kv.repeat(count, depth, write, "FT.INFO i");
+    // A search waits until all writes are indexed.
+    const indexedUs = () => kv.repeat(count, depth, write, "FT.SEARCH i @thread_id:{none}");
     await compare(
       `a checkpoint's write, ${how} / without an index`,
       indexedUs,
@@ -200,7 +200,7 @@ async function measureLargeDocuments(): Promise<void> {
   reportCost("indexing a hash with a million words", await kv.build("h", "SCHEMA text TEXT", 1));
   const schema = "ON JSON SCHEMA $.messages[*].text AS text TAG $.messages[*].time AS time NUMERIC";
   reportCost("indexing a document with 200,000 objects", await kv.build("j", schema, 1));
-  reportCost("deleting both", await kv.costOf("DEL hash json", "FT.INFO h", "FT.INFO j"));
+  reportCost("deleting both", await kv.costOf("DEL hash json", "FT.SEARCH h *", "FT.SEARCH j *"));
 }
 
 if (args.parts.includes("vectors")) await measureVectors(args.vectors);

@@ -26,7 +26,7 @@ const audit = {
   reports: 0,
   wrongResults: 0,
   stalls: 0,
-  longestMs: 0,
+  longestMs: {},
   errors: {},
 };
 const below = (bound) => Math.floor(Math.random() * bound);
@@ -37,20 +37,23 @@ function countError({ message }) {
   audit.errors[kind] = (audit.errors[kind] ?? 0) + 1;
 }
 
-/** Runs the calls side by side, and counts their errors and the wait for the last of them. */
-async function timed(count, call) {
+/** Resolves with the reply to a call that has just been sent, and counts the wait for it. */
+async function timed(kind, reply) {
   const startMs = performance.now();
-  await Promise.all(Array.from({ length: count }, () => call().catch(countError)));
-  const takenMs = performance.now() - startMs;
-  if (takenMs > stallMs) audit.stalls++;
-  audit.longestMs = Math.max(audit.longestMs, takenMs);
+  try {
+    return await reply;
+  } finally {
+    const takenMs = performance.now() - startMs;
+    if (takenMs > stallMs) audit.stalls++;
+    audit.longestMs[kind] = Math.max(audit.longestMs[kind] ?? 0, takenMs);
+  }
 }
 
 /** It does not make up for ticks that a stall has cost. */
 async function pace(perSecond, call) {
   while (!isEnding) {
     const tick = sleep(TICK_MS);
-    await timed(perSecond * TICK_MS / 1000, call);
+    await Promise.all(Array.from({ length: perSecond * TICK_MS / 1000 }, () => call().catch(countError)));
     await tick;
   }
 }
@@ -107,6 +110,10 @@ const writeChat = (
 ) => ["JSON.SET", key, "$", JSON.stringify({ user, title, turn: 0, messages: [] })];
 const searcher = new Redis({ ...connection, protocol: 2 }).on("error", countError);
 const reporter = searcher.duplicate().on("error", countError);
+/** On the cache's connection, each write of a turn would queue behind a whole bunch of cache calls. */
+const writer = searcher.duplicate().on("error", countError);
+const write = (...words) => timed("a write of a chat", writer.call(...words));
+const search = (...words) => timed("a search", searcher.call("FT.SEARCH", "chats", ...words));
 let turns = 0;
 let lastReport;
 
@@ -114,9 +121,9 @@ let lastReport;
 async function prepareIndex() {
   while (!isEnding) {
     try {
-      for (let i = 0; i < BUSY.chats; i++) await redis.call(...writeChat(`chat:busy${i}`, "busy", "busy"));
+      for (let i = 0; i < BUSY.chats; i++) await write(...writeChat(`chat:busy${i}`, "busy", "busy"));
       if ((await searcher.call("FT._LIST")).includes("chats")) return;
-      await redis.call(...`FT.CREATE chats ON JSON PREFIX 1 chat: SCHEMA ${SCHEMA}`.split(" "));
+      await write(...`FT.CREATE chats ON JSON PREFIX 1 chat: SCHEMA ${SCHEMA}`.split(" "));
     } catch (error) {
       countError(error);
       await sleep(TICK_MS);
@@ -128,15 +135,15 @@ async function prepareIndex() {
 async function useIndex() {
   const turn = ++turns;
   const title = Array.from({ length: 40 }, (_, i) => `word${i % 2 === 0 ? below(500) : turn + i}`).join(" ");
-  await redis.call(...writeChat(`chat:${turn}`, `user${below(50)}`, title));
-  await redis.expire(`chat:${turn}`, ttlSeconds());
+  await write(...writeChat(`chat:${turn}`, `user${below(50)}`, title));
+  await write("EXPIRE", `chat:${turn}`, ttlSeconds());
   const busy = `chat:busy${turn % BUSY.chats}`;
-  await redis.call("JSON.ARRAPPEND", busy, "$.messages", JSON.stringify(title));
-  await redis.call("JSON.ARRTRIM", busy, "$.messages", -BUSY.messages, -1);
-  await redis.call("JSON.SET", busy, "$.turn", turn);
-  const found = await searcher.call("FT.SEARCH", "chats", `@turn:[${turn} ${turn}]`, "RETURN", 1, "turn");
+  await write("JSON.ARRAPPEND", busy, "$.messages", JSON.stringify(title));
+  await write("JSON.ARRTRIM", busy, "$.messages", -BUSY.messages, -1);
+  await write("JSON.SET", busy, "$.turn", turn);
+  const found = await search(`@turn:[${turn} ${turn}]`, "RETURN", 1, "turn");
   audit[found.join() === `1,${busy},turn,${turn}` ? "searches" : "wrongResults"]++;
-  if (turn % SEARCHES_PER_REPORT === 0) lastReport = timed(1, report);
+  if (turn % SEARCHES_PER_REPORT === 0) lastReport = timed("a report", report()).catch(countError);
 }
 
 /** Reads all chats beside the other calls. It must count each busy one once. */
@@ -184,8 +191,8 @@ async function drain() {
 }
 
 const loads = [
-  pace(jobsPerSecond, addJob),
-  pace(callsPerSecond, useCache),
+  pace(jobsPerSecond, () => timed("adding a job", addJob())),
+  pace(callsPerSecond, () => timed("a cache call", useCache())),
   prepareIndex().then(() => pace(searchesPerSecond, useIndex)),
 ];
 for await (const line of createInterface({ input: process.stdin })) {

@@ -51,7 +51,8 @@ interface Audit {
   readonly reports: number;
   readonly wrongResults: number;
   readonly stalls: number;
-  readonly longestMs: number;
+  /** The longest wait for each kind of call. */
+  readonly longestMs: Readonly<Record<string, number>>;
   readonly errors: Readonly<Record<string, number>>;
 }
 
@@ -183,11 +184,12 @@ function audited(audit: Audit): Finding[] {
     counted("searches; reports", "some", audit.searches, audit.reports),
     counted("wrong results of searches", "none", audit.wrongResults),
     { what: "jobs that BullMQ found stalled", measured: `${audit.stalledJobs}` },
-    {
-      what: `stalls over ${LOAD.stallMs} ms; longest wait`,
-      measured: `${audit.stalls}; ${rounded(audit.longestMs)} ms`,
-      goal: { text: `${WAIT_MS_MAX} ms at most`, isMet: audit.longestMs <= WAIT_MS_MAX },
-    },
+    { what: `calls that waited over ${LOAD.stallMs} ms`, measured: `${audit.stalls}` },
+    ...Object.entries(audit.longestMs).map(([kind, ms]) => ({
+      what: `longest wait for ${kind}`,
+      measured: `${rounded(ms)} ms`,
+      goal: { text: `${WAIT_MS_MAX} ms at most`, isMet: ms <= WAIT_MS_MAX },
+    })),
     {
       what: "errors",
       measured: errors.join("; ") || "0",

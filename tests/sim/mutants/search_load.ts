@@ -106,14 +106,14 @@ export const SEARCH_LOAD_MUTANTS: readonly Mutant[] = [
     "true",
     "one document kills every replica at each start",
   ]]),
-  ...mutantsOf("core/node/search", { test: cacheTest, filter: "backlog of 250" }, [[
+  ...mutantsOf("core/node/search", { test: cacheTest, filter: "beside a backlog" }, [[
     "full cache: eviction takes each pass from its searches",
     "slot_index.ts",
     "readers.length > 0 ? NEARLY_FULL_SHARE : MEMORY_SHARES.low",
     "MEMORY_SHARES.low",
     "searches wait for further passes",
   ]]),
-  ...mutantsOf("core/node/search", { test: cacheTest, filter: "backlog of 900" }, [[
+  ...mutantsOf("core/node/search", { test: cacheTest, filter: "beside a backlog" }, [[
     "full cache: eviction makes no room for a backlog",
     "slot_index.ts",
     "this.#hasOverflowed ||= pass.readers.length > 0;",
