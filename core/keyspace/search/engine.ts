@@ -22,6 +22,7 @@ export {
   parseStored,
 } from "./definition.ts";
 export { type Document, READING_LIMITS } from "./documents.ts";
+export { IndexFilter } from "./filter.ts";
 export { DueKeys } from "./index/due_keys.ts";
 export { estimateBytes, isIndexable, SearchIndex } from "./index/search_index.ts";
 export type { CursorCounts, IndexStatistics } from "./index/statistics.ts";

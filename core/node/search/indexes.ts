@@ -30,6 +30,7 @@ import { isLargeHolder } from "../../txn/delegation/holder_numbers.ts";
 import { isWhole } from "../../txn/slot.ts";
 import { CommittedRows, Meter } from "./committed.ts";
 import { KeptCursors } from "./cursors.ts";
+import { admittedShare, type SampledKey } from "./filter_sample.ts";
 import { PrefixTable } from "./prefix_table.ts";
 import { CopyBudget } from "./row_snapshot.ts";
 import { NEARLY_FULL_SHARE, type Progress, SlotIndex } from "./slot_index.ts";
@@ -532,18 +533,23 @@ export class Indexes implements IndexPort {
     if (bytesMax === Infinity) return undefined;
     let documents = 0;
     let documentBytes = 0;
+    const sample: SampledKey[] = [];
     for (const { slot } of this.#rows.filter(({ slot }) => isWhole(engine, slot, 0))) {
       const { rows } = engine.scans.scanRows(slot, 0, 0, Math.ceil(SAMPLED_ROWS / this.#rows.length));
       const covered = rows.filter(({ key, type }) =>
         type === typeIndexedBy(definition) && covers(definition, key)
       );
       if (covered.length === 0) continue;
+      for (const { key } of covered) sample.push({ rows: this.#rows[slot]!, key });
       const weight = engine.rowCount(slot, 0) / rows.length;
       // The pages of large documents are not in the sample, so each key counts with the slot's mean size.
       const meanBytes = engine.slot(slot).bytes / engine.slot(slot).keys;
       documents += weight * covered.length;
       documentBytes += weight * covered.length * meanBytes;
     }
+    const share = admittedShare(definition, sample);
+    documents *= share;
+    documentBytes *= share;
     const bytes = documents === 0
       ? 0
       : estimateBytes(definition, Math.ceil(documents), documentBytes, this.parts.isApproximate);

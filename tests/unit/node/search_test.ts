@@ -172,6 +172,8 @@ Deno.test("an index counts toward the memory budget, and one that cannot fit is 
   await stage.pass(500);
   assert(memory.searchBytes > 10_000);
   assert(memory.usedBytes >= before + memory.searchBytes - memory.searchFreeBytes);
+  assertMatch(await call(`ft.create most FILTER !contains(@__key,"77") SCHEMA ${vector}`), /^OOM /);
+  assertEquals(await call(`ft.create few FILTER contains(@__key,"77") SCHEMA ${vector}`), "OK");
 });
 
 Deno.test("an index stops growing beyond the memory budget, and deletes make room again", async () => {

@@ -117,7 +117,11 @@ export class Node {
         },
         workers: { take: () => undefined, close: () => {} },
         largeQueue: new LargeQueue(),
-        indexes: { view: () => undefined, shortageFor: () => undefined },
+        indexes: {
+          view: () => undefined,
+          shortageFor: () => undefined,
+          cursors: { countsFor: () => undefined },
+        },
         ages: this.bench.ages,
         microseconds: new Microseconds(),
         expired: { fields: 0 },
