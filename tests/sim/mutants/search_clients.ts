@@ -37,7 +37,7 @@ export const SEARCH_CLIENTS_MUTANTS: readonly Mutant[] = [
       "documents outside the index are deleted",
     ],
   ]),
-  ...mutantsOf("core", { test: "tests/unit/search/defaults_test.ts", filter: "(1 slots)" }, [
+  ...mutantsOf("core", { test: "tests/unit/search/defaults_test.ts", filter: "in MULTI" }, [
     [
       "search clients: MULTI ignores the default dialect",
       "frontend/commands/transactions.ts",
