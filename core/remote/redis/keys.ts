@@ -49,6 +49,13 @@ export interface Keyspace {
   readonly isKv: boolean;
 }
 
+/** Some keys of a database, as binary strings. */
+export interface KeyPage {
+  readonly names: readonly string[];
+  /** Keys that have just been found to be strings, and so need no TYPE. */
+  readonly strings?: ReadonlySet<string>;
+}
+
 /** A key as a binary string, with the reply of TYPE. */
 interface Typed {
   readonly name: string;
@@ -65,18 +72,18 @@ interface Described extends SourceKey {
 /** Yields these keys in groups, strings without their values. Collections are read: only that shows their largest elements. */
 export async function* inspectKeys(
   keyspace: Keyspace,
-  names: readonly string[],
+  page: KeyPage,
 ): AsyncGenerator<SourceKey[]> {
-  yield* readBySize(keyspace, await withTypes(keyspace, names), () => false);
+  yield* readBySize(keyspace, await withTypes(keyspace, page), () => false);
 }
 
 /** Reads these keys, and yields them in groups. A string may come without its value unless it `fits`. */
 export async function* readKeys(
   keyspace: Keyspace,
-  names: readonly string[],
+  page: KeyPage,
   fits: (key: SourceKey) => boolean,
 ): AsyncGenerator<SourceKey[]> {
-  const keys = await withTypes(keyspace, names);
+  const keys = await withTypes(keyspace, page);
   const strings = keys.filter(({ type }) => type === "string");
   const short = await readShort(keyspace, strings);
   yield short.filter((found) => found !== undefined);
@@ -84,9 +91,11 @@ export async function* readKeys(
   yield* readBySize(keyspace, strings.filter((_, i) => short[i] === undefined).concat(others), fits);
 }
 
-async function withTypes({ redis }: Keyspace, names: readonly string[]): Promise<Typed[]> {
-  const types = await redis.pipeline(names.map((name) => ["TYPE", name]));
-  return names.map((name, i) => ({ name, type: types[i]! }));
+async function withTypes({ redis }: Keyspace, { names, strings }: KeyPage): Promise<Typed[]> {
+  const unknown = names.filter((name) => !strings?.has(name));
+  const types = await redis.pipeline(unknown.map((name) => ["TYPE", name]));
+  let at = 0;
+  return names.map((name) => ({ name, type: name === unknown[at] ? types[at++]! : "string" }));
 }
 
 /**

@@ -5,7 +5,7 @@ import { RedisConnection } from "./connection.ts";
 import { RedisError } from "./error.ts";
 import { FieldTtls } from "./field_ttls.ts";
 import { databasesWithKeys, hasNoTtls, hidesKeys } from "./databases.ts";
-import { inspectKeys, type Keyspace, readKeys } from "./keys.ts";
+import { inspectKeys, type KeyPage, type Keyspace, readKeys } from "./keys.ts";
 import { checkReplica, checkShard, type Facts, modeOf, serverFacts, type Shard, shardsOf } from "./layout.ts";
 import { indexesOf, librariesOf, warnOfLeftovers } from "./leftovers.ts";
 import type { Source, SourceKey, SourceOptions } from "../../bulk/source.ts";
@@ -23,8 +23,9 @@ interface Server {
   check(): Promise<void>;
 }
 
+type ScanReply = [cursor: string, names: string[]];
 type Connect = (server: HostPort) => Promise<RedisConnection>;
-type PageReader = (keyspace: Keyspace, names: readonly string[]) => AsyncIterable<SourceKey[]>;
+type PageReader = (keyspace: Keyspace, page: KeyPage) => AsyncIterable<SourceKey[]>;
 
 export async function openRedis(endpoint: Endpoint, options: SourceOptions): Promise<Source> {
   using opened = new DisposableStack();
@@ -41,7 +42,7 @@ export async function openRedis(endpoint: Endpoint, options: SourceOptions): Pro
     for (const { redis, keyspaces } of servers) {
       for (const [database, keyspace] of keyspaces) {
         await redis.select(database);
-        for await (const names of scan(redis)) yield* readPage(keyspace, names);
+        for await (const page of scan(redis, keyspace.isKv)) yield* readPage(keyspace, page);
       }
     }
     await check();
@@ -50,7 +51,7 @@ export async function openRedis(endpoint: Endpoint, options: SourceOptions): Pro
   const isRedisCluster = servers.length > 1 && !first.facts.has("kv_version");
   return {
     inspect: () => readAll(inspectKeys),
-    read: (fits) => readAll((keyspace, names) => readKeys(keyspace, names, fits)),
+    read: (fits) => readAll((keyspace, page) => readKeys(keyspace, page, fits)),
     libraries: () => libraries,
     indexes: () => indexes,
     masterLimits: isRedisCluster
@@ -146,14 +147,22 @@ async function select(redis: RedisConnection, database: number, isCluster: boole
   }
 }
 
-/** Yields every key that exists throughout. If Redis shrinks its table, SCAN repeats keys of the last page; they are dropped. */
-export async function* scan(redis: RedisConnection): AsyncGenerator<string[]> {
+/**
+ * Yields every key that exists throughout. If Redis shrinks its table, SCAN repeats keys of the last page; they are dropped.
+ *
+ * @param findsStrings whether each page is also scanned for its strings, which costs a kv less than a TYPE for each
+ */
+export async function* scan(redis: RedisConnection, findsStrings = false): AsyncGenerator<KeyPage> {
   let cursor = "0";
   let previous = new Set<string>();
   do {
-    const [next, names] = await redis.send<[string, string[]]>("SCAN", cursor, "COUNT", SCAN_COUNT);
+    const call = ["SCAN", cursor, "COUNT", SCAN_COUNT];
+    const [[next, names], typed] = await Promise.all([
+      redis.send<ScanReply>(...call),
+      findsStrings ? redis.optional<ScanReply>(...call, "TYPE", "string") : undefined,
+    ]);
     const page = new Set(names);
-    yield [...page.difference(previous)];
+    yield { names: [...page.difference(previous)], strings: new Set(typed?.[1]) };
     cursor = next;
     previous = page;
   } while (cursor !== "0");

@@ -173,7 +173,9 @@ export class RedisTarget implements Target, TargetReader, Disposable {
   async *keys(): AsyncGenerator<RowName> {
     for (const server of this.#servers) {
       for (const db of await this.#databasesOf(server)) {
-        for await (const keys of scan(await server.controlIn(db))) yield* keys.map((key) => rowName(db, key));
+        for await (const { names } of scan(await server.controlIn(db))) {
+          yield* names.map((key) => rowName(db, key));
+        }
       }
     }
   }
@@ -213,7 +215,7 @@ export class RedisTarget implements Target, TargetReader, Disposable {
     for (const [server, own] of Map.groupBy(keys, (key) => this.#servers[this.#serverOf(key)]!)) {
       const redis = await server.controlIn(db);
       const keyspace = { redis, space: db, fieldTtls: this.#fieldTtls, isStill: true, isKv: this.#isKv };
-      yield* readKeys(keyspace, own, () => true);
+      yield* readKeys(keyspace, { names: own }, () => true);
     }
   }
 

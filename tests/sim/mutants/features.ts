@@ -34,8 +34,8 @@ export const FEATURE_MUTANTS: readonly Mutant[] = mutantsOf("core", { profile: "
   [
     "features: an export keeps evicted keys",
     "bulk/outbound/round.ts",
-    "this.#set(slot, space, key, TOMBSTONE, hasExpired);",
-    "if (!hasExpired) this.#set(slot, space, key, TOMBSTONE, hasExpired);",
+    "this.#set(slot, space, key, undefined, hasExpired);",
+    "if (!hasExpired) this.#set(slot, space, key, undefined, hasExpired);",
     "the target has keys that the cluster lacks",
   ],
   [

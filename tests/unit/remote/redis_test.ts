@@ -112,6 +112,13 @@ Deno.test("a shard port of kv leads to all shards, and only Redis has a maxmemor
   }
 });
 
+Deno.test("the strings of a kv are read without a TYPE for each", async () => {
+  await using stack = new AsyncDisposableStack();
+  const server = await serve(stack, KV, ["a", "b"]);
+  delete server.replies["TYPE"];
+  assertEquals((await read(server)).keys, ["0a", "0b"]);
+});
+
 Deno.test("a kv whose INFO lists no database is probed, and one that hides keys is doubted", async () => {
   await using stack = new AsyncDisposableStack();
   const server = await serve(stack, KV, ["a"], ...Array(1100).fill([]), ["b"]);
