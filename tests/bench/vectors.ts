@@ -11,7 +11,7 @@ const HITS = 10;
 /** The two indexes take turns after this many queries. */
 const TURN_QUERIES = 50;
 /** This many queries let the compiler finish before any is timed. */
-const WARMING_QUERIES = { FLAT: 10, HNSW: 1000 };
+const WARMING_QUERIES = { FLAT: 5, HNSW: 500 };
 
 const args = setUp({
   sets: listOf(text("fashion, or a number of clustered vectors", "SET"), ["fashion", "100000"]),
@@ -54,6 +54,9 @@ async function kvRows(set: VectorSet, metric: string): Promise<string[][]> {
     }
   }
   const { queryMs, recall } = await search(pair, set);
+  console.error(
+    `before replacing half: ${JSON.stringify({ queryMs, recall, buildMs: pair.buildMs, bytes })}`,
+  );
   await pair.replaceHalf();
   const later = await search(pair, set);
   const costsOf = (algorithm: Algorithm) =>

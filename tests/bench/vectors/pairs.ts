@@ -38,13 +38,10 @@ export async function pairInServer(
     "--memory-bytes-max",
     `${8 * 2 ** 30}`,
   );
-  // Neither measured build should pay for the compiler's work.
-  const warming = Math.min(set.size, 10 * BATCH);
-  const write = (i: number) => ["HSET", `v:${i}`, "v", set.vector(i)];
-  await kv.repeat(warming, BATCH, write);
-  await kv.build("warm", schemaOf("HNSW", set, metric), warming);
-  await kv.costOf("FT.DROPINDEX warm");
-  await kv.repeat(set.size - warming, BATCH, (i) => write(warming + i));
+  await kv.repeat(set.size, BATCH, (i) => ["HSET", `v:${i}`, "v", set.vector(i)]);
+  // The first build also pays for the compiler, and for cold caches.
+  await kv.build("first", schemaOf("HNSW", set, metric), set.size);
+  await kv.costOf("FT.DROPINDEX first");
   const buildMs = { FLAT: 0, HNSW: 0 };
   for (const algorithm of ALGORITHMS) {
     await kv.settle();

@@ -4,6 +4,8 @@ import { readBinary } from "../../../core/platform/bytes.ts";
 
 /** The number of queries of a set. They are not among its vectors. */
 export const QUERIES = 200;
+/** Only the system's own Python has Debian's packages. */
+const PYTHON = "/usr/bin/python3";
 
 /** What hnswlib needs for a set, in CPU time. */
 export interface GraphFigures {
@@ -12,7 +14,7 @@ export interface GraphFigures {
 }
 
 async function python(script: string, ...args: (string | number)[]): Promise<string> {
-  const { success, stdout } = await new Deno.Command("python3", {
+  const { success, stdout } = await new Deno.Command(PYTHON, {
     args: [`${import.meta.dirname}/${script}`, ...args.map(String)],
     env: { OPENBLAS_NUM_THREADS: "1", OMP_NUM_THREADS: "1" },
     stderr: "inherit",

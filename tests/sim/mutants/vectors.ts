@@ -18,7 +18,7 @@ export const VECTOR_MUTANTS: readonly Mutant[] = [
       MISSES,
     ],
   ]),
-  ...mutantsOf(CODES, { test, filter: "codes of INT8" }, [
+  ...mutantsOf(CODES, { test, filter: "filters and rights" }, [
     [
       "codes: an estimate counts as a bound",
       "shortlist.ts",
@@ -35,7 +35,13 @@ export const VECTOR_MUTANTS: readonly Mutant[] = [
       "chunk[at]!",
       MISSES,
     ],
-    ["codes: rows without a code are skipped", "shortlist.ts", "yield uncoded;", "", MISSES],
+    [
+      "codes: only full chunks are encoded",
+      "codes.ts",
+      "row >= CHUNK_ROWS",
+      "row % CHUNK_ROWS === 0",
+      MISSES,
+    ],
   ]),
   ...mutantsOf(CODES, { test, filter: "drift" }, [
     [

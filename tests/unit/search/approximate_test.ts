@@ -158,6 +158,14 @@ Deno.test("random directions, which codes suit badly, keep their recall", () => 
   assertLess(missed, 5);
 });
 
+Deno.test("a shortlist may have rows of several segments of vectors", () => {
+  const pointOf = clusters(64);
+  const twins = new Twins(`SCHEMA v ${field("L2", 16_388, "FLOAT64")}`);
+  const zeros = Array(16_388 - 64).fill(0);
+  twins.fill(300, (i) => pointOf(i).concat(zeros));
+  for (let i = 0; i < 4; i++) assertLess(twins.agree(pointOf(i).concat(zeros)), 150);
+});
+
 Deno.test("a vector is found at once, in a new row or in a reused one", () => {
   const pointOf = clusters();
   const twins = new Twins().fill(500, pointOf);

@@ -29,7 +29,10 @@ export function codeBytesOf(options: VectorOptions): number {
 
 /** The codes of one field. The caller runs one change at a time; queries may run between its steps. */
 export class Codes {
-  /** The chunks, from row 1 on. The last rows have no codes until they fill a chunk. A free row's code is arbitrary. */
+  /**
+   * The chunks, from row 1 on. There is none until the rows fill one, from which the first centre is taken. From then on,
+   * each row of a published document has its code. The codes of other rows are arbitrary.
+   */
   readonly chunks: Chunks;
   /** For each chunk, the quantizer that has made all its codes. */
   readonly quantizers: Quantizer[] = [];
@@ -55,7 +58,7 @@ export class Codes {
     const index = Math.floor((row - 1) / CHUNK_ROWS);
     if (index < chunks.length) {
       if (pace.isDueAfter(this.#encode(this.quantizers[index]!, chunks.view(index), row))) yield;
-    } else if (row % CHUNK_ROWS === 0) {
+    } else if (row >= CHUNK_ROWS) {
       assert(index === chunks.length, "rows are added in order");
       if (index === 0) yield* this.#checkCentre(pace);
       yield* this.#encodeChunk(pace, index);

@@ -27,6 +27,8 @@ export class Shortlist {
   readonly #estimates: Float32Array;
   readonly #bounds: Float32Array;
   #count = 0;
+  /** The number of chunks when the query began. Later ones have only newer rows. */
+  readonly #chunks: number;
   /** The query, as prepared for the chunk that was scanned last. */
   #prepared: { readonly quantizer: Quantizer; readonly query: PreparedQuery } | undefined;
 
@@ -38,7 +40,8 @@ export class Shortlist {
     private readonly query: Vector,
     private readonly search: { readonly bar: number },
   ) {
-    const capacity = Math.min(WAITING_MAX, rows.end + CHUNK_ROWS);
+    this.#chunks = codes.chunks.length;
+    const capacity = Math.min(WAITING_MAX, (this.#chunks + 1) * CHUNK_ROWS);
     const buffer = new ArrayBuffer(12 * capacity);
     this.#waiting = new Uint32Array(buffer, 0, capacity);
     this.#estimates = new Float32Array(buffer, 4 * capacity, capacity);
@@ -47,8 +50,7 @@ export class Shortlist {
 
   /** Yields each row at most once. Some may be free, or newer than the query. The index may change between batches. */
   *batches(): Iterable<number[]> {
-    const { end } = this.rows;
-    const chunks = this.codes.chunks.length;
+    const chunks = this.#chunks;
     for (let next = 0; next < chunks;) {
       const first = this.#count;
       next = this.#scanSome(next, chunks);
@@ -57,9 +59,6 @@ export class Shortlist {
       yield* this.#within(this.#bounds, 0);
       this.#count = 0;
     }
-    const uncoded: number[] = [];
-    for (let row = 1 + chunks * CHUNK_ROWS; row < end; row++) uncoded.push(row);
-    yield uncoded;
   }
 
   /** Scans chunks from `start` on, and returns the next one. It adds fewer than two chunks' rows to those that wait. */
