@@ -50,7 +50,8 @@ lists the keys that this cluster cannot store. If there are any, nothing is put 
 
 --follow makes the cluster a replica of a live Redis: it takes a snapshot, and then every write. It
 refuses other writes until REPLICAOF NO ONE or --unfollow, also if this process ends. Run it again to
-resume. WAIT at the source counts kv once the writes are durable here.
+resume. WAIT at the source counts kv once the writes are durable here. In a Redis Cluster, name any
+node: kv follows every master, and says when it has caught up with all.
 
 An import that fails after its first write for any other reason prints a count and exits with 5.`,
   examples: [

@@ -3,9 +3,8 @@
 import type { LoadOptions } from "./options.ts";
 import type { Client } from "../../core/client/api.ts";
 import { KvError } from "../../core/platform/errors.ts";
-import { size } from "../../core/platform/quantities.ts";
 import { systemClock } from "../../core/platform/system.ts";
-import { NO_MAXMEMORY, raisedTo } from "../../core/ring/maxmemory.ts";
+import { limitForMasters, NO_MAXMEMORY } from "../../core/ring/maxmemory.ts";
 import { fitMaxmemory, usedBytesOf } from "../../core/router/maxmemory.ts";
 
 export interface Load {
@@ -35,23 +34,14 @@ export async function withRoom(
   const isStillLifted = maxmemory.bytes === 0;
   const takesAll = isWhole && (isStillLifted || replaces || await isEmpty(client));
   const liftedAt = takesAll ? await lift(client, maxmemory.raisedFrom ?? bytes) : undefined;
-  const clusterBytes = masterLimits.reduce((sum, limit) => sum + limit, 0);
-  // Such a limit was meant for one master. A higher or a lower one is the user's choice for the whole.
-  const takesSum = liftedAt !== undefined && masterLimits.includes(maxmemory.raisedFrom ?? bytes);
-  if (clusterBytes > bytes) {
-    const together = `the ${masterLimits.length} masters of the source have a maxmemory of ${
-      size(clusterBytes)
-    } together`;
-    const outcome = takesSum ? "so it gets that sum" : `and is only ${size(bytes)}: CONFIG SET raises it`;
-    io.err(`warning: ${together}. That of kv covers all shards, ${outcome}`);
-  }
+  const { setting, warning } = limitForMasters({ ...maxmemory, bytes }, masterLimits, liftedAt !== undefined);
+  if (warning !== undefined) io.err(`warning: ${warning}`);
   if (liftedAt !== undefined) {
     io.err("maxmemory is lifted until all keys are loaded");
     await write();
     const ring = await client.ring();
     const isSetAnew = ring.version > liftedAt && ring.maxmemory?.bytes !== 0;
     if (isSetAnew) return;
-    const setting = raisedTo({ ...maxmemory, bytes }, takesSum ? clusterBytes : 0);
     const said = await fitMaxmemory({ client, clock: systemClock }, setting, redisBytes);
     return io.err(said === undefined ? "maxmemory holds again" : `warning: ${said}`);
   }

@@ -6,14 +6,16 @@ import { warnOfLeftovers } from "../../core/remote/redis/leftovers.ts";
 import { importUsers } from "./redis_users.ts";
 import { importReplayer, replayParts } from "../../core/remote/replicaof/cluster.ts";
 import { PsyncFollower } from "../../core/remote/replicaof/follower.ts";
+import { ClusterFollower, clusterReplayer } from "../../core/remote/replicaof/redis_cluster/follower.ts";
+import { Surveyor } from "../../core/remote/replicaof/redis_cluster/survey.ts";
 import { Status } from "../../core/remote/replicaof/status.ts";
-import { checkSource, systemPsyncPorts } from "../../core/remote/replicaof/system.ts";
+import { isClusterNode, systemPsyncPorts, systemSourceNodes } from "../../core/remote/replicaof/system.ts";
 import { type Context, refuseTyped, UsageError } from "../framework/command.ts";
 import { stopSignal } from "../framework/io.ts";
 import { KvError, messageOf } from "../../core/platform/errors.ts";
 import { systemClock } from "../../core/platform/system.ts";
 import { raiseText } from "../../core/ring/maxmemory.ts";
-import { awaitBacklog, Fenced, type Replayer, unfollow } from "../../core/router/replay.ts";
+import { awaitBacklog, awaitMasters, Fenced, type Replayer, unfollow } from "../../core/router/replay.ts";
 
 const POLL_MS = 50;
 const STILL_READ_ONLY =
@@ -27,24 +29,32 @@ export async function followRedis(context: Context, endpoint: Endpoint): Promise
   const ports = systemPsyncPorts(timeoutMs);
   const status = new Status(io, ports.clock);
   const stop = new AbortController();
+  let isCluster: boolean;
   {
     using redis = await RedisConnection.open(endpoint, endpoint, timeoutMs);
-    await checkSource(redis);
+    isCluster = await isClusterNode(redis);
     await warnOfLeftovers(redis, status.warn, flags.boolean("users"));
   }
+  using nodes = systemSourceNodes(endpoint, timeoutMs);
+  const surveyor = new Surveyor(nodes, endpoint);
   const client = await context.connect();
   const source = addressOf(endpoint);
-  const replayer = await importReplayer(client, source, flags.boolean("replace"));
+  const replayer = isCluster
+    ? await clusterReplayer(client, source, await surveyor.survey(), flags.boolean("replace"))
+    : await importReplayer(client, source, flags.boolean("replace"));
   if (flags.boolean("users")) await importUsers(context, endpoint);
   await replayer.takeOver();
   void stopSignal(io, ["SIGINT", "SIGTERM"]).then(() => stop.abort());
+  const parts = { ports, replayer, status, signal: stop.signal };
+  const follower = isCluster
+    ? new ClusterFollower({ ...parts, endpoint, surveyor })
+    : new PsyncFollower({ ...parts, endpoint: () => endpoint });
   try {
-    await new PsyncFollower({ ports, replayer, status, endpoint: () => endpoint, signal: stop.signal })
-      .run();
+    await follower.run();
   } catch (cause) {
     io.progress?.("");
-    const { position, isPartial } = replayer.checkpoint;
-    if (position !== undefined || isPartial) {
+    const { position, isPartial, cluster } = replayer.checkpoint;
+    if (position !== undefined || isPartial || cluster?.hasBegun) {
       throw new KvError("outcome-unknown", `stopped: ${messageOf(cause)}. ${STILL_READ_ONLY}`, {}, { cause });
     }
     await replayer.end();
@@ -75,13 +85,16 @@ async function wasEnded({ parts, writer }: Replayer): Promise<boolean> {
 export async function endFollowing(context: Context): Promise<void> {
   const { io } = context;
   const parts = replayParts(await context.connect());
-  if ((await parts.client.admin.latestRing()).following !== undefined) await awaitBacklog(parts);
+  const { following } = await parts.client.admin.latestRing();
+  if (following !== undefined) await awaitBacklog(parts);
+  const doubt = following && await awaitMasters(parts);
   const last = await unfollow(parts);
   if (last === undefined) return io.err("kv follows nothing");
   const raised = raiseText((await parts.client.ring()).maxmemory);
   if (raised !== undefined) io.err(`warning: ${raised}`);
+  const problem = doubt ?? last.error;
   if (last.isPartial) io.err("warning: the load was unfinished, so keys are missing or incomplete");
-  else if (last.error) io.err(`warning: kv may lack the last writes of the source: ${last.error}`);
+  else if (problem) io.err(`warning: kv may lack the last writes of the source: ${problem}`);
   else if (last.lagBytes) {
     io.err(`warning: ${last.lagBytes} bytes of the source were received, and not applied`);
   }

@@ -18,7 +18,7 @@ type Definitions = ReadonlyMap<string, string | undefined>;
  */
 export async function otherDefinitions(client: Client, source: Source): Promise<string[]> {
   const libraries = new Map(
-    source.libraries?.().map((code) => [/name=(\w*)/.exec(code)?.[1] ?? "", sha1Hex(code)]),
+    source.libraries?.().map((code) => [libraryNameOf(code), sha1Hex(code)]),
   );
   const indexes = new Map(
     source.indexes?.().map((
@@ -29,6 +29,11 @@ export async function otherDefinitions(client: Client, source: Source): Promise<
     ...await differences("function library", () => librariesIn(client), libraries),
     ...await differences("search index", () => indexesIn(client), indexes),
   ];
+}
+
+/** Returns the name in the first line of a function library's code. */
+export function libraryNameOf(code: string): string {
+  return /name=["']?(\w*)/i.exec(code)?.[1] ?? "";
 }
 
 async function librariesIn(client: Client): Promise<Definitions> {

@@ -111,6 +111,28 @@ export function raisedTo(setting: Maxmemory, bytes: number): Maxmemory {
   return { ...setting, bytes, raisedFrom: setting.raisedFrom ?? setting.bytes };
 }
 
+/**
+ * Returns the setting for the data of a Redis Cluster whose masters have these limits, and a warning if the present limit
+ * is below their sum.
+ */
+export function limitForMasters(
+  present: Maxmemory,
+  masterLimits: readonly number[],
+  mayRaise: boolean,
+): { setting: Maxmemory; warning?: string } {
+  const { bytes, raisedFrom = bytes } = present;
+  const clusterBytes = masterLimits.reduce((sum, limit) => sum + limit, 0);
+  if (clusterBytes <= bytes) return { setting: present };
+  // Such a limit was meant for one master. A higher or a lower one is the user's choice for the whole.
+  const takesSum = mayRaise && masterLimits.includes(raisedFrom);
+  const outcome = takesSum ? "so it gets that sum" : `and is only ${size(bytes)}: CONFIG SET raises it`;
+  return {
+    setting: raisedTo(present, takesSum ? clusterBytes : 0),
+    warning: `the ${masterLimits.length} masters of the source have a maxmemory of ${size(clusterBytes)} ` +
+      `together. That of kv covers all shards, ${outcome}`,
+  };
+}
+
 /** The message that tells the user that kv has raised `maxmemory`, or undefined if the limit is the user's own. */
 export function raiseText({ bytes, raisedFrom }: Maxmemory = NO_MAXMEMORY): string | undefined {
   if (raisedFrom === undefined || bytes === 0) return undefined;

@@ -87,6 +87,8 @@ export const FULL_MEMORY_LEVEL = 7;
 export const STRAGGLERS_LEVEL = 8;
 /** From this level on, placement evens out the replicas of nodes that share a zone. */
 export const EVEN_REPLICAS_LEVEL = 8;
+/** From this level on, the cluster may follow a Redis Cluster: all servers wait for its last writes before they end that. */
+export const CLUSTER_FOLLOWING_LEVEL = 8;
 /** From this level on, the ring says for which data node a standby stands in. */
 export const STAND_IN_LEVEL = 7;
 /** From this level on, the ring may have `departed` and `lastMember`. */

@@ -41,8 +41,8 @@ export interface Position {
   readonly db: number;
 }
 
-/** How far the cluster has applied the replication stream of the Redis that it follows. It is stored as JSON. */
-export interface PsyncCheckpoint {
+/** How far the cluster has applied the replication stream of one Redis server. */
+export interface LinkCheckpoint {
   /** The position in the source's stream. If it is defined, the cluster's keys are those that the source had there. */
   readonly position?: Position | undefined;
   /** The address of the Redis that `position` refers to. */
@@ -56,6 +56,38 @@ export interface PsyncCheckpoint {
   readonly error?: string | undefined;
   /** The bytes of the stream that have been received, and not yet applied. */
   readonly lagBytes?: number;
+}
+
+/** The link to one master of a Redis Cluster. Its position speaks only of the keys in that master's hash slots. */
+export interface ShardCheckpoint extends LinkCheckpoint {
+  /** A digest of those hash slots. */
+  readonly shard: string;
+  /** The master's ID in the Redis Cluster. */
+  readonly nodeId: string;
+  /** Whether kv is known to have no key in those hash slots. */
+  readonly isEmpty?: true | undefined;
+}
+
+export interface ClusterCheckpoint {
+  /** The address of the node that the user has named. */
+  readonly seed: string;
+  /** The links, in the order of their hash slots. */
+  readonly shards: readonly ShardCheckpoint[];
+  /** Whether kv's former data have been deleted, so that all its keys are from this source. */
+  readonly hasBegun: boolean;
+  /** The replication IDs of earlier positions. They are kept until all links have a position again. */
+  readonly formerIds: readonly string[];
+  /**
+   * A counter. Each step confirms that kv has all writes that the masters had when the step before it committed, and
+   * that no hash slot has moved.
+   */
+  readonly confirmations: number;
+}
+
+/** How far the cluster has applied the writes of the source that it follows. It is stored as JSON. */
+export interface PsyncCheckpoint extends LinkCheckpoint {
+  /** It is defined if the source is a Redis Cluster. The other fields then sum up its links, without a position. */
+  readonly cluster?: ClusterCheckpoint | undefined;
   /** When the checkpoint was written, in Unix time. A writer that is alive renews it. */
   readonly atMs?: number;
 }
@@ -203,6 +235,28 @@ export async function awaitBacklog({ backend, clock }: ReplayParts): Promise<num
     if (position.offset >= goal) return 0;
     if (clock.monotonicMs() > untilMs) return goal - position.offset;
   }
+}
+
+/**
+ * If the source is a Redis Cluster, waits some seconds until kv has every write that its masters have now. Resolves with
+ * the reason if that is not confirmed.
+ */
+export async function awaitMasters({ backend, clock }: ReplayParts): Promise<string | undefined> {
+  let goal: number | undefined;
+  for (const untilMs = clock.monotonicMs() + SILENT_MS;; await clock.sleep(POLL_MS)) {
+    const { cluster, isPartial, state, error, atMs = 0 } = await readCheckpoint(backend);
+    if (cluster === undefined) return undefined;
+    // The next confirmation may rest on offsets that were read before this call.
+    goal ??= cluster.confirmations + 2;
+    if (cluster.confirmations >= goal && !isPartial) return undefined;
+    if (state === "stopped" || clock.wallMs() - atMs >= SILENT_MS) return error ?? "the import does not run";
+    if (clock.monotonicMs() > untilMs) return error ?? "the import has not caught up with all masters";
+  }
+}
+
+/** Returns the offset that kv has reached in the source's stream, or the sum over the streams of a Redis Cluster. */
+export function offsetOf({ position, cluster }: PsyncCheckpoint): number | undefined {
+  return cluster?.shards.reduce((sum, shard) => sum + (shard.position?.offset ?? 0), 0) ?? position?.offset;
 }
 
 /**

@@ -53,6 +53,10 @@ await drive("bench", {
     about: "a move from a Redis under writes",
     run: () => import("./follow.ts"),
   },
+  "follow-cluster": {
+    about: "a move from a Redis Cluster under writes",
+    run: () => import("./follow_cluster.ts"),
+  },
   join: {
     about: "replicas join a large single slot under writes",
     run: () => import("./join.ts"),

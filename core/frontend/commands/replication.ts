@@ -11,6 +11,8 @@ import { binaryFromText } from "../../platform/bytes.ts";
 import { KvError } from "../../platform/errors.ts";
 import {
   awaitBacklog,
+  awaitMasters,
+  offsetOf,
   type PsyncCheckpoint,
   readCheckpoint,
   Replayer,
@@ -64,13 +66,13 @@ async function linkOf(session: ClientSession) {
   if (source === undefined) return undefined;
   const stored = isLoading ? undefined : await readCheckpoint(account.backend).catch(ignoreKvError);
   const checkpoint: PsyncCheckpoint = stored ?? {};
-  const { state = "connect", atMs = 0, position } = checkpoint;
+  const { state = "connect", atMs = 0 } = checkpoint;
   const silentMs = Math.max(0, clock.wallMs() - atMs);
   return {
     ...checkpoint,
     host: source[0],
     port: source[1],
-    offset: position?.offset ?? -1,
+    offset: offsetOf(checkpoint) ?? -1,
     silentMs,
     state: state === "stopped" || silentMs > SILENT_MS ? "connect" : state,
   };
@@ -168,6 +170,12 @@ async function replicaOf(session: ClientSession, [, host = "", port = ""]: Args)
     if (left > 0) {
       throw new CommandError(
         `LOADING kv has yet to apply ${left} bytes of the source. Try again, or drop them with kv import --unfollow`,
+      );
+    }
+    const doubt = following && await awaitMasters(parts);
+    if (doubt !== undefined) {
+      throw new CommandError(
+        `LOADING kv may lack writes of the Redis Cluster: ${doubt}. Try again, or do without them by kv import --unfollow`,
       );
     }
     await unfollow(parts);

@@ -18,12 +18,15 @@ export interface Shard extends HostPort {
 /** The fields of INFO; or, if that is not allowed, the few that HELLO has. Empty if neither is allowed. */
 export async function serverFacts(redis: RedisConnection, ...sections: string[]): Promise<Facts> {
   const info = await redis.optional<string>("INFO", ...sections);
-  if (info !== undefined) {
-    return new Map(info.matchAll(/^(\w+):(.*?)\r?$/gm).map(([, name, value]) => [name!, value!]));
-  }
+  if (info !== undefined) return factsIn(info);
   const hello = (await redis.optional<unknown[]>("HELLO", "2") ?? []).map(String);
   const field = (name: string) => hello.includes(name) ? hello[hello.indexOf(name) + 1]! : "";
   return new Map(hello.length === 0 ? [] : [["redis_mode", field("mode")], ["role", field("role")]]);
+}
+
+/** Returns the fields in a reply of INFO. */
+export function factsIn(info: string): Facts {
+  return new Map(info.matchAll(/^(\w+):(.*?)\r?$/gm).map(([, name, value]) => [name!, value!]));
 }
 
 /** Returns the server's mode: `standalone`, `cluster` or `sentinel`. */
@@ -46,6 +49,8 @@ export function checkReplica(redis: RedisConnection, facts: Facts): void {
 
 export interface ClusterNode extends Shard {
   readonly id: string;
+  /** The configuration epoch. Of two claims to a hash slot, that with the higher epoch is the newer. */
+  readonly epoch: number;
   readonly flags: readonly string[];
   /**
    * The node's slot ranges such as `0-5460`, and slots in migration such as `[93->-ID]`. Only a node's own line has the
@@ -63,10 +68,18 @@ export async function clusterNodes(redis: RedisConnection): Promise<ClusterNode[
     );
   });
   return reply.trim().split(/\r?\n/).map((line) => {
-    const [id = "", address = "", flags = "", , , , , , ...slots] = line.trim().split(" ");
+    const [id = "", address = "", flags = "", , , , epoch, , ...slots] = line.trim().split(" ");
     const [, ip = "", port, hostname] = /^(.*?):(\d+)(?:@\d+)?(?:,([^,=]*)(?:,.*)?)?$/.exec(address) ?? [];
     const identity = [id, ...slots].join(" ");
-    return { id, host: hostname || ip, port: Number(port), identity, flags: flags.split(","), slots };
+    return {
+      id,
+      host: hostname || ip,
+      port: Number(port),
+      identity,
+      epoch: Number(epoch),
+      flags: flags.split(","),
+      slots,
+    };
   });
 }
 
@@ -84,24 +97,31 @@ export async function shardsOf(
   const isKv = facts.has("kv_version");
   const isKvWithoutShards = Number(facts.get("kv_slots")) > 0 && !facts.has("kv_shards");
   if (modeOf(facts) !== "cluster" || isKvWithoutShards) return undefined;
-  const masters = (await clusterNodes(seed)).filter(({ flags, slots }) =>
-    flags.includes("master") && slots.length > 0
-  );
-  const covered = masters.flatMap(({ slots }) => slots).reduce((sum, range) => {
-    const [, first, last = first] = /^(\d+)(?:-(\d+))?$/.exec(range) ?? [];
-    return first === undefined ? sum : sum + Number(last) - Number(first) + 1;
-  }, 0);
-  if (covered < HASH_SLOTS) {
-    const what =
-      `the Redis Cluster at ${seed.address} has masters for only ${covered} of ${HASH_SLOTS} slots`;
-    throw new KvError("unavailable", `${what}. Check it with redis-cli --cluster check`);
-  }
+  const masters = mastersAmong(await clusterNodes(seed), seed.address);
   // Only a shard port redirects, and it does so even if there is just one shard.
   if (isKv && masters.length === 1 && !await redirects(seed)) return undefined;
   // The address at hand is known to work; the one that the seed announces may be internal, or empty.
   return masters.map((node) =>
     node.flags.includes("myself") ? { ...node, host: place.host, port: place.port } : node
   );
+}
+
+/**
+ * Returns the masters with hash slots among the nodes that the server at `address` lists.
+ *
+ * @throws KvError `unavailable` if they do not cover all slots
+ */
+export function mastersAmong(nodes: readonly ClusterNode[], address: string): ClusterNode[] {
+  const masters = nodes.filter(({ flags, slots }) => flags.includes("master") && slots.length > 0);
+  const covered = masters.flatMap(({ slots }) => slots).reduce((sum, range) => {
+    const [, first, last = first] = /^(\d+)(?:-(\d+))?$/.exec(range) ?? [];
+    return first === undefined ? sum : sum + Number(last) - Number(first) + 1;
+  }, 0);
+  if (covered < HASH_SLOTS) {
+    const what = `the Redis Cluster at ${address} has masters for only ${covered} of ${HASH_SLOTS} slots`;
+    throw new KvError("unavailable", `${what}. Check it with redis-cli --cluster check`);
+  }
+  return masters;
 }
 
 async function redirects(redis: RedisConnection): Promise<boolean> {

@@ -6,7 +6,7 @@ import { ReplyError } from "../../router/calls.ts";
 import { isOutage, type PsyncCheckpoint, type Replayer } from "../../router/replay.ts";
 
 export interface Applying {
-  readonly replayer: Replayer;
+  readonly replayer: Pick<Replayer, "commit">;
   readonly log: CommandLog;
   /**
    * Returns the record of progress which says that Redis' command stream is applied up to `place`. It is committed

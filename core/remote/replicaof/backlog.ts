@@ -4,7 +4,7 @@ import { ScratchFile } from "../../bulk/scratch_file.ts";
 import type { DiskFile } from "../../platform/ports.ts";
 
 /** The most bytes that the backlog keeps in memory, and the size of each temporary file. */
-const SEGMENT_BYTES = 32 << 20;
+export const SEGMENT_BYTES = 32 << 20;
 const CHUNKS_MAX = 4096;
 const READ_BYTES = 256 << 10;
 

@@ -37,6 +37,9 @@ export interface Transaction {
   readonly to: Place;
 }
 
+/** Returns the commands that are applied in place of one of the log. */
+export type CommandFilter = (args: Args) => readonly Args[];
+
 /** Matches the names of commands that change nothing. A `#` begins an annotation of an append-only log. */
 const WITHOUT_EFFECT = /^(ping$|replconf$|#)/;
 
@@ -71,7 +74,12 @@ export class CommandLog {
    * @param place the end of the last whole transaction
    * @param renames the `rename-command` directives of the Redis, which writes a command under its new name
    */
-  constructor(readonly name: string, public place: Place, private readonly renames?: Renames) {
+  constructor(
+    readonly name: string,
+    public place: Place,
+    private readonly renames?: Renames,
+    private readonly filter: CommandFilter = (args) => [args],
+  ) {
     this.#fedOffset = place.offset;
     this.#db = place.db;
   }
@@ -92,7 +100,7 @@ export class CommandLog {
         if (request.args === undefined || offset - from.offset > UPLOAD_BYTES_MAX) {
           throw new CommandError("a command or transaction is over the limit of a request");
         }
-        this.#take(this.#withRealName(request.args));
+        for (const args of this.filter(this.#withRealName(request.args))) this.#take(args);
         if (!this.#isInMulti) {
           this.place = { offset, db: this.#db };
           yield { calls: this.#calls.splice(0), warnings: this.#warnings.splice(0), from, to: this.place };

@@ -1,6 +1,6 @@
 /** A replica's connection to Redis: the handshake of PSYNC, the snapshot's transfer, and acknowledgements. */
 
-import { PsyncBacklog } from "./backlog.ts";
+import { PsyncBacklog, SEGMENT_BYTES } from "./backlog.ts";
 import type { PsyncPorts, SourceStream } from "./ports.ts";
 import { addressOf, type Endpoint } from "../endpoint.ts";
 import { RedisError } from "../redis/error.ts";
@@ -21,7 +21,7 @@ const LINE_BYTES_MAX = 4096;
 const VALKEY_VERSION = "9.0.0";
 /** Matches the transient errors of a source that is short of memory, disk or connections. */
 const PASSING = /BGSAVE failed|max number of clients/;
-export const OTHER_ROUTES =
+const OTHER_ROUTES =
   "Stop the writers, and run kv import without --follow; or import an RDB file of a backup";
 
 /**
@@ -40,18 +40,19 @@ export class PsyncLink implements Disposable {
 
   /**
    * Connects to the Redis that is to be followed. `pulse` is a callback for the caller's periodic work, and is awaited
-   * before each read.
+   * before each read. `links` is the number of links that share the memory of this process.
    */
   constructor(
     ports: PsyncPorts,
     private readonly endpoint: Endpoint,
     private readonly pulse: () => Promise<void>,
+    links = 1,
   ) {
     this.#address = addressOf(endpoint);
-    this.#backlog = new PsyncBacklog(ports.openScratch);
+    this.#backlog = new PsyncBacklog(ports.openScratch, SEGMENT_BYTES / links);
     this.#socket = ports.connect(endpoint, {
       data: (chunk) => this.#receive(chunk),
-      closed: (error) => this.#fail(error === undefined ? "the connection was closed" : messageOf(error)),
+      closed: (error) => this.fail(error === undefined ? "the connection was closed" : messageOf(error)),
     });
     this.#stopTicks = ports.clock.every(TICK_MS, () => this.#tick());
   }
@@ -122,9 +123,16 @@ export class PsyncLink implements Disposable {
     this.#send("REPLCONF", "ACK", `${offset}`);
   }
 
+  /** Closes the connection. What has been received can still be read. */
+  fail(reason: string): void {
+    this.#failure ??= new KvError("unavailable", `the link to Redis at ${this.#address} is down: ${reason}`);
+    this.#socket.destroy();
+    this.#wake();
+  }
+
   [Symbol.dispose](): void {
     this.#stopTicks();
-    this.#fail("the connection was closed");
+    this.fail("the connection was closed");
     this.#backlog[Symbol.dispose]();
   }
 
@@ -134,7 +142,7 @@ export class PsyncLink implements Disposable {
     try {
       this.#backlog.push(chunk);
     } catch (error) {
-      this.#fail(`its stream cannot be kept in $TMPDIR: ${messageOf(error)}`);
+      this.fail(`its stream cannot be kept in $TMPDIR: ${messageOf(error)}`);
     }
     this.#wake();
   }
@@ -142,7 +150,7 @@ export class PsyncLink implements Disposable {
   #tick(): void {
     // Redis pings every 10 s. Ticks do not count while this process stands still.
     const ticksMax = this.endpoint.silentSecondsMax?.() ?? DEFAULTS["repl-timeout"];
-    if (++this.#silentTicks > ticksMax) this.#fail(`it was silent for ${ticksMax} s`);
+    if (++this.#silentTicks > ticksMax) this.fail(`it was silent for ${ticksMax} s`);
     if (this.#acknowledged !== undefined) this.acknowledge(this.#acknowledged);
     this.#wake();
   }
@@ -166,12 +174,6 @@ export class PsyncLink implements Disposable {
       if (line.endsWith("\n")) return line.trimEnd();
     }
     throw this.#strange();
-  }
-
-  #fail(reason: string): void {
-    this.#failure ??= new KvError("unavailable", `the link to Redis at ${this.#address} is down: ${reason}`);
-    this.#socket.destroy();
-    this.#wake();
   }
 
   #errorOf(command: string, reply: string): KvError {

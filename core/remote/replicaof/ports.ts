@@ -1,6 +1,7 @@
 /** What following a Redis needs of the world. `system.ts` has the real implementation. */
 
-import type { Endpoint } from "../endpoint.ts";
+import type { Endpoint, HostPort } from "../endpoint.ts";
+import type { ClusterNode } from "../redis/layout.ts";
 import type { JsonDialect } from "../../keyspace/json/dialect.ts";
 import type { Clock, DiskFile } from "../../platform/ports.ts";
 import type { ByteReceiver, ByteStream } from "../../platform/sockets.ts";
@@ -21,4 +22,22 @@ export interface PsyncPorts {
   checkSource(endpoint: Endpoint): Promise<JsonDialect | undefined>;
   /** Connects to the source. The stream takes writes at once, and a failure to connect is reported by `closed`. */
   connect(endpoint: Endpoint, receiver: Pick<ByteReceiver, "data" | "closed">): SourceStream;
+}
+
+/** What one node of a Redis Cluster says of the cluster, and of its own replication stream. */
+export interface NodeView {
+  readonly nodes: readonly ClusterNode[];
+  readonly replicationId: string;
+  /** The end of the stream. */
+  readonly offset: number;
+}
+
+/** Questions to the nodes of a Redis Cluster. Each rejects with a `KvError` if the node does not answer. */
+export interface SourceNodes {
+  viewOf(node: HostPort): Promise<NodeView>;
+  settingsOf(node: HostPort): Promise<{ maxmemory: number; jsonDialect: JsonDialect | undefined }>;
+  /** Resolves with the code of the node's function libraries. It warns if the user may not list them. */
+  librariesOf(node: HostPort, warn: (text: string) => void): Promise<string[]>;
+  /** Resolves with the names of the node's search indexes, or with undefined if it does not list them. */
+  indexNamesOf(node: HostPort): Promise<string[] | undefined>;
 }

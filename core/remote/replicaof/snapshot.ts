@@ -1,5 +1,5 @@
 /**
- * Replaces all of a following cluster by a snapshot. Unlike an import it keeps expired keys, which later commands may
+ * Loads a snapshot into a following cluster. Unlike an import it keeps expired keys, which later commands may
  * renew, and builds collections in place.
  */
 
@@ -40,6 +40,11 @@ const ROUND_WEIGHT = 8 * UNIT_WEIGHT;
  */
 const STEP_MS = 10;
 const STEP_BYTES = 256 << 10;
+/**
+ * A source that restarts with less than this share of its keys counts as having lost its data. It need not be empty,
+ * since clients begin to refill it at once.
+ */
+const REBORN_SHARE_MIN = 0.1;
 
 /** An RDB file that is whole, and whose keys the cluster can store. */
 export interface Snapshot {
@@ -49,12 +54,14 @@ export interface Snapshot {
   readonly reader: RdbReader;
   /** The snapshot's search indexes, without those that kv cannot create. */
   readonly indexes: Catalog;
+  /** Whether a key of the file is loaded, and counts in `keys`. */
+  isTaken(entry: Entry): boolean;
   /** Reports what a load leaves out. */
   warn(text: string): void;
 }
 
 /** A callback that long work awaits often, with the number of keys so far. */
-type Pulse = (keys: number) => Promise<void> | void;
+export type Pulse = (keys: number) => Promise<void> | void;
 
 /** Estimates the work of these calls. A word counts 1, and 1 more for each 256 bytes. */
 export function weightOf(calls: readonly Args[]): number {
@@ -63,31 +70,66 @@ export function weightOf(calls: readonly Args[]): number {
   return weight;
 }
 
-/** Reads a whole RDB file, and checks that the cluster can store all its keys. @throws KvError `invalid` */
+/**
+ * Reads a whole RDB file, and checks that the cluster can store all its keys.
+ *
+ * @param isInShard for a master of a Redis Cluster, whether a key is in its hash slots. Other keys are left out.
+ * @throws KvError `invalid`
+ */
 export async function checkSnapshot(
   { client, clock }: Pick<ReplayParts, "client" | "clock">,
   file: RdbFile,
   warn: (text: string) => void,
   pulse: Pulse,
+  isInShard?: (key: string) => boolean,
 ): Promise<Snapshot> {
-  const reader = new RdbReader(file, { warn, warnOfMissedKeys: warn });
+  const reader = new RdbReader(file, { warn, warnOfMissedKeys: isInShard ? () => {} : warn });
+  const isTaken = ({ key }: Entry) => isInShard?.(readBinary(key)) ?? true;
+  let strays = 0;
+  const taken = reader.keys().filter((entry) => {
+    if (isTaken(entry)) return true;
+    if (entry.part?.isLast ?? true) strays++;
+    return false;
+  });
   const admission = new Admission({ ...await clusterLimits(client), hasTypes: true, clock });
   const rejected = new KeyList(warn, false);
   const pacer = new Pacer(clock, STEP_MS);
-  const groups = inBatches(reader.keys().map(sourceKeyOf), sizeOf, STEP_BYTES);
+  const groups = inBatches(taken.map(sourceKeyOf), sizeOf, STEP_BYTES);
   const keys = await admission.inspect(groups, rejected, async (_, total) => {
     if (!pacer.isDue) return;
     await pulse(total);
     await pacer.pause();
   });
   rejected.print();
+  if (strays > 0) warn(`${strays} keys in ${file.name} are left out: other masters have their hash slots`);
   const indexes = supportedIndexes(reader.indexes, warn);
-  if (rejected.count === 0) return { file, keys, reader, indexes, warn };
+  if (rejected.count === 0) return { file, keys, reader, indexes, isTaken, warn };
   throw new KvError(
     "invalid",
     `this cluster cannot store ${rejected.count} of the ${keys} keys in ${file.name}, so it was not loaded. ` +
       "Delete them in the source, since later commands may depend on them",
   );
+}
+
+/** Refuses the snapshot of a restarted server that has lost most of the `held` keys that kv has from it. */
+export function checkNotEmptied(server: string, snapshot: Snapshot, held: number): void {
+  if (snapshot.keys < held * REBORN_SHARE_MIN) {
+    throw new KvError(
+      "refused",
+      `${server} has come back ${snapshot.keys === 0 ? "empty" : `with only ${snapshot.keys} keys`}, ` +
+        `so kv keeps its ${held} keys. To drop them, end the following, and begin anew`,
+    );
+  }
+}
+
+/** Returns the call that replaces all function libraries by those with these codes. */
+export function librariesCall(codes: readonly string[]): Args {
+  return ["function", CATALOG_KEY, "flush", ...codes];
+}
+
+/** Returns the calls that leave nothing in the cluster but the function libraries with these codes. */
+export function emptyingCalls(codes: readonly string[]): Args[] {
+  return [librariesCall(codes), ["flushall"]];
 }
 
 /**
@@ -100,17 +142,31 @@ export async function loadSnapshot(
   room: SortingRoom,
   pulse: Pulse,
 ): Promise<void> {
-  const libraries = ["function", CATALOG_KEY, "flush", ...snapshot?.reader.libraries ?? []];
-  await replayer.commit({ position: undefined, isPartial: true }, 0, [libraries, ["flushall"]]);
+  const calls = emptyingCalls(snapshot?.reader.libraries ?? []);
+  await replayer.commit({ position: undefined, cluster: undefined, isPartial: true }, 0, calls);
   if (snapshot === undefined) return;
-  const { client, clock } = replayer.parts;
   // The new keys may need the memory of the old ones.
-  await keyCount(client);
+  await keyCount(replayer.parts.client);
+  await loadKeys(replayer, snapshot, room, pulse);
+  for (const index of snapshot.indexes) {
+    for (const text of await replayer.write(0, creatingCalls(index))) snapshot.warn(text);
+  }
+}
+
+/** Writes the snapshot's keys, none of which the cluster may have. It leaves no write in flight. */
+export async function loadKeys(
+  replayer: Replayer,
+  snapshot: Snapshot,
+  room: SortingRoom,
+  pulse: Pulse,
+): Promise<void> {
+  const { client, clock } = replayer.parts;
   const { settings } = await client.ring();
   const reader = new RdbReader(snapshot.file, { warn: () => {}, warnOfMissedKeys: () => {} });
+  const entries = inPageOrder(reader.keys().filter(snapshot.isTaken), room);
   let inFlight = Promise.resolve();
   try {
-    for (const { units, joined, keys } of inRounds(inPageOrder(reader.keys(), room), settings)) {
+    for (const { units, joined, keys } of inRounds(entries, settings)) {
       await inFlight;
       inFlight = joined === undefined
         ? writeAll(replayer, units)
@@ -120,9 +176,6 @@ export async function loadSnapshot(
     }
   } finally {
     await inFlight;
-  }
-  for (const index of snapshot.indexes) {
-    for (const text of await replayer.write(0, creatingCalls(index))) snapshot.warn(text);
   }
 }
 
@@ -138,7 +191,7 @@ interface Unit {
 }
 
 /** Writes the units concurrently. If one fails, it rejects only when none is in flight. */
-async function writeAll(replayer: Replayer, units: readonly Unit[]): Promise<void> {
+export async function writeAll(replayer: Replayer, units: readonly Unit[]): Promise<void> {
   const results = await Promise.allSettled(units.map(({ db, calls }) => replayer.write(db, calls)));
   for (const result of results) if (result.status === "rejected") throw result.reason;
 }

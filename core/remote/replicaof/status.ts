@@ -25,6 +25,18 @@ export class Status {
     this.io.err(line);
   };
 
+  /** Returns the status of one of several jobs, whose lines begin with `subject`. */
+  about(subject: string): Status {
+    const { io } = this;
+    const named = (line: string) => line && `${subject}: ${line}`;
+    const progress = io.progress && ((line: string) => io.progress?.(named(line)));
+    return new Status(
+      { err: (line) => io.err(named(line)), progress },
+      this.clock,
+      (text) => this.warn(named(text)),
+    );
+  }
+
   /** Shows the progress of a phase, if an update is due. `total` is Infinity if it is unknown. */
   show(phase: string, done: number, total: number, unit: string, more = ""): void {
     const { io } = this;

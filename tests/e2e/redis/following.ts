@@ -69,7 +69,7 @@ export async function startTarget(stack: AsyncDisposableStack, ...flags: string[
   };
 }
 
-type Source = Awaited<ReturnType<typeof startSource>>;
+export type Source = Awaited<ReturnType<typeof startSource>>;
 
 /** Those whose effects are random or depend on the time, which the differential test cannot use. */
 function unrepeatable(dice: Dice): Words[] {

@@ -8,15 +8,17 @@ import { addressOf, type Endpoint } from "../../../core/remote/endpoint.ts";
 import { importReplayer } from "../../../core/remote/replicaof/cluster.ts";
 import { PsyncFollower } from "../../../core/remote/replicaof/follower.ts";
 import type { PsyncPorts } from "../../../core/remote/replicaof/ports.ts";
+import { ClusterFollower, clusterReplayer } from "../../../core/remote/replicaof/redis_cluster/follower.ts";
+import { Surveyor } from "../../../core/remote/replicaof/redis_cluster/survey.ts";
 import { Status } from "../../../core/remote/replicaof/status.ts";
 import type { Program } from "../machine.ts";
 import { SimDisk } from "../world/disk.ts";
 import { SimSockets } from "../world/sockets.ts";
-import { PRIMARY_ADDRESS } from "./primary.ts";
+import type { Primary } from "./primary.ts";
+import type { RedisCluster } from "./redis_cluster.ts";
 
-const ENDPOINT: Endpoint = {
+const LOGIN: Omit<Endpoint, "host" | "port"> = {
   kind: "redis",
-  ...splitAddress(PRIMARY_ADDRESS),
   user: undefined,
   password: undefined,
   tls: undefined,
@@ -33,19 +35,12 @@ export class SimFollower implements Program {
   constructor(
     private readonly world: World,
     private readonly masters: readonly Address[],
+    private readonly source: { readonly primary: Primary; readonly redisCluster: RedisCluster | undefined },
     private readonly gaveUp: (reason: string) => void,
   ) {}
 
   async start(): Promise<void> {
-    const { world, masters } = this;
-    const replayer = await importReplayer(createClient({ ...world, masters }), PRIMARY_ADDRESS, false);
-    const follower = new PsyncFollower({
-      ports: portsOf(world),
-      replayer,
-      status: new Status({ err: (line) => world.log("info", line) }, world.clock),
-      endpoint: () => ENDPOINT,
-      signal: this.#stop.signal,
-    });
+    const follower = await this.#makeFollower();
     follower.run()
       .catch((error) => this.gaveUp(messageOf(error)))
       .finally(() => this.#ended.resolve(undefined));
@@ -54,6 +49,21 @@ export class SimFollower implements Program {
   async stop(): Promise<void> {
     this.#stop.abort();
     await this.stopped;
+  }
+
+  async #makeFollower(): Promise<PsyncFollower | ClusterFollower> {
+    const { world, masters, source: { primary: { address }, redisCluster } } = this;
+    const client = createClient({ ...world, masters });
+    const endpoint = { ...LOGIN, ...splitAddress(address) };
+    const status = new Status({ err: (line) => world.log("info", line) }, world.clock);
+    const parts = { ports: portsOf(world), status, signal: this.#stop.signal };
+    if (redisCluster === undefined) {
+      const replayer = await importReplayer(client, address, false);
+      return new PsyncFollower({ ...parts, replayer, endpoint: () => endpoint });
+    }
+    const surveyor = new Surveyor(redisCluster.nodesFor(world.clock), endpoint);
+    const replayer = await clusterReplayer(client, address, await surveyor.survey(), false);
+    return new ClusterFollower({ ...parts, replayer, endpoint, surveyor });
   }
 }
 
@@ -64,7 +74,6 @@ function portsOf(world: World): PsyncPorts {
     // A disk of its own, so that the file is gone with its process.
     budgetBytes: Infinity,
     openScratch: () => new SimDisk(world.clock, world.random).open("/scratch", "new"),
-    // The model is neither a Sentinel nor in a Redis Cluster.
     checkSource: () => Promise.resolve(undefined),
     connect: (endpoint, receiver) => sockets.connect(addressOf(endpoint), receiver),
   };

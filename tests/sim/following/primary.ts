@@ -12,7 +12,6 @@ import type { SeededRandom } from "../world/random.ts";
 import { SimSockets } from "../world/sockets.ts";
 import { Dataset } from "./dataset.ts";
 
-export const PRIMARY_ADDRESS = "10.0.7.1:6379";
 /** Holds some seconds of writes. */
 export const BACKLOG_BYTES = 8000;
 const ID_LENGTH = 40;
@@ -33,6 +32,10 @@ export class Primary implements Program {
   acknowledged: { readonly id: string; readonly offset: number } | undefined;
   /** Called when a snapshot has been sent. */
   onSnapshot = () => {};
+  /** How many snapshots it has begun. */
+  snapshots = 0;
+  /** Its own address, and then that of the node that takes over at a failover. */
+  readonly addresses: string[];
   #id: string;
   /** After a promotion, the stream up to this offset also belongs to the former ID. */
   #former: { readonly id: string; readonly offset: number } | undefined;
@@ -45,11 +48,23 @@ export class Primary implements Program {
     private readonly world: World,
     private readonly random: SeededRandom,
     private readonly around: Pick<Surroundings, "count" | "violated">,
+    host: string,
+    /** For a master of a Redis Cluster, the hash tags of its first keys. */
+    private readonly tags?: string[],
   ) {
-    this.dataset = new Dataset(random.fork("dataset"));
+    this.dataset = new Dataset(random.fork("dataset"), tags ?? [""]);
+    this.addresses = [`${host}:6379`, `${host}:6380`];
     this.#id = this.#newId();
     // An acknowledgement of offset 0 claims nothing.
     this.#append([["PING"]]);
+  }
+
+  get address(): string {
+    return this.addresses[0]!;
+  }
+
+  get end(): { replicationId: string; offset: number } {
+    return { replicationId: this.#id, offset: this.#stream.length };
   }
 
   get isReplicaCurrent(): boolean {
@@ -57,7 +72,9 @@ export class Primary implements Program {
   }
 
   async start(): Promise<void> {
-    await new SimSockets(this.world).listen(PRIMARY_ADDRESS, (socket) => this.#accept(socket));
+    for (const address of this.addresses) {
+      await new SimSockets(this.world).listen(address, (socket) => this.#accept(socket));
+    }
   }
 
   stop(): Promise<void> {
@@ -71,6 +88,20 @@ export class Primary implements Program {
       this.#append([["SELECT", `${this.#selected}`]]);
     }
     this.#append(this.dataset.write(this.#selected));
+  }
+
+  /** Sends a command to the replica. The caller makes its change to the dataset. */
+  replicate(db: number, call: Args): void {
+    if (db !== this.#selected) this.#append([["SELECT", `${db}`]]);
+    this.#selected = db;
+    this.#append([call]);
+  }
+
+  /** It freezes with its link open, and a Redis with the same stream takes over at the other address. */
+  failOver(): void {
+    this.#session = undefined;
+    this.addresses.reverse();
+    this.promote();
   }
 
   /** Another Redis with the same stream takes over the address, so the replica can go on under a new ID. */
@@ -127,6 +158,8 @@ export class Primary implements Program {
 
   /** @param offset of what the replica has; PSYNC names the byte after it */
   #psync(socket: ByteStream, id: string, offset: number): void {
+    // After a flush or a move of hash slots, the follower of a Redis Cluster asks for a snapshot.
+    if (this.tags !== undefined && id === "?") this.acknowledged = undefined;
     const { acknowledged, around } = this;
     if (acknowledged !== undefined && (id !== acknowledged.id || offset < acknowledged.offset)) {
       around.violated(
@@ -152,6 +185,7 @@ export class Primary implements Program {
   #sendSnapshot(socket: ByteStream): void {
     const session: Session = { socket, sent: this.#stream.length, state: "saving" };
     const file = this.dataset.snapshot(this.#selected);
+    this.snapshots++;
     this.#session = session;
     this.acknowledged = undefined;
     // Redis sends empty lines while it saves.

@@ -43,13 +43,23 @@ const FAULTS: Readonly<Record<string, (migration: Migration) => void>> = {
   },
 };
 
+const CLUSTER_FAULTS: typeof FAULTS = {
+  "a master fails over": ({ primary }) => primary.failOver(),
+  "a hash slot moves": ({ cluster, redisCluster, primaries, random }) => {
+    const from = random.pick(primaries.filter(({ dataset }) => dataset.tags.length > 1));
+    const to = random.pick(primaries.filter((each) => each !== from));
+    cluster.scheduler.after(random.pick([0, 50, 3000]), redisCluster!.migrate(from, to));
+  },
+};
+
 export interface Outcome {
   readonly violation: string | undefined;
   readonly traceHash: string;
 }
 
 export async function runFollowingSeed(seed: number, onTrace?: (line: string) => void): Promise<Outcome> {
-  const migration = new Migration(seed, onTrace);
+  const masters = seed % 8 < 5 ? 1 : 3;
+  const migration = new Migration(seed, onTrace, masters);
   const violation = await migrate(migration).then(() => undefined, (error: Error) => error.message);
   return { violation, traceHash: migration.cluster.scheduler.traceHash };
 }
@@ -59,13 +69,14 @@ async function migrate(migration: Migration): Promise<void> {
   await migration.untilWhole();
   await migration.writeFor(500);
   follower.start();
-  const faults = Object.entries(FAULTS);
+  const faults = Object.entries({ ...FAULTS, ...migration.redisCluster && CLUSTER_FAULTS });
   const shuffled = random.sample(faults.length, faults.length).map((i) => faults[i]!);
   // A snapshot repairs all earlier damage, so one comparison at the end would miss most of it.
   while (shuffled.length > 0) {
     for (const [name, inject] of shuffled.splice(0, 1 + random.below(3))) {
       await migration.writeFor(random.between(50, 1500));
       cluster.trace(`fault: ${name}`);
+      if (migration.redisCluster !== undefined) migration.primary = random.pick(migration.primaries);
       inject(migration);
     }
     await migration.writeFor(random.between(50, 3000));

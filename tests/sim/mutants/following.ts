@@ -3,6 +3,7 @@
 import { type Mutant, mutantsOf } from "./mutant.ts";
 
 const test = "tests/unit/router/replay_test.ts";
+const clusterTest = "tests/unit/remote/following_cluster_test.ts";
 
 export const FOLLOWING_MUTANTS: readonly Mutant[] = [
   ...mutantsOf("core", { test, filter: "replay:" }, [[
@@ -106,25 +107,25 @@ export const FOLLOWING_MUTANTS: readonly Mutant[] = [
   ]]),
   ...mutantsOf("core/remote/replicaof", { test: "tests/unit/remote/following_test.ts" }, [[
     "following: bytes are acknowledged when they are read",
-    "follower.ts",
+    "session.ts",
     "readOffset += chunk.length;",
     "link.acknowledge(readOffset += chunk.length);",
     "WAIT counts a write that a crash loses",
   ], [
     "following: one new key hides the loss of the source's data",
-    "follower.ts",
+    "snapshot.ts",
     "snapshot.keys < held * REBORN_SHARE_MIN",
     "snapshot.keys === 0 && held > 0",
     "the last copy is deleted",
   ], [
     "following: a snapshot is loaded over the old keys",
     "snapshot.ts",
-    '[libraries, ["flushall"]]',
-    "[libraries]",
+    '[librariesCall(codes), ["flushall"]]',
+    "[librariesCall(codes)]",
     "deleted keys stay, and lists double",
   ], [
     "following: the stream behind a snapshot begins in database 0",
-    "follower.ts",
+    "session.ts",
     "db: snapshot.reader.streamDb",
     "db: 0",
     "writes go to another database",
@@ -148,9 +149,98 @@ export const FOLLOWING_MUTANTS: readonly Mutant[] = [
     "the next broken link costs a snapshot",
   ], [
     "following: a broken link ends the following",
-    "follower.ts",
-    "!isOutage(error) && ",
+    "retries.ts",
+    "isOutage(error) || ",
     "",
     "kv stays behind its source",
+  ]]),
+  ...mutantsOf("core", { test: clusterTest, filter: "a flush or a restart" }, [[
+    "following a cluster: a flush reaches all masters' keys",
+    "remote/replicaof/redis_cluster/filter.ts",
+    "SWEEPING.has(name)",
+    "false",
+    "the other masters' keys are lost",
+  ], [
+    "following a cluster: a snapshot is loaded over the master's old keys",
+    "remote/replicaof/redis_cluster/shard.ts",
+    "if (!isEmpty) await this.#deleteKeys",
+    "if (false) await this.#deleteKeys",
+    "deleted keys stay",
+  ]]),
+  ...mutantsOf("core", { test: clusterTest, filter: "a frozen master" }, [[
+    "following a cluster: the link stays with a deposed master",
+    "remote/replicaof/redis_cluster/shard.ts",
+    "this.disconnect(`${addressOf(master)} has taken over`);",
+    "{}",
+    "kv waits for a frozen node",
+  ]]),
+  ...mutantsOf("core", { test: clusterTest, filter: "returns empty" }, [[
+    "following a cluster: an empty master is believed",
+    "remote/replicaof/redis_cluster/shard.ts",
+    "held += page.length;\n      checkNot",
+    "{}\n      checkNot",
+    "the last copy is deleted",
+  ]]),
+  ...mutantsOf("core", { test: clusterTest, filter: "kv is partial" }, [[
+    "following a cluster: a migration goes unnoticed",
+    "remote/replicaof/redis_cluster/monitor.ts",
+    "survey.isMoving || ",
+    "",
+    "the switch loses the keys that have moved",
+  ]]),
+  ...mutantsOf("core", { test: clusterTest, filter: "away and back" }, [[
+    "following a cluster: a link writes to the hash slots of another",
+    "remote/replicaof/redis_cluster/filter.ts",
+    "keys.every(hasKey)",
+    "true",
+    "a late delete removes a key that has moved",
+  ]]),
+  ...mutantsOf("core", { test: clusterTest, filter: "a snapshot's keys" }, [[
+    "following a cluster: a snapshot's stray keys are loaded",
+    "remote/replicaof/snapshot.ts",
+    ".filter(snapshot.isTaken)",
+    "",
+    "a stale copy overwrites a key",
+  ]]),
+  ...mutantsOf("core", { test: clusterTest, filter: "the end waits" }, [[
+    "following a cluster: the end trusts offsets from before it began",
+    "router/replay.ts",
+    "cluster.confirmations + 2",
+    "cluster.confirmations + 1",
+    "the last writes are lost",
+  ], [
+    "following a cluster: a confirmation does not wait for the links",
+    "remote/replicaof/redis_cluster/monitor.ts",
+    " && position.offset >= offset",
+    "",
+    "the last writes are lost",
+  ]]),
+  ...mutantsOf("core", { test: clusterTest, filter: "function libraries" }, [[
+    "following a cluster: only the first master's libraries count",
+    "remote/replicaof/redis_cluster/definitions.ts",
+    "new Set(lists.flat()), libraryNameOf",
+    "lists[0]!, libraryNameOf",
+    "a function is missing",
+  ]]),
+  ...mutantsOf("core", { test: clusterTest, filter: "an index that" }, [[
+    "following a cluster: each master defines the indexes",
+    "remote/replicaof/redis_cluster/shard.ts",
+    "definesIndexes: index === 0",
+    "definesIndexes: true",
+    "the second FT.ALTER drops the index",
+  ]]),
+  ...mutantsOf("core", { test: clusterTest, filter: "memory limit" }, [[
+    "following a cluster: the memory limit stays that of one master",
+    "remote/replicaof/redis_cluster/monitor.ts",
+    "bytes > maxmemory.bytes",
+    "false",
+    "kv evicts or refuses writes",
+  ]]),
+  ...mutantsOf("core", { test: clusterTest, filter: "a deposed master" }, [[
+    "following a cluster: the oldest view counts",
+    "remote/replicaof/redis_cluster/survey.ts",
+    "epochOf(b) - epochOf(a)",
+    "epochOf(a) - epochOf(b)",
+    "kv never finds the new master",
   ]]),
 ];
