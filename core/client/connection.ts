@@ -77,6 +77,11 @@ export class Connection implements Carrier {
     return this.#stream.lastError;
   }
 
+  /** Whether the node has replied recently, and has further operations to answer. */
+  get isAnswering(): boolean {
+    return this.#inFlight.size > 0 && !this.#stream.isSilent;
+  }
+
   /** Opens the stream to the node ahead of need, before any operation is queued for it. */
   open(): void {
     this.#stream.open();
@@ -133,7 +138,10 @@ export class Connection implements Carrier {
     const nowMs = this.ports.clock.monotonicMs();
     const timely = this.#queue.findIndex((each) => !this.#window.isLate(each, nowMs));
     if (timely <= 0) return;
-    this.#late = this.#late.concat(this.#queue.splice(0, timely)).filter(this.#isQueued);
+    const late = this.#late.concat(this.#queue.splice(0, timely));
+    // The oldest time out first, so the others need no look.
+    const oldest = late.findIndex(this.#isQueued);
+    this.#late = oldest < 0 ? [] : late.slice(oldest);
   }
 
   /** Puts up to this many late operations back into the queue: the newest, which have the most time left. */

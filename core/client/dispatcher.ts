@@ -14,6 +14,8 @@ import type { Reply } from "../../proto/gen/kv/v1/kv.ts";
 
 /** While there are operations, the dispatcher checks their deadlines and backoffs this often. */
 const SWEEP_PERIOD_MS = 20;
+/** All operations are scanned this often, for those that will time out before the next scan. */
+const HORIZON_MS = 200;
 /** At this many operations or bytes in flight, new calls are refused: they would only wait for each other. */
 const OPERATIONS_MAX = 10_000;
 const BYTES_MAX = 64 * 1024 * 1024;
@@ -32,10 +34,11 @@ export class Dispatcher implements ConnectionListener, RingListener {
   #started = 0;
   /** The operations in state "waiting". */
   readonly #waiting = new Set<Operation>();
-  /**
-   * A lower bound on the deadlines of all operations. Until then, the periodic check need not scan them for timeouts.
-   */
-  #nextDeadlineMs = Infinity;
+  /** All operations whose deadline is at or before `#horizonMs`, in the order of their start. Some may be done. */
+  #expiring: Operation[] = [];
+  #horizonMs = -Infinity;
+  /** The latest result of `#unsentError` for each slot. It is shared, since an error costs more than an operation. */
+  readonly #unsentErrors = new Map<number, { readonly timeoutMs: number; readonly error: KvError }>();
   #sweeper: Cancel | undefined = undefined;
   /** The connection to each slot's owner; undefined where the ring names none. Empty before the first ring. */
   #owners: readonly (Connection | undefined)[] = [];
@@ -60,7 +63,7 @@ export class Dispatcher implements ConnectionListener, RingListener {
     operation.number = ++this.#started;
     this.#operations.set(operation.number, operation);
     this.#bytes += operation.bytes;
-    if (operation.deadlineMs < this.#nextDeadlineMs) this.#nextDeadlineMs = operation.deadlineMs;
+    if (operation.deadlineMs <= this.#horizonMs) this.#expiring.push(operation);
     this.#sweeper ??= this.ports.clock.every(SWEEP_PERIOD_MS, () => this.#sweep());
     this.#route(operation);
   }
@@ -68,7 +71,7 @@ export class Dispatcher implements ConnectionListener, RingListener {
   /** Whether a newer ring might help: some operation waits for a retry, or its slot's owner cannot be reached. */
   get needsRing(): boolean {
     return this.#waiting.size > 0 ||
-      this.#operations.values().some((operation) => this.#ownerOf(operation)?.lastError !== undefined);
+      this.#operations.filter((operation) => this.#ownerOf(operation)?.lastError !== undefined).length > 0;
   }
 
   /** Updates the connections for a new ring. Operations in flight to a former owner go to the new owner at once. */
@@ -223,22 +226,46 @@ export class Dispatcher implements ConnectionListener, RingListener {
     if (this.#operations.size === 0) {
       this.#sweeper?.();
       this.#sweeper = undefined;
+      this.#expiring = [];
       return;
     }
     const nowMs = this.ports.clock.monotonicMs();
-    if (nowMs >= this.#nextDeadlineMs) this.#expire(nowMs);
+    this.#expire(nowMs);
     for (const operation of this.#waiting) {
       if (operation.resendAtMs <= nowMs) this.#route(operation);
     }
   }
 
+  /** Fails the operations that have timed out. Under overload most do, so that must cost less than sending them. */
   #expire(nowMs: number): void {
-    let next = Infinity;
-    for (const operation of this.#operations.values()) {
-      if (operation.deadlineMs <= nowMs) this.#fail(operation, this.#timeoutError(operation));
-      else if (operation.deadlineMs < next) next = operation.deadlineMs;
+    if (nowMs >= this.#horizonMs) {
+      this.#horizonMs = nowMs + HORIZON_MS;
+      this.#expiring = this.#operations.filter(({ deadlineMs }) => deadlineMs <= this.#horizonMs);
+      this.#unsentErrors.clear();
     }
-    this.#nextDeadlineMs = next;
+    const expiring = this.#expiring;
+    this.#expiring = [];
+    for (const operation of expiring) {
+      if (operation.state === "done") continue;
+      if (operation.deadlineMs > nowMs) this.#expiring.push(operation);
+      else this.#fail(operation, this.#unsentError(operation) ?? this.#timeoutError(operation));
+    }
+  }
+
+  /** Returns the error of an operation that has spent all its time in the queue of a node that answers others. */
+  #unsentError(operation: Operation): KvError | undefined {
+    const ring = this.source.current;
+    const connection = this.#ownerOf(operation);
+    if (operation.attemptId !== 0 || ring === undefined || !connection?.isAnswering) return undefined;
+    const { timeoutMs } = operation;
+    const slot = operation.slotIn(ring.settings);
+    const known = this.#unsentErrors.get(slot);
+    if (known?.timeoutMs === timeoutMs) return known.error;
+    const why = `${connection.node.address} is busy with this client's other operations`;
+    const text = `gave up on slot ${slot} after ${timeoutMs} ms: ${why}. Nothing was written`;
+    const error = new KvError("unavailable", text, { slot, ringVersion: ring.version });
+    this.#unsentErrors.set(slot, { timeoutMs, error });
+    return error;
   }
 
   #timeoutError(operation: Operation): KvError {

@@ -56,12 +56,17 @@ export class NumberMap<T extends object | true> {
 
   /** The entries as they are now, in the order of their keys. */
   entries(): [key: number, value: T][] {
-    return this.#unordered().sort((a, b) => a[0] - b[0]);
+    return this.#unordered().sort(byKey);
   }
 
   /** The values, in the order of their keys. */
   values(): T[] {
     return this.entries().map((entry) => entry[1]);
+  }
+
+  /** The values that pass the test, in the order of their keys. Unlike `values`, it copies and sorts only those. */
+  filter(test: (value: T) => boolean): T[] {
+    return this.#unordered(test).sort(byKey).map((entry) => entry[1]);
   }
 
   /** The cell of the key, or the free one where it belongs. */
@@ -73,11 +78,14 @@ export class NumberMap<T extends object | true> {
     return at;
   }
 
-  #unordered(): [number, T][] {
+  #unordered(test?: (value: T) => boolean): [number, T][] {
     const cells = this.#cells;
     const entries: [number, T][] = [];
-    for (let at = 0; entries.length < this.#size; at += 2) {
-      if (cells[at + 1] !== undefined) entries.push([cells[at] as number, cells[at + 1] as T]);
+    for (let at = 0, left = this.#size; left > 0; at += 2) {
+      const value = cells[at + 1] as T | undefined;
+      if (value === undefined) continue;
+      left--;
+      if (test === undefined || test(value)) entries.push([cells[at] as number, value]);
     }
     return entries;
   }
@@ -88,6 +96,10 @@ export class NumberMap<T extends object | true> {
     this.#size = 0;
     for (const [key, value] of entries) this.set(key, value);
   }
+}
+
+function byKey(a: [number, unknown], b: [number, unknown]): number {
+  return a[0] - b[0];
 }
 
 /** Where the search for a key begins in a table of pairs. Knuth's multiplicative hashing spreads similar keys. */

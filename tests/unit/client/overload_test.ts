@@ -1,13 +1,15 @@
 /** A client's connection to a node that answers operations in order, and more slowly than they are made. */
 
-import { assert, assertEquals } from "@std/assert";
+import { assert, assertEquals, assertMatch } from "@std/assert";
 import { Connection } from "../../../core/client/connection.ts";
 import type { StreamPorts } from "../../../core/client/node_stream.ts";
 import { Operation } from "../../../core/client/operation.ts";
+import type { KvError } from "../../../core/platform/errors.ts";
 import type { Incoming } from "../../../core/platform/ports.ts";
 import { type OperationBatch, OperationKind, Reply, type ReplyBatch } from "../../../proto/gen/kv/v1/kv.ts";
 import { TestClock } from "../fixtures/clock.ts";
 import { messageWith } from "../rpc/messages.ts";
+import { KEY_A, cluster } from "./world.ts";
 
 const TICK_MS = 50;
 const TIMEOUT_MS = 2000;
@@ -76,4 +78,19 @@ Deno.test("at three times a node's capacity, nearly all of its replies come in t
 Deno.test("a burst that only just fits into its timeout succeeds, although newer operations overtake it", async () => {
   const counts = await timelyReplies(100, (tick) => tick === 0 ? 3700 : 1);
   assertEquals(sum(counts), 3700 + 399);
+});
+
+Deno.test("operations that time out unsent share an error, and each ends at its own deadline", async () => {
+  const { world, nodes, client } = await cluster();
+  await world.run(client.put(KEY_A, "1"));
+  nodes[0].script = () => "silence";
+  const errors: KvError[] = [];
+  const put = (timeoutMs: number) => client.put(KEY_A, "1", { timeoutMs }).catch((error) => errors.push(error));
+  const sent = Array.from({ length: 1024 }, () => put(450));
+  await world.run(Promise.all(Array.from({ length: 1000 }, () => put(100))));
+  assertEquals([errors.length, new Set(errors).size, errors[0]!.code], [1000, 1, "unavailable"]);
+  await world.run(put(30));
+  assertMatch(errors.at(-1)!.message, /after 30 ms: .* is busy with .* Nothing was written/);
+  await world.run(Promise.all(sent));
+  assertEquals(new Set(errors.slice(1001).map(({ code }) => code)), new Set(["outcome-unknown"]));
 });
