@@ -100,7 +100,7 @@ export class Bundler {
     const member = { session, row, args, db: session.db, queued: undefined, startMs, bytes };
     bundle.add(member);
     this.inFlight.started(command, bytes);
-    this.#observer.started(member);
+    this.#observer.started(member, bundle.members.length > 1);
     return true;
   }
 

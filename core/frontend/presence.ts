@@ -2,8 +2,10 @@
  * Whether a client still waits for its commands. A client that times out closes its connection, and goes on elsewhere. A
  * command that it has left behind must not run later, when it would land on newer data. But a script that pipes commands
  * into a socket closes it too, and those must run. So after the close, commands run for as long as they make progress.
+ * Once the client has shown that it still takes replies, they wait like those of an open connection.
  */
 
+import { LONG_HANG_MS } from "../platform/hang_watch.ts";
 import type { HangGuard } from "./hang_guard.ts";
 import type { Stall } from "../router/backend.ts";
 import { assert } from "../platform/assert.ts";
@@ -30,6 +32,8 @@ const RETRANSMISSION_MS_MAX = 120_000;
 export interface PresenceLink {
   /** Whether the client has ended its input. */
   readonly isEnded: boolean;
+  /** Whether the client has ended its input, but is known to take replies still. */
+  readonly isHalfClosed: boolean;
   /** The size of all input that the connection has received. */
   readonly receivedBytes: number;
   /** The size of the input whose commands have not started. */
@@ -107,7 +111,13 @@ export class Presence {
   review(): void {
     if (!this.link.isEnded || this.#isClosed) return;
     const nowMs = this.server.world.clock.monotonicMs();
-    if (this.#isInDoubt(nowMs) || this.#isOverdue(nowMs, "later")) this.link.abandon();
+    const hasStalled = this.#isInDoubt(nowMs) || this.#isOverdue(nowMs, "later");
+    if (hasStalled && !this.#stillWaits) this.link.abandon();
+  }
+
+  /** Whether the client waits for its commands although its input has ended. */
+  get #stillWaits(): boolean {
+    return this.#hangsAtDismissal === Infinity && this.link.isHalfClosed;
   }
 
   #isOverdue(nowMs: number, when: "at the close" | "later"): boolean {
@@ -137,7 +147,11 @@ export class Presence {
   }
 
   #hung(durationMs: number): void {
-    if (this.link.isEnded) return this.link.abandon();
+    if (this.link.isEnded) {
+      // A half-closed connection sends nothing when its client gives up, as it may have in a long hang.
+      if (durationMs >= LONG_HANG_MS || !this.#stillWaits) this.link.abandon();
+      return;
+    }
     // The end of a long pipeline may still wait at the client.
     if (this.link.waitingBytes >= MUCH_BYTES) return this.#check();
     if (this.link.waitingBytes > 0) return;

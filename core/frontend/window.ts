@@ -18,6 +18,11 @@ const GROWTH_MAX = 2;
  * stuck at a slot that is down.
  */
 const SHARE_MIN = 4;
+/**
+ * Newcomers get their shares while earlier connections still have larger ones, but only up to this multiple of the
+ * window. Otherwise a burst of 200 pipelines would fill it six times.
+ */
+const OVERFILL_MAX = 1.5;
 
 /**
  * The number of commands that a front end keeps in flight. Further ones stay unparsed, where they cost no CPU time and
@@ -40,7 +45,9 @@ export class Window {
 
   /** Whether a connection with `count` commands in flight, of which it has reported `reported`, may start another. */
   hasRoom(count: number, reported: number): boolean {
-    if (this.#commands - reported + count < this.size || count < SHARE_MIN) return true;
+    const commands = this.#commands - reported + count;
+    if (commands < this.size || count < SHARE_MIN) return true;
+    if (commands >= OVERFILL_MAX * this.size) return false;
     return count * (this.#connections + (reported === 0 ? 1 : 0)) < this.size;
   }
 

@@ -10,6 +10,8 @@ export const BUSY_MS_MAX = 40;
 const PROBE_MS = 10;
 /** That timer is set only after this many requests, so that a light load causes hardly any wake-ups. */
 export const UNTIMED_REQUESTS = 256;
+/** A new connection, with its login, costs about as much as this many requests. */
+export const CONNECTION_REQUESTS = 32;
 /** The least time that a waiting client gets in one go. With less, its requests would share too few system calls. */
 const QUANTUM_MS_MIN = 0.5;
 
@@ -54,6 +56,13 @@ export class RunQueue {
     if (nowMs < this.#untilMs) return true;
     this.#join(client, nowMs);
     return false;
+  }
+
+  /** Counts the work for a new connection, so that the requests of a burst of them are timed from its start. */
+  connected(): void {
+    if (this.#untimed === 0) return;
+    this.#untimed = Math.max(0, this.#untimed - CONNECTION_REQUESTS);
+    if (this.#untimed === 0) this.#limitTime(this.clock.monotonicMs() + BUSY_MS_MAX);
   }
 
   /** When the client joined the queue, or undefined if it does not wait. */

@@ -17,6 +17,11 @@ export interface ByteStream {
    */
   isNewerThan?(ms: number): boolean;
   /**
+   * Whether the peer is known to have closed only its sending side: bytes were written after the end of its input, and
+   * it has not answered with a reset. Until then, a full close looks the same. The reset takes a round trip.
+   */
+  isHalfClosed?(): boolean;
+  /**
    * Queues the bytes, which must not change afterwards. Returns false if much is unsent, and then `drained` follows.
    */
   write(bytes: Uint8Array): boolean;

@@ -132,6 +132,8 @@ class TcpStream implements ByteStream {
   isNewerThan = (_ms: number) => false;
   #isEnded = false;
   #isPaused = false;
+  /** The number of bytes that had been written when the input ended. */
+  #writtenAtEnd = Infinity;
   /** The bytes read since the stream last let the event loop turn. From TURN_BYTES on, the socket is paused. */
   #turnBytes = 0;
 
@@ -151,7 +153,11 @@ class TcpStream implements ByteStream {
         if (!this.#isEnded) receiver.data(bytes);
       })
       .on("drain", () => receiver.drained?.())
-      .on("end", () => receiver.ended === undefined ? this.end() : receiver.ended())
+      .on("end", () => {
+        this.#writtenAtEnd = this.socket.bytesWritten;
+        if (receiver.ended === undefined) this.end();
+        else receiver.ended();
+      })
       .on("error", (error) => failure = error)
       .once("close", () => receiver.closed(failure));
     return this;
@@ -176,6 +182,10 @@ class TcpStream implements ByteStream {
 
   get unsentBytes(): number {
     return this.socket.writableLength;
+  }
+
+  isHalfClosed(): boolean {
+    return this.socket.bytesWritten > this.#writtenAtEnd && isConnected(this.socket);
   }
 
   write(bytes: Uint8Array): boolean {
@@ -206,6 +216,17 @@ class TcpStream implements ByteStream {
     this.#isEnded = true;
     this.socket.destroy();
   }
+}
+
+/**
+ * Asks the kernel whether the connection still exists. A socket whose input has ended reports a reset only at its next
+ * write, and `remoteAddress` is cached. A Unix socket needs no such question, since its first write fails.
+ */
+function isConnected(socket: Socket): boolean {
+  if (!socket.writable) return false;
+  if (socket.remotePort === undefined) return true;
+  const { _handle: handle } = socket as { _handle?: { getpeername?(address: object): number } };
+  return handle?.getpeername?.({}) === 0;
 }
 
 /**

@@ -35,8 +35,9 @@ export class Observer {
     this.slowLog.trim(this.settings.slowEntries);
   }
 
-  started(call: Call): void {
-    call.session.stats.sample(call.startMs);
+  /** Records the start of a command. `joinsBundle` says that it shares its start with the command before it. */
+  started(call: Call, joinsBundle = false): void {
+    if (!joinsBundle) call.session.stats.sample(call.startMs);
     this.activity.add(call);
     if (this.feed.isWanted) this.feed.started(call);
   }

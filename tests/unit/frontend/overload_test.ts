@@ -2,7 +2,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { Window, WINDOW_MIN } from "../../../core/frontend/window.ts";
-import { BUSY_MS_MAX, RunQueue, UNTIMED_REQUESTS } from "../../../core/platform/run_queue.ts";
+import { RunQueue, BUSY_MS_MAX, UNTIMED_REQUESTS, CONNECTION_REQUESTS } from "../../../core/platform/run_queue.ts";
 import { TestClock } from "../fixtures/clock.ts";
 import { FrontWorld, settled } from "./front_world.ts";
 import { leave, scene, send } from "./scene.ts";
@@ -36,7 +36,7 @@ async function slowCluster() {
 Deno.test("window: many deep pipelines share it, and a newcomer starts at once", async () => {
   const { held, pass, pipe, started } = await slowCluster();
   for (let i = 0; i < 20; i++) pipe(2000, `set k${i} v`);
-  assert(held.length < 4 * WINDOW_MIN, `${held.length} commands have started`);
+  assert(held.length < 2 * WINDOW_MIN, `${held.length} commands have started`);
   await pass(6000);
   assert(held.length < 2 * WINDOW_MIN, `${held.length} commands are in flight`);
   const before = started("k19");
@@ -148,7 +148,7 @@ Deno.test("run queue: pipelines let the event loop turn, and take turns with oth
 });
 
 Deno.test("run queue: the replies of a transaction that waits for its turn still leave together", async () => {
-  const inFirstTurn = UNTIMED_REQUESTS + BUSY_MS_MAX;
+  const inFirstTurn = UNTIMED_REQUESTS - 2 * CONNECTION_REQUESTS + BUSY_MS_MAX;
   for (let pings = inFirstTurn - 8; pings < inFirstTurn + 4; pings++) {
     const { world, poll } = await busyLoop();
     const client = world.connect();
@@ -172,4 +172,29 @@ Deno.test("run queue: a command whose client has closed does not start after a l
   connect("rpush q waiting");
   await stage.pass(2000);
   assertEquals(await outcome(), "waiting");
+});
+
+Deno.test("run queue: the time for a burst of new connections counts", async () => {
+  const { world, stats } = await busyLoop();
+  const clients = Array.from({ length: 2 * BUSY_MS_MAX }, () => {
+    void world.clock.sleep(1);
+    return world.connect();
+  });
+  for (const client of clients) send(client, "ping");
+  assertEquals(stats.calls, 0);
+});
+
+Deno.test("half-closed: a client that takes replies is served after a stall, but not after a long hang", async () => {
+  for (const [hungMs, expected] of [[0, "half"], [1500, "half"], [4000, ""]] as const) {
+    const { connect, cutOff, hang, outcome, stage } = await scene("proxy");
+    cutOff();
+    await stage.pass(5000);
+    const half = connect("ping", "rpush q half");
+    leave(half);
+    Object.assign(half, { isHalfClosed: () => true });
+    leave(connect("ping", "rpush q gone"));
+    await stage.pass(3000);
+    if (hungMs > 0) await hang(hungMs);
+    assertEquals(await outcome(), expected, `after a hang of ${hungMs} ms`);
+  }
 });
