@@ -527,7 +527,11 @@ export class Dispatcher implements BatchesListener {
     }
     const nowMs = this.ports.clock.monotonicMs();
     const slotOf = (unit: PendingUnit) => unit.gatheredAt ?? this.routes.slotFor(unit);
-    const troubleOf = (unit: PendingUnit) => this.upstreams.trouble(slotOf(unit), unit.lastReason);
+    const troubleOf = (unit: PendingUnit) => {
+      // An owner returns a write that cannot get its keys, so one that stays there waits for something else.
+      const isOutdated = unit.isWriteInFlight && unit.lastReason === KEY_IN_USE;
+      return this.upstreams.trouble(slotOf(unit), isOutdated ? undefined : unit.lastReason);
+    };
     const { timeoutMs } = this.upstreams;
     const isOverloaded = nowMs - this.#overloadedMs < timeoutMs;
     for (const lane of this.#active) {
