@@ -14,6 +14,7 @@ import { known } from "../platform/assert.ts";
 import type { Clock } from "../platform/ports.ts";
 import { CONNECTION_STREAMS_MAX } from "./admission.ts";
 import { trackGrpcBuffers } from "./buffers.ts";
+import { CallIntake } from "./call_intake.ts";
 import { deferClose } from "./defer_close.ts";
 import { Status } from "./errors.ts";
 import { WINDOW_BYTES } from "./messages.ts";
@@ -37,13 +38,16 @@ const LIMIT_STEP = 64;
 const WASTE_BURST = 500;
 const WASTE_PER_SECOND = 30;
 const REFUSALS: ReadonlySet<number> = new Set([Status.UNAUTHENTICATED, Status.PERMISSION_DENIED]);
+/** A client whose calls were refused has this long to notice that. */
+const LINGER_MS = 2000;
 
 /**
  * The longest timeout that a call may have, 24 days. grpc-js truncates a timeout to 32 bits of milliseconds, so a
  * longer one may expire at once.
  */
 const TIMEOUT_HOURS_MAX = 576;
-const UNITS_PER_HOUR: Readonly<Record<string, number>> = { H: 1, M: 60, S: 3600 };
+const HOUR_MS = 3_600_000;
+const UNIT_MS: Readonly<Record<string, number>> = { H: HOUR_MS, M: 60_000, S: 1000, m: 1, u: 1e-3, n: 1e-6 };
 
 /** The functions with which the RPC server tells the HTTP/2 limits what kind of caller and method a stream has. */
 export interface StreamClassifier {
@@ -63,14 +67,46 @@ export function http2Entrance(
   // grpc-js 1.14 has no option for a server's window, and no access to its sessions.
   const [http2Server] = (grpc as unknown as { http2Servers: Map<Http2Server, unknown> }).http2Servers.keys();
   const server = known(http2Server, "the HTTP/2 server of the connection injector");
+  const intake = new CallIntake(clock);
+  let newest: SessionGuard | undefined;
   server.on("session", (session) => {
     deferClose(session).setLocalWindowSize(WINDOW_BYTES);
-    new SessionGuard(session, clock, classifier);
+    newest = new SessionGuard(session, clock, classifier);
   });
   return (socket) => {
     // The session is created synchronously, with the settings of this moment.
     server.updateSettings({ initialWindowSize: WINDOW_BYTES, maxConcurrentStreams: initialLimit(socket) });
     injector.injectConnection(socket);
+    readThrough(intake, socket, known(newest, "the session of an injected connection"), clock);
+  };
+}
+
+/** Puts the intake between a socket and its session, which in Deno reads by a listener for `data`. */
+function readThrough(intake: CallIntake, socket: Socket, guard: SessionGuard, clock: Clock): void {
+  const [parse] = socket.listeners("data");
+  if (parse === undefined) return;
+  const { data, closed } = intake.open({
+    get timeoutMs() {
+      return guard.timeoutMs;
+    },
+    parse: (bytes) => parse.call(socket, bytes),
+    refuseFurtherCalls() {
+      linger(socket, clock);
+      guard.drain();
+    },
+  });
+  socket.removeAllListeners("data").on("data", data).once("close", closed);
+}
+
+/**
+ * Makes the socket wait for the client's close. Its session destroys it after the last reply, and a client that is still
+ * sending would get a TCP reset in place of the GOAWAY, which says that its calls have done nothing.
+ */
+function linger(socket: Socket, clock: Clock): void {
+  const destroy = socket.destroy.bind(socket);
+  socket.destroy = (error) => {
+    if (error || socket.readableEnded || socket.destroyed) return destroy(error);
+    return socket.end().resume().once("close", clock.after(LINGER_MS, () => destroy()));
   };
 }
 
@@ -81,6 +117,8 @@ function initialLimit(socket: Socket): number {
 
 /** Enforces the limits of one HTTP/2 connection. It sees each stream before grpc-js does. */
 class SessionGuard {
+  /** The timeout of the latest call, or Infinity. */
+  timeoutMs = Infinity;
   /** The limit of concurrent streams that was announced to the client. It never falls. */
   #limit: number;
   #open = 0;
@@ -107,7 +145,9 @@ class SessionGuard {
     this.#lastStreamId = stream.id ?? this.#lastStreamId;
     stream.once("close", () => this.#closed(stream));
     trackGrpcBuffers(stream);
-    capTimeout(headers);
+    this.timeoutMs = timeoutOf(headers);
+    const isTooLong = Number.isFinite(this.timeoutMs) && this.timeoutMs > TIMEOUT_HOURS_MAX * HOUR_MS;
+    if (isTooLong) headers["grpc-timeout"] = `${TIMEOUT_HOURS_MAX}H`;
     if (this.classifier.isStreaming(headers[":path"] ?? "")) {
       this.#streaming++;
       stream.once("close", () => this.#streaming--);
@@ -134,16 +174,16 @@ class SessionGuard {
       const nowMs = this.clock.monotonicMs();
       this.#wasted = 1 + Math.max(0, this.#wasted - (nowMs - this.#wastedAtMs) * WASTE_PER_SECOND / 1000);
       this.#wastedAtMs = nowMs;
-      if (this.#wasted > (this.#isAnonymous ? CONCURRENT_CALLS.anonymous : WASTE_BURST)) this.#drain();
+      if (this.#wasted > (this.#isAnonymous ? CONCURRENT_CALLS.anonymous : WASTE_BURST)) this.drain();
     }
     if (this.#isDraining && this.#open === 0) this.session.destroy();
   }
 
   /**
    * Sends GOAWAY, so that the client must make a new connection for further calls. Its open streams go on. This is for
-   * a client that resets many streams at once, which costs the server more than the client.
+   * a client that resets many streams at once, which costs the server more than the client, and for overload.
    */
-  #drain(): void {
+  drain(): void {
     const { session } = this;
     if (this.#isDraining || session.destroyed) return;
     this.#isDraining = true;
@@ -154,9 +194,8 @@ class SessionGuard {
   }
 }
 
-function capTimeout(headers: IncomingHttpHeaders): void {
-  const [, count, unit = ""] = /^(\d+)\s*([HMS])$/.exec(String(headers["grpc-timeout"])) ?? [];
-  if (Number(count) > TIMEOUT_HOURS_MAX * UNITS_PER_HOUR[unit]!) {
-    headers["grpc-timeout"] = `${TIMEOUT_HOURS_MAX}H`;
-  }
+/** Returns a call's timeout in milliseconds, or Infinity if it has none. */
+function timeoutOf(headers: IncomingHttpHeaders): number {
+  const [, count, unit] = /^(\d+)\s*([HMSmun])$/.exec(String(headers["grpc-timeout"])) ?? [];
+  return unit === undefined ? Infinity : Number(count) * UNIT_MS[unit]!;
 }

@@ -18,6 +18,7 @@ import {
   REQUEST_BYTES_MAX,
 } from "../../../core/rpc/admission.ts";
 import { unsentReplies } from "../../../core/rpc/buffers.ts";
+import { TURN_CALLS } from "../../../core/rpc/call_intake.ts";
 import { guarded } from "../../../core/rpc/credentials.ts";
 import { deferClose } from "../../../core/rpc/defer_close.ts";
 import { errorFromStatus, errorToStatus } from "../../../core/rpc/errors.ts";
@@ -32,8 +33,8 @@ const EMPTY_MESSAGE = new Uint8Array(5);
 const same = (bytes: Buffer) => bytes;
 
 /** A server without TLS, and a bare HTTP/2 connection to it. */
-async function start(bind: (services: Services) => void, settings: http2.Settings = {}) {
-  const server = await newTransport().listen("127.0.0.1:0", bind);
+async function start(bind: (services: Services) => void, settings: http2.Settings = {}, clock = systemClock) {
+  const server = await newTransport({ clock }).listen("127.0.0.1:0", bind);
   const sessions: http2.ClientHttp2Session[] = [];
   const connect = () => {
     const session = deferClose(http2.connect(`http://${server.address}`, { settings }));
@@ -250,4 +251,40 @@ Deno.test("limits: forwarded calls that fill their connection do not delay other
   assertEquals((await client.call(server.address, routing.ping, {}, 10_000)).role, "data");
   client.close();
   await calls;
+});
+
+Deno.test("limits: the calls of many connections let the event loop turn", async () => {
+  let inTurn = 0;
+  let most = 0;
+  // On a slow machine the server would take the client's burst for a hang.
+  const stillClock = { ...systemClock, monotonicMs: () => 0, wallMs: () => 0 };
+  const bind = (services: Services) =>
+    services.unary(kv.add, () => {
+      if (inTurn === 0) systemClock.after(0, () => inTurn = 0);
+      most = Math.max(most, ++inTurn);
+      return { sum: 1, version: 1 };
+    });
+  await using server = await start(bind, {}, stillClock);
+  const sessions = Array.from({ length: 6 }, server.connect);
+  const add = (session: http2.ClientHttp2Session) => statusOf(request(session, kv.add.path));
+  await Promise.all(sessions.map(add));
+  const calls = sessions.flatMap((session) => Array.from({ length: 200 }, () => add(session)));
+  assertEquals(new Set(await Promise.all(calls)), new Set([Status.OK]));
+  assert(most <= 4 * TURN_CALLS, `${most} calls have run in one turn`);
+});
+
+Deno.test("limits: once a waiting call is cancelled, each other one is answered or refused unrun", async () => {
+  let handled = 0;
+  // Each call takes 10 ms by the server's clock.
+  const clock = { ...systemClock, monotonicMs: () => 10 * handled, wallMs: () => 0 };
+  const bind = (services: Services) => services.unary(kv.add, () => ({ sum: ++handled, version: 1 }));
+  await using server = await start(bind, {}, clock);
+  const session = server.connect();
+  await statusOf(request(session, kv.add.path));
+  const streams = Array.from({ length: 250 }, () => request(session, kv.add.path));
+  streams.pop()!.close(http2.constants.NGHTTP2_CANCEL);
+  const answered = (await Promise.all(streams.map(statusOf))).filter((status) => status === Status.OK).length;
+  const refused = streams.filter(({ rstCode }) => rstCode === http2.constants.NGHTTP2_REFUSED_STREAM).length;
+  assertEquals([answered, refused], [handled - 1, streams.length - answered]);
+  assert(refused > 0);
 });
