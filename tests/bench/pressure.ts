@@ -32,7 +32,8 @@ for (const scenario of args.scenarios) {
     const fleet = await FLEETS[store]!(parts, path, machines);
     for (const [title, figure] of Object.entries(await SCENARIOS[scenario]!(fleet, args.seconds))) {
       console.error(`${store}: ${title}: ${rounded(figure)}`);
-      rows.set(title, [...rows.get(title) ?? [title], rounded(figure)]);
+      const row = rows.get(title) ?? [title, ...args.only.map(() => "")];
+      rows.set(title, row.with(1 + args.only.indexOf(store), rounded(figure)));
     }
   }
 }

@@ -1,6 +1,7 @@
 /** Three machines with a password: kv in each layout, and Redis with a Sentinel on each machine. */
 
 import { REDIS_PORT } from "../../../commands/redis/address.ts";
+import { splitAddress } from "../../../core/platform/address.ts";
 import { Connection } from "../../differential/resp.ts";
 import { Peers, type PeersLayout } from "../../e2e/harness/peers.ts";
 import { REFERENCE_REDIS } from "../../runner/tools.ts";
@@ -22,6 +23,8 @@ export interface Fleet {
   readonly follower: Machine;
   /** For each slot, a number that grows by one with each change of its primary. */
   epochs(): Promise<number[]>;
+  /** Starts `kv redis` beside the clients. Only kv has it. */
+  startProxy?(): Promise<Target>;
 }
 
 type Start = (parts: AsyncDisposableStack, directory: string, machines: readonly Machine[]) => Promise<Fleet>;
@@ -35,6 +38,10 @@ function kv(layout: PeersLayout): Start {
       machines,
       target: { host: primary.place.address, port: REDIS_PORT, password: peers.password },
       follower: peers.machines.find((each) => each !== primary && each !== leader)!.place,
+      async startProxy() {
+        const address = await parts.use(peers.startProxy()).ready("redis");
+        return { ...splitAddress(address), password: peers.password };
+      },
       async epochs() {
         const slots = (await peers.whole()).servers.flatMap(({ reply }) => reply?.slots ?? []);
         return slots.sort((a, b) => a.slot - b.slot).map(({ epoch }) => epoch);

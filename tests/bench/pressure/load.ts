@@ -20,7 +20,20 @@ export interface Target {
   readonly host: string;
   readonly port: number;
   readonly password: string;
+  /** Makes the clients, if they do not speak Redis' protocol. */
+  readonly connect?: Connect;
 }
+
+/** One client of a load. */
+export interface Sender {
+  send(count: number): void;
+  /** Whether the load must replace it. */
+  hasFailed(nowMs: number): boolean;
+  close(): void;
+}
+
+/** Opens a client, which reports its timely replies to `succeeded`. */
+export type Connect = (target: Target, shape: Shape, succeeded: (count: number) => void) => Sender;
 
 export interface Shape {
   readonly connections: number;
@@ -40,7 +53,7 @@ export interface Measured {
 
 /** A load that runs until its disposal. */
 export class Load implements Disposable {
-  readonly #clients: Client[];
+  readonly #clients: Sender[];
   readonly #timer = setInterval(() => this.#tick(), TICK_MS);
   readonly #startMs = performance.now();
   #offered = 0;
@@ -65,8 +78,9 @@ export class Load implements Disposable {
     for (const client of this.#clients) client.close();
   }
 
-  #connect(): Client {
-    return new Client(this.target, this.shape, (count) => {
+  #connect(): Sender {
+    const connect: Connect = this.target.connect ?? ((...args) => new Client(...args));
+    return connect(this.target, this.shape, (count) => {
       this.#succeeded += count;
       this.#endPause();
     });
@@ -95,7 +109,7 @@ export class Load implements Disposable {
 }
 
 /** One connection. Each reply is one line, and the first is that to AUTH. */
-class Client {
+class Client implements Sender {
   readonly #socket: net.Socket;
   /** The runs of commands that lack replies, the oldest first. */
   readonly #inFlight: { readonly dueMs: number; left: number }[] = [];

@@ -2,9 +2,11 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Fleet } from "./fleets.ts";
-import { Load, type Measured, type Shape } from "./load.ts";
+import { type Shape, Load, type Measured, type Target } from "./load.ts";
+import { grpcClient, nativeClient } from "./own_port.ts";
 
 const BUSY = { connections: 50, timeoutMs: 5000 };
+const OWN_PORT = { ...BUSY, connections: 10 };
 const LIGHT = { connections: 10, timeoutMs: 5000, perSecond: 100 };
 const POOL = { connections: 500, timeoutMs: 500, perSecond: 1000 };
 const STALL_MS = 1500;
@@ -19,9 +21,9 @@ async function steady({ target }: Fleet, shape: Shape, seconds: number): Promise
 }
 
 /** Measures the capacity, and then the timely replies when three times as much is offered. */
-async function overload(fleet: Fleet, seconds: number): Promise<{ capacity: number; timely: number }> {
-  const { perSecond: capacity } = await steady(fleet, { ...BUSY, pipeline: 16 }, seconds);
-  const { perSecond: timely } = await steady(fleet, { ...BUSY, perSecond: 3 * capacity }, seconds);
+async function overload(fleet: Fleet, seconds: number, busy = BUSY): Promise<{ capacity: number; timely: number }> {
+  const { perSecond: capacity } = await steady(fleet, { ...busy, pipeline: 16 }, seconds);
+  const { perSecond: timely } = await steady(fleet, { ...busy, perSecond: 3 * capacity }, seconds);
   return { capacity, timely };
 }
 
@@ -32,6 +34,13 @@ async function recoverySeconds({ target }: Fleet): Promise<number> {
     if ((await load.measure(1)).perSecond >= 0.8 * LIGHT.perSecond) return seconds;
   }
   return Infinity;
+}
+
+/** Lets all machines run only for this share of the time, until disposal. */
+function throttle({ machines }: Fleet, share: number): AsyncDisposableStack {
+  const throttles = new AsyncDisposableStack();
+  for (const machine of machines) throttles.use(machine.slowProcessor(share));
+  return throttles;
 }
 
 export const SCENARIOS: Readonly<Record<string, Scenario>> = {
@@ -50,6 +59,25 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
       "timely replies at three times that, as a share of it": timely / capacity,
       "time until a light load is served again, s": await recoverySeconds(fleet),
     };
+  },
+
+  async "other-ports"(fleet, seconds) {
+    const figures: Record<string, number> = {};
+    if (fleet.startProxy === undefined) return figures;
+    const measure = async (name: string, target: Target, busy: typeof BUSY) => {
+      const { capacity, timely } = await overload({ ...fleet, target }, seconds, busy);
+      figures[`${name}: capacity, writes/s`] = capacity;
+      figures[`${name}: timely replies at three times that, as a share`] = timely / capacity;
+    };
+    await measure("kv redis", await fleet.startProxy(), BUSY);
+    for (const [name, connect] of [["kv's client", nativeClient], ["unary gRPC", grpcClient]] as const) {
+      const target = { ...fleet.target, connect };
+      await steady({ ...fleet, target }, { ...OWN_PORT, pipeline: 16 }, seconds / 2);
+      // These clients cost about as much as the server, and could not overload one that has a whole core.
+      await using _ = throttle(fleet, 0.15);
+      await measure(name, target, OWN_PORT);
+    }
+    return figures;
   },
 
   async "slow-disk"(fleet, seconds) {
@@ -72,8 +100,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
 
   async starved(fleet, seconds) {
     const before = await fleet.epochs();
-    await using throttles = new AsyncDisposableStack();
-    for (const machine of fleet.machines) throttles.use(machine.slowProcessor(0.25));
+    await using throttles = throttle(fleet, 0.25);
     await overload(fleet, seconds);
     await throttles.disposeAsync();
     const changes = (await fleet.epochs()).map((epoch, slot) => epoch - before[slot]!);
