@@ -78,11 +78,13 @@ groups:
         annotations:
           summary: "The p99 fsync latency of {{ $labels.instance }} is above 100 ms"
       - alert: KvOverloaded
-        expr: increase(kv_promises_lapsed_total[15m]) > 100 or kv_event_loop_delay_seconds > 0.3
+        expr: >-
+          increase(kv_promises_lapsed_total[15m]) > 100 or kv_event_loop_delay_seconds > 0.3
+          or rate(kv_overload_seconds_total[2m]) > 0.5
         for: 5m
         labels: { severity: ticket }
         annotations:
-          summary: "{{ $labels.instance }} has event loop stalls or lapsed leases: it needs more CPU or memory"
+          summary: "{{ $labels.instance }} has waiting clients, stalls or lapsed leases: it needs more CPU or memory"
       - alert: KvRedisCommandsFail
         expr: sum by (instance) (rate(kv_redis_errors_total{code=~"TRYAGAIN|UNKNOWN"}[2m])) > 0
         for: 5m

@@ -65,7 +65,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: ticket, instance: a }
             exp_annotations: {
-              summary: "a has event loop stalls or lapsed leases: it needs more CPU or memory",
+              summary: "a has waiting clients, stalls or lapsed leases: it needs more CPU or memory",
             }
       - eval_time: 15m
         alertname: KvCertificateEnds
