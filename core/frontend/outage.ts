@@ -27,6 +27,8 @@ export type Probe = () => Promise<boolean>;
  */
 export class OutageWatch {
   isOutage = false;
+  /** Whether an owner has run a command since the last probe ended. Under overload it may do that, and fail the probe. */
+  hasServed = false;
   #probe: Probe | undefined;
   #timeoutMs = Infinity;
   /** The probes that have failed since the last success, and the time that they cover. */
@@ -73,8 +75,10 @@ export class OutageWatch {
     return this.#probing = this.#probe!().then((isReached) => {
       this.#probing = undefined;
       if (this.#isStopped) return;
-      if (isReached) this.#succeeded();
-      else this.#failed();
+      if (isReached || this.hasServed) this.#succeeded();
+      // The outage may have begun after those commands, so the probe still counts as the first failure.
+      if (!isReached) this.#failed();
+      this.hasServed = false;
     });
   }
 

@@ -121,7 +121,9 @@ export class NodeSlots {
     this.replicator = new Replicator({ ...common, builds, ownership, propose, mayBeAtFault, beaten });
     const suspect = (owner: NodeRef) => master.suspect(owner);
     const replica = this.replica = new Replica({ ...common, builds, recent, ownership, suspect });
-    this.peers = new PeerWatch({ ...common, ownership, suspect, time: replica.watch.time }, changed);
+    const { watch } = replica;
+    const suspectUnlessBusy = (owner: NodeRef) => watch.isBusy(owner) ? undefined : suspect(owner);
+    this.peers = new PeerWatch({ ...common, ownership, suspect: suspectUnlessBusy, time: watch.time }, changed);
     this.disk = new DiskWatch({ ...common, time: replica.watch.time });
     this.cpu = new CpuWatch({ ...world, time: replica.watch.time });
     this.#mender = new Mender({ ...common, ownership });

@@ -1,5 +1,6 @@
 /** Shares the event loop's time among the clients of all ports, and keeps them from holding it for long. */
 
+import { Listeners } from "./listeners.ts";
 import { Overload } from "./overload.ts";
 import { afterPolling } from "./polling.ts";
 import type { Cancel, Clock } from "./ports.ts";
@@ -31,6 +32,11 @@ const queues = new WeakMap<Clock, RunQueue>();
  */
 export class RunQueue {
   readonly overload = new Overload();
+  /**
+   * Is told the time whenever the process deals with a client that has to wait. Merely accepting and reading
+   * hundreds of clients can keep a slow machine from its timers for a second.
+   */
+  readonly busy = new Listeners<[nowMs: number]>();
   /** The waiting clients in their order, each with the time at which it has joined. */
   readonly #waiting = new Map<Runnable, number>();
   /** Requests may start until this time. It is -Infinity while clients wait, except during the quantum of one. */
@@ -60,9 +66,11 @@ export class RunQueue {
 
   /** Counts the work for a new connection, so that the requests of a burst of them are timed from its start. */
   connected(): void {
+    const nowMs = this.clock.monotonicMs();
+    if (nowMs >= this.#untilMs) this.busy.emit(nowMs);
     if (this.#untimed === 0) return;
     this.#untimed = Math.max(0, this.#untimed - CONNECTION_REQUESTS);
-    if (this.#untimed === 0) this.#limitTime(this.clock.monotonicMs() + BUSY_MS_MAX);
+    if (this.#untimed === 0) this.#limitTime(nowMs + BUSY_MS_MAX);
   }
 
   /** When the client joined the queue, or undefined if it does not wait. */
@@ -86,6 +94,7 @@ export class RunQueue {
   #join(client: Runnable, nowMs: number): void {
     if (!this.#waiting.has(client)) this.#waiting.set(client, nowMs);
     if (!this.#isServing) this.#serveAfterPolling();
+    this.busy.emit(nowMs);
   }
 
   #serveAfterPolling(): void {

@@ -323,6 +323,11 @@ export class Link implements Incoming<ReplicateReply> {
     else this.#beat(undefined, copies);
   }
 
+  /** Sends a keepalive. It renews no lease, but keeps the follower from reporting this node as silent. */
+  keepAlive(): void {
+    this.#send({ isBusy: true });
+  }
+
   /** Forgets the heartbeats in flight, so that replies to them grant no leases. */
   voidHeartbeats(): void {
     this.#bypass.forget();

@@ -383,7 +383,7 @@ class OwnerStream implements Incoming<ReplicateBatch> {
       throw new KvError("invalid", "a replication stream must begin with its sender");
     }
     if (ownership.ring === undefined) throw new KvError("unavailable", "this node has not seen a ring yet");
-    replica.watch.heard(this.#from);
+    replica.watch.heard(this.#from, batch.isBusy);
     if (batch.heartbeat !== undefined) this.#heartbeat(this.#from, batch.heartbeat);
     for (const { slot, epoch } of batch.queries) this.#query(this.#from, slot, epoch);
     for (const begin of batch.begins) replica.begin(this, begin);
@@ -499,6 +499,8 @@ class OwnerStream implements Incoming<ReplicateBatch> {
 
 /** The last sign of life from an owner. Its times are measured by {@link OwnTime}. */
 interface Heard {
+  /** When the owner last sent a keepalive. */
+  readonly busyMs: number;
   readonly ref: NodeRef;
   readonly atMs: number;
   /** Whether the owner's stream has broken since it was last heard. */
@@ -507,6 +509,8 @@ interface Heard {
 }
 
 const REPORT_AGAIN_MS = 200;
+/** An owner counts as busy for this long after a keepalive. */
+const BUSY_MS = 1500;
 
 /**
  * Reports a silent owner to the master: the first sign of a dead or partitioned node. Only in-sync followers
@@ -527,12 +531,19 @@ export class OwnerWatch {
     this.time = new OwnTime(clock, isAlone);
   }
 
-  heard(ref: NodeRef): void {
+  heard(ref: NodeRef, isBusy = false): void {
     const before = this.#heard.get(ref.id);
     const reportedMs = before !== undefined && sameRef(before.ref, ref) ? before.reportedMs : -Infinity;
-    this.#heard.set(ref.id, { ref, atMs: this.time.nowMs(), broken: false, reportedMs });
+    const atMs = this.time.nowMs();
+    const busyMs = isBusy ? atMs : before?.busyMs ?? -Infinity;
+    this.#heard.set(ref.id, { ref, atMs, busyMs, broken: false, reportedMs });
     const { promiseMs } = known(this.ownership.ring, "the ring");
     this.#cancel ??= this.clock.every(promiseMs / 4, () => this.#scan());
+  }
+
+  /** Whether the owner has lately sent a keepalive, which explains why it answers no ping. */
+  isBusy({ id }: NodeRef): boolean {
+    return this.time.nowMs() - (this.#heard.get(id)?.busyMs ?? -Infinity) < BUSY_MS;
   }
 
   broken(ref: NodeRef): void {

@@ -5,6 +5,7 @@ import { messageOf } from "../platform/errors.ts";
 import { Histogram } from "../platform/metrics.ts";
 import { EXTENDED_MS_MAX } from "../platform/own_time.ts";
 import type { Cancel, Clock } from "../platform/ports.ts";
+import { RunQueue } from "../platform/run_queue.ts";
 import { HEARTBEATS_PER_LEASE, HOLD_MS, SUCCESSOR_WAIT_MS } from "../platform/timing.ts";
 import { inMicrotask } from "../platform/microtask.ts";
 import { Comparison } from "./comparison.ts";
@@ -69,6 +70,9 @@ export class Replicator {
   #placement: Placement | undefined;
   #cancelHeartbeat: Cancel | undefined;
   #heartbeatMs = 0;
+  #cancelKeepalive: Cancel | undefined;
+  /** When the followers were last sent a keepalive. */
+  #keptAliveMs = 0;
   /** The time of the last heartbeat, or of the end of this process's last pause if that is later. */
   #awakeMs = 0;
   /** How far the wall clock was ahead of the monotonic one at the last heartbeat. */
@@ -157,6 +161,7 @@ export class Replicator {
   stop(): void {
     this.#stopped = true;
     this.#cancelHeartbeat?.();
+    this.#cancelKeepalive?.();
     this.#cancelWake?.();
     for (const link of this.#links.values()) link.close();
     this.#links.clear();
@@ -174,6 +179,7 @@ export class Replicator {
       this.#heartbeatMs = ring.promiseMs / (this.parts.isAlone ? 1 : HEARTBEATS_PER_LEASE);
       this.#awakeMs = clock.monotonicMs();
       this.#cancelHeartbeat = clock.every(this.#heartbeatMs, () => this.#beat());
+      this.#cancelKeepalive = RunQueue.of(clock).busy.add((nowMs) => this.#keepAlive(nowMs));
     }
     for (const [name, link] of this.#links) {
       if (addressOf(ring, link.to) === link.address) continue;
@@ -257,6 +263,13 @@ export class Replicator {
     }
     this.parts.beaten?.();
     void this.#consider();
+  }
+
+  /** Shows the followers that this process runs, if clients keep its event loop from the timer of the heartbeats. */
+  #keepAlive(nowMs: number): void {
+    if (nowMs - Math.max(this.#awakeMs, this.#keptAliveMs) <= this.#heartbeatMs) return;
+    this.#keptAliveMs = nowMs;
+    for (const link of this.#links.values()) link.keepAlive();
   }
 
   /**

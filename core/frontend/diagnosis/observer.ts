@@ -84,6 +84,7 @@ export class Observer {
     const completion = executed?.completion;
     if (countError(session, command.name, reply)) counts.failed++;
     if (completion !== undefined) {
+      session.server.outageWatch.hasServed = true;
       stats.hits += completion.hits ?? 0;
       stats.misses += completion.misses ?? 0;
       if (completion.script !== undefined) {

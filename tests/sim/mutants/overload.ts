@@ -4,6 +4,7 @@ import { type Mutant, mutantsOf } from "./mutant.ts";
 
 const IN_VAIN = "the server works only for clients that have timed out";
 const LOSES = "a script that pipes commands into a socket loses them";
+const REPLACED = "a busy primary is replaced";
 
 export const OVERLOAD_MUTANTS: readonly Mutant[] = [
   ...mutantsOf("core", { test: "tests/unit/frontend/overload_test.ts" }, [
@@ -49,7 +50,19 @@ export const OVERLOAD_MUTANTS: readonly Mutant[] = [
       "",
       "an old write lands on newer data",
     ],
-  ]),
+["overload: a stall drops a client that takes replies", "frontend/presence.ts", "hasStalled && !this.#stillWaits", "hasStalled", LOSES],
+["overload: a burst of connections is not timed", "frontend/connection.ts", "this.#runQueue.connected();", "", REPLACED],
+]),
+  ...mutantsOf("core", { test: "tests/unit/rpc/sockets_test.ts" }, [
+["overload: a reset passes for a half-close", "rpc/sockets.ts", " && isConnected(this.socket)", "", "an old write lands on newer data"],
+]),
+  ...mutantsOf("core", { test: "tests/unit/rpc/call_intake_test.ts" }, [
+["overload: cancelled gRPC calls are parsed", "rpc/call_intake.ts", "inlet.calls.hasCancelledCall || ", "", IN_VAIN],
+["overload: gRPC calls outwait the hang gate", "rpc/call_intake.ts", "this.#endWait(each, hang)", "[each, hang]", "an old write lands on newer data"],
+]),
+  ...mutantsOf("core", { test: "tests/unit/replication/keepalive_test.ts" }, [
+["overload: a busy owner sends no keepalive", "replication/link.ts", "this.#send({ isBusy: true });", "", REPLACED],
+]),
   ...mutantsOf("core/client", { test: "tests/unit/client/overload_test.ts" }, [
     [
       "overload: the client sends its oldest operations first",

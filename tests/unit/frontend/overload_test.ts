@@ -198,3 +198,15 @@ Deno.test("half-closed: a client that takes replies is served after a stall, but
     assertEquals(await outcome(), expected, `after a hang of ${hungMs} ms`);
   }
 });
+
+Deno.test("an owner that runs commands is no outage, although it is too busy for the probes", async () => {
+  const { connect, frontEnd: { outageWatch }, stage } = await scene("proxy");
+  outageWatch.start(() => Promise.resolve(false), 5000);
+  for (let second = 0; second < 10; second++) {
+    connect("incr n");
+    await stage.pass(1000);
+  }
+  assert(!outageWatch.isOutage);
+  await stage.pass(10_000);
+  assert(outageWatch.isOutage);
+});

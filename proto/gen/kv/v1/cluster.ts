@@ -323,6 +323,8 @@ export interface ReplicateBatch {
    * ignored.
    */
   openedMs: number;
+  /** A keepalive: the owner runs, but its clients delay its heartbeats and its replies to pings. */
+  isBusy?: boolean | undefined;
 }
 
 /**
@@ -2286,6 +2288,7 @@ function createBaseReplicateBatch(): ReplicateBatch {
     mismatch: undefined,
     part: undefined,
     openedMs: 0,
+    isBusy: undefined,
   };
 }
 
@@ -2330,6 +2333,9 @@ export const ReplicateBatch = {
     }
     if (message.openedMs !== 0) {
       writer.uint32(97).double(message.openedMs);
+    }
+    if (message.isBusy !== undefined) {
+      writer.uint32(104).bool(message.isBusy);
     }
     return writer;
   },
@@ -2452,6 +2458,13 @@ export const ReplicateBatch = {
           }
 
           message.openedMs = reader.double();
+          continue;
+        case 13:
+          if (tag !== 104) {
+            break;
+          }
+
+          message.isBusy = reader.bool();
           continue;
       }
       reader.skip(tag);
