@@ -123,7 +123,10 @@ export class NodeSlots {
     const replica = this.replica = new Replica({ ...common, builds, recent, ownership, suspect });
     const { watch } = replica;
     const suspectUnlessBusy = (owner: NodeRef) => watch.isBusy(owner) ? undefined : suspect(owner);
-    this.peers = new PeerWatch({ ...common, ownership, suspect: suspectUnlessBusy, time: watch.time }, changed);
+    this.peers = new PeerWatch(
+      { ...common, ownership, suspect: suspectUnlessBusy, time: watch.time },
+      changed,
+    );
     this.disk = new DiskWatch({ ...common, time: replica.watch.time });
     this.cpu = new CpuWatch({ ...world, time: replica.watch.time });
     this.#mender = new Mender({ ...common, ownership });

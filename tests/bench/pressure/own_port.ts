@@ -21,7 +21,11 @@ export const nativeClient: Connect = (target, shape, succeeded) => {
 };
 
 export const grpcClient: Connect = (target, shape, succeeded) => {
-  const options = { "grpc.use_local_subchannel_pool": 1, "grpc.enable_http_proxy": 0, "grpc.enable_channelz": 0 };
+  const options = {
+    "grpc.use_local_subchannel_pool": 1,
+    "grpc.enable_http_proxy": 0,
+    "grpc.enable_channelz": 0,
+  };
   const client = new Client(addressOf(target), guarded(credentials.createInsecure()), options);
   const metadata = new Metadata();
   metadata.set("authorization", `Bearer ${tokenOfPassword(target.password)}`);
@@ -29,7 +33,15 @@ export const grpcClient: Connect = (target, shape, succeeded) => {
   const encode = (key: Uint8Array) => asBuffer(encodeMessage(kv.put.encodeRequest, { ...request, key }));
   const put: Put = (key, done) => {
     const deadline = Date.now() + shape.timeoutMs;
-    client.makeUnaryRequest(kv.put.path, encode, kv.put.decodeReply, key, metadata, { deadline }, (error) => done(error === null));
+    client.makeUnaryRequest(
+      kv.put.path,
+      encode,
+      kv.put.decodeReply,
+      key,
+      metadata,
+      { deadline },
+      (error) => done(error === null),
+    );
   };
   return senderOf(put, () => client.close(), shape, succeeded);
 };

@@ -2,7 +2,7 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Fleet } from "./fleets.ts";
-import { type Shape, Load, type Measured, type Target } from "./load.ts";
+import { Load, type Measured, type Shape, type Target } from "./load.ts";
 import { grpcClient, nativeClient } from "./own_port.ts";
 
 const BUSY = { connections: 50, timeoutMs: 5000 };
@@ -21,7 +21,11 @@ async function steady({ target }: Fleet, shape: Shape, seconds: number): Promise
 }
 
 /** Measures the capacity, and then the timely replies when three times as much is offered. */
-async function overload(fleet: Fleet, seconds: number, busy = BUSY): Promise<{ capacity: number; timely: number }> {
+async function overload(
+  fleet: Fleet,
+  seconds: number,
+  busy = BUSY,
+): Promise<{ capacity: number; timely: number }> {
   const { perSecond: capacity } = await steady(fleet, { ...busy, pipeline: 16 }, seconds);
   const { perSecond: timely } = await steady(fleet, { ...busy, perSecond: 3 * capacity }, seconds);
   return { capacity, timely };

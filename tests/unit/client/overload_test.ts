@@ -9,7 +9,7 @@ import type { Incoming } from "../../../core/platform/ports.ts";
 import { type OperationBatch, OperationKind, Reply, type ReplyBatch } from "../../../proto/gen/kv/v1/kv.ts";
 import { TestClock } from "../fixtures/clock.ts";
 import { messageWith } from "../rpc/messages.ts";
-import { KEY_A, cluster } from "./world.ts";
+import { cluster, KEY_A } from "./world.ts";
 
 const TICK_MS = 50;
 const TIMEOUT_MS = 2000;
@@ -85,7 +85,8 @@ Deno.test("operations that time out unsent share an error, and each ends at its 
   await world.run(client.put(KEY_A, "1"));
   nodes[0].script = () => "silence";
   const errors: KvError[] = [];
-  const put = (timeoutMs: number) => client.put(KEY_A, "1", { timeoutMs }).catch((error) => errors.push(error));
+  const put = (timeoutMs: number) =>
+    client.put(KEY_A, "1", { timeoutMs }).catch((error) => errors.push(error));
   const sent = Array.from({ length: 1024 }, () => put(450));
   await world.run(Promise.all(Array.from({ length: 1000 }, () => put(100))));
   assertEquals([errors.length, new Set(errors).size, errors[0]!.code], [1000, 1, "unavailable"]);

@@ -2,7 +2,12 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { Window, WINDOW_MIN } from "../../../core/frontend/window.ts";
-import { RunQueue, BUSY_MS_MAX, UNTIMED_REQUESTS, CONNECTION_REQUESTS } from "../../../core/platform/run_queue.ts";
+import {
+  BUSY_MS_MAX,
+  CONNECTION_REQUESTS,
+  RunQueue,
+  UNTIMED_REQUESTS,
+} from "../../../core/platform/run_queue.ts";
 import { TestClock } from "../fixtures/clock.ts";
 import { FrontWorld, settled } from "./front_world.ts";
 import { leave, scene, send } from "./scene.ts";

@@ -16,7 +16,8 @@ function frame(type: number, flags: number, streamId: number, length: number): B
   return bytes;
 }
 
-const call = (streamId: number, length = 20) => Buffer.concat([frame(1, 4, streamId, 12), frame(0, 1, streamId, length)]);
+const call = (streamId: number, length = 20) =>
+  Buffer.concat([frame(1, 4, streamId, 12), frame(0, 1, streamId, length)]);
 const reset = (streamId: number) => frame(3, 0, streamId, 4);
 
 function server() {
@@ -32,8 +33,14 @@ function server() {
       parse: (chunk) => void (bytes += isRefused ? 0 : chunk.length),
       refuseFurtherCalls: () => void (isRefused = true),
     });
-    socket.data(Buffer.concat([PREFACE, ...Array.from({ length: calls }, (_, i) => call(2 * i + 1, length))]));
-    return { ...socket, started: () => Math.floor(bytes / call(1, length).length), isRefused: () => isRefused };
+    socket.data(
+      Buffer.concat([PREFACE, ...Array.from({ length: calls }, (_, i) => call(2 * i + 1, length))]),
+    );
+    return {
+      ...socket,
+      started: () => Math.floor(bytes / call(1, length).length),
+      isRefused: () => isRefused,
+    };
   };
   const turns = (count: number, eachMs = 100) => {
     for (let i = 0; i < count; i++) {

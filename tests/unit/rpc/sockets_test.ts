@@ -65,7 +65,11 @@ Deno.test("a reply tells a half-closed connection from a closed one, also with T
     const sockets = tcpSockets({ clock: systemClock, log() {}, certificates });
     const listener = await sockets.listen(
       "127.0.0.1:0",
-      (stream) => ({ data: (bytes) => void stream.write(bytes), ended: () => ended.resolve(stream), closed() {} }),
+      (stream) => ({
+        data: (bytes) => void stream.write(bytes),
+        ended: () => ended.resolve(stream),
+        closed() {},
+      }),
     );
     const target = { ...splitAddress(listener.address), allowHalfOpen: true, rejectUnauthorized: false };
     const client = certificates === undefined ? connect(target) : connectTls(target);
