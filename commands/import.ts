@@ -16,7 +16,7 @@ import {
 } from "./framework/command.ts";
 import { aofFiles } from "./import/aof_files.ts";
 import { endpointFlags, endpointOf, isUrl } from "./import/endpoint_flags.ts";
-import type { Endpoint } from "../core/remote/endpoint.ts";
+import type { Endpoint, SourceConf } from "../core/remote/endpoint.ts";
 import { entriesOf, InputError, linesAt } from "./import/json_lines.ts";
 import { loadSource, reportLoad, warningsFor } from "./import/load_source.ts";
 import { openRdb } from "./import/rdb.ts";
@@ -74,7 +74,7 @@ An import that fails after its first write for any other reason prints a count a
     flag("unfollow", "end that, and take writes again"),
     flag("users", "also copy the ACL users of the Redis"),
     ...LOGIN_FLAGS,
-    flag("source-conf FILE", "the redis.conf of a log or of --follow, if it has rename-command"),
+    flag("source-conf FILE", "the redis.conf of a log or of --follow, for rename-command and bf-*"),
     verboseFlag,
   ],
   async run(context) {
@@ -97,9 +97,9 @@ async function importFile(context: Context, path: string): Promise<void> {
       ["prefix", "db"],
       (flag) => `${flag} is not for an append-only log: import an RDB file`,
     );
-    const renames = await sourceRenames(context);
+    const conf = await sourceConf(context);
     const { importAof } = await import("./import/aof.ts");
-    return await importAof(loadOptionsOf(context), await context.connect(), log, renames);
+    return await importAof(loadOptionsOf(context), await context.connect(), log, conf);
   }
   refuseSourceConf(context);
   using rdb = path === "-" ? undefined : openRdb(path, sourceOptions(context));
@@ -116,8 +116,8 @@ function refuseSourceConf({ typed }: Context): void {
   refuseTyped(typed, ["source-conf"], (flag) => `${flag} is only for an append-only log, or for --follow`);
 }
 
-async function sourceRenames({ flags }: Context): Promise<Endpoint["renames"]> {
-  return (await import("./import/source_conf.ts")).renamesIn(flags.text("source-conf"));
+async function sourceConf({ flags }: Context): Promise<SourceConf> {
+  return (await import("./import/source_conf.ts")).sourceConfIn(flags.text("source-conf"));
 }
 
 function scopeOf({ flags }: Context, db: number | undefined): Scope {
@@ -172,8 +172,8 @@ async function importDatabase(context: Context, url: string): Promise<void> {
   const endpoint = endpointOf(url, flags);
   if (endpoint.kind !== "redis") refuseRedisFlags(context);
   if (flags.boolean("follow")) {
-    const renames = await sourceRenames(context);
-    return await (await import("./import/follow.ts")).followRedis(context, { ...endpoint, renames });
+    const conf = await sourceConf(context);
+    return await (await import("./import/follow.ts")).followRedis(context, { ...endpoint, ...conf });
   }
   refuseSourceConf(context);
   using source = await openSource(context, endpoint);

@@ -1,6 +1,7 @@
 /** Replays an append-only log. Meanwhile the cluster follows it, so that no key expires before its last command. */
 
 import { dirname, resolve } from "node:path";
+import type { SourceConf } from "../../core/remote/endpoint.ts";
 import { rdbFile } from "./rdb.ts";
 import { applyChunk } from "../../core/remote/replicaof/apply.ts";
 import { importReplayer } from "../../core/remote/replicaof/cluster.ts";
@@ -18,7 +19,6 @@ import { KvError, messageOf } from "../../core/platform/errors.ts";
 import { processBudgetBytes } from "../../core/platform/memory/system.ts";
 import { systemClock } from "../../core/platform/system.ts";
 import { raiseText } from "../../core/ring/maxmemory.ts";
-import type { Renames } from "../../proto/gen/kv/v1/redis.ts";
 
 const CHUNK_BYTES = 256 << 10;
 
@@ -26,7 +26,7 @@ const CHUNK_BYTES = 256 << 10;
 interface Commands {
   readonly file: RdbFile;
   readonly offset: number;
-  readonly renames: Renames | undefined;
+  readonly conf: SourceConf;
 }
 
 /** Imports an append-only log. All its files are read and checked once before anything is written. */
@@ -34,7 +34,7 @@ export async function importAof(
   options: LoadOptions,
   client: Client,
   paths: readonly string[],
-  renames: Renames | undefined,
+  conf: SourceConf,
 ): Promise<void> {
   const status = new Status(options.io, systemClock);
   using opened = new DisposableStack();
@@ -51,7 +51,7 @@ export async function importAof(
   const all = files.map((file) => ({
     file,
     offset: file === base ? snapshot?.reader.position ?? 0 : 0,
-    renames,
+    conf,
   }));
   let total = 0;
   let done = 0;
@@ -118,8 +118,8 @@ function open(path: string): Deno.FsFile {
   }
 }
 
-function logOf({ file, offset, renames }: Commands): CommandLog {
-  return new CommandLog(file.name, { offset, db: 0 }, renames);
+function logOf({ file, offset, conf }: Commands): CommandLog {
+  return new CommandLog(file.name, { offset, db: 0 }, conf);
 }
 
 function* chunksOf({ file, offset }: Commands): Generator<Uint8Array> {

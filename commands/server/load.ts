@@ -1,5 +1,6 @@
 /** Loads a file of Redis into a new server, with the loader of `kv import`. */
 
+import { sourceConfOf } from "../import/source_conf.ts";
 import type { Plan } from "./plan.ts";
 import { copyTimeoutMs, type LoadOptions } from "../bulk/options.ts";
 import { importAof } from "../import/aof.ts";
@@ -9,7 +10,6 @@ import { openRdb } from "../import/rdb.ts";
 import { replayParts } from "../../core/remote/replicaof/cluster.ts";
 import { AS_THEY_ARE } from "../../core/bulk/load.ts";
 import type { Client } from "../../core/client/api.ts";
-import { renamesOf } from "../../core/frontend/renames.ts";
 import { KvError } from "../../core/platform/errors.ts";
 import { unfollow } from "../../core/router/replay.ts";
 
@@ -35,7 +35,7 @@ export async function loadFile(
     timeoutMs: copyTimeoutMs(plan),
   };
   const log = aofFiles(path);
-  if (log !== undefined) return await importAof(options, client, log, renamesOf(plan.conf["rename-command"]));
+  if (log !== undefined) return await importAof(options, client, log, sourceConfOf(plan.conf));
   // Only keys from an earlier load of this file are replaced, so it does no harm if the file lacks some keys of its
   // Redis.
   using rdb = openRdb(path, warningsFor({ ...options, replaces: false }));

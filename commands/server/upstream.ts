@@ -1,10 +1,10 @@
 /** How `kv server` reaches the Redis that it follows, by its directives. */
 
+import { sourceConfOf } from "../import/source_conf.ts";
 import { readCaDirectory } from "./ca_files.ts";
 import { pathOf, type Plan, presentConf } from "./plan.ts";
 import { sourceAddress } from "../../core/frontend/config/values.ts";
 import type { Conf } from "../../core/frontend/parameters.ts";
-import { renamesOf } from "../../core/frontend/renames.ts";
 import { splitAddress } from "../../core/platform/address.ts";
 import { certificatesToPem } from "../../core/platform/certificates/pem.ts";
 import { hasSpareDescriptors } from "../../core/platform/descriptors.ts";
@@ -37,7 +37,7 @@ export function upstreamOf(plan: Plan): Upstream {
       tls: replicationTls(presentConf(plan)),
       database: undefined,
       silentSecondsMax: () => parameters.get("repl-timeout"),
-      renames: renamesOf(parameters.get("rename-command")),
+      ...sourceConfOf(presentConf(plan)),
       advice: ADVICE,
     }),
   };

@@ -8,7 +8,7 @@ export interface HostPort {
   readonly port: number;
 }
 
-export interface Endpoint extends HostPort {
+export interface Endpoint extends HostPort, SourceConf {
   readonly kind: "redis" | "etcd";
   readonly user: string | undefined;
   readonly password: string | undefined;
@@ -18,11 +18,19 @@ export interface Endpoint extends HostPort {
   readonly database: number | undefined;
   /** Returns the seconds of silence after which the link to a followed Redis is dropped. It is called each second. */
   readonly silentSecondsMax?: () => number;
-  /** The `rename-command` directives of a followed Redis. */
-  readonly renames?: Renames | undefined;
   /** The advice for error messages on how the user supplies each of these settings. */
   readonly advice: Readonly<Record<"password" | "tls" | "ca" | "certificate", string>>;
 }
+
+/** The settings of a Redis that decide what the commands in its log mean. */
+export interface SourceConf {
+  /** Its `rename-command` directives. It writes a command under its new name. */
+  readonly renames?: Renames | undefined;
+  readonly bloomDefaults?: BloomDefaults | undefined;
+}
+
+/** What a Redis gives to a new Bloom filter, as options of BF.INSERT. */
+export type BloomDefaults = Partial<Record<"ERROR" | "CAPACITY" | "EXPANSION", string>>;
 
 /** The certificates and the key of a TLS connection, as PEM texts. Without `ca`, the CAs of the runtime are trusted. */
 export interface EndpointTls {

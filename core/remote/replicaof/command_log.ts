@@ -1,5 +1,6 @@
 /** Reads the commands that Redis writes to its replicas and its append-only log, as the calls that owners run. */
 
+import type { SourceConf } from "../endpoint.ts";
 import { translateModuleCommand } from "./module_commands.ts";
 import { isAbsentCommand } from "../../frontend/acl/absent_commands.ts";
 import { ALL_COMMANDS } from "../../frontend/catalog.ts";
@@ -17,7 +18,6 @@ import { KvError } from "../../platform/errors.ts";
 import { sha1Hex } from "../../platform/sha1.ts";
 import { DATABASES_MAX } from "../../platform/spaces.ts";
 import { HASH_TEMPLATES, isOfHashTemplate } from "../../rdb/format.ts";
-import type { Renames } from "../../../proto/gen/kv/v1/redis.ts";
 
 /**
  * A byte offset between two transactions in Redis' replication stream or append-only log, and the database that is
@@ -72,12 +72,11 @@ export class CommandLog {
    * Makes a reader that starts at `place`.
    *
    * @param place the end of the last whole transaction
-   * @param renames the `rename-command` directives of the Redis, which writes a command under its new name
    */
   constructor(
     readonly name: string,
     public place: Place,
-    private readonly renames?: Renames,
+    private readonly conf: SourceConf = {},
     private readonly filter: CommandFilter = (args) => [args],
   ) {
     this.#fedOffset = place.offset;
@@ -124,7 +123,8 @@ export class CommandLog {
    * accord, such as the DEL of an expiry.
    */
   #withRealName(args: Args): Args {
-    return this.renames === undefined ? args : args.with(0, realName(this.renames, args[0]!) || args[0]!);
+    const { renames } = this.conf;
+    return renames === undefined ? args : args.with(0, realName(renames, args[0]!) || args[0]!);
   }
 
   #take(args: Args): void {
@@ -136,7 +136,7 @@ export class CommandLog {
       if (args[1]?.toLowerCase() === "load") this.#remember(args[2] ?? "");
       else this.#scripts.clear();
     } else if (!WITHOUT_EFFECT.test(name)) {
-      const { call, warning } = translateModuleCommand(name, args, this.#db) ??
+      const { call, warning } = translateModuleCommand(name, args, this.#db, this.conf.bloomDefaults) ??
         { call: this.#callOf(name, args) };
       if (warning !== undefined) this.#warnings.push(warning);
       if (call === undefined) return;

@@ -30,9 +30,9 @@ export class PsyncFollower implements Mirror {
     const { options } = this;
     return keepFollowing(options, async (onConnected) => {
       const endpoint = options.endpoint();
-      const toldDialect = await options.ports.checkSource(endpoint);
+      const modules = await options.ports.checkSource(endpoint);
       using session = new PsyncSession({ ...options, endpoint, mirror: this, links: 1 });
-      return await session.run(toldDialect, onConnected);
+      return await session.run(modules, onConnected);
     });
   }
 

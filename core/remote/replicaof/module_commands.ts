@@ -3,6 +3,8 @@
 import type { Args } from "../../keyspace/redis/command.ts";
 import { CommandError } from "../../keyspace/redis/reply.ts";
 import { excerpt } from "../../platform/text.ts";
+import type { BloomDefaults } from "../endpoint.ts";
+import { insertCall, reserveCall } from "./bloom_defaults.ts";
 
 /** What stands for a logged command: a call, a warning that something is left out, both, or neither. */
 export interface Translation {
@@ -15,7 +17,12 @@ export interface Translation {
  *
  * @throws CommandError if it writes a key that kv cannot store
  */
-export function translateModuleCommand(name: string, args: Args, db: number): Translation | undefined {
+export function translateModuleCommand(
+  name: string,
+  args: Args,
+  db: number,
+  bloomDefaults: BloomDefaults = {},
+): Translation | undefined {
   if (!name.includes(".")) return undefined;
   const subject = args[1] ?? "";
   // Redis 8 logs the internal names of its search commands, which begin with an underscore.
@@ -55,6 +62,13 @@ export function translateModuleCommand(name: string, args: Args, db: number): Tr
       throw valkeyFilter(subject);
     case "bf.insert":
       if (hasSeed(args)) throw valkeyFilter(subject);
+      return { call: insertCall(subject, args.slice(2), bloomDefaults) };
+    case "bf.add":
+    case "bf.madd":
+      // Redis also logs a BF.ADD that has failed because the filter is full. BF.INSERT as a whole does not fail then.
+      return { call: insertCall(subject, ["ITEMS", ...args.slice(2)], bloomDefaults) };
+    case "bf.reserve":
+      return { call: reserveCall(args, bloomDefaults) };
   }
 }
 

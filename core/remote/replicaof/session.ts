@@ -3,13 +3,12 @@
 import { applyChunk } from "./apply.ts";
 import { type CommandFilter, CommandLog, type Place } from "./command_log.ts";
 import { PsyncLink } from "./link.ts";
-import type { PsyncPorts } from "./ports.ts";
+import type { PsyncPorts, SourceModules } from "./ports.ts";
 import type { Pulse, Snapshot } from "./snapshot.ts";
 import type { Status } from "./status.ts";
 import { addressOf, type Endpoint } from "../endpoint.ts";
 import type { RdbFile } from "../../bulk/rdb/reader.ts";
 import { ScratchFile } from "../../bulk/scratch_file.ts";
-import type { JsonDialect } from "../../keyspace/json/dialect.ts";
 import type { Args } from "../../keyspace/redis/command.ts";
 import type { LinkCheckpoint, Position } from "../../router/replay.ts";
 
@@ -60,7 +59,7 @@ export class PsyncSession implements Disposable {
   }
 
   /** Rejects when the link has failed, and all that it has received is applied; or at any other fault. */
-  async run(toldDialect: JsonDialect | undefined, onConnected: () => void): Promise<never> {
+  async run(told: SourceModules, onConnected: () => void): Promise<never> {
     const { mirror, status, endpoint } = this.options;
     const start = await this.#link.handshake(mirror.checkpoint.position);
     const source = addressOf(endpoint);
@@ -70,7 +69,7 @@ export class PsyncSession implements Disposable {
     await mirror.commit({
       source,
       position,
-      jsonDialect: toldDialect ?? jsonDialect,
+      jsonDialect: told.jsonDialect ?? jsonDialect,
       lagBytes: 0,
       isPartial: false,
       state: "connected",
@@ -79,7 +78,8 @@ export class PsyncSession implements Disposable {
     this.#link.acknowledge(position.offset);
     onConnected();
     status.say(`following ${source} from offset ${position.offset}`);
-    const log = new CommandLog(`the stream of ${source}`, position, endpoint.renames, mirror.filter);
+    const conf = { ...endpoint, bloomDefaults: { ...endpoint.bloomDefaults, ...told.bloomDefaults } };
+    const log = new CommandLog(`the stream of ${source}`, position, conf, mirror.filter);
     return await this.#stream(log, position);
   }
 

@@ -1,6 +1,7 @@
 /** The real ports of following a Redis: sockets, the clock and temporary files. */
 
-import type { PsyncPorts, SourceNodes } from "./ports.ts";
+import { askBloomDefaults } from "./bloom_defaults.ts";
+import type { PsyncPorts, SourceModules, SourceNodes } from "./ports.ts";
 import { addressOf, type Endpoint, type HostPort } from "../endpoint.ts";
 import { openSocket } from "../socket.ts";
 import { RedisConnection } from "../redis/connection.ts";
@@ -31,7 +32,7 @@ export function systemPsyncPorts(timeoutMs: number): PsyncPorts {
           `${redis.address} is in a Redis Cluster. To follow all its masters, run kv import --follow`,
         );
       }
-      return jsonDialectOf(await redis.optional<string>("INFO") ?? "");
+      return await modulesOf(redis, await redis.optional<string>("INFO") ?? "");
     },
     connect: openSocket,
   };
@@ -72,7 +73,7 @@ export function systemSourceNodes(endpoint: Endpoint, timeoutMs: number): Source
     settingsOf: (node) =>
       ask(node, async (redis) => {
         const info = await redis.send<string>("INFO");
-        return { maxmemory: Number(factsIn(info).get("maxmemory") ?? 0), jsonDialect: jsonDialectOf(info) };
+        return { maxmemory: Number(factsIn(info).get("maxmemory") ?? 0), ...await modulesOf(redis, info) };
       }),
     librariesOf: (node, warn) => ask(node, (redis) => librariesOf(redis, warn)),
     indexNamesOf: (node) => ask(node, (redis) => redis.optional<string[]>("FT._LIST")),
@@ -87,6 +88,11 @@ export async function isClusterNode(redis: RedisConnection): Promise<boolean> {
     throw new KvError("invalid", `${redis.address} is a Redis Sentinel, which has no keys. Name its master`);
   }
   return modeOf(facts) === "cluster" && !facts.has("kv_version");
+}
+
+async function modulesOf(redis: RedisConnection, info: string): Promise<SourceModules> {
+  const bloomDefaults = /^module:name=bf,/m.test(info) ? await askBloomDefaults(redis) : {};
+  return { jsonDialect: jsonDialectOf(info), bloomDefaults };
 }
 
 /** Returns the JSON module that a reply of INFO names, or else the one that such a server would load. */

@@ -74,7 +74,7 @@ function portsOf(world: World): PsyncPorts {
     // A disk of its own, so that the file is gone with its process.
     budgetBytes: Infinity,
     openScratch: () => new SimDisk(world.clock, world.random).open("/scratch", "new"),
-    checkSource: () => Promise.resolve(undefined),
+    checkSource: () => Promise.resolve({}),
     connect: (endpoint, receiver) => sockets.connect(addressOf(endpoint), receiver),
   };
 }

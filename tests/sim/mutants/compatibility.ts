@@ -69,6 +69,13 @@ export const COMPATIBILITY_MUTANTS: readonly Mutant[] = [
       "-OOM on an empty cluster",
     ],
   ]),
+  ...mutantsOf("core", { test: "tests/unit/bulk/replay_test.ts", filter: "new Bloom" }, [[
+    "compatibility: a log is read without the defaults of Bloom filters",
+    "remote/replicaof/command_log.ts",
+    "this.conf.bloomDefaults",
+    "{}",
+    "a filter has more false positives than at the source",
+  ]]),
   ...mutantsOf("core", { test: "tests/unit/bulk/replay_test.ts", filter: "renamed" }, [
     [
       "compatibility: a log is read without the renames",

@@ -2,6 +2,7 @@
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { PsyncBacklog } from "../../../core/remote/replicaof/backlog.ts";
+import { askBloomDefaults, bloomDefaultsIn } from "../../../core/remote/replicaof/bloom_defaults.ts";
 import { CommandLog } from "../../../core/remote/replicaof/command_log.ts";
 import { renamesOf } from "../../../core/frontend/renames.ts";
 import { encodeReply } from "../../../core/keyspace/redis/reply.ts";
@@ -9,6 +10,7 @@ import { openNameless } from "../../../core/platform/disk.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 import { sha1Hex } from "../../../core/platform/sha1.ts";
 import { Dice } from "../../differential/dice.ts";
+import { MemoryKeyspace } from "../keyspace/memory.ts";
 
 const encoded = (text: string) =>
   Buffer.concat(text.split("; ").map((call) => encodeReply(call.split(" "), 2)));
@@ -60,7 +62,7 @@ Deno.test("command log: what kv cannot apply is named with its offset, and any d
 Deno.test("command log: a renamed command runs under both names, and an unknown name is not quoted", () => {
   const renames = renamesOf([["FLUSHDB", "wipe-7f3a"], ["DEL", "drop"], ["MULTI", "begin"], ["SET", ""]]);
   const stream = encoded("WIPE-7F3A; begin; drop a; DEL b; SET c 1; EXEC");
-  const log = new CommandLog("the log", { offset: 0, db: 0 }, renames);
+  const log = new CommandLog("the log", { offset: 0, db: 0 }, { renames });
   assertEquals([...log.read(stream)].map(({ calls }) => calls.join(" ")), ["flushdb", "del,a DEL,b SET,c,1"]);
   const { message } = assertThrows(() => read(stream), KvError, "rename-command");
   assert(!/wipe/i.test(message), message);
@@ -91,4 +93,37 @@ Deno.test("backlog: bytes keep their order through memory and files", () => {
     backlog.unshift(chunk.subarray(count));
   }
   assertEquals(taken, sent);
+});
+
+Deno.test("command log: new Bloom filters get the source's defaults, and a full one stops nothing", () => {
+  const bloomDefaults = bloomDefaultsIn([
+    ["loadmodule", "/lib/redisbloom.so", "ERROR_RATE", "0.001", "INITIAL_SIZE", "500"],
+    ["bf-expansion-factor", "4"],
+  ]);
+  const cases = [
+    ["BF.ADD f a", "ERROR 0.001 CAPACITY 500 EXPANSION 4 ITEMS a"],
+    ["BF.MADD f a seed", "ERROR 0.001 CAPACITY 500 EXPANSION 4 ITEMS a seed"],
+    ["BF.INSERT f CAPACITY 9 ITEMS a", "ERROR 0.001 CAPACITY 9 EXPANSION 4 ITEMS a"],
+    ["BF.RESERVE f 0.1 9 EXPANSION 3; BF.ADD f a", "ERROR 0.1 CAPACITY 9 EXPANSION 3 ITEMS a"],
+    ["BF.RESERVE f 0.01 1 NONSCALING; BF.ADD f a; BF.ADD f b", "CAPACITY 1 EXPANSION 4 NONSCALING ITEMS a"],
+  ] as const;
+  for (const [logged, options] of cases) {
+    const kv = new MemoryKeyspace();
+    const log = new CommandLog("the log", { offset: 0, db: 0 }, { bloomDefaults });
+    for (const call of log.read(encoded(logged)).flatMap(({ calls }) => calls)) {
+      const reply = kv.call(...call);
+      assert(reply === "+OK" || Array.isArray(reply), `${logged}: ${reply}`);
+    }
+    kv.call(`BF.INSERT expected ${options}`);
+    assertEquals(kv.call("DUMP f"), kv.call("DUMP expected"), logged);
+  }
+});
+
+Deno.test("the defaults of Bloom filters are parameters in Redis 8, and the module's arguments in Redis Stack", async () => {
+  const ask = (replies: Record<string, unknown>) =>
+    askBloomDefaults({ optional: <Reply>(name: string) => Promise.resolve(replies[name] as Reply) });
+  const module = ["name", "bf", "ver", 20612, "path", "redisbloom.so", "args", ["ERROR_RATE", "0.2"]];
+  assertEquals(await ask({ CONFIG: ["bf-initial-size", "7"], MODULE: [module] }), { CAPACITY: "7" });
+  assertEquals(await ask({ CONFIG: [], MODULE: [module] }), { ERROR: "0.2" });
+  assertEquals(await ask({}), {});
 });

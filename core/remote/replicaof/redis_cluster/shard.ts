@@ -114,13 +114,13 @@ export class ShardFollower implements Mirror {
   async #follow(onConnected: () => void): Promise<void> {
     const { shared, master } = this;
     shared.signal.throwIfAborted();
-    const { jsonDialect } = await shared.surveyor.nodes.settingsOf(master);
+    const modules = await shared.surveyor.nodes.settingsOf(master);
     await shared.surveyor.checkMaster(master);
     if (addressOf(master) !== addressOf(this.master)) return;
     const endpoint = { ...shared.endpoint, host: master.host, port: master.port };
     using session = new PsyncSession({ ...shared, endpoint, mirror: this, status: this.#status });
     this.#session = session;
-    await session.run(jsonDialect, onConnected);
+    await session.run(modules, onConnected);
   }
 
   async #load({ file, source, replicationId, pulseOf }: Download): Promise<Snapshot> {
