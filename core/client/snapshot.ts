@@ -23,6 +23,12 @@ const CATCH_UP_MS = 3000;
  */
 const SILENT_MS = 3000;
 
+/** What one cut leaves to the next, so that slow disks or networks do not cost each of them the same failed attempts. */
+interface HoldNeeds {
+  /** The shortest hold that is worth an attempt. */
+  leastMs: number;
+}
+
 /**
  * Copies all rows of the cluster into the sink, up to one cut, or to one cut after another if the sink asks for more.
  */
@@ -34,9 +40,10 @@ export async function takeSnapshot(
   const ring = await abortable(source.wait(timeoutMs), signal);
   const mirror = new Mirror(context, sink, ring);
   const reachCut = ring.slots.length === 1 && ring.level >= STREAM_CUTS_LEVEL ? cutInStream : cutByHolds;
+  const needs: HoldNeeds = { leastMs: 0 };
   try {
     for (;;) {
-      const cut = await reachCut(context, mirror);
+      const cut = await reachCut(context, mirror, needs);
       if (cut === undefined || sink.atCut === undefined) return { isOfOneMoment: cut !== undefined };
       if (!await followUntil(context, mirror, sink.atCut(cut))) return { isOfOneMoment: true };
     }
@@ -77,7 +84,7 @@ async function cutInStream(context: CallContext, mirror: Mirror): Promise<Cut> {
  * changes are held back from the sink. On servers that are too old to give a cut, it returns undefined once the sink
  * has all rows.
  */
-async function cutByHolds(context: CallContext, mirror: Mirror): Promise<Cut | undefined> {
+async function cutByHolds(context: CallContext, mirror: Mirror, needs: HoldNeeds): Promise<Cut | undefined> {
   const { clock, random, source, timeoutMs } = context;
   let firstMs: number | undefined;
   for (let attempt = 0, notBeforeMs = -Infinity;; attempt++) {
@@ -87,9 +94,12 @@ async function cutByHolds(context: CallContext, mirror: Mirror): Promise<Cut | u
     if (source.current!.level < TRANSACTIONS_LEVEL) return undefined;
     const startMs = clock.monotonicMs();
     firstMs ??= startMs;
-    const holdMs = HOLDS_MS[Math.min(attempt, HOLDS_MS.length - 1)]!;
+    const holdMs = Math.max(needs.leastMs, HOLDS_MS[Math.min(attempt, HOLDS_MS.length - 1)]!);
     const outcome = await stopAtCut(context, mirror, holdMs, startMs - firstMs < CUT_PATIENCE_MS);
-    if (!(outcome instanceof Error)) return outcome;
+    if (!(outcome instanceof Error)) {
+      needs.leastMs = outcome.heldMs > HOLDS_MS[0]! ? holdMs : 0;
+      return outcome;
+    }
     const failure = outcome;
     if (isPermanent(failure)) throw failure;
     // A node that is storing a large command has held nothing, and will be done.

@@ -121,6 +121,30 @@ export const FINAL_EXPORT_MUTANTS: readonly Mutant[] = [
     "",
     "a move succeeds with a wrong key",
   ]]),
+  ...mutantsOf("core/client", { test, filter: "over slow links" }, [[
+    "final export: each cut begins with the shortest hold",
+    "snapshot.ts",
+    "Math.max(needs.leastMs, ",
+    "Math.max(0, ",
+    "the seal lasts for six failed cuts",
+  ]]),
+  ...mutantsOf("core/frontend", { test: "tests/unit/frontend/former_ports_test.ts" }, [[
+    "final export: every former shard port serves all keys",
+    "former_ports.ts",
+    "port !== range.first",
+    "false",
+    "cluster clients find each key once for each former shard",
+  ]]),
+  ...mutantsOf("core/membership", {
+    test: "tests/unit/membership/zones_test.ts",
+    filter: "a voter that is down",
+  }, [[
+    "zones: a voter that is down counts for its host",
+    "voters.ts",
+    " || member?.zone",
+    "",
+    "its zone gets most votes",
+  ]]),
   ...mutantsOf("core/remote/redis", { test: "tests/unit/remote/redis_test.ts" }, [[
     "import: a shard port counts as the whole cluster",
     "layout.ts",

@@ -1,6 +1,13 @@
 /** A final export of a simulated cluster into a keyspace in memory, while clients write. */
 
-import { assert, assertEquals, assertMatch, assertRejects, assertStringIncludes } from "@std/assert";
+import {
+  assert,
+  assertEquals,
+  assertLess,
+  assertMatch,
+  assertRejects,
+  assertStringIncludes,
+} from "@std/assert";
 import { Layers } from "../../../core/bulk/outbound/layers.ts";
 import { healthMetrics } from "../../../core/health/metrics.ts";
 import { textOf } from "../../../core/platform/metrics.ts";
@@ -264,6 +271,16 @@ Deno.test("the longest pause covers the last checks, before the seal and under i
   };
   await move(newExport("patient", 1000));
   assertEquals([steps, copy.call("GET", "a")], [["waiting", "sealed", "1", "sealed", "2", "sealed"], "2"]);
+});
+
+Deno.test("over slow links, the last cut does not try the holds again that were too short before", async () => {
+  const { events, move, ports: { clock }, stage } = await moving(layoutOfShards(3));
+  const { network, nodes, clients } = stage.cluster;
+  for (const { name } of nodes) network.slow(name, clients[0]!.name, 150);
+  let sealedMs = 0;
+  events.sealed = () => void (sealedMs = clock.monotonicMs());
+  await move();
+  assertLess(clock.monotonicMs() - sealedMs, 3000);
 });
 
 Deno.test("a move whose last checks fail does not complete", async () => {
