@@ -1,26 +1,19 @@
 /** What the tools carry between a lone server and a sharded one, beside the keys. */
 
 import { assertEquals, assertMatch } from "@std/assert";
-import { freePort } from "./harness/ports.ts";
-import { KvProcess, runKv, TempDirectory } from "./harness/process.ts";
-import { ServerMachine } from "./harness/servers.ts";
+import { KvProcess, runKv } from "./harness/process.ts";
+import { startLone } from "./harness/servers.ts";
 import { Connection, range } from "../releases/connection.ts";
 
-async function startLone(stack: AsyncDisposableStack, ...layout: string[]) {
-  const port = `${freePort()}`;
-  const addr = `127.0.0.1:${freePort()}`;
-  const dir = stack.use(await TempDirectory.make()).path;
-  const server = stack.use(
-    new ServerMachine(["--bind", "127.0.0.1", "--port", port, "--addr", addr, "--dir", dir, ...layout]),
-  );
-  await server.process.ready("redis");
-  return { server, addr, port, redis: stack.use(new Connection(`127.0.0.1:${port}`)) };
+async function startConnected(stack: AsyncDisposableStack, ...flags: string[]) {
+  const lone = await startLone(stack, ...flags);
+  return { ...lone, redis: stack.use(new Connection(`127.0.0.1:${lone.port}`)) };
 }
 
 Deno.test("a move is called off by a hang-up, and the next one brings users and settings", async () => {
   await using stack = new AsyncDisposableStack();
-  const from = await startLone(stack, "--maxmemory", "1gb");
-  const to = await startLone(stack, "--shards", "3", "--maxmemory-policy", "volatile-ttl");
+  const from = await startConnected(stack, "--maxmemory", "1gb");
+  const to = await startConnected(stack, "--shards", "3", "--maxmemory-policy", "volatile-ttl");
   await Promise.all(
     from.redis.pipeline(
       range(300).map((i) =>

@@ -1,7 +1,8 @@
 /** Machines that run `kv server`. */
 
 import { assertEquals, assertMatch } from "@std/assert";
-import { eventually, KvProcess, runKv, settles, type SpawnOptions } from "./process.ts";
+import { freePort } from "./ports.ts";
+import { eventually, KvProcess, runKv, settles, type SpawnOptions, TempDirectory } from "./process.ts";
 import { redisReplies } from "../redis/inline.ts";
 
 /** A server's ports lie far apart. So it gets a loopback address that no other test process uses. */
@@ -55,4 +56,21 @@ export function settledOwner(hosts: readonly string[], flags: readonly string[] 
     ], out);
     return owner;
   }, 500);
+}
+
+/** A lone server, with its Redis port and the address for kv's commands. */
+export interface Lone {
+  readonly server: ServerMachine;
+  readonly port: string;
+  readonly addr: string;
+}
+
+export async function startLone(stack: AsyncDisposableStack, ...layout: string[]): Promise<Lone> {
+  const port = `${freePort()}`;
+  const addr = `127.0.0.1:${freePort()}`;
+  const dir = stack.use(await TempDirectory.make()).path;
+  const flags = ["--bind", "127.0.0.1", "--port", port, "--addr", addr, "--dir", dir, ...layout];
+  const server = stack.use(new ServerMachine(flags));
+  await server.process.ready("redis");
+  return { server, port, addr };
 }

@@ -2,27 +2,10 @@
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { openClient } from "../harness/load.ts";
-import { freePort } from "../harness/ports.ts";
-import { eventually, KvProcess, runKv, TempDirectory } from "../harness/process.ts";
-import { ServerMachine } from "../harness/servers.ts";
+import { eventually, KvProcess, runKv } from "../harness/process.ts";
+import { type Lone, startLone } from "../harness/servers.ts";
 import { startLibraries } from "../redis/programs.ts";
 import { Connection } from "../../releases/connection.ts";
-
-interface Lone {
-  readonly server: ServerMachine;
-  readonly port: string;
-  readonly addr: string;
-}
-
-async function startLone(stack: AsyncDisposableStack, ...layout: string[]): Promise<Lone> {
-  const port = `${freePort()}`;
-  const addr = `127.0.0.1:${freePort()}`;
-  const dir = stack.use(await TempDirectory.make()).path;
-  const flags = ["--bind", "127.0.0.1", "--port", port, "--addr", addr, "--dir", dir, ...layout];
-  const server = stack.use(new ServerMachine(flags));
-  await server.process.ready("redis");
-  return { server, port, addr };
-}
 
 const kv = ({ addr }: Lone, ...args: string[]) => runKv([...args, "--addr", addr]);
 
