@@ -160,6 +160,8 @@ function highlighted(slots: Slots, query: string, options = "HIGHLIGHT TAGS [ ]"
 Deno.test("HIGHLIGHT marks the words by which a document has matched", () => {
   const slots = new Slots("SCHEMA t AS title TEXT u TEXT NOSTEM g TAG x TEXT NOINDEX");
   slots.put("k", hash({ t: "Red fox,\nRunning", u: "red runs", g: "red", x: "red" }));
+  // Without this document, the alternative with its word would be dropped before the search.
+  slots.put("other", hash({ t: "zebra" }));
   const expected = {
     "@title:red": "[Red] fox,\nRunning / [red] runs",
     "run": "Red fox,\n[Running] / red runs",
