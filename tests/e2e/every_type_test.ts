@@ -166,6 +166,7 @@ Deno.test("every type passes through every tool", async (t) => {
   await copies("import by a user who may read only whole values", async () => {
     await target.kv("import", await narrowUrl(source, "-getslice", "-getrange"));
   });
+  for (const { send } of [source, target]) await send([["ACL", "DELUSER", "narrow"]]);
   await copies("import from a server", () => target.kv("import", source.url));
 
   await t.step("compare finds a copy equal, and then each changed key", async () => {
