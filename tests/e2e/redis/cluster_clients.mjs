@@ -13,7 +13,8 @@ import { Cluster } from "ioredis";
 import { createCluster } from "redis";
 import { range, runInRounds } from "./rounds.mjs";
 
-const { hosts, port, shards, password, caFile } = JSON.parse(process.argv[2]);
+// `shardsAfterMove` is the number of masters once `kv redis` has replaced the servers.
+const { hosts, port, shards, shardsAfterMove, password, caFile } = JSON.parse(process.argv[2]);
 const ca = readFileSync(caFile);
 const KEYS = 24;
 const SCRIPT = "redis.call('SET', KEYS[1], ARGV[1]) return redis.call('GET', KEYS[1])";
@@ -86,7 +87,7 @@ async function withIoredis() {
     // It drops a master whose connection has broken, and may list a new one beside the former, until its next refresh.
     const masters = client.nodes("master");
     const ports = new Set(masters.map(({ options }) => options.port));
-    if (masters.length !== shards || ports.size !== shards) {
+    if (![shards, shardsAfterMove].includes(masters.length) || ports.size !== masters.length) {
       const addresses = masters.map(({ options }) => `${options.host}:${options.port}`);
       throw new Error(`its list of masters (${addresses}) is outdated`);
     }
