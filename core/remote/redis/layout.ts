@@ -96,7 +96,9 @@ export async function shardsOf(
 ): Promise<Shard[] | undefined> {
   const isKv = facts.has("kv_version");
   const isKvWithoutShards = Number(facts.get("kv_slots")) > 0 && !facts.has("kv_shards");
-  if (modeOf(facts) !== "cluster" || isKvWithoutShards) return undefined;
+  if (modeOf(facts) !== "cluster") return undefined;
+  // Even without shards, a former shard port of `kv redis` may show no keys, and redirect to the port that does.
+  if (isKvWithoutShards && !await redirects(seed)) return undefined;
   const masters = mastersAmong(await clusterNodes(seed), seed.address);
   // Only a shard port redirects, and it does so even if there is just one shard.
   if (isKv && masters.length === 1 && !await redirects(seed)) return undefined;

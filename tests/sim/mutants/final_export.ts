@@ -148,8 +148,8 @@ export const FINAL_EXPORT_MUTANTS: readonly Mutant[] = [
   ...mutantsOf("core/remote/redis", { test: "tests/unit/remote/redis_test.ts" }, [[
     "import: a shard port counts as the whole cluster",
     "layout.ts",
-    "|| isKvWithoutShards)",
-    "|| isKv)",
+    "(isKvWithoutShards &&",
+    "(isKv &&",
     "--replace deletes the keys of the other shards",
   ], [
     "import: a kv whose INFO is incomplete has only database 0",

@@ -112,6 +112,18 @@ Deno.test("a shard port of kv leads to all shards, and only Redis has a maxmemor
   }
 });
 
+Deno.test("a vacant port of kv redis leads to the port with the keys, in every layout", async () => {
+  await using stack = new AsyncDisposableStack();
+  for (const layout of ["kv_slots:1", "kv_slots:137", "kv_slots:2\nkv_shards:2"]) {
+    const info = `${KV}${layout}\ncluster_enabled:1`;
+    const first = await serve(stack, info, ["a"]);
+    const vacant = await serve(stack, info, []);
+    join([first, vacant], ["0-16383", ""]);
+    vacant.replies["TYPE"] = error(`MOVED 12539 127.0.0.1:${first.port}`);
+    for (const server of [first, vacant]) assertEquals((await read(server)).keys, ["0a"], layout);
+  }
+});
+
 Deno.test("the strings of a kv are read without a TYPE for each", async () => {
   await using stack = new AsyncDisposableStack();
   const server = await serve(stack, KV, ["a", "b"]);
