@@ -4,6 +4,7 @@ import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
 import { presentIndexes } from "../../../core/bulk/indexes.ts";
 import { CATALOG_KEY, type LibraryInfo } from "../../../core/keyspace/redis/scripting/libraries.ts";
 import { splitAddress } from "../../../core/platform/address.ts";
+import { hashSlotOf } from "../../../core/platform/hash_slots.ts";
 import type { SourceNodes } from "../../../core/remote/replicaof/ports.ts";
 import { Surveyor } from "../../../core/remote/replicaof/redis_cluster/survey.ts";
 import { RedisCalls } from "../../../core/router/calls.ts";
@@ -46,6 +47,18 @@ Deno.test("cluster: a flush or a restart of one master replaces only its hash sl
   masters[2].restart();
   await migration.expectEqual();
   assertEquals(newSnapshots(), [0, 1, 1]);
+});
+
+Deno.test("cluster: Valkey's flush of one hash slot deletes its keys", async () => {
+  const { migration, masters, newSnapshots } = await following();
+  const { tags, databases } = masters[1].dataset;
+  for (const keys of databases) {
+    for (const key of keys.keys().filter((key) => key.startsWith(tags[0]!))) keys.delete(key);
+  }
+  masters[0].replicate(0, ["CLUSTER", "SYNCSLOTS", "FINISH"]);
+  masters[1].replicate(0, ["CLUSTER", "FLUSHSLOT", `${hashSlotOf(tags[0]!)}`]);
+  await migration.expectEqual();
+  assertEquals(newSnapshots(), [0, 1, 0]);
 });
 
 Deno.test("cluster: a failover of a frozen master, and a restart of the import, cost no snapshot", async () => {

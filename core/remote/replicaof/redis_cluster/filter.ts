@@ -28,8 +28,11 @@ export function shardFilter({ hasKey, definesIndexes, onDefinition }: ShardRules
   return (args) => {
     const name = args[0]!.toLowerCase();
     if (SWEEPING.has(name)) throw new NeedsSnapshot(name);
-    // This tells replicas how far an atomic slot migration is.
-    if (name === "cluster") return [];
+    if (name === "cluster") {
+      // SYNCSLOTS tells replicas how far an atomic slot migration is. Valkey's FLUSHSLOT deletes keys.
+      if (args[1]?.toLowerCase() === "syncslots") return [];
+      throw new NeedsSnapshot(args.slice(0, 2).join(" "));
+    }
     if (name === "function") {
       onDefinition();
       return [];
