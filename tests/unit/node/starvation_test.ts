@@ -89,6 +89,13 @@ Deno.test("starvation: busy nodes find a broken link, and do not forget it", asy
 });
 
 Deno.test("starvation: one slow node does not lose and regain its slots in circles", async () => {
+  const { cluster, observe } = await underWrites({ stragglers: "stay" });
+  keepBusy(cluster, cluster.nodes.slice(0, 1), new SeededRandom(1), 2500);
+  const { leastInSync, moves } = await observe(90_000);
+  assert(leastInSync >= 2 && moves <= 2, `${leastInSync} in sync, ${moves} changes of an owner`);
+});
+
+Deno.test("starvation: one slow node steps aside for good", async () => {
   const { cluster, observe } = await underWrites();
   keepBusy(cluster, cluster.nodes.slice(0, 1), new SeededRandom(1), 2500);
   // Its first long wait looks like a death. It returns from that, and then steps aside for good.
