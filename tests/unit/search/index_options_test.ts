@@ -41,6 +41,9 @@ Deno.test("FILTER admits the documents for which its expression is true", () => 
     "!exists(@kind)": "c",
     'startswith(@__key,"b")': "b",
     "@size*2>0": "c",
+    "floor(@n)>=10": "b",
+    'lower(@kind)!="dog"': "a b",
+    "!exists(@n)||abs(@n)==5": "a c",
   };
   for (const [filter, keys] of Object.entries(cases)) {
     const kv = new MemoryKeyspace();

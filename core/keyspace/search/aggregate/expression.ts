@@ -183,6 +183,7 @@ class Parser {
     }
     return (row, fuel) => {
       const values = args.map((arg) => arg(row, fuel));
+      if (values.includes(MISSING)) refuse(`An argument of ${shown(name)} is missing`);
       for (const value of values) if (typeof value === "string") fuel.spend(value.length / BYTES_PER_FUEL);
       return builtin.call(values);
     };
