@@ -110,15 +110,21 @@ const writeChat = (
 ) => ["JSON.SET", key, "$", JSON.stringify({ user, title, turn: 0, messages: [] })];
 const searcher = new Redis({ ...connection, protocol: 2 }).on("error", countError);
 const reporter = searcher.duplicate().on("error", countError);
-/** On the cache's connection, each write of a turn would queue behind a whole bunch of cache calls. */
-const writer = searcher.duplicate().on("error", countError);
-const write = (...words) => timed("a write of a chat", writer.call(...words));
+/**
+ * Each busy chat's function that sends a write, on a connection of its own. A connection commits its writes to different
+ * slots one after the other, so turns that shared one would wait for each other.
+ */
+const writers = Array.from({ length: BUSY.chats }, () => {
+  const writer = searcher.duplicate().on("error", countError);
+  return (...words) => timed("a write of a chat", writer.call(...words));
+});
 const search = (...words) => timed("a search", searcher.call("FT.SEARCH", "chats", ...words));
 let turns = 0;
 let lastReport;
 
 /** Creates the index and the busy chats. As in the load, an error is counted and ends nothing. */
 async function prepareIndex() {
+  const [write] = writers;
   while (!isEnding) {
     try {
       for (let i = 0; i < BUSY.chats; i++) await write(...writeChat(`chat:busy${i}`, "busy", "busy"));
@@ -134,6 +140,7 @@ async function prepareIndex() {
 /** Adds a chat with new words, for eviction to take. It also appends to a busy chat, which a search must then find. */
 async function useIndex() {
   const turn = ++turns;
+  const write = writers[turn % BUSY.chats];
   const title = Array.from({ length: 40 }, (_, i) => `word${i % 2 === 0 ? below(500) : turn + i}`).join(" ");
   await write(...writeChat(`chat:${turn}`, `user${below(50)}`, title));
   await write("EXPIRE", `chat:${turn}`, ttlSeconds());
