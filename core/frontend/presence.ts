@@ -25,6 +25,8 @@ const OBSTRUCTED_MS_MAX = 250;
 const CHECK_ROUND_MS = 50;
 const CHECK_ROUNDS_MAX = 20;
 const MUCH_BYTES = 16 << 10;
+/** The time that a closed socket gets to answer a reply with a reset. */
+const RESET_WAIT_MS = 500;
 /** TCP waits no longer than this between two retransmissions. */
 const RETRANSMISSION_MS_MAX = 120_000;
 
@@ -32,7 +34,7 @@ const RETRANSMISSION_MS_MAX = 120_000;
 export interface PresenceLink {
   /** Whether the client has ended its input. */
   readonly isEnded: boolean;
-  /** Whether the client has ended its input, but is known to take replies still. */
+  /** Whether the client has ended its input, and has not answered a later reply with a reset so far. */
   readonly isHalfClosed: boolean;
   /** The size of all input that the connection has received. */
   readonly receivedBytes: number;
@@ -55,6 +57,8 @@ export class Presence {
   #suspectUntilMs = 0;
   /** Cancels the check of whether the input is about to end. It is defined while that check runs. */
   #cancelCheck: Cancel | undefined = undefined;
+  /** The wait for a reset, which a connection that seems half-closed goes through once, at its first stall. */
+  #resetWait: "not begun" | "running" | "over" = "not begun";
   /** The number of verdicts of the hang guard that the connection waits for. */
   #doubts = 0;
   /** The guard's count of hangs when CLIENT KILL dismissed the connection, or Infinity if it has not. */
@@ -78,6 +82,7 @@ export class Presence {
   #isInDoubt(nowMs: number): boolean {
     const { hangGuard } = this.server;
     hangGuard.check(nowMs);
+    if (this.#resetWait === "running") return true;
     return this.#doubts > 0 || this.#cancelCheck !== undefined || hangGuard.hangs > this.#hangsAtDismissal;
   }
 
@@ -113,6 +118,18 @@ export class Presence {
     const nowMs = this.server.world.clock.monotonicMs();
     const hasStalled = this.#isInDoubt(nowMs) || this.#isOverdue(nowMs, "later");
     if (hasStalled && !this.#stillWaits) this.link.abandon();
+    else if (hasStalled) this.#awaitReset();
+  }
+
+  /** Holds the commands for a round trip. Right after a reply, a closed connection still looks half-closed. */
+  #awaitReset(): void {
+    if (this.#resetWait !== "not begun") return;
+    this.#resetWait = "running";
+    this.server.world.clock.after(RESET_WAIT_MS, () => {
+      this.review();
+      this.#resetWait = "over";
+      if (!this.#isClosed) this.link.proceed();
+    });
   }
 
   /** Whether the client waits for its commands although its input has ended. */
@@ -150,6 +167,7 @@ export class Presence {
     if (this.link.isEnded) {
       // A half-closed connection sends nothing when its client gives up, as it may have in a long hang.
       if (durationMs >= LONG_HANG_MS || !this.#stillWaits) this.link.abandon();
+      else this.#awaitReset();
       return;
     }
     // The end of a long pipeline may still wait at the client.

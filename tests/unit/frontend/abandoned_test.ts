@@ -52,6 +52,25 @@ Deno.test("closed: a flush that waits for the cluster never runs", async () => {
   assertEquals(await outcome(), "kept");
 });
 
+Deno.test("closed: a write behind a slow reply waits for the reset, and runs only if none comes", async () => {
+  for (const [resetAfterMs, expected] of [[100, ""], [Infinity, "behind"]] as const) {
+    const { connect, machine, outcome, ports: { clock }, stage } = await scene("proxy");
+    stage.cluster.network.slow(machine.name, stage.ownerOf("q").name, 2500);
+    const client = connect("dbsize", "rpush q behind");
+    await stage.pass(200);
+    leave(client);
+    let resetMs: number | undefined;
+    client.write = () => {
+      resetMs ??= clock.monotonicMs() + resetAfterMs;
+      return true;
+    };
+    Object.assign(client, { isHalfClosed: () => resetMs !== undefined && clock.monotonicMs() < resetMs });
+    await stage.pass(2000);
+    assertEquals([await client.ask(), resetMs], ["", undefined], "the first reply is still to come");
+    assertEquals(await outcome(), expected);
+  }
+});
+
 Deno.test("closed: a write that waits for the first ring never runs", async () => {
   const { connect, outcome, stage } = await scene("proxy", { beginsCutOff: true });
   const gone = connect("rpush q gone");
