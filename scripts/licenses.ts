@@ -108,10 +108,12 @@ without their notices, which are in the sources that https://github.com/denoland
   ["xxHash (BSD-2-Clause)", xxHashText(all)],
   // These are compiled into the WebAssembly module of multilingual-stemmer.
   ["Snowball (BSD-3-Clause)", snowballText(all)],
-  [
-    "rust-stemmers, wasm-bindgen, dlmalloc and Rust's library (MIT)",
-    mit("Copyright CurrySoftware\nCopyright Alex Crichton\nCopyright The Rust Project Contributors"),
-  ],
+  ["rust-stemmers (MIT)", mit("Copyright (c) 2017 Jakob Demler")],
+  ["wasm-bindgen and cfg-if (MIT)", mit("Copyright (c) 2014 Alex Crichton")],
+  // Its license names no copyright holder.
+  ["once_cell (MIT)", mitTerms],
+  ["dlmalloc-rs (MIT)", mit("Copyright Alex Crichton")],
+  ["Rust's standard library (MIT)", mit("Copyright (c) The Rust Project Contributors")],
   ...all.map((each) =>
     [`${each.id} (${each.license ?? "see below"})`, each.text || declaredText(each, all)] as const
   ),
