@@ -92,5 +92,8 @@ Deno.test("geodistance takes each point as a text or as two numbers", () => {
   for (const args of ['@p, "6,0"', "@p, 6, 0", "6, 0, @p", '5, 0, "6", 0']) {
     assertEquals(distance(args), "111226.3");
   }
-  for (const args of ['@p, "here"', '@p, 6, "x"', "@p, NULL"]) assertEquals(distance(args), "nan");
+  for (const args of ['@p, 6, "x"', "@p, NULL"]) assertEquals(distance(args), "nan");
+  for (const args of ['@p, "here"', '"6;0", @p', '"", 6, 0', '6, 0, "5"']) {
+    assertThrows(() => distance(args), CommandError, "Invalid geo string");
+  }
 });

@@ -60,7 +60,7 @@ const EXPRESSIONS = [
   "@n * 2 ^ -1 % 3 > 1 && !exists(@g) || @t == 'red'",
   `format("%s %s", upper(@t), substr(timefmt(@n, "%F"), 1, -1))`,
   "case(contains(@t, 'r'), split(@t, ' '), floor(log(@n)))",
-  `geodistance("1,2", @n, 3) + geodistance(@t, @n) + geodistance(1, 2, 3, 4)`,
+  `geodistance("1,2", @n, 3) + geodistance("3 4", @n) + geodistance(1, 2, 3, 4)`,
 ];
 const OPTIONS = {
   search: [

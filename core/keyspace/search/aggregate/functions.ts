@@ -141,11 +141,17 @@ function split([value, separators = ",", padding = " "]: readonly Value[]): stri
 /** Reads a point from two numbers, or from one value: a text, or a geohash such as the score of a GEOADD. */
 function pointArgument([first, second]: readonly Value[]): Point | undefined {
   if (second !== undefined) return { longitude: numberOf(first) ?? NaN, latitude: numberOf(second) ?? NaN };
-  if (typeof first === "string") return pointIn(first);
+  if (typeof first === "string") {
+    return pointIn(first) ??
+      refuse(`Invalid geo string ${shown(first)}: geodistance needs "longitude,latitude"`);
+  }
   return typeof first === "number" ? pointOf(first) : undefined;
 }
 
-/** The meters between two points, rounded to centimeters. As in Redis, it is NaN if either is no point. */
+/**
+ * The meters between two points, rounded to centimeters. As in Redis, a text that is no point is an error, whereas a
+ * coordinate that is no number gives NaN.
+ */
 function geodistance(args: readonly Value[]): number {
   const beginsWithPair = args.length === 4 || (args.length === 3 && numberOf(args[0]) !== undefined);
   const cut = beginsWithPair ? 2 : 1;
