@@ -205,6 +205,8 @@ Deno.test("a move that is called off does not complete, and no export removes an
   await assertRejects(() => run(final.finish()), KvError, "called off");
   await move(second);
   await assertRejects(() => run(final.finish()), KvError, "called off");
+  await run(second.finish());
+  await assertRejects(() => run(final.finish()), KvError, "called off");
 });
 
 Deno.test("an interrupted export does not seal", async () => {
