@@ -50,7 +50,7 @@
 #shards: off
 
 # The number of slots, which is also the most data nodes that the cluster can have. 1 makes a
-# single-slot cluster, and a prime from 13 on a sharded one. The default of kv server is 1.
+# single-slot cluster, and a prime from 13 on a labelled ring. The default of kv server is 1.
 # Integer from 1 to 1021. For servers.
 #msn: 137
 

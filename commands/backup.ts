@@ -40,7 +40,7 @@ export const backupCommand: Command = {
 users with their rights and token hashes. Only an admin can save the users. Clients may read and
 write meanwhile. A damaged collection is named and left out; the exit code is then 4.
 The backup is of one moment, so transactions and queues are whole in it. To find that moment, the
-nodes of a sharded cluster hold all writes, usually for some milliseconds, and never for over 1 s.
+nodes of a multi-slot cluster hold all writes, usually for some milliseconds, and never for over 1 s.
 FILE is replaced only when the backup is complete. kv restore reads it; so does zcat FILE | head.
 If FILE is -, the backup goes to standard output, and --verify reads standard input.`,
   examples: [

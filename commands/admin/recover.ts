@@ -68,7 +68,7 @@ function explanationOf({ survivors, missing }: RecoveryPlan, isAlone: boolean): 
     MAY_BE_STALE,
     "Go on only if the missing machines have stopped. Two that are merely cut off still serve, as a second cluster.",
     isAlone ? AFTER_GOING_ALONE : AFTER_RECOVERY,
-    "In a sharded cluster:",
+    "In a multi-slot cluster:",
     TEARS_TRANSACTIONS,
   ].join("\n");
 }

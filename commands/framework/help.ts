@@ -16,8 +16,8 @@ export function shortOverview(): string {
   return `${INTRODUCTION}
 Run it
   server                     run in the place of redis-server, on one machine or three
-  up                         start a sharded cluster on this machine, with a shell
-  master, data, standby      run one server of a sharded cluster
+  up                         start a labelled ring on this machine, with a shell
+  master, data, standby      run one server of a labelled ring
   redis                      run a Redis proxy that outlives failovers
 
 Use it

@@ -137,7 +137,7 @@ export const SETTINGS = {
   msn: integer({
     ...cluster,
     about: "The number of slots, which is also the most data nodes that the cluster can have. " +
-      `${SINGLE_SLOT} makes a single-slot cluster, and a prime from ${MSN_MIN} on a sharded one. ` +
+      `${SINGLE_SLOT} makes a single-slot cluster, and a prime from ${MSN_MIN} on a labelled ring. ` +
       `The default of kv server is ${SINGLE_SLOT}.`,
   }, { default: 137, min: SINGLE_SLOT, max: MSN_MAX, rule: msnProblem }),
   levels: integer({
