@@ -51,6 +51,18 @@ Deno.test("window: many deep pipelines share it, and a newcomer starts at once",
   assertEquals(started("new"), 1);
 });
 
+Deno.test("window: a burst of pipelines hardly overfills it", () => {
+  const window = new Window(new TestClock());
+  let commands = 0;
+  for (let connection = 0; connection < 200; connection++) {
+    let count = 0;
+    while (window.hasRoom(count, 0)) count++;
+    window.report(0, count);
+    commands += count;
+  }
+  assert(commands < 3 * WINDOW_MIN, `${commands} commands have started`);
+});
+
 Deno.test("window: blocked clients and closed connections take no room", async () => {
   const { pipe, started, world } = await slowCluster();
   for (let i = 0; i < 20; i++) pipe(100, "set gone v");
