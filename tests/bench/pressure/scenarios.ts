@@ -31,11 +31,15 @@ async function overload(
   return { capacity, timely };
 }
 
-/** The seconds before the first one in which a light load gets most of its replies; Infinity after a minute. */
 async function recoverySeconds({ target }: Fleet): Promise<number> {
   using load = new Load(target, { ...LIGHT, timeoutMs: 1000 });
+  return await secondsUntilServed(load, LIGHT.perSecond);
+}
+
+/** The seconds before the first one in which a load gets most of its replies; Infinity after a minute. */
+async function secondsUntilServed(load: Load, perSecond: number): Promise<number> {
   for (let seconds = 0; seconds < 60; seconds++) {
-    if ((await load.measure(1)).perSecond >= 0.8 * LIGHT.perSecond) return seconds;
+    if ((await load.measure(1)).perSecond >= 0.8 * perSecond) return seconds;
   }
   return Infinity;
 }
@@ -93,13 +97,17 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
 
   async stall({ target, machines }, seconds) {
     using load = new Load(target, POOL);
+    const coldSeconds = await secondsUntilServed(load, POOL.perSecond);
     await load.measure(seconds);
     const measured = load.measure(STALL_MS / 1000 + seconds);
     using stalls = new DisposableStack();
     for (const machine of machines) stalls.use(machine.slowDisk(STALL_MS));
     await sleep(STALL_MS);
     stalls.dispose();
-    return { "pause after all disks stall for 1.5 s, s": (await measured).pauseMs / 1000 };
+    return {
+      "time until a new cluster serves the pool, s": coldSeconds,
+      "pause after all disks stall for 1.5 s, s": (await measured).pauseMs / 1000,
+    };
   },
 
   async starved(fleet, seconds) {
