@@ -8837,7 +8837,8 @@ function createBaseLaunch() {
     directory: "",
     redis: "",
     isRedisOpen: false,
-    sentinelName: ""
+    sentinelName: "",
+    hostMemoryBytes: void 0
   };
 }
 var Launch = {
@@ -8859,6 +8860,9 @@ var Launch = {
     }
     if (message.sentinelName !== "") {
       writer.uint32(50).string(message.sentinelName);
+    }
+    if (message.hostMemoryBytes !== void 0) {
+      writer.uint32(56).uint64(message.hostMemoryBytes);
     }
     return writer;
   },
@@ -8905,6 +8909,12 @@ var Launch = {
           }
           message.sentinelName = reader.string();
           continue;
+        case 7:
+          if (tag !== 56) {
+            break;
+          }
+          message.hostMemoryBytes = reader.uint64();
+          continue;
       }
       reader.skip(tag);
     }
@@ -8917,7 +8927,8 @@ function createBaseAnnouncement() {
     data: void 0,
     cluster: void 0,
     sentinelPort: void 0,
-    shards: void 0
+    shards: void 0,
+    keyspaceEvents: void 0
   };
 }
 var Announcement = {
@@ -8933,6 +8944,9 @@ var Announcement = {
     }
     if (message.shards !== void 0) {
       Endpoint.encode(message.shards, writer.uint32(34).fork()).ldelim();
+    }
+    if (message.keyspaceEvents !== void 0) {
+      writer.uint32(42).string(message.keyspaceEvents);
     }
     return writer;
   },
@@ -8966,6 +8980,12 @@ var Announcement = {
             break;
           }
           message.shards = Endpoint.decode(reader, reader.uint32(), message.shards);
+          continue;
+        case 5:
+          if (tag !== 42) {
+            break;
+          }
+          message.keyspaceEvents = reader.string();
           continue;
       }
       reader.skip(tag);
@@ -10142,6 +10162,454 @@ var SearchReply = {
             break;
           }
           message.ticket = reader.uint64();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseCursorRequest() {
+  return {
+    id: 0,
+    step: void 0
+  };
+}
+var CursorRequest = {
+  encode(message, writer = Writer.create()) {
+    if (message.id !== 0) {
+      writer.uint32(8).uint32(message.id);
+    }
+    switch (message.step?.$case) {
+      case "open":
+        OpenCursor.encode(message.step.open, writer.uint32(18).fork()).ldelim();
+        break;
+      case "fill":
+        FillCursor.encode(message.step.fill, writer.uint32(26).fork()).ldelim();
+        break;
+      case "read":
+        ReadCursor.encode(message.step.read, writer.uint32(34).fork()).ldelim();
+        break;
+      case "advance":
+        AdvanceCursor.encode(message.step.advance, writer.uint32(42).fork()).ldelim();
+        break;
+      case "close":
+        CloseCursor.encode(message.step.close, writer.uint32(50).fork()).ldelim();
+        break;
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseCursorRequest();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+          message.id = reader.uint32();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+          message.step = {
+            $case: "open",
+            open: OpenCursor.decode(reader, reader.uint32(), message.step?.$case === "open" ? message.step.open : void 0)
+          };
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+          message.step = {
+            $case: "fill",
+            fill: FillCursor.decode(reader, reader.uint32(), message.step?.$case === "fill" ? message.step.fill : void 0)
+          };
+          continue;
+        case 4:
+          if (tag !== 34) {
+            break;
+          }
+          message.step = {
+            $case: "read",
+            read: ReadCursor.decode(reader, reader.uint32(), message.step?.$case === "read" ? message.step.read : void 0)
+          };
+          continue;
+        case 5:
+          if (tag !== 42) {
+            break;
+          }
+          message.step = {
+            $case: "advance",
+            advance: AdvanceCursor.decode(reader, reader.uint32(), message.step?.$case === "advance" ? message.step.advance : void 0)
+          };
+          continue;
+        case 6:
+          if (tag !== 50) {
+            break;
+          }
+          message.step = {
+            $case: "close",
+            close: CloseCursor.decode(reader, reader.uint32(), message.step?.$case === "close" ? message.step.close : void 0)
+          };
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseOpenCursor() {
+  return {
+    index: "",
+    bytes: 0,
+    total: 0,
+    pageRows: 0,
+    idleMs: 0
+  };
+}
+var OpenCursor = {
+  encode(message, writer = Writer.create()) {
+    if (message.index !== "") {
+      writer.uint32(10).string(message.index);
+    }
+    if (message.bytes !== 0) {
+      writer.uint32(16).uint64(message.bytes);
+    }
+    if (message.total !== 0) {
+      writer.uint32(24).uint64(message.total);
+    }
+    if (message.pageRows !== 0) {
+      writer.uint32(32).uint32(message.pageRows);
+    }
+    if (message.idleMs !== 0) {
+      writer.uint32(40).uint32(message.idleMs);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseOpenCursor();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          message.index = reader.string();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+          message.bytes = reader.uint64();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+          message.total = reader.uint64();
+          continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+          message.pageRows = reader.uint32();
+          continue;
+        case 5:
+          if (tag !== 40) {
+            break;
+          }
+          message.idleMs = reader.uint32();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseFillCursor() {
+  return {
+    offset: 0,
+    piece: EMPTY_BYTES
+  };
+}
+var FillCursor = {
+  encode(message, writer = Writer.create()) {
+    if (message.offset !== 0) {
+      writer.uint32(8).uint64(message.offset);
+    }
+    if (message.piece.length !== 0) {
+      writer.uint32(18).bytes(message.piece);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseFillCursor();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+          message.offset = reader.uint64();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+          message.piece = reader.bytes();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseReadCursor() {
+  return {
+    reader: 0,
+    pageRows: 0,
+    bytes: 0,
+    rows: 0
+  };
+}
+var ReadCursor = {
+  encode(message, writer = Writer.create()) {
+    if (message.reader !== 0) {
+      writer.uint32(8).uint64(message.reader);
+    }
+    if (message.pageRows !== 0) {
+      writer.uint32(16).uint32(message.pageRows);
+    }
+    if (message.bytes !== 0) {
+      writer.uint32(24).uint64(message.bytes);
+    }
+    if (message.rows !== 0) {
+      writer.uint32(32).uint32(message.rows);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseReadCursor();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+          message.reader = reader.uint64();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+          message.pageRows = reader.uint32();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+          message.bytes = reader.uint64();
+          continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+          message.rows = reader.uint32();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseAdvanceCursor() {
+  return {
+    reader: 0,
+    bytes: 0
+  };
+}
+var AdvanceCursor = {
+  encode(message, writer = Writer.create()) {
+    if (message.reader !== 0) {
+      writer.uint32(8).uint64(message.reader);
+    }
+    if (message.bytes !== 0) {
+      writer.uint32(16).uint64(message.bytes);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseAdvanceCursor();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+          message.reader = reader.uint64();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+          message.bytes = reader.uint64();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseCloseCursor() {
+  return {};
+}
+var CloseCursor = {
+  encode(_, writer = Writer.create()) {
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseCloseCursor();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseCursorReply() {
+  return {
+    id: 0,
+    piece: void 0
+  };
+}
+var CursorReply = {
+  encode(message, writer = Writer.create()) {
+    if (message.id !== 0) {
+      writer.uint32(8).uint32(message.id);
+    }
+    if (message.piece !== void 0) {
+      CursorPiece.encode(message.piece, writer.uint32(18).fork()).ldelim();
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseCursorReply();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+          message.id = reader.uint32();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+          message.piece = CursorPiece.decode(reader, reader.uint32(), message.piece);
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseCursorPiece() {
+  return {
+    bytes: EMPTY_BYTES,
+    rows: 0,
+    endsPage: false,
+    endsCursor: false,
+    total: 0
+  };
+}
+var CursorPiece = {
+  encode(message, writer = Writer.create()) {
+    if (message.bytes.length !== 0) {
+      writer.uint32(10).bytes(message.bytes);
+    }
+    if (message.rows !== 0) {
+      writer.uint32(16).uint32(message.rows);
+    }
+    if (message.endsPage !== false) {
+      writer.uint32(24).bool(message.endsPage);
+    }
+    if (message.endsCursor !== false) {
+      writer.uint32(32).bool(message.endsCursor);
+    }
+    if (message.total !== 0) {
+      writer.uint32(40).uint64(message.total);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseCursorPiece();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          message.bytes = reader.bytes();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+          message.rows = reader.uint32();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+          message.endsPage = reader.bool();
+          continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+          message.endsCursor = reader.bool();
+          continue;
+        case 5:
+          if (tag !== 40) {
+            break;
+          }
+          message.total = reader.uint64();
           continue;
       }
       reader.skip(tag);
@@ -11649,6 +12117,15 @@ var DatabasesDefinition = {
       responseType: SearchReply,
       responseStream: false,
       options: {}
+    },
+    /** From level 8 on: one step on a cursor of FT.AGGREGATE that this node keeps for the caller. It can be repeated. */
+    cursor: {
+      name: "Cursor",
+      requestType: CursorRequest,
+      requestStream: false,
+      responseType: CursorReply,
+      responseStream: false,
+      options: {}
     }
   }
 };
@@ -11832,11 +12309,15 @@ var NumberMap = class {
   }
   /** The entries as they are now, in the order of their keys. */
   entries() {
-    return this.#unordered().sort((a, b) => a[0] - b[0]);
+    return this.#unordered().sort(byKey);
   }
   /** The values, in the order of their keys. */
   values() {
     return this.entries().map((entry) => entry[1]);
+  }
+  /** The values that pass the test, in the order of their keys. Unlike `values`, it copies and sorts only those. */
+  filter(test) {
+    return this.#unordered(test).sort(byKey).map((entry) => entry[1]);
   }
   /** The cell of the key, or the free one where it belongs. */
   #find(key) {
@@ -11846,13 +12327,16 @@ var NumberMap = class {
     while (cells[at + 1] !== void 0 && cells[at] !== key) at = at + 2 & mask;
     return at;
   }
-  #unordered() {
+  #unordered(test) {
     const cells = this.#cells;
     const entries = [];
-    for (let at = 0; entries.length < this.#size; at += 2) {
-      if (cells[at + 1] !== void 0) entries.push([
+    for (let at = 0, left = this.#size; left > 0; at += 2) {
+      const value = cells[at + 1];
+      if (value === void 0) continue;
+      left--;
+      if (test === void 0 || test(value)) entries.push([
         cells[at],
-        cells[at + 1]
+        value
       ]);
     }
     return entries;
@@ -11864,6 +12348,9 @@ var NumberMap = class {
     for (const [key, value] of entries) this.set(key, value);
   }
 };
+function byKey(a, b) {
+  return a[0] - b[0];
+}
 function firstCell(key, mask) {
   const mixed = Math.imul(key, 2654435761);
   return (mixed ^ mixed >>> 15) << 1 & mask;
@@ -12904,12 +13391,12 @@ async function atEveryOwner(ring, step, all = [
     ...byOwner(ring, all).values(),
     unowned
   ].map(async (slots) => {
-    const cursor = {
+    const cursor2 = {
       slots,
       position: 0
     };
-    while (cursor.slots.length > 0 && failures.length === 0) {
-      await step(cursor).catch((error) => failures.push(error));
+    while (cursor2.slots.length > 0 && failures.length === 0) {
+      await step(cursor2).catch((error) => failures.push(error));
     }
   }));
   if (failures.length > 0) throw failures[0];
@@ -13017,9 +13504,9 @@ async function sizes(context, query) {
     ...query,
     slots
   });
-  await atEveryOwner(await ringWithDatabases(context), async (cursor) => {
-    const reply = await askFirstOwner(context, databases.sizes, request, cursor.slots);
-    cursor.slots = cursor.slots.slice(reply.slotsDone);
+  await atEveryOwner(await ringWithDatabases(context), async (cursor2) => {
+    const reply = await askFirstOwner(context, databases.sizes, request, cursor2.slots);
+    cursor2.slots = cursor2.slots.slice(reply.slotsDone);
     for (const [i, keys] of reply.keys.entries()) {
       const db = i < LOW_DATABASES ? i : reply.highDatabases[i - LOW_DATABASES];
       const total = totals[db] ??= {
@@ -13382,6 +13869,10 @@ var Connection = class {
   get lastError() {
     return this.#stream.lastError;
   }
+  /** Whether the node has replied recently, and has further operations to answer. */
+  get isAnswering() {
+    return this.#inFlight.size > 0 && !this.#stream.isSilent;
+  }
   /** Opens the stream to the node ahead of need, before any operation is queued for it. */
   open() {
     this.#stream.open();
@@ -13422,7 +13913,9 @@ var Connection = class {
     const nowMs = this.ports.clock.monotonicMs();
     const timely = this.#queue.findIndex((each) => !this.#window.isLate(each, nowMs));
     if (timely <= 0) return;
-    this.#late = this.#late.concat(this.#queue.splice(0, timely)).filter(this.#isQueued);
+    const late = this.#late.concat(this.#queue.splice(0, timely));
+    const oldest = late.findIndex(this.#isQueued);
+    this.#late = oldest < 0 ? [] : late.slice(oldest);
   }
   /** Puts up to this many late operations back into the queue: the newest, which have the most time left. */
   #takeLateBack(count2) {
@@ -13503,6 +13996,7 @@ var Connection = class {
 
 // core/client/dispatcher.ts
 var SWEEP_PERIOD_MS = 20;
+var HORIZON_MS = 200;
 var OPERATIONS_MAX = 1e4;
 var BYTES_MAX = 64 * 1024 * 1024;
 var RING_WAIT_MS = 250;
@@ -13516,10 +14010,11 @@ var Dispatcher = class {
   #started;
   /** The operations in state "waiting". */
   #waiting;
-  /**
-   * A lower bound on the deadlines of all operations. Until then, the periodic check need not scan them for timeouts.
-   */
-  #nextDeadlineMs;
+  /** All operations whose deadline is at or before `#horizonMs`, in the order of their start. Some may be done. */
+  #expiring;
+  #horizonMs;
+  /** The latest result of `#unsentError` for each slot. It is shared, since an error costs more than an operation. */
+  #unsentErrors;
   #sweeper;
   /** The connection to each slot's owner; undefined where the ring names none. Empty before the first ring. */
   #owners;
@@ -13533,7 +14028,9 @@ var Dispatcher = class {
     this.#bytes = 0;
     this.#started = 0;
     this.#waiting = /* @__PURE__ */ new Set();
-    this.#nextDeadlineMs = Infinity;
+    this.#expiring = [];
+    this.#horizonMs = -Infinity;
+    this.#unsentErrors = /* @__PURE__ */ new Map();
     this.#sweeper = void 0;
     this.#owners = [];
     this.#connections = /* @__PURE__ */ new Map();
@@ -13550,13 +14047,13 @@ var Dispatcher = class {
     operation.number = ++this.#started;
     this.#operations.set(operation.number, operation);
     this.#bytes += operation.bytes;
-    if (operation.deadlineMs < this.#nextDeadlineMs) this.#nextDeadlineMs = operation.deadlineMs;
+    if (operation.deadlineMs <= this.#horizonMs) this.#expiring.push(operation);
     this.#sweeper ??= this.ports.clock.every(SWEEP_PERIOD_MS, () => this.#sweep());
     this.#route(operation);
   }
   /** Whether a newer ring might help: some operation waits for a retry, or its slot's owner cannot be reached. */
   get needsRing() {
-    return this.#waiting.size > 0 || this.#operations.values().some((operation) => this.#ownerOf(operation)?.lastError !== void 0);
+    return this.#waiting.size > 0 || this.#operations.filter((operation) => this.#ownerOf(operation)?.lastError !== void 0).length > 0;
   }
   /** Updates the connections for a new ring. Operations in flight to a former owner go to the new owner at once. */
   ringChanged(ring) {
@@ -13692,21 +14189,50 @@ var Dispatcher = class {
     if (this.#operations.size === 0) {
       this.#sweeper?.();
       this.#sweeper = void 0;
+      this.#expiring = [];
       return;
     }
     const nowMs = this.ports.clock.monotonicMs();
-    if (nowMs >= this.#nextDeadlineMs) this.#expire(nowMs);
+    this.#expire(nowMs);
     for (const operation of this.#waiting) {
       if (operation.resendAtMs <= nowMs) this.#route(operation);
     }
   }
+  /** Fails the operations that have timed out. Under overload most do, so that must cost less than sending them. */
   #expire(nowMs) {
-    let next = Infinity;
-    for (const operation of this.#operations.values()) {
-      if (operation.deadlineMs <= nowMs) this.#fail(operation, this.#timeoutError(operation));
-      else if (operation.deadlineMs < next) next = operation.deadlineMs;
+    if (nowMs >= this.#horizonMs) {
+      this.#horizonMs = nowMs + HORIZON_MS;
+      this.#expiring = this.#operations.filter(({ deadlineMs }) => deadlineMs <= this.#horizonMs);
+      this.#unsentErrors.clear();
     }
-    this.#nextDeadlineMs = next;
+    const expiring = this.#expiring;
+    this.#expiring = [];
+    for (const operation of expiring) {
+      if (operation.state === "done") continue;
+      if (operation.deadlineMs > nowMs) this.#expiring.push(operation);
+      else this.#fail(operation, this.#unsentError(operation) ?? this.#timeoutError(operation));
+    }
+  }
+  /** Returns the error of an operation that has spent all its time in the queue of a node that answers others. */
+  #unsentError(operation) {
+    const ring = this.source.current;
+    const connection = this.#ownerOf(operation);
+    if (operation.attemptId !== 0 || ring === void 0 || !connection?.isAnswering) return void 0;
+    const { timeoutMs } = operation;
+    const slot = operation.slotIn(ring.settings);
+    const known2 = this.#unsentErrors.get(slot);
+    if (known2?.timeoutMs === timeoutMs) return known2.error;
+    const why = `${connection.node.address} is busy with this client's other operations`;
+    const text = `gave up on slot ${slot} after ${timeoutMs} ms: ${why}. Nothing was written`;
+    const error = new KvError("unavailable", text, {
+      slot,
+      ringVersion: ring.version
+    });
+    this.#unsentErrors.set(slot, {
+      timeoutMs,
+      error
+    });
+    return error;
   }
   #timeoutError(operation) {
     const ring = this.source.current;
@@ -13806,7 +14332,7 @@ async function* mergedPages(context, range, settings) {
         roots: true
       } : {}
     };
-    const pages = await Promise.all(drained.map((cursor) => nextPages(context, cursor, query, deadlineMs)));
+    const pages = await Promise.all(drained.map((cursor2) => nextPages(context, cursor2, query, deadlineMs)));
     failure ??= pages.find((page) => page.failure !== void 0)?.failure;
     if (failure !== void 0 && !settings.partial) throw failure;
     cursors = [
@@ -15215,6 +15741,7 @@ var RingSource = class {
 
 // core/client/search.ts
 var TIMEOUT_FACTOR = 6;
+var CURSOR_ATTEMPTS = 3;
 async function indexes(context, key) {
   const { level, settings } = await waitForRing(context);
   if (level < SEARCH_LEVEL) return new Uint8Array(0);
@@ -15261,6 +15788,25 @@ async function wholeAnswer(context, slot, first) {
     ticket = reply.ticket;
   }
   return pieces;
+}
+async function cursor(context, address, request) {
+  const { clock, random, signal, transport } = context;
+  const deadlineMs = deadlineOf(context);
+  for (let attempt = 1; ; attempt++) {
+    try {
+      const timeoutMs = Math.max(1, Math.ceil(deadlineMs - clock.monotonicMs()));
+      return await abortable(transport.call(address, databases.cursor, request, timeoutMs), signal);
+    } catch (cause) {
+      const isFull = cause instanceof KvError && cause.code === "disk-full";
+      if (signal.aborted || isFull || isPermanent(cause)) throw cause;
+      if (attempt === CURSOR_ATTEMPTS || clock.monotonicMs() >= deadlineMs) {
+        throw new KvError("unavailable", `${address} does not answer (${messageOf(cause)})`, {}, {
+          cause
+        });
+      }
+      await pause(context, backoffMs(attempt, random));
+    }
+  }
 }
 
 // core/client/master_calls.ts
@@ -15961,14 +16507,14 @@ var Mirror = class {
     if (each.isListed && each.term === void 0) each.waitedSinceMs = void 0;
     else if (each.waitedSinceMs === void 0) this.#await(each, `${address} does not answer`);
     const { stream } = each.feed = this.#feeds.get(address) ?? this.#open(address);
-    const { slot, cursor } = each;
-    const lsn = each.isListed || cursor !== void 0 ? each.lsn : 0;
+    const { slot, cursor: cursor2 } = each;
+    const lsn = each.isListed || cursor2 !== void 0 ? each.lsn : 0;
     each.namesThrough = each.cutLsn;
     const place = {
       slot,
       lsn,
-      below: cursor === void 0 ? EMPTY2 : ALL_ROWS.from,
-      cursor,
+      below: cursor2 === void 0 ? EMPTY2 : ALL_ROWS.from,
+      cursor: cursor2,
       asking: ++each.asking,
       term: lsn > 0 ? each.term : void 0,
       namesThrough: each.namesThrough
@@ -16179,9 +16725,12 @@ async function takeSnapshot(context, sink) {
   const ring = await abortable(source.wait(timeoutMs), signal);
   const mirror = new Mirror(context, sink, ring);
   const reachCut = ring.slots.length === 1 && ring.level >= STREAM_CUTS_LEVEL ? cutInStream : cutByHolds;
+  const needs = {
+    leastMs: 0
+  };
   try {
     for (; ; ) {
-      const cut = await reachCut(context, mirror);
+      const cut = await reachCut(context, mirror, needs);
       if (cut === void 0 || sink.atCut === void 0) return {
         isOfOneMoment: cut !== void 0
       };
@@ -16216,7 +16765,7 @@ async function cutInStream(context, mirror) {
   }
   return mirror.cut;
 }
-async function cutByHolds(context, mirror) {
+async function cutByHolds(context, mirror, needs) {
   const { clock, random, source, timeoutMs } = context;
   let firstMs;
   for (let attempt = 0, notBeforeMs = -Infinity; ; attempt++) {
@@ -16226,9 +16775,12 @@ async function cutByHolds(context, mirror) {
     if (source.current.level < TRANSACTIONS_LEVEL) return void 0;
     const startMs = clock.monotonicMs();
     firstMs ??= startMs;
-    const holdMs = HOLDS_MS[Math.min(attempt, HOLDS_MS.length - 1)];
+    const holdMs = Math.max(needs.leastMs, HOLDS_MS[Math.min(attempt, HOLDS_MS.length - 1)]);
     const outcome = await stopAtCut(context, mirror, holdMs, startMs - firstMs < CUT_PATIENCE_MS);
-    if (!(outcome instanceof Error)) return outcome;
+    if (!(outcome instanceof Error)) {
+      needs.leastMs = outcome.heldMs > HOLDS_MS[0] ? holdMs : 0;
+      return outcome;
+    }
     const failure = outcome;
     if (isPermanent(failure)) throw failure;
     if (failure instanceof KvError && failure.code === "overloaded") attempt--;
@@ -16970,6 +17522,7 @@ var KvClient = class {
       sizes: (request, options2) => this.#scoped(options2, (context) => sizes(context, request)),
       indexes: (key, options2) => this.#scoped(options2, (context) => indexes(context, key)),
       search: (question, options2) => this.#scoped(options2, (context) => search(context, question)),
+      cursor: (address, request, options2) => this.#scoped(options2, (context) => cursor(context, address, request)),
       usage: (options2) => this.#scoped(options2, usage),
       killScripts: (options2) => this.#scoped(options2, killScripts),
       pauseExpiry: (durationMs, options2) => this.#scoped(options2, (context) => pauseExpiry(context, durationMs)),
