@@ -89,7 +89,7 @@ function readThrough(intake: CallIntake, socket: Socket, guard: SessionGuard, cl
     get timeoutMs() {
       return guard.timeoutMs;
     },
-    parse: (bytes) => parse.call(socket, bytes),
+    parse: (bytes) => parse.call(socket, bytes as Buffer<ArrayBuffer>),
     refuseFurtherCalls() {
       linger(socket, clock);
       guard.drain();
