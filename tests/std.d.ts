@@ -12,6 +12,8 @@ declare module "@std/assert" {
     message?: string,
   ): void;
   export function assertStrictEquals<T>(actual: unknown, expected: T, message?: string): asserts actual is T;
+  export function assertGreater<T>(actual: T, bound: T, message?: string): void;
+  export function assertLess<T>(actual: T, bound: T, message?: string): void;
   export function assertExists<T>(actual: T, message?: string): asserts actual is NonNullable<T>;
   export function assertMatch(actual: string, expected: RegExp, message?: string): void;
   export function assertNotMatch(actual: string, expected: RegExp, message?: string): void;

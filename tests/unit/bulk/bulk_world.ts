@@ -54,6 +54,7 @@ export class MemoryCluster extends FakeClient {
   override readonly databases: Client["databases"] = {
     usage: () => Promise.resolve([]),
     indexes: () => Promise.resolve(NOTHING),
+    cursor: () => Promise.reject(new Error("this client has no cursors")),
     search: () => Promise.reject(new Error("it has no search indexes")),
     killScripts: () => Promise.resolve(0),
     pauseExpiry: () => Promise.resolve(),

@@ -123,6 +123,7 @@ export class FakeClient implements Client {
   readonly databases: Client["databases"] = {
     usage: () => Promise.resolve([]),
     indexes: () => Promise.reject(new Error("it has no search indexes")),
+    cursor: () => Promise.reject(new Error("this client has no cursors")),
     search: () => Promise.reject(new Error("it has no search indexes")),
     killScripts: () => Promise.resolve(0),
     pauseExpiry: () => Promise.resolve(),

@@ -63,7 +63,7 @@ export class Slots {
     );
   }
 
-  put(key: string, document: Document | string): "indexed" | "unchanged" | "failed" {
+  put(key: string, document: Document | string): "indexed" | "unchanged" | "excluded" | "failed" {
     this.documents.set(key, document);
     return finished(this.#indexOf(key).put(this.fuel, key, this.open(key)!));
   }
