@@ -54,7 +54,7 @@ async function indexed(config: Parameters<typeof world>[0]) {
 
 for (const msn of [1, 13]) {
   Deno.test(`a search sees each way of changing a key (${msn} slots)`, async () => {
-    const { call, find, stage, run } = await indexed({ msn });
+    const { call, fill, find, stage, run } = await indexed({ msn });
     await call("hset doc:old tag a");
     assertEquals(await call(CREATE), "OK");
     const expect = async (command: string, keys: string) => {
@@ -74,6 +74,10 @@ for (const msn of [1, 13]) {
     await stage.pass(3100);
     assertEquals(await find("@tag:{a}"), "", "the sweep is paused, so the search itself finds the expiries");
     assertEquals(await find("@n:[1 1]"), "doc:5");
+    await fill(200);
+    await call(Array.from({ length: 200 }, (_, i) => `hpexpire doc:${i} 3000 FIELDS 1 tag`).join("; "));
+    await stage.pass(3100);
+    assertEquals(await find("@tag:{a}"), "", "one slot's expiries take more than one batch");
   });
 
   Deno.test(`a search goes on after a failed document with a TTL has gone (${msn} slots)`, async () => {
