@@ -6,8 +6,6 @@ import { bindHistory } from "../cluster/history.ts";
 import { bindKeyCalls } from "../cluster/key_calls.ts";
 import type { NodeRole } from "../cluster/registry.ts";
 import { bindRouting, RingKeeper, SavedRing } from "../cluster/rings.ts";
-import { VERSION } from "../platform/version.ts";
-import type { ServerOptions } from "../cluster/session.ts";
 import { Databases } from "./databases.ts";
 import { bindDump } from "./dump.ts";
 import { Executor } from "./native/executor.ts";
@@ -18,20 +16,19 @@ import { Lists } from "./listing.ts";
 import { holdings, MasterCalls, Membership, UNLISTED } from "./membership.ts";
 import { OperateStream } from "./native/operate_stream.ts";
 import { hasRejoined } from "./rejoining.ts";
+import { inspectionOf, type ReportedOptions, statusOf } from "./reports.ts";
 import type { Indexes } from "./search/indexes.ts";
 import { NodeSlots } from "./slots.ts";
-import { HISTORY_STEPS, STATUS_STEPS } from "./traffic.ts";
+import { HISTORY_STEPS } from "./traffic.ts";
 import { UnaryCalls } from "./native/unary_calls.ts";
-import { waitingKeys } from "./waiting_keys.ts";
 import { advertisedFor } from "../platform/address.ts";
 import { known } from "../platform/assert.ts";
 import { KvError } from "../platform/errors.ts";
-import { MEMORY_SHARES, SINGLE_SLOT } from "../platform/limits.ts";
+import { SINGLE_SLOT } from "../platform/limits.ts";
 import { Listeners } from "../platform/listeners.ts";
 import { type Metric } from "../platform/metrics.ts";
 import type { Address, Call, Caller, Cancel, Listener, Services } from "../platform/ports.ts";
-import { RunQueue } from "../platform/run_queue.ts";
-import { type Ownership, whyUnusable } from "../replication/ownership.ts";
+import type { Ownership } from "../replication/ownership.ts";
 import { hasLeft, isDrained, recordsDrains } from "../ring/departures.ts";
 import { checkSlots } from "../ring/keys.ts";
 import { replacedCluster } from "../ring/other_cluster.ts";
@@ -43,7 +40,6 @@ import {
   isBlank,
   isStraggler,
   membersOf,
-  minInSyncOf,
   type NodeRef,
   type Ring,
   sameRef,
@@ -52,29 +48,17 @@ import {
 import { Health } from "../rpc/health.ts";
 import { admin, kv } from "../rpc/messages.ts";
 import { cluster } from "../rpc/server_messages.ts";
-import { refusesRecords } from "../storage/disk_reserve.ts";
 import { Engine } from "../storage/engine.ts";
 import { buffersUnder } from "../storage/memory_budget.ts";
 import { Transactions } from "../txn/transactions.ts";
 import type { CopyState, DrainReply, DrainRequest } from "../../proto/gen/kv/v1/admin.ts";
-import type {
-  GiveUpReply,
-  GiveUpRequest,
-  InspectReply,
-  InspectRequest,
-} from "../../proto/gen/kv/v1/cluster.ts";
+import type { GiveUpReply, GiveUpRequest } from "../../proto/gen/kv/v1/cluster.ts";
 import type { StatusReply } from "../../proto/gen/kv/v1/kv.ts";
 import { FieldExpiry } from "./field_expiry.ts";
-interface DataNodeOptions extends ServerOptions {
-  /** The data directory. */
-  readonly directory: string;
+
+interface DataNodeOptions extends ReportedOptions {
   /** The node's role as long as the ring does not say otherwise. */
   readonly role: NodeRole;
-  /** The address of the Redis port in the same process, for the status. */
-  readonly redisAddress?: () => Address | undefined;
-  readonly announcement?: () => StatusReply["announcement"];
-  /** How the process was started, for the status. */
-  readonly launch?: () => StatusReply["launch"];
   /** Whether this is the cluster's only node, and the master and the coordinator run in its process. */
   readonly isOnlyNode?: boolean;
   readonly peer?: Peer | undefined;
@@ -416,7 +400,10 @@ export class DataNode {
       this.#master?.offer(message);
       return { ringVersion: this.#rings.version };
     });
-    services.unary(cluster.inspect, (request) => this.#inspect(request));
+    services.unary(cluster.inspect, (request) => {
+      checkMeant(request.node, this.self);
+      return inspectionOf(this.#slots, this.#rings.ring, request);
+    });
     services.unary(cluster.giveUp, (request) => this.#giveUp(request));
     services.unary(admin.copies, ({ node, slots }) => {
       checkMeant(node, this.self);
@@ -528,39 +515,6 @@ export class DataNode {
       !owners.values().some(({ state }) => state === "starting");
   }
 
-  /**
-   * Reports the node's disk, memory, links and replicas. The master asks for that before it gives the node anything.
-   */
-  #inspect(request: InspectRequest): InspectReply {
-    checkMeant(request.node, this.self);
-    const { engine, ownership } = this.#slots;
-    const { ring } = this.#rings;
-    // A blank ring is not reported, since it cannot contradict the master's: see `contradiction`.
-    const { clusterId = "", version = 0, nonce = "" } = ring === undefined || isBlank(ring) ? {} : ring;
-    const entries = ring?.slots ?? [];
-    const slots = [...entries.keys()];
-    const { unbuiltSlots } = this.#slots.builds;
-    return {
-      stuck: engine.failure !== undefined || this.#slots.disk.isStuck(),
-      disk: this.#slots.disk.report(request.probeDisk ?? false),
-      cpu: this.#slots.cpu.report(request),
-      delays: { followers: this.#slots.replicator.delays(), pinged: this.#slots.peers.delays() },
-      memoryShare: engine.memory.share,
-      unusable: slots.filter((slot) => whyUnusable(engine.slot(slot)) !== ""),
-      unbuilt: unbuiltSlots.length === 0 ? undefined : { slots: unbuiltSlots },
-      succession: ownership.succession,
-      withLostValues: slots.filter((slot) => engine.mending.lostValues(slot) > 0),
-      unconfirmed: slots.filter((slot) =>
-        !ownership.isConfirmed(slot) && entries[slot]!.isr.some(({ id }) => id === engine.nodeId)
-      ),
-      clusterId,
-      ringVersion: version,
-      ringNonce: nonce,
-      links: this.#slots.peers.links,
-      pausedMs: this.#slots.replica.watch.time.pausedMs,
-    };
-  }
-
   /** Stops serving the slots, because an operator is about to force another owner on them. */
   #giveUp({ node, slots, epochs }: GiveUpRequest): GiveUpReply {
     checkMeant(node, this.self);
@@ -578,47 +532,15 @@ export class DataNode {
   }
 
   #status(caller: Caller): StatusReply {
-    const { config: { minInSync, transferBytesPerSecond }, world: { clock } } = this.options;
-    const { replica, replicator, engine: { memory, freeBytes, limits } } = this.#slots;
-    return {
-      ...this.#ping(),
+    return statusOf({
+      options: this.options,
+      slots: this.#slots,
+      ring: this.#rings.ring,
+      membership: this.#membership,
+      ping: this.#ping(),
       address: this.address,
-      coordinator: this.#membership?.sessionState ?? "suspended",
-      slots: this.#slots.status(this.#rings.ring),
-      uptimeMs: clock.monotonicMs() - this.#startedMs,
-      wallMs: clock.wallMs(),
-      version: VERSION,
-      writer: this.#rings.ring?.writer ?? "",
-      followers: replicator.followers(),
-      mismatches: replicator.mismatches(),
-      keyBytesMax: this.options.config.keyBytesMax,
-      valueBytesMax: this.options.config.valueBytesMax,
-      waiting: waitingKeys(this.#slots.transactions.overdue(), caller, clock.monotonicMs()),
-      refusesWrites: this.#slots.engine.shortage || memory.shortage,
-      isOutOfMemory: memory.shortage === "" ? undefined : this.#slots.engine.shortage === "",
-      refusesRecords: refusesRecords(freeBytes, limits.reserveBytes) || undefined,
-      isAtMaxmemory: this.#slots.eviction.share >= MEMORY_SHARES.full || undefined,
-      ...Number.isFinite(memory.bytesMax) &&
-        { memoryBytes: memory.usedBytes, memoryBytesMax: memory.bytesMax },
-      aside: this.#slots.engine.rescue.aside(),
-      minInSync: minInSyncOf(this.#rings.ring, minInSync),
-      transferBytesPerSecond,
-      longestPauseMs: replica.watch.time.longestPauseMs,
-      waitingClients: RunQueue.of(clock).overload.waitingClients(clock.monotonicMs()) || undefined,
-      traffic: this.#slots.senders.metrics.traffic.read(clock.monotonicMs(), STATUS_STEPS),
-      name: this.options.directory.split("/").findLast((part) => part !== "" && part !== "."),
-      freeBytes,
-      syncMs: this.#slots.disk.syncMs,
-      storedBytes: this.#slots.storedBytes(),
-      redis: this.options.redisAddress?.(),
-      announcement: this.options.announcement?.(),
-      machine: this.options.peer?.status(),
-      launch: this.options.launch?.(),
-      masters: [...this.#membership?.masters ?? []],
-      halted: "",
-      indexes: this.#slots.builds.status(caller),
-      links: this.#slots.peers.links,
-    };
+      startedMs: this.#startedMs,
+    }, caller);
   }
 
   /** Passes an operator's drain on to the master, which decides it. */

@@ -1,29 +1,15 @@
 /** The server side of `KV.Watch`: an initial listing of a key range, then its committed changes. */
 
-import { listedEntry } from "./listed.ts";
-import { flattened, Superseded } from "./paged_strings.ts";
+import { Superseded } from "./paged_strings.ts";
 import type { Settle } from "./settle.ts";
 import { StreamCut, termAt } from "./stream_cut.ts";
-import { isBookkeeping } from "../keyspace/redis/scripting/stamps.ts";
-import {
-  ALL_HIGH_DATABASES,
-  type Effect,
-  isModuleType,
-  keyOfName,
-  type RowName,
-  rowName,
-  RowType,
-  Space,
-  spaceOfName,
-} from "../keyspace/rows.ts";
-import { stubIn } from "../keyspace/tree/stub.ts";
+import { boundOf, WatchView } from "./watch_view.ts";
+import { type RowName, rowName } from "../keyspace/rows.ts";
 import { known } from "../platform/assert.ts";
-import { bytesFromBinary, readBinary } from "../platform/bytes.ts";
+import { bytesFromBinary } from "../platform/bytes.ts";
 import { KvError } from "../platform/errors.ts";
-import { KEY_BYTES_MAX, UNTAKEN_MAX } from "../platform/limits.ts";
+import { UNTAKEN_MAX } from "../platform/limits.ts";
 import type { Caller, Cancel, Clock, Incoming, Replies, Services } from "../platform/ports.ts";
-import { firstWhere } from "../platform/search.ts";
-import { ALL_LOW_DATABASES, checkDatabase, isHighDatabase, spaceNumber } from "../platform/spaces.ts";
 import type { Ownership } from "../replication/ownership.ts";
 import type { SlotOwner } from "../replication/slot_owner.ts";
 import { checkSlots } from "../ring/keys.ts";
@@ -31,7 +17,6 @@ import { SKIPPED_LSNS } from "../ring/ring.ts";
 import { asKvError, errorToDetail } from "../rpc/errors.ts";
 import { kv } from "../rpc/messages.ts";
 import type { Engine } from "../storage/engine.ts";
-import type { Entry } from "../storage/entries/entries.ts";
 import type { RowScan } from "../storage/entries/row_scan.ts";
 import { effectsOf } from "../storage/log/effects.ts";
 import { type EncodedRecord, RecordKind } from "../storage/log/record.ts";
@@ -47,7 +32,6 @@ import type {
   WatchReply,
   WatchRequest,
 } from "../../proto/gen/kv/v1/kv.ts";
-import { hasDeadlines, shiftDeadlines } from "../keyspace/tree/deadlines.ts";
 
 /** The minimum interval between two replies with changes, so that busy keys share replies. */
 const BATCH_MS = 5;
@@ -72,8 +56,6 @@ const THROTTLE_FACTOR = 2;
  * No reply can hold those, so the watch lists its keys anew.
  */
 const CHANGES_BYTES_MAX = 3 << 20;
-
-const KEY_SPACES = [...ALL_LOW_DATABASES, Space.System];
 
 const EMPTY = new Uint8Array(0);
 /**
@@ -174,33 +156,8 @@ interface SlotWatch {
  * further keys in their current state. So no change is missed, and no older state follows a newer one.
  */
 class WatchStream implements Incoming<WatchRequest> {
-  /** The range that the caller's rights were checked for. No key outside it is ever sent. */
-  #from = "";
-  #until = "";
-  #anyOrder = false;
-  /** Whether the client has declared that it understands keys of other types than strings, such as hashes and lists. */
-  #types = false;
-  /** Whether the client gets collections as they are stored, with their pages. A backup does. */
-  #pages = false;
-  /**
-   * Whether the client, a backup, understands the stored form of long values: strings and pages whose bytes are spread
-   * over several rows.
-   */
-  #longValues = false;
-  /**
-   * Whether the client takes the expiry times of hash fields as they are stored, by the slot's clock, and converts them
-   * itself.
-   */
-  #storedDeadlines = false;
-  /** Whether the client can read rows of high databases, and the stored rows of the modules' types. */
-  #wideTags = false;
-  /** Whether the client watches all Redis databases from 16 up, in addition to the namespaces that `#spaces` lists. */
-  #hasHighDatabases = false;
-  /**
-   * The namespaces of rows, such as databases, that the client watches. There are several only if it takes the existing
-   * keys in no particular order.
-   */
-  #spaces: readonly number[] = [0];
+  /** What the client sees. Its first request sets that, before any slot is watched. */
+  #requestedView: WatchView | undefined;
   readonly #slots = new Map<number, SlotWatch>();
   /** Watches that may have something to send. */
   #awake = new Set<SlotWatch>();
@@ -221,28 +178,9 @@ class WatchStream implements Incoming<WatchRequest> {
   ) {}
 
   message(request: WatchRequest): void {
-    const { from, until, places, taken, anyOrder, types, db = 0, rows, pages, longValues, cut } = request;
+    const { places, taken, cut } = request;
     if (this.#slots.size === 0 && this.#number === 0) {
-      const refusal = this.caller.refusalOfAll(from, until);
-      if (refusal !== undefined) throw refusal;
-      this.#from = boundOf(from);
-      this.#until = boundOf(until);
-      this.#anyOrder = anyOrder;
-      this.#types = types === true || rows === true;
-      if (rows && !anyOrder) {
-        throw new KvError("invalid", "a watch of all databases must take its keys in any order");
-      }
-      // A page does not tell whose it is, so only the right to read all keys covers it.
-      if (pages && !(rows && this.#from <= "\0" && this.#until === "")) {
-        throw new KvError("invalid", "a watch of pages must cover all keys of all databases");
-      }
-      this.#pages = pages === true;
-      this.#longValues = longValues === true;
-      this.#storedDeadlines = request.storedDeadlines === true;
-      this.#wideTags = request.wideTags === true;
-      this.#hasHighDatabases = rows === true;
-      checkDatabase(db);
-      this.#spaces = !rows ? [db] : pages ? [...KEY_SPACES, Space.Pages] : KEY_SPACES;
+      this.#requestedView = new WatchView(this.watches, this.caller, request);
     }
     checkSlots(places.map(({ slot }) => slot), this.watches.msn);
     this.#taken = Math.max(this.#taken, taken);
@@ -251,8 +189,12 @@ class WatchStream implements Incoming<WatchRequest> {
     this.#flush();
   }
 
+  get #view(): WatchView {
+    return known(this.#requestedView, "the view of a watch");
+  }
+
   #askForCut(id: number): void {
-    if (!this.#pages || this.watches.msn > 1) {
+    if (!this.#view.pages || this.watches.msn > 1) {
       throw new KvError("invalid", "only a watch of the pages of a single-slot cluster brings cuts");
     }
     for (const watch of this.#slots.values()) {
@@ -263,9 +205,10 @@ class WatchStream implements Incoming<WatchRequest> {
   }
 
   #resumeAt({ slot, lsn, below: bound, asking, cursor, term, namesThrough = 0 }: WatchPlace): void {
+    const view = this.#view;
     // The client chooses `below`, and the listing starts there: it must not lead out of the range.
     const claimed = boundOf(bound);
-    const below = claimed === "" ? undefined : claimed < this.#from ? this.#from : claimed;
+    const below = claimed === "" ? undefined : claimed < view.from ? view.from : claimed;
     const before = this.#slots.get(slot);
     if (before !== undefined) this.#remove(before);
     const watch: SlotWatch = {
@@ -273,8 +216,8 @@ class WatchStream implements Incoming<WatchRequest> {
       slot,
       asking,
       lsn,
-      term: this.#pages ? term : undefined,
-      namesThrough: this.#pages && term !== undefined ? namesThrough : 0,
+      term: view.pages ? term : undefined,
+      namesThrough: view.pages && term !== undefined ? namesThrough : 0,
       wantedCut: undefined,
       cut: undefined,
       reportedLsn: lsn,
@@ -323,7 +266,7 @@ class WatchStream implements Incoming<WatchRequest> {
   committed(watch: SlotWatch, records: readonly EncodedRecord[], written: () => readonly RowName[]): void {
     const isNext = watch.lsn > 0 && records[0]?.lsn === watch.lsn + 1;
     const isContiguous = records.at(-1)?.lsn === watch.lsn + records.length;
-    if (!isNext || !isContiguous || this.#pages || this.#seesAny(watch, written())) {
+    if (!isNext || !isContiguous || this.#view.pages || this.#view.seesAny(watch.below, written())) {
       return this.wake(watch);
     }
     watch.lsn += records.length;
@@ -357,7 +300,7 @@ class WatchStream implements Incoming<WatchRequest> {
       const budget = new ReplyBudget(
         clock,
         this.watches.engine.limits.listedMax,
-        this.#pages ? BACKUP_REPLY_FACTOR : 1,
+        this.#view.pages ? BACKUP_REPLY_FACTOR : 1,
       );
       // A copy, because emptying an old Set leaves long-lived garbage: see `NumberMap`.
       this.#awake = new Set(this.#awake);
@@ -370,7 +313,7 @@ class WatchStream implements Incoming<WatchRequest> {
       if (news.length === 0) continue;
       this.#blocked = !this.outgoing.send({ number: ++this.#number, news });
       // With one reply of changes for each turn, a backup would fall ever further behind a busy owner.
-      const mayLag = !this.#pages || news.some(({ stretch }) => stretch !== undefined);
+      const mayLag = !this.#view.pages || news.some(({ stretch }) => stretch !== undefined);
       if (budget.isSpent && mayLag) return this.#throttle(clock.monotonicMs() - budget.startMs);
     }
   }
@@ -390,14 +333,15 @@ class WatchStream implements Incoming<WatchRequest> {
 
   /** The slot's part of the next reply; undefined if there is nothing to say. */
   #updateOf(watch: SlotWatch, budget: ReplyBudget): SlotNews | undefined {
+    const view = this.#view;
     const { slot, asking } = watch;
     const { engine, ownership } = this.watches;
     try {
       const owner = ownership.ownerAt(slot);
       if (!this.#isSettled(watch, owner)) return undefined;
-      if (this.#anyOrder && !this.#types) checkOnlyStrings(engine, slot);
-      if (!this.#anyOrder && !engine.sorted.isOrdered(slot, this.#spaces[0])) {
-        void engine.sorted.order(slot, () => this.#slots.get(slot) === watch, this.#spaces[0]).then(() =>
+      view.checkReadable(slot);
+      if (!view.anyOrder && !engine.sorted.isOrdered(slot, view.spaces[0])) {
+        void engine.sorted.order(slot, () => this.#slots.get(slot) === watch, view.spaces[0]).then(() =>
           this.wake(watch)
         );
         return undefined;
@@ -413,7 +357,7 @@ class WatchStream implements Incoming<WatchRequest> {
       const mayList = isUpToDate && isListing() && !(budget.isSpent && changes.length > 0);
       const stretch = !mayList || watch.below === undefined
         ? undefined
-        : this.#anyOrder
+        : view.anyOrder
         ? this.#listUnordered(watch, owner, budget)
         : this.#list(watch, watch.below, owner, budget);
       const awaitsNote = watch.lsn === watch.cut?.lsn;
@@ -449,7 +393,7 @@ class WatchStream implements Incoming<WatchRequest> {
     watch.owner = owner;
     watch.unlisted = undefined;
     dropCut(watch);
-    if (this.#pages) watch.release = owner.retain(() => watch.lsn);
+    if (this.#view.pages) watch.release = owner.retention.retain(() => watch.lsn);
     if (term === undefined) return undefined;
     const isContained = lsn <= owner.committedLsn && termAt(owner, lsn) === term;
     if (!isContained) watch.lsn = 0;
@@ -468,16 +412,17 @@ class WatchStream implements Incoming<WatchRequest> {
    * followers to confirm the owner, since the first listing must have all acknowledged writes.
    */
   #isSettled(watch: SlotWatch, owner: SlotOwner): boolean {
+    const view = this.#view;
     if (watch.settled instanceof KvError) throw watch.settled;
     if (watch.settled !== "no") return watch.settled === "yes";
     const range = {
-      space: this.#spaces.length > 1 ? undefined : this.#spaces[0],
-      from: this.#from,
-      until: this.#until,
+      space: view.spaces.length > 1 ? undefined : view.spaces[0],
+      from: view.from,
+      until: view.until,
     };
     const isWanted = () => this.#slots.get(watch.slot) === watch;
     // A watch that resumes has waited before. A backup's cut waits for the write-backs, and takes no key from a hot queue.
-    const needsWriteBacks = watch.lsn === 0 && !this.#pages;
+    const needsWriteBacks = watch.lsn === 0 && !view.pages;
     const writtenBack = needsWriteBacks ? this.watches.settle(watch.slot, range, isWanted) : undefined;
     if (writtenBack === undefined && !owner.mustConfirm) {
       watch.settled = "yes";
@@ -497,6 +442,7 @@ class WatchStream implements Incoming<WatchRequest> {
    * that far, the listing starts over.
    */
   #changes(watch: SlotWatch, owner: SlotOwner, budget: ReplyBudget): Change[] {
+    const view = this.#view;
     const { committedLsn } = owner;
     const changes: Change[] = [];
     let isKnown = watch.lsn > 0 && watch.lsn <= committedLsn;
@@ -507,14 +453,14 @@ class WatchStream implements Incoming<WatchRequest> {
       isKnown = record?.lsn === watch.lsn + 1;
       if (record === undefined || !isKnown) break;
       watch.lsn++;
-      if (this.#pages && record.kind === RecordKind.EpochStart) watch.term = termAt(owner, watch.lsn);
+      if (view.pages && record.kind === RecordKind.EpochStart) watch.term = termAt(owner, watch.lsn);
       const before = changes.length;
       let valueBytes = 0;
       // The budget ends a reply only between records, so the effects of a transaction arrive together.
       for (const effect of effectsOf(record)) {
-        if (!isKnown || !this.#isVisible(watch, effect.space, effect.key)) continue;
+        if (!isKnown || !view.isVisible(watch.below, effect.space, effect.key)) continue;
         try {
-          changes.push(this.#changeOf(effect, record.lsn, owner));
+          changes.push(view.changeOf(effect, record.lsn, owner));
           valueBytes += effect.key.length + changes.at(-1)!.value.length;
           isKnown = valueBytes <= Math.max(CHANGES_BYTES_MAX, record.byteLength);
         } catch (error) {
@@ -522,118 +468,37 @@ class WatchStream implements Incoming<WatchRequest> {
           if (!(error instanceof Superseded)) throw error;
         }
       }
-      if (this.#pages || changes.length > before) budget.bytesLeft -= Math.max(record.byteLength, valueBytes);
+      if (view.pages || changes.length > before) budget.bytesLeft -= Math.max(record.byteLength, valueBytes);
     }
     if (isKnown) return changes;
     // An owner that does not serve yet may not know of all commits.
     owner.checkServing();
     watch.lsn = committedLsn;
-    if (this.#pages) watch.term = termAt(owner, committedLsn);
+    if (view.pages) watch.term = termAt(owner, committedLsn);
     dropCut(watch);
-    watch.below = this.#from;
+    watch.below = view.from;
     watch.cursor = watch.unlisted = undefined;
     return [];
   }
 
-  /**
-   * Converts an effect to the change that the client gets. A client that knows only strings hears that a collection's
-   * key is deleted: it may have held a string before.
-   */
-  #changeOf({ space, key, row: stored, expired }: Effect, version: number, owner: SlotOwner): Change {
-    const row = stored && this.#shown(owner.slot, space, key, { ...stored, version });
-    const where = this.#numberOf(owner.slot, space);
-    if (row === undefined || !this.#shows(row.type)) {
-      return {
-        key: bytesFromBinary(key),
-        value: EMPTY,
-        version,
-        deleted: true,
-        expired,
-        ttlMs: 0,
-        space: where,
-      };
-    }
-    const entry = this.#entryOf(key, row, owner);
-    return Object.assign(entry, { deleted: false, expired: false, space: where });
-  }
-
-  /** The number that stands for a space on the wire; undefined for database 0. Throws if the client is too old for it. */
-  #numberOf(slot: number, space: number): number | undefined {
-    const isUnreadable = isHighDatabase(space) && this.#hasHighDatabases && !this.#wideTags;
-    if (isUnreadable) throw unreadable(slot, "keys in databases from 16 up");
-    return space === 0 ? undefined : spaceNumber(space);
-  }
-
-  /**
-   * Converts a row to an entry of the listing. A backup also gets the expiry time itself, since it may read the reply
-   * much later.
-   */
-  #entryOf(key: string, row: Entry, owner: SlotOwner): ListedEntry {
-    const { expiresAtMs } = row;
-    const entry = listedEntry(key, row, owner.wireTtlMs(expiresAtMs), this.#pages);
-    return this.#pages && expiresAtMs !== 0 ? { ...entry, expiresAtMs } : entry;
-  }
-
-  /** The row as this client gets it. */
-  #shown(slot: number, space: number, key: string, row: Entry): Entry {
-    if (!this.#pages) return flattened(this.watches.engine, { slot, space, key }, row);
-    const isLong = space === Space.Pages ? stubIn(row.value) !== undefined : row.type === RowType.PagedString;
-    if (isLong && !this.#longValues) throw unreadable(slot, "long Redis values");
-    if (isModuleType(row.type) && !this.#wideTags) throw unreadable(slot, "JSON documents or Bloom filters");
-    if (key === "" && !this.#longValues) throw unreadable(slot, "an empty key");
-    if (this.#storedDeadlines || !hasDeadlines(row)) return row;
-    if (!this.#longValues) throw unreadable(slot, "TTLs on hash fields");
-    return shiftDeadlines(row, -this.watches.ownership.clocks.offsetMs(slot));
-  }
-
-  #shows(type: RowType): boolean {
-    return type === RowType.String || this.#types;
-  }
-
-  #seesAny(watch: SlotWatch, sorted: readonly RowName[]): boolean {
-    // The names of the high databases sort last. A watch that is woken in vain only reports its position.
-    if (this.#hasHighDatabases && sorted.at(-1)?.startsWith(ALL_HIGH_DATABASES)) return true;
-    return this.#spaces.some((space) => {
-      const from = rowName(space, this.#pages ? "" : this.#from || "\0");
-      const first = sorted[firstWhere(sorted.length, (at) => sorted[at]! >= from)];
-      return first !== undefined && spaceOfName(first) === space &&
-        this.#isVisible(watch, space, keyOfName(first));
-    });
-  }
-
-  /**
-   * Whether a change of this row must be sent: the client watches its key, and the initial listing may already have
-   * passed it.
-   */
-  #isVisible({ below }: SlotWatch, space: number, key: string): boolean {
-    const isWatched = this.#spaces.includes(space) || (this.#hasHighDatabases && isHighDatabase(space));
-    if (!isWatched || !this.#isInRange(key)) return false;
-    return this.#anyOrder || below === undefined || key < below;
-  }
-
-  #isInRange(key: string): boolean {
-    // Only a backup gets the empty key.
-    if (key === "") return this.#pages && this.caller.refusal("read", EMPTY) === undefined;
-    return key >= this.#from && (this.#until === "" || key < this.#until);
-  }
-
   /** Lists the next keys with their values. */
   #list(watch: SlotWatch, from: string, owner: SlotOwner, budget: ReplyBudget): Stretch {
+    const view = this.#view;
     const { engine } = this.watches;
     const entries: ListedEntry[] = [];
     let next: string | undefined;
     let visited = 0;
-    for (const key of engine.sorted.keysFrom(watch.slot, from || "\0", this.#until, this.#spaces[0])) {
+    for (const key of engine.sorted.keysFrom(watch.slot, from || "\0", view.until, view.spaces[0])) {
       if (visited++ > 0 && budget.isSpent) {
         next = key;
         break;
       }
       const stored = known(
-        engine.readUncached(watch.slot, key, this.#spaces[0]),
+        engine.readUncached(watch.slot, key, view.spaces[0]),
         "the entry of a listed key",
       );
-      const entry = this.#shown(watch.slot, this.#spaces[0]!, key, stored);
-      if (this.#shows(entry.type)) entries.push(this.#entryOf(key, entry, owner));
+      const entry = view.shown(watch.slot, view.spaces[0]!, key, stored);
+      if (view.shows(entry.type)) entries.push(view.entryOf(key, entry, owner));
       budget.spend(key.length + entry.value.length);
     }
     owner.checkServing();
@@ -646,9 +511,10 @@ class WatchStream implements Incoming<WatchRequest> {
    * since arrive as changes.
    */
   #listUnordered(watch: SlotWatch, owner: SlotOwner, budget: ReplyBudget): Stretch {
+    const view = this.#view;
     const { engine } = this.watches;
-    const from = watch.cursor === undefined ? bytesFromBinary(this.#from) : EMPTY;
-    const spaces = { listed: this.#spaces, hasHighDatabases: this.#hasHighDatabases };
+    const from = watch.cursor === undefined ? bytesFromBinary(view.from) : EMPTY;
+    const spaces = { listed: view.spaces, hasHighDatabases: view.hasHighDatabases };
     const unlisted = watch.unlisted ??= engine.scans.rowScan(watch.slot, spaces, watch.cursor);
     const entries: ListedEntry[] = [];
     while (!budget.isSpent) {
@@ -667,9 +533,9 @@ class WatchStream implements Incoming<WatchRequest> {
         budget.spend(0);
         continue;
       }
-      const listed = this.#isInRange(key) ? this.#listedRow(watch, space, key, owner) : undefined;
+      const listed = view.isInRange(key) ? this.#listedRow(watch, space, key, owner) : undefined;
       if (listed !== undefined) {
-        entries.push(space === 0 ? listed : { ...listed, space: this.#numberOf(watch.slot, space) });
+        entries.push(space === 0 ? listed : { ...listed, space: view.numberOf(watch.slot, space) });
       }
       budget.spend(key.length + (listed?.value.length ?? 0));
     }
@@ -685,7 +551,7 @@ class WatchStream implements Incoming<WatchRequest> {
       return { key: bytesFromBinary(key), value: EMPTY, version, ttlMs: 0, isKept: true };
     }
     const stored = engine.readUncached(slot, key, space, watch.unlisted?.isDense);
-    return stored && this.#entryOf(key, this.#shown(slot, space, key, stored), owner);
+    return stored && this.#view.entryOf(key, this.#view.shown(slot, space, key, stored), owner);
   }
 }
 
@@ -708,33 +574,6 @@ function takeCut(watch: SlotWatch): CutNote | undefined {
   watch.wantedCut = undefined;
   watch.cut = undefined;
   return note;
-}
-
-/** A range bound as a binary string. It is kept and echoed for every slot, so its length is limited. */
-function boundOf(bytes: Uint8Array): string {
-  // The range of a single key ends at that key plus one byte.
-  if (bytes.length <= KEY_BYTES_MAX + 1) return readBinary(bytes);
-  const message = `a bound of the watch has ${bytes.length} bytes; keys have at most ${KEY_BYTES_MAX}`;
-  throw new KvError("too-large", message);
-}
-
-/**
- * Throws if the slot has anything but strings in database 0. Older versions of `kv backup` read a slot with an
- * unordered watch, and their backup must not silently lack data.
- */
-function checkOnlyStrings(engine: Engine, slot: number): void {
-  const { keys, collections } = engine.slot(slot);
-  if (engine.rowInfo(slot, 0, "") !== undefined) throw unreadable(slot, "an empty key");
-  const hasFunctions = engine.scans.rowKeys(slot, Space.System).some((key) => !isBookkeeping(key));
-  if (collections === 0 && keys === engine.rowCount(slot, 0) && !hasFunctions) return;
-  throw unreadable(slot, "Redis collections, databases or functions");
-}
-
-function unreadable(slot: number, what: string): KvError {
-  const message = `slot ${slot} has ${what}, which this client cannot read; ` +
-    "make the backup with a newer version of kv";
-  // Older versions retry every other code.
-  return new KvError("forbidden", message, { slot });
 }
 
 /**

@@ -13,7 +13,8 @@ import type { Election } from "./election.ts";
 import { Link, type LinkParts } from "./link.ts";
 import type { Limits, Progress } from "./progress.ts";
 import { excusedOf, sickMembersOf } from "./sick_followers.ts";
-import { CLOCKS_APART_MS, type SlotOwner } from "./slot_owner.ts";
+import { CLOCKS_APART_MS } from "./owner_lease.ts";
+import type { SlotOwner } from "./slot_owner.ts";
 import { TransferBudget } from "./snapshot_sender.ts";
 import { followersOf, type Placement, placementOf, superfluousOf, withoutMember } from "../ring/placement.ts";
 import {
@@ -259,7 +260,7 @@ export class Replicator {
     for (const owner of this.#owners().values()) {
       owner.due.note(owner.writtenLsn, nowMs, Math.max(lagMsMax, EXTENDED_MS_MAX));
       if (owner.state === "starting") owner.advance();
-      owner.trimBacklog(nowMs);
+      owner.retention.trim(nowMs);
     }
     this.parts.beaten?.();
     void this.#consider();

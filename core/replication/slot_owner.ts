@@ -1,9 +1,6 @@
 /** The owner of one slot in one epoch: when it may serve, and when its records commit. */
 
-import type { Config } from "../platform/config.ts";
 import { type ErrorReason, KvError, TOO_FEW_REPLICAS } from "../platform/errors.ts";
-import type { Cancel, Clock } from "../platform/ports.ts";
-import { LEASE_SHARE } from "../platform/timing.ts";
 import { Appender, type AppenderParts, type CommitWaiter } from "./appender.ts";
 import { shortageAmong } from "./sick_followers.ts";
 import { WaitQueue } from "./wait_queue.ts";
@@ -13,6 +10,8 @@ import type { CleanStop } from "./clean_stop.ts";
 import { Confirmations } from "./confirmations.ts";
 import { Election } from "./election.ts";
 import { asTermMembers } from "./history.ts";
+import { type LeaseParts, OwnerLease } from "./owner_lease.ts";
+import { Retention } from "./retention.ts";
 import { sealedError, type Sealing, sealOf } from "../ring/seal.ts";
 import {
   HISTORY_LEVEL,
@@ -26,47 +25,17 @@ import {
 } from "../ring/ring.ts";
 import type { Engine, SlotView } from "../storage/engine.ts";
 import type { Entry } from "../storage/entries/entries.ts";
-import { Backlog } from "../storage/log/backlog.ts";
 import type { RecentRecords } from "../storage/log/recent.ts";
 import { bareRecord, type EncodedRecord, RecordKind } from "../storage/log/record.ts";
 import { type History, historyOf, termStart } from "../storage/log/terms.ts";
 import { slotScaleOf } from "../platform/limits.ts";
 
-/** A larger jump between the monotonic and the wall clock means a suspend, or a step of the wall clock. */
-export const CLOCKS_APART_MS = 50;
 /** At most this many operations wait for a slot to be served. */
 const DEFERRED_MAX = 128;
 
-/**
- * The owner stops keeping records for absent followers when the records kept on disk exceed the slot's size by this
- * many times `checkpointBytes`. A snapshot is then cheaper.
- */
-const ABSENT_CHECKPOINTS = 4;
-
-/** The leases that this process has granted to former owners: it does not serve a slot before they end. */
-export interface GrantedLeases {
-  /** How often an operation has waited, or was refused, because this process's own lease had lapsed. */
-  lapses: number;
-  /** The lease duration. */
-  readonly promiseMs: number;
-  /** Returns the monotonic time at which the last lease that this process has granted for the slot ends. */
-  notBeforeMs(slot: number): number;
-  /** Records that this process may serve the slot in this epoch, until it closes the slot. */
-  entitle(slot: number, epoch: number): void;
-  /**
-   * Ends the wait for former owners, because the entitled owner of the previous epoch has given up its lease. No
-   * earlier owner has one: theirs had ended when that owner became entitled.
-   */
-  release(slot: number): void;
-  /** Whether this process has had the whole log of the slot at some time: it owned the slot, or followed its owner. */
-  isConfirmed(slot: number): boolean;
-}
-
 /** The dependencies and settings that all slot owners of a node share. */
-export interface OwnerParts extends AppenderParts {
+export interface OwnerParts extends AppenderParts, LeaseParts {
   readonly self: NodeRef;
-  readonly clock: Clock;
-  readonly leases: GrantedLeases;
   readonly recent: RecentRecords;
   readonly minInSync: number;
   readonly waitForCopiesMs: number | "never";
@@ -77,7 +46,6 @@ export interface OwnerParts extends AppenderParts {
   readonly began: (owner: SlotOwner) => void;
   /** Called with committed records. Returns whether a watch may ask for them later. */
   readonly committed: (slot: number, records: readonly EncodedRecord[]) => boolean;
-  readonly reads?: Config["reads"];
   /** Requests heartbeats, because a reply to a client waits for the followers to confirm the ownership. */
   readonly confirm?: (() => void) | undefined;
 }
@@ -97,6 +65,7 @@ export class SlotOwner implements Owner {
   /** Appends the slot's writes. It may be used only while {@link writeRefusal} returns undefined. */
   readonly appender: Appender;
   readonly election: Election;
+  readonly retention: Retention;
   /** The version above which new writes are numbered after a restore. See `Ring.versionsAbove`. */
   #versionsAbove = 0;
   #level = 0;
@@ -128,12 +97,10 @@ export class SlotOwner implements Owner {
    * than a write.
    */
   #refusal: KvError | undefined;
+  readonly #lease: OwnerLease;
   readonly #confirmations: Confirmations;
   /** When this owner was last seen to serve, or else when it got the slot. */
   servedMs: number;
-  readonly #backlog: Backlog;
-  /** The readers for which committed records are kept. Each returns the LSN that it has read through. */
-  readonly #readers = new Set<() => number>();
   /** The follower outside the in-sync set for which commits wait, so that it can join: see {@link waitFor}. */
   #joining: Progress | undefined;
 
@@ -143,11 +110,12 @@ export class SlotOwner implements Owner {
     this.#minInSync = parts.minInSync;
     this.#engine = parts.engine;
     this.servedMs = parts.clock.monotonicMs();
-    this.#backlog = new Backlog(parts.engine.spool);
     this.appender = new Appender(parts, this);
     this.#waiting = new WaitQueue(parts.clock);
     this.#confirmations = new Confirmations(parts.clock, () => this.readRefusal());
     this.inSync = new InSyncSet(this, parts.self);
+    this.#lease = new OwnerLease(parts, this.inSync);
+    this.retention = new Retention(parts.engine, slot, this.inSync);
     const isVouchedFor = parts.cleanStop?.vouchesFor(slot) ?? false;
     this.election = new Election(this, this.#log(), { ...parts, isVouchedFor });
   }
@@ -207,12 +175,12 @@ export class SlotOwner implements Owner {
    * does not prove that it still owns the slot. Only a commit or {@link confirm} does.
    */
   get canServe(): boolean {
-    return this.#state === "serving" && this.#isInTouch();
+    return this.#state === "serving" && this.#lease.isInTouch();
   }
 
   /** Whether the owner serves, and holds a lease from every in-sync follower. */
   get hasLease(): boolean {
-    return this.#state === "serving" && this.#leaseHolds();
+    return this.#state === "serving" && this.#lease.holds();
   }
 
   /**
@@ -220,7 +188,7 @@ export class SlotOwner implements Owner {
    * must have been taken in this turn, after the read arrived.
    */
   mayReadAt(nowMs: number, wallMs: number): boolean {
-    return this.#reliesOnLease(nowMs, wallMs) && this.#state === "serving";
+    return this.#lease.suffices(nowMs, wallMs) && this.#state === "serving";
   }
 
   /** Whether no record waits for its commit. */
@@ -251,10 +219,9 @@ export class SlotOwner implements Owner {
 
   leaseRenewed(follower: Progress, sentMs: number, sentWallMs: number): void {
     const nowMs = this.#parts.clock.monotonicMs();
-    follower.inTouchUntilMs = nowMs + follower.patience.ms(this.#leaseMs(), nowMs);
-    this.inSync.leaseRenewed(follower, sentMs + this.#leaseMs(), sentWallMs + this.#leaseMs());
+    this.#lease.renew(follower, sentMs, sentWallMs, nowMs);
     if (this.#state === "starting") this.advance();
-    if (this.#state === "serving" && this.#isInTouch(nowMs)) this.servedMs = nowMs;
+    if (this.#state === "serving" && this.#lease.isInTouch(nowMs)) this.servedMs = nowMs;
     this.#tryDeferred();
   }
 
@@ -315,7 +282,7 @@ export class SlotOwner implements Owner {
     if (this.#state === "closed") return;
     this.#state = "closed";
     this.#why = why;
-    this.#backlog.clear();
+    this.retention.clear();
     const message = `the write was in flight in epoch ${this.epoch}: ${why}`;
     if (!this.idle) this.appender.fail(0, new KvError("outcome-unknown", message, { slot: this.slot }));
     this.#waiting.release();
@@ -338,7 +305,7 @@ export class SlotOwner implements Owner {
 
   /** Whether {@link confirm} would have to wait for a round of heartbeats now. */
   get mustConfirm(): boolean {
-    return !this.#reliesOnLease();
+    return !this.#lease.suffices();
   }
 
   /**
@@ -348,9 +315,9 @@ export class SlotOwner implements Owner {
    */
   confirm(asker: Pick<Waiter, "failed">, answer: () => void): void {
     if (!this.mustConfirm) return answer();
-    if (!this.#leaseHolds()) this.#parts.leases.lapses++;
+    if (!this.#lease.holds()) this.#parts.leases.lapses++;
     // A lease reaches this far beyond the time of its heartbeat.
-    const beyondMs = this.#parts.clock.monotonicMs() + this.#leaseMs();
+    const beyondMs = this.#parts.clock.monotonicMs() + this.#lease.durationMs;
     this.#confirmations.add({ beyondMs, asker, answer });
     this.#parts.confirm?.();
   }
@@ -522,43 +489,16 @@ export class SlotOwner implements Owner {
   recordAt(lsn: number): EncodedRecord | undefined {
     const log = this.#log();
     if (lsn > log.committedLsn) return log.recordFrom(lsn);
-    return this.#parts.recent.at(this.slot, lsn) ?? this.#backlog.at(lsn);
-  }
-
-  /**
-   * Keeps the records that commit from now on for {@link recordAt}, until `readLsn` has passed them or the returned
-   * function is called. They may still be dropped if the disk space for them runs out.
-   */
-  retain(readLsn: () => number): Cancel {
-    this.#readers.add(readLsn);
-    return () => void this.#readers.delete(readLsn);
-  }
-
-  /** Releases the records that nobody needs any more. To be called periodically. */
-  trimBacklog(nowMs: number): void {
-    const { spool, limits } = this.#engine;
-    const isSnapshotCheaper = spool.bytes > this.#log().bytes + ABSENT_CHECKPOINTS * limits.checkpointBytes;
-    if (isSnapshotCheaper) { for (const follower of this.inSync.followers) follower.giveUpIfAbsent(nowMs); }
-    const lsn = this.#retainedLsn();
-    if (lsn === Infinity) this.#backlog.clear();
-    else this.#backlog.trim(lsn);
-  }
-
-  /** Returns the LSN after which a follower or reader still needs the committed records, or Infinity if none does. */
-  #retainedLsn(): number {
-    let least = Infinity;
-    for (const { retainedLsn } of this.inSync.followers) least = Math.min(least, retainedLsn);
-    for (const readLsn of this.#readers) least = Math.min(least, readLsn());
-    return least;
+    return this.#parts.recent.at(this.slot, lsn) ?? this.retention.recordAt(lsn);
   }
 
   epochAt(lsn: number): number | undefined {
     const { lastLsn, committedLsn, committedEpoch } = this.#log();
     if (this.#startLsn > 0 && lsn >= this.#startLsn && lsn <= lastLsn) return this.epoch;
-    return lsn === committedLsn ? committedEpoch : this.recordAt(lsn)?.epoch ?? this.#backlog.epochAt(lsn);
+    return lsn === committedLsn ? committedEpoch : this.recordAt(lsn)?.epoch ?? this.retention.epochAt(lsn);
   }
 
-  // Starting the epoch, and leases.
+  // Starting the epoch, commits and refusals.
 
   /** Begins to serve once all members have the epoch's first record, and no former owner has a lease. */
   #begin(): boolean {
@@ -569,7 +509,7 @@ export class SlotOwner implements Owner {
     }
     if (this.#startLsn === 0 && !this.#startEpoch()) return false;
     const { clock, leases } = this.#parts;
-    if (this.#inSyncLsn() < this.#startLsn || !this.#isInTouch()) return false;
+    if (this.#inSyncLsn() < this.#startLsn || !this.#lease.isInTouch()) return false;
     if (clock.monotonicMs() < leases.notBeforeMs(this.slot)) return false;
     leases.entitle(this.slot, this.epoch);
     this.#state = "serving";
@@ -642,36 +582,9 @@ export class SlotOwner implements Owner {
   #commit(throughLsn: number): void {
     const { committedLsn: lsn, committedEpoch: epoch } = this.#log();
     const records = this.#engine.commit(this.slot, throughLsn);
-    if (this.#retainedLsn() === Infinity) this.#backlog.clear();
-    else this.#backlog.add({ lsn, epoch }, records);
+    this.retention.committed(lsn, epoch, records);
     const isWatched = this.#parts.committed(this.slot, records);
     if (isWatched || this.inSync.followers.length > 0) this.#parts.recent.add(this.slot, records);
-  }
-
-  #leaseMs(): number {
-    return LEASE_SHARE * this.#parts.leases.promiseMs;
-  }
-
-  #isInTouch(nowMs?: number): boolean {
-    const { inTouchUntilMs } = this.inSync;
-    return inTouchUntilMs === Infinity || (nowMs ?? this.#parts.clock.monotonicMs()) < inTouchUntilMs;
-  }
-
-  #reliesOnLease(nowMs?: number, wallMs?: number): boolean {
-    if (this.inSync.leaseUntilMs === Infinity) return true;
-    return this.#parts.reads !== "confirmed" && this.#leaseHolds(nowMs, wallMs);
-  }
-
-  #leaseHolds(knownNowMs?: number, knownWallMs?: number): boolean {
-    const { leaseUntilMs, leaseUntilWallMs } = this.inSync;
-    if (leaseUntilMs === Infinity) return true;
-    const { clock } = this.#parts;
-    const nowMs = knownNowMs ?? clock.monotonicMs();
-    const wallMs = knownWallMs ?? clock.wallMs();
-    // The wall clock counts too, because the monotonic one stands still during a suspend. If the wall clock has
-    // been stepped since the lease began, it says nothing about the length of a suspend, so the lease is void.
-    const apartMs = (wallMs - nowMs) - (leaseUntilWallMs - leaseUntilMs);
-    return nowMs < leaseUntilMs && wallMs < leaseUntilWallMs && Math.abs(apartMs) <= CLOCKS_APART_MS;
   }
 
   #servingRefusal(nowMs?: number): KvError | undefined {
@@ -680,7 +593,7 @@ export class SlotOwner implements Owner {
   }
 
   #appendRefusal(nowMs?: number): KvError | undefined {
-    if (this.#state !== "serving" || !this.#isInTouch(nowMs)) return this.#unavailable();
+    if (this.#state !== "serving" || !this.#lease.isInTouch(nowMs)) return this.#unavailable();
     if (this.held) return this.#notNow("it is being handed over");
     const { ringMembers, stalled } = this.inSync;
     const minInSync = this.#minInSync;

@@ -13,7 +13,7 @@ export const CATCH_UP_MUTANTS: readonly Mutant[] = [
     ],
     [
       "catch-up: nothing is kept for an absent follower",
-      "replication/slot_owner.ts",
+      "replication/retention.ts",
       "if (isSnapshotCheaper)",
       "if (spool.bytes > 0)",
       "a restart costs a snapshot",

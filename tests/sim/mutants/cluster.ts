@@ -235,7 +235,7 @@ export const CLUSTER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a reply without a lease",
-    file: "core/replication/slot_owner.ts",
+    file: "core/replication/owner_lease.ts",
     find: "return nowMs < leaseUntilMs && wallMs < leaseUntilWallMs && Math.abs(apartMs) <= CLOCKS_APART_MS;",
     replace: "return leaseUntilMs > 0;",
     why: "a paused owner replies after it was replaced",
@@ -259,8 +259,8 @@ export const CLUSTER_MUTANTS: readonly Mutant[] = [
   {
     name: "an owner serves before all in-sync replicas have its log",
     file: "core/replication/slot_owner.ts",
-    find: "if (this.#inSyncLsn() < this.#startLsn || !this.#isInTouch()) return false;",
-    replace: "if (!this.#isInTouch()) return false;",
+    find: "if (this.#inSyncLsn() < this.#startLsn || !this.#lease.isInTouch()) return false;",
+    replace: "if (!this.#lease.isInTouch()) return false;",
     why: "what it returns is lost when it dies",
   },
   {
@@ -552,7 +552,7 @@ export const CLUSTER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "confirmed reads skip the confirmation",
-    file: "core/replication/slot_owner.ts",
+    file: "core/replication/owner_lease.ts",
     find: 'this.#parts.reads !== "confirmed" && ',
     replace: "",
     why: "an owner whose clocks missed a pause replies after it was replaced",

@@ -109,9 +109,9 @@ export const COLLECTION_MUTANTS: readonly Mutant[] = [
   ...mutantsOf("core/node", { test: "tests/unit/node/other_rows_test.ts" }, [
     [
       "a watch shows pages",
-      "watches.ts",
-      "isWatched = this.#spaces.includes(space) ||",
-      "isWatched = this.#spaces.includes(space) || space === Space.Pages ||",
+      "watch_view.ts",
+      "isWatched = this.spaces.includes(space) ||",
+      "isWatched = this.spaces.includes(space) || space === Space.Pages ||",
       "a user sees members of any collection",
     ],
     [

@@ -48,8 +48,8 @@ export const FIELD_TTL_MUTANTS: readonly Mutant[] = [
     ],
     [
       "field TTLs: a backup gets the times of the slot's clock",
-      "node/watches.ts",
-      "-this.watches.ownership.clocks.offsetMs(slot)",
+      "node/watch_view.ts",
+      "-this.parts.ownership.clocks.offsetMs(slot)",
       "0",
       "restored fields expire early or late",
     ],

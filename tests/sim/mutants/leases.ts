@@ -47,8 +47,8 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
     [
       "no lease: writes are refused",
       OWNER,
-      "|| !this.#isInTouch(nowMs))",
-      "|| !this.#leaseHolds())",
+      "|| !this.#lease.isInTouch(nowMs))",
+      "|| !this.#lease.holds())",
       STOPPED,
     ],
   ]),
@@ -59,7 +59,7 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
     [
       "no lease: silence is ignored",
       OWNER,
-      " || !this.#isInTouch(nowMs))",
+      " || !this.#lease.isInTouch(nowMs))",
       ")",
       "outcomes are needlessly unknown",
     ],

@@ -85,7 +85,7 @@ export const LONG_VALUE_MUTANTS: readonly Mutant[] = [
     ],
     [
       "an older backup is sent long values",
-      "node/watches.ts",
+      "node/watch_view.ts",
       "isLong && !this.#longValues",
       "isLong && slot < 0",
       "it omits or misreads their keys",

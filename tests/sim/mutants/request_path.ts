@@ -20,7 +20,7 @@ export const REQUEST_PATH_MUTANTS: readonly Mutant[] = [
     ],
     [
       "request path: a lease is checked by a recent reading",
-      "replication/slot_owner.ts",
+      "replication/owner_lease.ts",
       "knownNowMs ?? clock.monotonicMs()",
       "knownNowMs ?? clock.recentMs()",
       "a paused owner returns a stale value",

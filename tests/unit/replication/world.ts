@@ -4,7 +4,8 @@ import type { Waiter, WriteRequest } from "../../../core/replication/write.ts";
 import { fnv1a32Binary } from "../../../core/ring/keys.ts";
 import type { Clock } from "../../../core/platform/ports.ts";
 import { SlotClocks } from "../../../core/replication/slot_clocks.ts";
-import type { GrantedLeases, OwnerParts } from "../../../core/replication/slot_owner.ts";
+import type { GrantedLeases } from "../../../core/replication/owner_lease.ts";
+import type { OwnerParts } from "../../../core/replication/slot_owner.ts";
 import { SimDisk } from "../../sim/world/disk.ts";
 import { seeded } from "../fixtures/random.ts";
 

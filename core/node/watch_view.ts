@@ -1,0 +1,214 @@
+/** What the client of a watch sees: which rows, and in which form. */
+
+import { listedEntry } from "./listed.ts";
+import { flattened } from "./paged_strings.ts";
+import { isBookkeeping } from "../keyspace/redis/scripting/stamps.ts";
+import {
+  ALL_HIGH_DATABASES,
+  type Effect,
+  isModuleType,
+  keyOfName,
+  type RowName,
+  rowName,
+  RowType,
+  Space,
+  spaceOfName,
+} from "../keyspace/rows.ts";
+import { hasDeadlines, shiftDeadlines } from "../keyspace/tree/deadlines.ts";
+import { stubIn } from "../keyspace/tree/stub.ts";
+import { bytesFromBinary, readBinary } from "../platform/bytes.ts";
+import { KvError } from "../platform/errors.ts";
+import { KEY_BYTES_MAX } from "../platform/limits.ts";
+import type { Caller } from "../platform/ports.ts";
+import { firstWhere } from "../platform/search.ts";
+import { ALL_LOW_DATABASES, checkDatabase, isHighDatabase, spaceNumber } from "../platform/spaces.ts";
+import type { Ownership } from "../replication/ownership.ts";
+import type { SlotOwner } from "../replication/slot_owner.ts";
+import type { Engine } from "../storage/engine.ts";
+import type { Entry } from "../storage/entries/entries.ts";
+import type { Change, ListedEntry, WatchRequest } from "../../proto/gen/kv/v1/kv.ts";
+
+const KEY_SPACES = [...ALL_LOW_DATABASES, Space.System];
+
+const EMPTY = new Uint8Array(0);
+
+interface ViewParts {
+  readonly engine: Engine;
+  readonly ownership: Pick<Ownership, "clocks">;
+}
+
+/**
+ * Selects and converts rows for one client, as its first request has asked. It knows nothing of the watch's progress.
+ * A backup that is too old to read a row gets an error, so that it never lacks data silently.
+ */
+export class WatchView {
+  /** The range that the caller's rights were checked for. No key outside it is ever sent. */
+  readonly from: string;
+  readonly until: string;
+  readonly anyOrder: boolean;
+  /** Whether the client has declared that it understands keys of other types than strings, such as hashes and lists. */
+  readonly #types: boolean;
+  /** Whether the client gets collections as they are stored, with their pages. A backup does. */
+  readonly pages: boolean;
+  /**
+   * Whether the client, a backup, understands the stored form of long values: strings and pages whose bytes are spread
+   * over several rows.
+   */
+  readonly #longValues: boolean;
+  /**
+   * Whether the client takes the expiry times of hash fields as they are stored, by the slot's clock, and converts them
+   * itself.
+   */
+  readonly #storedDeadlines: boolean;
+  /** Whether the client can read rows of high databases, and the stored rows of the modules' types. */
+  readonly #wideTags: boolean;
+  /** Whether the client watches all Redis databases from 16 up, in addition to the namespaces that `spaces` lists. */
+  readonly hasHighDatabases: boolean;
+  /**
+   * The namespaces of rows, such as databases, that the client watches. There are several only if it takes the existing
+   * keys in no particular order.
+   */
+  readonly spaces: readonly number[];
+
+  /** Throws if the request is invalid, or the caller may not read its range. */
+  constructor(private readonly parts: ViewParts, private readonly caller: Caller, request: WatchRequest) {
+    const { from, until, anyOrder, types, db = 0, rows, pages, longValues } = request;
+    const refusal = this.caller.refusalOfAll(from, until);
+    if (refusal !== undefined) throw refusal;
+    this.from = boundOf(from);
+    this.until = boundOf(until);
+    this.anyOrder = anyOrder;
+    this.#types = types === true || rows === true;
+    if (rows && !anyOrder) {
+      throw new KvError("invalid", "a watch of all databases must take its keys in any order");
+    }
+    // A page does not tell whose it is, so only the right to read all keys covers it.
+    if (pages && !(rows && this.from <= "\0" && this.until === "")) {
+      throw new KvError("invalid", "a watch of pages must cover all keys of all databases");
+    }
+    this.pages = pages === true;
+    this.#longValues = longValues === true;
+    this.#storedDeadlines = request.storedDeadlines === true;
+    this.#wideTags = request.wideTags === true;
+    this.hasHighDatabases = rows === true;
+    checkDatabase(db);
+    this.spaces = !rows ? [db] : pages ? [...KEY_SPACES, Space.Pages] : KEY_SPACES;
+  }
+
+  /** Whether any of these sorted rows may be visible. See {@link isVisible}. */
+  seesAny(below: string | undefined, sorted: readonly RowName[]): boolean {
+    // The names of the high databases sort last. A watch that is woken in vain only reports its position.
+    if (this.hasHighDatabases && sorted.at(-1)?.startsWith(ALL_HIGH_DATABASES)) return true;
+    return this.spaces.some((space) => {
+      const from = rowName(space, this.pages ? "" : this.from || "\0");
+      const first = sorted[firstWhere(sorted.length, (at) => sorted[at]! >= from)];
+      return first !== undefined && spaceOfName(first) === space &&
+        this.isVisible(below, space, keyOfName(first));
+    });
+  }
+
+  /**
+   * Whether a change of this row must be sent: the client watches its key, and the initial listing may already have
+   * passed it.
+   *
+   * @param below the key at which that listing continues, or undefined once it is complete
+   */
+  isVisible(below: string | undefined, space: number, key: string): boolean {
+    const isWatched = this.spaces.includes(space) || (this.hasHighDatabases && isHighDatabase(space));
+    if (!isWatched || !this.isInRange(key)) return false;
+    return this.anyOrder || below === undefined || key < below;
+  }
+
+  isInRange(key: string): boolean {
+    // Only a backup gets the empty key.
+    if (key === "") return this.pages && this.caller.refusal("read", EMPTY) === undefined;
+    return key >= this.from && (this.until === "" || key < this.until);
+  }
+
+  /** Throws if the client is a backup that knows only strings, and the slot has other data. */
+  checkReadable(slot: number): void {
+    if (this.anyOrder && !this.#types) checkOnlyStrings(this.parts.engine, slot);
+  }
+
+  /**
+   * Converts an effect to the change that the client gets. A client that knows only strings hears that a collection's
+   * key is deleted: it may have held a string before.
+   */
+  changeOf({ space, key, row: stored, expired }: Effect, version: number, owner: SlotOwner): Change {
+    const row = stored && this.shown(owner.slot, space, key, { ...stored, version });
+    const where = this.numberOf(owner.slot, space);
+    if (row === undefined || !this.shows(row.type)) {
+      return {
+        key: bytesFromBinary(key),
+        value: EMPTY,
+        version,
+        deleted: true,
+        expired,
+        ttlMs: 0,
+        space: where,
+      };
+    }
+    const entry = this.entryOf(key, row, owner);
+    return Object.assign(entry, { deleted: false, expired: false, space: where });
+  }
+
+  /** The number that stands for a space on the wire; undefined for database 0. Throws if the client is too old for it. */
+  numberOf(slot: number, space: number): number | undefined {
+    const isUnreadable = isHighDatabase(space) && this.hasHighDatabases && !this.#wideTags;
+    if (isUnreadable) throw unreadable(slot, "keys in databases from 16 up");
+    return space === 0 ? undefined : spaceNumber(space);
+  }
+
+  /**
+   * Converts a row to an entry of the listing. A backup also gets the expiry time itself, since it may read the reply
+   * much later.
+   */
+  entryOf(key: string, row: Entry, owner: SlotOwner): ListedEntry {
+    const { expiresAtMs } = row;
+    const entry = listedEntry(key, row, owner.wireTtlMs(expiresAtMs), this.pages);
+    return this.pages && expiresAtMs !== 0 ? { ...entry, expiresAtMs } : entry;
+  }
+
+  /** The row as this client gets it. */
+  shown(slot: number, space: number, key: string, row: Entry): Entry {
+    if (!this.pages) return flattened(this.parts.engine, { slot, space, key }, row);
+    const isLong = space === Space.Pages ? stubIn(row.value) !== undefined : row.type === RowType.PagedString;
+    if (isLong && !this.#longValues) throw unreadable(slot, "long Redis values");
+    if (isModuleType(row.type) && !this.#wideTags) throw unreadable(slot, "JSON documents or Bloom filters");
+    if (key === "" && !this.#longValues) throw unreadable(slot, "an empty key");
+    if (this.#storedDeadlines || !hasDeadlines(row)) return row;
+    if (!this.#longValues) throw unreadable(slot, "TTLs on hash fields");
+    return shiftDeadlines(row, -this.parts.ownership.clocks.offsetMs(slot));
+  }
+
+  shows(type: RowType): boolean {
+    return type === RowType.String || this.#types;
+  }
+}
+
+/** A range bound as a binary string. It is kept and echoed for every slot, so its length is limited. */
+export function boundOf(bytes: Uint8Array): string {
+  // The range of a single key ends at that key plus one byte.
+  if (bytes.length <= KEY_BYTES_MAX + 1) return readBinary(bytes);
+  const message = `a bound of the watch has ${bytes.length} bytes; keys have at most ${KEY_BYTES_MAX}`;
+  throw new KvError("too-large", message);
+}
+
+/**
+ * Throws if the slot has anything but strings in database 0. Older versions of `kv backup` read a slot with an
+ * unordered watch, and their backup must not silently lack data.
+ */
+function checkOnlyStrings(engine: Engine, slot: number): void {
+  const { keys, collections } = engine.slot(slot);
+  if (engine.rowInfo(slot, 0, "") !== undefined) throw unreadable(slot, "an empty key");
+  const hasFunctions = engine.scans.rowKeys(slot, Space.System).some((key) => !isBookkeeping(key));
+  if (collections === 0 && keys === engine.rowCount(slot, 0) && !hasFunctions) return;
+  throw unreadable(slot, "Redis collections, databases or functions");
+}
+
+function unreadable(slot: number, what: string): KvError {
+  const message = `slot ${slot} has ${what}, which this client cannot read; ` +
+    "make the backup with a newer version of kv";
+  // Older versions retry every other code.
+  return new KvError("forbidden", message, { slot });
+}
