@@ -3,6 +3,7 @@
 import type { Plan } from "./plan.ts";
 import { messageOf } from "../../core/platform/errors.ts";
 import type { Cancel } from "../../core/platform/ports.ts";
+import { Serial } from "../../core/platform/serial.ts";
 import { environment, systemClock } from "../../core/platform/system.ts";
 
 /**
@@ -19,7 +20,7 @@ const EXTENSION_MS = 90_000;
 export class Supervisor {
   readonly #socket: string | undefined;
   #stopExtending: Cancel | undefined;
-  #sent = Promise.resolve();
+  readonly #sends = new Serial();
   #hasWarned = false;
 
   constructor(private readonly plan: Pick<Plan, "conf" | "io">) {
@@ -61,7 +62,7 @@ export class Supervisor {
   #send(message: string): void {
     const path = this.#socket;
     if (path === undefined) return;
-    this.#sent = this.#sent.then(() => sendDatagram(path, message)).catch((error) => {
+    this.#sends.run(() => sendDatagram(path, message)).catch((error) => {
       if (!this.#hasWarned) this.plan.io.err(`warning: cannot notify systemd: ${messageOf(error)}`);
       this.#hasWarned = true;
     });

@@ -6,6 +6,7 @@ import { KvError } from "../platform/errors.ts";
 import { throttleAfter } from "../platform/own_time.ts";
 import { type Cancel, DiskError, isRefusal, type World } from "../platform/ports.ts";
 import { replaceFile } from "../platform/replace_file.ts";
+import { Serial } from "../platform/serial.ts";
 import type { DiskBudget } from "./disk_budget.ts";
 import type { DataFile } from "./entries/data_file.ts";
 import type { DataFiles } from "./entries/data_files.ts";
@@ -78,11 +79,8 @@ interface Capture {
  * old one.
  */
 export class Checkpoints {
-  /**
-   * The promise of the last queued job. Checkpoints and replacements of whole replicas chain onto it, so they run one
-   * at a time.
-   */
-  #last: Promise<unknown> = Promise.resolve();
+  /** Checkpoints, early syncs of data files and replacements of whole replicas run one at a time. */
+  readonly #jobs = new Serial();
   #waiting = 0;
   /** The number of checkpoints whose old log is still being removed, and the promise of the latest removal. */
   #releases = 0;
@@ -184,9 +182,7 @@ export class Checkpoints {
 
   #serialized<T>(work: () => Promise<T>): Promise<T> {
     this.#waiting++;
-    const done = this.#last.then(work).finally(() => this.#waiting--);
-    this.#last = done.catch(() => {});
-    return done;
+    return this.#jobs.run(() => work().finally(() => this.#waiting--));
   }
 
   /**

@@ -10,6 +10,7 @@ import { createOnce } from "../store/store.ts";
 import { Scope } from "../../client/abort.ts";
 import type { Cut, SnapshotSink } from "../../client/api.ts";
 import { KvError } from "../../platform/errors.ts";
+import { Serial } from "../../platform/serial.ts";
 import { asKvError } from "../../rpc/errors.ts";
 
 /** Reading the cluster's rows for a base slows down while this many of the base's objects wait for their upload. */
@@ -44,7 +45,7 @@ export class BaseWriter {
   /** The parts that the store has taken. */
   readonly #parts: Part[] = [];
   #closedParts = 0;
-  #uploads: Promise<void> = Promise.resolve();
+  readonly #uploads = new Serial();
   readonly #scope: Scope;
 
   constructor(private readonly context: SessionContext, private readonly recorder: Recorder, head: number) {
@@ -121,7 +122,7 @@ export class BaseWriter {
       },
     };
     await client.snapshot(sink, { timeoutMs: SNAPSHOT_TIMEOUT_MS, signal });
-    await this.#uploads;
+    await this.#uploads.ended();
     signal.throwIfAborted();
     return { round: found!.round, parts: this.#parts.slice(0, found!.parts) };
   }
@@ -129,7 +130,7 @@ export class BaseWriter {
   #closePart(): void {
     const { archive, pacer } = this.context;
     const sealing = sealPart(archive.keys, this.#id, this.#closedParts++, this.#rows.take());
-    this.#uploads = this.#uploads.then(async () => {
+    this.#uploads.run(async () => {
       const sealed = await pacer.run(sealing);
       await this.#store(sealed);
       this.#parts.push(sealed.part);
@@ -161,7 +162,7 @@ export class BaseWriter {
   async #discard(reason: KvError): Promise<void> {
     const { archive: { store }, life } = this.context;
     this.#scope.abort(reason);
-    await this.#uploads;
+    await this.#uploads.ended();
     try {
       for (let index = 0; index < this.#parts.length && !life.signal.aborted; index++) {
         await store.delete(partName(this.#id, index));

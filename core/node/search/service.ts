@@ -11,6 +11,7 @@ import { bytesFromBinary, joined, readBinary } from "../../platform/bytes.ts";
 import { KvError } from "../../platform/errors.ts";
 import { counter, gauge, type Metric } from "../../platform/metrics.ts";
 import type { Call, Caller, Cancel, Services, World } from "../../platform/ports.ts";
+import { Serial } from "../../platform/serial.ts";
 import { checkSlots } from "../../ring/keys.ts";
 import { ownerAddress, type Ring, SEARCH_LEVEL } from "../../ring/ring.ts";
 import { databases } from "../../rpc/messages.ts";
@@ -40,10 +41,10 @@ export class SearchService {
   /** The unsent rest of each long search result, by the number with which its caller fetches the next part. */
   readonly #kept = new Map<number, Kept>();
   /**
-   * The latest fetch of the index definitions from the owner of their slot. Fetches run one after the other, so older
+   * The fetches of the index definitions from the owner of their slot. They run one after the other, so older
    * definitions never replace newer ones.
    */
-  #lastFetch = Promise.resolve();
+  readonly #fetches = new Serial();
   #cancelRefresh: Cancel | undefined;
   /** Whether a periodic fetch of the definitions has ended, well or not. */
   #hasRefreshed = false;
@@ -126,15 +127,14 @@ export class SearchService {
 
   #fetchCatalog(): Promise<void> {
     const { indexes, ownership, transport } = this.#parts;
-    const ask = async () => {
+    return this.#fetches.run(async () => {
       const address = ownership.ring && ownerAddress(ownership.ring, indexes.catalogSlot);
       if (address === undefined) {
         throw new KvError("unavailable", "the definitions of the indexes have no owner");
       }
       const { catalog, lsn } = await transport.call(address, databases.indexes, {}, FETCH_TIMEOUT_MS);
       indexes.adoptFetched(decodeCatalog(readBinary(catalog)), lsn);
-    };
-    return this.#lastFetch = this.#lastFetch.then(ask, ask);
+    });
   }
 
   #planRefresh(): void {

@@ -2,6 +2,7 @@
 
 import type { Client } from "../../client/api.ts";
 import type { Cancel } from "../../platform/ports.ts";
+import { Serial } from "../../platform/serial.ts";
 import { eventsText, lettersOf } from "../../ring/keyspace_events.ts";
 import { LARGE_LEVEL, type Ring } from "../../ring/ring.ts";
 
@@ -16,8 +17,7 @@ export class KeyspaceEvents {
   #wasSet = false;
   /** The number of calls of `store` that have not ended. At most one of them is in flight. */
   #storeCount = 0;
-  /** Resolves when all calls of `store` so far have ended. */
-  #storesEnded: Promise<unknown> = Promise.resolve();
+  readonly #stores = new Serial();
 
   /**
    * Returns a callback for each new ring of one router, which takes `notify-keyspace-events` from that ring. A falling
@@ -54,9 +54,7 @@ export class KeyspaceEvents {
    */
   store(text: string, client: Client): Promise<boolean> {
     this.#storeCount++;
-    const stored = this.#storesEnded.then(() => this.#send(text, client)).finally(() => this.#storeCount--);
-    this.#storesEnded = stored.catch(() => {});
-    return stored;
+    return this.#stores.run(() => this.#send(text, client).finally(() => this.#storeCount--));
   }
 
   /**

@@ -198,7 +198,7 @@ const BASES = [
   ...foundBy("upkeep", "a base of many parts", [[
     "a manifest goes before its parts",
     "archive/archiver/base_writer.ts",
-    "await this.#uploads;\n    signal.throwIfAborted();",
+    "await this.#uploads.ended();\n    signal.throwIfAborted();",
     "",
     "a base is listed that cannot be read",
   ]]).map((mutant) => ({
