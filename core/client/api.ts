@@ -568,7 +568,7 @@ export interface Client {
   watch(what: Key | { readonly prefix: Key }, options?: CallOptions): AsyncIterableIterator<Change>;
 
   /**
-   * Copies all rows of the cluster, as of one moment, into the sink. A sharded cluster briefly holds its writes for
+   * Copies all rows of the cluster, as of one moment, into the sink. A multi-slot cluster briefly holds its writes for
    * that. Older servers cannot, and then each slot is copied as of a moment of its own. `timeoutMs` bounds the time
    * without progress.
    */

@@ -47,14 +47,14 @@ function whyUnsuited(ring: Ring, { address, leaving, unfit, label }: RingNode): 
   if (unfit !== undefined) return `${address} is unfit to own slots (${unfit}). See kv status`;
   const isStandby = label === NO_LABEL && ring.slots.length !== SINGLE_SLOT && !takesOnlyStandbys(ring);
   return isStandby
-    ? `${address} is a standby, and in a sharded cluster only data nodes own slots`
+    ? `${address} is a standby, and in a multi-slot cluster only data nodes own slots`
     : undefined;
 }
 
 /**
  * Places slot 0 at the node.
  *
- * @param mayRebalance whether the switch may give a sharded cluster even shares, if it has none yet
+ * @param mayRebalance whether the switch may give a multi-slot cluster even shares, if it has none yet
  * @returns the same ring if nothing changes, or a string if the request is refused
  */
 export function withPrimary(ring: Ring, ref: NodeRef, mayRebalance: boolean): Ring | string {

@@ -9,7 +9,7 @@ import { Connection, show } from "./resp.ts";
 
 const KEYS = ["a", "b", "c", "d"];
 const STEPS_MAX = 4;
-/** More than a sharded cluster has buckets of deletes in a slot, so that some share one with a watched key. */
+/** More than a multi-slot cluster has buckets of deletes in a slot, so that some share one with a watched key. */
 const OTHER_KEYS = Array.from({ length: 5000 }, (_, i) => `other${i}`);
 const CROWDED_SHARE = 0.15;
 

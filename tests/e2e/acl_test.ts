@@ -1,4 +1,4 @@
-/** Redis' ACL on a sharded cluster with two front ends, with and without TLS. */
+/** Redis' ACL on a multi-slot cluster with two front ends, with and without TLS. */
 
 import { assert, assertEquals, assertMatch, assertNotMatch, assertRejects } from "@std/assert";
 import { KvProcess, runKv, settles, TempDirectory } from "./harness/process.ts";

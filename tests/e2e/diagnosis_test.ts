@@ -1,4 +1,4 @@
-/** The tools that find a problem, on a sharded cluster with two front ends, and in `kv server`. */
+/** The tools that find a problem, on a multi-slot cluster with two front ends, and in `kv server`. */
 
 import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
 import type { Diagnosis } from "../../core/console/api.ts";
@@ -91,7 +91,7 @@ async function checkUsers(here: string, there: string): Promise<void> {
   }
 }
 
-Deno.test("diagnosis: a sharded cluster with two front ends", async (t) => {
+Deno.test("diagnosis: a multi-slot cluster with two front ends", async (t) => {
   await using directory = await TempDirectory.make();
   const free = ["--addr", "--http", "--redis"].flatMap((flag) => [flag, "127.0.0.1:"]);
   await using up = new KvProcess(["up", ...free, "--msn", "13", "--dir", `${directory.path}/cluster`]);

@@ -18,7 +18,7 @@ export const ARCHIVER_LIMITS = {
   /** The time between two cuts of a single-slot cluster. */
   cutEveryMs: 900,
   /**
-   * The time between two cuts of a sharded cluster, which holds its writes for each cut. It is also the time between
+   * The time between two cuts of a multi-slot cluster, which holds its writes for each cut. It is also the time between
    * two empty rounds.
    */
   slowCutEveryMs: 10_000,

@@ -13,7 +13,7 @@ import { savedLoginsOf } from "../../ring/login_history.ts";
 import { lsnOfWrite, type Ring } from "../../ring/ring.ts";
 import type { SavedLogins, User } from "../../../proto/gen/kv/v1/ring.ts";
 
-/** Before the next cut, a sharded cluster runs this many times as long as its writes were held for the last one. */
+/** Before the next cut, a multi-slot cluster runs this many times as long as its writes were held for the last one. */
 const HOLD_FACTOR = 40;
 /**
  * With a slow store, the time between two cuts of a single-slot cluster grows to this many times the duration of an

@@ -1,5 +1,5 @@
 /**
- * Finds a cut of a sharded cluster: one position in each slot's log, such that the cluster was in that state at some
+ * Finds a cut of a multi-slot cluster: one position in each slot's log, such that the cluster was in that state at some
  * moment, with each transaction whole. A single slot needs no hold: see `node/stream_cut.ts`.
  *
  * 1. Each owner holds its writes, and replies when its log has committed and its outboxes are delivered.

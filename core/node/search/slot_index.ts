@@ -101,7 +101,7 @@ export class SlotIndex {
   former: SlotIndex | undefined;
   /** The index's place in the scan. It is undefined once the index is built. */
   cursor: ScanCursor | undefined;
-  /** The index itself. It is made at first use, since most slots of a sharded cluster have no key of a small index. */
+  /** The index itself. It is made at first use, since most slots of a multi-slot cluster have no key of a small index. */
   #index: SearchIndex | undefined;
   #due: DueKeys | undefined;
   /** The stale keys that wait for the next pass. */

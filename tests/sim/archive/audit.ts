@@ -17,7 +17,7 @@ import type { Scene } from "./scene.ts";
 import type { Row, Rows } from "./truth.ts";
 import { isDatabase } from "../../../core/platform/spaces.ts";
 
-/** A cut's time may be this much later than the end of its state. The nodes of a sharded cluster are released one by one. */
+/** A cut's time may be this much later than the end of its state. The nodes of a multi-slot cluster are released one by one. */
 const LATE_MS_MAX = { single: 50, sharded: 1100 };
 
 /** The simplest possible reader of rows. */

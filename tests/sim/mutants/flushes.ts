@@ -113,7 +113,7 @@ export const FLUSH_MUTANTS: readonly Mutant[] = [
     "txn/execution/run.ts",
     " && rows.scanned === undefined",
     "",
-    "each flush or sharded scan after a pause starts a thread",
+    "each flush or multi-slot scan after a pause starts a thread",
   ]]),
   ...mutantsOf("core/txn", { test: "tests/unit/txn/delegation_test.ts", filter: "without foreign effects" }, [
     [

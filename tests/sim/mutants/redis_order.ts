@@ -76,7 +76,7 @@ const FUNCTIONS = mutantsOf("core", { test: "tests/unit/frontend/functions_test.
     "keyspace/redis/scripting/libraries.ts",
     "stamp === stampOf(before)",
     "true",
-    "replaced code runs on newer data of a sharded cluster",
+    "replaced code runs on newer data of a multi-slot cluster",
   ],
   [
     "order: each FCALL reads its function's row",

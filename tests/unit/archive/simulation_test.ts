@@ -1,4 +1,4 @@
-/** Seeds of `sim archive`: a single slot with large commands, and a sharded cluster whose owners keep few records. Then both with troubles. */
+/** Seeds of `sim archive`: a single slot with large commands, and a multi-slot cluster whose owners keep few records. Then both with troubles. */
 
 import { assert, assertEquals } from "@std/assert";
 import { runArchiveSeed } from "../../sim/archive/run.ts";

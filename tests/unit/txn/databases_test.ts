@@ -73,7 +73,7 @@ Deno.test("a count over all slots never sees a rename in part", async () => {
   }
 });
 
-Deno.test("a sharded SCAN in a unit locks about the slots that it visits, and finds each key once", async () => {
+Deno.test("a multi-slot SCAN in a unit locks about the slots that it visits, and finds each key once", async () => {
   const { multi, complete, run } = await databases(61);
   const names = Array.from({ length: 30 }, (_, i) => `key${i}`);
   await multi(`MSET ${names.map((name) => `${name} x`).join(" ")}`);

@@ -1,4 +1,4 @@
-/** Idle queues cost a sharded cluster little, and a unit that is only slow does not fail. Times are simulated. */
+/** Idle queues cost a multi-slot cluster little, and a unit that is only slow does not fail. Times are simulated. */
 
 import { assertEquals, assertMatch } from "@std/assert";
 import { world } from "../router/world.ts";

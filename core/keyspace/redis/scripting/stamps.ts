@@ -1,7 +1,7 @@
 /**
  * Lets an FCALL check, as part of its unit, that the code which its front end has looked up is still current.
  *
- * Reading the function's row would do, and a single slot does that. But in a sharded cluster, all calls of a function would
+ * Reading the function's row would do, and a single slot does that. But in a multi-slot cluster, all calls of a function would
  * have to borrow that one row in turn. So each slot has a _stamp_ of its own: a row of `Space.System` with a digest of all
  * libraries. A unit that changes the libraries rewrites all stamps, so they are equal at every moment.
  */
