@@ -34,8 +34,10 @@ Deno.test("kv server --archive records flushes and marks, and says when it canno
   assertEquals(await server.ask(LOGIN, "MSET a 1 b 2"), "+OK +OK");
   assertMatch((await kv("archive", "mark", "filled", ...addr)).out, /^marked cut \d+ \(.*\) as filled\n$/);
   assertEquals(await server.ask(LOGIN, "FLUSHALL", "FLUSHALL"), "+OK +OK +OK");
-  assertMatch(await server.ask(LOGIN, "INFO persistence"), /kv_archive_age_ms:\d+/);
-  assertStringIncludes((await kv("status", ...addr)).out, `The last moment in the archive ${archive} is`);
+  await settles("the archiver reports in time", async () => {
+    assertMatch(await server.ask(LOGIN, "INFO persistence"), /kv_archive_age_ms:\d+/);
+    assertStringIncludes((await kv("status", ...addr)).out, `The last moment in the archive ${archive} is`);
+  });
 
   const [, origin] = await server.process.errorLine(/^the cluster on a page.*?(http:\/\/[\d.:]+)/);
   const headers = { authorization: `Basic ${btoa(`default:${PASSWORD}`)}` };

@@ -60,15 +60,23 @@ Deno.test("a single slot under steady writes", needs("zookeeper"), async (t) => 
     await client.get("other");
     spoil(`${owner.directory}/files`, `value of ${key}`);
   };
+  // If the owner stalls, the standby stands in for a while.
+  const rolesSettled = () =>
+    eventually("the data node owns the slot, and the standby is in sync", async () => {
+      const { nodes } = await inSync(workload, cluster.nodes, 2);
+      return nodes[0]?.address === owner.address;
+    });
   await workload.fill(8000, 1000);
 
   await t.step("a lone node names a corrupt value, serves the rest, and is salvaged", async () => {
     await putSpoiled("lost");
-    assert((await kv("get", "lost", "--timeout-ms", "1000")).code !== 0);
-    await settles(
-      "status reports it",
-      async () => assertStringIncludes((await kv("status")).out, "1 value is corrupt"),
-    );
+    const codes: number[] = [];
+    await settles("status reports it", async () => {
+      // The node finds the damage at a read, and this one may time out before it gets there.
+      codes.push((await kv("get", "lost", "--timeout-ms", "1000")).code);
+      assertStringIncludes((await kv("status")).out, "1 value is corrupt");
+    });
+    assert(!codes.includes(0), `${codes}`);
     assertStringIncludes(owner.process.err, 'key "lost"');
     await client.put("other", "value");
     const { code, out, err } = await kv("admin", "salvage", "0", "--yes");
@@ -89,6 +97,7 @@ Deno.test("a single slot under steady writes", needs("zookeeper"), async (t) => 
   });
 
   await t.step("a corrupt value is mended from it", async () => {
+    await rolesSettled();
     await putSpoiled("mended");
     assertEquals((await client.get("mended"))?.value.length, 100_000);
     await owner.process.errorLine(/were mended from another replica/);
@@ -96,6 +105,7 @@ Deno.test("a single slot under steady writes", needs("zookeeper"), async (t) => 
 
   await t.step("after an absence it needs no snapshot, and the spool is deleted", async () => {
     await using _writes = steadily();
+    await rolesSettled();
     await standby.process.kill();
     await overflow();
     assert(await metricOf(owner, "kv_spool_bytes") > DEFAULT_LIMITS.recentBytesMax);

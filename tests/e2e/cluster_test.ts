@@ -62,6 +62,8 @@ Deno.test("two masters and three data nodes on ZooKeeper", needs("zookeeper"), a
   });
 
   await t.step("the others serve the slots of a killed data node", async () => {
+    // After the restart, a node that came back first may be the only one in sync.
+    await inSync(observer, cluster.nodes, 3);
     await cluster.dataNodes[1]!.process.kill();
     assertEquals((await runKv(["get", "b", "--addr", addr])).out.trim(), "b");
     assertEquals(await keys.wrong(), { count: 0, examples: [] });

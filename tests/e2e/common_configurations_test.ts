@@ -2,7 +2,7 @@
 
 import { assertEquals, assertMatch } from "@std/assert";
 import { freePort } from "./harness/ports.ts";
-import { runKv, TempDirectory } from "./harness/process.ts";
+import { runKv, settles, TempDirectory } from "./harness/process.ts";
 import { ServerMachine } from "./harness/servers.ts";
 import { needs } from "../runner/tools.ts";
 
@@ -56,7 +56,10 @@ Deno.test(
     await t.step("a rule that names a command opens the whole server to it", async () => {
       const view = (user: string) =>
         server.ask(`AUTH ${user} pw`, "DBSIZE", "ABOUT keyspace", "SLOWLOG GET -1");
-      assertMatch(await view("exporter"), /^\+OK :1 .*db0:keys=1.* SET /);
+      // Each attempt adds to the slow log, which must still have the SET.
+      await settles("INFO has the counts", async () => {
+        assertMatch(await view("exporter"), /^\+OK :1 .*db0:keys=1.* SET /);
+      }, 1000);
       for (const user of ["tenant", "keyless"]) {
         assertMatch(await view(user), /^\+OK :0 (?!.*(db0| SET ))/);
         assertMatch(await server.ask(`AUTH ${user} pw`, "SYNC"), /-NOPERM/);

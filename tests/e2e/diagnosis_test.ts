@@ -127,6 +127,8 @@ Deno.test("diagnosis: a multi-slot cluster with two front ends", async (t) => {
     await report(({ slow }) =>
       assert(slow.some(({ words, frontEnd }) => words[1] === "slow" && frontEnd === second))
     );
+    // LATENCY DOCTOR lists only the five costliest commands, and any earlier one may have met a stall.
+    await redisReplies(second, "CONFIG RESETSTAT");
     await redisReplies(first, ...new Array(50).fill("INCR hot"));
     await redisReplies(second, ...new Array(50).fill("GET hot"));
     await report(({ hot: [top] }) => assert(top?.key === "hot" && top.reads > 0 && top.writes > 0));
@@ -136,7 +138,7 @@ Deno.test("diagnosis: a multi-slot cluster with two front ends", async (t) => {
         assertEquals(frontEnds.filter(({ figures }) => !figures).map(({ address }) => address), [...silent])
       );
     }
-    assertMatch(await redisReplies(second, "LATENCY DOCTOR"), /- get: 51 x [^]*Nodes:/);
+    assertMatch(await redisReplies(second, "LATENCY DOCTOR"), /- get: 50 x [^]*Nodes:/);
   });
 
   await t.step("only who may read all keys sees the commands of others", () => checkUsers(second, first));

@@ -1,7 +1,7 @@
 /** A key of every type, small and large, through every tool that copies or shows keys. */
 
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
-import { BINARY_ENV, kvProgram, runKv, settles, TempDirectory } from "./harness/process.ts";
+import { BINARY_ENV, kvProgram, patient, runKv, settles, TempDirectory } from "./harness/process.ts";
 import { freePort } from "./harness/ports.ts";
 import { startCopiedServer, type Words } from "./redis/copied_server.ts";
 import { copyGrownValues } from "./redis/grown_values.ts";
@@ -97,7 +97,7 @@ async function startServer(stack: AsyncDisposableStack, ...flags: string[]) {
     return all;
   }
   async function rdb(): Promise<Uint8Array> {
-    const args = ["export", "--format", "rdb", ...addr];
+    const args = [...patient(["export", "--format", "rdb", ...addr])];
     const { stdout, stderr } = await new Deno.Command(kvProgram, { args, env: BINARY_ENV }).output();
     assertMatch(new TextDecoder().decode(stderr), /has a Bloom filter, so it needs Redis 8/);
     return stdout;

@@ -2,7 +2,8 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { Cluster } from "./harness/cluster.ts";
-import { Load, openClient } from "./harness/load.ts";
+import { activeMasters } from "./harness/health.ts";
+import { Load, openClient, openObserver } from "./harness/load.ts";
 import { eventually, KvProcess, pause, runKv, TempDirectory } from "./harness/process.ts";
 import { Ensemble } from "./harness/zookeepers.ts";
 import { needs } from "../runner/tools.ts";
@@ -20,17 +21,26 @@ Deno.test("under load", needs("zookeeper"), async (t) => {
     directory: directory.path,
     masterFlags: LONG_SESSION,
   });
-  const first = cluster.masters[0]!;
-  const second = cluster.masters[1]!;
+  let first = cluster.masters[0]!;
+  let second = cluster.masters[1]!;
 
   await t.step("kill -9 of the active master: no operation fails, the other becomes active", async () => {
-    using client = openClient(cluster.masterAddresses);
-    await using load = new Load(client);
+    using observer = openObserver(cluster.masterAddresses);
+    await using load = new Load(observer.client);
     await load.more(SOME);
-    assertEquals(second.process.out, `waiting master ${second.address}\n`);
+    // A master that stalls together with a node is deposed, however long its session is.
+    const active = await eventually("exactly one master is active", async () => {
+      const masters = await activeMasters(observer, cluster.masters);
+      return masters.length === 1 ? masters[0] : undefined;
+    });
+    if (active === second) [first, second] = [second, first];
     await first.process.kill();
     await load.more(SOME);
     assertEquals(await second.process.ready("master"), second.address);
+    await eventually(
+      "the other is active",
+      async () => (await activeMasters(observer, [second])).length === 1,
+    );
     await load.more(SOME);
     await load.stop();
     assertEquals(load.failures, []);

@@ -4,7 +4,7 @@ import { assertEquals, assertMatch, assertRejects } from "@std/assert";
 import { sha1Hex } from "../../core/platform/sha1.ts";
 import { Connection } from "../differential/resp.ts";
 import { freePort } from "./harness/ports.ts";
-import { KvProcess, settles, TempDirectory } from "./harness/process.ts";
+import { eventually, KvProcess, settles, TempDirectory } from "./harness/process.ts";
 import { redisReplies as ask } from "./redis/inline.ts";
 import { portOf } from "./redis/programs.ts";
 
@@ -20,7 +20,11 @@ async function clients(here: string, there: string): Promise<void> {
   const id = (await client.send([["CLIENT", "ID"], ["SELECT", "3"], ["CLIENT", "SETNAME", "far"]]))[0]!.text;
   const popped = client.send([["BLPOP", "nothing", "0"]]);
   await replies(here, `CLIENT LIST ID ${id}`, /name=far .* flags=b db=3 .* cmd=blpop/);
-  assertEquals((await ask(here, "CLIENT LIST")).match(/name=far/g)!.length, 1);
+  const listed = await eventually(
+    "the whole list has the client",
+    async () => (await ask(here, "CLIENT LIST")).match(/name=far/g) ?? undefined,
+  );
+  assertEquals(listed.length, 1);
   await ask(here, "ACL SETUSER ann on >pw ~ann:* +@all -info");
   assertEquals(await ask(here, "AUTH ann pw", `CLIENT KILL ID ${id}`, `CLIENT UNBLOCK ${id}`), "+OK :0 :0");
   assertEquals((await ask(here, "AUTH ann pw", "CLIENT LIST")).includes("name=far"), false);

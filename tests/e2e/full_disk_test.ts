@@ -74,16 +74,13 @@ async function fillAndMakeRoom(toTheLastByte: boolean): Promise<void> {
     if (toTheLastByte) await takeAllRoom(ballast);
     assert(await fill(addr) < 40);
     assertEquals((await runKv(["get", "key-0", "--raw", "--addr", addr])).out.length, VALUE.length);
-    const status = await eventually("kv status tells of it", async () => {
+    await settles("kv status tells of it", async () => {
       // A checkpoint may have freed some space.
       await fill(addr);
-      const told = await runKv(["status", "--addr", addr]);
-      return told.code === 3 ? told : undefined;
+      const { code, out } = await runKv(["status", "--addr", addr]);
+      assertEquals(code, 3, out);
+      assertMatch(out, /^verdict: unavailable\n {2}data node .* refuses writes: the disk of .* is full/m);
     });
-    assertMatch(
-      status.out,
-      /^verdict: unavailable\n {2}data node .* refuses writes: the disk of .* is full/m,
-    );
     await Deno.remove(ballast);
     await settles("the node finds free space", async () => {
       const again = await runKv(["put", "after", "1", "--addr", addr]);

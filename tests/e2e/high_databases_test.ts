@@ -1,7 +1,7 @@
 /** The directive `databases`, on real servers: through a restart, a proxy, and the tools that copy data. */
 
-import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
-import { BINARY_ENV, KvProcess, kvProgram, runKv, TempDirectory } from "./harness/process.ts";
+import { assertEquals, assertStringIncludes } from "@std/assert";
+import { BINARY_ENV, KvProcess, kvProgram, patient, runKv, TempDirectory } from "./harness/process.ts";
 import { freePort } from "./harness/ports.ts";
 import { ServerMachine } from "./harness/servers.ts";
 import { redisReplies } from "./redis/inline.ts";
@@ -25,13 +25,13 @@ Deno.test("databases: 1,025 are served, kept, and copied by every tool", async (
   await using server = new ServerMachine([...flags, "--archive", archive, "--databases", "1025"]);
   for (const db of DBS) await server.ask(`SELECT ${db}`, `SET a in${db}`, "RPUSH list x y");
   assertEquals(await server.ask("SELECT 1025"), "-ERR DB index is out of range");
-  assertMatch(await server.ask("INFO keyspace"), /db0:keys=2.* db16:keys=2.* db21:keys=2.* db1024:keys=2/);
+  await server.replies("INFO keyspace", /db0:keys=2.* db16:keys=2.* db21:keys=2.* db1024:keys=2/);
 
   // Neither a proxy nor a later start needs the directive.
   await server.stop();
   server.args = [...flags, "--archive", archive];
   server.start();
-  assertEquals(await server.ask("CONFIG GET databases"), "*2 $9 databases $4 1025");
+  await server.replies("CONFIG GET databases", /^\*2 \$9 databases \$4 1025$/);
   await using proxy = new KvProcess(["redis", "--listen", "127.0.0.1:", ...cluster]);
   assertEquals(await redisReplies(await proxy.ready("redis"), ...READ_ALL), ALL_READ);
   assertStringIncludes(await kv("list", "--db", "all", ...cluster), "in1024");
@@ -42,7 +42,7 @@ Deno.test("databases: 1,025 are served, kept, and copied by every tool", async (
   await kv("backup", backup, ...cluster);
   await Deno.writeTextFile(lines, await kv("export", ...cluster));
   const exported = await new Deno.Command(kvProgram, {
-    args: ["export", "--format", "rdb", ...cluster],
+    args: [...patient(["export", "--format", "rdb", ...cluster])],
     env: BINARY_ENV,
   }).output();
   await Deno.writeFile(rdb, exported.stdout);
