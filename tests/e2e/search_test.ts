@@ -2,7 +2,7 @@
 
 import { assertEquals, assertMatch, assertNotEquals, assertStringIncludes } from "@std/assert";
 import { freePort } from "./harness/ports.ts";
-import { BINARY_ENV, kvProgram, TempDirectory } from "./harness/process.ts";
+import { BINARY_ENV, kvProgram, patient, settles, TempDirectory } from "./harness/process.ts";
 import { startTarget } from "./redis/following.ts";
 import { stagedPrimary } from "./redis/staged_primary.ts";
 import { snapshotWithIndex } from "./search/snapshot.ts";
@@ -71,7 +71,7 @@ Deno.test("search indexes in a server and its tools", async (t) => {
   await copies("export and import of an RDB file", BY_ALIAS, async () => {
     const { args } = source.server;
     const { stdout, stderr } = await new Deno.Command(kvProgram, {
-      args: ["export", "--format", "rdb", "--addr", args[args.indexOf("--addr") + 1]!],
+      args: [...patient(["export", "--format", "rdb", "--addr", args[args.indexOf("--addr") + 1]!])],
       env: BINARY_ENV,
     }).output();
     assertMatch(new TextDecoder().decode(stderr), /only kv reads the file's search indexes/);
@@ -122,15 +122,18 @@ Deno.test("search indexes in a server and its tools", async (t) => {
   });
 
   await t.step("the console lists the indexes, and runs a query", async () => {
-    await source.server.ask("HSET book:bad year soon", "FT.INFO books");
-    const { indexes: [index] } = await (await fetch(`http://${http}/console/indexes.json`)).json();
-    assertEquals(index.documents, 1);
-    assertEquals(index.lastFailure.key, "book:bad");
-    const results = await (await fetch(`http://${http}/console/search.json?index=books&query=*`)).json();
-    assertEquals(results.documents, [{ key: "book:1", fields: [["genre", "travel"], ["year", "2004"]] }]);
-    const refused = await fetch(`http://${http}/console/search.json?index=none`);
-    assertEquals(refused.status, 400);
-    assertStringIncludes(await refused.text(), "no such index");
+    await source.server.ask("HSET book:bad year soon");
+    // The list does not wait for keys to be indexed, and the console gives a slow server only a few seconds.
+    await settles("the console has the failure and the document", async () => {
+      const { indexes: [index] } = await (await fetch(`http://${http}/console/indexes.json`)).json();
+      assertEquals(index.documents, 1);
+      assertEquals(index.lastFailure.key, "book:bad");
+      const results = await (await fetch(`http://${http}/console/search.json?index=books&query=*`)).json();
+      assertEquals(results.documents, [{ key: "book:1", fields: [["genre", "travel"], ["year", "2004"]] }]);
+      const refused = await fetch(`http://${http}/console/search.json?index=none`);
+      assertStringIncludes(await refused.text(), "no such index");
+      assertEquals(refused.status, 400);
+    });
   });
 
   await t.step("a user finds only its own keys, and cannot drop the index of others", async () => {
