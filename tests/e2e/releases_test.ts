@@ -13,7 +13,7 @@ import { assertWholeQueue, QueueLoad } from "../releases/queue.ts";
 import { describe, type Description } from "../releases/redis_data.ts";
 import { openClient, openObserver } from "./harness/load.ts";
 import { builtPackage, NPM_INSTALL, output, PROJECT } from "./harness/package.ts";
-import { eventually, KvProcess, runKv, TempDirectory } from "./harness/process.ts";
+import { eventually, KvProcess, runKv, settles, TempDirectory } from "./harness/process.ts";
 import { Ensemble } from "./harness/zookeepers.ts";
 import { needs } from "../runner/tools.ts";
 
@@ -86,23 +86,19 @@ Deno.test("kv up of 0fc5017", async (t) => {
     await assertEntries(address, fixture);
 
     using observer = openObserver([address]);
-    const keys: string[] = [];
-    for (const node of (await observer.client.ring()).nodes) {
-      // A slot without keys may still wait for its lease, and this call has no client to retry it.
-      keys.push(
-        ...await eventually("the node serves all its slots", async () => {
-          const dumped: string[] = [];
-          const ended = Promise.withResolvers<Error | undefined>();
-          observer.transport.stream(node.address, kv.dump, {
-            message: ({ entries }) => void dumped.push(...entries.map(({ key }) => binary(key))),
-            closed: ended.resolve,
-          }).send({ slots: [], keysOnly: true });
-          assertEquals(await ended.promise, undefined);
-          return dumped;
-        }),
-      );
-    }
-    assertEquals(keys.sort(), fixture.entries.map(({ key }) => key), "the call Dump");
+    // A slot may still wait for its lease, or move between two calls, and no client retries them.
+    await settles("the nodes dump each key once", async () => {
+      const keys: string[] = [];
+      for (const node of (await observer.client.ring()).nodes) {
+        const ended = Promise.withResolvers<Error | undefined>();
+        observer.transport.stream(node.address, kv.dump, {
+          message: ({ entries }) => void keys.push(...entries.map(({ key }) => binary(key))),
+          closed: ended.resolve,
+        }).send({ slots: [], keysOnly: true });
+        assertEquals(await ended.promise, undefined);
+      }
+      assertEquals(keys.sort(), fixture.entries.map(({ key }) => key), "the call Dump");
+    });
     await assertVersionsRise(address, fixture);
   });
 });

@@ -2,6 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import { cpSync, rmSync } from "node:fs";
+import { membersOf } from "../../core/ring/ring.ts";
 import { Cluster } from "./harness/cluster.ts";
 import { inSync, refKey } from "./harness/health.ts";
 import { openObserver } from "./harness/load.ts";
@@ -92,8 +93,9 @@ Deno.test(
   async () => {
     await using pair = await startPair();
     const { client, owner, standby } = pair;
+    // The label does not tell which one is the data node: after a stall, the standby has it for a while.
+    const former = membersOf(await pair.untilInSync()).find(({ address }) => address === owner.address);
     await loseNewest(pair, standby);
-    const { nodes: [former] } = await client.ring();
     standby.startAgain();
     await eventually("the slots are the standby's", async () => {
       const { slots } = await client.ring();

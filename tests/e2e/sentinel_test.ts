@@ -10,7 +10,7 @@ import { allProgress, assertSucceeds } from "./redis/failovers.ts";
 import { redisReplies } from "./redis/inline.ts";
 import { portOf, redisCli, startLibraries } from "./redis/programs.ts";
 import { needs, PYTHON } from "../runner/tools.ts";
-import { ownerAddress } from "../../core/ring/ring.ts";
+import { addressOf, ownerAddress } from "../../core/ring/ring.ts";
 
 Deno.test(
   "Sentinel: clients follow the owner's front end",
@@ -76,6 +76,12 @@ Deno.test(
     await t.step("two owners die in turn", async () => {
       for (const _ of [1, 2]) {
         await allProgress(workloads, 5);
+        // A slow follower may have left the in-sync set, and could not take over.
+        await eventually("all live nodes are in sync", async () => {
+          const ring = await observer.client.ring();
+          const synced = ring.slots[0]!.isr.map((ref) => addressOf(ring, ref));
+          return nodes.every(({ address, process }) => process.hasEnded || synced.includes(address));
+        });
         const former = await owner();
         await nodes[former]!.process.kill();
         const witness = nodes.findIndex(({ process }) => !process.hasEnded);

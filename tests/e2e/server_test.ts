@@ -232,7 +232,7 @@ serverTest("a dump.rdb of 0 bytes is named at the start", async (dir, _, flags) 
   Deno.writeTextFileSync(`${dir}/dump.rdb`, "");
   await using server = new ServerMachine(flags);
   assertEquals(await server.ask("DBSIZE"), ":0");
-  assertMatch(server.process.err, /warning: .*dump.rdb has 0 bytes/);
+  await server.process.errorLine(/warning: .*dump.rdb has 0 bytes/);
 });
 
 serverTest("an unfinished load of Redis' files is never served, and begins again", async (dir, _, flags) => {

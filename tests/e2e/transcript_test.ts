@@ -4,7 +4,7 @@ import { assertEquals, assertMatch } from "@std/assert";
 import { Cluster } from "./harness/cluster.ts";
 import { inSync } from "./harness/health.ts";
 import { openObserver } from "./harness/load.ts";
-import { runKv, shellAtTerminal, TempDirectory } from "./harness/process.ts";
+import { eventually, runKv, type RunResult, shellAtTerminal, TempDirectory } from "./harness/process.ts";
 import { Ensemble } from "./harness/zookeepers.ts";
 import { needs } from "../runner/tools.ts";
 
@@ -84,10 +84,20 @@ Deno.test("transcripts of shell and bench over two data nodes", needs("zookeeper
   await using cluster = await Cluster.start({ zk: ensemble.addresses, directory: directory.path, data: 2 });
   const addr = cluster.masterAddresses.join(",");
   using observer = openObserver(cluster.masterAddresses);
-  await inSync(observer, cluster.nodes, 2);
+  /** Repeats a run during which a slot has moved, as it does when a node stalls. A dump shows the owners. */
+  const withSteadyOwners = (run: () => Promise<RunResult>) =>
+    eventually("no slot moves during a run", async () => {
+      const before = await inSync(observer, cluster.nodes, 2);
+      const result = await run();
+      const after = await observer.client.admin.latestRing();
+      return after.slots.every(({ epoch }, slot) => epoch === before.slots[slot]!.epoch) ? result : undefined;
+    });
 
   await t.step("shell", async () => {
-    const { code, out, err } = await runKv(["shell", "--addr", addr], { stdin: SHELL_IN });
+    const { code, out, err } = await withSteadyOwners(async () => {
+      await observer.client.deleteAll("");
+      return await runKv(["shell", "--addr", addr], { stdin: SHELL_IN });
+    });
     assertEquals(withoutAddresses(out), SHELL_OUT, err);
     assertEquals(code, 0, err);
   });
@@ -110,12 +120,12 @@ Deno.test("transcripts of shell and bench over two data nodes", needs("zookeeper
   });
   await t.step("bench sequential, the second run of it", async () => {
     assertEquals((await runKv(["bench", "sequential", "--addr", addr])).code, 0);
-    const { code, out, err } = await runKv(["bench", "sequential", "--addr", addr]);
+    const { code, out, err } = await withSteadyOwners(() => runKv(["bench", "sequential", "--addr", addr]));
     assertEquals(withoutAddresses(out), SEQUENTIAL_OUT, err);
     assertEquals(code, 0, err);
   });
   await t.step("bench concurrent", async () => {
-    const { code, out, err } = await runKv(["bench", "concurrent", "--addr", addr]);
+    const { code, out, err } = await withSteadyOwners(() => runKv(["bench", "concurrent", "--addr", addr]));
     assertEquals(code, 0, err);
     const [operations, dump] = out.split("DUMPING ALL!!!\n") as [string, string];
     const lines = operations.trimEnd().split("\n");

@@ -11,8 +11,12 @@ import { needs } from "../runner/tools.ts";
 async function serving(up: KvProcess, dataNodes = 2): Promise<string> {
   const address = await up.ready("master");
   await up.errorLine(/^kv is ready/);
-  // They were printed before, but in another pipe, which may be read later.
-  assertEquals((await up.lines(/^ready data /, dataNodes)).length, dataNodes, up.out);
+  // These lines come in another pipe, which may be read later. A failover adds some, so each node's last one counts.
+  await settles("the data nodes are ready", () => {
+    const lines = up.out.matchAll(/^ready (data|standby) (\S+)\n/gm);
+    const roles = new Map(lines.map(([, role, node]) => [node, role] as const));
+    assertEquals([...roles.values()].filter((role) => role === "data").length, dataNodes, up.out);
+  });
   return address;
 }
 
