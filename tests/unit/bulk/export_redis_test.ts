@@ -7,7 +7,7 @@ import { contentOf, drawKeys, readsOf, type TypedKey } from "./typed_keys.ts";
 import { layoutOfShards } from "../../../core/platform/limits.ts";
 import { fuzz } from "../fuzz.ts";
 import { freePort } from "../../e2e/harness/ports.ts";
-import { KvProcess } from "../../e2e/harness/process.ts";
+import { KvProcess, settles } from "../../e2e/harness/process.ts";
 import { Connection, range } from "../../releases/connection.ts";
 import { needs, REFERENCE_REDIS } from "../../runner/tools.ts";
 import type { SeededRandom } from "../../sim/world/random.ts";
@@ -173,10 +173,13 @@ for (
           await round(i % 6 === 0);
           await assertSame(LARGE);
         }
-        assertEquals(await cluster.kv(["compare", url]), {
-          code: 0,
-          out: "all 14 keys are equal\n",
-          err: "",
+        // A stall while a TTL is read looks like a difference. No key changes between the attempts.
+        await settles("the keys are equal", async () => {
+          assertEquals(await cluster.kv(["compare", url]), {
+            code: 0,
+            out: "all 14 keys are equal\n",
+            err: "",
+          });
         });
       }),
   );

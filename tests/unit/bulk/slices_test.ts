@@ -158,6 +158,11 @@ Deno.test("slices: long values pass through every file between clusters that can
   const { out } = await source.kv(["export", "--format", "rdb"], "", readBinary);
   await Deno.writeFile(file, bytesFromBinary(out));
   await copy(["import", file]);
+  // A TTL would age while the file's values are digested, and after 2 s it would count as a difference.
+  using cleanup = new DisposableStack();
+  const nowMs = Date.now();
+  cleanup.adopt(Date.now, (now) => Date.now = now);
+  Date.now = () => nowMs;
   assertEquals((await source.kv(["compare", file])).code, 0);
   source.redis(1, "JSON.SET", "document", "$.log[700].i", "0");
   source.redis(1, "SETRANGE", "string", "3000000", "x");

@@ -18,6 +18,7 @@ import { type CoordinatorSettings, SimEnsemble } from "../../sim/world/ensemble.
 import { SeededRandom } from "../../sim/world/random.ts";
 import { Scheduler, SimProcess } from "../../sim/world/scheduler.ts";
 import { MemoryDisk } from "../fixtures/memory_disk.ts";
+import { patientClock } from "../rpc/fixture.ts";
 import {
   assertFault,
   coordinatorContract,
@@ -452,7 +453,7 @@ function coordinatorAt(server: string) {
     servers: [server],
     sessionTimeoutMs: 3000,
     callTimeoutMs: 1000,
-    clock: systemClock,
+    clock: patientClock,
     random: systemRandom,
     log: () => {},
   });

@@ -3,6 +3,7 @@
 import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
 import { presentIndexes } from "../../../core/bulk/indexes.ts";
 import { CATALOG_KEY, type LibraryInfo } from "../../../core/keyspace/redis/scripting/libraries.ts";
+import { resetScripting } from "../../../core/keyspace/redis/scripting/runtime.ts";
 import { splitAddress } from "../../../core/platform/address.ts";
 import { hashSlotOf } from "../../../core/platform/hash_slots.ts";
 import type { SourceNodes } from "../../../core/remote/replicaof/ports.ts";
@@ -131,6 +132,7 @@ Deno.test("cluster: the end waits for a write that kv has not received", async (
 });
 
 Deno.test("cluster: kv has the function libraries that any master has", async () => {
+  await resetScripting();
   const { migration, masters } = await following();
   const call = new RedisCalls(migration.parts.client).callIn(0);
   const give = (master: Primary, ...names: string[]) => {

@@ -8,7 +8,7 @@ import { RingAccess } from "../../../core/cluster/access.ts";
 import { RingKeeper } from "../../../core/cluster/rings.ts";
 import { hashOfToken } from "../../../core/platform/certificates.ts";
 import { KvError } from "../../../core/platform/errors.ts";
-import type { Call, Services } from "../../../core/platform/ports.ts";
+import type { Call, Clock, Services } from "../../../core/platform/ports.ts";
 import { systemClock } from "../../../core/platform/system.ts";
 import { createRing } from "../../../core/ring/ring.ts";
 import {
@@ -26,14 +26,16 @@ import { CONCURRENT_CALLS } from "../../../core/rpc/http2_server.ts";
 import { kv, routing } from "../../../core/rpc/messages.ts";
 import { grpcSender } from "../../../core/rpc/wire.ts";
 import { TestAuthority } from "./certificates.ts";
-import { key, newCliTransport, newTransport } from "./fixture.ts";
+import { key, newCliTransport, newTransport, patientClock } from "./fixture.ts";
 
 const FOUND = { found: true, value: new Uint8Array(), version: 1, ttlMs: 0 };
 const EMPTY_MESSAGE = new Uint8Array(5);
 const same = (bytes: Buffer) => bytes;
+/** A clock whose time stands still. A server with a running one takes a stall for a hang, and refuses a burst of calls. */
+const stillClock: Clock = { ...patientClock, monotonicMs: () => 0, wallMs: () => 0 };
 
 /** A server without TLS, and a bare HTTP/2 connection to it. */
-async function start(bind: (services: Services) => void, settings: http2.Settings = {}, clock = systemClock) {
+async function start(bind: (services: Services) => void, settings: http2.Settings = {}, clock = stillClock) {
   const server = await newTransport({ clock }).listen("127.0.0.1:0", bind);
   const sessions: http2.ClientHttp2Session[] = [];
   const connect = () => {
@@ -81,7 +83,7 @@ Deno.test("limits: calls with a token queue above the announced limit, and a wro
   let most = 0;
   let handled = 0;
   const all = Promise.withResolvers<void>();
-  const server = await newTransport({ certificates }).listen(
+  const server = await newTransport({ certificates, clock: stillClock }).listen(
     "127.0.0.1:0",
     (services) =>
       services.unary(kv.add, async () => {
@@ -201,13 +203,13 @@ Deno.test("limits: an error that quotes long input still fits into the headers",
 
 Deno.test("deadlines: any deadline that gRPC can express leaves the handler time", async () => {
   const daysLeft: number[] = [];
-  await using server = await start((services) =>
+  const bind = (services: Services) =>
     services.unary(kv.get, async (_request, _caller, call) => {
       await systemClock.sleep(5);
       daysLeft.push(Math.round(call.timeLeftMs() / 86_400_000));
       return FOUND;
-    })
-  );
+    });
+  await using server = await start(bind, {}, patientClock);
   const session = server.connect();
   for (const timeout of ["48H", "600H", "43200M", "4233600S", "99999999H", "86400000m", undefined]) {
     assertEquals(await statusOf(request(session, kv.get.path, { "grpc-timeout": timeout })), Status.OK);
@@ -217,12 +219,12 @@ Deno.test("deadlines: any deadline that gRPC can express leaves the handler time
 
 Deno.test("deadlines: a handler sees that its caller has disconnected, by either protocol", async () => {
   const calls: Call[] = [];
-  await using server = await start((services) =>
+  const bind = (services: Services) =>
     services.unary(kv.get, (_request, _caller, call) => {
       calls.push(call);
       return new Promise(() => {});
-    })
-  );
+    });
+  await using server = await start(bind, {}, patientClock);
   for (const client of [newTransport(), newCliTransport()]) {
     const failed = client.call(server.address, kv.get, key("a"), 600_000).catch(() => {});
     await until(() => calls.length === 1);
@@ -256,15 +258,13 @@ Deno.test("limits: forwarded calls that fill their connection do not delay other
 Deno.test("limits: the calls of many connections let the event loop turn", async () => {
   let inTurn = 0;
   let most = 0;
-  // On a slow machine the server would take the client's burst for a hang.
-  const stillClock = { ...systemClock, monotonicMs: () => 0, wallMs: () => 0 };
   const bind = (services: Services) =>
     services.unary(kv.add, () => {
       if (inTurn === 0) systemClock.after(0, () => inTurn = 0);
       most = Math.max(most, ++inTurn);
       return { sum: 1, version: 1 };
     });
-  await using server = await start(bind, {}, stillClock);
+  await using server = await start(bind);
   const sessions = Array.from({ length: 6 }, server.connect);
   const add = (session: http2.ClientHttp2Session) => statusOf(request(session, kv.add.path));
   await Promise.all(sessions.map(add));
@@ -276,7 +276,7 @@ Deno.test("limits: the calls of many connections let the event loop turn", async
 Deno.test("limits: once a waiting call is cancelled, each other one is answered or refused unrun", async () => {
   let handled = 0;
   // Each call takes 10 ms by the server's clock.
-  const clock = { ...systemClock, monotonicMs: () => 10 * handled, wallMs: () => 0 };
+  const clock = { ...stillClock, monotonicMs: () => 10 * handled };
   const bind = (services: Services) => services.unary(kv.add, () => ({ sum: ++handled, version: 1 }));
   await using server = await start(bind, {}, clock);
   const session = server.connect();

@@ -306,14 +306,14 @@ Deno.test("transport: a connection that brings no more replies is replaced", () 
     });
     await new Promise<void>((resolve) => between.listen(0, "127.0.0.1", resolve));
     const { port } = between.address() as { port: number };
-    let aheadMs = 0;
-    const clock = { ...patientClock, monotonicMs: () => systemClock.monotonicMs() + aheadMs };
+    let nowMs = 0;
+    const clock = { ...patientClock, monotonicMs: () => nowMs };
     const client = newTransport({ clock, keepalive: { periodMs: 600_000, timeoutMs: 1000 } });
     const get = (timeoutMs: number) => client.call(`127.0.0.1:${port}`, kv.get, key("a"), timeoutMs);
     await get(TIMEOUT_MS);
     sockets[0]!.unpipe();
     await assertRejects(() => get(20), UnreachableError);
-    aheadMs = 2000;
+    nowMs = 2000;
     await assertRejects(() => get(20), UnreachableError);
     await get(TIMEOUT_MS);
     assertEquals(sockets.length, 2);
