@@ -11,8 +11,11 @@ import type { Clock } from "../platform/ports.ts";
 import { RunQueue } from "../platform/run_queue.ts";
 import { WaitingCalls } from "./waiting_calls.ts";
 
-/** The calls that all connections together may start before the event loop has polled its sockets. */
+/** The most calls that all connections together may start before the event loop has polled its sockets. */
 export const TURN_CALLS = 64;
+/** Where such a turn takes longer than this, fewer calls start in the next, so that heartbeats keep up. */
+const TURN_MS = 100;
+const TURN_CALLS_MIN = 8;
 /** A client that cancels a call which has waited this long is taken to have timed out. */
 const GIVEN_UP_MS = 50;
 /** The server sheds calls for this long after it has last had to. */
@@ -54,6 +57,10 @@ class Inlet {
 export class CallIntake {
   /** The connections that have calls waiting, in the order of their turns. */
   readonly #waiting = new Set<Inlet>();
+  /** The connections whose calls are held after a hang. None of them is in `#waiting`. */
+  readonly #suspects = new Set<Inlet>();
+  /** The number of calls that may start in a turn. */
+  #allowance = TURN_CALLS;
   #callsLeft = TURN_CALLS;
   /** Whether `#serve` is scheduled. It always is while a connection waits. */
   #isScheduled = false;
@@ -61,7 +68,7 @@ export class CallIntake {
   readonly #overload: Overload;
   #connections = 0;
   /** Defined while there are connections. */
-  #hangWatch: HangWatch<never> | undefined = undefined;
+  #hangWatch: HangWatch<Inlet> | undefined = undefined;
 
   constructor(private readonly clock: Clock) {
     this.#overload = RunQueue.of(clock).overload;
@@ -71,9 +78,9 @@ export class CallIntake {
   open(session: IntakeSession): { data(chunk: Buffer): void; closed(): void } {
     const inlet = new Inlet(session, this.#overload.newClient());
     this.#connections++;
-    this.#hangWatch ??= new HangWatch<never>(this.clock, {
-      woke: (hang) => this.#waiting.forEach((each) => this.#endWait(each, hang)),
-      judge() {},
+    this.#hangWatch ??= new HangWatch<Inlet>(this.clock, {
+      woke: (hang) => this.#waiting.union(this.#suspects).forEach((each) => this.#suspect(each, hang)),
+      judge: (inlets) => inlets.forEach((each) => this.#clear(each)),
     });
     return { data: (chunk) => this.#received(inlet, chunk), closed: () => this.#closed(inlet) };
   }
@@ -83,47 +90,65 @@ export class CallIntake {
     const hang = this.#hangWatch?.recentHang(nowMs);
     if (inlet.calls.isEmpty) inlet.sinceMs = nowMs;
     inlet.calls.add(chunk, nowMs);
-    this.#callsLeft -= inlet.calls.release(this.#waiting.size === 0 ? this.#callsLeft : 0);
-    this.#schedule();
+    const isSuspect = this.#suspects.has(inlet);
+    const hasTurn = this.#waiting.size === 0 && !isSuspect;
+    this.#callsLeft -= inlet.calls.release(hasTurn ? this.#callsLeft : 0);
     if (inlet.calls.isEmpty) this.#waiting.delete(inlet);
-    else if (hang === undefined) this.#waiting.add(inlet);
-    else this.#endWait(inlet, hang);
+    else if (hang !== undefined) this.#suspect(inlet, hang);
+    else if (!isSuspect) this.#waiting.add(inlet);
+    this.#schedule(nowMs);
   }
 
   #closed(inlet: Inlet): void {
+    this.#suspects.delete(inlet);
     this.#waiting.delete(inlet);
     if (--this.#connections > 0) return;
     this.#hangWatch?.stop();
     this.#hangWatch = undefined;
   }
 
-  /** Parses or refuses input from the time of a hang at once. Later, the hang gate would take its calls for new ones. */
-  #endWait(inlet: Inlet, { certainMs, wokeMs }: Hang): void {
+  /**
+   * Treats waiting calls from the time of a hang as the hang gate would, which will take them for new ones. After a
+   * long hang they are refused, and otherwise held until their cancellations have been read. To parse them all while
+   * the gate is closed would cause the next hang.
+   */
+  #suspect(inlet: Inlet, { certainMs }: Hang): void {
     this.#waiting.delete(inlet);
-    if (certainMs >= LONG_HANG_MS || wokeMs < this.#shedsUntilMs) inlet.refuse();
-    else inlet.calls.release(Infinity);
+    if (certainMs >= LONG_HANG_MS) return inlet.refuse();
+    this.#suspects.add(inlet);
+    this.#hangWatch?.suspect(inlet);
+  }
+
+  /** Lets a connection take turns again, now that its input from the time of a hang has been read. */
+  #clear(inlet: Inlet): void {
+    if (!this.#suspects.delete(inlet) || inlet.calls.isEmpty) return;
+    this.#waiting.add(inlet);
+    this.#schedule(this.clock.monotonicMs());
   }
 
   /** Has the allowance of calls renewed once half is used, so that a light load never waits. */
-  #schedule(): void {
-    if (this.#isScheduled || this.#callsLeft > TURN_CALLS / 2) return;
+  #schedule(nowMs: number): void {
+    const isDue = this.#waiting.size > 0 || this.#callsLeft <= this.#allowance / 2;
+    if (this.#isScheduled || !isDue) return;
     this.#isScheduled = true;
-    afterPolling(this.clock, () => this.#serve());
+    afterPolling(this.clock, () => this.#serve(nowMs));
   }
 
-  #serve(): void {
+  #serve(scheduledMs: number): void {
     this.#hangWatch?.readClocks();
     const nowMs = this.clock.monotonicMs();
-    const quantum = Math.max(1, Math.floor(TURN_CALLS / this.#waiting.size));
+    const fitting = Math.floor(this.#allowance * Math.min(2, TURN_MS / (nowMs - scheduledMs)));
+    this.#allowance = Math.max(TURN_CALLS_MIN, Math.min(fitting, TURN_CALLS));
+    const quantum = Math.max(1, Math.floor(this.#allowance / this.#waiting.size));
     this.#isScheduled = false;
-    this.#callsLeft = TURN_CALLS;
+    this.#callsLeft = this.#allowance;
     for (const inlet of this.#waiting) {
       if (this.#callsLeft <= 0) break;
       this.#waiting.delete(inlet);
       this.#takeTurn(inlet, Math.min(quantum, this.#callsLeft), nowMs);
       if (!inlet.calls.isEmpty) this.#waiting.add(inlet);
     }
-    this.#schedule();
+    this.#schedule(nowMs);
   }
 
   #takeTurn(inlet: Inlet, calls: number, nowMs: number): void {

@@ -426,8 +426,10 @@ export class RpcServer implements Services {
   /** Logs an error with its stack if it is unexpected. The caller gets every error in any case. */
   #logIfUnexpected(path: string, error: unknown): void {
     if (error instanceof PlainStatus) return;
-    const { code, message, stack } = asKvError(error);
-    if (code !== "internal") return;
+    const failure = asKvError(error);
+    if (failure.code !== "internal") return;
+    // Reading the stack formats it, which is too costly for the refusals of an overloaded server.
+    const { message, stack } = failure;
     this.options.log("error", "a request failed unexpectedly", { method: path, error: message, stack });
   }
 

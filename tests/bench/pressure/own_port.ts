@@ -9,6 +9,9 @@ import { asBuffer, encodeMessage, kv } from "../../../core/rpc/messages.ts";
 import { KEYS, VALUE } from "../stores/store.ts";
 import type { Connect, Sender, Shape, Target } from "./load.ts";
 
+// grpc-js formats a stack for each failed call. That would overload the clients sooner than the server.
+Error.stackTraceLimit = 0;
+
 const value = Buffer.from(VALUE);
 const keys = KEYS.map((key) => Buffer.from(key));
 

@@ -85,9 +85,16 @@ export const OVERLOAD_MUTANTS: readonly Mutant[] = [
     [
       "overload: gRPC calls outwait the hang gate",
       "rpc/call_intake.ts",
-      "this.#endWait(each, hang)",
+      "this.#suspect(each, hang)",
       "[each, hang]",
       "an old write lands on newer data",
+    ],
+    [
+      "overload: all waiting gRPC calls start after a short hang",
+      "rpc/call_intake.ts",
+      "this.#suspects.add(inlet);",
+      "inlet.calls.release(Infinity);",
+      "each hang causes a longer one, until the node is replaced",
     ],
   ]),
   ...mutantsOf("core", { test: "tests/unit/replication/keepalive_test.ts" }, [

@@ -116,16 +116,42 @@ Deno.test("intake: a call starts neither after its timeout, nor after its connec
   assertEquals([late.started(), late.isRefused(), closed.started()], [0, true, 0]);
 });
 
-Deno.test("intake: no call from the time of a hang waits until the hang gate has opened again", () => {
-  for (const [hungMs, started] of [[1500, 1000], [3500, TURN_CALLS]]) {
+Deno.test("intake: a long hang refuses the waiting calls, also those that a short one had held", () => {
+  for (const beforeMs of [100, 1500]) {
     const { connect, turns } = server();
     const read = connect(1000);
-    turns(1, hungMs);
+    turns(1, beforeMs);
+    const before = read.started();
+    turns(1, 3500);
     const unread = connect(1000);
-    assertEquals([read.started(), unread.started()], [started, started]);
-    turns(20);
-    assertEquals([read.started(), unread.started()], [started, started]);
+    assertEquals([read.started(), read.isRefused(), unread.isRefused()], [before, true, true]);
   }
+});
+
+Deno.test("intake: after a short hang calls wait for their cancellations, and then take turns again", () => {
+  const { connect, turns } = server();
+  const gone = connect(1000);
+  const patient = connect(1000);
+  const closed = connect(1000);
+  turns(1, 1500);
+  turns(3, 20);
+  gone.data(reset(1999));
+  closed.closed();
+  turns(3, 20);
+  assert(patient.started() <= TURN_CALLS);
+  turns(30, 20);
+  assertEquals([gone.started(), patient.started(), closed.started()], [TURN_CALLS, 1000, 0]);
+});
+
+Deno.test("intake: fewer calls start in a turn for as long as turns are slow", () => {
+  const { connect, turns } = server();
+  const { started } = connect(1000);
+  const startedIn = (turnMs: number) => {
+    const before = started();
+    turns(1, turnMs);
+    return started() - before;
+  };
+  assertEquals([400, 400, 400, 10, 10, 10, 10].map(startedIn), [16, 8, 8, 16, 32, 64, 64]);
 });
 
 Deno.test("intake: the waiting input of a connection is bounded", () => {
