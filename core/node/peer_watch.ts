@@ -5,7 +5,7 @@
  */
 
 import { PacketWatch } from "./packet_watch.ts";
-import { AdaptiveTimeout, type OwnTime } from "../platform/own_time.ts";
+import { AdaptiveTimeout, type OwnTime, timeoutAfter } from "../platform/own_time.ts";
 import type { Cancel, Services, World } from "../platform/ports.ts";
 import { RecentDurations } from "../platform/recent_durations.ts";
 import { RPC_TIMEOUT_MS } from "../platform/timing.ts";
@@ -70,6 +70,15 @@ interface PeerWatchParts extends Pick<World, "clock" | "random" | "transport" | 
   readonly suspect: (owner: NodeRef) => void;
 }
 
+/** The probes by which third nodes have reached a peer since its last reply, without a gap of {@link UNCONFIRMED_MS}. */
+interface Confirmations {
+  readonly firstMs: number;
+  readonly lastMs: number;
+  /** How long the slowest one took, with the pauses of this process. */
+  readonly slowestMs: number;
+  readonly by: NodeRef;
+}
+
 /** Another process of the ring. All times are {@link OwnTime}. */
 class Peer {
   isPinged = false;
@@ -88,11 +97,7 @@ class Peer {
   /** Whether the peer has never replied, or a third node has failed to reach it since its last reply. */
   hadOutage = true;
   isProbed = false;
-  /**
-   * The first and the last time that third nodes have reached the peer since its last reply, without a gap of {@link
-   * UNCONFIRMED_MS}.
-   */
-  confirmed: { readonly firstMs: number; readonly lastMs: number; readonly by: NodeRef } | undefined;
+  confirmed: Confirmations | undefined;
   /** Whether the link to the peer is broken. If so, `confirmed` is defined. */
   isBroken = false;
 
@@ -202,6 +207,14 @@ export class PeerWatch {
   #tick(): void {
     this.#followRing();
     const followers = this.#followers();
+    this.#noteLeases(followers);
+    this.#notePauses();
+    const sinceRoundMs = this.parts.clock.monotonicMs() - this.#roundMs;
+    if (!this.#isStarved || sinceRoundMs >= STARVED_PERIOD_MS) this.#round(followers);
+    this.#checkCutOff();
+  }
+
+  #noteLeases(followers: ReadonlyMap<string, Follower>): void {
     for (const [key, { isOverdue, leaseUntilMs }] of followers) {
       const peer = this.#peers.get(key);
       if (peer === undefined) continue;
@@ -209,10 +222,6 @@ export class PeerWatch {
       if (!isOverdue || leaseUntilMs > peer.leaseUntilMs) this.#heard(peer);
       peer.leaseUntilMs = Math.max(peer.leaseUntilMs, leaseUntilMs);
     }
-    this.#notePauses();
-    const sinceRoundMs = this.parts.clock.monotonicMs() - this.#roundMs;
-    if (!this.#isStarved || sinceRoundMs >= STARVED_PERIOD_MS) this.#round(followers);
-    this.#checkCutOff();
   }
 
   #notePauses(): void {
@@ -347,21 +356,24 @@ export class PeerWatch {
   /** Asks a third node to ping the peer. */
   async #probe(peer: Peer): Promise<void> {
     if (peer.isProbed) return;
-    const { random, time, transport } = this.parts;
+    const { clock, random, time, transport } = this.parts;
     const witnesses = [...this.#peers.values()].filter((other) =>
       other !== peer && !other.hadOutage && other.confirmed === undefined
     );
     const witness = witnesses.length === 0 ? undefined : witnesses[random.below(witnesses.length)]!.member;
     const { silentSinceMs } = peer;
     const startMs = time.nowMs();
+    const sentMs = clock.monotonicMs();
     peer.isProbed = true;
     const request = { node: peer.member.ref };
     const timeoutMs = this.#stretched(RPC_TIMEOUT_MS);
     const reply = witness &&
       await transport.call(witness.address, cluster.probe, request, timeoutMs).catch(() => undefined);
     peer.isProbed = false;
+    this.#noteLeases(this.#followers());
     if (peer.silentSinceMs !== silentSinceMs) return;
-    if (witness !== undefined && reply?.isReached) this.#confirm(peer, witness, startMs);
+    const tookMs = clock.monotonicMs() - sentMs;
+    if (witness !== undefined && reply?.isReached) this.#confirm(peer, witness, startMs, tookMs);
     else peer.hadOutage = true;
   }
 
@@ -369,11 +381,14 @@ export class PeerWatch {
    * Records that `witness`, a third node, has reached the silent peer by a probe that began at `startMs`. If such
    * probes have succeeded for long enough, this node's link to the peer is marked as broken.
    */
-  #confirm(peer: Peer, witness: RingMember, startMs: number): void {
+  #confirm(peer: Peer, witness: RingMember, startMs: number, tookMs: number): void {
     const nowMs = this.parts.time.nowMs();
     const firstMs = peer.confirmed?.firstMs ?? nowMs;
-    peer.confirmed = { firstMs, lastMs: nowMs, by: witness.ref };
-    const leastMs = peer.hadOutage ? CONFIRMED_MS_AFTER_OUTAGE : CONFIRMED_MS;
+    const slowestMs = Math.max(tookMs, peer.confirmed?.slowestMs ?? 0);
+    peer.confirmed = { firstMs, lastMs: nowMs, slowestMs, by: witness.ref };
+    // This node's own ping may need a new connection, which takes several round trips at the pace of the probes.
+    const patienceMs = Math.max(CONFIRMED_MS, timeoutAfter(slowestMs));
+    const leastMs = peer.hadOutage ? CONFIRMED_MS_AFTER_OUTAGE : patienceMs;
     const neededMs = peer.timeout.isBusy(nowMs) ? peer.timeout.extendedMs(leastMs, nowMs) : leastMs;
     if (peer.isBroken || startMs - firstMs < neededMs) return;
     peer.isBroken = true;

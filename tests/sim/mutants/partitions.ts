@@ -5,6 +5,15 @@ import { type Mutant, mutantsOf } from "./mutant.ts";
 const test = "tests/unit/tests/partitions_test.ts";
 
 export const PARTITION_MUTANTS: readonly Mutant[] = [
+  ...mutantsOf("core", { test: "tests/unit/node/peer_watch_test.ts" }, [
+    [
+      "a link counts as broken after a fixed time",
+      "node/peer_watch.ts",
+      "timeoutAfter(slowestMs)",
+      "timeoutAfter(0)",
+      "one late ping on a busy host takes the slots of two healthy nodes",
+    ],
+  ]),
   ...mutantsOf("core", { test, filter: "deaf" }, [
     [
       "only missing heartbeats make an owner suspect",
