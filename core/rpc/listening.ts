@@ -10,6 +10,8 @@ import { systemClock } from "../platform/system.ts";
  * does not fit waits a second.
  */
 export const BACKLOG = 4096;
+/** The backlog of a Redis port. A busy process accepts about this many connections in a second. */
+const REDIS_BACKLOG = 1024;
 /** The backlog of a Redis port in a process that has less than two cores, and so perhaps only a part of one. */
 const SMALL_BACKLOG = 128;
 
@@ -21,7 +23,7 @@ const SMALL_BACKLOG = 128;
  * @param cores the whole cores of the process, within its container's quota
  */
 export function redisBacklog(cores = navigator.hardwareConcurrency): number {
-  return cores < 2 ? SMALL_BACKLOG : BACKLOG;
+  return cores < 2 ? SMALL_BACKLOG : REDIS_BACKLOG;
 }
 
 const WATCH_PERIOD_MS = 1000;

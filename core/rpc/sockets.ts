@@ -189,6 +189,9 @@ class TcpStream implements ByteStream {
   }
 
   write(bytes: Uint8Array): boolean {
+    // A write that fails costs as much as several commands, since the runtime formats its error's stack.
+    const hasInputEnded = this.#writtenAtEnd !== Infinity;
+    if (hasInputEnded && !this.#isEnded && !isConnected(this.socket)) this.destroy();
     return !this.#isEnded && !this.socket.destroyed && this.socket.write(bytes);
   }
 

@@ -17,7 +17,7 @@ import { redisReplies as ask } from "./redis/inline.ts";
 import { portOf } from "./redis/programs.ts";
 
 /** The runtime accepts these in many batches, between which the process must not take itself for caught up. */
-const UNACCEPTED = Math.min(3000, redisBacklog() - 10);
+const UNACCEPTED = redisBacklog() - 10;
 
 /** Connects, sends the text, and closes. Resolves when the kernel has taken it all. */
 function sendAndLeave(address: string, text: string): Promise<void> {

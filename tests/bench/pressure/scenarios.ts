@@ -9,6 +9,7 @@ const BUSY = { connections: 50, timeoutMs: 5000 };
 const OWN_PORT = { ...BUSY, connections: 10 };
 const LIGHT = { connections: 10, timeoutMs: 5000, perSecond: 100 };
 const POOL = { connections: 500, timeoutMs: 500, perSecond: 1000 };
+const LARGE_POOL = { connections: 2000, timeoutMs: 1000 };
 const STALL_MS = 1500;
 
 type Scenario = (fleet: Fleet, seconds: number) => Promise<Record<string, number>>;
@@ -67,6 +68,12 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
       "timely replies at three times that, as a share of it": timely / capacity,
       "time until a light load is served again, s": await recoverySeconds(fleet),
     };
+  },
+
+  async pool(fleet, seconds) {
+    const { perSecond: capacity } = await steady(fleet, { ...BUSY, pipeline: 1 }, seconds);
+    const { perSecond: timely } = await steady(fleet, { ...LARGE_POOL, perSecond: 3 * capacity }, seconds);
+    return { "timely replies to a reconnecting pool of 2,000, as a share": timely / capacity };
   },
 
   async "other-ports"(fleet, seconds) {
