@@ -41,9 +41,13 @@ export class Backlog {
     this.overload.forget(this.#client);
   }
 
+  /** Whether requests have waited so long that a client which closes has probably timed out. */
+  isOverdue(nowMs: number): boolean {
+    return this.exists && nowMs - this.#sinceMs >= RESET_BACKLOG_MS_MAX;
+  }
+
   /** Whether the requests must be dropped, because their client has gone, and they would delay clients that wait. */
   mustBeShed(nowMs: number): boolean {
-    const isOverdue = this.#isReset && this.exists && nowMs - this.#sinceMs >= RESET_BACKLOG_MS_MAX;
-    return isOverdue && this.overload.backloggedClients(nowMs) > 0;
+    return this.#isReset && this.isOverdue(nowMs) && this.overload.backloggedClients(nowMs) > 0;
   }
 }

@@ -15,6 +15,8 @@ export class InFlight {
   count = 0;
   /** The total size of the commands' requests. */
   bytes = 0;
+  /** Whether only one command may be in flight, whose reply will show whether the client is still there. */
+  isProbing = false;
   readonly expected: ExpectedReplies;
   readonly #window: Window;
   /** The number of commands that the front end's window counts for this connection. */
@@ -27,7 +29,8 @@ export class InFlight {
 
   /** Whether another command may start, given the size of the connection's unread replies. */
   hasRoom(unreadBytes: number): boolean {
-    return this.count < IN_FLIGHT_MAX && this.bytes < IN_FLIGHT_BYTES_MAX &&
+    const countMax = this.isProbing ? 1 : IN_FLIGHT_MAX;
+    return this.count < countMax && this.bytes < IN_FLIGHT_BYTES_MAX &&
       this.#window.hasRoom(this.count, this.#reported) && this.expected.hasRoom(this.count, unreadBytes);
   }
 

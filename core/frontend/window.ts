@@ -36,8 +36,13 @@ export class Window {
   /** The commands that have completed in the present round. A round ends when they would fill the window. */
   #completed = 0;
   #roundStartMs: number;
+  /** Whether the window has been full in the present round, and in the one before. */
+  #isFilled = false;
+  #wasFilled = false;
   /** The duration of the shortest round since the window last had its smallest size. */
   #baseMs = 0;
+  /** The number of coming rounds in which the window has its smallest size in any case. */
+  #smallestRounds = 0;
 
   constructor(private readonly clock: Pick<Clock, "monotonicMs">) {
     this.#roundStartMs = clock.monotonicMs();
@@ -56,18 +61,33 @@ export class Window {
     this.#commands += now - before;
     if (before === 0) this.#connections++;
     if (now === 0) this.#connections--;
+    if (this.#commands >= this.size) this.#isFilled = true;
     if (now >= before) return;
     this.#completed += before - now;
     if (this.#completed >= this.size) this.#endRound();
   }
 
+  /**
+   * Keeps the window at its smallest size for the next rounds. That is for pipelines that borrow keys: they contend for
+   * them, so that each command costs the more, the more are in flight.
+   */
+  keepSmallest(): void {
+    this.#smallestRounds = 2;
+  }
+
   #endRound(): void {
     const nowMs = this.clock.monotonicMs();
     const tookMs = nowMs - this.#roundStartMs;
-    this.#baseMs = this.size === WINDOW_MIN ? tookMs : Math.min(this.#baseMs, tookMs);
+    // Unless the window has been full, the round has taken as long as the clients chose.
+    const neededMs = this.#isFilled && this.#wasFilled ? tookMs : 0;
+    this.#baseMs = this.size === WINDOW_MIN ? neededMs : Math.min(this.#baseMs, tookMs);
     const targetMs = Math.max(TARGET_MS, TARGET_FACTOR * this.#baseMs);
     const size = Math.floor(this.size * Math.min(GROWTH_MAX, targetMs / tookMs));
-    this.size = Math.max(WINDOW_MIN, Math.min(size, WINDOW_MAX));
+    const sizeMax = this.#smallestRounds > 0 ? WINDOW_MIN : WINDOW_MAX;
+    this.size = Math.max(WINDOW_MIN, Math.min(size, sizeMax));
+    this.#smallestRounds = Math.max(0, this.#smallestRounds - 1);
+    this.#wasFilled = this.#isFilled;
+    this.#isFilled = false;
     this.#completed = 0;
     this.#roundStartMs = nowMs;
   }

@@ -277,6 +277,7 @@ export class Dispatcher implements BatchesListener {
       unit.gatheredAt = this.routes.anchorOf(unit) === undefined ? slot : undefined;
       this.#enter(batch, lane, unit);
     }
+    lane.listener?.gathered?.();
     return true;
   }
 

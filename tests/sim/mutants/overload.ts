@@ -32,9 +32,30 @@ export const OVERLOAD_MUTANTS: readonly Mutant[] = [
     [
       "overload: a half-closed connection is dropped",
       "frontend/backlog.ts",
-      "this.#isReset && this.exists",
-      "this.exists",
+      "this.#isReset && this.isOverdue",
+      "this.isOverdue",
       LOSES,
+    ],
+    [
+      "overload: a client that has timed out keeps its share",
+      "frontend/in_flight.ts",
+      "this.isProbing ? 1 : ",
+      "",
+      IN_VAIN,
+    ],
+    [
+      "overload: idle time widens the window",
+      "frontend/window.ts",
+      "this.#isFilled && this.#wasFilled",
+      "true",
+      IN_VAIN,
+    ],
+    [
+      "overload: gathered pipelines widen the window",
+      "frontend/connection.ts",
+      "this.server.window.keepSmallest();",
+      "",
+      "they contend for keys, and half the throughput is lost",
     ],
     [
       "overload: pipelines hold the event loop",

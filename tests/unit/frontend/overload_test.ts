@@ -87,6 +87,41 @@ Deno.test("window: it grows while that adds no latency, and otherwise holds a te
   assertEquals(sizeWith(() => 800), 65_536, "a slow disk");
 });
 
+Deno.test("window: a light load does not pass for a slow disk", () => {
+  const clock = new TestClock();
+  const window = new Window(clock);
+  clock.advance(60_000);
+  for (let pipeline = 0; pipeline < 1000; pipeline++) {
+    window.report(0, 100);
+    clock.advance(100);
+    window.report(100, 0);
+  }
+  assertEquals(window.size, WINDOW_MIN);
+});
+
+Deno.test("window: it does not grow for as long as pipelines are gathered", async () => {
+  const { pass, pipe, world } = await slowCluster();
+  for (let i = 0; i < 4; i++) pipe(4000, `set k${i} v`);
+  for (let second = 0; second < 4; second++) {
+    world.lanes[0]!.listener.gathered!();
+    await pass(1000);
+  }
+  assertEquals(world.frontEnd.window.size, WINDOW_MIN);
+  await pass(4000);
+  assert(world.frontEnd.window.size > WINDOW_MIN);
+});
+
+Deno.test("reset: until a reply has shown that it is half-closed, a client that closes late gets no share", async () => {
+  const { pass, pipe, started } = await slowCluster();
+  const closed = pipe(6000, "set closed v");
+  for (let i = 0; i < 3; i++) pipe(6000, "set other v");
+  await pass(3000);
+  leave(closed);
+  const before = started("closed");
+  await pass(900);
+  assert(started("closed") - before <= 1, `${started("closed") - before} commands have started`);
+});
+
 Deno.test("reset: the backlog of a client that has timed out is dropped while others wait", async () => {
   const { pass, pipe, started, waiting, world } = await slowCluster();
   const gone = pipe(6000, "set gone v");
