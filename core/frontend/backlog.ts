@@ -8,6 +8,8 @@ import type { Overload } from "../platform/overload.ts";
  * the socket gets this time for them.
  */
 const RESET_BACKLOG_MS_MAX = 1500;
+/** The time in which a reply, and the reset that answers it, show that a client which has closed is gone. */
+const PROBE_MS = 1000;
 
 /** The requests that a connection has received, and has not been able to start. */
 export class Backlog {
@@ -16,6 +18,7 @@ export class Backlog {
   #sinceMs = 0;
   /** Whether the socket has closed in both directions, so that nobody can read a reply. */
   #isReset = false;
+  #probeUntilMs = -Infinity;
   readonly #client: number;
 
   constructor(private readonly overload: Overload) {
@@ -36,18 +39,29 @@ export class Backlog {
     if (!this.#isReset) this.overload.served(this.#client, this.#sinceMs, nowMs);
   }
 
+  /** Notes the end of the input. Under overload, and after a long wait, the client has probably timed out. */
+  inputEnded(nowMs: number): void {
+    if (this.#isOverdue(nowMs) && this.overload.waitingClients(nowMs) > 0) {
+      this.#probeUntilMs = nowMs + PROBE_MS;
+    }
+  }
+
+  /** Whether the client has probably gone, and little should be done for it until that is known. */
+  isProbing(nowMs: number): boolean {
+    return nowMs < this.#probeUntilMs;
+  }
+
   reset(): void {
     this.#isReset = true;
     this.overload.forget(this.#client);
   }
 
-  /** Whether requests have waited so long that a client which closes has probably timed out. */
-  isOverdue(nowMs: number): boolean {
+  #isOverdue(nowMs: number): boolean {
     return this.exists && nowMs - this.#sinceMs >= RESET_BACKLOG_MS_MAX;
   }
 
   /** Whether the requests must be dropped, because their client has gone, and they would delay clients that wait. */
   mustBeShed(nowMs: number): boolean {
-    return this.#isReset && this.isOverdue(nowMs) && this.overload.backloggedClients(nowMs) > 0;
+    return this.#isReset && this.#isOverdue(nowMs) && this.overload.backloggedClients(nowMs) > 0;
   }
 }

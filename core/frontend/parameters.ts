@@ -91,7 +91,7 @@ export const PARAMETERS = {
   "timeout": { value: integer(0), scope: "front-end" },
   "maxclients": { value: integer(LIMITS.connections, 1), scope: "front-end" },
   "tracking-table-max-keys": { value: integer(LIMITS.trackedKeys), scope: "front-end" },
-  "tcp-backlog": { value: integer(1024, 0, 2 ** 31 - 1), scope: "start" },
+  "tcp-backlog": { value: integer(511, 0, 2 ** 31 - 1), scope: "start" },
   "client-output-buffer-limit": { value: OUTPUT_LIMITS, scope: "front-end" },
   "client-query-buffer-limit": { value: size(LIMITS.requestBytes, MIB), scope: "front-end" },
   "proto-max-bulk-len": { value: size(LIMITS.bulkBytes, MIB), scope: "front-end" },

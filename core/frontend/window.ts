@@ -14,10 +14,10 @@ const TARGET_MS = 100;
 const TARGET_FACTOR = 1.5;
 const GROWTH_MAX = 2;
 /**
- * Every connection may have this many commands in flight. So none ever waits for the commands of others, which may be
- * stuck at a slot that is down.
+ * The window keeps its smallest size while keys are borrowed for this share of it. Pipelines contend for such keys, so
+ * each command costs the more, the more are in flight.
  */
-const SHARE_MIN = 4;
+const BORROWED_SHARE = 0.5;
 /**
  * Newcomers get their shares while earlier connections still have larger ones, but only up to this multiple of the
  * window. Otherwise a burst of 200 pipelines would fill it six times.
@@ -41,8 +41,8 @@ export class Window {
   #wasFilled = false;
   /** The duration of the shortest round since the window last had its smallest size. */
   #baseMs = 0;
-  /** The number of coming rounds in which the window has its smallest size in any case. */
-  #smallestRounds = 0;
+  /** The keys that were borrowed lately. Each round halves the number. */
+  #borrowedKeys = 0;
 
   constructor(private readonly clock: Pick<Clock, "monotonicMs">) {
     this.#roundStartMs = clock.monotonicMs();
@@ -51,7 +51,8 @@ export class Window {
   /** Whether a connection with `count` commands in flight, of which it has reported `reported`, may start another. */
   hasRoom(count: number, reported: number): boolean {
     const commands = this.#commands - reported + count;
-    if (commands < this.size || count < SHARE_MIN) return true;
+    // No connection ever waits for the commands of others, which may be stuck at a slot that is down.
+    if (commands < this.size || count === 0) return true;
     if (commands >= OVERFILL_MAX * this.size) return false;
     return count * (this.#connections + (reported === 0 ? 1 : 0)) < this.size;
   }
@@ -67,12 +68,9 @@ export class Window {
     if (this.#completed >= this.size) this.#endRound();
   }
 
-  /**
-   * Keeps the window at its smallest size for the next rounds. That is for pipelines that borrow keys: they contend for
-   * them, so that each command costs the more, the more are in flight.
-   */
-  keepSmallest(): void {
-    this.#smallestRounds = 2;
+  /** Counts keys that a slot borrows for a pipeline. */
+  borrowed(keys: number): void {
+    this.#borrowedKeys += keys;
   }
 
   #endRound(): void {
@@ -83,9 +81,9 @@ export class Window {
     this.#baseMs = this.size === WINDOW_MIN ? neededMs : Math.min(this.#baseMs, tookMs);
     const targetMs = Math.max(TARGET_MS, TARGET_FACTOR * this.#baseMs);
     const size = Math.floor(this.size * Math.min(GROWTH_MAX, targetMs / tookMs));
-    const sizeMax = this.#smallestRounds > 0 ? WINDOW_MIN : WINDOW_MAX;
+    const sizeMax = this.#borrowedKeys >= BORROWED_SHARE * this.size ? WINDOW_MIN : WINDOW_MAX;
     this.size = Math.max(WINDOW_MIN, Math.min(size, sizeMax));
-    this.#smallestRounds = Math.max(0, this.#smallestRounds - 1);
+    this.#borrowedKeys /= 2;
     this.#wasFilled = this.#isFilled;
     this.#isFilled = false;
     this.#completed = 0;

@@ -70,8 +70,8 @@ export interface LaneListener {
    * `redisOrder` is `strict`.
    */
   failing?(): void;
-  /** Reports that writes of the lane have been gathered at one slot, which borrows their keys. */
-  gathered?(): void;
+  /** Reports that writes of the lane have been gathered at one slot, which borrows this many keys for them. */
+  gathered?(keys: number): void;
   /**
    * Whether the lane's units must wait until {@link Lane.proceed}. The router asks this before it sends units or times
    * them out.

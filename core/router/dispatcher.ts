@@ -276,8 +276,8 @@ export class Dispatcher implements BatchesListener {
       if (unit !== units[0] && this.#isHeld(lane, unit, round)) break;
       unit.gatheredAt = this.routes.anchorOf(unit) === undefined ? slot : undefined;
       this.#enter(batch, lane, unit);
+      lane.listener?.gathered?.(unit.bareKeys.length);
     }
-    lane.listener?.gathered?.();
     return true;
   }
 

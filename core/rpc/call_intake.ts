@@ -57,8 +57,8 @@ class Inlet {
 export class CallIntake {
   /** The connections that have calls waiting, in the order of their turns. */
   readonly #waiting = new Set<Inlet>();
-  /** The connections whose calls are held after a hang. None of them is in `#waiting`. */
-  readonly #suspects = new Set<Inlet>();
+  /** The connections whose calls are held after a hang, each with the start of the hold. None is in `#waiting`. */
+  readonly #suspects = new Map<Inlet, number>();
   /** The number of calls that may start in a turn. */
   #allowance = TURN_CALLS;
   #callsLeft = TURN_CALLS;
@@ -112,10 +112,12 @@ export class CallIntake {
    * long hang they are refused, and otherwise held until their cancellations have been read. To parse them all while
    * the gate is closed would cause the next hang.
    */
-  #suspect(inlet: Inlet, { certainMs }: Hang): void {
+  #suspect(inlet: Inlet, { certainMs, wokeMs }: Hang): void {
     this.#waiting.delete(inlet);
-    if (certainMs >= LONG_HANG_MS) return inlet.refuse();
-    this.#suspects.add(inlet);
+    const heldSinceMs = this.#suspects.get(inlet) ?? wokeMs;
+    // Each further hang prolongs the hold, so a series of short ones counts as a long one.
+    if (Math.max(certainMs, wokeMs - heldSinceMs) >= LONG_HANG_MS) return inlet.refuse();
+    this.#suspects.set(inlet, heldSinceMs);
     this.#hangWatch?.suspect(inlet);
   }
 

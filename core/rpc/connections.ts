@@ -83,7 +83,8 @@ export function listenAt(server: Server, address: Address, backlog = BACKLOG): P
   return new Promise((resolve, reject) => {
     server.on("error", (error) => reject(cannotListen(address, error)));
     if (isSocketFile(address)) {
-      return server.listen({ path: address, backlog }, () => resolve(address));
+      // Here a full backlog fails a client, instead of delaying it.
+      return server.listen({ path: address, backlog: Math.max(backlog, BACKLOG) }, () => resolve(address));
     }
     const { host, port } = splitAddress(address);
     server.listen({ host, port, backlog }, () => {

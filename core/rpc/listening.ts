@@ -10,8 +10,8 @@ import { systemClock } from "../platform/system.ts";
  * does not fit waits a second.
  */
 export const BACKLOG = 4096;
-/** The backlog of a Redis port. A busy process accepts about this many connections in a second. */
-const REDIS_BACKLOG = 1024;
+/** The backlog of a Redis port. It is that of Redis, and a busy process gets through it in about half a second. */
+const REDIS_BACKLOG = 511;
 /** The backlog of a Redis port in a process that has less than two cores, and so perhaps only a part of one. */
 const SMALL_BACKLOG = 128;
 

@@ -32,14 +32,21 @@ export const OVERLOAD_MUTANTS: readonly Mutant[] = [
     [
       "overload: a half-closed connection is dropped",
       "frontend/backlog.ts",
-      "this.#isReset && this.isOverdue",
-      "this.isOverdue",
+      "this.#isReset && this.#isOverdue",
+      "this.#isOverdue",
       LOSES,
     ],
     [
       "overload: a client that has timed out keeps its share",
       "frontend/in_flight.ts",
       "this.isProbing ? 1 : ",
+      "",
+      IN_VAIN,
+    ],
+    [
+      "overload: a failed reply erases the backlog's age",
+      "frontend/connection.ts",
+      " && this.stream.unsentBytes > 0",
       "",
       IN_VAIN,
     ],
@@ -53,7 +60,7 @@ export const OVERLOAD_MUTANTS: readonly Mutant[] = [
     [
       "overload: gathered pipelines widen the window",
       "frontend/connection.ts",
-      "this.server.window.keepSmallest();",
+      "this.server.window.borrowed(keys);",
       "",
       "they contend for keys, and half the throughput is lost",
     ],
@@ -113,7 +120,7 @@ export const OVERLOAD_MUTANTS: readonly Mutant[] = [
     [
       "overload: all waiting gRPC calls start after a short hang",
       "rpc/call_intake.ts",
-      "this.#suspects.add(inlet);",
+      "this.#suspects.set(inlet, heldSinceMs);",
       "inlet.calls.release(Infinity);",
       "each hang causes a longer one, until the node is replaced",
     ],

@@ -103,7 +103,7 @@ Deno.test("window: it does not grow for as long as pipelines are gathered", asyn
   const { pass, pipe, world } = await slowCluster();
   for (let i = 0; i < 4; i++) pipe(4000, `set k${i} v`);
   for (let second = 0; second < 4; second++) {
-    world.lanes[0]!.listener.gathered!();
+    world.lanes[0]!.listener.gathered!(1000);
     await pass(1000);
   }
   assertEquals(world.frontEnd.window.size, WINDOW_MIN);
@@ -111,7 +111,7 @@ Deno.test("window: it does not grow for as long as pipelines are gathered", asyn
   assert(world.frontEnd.window.size > WINDOW_MIN);
 });
 
-Deno.test("reset: until a reply has shown that it is half-closed, a client that closes late gets no share", async () => {
+Deno.test("reset: a client that closes after a long wait loses its share, until a reset would have come", async () => {
   const { pass, pipe, started } = await slowCluster();
   const closed = pipe(6000, "set closed v");
   for (let i = 0; i < 3; i++) pipe(6000, "set other v");
@@ -120,6 +120,19 @@ Deno.test("reset: until a reply has shown that it is half-closed, a client that 
   const before = started("closed");
   await pass(900);
   assert(started("closed") - before <= 1, `${started("closed") - before} commands have started`);
+  await pass(3000);
+  assert(started("closed") - before >= WINDOW_MIN / 4, "it has its share again");
+});
+
+Deno.test("reset: the reply that fails does not give a client that has timed out more time", async () => {
+  const { pass, pipe, world } = await slowCluster();
+  const gone = pipe(6000, "set gone v");
+  pipe(6000, "set other v");
+  await pass(3000);
+  Object.defineProperties(gone, { write: { value: () => false }, unsentBytes: { value: 0 } });
+  await pass(1500);
+  gone.receiver.closed(undefined);
+  assertEquals(world.frontEnd.stats.shed, 1);
 });
 
 Deno.test("reset: the backlog of a client that has timed out is dropped while others wait", async () => {

@@ -52,6 +52,15 @@ Deno.test("order: ten times the commands take no more commits", async (t) => {
   }
 });
 
+Deno.test("order: a connection is told of the keys that are gathered for it", async () => {
+  const { connect, run } = await world();
+  const connection = connect();
+  await run(connection.send("set alone 1"));
+  assertEquals(connection.gatheredKeys, 0);
+  await run(pipeline(connection, range(60).map((i) => `set k${i} 1`)));
+  assert(connection.gatheredKeys >= 50, `${connection.gatheredKeys} keys`);
+});
+
 Deno.test("order: pipelined FCALLs share commits, and see a library that was replaced before them", async () => {
   const { count, ports, run, stage } = await world();
   const machine = { ...stage.cluster.clients[0]!.program!.world, transport: ports.transport };

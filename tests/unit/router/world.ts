@@ -27,12 +27,14 @@ export class Connection {
   readonly lane: Lane;
   readonly messages: string[] = [];
   readonly gaps: string[] = [];
+  gatheredKeys = 0;
 
   constructor(backend: Backend) {
     this.lane = backend.open({
       message: (_topic, name, channel, payload) =>
         this.messages.push(`${name === channel ? "" : `${name} `}${channel} ${payload}`),
       gap: (reason) => this.gaps.push(reason),
+      gathered: (keys) => this.gatheredKeys += keys,
     });
   }
 

@@ -128,6 +128,15 @@ Deno.test("intake: a long hang refuses the waiting calls, also those that a shor
   }
 });
 
+Deno.test("intake: short hangs in a row do not hold calls for ever", () => {
+  const { connect, turns } = server();
+  const { isRefused } = connect(1000);
+  turns(2, 1500);
+  assert(!isRefused());
+  turns(1, 1500);
+  assert(isRefused());
+});
+
 Deno.test("intake: after a short hang calls wait for their cancellations, and then take turns again", () => {
   const { connect, turns } = server();
   const gone = connect(1000);
