@@ -96,6 +96,8 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   },
 
   async "slow-disk"(fleet, seconds) {
+    // A rate that still rises would flatter the share.
+    await steady(fleet, { ...BUSY, pipeline: 1 }, seconds / 2);
     const before = await steady(fleet, { ...BUSY, pipeline: 1 }, seconds);
     using _ = fleet.follower.slowDisk(60);
     const after = await steady(fleet, { ...BUSY, pipeline: 1 }, seconds);
