@@ -21,7 +21,7 @@ const GIVEN_UP_MS = 50;
 /** The server sheds calls for this long after it has last had to. */
 const SHEDDING_MS = 5000;
 /** While it sheds, a call may wait for this share of its timeout. That leaves time for the client's automatic retry. */
-const TIMEOUT_SHARE = 1 / 8;
+const TIMEOUT_SHARE = 1 / 4;
 
 /** The HTTP/2 session of a connection. */
 export interface IntakeSession {

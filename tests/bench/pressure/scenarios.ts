@@ -11,6 +11,8 @@ const LIGHT = { connections: 10, timeoutMs: 5000, perSecond: 100 };
 const POOL = { connections: 500, timeoutMs: 500, perSecond: 1000 };
 const LARGE_POOL = { connections: 2000, timeoutMs: 1000 };
 const STALL_MS = 1500;
+/** The share of the time for which a starved machine runs. */
+const CPU_SHARE = 0.25;
 
 type Scenario = (fleet: Fleet, seconds: number) => Promise<Record<string, number>>;
 
@@ -89,7 +91,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
       const target = { ...fleet.target, connect };
       await steady({ ...fleet, target }, { ...OWN_PORT, pipeline: 16 }, seconds / 2);
       // These clients cost about as much as the server, and could not overload one that has a whole core.
-      await using _ = throttle(fleet, 0.15);
+      await using _ = throttle(fleet, CPU_SHARE);
       await measure(name, target, OWN_PORT);
     }
     return figures;
@@ -121,7 +123,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
 
   async starved(fleet, seconds) {
     const before = await fleet.epochs();
-    await using throttles = throttle(fleet, 0.25);
+    await using throttles = throttle(fleet, CPU_SHARE);
     await overload(fleet, seconds);
     await throttles.disposeAsync();
     const changes = (await fleet.epochs()).map((epoch, slot) => epoch - before[slot]!);
