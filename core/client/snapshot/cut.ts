@@ -14,7 +14,7 @@ import type { Cut, LogPosition } from "../api.ts";
 import type { CallContext } from "../owners.ts";
 import { KvError } from "../../platform/errors.ts";
 import type { Address } from "../../platform/ports.ts";
-import { SKEW_MS } from "../../platform/timing.ts";
+import { OUTAGE_MS, SKEW_MS } from "../../platform/timing.ts";
 import { NOTED_CUTS_LEVEL, ownerAddress, type Ring } from "../../ring/ring.ts";
 import { databases } from "../../rpc/messages.ts";
 
@@ -47,9 +47,9 @@ export async function findCut(
   let time = { atMs: 0, skewMs: 0 };
   let keys = 0;
   const seals = new Set<number | undefined>();
-  const release = async ([address, slots]: [Address, number[]]) => {
+  const release = async ([address, slots]: [Address, number[]], timeoutMs: number) => {
     const askedMs = clock.wallMs();
-    const reply = await transport.call(address, databases.release, { id }, SLACK_MS);
+    const reply = await transport.call(address, databases.release, { id }, timeoutMs);
     const skewMs = skewOf(reply.wallMs ?? askedMs, askedMs, clock.wallMs());
     if (slots.includes(0)) time = { atMs: reply.wallMs ?? askedMs, skewMs };
     for (const [i, slot] of slots.entries()) {
@@ -67,10 +67,11 @@ export async function findCut(
     // A lone owner releases all its slots in one turn.
     if (nodes.size > 1 && ring.level >= NOTED_CUTS_LEVEL) await Promise.all([...nodes.keys()].map(note));
   } catch (error) {
-    await Promise.allSettled([...nodes].map(release));
+    await Promise.allSettled([...nodes].map((node) => release(node, SLACK_MS)));
     throw error;
   }
-  await Promise.all([...nodes].map(release));
+  // Writes go on by now. But an owner without a lease replies only after a round trip to its slowest follower.
+  await Promise.all([...nodes].map((node) => release(node, OUTAGE_MS)));
   const seal = seals.size === 1 ? [...seals][0] : undefined;
   return { positions, aheadMs, ...time, keys, seal, heldMs: clock.monotonicMs() - startMs };
 }

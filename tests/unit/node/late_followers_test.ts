@@ -3,7 +3,8 @@
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { StreamCut } from "../../../core/node/stream_cut.ts";
 import type { Transactions } from "../../../core/txn/transactions.ts";
-import { kv } from "../../../core/rpc/messages.ts";
+import { findCut } from "../../../core/client/snapshot/cut.ts";
+import { databases, kv } from "../../../core/rpc/messages.ts";
 import { textOf } from "../fixtures/bytes.ts";
 import { frontEndOnCluster } from "../frontend/cluster_world.ts";
 import { TestClient } from "../frontend/front_world.ts";
@@ -117,6 +118,31 @@ Deno.test("late followers: a search is confirmed at the slots of its documents",
   void redis("FT.SEARCH index * NOCONTENT").then((text) => reply = text);
   await stage.pass(250);
   assertEquals(reply, undefined);
+});
+
+Deno.test("late followers: the definitions of the indexes are confirmed", async () => {
+  const { stage, owners, transport } = await masterless({ msn: 1 });
+  const { address } = stage.cluster.nodes[0]!.program!;
+  withholdConfirmations(owners[0]!);
+  let isAnswered = false;
+  transport.call(address, databases.indexes, {}, 1000).then(() => isAnswered = true, () => {});
+  await stage.pass(250);
+  assertEquals(isAnswered, false);
+});
+
+Deno.test("late followers: a cut of many slots waits for its confirmation, even for over a second", async () => {
+  const { stage, run, owners } = await masterless({});
+  const { clients, rings } = stage.cluster;
+  const owner = owners[0]!;
+  const renew = owner.leaseRenewed.bind(owner);
+  withholdConfirmations(owner);
+  let hasEnded = false;
+  const cut = findCut(clients[0]!.world!, rings.ring!, 100, true);
+  cut.then(() => hasEnded = true, () => hasEnded = true);
+  await stage.pass(1500);
+  assertEquals(hasEnded, false);
+  owner.leaseRenewed = renew;
+  assertEquals((await run(cut)).positions.length, owners.length);
 });
 
 Deno.test("late followers: an owner that hears nothing refuses reads and writes", async () => {
