@@ -4,7 +4,6 @@ import {
   isCatchingUp,
   isLoopBlameless,
   LASTING_MS,
-  neededWithout,
   RECOVERED_TIMES,
   SLOW_TIMES,
   type StragglerCheck,
@@ -52,16 +51,16 @@ function findByMedian(own: Inspection, evidence: Evidence): Finding {
 }
 
 /**
- * Whether the node's typical fsync is slow beside the replicas of each of its slots. One slot would not do: heavy writes
- * to another slot can slow a sound disk this much.
+ * Whether the node's typical fsync is so slow that a slot can do without it. Each of its other slots must have a faster
+ * replica too, because heavy writes to one of them can slow a sound disk this much.
  */
 function hasSlowMedian(own: Inspection, evidence: Evidence): boolean {
   const medianMs = medianOf(own);
   if (medianMs < SLOW_MEDIAN_MS) return false;
   const isFaster = (other: Inspection | undefined) =>
     other?.disk?.isFull === false && medianOf(other) * SLOW_TIMES <= medianMs;
-  const slots = [...peersBySlot(own.ref, evidence)];
-  return slots.length > 0 && slots.every((peers) => peers.filter(isFaster).length >= neededWithout(own));
+  return trails(own, evidence, isFaster) &&
+    peersBySlot(own.ref, evidence).every((peers) => peers.some(isFaster));
 }
 
 /** The duration of the node's typical fsync. If it has made none lately, its last ones stand in. */
