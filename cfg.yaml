@@ -96,8 +96,8 @@
 
 # With `step-aside`, a node whose disk, CPU or network is much slower than those of the other
 # replicas gives up its slots, and writes stop waiting for it. With `stay`, it stays in sync, and
-# sets the pace.
-# One of step-aside, stay. For masters.
+# sets the pace. Give all servers the same value.
+# One of step-aside, stay. For servers.
 #stragglers: step-aside
 
 # After a restart, a data node compares its slots with the other replicas, and the most complete one

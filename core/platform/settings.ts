@@ -190,9 +190,10 @@ export const SETTINGS = {
   }, { default: 5000, min: 1000, max: 60_000, unit: "ms" }),
   stragglers: choice({
     ...replication,
-    commands: MASTERS,
+    commands: SERVERS,
     about: "With `step-aside`, a node whose disk, CPU or network is much slower than those of the other " +
-      "replicas gives up its slots, and writes stop waiting for it. With `stay`, it stays in sync, and sets the pace.",
+      "replicas gives up its slots, and writes stop waiting for it. With `stay`, it stays in sync, and sets the pace. " +
+      "Give all servers the same value.",
   }, { default: "step-aside", choices: ["step-aside", "stay"] }),
   waitForCopiesMs: orNever(integer({
     ...replication,

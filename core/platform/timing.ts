@@ -17,10 +17,10 @@ export const LEASE_SHARE = 0.8;
 /** A disk may count as slow if its fsyncs take this long, by a mean in which the long ones weigh more. */
 export const SLOW_SYNC_MS = 100;
 
-/** How long writes to a slot are held off for its hand-over. */
-export const HOLD_MS = 100;
-/** How long a round of hand-overs waits for successors that lag. */
+/** How long the first attempt at a hand-over holds off the slot's writes, for those in flight to commit. */
 export const SUCCESSOR_WAIT_MS = 80;
+/** How much longer the writes are held off, for the master to make the hand-over. */
+export const PROPOSAL_HOLD_MS = 20;
 /** How long both ends keep a snapshot whose stream broke, so that it can resume. */
 export const RESUME_MS = 60_000;
 /** How long an operation waits at a node for its slot to be served, before its client is told to retry. */
@@ -30,8 +30,7 @@ export const OUTAGE_MS = 3000;
 
 assert(LEASE_SHARE * (1 + CLOCK_DRIFT) <= 1 - CLOCK_DRIFT, "an owner's lease ends before its follower's");
 assert(LEASE_SHARE * HEARTBEATS_PER_LEASE > 2, "a lease survives a lost heartbeat");
-assert(SUCCESSOR_WAIT_MS < HOLD_MS, "the holds of a round outlast its wait for successors");
-assert(HOLD_MS < UNSERVED_WAIT_MS, "an operation outwaits a hand-over");
+assert(SUCCESSOR_WAIT_MS + PROPOSAL_HOLD_MS < UNSERVED_WAIT_MS, "an operation outwaits a prompt hand-over");
 
 /** After this time without a cut, large commands pause so that a snapshot gets one. */
 export const CUT_PATIENCE_MS = 5000;

@@ -2,7 +2,7 @@
 
 import { assert } from "../platform/assert.ts";
 import { AdaptiveTimeout, AFTER_PAUSE_MS_MAX } from "../platform/own_time.ts";
-import { RESUME_MS } from "../platform/timing.ts";
+import { RESUME_MS, SUCCESSOR_WAIT_MS } from "../platform/timing.ts";
 import { isAheadOf, type NodeRef, sameRef, type SlotEntry, type UncleanElection } from "../ring/ring.ts";
 import type { SlotView } from "../storage/engine.ts";
 import type { EncodedRecord } from "../storage/log/record.ts";
@@ -52,8 +52,8 @@ export interface Owner extends KnownLog {
   readonly writtenLsn: number;
   /** The last LSN that the owner has fsynced. */
   readonly durableLsn: number;
-  /** Whether the in-sync set has so few dependable members that even a slow follower is wanted in it. */
-  lacksReplicas?(nowMs: number): boolean;
+  /** Whether even a slow follower is wanted in the in-sync set: it has too few dependable members, or stragglers stay. */
+  wantsSlowFollowers?(nowMs: number): boolean;
   /** The record that has this LSN, or has skipped it, if it is still kept. */
   recordAt(lsn: number): EncodedRecord | undefined;
   /** Renews the follower's lease: it has replied to a heartbeat that was sent at this time. */
@@ -122,6 +122,8 @@ export const STUCK_REFUSALS = 8;
  * has refused the slot's records.
  */
 const REFUSED_MS = 1000;
+/** The longest time for which a hand-over waits for the writes in flight. */
+const HAND_OVER_WAIT_MS_MAX = 16 * SUCCESSOR_WAIT_MS;
 /**
  * Commits begin to wait for a follower that is catching up, so that it can join the in-sync set, once its lag is below
  * this share of the time that it has spent catching up.
@@ -170,6 +172,8 @@ export class Progress {
    * of its reply, and grows with its recent delays. No guarantee rests on it.
    */
   inTouchUntilMs = 0;
+  /** What `inTouchUntilMs` would be without the owner's own pauses. */
+  #forgivenUntilMs = 0;
   /** When the oldest unanswered heartbeat was sent, or a later acknowledgement came; undefined: there is none. */
   askedMs: number | undefined;
   /** The adaptive timeout for the follower's replies. All slots that its node follows share it. */
@@ -203,6 +207,8 @@ export class Progress {
   #isGivenUp = false;
   /** Since when the follower has streamed without joining the in-sync set. */
   trailsSinceMs = 0;
+  /** How long the next hand-over to this follower waits for the writes in flight. */
+  handOverWaitMs = SUCCESSOR_WAIT_MS;
 
   constructor(readonly owner: Owner, readonly ref: NodeRef, nowMs: number) {
     this.ackedMs = this.downSinceMs = nowMs;
@@ -348,6 +354,12 @@ export class Progress {
     this.#refusedMs = nowMs;
   }
 
+  /** Notes that the writes in flight took too long for a hand-over. Any in-sync replica may be the slow one. */
+  missedHandOver(nowMs: number): void {
+    this.refused(nowMs);
+    this.handOverWaitMs = Math.min(2 * this.handOverWaitMs, HAND_OVER_WAIT_MS_MAX);
+  }
+
   /** Whether there was a refusal concerning this follower within the last {@link REFUSED_MS}. */
   isRefused(nowMs: number): boolean {
     return nowMs - this.#refusedMs < REFUSED_MS;
@@ -355,16 +367,16 @@ export class Progress {
 
   /** Whether the follower is in the ring's in-sync set, and likely to stay. One that has fallen silent may be dead. */
   isDependable(nowMs: number): boolean {
-    return this.inRing && !this.isStopping && this.inTouchUntilMs > nowMs;
+    return this.inRing && !this.isStopping && Math.max(this.inTouchUntilMs, this.#forgivenUntilMs) > nowMs;
   }
 
   /**
    * Whether the follower may join the in-sync set. One whose leases arrive expired would slow all reads, so it joins
-   * only if the slot lacks replicas.
+   * only if the owner wants slow followers too.
    */
   isReady(neededLsn: number, nowMs: number): boolean {
     const answers = this.leaseUntilMs > nowMs ||
-      (this.inTouchUntilMs > nowMs && this.owner.lacksReplicas?.(nowMs) === true);
+      (this.inTouchUntilMs > nowMs && this.owner.wantsSlowFollowers?.(nowMs) === true);
     return this.phase === "streaming" && this.ackedLsn >= neededLsn && answers &&
       !this.isRefused(nowMs) && !this.isStopping;
   }
@@ -440,6 +452,7 @@ export class Progress {
   forgive(heldUpMs: number, nowMs: number): void {
     const later = (ms: number) => Math.min(nowMs, ms + heldUpMs);
     this.ackedMs = later(this.ackedMs);
+    this.#forgivenUntilMs = Math.max(this.inTouchUntilMs, this.#forgivenUntilMs) + heldUpMs;
     if (this.askedMs !== undefined) this.askedMs = later(this.askedMs);
     if (this.downSinceMs !== undefined) this.downSinceMs = later(this.downSinceMs);
   }

@@ -6,7 +6,7 @@ import { Histogram } from "../platform/metrics.ts";
 import { EXTENDED_MS_MAX } from "../platform/own_time.ts";
 import type { Cancel, Clock } from "../platform/ports.ts";
 import { RunQueue } from "../platform/run_queue.ts";
-import { HEARTBEATS_PER_LEASE, HOLD_MS, SUCCESSOR_WAIT_MS } from "../platform/timing.ts";
+import { HEARTBEATS_PER_LEASE, PROPOSAL_HOLD_MS, SUCCESSOR_WAIT_MS } from "../platform/timing.ts";
 import { inMicrotask } from "../platform/microtask.ts";
 import { Comparison } from "./comparison.ts";
 import type { Election } from "./election.ts";
@@ -469,7 +469,7 @@ interface Wanted {
   readonly excused?: readonly Progress[];
   /**
    * The nodes that are leaving the cluster. Their removal from the in-sync set does not wait for a replacement that
-   * cannot be reached.
+   * cannot be reached, or that is excused.
    */
   readonly leaving?: readonly NodeRef[];
   /** Nodes that are still busy receiving snapshots of other slots. */
@@ -563,8 +563,9 @@ export function nextChange(
     return { kind: ProposalKind.REMOVE, follower: stopping, reason: "its node stops" };
   }
   const missing = followers.filter(({ inRing }) => !inRing);
+  const staysOut = (follower: Progress) => follower.isDown(nowMs) || excused.includes(follower);
   // The slot keeps a second replica.
-  const mayLeave = missing.every((follower) => follower.isDown(nowMs)) && !members.every(isSuperfluous);
+  const mayLeave = missing.every(staysOut) && !members.every(isSuperfluous);
   const leavesEarly = (member: Progress) => mayLeave && leaving.some((ref) => sameRef(ref, member.ref));
   const removable = members.find((member) =>
     isSuperfluous(member) && (missing.length === 0 || leavesEarly(member))
@@ -594,16 +595,16 @@ export class Rounds {
    */
   isAnswered = true;
   /**
-   * Until when the current batch of changes waits for the followers that are to take slots over to catch up, or
+   * Since when the current batch of changes waits for the followers that are to take slots over to catch up, or
    * undefined if no batch is waiting.
    */
-  #openUntilMs: number | undefined;
+  #openedMs: number | undefined;
 
   constructor(private readonly clock: Clock) {}
 
   /** Whether a batch of changes waits for followers to catch up, and must be checked again soon. */
   get open(): boolean {
-    return this.#openUntilMs !== undefined;
+    return this.#openedMs !== undefined;
   }
 
   /**
@@ -616,20 +617,24 @@ export class Rounds {
       const isUrgentJoin = kind === ProposalKind.ADD && (!transferring || owner.joining === follower);
       return reason !== undefined || isUrgentJoin;
     });
-    if (urgent.length === changes.length) this.#openUntilMs = undefined;
+    if (urgent.length === changes.length) this.#openedMs = undefined;
     const mayBegin = this.isAnswered && nowMs >= this.#nextMs;
     if (urgent.length === changes.length || !(this.open || mayBegin)) return urgent;
-    this.#openUntilMs ??= nowMs + SUCCESSOR_WAIT_MS;
+    this.#openedMs ??= nowMs;
+    const waitedMs = nowMs - this.#openedMs;
     const handOvers = changes.filter(({ kind }) => kind === ProposalKind.HAND_OVER);
-    for (const { owner } of handOvers) if (!owner.held) owner.hold(HOLD_MS);
+    for (const { owner, follower } of handOvers) {
+      if (!owner.held) owner.hold(follower.handOverWaitMs + PROPOSAL_HOLD_MS);
+    }
     const late = handOvers.filter(({ owner, follower }) => !isComplete(owner, follower));
-    if (late.length > 0 && nowMs < this.#openUntilMs) return urgent;
-    // The round goes ahead without them, and their writes resume.
-    for (const { owner, follower } of late) {
-      follower.refused(nowMs);
+    if (late.length > 0 && waitedMs < SUCCESSOR_WAIT_MS) return urgent;
+    // The others go ahead. A slot whose time is up resumes its writes, and gets more time at its next attempt.
+    const overdue = late.filter(({ follower }) => waitedMs >= follower.handOverWaitMs);
+    for (const { owner, follower } of overdue) {
+      follower.missedHandOver(nowMs);
       owner.endHold();
     }
-    this.#openUntilMs = undefined;
+    if (overdue.length === late.length) this.#openedMs = undefined;
     this.#nextMs = nowMs + ROUND_MS;
     return changes.filter((change) => !late.includes(change));
   }

@@ -1,5 +1,6 @@
 /** The owner of one slot in one epoch: when it may serve, and when its records commit. */
 
+import type { Config } from "../platform/config.ts";
 import { type ErrorReason, KvError, TOO_FEW_REPLICAS } from "../platform/errors.ts";
 import { Appender, type AppenderParts, type CommitWaiter } from "./appender.ts";
 import { shortageAmong } from "./sick_followers.ts";
@@ -38,6 +39,7 @@ export interface OwnerParts extends AppenderParts, LeaseParts {
   readonly self: NodeRef;
   readonly recent: RecentRecords;
   readonly minInSync: number;
+  readonly stragglers?: Config["stragglers"];
   readonly waitForCopiesMs: number | "never";
   readonly cleanStop?: Pick<CleanStop, "vouchesFor">;
   /** Returns the share of `maxmemory` that is in use and cannot be evicted. */
@@ -161,7 +163,8 @@ export class SlotOwner implements Owner {
     return this.election.outrun(follower, epoch, lsn);
   }
 
-  lacksReplicas(nowMs: number): boolean {
+  wantsSlowFollowers(nowMs: number): boolean {
+    if (this.#parts.stragglers === "stay") return true;
     const dependable = this.inSync.followers.filter((follower) => follower.isDependable(nowMs));
     return 1 + dependable.length < Math.max(IN_SYNC_MIN_WITHOUT_SICK, this.#minInSync);
   }

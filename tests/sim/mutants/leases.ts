@@ -55,6 +55,19 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
   ...mutantsOf("core", { test, filter: "a search is confirmed" }, [
     skipped("a search", "node/search/query.ts", ".confirm({ failed }, resolve)", " && resolve()"),
   ]),
+  ...mutantsOf("core", { test, filter: "the definitions" }, [
+    skipped("a list of indexes", "node/search/service.ts", ".confirm({ failed }, resolve)", " && resolve()"),
+  ]),
+  ...mutantsOf("core", { test, filter: "a cut of many slots" }, [
+    skipped("a cut of many slots", "node/holds.ts", "owner.confirm({ failed }, done)", "done()"),
+    [
+      "no lease: a cut gives up on its confirmation after a second",
+      "client/snapshot/cut.ts",
+      "release(node, OUTAGE_MS)",
+      "release(node, SLACK_MS)",
+      "backups fail beside a late follower",
+    ],
+  ]),
   ...mutantsOf("core", { test, filter: "hears nothing" }, [
     [
       "no lease: silence is ignored",
@@ -68,7 +81,7 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
     [
       "no lease: a needed follower stays out",
       "replication/progress.ts",
-      "this.owner.lacksReplicas?.(nowMs) === true",
+      "this.owner.wantsSlowFollowers?.(nowMs) === true",
       "false",
       STOPPED,
     ],
@@ -95,6 +108,29 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
       "this.#ackedMs = nowMs;",
       "",
       "large writes drive a follower out",
+    ],
+    [
+      "heartbeats: a follower is blamed for what the owner has not fsynced",
+      "replication/progress.ts",
+      "if (ackedLsn >= this.owner.durableLsn) return undefined;",
+      "",
+      "a stall of all disks removes the followers",
+    ],
+  ]),
+  ...mutantsOf("core/platform", { test: "tests/unit/platform/long_work_test.ts" }, [
+    [
+      "heartbeats: all jobs get a slice before the next poll",
+      "slice_queue.ts",
+      "nowMs < endMs && ",
+      "",
+      "many background jobs hold up heartbeats",
+    ],
+    [
+      "heartbeats: a paced job never pauses",
+      "pacer.ts",
+      "      if (this.isDue) await this.pause();",
+      "",
+      "one background job holds up heartbeats",
     ],
   ]),
 ];

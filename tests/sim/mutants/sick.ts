@@ -3,6 +3,7 @@
 import { type Mutant, mutantsOf } from "./mutant.ts";
 
 const DISKS = "tests/unit/node/sick_disks_test.ts";
+const STRAGGLERS = "tests/unit/node/stragglers_test.ts";
 
 export const SICK_MUTANTS: readonly Mutant[] = [
   {
@@ -122,6 +123,48 @@ export const SICK_MUTANTS: readonly Mutant[] = [
     'if (this.options.isBesideStraggler?.()) return "besideStraggler";',
     "",
     "every failover is slow",
+  ]]),
+  ...mutantsOf("core", { test: STRAGGLERS, filter: "a drain ends" }, [[
+    "straggler: a drain waits for it to rejoin",
+    "replication/replicator.ts",
+    "follower.isDown(nowMs) || excused.includes(follower)",
+    "follower.isDown(nowMs)",
+    "the drain never ends",
+  ]]),
+  ...mutantsOf("core", { test: STRAGGLERS, filter: "a busy slot" }, [[
+    "straggler: a hand-over never gets more time",
+    "replication/progress.ts",
+    "2 * this.handOverWaitMs",
+    "this.handOverWaitMs",
+    "a busy slot with a distant replica never moves",
+  ]]),
+  ...mutantsOf("core", { test: STRAGGLERS, filter: "two slow disks" }, [[
+    "straggler: every slot must be able to do without a slow disk",
+    "master/stragglers/disk.ts",
+    "peers.some(isFaster)",
+    "peers.every(isFaster)",
+    "two slow disks set the pace, and the verdict is healthy",
+  ]]),
+  ...mutantsOf("core", { test: STRAGGLERS, filter: "a short pause" }, [[
+    "straggler: the owner's pause counts against the prompt follower",
+    "replication/progress.ts",
+    "this.#forgivenUntilMs) + heldUpMs",
+    "this.#forgivenUntilMs)",
+    "the straggler flaps",
+  ]]),
+  ...mutantsOf("core", { test: STRAGGLERS, filter: "is to stay" }, [[
+    "straggler: owners ignore that it is to stay",
+    "replication/slot_owner.ts",
+    'if (this.#parts.stragglers === "stay") return true;',
+    "",
+    "a late replica never rejoins",
+  ]]),
+  ...mutantsOf("core", { test: "tests/unit/master/step_aside_test.ts", filter: "each relapse" }, [[
+    "straggler: a relapse does not lengthen the probation",
+    "master/fitness.ts",
+    "(isRelapse ? 2 : 1)",
+    "1",
+    "the straggler flaps",
   ]]),
   ...mutantsOf("core/master", { test: "tests/unit/master/deposing_test.ts" }, [[
     "sick: a master that never replied is deposed",

@@ -491,13 +491,16 @@ Deno.test("rounds: a round waits for the slots that are held, as long as there a
   clock.advance(100);
   assertEquals([rounds.due([handOver, superfluous], false), rounds.open], [[superfluous], false]);
 
-  // One that is complete goes without one that is not.
+  // One that is complete goes without one that is not. That one has twice the time now.
   const complete = change(2, ProposalKind.HAND_OVER);
   complete.follower.ackedLsn = 0;
   clock.advance(1000);
   assertEquals([rounds.due([handOver, complete], false), rounds.open], [[], true]);
   clock.advance(80);
-  assertEquals([rounds.due([handOver, complete], false), rounds.open], [[complete], false]);
+  assertEquals([rounds.due([handOver, complete], false), rounds.open], [[complete], true]);
+  assertEquals(handOver.owner.held, true);
+  clock.advance(80);
+  assertEquals([rounds.due([handOver], false), rounds.open, handOver.owner.held], [[], false, false]);
 
   // Or it goes out of sync meanwhile, and there is nothing to wait for.
   clock.advance(1000);
