@@ -44,7 +44,11 @@ export class HangGuard {
   /** How many times the process has noticed a hang. */
   hangs = 0;
   #watch: HangWatch<Client> | undefined = undefined;
-  /** Whether this node was the primary before the latest hang, or before one that it had not caught up with by then. */
+  /** The result of the latest lookup. It is taken only after a check for a hang, which needs the one from before. */
+  #topology: Topology | undefined = undefined;
+  /** The number of verdicts that wait for lookups. */
+  #pendingVerdicts = 0;
+  /** Whether this node was the primary before the latest hang, or before one that it had not fully judged by then. */
   #wasPrimary = false;
   /** The slots that this node owned at that time, if its clients can go to other machines. */
   #formerSlots: ReadonlySet<number> = new Set();
@@ -55,7 +59,7 @@ export class HangGuard {
     readonly placement: Placement,
     private readonly world: Pick<World, "clock" | "log">,
     private readonly sessions: ReadonlyMap<number, Client>,
-    private readonly sentinel: Pick<Sentinel, "latest" | "lookUp" | "options">,
+    private readonly sentinel: Pick<Sentinel, "latest" | "lookUp" | "onLookup" | "options">,
   ) {}
 
   /**
@@ -66,6 +70,11 @@ export class HangGuard {
     this.#watch = new HangWatch(this.world.clock, {
       woke: (hang, hadCaughtUp) => this.#woke(hang, hadCaughtUp),
       judge: (sessions, hang) => void this.#judge(sessions, hang),
+    });
+    this.#topology = this.sentinel.latest;
+    this.sentinel.onLookup((topology) => {
+      this.readClocks();
+      this.#topology = topology;
     });
   }
 
@@ -96,10 +105,11 @@ export class HangGuard {
 
   #woke(hang: Hang, hadCaughtUp: boolean): void {
     this.hangs++;
-    const isPrimary = this.sentinel.latest?.primary?.isSelf === true;
-    this.#wasPrimary = isPrimary || (this.#wasPrimary && !hadCaughtUp);
-    const slots = ownSlotsIn(this.sentinel.options.hasOthers ? this.sentinel.latest : undefined);
-    this.#formerSlots = hadCaughtUp ? slots : slots.union(this.#formerSlots);
+    const wasJudged = hadCaughtUp && this.#pendingVerdicts === 0;
+    const isPrimary = this.#topology?.primary?.isSelf === true;
+    this.#wasPrimary = isPrimary || (this.#wasPrimary && !wasJudged);
+    const slots = ownSlotsIn(this.sentinel.options.hasOthers ? this.#topology : undefined);
+    this.#formerSlots = wasJudged ? slots : slots.union(this.#formerSlots);
     this.#isReplaced = undefined;
     for (const session of this.sessions.values()) this.#doubt(session, hang);
   }
@@ -114,8 +124,10 @@ export class HangGuard {
   async #judge(sessions: readonly Client[], { certainMs, possibleMs }: Hang): Promise<void> {
     if (this.placement === "node") {
       const hadRole = this.#wasPrimary || this.#formerSlots.size > 0;
+      this.#pendingVerdicts++;
       const mayHaveLeft = certainMs >= LONG_HANG_MS ||
         (hadRole && await (this.#isReplaced ??= this.#findsSuccessor()));
+      this.#pendingVerdicts--;
       if (mayHaveLeft) this.#close(sessions, possibleMs);
     }
     for (const { link } of sessions) link.presence.judge(possibleMs);

@@ -95,6 +95,20 @@ export const ABANDONED_MUTANTS: readonly Mutant[] = [
       LANDS,
     ],
     [
+      "abandoned: a second hang erases the role from before the first",
+      "frontend/hang_guard.ts",
+      " && this.#pendingVerdicts === 0",
+      "",
+      LANDS,
+    ],
+    [
+      "abandoned: a lookup erases the role before the hang is noticed",
+      "frontend/hang_guard.ts",
+      "this.readClocks();",
+      "",
+      LANDS,
+    ],
+    [
       "abandoned: a primary that is slow to serve counts as replaced",
       "frontend/hang_guard.ts",
       "if (isCutOff) break;",

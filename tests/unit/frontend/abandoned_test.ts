@@ -239,6 +239,50 @@ Deno.test("hung: the owner of any shard closes its connections if it was replace
   assert(client.isClosed);
 });
 
+/** A node that is the primary, or else the owner of a shard. After `replace`, lookups find its successor. */
+async function replaceable(role: "primary" | "owner") {
+  const base = await scene("node", { hasOthers: role === "owner" });
+  const nodes = [{ ref: { id: "other", incarnation: 1 }, address: "b:1" }, {
+    ref: { id: "self", incarnation: 1 },
+    address: "",
+  }];
+  const assign = (version: number, owner: number) => {
+    base.primary.isSelf = role === "primary" && owner === 1;
+    Object.assign(base.topology, {
+      ring: { version, nodes, standbys: [], slots: [{ owner: nodes[owner]!.ref }] },
+    });
+  };
+  assign(1, 1);
+  await base.frontEnd.sentinel.lookUp();
+  return { ...base, replace: () => assign(2, 0) };
+}
+
+for (const role of ["primary", "owner"] as const) {
+  Deno.test(`hung: a replaced ${role} closes its connections, although it hangs again before the verdict`, async () => {
+    const { connect, frontEnd: { sentinel }, hang, outcome, ports, replace, stage } = await replaceable(role);
+    const client = connect();
+    await hang(1500);
+    replace();
+    send(client, "rpush q old");
+    await sentinel.lookUp();
+    const lookUp = sentinel.lookUp.bind(sentinel);
+    sentinel.lookUp = () => ports.clock.sleep(200).then(() => lookUp());
+    await stage.pass(200);
+    await hang(1200);
+    assertEquals([await outcome(), client.isClosed], ["", true]);
+  });
+
+  Deno.test(`hung: a replaced ${role} closes its connections, although a lookup ends before it notices the hang`, async () => {
+    const { connect, frontEnd: { sentinel }, hang, outcome, replace } = await replaceable(role);
+    const client = connect();
+    await hang(1500);
+    replace();
+    await sentinel.lookUp();
+    send(client, "rpush q old");
+    assertEquals([await outcome(), client.isClosed], ["", true]);
+  });
+}
+
 Deno.test("hung: a node keeps its connections if it is slow to serve again, but not if it never does", async () => {
   const { connect, hang, outcome, primary, stage } = await scene("node");
   const client = connect();
